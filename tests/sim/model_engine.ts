@@ -139,12 +139,14 @@ export class ModelEngine {
 
 /** A key as a text usable as a map key; one character per byte. */
 export function keyText(key: Uint8Array): string {
-  return String.fromCharCode(...key);
+  return String.fromCharCode.apply(null, key as unknown as number[]);
 }
 
 /** The inverse of {@link keyText}. */
 export function keyBytes(text: string): Uint8Array {
-  return Uint8Array.from(text, (character) => character.charCodeAt(0));
+  const key = new Uint8Array(text.length);
+  for (let i = 0; i < key.length; i++) key[i] = text.charCodeAt(i);
+  return key;
 }
 
 /** Hash of bytes, for comparing contents. */
