@@ -33,6 +33,11 @@ const KEYS_MAX = 16;
 /** Fetched rows are kept in so many places, by the hashes of their keys, a power of two; larger ones are looked up anew. */
 const PLACES = 512;
 const ROW_BYTES_MAX = 16 * 1024;
+/** A thread waits for the disk in lookups for this share of its time at most, and for so many ms in a row. */
+const WAITING_SHARE = 0.2;
+const WAITING_MS_MAX = 2;
+/** A single lookup counts for no more, ms: its thread may have waited for a core. */
+const LOOKUP_MS_MAX = 1.5;
 
 interface Wanted {
   readonly key: Uint8Array;
@@ -45,13 +50,56 @@ interface Fetched {
   readonly stored: Uint8Array | undefined;
 }
 
+/**
+ * What the lookups of a thread have waited lately, in all of its databases. A database needs some twenty slow lookups to find
+ * that its rows are cold, and one turn may bring as many to each of them.
+ */
+export class DiskWaits {
+  readonly #now: () => number;
+  /** When the waits so far are no more than their share of the time, monotonic ms; 0 = they are not by now. */
+  #evenAt = 0;
+  #lookups = 0;
+
+  /** @param now Monotonic ms. */
+  constructor(now: () => number) {
+    this.#now = now;
+  }
+
+  /** A lookup has waited for so long. */
+  add(ms: number): void {
+    const counted = Math.min(ms, LOOKUP_MS_MAX);
+    this.#evenAt = Math.max(this.#evenAt, this.#now()) + counted / WAITING_SHARE;
+  }
+
+  /** Whether the next lookup is to be timed. */
+  isTimed(): boolean {
+    return ++this.#lookups % TIMED_EVERY === 0 || this.#excessMs() > 0;
+  }
+
+  /** Whether the thread must not wait for another row now. */
+  get areTooLong(): boolean {
+    return this.#excessMs() > WAITING_MS_MAX;
+  }
+
+  #excessMs(): number {
+    if (this.#evenAt === 0) return 0;
+    const left = this.#evenAt - this.#now();
+    if (left <= 0) this.#evenAt = 0;
+    return left * WAITING_SHARE;
+  }
+}
+
+const waitsOfThread = new DiskWaits(() => performance.now());
+
 /** See the file comment. One for each database. */
 export class ColdReads {
   readonly #read: (keys: Uint8Array[]) => Promise<readonly (Uint8Array | undefined)[]>;
   readonly #probe: (key: Uint8Array) => void;
+  readonly #waits: DiskWaits;
   #slowShare = 0;
   #isCold = false;
   #fetched = 0;
+  /** Timed lookups since a row was kept. */
   #lookups = 0;
   #running = 0;
   /** The last fetch took no longer than one from memory may. */
@@ -68,29 +116,32 @@ export class ColdReads {
   constructor(
     read: (keys: Uint8Array[]) => Promise<readonly (Uint8Array | undefined)[]>,
     probe: (key: Uint8Array) => void,
+    waits = waitsOfThread,
   ) {
     this.#read = read;
     this.#probe = probe;
+    this.#waits = waits;
   }
 
   /** Whether a lookup would probably wait for the disk. Those of rows that were fetched say nothing of the others. */
   get areLikely(): boolean {
-    return this.#isCold;
+    return this.#isCold || this.#waits.areTooLong;
   }
 
   /** Whether the next lookup is to be timed, for {@link note}. */
   isTimed(): boolean {
     if (this.#isCold) return false;
-    return this.#slowShare > CALM_SHARE || ++this.#lookups % TIMED_EVERY === 0;
+    return this.#slowShare > CALM_SHARE || this.#waits.isTimed();
   }
 
   /** A row that was not fetched before was looked up. */
   note(ms: number): void {
     const isSlow = ms > DISK_MS ? 1 : 0;
+    if (isSlow === 1 && !this.#isCold) this.#waits.add(ms);
     this.#slowShare += (isSlow - this.#slowShare) * (this.#isCold ? COLD_WEIGHT : WEIGHT);
     this.#isCold = this.#slowShare > (this.#isCold ? COLD_SHARE / 2 : COLD_SHARE);
     // Lookups in memory need not look here first.
-    if (!this.#isCold) this.#forget();
+    if (!this.#isCold && ++this.#lookups > PLACES) this.#forget();
   }
 
   /** The database has taken a batch: any row that was read before its end may be an old one. */
@@ -116,7 +167,7 @@ export class ColdReads {
   /** Reads rows for lookups that follow. It does not fail: the lookup says what is wrong with a row. */
   async fetch(keys: readonly Uint8Array[]): Promise<void> {
     this.#fetched += keys.length;
-    if (this.#fetched >= PROBE_EVERY && this.#isQuick) {
+    if (this.#isCold && this.#fetched >= PROBE_EVERY && this.#isQuick) {
       this.#fetched = 0;
       try {
         this.#probe(keys[0]!);
@@ -155,6 +206,7 @@ export class ColdReads {
     if (stored !== undefined && stored.length > ROW_BYTES_MAX) return;
     if (this.#kept.length === 0) this.#kept = new Array(PLACES).fill(undefined);
     this.#kept[placeOf(key)] = { key, stored };
+    this.#lookups = 0;
   }
 }
 

@@ -2,15 +2,37 @@
 
 import assert from "node:assert/strict";
 import { fromUtf8, utf8 } from "../../../../src/base/bytes.ts";
-import { ColdReads } from "../../../../storage/level/cold_reads.ts";
+import { ColdReads, DiskWaits } from "../../../../storage/level/cold_reads.ts";
 import { openLevelEngine } from "../../../../storage/level/level_engine.ts";
 import { ClassicLevel } from "../../../../storage/level/level_library.ts";
 
 const FAST_MS = 0.004;
 const DISK_MS = 0.15;
 
+/** Databases of one thread, whose time passes in lookups alone, and when a test says so. */
+function thread() {
+  let now = 1;
+  const waits = new DiskWaits(() => now);
+  const pass = (ms: number) => void (now += ms);
+  const database = () => new ColdReads(() => Promise.resolve([]), () => {}, waits);
+  /** @returns Whether it was timed. */
+  const lookUp = (reads: ColdReads, ms: number) => {
+    const isTimed = reads.isTimed();
+    pass(ms);
+    if (isTimed) reads.note(ms);
+    return isTimed;
+  };
+  return { pass, database, lookUp };
+}
+
+/** Of a thread that has so much else to do that its waits do not count. */
+function seldom(): DiskWaits {
+  let now = 0;
+  return new DiskWaits(() => now += 1000);
+}
+
 Deno.test("Rows count as cold while many lookups wait for the disk, and a few slow ones change nothing", () => {
-  const reads = new ColdReads(() => Promise.resolve([]), () => {});
+  const reads = new ColdReads(() => Promise.resolve([]), () => {}, seldom());
   for (let i = 0; i < 1000; i++) reads.note(i % 20 === 0 ? DISK_MS : FAST_MS);
   assert.equal(reads.areLikely, false);
   for (let i = 0; i < 100; i++) reads.note(DISK_MS);
@@ -20,12 +42,9 @@ Deno.test("Rows count as cold while many lookups wait for the disk, and a few sl
 });
 
 Deno.test("Few lookups are timed while all are fast, and each one after a slow one", () => {
-  const reads = new ColdReads(() => Promise.resolve([]), () => {});
-  const timed = (ms: number) => {
-    const isTimed = reads.isTimed();
-    if (isTimed) reads.note(ms);
-    return isTimed;
-  };
+  const { database, lookUp } = thread();
+  const reads = database();
+  const timed = (ms: number) => lookUp(reads, ms);
   const count = (ms: number) => Array.from({ length: 800 }, () => timed(ms)).filter(Boolean).length;
   assert.equal(count(FAST_MS), 100);
   // So the first rows on the disk are noticed almost as quickly as if each lookup was timed.
@@ -37,12 +56,33 @@ Deno.test("Few lookups are timed while all are fast, and each one after a slow o
   assert.ok(lookups < 30, `${lookups} lookups`);
 });
 
+Deno.test("A turn that finds many databases cold waits for a few rows, not for some of each", () => {
+  const { pass, database, lookUp } = thread();
+  const all = Array.from({ length: 16 }, database);
+  let waitedMs = 0;
+  for (let i = 0; i < 1000; i++) {
+    const reads = all[i % all.length]!;
+    if (reads.areLikely) continue;
+    lookUp(reads, 1);
+    waitedMs += 1;
+  }
+  assert.ok(waitedMs > 2 && waitedMs <= 10, `${waitedMs} ms`);
+  pass(20);
+  assert.equal(database().areLikely, false, "a database in memory is read at once again");
+});
+
+Deno.test("A thread that waited for a core in one lookup goes on to read at once", () => {
+  const reads = thread().database();
+  reads.note(50);
+  assert.equal(reads.areLikely, false);
+});
+
 Deno.test("While rows are fetched, some are looked up at once, which tells when memory has them again", async () => {
   let probes = 0;
   const reads = new ColdReads(() => Promise.resolve([]), () => {
     probes++;
     reads.note(FAST_MS);
-  });
+  }, seldom());
   for (let i = 0; i < 100; i++) reads.note(DISK_MS);
   let fetched = 0;
   while (reads.areLikely && fetched < 10_000) {
@@ -55,7 +95,8 @@ Deno.test("While rows are fetched, some are looked up at once, which tells when 
 Deno.test("No row is looked up at once while the disk is slow: the event loop would wait for it", async () => {
   let probes = 0;
   const slow = () => new Promise<[]>((resolve) => setTimeout(resolve, 2, []));
-  const reads = new ColdReads(slow, () => void probes++);
+  const reads = new ColdReads(slow, () => void probes++, seldom());
+  for (let i = 0; i < 100; i++) reads.note(DISK_MS);
   for (let i = 0; i < 300; i++) await reads.fetch([utf8(`row ${i}`)]);
   assert.equal(probes, 0);
 });
@@ -116,7 +157,8 @@ Deno.test("Every fetch ends, also when reads fail, and few are under way at once
     return [];
   }, () => {
     throw new Error("The disk failed");
-  });
+  }, seldom());
+  for (let i = 0; i < 100; i++) reads.note(DISK_MS);
   const names = Array.from({ length: 500 }, (_, i) => `row ${i}`);
   const shared = new Uint8Array(20);
   await Promise.all(names.map((name) => {
