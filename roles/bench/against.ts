@@ -23,6 +23,8 @@ export interface Peer {
   readonly description: string;
   /** It was started for this run, and holds nothing. */
   readonly isEmpty: boolean;
+  /** Its servers that were started for this run. */
+  readonly pids: readonly number[];
   close(): Promise<void>;
 }
 
@@ -52,10 +54,10 @@ async function openOther(
   const target = await unlessStopped(openPegasus(place, options, layout), signal);
   const at = options.againstAddress === "" ? "" : ` at ${options.againstAddress}`;
   const description = `pegasus${at}, table "${place.table}"`;
-  return { target, description, isEmpty: false, close: () => target.close() };
+  return { target, description, isEmpty: false, pids: [], close: () => target.close() };
 }
 
-const STARTS = { redis: startRedis, kvrocks: startKvrocks, etcd: startEtcd, mongodb: startMongo };
+const STARTS = { redis: startRedis, etcd: startEtcd, mongodb: startMongo };
 
 async function openStore(
   options: BenchOptions,
@@ -66,9 +68,11 @@ async function openStore(
   const { against, againstAddress } = options;
   const setup = setupOf(options, workload);
   const isEmpty = againstAddress === "";
-  const servers = isEmpty
-    ? await STARTS[against as keyof typeof STARTS](setup, signal)
-    : running(against, againstAddress);
+  const start = () =>
+    against === "kvrocks"
+      ? startKvrocks(setup, signal, options.memory)
+      : STARTS[against as keyof typeof STARTS](setup, signal);
+  const servers = isEmpty ? await start() : running(against, againstAddress);
   const isShared = options.againstConnections === "shared";
   const replicas = setup === "replicated" ? 2 : 0;
   const isRedis = against === "redis" || against === "kvrocks";
@@ -85,7 +89,7 @@ async function openStore(
       await servers.stop();
     };
     const how = isRedis && !isShared ? ", a connection per operation" : "";
-    return { target, description: servers.description + how, isEmpty, close };
+    return { target, description: servers.description + how, isEmpty, pids: servers.pids, close };
   } catch (error) {
     await servers.stop();
     throw error;
@@ -104,6 +108,7 @@ function running(store: string, addresses: string): PeerProcesses {
   return {
     addresses: addresses.split(",").map((address) => address.trim()),
     description: `${store} at ${addresses}`,
+    pids: [],
     stop: () => Promise.resolve(),
   };
 }

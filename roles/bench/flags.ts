@@ -86,6 +86,13 @@ const FLAGS = {
     doc:
       "To Redis and kvrocks: all reads pipelined over one, or one for each operation outstanding",
   }),
+  memory: int({
+    default: 0,
+    min: 0,
+    max: 1e7,
+    doc:
+      "MiB for each server of both stores on this machine, page cache included (as root); 0 = no limit",
+  }),
   rounds: int({ default: 4, min: 1, max: 1000, doc: "Turns of each store with --against" }),
   json: bool({ default: false, doc: "Print the result as one JSON object" }),
   out: path({ default: "", doc: "Also write the result as JSON to this file" }),
@@ -146,6 +153,11 @@ export function readBenchFlags(args: readonly string[]): BenchRequest {
   }
   if (options.againstRecords !== 0 && options.against === "none") {
     problems.push('Flag "--against-records" needs --against and a store');
+  }
+  if (options.memory !== 0 && (options.againstAddress !== "" || options.skipLoad)) {
+    problems.push(
+      'Flag "--memory" cannot go with --against-address or --skip-load: what a server holds already does not count',
+    );
   }
   if (options.againstTable !== "" && options.against !== "pegasus") {
     problems.push('Flag "--against-table" needs --against pegasus');

@@ -6,8 +6,9 @@ import { openPeer, type Peer } from "./against.ts";
 import { compare, comparedFiles } from "./compare.ts";
 import { EndSignals, Stopped, unlessStopped } from "./end_signals.ts";
 import { benchHelp, type BenchOptions, readBenchFlags, turnsOf, warmUpOf } from "./flags.ts";
+import { MemoryLimits } from "./memory_limit.ts";
 import { chosenWorks, measureNeighbours, NEIGHBOURS } from "./neighbours.ts";
-import { openPegasus } from "./open_pegasus.ts";
+import { connect, openPegasus } from "./open_pegasus.ts";
 import { describeMachine, ratiosOf, renderAgainst, renderReport, type Report } from "./report.ts";
 import { load, Runner } from "./runner.ts";
 import type { Progress, Target, Workload } from "./workload.ts";
@@ -53,15 +54,28 @@ async function measure(options: BenchOptions, workload: Workload): Promise<numbe
   const { signal } = ending;
   let peer: Peer | undefined;
   let target: Target | undefined;
+  const limits = options.memory === 0 ? undefined : new MemoryLimits(options.memory * 1024 * 1024);
   try {
     // First what may not be installed: nothing is loaded in vain.
     if (options.against !== "none") peer = await openPeer(options, workload, layout, signal);
     target = await unlessStopped(openPegasus(options, options, layout), signal);
+    if (limits !== undefined) await limitBoth(limits, options, peer);
     return await measureBoth(options, workload, target, peer, signal);
   } finally {
     await target?.close();
     await peer?.close();
+    limits?.close();
     ending.release();
+  }
+}
+
+async function limitBoth(limits: MemoryLimits, options: BenchOptions, peer?: Peer): Promise<void> {
+  for (const pid of peer?.pids ?? []) limits.take(pid);
+  const cluster = await connect(options);
+  try {
+    await limits.takeServers(cluster);
+  } finally {
+    await cluster.close();
   }
 }
 

@@ -62,6 +62,10 @@ export class Server {
     this.dataDir = `${dir}/${name}`;
   }
 
+  get pid(): number {
+    return this.#process!.pid;
+  }
+
   get log(): string {
     return `${this.#dir}/${this.#name}.log`;
   }

@@ -34,6 +34,7 @@ export async function startEtcd(setup: PeerSetup, signal?: AbortSignal): Promise
     return {
       addresses,
       description: `etcd ${version}, ${size}, every write synced`,
+      pids: group.pids,
       stop: () => group.stop(),
     };
   } catch (error) {

@@ -8,13 +8,13 @@ import { RespClient } from "./resp_client.ts";
 /**
  * Starts kvrocks.
  *
- * @param cacheMebibytes Of its cache of blocks; by itself it takes 4096, whatever memory there is.
+ * @param memoryMebibytes Its limit; 0 = none. A third is for its cache of blocks: by itself that takes 4096, whatever memory there is.
  * @throws {Error} If it is not installed, does not come up, or `signal` fires before it is.
  */
 export async function startKvrocks(
   setup: PeerSetup,
   signal?: AbortSignal,
-  cacheMebibytes = 4096,
+  memoryMebibytes = 0,
 ): Promise<PeerProcesses> {
   if (setup === "replicated") {
     throw new Error("kvrocks is one server here, without replicas: --against-setup single");
@@ -25,7 +25,7 @@ export async function startKvrocks(
     const [port] = await freePorts(1);
     const config = `${group.dir}/kvrocks.conf`;
     const lines = ["bind 127.0.0.1", `port ${port}`, `dir ${group.dir}/data`, "workers 2"];
-    lines.push(`rocksdb.block_cache_size ${cacheMebibytes}`);
+    lines.push(`rocksdb.block_cache_size ${Math.ceil(memoryMebibytes / 3) || 4096}`);
     Deno.writeTextFileSync(config, lines.map((line) => `${line}\n`).join(""));
     Deno.mkdirSync(`${group.dir}/data`);
     group.start("kvrocks", ["-c", config], "kvrocks, or micromamba from conda-forge");

@@ -36,6 +36,7 @@ export async function startMongo(setup: PeerSetup, signal?: AbortSignal): Promis
     return {
       addresses,
       description: `mongodb ${version}, ${size}, writes with w: ${ports.length}, j: true`,
+      pids: group.pids,
       stop: () => group.stop(),
     };
   } catch (error) {

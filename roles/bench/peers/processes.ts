@@ -9,8 +9,8 @@ export interface PeerProcesses {
   readonly addresses: readonly string[];
   /** What runs, for people. */
   readonly description: string;
-  /** Absent: they were not started here. */
-  readonly pids?: readonly number[];
+  /** Of those that were started here. */
+  readonly pids: readonly number[];
   stop(): Promise<void>;
 }
 

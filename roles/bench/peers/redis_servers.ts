@@ -31,7 +31,7 @@ export async function startRedis(setup: PeerSetup, signal?: AbortSignal): Promis
     const description = setup === "single"
       ? `redis ${version}, one process, no persistence`
       : `redis ${version}, primary and 2 replicas, appendfsync always, WAIT 2 after every write`;
-    return { addresses, description, stop: () => group.stop() };
+    return { addresses, description, pids: group.pids, stop: () => group.stop() };
   } catch (error) {
     await group.stop();
     throw error;

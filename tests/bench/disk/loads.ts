@@ -1,67 +1,72 @@
-// Reads and writes of rows that are on the disk, by this store and by others with the same limit of memory.
+// Reads and writes of rows that are on the disk, by this store and by kvrocks with the same limit of memory.
 
 import { load, Runner, type RunResult } from "../../../roles/bench/runner.ts";
 import { type Target, WORKLOADS } from "../../../roles/bench/workload.ts";
+import { atLeast, atMost } from "../suite/aims.ts";
+import { type DiskPlan, ms, recordsOf, type Tell } from "./plan.ts";
+
+const AS_MANY = atLeast(1, "of kvrocks");
 
 const LINES = [
-  { name: "get, 32 outstanding", workload: "get", concurrency: 32 },
-  { name: "get, one at a time", workload: "get", concurrency: 1 },
-  { name: "YCSB C, 32 outstanding", workload: "c", concurrency: 32 },
-  { name: "YCSB B, 32 outstanding", workload: "b", concurrency: 32 },
-  { name: "set, 32 outstanding", workload: "set", concurrency: 32 },
+  { name: "get, 32 outstanding", workload: "get", concurrency: 32, aim: AS_MANY },
+  { name: "get, one at a time", workload: "get", concurrency: 1, aim: undefined },
+  { name: "YCSB C, 32 outstanding", workload: "c", concurrency: 32, aim: AS_MANY },
+  { name: "YCSB B, 32 outstanding", workload: "b", concurrency: 32, aim: AS_MANY },
+  { name: "set, 32 outstanding", workload: "set", concurrency: 32, aim: undefined },
 ] as const;
 
-/** How much is measured. */
-export interface LoadPlan {
-  readonly records: number;
-  /** Of each line, for each store. */
-  readonly seconds: number;
-  /** Turns of each store for a line. */
-  readonly rounds: number;
-  /** What stop_watch.ts writes about this store's server. */
-  readonly stopsFile: string;
-}
-
-/** Writes all records, and prints how fast that was at its beginning and at its end. */
-export async function fill(store: Target, records: number): Promise<void> {
+/** Writes all records, and tells how fast that was at its beginning and at its end. */
+export async function fill(store: Target, records: number, tell: Tell): Promise<void> {
   const began = performance.now();
-  const marks = [0.1, 0.9].map((share) => ({ at: share * records, ms: 0 }));
+  const marks = [0.1, 0.9].map((share) => ({ at: share * records, ms: 0, done: 0 }));
   await load(store, records, 1, (done) => {
-    for (const mark of marks) if (mark.ms === 0 && done >= mark.at) mark.ms = performance.now();
+    for (const mark of marks) {
+      if (mark.ms === 0 && done >= mark.at) Object.assign(mark, { ms: performance.now(), done });
+    }
   }, new AbortController().signal);
   const end = performance.now();
-  const rate = (rows: number, ms: number) => Math.round(rows / ms * 1000);
-  const [first, last] = marks;
-  console.log(
-    `${nameOf(store)}: ${records} rows in ${Math.round((end - began) / 1000)} s; ` +
-      `${rate(first!.at, first!.ms - began)} rows/s in the first tenth, ` +
-      `${rate(records - last!.at, end - last!.ms)} in the last`,
+  const first = 1000 * marks[0]!.done / (marks[0]!.ms - began);
+  const last = 1000 * (records - marks[1]!.done) / (end - marks[1]!.ms);
+  tell(
+    `${nameOf(store)} is filled`,
+    `${records} rows in ${Math.round((end - began) / 1000)} s, ${
+      Math.round(first)
+    } rows/s in the ` +
+      `first tenth, ${Math.round(last)} in the last`,
+    ...isOwn(store) ? [[atLeast(0.5, "of the first"), last / first] as const] : [],
   );
 }
 
-/** Prints a line for each workload, in turns of the stores. @param stores This one, and others */
+/** Tells a line for each workload, in turns of the stores. @param stopsFile What stop_watch.ts writes about our server */
 export async function measureLines(
-  stores: readonly Target[],
-  { records, seconds, rounds, stopsFile }: LoadPlan,
+  stores: readonly [own: Target, peer: Target],
+  plan: DiskPlan,
+  stopsFile: string,
+  tell: Tell,
 ): Promise<void> {
-  for (const { name, workload, concurrency } of LINES) {
+  const { seconds, rounds } = plan;
+  for (const { name, workload, concurrency, aim } of LINES) {
     const kind = WORKLOADS[workload]!;
-    const options = { workload: kind, distribution: kind.distribution, records, concurrency };
     const durationMs = seconds * 1000 / rounds;
+    const options = { workload: kind, distribution: kind.distribution, concurrency, durationMs };
     const runners = stores.map((store) =>
-      new Runner(store, { ...options, durationMs, rate: 0, seed: name })
+      new Runner(store, { ...options, records: recordsOf(plan), rate: 0, seed: name })
     );
-    for (const runner of runners) await runner.warmUp(1e9, durationMs, () => {});
     const since = Date.now();
+    for (const runner of runners) await runner.warmUp(1e9, durationMs, () => {});
     for (let round = 0; round < rounds; round++) {
       for (const runner of runners) await runner.run(1e9, () => {});
     }
-    const [own, ...others] = runners.map((runner) => runner.result());
-    const beside = others.map((other, i) =>
-      `; ${nameOf(stores[i + 1]!)} ${lineOf(other)}; ` +
-      `ratio ${(own!.throughput / other.throughput).toFixed(2)}`
-    );
-    console.log(`${name}: ${lineOf(own!)}${beside.join("")}\n  ${longestTurn(stopsFile, since)}`);
+    const [own, peer] = runners.map((runner) => runner.result());
+    const ratio = own!.throughput / peer!.throughput;
+    const text = `${lineOf(own!)}; kvrocks ${lineOf(peer!)}; ratio ${ratio.toFixed(2)}`;
+    tell(name, text, ...aim === undefined ? [] : [[aim, ratio] as const]);
+    if (workload === "set") continue;
+    const [turn, lookups] = longestTurn(stopsFile, since);
+    tell("... longest turn", `${turn} ms; lookups in one turn ${lookups} ms`, [
+      atMost(10, "ms of lookups"),
+      lookups,
+    ]);
   }
 }
 
@@ -85,39 +90,46 @@ export function randomRows(
   });
 }
 
-/** What a few writes wait for, by themselves and while rows are read from the disk as fast as it gives them. */
-export async function measureWrites(store: Target, plan: LoadPlan): Promise<void> {
-  const time = { records: plan.records, durationMs: plan.seconds * 1000 };
-  const sets = () => randomRows(store, "set", { ...time, concurrency: 100, rate: 200 });
-  const alone = sets();
-  await alone.run(1e9, () => {});
-  const [beside, reads] = [
-    sets(),
-    randomRows(store, "get", { ...time, concurrency: 32, rate: 0 }),
-  ];
-  await Promise.all([beside.run(1e9, () => {}), reads.run(1e9, () => {})]);
-  const p99 = (runner: Runner) => (runner.result().latency.p99 / 1000).toFixed(1);
-  console.log(
-    `${nameOf(store)}: P99 of 200 sets a second ${p99(alone)} ms alone, ${p99(beside)} ms beside ` +
-      `${Math.round(reads.result().throughput)} gets a second`,
-  );
+/** What a few writes wait for: by themselves, beside some reads from the disk, and beside as many as the store gives. */
+export async function measureWrites(store: Target, plan: DiskPlan, tell: Tell): Promise<void> {
+  const time = { records: recordsOf(plan), durationMs: plan.seconds * 1000 };
+  const p99Beside = async (...others: Runner[]) => {
+    const sets = randomRows(store, "set", { ...time, concurrency: 100, rate: 200 });
+    await Promise.all([sets, ...others].map((runner) => runner.run(1e9, () => {})));
+    return sets.result().latency.p99;
+  };
+  const alone = await p99Beside();
+  for (const rate of [1000, 0]) {
+    const reads = randomRows(store, "get", { ...time, concurrency: 32, rate });
+    const beside = await p99Beside(reads);
+    tell(
+      `${nameOf(store)}: P99 of 200 sets/s`,
+      `${ms(alone)} ms alone, ${ms(beside)} ms beside ${
+        Math.round(reads.result().throughput)
+      } gets/s`,
+      ...isOwn(store) ? [[atMost(2, "times"), beside / alone] as const] : [],
+    );
+  }
 }
 
-function nameOf({ name }: Target): string {
-  return name === "redis" ? "kvrocks" : name;
+function isOwn({ name }: Target): boolean {
+  return name === "pegasus";
 }
 
-function lineOf({ throughput, latency, serverCpu, errors }: RunResult): string {
-  const ms = (us: number) => (us / 1000).toFixed(1);
+function nameOf(store: Target): string {
+  return isOwn(store) ? store.name : "kvrocks";
+}
+
+/** Rate and waits of a run. */
+export function lineOf({ throughput, latency: { p50, p99 }, errors }: RunResult): string {
   const failed = errors === 0 ? "" : `, ${errors} FAILED`;
-  return `${Math.round(throughput)}/s, P50 ${ms(latency.p50)} ms, P99 ${ms(latency.p99)} ms, ` +
-    `longest ${ms(latency.max)} ms, ${Math.round(serverCpu ?? 0)} us${failed}`;
+  return `${Math.round(throughput)}/s, P50 ${ms(p50)} ms, P99 ${ms(p99)} ms${failed}`;
 }
 
-/** What stop_watch.ts has written since then, Unix ms. */
-function longestTurn(stopsFile: string, since: number): string {
+/** Of what stop_watch.ts has written since then, Unix ms: the longest turn, and the longest lookups in one, ms. */
+function longestTurn(stopsFile: string, since: number): readonly [number, number] {
   const turns = Deno.readTextFileSync(stopsFile).split("\n")
     .map((line) => line.split(" ").map(Number)).filter(([at]) => at! >= since);
-  const [longest, lookups] = [1, 2].map((i) => Math.max(0, ...turns.map((turn) => turn[i]!)));
-  return `longest turn of the server ${longest} ms, longest lookups in one turn ${lookups} ms`;
+  const longest = (i: number) => turns.reduce((most, turn) => Math.max(most, turn[i]!), 0);
+  return [longest(1), longest(2)];
 }

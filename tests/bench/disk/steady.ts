@@ -3,6 +3,7 @@
 import { readLevelTable, readVersion } from "../../../storage/level/level_manifest.ts";
 import type { Target } from "../../../roles/bench/workload.ts";
 import { randomRows } from "./loads.ts";
+import { ms } from "./plan.ts";
 
 const MINUTE_MS = 60_000;
 /** A second. */
@@ -59,7 +60,7 @@ export interface SteadyPlan {
 }
 
 /** Memory of a process beside the page cache, bytes. */
-function memoryOf(pid: number): number {
+export function memoryOf(pid: number): number {
   const [, kilobytes] = /^RssAnon:\s+(\d+)/m.exec(Deno.readTextFileSync(`/proc/${pid}/status`))!;
   return Number(kilobytes) * 1024;
 }
@@ -70,7 +71,6 @@ export async function measureSteady(
   records: number,
   { dir, pid, minutes, rate }: SteadyPlan,
 ): Promise<void> {
-  const ms = (us: number) => (us / 1000).toFixed(1);
   const megabytes = (bytes: number) => Math.round(bytes / 1e6);
   const print = (cells: readonly (string | number)[]) =>
     console.log(cells.map((cell) => String(cell).padStart(10)).join(""));

@@ -1,4 +1,4 @@
-// Preloaded into a replica server that is measured (main.ts): writes down for how long its event loop came back to no timer,
+// Preloaded into a replica server that is measured (beside_kvrocks.ts): writes down for how long its event loop came back to no timer,
 // and how much of that were lookups in LevelDB, which wait for the disk if their row is not in memory. Wall time: a turn
 // also is long because others had the processor.
 

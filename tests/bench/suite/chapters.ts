@@ -1,6 +1,9 @@
 // The chapters of the suite: each starts what it measures, measures it and tells the numbers.
 
 import { openCluster, type Table } from "../../../src/client/mod.ts";
+import { measureTable } from "../disk/beside_kvrocks.ts";
+import { measureBesideRelease } from "../disk/beside_release.ts";
+import { DISK_PLAN, type Tell } from "../disk/plan.ts";
 import { type Aim, atLeast, atMost, judge, type Judged, type Pace, rate, time } from "./aims.ts";
 import { type Result, SuiteCluster } from "./cluster.ts";
 import {
@@ -63,7 +66,20 @@ export const CHAPTERS: Readonly<{ [name: string]: Chapter }> = {
   splits: splitsChapter,
   redis: redisChapter,
   idle: idleChapter,
+  disk: diskChapter,
 };
+
+/** Data three and ten times as large as memory. It needs root and kvrocks, and runs only if it is named. */
+async function diskChapter(extent: Extent, record: Record): Promise<void> {
+  for (const times of [3, 10]) {
+    const { scale } = extent;
+    const plan = { ...DISK_PLAN, times: times * scale, seconds: DISK_PLAN.seconds * scale };
+    const tell: Tell = (name, text, ...aims) =>
+      figure(record, extent, `${times} times memory: ${name}`, text, aims);
+    await measureTable(["lines", "writes", "works"], plan, tell);
+    if (times === 3) await measureBesideRelease(plan, tell);
+  }
+}
 
 /** Reads, writes, scans and YCSB on one cluster of 8 partitions, with what its servers need meanwhile. */
 async function loadChapter(extent: Extent, record: Record): Promise<void> {

@@ -23,7 +23,10 @@ const USAGE: Usage = {
   summary:
     "Measures everything docs/operate/benchmark.md aims for, on clusters of its own beside Redis and etcd.",
   flags: {
-    "--only": { value: "A,B", help: `only these of ${Object.keys(CHAPTERS).join(", ")}` },
+    "--only": {
+      value: "A,B",
+      help: `only these of ${Object.keys(CHAPTERS).join(", ")} (all but disk)`,
+    },
     "--minutes": { value: "M", help: "how long the steady load lasts, times --scale (10)" },
     "--rows": { value: "A,B", help: "numbers of rows that are compared with 10000 (1000000)" },
     "--scale": {
@@ -40,7 +43,8 @@ const USAGE: Usage = {
 async function main(): Promise<void> {
   const given = flagsOrExit(USAGE);
   const { flags } = given;
-  const names = namesOf(USAGE, given, "--only", Object.keys(CHAPTERS));
+  const names = namesOf(USAGE, given, "--only", Object.keys(CHAPTERS))
+    .filter((name) => name !== "disk" || flags.has("--only"));
   const rows = (flags.get("--rows") ?? "1000000").split(",").map(Number);
   if (!rows.every((count) => Number.isSafeInteger(count) && count > 0)) {
     exitUsage(USAGE, "--rows takes whole numbers above 0, separated by commas");
