@@ -22,14 +22,18 @@ export interface Sight extends BalanceView {
 }
 
 /** What can be seen now; the partitions as they are when they are asked for. */
-export function sightOf({ now }: Pick<MetaState, "now">, reign: Reign): Sight {
-  const { detector, blackList, cluster } = reign;
+export function sightOf(
+  { now, settings }: Pick<MetaState, "now" | "settings">,
+  reign: Reign,
+): Sight {
+  const { detector, complaints, blackList, cluster } = reign;
   const heard = [...detector.nodes].filter((n) => n.alive && n.incarnation !== 0);
   const nodes = heard.map((n) => ({
     ...placeOf(n.node, n.labels),
     node: n.node,
     drained: isDrained(reign, n.node),
-    unstable: detector.isUnstable(n.node, now.mono),
+    unstable: detector.isUnstable(n.node, now.mono) ||
+      complaints.isConvicted(n.node, now.mono, settings.graceMs),
     full: isFull(n) || blackList.nodes.has(n.node),
     shards: Math.max(1, n.shardPorts.length),
   }));

@@ -244,6 +244,9 @@ function upgradeSecondary(c: CureContext, table: TableState, p: PartitionState):
   const node = best(able, (name) => [
     name === p.avoid ? 1 : 0,
     successors.behind.has(name) ? 1 : 0,
+    isLeaving(c, name) ? 1 : 0,
+    // A drained server that leads serves the partition; one that is cut off commits nothing.
+    isCutOff(c, name) ? 1 : 0,
     canTake(c, name) ? 0 : 1,
     unstable(c, name),
     ...primaryCost(c, table, name),
@@ -421,8 +424,12 @@ function isUrgent(c: CureContext, config: PartitionConfig, newest: Dropped): boo
  * the others, which is worse, because as a primary it commits nothing.
  */
 function unstable(c: CureContext, node: NodeId): number {
-  if (c.complaints.isConvicted(node, c.now, c.settings.graceMs)) return 2;
+  if (isCutOff(c, node)) return 2;
   return c.detector.isUnstable(node, c.now) ? 1 : 0;
+}
+
+function isCutOff(c: CureContext, node: NodeId): boolean {
+  return c.complaints.isConvicted(node, c.now, c.settings.graceMs);
 }
 
 /**

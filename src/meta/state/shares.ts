@@ -10,7 +10,7 @@ export interface BalanceNode extends Place {
   readonly node: NodeId;
   /** It must give everything away and gets nothing. */
   readonly drained: boolean;
-  /** It was restarted too often lately: it keeps what it has and gets nothing. */
+  /** It was restarted too often lately, or cut off from the others: it keeps what it has and gets nothing. */
   readonly unstable: boolean;
   /** It has no room for new replicas, or gets none because an operator said so. */
   readonly full: boolean;

@@ -94,3 +94,16 @@ Deno.test("A primary that is cut off is not chosen again where all others were r
   assert.ok(secondaries.includes(w.stored(id).primary), w.stored(id).primary);
   assert.ok(w.stored(id).secondaries.includes(primary));
 });
+
+Deno.test("A primary that is cut off does not lead again in the place of servers that are drained", () => {
+  const { w, id, primary, secondaries, remove } = led(3, 3);
+  for (const node of secondaries) w.ok("drain", { node, drained: true });
+  remove(secondaries[0]!, secondaries);
+  for (let looks = 0; looks < 20; looks++) {
+    w.run(500);
+    assert.ok(secondaries.includes(w.stored(id).primary), w.stored(id).primary);
+  }
+  // Meta has not heard of a cut for a long time.
+  w.run(60_000);
+  assert.equal(w.stored(id).primary, primary);
+});
