@@ -75,6 +75,10 @@ export interface DupRecord {
   readonly begin: "rows" | "log";
   /** The other side gets its first copy by this one, and not from a cluster that was there before. */
   readonly isFirst?: true;
+  /** This cluster has just joined the table, and the other one, a follower then, has not named it as a copy yet. */
+  readonly isUnheard?: true;
+  /** Of a follower: the master's term, and the revision of its table, when it named this copy. An older list does not end it. */
+  readonly listed?: readonly [term: number, revision: number];
   /**
    * The other cluster speaks the protocol of Apache Pegasus. `in`: its writes are taken, and nothing is shipped there;
    * `both`: those of this cluster go there, too. Absent = it is one of ours.
@@ -172,8 +176,13 @@ function isNumber(value: unknown): value is number {
   return Number.isSafeInteger(value) && (value as number) >= 0;
 }
 
+function isPair(value: unknown): value is [number, number] {
+  return Array.isArray(value) && value.length === 2 && value.every(isNumber);
+}
+
 function readDup(value: string): DupRecord | undefined {
-  const { cluster, table, state, failMode, begin, isFirst, thrift, createdAt } = fieldsOf(value);
+  const { cluster, table, state, failMode, begin, isFirst, isUnheard, listed, thrift, createdAt } =
+    fieldsOf(value);
   if (!isClusterId(cluster) || typeof table !== "string" || table === "") return undefined;
   return {
     cluster,
@@ -182,6 +191,8 @@ function readDup(value: string): DupRecord | undefined {
     failMode: failMode === "skip" ? "skip" : "slow",
     begin: begin === "log" ? "log" : "rows",
     ...(isFirst === true ? { isFirst } : {}),
+    ...(isUnheard === true ? { isUnheard } : {}),
+    ...(isPair(listed) ? { listed } : {}),
     ...(thrift === "in" || thrift === "both" ? { thrift } : {}),
     createdAt: typeof createdAt === "number" ? createdAt : 0,
   };

@@ -5,7 +5,7 @@
 import { adviceOf, Err, StoreError } from "../../../src/base/errors.ts";
 import { indexOf, type TableId } from "../../../src/base/ids.ts";
 import { areWhole } from "../../../src/duplication/heard.ts";
-import { copiesOf } from "../../../src/meta/regions/copies.ts";
+import { copiesOf, masterOf } from "../../../src/meta/regions/copies.ts";
 import {
   asking,
   back,
@@ -151,8 +151,10 @@ export class RegionDriver {
       const names = isNamesTime && isMaster ? await this.subscriptions.of(info.tableId, 0) : [];
       const { term, masters, targets } = await this.#ask(own, cluster, name, "tell", names);
       told.term = term;
-      told.problem = "";
+      const isNamed = targets.includes(role!.self);
+      told.problem = isNamed ? "" : this.#whyLeftOut(own, cluster);
       told.heardAt = this.#now;
+      if (isNamed) await this.#heardBy(info.tableId, cluster);
       if (term > role!.term) await this.adopt(info.tableId, term, masters);
       else if (!told.isRefused) await this.#acquaint(own, cluster, targets, told);
     } catch (error) {
@@ -160,6 +162,30 @@ export class RegionDriver {
     } finally {
       told.at = this.#now;
     }
+  }
+
+  /** Another cluster ships here: it need not be told of this copy any more. */
+  async #heardBy(id: TableId, cluster: number): Promise<void> {
+    await this.tables.change(id, ({ dups }) => {
+      const found = [...dups].find(([, dup]) => dup.cluster === cluster);
+      if (found?.[1].isUnheard !== true) return undefined;
+      const { isUnheard: _, ...record } = found[1];
+      return { dups: new Map([[found[0], record]]) };
+    });
+  }
+
+  /** What it means that another cluster ships nothing here; "" = nothing, or not yet. */
+  #whyLeftOut({ info, role, dups }: SharedTable, cluster: number): string {
+    const master = masterOf(role!);
+    if (master === undefined || master === role!.self) return "";
+    const dupTo = (id: number) => [...dups.values()].find((dup) => dup.cluster === id);
+    // The master stores its part of add_dup last.
+    const isNew = this.host.clock.now().wall - dupTo(cluster)!.createdAt < LOST_MS;
+    if (isNew || (cluster !== master && dupTo(master) !== undefined)) return "";
+    return `${
+      this.tables.nameOf(master)
+    } takes the writes and ships nothing here, so "${info.name}" ` +
+      "falls behind: add_dup there, or remove_dup here";
   }
 
   /** A follower that does not know another one ships nothing to it: it may not have been reached when that was added. */
@@ -199,6 +225,9 @@ export class RegionDriver {
     const { self, clusters } = this.tables;
     const peer = clusters.find(({ id }) => id === cluster);
     if (peer === undefined) throw new StoreError(Err.OBJECT_NOT_FOUND, `No cluster ${cluster}`);
+    const isUnheard = [...own.dups.values()].some((dup) =>
+      dup.cluster === cluster && dup.isUnheard
+    );
     const request = {
       table,
       cluster: self.id,
@@ -209,6 +238,8 @@ export class RegionDriver {
       // Who only follows may not know it.
       origin: masters.includes(self.id) ? originOf(self, own) : own.origin,
       subscriptions,
+      newcomer: isUnheard ? own.info.name : "",
+      revision: own.info.revision,
     };
     return await this.peers.call(peer, self.name, DupLead, request);
   }

@@ -246,14 +246,15 @@ function refuseNextTable(
   refuse(`Table "${table}" of ${tables.self.name} is another one now, and no copy: remove_dup`);
 }
 
-/** Ships to the clusters that the master names, and to no others. */
+/** Ships to the clusters that the master names, and to no others; a master, to a new copy that tells of itself. */
 function takeCopies(
   { tables, host }: RegionDriver,
   id: TableId,
   told: CopiesTold & { readonly origin: DupOrigin | undefined },
+  isJoining = false,
 ) {
   return tables.change(id, (now) => {
-    const changes = changedCopies(now, told, tables.clusters, host.clock.now().wall);
+    const changes = changedCopies(now, told, tables.clusters, host.clock.now().wall, isJoining);
     const isMaster = now.role !== undefined && masterOf(now.role) === told.cluster;
     // An earlier version made the copy.
     const origin = isMaster && now.origin === undefined ? told.origin : undefined;
@@ -342,7 +343,7 @@ async function share(
     });
     await driver.adopt(info.tableId, term, masters);
     // At once: it may have to take the writes before it is told again, and would leave the others out.
-    await takeCopies(driver, info.tableId, request);
+    await takeCopies(driver, info.tableId, { ...request, newcomer: "", revision: 0 }, true);
   }
   return toldOf(tables.named(name));
 }

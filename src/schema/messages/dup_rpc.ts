@@ -212,6 +212,10 @@ export const DupLead = defineRpc({
     origin: optional(dupOrigin),
     /** Named subscriptions to the changes of the table, now and then: their places stay in the asking cluster. */
     subscriptions: withDefault(list(str, 10_000), []),
+    /** From a copy that is new, until it is among the `targets`: the name of its table. */
+    newcomer: withDefault(str, ""),
+    /** Of the asking cluster's table: of two lists of `copies` under one term the larger is newer. 0 = not told. */
+    revision: withDefault(u53, 0),
   },
   response: {
     term: u53,

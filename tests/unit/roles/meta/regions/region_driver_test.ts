@@ -408,6 +408,47 @@ Deno.test("A follower that was not reached when another one was added hears of i
   });
 });
 
+/** North joins; east takes the writes by force as if it had not heard of that. */
+async function forceWithoutNorth([west, east, north]: readonly [Region, Region, Region]) {
+  await begin(west, east);
+  await west.ask(Clusters, {
+    add: { name: "north", id: 3, metas: [north.meta.address], self: false },
+  });
+  for (const region of [east, north]) region.line = "cut";
+  await west.ask(AddDup, { ...ADD, cluster: "north" });
+  await until("east hears of north", async () => await targets(east) === "1,3");
+  west.line = "cut";
+  const { info } = (await east.shared("t"))!;
+  const remove = [dupEnv(2)];
+  await east.ask(ChangeDups, { table: "t", revision: info.revision, set: new Map(), remove });
+  await switchTo(east, "east", true);
+}
+
+Deno.test("A copy that the next master had not heard of follows it after a forced switch", async () => {
+  await withRegions(async (west, east, north) => {
+    await forceWithoutNorth([west, east, north]);
+    assert.equal(await targets(east), "1");
+    north.line = "open";
+    await until("east ships to north", async () => await targets(east) === "1,3");
+  });
+});
+
+Deno.test("A copy to which its master ships nothing says so", async () => {
+  await withRegions(async (west, east) => {
+    await begin(west, east);
+    // East does not hear of it.
+    west.line = "cut";
+    await west.ask(ControlDup, { table: "t", dup: 1, action: "remove" });
+    const { info, dups } = (await east.shared("t"))!;
+    const set = new Map([[dupEnv(1), JSON.stringify({ ...dups.get(1), createdAt: 1 })]]);
+    await east.ask(ChangeDups, { table: "t", revision: info.revision, set, remove: [] });
+    await until("query_dup tells it", async () => {
+      const { dups: [status] } = await east.ask(QueryDup, { table: "t" });
+      return status!.problem.includes("west takes the writes and ships nothing here");
+    });
+  });
+});
+
 Deno.test("After a forced switch the other cluster hears of it with its first contact", async () => {
   await withRegions(async (west, east) => {
     await begin(west, east);
