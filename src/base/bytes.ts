@@ -16,6 +16,22 @@ export function fromUtf8(bytes: Uint8Array): string {
   return decoder.decode(bytes);
 }
 
+/** Arguments of one call. */
+const LATIN_PIECE = 4096;
+
+/** Bytes as a text with a character for each: a key of a Map, a string of Lua. */
+export function latin(bytes: Uint8Array): string {
+  // 16 times faster than with "...": these are an array to it.
+  if (bytes.length <= LATIN_PIECE) {
+    return String.fromCharCode.apply(null, bytes as unknown as number[]);
+  }
+  let text = "";
+  for (let i = 0; i < bytes.length; i += LATIN_PIECE) {
+    text += latin(bytes.subarray(i, i + LATIN_PIECE));
+  }
+  return text;
+}
+
 /** Negative, zero or positive as `a` sorts before, with or after `b`. */
 export function compareBytes(a: Uint8Array, b: Uint8Array): number {
   const length = Math.min(a.length, b.length);

@@ -3,6 +3,7 @@
 // at most one message is on its way, and one read. A driver performs them: roles/replica/duplication/shipper.ts, and the
 // simulator. docs/internals/duplication.md, "A stream" and "Comparing".
 
+import { latin } from "../base/bytes.ts";
 import { adviceOf, Err, errorName } from "../base/errors.ts";
 import { isUserKey, partitionIndexOfKey } from "../schema/key_format.ts";
 import { ingestIn } from "../schema/ingest_body.ts";
@@ -178,8 +179,6 @@ class Batch {
     this.upTo = after;
   }
 }
-
-const latin1 = new TextDecoder("latin1");
 
 /** See the file comment. */
 export class DupStream {
@@ -511,7 +510,7 @@ export class DupStream {
     const { self, index, count } = this.#options;
     if (!isUserKey(key) || clusterIdOf(value) !== self) return;
     if (partitionIndexOfKey(key, count) !== index) return;
-    const name = latin1.decode(key);
+    const name = latin(key);
     const known = batch.rows.get(name);
     if (known !== undefined) {
       // Of several versions the last one counts.

@@ -2,7 +2,7 @@
 // there. Pure: the receiver (roles/replica/duplication/dup_receiver.ts) reads the rows and writes what follows.
 // docs/internals/duplication.md, "Comparing".
 
-import { equalBytes } from "../base/bytes.ts";
+import { equalBytes, latin } from "../base/bytes.ts";
 import type { DupRole } from "../schema/dup_records.ts";
 import { LOOK, type OtherRow, OTHERS_MAX, type SeenUntil } from "../schema/messages/dup_rpc.ts";
 import {
@@ -159,7 +159,7 @@ export class RangeJudge {
     this.#question = question;
     this.#standing = standing;
     const { step, rows, versions, count } = question;
-    if (step === "rows") { for (const { key } of rows) this.#names.add(latin1.decode(key)); }
+    if (step === "rows") { for (const { key } of rows) this.#names.add(latin(key)); }
     if (step !== "versions") return;
     halves(versions).forEach(([key, value], at) => {
       this.#numbers.set(`${key} ${value}`, at);
@@ -180,7 +180,7 @@ export class RangeJudge {
     }
     if (step === "rows") {
       if (!isComplete) return [];
-      return this.#deleted(living.filter(({ key }) => !this.#names.has(latin1.decode(key))));
+      return this.#deleted(living.filter(({ key }) => !this.#names.has(latin(key))));
     }
     const numbers = halves(rowNumbers(own, walk));
     numbers.forEach(([key]) => this.#keys.get(key)?.forEach((at) => this.#wanted.add(at)));
@@ -254,5 +254,3 @@ function halves(numbers: Uint8Array): [key: number, value: number][] {
     (_, i) => [view.getUint32(8 * i), view.getUint32(8 * i + 4)],
   );
 }
-
-const latin1 = new TextDecoder("latin1");

@@ -18,6 +18,8 @@ export type Evaluate = (scene: Scene, call: CommandCall) => Reply;
 export interface Row {
   readonly sortKey: Uint8Array;
   readonly value: Uint8Array;
+  /** Whether its value is this one, if that is known sooner than {@link value}. */
+  hasValue?(value: Uint8Array): boolean;
 }
 
 /** A row read by its key. */

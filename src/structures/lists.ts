@@ -7,6 +7,7 @@ import {
   type Command,
   command,
   Refusal,
+  type Row,
   type Scene,
   SYNTAX_ERROR,
   TWO_KEYS,
@@ -47,18 +48,22 @@ class List {
 
   /** Elements `from` up to `to`, exclusive. */
   read(from: number, to: number): Uint8Array[] {
+    return this.#rows(from, to).map(({ value }) => value);
+  }
+
+  #rows(from: number, to: number): readonly Omit<Row, "sortKey">[] {
     const { generation, first } = this.head;
     const [start, end] = [first + BigInt(from), first + BigInt(to)];
     if (to - from > SINGLES_MAX) {
       checkRows(to - from);
       const range = { from: positionBytes(start), to: positionBytes(end) };
-      return this.key.members(generation, "element", range).map(({ value }) => value);
+      return this.key.members(generation, "element", range);
     }
-    const elements: Uint8Array[] = [];
+    const rows = [];
     for (let at = start; at < end; at++) {
-      elements.push(this.key.getMember(generation, "element", positionBytes(at))!);
+      rows.push({ value: this.key.getMember(generation, "element", positionBytes(at))! });
     }
-    return elements;
+    return rows;
   }
 
   /**
@@ -68,14 +73,15 @@ class List {
    */
   placesOf(element: Uint8Array, end: End, count: number, looked = this.length): number[] {
     const places: number[] = [];
-    for (let [at, page] = [0, FIRST_PAGE]; at < looked && places.length < count; page *= 8) {
+    for (let [at, page] = [0, FIRST_PAGE]; at < looked && places.length < count; page *= 4) {
       const size = Math.min(page, looked - at);
       checkRows(count === Infinity ? looked : at + size);
       const from = end === "LEFT" ? at : this.length - at - size;
-      const elements = this.read(from, from + size);
+      const rows = this.#rows(from, from + size);
       for (let i = 0; i < size && places.length < count; i++) {
         const place = end === "LEFT" ? i : size - 1 - i;
-        if (equalBytes(elements[place]!, element)) places.push(from + place);
+        const row = rows[place]!;
+        if (row.hasValue?.(element) ?? equalBytes(row.value, element)) places.push(from + place);
       }
       at += size;
     }

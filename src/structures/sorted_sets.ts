@@ -1,6 +1,6 @@
 // Commands on sorted sets. Each member has two rows, one by its name and one by its score, which change together.
 
-import { concatBytes, EMPTY, utf8 } from "../base/bytes.ts";
+import { concatBytes, EMPTY, latin, utf8 } from "../base/bytes.ts";
 import {
   type Command,
   command,
@@ -41,7 +41,6 @@ type Args = readonly Uint8Array[];
 const REWRITTEN_MIN = 1000;
 const REWRITTEN_BYTES_MAX = 1024 * 1024;
 
-const latin1 = new TextDecoder("latin1");
 const double = (value: number): Reply => ({ kind: "double", value });
 
 export function scoreOfMember(
@@ -226,7 +225,7 @@ function remove(scene: Scene, [name, ...members]: Args): Reply {
   const found = new Map<string, Scored>();
   for (const member of members) {
     const score = scoreOfMember(key, head, member);
-    if (score !== undefined) found.set(latin1.decode(member), { member, score });
+    if (score !== undefined) found.set(latin(member), { member, score });
   }
   removeScored(key, head, [...found.values()]);
   return integer(found.size);

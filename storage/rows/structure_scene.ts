@@ -3,7 +3,7 @@
 // there is asked for, and the command is evaluated again when it is. Invariant: a command is evaluated in one turn.
 
 import { ByteSlab } from "../../src/base/byte_slab.ts";
-import { compareBytes, concatBytes, EMPTY, equalBytes } from "../../src/base/bytes.ts";
+import { compareBytes, concatBytes, EMPTY, equalBytes, latin } from "../../src/base/bytes.ts";
 import { Prng } from "../../src/base/prng.ts";
 import { RowsMissing } from "../../src/replication/io.ts";
 import type { WantedRows } from "../../src/replication/writes/write_op.ts";
@@ -238,9 +238,9 @@ export class StructureScene implements Scene {
   view(hashKey: Uint8Array): KeyView {
     const keys = this.#keys;
     if (isHeadOf(keys[0]!, hashKey)) return this.#first ??= this.#viewOf(hashKey);
-    const head = nameOf(encodeKey(hashKey, EMPTY, slab));
+    const head = latin(encodeKey(hashKey, EMPTY, slab));
     const { names, place } = this.#others ??= {
-      names: new Set(keys.map(nameOf)),
+      names: new Set(keys.map(latin)),
       place: placingPart(decodeKey(keys[0]!)!.hashKey),
     };
     // Scripts make names of keys by themselves.
@@ -412,6 +412,12 @@ class FoundRow implements Row {
     const isEmpty = this.#stored.length === VALUE_HEADER_BYTES;
     return this.#value ??= isEmpty ? EMPTY : userDataOf(this.#stored);
   }
+
+  hasValue(value: Uint8Array): boolean {
+    const stored = this.#stored;
+    if (stored.length !== VALUE_HEADER_BYTES + value.length) return false;
+    return value.every((byte, i) => byte === stored[VALUE_HEADER_BYTES + i]);
+  }
 }
 
 /** Whether a raw key is that of the head of a hash key. */
@@ -524,11 +530,4 @@ export function encodeAnswers(replies: readonly Reply[]): {
 } {
   const result = encodeReply({ kind: "array", items: replies });
   return { result, remembered: result.length > REMEMBERED_BYTES_MAX ? FORGOTTEN : result };
-}
-
-const latin1 = new TextDecoder("latin1");
-
-/** A text that differs for different keys (translate.ts). */
-function nameOf(key: Uint8Array): string {
-  return latin1.decode(key);
 }

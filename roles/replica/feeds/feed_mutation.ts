@@ -2,6 +2,7 @@
 // Invariants: rows of a replica's own are never among them; of several operations on a row only the last one is, so that
 // a row has one version in a mutation.
 
+import { latin } from "../../../src/base/bytes.ts";
 import { hashKeyOf } from "../../../src/schema/key_format.ts";
 import { ingestIn } from "../../../src/schema/ingest_body.ts";
 import type { FeedFilter } from "../../../src/schema/messages/changes_rpc.ts";
@@ -48,17 +49,10 @@ export function feedMutation({ decree, timestampUs, body }: Mutation): FeedMutat
 function lastOfEach(changes: readonly FeedChange[]): readonly FeedChange[] {
   if (changes.length < 2) return changes;
   const last = new Map<string, FeedChange>();
-  for (const change of changes) last.set(nameOf(change.key), change);
+  for (const change of changes) last.set(latin(change.key), change);
   return last.size === changes.length
     ? changes
-    : changes.filter((change) => last.get(nameOf(change.key)) === change);
-}
-
-const latin1 = new TextDecoder("latin1");
-
-/** A text that differs for different bytes: what it calls "latin1" gives each byte a character of its own. */
-export function nameOf(bytes: Uint8Array): string {
-  return latin1.decode(bytes);
+    : changes.filter((change) => last.get(latin(change.key)) === change);
 }
 
 /** Whether a hash key passes. */

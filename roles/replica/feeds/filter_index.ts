@@ -1,8 +1,8 @@
 // Who wants to hear of a hash key: groups of followers by their filter, found with one look-up for each length that a
 // prefix has, whatever the number of followers.
 
+import { latin } from "../../../src/base/bytes.ts";
 import type { FeedFilter } from "../../../src/schema/messages/changes_rpc.ts";
-import { nameOf } from "./feed_mutation.ts";
 
 /** See the file comment. `Group` is whatever stands for those with one filter. */
 export class FilterIndex<Group> {
@@ -20,7 +20,7 @@ export class FilterIndex<Group> {
   groupOf(filter: FeedFilter): Group {
     if (filter.kind === "all") return this.#all ??= this.#make(filter);
     const groups = this.#groupsOf(filter);
-    const name = nameOf(filter.key);
+    const name = latin(filter.key);
     let group = groups.get(name);
     if (group === undefined) groups.set(name, group = this.#make(filter));
     return group;
@@ -33,18 +33,18 @@ export class FilterIndex<Group> {
       return;
     }
     const groups = this.#groupsOf(filter);
-    groups.delete(nameOf(filter.key));
+    groups.delete(latin(filter.key));
     if (filter.kind === "prefix" && groups.size === 0) this.#prefixes.delete(filter.key.length);
   }
 
   /** Calls `see` with every group whose filter a hash key passes. */
   match(hashKey: Uint8Array, see: (group: Group) => void): void {
     if (this.#all !== undefined) see(this.#all);
-    const exact = this.#hashKeys.size === 0 ? undefined : this.#hashKeys.get(nameOf(hashKey));
+    const exact = this.#hashKeys.size === 0 ? undefined : this.#hashKeys.get(latin(hashKey));
     if (exact !== undefined) see(exact);
     for (const [length, groups] of this.#prefixes) {
       if (length > hashKey.length) continue;
-      const group = groups.get(nameOf(hashKey.subarray(0, length)));
+      const group = groups.get(latin(hashKey.subarray(0, length)));
       if (group !== undefined) see(group);
     }
   }

@@ -2,7 +2,7 @@
 // its clients listens, for each user with their own rights. Invariant: a client that was told that it listens gets every later message,
 // in the order of all others, or loses his connection. docs/use/redis.md, "Messages".
 
-import { fromUtf8, utf8 } from "../../base/bytes.ts";
+import { fromUtf8, latin, utf8 } from "../../base/bytes.ts";
 import { Err, StoreError } from "../../base/errors.ts";
 import type { CommandCall } from "../../structures/command.ts";
 import type { Reply } from "../../structures/reply.ts";
@@ -31,14 +31,8 @@ const AT_ONCE_MS = 5;
 /** Bytes that are handed on in one turn: sockets need the next one to take them. */
 const TURN_BYTES = 256 * 1024;
 
-const latin = new TextDecoder("latin1");
 const wait = (ms: number) => new Promise<void>((over) => setTimeout(over, ms));
 const text = (value: string): Reply => ({ kind: "bytes", value: utf8(value) });
-
-/** A text that differs for different names. */
-export function textOf(channel: Uint8Array): string {
-  return latin.decode(channel);
-}
 
 /** What writes a message. @param stream A hidden key */
 function publishing(stream: Uint8Array, channel: Uint8Array, message: Uint8Array): CommandCall {
@@ -311,7 +305,7 @@ export class Messages {
       const at = this.#position = nameArg(name.value);
       const [channel, message] = fields.items;
       if (channel?.kind !== "bytes" || message?.kind !== "bytes") continue;
-      const known = textOf(channel.value);
+      const known = latin(channel.value);
       for (const { subscriptions, tell } of this.#clients) {
         const isNew = (one: Subscription | undefined) => one !== undefined && at > one.after;
         const isSharded = this.#kind === "shardChannels";

@@ -4,13 +4,12 @@
 // key is registered before it is read, its message comes behind the answer, and while changes may be missing no copy lasts.
 // docs/use/redis.md, "Copies in clients".
 
-import { utf8 } from "../../base/bytes.ts";
+import { latin, utf8 } from "../../base/bytes.ts";
 import { Err, StoreError } from "../../base/errors.ts";
 import { array, bytes, NIL, type Reply } from "../../structures/reply.ts";
 import type { Client } from "./client.ts";
 import { isFinal } from "./errors.ts";
 import type { Keyspace } from "./host.ts";
-import { textOf } from "./messages.ts";
 
 /** Keys that are followed for all clients of a user; for one more the oldest is told as if it had changed. */
 const KEYS_MAX = 1_000_000;
@@ -103,8 +102,8 @@ export class Follower {
   /** Copies of keys that the client wrote itself, if that has failed: it may have been done, or not. */
   failed(keys: readonly Uint8Array[]): void {
     for (const key of keys) {
-      this.reads(textOf(key));
-      this.changed(textOf(key), key);
+      this.reads(latin(key));
+      this.changed(latin(key), key);
     }
   }
 
@@ -222,7 +221,7 @@ class Tracker {
     }
     for (const view of keys) {
       if (!follower.wants(view)) continue;
-      const name = textOf(view);
+      const name = latin(view);
       follower.reads(name);
       let followed = this.#keys.get(name);
       if (followed === undefined) {
@@ -242,7 +241,7 @@ class Tracker {
 
   /** @param reply What PEXPIRETIME says of a key. */
   ends(key: Uint8Array, reply: Reply): void {
-    const name = textOf(key);
+    const name = latin(key);
     const followed = this.#keys.get(name);
     if (followed === undefined) return;
     // Its end is not known.
@@ -258,12 +257,12 @@ class Tracker {
 
   /** A client that does not want to hear of it changes keys itself. @returns Those of which it has copies */
   writes(follower: Follower, keys: readonly Uint8Array[]): readonly Uint8Array[] {
-    return keys.filter((key) => this.#keys.get(textOf(key))?.followers.delete(follower) === true)
+    return keys.filter((key) => this.#keys.get(latin(key))?.followers.delete(follower) === true)
       .map((view) => new Uint8Array(view));
   }
 
   #changed(key: Uint8Array): void {
-    const name = textOf(key);
+    const name = latin(key);
     const followers = this.#keys.get(name)?.followers;
     this.#keys.delete(name);
     for (const follower of followers ?? []) follower.changed(name, key);

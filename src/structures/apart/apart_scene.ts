@@ -2,7 +2,7 @@
 // what the commands change. Invariants: rows that were not read are asked for, and what came of the commands without them
 // counts for nothing; a change of a key that was read names the version that was read. docs/internals/transactions.md, "Redis".
 
-import { compareBytes } from "../../base/bytes.ts";
+import { compareBytes, latin } from "../../base/bytes.ts";
 import { Prng } from "../../base/prng.ts";
 import { TRANSACTION_KEYS_MAX } from "../../schema/messages/transaction_records.ts";
 import { WRITE_BYTES_MAX } from "../../schema/messages/write_size.ts";
@@ -52,17 +52,10 @@ class RowsLacking extends Error {
   override readonly name = "RowsLacking";
 }
 
-const latin1 = new TextDecoder("latin1");
-
-/** A text that differs for different keys. */
-function nameOf(key: Uint8Array): string {
-  return latin1.decode(key);
-}
-
 type WantedRange = WantedRows["ranges"][number];
 
 function rangeName({ from, to, isReverse, count }: WantedRange): string {
-  return `${isReverse} ${count} ${from.length} ${nameOf(from)}${nameOf(to)}`;
+  return `${isReverse} ${count} ${from.length} ${latin(from)}${latin(to)}`;
 }
 
 /** A row as commands have changed it. */
@@ -90,7 +83,7 @@ export class ApartKey {
   /** Rows whose versions a read has to tell beside that of the head: those known, and those that are read now. */
   versioned({ single }: WantedRows): readonly Uint8Array[] {
     const fresh = single.filter((sortKey) => {
-      return isGroupRow(sortKey) && !this.others.has(nameOf(sortKey));
+      return isGroupRow(sortKey) && !this.others.has(latin(sortKey));
     });
     return [...[...this.others.values()].map(({ sortKey }) => sortKey), ...fresh];
   }
@@ -104,9 +97,9 @@ export class ApartKey {
     let isSame = this.version === undefined || this.version === version;
     this.version = version;
     for (const [i, sortKey] of sortKeys.entries()) {
-      const before = this.others.get(nameOf(sortKey));
+      const before = this.others.get(latin(sortKey));
       if (before !== undefined && before.version !== others[i]) isSame = false;
-      this.others.set(nameOf(sortKey), { sortKey, version: others[i]! });
+      this.others.set(latin(sortKey), { sortKey, version: others[i]! });
     }
     return isSame;
   }
@@ -116,7 +109,7 @@ export class ApartKey {
     let bytes = 0;
     for (const [i, sortKey] of single.entries()) {
       const row = found.single[i];
-      this.#single.set(nameOf(sortKey), row);
+      this.#single.set(latin(sortKey), row);
       bytes += ROW_COST + (row?.value.length ?? 0);
     }
     for (const [i, range] of ranges.entries()) {
@@ -151,7 +144,7 @@ export class ApartRows {
 
   /** @throws {BeyondTransaction} */
   key(hashKey: Uint8Array): ApartKey {
-    const name = nameOf(hashKey);
+    const name = latin(hashKey);
     let key = this.#keys.get(name);
     if (key === undefined) {
       checkKeys(this.#keys.size + 1);
@@ -325,7 +318,7 @@ class ApartView implements KeyView {
   }
 
   get(sortKey: Uint8Array): StoredRow | undefined {
-    const name = nameOf(sortKey);
+    const name = latin(sortKey);
     const changed = this.changes.get(name);
     if (changed !== undefined) return changed.row;
     if (this.#scene.isNew(sortKey)) return undefined;
@@ -368,7 +361,7 @@ class ApartView implements KeyView {
   }
 
   #change(sortKey: Uint8Array, row: StoredRow | undefined): void {
-    const name = nameOf(sortKey);
+    const name = latin(sortKey);
     const before = this.changes.get(name);
     const sizeOf = (one: StoredRow | undefined) => sortKey.length + (one?.value.length ?? 0);
     const bytes = sizeOf(row) - (before === undefined ? 0 : sizeOf(before.row));
@@ -386,8 +379,8 @@ function joined(
   changed: readonly ChangedRow[],
   isReverse: boolean,
 ): readonly Row[] {
-  const names = new Set(changed.map(({ sortKey }) => nameOf(sortKey)));
-  const all = rows.filter(({ sortKey }) => !names.has(nameOf(sortKey)));
+  const names = new Set(changed.map(({ sortKey }) => latin(sortKey)));
+  const all = rows.filter(({ sortKey }) => !names.has(latin(sortKey)));
   for (const { sortKey, row } of changed) {
     if (row !== undefined) all.push({ sortKey, value: row.value });
   }

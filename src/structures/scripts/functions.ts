@@ -2,7 +2,7 @@
 // beginning each time, which registers the functions, and then the one that is meant. So a call finds nothing that an
 // earlier one left behind, and every server does the same. docs/use/redis.md, "Functions".
 
-import { EMPTY } from "../../base/bytes.ts";
+import { EMPTY, latin } from "../../base/bytes.ts";
 import { RecentMap } from "../../base/recent_map.ts";
 import { type Command, command, Refusal, type Scene } from "../command.ts";
 import { type Arguments, library } from "../lua/arguments.ts";
@@ -25,7 +25,7 @@ import {
   type Scriptable,
   ScriptRun,
 } from "./scripts.ts";
-import { latin, oneLine } from "./script_values.ts";
+import { oneLine } from "./script_values.ts";
 
 type Args = readonly Uint8Array[];
 

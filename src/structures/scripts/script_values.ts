@@ -2,7 +2,7 @@
 // bytes, a character for each.
 
 import { ByteSlab } from "../../base/byte_slab.ts";
-import { utf8 } from "../../base/bytes.ts";
+import { latin, utf8 } from "../../base/bytes.ts";
 import { Refusal } from "../command.ts";
 import { LuaTable, type LuaValue, type Run, wholeOf } from "../lua/values.ts";
 import { array, bytes, doubleText, integer, NIL, type Reply } from "../reply.ts";
@@ -11,17 +11,6 @@ import { array, bytes, doubleText, integer, NIL, type Reply } from "../reply.ts"
 export const TEXT_PER_STEP = 32;
 /** Arrays within arrays of an answer. */
 const NESTED_MAX = 8;
-
-/** Bytes as a text with a character for each. */
-export function latin(value: Uint8Array): string {
-  let text = "";
-  for (let i = 0; i < value.length; i += 4096) {
-    // 16 times faster than with "...": these are an array to it.
-    const chars = value.subarray(i, i + 4096) as unknown as number[];
-    text += String.fromCharCode.apply(null, chars);
-  }
-  return text;
-}
 
 export function bytesOf(text: string): Uint8Array {
   return writeText(text, new Uint8Array(text.length));

@@ -2,7 +2,7 @@
 // done at one moment, and replicas get the rows that it wrote. Invariant: a script that fails has changed nothing, unless it
 // says so itself with `redis.error_reply`, as programs written for Redis expect. docs/use/redis.md, "Scripts".
 
-import { concatBytes, equalBytes, utf8 } from "../../base/bytes.ts";
+import { concatBytes, equalBytes, latin, utf8 } from "../../base/bytes.ts";
 import { RecentMap } from "../../base/recent_map.ts";
 import { sha1 } from "../../base/sha1.ts";
 import {
@@ -32,15 +32,7 @@ import { cursorReply, placeArgs, type PlaceNumbers } from "../members.ts";
 import { countArg, intArg } from "../numbers.ts";
 import { array, bytes, integer, type Reply } from "../reply.ts";
 import { readingOf } from "../streams/reads.ts";
-import {
-  bytesOf,
-  commandArg,
-  latin,
-  oneLine,
-  replyOf,
-  TEXT_PER_STEP,
-  valueOf,
-} from "./script_values.ts";
+import { bytesOf, commandArg, oneLine, replyOf, TEXT_PER_STEP, valueOf } from "./script_values.ts";
 
 type Args = readonly Uint8Array[];
 

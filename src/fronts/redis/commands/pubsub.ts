@@ -1,12 +1,12 @@
 // PUBLISH, SUBSCRIBE and their like. Channels are the same in all databases, as in Redis: they belong to the first table.
 
-import { utf8 } from "../../../base/bytes.ts";
+import { latin, utf8 } from "../../../base/bytes.ts";
 import { ALL_KEYS, FIRST_KEY } from "../../../structures/command.ts";
 import { globOf } from "../../../structures/glob.ts";
 import type { Reply } from "../../../structures/reply.ts";
 import type { Client, Subscription, SubscriptionKind } from "../client.ts";
 import { failureReply, refusal } from "../errors.ts";
-import { messagesIn, textOf } from "../messages.ts";
+import { messagesIn } from "../messages.ts";
 import type { FrontReply } from "../reply_writer.ts";
 import { bySubcommand, type OwnCommand, type Subcommand, textReply } from "./own_command.ts";
 
@@ -51,7 +51,7 @@ const subscribe = (kind: SubscriptionKind): OwnCommand["run"] => async (client, 
   for (const [i, view] of names.entries()) {
     const name = new Uint8Array(view);
     const matches = filters[i]!;
-    subscriptions.add(kind, textOf(name), { name, after, matches });
+    subscriptions.add(kind, latin(name), { name, after, matches });
     confirm(client, kind, WORDS[kind], name);
   }
   messages.add(client, after);
@@ -65,7 +65,7 @@ const unsubscribe = (kind: SubscriptionKind): OwnCommand["run"] => async (client
   const own = [...client.subscriptions[kind].values()].map(({ name }) => name);
   const gone = names.length === 0 ? own : names;
   for (const name of gone) {
-    client.subscriptions.remove(kind, textOf(name));
+    client.subscriptions.remove(kind, latin(name));
     confirm(client, kind, word, name);
   }
   if (gone.length === 0) confirm(client, kind, word, undefined);
@@ -91,7 +91,7 @@ type Channels = "channels" | "shardChannels";
 /** What PUBLISH answers for what was written. */
 function toldOf(client: Client, kind: Channels, channel: Uint8Array, reply: Reply): Reply {
   if (reply.kind === "error") return reply;
-  const text = textOf(channel);
+  const text = latin(channel);
   let value = 0;
   for (const { subscriptions } of messagesOf(client, kind).listeners) {
     if (subscriptions[kind].has(text)) value++;
@@ -132,7 +132,7 @@ const numbers = (kind: Channels): Subcommand => ({
     const found = heard(client, kind);
     const items = channels.flatMap((value): Reply[] => [
       { kind: "bytes", value },
-      { kind: "integer", value: found.get(textOf(value))?.count ?? 0 },
+      { kind: "integer", value: found.get(latin(value))?.count ?? 0 },
     ]);
     return { kind: "array", items };
   },
