@@ -369,18 +369,23 @@ export class ClusterKeyspace implements Keyspace, Slots {
     keys: readonly Uint8Array[],
     ms: number,
     seen?: readonly (Uint8Array | undefined)[],
-  ): Promise<void> {
+    reads: readonly CommandCall[] = [],
+  ): Promise<readonly Reply[] | void> {
     let timer: ReturnType<typeof setTimeout> | undefined;
     const over = new Promise<void>((resolve) => timer = setTimeout(resolve, ms));
     // An attempt has a third of the whole time, and servers answer a little before its end.
     const timeoutMs = Math.ceil(3 * (ms + WAIT_SLACK_MS));
     const there = Promise.all(keys.map((key) => this.#hashKeyOf(key)))
-      .then((hashKeys) => {
-        return this.rows.awaitStructure(hashKeys, { timeoutMs }, seen, seen === undefined);
-      });
+      .then((hashKeys) =>
+        reads.length === 0
+          ? this.rows.awaitStructure(hashKeys, { timeoutMs }, seen, seen === undefined)
+          : this.rows.readStructureOnChange(hashKeys, seen ?? [], reads, { timeoutMs })
+      );
     // False: the server waited as long as it could. What fails shows when the command is tried again.
-    await Promise.race([over, there.then((isThere) => isThere ? undefined : over, () => over)]);
+    const found = await Promise.race([over, there.catch(() => false)]);
+    if (found === false) await over;
     clearTimeout(timer);
+    return typeof found === "object" ? found : undefined;
   }
 
   async *changes(): AsyncGenerator<Uint8Array | "live" | "late"> {

@@ -132,19 +132,44 @@ export abstract class StructureTable {
     seen: readonly (Uint8Array | undefined)[] = [],
     isSoon = false,
   ): Promise<boolean> {
+    return this.#wait(structures.PRESENCE, hashKeys, options, { seen, isSoon, calls: [] });
+  }
+
+  /**
+   * Waits as {@link awaitStructure} does, and reads before the next write is applied.
+   *
+   * @param commands They only read, and only these keys.
+   * @returns Their replies; false: the time was over before; true: the server is of an earlier version, and has not read.
+   */
+  readStructureOnChange(
+    hashKeys: readonly Uint8Array[],
+    seen: readonly (Uint8Array | undefined)[],
+    commands: readonly structures.CommandCall[],
+    options?: CallOptions,
+  ): Promise<readonly structures.Reply[] | boolean> {
+    const spec = structures.changeSpec(commands.length);
+    return this.#wait(spec, hashKeys, options, { seen, isSoon: false, calls: commands });
+  }
+
+  #wait<T>(
+    spec: structures.WaitSpec<T>,
+    hashKeys: readonly Uint8Array[],
+    options: CallOptions | undefined,
+    { seen, isSoon, calls }: {
+      readonly seen: readonly (Uint8Array | undefined)[];
+      readonly isSoon: boolean;
+      readonly calls: readonly structures.CommandCall[];
+    },
+  ): Promise<T> {
     return requests.rejecting(() => {
       checkOptions("awaitStructure", options, { timeoutMs: true });
       requests.needSome(hashKeys, "hash keys");
       const keys = hashKeys.map((key) => structures.headKey(key));
+      const commands = calls.map(({ name, args }) => ({ name, args: [...args] }));
+      const versions = seen.map(structures.versionFrom);
       return this.read(
-        structures.PRESENCE,
-        (head) => ({
-          partition: 0,
-          ...head,
-          keys,
-          versions: seen.map(structures.versionFrom),
-          isSoon,
-        }),
+        spec,
+        (head) => ({ partition: 0, ...head, keys, versions, isSoon, commands }),
         requests.groupTarget(hashKeys[0]!),
         options,
       );

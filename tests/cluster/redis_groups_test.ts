@@ -143,6 +143,25 @@ Deno.test("clients wait for streams in several partitions, across a killed serve
   });
 });
 
+Deno.test("a client that waits for a stream gets entries that are trimmed by the next command", async () => {
+  await withCluster({ replicas: 1 }, async (cluster) => {
+    await cluster.probe.createTable("t", 1, 1, new Map([["redis.types", "all"]]));
+    await cluster.waitForTable("t", 1);
+    await using front = await new Front(cluster, ["--redis-tables=t"]).start();
+    using reader = await RawClient.connect(front.address);
+    using writer = await RawClient.connect(front.address);
+    // A front reads twice before it asks the server to wait, and nothing tells when that is over.
+    for (let i = 1, inRow = 0; inRow < 10; i++) {
+      assert.ok(i < 100, "Ten entries in a row were read");
+      const reply = reader.say(`XREAD BLOCK 1000 STREAMS s ${i - 1}-0`);
+      await new Promise((resolve) => setTimeout(resolve, 50));
+      await writer.say(`XADD s ${i}-0 n ${i}`);
+      await writer.say("XTRIM s MAXLEN 0");
+      inRow = entriesIn(await reply).includes(i) ? inRow + 1 : 0;
+    }
+  });
+});
+
 Deno.test("a restored stream has its groups, with what they had given and not yet done", async () => {
   const store = makeStore();
   await withCluster({ settings: store.settings }, async (cluster) => {

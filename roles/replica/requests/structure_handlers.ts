@@ -4,13 +4,14 @@
 // command begins again, checked in full. Semantics:
 // docs/internals/redis_format.md.
 
+import { latin } from "../../../src/base/bytes.ts";
 import type { Clock, Now } from "../../../src/base/clock.ts";
 import { Err } from "../../../src/base/errors.ts";
 import type { PartitionId } from "../../../src/base/ids.ts";
 import type { Logger } from "../../../src/observe/logger.ts";
 import { RowsMissing } from "../../../src/replication/io.ts";
 import type { StructureOp, WantedRows } from "../../../src/replication/writes/write_op.ts";
-import type { IncomingCall, RpcServer } from "../../../src/rpc/contract.ts";
+import type { Handler, IncomingCall, RpcServer } from "../../../src/rpc/contract.ts";
 import { isUserKey } from "../../../src/schema/key_format.ts";
 import type { RequestOf, ResponseOf } from "../../../src/schema/messages/rpc.ts";
 import {
@@ -68,8 +69,9 @@ type ReadRequest = RequestOf<typeof StructureRead>;
 type WriteRequest = RequestOf<typeof Structure>;
 
 type WaitRequest = RequestOf<typeof StructureWait>;
+type WaitCall = IncomingCall<ResponseOf<typeof StructureWait>>;
 
-const READ_NEEDS: ReadNeeds<Omit<WaitRequest, "versions" | "isSoon">> = {
+const READ_NEEDS: ReadNeeds<Omit<ReadRequest, "commands">> = {
   rpc: StructureRead,
   owns: (guard, { keys }) => keys.every((key) => guard.ownsKey(key)),
 };
@@ -103,16 +105,17 @@ export function registerStructures(server: RpcServer, host: StructureHost): void
     });
   };
   const desk = new StructureDesk(host);
-  server.handle(StructureRead, (request, call) =>
+  const read: Handler<ReadRequest, ResponseOf<typeof StructureRead>> = (request, call) =>
     withCommands(refusable(call), (commands) => {
       const problem = keysProblem(request) ?? readProblem(request, commands);
       if (problem !== undefined) return call.fail(Err.INVALID_ARGUMENT, problem);
       desk.read(request, call, new RowsNeeded(commands.evaluate), false);
-    }));
+    });
+  server.handle(StructureRead, read);
   server.handle(StructureWait, (request, call) => {
     const problem = keysProblem(request);
     if (problem !== undefined) return call.fail(Err.INVALID_ARGUMENT, problem);
-    desk.wait(request, call, false);
+    desk.wait(request, request.commands.length === 0 ? call : reading(request, call, read), false);
   });
   const texts = new KeptTexts();
   server.handle(Structure, (sent, call) => {
@@ -128,6 +131,23 @@ export function registerStructures(server: RpcServer, host: StructureHost): void
     if (tooLong !== undefined) return call.fail(Err.INVALID_DATA, tooLong);
     withCommands(refusable(call), ({ evaluate }) => desk.write(request, call, evaluate));
   });
+}
+
+/** A call that waits, and is answered with what its commands read when a key is there. */
+function reading(
+  request: WaitRequest,
+  call: WaitCall,
+  read: Handler<ReadRequest, ResponseOf<typeof StructureRead>>,
+): WaitCall {
+  const { deadline, peer, who } = call;
+  const caller = { deadline, peer, ...who && { who }, fail: call.fail.bind(call) };
+  const readNow = () =>
+    read(request, { ...caller, reply: ({ replies }) => call.reply({ isThere: true, replies }) });
+  // A key comes while a mutation is being applied; no other input is taken before the read.
+  return {
+    ...caller,
+    reply: (answer) => answer.isThere ? queueMicrotask(readNow) : call.reply(answer),
+  };
 }
 
 function keysProblem({ keys }: Pick<ReadRequest, "keys">): string | undefined {
@@ -165,7 +185,7 @@ class RowsNeeded {
 
   /** See `mustFetch` of StructureOp. */
   readonly mustFetch = (key: Uint8Array): boolean => {
-    const name = latin1.decode(key);
+    const name = latin(key);
     if (this.#fetched.has(name)) return false;
     this.#cold.set(name, key.slice());
     return true;
@@ -264,7 +284,7 @@ class StructureDesk {
    */
   wait(
     request: WaitRequest,
-    call: IncomingCall<ResponseOf<typeof StructureWait>>,
+    call: WaitCall,
     waited: boolean,
     isFetched = false,
   ): void {
@@ -283,7 +303,7 @@ class StructureDesk {
         const stored = engine.get(key);
         return lives(stored, now.wall) && timestampUsOf(stored!) !== versions[i];
       });
-    if (isThere()) return call.reply({ isThere: true });
+    if (isThere()) return call.reply({ isThere: true, replies: undefined });
     if (engine.kept === undefined || this.#waiting >= WAITING_MAX) {
       return call.fail(Err.BUSY, "Too many requests wait for a key");
     }
@@ -293,7 +313,7 @@ class StructureDesk {
       clearTimeout(timer);
       // Rights may have been taken away meanwhile.
       const refusal = guard.forbids(call.who, StructureWait.rights);
-      if (refusal === undefined) call.reply({ isThere });
+      if (refusal === undefined) call.reply({ isThere, replies: undefined });
       else call.fail(refusal.error, refusal.detail);
     };
     const callOff = engine.kept.watch(keys, () => end(true), request.isSoon);
@@ -390,8 +410,6 @@ function lives(stored: Uint8Array | undefined, wallMs: number): boolean {
   const head = decodeHead(userDataOf(stored), expireTsOf(stored));
   return typeof head === "string" || head.expireMs === 0 || head.expireMs > wallMs;
 }
-
-const latin1 = new TextDecoder("latin1");
 
 const generation = { newest: 0n };
 

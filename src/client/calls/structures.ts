@@ -67,12 +67,23 @@ export const VERSION: ReadSpec<Uint8Array | undefined> = {
   result: ({ versions }) => versions[0] === 0 ? undefined : versionBytes(versions[0]!),
 };
 
-/** Whether a key is there that was waited for. */
-export const PRESENCE: CallSpec<
+/** Of a request that waits for a key. */
+export type WaitSpec<T> = CallSpec<
   RequestOf<typeof StructureWait>,
   ResponseOf<typeof StructureWait>,
-  boolean
-> = { rpc: StructureWait, result: ({ isThere }) => isThere };
+  T
+>;
+
+/** Whether a key is there that was waited for. */
+export const PRESENCE: WaitSpec<boolean> = { rpc: StructureWait, result: ({ isThere }) => isThere };
+
+/** The same, with what so many commands read then; `true`: a server of an earlier version has read nothing. */
+export function changeSpec(count: number): WaitSpec<readonly Reply[] | boolean> {
+  return {
+    rpc: StructureWait,
+    result: ({ isThere, replies }) => (replies && repliesOf(replies, count)) ?? isThere,
+  };
+}
 
 function versionBytes(version: number): Uint8Array {
   const bytes = new Uint8Array(8);

@@ -125,12 +125,15 @@ export interface Keyspace {
    *
    * @param seen What {@link watch} has seen of each: as long as a key is that, it does not count. Absent: a write that makes one
    *   may be on its way, so that a pop finds it and a read does not.
+   * @param reads Of these keys, for the moment in which one changes.
+   * @returns Their replies, if they were read.
    */
   waitFor(
     keys: readonly Uint8Array[],
     ms: number,
     seen?: readonly (Uint8Array | undefined)[],
-  ): Promise<void>;
+    reads?: readonly CommandCall[],
+  ): Promise<readonly Reply[] | void>;
   /**
    * Keys that change, whichever way, and "live" at least every second: what is read behind the first one, and changes then, is
    * told. After "late" changes may be missing until the next one.

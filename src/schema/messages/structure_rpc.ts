@@ -3,7 +3,7 @@
 
 import { fromUtf8 } from "../../base/bytes.ts";
 import { DATA_RIGHTS } from "../access.ts";
-import { bool, bytes, list, str, struct, u53, withDefault } from "../codec/field.ts";
+import { bool, bytes, list, optional, str, struct, u53, withDefault } from "../codec/field.ts";
 import { LIST_MAX, readHead, readTail, writeHead, writeResponse, writeTail } from "./client_rpc.ts";
 import { defineRpc, type RequestOf } from "./rpc.ts";
 
@@ -76,8 +76,14 @@ export const StructureWait = defineRpc({
     versions: withDefault(list(u53, LIST_MAX), []),
     /** Answers when a write that makes one is on its way: what the client sends then comes behind it. */
     isSoon: withDefault(bool, false),
+    /** Read from these keys as soon as one is there: the next write may take away what the client waits for. */
+    commands: withDefault(commands, []),
   },
-  response: { isThere: bool },
+  response: {
+    isThere: bool,
+    /** As of {@link StructureRead}; absent without commands, and from an earlier version. */
+    replies: optional(bytes),
+  },
 });
 
 /** Commands that change nothing, all at one moment. */

@@ -81,17 +81,25 @@ async function seenOf({ keyspace }: Client, keys: Args): Promise<Seen[]> {
   return (await Promise.all(keys.map((key) => keyspace.watch(key)))).map(({ seen }) => seen);
 }
 
-/** Settles when a stream is another than it was seen, or after so long, ms. */
-function changeOf(
+/**
+ * Settles when one of some streams is another than it was seen, or after so long, ms.
+ *
+ * @returns What XREAD has read of them in that moment: the next command may trim it.
+ */
+async function changeOf(
   { keyspace }: Client,
-  keys: Args,
+  reading: Reading,
+  some: readonly number[],
   seen: readonly Seen[],
   ms: number,
-): Promise<true> {
-  const change = areTogether(keys, placingOf(keyspace))
-    ? keyspace.waitFor(keys, ms, seen)
-    : Promise.race(keys.map((key, i) => keyspace.waitFor([key], ms, [seen[i]])));
-  return change.then(() => true);
+): Promise<readonly Reply[]> {
+  const keysOf = (places: readonly number[]) => places.map((i) => reading.keys[i]!);
+  const groups = areTogether(keysOf(some), placingOf(keyspace)) ? [some] : some.map((i) => [i]);
+  const replies = await Promise.race(groups.map((places) => {
+    const reads = reading.group === undefined ? places.map((i) => callFor(reading, [i])) : [];
+    return keyspace.waitFor(keysOf(places), ms, places.map((i) => seen[i]), reads);
+  }));
+  return replies ?? [];
 }
 
 /** What a look at a stream means for a client that has waited for it; `undefined`: it waits on. */
@@ -131,13 +139,15 @@ async function waitForEntries(
     const ownKeys = own.map((i) => keys[i]!);
     const ms = Math.min(LOOK_MS, left);
     const startedAt = host.now();
-    const isTold = await Promise.race([
+    const told = await Promise.race([
       waiter.woken(ms),
-      ...own.length === 0 ? [] : [changeOf(client, ownKeys, own.map((i) => seen[i]), ms)],
+      ...own.length === 0 ? [] : [changeOf(client, reading, own, seen, ms)],
     ]);
+    const entries = told?.find(({ kind }) => kind === "entries");
+    if (entries !== undefined) return entries;
     const now = await seenOf(client, ownKeys);
     const changed = own.filter((i, at) => !equalIfAny(seen[i], now[at]));
-    const isInVain = isTold === true && changed.length === 0;
+    const isInVain = told !== undefined && changed.length === 0;
     if (isInVain && host.now() - startedAt < AT_ONCE_MS) await waiter.woken(PAUSE_MS);
     for (const i of changed) {
       // What it got now would wait for it in vain.

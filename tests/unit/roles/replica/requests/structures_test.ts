@@ -33,7 +33,8 @@ import { LeadShard, NO_TRACES, WRITE_HEAD } from "../shard_fixture.ts";
 
 const HEAD = { ...WRITE_HEAD, mayPublish: false, scripts: [] };
 const READ = { stale: false, stalenessMaxMs: 0 };
-const WAIT = { ...READ, versions: [], isSoon: false };
+const WAIT = { ...READ, versions: [], isSoon: false, commands: [] };
+const THERE = { isThere: true, replies: undefined };
 
 function start(
   envs: Readonly<Record<string, string>> = { "redis.types": "all" },
@@ -334,11 +335,11 @@ Deno.test("structures: who waits for a key hears when it is there, or after a wh
   assert.equal(waiting.error, undefined);
   await write(shard, "rpush two x");
   await shard.settle(() => waiting.error !== undefined);
-  assert.deepEqual(waiting.response, { isThere: true });
-  assert.deepEqual(await shard.must(StructureWait, { ...WAIT, keys }), { isThere: true });
+  assert.deepEqual(waiting.response, THERE);
+  assert.deepEqual(await shard.must(StructureWait, { ...WAIT, keys }), THERE);
   const late = shard.call(StructureWait, { ...WAIT, keys: [keys[0]!] }, shard.now.mono + 520);
   await shard.settle(() => late.error !== undefined);
-  assert.deepEqual(late.response, { isThere: false });
+  assert.deepEqual(late.response, { ...THERE, isThere: false });
   // Who knows what is there hears of the next change.
   await write(shard, "set seen 1");
   const known = asked("get seen");
@@ -348,11 +349,24 @@ Deno.test("structures: who waits for a key hears when it is there, or after a wh
   assert.equal(next.error, undefined);
   await write(shard, "set seen 1");
   await shard.settle(() => next.error !== undefined);
-  assert.deepEqual(next.response, { isThere: true });
+  assert.deepEqual(next.response, THERE);
   // No client is left waiting by a database that closes.
   const last = shard.call(StructureWait, { ...WAIT, keys: [keys[0]!] });
   await shard.store.engine.close();
-  assert.deepEqual(last.response, { isThere: true });
+  assert.deepEqual(last.response, THERE);
+  await shard.close();
+});
+
+Deno.test("structures: a client that waits for a stream gets the entry that the next write trims", async () => {
+  const shard = await start();
+  const [{ keys }, { commands }] = [asked("xlen s"), asked("xread streams s 0")];
+  const waiting = shard.call(StructureWait, { ...WAIT, keys, commands });
+  await write(shard, "xadd s 1-1 a b");
+  await write(shard, "xtrim s maxlen 0");
+  assert.match(fromUtf8(waiting.response!.replies!), /1-1/);
+  assert.deepEqual(await read(shard, "xlen s"), [":0"]);
+  const writing = await shard.ask(StructureWait, { ...WAIT, ...asked("del s") });
+  assert.equal(writing.error, Err.INVALID_ARGUMENT);
   await shard.close();
 });
 
@@ -365,7 +379,7 @@ Deno.test("structures: a client that pops hears of a key when a write that makes
   const push = shard.call(Structure, { ...HEAD, ...asked("rpush one x"), watched: [] });
   shard.endBatch();
   assert.deepEqual([soon.response, later.error, push.error], [
-    { isThere: true },
+    THERE,
     undefined,
     undefined,
   ]);
