@@ -45,6 +45,7 @@ RUN printf '%s\n' '#!/bin/sh' \
   > /usr/local/bin/pegasus && chmod 755 /usr/local/bin/pegasus
 # The JavaScript heap keeps to half of the container's memory, and leaves the rest to the storage engine.
 ENV DENO_DIR=/deno DENO_NO_UPDATE_CHECK=1 DENO_USE_CGROUPS=1 \
+  DENO_TOKIO_EVENT_INTERVAL=1 DENO_TOKIO_GLOBAL_QUEUE_INTERVAL=1 \
   OTEL_EXPORTER_OTLP_TIMEOUT=2000 PEGASUS_HTTP=127.0.0.1:34900
 USER pegasus
 # Relative defaults such as data/replica are then below /data.

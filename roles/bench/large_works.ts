@@ -216,7 +216,7 @@ export const WORKS: readonly Work[] = [
   },
   { name: "compaction", run: compact },
   { name: "backup", needs: "a store for backups", run: backUp },
-  { name: "restore", needs: "a store for backups", run: restore },
+  { name: "restore", needs: "a store for backups", prepare: backUp, run: restore },
   {
     name: "bulk_load",
     needs: "the file of the stores (--stores)",

@@ -5,7 +5,7 @@
 import { type AnySetting, choice, text } from "../../src/config/field.ts";
 import { readFlags } from "../../src/config/flags.ts";
 import { flagLines } from "../../src/config/help.ts";
-import { V8_FLAGS } from "../process/v8_flags.ts";
+import { V8_FLAGS } from "../process/runtime_flags.ts";
 import { withCommit } from "./commit_mark.ts";
 
 /** What can be compiled for, by ELF machine. */

@@ -4,7 +4,7 @@
 // all, and its name tells its content, so that starts at the same time and other versions do no harm; only the
 // user who starts it can have put it there.
 
-import { META_V8_FLAGS, V8_FLAGS } from "../process/v8_flags.ts";
+import { META_V8_FLAGS, RUNTIME_ENV_WORDS, V8_FLAGS } from "../process/runtime_flags.ts";
 import { withCommit } from "./commit_mark.ts";
 import { PERMISSIONS, unusedIn } from "./compile.ts";
 
@@ -36,6 +36,7 @@ export function launcher(key: string): string {
     '  mv -T "$part" "$dir" 2>/dev/null || rm -rf "$part"',
     "fi",
     'export PEGASUS_PACKAGE="$self" DENO_DIR="$dir/cache" DENO_NO_UPDATE_CHECK=1',
+    `export ${RUNTIME_ENV_WORDS}`,
     `flags=${V8_FLAGS}`,
     `case "\${1:-}" in meta | --role=meta) flags=${META_V8_FLAGS} ;; esac`,
     `exec "$dir/deno" run --quiet --no-prompt --cached-only "$flags" ${PERMISSIONS.join(" ")} ` +

@@ -6,7 +6,7 @@
 import { spawn } from "node:child_process";
 import { closeSync, openSync } from "node:fs";
 import { listedPath } from "../../src/config/field.ts";
-import { V8_FLAGS } from "../process/v8_flags.ts";
+import { RUNTIME_ENV, V8_FLAGS } from "../process/runtime_flags.ts";
 
 /** Where a server keeps its things, below the directory of the onebox. */
 export interface ServerPaths {
@@ -96,7 +96,7 @@ export async function launch(
     ], {
       detached: true,
       stdio: ["pipe", descriptor, descriptor],
-      env: { ...Deno.env.toObject(), NO_COLOR: "1", ...how.env },
+      env: { ...RUNTIME_ENV, ...Deno.env.toObject(), NO_COLOR: "1", ...how.env },
     });
     let hasExited = false;
     child.once("exit", () => hasExited = true);

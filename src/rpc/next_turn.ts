@@ -1,5 +1,5 @@
 // Where a long work goes on with its next piece: in a later turn of the event loop, when sockets have been read. Deno reads them
-// when it has nothing else to do, or after 61 turns. Pieces that follow each other as immediates leave a whole second of work
+// when it has nothing else to do, or after 61 turns, unless it was started with other variables (runtime_flags.ts). Pieces that follow each other as immediates leave a whole second of work
 // unread, in which neither beacons nor the answers of ZooKeeper come through; so do timers, if several works take turns or
 // the machine is busy, because one has always run out already. So once in a while all pieces wait for a byte that this thread
 // sends to itself: it comes with whatever else has arrived.

@@ -1,6 +1,6 @@
 // A meta server as a process of its own that is measured: the steps of its event loop, its processor time, its log.
 
-import { META_V8_FLAGS } from "../../roles/process/v8_flags.ts";
+import { META_V8_FLAGS } from "../../roles/process/runtime_flags.ts";
 
 const START_MS = 30_000;
 /** Of /proc/PID/stat. */

@@ -1,7 +1,7 @@
 // The executable as people and scripts call it: roles, help, versions, mistakes and exit codes.
 
 import assert from "node:assert/strict";
-import { META_V8_FLAGS, V8_FLAGS } from "../../roles/process/v8_flags.ts";
+import { META_V8_FLAGS, RUNTIME_ENV_WORDS, V8_FLAGS } from "../../roles/process/runtime_flags.ts";
 import { VERSION } from "../../roles/process/version.ts";
 
 const ROOT = new URL("../..", import.meta.url).pathname;
@@ -36,9 +36,19 @@ Deno.test("The tasks and the image start servers with the flags that are known f
     for (const flags of [V8_FLAGS, META_V8_FLAGS]) {
       assert(
         new RegExp(`${flags}[ ']`).test(text),
-        `${file} lacks "${flags}" (roles/process/v8_flags.ts)`,
+        `${file} lacks "${flags}" (roles/process/runtime_flags.ts)`,
       );
     }
+  }
+});
+
+Deno.test("The tasks, the image and the services start servers with the runtime's variables", () => {
+  const services = ["meta", "replica", "proxy"].map((role) =>
+    `docs/deploy/pegasus-${role}.service`
+  );
+  for (const file of ["deno.json", "Dockerfile", ...services]) {
+    const text = Deno.readTextFileSync(new URL(`../../${file}`, import.meta.url));
+    assert(text.includes(RUNTIME_ENV_WORDS), `${file} lacks "${RUNTIME_ENV_WORDS}"`);
   }
 });
 

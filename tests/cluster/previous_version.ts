@@ -55,6 +55,9 @@ export class Server {
   readonly #name: string;
   readonly #dir: string;
 
+  /** Variables of its next starts. */
+  env: Readonly<Record<string, string>> = {};
+
   constructor(role: "meta" | "replica", name: string, dir: string) {
     this.#role = role;
     this.#name = name;
@@ -87,7 +90,7 @@ export class Server {
       stdout: "piped",
       stderr: "null",
       stdin: "null",
-      env: { NO_COLOR: "1" },
+      env: { NO_COLOR: "1", ...this.env },
     }).spawn();
     const reader = this.#process.stdout.getReader();
     let said = "";

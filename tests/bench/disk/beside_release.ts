@@ -5,6 +5,7 @@ import { MemoryLimits } from "../../../roles/bench/memory_limit.ts";
 import { PegasusTarget } from "../../../roles/bench/pegasus_target.ts";
 import { load } from "../../../roles/bench/runner.ts";
 import { waitFor } from "../../../roles/onebox/processes.ts";
+import { RUNTIME_ENV } from "../../../roles/process/runtime_flags.ts";
 import { type Cluster, openCluster } from "../../../src/client/mod.ts";
 import { makeStore } from "../../cluster/backup_store.ts";
 import { RELEASES, ROOT, Server, withPrevious } from "../../cluster/previous_version.ts";
@@ -57,6 +58,7 @@ async function measure(program: string, dir: string, plan: DiskPlan): Promise<To
     const addServer = async () => {
       const server = new Server("replica", `r${servers.length}`, dir);
       servers.push(server);
+      if (program === ROOT) server.env = RUNTIME_ENV;
       await server.start(program, [`--meta=${meta.address}`]);
       limits.take(server.pid);
       const alive = async () => (await admin.listNodes()).filter(({ alive }) => alive).length;
