@@ -2,6 +2,7 @@
 // honest durability barrier. LevelDB stands behind it in production (level_engine.ts), a sorted map in
 // tests and in the simulator (memory_engine.ts); both pass tests/conformance/engine_suite.ts.
 
+import { ByteSlab } from "../../src/base/byte_slab.ts";
 import { isNoSpace } from "../../src/base/files.ts";
 import type { PhysicalOp } from "../../src/replication/io.ts";
 import type { WantedRows } from "../../src/replication/writes/write_op.ts";
@@ -15,6 +16,23 @@ export type BatchOp =
 export function copyOf(op: BatchOp): BatchOp {
   const key = new Uint8Array(op.key);
   return op.type === "del" ? { type: "del", key } : { ...op, key, value: new Uint8Array(op.value) };
+}
+
+/** The same of many, whose bytes are freed together: an array for each key and value takes four times as long. */
+export function copiesOf(ops: Iterable<BatchOp>): BatchOp[] {
+  const slab = new ByteSlab();
+  const copy = (bytes: Uint8Array) => {
+    const own = slab.take(bytes.length);
+    own.set(bytes);
+    return own;
+  };
+  return Array.from(
+    ops,
+    (op) =>
+      op.type === "del"
+        ? { type: "del", key: copy(op.key) }
+        : { type: "put", key: copy(op.key), value: copy(op.value) },
+  );
 }
 
 /** A range of keys. Absent bounds are open. */

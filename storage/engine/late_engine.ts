@@ -5,6 +5,7 @@
 import { compareBytes } from "../../src/base/bytes.ts";
 import {
   type BatchOp,
+  copiesOf,
   copyOf,
   type Engine,
   EngineError,
@@ -69,9 +70,9 @@ export class LateEngine implements Engine {
   ): Promise<void> {
     if (this.#engine !== undefined && this.#waiting === 0) return await put(this.#engine, ops);
     this.#checkOpen();
-    const copies = Array.from(ops, copyOf);
+    const copies = copiesOf(ops);
     if (this.#making === undefined && copies.length <= ROWS_MAX && copies.every(isOwn)) {
-      const rows = withOps(this.#rows, copies);
+      const rows = withOps(this.#rows, copies.map(copyOf));
       if (rows.length <= ROWS_MAX) return void (this.#rows = rows);
     }
     this.#waiting++;

@@ -10,7 +10,7 @@
 import { spread } from "../../src/base/prng.ts";
 import {
   type BatchOp,
-  copyOf,
+  copiesOf,
   type Engine,
   EngineError,
   type EngineIterator,
@@ -171,7 +171,7 @@ export class WriteBehindEngine implements Engine {
     if (this.#failure !== undefined) throw this.#failure;
     // With nothing before it, a batch goes straight to the database, which copies it: images are loaded so.
     if (this.#isEmpty && this.#held.length === 0) return await this.#load(ops);
-    await this.apply(Array.from(ops, copyOf));
+    await this.apply(copiesOf(ops));
     await this.#settled();
   }
 
