@@ -7,7 +7,7 @@ import { RedisTarget } from "../../../roles/bench/peers/redis_target.ts";
 import { openCluster } from "../../../src/client/mod.ts";
 import { makeStore } from "../../cluster/backup_store.ts";
 import { type TestCluster, withCluster } from "../../cluster/harness.ts";
-import { fill, measureLines, measureWrites } from "./loads.ts";
+import { fill, measureLines, measureWrites, READS, WRITES } from "./loads.ts";
 import { type DiskPlan, limitBytesOf, recordsOf, type Tell } from "./plan.ts";
 import { measureSteady } from "./steady.ts";
 import { measureWorks } from "./works.ts";
@@ -94,9 +94,11 @@ async function compare(
     peer = await RedisTarget.open(kvrocks.addresses, { replicas: 0, isShared: true }, layout);
     const stores = [own, peer] as const;
     for (const store of stores) await fill(store, recordsOf(plan), tell);
-    if (parts.includes("lines")) await measureLines(stores, plan, stopsFile, tell);
-    if (!parts.includes("writes")) return;
-    for (const store of stores) await measureWrites(store, plan, tell);
+    if (parts.includes("lines")) await measureLines(READS, stores, plan, stopsFile, tell);
+    if (parts.includes("writes")) {
+      for (const store of stores) await measureWrites(store, plan, tell);
+    }
+    if (parts.includes("lines")) await measureLines(WRITES, stores, plan, stopsFile, tell);
   } finally {
     await peer?.close();
     await kvrocks.stop();

@@ -2,18 +2,29 @@
 
 import { load, Runner, type RunResult } from "../../../roles/bench/runner.ts";
 import { type Target, WORKLOADS } from "../../../roles/bench/workload.ts";
-import { atLeast, atMost } from "../suite/aims.ts";
+import { type Aim, atLeast, atMost } from "../suite/aims.ts";
 import { type DiskPlan, ms, recordsOf, type Tell } from "./plan.ts";
 
 const AS_MANY = atLeast(1, "of kvrocks");
 
-const LINES = [
+interface Line {
+  readonly name: string;
+  readonly workload: string;
+  readonly concurrency: number;
+  readonly aim?: Aim;
+}
+
+export const READS: readonly Line[] = [
   { name: "get, 32 outstanding", workload: "get", concurrency: 32, aim: AS_MANY },
-  { name: "get, one at a time", workload: "get", concurrency: 1, aim: undefined },
+  { name: "get, one at a time", workload: "get", concurrency: 1 },
   { name: "YCSB C, 32 outstanding", workload: "c", concurrency: 32, aim: AS_MANY },
+];
+
+/** They come last: what follows them meets their compactions. */
+export const WRITES: readonly Line[] = [
   { name: "YCSB B, 32 outstanding", workload: "b", concurrency: 32, aim: AS_MANY },
-  { name: "set, 32 outstanding", workload: "set", concurrency: 32, aim: undefined },
-] as const;
+  { name: "set, 32 outstanding", workload: "set", concurrency: 32 },
+];
 
 /** Writes all records, and tells how fast that was at its beginning and at its end. */
 export async function fill(store: Target, records: number, tell: Tell): Promise<void> {
@@ -39,13 +50,14 @@ export async function fill(store: Target, records: number, tell: Tell): Promise<
 
 /** Tells a line for each workload, in turns of the stores. @param stopsFile What stop_watch.ts writes about our server */
 export async function measureLines(
+  lines: readonly Line[],
   stores: readonly [own: Target, peer: Target],
   plan: DiskPlan,
   stopsFile: string,
   tell: Tell,
 ): Promise<void> {
   const { seconds, rounds } = plan;
-  for (const { name, workload, concurrency, aim } of LINES) {
+  for (const { name, workload, concurrency, aim } of lines) {
     const kind = WORKLOADS[workload]!;
     const durationMs = seconds * 1000 / rounds;
     const options = { workload: kind, distribution: kind.distribution, concurrency, durationMs };
