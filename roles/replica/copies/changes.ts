@@ -156,6 +156,11 @@ export function askedBy({ core: { status, others = [] } }: Followed): string {
   return [status, ...others].join(" ");
 }
 
+/** Whether a replica still gets log that followers need from other members. */
+export function awaitsOlderLog(driver: Followed): boolean {
+  return missingPlaces(driver).length > 0 && driver.store.older.lackedBy !== askedBy(driver);
+}
+
 /** Whether what follows a mutation will be here, as far as is known. */
 export function isComing(driver: Followed, after: Decree): boolean {
   const [first = Infinity] = missingPlaces(driver);

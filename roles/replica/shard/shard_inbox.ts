@@ -50,6 +50,7 @@ import { ShardReplicas } from "./shard_replicas.ts";
 import { ReplicaTicks } from "./replica_ticks.ts";
 import type { OpenedReplica, ReplicaStores } from "../../../storage/replicas/replica_store.ts";
 import { ShardTables } from "./shard_tables.ts";
+import { awaitsOlderLog } from "../copies/changes.ts";
 import { MemberCopies } from "../copies/member_copies.ts";
 import { TouchedReplicas } from "./touched_replicas.ts";
 import { registerStructures } from "../requests/structure_handlers.ts";
@@ -496,6 +497,8 @@ export class ShardInbox implements ReplicaDriverHost {
     const { partition } = config;
     const event: ReplicaEvent = { kind: "proposal", change, node, config, count: table.splitTo };
     const driver = this.#drivers.get(partition);
+    // The member may be the last one that has the log (§11.9). Meta repeats the proposal.
+    if (change === "REMOVE" && driver !== undefined && awaitsOlderLog(driver)) return;
     if (driver !== undefined) return driver.deliver(event);
     if (change === "SPLIT") return void this.#children.awaits(config);
     if (change !== "ASSIGN_PRIMARY" || node !== this.#options.node) return;
