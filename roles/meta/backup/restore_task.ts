@@ -32,6 +32,7 @@ import {
   accessText,
   finalEnvs,
   formerEnvs,
+  rightsChange,
   unfinishedEnvs,
 } from "../../../src/meta/backup/restore_rights.ts";
 import { isDrained } from "../../../src/meta/servers/drain.ts";
@@ -377,6 +378,16 @@ export class RestoreTask implements LeaderTask {
     return { ...record, access: this.#accessTo(record, then, this.#envsOf(record, then)) };
   }
 
+  /** Servers hear of the rights while the name is free: the users' first requests to the new table would be denied. */
+  async #carryRights({ hidden: table, target }: RestoreRecord): Promise<void> {
+    const { envs = new Map() } = this.#host.core.reign!.cluster.byName(target)?.info ?? {};
+    const { set, keys } = rightsChange(envs);
+    if (set.size > 0) {
+      await this.#ask("updateTableEnvs", { table, action: "set", set, keys: [] });
+    }
+    await this.#ask("updateTableEnvs", { table, action: "delete", set: new Map(), keys });
+  }
+
   /** The variables with which a table gets its name. */
   #envsOf({ replace, former, target }: RestoreRecord, then: BackupTable): Map<string, string> {
     const { cluster } = this.#host.core.reign!;
@@ -426,6 +437,7 @@ export class RestoreTask implements LeaderTask {
       case "rename": {
         const { from, to } = action;
         if (from === name) await this.#carrySubscriptions(record);
+        else if (from === record.target) await this.#carryRights(record);
         await this.#ask("renameTable", { oldName: from, newName: to }, {
           envs: from === name
             ? this.#envsOf(record, run.tables[0]!)

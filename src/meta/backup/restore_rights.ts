@@ -1,5 +1,5 @@
-// The variables of restored tables, and above all their rights. Pure. Invariants: an unfinished table is closed to every
-// user; a table that replaces another one has the rights of that one, so that rights which were revoked since the backup
+// The variables of restored tables, and above all their rights. Pure. Invariants: a table is closed to every user until it
+// has its rows; a table that replaces another one has the rights of that one, so that rights which were revoked since the backup
 // do not come back. docs/operate/backup.md, "What a restored table has".
 
 import { listNames } from "../../base/name_list.ts";
@@ -49,6 +49,15 @@ export function finalEnvs(
     else envs.set(env, value);
   }
   return envs;
+}
+
+/** Variables to set, and then those to delete, for a table to have the rights of another one. */
+export function rightsChange(other: Envs): { set: Map<string, string>; keys: string[] } {
+  const names = Object.keys(RIGHT_ENVS);
+  return {
+    set: new Map([...other].filter(([name]) => names.includes(name))),
+    keys: names.filter((name) => !other.has(name)),
+  };
 }
 
 /** The variables of a table that was replaced: the archive goes on with the name. */
