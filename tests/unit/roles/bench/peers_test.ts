@@ -204,6 +204,7 @@ Deno.test("readBenchFlags() knows workloads by YCSB's names and refuses what can
       [["--against", "pegasus", "--against-address", "here"], /HOST:PORT.*got "here"/],
       [["--against", "redis", "--against-table", "t"], /"--against-table" needs/],
       [["--against-records", "5"], /"--against-records" needs/],
+      [["--memory", "100", "--skip-load"], /"--memory" cannot go with/],
       [["--compare", "a.json"], /"--compare": expected two files.*got "a.json"/],
       [["--compare", "a.json,"], /"--compare": expected two files/],
       [["--compare", "a.json,b.json,c.json"], /"--compare": expected two files/],
