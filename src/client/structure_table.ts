@@ -132,7 +132,11 @@ export abstract class StructureTable {
     seen: readonly (Uint8Array | undefined)[] = [],
     isSoon = false,
   ): Promise<boolean> {
-    return this.#wait(structures.PRESENCE, hashKeys, options, { seen, isSoon, calls: [] });
+    return this.#wait("awaitStructure", structures.PRESENCE, hashKeys, options, {
+      seen,
+      isSoon,
+      calls: [],
+    });
   }
 
   /**
@@ -148,10 +152,15 @@ export abstract class StructureTable {
     options?: CallOptions,
   ): Promise<readonly structures.Reply[] | boolean> {
     const spec = structures.changeSpec(commands.length);
-    return this.#wait(spec, hashKeys, options, { seen, isSoon: false, calls: commands });
+    return this.#wait("readStructureOnChange", spec, hashKeys, options, {
+      seen,
+      isSoon: false,
+      calls: commands,
+    });
   }
 
   #wait<T>(
+    name: string,
     spec: structures.WaitSpec<T>,
     hashKeys: readonly Uint8Array[],
     options: CallOptions | undefined,
@@ -162,10 +171,10 @@ export abstract class StructureTable {
     },
   ): Promise<T> {
     return requests.rejecting(() => {
-      checkOptions("awaitStructure", options, { timeoutMs: true });
+      checkOptions(name, options, { timeoutMs: true });
       requests.needSome(hashKeys, "hash keys");
       const keys = hashKeys.map((key) => structures.headKey(key));
-      const commands = calls.map(({ name, args }) => ({ name, args: [...args] }));
+      const commands = calls.map((call) => ({ name: call.name, args: [...call.args] }));
       const versions = seen.map(structures.versionFrom);
       return this.read(
         spec,

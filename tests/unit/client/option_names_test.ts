@@ -48,6 +48,7 @@ const TABLE_CALLS: readonly (readonly [name: string, run: (table: Any, o: unknow
     ["transferStructure", (t, o) => t.transferStructure(t, {}, o)],
     ["watchStructure", (t, o) => t.watchStructure(new Uint8Array(1), o)],
     ["awaitStructure", (t, o) => t.awaitStructure([new Uint8Array(1)], o)],
+    ["readStructureOnChange", (t, o) => t.readStructureOnChange([new Uint8Array(1)], [], [], o)],
     ["scan", (t, o) => t.scan("h", o)],
     ["scan", (t, o) => t.scan("h", { filter: o })],
     ["fullScan", (t, o) => t.fullScan(o)],
