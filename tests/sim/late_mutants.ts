@@ -21,10 +21,10 @@ export const LATE_MUTANTS: readonly Mutant[] = [
     edits: [['return body.action === "query";', 'return body.action !== "cancel";']],
   },
   {
-    name: "M152 a primary that was cut off is as good as one that started often",
+    name: "M152 a primary that was cut off leads before a drained server",
     file: "src/meta/partitions/guardian.ts",
     test: "tests/unit/meta/partitions/cut_off_test.ts",
-    edits: [["c.settings.graceMs)) return 2;", "c.settings.graceMs)) return 1;"]],
+    edits: [["isCutOff(c, name) ? 1 : 0,", ""]],
   },
   {
     name: "M153 a new leader splits a table before it knows the loads",
