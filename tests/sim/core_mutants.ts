@@ -92,8 +92,8 @@ export const CORE_MUTANTS: readonly Mutant[] = [
     file: "src/meta/regions/copies.ts",
     regions: true,
     edits: [[
-      "clusters.has(cluster) || !isKnown) continue;",
-      "clusters.has(cluster) || isKnown) continue;",
+      "clusters.has(cluster) || !isKnown) return;",
+      "clusters.has(cluster) || isKnown) return;",
     ]],
   },
   {
