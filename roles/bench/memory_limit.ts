@@ -24,7 +24,7 @@ function write(path: string, number: number): boolean {
 
 /** Gives each of some processes the same limit, for itself alone. */
 export class MemoryLimits {
-  readonly #bytes: number;
+  #bytes: number;
   readonly #root = shell('test -e "$1"', `${V1}/memory.limit_in_bytes`) === undefined ? V2 : V1;
   /** Each process, its group, and the one that it came from. */
   readonly #taken: { readonly pid: number; readonly group: string; readonly home: string }[] = [];
@@ -41,9 +41,20 @@ export class MemoryLimits {
     const group = `${this.#root}/pegasus-bench-${Deno.pid}-${pid}`;
     this.#taken.push({ pid, group, home: `${this.#root}${path}` });
     const isTaken = shell('mkdir "$1"', group) !== undefined &&
-      write(`${group}/${isFirst ? "memory.limit_in_bytes" : "memory.max"}`, this.#bytes) &&
+      this.#limit(group) &&
       write(`${group}/cgroup.procs`, pid);
     if (!isTaken) throw new Error(`Cannot limit memory under "${this.#root}": run as root`);
+  }
+
+  /** Gives each process so many bytes more, also those to come. */
+  raise(bytes: number): void {
+    this.#bytes += bytes;
+    for (const { group } of this.#taken) this.#limit(group);
+  }
+
+  #limit(group: string): boolean {
+    const file = this.#root === V1 ? "memory.limit_in_bytes" : "memory.max";
+    return write(`${group}/${file}`, this.#bytes);
   }
 
   /** Takes the replica servers of a cluster. @throws {Error} If one of them is no process of this machine. */

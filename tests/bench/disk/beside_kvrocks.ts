@@ -13,6 +13,8 @@ import { measureSteady } from "./steady.ts";
 import { measureWorks } from "./works.ts";
 
 const TABLE = "temp";
+/** A server that has been written at full speed fills the usual limit by itself, and a backup takes 70 MB more. */
+const WORKS_BYTES = 128 * 1024 * 1024;
 /** Those of servers that are not told otherwise: the short ones of tests are for disks that do nothing else. */
 export const SETTINGS = { "log-level": "info", "lease": "5s", "grace": "6s" };
 
@@ -68,6 +70,7 @@ async function measureParts(
       await measureSteady(own, recordsOf(plan), { ...plan, ...server });
     }
     if (!parts.includes("works")) return;
+    limits.raise(WORKS_BYTES);
     const addServer = async () => {
       await cluster.start("r2");
       limits.take(cluster.pidOf("r2"));

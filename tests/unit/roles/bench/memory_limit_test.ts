@@ -29,6 +29,8 @@ Deno.test("A process has its limit of memory until the benchmark ends", async ()
     }
     assert.ok(groups().includes(name), groups());
     assert.equal(limit(), String(BYTES));
+    limits.raise(BYTES);
+    assert.equal(limit(), String(2 * BYTES));
     limits.close();
     assert.deepEqual([groups(), limit()], [before, ""]);
   } finally {
