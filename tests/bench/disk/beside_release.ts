@@ -18,6 +18,8 @@ const WORKS = ["compaction", "scan", "count", "backup", "learner"];
 /** Of the limit, the size of the small table. */
 const HOT_SHARE = 1 / 20;
 const HOT_MS = 1000;
+/** For both versions: the release takes more than the usual limit while it is filled. */
+const MORE_BYTES = 256 * 1024 * 1024;
 
 /** How long a work took, and the gets of the small table in the moment after it, as a share of those before. */
 interface Took {
@@ -45,7 +47,7 @@ export async function measureBesideRelease(plan: DiskPlan, tell: Tell): Promise<
 
 /** @param program Directory of a version. */
 async function measure(program: string, dir: string, plan: DiskPlan): Promise<Took[]> {
-  const limits = new MemoryLimits(limitBytesOf(plan));
+  const limits = new MemoryLimits(limitBytesOf(plan) + MORE_BYTES);
   const store = makeStore();
   const settings = `backup-stores = "${store.settings["backup-stores"]}"\nshards = 1\n`;
   Deno.writeTextFileSync(`${dir}/pegasus.toml`, settings);
