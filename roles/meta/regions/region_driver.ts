@@ -154,9 +154,10 @@ export class RegionDriver {
       const isNamed = targets.includes(role!.self);
       told.problem = isNamed ? "" : this.#whyLeftOut(own, cluster);
       told.heardAt = this.#now;
+      const isNewer = term > role!.term;
+      if (isNewer) await this.adopt(info.tableId, term, masters);
       if (isNamed) await this.#heardBy(info.tableId, cluster);
-      if (term > role!.term) await this.adopt(info.tableId, term, masters);
-      else if (!told.isRefused) await this.#acquaint(own, cluster, targets, told);
+      if (!isNewer && !told.isRefused) await this.#acquaint(own, cluster, targets, told);
     } catch (error) {
       told.problem = error instanceof StoreError ? error.detail : String(error);
     } finally {
