@@ -188,6 +188,9 @@ Deno.test("a table moves here from a cluster of Apache Pegasus while it is writt
         await here.start("r3");
         await areEqual(client, there, "after writes here");
 
+        // A duplication that does not ship at this moment keeps its log all the same.
+        const [toHere] = await there.admin.regions.status(TABLE);
+        await there.admin.regions.change(TABLE, toHere!.dup, "pause");
         const { code, err } = await new Shell(here.metas[0]!, `remove_dup ${TABLE} old`).end();
         assert.equal(code, 0, err);
         assert.match(err, /old still ships the writes of "orders" here.*remove_dup orders/);

@@ -499,12 +499,12 @@ async function warnOfShipping(
   const source = new OriginalCluster(metas);
   const end = new AbortController();
   try {
-    const count = await Promise.race([
-      source.shipping(remoteTable, self).catch(() => undefined),
+    const ships = await Promise.race([
+      source.hasDuplication(remoteTable, self).catch(() => undefined),
       pause(ASK_MS, end.signal).then(() => undefined),
     ]);
-    if (count === 0) return;
-    const verb = count === undefined ? "may still ship" : "still ships";
+    if (ships === false) return;
+    const verb = ships === undefined ? "may still ship" : "still ships";
     context.warn(
       `${cluster} ${verb} the writes of "${remoteTable}" here, where they are refused from now on, ` +
         `and then keeps its log for ever. In its own shell: query_dup ${remoteTable}, and remove_dup ` +

@@ -73,8 +73,9 @@ const DUPLICATIONS = {
     ],
   }),
 };
-/** The status of a duplication that ships the log. */
+/** The status of a duplication that ships the log, and of one that has ended. */
 const SHIPS_LOG = 3;
+const REMOVED = 5;
 
 const KEY_VALUE = struct({ key: [1, blob], value: [2, blob], expireTs: [3, optional(i32)] });
 /** Contexts are no numbers that must be safe. */
@@ -181,6 +182,15 @@ export class OriginalCluster {
       if (error instanceof StoreError && error.code === Err.HANDLER_NOT_FOUND) return undefined;
       throw error;
     }
+  }
+
+  /**
+   * Whether the table has a duplication to the cluster that is called `name` there. One that is
+   * paused or still copies rows counts: it keeps the log, too. @throws {StoreError}
+   */
+  async hasDuplication(table: string, name: string): Promise<boolean> {
+    const { entries } = await this.#askMeta(DUPLICATIONS, { table });
+    return entries.some(({ cluster, status }) => cluster === name && status !== REMOVED);
   }
 
   /** Rows of a partition behind a key; empty = from the first one on. @throws {StoreError} */
