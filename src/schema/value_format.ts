@@ -4,6 +4,7 @@
 // version 1 only. Vectors: docs/use/data_api.md, "Encodings".
 
 import { assert } from "../base/assert.ts";
+import { getU32, putU32 } from "../base/big_endian.ts";
 import type { ByteSlab } from "../base/byte_slab.ts";
 
 /** The version new replicas write. */
@@ -152,16 +153,4 @@ export function secondsSince2016(wallMs: number): number {
 /** The first whole second that is not before `wallMs`, Unix ms: what lives from then on has all of its life. */
 export function nextSecondSince2016(wallMs: number): number {
   return secondsSince2016(Math.ceil(wallMs / 1000) * 1000);
-}
-
-function putU32(bytes: Uint8Array, at: number, value: number): void {
-  bytes[at] = value >>> 24;
-  bytes[at + 1] = value >>> 16;
-  bytes[at + 2] = value >>> 8;
-  bytes[at + 3] = value;
-}
-
-function getU32(bytes: Uint8Array, at: number): number {
-  return ((bytes[at]! << 24) | (bytes[at + 1]! << 16) | (bytes[at + 2]! << 8) | bytes[at + 3]!) >>>
-    0;
 }

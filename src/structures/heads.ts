@@ -3,6 +3,7 @@
 // one row. Invariant: members of another generation than the head's are nothing; the sweeper deletes them. Format and
 // vectors: docs/internals/redis_format.md.
 
+import { getBigU64, getU32, putBigU64, putU32 } from "../base/big_endian.ts";
 import { ByteSlab } from "../base/byte_slab.ts";
 import { EMPTY } from "../base/bytes.ts";
 import { slottedHashKey, taggedHashKey, taggedName } from "../schema/key_format.ts";
@@ -104,23 +105,22 @@ export function decodeHead(stored: Uint8Array, expireTs: number): Head | string 
   if (stored.length > 2 && stored[2] !== VERSION) {
     return `its format is version ${stored[2]}, which a later version of the servers wrote`;
   }
-  const view = new DataView(stored.buffer, stored.byteOffset, stored.length);
   if (letter === STRING) {
     if (stored.length < STRING_HEAD_BYTES) return "its first row is cut off";
-    const expireMs = Number(view.getBigUint64(3));
+    const expireMs = Number(getBigU64(stored, 3));
     return { type: "string", expireMs, value: stored.subarray(STRING_HEAD_BYTES) };
   }
   if (stored.length !== (letter === LIST ? LIST_HEAD_BYTES : COLLECTION_HEAD_BYTES)) {
     return "its first row has another length than that of a structure";
   }
   // Most live for ever, and a number of 64 bits costs an allocation.
-  const lives = view.getUint32(3) === 0 && view.getUint32(7) === 0;
-  const expireMs = lives ? 0 : Number(view.getBigUint64(3));
-  const generation = view.getBigUint64(11);
+  const lives = getU32(stored, 3) === 0 && getU32(stored, 7) === 0;
+  const expireMs = lives ? 0 : Number(getBigU64(stored, 3));
+  const generation = getBigU64(stored, 11);
   if (collection !== undefined) {
-    return { type: collection, expireMs, generation, members: view.getUint32(19) };
+    return { type: collection, expireMs, generation, members: getU32(stored, 19) };
   }
-  const [first, next] = [view.getBigUint64(19), view.getBigUint64(27)];
+  const [first, next] = [getBigU64(stored, 19), getBigU64(stored, 27)];
   return { type: "list", expireMs, generation, first, next };
 }
 
@@ -129,15 +129,14 @@ function decodeStream(stored: Uint8Array): StreamHead | string {
   if (groups === undefined || (groups.length === 0) !== (stored[2] === STREAM_VERSION)) {
     return "its first row has another length than a stream's";
   }
-  const view = new DataView(stored.buffer, stored.byteOffset, stored.length);
   return {
     type: "stream",
-    expireMs: Number(view.getBigUint64(3)),
-    generation: view.getBigUint64(11),
-    length: view.getUint32(19),
-    last: entryNameFrom(stored.subarray(23, 39)),
-    deleted: entryNameFrom(stored.subarray(39, 55)),
-    added: view.getBigUint64(55),
+    expireMs: Number(getBigU64(stored, 3)),
+    generation: getBigU64(stored, 11),
+    length: getU32(stored, 19),
+    last: entryNameFrom(stored, 23),
+    deleted: entryNameFrom(stored, 39),
+    added: getBigU64(stored, 55),
     groups,
   };
 }
@@ -145,12 +144,11 @@ function decodeStream(stored: Uint8Array): StreamHead | string {
 /** The groups in the head of a stream; `undefined` if it is cut off. */
 function groupsIn(stored: Uint8Array): readonly GroupName[] | undefined {
   const groups: GroupName[] = [];
-  const view = new DataView(stored.buffer, stored.byteOffset, stored.length);
   let at = STREAM_HEAD_BYTES;
   while (at + GROUP_BYTES <= stored.length) {
-    const end = at + GROUP_BYTES + view.getUint16(at + 8);
+    const end = at + GROUP_BYTES + ((stored[at + 8]! << 8) | stored[at + 9]!);
     const name = stored.subarray(at + GROUP_BYTES, end);
-    groups.push({ name, life: view.getBigUint64(at) });
+    groups.push({ name, life: getBigU64(stored, at) });
     at = end;
   }
   return at === stored.length ? groups : undefined;
@@ -169,16 +167,16 @@ function encodeStream(head: StreamHead): Uint8Array {
   const { groups } = head;
   const stored = marked(LIST, STREAM_HEAD_BYTES + groupsBytes(groups), head.expireMs);
   stored[2] = groups.length === 0 ? STREAM_VERSION : GROUPED_VERSION;
-  const view = new DataView(stored.buffer);
-  view.setBigUint64(11, head.generation);
-  view.setUint32(19, head.length);
+  putBigU64(stored, 11, head.generation);
+  putU32(stored, 19, head.length);
   stored.set(entryNameBytes(head.last), 23);
   stored.set(entryNameBytes(head.deleted), 39);
-  view.setBigUint64(55, head.added);
+  putBigU64(stored, 55, head.added);
   let at = STREAM_HEAD_BYTES;
   for (const { name, life } of groups) {
-    view.setBigUint64(at, life);
-    view.setUint16(at + 8, name.length);
+    putBigU64(stored, at, life);
+    stored[at + 8] = name.length >> 8;
+    stored[at + 9] = name.length;
     stored.set(name, at + GROUP_BYTES);
     at += GROUP_BYTES + name.length;
   }
@@ -188,15 +186,13 @@ function encodeStream(head: StreamHead): Uint8Array {
 /** The name of an entry of a stream as 16 bytes that sort as it does. */
 export function entryNameBytes(name: bigint): Uint8Array {
   const bytes = new Uint8Array(16);
-  const view = new DataView(bytes.buffer);
-  view.setBigUint64(0, name >> 64n);
-  view.setBigUint64(8, BigInt.asUintN(64, name));
+  putBigU64(bytes, 0, name >> 64n);
+  putBigU64(bytes, 8, name);
   return bytes;
 }
 
-export function entryNameFrom(bytes: Uint8Array): bigint {
-  const view = new DataView(bytes.buffer, bytes.byteOffset);
-  return (view.getBigUint64(0) << 64n) | view.getBigUint64(8);
+export function entryNameFrom(bytes: Uint8Array, at = 0): bigint {
+  return (getBigU64(bytes, at) << 64n) | getBigU64(bytes, at + 8);
 }
 
 /** @param hasPlainExpiry Strings keep whole seconds only, and native readers see their value. */
@@ -214,12 +210,11 @@ export function encodeHead(head: Head, hasPlainExpiry = false): Uint8Array {
   const stored = isList
     ? marked(LIST, LIST_HEAD_BYTES, expireMs)
     : marked(LETTERS[head.type], COLLECTION_HEAD_BYTES, expireMs);
-  const view = new DataView(stored.buffer);
-  view.setBigUint64(11, head.generation);
+  putBigU64(stored, 11, head.generation);
   if (isList) {
-    view.setBigUint64(19, head.first);
-    view.setBigUint64(27, head.next);
-  } else view.setUint32(19, head.members);
+    putBigU64(stored, 19, head.first);
+    putBigU64(stored, 27, head.next);
+  } else putU32(stored, 19, head.members);
   return stored;
 }
 
@@ -228,7 +223,7 @@ function marked(letter: number, length: number, expireMs: number): Uint8Array {
   stored[0] = MARK;
   stored[1] = letter;
   stored[2] = VERSION;
-  new DataView(stored.buffer).setBigUint64(3, BigInt(expireMs));
+  if (expireMs !== 0) putBigU64(stored, 3, BigInt(expireMs));
   return stored;
 }
 
@@ -275,7 +270,7 @@ const generationBytes = new Uint8Array(8);
 export function memberKey(generation: bigint, kind: MemberKind, rest: Uint8Array): Uint8Array {
   if (generation !== lastGeneration) {
     lastGeneration = generation;
-    new DataView(generationBytes.buffer).setBigUint64(0, generation);
+    putBigU64(generationBytes, 0, generation);
   }
   const key = slab.take(MEMBER_HEAD_BYTES + rest.length);
   key[0] = MARK;
@@ -306,7 +301,7 @@ export function restOf(sortKey: Uint8Array): Uint8Array {
 /** The generation that a sort key names; `undefined` if it is none of a member. */
 export function generationOf(sortKey: Uint8Array): bigint | undefined {
   if (sortKey.length < MEMBER_HEAD_BYTES || sortKey[0] !== MARK) return undefined;
-  return new DataView(sortKey.buffer, sortKey.byteOffset).getBigUint64(1);
+  return getBigU64(sortKey, 1);
 }
 
 /**
@@ -325,14 +320,14 @@ export function isLeftOver(sortKey: Uint8Array, head: Uint8Array | undefined): b
     return found.type !== "stream" || found.groups.every(({ life }) => life !== generation);
   }
   if (found.type !== "list" || sortKey.length !== MEMBER_HEAD_BYTES + 8) return false;
-  const position = new DataView(sortKey.buffer, sortKey.byteOffset).getBigUint64(MEMBER_HEAD_BYTES);
+  const position = getBigU64(sortKey, MEMBER_HEAD_BYTES);
   return position < found.first || position >= found.next;
 }
 
 /** A position as 8 bytes. */
 export function positionBytes(position: bigint): Uint8Array {
   const bytes = new Uint8Array(8);
-  new DataView(bytes.buffer).setBigUint64(0, position);
+  putBigU64(bytes, 0, position);
   return bytes;
 }
 

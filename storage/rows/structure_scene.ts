@@ -98,8 +98,9 @@ export class StructureScene implements Scene {
   readonly #evaluate: Evaluate;
   /** Raw keys of the heads that may be touched. */
   readonly #keys: readonly Uint8Array[];
-  /** Their names, and what decides where they live; known once another key than the first one is touched. */
-  #others: { readonly names: ReadonlySet<string>; readonly place: Uint8Array } | undefined;
+  /** Their names, and what decides where they live; made when another key than the first one needs them. */
+  #names: ReadonlySet<string> | undefined;
+  #place: Uint8Array | undefined;
   readonly #want: (rows: WantedRows) => void;
   readonly #mustFetch: (key: Uint8Array) => boolean;
   /** How often a row was missing that has to be fetched: commands went on without it, to find out what else they need. */
@@ -236,23 +237,26 @@ export class StructureScene implements Scene {
   }
 
   view(hashKey: Uint8Array): KeyView {
-    const keys = this.#keys;
-    if (isHeadOf(keys[0]!, hashKey)) return this.#first ??= this.#viewOf(hashKey);
-    const head = latin(encodeKey(hashKey, EMPTY, slab));
-    const { names, place } = this.#others ??= {
-      names: new Set(keys.map(latin)),
-      place: placingPart(decodeKey(keys[0]!)!.hashKey),
-    };
-    // Scripts make names of keys by themselves.
-    const isHere = this.isWhole || names.has(head) || equalBytes(placingPart(hashKey), place);
-    if (!isHere) {
+    if (isHeadOf(this.#keys[0]!, hashKey)) return this.#first ??= this.#viewOf(hashKey);
+    const name = latin(hashKey);
+    let view = this.#views.get(name);
+    if (view !== undefined) return view;
+    if (!this.#isHere(hashKey)) {
       throw new Refusal(
         "CROSSSLOT the key does not live where the named ones do: see docs/use/redis.md",
       );
     }
-    let view = this.#views.get(head);
-    if (view === undefined) this.#views.set(head, view = this.#viewOf(hashKey));
+    this.#views.set(name, view = this.#viewOf(hashKey));
     return view;
+  }
+
+  /** Whether a key was named, or lives with the first one: scripts make names of keys by themselves. */
+  #isHere(hashKey: Uint8Array): boolean {
+    if (this.isWhole) return true;
+    this.#place ??= placingPart(decodeKey(this.#keys[0]!)!.hashKey);
+    if (equalBytes(placingPart(hashKey), this.#place)) return true;
+    this.#names ??= new Set(this.#keys.map(latin));
+    return this.#names.has(latin(encodeKey(hashKey, EMPTY, slab)));
   }
 
   nextGeneration(): bigint {
@@ -275,7 +279,9 @@ export class StructureScene implements Scene {
     // Most rows that are written were looked up just before. Sort keys never change.
     let last: Uint8Array | undefined;
     let lastKey = EMPTY;
+    let headKey: Uint8Array | undefined;
     const rawKey = (sortKey: Uint8Array): Uint8Array => {
+      if (sortKey.length === 0) return headKey ??= encodeKey(hashKey, EMPTY, slab);
       if (sortKey === last) return lastKey;
       last = sortKey;
       return lastKey = encodeKey(hashKey, sortKey, slab);
@@ -416,7 +422,10 @@ class FoundRow implements Row {
   hasValue(value: Uint8Array): boolean {
     const stored = this.#stored;
     if (stored.length !== VALUE_HEADER_BYTES + value.length) return false;
-    return value.every((byte, i) => byte === stored[VALUE_HEADER_BYTES + i]);
+    for (let i = 0; i < value.length; i++) {
+      if (value[i] !== stored[VALUE_HEADER_BYTES + i]) return false;
+    }
+    return true;
   }
 }
 

@@ -8,11 +8,15 @@ import { LuaTable, type LuaValue, type Run } from "./values.ts";
 const PACK_DEPTH_MAX = 16;
 const UNPACK_DEPTH_MAX = 100;
 
+/** Holds one number at a time. */
+const number = new DataView(new ArrayBuffer(8));
+
 /** Bytes of a number. */
 function numberBytes(size: number, put: (view: DataView) => void): string {
-  const view = new DataView(new ArrayBuffer(size));
-  put(view);
-  return String.fromCharCode(...new Uint8Array(view.buffer));
+  put(number);
+  let text = "";
+  for (let i = 0; i < size; i++) text += String.fromCharCode(number.getUint8(i));
+  return text;
 }
 
 /** A first byte and how many follow. */
@@ -94,8 +98,9 @@ class Reader {
   }
 
   #number(size: number, read: (view: DataView) => number | bigint): number {
-    const bytes = Uint8Array.from(this.#take(size), (char) => char.charCodeAt(0));
-    return Number(read(new DataView(bytes.buffer)));
+    const text = this.#take(size);
+    for (let i = 0; i < size; i++) number.setUint8(i, text.charCodeAt(i));
+    return Number(read(number));
   }
 
   /** Without a sign. */

@@ -1,6 +1,7 @@
 // Entries of streams: their names, as text and as numbers, and their fields as bytes. A name is a number of 128 bits,
 // milliseconds and a number within them, so that the order of names is the order of rows.
 
+import { getU32, putU32 } from "../../base/big_endian.ts";
 import { concatBytes, fromUtf8, utf8 } from "../../base/bytes.ts";
 import { Refusal, type Row } from "../command.ts";
 import { entryNameFrom, restOf } from "../heads.ts";
@@ -84,17 +85,16 @@ export function endOfRange(arg: Uint8Array, isStart: boolean): bigint {
 export function encodeFields(fields: readonly Uint8Array[]): Uint8Array {
   return concatBytes(fields.flatMap((field) => {
     const length = new Uint8Array(4);
-    new DataView(length.buffer).setUint32(0, field.length);
+    putU32(length, 0, field.length);
     return [length, field];
   }));
 }
 
 /** What {@link encodeFields} was given. */
 export function decodeFields(stored: Uint8Array): Uint8Array[] {
-  const view = new DataView(stored.buffer, stored.byteOffset, stored.length);
   const fields: Uint8Array[] = [];
   for (let at = 0; at < stored.length;) {
-    const end = at + 4 + view.getUint32(at);
+    const end = at + 4 + getU32(stored, at);
     fields.push(stored.subarray(at + 4, end));
     at = end;
   }

@@ -2,6 +2,7 @@
 // Invariants: an entry is pending for one consumer at most; the counts in the rows of the group and of its consumers are those
 // of the rows of pending entries. docs/internals/redis_format.md.
 
+import { getBigU64, getU32, putBigU64, putU32 } from "../../base/big_endian.ts";
 import { compareBytes, concatBytes, EMPTY, equalBytes, toHex } from "../../base/bytes.ts";
 import { Refusal, type Scene } from "../command.ts";
 import {
@@ -56,51 +57,45 @@ function encodeState({ last, top, read, pending, consumers }: State): Uint8Array
   const stored = new Uint8Array(48);
   stored.set(entryNameBytes(last));
   stored.set(entryNameBytes(top), 16);
-  const view = new DataView(stored.buffer);
-  view.setBigInt64(32, BigInt(read));
-  view.setUint32(40, pending);
-  view.setUint32(44, consumers);
+  putBigU64(stored, 32, BigInt(read));
+  putU32(stored, 40, pending);
+  putU32(stored, 44, consumers);
   return stored;
 }
 
 function decodeState(stored: Uint8Array): State {
-  const view = new DataView(stored.buffer, stored.byteOffset);
   return {
     last: entryNameFrom(stored),
-    top: entryNameFrom(stored.subarray(16)),
-    read: Number(view.getBigInt64(32)),
-    pending: view.getUint32(40),
-    consumers: view.getUint32(44),
+    top: entryNameFrom(stored, 16),
+    read: Number(BigInt.asIntN(64, getBigU64(stored, 32))),
+    pending: getU32(stored, 40),
+    consumers: getU32(stored, 44),
   };
 }
 
 function encodeConsumer({ seenMs, activeMs, pending }: Consumer): Uint8Array {
   const stored = new Uint8Array(20);
-  const view = new DataView(stored.buffer);
-  view.setBigUint64(0, BigInt(seenMs));
-  view.setBigUint64(8, BigInt(activeMs));
-  view.setUint32(16, pending);
+  putBigU64(stored, 0, BigInt(seenMs));
+  putBigU64(stored, 8, BigInt(activeMs));
+  putU32(stored, 16, pending);
   return stored;
 }
 
 function decodeConsumer(name: Uint8Array, stored: Uint8Array): Consumer {
-  const view = new DataView(stored.buffer, stored.byteOffset);
-  const [seenMs, activeMs] = [0, 8].map((at) => Number(view.getBigUint64(at))) as [number, number];
-  return { name, seenMs, activeMs, pending: view.getUint32(16) };
+  const [seenMs, activeMs] = [0, 8].map((at) => Number(getBigU64(stored, at))) as [number, number];
+  return { name, seenMs, activeMs, pending: getU32(stored, 16) };
 }
 
 function encodeDelivery({ atMs, times, consumer }: Delivery): Uint8Array {
   const stored = new Uint8Array(16 + consumer.length);
-  const view = new DataView(stored.buffer);
-  view.setBigUint64(0, BigInt(atMs));
-  view.setBigUint64(8, BigInt(times));
+  putBigU64(stored, 0, BigInt(atMs));
+  putBigU64(stored, 8, BigInt(times));
   stored.set(consumer, 16);
   return stored;
 }
 
 function decodeDelivery(stored: Uint8Array): Delivery {
-  const view = new DataView(stored.buffer, stored.byteOffset);
-  const [atMs, times] = [0, 8].map((at) => Number(view.getBigUint64(at))) as [number, number];
+  const [atMs, times] = [0, 8].map((at) => Number(getBigU64(stored, at))) as [number, number];
   return { atMs, times, consumer: stored.subarray(16) };
 }
 
