@@ -296,6 +296,14 @@ function isLoaded(stored: Uint8Array, loads: readonly number[]): boolean {
   return loads.length > 0 && clusterIdOf(stored) === 0 && loads.includes(timestampUsOf(stored));
 }
 
+/** Whether a row is of tables from outside, and has neither been written again nor removed. */
+export function isUnlogged(
+  stored: Uint8Array,
+  { loads, ended }: Pick<RoleRow, "loads" | "ended">,
+): boolean {
+  return isLoaded(stored, loads) || isLoaded(stored, ended);
+}
+
 /**
  * What is to be done with a row after tables from outside were taken in, unless a client has written it since. `undo`: it is of a
  * load that has ended, and the master has none. A cluster that got the writes back before that keeps the row, in all clusters.

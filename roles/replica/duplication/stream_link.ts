@@ -42,7 +42,13 @@ import {
 } from "../../../src/schema/messages/dup_rpc.ts";
 import { secondsSince2016 } from "../../../src/schema/value_format.ts";
 import { readApplied, readAppliedTimestamp } from "../../../storage/rows/apply.ts";
-import { type FromRow, readRole, readRoleSince } from "../../../storage/rows/dup_rows.ts";
+import {
+  type FromRow,
+  readRole,
+  readRoleRow,
+  readRoleSince,
+} from "../../../storage/rows/dup_rows.ts";
+import { isUnlogged } from "../../../storage/rows/versions.ts";
 import type { ReplicaDriver } from "../driver/replica_driver.ts";
 import { readChanges } from "../copies/changes.ts";
 import type { PeerPartitions } from "./peer_table.ts";
@@ -97,6 +103,8 @@ const LOOK_BYTES = 1024 * 1024;
 /** Of a message without rows. */
 const MESSAGE_BYTES = 200;
 const RETRY_MS = 200;
+const WAITS_FOR_LOAD =
+  "The comparison waits until the rows of a bulk load are in the log, or removed";
 /** Least time between two empty mutations. */
 const BEAT_MS = 5000;
 
@@ -122,6 +130,8 @@ export class StreamLink {
   #isClosed = false;
   /** The target is another partition than that which was heard here. */
   #isAnother = false;
+  /** The next range of the walk has rows of a load that no log has yet. */
+  #waitsForLoad = false;
 
   constructor(options: LinkOptions) {
     this.#options = options;
@@ -141,7 +151,8 @@ export class StreamLink {
 
   get view(): StreamView {
     const { clock, driver } = this.#options;
-    return this.#core.view(clock.now().wall, driver.core.committed);
+    const view = this.#core.view(clock.now().wall, driver.core.committed);
+    return this.#waitsForLoad && view.detail === "" ? { ...view, detail: WAITS_FOR_LOAD } : view;
   }
 
   /** The cluster that wrote here last has nothing more to send. */
@@ -232,7 +243,7 @@ export class StreamLink {
       } catch (error) {
         const event = failureOf(effect, error);
         if (event !== undefined) return this.#take({ ...event, ...way });
-        // The own engine is being replaced.
+        // The own engine is being replaced, or rows of a load are not in the log yet.
         await this.#options.pause(RETRY_MS);
         if (this.#isClosed) return;
       }
@@ -431,7 +442,13 @@ export class StreamLink {
   async #readRange(
     { after, rowsMax, bytesMax }: Extract<StreamEffect, { kind: "readRange" }>,
   ): Promise<StreamEvent> {
-    return { kind: "range", range: await this.#readRows(after, EMPTY, rowsMax, bytesMax) };
+    const own = readRoleRow(this.#engine);
+    const range = await this.#readRows(after, EMPTY, rowsMax, bytesMax);
+    // A forced switch removes such rows here, and a target that had got them would keep them.
+    this.#waitsForLoad = own !== undefined && range.origin === undefined &&
+      range.rows.some(({ value }) => isUnlogged(value, own));
+    if (this.#waitsForLoad) throw new StoreError(Err.TRY_AGAIN, WAITS_FOR_LOAD);
+    return { kind: "range", range };
   }
 
   /** Rows for the target among the next ones behind a key, or among all up to another one. */

@@ -147,8 +147,10 @@ export class Load {
     const isShared = role !== undefined;
     if (isShared && !takesWrites(role)) {
       const detail = `Another cluster takes the writes of the table now, and ${this.#taken.size} ` +
-        `of ${parts} partitions had taken their rows in: load the set there`;
-      return { state: "failed", detail };
+        `of ${parts} partitions had taken their rows in`;
+      const mayLack = state === "ingesting" && this.stored.replace;
+      const lacks = mayLack ? "; rows that the set replaces may be deleted in all clusters" : "";
+      return { state: "failed", detail: `${detail}${lacks}: load the set there` };
     }
     const isThrough = !isShared || this.#logged.size === parts;
     if (this.#taken.size === parts && isThrough) return { state: "succeeded", detail: "" };

@@ -6,6 +6,7 @@ import { WALL_START } from "../env.ts";
 import type { SimCluster } from "./cluster.ts";
 import type { Ledger, Replacement } from "./ledger.ts";
 import { keysOfLoad, putSet } from "./loads.ts";
+import { FORCED } from "./shared.ts";
 import { STORE } from "./sides.ts";
 import type { Write } from "./users.ts";
 
@@ -58,6 +59,9 @@ export async function loadSet(
       one.outcome = isDone ? "done" : "notDone";
       one.returned = scheduler.now;
     }
+    // What a forced switch has ended says so; a planned one waits for loads.
+    const isCutOff = status.detail.includes("may be deleted") && coverage.get(FORCED) > 0;
+    if (isCutOff) replacement.outcome = "unknown";
     return;
   }
 }
