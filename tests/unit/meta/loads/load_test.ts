@@ -190,10 +190,13 @@ Deno.test("Load of a table in several clusters ends when the log has its rows, a
   const { state, taken, detail } = world.load.status(world.view);
   assert.deepEqual([state, taken], ["ingesting", 2]);
   assert.match(detail, /go through the log/);
-  const lost = new World({ ...world.load.stored });
-  lost.role = JSON.stringify({ ...master, term: 2, masters: [2] });
-  lost.pass(200);
-  assert.equal(lost.load.stored.state, "failed");
+  for (const replace of [false, true]) {
+    const lost = new World({ ...world.load.stored, replace });
+    lost.role = JSON.stringify({ ...master, term: 2, masters: [2] });
+    lost.pass(200);
+    assert.equal(lost.load.stored.state, "failed");
+    assert.equal(/may be deleted in all clusters/.test(lost.load.stored.detail), replace);
+  }
   world.logged = "all";
   world.pass(2000);
   assert.equal(world.load.stored.state, "succeeded");
