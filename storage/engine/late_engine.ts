@@ -141,6 +141,10 @@ export class LateEngine implements Engine {
     return await this.#engine?.approximateSize(start, end) ?? 0;
   }
 
+  writeBack(now: number): Promise<unknown> | undefined {
+    return this.#engine?.writeBack?.(now);
+  }
+
   tableFiles(): string[] {
     return this.#engine?.tableFiles?.() ?? [];
   }

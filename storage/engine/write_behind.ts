@@ -248,6 +248,10 @@ export class WriteBehindEngine implements Engine {
     await this.#engine.makeFiles?.();
   }
 
+  writeBack(now: number): Promise<unknown> | undefined {
+    return this.#engine.writeBack?.(now);
+  }
+
   tableFiles(): string[] {
     return this.#engine.tableFiles?.() ?? [];
   }

@@ -24,6 +24,7 @@ import { forgetNotes, logFilesOf, manifestBytes, whyLogStayed, writeError } from
 import { ClassicLevel } from "./level_library.ts";
 import { LevelMoment } from "./level_moment.ts";
 import { findDamage } from "./level_tables.ts";
+import { LogWriteBack } from "./log_write_back.ts";
 import { RowCheck, RowSeal } from "./row_checksum.ts";
 
 type Db = ClassicLevel<Uint8Array, Uint8Array>;
@@ -151,6 +152,7 @@ class LevelEngine implements Engine {
   readonly #check: RowCheck;
   readonly #moment: LevelMoment<DbSnapshot>;
   readonly #cold: ColdReads;
+  readonly #log: LogWriteBack;
   /** End of the chain of writes; never rejects. */
   #tail: Promise<void> = Promise.resolve();
   /** Operations that must end before the native database may be freed. */
@@ -162,6 +164,7 @@ class LevelEngine implements Engine {
     this.#dir = dir;
     this.#manifestBytesMax = manifestBytesMax;
     this.#check = new RowCheck(hasChecksums);
+    this.#log = new LogWriteBack(dir);
     this.#moment = new LevelMoment<DbSnapshot>(db);
     this.#cold = new ColdReads(
       (keys) => this.#native("Cannot fetch rows", () => db.getMany(keys)),
@@ -276,6 +279,7 @@ class LevelEngine implements Engine {
   /** @returns The same of one: the batch's memory doubles as it grows. */
   #add(batch: NativeBatch, op: BatchOp): number {
     const { key } = op;
+    this.#log.add(key.length + (op.type === "del" ? 0 : op.value.length));
     if (op.type === "del") {
       batch._del(key);
       return 2 * key.length;
@@ -296,6 +300,10 @@ class LevelEngine implements Engine {
   snapshot(): EngineSnapshot {
     this.#assertOpen();
     return { get: (key) => this.get(key), close: this.#moment.hold() };
+  }
+
+  writeBack(now: number): Promise<unknown> | undefined {
+    return this.#closing === undefined ? this.#log.look(now) : undefined;
   }
 
   tableFiles(): string[] {
@@ -342,6 +350,7 @@ class LevelEngine implements Engine {
       } catch (error) {
         throw engineError("Cannot close the database", error);
       }
+      await this.#log.write();
     })();
     return this.#closing;
   }

@@ -332,7 +332,8 @@ export class ShardInbox implements ReplicaDriverHost {
   }
 
   /**
-   * Syncs the private logs, then gives back what the shared log need not hold any more.
+   * Syncs the private logs, gives back what the shared log need not hold any more, and lets one engine after the other
+   * write back.
    *
    * @param isAll Also what the shared log holds anyway. @default false
    */
@@ -344,6 +345,10 @@ export class ShardInbox implements ReplicaDriverHost {
     await this.#options.sharedLog.collect((partition, generation) =>
       this.replicas.covered(partition, generation)
     );
+    for (const { store } of this.#drivers.values()) {
+      const writing = store.engine.writeBack?.(this.clock.now().mono);
+      if (writing !== undefined) await writing;
+    }
   }
 
   /** Refuses new work, saves and closes every replica and then the shared log. */
