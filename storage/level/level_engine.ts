@@ -64,7 +64,7 @@ const LOWEST = new Uint8Array([0x00]);
 const PROBE = new Uint8Array([...META_KEY_PREFIX, 0x00]);
 
 /** Bytes after which one native read returns; bounds what an iterator holds in memory. */
-const NATIVE_CHUNK_BYTES = 64 * 1024;
+const NATIVE_CHUNK_BYTES = 128 * 1024;
 
 /** Of one row of a native read, beside its bytes. */
 const ROOM_BYTES = 64;

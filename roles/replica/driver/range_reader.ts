@@ -5,8 +5,14 @@
 
 import type { EngineIterator, Entry } from "../../../storage/engine/engine.ts";
 
-/** Rows and bytes of one block: an iterator call costs about 25 us, so single rows would be slow. */
-const BLOCK = { rows: 256, bytes: 128 * 1024 };
+/** Rows and bytes of one block. */
+export interface BlockSize {
+  readonly rows: number;
+  readonly bytes: number;
+}
+
+/** An iterator call costs about 25 us, so single rows would be slow. */
+export const BLOCK: BlockSize = { rows: 256, bytes: 128 * 1024 };
 
 /** How a range is read. */
 export interface ReaderOptions {
@@ -14,8 +20,8 @@ export interface ReaderOptions {
   readonly readsAhead?: boolean;
   /** Rows that are not shown are passed over. @default all are */
   readonly shows?: ((key: Uint8Array) => boolean) | undefined;
-  /** Rows and bytes of a block. @default 256 rows, 128 KiB */
-  readonly atOnce?: { readonly rows: number; readonly bytes: number };
+  /** The size of the next block. @default 256 rows, 128 KiB */
+  readonly atOnce?: () => BlockSize;
   /** Runs work at the end of the turn of the event loop. @default turns are as long as they are */
   readonly endOfTurn?: ((work: () => void) => void) | undefined;
 }
@@ -43,7 +49,8 @@ export class RangeReader {
   async fill(rows = Infinity): Promise<boolean> {
     if (this.#at < this.#block.length) return true;
     if (this.#ended) return false;
-    const { readsAhead, endOfTurn, atOnce = BLOCK } = this.#options;
+    const { readsAhead, endOfTurn } = this.#options;
+    const atOnce = this.#options.atOnce?.() ?? BLOCK;
     const isFirst = this.#block.length === 0;
     const count = readsAhead ? atOnce.rows : Math.max(1, Math.min(rows, atOnce.rows));
     const reading = this.#ahead ?? this.#iterator.next(count, atOnce.bytes);

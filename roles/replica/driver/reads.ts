@@ -78,6 +78,8 @@ export interface ReadScope {
   readonly shows?: ((key: Uint8Array) => boolean) | undefined;
   /** Runs work at the end of the turn of the event loop. @default long reads do not wait for it */
   readonly endOfTurn?: ((work: () => void) => void) | undefined;
+  /** Whether short requests of others come lately. @default none do */
+  readonly isShared?: (() => boolean) | undefined;
   /** The caller that it is read for. @default one without a name, which waits for ever */
   readonly caller?: Caller | undefined;
 }
@@ -229,7 +231,7 @@ export async function readSortKeyCount(
   const reader = new RangeReader(engine.range(range), {
     shows,
     readsAhead: true,
-    atOnce: COUNTED_AT_ONCE,
+    atOnce: () => COUNTED_AT_ONCE,
   });
   let count = 0;
   let last = EMPTY;

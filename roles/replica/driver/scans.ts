@@ -28,7 +28,7 @@ import {
   userDataOf,
 } from "../../../src/schema/value_format.ts";
 import { EngineError, type Entry, type RangeOptions } from "../../../storage/engine/engine.ts";
-import { RangeReader } from "./range_reader.ts";
+import { BLOCK, type BlockSize, RangeReader } from "./range_reader.ts";
 import {
   type Answer,
   type Bound,
@@ -48,6 +48,13 @@ export interface ScanClient {
 
 const ANYBODY: ScanClient = { peer: "" };
 
+/** Blocks beside short requests: gets wait half as long as with the usual ones, and the scan takes a third longer. */
+const SHARED_BLOCK: BlockSize = { ...BLOCK, rows: 64 };
+/** Blocks of a scan that goes on in a shard which serves nothing else: a sixth more rows of 1 KB per second. */
+const LONE_BLOCK: BlockSize = { rows: 512, bytes: 512 * 1024 };
+/** Each open scan holds two blocks: only so many scans of a replica get large ones. */
+const LONE_SCANS_MAX = 4;
+
 interface OpenScan {
   /** Name of the user who opened it; "" = without a name. */
   readonly owner: string;
@@ -55,7 +62,7 @@ interface OpenScan {
   client: ScanClient;
   readonly reader: RangeReader;
   readonly request: GetScannerRequest;
-  /** Monotonic ms from which on the scan may be given up. */
+  /** Monotonic ms from which on the scan may be given up; 0 during its first batch. */
   idleUntil: number;
 }
 
@@ -97,10 +104,16 @@ export class ScanContexts {
     if (this.size >= scope.limits.scanContextsMax && !this.#giveWay()) return Err.BUSY;
     const range = scanRange(request);
     if (range === undefined) return { context: 0, rows: new RowBlock(), count: 0 };
-    const { endOfTurn, shows } = scope;
-    const options = { readsAhead: true, endOfTurn, shows };
+    const { endOfTurn, isShared, shows } = scope;
+    const atOnce = (): BlockSize => {
+      if (isShared?.() === true) return SHARED_BLOCK;
+      const goesOn = scan.idleUntil > 0;
+      return goesOn && this.size <= LONE_SCANS_MAX ? LONE_BLOCK : BLOCK;
+    };
+    const options = { readsAhead: true, atOnce, endOfTurn, shows };
     const reader = new RangeReader(scope.engine.range(range), options);
-    return await this.#run(scope, { owner, client, reader, request, idleUntil: 0 });
+    const scan: OpenScan = { owner, client, reader, request, idleUntil: 0 };
+    return await this.#run(scope, scan);
   }
 
   /** scan: the next batch, or that the ones before may lack rows. @throws {EngineError} */

@@ -92,6 +92,9 @@ export interface AdmissionHost {
   readonly traces?: Pick<RequestTraces, "isOn" | "failed"> | undefined;
 }
 
+/** For so long after a request for single keys the shard counts on more of them, ms. */
+const SHARED_MS = 200;
+
 /** See the file comment. */
 export class Admission {
   /** Names of clusters by their ids, as far as they are known. */
@@ -102,6 +105,8 @@ export class Admission {
   /** Range reads that have waited for the transactions that were open when they came. */
   readonly #haveWaited = new WeakSet<object>();
   readonly #staleRoutes = new StaleRoutes();
+  /** When the last write, or read of single keys, came, monotonic ms. */
+  #shortAt = -Infinity;
 
   constructor(host: AdmissionHost) {
     this.#host = host;
@@ -113,6 +118,9 @@ export class Admission {
   get waiting(): number {
     return this.#line.size;
   }
+
+  /** Whether short requests come lately, which would wait for the turns of a long one. */
+  readonly isShared = (): boolean => this.#host.clock.now().mono - this.#shortAt < SHARED_MS;
 
   /**
    * The replica of a partition, or undefined after the refusal was sent.
@@ -147,6 +155,7 @@ export class Admission {
   ): Readable | undefined {
     const driver = this.find(head.partition, call, rpc.rights);
     if (driver === undefined) return undefined;
+    if (followsKey === true) this.#shortAt = now.mono;
     const { engine, guard, scans } = driver;
     const denied = guard.denies("read");
     if (denied !== undefined) return deny(denied, call);
@@ -194,6 +203,7 @@ export class Admission {
 
   /** Whether the replica may answer a linearizable get of this key: to be asked for every one. */
   mayGet({ guard, driver }: Served, key: Uint8Array, now: Now): boolean {
+    this.#shortAt = now.mono;
     if (driver.locks?.isIdle === false && driver.hidesRow(key)) return false;
     // Another thread writes the lease.
     return guard.ownsKey(key) && this.#host.lease.heldAt(now);
@@ -243,6 +253,7 @@ export class Admission {
     const denied = guard.denies("write");
     if (denied !== undefined) return void deny(denied, refuse);
     const now = this.#host.clock.now();
+    this.#shortAt = now.mono;
     if (!this.#host.lease.heldAt(now) || this.#host.isStopping()) {
       return call.fail(Err.INVALID_STATE);
     }

@@ -349,7 +349,7 @@ function toldCount({ count }: { readonly count: number }): number {
 }
 
 function scopeOf(
-  { clock, endOfTurn }: ReadHost,
+  { clock, endOfTurn, admission: { isShared } }: ReadHost,
   { engine, guard }: Readable,
   now: Now,
   caller: Caller,
@@ -357,5 +357,14 @@ function scopeOf(
   const { limits } = guard;
   const nowSeconds = secondsSince2016(now.wall);
   const shows = guard.hasForeignRows ? guard.shownRows() : undefined;
-  return { engine, limits, nowSeconds, now: () => clock.now().mono, endOfTurn, shows, caller };
+  return {
+    engine,
+    limits,
+    nowSeconds,
+    now: () => clock.now().mono,
+    endOfTurn,
+    isShared,
+    shows,
+    caller,
+  };
 }

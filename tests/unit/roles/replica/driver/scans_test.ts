@@ -48,6 +48,32 @@ Deno.test("ScanContexts reads all user rows in raw key order", async () => {
   assert.equal(contexts.size, 0);
 });
 
+Deno.test("ScanContexts reads small blocks beside short requests, and large ones for a few scans that go on", async () => {
+  const engine = engineOf(...Array.from({ length: 3000 }, (_, i) => `h/${1000 + i}=v`));
+  const sizes = new Set<number>();
+  const range = engine.range.bind(engine);
+  engine.range = (options) => {
+    const iterator = range(options);
+    return {
+      next: (count, bytesMax) => (sizes.add(count), iterator.next(count, bytesMax)),
+      close: () => iterator.close(),
+    };
+  };
+  const blocksOf = async (isShared: boolean, others: number) => {
+    const contexts = new ScanContexts(1);
+    const scope = { ...scopeOf(engine), isShared: () => isShared };
+    for (let i = 0; i < others; i++) await contexts.open(scope, scanRequest({ batchSize: 1 }));
+    sizes.clear();
+    const { text } = await scanAll(contexts, scope, scanRequest({ batchSize: 100 }));
+    assert.equal(new Set(text.split(" ")).size, 3000);
+    await contexts.close();
+    return [...sizes];
+  };
+  assert.deepEqual(await blocksOf(true, 0), [64]);
+  assert.deepEqual(await blocksOf(false, 0), [256, 512]);
+  assert.deepEqual(await blocksOf(false, 5), [256]);
+});
+
 Deno.test("ScanContexts honours bounds and never leaves the user's keys", async () => {
   const contexts = new ScanContexts(1);
   const scope = scopeOf(engineOf(...ROWS));
