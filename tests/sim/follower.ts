@@ -61,6 +61,8 @@ export class Follower {
   #reached = new Map<number, number>();
   /** An earlier place, to begin again. */
   #kept: Kept | undefined;
+  /** Where it was when it stopped, until it has come back. */
+  #stoppedAt: readonly FeedPlace[] = [];
 
   constructor(env: Env, tableId: number) {
     this.#env = env;
@@ -195,9 +197,20 @@ export class Follower {
         throw this.#env.fatal = new Violation("F3", "A subscription is not known any more", {});
       }
       if (typeof places === "string") return this.#lost(places);
+      if (places.some((place) => this.#isLateMove(place))) return this.#lost("gone");
+      this.#stoppedAt = [];
       this.#env.coverage.hit("feed.comeBack");
       this.#lines = Lines.from(places, undefined, true);
     });
+  }
+
+  /**
+   * Whether a late request of an earlier run has moved the place over changes that the last run was hearing again: some rows are
+   * older than that place then. docs/use/changes.md, "Named subscriptions", names this limit.
+   */
+  #isLateMove({ index, decree }: FeedPlace): boolean {
+    const stopped = this.#stoppedAt.find((place) => place.index === index);
+    return decree > (stopped?.decree ?? Infinity) && decree <= (this.#reached.get(index) ?? 0);
   }
 
   /** Stops somewhere. @param places What it has taken @param decree Of the mutation that it was in */
@@ -208,8 +221,9 @@ export class Follower {
       return;
     }
     for (const place of [...places, { index, decree }]) this.#reach(place);
-    if (this.#kept !== undefined && this.#chance.chance(0.5)) this.#beginAgain(this.#kept);
-    else this.#comeBack();
+    if (this.#kept !== undefined && this.#chance.chance(0.5)) return this.#beginAgain(this.#kept);
+    this.#stoppedAt = places;
+    this.#comeBack();
   }
 
   #reach({ index, decree }: Pick<FeedPlace, "index" | "decree">): void {
@@ -281,6 +295,7 @@ export class Follower {
       for (const [key, value] of ghost.rows) this.#rows.set(key, value);
     }
     this.#reached.clear();
+    this.#stoppedAt = [];
     this.#kept = undefined;
     this.#lines = Lines.from(places);
     if (this.#subscription !== undefined) this.#beginAnew(places);

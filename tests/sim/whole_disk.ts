@@ -161,6 +161,8 @@ export class WholeDisk implements SimDisk {
 export class ProcessFiles implements Files {
   readonly #files: Files;
   #dead = false;
+  /** Hears of a file before it is discarded. */
+  onDiscard: (path: string) => void = () => {};
 
   constructor(files: Files) {
     this.#files = files;
@@ -199,7 +201,9 @@ export class ProcessFiles implements Files {
     this.#alive().remove(path);
   }
   discard(path: string): Promise<void> {
-    return this.#alive().discard(path);
+    const files = this.#alive();
+    this.onDiscard(path);
+    return files.discard(path);
   }
   lockDir(path: string): { release(): void } {
     return this.#alive().lockDir(path);

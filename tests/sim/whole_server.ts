@@ -45,6 +45,7 @@ import { keyText } from "./model_engine.ts";
 import { SimRpc } from "./rpc.ts";
 import { rpcClientOf, rpcServerOf } from "./rpc_adapters.ts";
 import { configsHeard } from "./watch_config.ts";
+import { removalProblem } from "./watch_segments.ts";
 import { type DiskFault, HARM, type SimProcess } from "./watched.ts";
 import { WatchedTranslator } from "./watched_translator.ts";
 import { DATA_DIR, ProcessFiles, type WholeDisk } from "./whole_disk.ts";
@@ -103,6 +104,11 @@ export class WholeProcess implements SimProcess, WholeHome {
     this.#lease = new LeaseGate(this);
     disk.files.delay = () => this.#wait("sync", env.swarm.disk.syncTypicalMs, this.#syncMaxMs);
     disk.files.fault = () => {};
+    this.#files.onDiscard = (path) => {
+      // Worlds in which everything runs at once have the same logs, and no time to read them.
+      if (this.isDamaged || env.extend !== undefined) return;
+      env.fatal ??= removalProblem(disk.files, path, (id) => this.#inbox?.drivers.get(id)?.store);
+    };
     this.#boot().catch((error) => {
       if (this.#dead) return;
       // A start that its disk does not allow ends; the process stays away until an operator starts it again.
