@@ -150,7 +150,7 @@ export class WriteBehindEngine implements Engine {
     }
     if (value === undefined) {
       const stored = this.#engine.get(key);
-      this.#recent.note(key, hash, stored ?? null);
+      if (stored !== undefined) this.#recent.note(key, hash, stored);
       return stored;
     }
     if (this.#closing !== undefined) throw closedError();
