@@ -1,5 +1,5 @@
-// Nothing syncs LevelDB's own log, so the kernel writes it back, and those of all databases at once: after imports the syncs of
-// clients' writes waited behind 100 MB and more, for up to 600 ms. So a shard writes such logs back before the kernel does,
+// Nothing syncs LevelDB's own log, so the kernel writes it back, and those of all databases at once: after imports that is
+// 100 MB and more, and the syncs of clients' writes wait behind it. So a shard writes such logs back before the kernel does,
 // one after the other. A log that fills quickly is left alone: LevelDB removes it soon. Durability does not depend on it.
 
 /** Less is left to the kernel: a sync takes the disk as long. */
