@@ -21,6 +21,8 @@ export interface Envelope {
   readonly error: number;
   readonly detail: string;
   readonly body: unknown;
+  /** Of a request: when its caller's time is over, ms of the scheduler. */
+  readonly deadline?: number;
 }
 
 /** A process that can be reached. */
@@ -132,7 +134,8 @@ export class Network {
   /** Sends; whether and when it arrives is the network's business. */
   send(from: NodeId, to: NodeId, envelope: Envelope): void {
     const link = this.#link(from, to);
-    const sent = this.#rates.throughBytes ? throughBytes(envelope) : envelope;
+    const isEncoded = this.#rates.throughBytes || isClientAnswer(envelope);
+    const sent = isEncoded ? throughBytes(envelope) : envelope;
     if (link.cut) {
       this.onCount("net.cut");
       if (this.isRefusing) this.#tellRefused(from, to, envelope.id, () => link.cut);
@@ -365,6 +368,11 @@ export class Network {
 /** A client's request: its connection delivers it at most once, and "not done" answers rest on that. */
 function isClientRequest(envelope: Envelope): boolean {
   return envelope.kind === "request" && envelope.rpc.code < 200;
+}
+
+/** An answer to a client: its rows may lie in a buffer that the server fills again, so it is always copied, as by a socket. */
+function isClientAnswer(envelope: Envelope): boolean {
+  return envelope.kind === "response" && envelope.rpc.code < 200;
 }
 
 function isForMeta({ kind, rpc }: Envelope): boolean {

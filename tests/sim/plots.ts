@@ -442,6 +442,8 @@ export function cutOffPrimary(stage: Stage, chance: Prng): void {
     waitMs,
   );
   stage.keepQuiet(waitMs);
+  const processes = () => secondaries.map((node) => stage.machine(node)?.process);
+  const before = processes();
   // A cut is not noticed before something is written.
   let isWriting = false;
   stage.later(WRITTEN_MS, () => {
@@ -450,6 +452,8 @@ export function cutOffPrimary(stage: Stage, chance: Prng): void {
   });
   stage.later(waitMs - 1, () => {
     if (env.healed || !isWriting || env.watch.dropped.has(tableOf(partition))) return;
+    // A member that was about to end leaves one server against one: nothing tells which of the two is cut off.
+    if (processes().some((process, i) => process !== before[i])) return;
     env.coverage.hit("plot.cutOffPrimary");
     const next = env.watch.ghost(partition).newestConfig!;
     // It may be between two configurations at this moment, as when it takes in members or splits.

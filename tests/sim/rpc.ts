@@ -3,6 +3,7 @@
 
 import { Err } from "../../src/base/errors.ts";
 import type { NodeId } from "../../src/base/ids.ts";
+import { CreateTable } from "../../src/schema/messages/meta_rpc.ts";
 import type { AnyRpc, Rpc } from "../../src/schema/messages/rpc.ts";
 import type { CallDone } from "../../src/rpc/contract.ts";
 import type { Endpoint, Envelope, Network } from "./network.ts";
@@ -86,6 +87,7 @@ export class SimRpc implements Endpoint {
       error: 0,
       detail: "",
       body: freeze(body),
+      deadline: this.#scheduler.now + timeoutMs,
     };
     this.#network.send(this.address, to, envelope);
   }
@@ -100,6 +102,9 @@ export class SimRpc implements Endpoint {
     }
     const handler = this.#handlers.get(envelope.rpc.code);
     if (handler === undefined) return;
+    // Servers begin no change of the cluster after its caller's time. Changes of a table also name the table that they mean, and
+    // must hold without that rule; a table that is to be created has nothing to name.
+    if (envelope.rpc === CreateTable && envelope.deadline! < this.#scheduler.now) return;
     handler(from, envelope.body, this.#responder(from, envelope));
   }
 

@@ -16,6 +16,8 @@ const AWAY = "bank_away";
 export const BANK_NAMES: readonly string[] = [...BANK_TABLES, AWAY];
 
 const TIMEOUT_MS = 4000;
+/** A name that is given up earlier could be free while a late `create_table` for it still counts. */
+const RENAME_FROM_MS = TIMEOUT_MS / 2;
 const CLERKS = 3;
 const ACCOUNTS = 6;
 const FIRST = 100;
@@ -65,7 +67,7 @@ export class Bank {
     for (let i = 0; i < CLERKS; i++) this.#later(() => this.#serve(`clerk ${i}`, this.#open()));
     this.#later(() => this.#audit());
     if (this.#draw.chance(0.6)) this.#later(() => this.#split(), 8000);
-    if (this.#draw.chance(0.5)) this.#later(() => this.#rename(), 12_000);
+    if (this.#draw.chance(0.5)) this.#later(() => this.#rename(), 12_000, RENAME_FROM_MS);
   }
 
   stop(): void {
@@ -86,8 +88,9 @@ export class Bank {
     return openProgram(this.#env, address, TIMEOUT_MS);
   }
 
-  #later(run: () => void | Promise<void>, ms = 200): void {
-    this.#env.scheduler.after(between(this.#draw, 0, ms), "bank", undefined, () => {
+  #later(run: () => void | Promise<void>, ms = 200, leastMs = 0): void {
+    const after = Math.max(leastMs, between(this.#draw, 0, ms));
+    this.#env.scheduler.after(after, "bank", undefined, () => {
       if (!this.#isOver) void run();
     });
   }
