@@ -63,10 +63,17 @@ export interface TaskReign {
   restart(reason: unknown): void;
 }
 
+/** Whether the caller of a request has left: its connection has ended, or its time is over. */
+export type HasLeft = () => boolean;
+
 /** Answers a request, or throws. */
 export interface TaskHandler {
   readonly rpc: AnyRpc;
-  readonly answer: (request: never, who: Principal | undefined) => Promise<unknown>;
+  readonly answer: (
+    request: never,
+    who: Principal | undefined,
+    hasLeft: HasLeft,
+  ) => Promise<unknown>;
 }
 
 /** One feature's work. */
@@ -94,7 +101,7 @@ const READ_RETRY_MS = 1000;
 /** A handler, with the types of its request. */
 export function handler<Q, A>(
   rpc: Rpc<Q, A>,
-  answer: (request: Q, who: Principal | undefined) => Promise<A>,
+  answer: (request: Q, who: Principal | undefined, hasLeft: HasLeft) => Promise<A>,
 ): TaskHandler {
   return { rpc: rpc as AnyRpc, answer };
 }
@@ -107,20 +114,22 @@ export function refuse(reason: string): never {
 /** See the file comment. */
 export class LeaderTasks {
   readonly #core: MetaCore;
+  readonly #clock: Clock;
   readonly #lives: readonly Life[];
-  readonly #answers = new Map<AnyRpc, (body: never, who?: Principal) => Promise<unknown>>();
+  readonly #answers = new Map<AnyRpc, TaskHandler["answer"]>();
   readonly #stopTicking: () => void;
 
   constructor(options: TaskOptions, tasks: readonly LeaderTask[]) {
     this.#core = options.core;
+    this.#clock = options.clock;
     this.#lives = tasks.map((task) => new Life(options, task));
     for (const life of this.#lives) {
       for (const { rpc, answer } of life.task.handlers) {
-        this.#answers.set(rpc, (body, who) =>
+        this.#answers.set(rpc, (body, who, hasLeft) =>
           life.answer(() => {
             const late = whyLate(this.#core.reign!.cluster, rpc, body);
             if (late !== undefined) throw new StoreError(late.error, late.detail);
-            return answer(body, who);
+            return answer(body, who, hasLeft);
           }));
       }
     }
@@ -134,7 +143,8 @@ export class LeaderTasks {
   serve(server: Pick<RpcServer, "handle">): void {
     for (const [rpc, answer] of this.#answers) {
       server.handle(rpc, (body, call) => {
-        answer(body as never, call.who).then(
+        const hasLeft = () => call.isGone === true || this.#clock.now().mono > call.deadline;
+        answer(body as never, call.who, hasLeft).then(
           (response) => call.reply(response as never),
           ({ code, detail }: StoreError) => call.fail(code, detail),
         );
@@ -147,7 +157,7 @@ export class LeaderTasks {
     const denied = who && refusalOf(rpc as AnyRpc, body, who, judgeOf(this.#core));
     if (denied !== undefined) return { error: Err.ACL_DENY, detail: denied, answer: undefined };
     try {
-      const answer = await this.#answers.get(rpc as AnyRpc)!(body as never, who) as A;
+      const answer = await this.#answers.get(rpc as AnyRpc)!(body as never, who, () => false) as A;
       return { error: Err.OK, detail: "", answer };
     } catch (error) {
       const { code, detail } = error as StoreError;

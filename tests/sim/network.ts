@@ -23,6 +23,8 @@ export interface Envelope {
   readonly body: unknown;
   /** Of a request: when its caller's time is over, ms of the scheduler. */
   readonly deadline?: number;
+  /** Of a request: whether its caller still waits for the answer. */
+  readonly isAwaited?: () => boolean;
 }
 
 /** A process that can be reached. */
@@ -131,6 +133,9 @@ export class Network {
     }
   }
 
+  /** Late messages that are still on their way never arrive. */
+  losesLate = false;
+
   /** Sends; whether and when it arrives is the network's business. */
   send(from: NodeId, to: NodeId, envelope: Envelope): void {
     const link = this.#link(from, to);
@@ -168,6 +173,7 @@ export class Network {
     const receiver = this.#endpoints.get(to);
     const ms = logUniform(this.#lateness, LATE_MIN_MS, LATE_MAX_MS);
     this.#scheduler.after(ms, "late", undefined, () => {
+      if (this.losesLate) return;
       if (this.#rates.mode === "tcp" && this.#endpoints.get(to) !== receiver) return;
       this.onCount("net.late");
       this.#deliver(from, to, envelope);

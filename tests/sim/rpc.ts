@@ -11,6 +11,8 @@ import type { Planned, Scheduler } from "./scheduler.ts";
 
 /** Answers a request once. */
 export interface Responder {
+  /** Whether the caller has given the call up. */
+  hasLeft?(): boolean;
   reply(body: unknown): void;
   fail(error: number, detail?: string): void;
 }
@@ -88,6 +90,7 @@ export class SimRpc implements Endpoint {
       detail: "",
       body: freeze(body),
       deadline: this.#scheduler.now + timeoutMs,
+      isAwaited: () => !this.#closed && this.#pending.has(id),
     };
     this.#network.send(this.address, to, envelope);
   }
@@ -141,6 +144,7 @@ export class SimRpc implements Endpoint {
       });
     };
     return {
+      hasLeft: () => request.isAwaited?.() === false,
       reply: (body) => answer(0, "", body),
       fail: (error, detail = "") => answer(error, detail, undefined),
     };

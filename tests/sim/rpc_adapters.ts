@@ -46,6 +46,10 @@ function incoming(
   return {
     deadline: Infinity,
     peer,
+    // Only changes of the cluster hear of it: for the others a lost answer is the harder case.
+    get isGone() {
+      return rpc.audited && responder.hasLeft?.() === true;
+    },
     reply,
     fail: (code, detail) => responder.fail(code, detail),
   };

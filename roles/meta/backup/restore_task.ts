@@ -56,6 +56,7 @@ import { SubscriptionNames } from "../subscriptions.ts";
 import { CoreView } from "../cluster_view.ts";
 import {
   handler,
+  type HasLeft,
   type LeaderTask,
   refuse,
   type TaskHost,
@@ -111,7 +112,10 @@ export class RestoreTask implements LeaderTask {
   readonly name = "restores";
   readonly root = ROOT;
   readonly handlers = [
-    handler(StartRestore, async (request, who) => ({ info: await this.#start(request, who) })),
+    handler(
+      StartRestore,
+      async (request, who, hasLeft) => ({ info: await this.#start(request, who, hasLeft) }),
+    ),
     handler(RestoreStatus, async ({ restore }) => ({
       restores: this.#list().filter((info) => restore === 0 || info.restore === restore),
       found: this.#found.get(restore) ?? new RowBlock(),
@@ -324,10 +328,12 @@ export class RestoreTask implements LeaderTask {
     return this.#host.core.reservations.whyNameHeld(name)?.detail ?? whyKept(reign, name);
   }
 
-  async #start(asked: RestoreRequest, who?: Principal): Promise<RestoreInfo> {
+  async #start(asked: RestoreRequest, who?: Principal, hasLeft?: HasLeft): Promise<RestoreInfo> {
     const { core, clock, logger } = this.#host;
     const cluster = asked.cluster || core.cluster;
     const found = await this.#sources.find(asked, cluster);
+    // The search may take seconds, in which no status lists the restore: its operator would take it for not begun.
+    if (hasLeft?.()) throw new StoreError(Err.CANCELLED, "The restore was not begun");
     const { request, shelf, object, source, point, known } = found;
     const { wall, mono } = clock.now();
     const restore = this.#last = Math.max(Math.floor(wall), this.#last + 1);

@@ -139,6 +139,8 @@ class World {
       await this.#settled("Redis clients", redisEnds!);
       await this.#settled("jobs", this.#redis.judge());
     }
+    // A late request could begin a restore while the tables are judged.
+    this.#network.losesLate = true;
     await this.#settled("restores", Promise.all(this.#operators.map((one) => one.finish())));
     await this.#judgeShared();
     for (const cluster of clusters) {

@@ -1,4 +1,4 @@
-// Restores as meta's leader leads them: what becomes of one when the answer of meta's store is lost.
+// Restores as meta's leader leads them: what becomes of one when the answer of meta's store is lost, or its caller has left.
 
 import assert from "node:assert/strict";
 import { LeaderTasks } from "../../../../../roles/meta/leader_tasks.ts";
@@ -51,7 +51,8 @@ const REQUEST: RequestOf<typeof StartRestore> = {
   tableId: 0,
 };
 
-Deno.test("a restore whose record was stored without an answer goes on", async () => {
+/** A leader with one backup in its store. */
+async function leader() {
   const w = new World(3);
   const tree = new FakeTree();
   tree.nodes.set("/restores", { path: "/restores", value: new Uint8Array(0), version: 0 });
@@ -80,6 +81,11 @@ Deno.test("a restore whose record was stored without an answer goes on", async (
     }
   };
   await beats();
+  return { w, tree, tasks, beats };
+}
+
+Deno.test("a restore whose record was stored without an answer goes on", async () => {
+  const { w, tree, tasks, beats } = await leader();
   tree.fault = { kind: "unknown", isMade: true };
   assert.equal((await tasks.ask(StartRestore, REQUEST)).error, Err.OUTCOME_UNKNOWN);
   await beats();
@@ -88,5 +94,24 @@ Deno.test("a restore whose record was stored without an answer goes on", async (
   assert.deepEqual([restore?.target, restore?.state], ["orders", "working"]);
   assert.match(w.core.reservations.whyNameHeld("orders")!.detail, /"orders" is restored/);
   assert.equal((await tasks.ask(CancelRestore, { restore: restore!.restore })).error, Err.OK);
+  tasks.close();
+});
+
+Deno.test("a restore does not begin when its caller has left during the search for a backup", async () => {
+  const { w, tasks } = await leader();
+  const handlers = new Map();
+  tasks.serve({ handle: (rpc, handler) => void handlers.set(rpc, handler) });
+  const start = (leave = (_: { isGone: boolean; deadline: number }) => {}) =>
+    new Promise((end) => {
+      const call = { isGone: false, deadline: w.mono + 1000, reply: () => end(Err.OK), fail: end };
+      handlers.get(StartRestore)(REQUEST, call);
+      leave(call);
+    });
+  const listed = async () => (await tasks.ask(RestoreStatus, { restore: 0 })).answer!.restores;
+  assert.equal(await start((call) => call.isGone = true), Err.CANCELLED);
+  assert.equal(await start(() => w.mono += 1001), Err.CANCELLED);
+  assert.deepEqual(await listed(), []);
+  assert.equal(await start(), Err.OK);
+  assert.equal((await listed()).length, 1);
   tasks.close();
 });
