@@ -135,7 +135,7 @@ export class KeptRanges implements RowMemory {
     }
     if (!this.#hasCopies) return undefined;
     const packed = this.#packed.find(hashKeyPart(edge), hashOfGroup(edge));
-    const known = packed && unpackRows(packed);
+    const known = packed ? unpackRows(packed) : undefined;
     return known !== undefined && isKnown(known, edge, reverse) ? known : undefined;
   }
 
@@ -346,7 +346,7 @@ export class KeptRanges implements RowMemory {
   }
 
   recall(name: Uint8Array): Uint8Array | undefined {
-    return this.#hasCopies ? this.#made.find(name, hashOfGroup(name)) : undefined;
+    return this.#hasCopies ? this.#made.find(name, hashOfGroup(name)) ?? undefined : undefined;
   }
 
   /** A row of a hash key is written. */

@@ -1,4 +1,4 @@
-// Rows that were read lately, in memory: a lookup in LevelDB costs 1.5 us, here 0.1. One ring of bytes per thread, shared by
+// Rows that were read lately, or found to be absent, in memory: a lookup in LevelDB costs 1.5 us, here 0.1. One ring of bytes per thread, shared by
 // its databases: the newest row overwrites the oldest. A row comes in when it is read for the second time, so that reads
 // all over a large table cost next to nothing more. Invariants: what is applied leaves at once, and cannot come back before
 // the database has it, because rows that wait for the database are looked for first (write_behind.ts); where a row stands
@@ -21,6 +21,8 @@ const CHOICES = 4;
 const NOTHING = 0;
 /** Before each row: the number of its database, and the lengths of key and value, 4 bytes each. */
 const HEAD_BYTES = 12;
+/** The length of the value of a row that the database does not have. */
+const ABSENT = -1;
 
 const copies = new ByteSlab();
 
@@ -45,17 +47,17 @@ let owners = 0;
 export class RecentRows {
   #owner = ++owners;
 
-  /** The value of a key as it is stored, a copy; `undefined` if it is not here. */
-  find(key: Uint8Array, hash: number): Uint8Array | undefined {
+  /** The value of a key as it is stored, a copy; `null` if the database has none, `undefined` if that is not known here. */
+  find(key: Uint8Array, hash: number): Uint8Array | null | undefined {
     const value = this.peek(key, hash);
-    if (value === undefined) return undefined;
+    if (value === undefined || value === null) return value;
     const copy = copies.take(value.length);
     copy.set(value);
     return copy;
   }
 
   /** The same without a copy: it holds until the next {@link note} of any database. */
-  peek(key: Uint8Array, hash: number): Uint8Array | undefined {
+  peek(key: Uint8Array, hash: number): Uint8Array | null | undefined {
     if (ring === undefined) return undefined;
     const first = this.#slotOf(hash);
     for (let slot = first; slot < first + CHOICES; slot++) {
@@ -65,7 +67,7 @@ export class RecentRows {
     return undefined;
   }
 
-  #valueAt(slot: number, key: Uint8Array): Uint8Array | undefined {
+  #valueAt(slot: number, key: Uint8Array): Uint8Array | null | undefined {
     const { bytes, heads, places, end } = ring!;
     const place = places[slot]!;
     if (place === NOTHING || place + RING_BYTES < end) return undefined;
@@ -75,12 +77,13 @@ export class RecentRows {
     if (heads[cell] !== this.#owner || heads[cell + 1] !== length) return undefined;
     const at = head + HEAD_BYTES;
     for (let i = 0; i < length; i++) if (bytes[at + i] !== key[i]) return undefined;
-    return bytes.subarray(at + length, at + length + heads[cell + 2]!);
+    const valueBytes = heads[cell + 2]!;
+    return valueBytes === ABSENT ? null : bytes.subarray(at + length, at + length + valueBytes);
   }
 
-  /** The database has given this row. */
-  note(key: Uint8Array, hash: number, value: Uint8Array): void {
-    if (key.length + value.length > ROW_BYTES_MAX) return;
+  /** The database has given this row; `null` = it has none. */
+  note(key: Uint8Array, hash: number, value: Uint8Array | null): void {
+    if (key.length + (value?.length ?? 0) > ROW_BYTES_MAX) return;
     const { asked } = ring ??= new Ring();
     const slot = this.#slotOf(hash) + (hash >>> 30);
     if (asked[slot] === hash) this.keep(key, hash, value);
@@ -88,8 +91,8 @@ export class RecentRows {
   }
 
   /** The same of one that will be read again. */
-  keep(key: Uint8Array, hash: number, value: Uint8Array): void {
-    const size = HEAD_BYTES + key.length + value.length;
+  keep(key: Uint8Array, hash: number, value: Uint8Array | null): void {
+    const size = HEAD_BYTES + key.length + (value?.length ?? 0);
     if (size > ROW_BYTES_MAX) return;
     ring ??= new Ring();
     const { bytes, heads, places, hashes } = ring;
@@ -99,9 +102,9 @@ export class RecentRows {
     const head = ring.end % RING_BYTES;
     heads[head >>> 2] = this.#owner;
     heads[(head >>> 2) + 1] = key.length;
-    heads[(head >>> 2) + 2] = value.length;
+    heads[(head >>> 2) + 2] = value?.length ?? ABSENT;
     bytes.set(key, head + HEAD_BYTES);
-    bytes.set(value, head + HEAD_BYTES + key.length);
+    if (value !== null) bytes.set(value, head + HEAD_BYTES + key.length);
     places[slot] = ring.end;
     hashes[slot] = hash;
     // The next head is a multiple of 4 bytes, too.

@@ -150,7 +150,7 @@ export class WriteBehindEngine implements Engine {
     }
     if (value === undefined) {
       const stored = this.#engine.get(key);
-      if (stored !== undefined) this.#recent.note(key, hash, stored);
+      this.#recent.note(key, hash, stored ?? null);
       return stored;
     }
     if (this.#closing !== undefined) throw closedError();

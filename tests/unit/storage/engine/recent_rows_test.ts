@@ -11,7 +11,7 @@ import { MemoryEngine } from "../../../sim/memory_engine.ts";
 
 const turn = () => new Promise<void>((resolve) => setTimeout(resolve, 0));
 
-const textOf = (value: Uint8Array | undefined) => value && fromUtf8(value);
+const textOf = (value: Uint8Array | null | undefined) => value && fromUtf8(value);
 
 Deno.test("Reads through memory are those of a map, in two databases with the same keys", async () => {
   const random = new Prng(7);
@@ -53,6 +53,29 @@ Deno.test("Reads through memory are those of a map, in two databases with the sa
   }
   assert.ok(lookups < 0.8 * reads, `${lookups} of ${reads} reads went to the database`);
   for (const { engine } of databases) await engine.close();
+});
+
+Deno.test("The database is not asked again for an absent row, which is found once it is written", async () => {
+  const inner = new MemoryEngine();
+  const engine = new WriteBehindEngine(inner);
+  const get = inner.get.bind(inner);
+  let lookups = 0;
+  inner.get = (key) => (lookups++, get(key));
+  const put = (key: string): BatchOp => ({ type: "put", key: utf8(key), value: utf8("") });
+  const ways = {
+    applied: () => engine.apply([put("applied")]),
+    loaded: () => engine.write([put("loaded")]),
+    many: () => engine.write([put("many"), ...Array.from({ length: 999 }, (_, i) => put(`${i}`))]),
+  };
+  for (const [key, write] of Object.entries(ways)) {
+    lookups = 0;
+    for (let i = 0; i < 10; i++) assert.equal(engine.get(utf8(key)), undefined);
+    assert.equal(lookups, 2);
+    await write();
+    await engine.flush();
+    for (let i = 0; i < 3; i++) assert.equal(textOf(engine.get(utf8(key))), "", key);
+  }
+  await engine.close();
 });
 
 Deno.test("A row is kept when it is read again, until others need its room", () => {
