@@ -18,13 +18,13 @@ import type {
   TableSize,
   WatchedKey,
 } from "../../src/fronts/redis/host.ts";
-import { keysNamedBy, versionFrom } from "../../src/client/calls/structures.ts";
+import { versionFrom } from "../../src/client/calls/structures.ts";
 import type { RouteMap } from "../../src/client/routes/route_map.ts";
 import { partitionIndexOf } from "../../src/schema/key_format.ts";
 import { slotRanges, SLOTS } from "../../src/schema/key_slots.ts";
 import { EPOCH_2016_SECONDS } from "../../src/schema/value_format.ts";
 import { type CommandCall, Refusal, WRONG_TYPE } from "../../src/structures/command.ts";
-import { COMMANDS } from "../../src/structures/command_table.ts";
+import { COMMANDS, keysNamedBy } from "../../src/structures/command_table.ts";
 import { decodeHead, hashKeyFor, keyFrom } from "../../src/structures/heads.ts";
 import type { KeyTransfer } from "../../src/structures/keys.ts";
 import { NIL, OK, type Reply } from "../../src/structures/reply.ts";

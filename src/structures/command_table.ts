@@ -92,6 +92,19 @@ export function keysOf(
   return keys;
 }
 
+/** The keys of a command; none if its arguments do not say where they are: the server says what is wrong with it. */
+export function keysNamedBy(
+  command: Command,
+  args: readonly Uint8Array[],
+): readonly Uint8Array[] {
+  try {
+    return keysOf(command, args);
+  } catch (error) {
+    if (error instanceof Refusal) return [];
+    throw error;
+  }
+}
+
 /**
  * Evaluates one call. With an error as the answer, what was pushed into views has to be forgotten.
  *

@@ -8,8 +8,8 @@ import { encodeKey, HASH_KEY_BYTES_MAX, slotOfHashKey } from "../../schema/key_f
 import type { RequestOf, ResponseOf } from "../../schema/messages/rpc.ts";
 import { Structure, StructureRead, StructureWait } from "../../schema/messages/structure_rpc.ts";
 import { STRUCTURE_BYTES_MAX, structureBytes } from "../../schema/messages/write_size.ts";
-import { type Command, type CommandCall, Refusal } from "../../structures/command.ts";
-import { commandOf, keysOf } from "../../structures/command_table.ts";
+import type { CommandCall } from "../../structures/command.ts";
+import { commandOf, keysNamedBy } from "../../structures/command_table.ts";
 import { hashKeyFor } from "../../structures/heads.ts";
 import { decodeReply, type Reply } from "../../structures/reply.ts";
 import type { RequestForm } from "../../structures/scripts/texts.ts";
@@ -108,19 +108,6 @@ export function headKey(hashKey: Uint8Array, slab?: ByteSlab): Uint8Array {
     throw new StoreError(Err.INVALID_DATA, text);
   }
   return encodeKey(hashKey, EMPTY, slab);
-}
-
-/** The keys of a command; none if its arguments do not say where they are: the server says what is wrong with it. */
-export function keysNamedBy(
-  command: Command,
-  args: readonly Uint8Array[],
-): readonly Uint8Array[] {
-  try {
-    return keysOf(command, args);
-  } catch (error) {
-    if (error instanceof Refusal) return [];
-    throw error;
-  }
 }
 
 /**

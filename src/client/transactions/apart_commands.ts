@@ -27,12 +27,12 @@ import {
   type WantedRows,
 } from "../../structures/apart/stored_rows.ts";
 import { type CommandCall, Refusal, type StructureRules } from "../../structures/command.ts";
-import { COMMANDS } from "../../structures/command_table.ts";
+import { COMMANDS, keysNamedBy } from "../../structures/command_table.ts";
 import { hashKeyFor } from "../../structures/heads.ts";
 import { type KeyTransfer, transferKey } from "../../structures/keys.ts";
 import { decodeReply, type Reply } from "../../structures/reply.ts";
 import type { CallSpec, TableState } from "../calls/call.ts";
-import { headKey, keysNamedBy, versionFrom, type WatchedKey } from "../calls/structures.ts";
+import { headKey, versionFrom, type WatchedKey } from "../calls/structures.ts";
 import type { TablePart } from "./steps.ts";
 import { HASTY_MAX, type Transactor } from "./transactor.ts";
 

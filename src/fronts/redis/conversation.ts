@@ -334,7 +334,9 @@ export class Conversation {
       const shown = cursorReply(command.name, reply, cursors);
       if (isWanted) answers[place] = shape?.(shown) ?? shown;
     };
-    return this.#put(command, args, take);
+    const put = this.#put(command, args, take);
+    if (put === undefined) arrivals.sent(table, command, args);
+    return put;
   }
 
   /** @returns Settles when it is on its way with others; `undefined`: it is. */

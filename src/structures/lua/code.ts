@@ -239,6 +239,11 @@ export function valuesOf(expressions: readonly Expression[]): EvalAll {
   };
 }
 
+const callNow = (run: Run, called: LuaFunction, args: readonly LuaValue[]) =>
+  run.call(called, args);
+const callLater = (_: Run, called: LuaFunction, args: readonly LuaValue[]) =>
+  new TailCall(called, args);
+
 /** A call of a function; of a method of an object, if it has a name. */
 export function call(
   called: Expression,
@@ -247,7 +252,10 @@ export function call(
   line: number,
 ): Expression {
   const values = valuesOf(args);
-  const prepared = (frame: Frame): readonly [LuaFunction, readonly LuaValue[]] => {
+  const prepared = <T>(
+    frame: Frame,
+    go: (run: Run, called: LuaFunction, args: readonly LuaValue[]) => T,
+  ): T => {
     const { run } = frame;
     const object = called.one(frame);
     const target = method === "" ? object : read(run, object, method, called.title, line);
@@ -258,10 +266,10 @@ export function call(
       return failAt(run, line, title === "" ? plain(text) : text);
     }
     run.line = line;
-    return [target, method === "" ? given : [object, ...given]];
+    return go(run, target, method === "" ? given : [object, ...given]);
   };
-  const all: EvalAll = (frame) => frame.run.call(...prepared(frame));
-  const last = (frame: Frame) => new TailCall(...prepared(frame));
+  const all: EvalAll = (frame) => prepared(frame, callNow);
+  const last = (frame: Frame) => prepared(frame, callLater);
   return { one: (frame) => all(frame)[0], all, last, title: "" };
 }
 
@@ -330,5 +338,6 @@ export function functionOf(plan: FunctionPlan, outer: readonly Box[]): LuaFuncti
     }
     return result;
   };
-  return Object.assign(finish, { begin });
+  finish.begin = begin;
+  return finish;
 }

@@ -10,7 +10,7 @@ export class LuaToken {
 export interface LuaFunction {
   /** @param run Of the script that calls it. */
   (args: readonly LuaValue[], run: Run): readonly LuaValue[];
-  readonly begin?: (args: readonly LuaValue[], run: Run) => readonly LuaValue[] | TailCall;
+  begin?: (args: readonly LuaValue[], run: Run) => readonly LuaValue[] | TailCall;
 }
 
 /** `return f(x)`: it takes the place of the function that says so, however many do one after the other. */

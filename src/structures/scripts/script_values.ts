@@ -110,7 +110,6 @@ const slab = new ByteSlab();
 
 /** An argument of a command; `undefined`: it can be none. */
 export function commandArg(value: LuaValue): Uint8Array | undefined {
-  if (typeof value === "string") return writeText(value, slab.take(value.length));
-  if (typeof value !== "number") return undefined;
-  return utf8(doubleText(value));
+  const text = typeof value === "number" ? doubleText(value) : value;
+  return typeof text === "string" ? writeText(text, slab.take(text.length)) : undefined;
 }

@@ -2,7 +2,7 @@
 // milliseconds and a number within them, so that the order of names is the order of rows.
 
 import { getU32, putU32 } from "../../base/big_endian.ts";
-import { concatBytes, fromUtf8, utf8 } from "../../base/bytes.ts";
+import { fromUtf8, utf8 } from "../../base/bytes.ts";
 import { Refusal, type Row } from "../command.ts";
 import { entryNameFrom, restOf } from "../heads.ts";
 import { array, bytes, NIL_ARRAY, type Reply } from "../reply.ts";
@@ -83,11 +83,14 @@ export function endOfRange(arg: Uint8Array, isStart: boolean): bigint {
 
 /** Fields and values, each behind its length. */
 export function encodeFields(fields: readonly Uint8Array[]): Uint8Array {
-  return concatBytes(fields.flatMap((field) => {
-    const length = new Uint8Array(4);
-    putU32(length, 0, field.length);
-    return [length, field];
-  }));
+  const stored = new Uint8Array(fields.reduce((sum, { length }) => sum + 4 + length, 0));
+  let at = 0;
+  for (const field of fields) {
+    putU32(stored, at, field.length);
+    stored.set(field, at + 4);
+    at += 4 + field.length;
+  }
+  return stored;
 }
 
 /** What {@link encodeFields} was given. */

@@ -2,6 +2,7 @@
 // command that does not wait; so an element is given to one client, once. docs/use/redis.md, "Waiting".
 
 import { fromUtf8, utf8 } from "../../../base/bytes.ts";
+import { StoreError } from "../../../base/errors.ts";
 import { argumentProblem, COMMANDS, keysOf } from "../../../structures/command_table.ts";
 import { NIL_ARRAY, type Reply } from "../../../structures/reply.ts";
 import type { Waiter } from "../arrivals.ts";
@@ -94,6 +95,48 @@ function openKeys(
   return hasSome ? open : [];
 }
 
+/** Takes without a look, if no other client comes first for any key; `undefined` = nothing was taken. */
+async function takeBlindly(
+  client: Client,
+  wanted: Wanted,
+  waiter: Waiter,
+): Promise<Reply | undefined> {
+  const { keyspace, host: { arrivals } } = client;
+  const isFirst = wanted.keys.every((_, place) => arrivals.isFirst(waiter, place));
+  if (!isFirst || client.isLeaving || !areTogether(wanted.keys, placingOf(keyspace))) {
+    return undefined;
+  }
+  const { shape, ...call } = wanted.take(wanted.keys);
+  const reply = await runAnywhere(keyspace, wanted.keys[0]!, call);
+  return reply.kind === "error" || isNothing(reply) ? undefined : shape?.(reply) ?? reply;
+}
+
+/**
+ * Until some work ends, a pop follows each write of this front that may fill a key. Both are then mostly one mutation, so the
+ * client has its element when the writer has its answer, as with Redis.
+ *
+ * @returns `undefined`: the work has ended, and nothing was taken.
+ */
+async function takeBehindWrites(
+  client: Client,
+  wanted: Wanted,
+  waiter: Waiter,
+  work: Promise<unknown>,
+): Promise<Reply | undefined> {
+  let isOver = false;
+  work.then(() => isOver = true, () => isOver = true);
+  while (!isOver && await waiter.expectsBefore(work)) {
+    const found = await takeBlindly(client, wanted, waiter).catch((error) => {
+      // The writer may be refused as well: that is no reason to stop waiting.
+      if (!(error instanceof StoreError) || error.outcome !== "not done") throw error;
+      return undefined;
+    });
+    if (found !== undefined) return found;
+  }
+  await work;
+  return undefined;
+}
+
 /**
  * Takes from the first key that has something; `undefined` = nothing was there.
  *
@@ -108,13 +151,12 @@ async function takeFirst(
 ): Promise<Reply | undefined> {
   const { keyspace, host: { arrivals } } = client;
   const areOne = areTogether(wanted.keys, placingOf(keyspace));
-  if (isTold && areOne && wanted.keys.every((_, place) => arrivals.isFirst(waiter, place))) {
-    if (client.isLeaving) return undefined;
-    const { shape, ...call } = wanted.take(wanted.keys);
-    const reply = await runAnywhere(keyspace, wanted.keys[0]!, call);
-    if (reply.kind !== "error" && !isNothing(reply)) return shape?.(reply) ?? reply;
-  }
-  const sizes = await sizesOf(client, wanted, areOne);
+  const told = isTold ? await takeBlindly(client, wanted, waiter) : undefined;
+  if (told !== undefined) return told;
+  const look = sizesOf(client, wanted, areOne);
+  const written = await takeBehindWrites(client, wanted, waiter, look);
+  if (written !== undefined) return written;
+  const sizes = await look;
   // What is taken for a client that has left would be lost.
   if (client.isLeaving) return undefined;
   const open = openKeys(wanted, sizes, (place) => arrivals.isFirst(waiter, place), hasWaited);
@@ -172,7 +214,9 @@ async function waitFor(client: Client, wanted: Wanted): Promise<Reply> {
         isTold = host.now() - startedAt < ms;
       });
       const refused = hasWaited ? [] : [checkRight(client, wanted.keys[0]!)];
-      await Promise.race([waiter.woken(ms), ...told, ...refused]);
+      const sign = Promise.race([waiter.woken(ms), ...told, ...refused]);
+      const written = await takeBehindWrites(client, wanted, waiter, sign);
+      if (written !== undefined) return written;
       // A key of another type is there all the time.
       const isAtOnce = hasWaited && host.now() - startedAt < AT_ONCE_MS;
       if (isAtOnce) await waiter.woken(Math.min(PAUSE_MS, leftMs));

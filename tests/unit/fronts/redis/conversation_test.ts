@@ -777,3 +777,39 @@ Deno.test("conversation: what would write with STORE only reads without it", asy
   );
   assertEquals(requests, [["sort_ro", "sort"], ["georadius_ro", "georadiusbymember_ro"]]);
 });
+
+Deno.test("conversation: a client that waits has its element when a writer of the front has its answer", async () => {
+  const script = `EVAL return(redis.call("rpush",KEYS[2],"x")) 2 {t}other {t}jobs`;
+  for (const write of ["RPUSH {t}jobs x", script]) {
+    const waiting = new Talk();
+    const writer = new Talk(waiting.host);
+    const [table] = waiting.host.tables;
+    const popped = waiting.say("BLPOP {t}jobs 0");
+    await new Promise((over) => setTimeout(over, 10));
+    // Requests are done in their order, and no answer comes before the gate opens.
+    const gate = Promise.withResolvers<void>();
+    const run = table!.run.bind(table!);
+    table!.run = async (...args) => {
+      const replies = await run(...args);
+      await gate.promise;
+      return replies;
+    };
+    table!.requests.length = 0;
+    const written = writer.say(write);
+    await new Promise((over) => setTimeout(over, 10));
+    assertEquals(table!.requests.slice(1), [["lmpop"]]);
+    gate.resolve();
+    assertEquals([await written, await popped], [":1", "*2 $7 {t}jobs $1 x"]);
+  }
+});
+
+Deno.test("conversation: a client waits on after a script that put nothing into its key", async () => {
+  const waiting = new Talk();
+  const writer = new Talk(waiting.host);
+  const popped = waiting.say("BLPOP jobs 0");
+  await new Promise((over) => setTimeout(over, 10));
+  assertEquals(await writer.say("EVAL return(7) 1 jobs"), ":7");
+  await new Promise((over) => setTimeout(over, 10));
+  await writer.say("RPUSH jobs x");
+  assertEquals(await popped, "*2 $4 jobs $1 x");
+});
