@@ -18,8 +18,6 @@ export type Evaluate = (scene: Scene, call: CommandCall) => Reply;
 export interface Row {
   readonly sortKey: Uint8Array;
   readonly value: Uint8Array;
-  /** Whether its value is this one, if that is known sooner than {@link value}. */
-  hasValue?(value: Uint8Array): boolean;
 }
 
 /** A row read by its key. */
@@ -38,8 +36,15 @@ export interface KeyView {
    * read first: the command is then evaluated again, from its beginning.
    *
    * @param reverse From the upper end downwards.
+   * @param having Rows with another value are not needed, and may be left out.
    */
-  range(from: Uint8Array, to: Uint8Array, reverse: boolean, count: number): readonly Row[];
+  range(
+    from: Uint8Array,
+    to: Uint8Array,
+    reverse: boolean,
+    count: number,
+    having?: Uint8Array,
+  ): readonly Row[];
   /** @param expireTs Seconds since 2016; 0 = never, whatever the table's default. */
   put(sortKey: Uint8Array, value: Uint8Array, expireTs: number): void;
   remove(sortKey: Uint8Array): void;
@@ -101,6 +106,8 @@ export const TOGETHER_MAX = {
 
 /** What values cost that are read. */
 export const BYTES_PER_STEP = 128;
+/** What rows cost: a command may read those of many keys, or of one many times. */
+export const STEPS_PER_ROW = 4;
 
 /** Where the keys are among the arguments, as COMMAND says it: the name has number 0, -1 is the last argument. */
 export interface KeyPlaces {

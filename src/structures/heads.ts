@@ -185,7 +185,7 @@ function encodeStream(head: StreamHead): Uint8Array {
 
 /** The name of an entry of a stream as 16 bytes that sort as it does. */
 export function entryNameBytes(name: bigint): Uint8Array {
-  const bytes = new Uint8Array(16);
+  const bytes = slab.take(16);
   putBigU64(bytes, 0, name >> 64n);
   putBigU64(bytes, 8, name);
   return bytes;
@@ -219,7 +219,7 @@ export function encodeHead(head: Head, hasPlainExpiry = false): Uint8Array {
 }
 
 function marked(letter: number, length: number, expireMs: number): Uint8Array {
-  const stored = new Uint8Array(length);
+  const stored = slab.take(length);
   stored[0] = MARK;
   stored[1] = letter;
   stored[2] = VERSION;
@@ -326,7 +326,7 @@ export function isLeftOver(sortKey: Uint8Array, head: Uint8Array | undefined): b
 
 /** A position as 8 bytes. */
 export function positionBytes(position: bigint): Uint8Array {
-  const bytes = new Uint8Array(8);
+  const bytes = slab.take(8);
   putBigU64(bytes, 0, position);
   return bytes;
 }

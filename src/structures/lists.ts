@@ -1,20 +1,20 @@
 // Commands on lists. Elements have positions without a gap, so both ends and every index are single rows; what changes in
 // the middle moves the shorter side.
 
+import { getBigU64 } from "../base/big_endian.ts";
 import { equalBytes } from "../base/bytes.ts";
 import {
   checkRows,
   type Command,
   command,
   Refusal,
-  type Row,
   type Scene,
   SYNTAX_ERROR,
   TWO_KEYS,
   wordOf,
 } from "./command.ts";
 import { popsFirst } from "./first_pops.ts";
-import { type ListHead, positionBytes } from "./heads.ts";
+import { type ListHead, positionBytes, restOf } from "./heads.ts";
 import { countArg, intArg } from "./numbers.ts";
 import { array, bytes, integer, NIL, NIL_ARRAY, OK, type Reply } from "./reply.ts";
 import { StructureKey } from "./structure_key.ts";
@@ -48,22 +48,34 @@ class List {
 
   /** Elements `from` up to `to`, exclusive. */
   read(from: number, to: number): Uint8Array[] {
-    return this.#rows(from, to).map(({ value }) => value);
-  }
-
-  #rows(from: number, to: number): readonly Omit<Row, "sortKey">[] {
     const { generation, first } = this.head;
-    const [start, end] = [first + BigInt(from), first + BigInt(to)];
     if (to - from > SINGLES_MAX) {
       checkRows(to - from);
-      const range = { from: positionBytes(start), to: positionBytes(end) };
-      return this.key.members(generation, "element", range);
+      const rows = this.key.members(generation, "element", this.#rangeOf(from, to));
+      return rows.map(({ value }) => value);
     }
-    const rows = [];
-    for (let at = start; at < end; at++) {
-      rows.push({ value: this.key.getMember(generation, "element", positionBytes(at))! });
+    const elements = [];
+    for (let at = first + BigInt(from), end = first + BigInt(to); at < end; at++) {
+      elements.push(this.key.getMember(generation, "element", positionBytes(at))!);
     }
-    return rows;
+    return elements;
+  }
+
+  #rangeOf(from: number, to: number): { readonly from: Uint8Array; readonly to: Uint8Array } {
+    const { first } = this.head;
+    return { from: positionBytes(first + BigInt(from)), to: positionBytes(first + BigInt(to)) };
+  }
+
+  /** Places of the elements `from` up to `to`, exclusive, that equal one. */
+  #equalIn(from: number, to: number, element: Uint8Array): number[] {
+    if (to - from <= SINGLES_MAX) {
+      return this.read(from, to).flatMap((one, i) => equalBytes(one, element) ? [from + i] : []);
+    }
+    const { generation, first } = this.head;
+    const range = { ...this.#rangeOf(from, to), having: element };
+    return this.key.members(generation, "element", range)
+      .filter(({ value }) => equalBytes(value, element))
+      .map(({ sortKey }) => Number(getBigU64(restOf(sortKey), 0) - first));
   }
 
   /**
@@ -77,12 +89,9 @@ class List {
       const size = Math.min(page, looked - at);
       checkRows(count === Infinity ? looked : at + size);
       const from = end === "LEFT" ? at : this.length - at - size;
-      const rows = this.#rows(from, from + size);
-      for (let i = 0; i < size && places.length < count; i++) {
-        const place = end === "LEFT" ? i : size - 1 - i;
-        const row = rows[place]!;
-        if (row.hasValue?.(element) ?? equalBytes(row.value, element)) places.push(from + place);
-      }
+      const equal = this.#equalIn(from, from + size, element);
+      if (end === "RIGHT") equal.reverse();
+      for (let i = 0; i < equal.length && places.length < count; i++) places.push(equal[i]!);
       at += size;
     }
     return places;

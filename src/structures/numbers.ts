@@ -46,7 +46,9 @@ export function int64Arg(bytes: Uint8Array, problem = NOT_INTEGER): bigint {
  * @throws {Refusal} If the argument is none
  */
 export function intArg(bytes: Uint8Array, problem = NOT_INTEGER): number {
-  return Number(int64Arg(bytes, problem));
+  // Redis takes no zeros in front.
+  const small = bytes.length > 1 && bytes[0] === 0x30 ? undefined : readDigits(bytes);
+  return small ?? Number(int64Arg(bytes, problem));
 }
 
 /** @throws {Refusal} If the argument is none, or below `min` */
@@ -68,7 +70,7 @@ export function readDouble(bytes: Uint8Array): number | undefined {
   return Number.isFinite(value) ? value : undefined;
 }
 
-/** Most scores are whole numbers, which need no text; `undefined`: this is none, or a long one. */
+/** Most scores and counts are whole numbers, which need no text; `undefined`: this is none, or a long one. */
 function readDigits(bytes: Uint8Array): number | undefined {
   if (bytes.length === 0 || bytes.length > EXACT_DIGITS) return undefined;
   let value = 0;

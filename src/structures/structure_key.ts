@@ -10,6 +10,7 @@ import {
   Refusal,
   type Row,
   type Scene,
+  STEPS_PER_ROW,
   WRONG_TYPE,
 } from "./command.ts";
 import {
@@ -32,8 +33,6 @@ import {
 
 /** What a row has beside its value and its key, which every tool that copies it sends twice. */
 const ROW_OVERHEAD_BYTES = 64;
-/** What rows cost: a command may read those of many keys, or of one many times. */
-const STEPS_PER_ROW = 4;
 /** Of values that are held until all of an answer is there. */
 const HELD_BYTES_PER_STEP = 16;
 
@@ -248,13 +247,15 @@ export class StructureKey {
       readonly to?: Uint8Array | undefined;
       readonly reverse?: boolean;
       readonly count?: number;
+      /** See {@link KeyView.range}. */
+      readonly having?: Uint8Array;
     } = {},
   ): readonly Row[] {
-    const { from = EMPTY, to, reverse = false, count = Infinity } = range;
+    const { from = EMPTY, to, reverse = false, count = Infinity, having } = range;
     const start = memberKey(generation, kind, from);
     const end = to === undefined ? kindEnd(generation, kind) : memberKey(generation, kind, to);
     if (count <= 0) return [];
-    const rows = this.#view.range(start, end, reverse, count);
+    const rows = this.#view.range(start, end, reverse, count, having);
     this.#scene.pay(rows.length * STEPS_PER_ROW);
     return rows;
   }

@@ -26,6 +26,7 @@ import {
   type Row,
   ROWS_READ_MAX,
   type Scene,
+  STEPS_PER_ROW,
   type StoredRow,
   type StructureRules,
   TOGETHER_MAX,
@@ -299,7 +300,7 @@ export class StructureScene implements Scene {
         if (stored === undefined || this.#isOver(stored)) return undefined;
         return { value: userDataOf(stored), expireTs: expireTsOf(stored) };
       },
-      range: (from, to, reverse, count) => {
+      range: (from, to, reverse, count, having) => {
         const [low, high] = [encodeKey(hashKey, from, slab), encodeKey(hashKey, to, slab)];
         const memory = this.#isNew(from) ? NOTHING : this.#rows.memory;
         const found = this.#range(memory, {
@@ -307,7 +308,7 @@ export class StructureScene implements Scene {
           to: high,
           reverse,
           count: Math.min(count, ROWS_READ_MAX),
-        });
+        }, having);
         checkRows(found.length);
         const at = 2 + hashKey.length;
         let bytes = 0;
@@ -362,6 +363,7 @@ export class StructureScene implements Scene {
   #range(
     memory: Pick<RowMemory, "find"> | undefined,
     { from, to, reverse, count }: WantedRows,
+    having?: Uint8Array,
   ): (readonly [Uint8Array, Uint8Array])[] {
     if (compareBytes(from, to) >= 0) return [];
     if (memory === undefined) throw new Refusal("ERR this server reads no ranges");
@@ -372,7 +374,14 @@ export class StructureScene implements Scene {
       // The newest change of a row stays before the others.
       changed.sort(([a], [b]) => reverse ? compareBytes(b, a) : compareBytes(a, b));
     }
-    const found = new MergedRows(changed, reverse, (stored) => this.#isOver(stored));
+    let [looked, passed] = [0, 0];
+    const isLeftOut = (stored: Uint8Array) => {
+      if (having === undefined || hasValue(stored, having)) return this.#isOver(stored);
+      looked++;
+      passed += stored.length - VALUE_HEADER_BYTES;
+      return true;
+    };
+    const found = new MergedRows(changed, reverse, isLeftOut);
     let [low, high] = [from, to];
     // Rows may be over, or deleted: twice as many are looked at each time.
     for (let page = count;; page *= 2) {
@@ -381,6 +390,7 @@ export class StructureScene implements Scene {
       const last = edge ?? (rows.length === page ? rows.at(-1)![0] : undefined);
       found.addChanged(last);
       if (found.rows.length >= count || last === undefined) {
+        this.pay(looked * STEPS_PER_ROW + passed / BYTES_PER_STEP);
         return found.rows.length > count ? found.rows.slice(0, count) : found.rows;
       }
       if (reverse) high = last;
@@ -418,15 +428,15 @@ class FoundRow implements Row {
     const isEmpty = this.#stored.length === VALUE_HEADER_BYTES;
     return this.#value ??= isEmpty ? EMPTY : userDataOf(this.#stored);
   }
+}
 
-  hasValue(value: Uint8Array): boolean {
-    const stored = this.#stored;
-    if (stored.length !== VALUE_HEADER_BYTES + value.length) return false;
-    for (let i = 0; i < value.length; i++) {
-      if (value[i] !== stored[VALUE_HEADER_BYTES + i]) return false;
-    }
-    return true;
+/** Whether a stored row has this value. Values of a list mostly differ at their ends, as numbers that count do. */
+function hasValue(stored: Uint8Array, value: Uint8Array): boolean {
+  if (stored.length !== VALUE_HEADER_BYTES + value.length) return false;
+  for (let i = value.length - 1; i >= 0; i--) {
+    if (value[i] !== stored[VALUE_HEADER_BYTES + i]) return false;
   }
+  return true;
 }
 
 /** Whether a raw key is that of the head of a hash key. */
@@ -447,7 +457,7 @@ class MergedRows {
   readonly rows: (readonly [Uint8Array, Uint8Array])[] = [];
   readonly #changed: readonly Changed[];
   readonly #reverse: boolean;
-  readonly #isOver: (stored: Uint8Array) => boolean;
+  readonly #isLeftOut: (stored: Uint8Array) => boolean;
   /** So many changes are merged. */
   #merged = 0;
 
@@ -455,11 +465,11 @@ class MergedRows {
   constructor(
     changed: readonly Changed[],
     reverse: boolean,
-    isOver: (stored: Uint8Array) => boolean,
+    isLeftOut: (stored: Uint8Array) => boolean,
   ) {
     this.#changed = changed;
     this.#reverse = reverse;
-    this.#isOver = isOver;
+    this.#isLeftOut = isLeftOut;
   }
 
   /** Adds rows until there are so many. */
@@ -469,7 +479,7 @@ class MergedRows {
       const next = this.#changed[this.#merged];
       const end = next === undefined ? rows.length : this.#placeOf(rows, next[0], at);
       for (; at < end && this.rows.length < count; at++) {
-        if (!this.#isOver(rows[at]![1])) this.rows.push(rows[at]!);
+        if (!this.#isLeftOut(rows[at]![1])) this.rows.push(rows[at]!);
       }
       if (at < rows.length && this.rows.length < count && this.addChanged(rows[at]![0])) at++;
     }
@@ -501,7 +511,7 @@ class MergedRows {
       do this.#merged++; while (
         this.#merged < changed.length && equalBytes(changed[this.#merged]![0], key)
       );
-      if (value !== null && !this.#isOver(value)) this.rows.push([key, value]);
+      if (value !== null && !this.#isLeftOut(value)) this.rows.push([key, value]);
       if (order === 0) return true;
     }
     return false;

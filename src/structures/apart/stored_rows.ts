@@ -12,7 +12,15 @@ import {
   u32,
   u53,
 } from "../../schema/codec/field.ts";
-import { type Command, command, type CommandCall, ROWS_READ_MAX, type Scene } from "../command.ts";
+import {
+  BYTES_PER_STEP,
+  type Command,
+  command,
+  type CommandCall,
+  ROWS_READ_MAX,
+  type Scene,
+  STEPS_PER_ROW,
+} from "../command.ts";
 
 /** Rows of a key in the order in which they are asked for. */
 const wantedRows = struct({
@@ -35,10 +43,6 @@ const foundRows = struct({
   ranges: list(list(struct({ sortKey: bytes, value: bytes }), ROWS_READ_MAX), ROWS_READ_MAX),
 });
 export type FoundRows = Of<typeof foundRows>;
-
-/** What rows cost (structure_key.ts). */
-const STEPS_PER_ROW = 4;
-const BYTES_PER_STEP = 128;
 
 function readRows(scene: Scene, [hashKey, wanted]: readonly Uint8Array[]) {
   const { single, ranges } = decode(wantedRows, wanted!, "wanted rows");

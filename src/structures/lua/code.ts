@@ -57,7 +57,8 @@ function arithmetic(
   compute: (a: number, b: number) => number,
 ): (left: Expression, right: Expression, line: number) => Eval {
   return (left, right, line) => (frame) => {
-    const [a, b] = [left.one(frame), right.one(frame)];
+    const a = left.one(frame);
+    const b = right.one(frame);
     if (typeof a === "number" && typeof b === "number") return compute(a, b);
     const [x, y] = [frame.run.numberOf(a), frame.run.numberOf(b)];
     if (x !== undefined && y !== undefined) return compute(x, y);
@@ -93,7 +94,8 @@ export function isLess(run: Run, a: LuaValue, b: LuaValue, orEqual = false): boo
 
 function comparison(isSwapped: boolean, orEqual: boolean) {
   return (left: Expression, right: Expression, line: number): Eval => (frame) => {
-    const [a, b] = [left.one(frame), right.one(frame)];
+    const a = left.one(frame);
+    const b = right.one(frame);
     frame.run.line = line;
     return isSwapped ? isLess(frame.run, b, a, orEqual) : isLess(frame.run, a, b, orEqual);
   };
@@ -102,7 +104,8 @@ function comparison(isSwapped: boolean, orEqual: boolean) {
 function concatenation(left: Expression, right: Expression, line: number): Eval {
   const isText = (value: LuaValue) => typeof value === "string" || typeof value === "number";
   return (frame) => {
-    const [a, b] = [left.one(frame), right.one(frame)];
+    const a = left.one(frame);
+    const b = right.one(frame);
     if (!isText(a) || !isText(b)) {
       const [title, wrong] = isText(a) ? [right.title, b] : [left.title, a];
       const text = `attempt to concatenate ${title}(a ${typeOf(wrong)} value)`;

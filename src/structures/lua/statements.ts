@@ -29,7 +29,10 @@ export function ifElse(
   otherwise: Statement | undefined,
 ): Statement {
   return (frame) => {
-    for (const [condition, body] of branches) if (isTrue(condition(frame))) return body(frame);
+    for (let i = 0; i < branches.length; i++) {
+      const branch = branches[i]!;
+      if (isTrue(branch[0](frame))) return branch[1](frame);
+    }
     return otherwise?.(frame);
   };
 }

@@ -6,6 +6,9 @@ export class LuaToken {
   constructor(readonly text: string) {}
 }
 
+/** The global variables of a script. */
+export type Globals = Pick<ReadonlyMap<string, LuaValue>, "get" | "has">;
+
 /** A function, which may also be begun without being finished: `begin` leaves the call that it ends with to its caller. */
 export interface LuaFunction {
   /** @param run Of the script that calls it. */
@@ -61,7 +64,7 @@ export class Run {
   #steps: number;
   #depth = 0;
 
-  constructor(readonly globals: ReadonlyMap<string, LuaValue>, steps: number) {
+  constructor(readonly globals: Globals, steps: number) {
     this.#steps = steps;
   }
 

@@ -20,6 +20,7 @@ import { MSGPACK } from "../lua/msgpack.ts";
 import { readScript } from "../lua/parser.ts";
 import { STRINGS } from "../lua/strings.ts";
 import {
+  type Globals,
   LuaError,
   type LuaFunction,
   LuaTable,
@@ -169,7 +170,7 @@ export class ScriptRun extends Run {
   #toldBytes: number;
 
   constructor(
-    globals: ReadonlyMap<string, LuaValue>,
+    globals: Globals,
     scene: Scene,
     commands: Scriptable,
     mayWrite: boolean,
@@ -421,16 +422,20 @@ export function problemOf({ value }: LuaError, place: string, { line }: ScriptRu
   return new Refusal(`${oneLine(text)} script: ${place}:${line}.`);
 }
 
+const LIBRARY_NAMED: ReadonlyMap<string, LuaValue> = new Map(LIBRARIES);
+
+function globalsWith(keys: LuaTable, args: LuaTable): Globals {
+  const get = (name: string) =>
+    name === "KEYS" ? keys : name === "ARGV" ? args : LIBRARY_NAMED.get(name);
+  return { get, has: (name) => name === "KEYS" || name === "ARGV" || LIBRARY_NAMED.has(name) };
+}
+
 function evalScript(commands: Scriptable, mayWrite: boolean): Command["evaluate"] {
   return (scene, [text, ...args]) => {
     const keys = keysOfScript([text!, ...args]);
     const script = scriptOf(text!);
     const list = (values: Args) => LuaTable.from(values.map(latin));
-    const globals = new Map<string, LuaValue>([
-      ...LIBRARIES,
-      ["KEYS", list(keys)],
-      ["ARGV", list(args.slice(1 + keys.length))],
-    ]);
+    const globals = globalsWith(list(keys), list(args.slice(1 + keys.length)));
     const run = new ScriptRun(globals, scene, commands, mayWrite && !script.isReading, text!);
     const refusalOf = (error: LuaError) => problemOf(error, `${script.sha}, on @user_script`, run);
     return answerOf(run, scene, () => run.call(script.run, [])[0], refusalOf);
