@@ -11,10 +11,10 @@ import { type Admission, refusable } from "../requests/admission.ts";
 import { FetchQueue } from "./fetch_queue.ts";
 import { OlderLogs } from "./older_logs.ts";
 import { pullImage, pullLog, type PullOptions } from "./transfer_pull.ts";
-import { TransferSource } from "./transfer_source.ts";
+import { type Sharing, TransferSource } from "./transfer_source.ts";
 
 /** What they need of their shard. */
-export interface MemberCopiesOptions {
+export interface MemberCopiesOptions extends Sharing {
   readonly node: NodeId;
   readonly client: RpcClient;
   readonly clock: Clock;
@@ -22,8 +22,6 @@ export interface MemberCopiesOptions {
   readonly drivers: ReadonlyMap<PartitionId, ReplicaDriver>;
   /** "host:port" of the shard of a server that has a partition. */
   readonly addressOf: (node: NodeId, partition: PartitionId) => string;
-  /** Resolves after so many ms. */
-  readonly pause: (ms: number) => Promise<void>;
   /** Sees the bytes that arrive. */
   readonly received: (bytes: number) => void;
 }
@@ -37,7 +35,7 @@ export class MemberCopies {
 
   constructor(options: MemberCopiesOptions) {
     this.#options = options;
-    this.#source = new TransferSource(options.clock, options.logger);
+    this.#source = new TransferSource(options.clock, options.logger, options);
     this.#older = new OlderLogs({ ...options, turns: this.#turns });
   }
 

@@ -6,12 +6,18 @@
 
 import type { Clock } from "../../../src/base/clock.ts";
 import { Err } from "../../../src/base/errors.ts";
-import { formatPartition, type NodeId, type PartitionId } from "../../../src/base/ids.ts";
+import {
+  type Decree,
+  formatPartition,
+  type NodeId,
+  type PartitionId,
+} from "../../../src/base/ids.ts";
 import type { Logger } from "../../../src/observe/logger.ts";
 import type { IncomingCall } from "../../../src/rpc/contract.ts";
 import type { LearnFetch } from "../../../src/schema/messages/replica_rpc.ts";
 import type { RequestOf, ResponseOf } from "../../../src/schema/messages/rpc.ts";
 import { ImageExport } from "../../../storage/rows/image.ts";
+import { restMs } from "../driver/long_work.ts";
 import type { ReplicaDriver } from "../driver/replica_driver.ts";
 
 type Request = RequestOf<typeof LearnFetch>;
@@ -25,6 +31,8 @@ const IMAGE_IDLE_MS = 60_000;
 /** Mutations of one log chunk, bytes and number: the learner takes them in one go. */
 const LOG_CHUNK_BYTES = 256 * 1024;
 const LOG_CHUNK_MUTATIONS = 256;
+/** A copy of the log rests only while it gives so many times the mutations that are written meanwhile. */
+const GAIN_MIN = 2;
 
 interface Image {
   readonly id: number;
@@ -36,14 +44,28 @@ interface Image {
   isRead: boolean;
 }
 
+/** What lets requests of clients have their share. */
+export interface Sharing {
+  /** Whether short requests come lately. */
+  readonly isShared: () => boolean;
+  /** Resolves after so many ms. */
+  readonly pause: (ms: number) => Promise<void>;
+}
+
 /** See the file comment. One per shard. */
 export class TransferSource {
   readonly #clock: Clock;
   readonly #logger: Logger;
+  readonly #sharing: Sharing;
   readonly #images = new Map<number, Image>();
+  /** When a learner that has more to fetch was given its last chunk, monotonic ms: it fetches one at a time. */
+  readonly #stepAt = new Map<NodeId, number>();
+  /** The committed decree when a chunk of the log was last asked for. */
+  readonly #committedThen = new WeakMap<ReplicaDriver, Decree>();
   #lastId = 0;
 
-  constructor(clock: Clock, logger: Logger) {
+  constructor(clock: Clock, logger: Logger, sharing: Sharing) {
+    this.#sharing = sharing;
     this.#clock = clock;
     this.#logger = logger;
   }
@@ -127,15 +149,20 @@ export class TransferSource {
 
   async #chunk(image: Image, position: number): Promise<Chunk | undefined> {
     const { id, rows } = image;
+    const rest = this.#rest(image.learner);
+    if (rest !== undefined) await rest;
     const chunk = await rows.chunk(position);
     if (chunk === undefined) return undefined;
     const { done, checksum } = chunk;
     const { decree, timestampUs } = rows;
     image.isRead ||= done;
+    if (done) this.#stepAt.delete(image.learner);
     return { rows: chunk.rows, mutations: [], image: id, decree, done, checksum, timestampUs };
   }
 
-  async #log(driver: ReplicaDriver, { position }: Request): Promise<Chunk | undefined> {
+  async #log(driver: ReplicaDriver, { position, from }: Request): Promise<Chunk | undefined> {
+    const rest = this.#rest(from);
+    if (rest !== undefined) await rest;
     const last = driver.core.committed;
     const mutations = position > last ? [] : await driver.store.readMutations(
       position,
@@ -144,7 +171,19 @@ export class TransferSource {
     );
     if (mutations === undefined) return undefined;
     const done = position + mutations.length > last;
+    // A learner that does not gain on the writes by far gets its next chunk at once, or it might never catch up.
+    const written = last - (this.#committedThen.get(driver) ?? last);
+    this.#committedThen.set(driver, last);
+    if (done || GAIN_MIN * written > mutations.length) this.#stepAt.delete(from);
     return { rows: [], mutations, image: 0, decree: last, done, checksum: 0, timestampUs: 0 };
+  }
+
+  /** What to wait for before a chunk is read; `undefined` = nothing. A step is all that the one before has cost, at both ends. */
+  #rest(learner: NodeId): Promise<void> | undefined {
+    const now = this.#clock.now().mono;
+    const ms = restMs(now - (this.#stepAt.get(learner) ?? now), this.#sharing.isShared());
+    this.#stepAt.set(learner, now + ms);
+    return ms > 0 ? this.#sharing.pause(ms) : undefined;
   }
 
   #answer(chunk: Promise<Chunk | undefined>, call: Call): void {

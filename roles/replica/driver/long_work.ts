@@ -63,6 +63,20 @@ export class Pieces {
   }
 }
 
+/** A rest ends after so long, ms: a step may have waited for other things than cores and disk. */
+const REST_MS_MAX = 50;
+
+/**
+ * How long a work rests that would keep cores and disks busy by itself, step after step, as a copy for a learner does. Beside short
+ * requests it takes half of the time at most.
+ *
+ * @param stepMs What its last step took.
+ * @param isShared Whether short requests come lately.
+ */
+export function restMs(stepMs: number, isShared: boolean): number {
+  return isShared ? Math.min(stepMs, REST_MS_MAX) : 0;
+}
+
 function checkCaller(now: () => number, caller: Caller | undefined): void {
   if (caller !== undefined && hasLeft(caller, now())) throw new CallerLeft();
 }

@@ -203,6 +203,7 @@ export class ShardInbox implements ReplicaDriverHost {
       drivers: this.#drivers,
       addressOf: (node, partition) => this.#book.address(node, partition),
       received: (bytes) => this.#metrics?.learned(bytes),
+      isShared: () => this.#admission.isShared(),
       pause: this.#hooks.pause,
     });
   }

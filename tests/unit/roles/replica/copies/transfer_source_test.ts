@@ -20,7 +20,16 @@ class Story {
   /** Of the replicas; their engines stand at 7. */
   applied = 7;
   readable = true;
-  readonly source = new TransferSource({ now: () => ({ mono: this.mono, wall: 0 }) }, SILENT);
+  isShared = false;
+  readonly pauses: number[] = [];
+  readonly source = new TransferSource({ now: () => ({ mono: this.mono, wall: 0 }) }, SILENT, {
+    isShared: () => this.isShared,
+    pause: (ms) => {
+      this.pauses.push(ms);
+      this.mono += ms;
+      return Promise.resolve();
+    },
+  });
 
   /** Asks for a chunk. @returns It, or an error code. */
   ask(partition: number, learner: string, position = 0, image = 0): Promise<Chunk | number> {
@@ -112,4 +121,45 @@ Deno.test("TransferSource sends the last chunk again as long as its place is not
   assert.deepEqual(await story.ask(1, "r1", position, chunk.image), chunk);
   for (let partition = 2; partition <= PLACES + 1; partition++) await story.open(partition, "r1");
   assert.equal(await story.ask(1, "r1", position, chunk.image), Err.LEARN_SOURCE_LOST);
+});
+
+Deno.test("TransferSource rests between chunks as long as a chunk took, only beside short requests", async () => {
+  const story = new Story();
+  const { image } = await story.open(1, "r1");
+  story.mono += 7;
+  await story.ask(1, "r1", 1, image);
+  assert.deepEqual(story.pauses, []);
+  story.isShared = true;
+  story.mono += 7;
+  await story.ask(1, "r1", 2, image);
+  story.mono += 9;
+  await story.ask(1, "r1", 2, image);
+  story.mono += 5000;
+  await story.ask(1, "r1", 2, image);
+  await story.open(2, "r1");
+  assert.deepEqual(story.pauses, [7, 9, 50], "a rest is no part of a step, and has a bound");
+});
+
+Deno.test("TransferSource rests between chunks of the log only while the learner gains on the writes", async () => {
+  const story = new Story();
+  story.isShared = true;
+  const core = { learnerSignature: () => 7, committed: 1000 };
+  const readMutations = () => Promise.resolve(Array(10).fill(new Uint8Array(1)));
+  const driver = { partition: 1, core, store: { readMutations } } as unknown as ReplicaDriver;
+  const head = { partition: 1, from: "r1", signature: 7, source: "log", image: 0 } as const;
+  let position = 1;
+  const pausesAfter = async (written: number) => {
+    story.pauses.length = 0;
+    for (let i = 0; i < 3; i++, position += 10) {
+      story.mono += 4;
+      core.committed += written;
+      await new Promise((reply) => {
+        story.source.fetch(driver, { ...head, position }, { reply } as IncomingCall<Chunk>);
+      });
+    }
+    return story.pauses;
+  };
+  assert.deepEqual(await pausesAfter(1), [4, 4]);
+  assert.deepEqual(await pausesAfter(8), [4], "the first of these does not know of the writes yet");
+  assert.deepEqual(await pausesAfter(8), []);
 });
