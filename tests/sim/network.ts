@@ -69,6 +69,8 @@ interface Link {
   earliest: number;
   /** Connection epoch: messages of an older one are lost. */
   epoch: number;
+  /** The sender, while it has not heard that its connection broke. */
+  untold?: Endpoint | undefined;
   cut: boolean;
   cloggedUntil: number;
   /** So many messages of one kind get through, then none. */
@@ -283,8 +285,12 @@ export class Network {
       link.epoch++;
       link.earliest = 0;
       const endpoint = this.#endpoints.get(from);
-      if (endpoint === undefined) continue;
+      // One notice stands for all breaks before it. Otherwise each message that is sent again could bring another notice, and
+      // with it all messages again, without end.
+      if (endpoint === undefined || link.untold === endpoint) continue;
+      link.untold = endpoint;
       this.#scheduler.after(this.#delayMs(200), "reset", endpoint.process, () => {
+        if (link.untold === endpoint) link.untold = undefined;
         if (this.#endpoints.get(from) === endpoint) endpoint.onPeer(to, "reconnected", 0);
       });
     }
