@@ -123,12 +123,6 @@ export class ColdReads {
     this.#waits = waits;
   }
 
-  /** Nothing is known to be in memory: rows count as cold until lookups show that they are not. */
-  assumeCold(): void {
-    this.#isCold = true;
-    this.#slowShare = 2 * COLD_SHARE;
-  }
-
   /** Whether a lookup would probably wait for the disk. Those of rows that were fetched say nothing of the others. */
   get areLikely(): boolean {
     return this.#isCold || this.#waits.areTooLong;

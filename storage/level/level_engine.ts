@@ -16,7 +16,6 @@ import {
   type RangeOptions,
 } from "../engine/engine.ts";
 import { othersTurn } from "../disk/event_loop.ts";
-import { USER_KEYS_END } from "../../src/schema/key_format.ts";
 import { ColdReads } from "./cold_reads.ts";
 import { ExternalMemory } from "./external_memory.ts";
 import { type FilledBatch, KeptBatches, type NativeBatch } from "./level_batches.ts";
@@ -78,12 +77,6 @@ const garbage = new ExternalMemory();
 const batches = new KeptBatches((bytes) => garbage.abandon(bytes));
 const seal = new RowSeal();
 
-/**
- * The first lookup in a table opens its file and reads its index, whatever the system has in memory. So a database with more
- * bytes of tables begins with cold rows.
- */
-const COLD_BYTES_MIN = 32 * 1024 * 1024;
-
 const VIEWS = { keyEncoding: "view", valueEncoding: "view" } as const;
 
 /**
@@ -96,8 +89,7 @@ export async function openLevelEngine(dir: string, options: LevelOptions = {}): 
   const db = await openDb(dir, options);
   try {
     const { manifestBytesMax = 16 * 1024 * 1024 } = options;
-    const isLarge = await db.approximateSize(LOWEST, USER_KEYS_END) > COLD_BYTES_MIN;
-    return new LevelEngine(db, dir, { hasChecksums: hasChecksums(db), manifestBytesMax, isLarge });
+    return new LevelEngine(db, dir, hasChecksums(db), manifestBytesMax);
   } catch (error) {
     await db.close();
     throw engineError(`Cannot read the data version in "${dir}"`, error);
@@ -153,13 +145,6 @@ export async function describeLevel(
 /** Rows that are copied into a batch in one turn: 0.4 ms. */
 const PIECE_ROWS = 500;
 
-/** What is known of a database when it has been opened. */
-interface Opened {
-  readonly hasChecksums: boolean;
-  readonly manifestBytesMax: number;
-  readonly isLarge: boolean;
-}
-
 class LevelEngine implements Engine {
   readonly #db: Db;
   readonly #dir: string;
@@ -174,7 +159,7 @@ class LevelEngine implements Engine {
   readonly #running = new Set<Promise<unknown>>();
   #closing: Promise<void> | undefined;
 
-  constructor(db: Db, dir: string, { hasChecksums, manifestBytesMax, isLarge }: Opened) {
+  constructor(db: Db, dir: string, hasChecksums: boolean, manifestBytesMax: number) {
     this.#db = db;
     this.#dir = dir;
     this.#manifestBytesMax = manifestBytesMax;
@@ -185,7 +170,6 @@ class LevelEngine implements Engine {
       (keys) => this.#native("Cannot fetch rows", () => db.getMany(keys)),
       (key) => void this.#timed(key),
     );
-    if (isLarge) this.#cold.assumeCold();
   }
 
   get damage(): string | undefined {

@@ -189,28 +189,3 @@ Deno.test("LevelDB reads tables by calls, not by maps, and fetches rows beside t
   await engine.fetch!([key]);
   Deno.removeSync(dir, { recursive: true });
 });
-
-Deno.test("A large database begins with cold rows, and quick lookups end that", async () => {
-  const dir = Deno.makeTempDirSync({ prefix: "pegasus-cold-" });
-  const keyOf = (i: number) => Uint8Array.of(0, 1, 1 + (i >> 8), i);
-  try {
-    for (const [rows, isCold] of [[10, false], [600, true]] as const) {
-      const filled = await openLevelEngine(dir);
-      for (let i = 0; i < rows; i++) {
-        const value = crypto.getRandomValues(new Uint8Array(65_536));
-        await filled.write([{ type: "put", key: keyOf(i), value }]);
-      }
-      await filled.flush();
-      await filled.close();
-      const engine = await openLevelEngine(dir);
-      assert.equal(engine.isCold!(), isCold, `${rows} rows`);
-      await engine.close();
-    }
-  } finally {
-    Deno.removeSync(dir, { recursive: true });
-  }
-  const reads = new ColdReads(() => Promise.resolve([]), () => {}, seldom());
-  reads.assumeCold();
-  for (let i = 0; i < 12; i++) reads.note(FAST_MS);
-  assert.equal(reads.areLikely, false);
-});
