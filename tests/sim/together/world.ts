@@ -84,7 +84,7 @@ class World {
   }
 
   async run(): Promise<void> {
-    const { scheduler, clusters, ledger } = this;
+    const { scheduler, clusters } = this;
     const prepared = Promise.all(this.#operators.map((one) => one.prepare()));
     await this.#settled("tables", prepared, COMMANDS_MS);
     // One of two masters has the table before it hears of the other one.
@@ -139,6 +139,12 @@ class World {
       await this.#settled("Redis clients", redisEnds!);
       await this.#settled("jobs", this.#redis.judge());
     }
+    await this.#judgeTables();
+  }
+
+  /** When all restores have ended, each row is where its program was told that it is. */
+  async #judgeTables(): Promise<void> {
+    const { clusters, ledger } = this;
     // A late request could begin a restore while the tables are judged.
     this.#network.losesLate = true;
     await this.#settled("restores", Promise.all(this.#operators.map((one) => one.finish())));
