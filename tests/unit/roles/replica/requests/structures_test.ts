@@ -628,3 +628,22 @@ Deno.test("structures: a script that changes and reads in turn pays for what eac
   assert.deepEqual(await read(shard, "zcard z"), [":9500"]);
   await shard.close();
 });
+
+Deno.test("structures: elements of a long list are found by value, also those that the same mutation has changed", async () => {
+  const shard = await start();
+  const model = new MapScene();
+  const elements = Array.from({ length: 2000 }, (_, i) => i % 700 === 5 ? "x" : `e${i}`);
+  const groups = [
+    [`rpush l ${elements.join(" ")}`],
+    ["lpos l x count 0", "lpos l x rank -1 count 2", "lpos l e1999", "lpos l e19"],
+    ["lset l 900 x", "lset l 705 y", "lpos l x count 0", "lrem l -1 x", "lpos l x count 0"],
+    ["linsert l before e1500 x", "lrem l 0 x", "lpos l x", "lpos l e1500", "lrem l 1 none"],
+    ["lrange l 0 -1"],
+  ];
+  for (const lines of groups) {
+    const expected = asked(...lines).commands.map((call) => respOf(model.run(call), 2).trim());
+    assert.deepEqual(await write(shard, ...lines), expected);
+  }
+  assert.deepEqual(await read(shard, "lpos l e1500", "llen l"), [":1497", ":1997"]);
+  await shard.close();
+});
