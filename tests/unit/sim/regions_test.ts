@@ -9,7 +9,7 @@ const SEEDS = [
   ["follower", "follower-6", "regions.copied"],
   // Deletes outlive the primary that remembered them, and no client writes any more.
   ["peers", "peers-1", "regions.lost"],
-  ["switch", "switch-44", "regions.tookOver"],
+  ["switch", "switch-47", "regions.tookOver"],
   // Tombstones of a half whose source was split, too.
   ["split", "split-7", "regions.halved.forgotten"],
   // A copy is split while it is written to: some of its partitions are two, and others are not.
