@@ -387,7 +387,8 @@ export function vouched(s: ReplicaState): void {
 
 /** Whether new writes wait: for the cut of a split or of a backup, or for rows that are being taken in. */
 export function holdsWrites({ primary, hold, applied }: ReplicaState): boolean {
-  if (hold !== undefined) return hold.drainsUntil === 0;
+  // A backup that lets open transactions end does not lift the other reasons.
+  if (hold?.drainsUntil === 0) return true;
   if (primary === undefined) return false;
   const { split, ingest } = primary;
   return applied < ingest || (split !== undefined && split.phase !== "preparing");

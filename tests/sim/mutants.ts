@@ -455,8 +455,8 @@ export const MUTANTS: readonly Mutant[] = [
       edits: [
         ["hold, applied }: ReplicaState", "hold, applied, now }: ReplicaState"],
         [
-          "return hold.drainsUntil === 0;",
-          "return hold.drainsUntil === 0 && now < hold.until;",
+          "if (hold?.drainsUntil === 0) return true;",
+          "if (hold?.drainsUntil === 0) return now < hold.until;",
         ],
       ],
     },

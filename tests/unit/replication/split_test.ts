@@ -175,3 +175,16 @@ Deno.test("A learner from before a split gets an image, also where the cache lea
   group.run();
   assert.deepEqual(sources.slice(0, 1), ["image"]);
 });
+
+Deno.test("A backup that waits for open transactions lets no write pass the cut of a split", () => {
+  const group = stuck();
+  const { applied } = group.core("A");
+  Object.assign(group.member("A"), { isSettled: false, hadTransactions: true });
+  group.step("A", { kind: "hold", cut: 1, holdMs: 300, token: 1 });
+  put(group, "child", 1);
+  group.run();
+  assert.equal(group.reply("child"), undefined, "its row would be in neither half");
+  endCut(group);
+  assert.deepEqual(cutsOf(group), [applied, applied, applied]);
+  assert.equal(group.reply("child")?.error, Err.PARENT_PARTITION_MISUSED);
+});
