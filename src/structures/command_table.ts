@@ -94,9 +94,10 @@ export function keysOf(
 
 /** The keys of a command; none if its arguments do not say where they are: the server says what is wrong with it. */
 export function keysNamedBy(
-  command: Command,
+  command: Pick<Command, "keys" | "findKeys">,
   args: readonly Uint8Array[],
 ): readonly Uint8Array[] {
+  if (command.findKeys === undefined && command.keys.first === 0) return [];
   try {
     return keysOf(command, args);
   } catch (error) {

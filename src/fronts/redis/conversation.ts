@@ -5,7 +5,7 @@
 import { fromUtf8 } from "../../base/bytes.ts";
 import type { OutBuffer } from "../../base/out_buffer.ts";
 import type { Command } from "../../structures/command.ts";
-import { COMMANDS, unknownCommand } from "../../structures/command_table.ts";
+import { COMMANDS, keysNamedBy, unknownCommand } from "../../structures/command_table.ts";
 import { cursorReply, placeArgs } from "../../structures/members.ts";
 import { OK, type Reply } from "../../structures/reply.ts";
 import { useOf, WORDS } from "./commands/catalogue.ts";
@@ -291,10 +291,10 @@ export class Conversation {
     const named = keysIn(command, args);
     const keys = "kind" in named ? [] : named;
     if (command.access === "write") {
-      const own = follower.mode.ignoresOwn ? tracker.writes(follower, keys) : [];
+      const ended = tracker.writes(follower, command.name, keys);
       follower.caching = undefined;
       return await this.#send(command, args, (reply) => {
-        if (reply.kind === "error") follower.failed(own);
+        ended(reply);
         return reply;
       });
     }
@@ -332,7 +332,8 @@ export class Conversation {
       else if (command.access === "read") counts.found(!isNothing(reply));
       arrivals.done(table, command.name, args);
       const shown = cursorReply(command.name, reply, cursors);
-      if (isWanted) answers[place] = shape?.(shown) ?? shown;
+      const answer = shape?.(shown) ?? shown;
+      if (isWanted) answers[place] = answer;
     };
     const put = this.#put(command, args, take);
     if (put === undefined) arrivals.sent(table, command, args);
@@ -386,11 +387,19 @@ export class Conversation {
     const count = this.#count;
     const reply = await answerOf(own, this.#client, args);
     if (reply.kind === "error") count!.failed++;
+    this.#outdateCopies(own, args);
     // CLIENT REPLY speaks of the answers after its own, except that it is silent when it says so.
     const isSwitch = this.#client.silence !== silence;
     if (isSwitch && this.#client.silence !== "off") return;
     if (isSwitch || this.#isWanted()) this.#answers.push(reply);
     this.#write();
+  }
+
+  /** A write of the front's own has ended. */
+  #outdateCopies({ flags, keys, findKeys }: OwnCommand, args: readonly Uint8Array[]): void {
+    const follower = followerOf(this.#client);
+    if (follower === undefined || keys === undefined || !flags.includes("write")) return;
+    trackerOf(this.#client.keyspace).wrote(follower, keysNamedBy({ keys, findKeys }, args));
   }
 
   #queueOwn(own: OwnCommand, args: readonly Uint8Array[]): void {

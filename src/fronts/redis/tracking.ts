@@ -48,6 +48,14 @@ function beginsWith(key: Uint8Array, prefix: Uint8Array): boolean {
   return key.length >= prefix.length && prefix.every((byte, i) => key[i] === byte);
 }
 
+/** Whether the answer to a write says that it has changed its keys. That of a script does not. */
+function showsChange(name: string, reply: Reply): boolean {
+  if (/^(eval|fcall|getex)/.test(name)) return false;
+  if (reply.kind === "integer") return reply.value > 0;
+  if ("items" in reply) return reply.items.length > 0;
+  return reply.kind !== "error" && reply.kind !== "nil" && reply.kind !== "nilArray";
+}
+
 /** A client with copies. */
 export class Follower {
   mode: TrackingMode = READS;
@@ -99,8 +107,8 @@ export class Follower {
     this.#areAllLate = false;
   }
 
-  /** Copies of keys that the client wrote itself, if that has failed: it may have been done, or not. */
-  failed(keys: readonly Uint8Array[]): void {
+  /** The client hears behind its next answers that these copies may not be true any more. */
+  outdated(keys: readonly Uint8Array[]): void {
     for (const key of keys) {
       this.reads(latin(key));
       this.changed(latin(key), key);
@@ -255,10 +263,39 @@ class Tracker {
     else others.push(name);
   }
 
-  /** A client that does not want to hear of it changes keys itself. @returns Those of which it has copies */
-  writes(follower: Follower, keys: readonly Uint8Array[]): readonly Uint8Array[] {
+  /**
+   * A client begins a write. With NOLOOP it hears of it only if a key may be as before, or unknown to it.
+   *
+   * @returns Takes the answer; `undefined`: there is none.
+   */
+  writes(
+    follower: Follower,
+    name: string,
+    keys: readonly Uint8Array[],
+  ): (reply: Reply | undefined) => void {
+    if (!follower.mode.ignoresOwn) return () => this.wrote(follower, keys);
+    const own = this.#release(follower, keys);
+    return (reply) => {
+      if (reply === undefined || !showsChange(name, reply)) follower.outdated(own);
+    };
+  }
+
+  /** The feed tells a client nothing more of these keys. @returns Those of which it has copies */
+  #release(follower: Follower, keys: readonly Uint8Array[]): readonly Uint8Array[] {
     return keys.filter((key) => this.#keys.get(latin(key))?.followers.delete(follower) === true)
       .map((view) => new Uint8Array(view));
+  }
+
+  /** A client hears of its own write with the answer: it would read its old copy until the feed tells. */
+  wrote(follower: Follower, keys: readonly Uint8Array[]): void {
+    follower.outdated(this.#release(follower, keys));
+  }
+
+  /** All clients forget all copies. */
+  changedAll(): void {
+    this.#keys.clear();
+    this.#ends.clear();
+    for (const follower of this.#followers) follower.changedAll();
   }
 
   #changed(key: Uint8Array): void {
@@ -274,9 +311,7 @@ class Tracker {
   /** Changes may be missing. */
   #lose(): void {
     this.#isLive = false;
-    this.#keys.clear();
-    this.#ends.clear();
-    for (const follower of this.#followers) follower.changedAll();
+    this.changedAll();
   }
 
   #isWanted(): boolean {

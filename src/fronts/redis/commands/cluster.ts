@@ -4,8 +4,8 @@
 
 import { hashBytes, utf8 } from "../../../base/bytes.ts";
 import { slotOf, SLOTS } from "../../../schema/key_slots.ts";
-import { type Command, Refusal } from "../../../structures/command.ts";
-import { keysOf } from "../../../structures/command_table.ts";
+import type { Command } from "../../../structures/command.ts";
+import { keysNamedBy } from "../../../structures/command_table.ts";
 import { OK, type Reply } from "../../../structures/reply.ts";
 import type { Client } from "../client.ts";
 import { CROSS_SLOT, NO_INTEGER, refusal } from "../errors.ts";
@@ -158,7 +158,7 @@ export function redirection(
 ): Reply | undefined | Promise<Reply | undefined> {
   if (slots?.movedTo === undefined || slots.isSlotted !== true) return undefined;
   let slot: number | undefined;
-  for (const key of keysIn(command, args)) {
+  for (const key of keysNamedBy(command, args)) {
     const own = slotOf(key);
     if (slot !== undefined && own !== slot) return CROSS_SLOT;
     slot = own;
@@ -175,20 +175,6 @@ function movedReply(slot: number, address: string | undefined): Reply | undefine
   if (address === undefined) return undefined;
   // Clients take what is before the last colon for the host, so one with colons has no brackets here.
   return refusal(`MOVED ${slot} ${address.replace(/^\[(.*)\]:/, "$1:")}`);
-}
-
-/** None where the arguments do not say where they are: the command has words for it. */
-function keysIn(
-  command: Pick<Command, "keys" | "findKeys">,
-  args: readonly Uint8Array[],
-): readonly Uint8Array[] {
-  if (command.findKeys === undefined && command.keys.first === 0) return [];
-  try {
-    return keysOf(command, args);
-  } catch (error) {
-    if (error instanceof Refusal) return [];
-    throw error;
-  }
 }
 
 /** What this front answers is never old, whatever a client would put up with. */

@@ -11,6 +11,7 @@ import { databaseOf, NO_DATABASE } from "./connection.ts";
 import { globOf } from "../../../structures/glob.ts";
 import type { ScanPlace } from "../cursors.ts";
 import type { FoundKey, Keyspace } from "../host.ts";
+import { trackerOf } from "../tracking.ts";
 import { integerOf, type OwnCommand, textReply, wordOf } from "./own_command.ts";
 
 /** Names that one KEYS may answer with. */
@@ -118,7 +119,11 @@ async function flush({ keyspace }: Client, args: readonly Uint8Array[]): Promise
   if (args.length > 1 || (args.length === 1 && !/^(a?sync)$/.test(wordOf(args[0])))) {
     return SYNTAX_ERROR;
   }
-  await keyspace.clear();
+  try {
+    await keyspace.clear();
+  } finally {
+    trackerOf(keyspace).changedAll();
+  }
   return OK;
 }
 

@@ -70,17 +70,25 @@ async function isSame({ keyspace }: Client, { key, seen }: WatchedKey): Promise<
   return now === undefined || seen === undefined ? now === seen : equalBytes(now, seen);
 }
 
-/** Registers what a client with copies reads. */
-async function follow(client: Client, commands: readonly DataCommand[]): Promise<void> {
+/** Takes the answers to the commands of a transaction; none if it was not done. */
+type Ended = (replies: readonly Reply[]) => void;
+
+/** Registers what a client with copies reads and writes. @param ends Gets what waits for the answers */
+async function follow(
+  client: Client,
+  commands: readonly DataCommand[],
+  ends: Ended[],
+): Promise<void> {
   const { keyspace } = client;
   const follower = followerOf(client);
   if (follower === undefined) return;
   const tracker = trackerOf(keyspace);
-  const fresh = commands.flatMap(({ command, args }) => {
+  const fresh = commands.flatMap(({ command, args }, i) => {
     const keys = keysIn(command, args);
     if ("kind" in keys) return [];
     if (command.access === "read") return tracker.reads(follower, keys);
-    if (follower.mode.ignoresOwn) tracker.writes(follower, keys);
+    const ended = tracker.writes(follower, command.name, keys);
+    ends.push((replies) => ended(replies[i]));
     return [];
   });
   follower.caching = undefined;
@@ -124,14 +132,17 @@ async function exec(client: Client): Promise<Reply> {
   if (transaction.isBroken) return ABORTED;
   const commands = transaction.commands.filter(isData);
   let done: readonly Reply[] | Reply | undefined;
+  const ends: Ended[] = [];
   try {
-    await follow(client, commands);
+    await follow(client, commands, ends);
     done = await perform(client, commands, watched);
   } catch (error) {
     const isTooMuch = error instanceof StoreError && error.code === Err.INVALID_DATA &&
       error.detail.includes(errorMeaning(Err.INVALID_DATA));
     if (isTooMuch) return TOO_MUCH;
     return failureReply(error, commands.some(({ command }) => command.access === "write"));
+  } finally {
+    for (const ended of ends) ended(done === undefined || "kind" in done ? [] : done);
   }
   if (done === undefined) return NIL_ARRAY;
   if ("kind" in done) return done;

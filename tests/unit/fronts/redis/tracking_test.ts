@@ -35,10 +35,30 @@ Deno.test("tracking: a key that was read is told once when anybody changes it", 
   await reader.heard(invalid("a"));
   await reader.say("GET a", "GET b");
   await writer.say("FLUSHALL");
-  await reader.heard(invalid("a"));
+  await reader.heard(">2 $10 invalidate _");
   assertEquals(await reader.say("CLIENT TRACKING OFF", "GET b"), "+OK _");
   await writer.say("SET b 1");
   assertEquals(await reader.say("PING"), "+PONG");
+});
+
+Deno.test("tracking: a client hears of its own write with the answer, however slow the feed is", async () => {
+  const { reader, table } = await pair();
+  table.changes = async function* () {
+    yield "live";
+    await new Promise(() => {});
+  };
+  await reader.say("SET a 1", "RPUSH l x y", "CLIENT TRACKING ON", "GET a", "GET b");
+  assertEquals(await reader.say("SET a 2", "SET other 1"), `+OK +OK ${invalid("a")}`);
+  assertEquals(await reader.say("SET a 3"), "+OK");
+  await reader.say("GET a", "MULTI", "INCR a", "GET b");
+  assertEquals(await reader.say("EXEC"), `*2 :4 _ ${invalid("a")}`);
+  await reader.say("GET a");
+  assertEquals(await reader.say("EVAL return(redis.call('del','a')) 1 a"), `:1 ${invalid("a")}`);
+  await reader.say("LLEN l");
+  assertEquals(await reader.say("BLPOP l 0"), `*2 $1 l $1 x ${invalid("l")}`);
+  await reader.say("LLEN l");
+  assertEquals(await reader.say("MOVE l 1"), `:1 ${invalid("l")}`);
+  assertEquals(await reader.say("FLUSHDB"), ">2 $10 invalidate _ +OK");
 });
 
 Deno.test("tracking: a change while a key is read is told behind the answer", async () => {
@@ -117,6 +137,19 @@ Deno.test("tracking: OPTIN and OPTOUT choose among the reads, NOLOOP leaves out 
     await reader.say("CLIENT TRACKINGINFO"),
     /~3 \$2 on \$6 optout \$6 noloop \$8 redirect :0/,
   );
+});
+
+Deno.test("tracking: NOLOOP tells of a write that has changed nothing, as the key is followed no more", async () => {
+  const { reader, writer } = await pair();
+  await reader.say("SET a 1", "CLIENT TRACKING ON NOLOOP", "GET a");
+  assertEquals(await reader.say("SETNX a 2"), `:0 ${invalid("a")}`);
+  await reader.say("GET a");
+  assertEquals(await reader.say("EVAL return(1) 1 a"), `:1 ${invalid("a")}`);
+  await reader.say("GET a", "WATCH b");
+  await writer.say("SET b 1");
+  assertEquals(await reader.say("MULTI", "SET a 2", "EXEC"), `+OK +QUEUED _ ${invalid("a")}`);
+  await reader.say("GET a");
+  assertEquals(await reader.say("MULTI", "SET a 2", "EXEC"), "+OK +QUEUED *1 +OK");
 });
 
 Deno.test("tracking: BCAST tells all keys that begin so; REDIRECT tells another connection", async () => {
