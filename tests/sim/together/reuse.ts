@@ -24,6 +24,20 @@ async function write({ until }: Stage, cluster: Cluster, value: string): Promise
   for (const key of KEYS) await until(() => cluster.table(MOVED).set(key, "", value));
 }
 
+async function removeDups({ admin: { regions } }: Cluster): Promise<void> {
+  for (const { dup } of await regions.status(MOVED)) await regions.change(MOVED, dup, "remove");
+}
+
+/** A `remove_dup` without an answer may have ended one side only: the refusal names the command for this side. */
+async function drop(cluster: Cluster): Promise<void> {
+  try {
+    await cluster.admin.dropTable(MOVED, { ignoreMissing: true });
+  } catch (error) {
+    if (error instanceof StoreError && /remove_dup/.test(error.detail)) await removeDups(cluster);
+    throw error;
+  }
+}
+
 /** See the file comment. @throws {Violation} */
 export async function reuseName(stage: Stage, to: string): Promise<void> {
   const { here, there, replicaCount, pause, until } = stage;
@@ -33,12 +47,8 @@ export async function reuseName(stage: Stage, to: string): Promise<void> {
   await write(stage, here, "before");
   await until(() => regions.share(MOVED, to, { remoteReplicas: replicaCount }));
   await until(() => regions.switchTo(MOVED, to));
-  await until(async () => {
-    for (const { dup } of await there.admin.regions.status(MOVED)) {
-      await there.admin.regions.change(MOVED, dup, "remove");
-    }
-  });
-  await until(() => here.admin.dropTable(MOVED, { ignoreMissing: true }));
+  await until(() => removeDups(there));
+  await until(() => drop(here));
   await write(stage, there, "moved");
   await until(create);
   await write(stage, here, "new");
