@@ -2,6 +2,7 @@
 // peers first, and as a primary it would take out one living member after the other, and be the only one that may lead
 // when it is gone itself. Rules: docs/internals/meta.md, "Cut off".
 
+import type { NodeId } from "../../base/ids.ts";
 import type { PartitionState } from "../state/cluster_state.ts";
 import type { MetaBody } from "../state/io.ts";
 import type { Reign } from "../state/meta_state.ts";
@@ -30,7 +31,8 @@ export function judgeRemoval(
   if (others.some((member) => !lost.has(member))) return "granted";
   // Alone against several; or against one that misses fewer servers than the primary does.
   if (others.length > 1) return "passOn";
-  if (complaints.isConvicted(node, now, graceMs)) return "granted";
+  const wasCutOff = (server: NodeId) => complaints.isConvicted(server, now, graceMs);
+  if (wasCutOff(node) && !wasCutOff(from)) return "granted";
   const [own, its] = [from, node].map((one) => complaints.count(one, now, 2 * graceMs));
   if (own! > its!) return "passOn";
   if (own! < its!) return "granted";

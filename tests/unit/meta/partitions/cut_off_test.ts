@@ -107,3 +107,27 @@ Deno.test("A primary that is cut off does not lead again in the place of servers
   w.run(60_000);
   assert.equal(w.stored(id).primary, primary);
 });
+
+Deno.test("A primary that is cut off takes no member out for having been cut off before", () => {
+  const w = new World(3);
+  const id = w.table("temp", 12, 3);
+  const configs = () => Array.from({ length: 12 }, (_, index) => w.stored(id, index));
+  const remove = (index: number, node: string, silent: readonly string[]) => {
+    const config = w.stored(id, index);
+    const request = w.request(config, "DOWNGRADE_TO_INACTIVE", node, config.primary, 0, [
+      ...silent,
+    ]);
+    return w.ask("updateConfig", request)?.response?.error;
+  };
+  const { primary: earlier, secondaries } = w.stored(id, 0);
+  const [later, third] = secondaries as [string, string];
+  assert.equal(remove(0, later, secondaries), Err.INVALID_VERSION);
+  // Meta has forgotten the complaints, and still knows which server was cut off.
+  w.run(15_000);
+  const [one, two] = configs().flatMap(({ primary }, index) => primary === later ? [index] : []);
+  w.node(later).obeys = false;
+  assert.equal(remove(one!, third, [third]), Err.OK);
+  assert.equal(remove(two!, third, [earlier, third]), Err.INVALID_VERSION);
+  assert.deepEqual(w.stored(id, one!).secondaries, [earlier]);
+  assert.equal(remove(one!, earlier, [earlier, third]), Err.INVALID_VERSION);
+});
