@@ -108,9 +108,9 @@ export class NameBook {
       ?.table;
   }
 
-  /** The table that had a name that no other one ever has. */
+  /** The table that had a name last. An earlier one may never have been stored, and another table has its number. */
   named(name: string): TableId | undefined {
-    return this.#spells.find((one) => one.name === name)?.table;
+    return this.#spells.findLast((one) => one.name === name)?.table;
   }
 
   /** From this moment on a table may have given an end to rows that were written without one; `Infinity` = never. */
