@@ -58,6 +58,7 @@ export const FIRST_MUTANTS: readonly Mutant[] = [
   {
     name: "M217 a report takes the place of one with others behind it",
     file: "src/meta/state/reports.ts",
+    test: "tests/unit/meta/state/reports_test.ts",
     edits: [["      this.#set(row, NEXT, NO_ROW);\n", ""]],
   },
   {

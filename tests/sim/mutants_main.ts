@@ -63,9 +63,12 @@ function outOfDate(chosen: readonly Mutant[]): string[] {
 /** @returns What a file of tests says of the tree; its name stands for who found the bug. */
 async function tryTest(test: string, dir: string): Promise<Outcome> {
   const output = await run(Deno.execPath(), ["test", "-A", "--no-check", test], dir);
+  const by = test.slice(test.lastIndexOf("/") + 1);
+  // An endless loop ends so.
+  if (output.includes("JavaScript out of memory")) return { seeds: 0, found: true, by };
   const summary = /(\d+) passed.* (\d+) failed/.exec(output);
   if (summary === null) throw new Error(`${test} did not run: ${output.slice(-2000)}`);
-  return { seeds: 0, found: summary[2] !== "0", by: test.slice(test.lastIndexOf("/") + 1) };
+  return { seeds: 0, found: summary[2] !== "0", by };
 }
 
 async function tryMutant(mutant: Mutant, dir: string, seeds: number): Promise<Outcome> {
