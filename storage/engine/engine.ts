@@ -171,12 +171,13 @@ export interface Engine {
   /** Makes its files if there are none yet, for those that read them by themselves. Absent: they are there. */
   makeFiles?(): Promise<void>;
   /**
-   * Hands the disk what the kernel would soon write in one burst; nothing becomes durable by it. It never rejects.
+   * Time passes; about once a second. The engine hands the disk what the kernel would soon write in one burst; nothing
+   * becomes durable by it. It never rejects.
    *
    * @param now Monotonic ms.
-   * @returns `undefined`: nothing is due.
+   * @returns `undefined`: no such write is due.
    */
-  writeBack?(now: number): Promise<unknown> | undefined;
+  tick?(now: number): Promise<unknown> | undefined;
   /** Paths of the table files in use now, for checks. Absent: there are none. */
   tableFiles?(): string[];
   /** Its rows were written without checksums: tables from outside, which have them, do not fit. Absent: they fit. */

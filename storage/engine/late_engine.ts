@@ -141,8 +141,8 @@ export class LateEngine implements Engine {
     return await this.#engine?.approximateSize(start, end) ?? 0;
   }
 
-  writeBack(now: number): Promise<unknown> | undefined {
-    return this.#engine?.writeBack?.(now);
+  tick(now: number): Promise<unknown> | undefined {
+    return this.#engine?.tick?.(now);
   }
 
   tableFiles(): string[] {

@@ -248,8 +248,8 @@ export class WriteBehindEngine implements Engine {
     await this.#engine.makeFiles?.();
   }
 
-  writeBack(now: number): Promise<unknown> | undefined {
-    return this.#engine.writeBack?.(now);
+  tick(now: number): Promise<unknown> | undefined {
+    return this.#engine.tick?.(now);
   }
 
   tableFiles(): string[] {

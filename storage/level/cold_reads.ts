@@ -5,6 +5,7 @@
 // database would answer, so an answer is of the moment in which it is given, behind the checks of that moment.
 // docs/internals/storage_layout.md, "Reads beyond memory".
 
+import process from "node:process";
 import { equalBytes } from "../../src/base/bytes.ts";
 import { hashOf } from "../engine/row_layer.ts";
 
@@ -22,11 +23,16 @@ const COLD_SHARE = 0.2;
 const TIMED_EVERY = 8;
 const CALM_SHARE = 1 / 128;
 /**
- * While rows are cold, one in so many is looked up at once all the same, to see whether they still are: when a fetch was so
- * quick, ms, that they may be in memory. Behind a busy disk such a lookup held the loop up for as long as 39 ms.
+ * While rows are cold, one in so many is looked up at once all the same, to see whether they still are: but only if the
+ * process has read nothing from the disk for all of them. One read of a busy disk takes 10 to 100 ms.
  */
 const PROBE_EVERY = 64;
+/** The last fetch must also have been so quick, ms: not every file system counts its reads. */
 const QUICK_MS = 0.5;
+/** A process that reads so much from the disk between two ticks pushes rows out of memory. */
+const BUSY_BYTES = 1024 * 1024;
+/** Then rows are cold from this share of slow lookups on, and if no lookup has shown where they are. */
+const BUSY_COLD_SHARE = 1 / 32;
 /** Reads beside the event loop at the same time, of one database. More keys than that go together, so many at most. */
 const RUNNING_MAX = 8;
 const KEYS_MAX = 16;
@@ -91,14 +97,25 @@ export class DiskWaits {
 
 const waitsOfThread = new DiskWaits(() => performance.now());
 
+/** What all threads of this process have read from disks. Deno 2.4 does not tell. */
+function diskBytesOfProcess(): number {
+  return (process.resourceUsage?.().fsRead ?? 0) * 512;
+}
+
 /** See the file comment. One for each database. */
 export class ColdReads {
   readonly #read: (keys: Uint8Array[]) => Promise<readonly (Uint8Array | undefined)[]>;
   readonly #probe: (key: Uint8Array) => void;
   readonly #waits: DiskWaits;
+  readonly #diskBytes: () => number;
   #slowShare = 0;
   #isCold = false;
+  /** Keys that were fetched since the last chance of a probe, and what the process had read by then. */
   #fetched = 0;
+  #bytesAtProbe = 0;
+  #bytesAtTick: number;
+  /** A lookup was timed since the last tick. */
+  #hasNoted = false;
   /** Timed lookups since a row was kept. */
   #lookups = 0;
   #running = 0;
@@ -112,15 +129,19 @@ export class ColdReads {
   /**
    * @param read Reads rows beside the event loop.
    * @param probe Looks a row up at once, and notes how long that took.
+   * @param diskBytes What the process has read from disks so far.
    */
   constructor(
     read: (keys: Uint8Array[]) => Promise<readonly (Uint8Array | undefined)[]>,
     probe: (key: Uint8Array) => void,
     waits = waitsOfThread,
+    diskBytes = diskBytesOfProcess,
   ) {
     this.#read = read;
     this.#probe = probe;
     this.#waits = waits;
+    this.#diskBytes = diskBytes;
+    this.#bytesAtTick = diskBytes();
   }
 
   /** Whether a lookup would probably wait for the disk. Those of rows that were fetched say nothing of the others. */
@@ -136,12 +157,25 @@ export class ColdReads {
 
   /** A row that was not fetched before was looked up. */
   note(ms: number): void {
+    this.#hasNoted = true;
     const isSlow = ms > DISK_MS ? 1 : 0;
     if (isSlow === 1 && !this.#isCold) this.#waits.add(ms);
     this.#slowShare += (isSlow - this.#slowShare) * (this.#isCold ? COLD_WEIGHT : WEIGHT);
     this.#isCold = this.#slowShare > (this.#isCold ? COLD_SHARE / 2 : COLD_SHARE);
     // Lookups in memory need not look here first.
     if (!this.#isCold && ++this.#lookups > PLACES) this.#forget();
+  }
+
+  /** About once a second. Rows that may have left memory count as cold before a lookup has to wait for one. */
+  tick(): void {
+    const bytes = this.#diskBytes();
+    const isInDoubt = !this.#hasNoted || this.#slowShare > BUSY_COLD_SHARE;
+    if (isInDoubt && bytes - this.#bytesAtTick >= BUSY_BYTES) {
+      this.#slowShare = Math.max(this.#slowShare, COLD_SHARE);
+      this.#isCold = true;
+    }
+    this.#bytesAtTick = bytes;
+    this.#hasNoted = false;
   }
 
   /** The database has taken a batch: any row that was read before its end may be an old one. */
@@ -167,19 +201,24 @@ export class ColdReads {
   /** Reads rows for lookups that follow. It does not fail: the lookup says what is wrong with a row. */
   async fetch(keys: readonly Uint8Array[]): Promise<void> {
     this.#fetched += keys.length;
-    if (this.#isCold && this.#fetched >= PROBE_EVERY && this.#isQuick) {
-      this.#fetched = 0;
-      try {
-        this.#probe(keys[0]!);
-      } catch {
-        // The lookup that follows says so, too.
-      }
-    }
+    if (this.#isCold && this.#fetched >= PROBE_EVERY && this.#isQuick) this.#probeIfCalm(keys[0]!);
     const all = keys.map((key) =>
       new Promise<void>((done) => this.#waiting.push({ key: new Uint8Array(key), done }))
     );
     this.#start();
     await Promise.all(all);
+  }
+
+  #probeIfCalm(key: Uint8Array): void {
+    const before = this.#bytesAtProbe;
+    this.#bytesAtProbe = this.#diskBytes();
+    this.#fetched = 0;
+    if (this.#bytesAtProbe !== before) return;
+    try {
+      this.#probe(key);
+    } catch {
+      // The lookup that follows says so, too.
+    }
   }
 
   #start(): void {

@@ -333,8 +333,8 @@ export class ShardInbox implements ReplicaDriverHost {
   }
 
   /**
-   * Syncs the private logs, gives back what the shared log need not hold any more, and lets one engine after the other
-   * write back.
+   * Syncs the private logs, gives back what the shared log need not hold any more, and ticks one engine after the
+   * other.
    *
    * @param isAll Also what the shared log holds anyway. @default false
    */
@@ -347,7 +347,7 @@ export class ShardInbox implements ReplicaDriverHost {
       this.replicas.covered(partition, generation)
     );
     for (const { store } of this.#drivers.values()) {
-      const writing = store.engine.writeBack?.(this.clock.now().mono);
+      const writing = store.engine.tick?.(this.clock.now().mono);
       if (writing !== undefined) await writing;
     }
   }

@@ -4,7 +4,7 @@ import assert from "node:assert/strict";
 import { fromUtf8, utf8 } from "../../../../src/base/bytes.ts";
 import { ColdReads, DiskWaits } from "../../../../storage/level/cold_reads.ts";
 import { openLevelEngine } from "../../../../storage/level/level_engine.ts";
-import { ClassicLevel } from "../../../../storage/level/level_library.ts";
+import { ClassicLevel } from "../../../../storage/level/addon/level_library.ts";
 
 const FAST_MS = 0.004;
 const DISK_MS = 0.15;
@@ -79,10 +79,15 @@ Deno.test("A thread that waited for a core in one lookup goes on to read at once
 
 Deno.test("While rows are fetched, some are looked up at once, which tells when memory has them again", async () => {
   let probes = 0;
-  const reads = new ColdReads(() => Promise.resolve([]), () => {
-    probes++;
-    reads.note(FAST_MS);
-  }, seldom());
+  const reads = new ColdReads(
+    () => Promise.resolve([]),
+    () => {
+      probes++;
+      reads.note(FAST_MS);
+    },
+    seldom(),
+    () => 0,
+  );
   for (let i = 0; i < 100; i++) reads.note(DISK_MS);
   let fetched = 0;
   while (reads.areLikely && fetched < 10_000) {
@@ -95,10 +100,48 @@ Deno.test("While rows are fetched, some are looked up at once, which tells when 
 Deno.test("No row is looked up at once while the disk is slow: the event loop would wait for it", async () => {
   let probes = 0;
   const slow = () => new Promise<[]>((resolve) => setTimeout(resolve, 2, []));
-  const reads = new ColdReads(slow, () => void probes++, seldom());
+  const reads = new ColdReads(slow, () => void probes++, seldom(), () => 0);
   for (let i = 0; i < 100; i++) reads.note(DISK_MS);
   for (let i = 0; i < 300; i++) await reads.fetch([utf8(`row ${i}`)]);
   assert.equal(probes, 0);
+});
+
+Deno.test("No row is looked up at once while the process reads from a disk, however quick that is", async () => {
+  let probes = 0;
+  let bytes = 0;
+  const reads = new ColdReads(
+    () => Promise.resolve([]),
+    () => void probes++,
+    seldom(),
+    () => bytes,
+  );
+  for (let i = 0; i < 100; i++) reads.note(DISK_MS);
+  for (let i = 0; i < 1000; i++) {
+    if (i % 30 === 0) bytes += 8192;
+    await reads.fetch([utf8(`row ${i}`)]);
+  }
+  assert.equal(probes, 0);
+  for (let i = 0; i < 1000; i++) await reads.fetch([utf8(`row ${i}`)]);
+  assert.ok(probes > 0);
+});
+
+Deno.test("While the process reads from a disk, only a database with quick lookups stays warm", () => {
+  let bytes = 5e9;
+  const database = () => new ColdReads(() => Promise.resolve([]), () => {}, seldom(), () => bytes);
+  const [idle, missing, quick] = [database(), database(), database()];
+  const second = (readBytes: number) => {
+    bytes += readBytes;
+    for (let i = 0; i < 200; i++) {
+      quick.note(FAST_MS);
+      missing.note(i % 10 === 0 ? DISK_MS : FAST_MS);
+    }
+    return [idle, missing, quick].map((reads) => (reads.tick(), reads.areLikely));
+  };
+  assert.deepEqual(second(0), [false, false, false]);
+  assert.deepEqual(second(100_000), [false, false, false]);
+  assert.deepEqual(second(2_000_000), [true, true, false]);
+  for (let i = 0; i < 10; i++) idle.note(FAST_MS);
+  assert.equal(idle.areLikely, false, "a few probes end the doubt");
 });
 
 Deno.test("A fetched row needs no second lookup, and is never older than the last write", async (t) => {

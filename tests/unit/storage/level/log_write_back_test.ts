@@ -11,7 +11,7 @@ Deno.test("LevelDB's log is written back when it rests, or after 20 s; a small o
   const put = (bytes: number) =>
     engine.write([{ type: "put", key: utf8("key"), value: new Uint8Array(bytes) }]);
   const isWritten = async (now: number) => {
-    const names = await engine.writeBack!(now) as string[] | undefined;
+    const names = await engine.tick!(now) as string[] | undefined;
     return names?.length === 1 && names[0]!.endsWith(".log");
   };
   try {

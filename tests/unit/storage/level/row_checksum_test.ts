@@ -131,7 +131,7 @@ Deno.test("Damage that LevelDB merges into a new table is still found", async ()
 Deno.test("A database of before checksums is read and written as it is", async () => {
   const dir = Deno.makeTempDirSync({ prefix: "pegasus-old-" });
   // What such a database begins with: the data version as one byte. Written with checksums it would have five.
-  const { ClassicLevel } = await import("../../../../storage/level/level_library.ts");
+  const { ClassicLevel } = await import("../../../../storage/level/addon/level_library.ts");
   const views = { keyEncoding: "view", valueEncoding: "view" } as const;
   const db = new ClassicLevel<Uint8Array, Uint8Array>(dir, views);
   const format = formatOp();
