@@ -101,6 +101,14 @@ Deno.test("A cut that a member does not end is given up in time, and a later one
   assert.equal(group.core("A").report().splitProblem, "");
 });
 
+Deno.test("A cut whose last answer comes after the pause is given up, and its primary says so", () => {
+  const group = stuck();
+  group.now += group.settings.splitPauseMs + 1;
+  endCut(group);
+  assert.equal(group.config.count, 0);
+  assert.equal(group.core("A").report().splitProblem, "the last answer came too late");
+});
+
 Deno.test("A log hold that begins during a cut counts as kept only when the cut is over", () => {
   const name = "feed/index";
   for (const isSplit of [true, false]) {
