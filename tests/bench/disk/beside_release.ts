@@ -6,6 +6,7 @@ import { PegasusTarget } from "../../../roles/bench/pegasus_target.ts";
 import { load } from "../../../roles/bench/runner.ts";
 import { waitFor } from "../../../roles/onebox/processes.ts";
 import { RUNTIME_ENV } from "../../../roles/process/runtime_flags.ts";
+import { equalBytes } from "../../../src/base/bytes.ts";
 import { type Cluster, openCluster } from "../../../src/client/mod.ts";
 import { makeStore } from "../../cluster/backup_store.ts";
 import { RELEASES, ROOT, Server, withPrevious } from "../../cluster/previous_version.ts";
@@ -14,10 +15,13 @@ import { randomRows } from "./loads.ts";
 import { type DiskPlan, limitBytesOf, recordsOf, secondsOf, type Tell } from "./plan.ts";
 import { doWork } from "./works.ts";
 
-const WORKS = ["compaction", "scan", "count", "backup", "learner"];
+/** The versions do the works in turns, so many each: the machine's pace changes within a minute. */
+const TURNS = { compaction: 1, scan: 3, count: 3, backup: 1, learner: 1 };
 /** Of the limit, the size of the small table. */
 const HOT_SHARE = 1 / 20;
 const HOT_MS = 1000;
+/** A compaction makes a table file more often, ms. */
+const QUIET_MS = 1000;
 /** For both versions: the release takes more than the usual limit while it is filled. */
 const MORE_BYTES = 256 * 1024 * 1024;
 
@@ -27,29 +31,83 @@ interface Took {
   readonly hotShare: number;
 }
 
+/** A cluster of one version. */
+interface Place {
+  readonly cluster: Cluster;
+  readonly addServer: () => Promise<void>;
+}
+
+/** Does a work on the large table. */
+type Timer = (work: string) => Promise<Took>;
+
 /** See the file comment. */
 export async function measureBesideRelease(plan: DiskPlan, tell: Tell): Promise<void> {
   const release = RELEASES.at(-1)!;
-  await withPrevious(async (dir, old) => {
-    const [before, now] = [await measure(old, dir, plan), await measure(ROOT, dir, plan)];
-    const text = ({ seconds, hotShare }: Took) =>
-      `${seconds.toFixed(1)} s, then ${hotShare.toFixed(2)} of the small table's gets`;
-    for (const [i, name] of WORKS.entries()) {
-      const speed = before[i]!.seconds / now[i]!.seconds;
-      tell(
-        name,
-        `${text(now[i]!)}; ${release.slice(0, 7)} ${text(before[i]!)}; speed ${speed.toFixed(2)}`,
-        [atLeast(1, "of the release"), speed],
-      );
+  const text = ({ seconds, hotShare }: Took) =>
+    `${seconds.toFixed(1)} s, then ${hotShare.toFixed(2)} of the small table's gets`;
+  const tellOf = (name: string, before: Took, now: Took) => {
+    const speed = before.seconds / now.seconds;
+    tell(
+      name,
+      `${text(now)}; ${release.slice(0, 7)} ${text(before)}; speed ${speed.toFixed(2)}`,
+      [atLeast(1, "of the release"), speed],
+    );
+  };
+  const compare = async (dir: string, old: Place, own: Place) => {
+    const [before, now] = [await fill(old, plan), await fill(own, plan)];
+    for (const [name, turns] of Object.entries(TURNS)) {
+      const times: [Took[], Took[]] = [[], []];
+      for (let turn = 0; turn < turns; turn++) {
+        for (const [i, time] of [before, now].entries()) {
+          await settled(dir);
+          times[i]!.push(await time(name));
+        }
+      }
+      tellOf(name, meanOf(times[0]), meanOf(times[1]));
     }
-  }, release);
+  };
+  await withPrevious(
+    (dir, program) =>
+      withVersion(
+        program,
+        `${dir}/data/before`,
+        plan,
+        (old) =>
+          withVersion(ROOT, `${dir}/data/now`, plan, (own) => compare(`${dir}/data`, old, own)),
+      ),
+    release,
+  );
+}
+
+/** Waits until no server below the directory compacts, and the disk has what they wrote: a work would meet that. */
+async function settled(dir: string): Promise<void> {
+  const run = (name: string, ...args: string[]) => new Deno.Command(name, { args }).output();
+  const tables = async () => (await run("find", dir, "-name", "*.ldb")).stdout;
+  for (let seen = await tables();;) {
+    await run("sync");
+    await new Promise((resolve) => setTimeout(resolve, QUIET_MS));
+    const before = seen;
+    if (equalBytes(before, seen = await tables())) return;
+  }
+}
+
+function meanOf(times: readonly Took[]): Took {
+  const mean = (of: (took: Took) => number) =>
+    times.reduce((sum, took) => sum + of(took), 0) / times.length;
+  return { seconds: mean((took) => took.seconds), hotShare: mean((took) => took.hotShare) };
 }
 
 /** @param program Directory of a version. */
-async function measure(program: string, dir: string, plan: DiskPlan): Promise<Took[]> {
+async function withVersion(
+  program: string,
+  dir: string,
+  plan: DiskPlan,
+  use: (place: Place) => Promise<void>,
+): Promise<void> {
   const limits = new MemoryLimits(limitBytesOf(plan) + MORE_BYTES);
   const store = makeStore();
   const settings = `backup-stores = "${store.settings["backup-stores"]}"\nshards = 1\n`;
+  Deno.mkdirSync(dir, { recursive: true });
   Deno.writeTextFileSync(`${dir}/pegasus.toml`, settings);
   const meta = new Server("meta", "m1", dir);
   const servers = [meta];
@@ -67,7 +125,7 @@ async function measure(program: string, dir: string, plan: DiskPlan): Promise<To
       await waitFor(async () => await alive() === servers.length - 1, Infinity, 100);
     };
     await addServer();
-    return await timeWorks(cluster, plan, addServer);
+    await use({ cluster, addServer });
   } finally {
     await cluster?.close();
     for (const server of servers) {
@@ -79,11 +137,8 @@ async function measure(program: string, dir: string, plan: DiskPlan): Promise<To
   }
 }
 
-async function timeWorks(
-  cluster: Cluster,
-  plan: DiskPlan,
-  addServer: () => Promise<void>,
-): Promise<Took[]> {
+/** Makes the small table and the large one. */
+async function fill({ cluster, addServer }: Place, plan: DiskPlan): Promise<Timer> {
   const filled = async (name: string, records: number, rowsPerHashKey: number) => {
     await cluster.admin.createTable(name, { partitionCount: 8, replicaCount: 1 });
     const target = new PegasusTarget(cluster, name, { ...plan, rowsPerHashKey });
@@ -98,12 +153,10 @@ async function timeWorks(
     await gets.run(1e9, () => {});
     return gets.result().throughput;
   };
-  const times: Took[] = [];
-  for (const name of WORKS) {
+  return async (name) => {
     for (let i = 0; i < 3; i++) await hotRate();
     const before = await hotRate();
     const seconds = await secondsOf(() => doWork(name, { cluster, table: "cold", addServer }));
-    times.push({ seconds, hotShare: await hotRate() / before });
-  }
-  return times;
+    return { seconds, hotShare: await hotRate() / before };
+  };
 }
