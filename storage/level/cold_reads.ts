@@ -24,7 +24,7 @@ const TIMED_EVERY = 8;
 const CALM_SHARE = 1 / 128;
 /**
  * While rows are cold, one in so many is looked up at once all the same, to see whether they still are: but only if the
- * process has read nothing from the disk for all of them. One read of a busy disk takes 10 to 100 ms.
+ * process has read nothing from the disk for all of them. One read of a busy disk can take 10 ms and more.
  */
 const PROBE_EVERY = 64;
 /** The last fetch must also have been so quick, ms: not every file system counts its reads. */
