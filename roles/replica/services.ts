@@ -14,6 +14,7 @@ import type { StartService } from "./service.ts";
 import { startDiskMoves } from "./shard/disk_moves.ts";
 import { startCompactions } from "./upkeep/compaction.ts";
 import { startForeignRows } from "./upkeep/foreign_rows.ts";
+import { startMappingReport } from "./upkeep/mapping_report.ts";
 import { startTransactions } from "./transactions/transaction_service.ts";
 import { startScrubber } from "./upkeep/scrubber.ts";
 import { startSweeper } from "./upkeep/sweeper.ts";
@@ -21,6 +22,7 @@ import { startSweeper } from "./upkeep/sweeper.ts";
 /** See the file comment. */
 export const SERVICES: readonly StartService[] = [
   startDiskMoves,
+  startMappingReport,
   startScrubber,
   startSweeper,
   startCompactions,

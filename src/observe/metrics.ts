@@ -172,6 +172,11 @@ const ENGINE = {
     name: "pegasus_engine_damaged",
     doc: "Replicas known to be damaged that serve on, because they are the last copy",
   }),
+  mmapEnabled: gauge({
+    name: "pegasus_engine_mmap_enabled",
+    together: "max",
+    doc: "1 if LevelDB's memory mapping could not be turned off, which slows reads beyond memory",
+  }),
   sweepExamined: counter({
     name: "pegasus_sweep_examined_rows_total",
     doc: "Rows looked at in the search for expired ones",

@@ -21,12 +21,11 @@ import { ExternalMemory } from "./external_memory.ts";
 import { type FilledBatch, KeptBatches, type NativeBatch } from "./level_batches.ts";
 import { closedError, engineError, openError } from "./level_errors.ts";
 import { forgetNotes, logFilesOf, manifestBytes, whyLogStayed, writeError } from "./level_files.ts";
-import { ClassicLevel, countSeeks } from "./addon/level_library.ts";
+import { ClassicLevel } from "./addon/level_library.ts";
 import { LevelMoment } from "./level_moment.ts";
 import { findDamage } from "./level_tables.ts";
 import { LogWriteBack } from "./log_write_back.ts";
 import { RowCheck, RowSeal } from "./row_checksum.ts";
-import { SeekCompactions } from "./addon/seek_compactions.ts";
 
 type Db = ClassicLevel<Uint8Array, Uint8Array>;
 type DbIterator = ReturnType<typeof makeIterator>;
@@ -77,7 +76,6 @@ const ROOM_BYTES = 64;
 const garbage = new ExternalMemory();
 const batches = new KeptBatches((bytes) => garbage.abandon(bytes));
 const seal = new RowSeal();
-const seekCompactions = new SeekCompactions(countSeeks);
 
 const VIEWS = { keyEncoding: "view", valueEncoding: "view" } as const;
 
@@ -211,7 +209,6 @@ class LevelEngine implements Engine {
 
   async fetch(keys: readonly Uint8Array[]): Promise<void> {
     if (this.#closing !== undefined) return;
-    seekCompactions.pause();
     await this.#cold.fetch(keys);
   }
 
@@ -308,7 +305,6 @@ class LevelEngine implements Engine {
 
   tick(now: number): Promise<unknown> | undefined {
     this.#cold.tick();
-    seekCompactions.tick(now);
     return this.#closing === undefined ? this.#log.look(now) : undefined;
   }
 

@@ -55,6 +55,7 @@ Deno.test("A server's metrics have what its features count", async () => {
         "pegasus_sweep_examined_rows_total 100",
         "pegasus_sweep_deleted_rows_total 7",
         "pegasus_scrub_bytes_total 5000",
+        "pegasus_engine_mmap_enabled 0",
         "pegasus_rule_examined_rows_total 0",
         "pegasus_archive_failures_total 0",
         "pegasus_feed_subscribers 0",

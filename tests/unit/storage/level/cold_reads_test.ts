@@ -4,7 +4,7 @@ import assert from "node:assert/strict";
 import { fromUtf8, utf8 } from "../../../../src/base/bytes.ts";
 import { ColdReads, DiskWaits } from "../../../../storage/level/cold_reads.ts";
 import { openLevelEngine } from "../../../../storage/level/level_engine.ts";
-import { ClassicLevel } from "../../../../storage/level/addon/level_library.ts";
+import { ClassicLevel, mappingError } from "../../../../storage/level/addon/level_library.ts";
 
 const FAST_MS = 0.004;
 const DISK_MS = 0.15;
@@ -221,6 +221,7 @@ Deno.test("LevelDB reads tables by calls, not by maps, and fetches rows beside t
   await engine.flush();
   assert.equal(fromUtf8(engine.get(key)!), "value");
   if (Deno.build.os === "linux") {
+    assert.equal(mappingError, undefined, "the pinned classic-level exports the function");
     // A process may read this of itself only with all permissions.
     const { stdout } = new Deno.Command("cat", { args: [`/proc/${Deno.pid}/maps`] }).outputSync();
     assert.match(fromUtf8(stdout), /classic-level/);
