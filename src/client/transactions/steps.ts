@@ -141,16 +141,21 @@ const CHANGES = {
   incr: { incr: true, by: true, ttl: true },
 } as const;
 
-/** A part as it travels. @throws {StoreError} INVALID_ARGUMENT that says what is wrong */
+/** Bytes that the caller cannot change afterwards. */
+export function ownBytes(data: Data): Uint8Array {
+  return typeof data === "string" ? toBytes(data) : new Uint8Array(toBytes(data));
+}
+
+/** A part as it travels; it shares no memory with `write`. @throws {StoreError} INVALID_ARGUMENT that says what is wrong */
 export function toPart(write: TransactionWrite, wallMs: number): TransactionPart {
   needOptions("A part of a transaction", write, WRITE);
   const { checks = [], changes = [] } = write;
-  const hashKey = toGroupKey(write.hashKey);
+  const hashKey = ownBytes(toGroupKey(write.hashKey));
   return {
     hashKey,
     checks: checks.map((check) => {
       const { checkSortKey, checkType, checkOperand } = checkHead(hashKey, check);
-      return { sortKey: checkSortKey, type: checkType, operand: checkOperand };
+      return { sortKey: ownBytes(checkSortKey), type: checkType, operand: ownBytes(checkOperand) };
     }),
     changes: changes.map((change) => toChange(change, wallMs)),
     reads: [],
@@ -165,13 +170,13 @@ function toChange(change: TransactionChange, wallMs: number): TransactionPart["c
   }
   needOptions("A change of a transaction", change, CHANGES[kind]);
   const plain = { kind, value: EMPTY, expireTs: 0, increment: 0n };
-  if ("remove" in change) return { ...plain, sortKey: toBytes(change.remove) };
+  if ("remove" in change) return { ...plain, sortKey: ownBytes(change.remove) };
   const { ttl } = change;
   if ("put" in change) {
     const expireTs = toExpireTs(ttl, wallMs);
-    return { ...plain, sortKey: toBytes(change.put), value: toBytes(change.value), expireTs };
+    return { ...plain, sortKey: ownBytes(change.put), value: ownBytes(change.value), expireTs };
   }
   const expireTs = ttl === -1 ? -1 : toExpireTs(ttl, wallMs);
   const increment = toInt64(change.by ?? 1n);
-  return { ...plain, sortKey: toBytes(change.incr), increment, expireTs };
+  return { ...plain, sortKey: ownBytes(change.incr), increment, expireTs };
 }

@@ -6,8 +6,9 @@ import { Err, StoreError } from "../../base/errors.ts";
 import type { TransactionPart } from "../../schema/messages/transaction_records.ts";
 import type { TableState } from "../calls/call.ts";
 import { checkOptions, type NamesOf, needOptions } from "../option_names.ts";
-import { type CallOptions, type Data, toBytes, toGroupKey, toTimeoutMs } from "../options.ts";
+import { type CallOptions, type Data, toGroupKey, toTimeoutMs } from "../options.ts";
 import {
+  ownBytes,
   sameAs,
   type TablePart,
   toPart,
@@ -54,7 +55,8 @@ export class Transaction {
   table(name: string): TransactionTable {
     const state = this.#home.table(name);
     return {
-      get: (hashKey, sortKey) => this.#get(state, hashKey, sortKey),
+      // The value is also the commit's check, so the caller gets a copy that it may change.
+      get: async (hashKey, sortKey) => (await this.#get(state, hashKey, sortKey))?.slice(),
       set: (hashKey, sortKey, value, options) =>
         this.#change(state, hashKey, { put: sortKey, value, ...options }),
       del: (hashKey, sortKey) => this.#change(state, hashKey, { remove: sortKey }),
@@ -65,7 +67,7 @@ export class Transaction {
 
   async #get(table: TableState, hash: Data, sort: Data): Promise<Uint8Array | undefined> {
     const of = this.#of(table, hash);
-    const sortKey = new Uint8Array(toBytes(sort));
+    const sortKey = ownBytes(sort);
     const own = of.changes.findLast((one) => equalBytes(one.sortKey, sortKey));
     if (own?.kind === "incr") {
       const text = "The transaction has counted in this row before: read it first";
@@ -256,7 +258,7 @@ export async function read(
   const wanted = new Map<string, WantedRows & { readonly sortKeys: Uint8Array[] }>();
   const places = rows.map((one) => {
     needOptions("The rows of a read", one, ROWS);
-    const hashKey = toGroupKey(one.hashKey);
+    const hashKey = ownBytes(toGroupKey(one.hashKey));
     const name = `${toHex(hashKey)} ${one.table}`;
     let of = wanted.get(name);
     // A hash key may be named more than once.
@@ -264,7 +266,7 @@ export async function read(
       wanted.set(name, of = { table: home.table(one.table), hashKey, sortKeys: [] });
     }
     const from = of.sortKeys.length;
-    of.sortKeys.push(...one.sortKeys.map(toBytes));
+    of.sortKeys.push(...one.sortKeys.map(ownBytes));
     return { of, from, to: of.sortKeys.length };
   });
   const all = [...wanted.values()];

@@ -1,0 +1,86 @@
+// Real servers and clients on the simulator's network and clock, without faults: seconds of contention take milliseconds, and a
+// test can delay or drop single messages.
+
+import assert from "node:assert/strict";
+import { setImmediate } from "node:timers";
+import { loadCommands } from "../../../../roles/replica/requests/structure_handlers.ts";
+import { fromUtf8 } from "../../../../src/base/bytes.ts";
+import { StoreError } from "../../../../src/base/errors.ts";
+import type { Cluster } from "../../../../src/client/cluster.ts";
+import { withoutAmbient } from "../../../sim/ambient.ts";
+import { Chance } from "../../../sim/chance.ts";
+import { Coverage } from "../../../sim/coverage.ts";
+import { Network } from "../../../sim/network.ts";
+import { Scheduler } from "../../../sim/scheduler.ts";
+import { SimCluster } from "../../../sim/together/cluster.ts";
+import { simulateTime } from "../../../sim/together/time.ts";
+import { openProgram } from "../../../sim/together/users.ts";
+import { Trace } from "../../../sim/trace.ts";
+
+const VIRTUAL_MS_MAX = 300_000;
+const RATES = {
+  mode: "tcp",
+  delayTypicalMs: 0.5,
+  delayMaxMs: 2,
+  drop: 0,
+  duplicate: 0,
+  reset: 0,
+  throughBytes: true,
+} as const;
+
+export interface Simulated {
+  /** The client under test, at the address "client:1". */
+  readonly client: Cluster;
+  /** A second client. */
+  readonly other: Cluster;
+  readonly network: Network;
+}
+
+/** Runs a test in a cluster with the tables "a" and "b", of two partitions each. */
+export async function withSimulatedCluster(test: (world: Simulated) => Promise<void>) {
+  const seed = "transactions";
+  await loadCommands();
+  await withoutAmbient(seed, async () => {
+    const scheduler = new Scheduler(seed);
+    const restore = simulateTime(scheduler);
+    const network = new Network(scheduler, new Chance(seed), RATES, () => {});
+    const around = { seed, scheduler, network, coverage: new Coverage(), trace: new Trace() };
+    const cluster = new SimCluster(1, "west", around);
+    const client = openProgram(cluster.env, "client:1", 5000);
+    const other = openProgram(cluster.env, "other:1", 5000);
+    let isOver = false;
+    const running = (async () => {
+      for (const table of ["a", "b"]) {
+        await other.admin.createTable(table, {
+          partitionCount: 2,
+          replicaCount: 2,
+          timeoutMs: 60_000,
+        });
+      }
+      await test({ client, other, network });
+    })();
+    running.then(() => isOver = true, () => isOver = true);
+    try {
+      while (!isOver) {
+        assert.ok(scheduler.now < VIRTUAL_MS_MAX, "the test hangs");
+        scheduler.next();
+        await new Promise<void>((resolve) => setImmediate(resolve));
+        if (cluster.env.fatal !== undefined) throw cluster.env.fatal;
+      }
+      await running;
+    } finally {
+      for (const { process } of cluster.machines) process?.die();
+      restore();
+    }
+  });
+}
+
+export const text = (value: Uint8Array | undefined) => value && fromUtf8(value);
+export const sleep = (ms: number) => new Promise<void>((resolve) => setTimeout(resolve, ms));
+
+/** The error that an operation fails with. */
+export async function failure(operation: Promise<unknown>): Promise<StoreError> {
+  const error = await operation.then(() => "no error", (error) => error);
+  assert.ok(error instanceof StoreError, String(error));
+  return error;
+}
