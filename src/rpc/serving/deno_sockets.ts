@@ -191,6 +191,12 @@ class DenoWire implements Wire, Source {
   }
 }
 
+/** Whether `accept` failed because that one client had already gone, as TCP health checks do, and not for lack of a resource. */
+function isClientGone(error: unknown): boolean {
+  const { NotConnected, ConnectionAborted, ConnectionReset } = Deno.errors;
+  return [NotConnected, ConnectionAborted, ConnectionReset].some((kind) => error instanceof kind);
+}
+
 /** Accepts until the listener is closed. */
 async function acceptAll(
   listener: Deno.TcpListener,
@@ -198,9 +204,15 @@ async function acceptAll(
   isClosing: () => boolean,
 ): Promise<void> {
   while (!isClosing()) {
-    const connection = await listener.accept().catch(() => undefined);
-    if (connection !== undefined) accepted(connection);
-    else if (!isClosing()) await new Promise((resolve) => setTimeout(resolve, ACCEPT_PAUSE_MS));
+    let connection: Deno.TcpConn;
+    try {
+      connection = await listener.accept();
+    } catch (error) {
+      if (isClosing() || isClientGone(error)) continue;
+      await new Promise((resolve) => setTimeout(resolve, ACCEPT_PAUSE_MS));
+      continue;
+    }
+    accepted(connection);
   }
 }
 

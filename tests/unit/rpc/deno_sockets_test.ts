@@ -1,6 +1,7 @@
 // Connections by Deno's own sockets end as those of node:net do.
 
 import assert from "node:assert/strict";
+import { connect } from "node:net";
 import { fromUtf8, utf8 } from "../../../src/base/bytes.ts";
 import { listenCheaply } from "../../../src/rpc/serving/deno_sockets.ts";
 import type { Wire, WireEvents } from "../../../src/rpc/tcp_transport.ts";
@@ -76,4 +77,39 @@ Deno.test("a port that is taken is named", async () => {
   const { address, close } = await listenCheaply("127.0.0.1:0", () => {});
   await assert.rejects(listenCheaply(address, () => {}), new RegExp(`Cannot listen on ${address}`));
   await close();
+});
+
+Deno.test("connections that are reset before they are accepted do not pause the listener", async () => {
+  // The kernel completes the handshakes; the first accept() waits until all of them are reset.
+  const resets = Promise.withResolvers<void>();
+  const [listen, setTimer] = [Deno.listen, globalThis.setTimeout];
+  Deno.listen = ((options: Deno.TcpListenOptions) => {
+    const listener = listen(options);
+    const accept = listener.accept.bind(listener);
+    return Object.assign(listener, { accept: () => resets.promise.then(accept) });
+  }) as typeof listen;
+  const wires: Wire[] = [];
+  const { address, close } = await listenCheaply("127.0.0.1:0", (wire) => wires.push(wire))
+    .finally(() => Deno.listen = listen);
+  const port = Number(address.split(":")[1]);
+  for (let i = 0; i < 5; i++) {
+    const check = connect(port, "127.0.0.1", () => check.resetAndDestroy());
+    await new Promise((closed) => check.on("close", closed));
+  }
+  const peer = await Deno.connect({ port });
+  let pauses = 0;
+  globalThis.setTimeout = ((work: () => void, ms: number) => {
+    if (ms === 100) pauses++;
+    return setTimer(work, ms);
+  }) as typeof setTimeout;
+  try {
+    resets.resolve();
+    await until(() => wires.some(({ remote }) => remote.endsWith(`:${peer.localAddr.port}`)), "it");
+  } finally {
+    globalThis.setTimeout = setTimer;
+    peer.close();
+    for (const wire of wires) wire.destroy();
+    await close();
+  }
+  assert.equal(pauses, 0);
 });
