@@ -1,5 +1,5 @@
 // A client of Apache Pegasus for tests: its data messages as tables, its frames, a connection and a table. Written from the
-// description of the protocol, apart from what the server reads and writes by hand. docs/use/thrift.md.
+// description of the protocol, apart from what the server reads and writes by hand. docs/develop/pegasus-clients.md.
 
 import assert from "node:assert/strict";
 import { once } from "node:events";

@@ -363,7 +363,7 @@ export function checkLinks(page: Source, exists: (path: string) => boolean): str
       targets.add(new URL(match[1]!, `file:///${page.path}`).pathname.slice(1));
     }
   }
-  for (const match of page.text.matchAll(/\bdocs\/[\w/]+\.md\b/g)) targets.add(match[0]);
+  for (const match of page.text.matchAll(/\bdocs\/[\w/-]+\.md\b/g)) targets.add(match[0]);
   return [...targets].filter((target) => !exists(target))
     .map((target) => `${page.path}: names "${target}", which does not exist`);
 }
@@ -401,12 +401,12 @@ export function checkAnchors(page: Source, textOf: (path: string) => string): st
 }
 
 /**
- * Sections that sources and pages name, as in `docs/internals/meta.md, "Cure"` or `log_format.md, "Replay"`, exist: a heading
+ * Sections that sources and pages name, as in `docs/internals/meta.md, "Cure"` or `log-format.md, "Replay"`, exist: a heading
  * holds these words, or something set in bold does. @param textOf Text of the page with this name; "" if there is none.
  */
 export function checkSections({ path, text }: Source, textOf: (path: string) => string): string[] {
   const plain = text.replace(/\n\s*(?:\/\/|\*)?\s*/g, " ");
-  const named = /\b(\w+\.md)\)?,? "([A-Z][^"]{2,40})"(?: and "([A-Z][^"]{2,40})")?/g;
+  const named = /\b([\w-]+\.md)\)?,? "([A-Z][^"]{2,40})"(?: and "([A-Z][^"]{2,40})")?/g;
   return [...plain.matchAll(named)].flatMap(([, page, ...sections]) => {
     const titles = [...textOf(page!).matchAll(/^#+ (.*)$|\*\*([^*]+)\*\*/gm)]
       .map(([, heading, bold]) => (heading ?? bold!).toLowerCase());

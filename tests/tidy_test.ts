@@ -53,11 +53,6 @@ function exists(path: string): boolean {
   }
 }
 
-/** Pages that programs of before name say where they are now, in one line; others do not name those. */
-function stands(path: string): boolean {
-  return exists(path) && !(path.endsWith(".md") && read(path).text.startsWith("Moved to "));
-}
-
 function assertNone(problems: readonly string[]): void {
   assert.equal(problems.length, 0, `\n${problems.join("\n")}`);
 }
@@ -114,12 +109,12 @@ Deno.test("tidy: sentences name who acts", () => {
 
 Deno.test("tidy: links and named pages exist", () => {
   const named = [...SOURCES, ...PAGES].filter(({ path }) => !path.startsWith("tests/tidy_"));
-  assertNone(named.flatMap((page) => checkLinks(page, stands)));
+  assertNone(named.flatMap((page) => checkLinks(page, exists)));
   const textOf = (path: string) => PAGES.find((page) => page.path === path)?.text ?? "";
   assertNone(PAGES.flatMap((page) => checkAnchors(page, textOf)));
   const textNamed = (name: string) =>
-    PAGES.find(({ path }) => path.startsWith("docs/") && path.endsWith(`/${name}`) && stands(path))
-      ?.text ?? "";
+    PAGES.filter(({ path }) => path.startsWith("docs/") && path.endsWith(`/${name}`))
+      .map(({ text }) => text).join("\n");
   assertNone(named.flatMap((page) => checkSections(page, textNamed)));
 });
 

@@ -1,4 +1,4 @@
-# Alarms of a pegasus cluster for Prometheus. What each means and what to do: docs/operate/monitoring.md, "Alarms".
+# Alarms of a pegasus cluster for Prometheus. What each means and what to do: docs/operate/alerts.md, "Alerts".
 # page: an operator must act now. ticket: an operator must act soon.
 
 groups:

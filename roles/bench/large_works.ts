@@ -1,4 +1,4 @@
-// What one user may do that is large, for `bench neighbours`. docs/operate/benchmark.md, "Neighbours".
+// What one user may do that is large, for `bench neighbours`. docs/reference/benchmarks.md, "Neighbours".
 
 import { utf8 } from "../../src/base/bytes.ts";
 import { type Cluster, Err, StoreError, type Table } from "../../src/client/mod.ts";

@@ -1,5 +1,5 @@
 // The bench role: loads records if the workload needs them, runs the workload, prints what it measured.
-// docs/operate/benchmark.md says how to repeat published numbers.
+// docs/reference/benchmarks.md says how to repeat published numbers.
 
 import { fileProblem } from "../process/file_problem.ts";
 import { openPeer, type Peer } from "./against.ts";

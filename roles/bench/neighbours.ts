@@ -1,5 +1,5 @@
 // `bench neighbours`: what a few gets and sets wait for while one user does something large, and whether that work grows as
-// its size does. docs/operate/benchmark.md, "Neighbours".
+// its size does. docs/reference/benchmarks.md, "Neighbours".
 
 import { existsSync } from "node:fs";
 import type { Cluster } from "../../src/client/mod.ts";
@@ -68,7 +68,7 @@ async function measure(
   return problem === "" ? times : undefined;
 }
 
-/** What was measured with all rows, and how many times as long it took as with a tenth: as benchmark.md has it. */
+/** What was measured with all rows, and how many times as long it took as with a tenth: as benchmarks.md has it. */
 function printTable(measured: ReadonlyMap<string, readonly Times[]>): void {
   const short = (us: number) => (us / 1000).toFixed(us < 10_000 ? 1 : 0);
   const lines = [...measured].flatMap(([name, [small, large]]) => {

@@ -1,6 +1,6 @@
 // `deno task compile`: the program as one executable, dist/pegasus, with runtime, packages and native
 // addon inside. Invariant: what is written under the final name has been started once, if this machine
-// can start it at all. How to use the file: docs/operate/operations.md, "Install".
+// can start it at all. How to use the file: docs/start/install.md, "Install".
 
 import { type AnySetting, choice, text } from "../../src/config/field.ts";
 import { readFlags } from "../../src/config/flags.ts";

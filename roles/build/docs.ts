@@ -11,13 +11,13 @@ import { grafanaDashboard } from "./grafana.ts";
 /** Content of every generated page by its path from the project's root. */
 export function generatedPages(): ReadonlyMap<string, string> {
   return new Map([
-    ["docs/operate/config.md", configPage()],
+    ["docs/reference/configuration.md", configPage()],
     ["docs/deploy/grafana.json", grafanaDashboard()],
-    ["docs/use/errors.md", errorsPage()],
-    ["docs/operate/http.md", httpPage()],
-    ["docs/operate/metrics.md", metricsPage()],
-    ["docs/use/shell.md", shellMarkdown()],
-    ["docs/SECURITY.md", withRights()],
+    ["docs/reference/errors.md", errorsPage()],
+    ["docs/reference/http.md", httpPage()],
+    ["docs/reference/metrics.md", metricsPage()],
+    ["docs/reference/shell.md", shellMarkdown()],
+    ["docs/operate/security/authorization.md", withRights()],
   ]);
 }
 
@@ -26,9 +26,15 @@ const RIGHTS_END = "<!-- End of what is generated. -->";
 
 /** The page on security, which people write, with its tables of rights. */
 function withRights(): string {
-  const page = Deno.readTextFileSync(new URL("../../docs/SECURITY.md", import.meta.url));
+  const page = Deno.readTextFileSync(
+    new URL("../../docs/operate/security/authorization.md", import.meta.url),
+  );
   const [begin, end] = [page.indexOf(RIGHTS_BEGIN) + RIGHTS_BEGIN.length, page.indexOf(RIGHTS_END)];
-  if (end < begin) throw new Error("docs/SECURITY.md lacks the marks around its tables of rights");
+  if (end < begin) {
+    throw new Error(
+      "docs/operate/security/authorization.md lacks the marks around its tables of rights",
+    );
+  }
   return `${page.slice(0, begin)}${rightsTables().join("\n")}\n\n${page.slice(end)}`;
 }
 

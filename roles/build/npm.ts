@@ -1,6 +1,6 @@
 // `deno task npm`: the client library as a package for Node.js, dist/npm/<name>-<version>.tgz. What it is stands in
 // package.json, how it is compiled in npm_prepare.js, which npm runs. It is made of a copy, because npm must not touch
-// the packages that Deno has installed. Page: docs/use/client.md, "Node.js".
+// the packages that Deno has installed. Page: docs/develop/client-typescript.md, "Node.js".
 
 /** What npm needs of the project. */
 const PARTS = ["package.json", "README.md", "LICENSE", "src", "roles/build/npm_prepare.js"];

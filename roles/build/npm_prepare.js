@@ -1,6 +1,6 @@
 // Compiles the client library for Node.js: dist/node, JavaScript with types. npm runs it before it packs the project, also
 // one that it installs from git, so there is nothing but Node.js and npm yet, and this file is no TypeScript. The compiler
-// works in a directory of its own: node_modules here belongs to Deno. Page: docs/use/client.md, "Node.js".
+// works in a directory of its own: node_modules here belongs to Deno. Page: docs/develop/client-typescript.md, "Node.js".
 
 import { execFileSync } from "node:child_process";
 import fs from "node:fs";

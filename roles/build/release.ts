@@ -1,6 +1,6 @@
 // `deno task release`: everything of one version in dist/: an executable for each machine, the package for Node.js, what
 // the image is made of, and SHA256SUMS, which `sha256sum -c` reads. Words after the task name the machines; without
-// words, this one. Invariant: SHA256SUMS names exactly what this run made. Page: docs/operate/operations.md, "Install".
+// words, this one. Invariant: SHA256SUMS names exactly what this run made. Page: docs/start/install.md, "Install".
 
 import { VERSION } from "../process/version.ts";
 import { withCommit } from "./commit_mark.ts";

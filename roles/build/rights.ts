@@ -1,4 +1,4 @@
-// The list of rights in docs/SECURITY.md, from the declarations of requests. See src/schema/messages/rpc.ts.
+// The list of rights in docs/operate/security/authorization.md, from the declarations of requests. See src/schema/messages/rpc.ts.
 
 import { markdownItem } from "../../src/config/help.ts";
 import { Rank, RIGHT_BY_NAME, type Touch } from "../../src/schema/access.ts";

@@ -156,7 +156,7 @@ function readOptions(
 /** The text of --help. */
 export function bulkHelp(): string {
   return [
-    "Makes finished tables of files of rows, for a bulk load (docs/operate/bulk_load.md).",
+    "Makes finished tables of files of rows, for a bulk load (docs/develop/bulk-load.md).",
     "",
     "Usage: pegasus bulk make --input DIR --output DIR --partitions N [flags]",
     "       pegasus bulk make --stores FILE --input STORE/FOLDER --output STORE/bulk/NAME ...",

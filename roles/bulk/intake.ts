@@ -1,4 +1,4 @@
-// A file of rows on its way into a set: each row as the engine will store it, given to its partition. docs/operate/bulk_load.md
+// A file of rows on its way into a set: each row as the engine will store it, given to its partition. docs/develop/bulk-load.md
 
 import { HASH_KEY_BYTES_MAX, partitionIndexOf } from "../../src/schema/key_format.ts";
 import { sizeProblem } from "../../src/schema/messages/write_size.ts";

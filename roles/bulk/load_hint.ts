@@ -1,5 +1,5 @@
 // What to do with a set that was just made: the command that loads it, and before that the way into a store, if it stands
-// in none. Servers load only from stores, below their folder "bulk". docs/operate/bulk_load.md, "Loading"
+// in none. Servers load only from stores, below their folder "bulk". docs/develop/bulk-load.md, "Loading"
 
 import { readToml } from "../../src/config/load.ts";
 import { MARK } from "../../storage/objects/directory_store.ts";

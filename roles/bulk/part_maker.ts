@@ -1,4 +1,4 @@
-// One partition of a set: its rows, sorted, each key once, as tables that LevelDB makes (docs/internals/storage_layout.md, "Sets").
+// One partition of a set: its rows, sorted, each key once, as tables that LevelDB makes (docs/internals/storage.md, "Sets").
 
 import { toHex } from "../../src/base/bytes.ts";
 import { crc32 } from "../../src/base/crc.ts";

@@ -1,6 +1,6 @@
 // Where rows come from and where a set goes: files of this machine, or objects of the operator's stores, named
 // STORE/FOLDER as `bulk_load` names them. Invariant: of a store no more is in memory than a piece of a file for each
-// thread. docs/operate/bulk_load.md, "Stores".
+// thread. docs/develop/bulk-load.md, "Stores".
 
 import { SET_FILE } from "../../storage/objects/bulk_set.ts";
 import { checkName, type ObjectStore, StoreProblem } from "../../storage/objects/object_store.ts";

@@ -1,5 +1,5 @@
 // What a user may ask meta, where it depends on a table or on the user himself: judged against the state the leader
-// has stored. What a request needs stands in its declaration (src/schema/messages/rpc.ts). docs/SECURITY.md, "Rights".
+// has stored. What a request needs stands in its declaration (src/schema/messages/rpc.ts). docs/operate/security/authorization.md, "Permissions".
 
 import type { MetaCore } from "../../src/meta/meta.ts";
 import { META_REQUESTS, type MetaRequest } from "../../src/meta/state/io.ts";

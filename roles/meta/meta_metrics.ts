@@ -1,5 +1,5 @@
 // What a meta server tells to /metrics. Events are counted when they happen, the cluster is looked at for each
-// scrape; only the leader knows it, so a standby has none of its gauges. List: docs/operate/metrics.md.
+// scrape; only the leader knows it, so a standby has none of its gauges. List: docs/reference/metrics.md.
 
 import type { MetaCore } from "../../src/meta/meta.ts";
 import type { MetaNote } from "../../src/meta/state/io.ts";

@@ -1,5 +1,5 @@
 // `pegasus meta --export FILE` and `--import FILE`: the state of meta out of a store and into another one, while
-// no meta server runs on it. See docs/operate/operations.md, "Moving meta's state".
+// no meta server runs on it. See docs/operate/disaster-recovery.md, "Moving the metadata store".
 
 import { loadSettings } from "../../src/config/load.ts";
 import type { Settings } from "../../src/config/settings.ts";

@@ -45,7 +45,7 @@ import { readText } from "../process/saved_text.ts";
 
 const STATE_HELP =
   "With --export <file> or --import <file> it copies its state out of a store or into an " +
-  "empty one,\nand ends: see docs/operate/operations.md.";
+  "empty one,\nand ends: see docs/operate/disaster-recovery.md.";
 
 /** Runs the role. @returns The exit code, or `undefined` while it serves. */
 export function runMeta(brief: string, args: readonly string[]): Promise<number | undefined> {

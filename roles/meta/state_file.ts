@@ -1,5 +1,5 @@
 // The state of meta as a file: for a copy before maintenance, and to move it from one store to another. JSON
-// that people can read, with a checksum over everything in it. See docs/operate/operations.md, "Moving meta's state".
+// that people can read, with a checksum over everything in it. See docs/operate/disaster-recovery.md, "Moving the metadata store".
 
 import { crc32 } from "../../src/base/crc.ts";
 import { fromHex, fromUtf8, toHex, utf8 } from "../../src/base/bytes.ts";

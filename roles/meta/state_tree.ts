@@ -1,5 +1,5 @@
 // The whole tree of meta's store: read as it was at one moment, written into an empty store. See
-// docs/operate/operations.md, "Moving meta's state".
+// docs/operate/disaster-recovery.md, "Moving the metadata store".
 
 import type { Coordinator, StoredNode, StoreOp } from "../../src/coordination/coordinator.ts";
 import { nextTurn } from "../../src/rpc/next_turn.ts";

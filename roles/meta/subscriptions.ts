@@ -1,4 +1,4 @@
-// Carries the names of subscriptions to the changes of a table (docs/use/changes.md) to the one that takes its place: there a
+// Carries the names of subscriptions to the changes of a table (docs/develop/change-data-capture.md) to the one that takes its place: there a
 // follower that comes back hears that its position is lost. An unknown name would count as a new one, and changes would be
 // missing without a word. Invariant: the names are on the disks of all members before the other table takes the place.
 

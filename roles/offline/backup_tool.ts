@@ -1,5 +1,5 @@
 // `pegasus backup`: what is in a store of backups, whether it is whole, and its rows, without a cluster: for the day on
-// which there is none, and for machines beside it. It only reads. docs/operate/backup.md, "Without a cluster".
+// which there is none, and for machines beside it. It only reads. docs/operate/backup-restore.md, "Without a cluster".
 
 import { utf8 } from "../../src/base/bytes.ts";
 import { type AnySetting, choice, path, text } from "../../src/config/field.ts";

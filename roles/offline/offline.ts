@@ -1,6 +1,6 @@
 // Files of a server read without the server: replica directories, engines, logs. Loaded only by the commands that
 // need it, so that other commands do not wait for the storage engine. Invariant: nothing is changed that a start of
-// the server would not change as well; an engine that a server has open is refused. docs/internals/storage_layout.md.
+// the server would not change as well; an engine that a server has open is refused. docs/internals/storage.md.
 
 import { formatPartition, indexOf, type PartitionId } from "../../src/base/ids.ts";
 import { ownsKey } from "../../src/replication/writes/ownership.ts";

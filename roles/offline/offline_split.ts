@@ -1,7 +1,7 @@
 // Splits the replicas of a table in the data directory of a stopped server into those of a new table with more
 // partitions. The old ones stay as they are. Invariant: a new replica appears under its name when its engine is whole
-// and durable; whatever goes wrong before leaves nothing that a server would read. docs/operate/operations.md, "More
-// partitions".
+// and durable; whatever goes wrong before leaves nothing that a server would read. docs/operate/scaling.md,
+// "Splitting partitions".
 
 import { EMPTY } from "../../src/base/bytes.ts";
 import {

@@ -32,7 +32,7 @@ export const FLAGS = {
   redis: hostPort({
     default: "",
     optional: true,
-    doc: "Serve Redis clients too, at this address, from the table redis (docs/use/redis.md)",
+    doc: "Serve Redis clients too, at this address, from the table redis (docs/develop/redis.md)",
   }),
   shards: int({ default: 0, min: 0, max: 64, doc: "Threads of each replica server that serve" }),
   detach: bool({ default: false, doc: "Start in the background" }),

@@ -1,5 +1,5 @@
 // The store `local` of a onebox: the folder `backup` of its directory, which all its servers see. It outlives
-// `onebox clear`, and the next onebox in the directory takes it over. docs/operate/backup.md, "Stores".
+// `onebox clear`, and the next onebox in the directory takes it over. docs/operate/backup-restore.md, "Backup repositories".
 
 import { readToml } from "../../src/config/load.ts";
 import { MARK } from "../../storage/objects/directory_store.ts";

@@ -1,5 +1,5 @@
 // The front for Redis clients of a onebox: one more process, with settings in a file of its own, and tables that hold all
-// types. docs/use/redis.md.
+// types. docs/develop/redis.md.
 
 import { readToml } from "../../src/config/load.ts";
 import { REDIS_CLIENTS } from "../../src/config/redis_settings.ts";

@@ -1,5 +1,5 @@
 // Kerberos from the settings of a server: what the key table and the map are, read once and checked, and the library,
-// which a server without a key table never looks for. docs/SECURITY.md, "Kerberos".
+// which a server without a key table never looks for. docs/operate/security/authentication.md, "Kerberos".
 
 import type { Settings } from "../../src/config/settings.ts";
 import { GssAcceptor } from "../../src/rpc/identity/gssapi.ts";

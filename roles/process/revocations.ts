@@ -1,5 +1,5 @@
 // Lists of certificates that were taken back, as authorities sign them (RFC 5280). The only file that knows the library
-// which reads them: the runtime's own can read certificates and no lists. docs/SECURITY.md, "Revoked certificates".
+// which reads them: the runtime's own can read certificates and no lists. docs/operate/security/tls.md, "Revoked certificates".
 
 import { Buffer } from "node:buffer";
 import type { X509Certificate } from "node:crypto";

@@ -1,5 +1,5 @@
 // The files of certificates, read and judged as a whole: what they hold is used together or not at all.
-// docs/SECURITY.md, "Renewing certificates".
+// docs/operate/security/tls.md, "Renewing certificates".
 
 import {
   certificatesOf,
@@ -112,6 +112,6 @@ export function endingSoon(ends: CertificateEnds, now: number): string[] {
     `The certificate of --${setting} ends on ${
       new Date(end).toISOString().slice(0, 10)
     }, and no client or server ` +
-    'can connect from then on: renew it (docs/SECURITY.md, "Renewing certificates")'
+    'can connect from then on: renew it (docs/operate/security/tls.md, "Renewing certificates")'
   );
 }

@@ -1,6 +1,6 @@
 // The changes of a table over HTTP, for programs without our client: each is an event, with the position behind it as its
 // id. Invariants: a follower logs in to the cluster as itself, with the password that it gives, so its servers judge
-// him as anybody; a reader that takes nothing is asked for nothing. docs/use/changes.md, "Over HTTP".
+// him as anybody; a reader that takes nothing is asked for nothing. docs/develop/change-data-capture.md, "Over HTTP".
 
 import type { Clock } from "../../src/base/clock.ts";
 import { Err, errorName, StoreError } from "../../src/base/errors.ts";

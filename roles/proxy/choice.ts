@@ -1,5 +1,5 @@
 // Which cluster a client of the proxy is sent to for a table. Pure. Invariant: two tables that only share their name are
-// never taken for one. docs/operate/regions.md, "The proxy".
+// never taken for one. docs/operate/cross-region-replication.md, "The proxy".
 
 import { Err } from "../../src/base/errors.ts";
 import type { DupRole } from "../../src/schema/dup_records.ts";

@@ -1,6 +1,6 @@
 // A proxy, put together: one address for clients of several clusters. It answers where the partitions of a table are, as
 // the meta server of the cluster that has the table would, and clients talk to the replica servers themselves.
-// Invariant: it keeps nothing that is not asked for again every second. docs/operate/regions.md, "The proxy".
+// Invariant: it keeps nothing that is not asked for again every second. docs/operate/cross-region-replication.md, "The proxy".
 
 import { Err, StoreError } from "../../src/base/errors.ts";
 import type { Logger } from "../../src/observe/logger.ts";

@@ -1,7 +1,7 @@
 // Who uses tables through the front: a connection to the cluster of his own for each user, so that servers decide what he
 // may do and the front needs no secret of theirs. Invariants: a password is kept as a keyed hash only; many who log in at
 // once with the same one are one question to the cluster; strangers with wrong ones cannot keep the event loop busy.
-// docs/use/redis.md, "Users".
+// docs/develop/redis.md, "Users".
 
 import { createHmac } from "node:crypto";
 import { type Cluster, Err, StoreError } from "../../src/client/mod.ts";

@@ -1,5 +1,5 @@
 // A table of the cluster as keys of Redis, by the client library: its routes, its repeated tries, its exactly-once writes.
-// docs/use/redis.md.
+// docs/develop/redis.md.
 
 import { EMPTY, equalBytes, toHex } from "../../src/base/bytes.ts";
 import { type PartitionId, partitionId } from "../../src/base/ids.ts";

@@ -1,5 +1,5 @@
 // What every front for Redis clients is made of, in a process of its own or in a shard of a server: its users, its tables, and
-// what it says of itself. docs/use/redis.md.
+// what it says of itself. docs/develop/redis.md.
 
 import { randomBytes } from "node:crypto";
 import nodeProcess from "node:process";

@@ -1,5 +1,5 @@
 // What fronts for Redis clients do, by the settings of their process: apart from them, because a server that has none does not
-// load their code. docs/use/redis.md.
+// load their code. docs/develop/redis.md.
 
 import type { Settings } from "../../src/config/settings.ts";
 import type { Host } from "../../src/fronts/redis/host.ts";

@@ -1,5 +1,5 @@
 // The part of a table that one shard leads: what a cluster client finds behind the address that it was told. Such a client asks
-// every server for its keys and adds up the answers, and wants to hear where a key is instead of having it fetched. docs/use/redis.md,
+// every server for its keys and adds up the answers, and wants to hear where a key is instead of having it fetched. docs/develop/redis.md,
 // "Cluster clients".
 
 import { partitionId } from "../../src/base/ids.ts";

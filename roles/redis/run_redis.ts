@@ -1,5 +1,5 @@
 // `pegasus redis`: from settings to a front that Redis clients connect to. It keeps nothing: any number of them may stand
-// beside each other. docs/use/redis.md.
+// beside each other. docs/develop/redis.md.
 
 import { openCluster } from "../../src/client/mod.ts";
 import { PROCESS } from "../../src/config/common_settings.ts";

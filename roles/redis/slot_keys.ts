@@ -1,5 +1,5 @@
 // The keys of one slot, where keys are placed by slots. Rows are in the order of the length of their hash keys, so a slot is
-// one short range for each length: what lies between is passed over. docs/internals/redis_format.md, "Keys".
+// one short range for each length: what lies between is passed over. docs/internals/redis-format.md, "Keys".
 
 import { compareBytes } from "../../src/base/bytes.ts";
 import type { Table, TableRow } from "../../src/client/mod.ts";

@@ -1,7 +1,7 @@
 // Assembles and starts a replica server: the control part, and its shards in this thread (one) or each in its own
 // (several). The order matters: the directory is locked and the incarnation is durable before anything is read;
 // all shards have recovered before the first one serves; beacons come last. Stopping goes the other way round.
-// Pages: docs/internals/storage_layout.md, docs/ARCHITECTURE.md, "Shards".
+// Pages: docs/internals/storage.md, docs/ARCHITECTURE.md, "Shards".
 
 import { utf8 } from "../../src/base/bytes.ts";
 import { type Clock, systemClock } from "../../src/base/clock.ts";

@@ -1,6 +1,6 @@
 // Rows of a replica of Apache Pegasus as `ldb --hex scan` prints them, the program that comes with RocksDB: it opens
 // checkpoints and backups, whatever version and compression wrote their files. A line is "0xKEY : 0xVALUE", both as they are
-// stored. docs/use/coming_over.md, "By files".
+// stored. docs/migrate/from-apache-pegasus.md, "By files".
 
 import { fromHex } from "../../src/base/bytes.ts";
 import { decodeKey } from "../../src/schema/key_format.ts";

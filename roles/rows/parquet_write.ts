@@ -1,6 +1,6 @@
 // Rows as a Parquet file, for programs that analyse them; the only importer of hyparquet-writer, and loaded only when it is
 // used. Invariants: what is held in memory is one row group; only PLAIN and dictionary encodings, always compressed, for
-// the encodings that came later are read wrongly by some. docs/use/row_files.md, "Parquet".
+// the encodings that came later are read wrongly by some. docs/develop/import-export.md, "Parquet".
 
 import { ByteWriter, ParquetWriter } from "hyparquet-writer";
 import { EPOCH_2016_SECONDS } from "../../src/schema/value_format.ts";

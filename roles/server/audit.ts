@@ -1,7 +1,7 @@
 // Who changed the cluster, from where, how it ended, and who was turned away. Plain entries, so that a
 // shard's thread can hand its own to the control part. Invariants: nothing secret gets into an entry;
 // changes are all kept, refusals and failures up to a rate, so that neither a stranger nor a user can fill the disk
-// with them. docs/SECURITY.md, "Audit".
+// with them. docs/operate/security/audit.md, "Audit".
 
 import { Err, errorName } from "../../src/base/errors.ts";
 import { LineLimit } from "../../src/observe/line_limit.ts";

@@ -1,6 +1,6 @@
 // `pegasus health`: asks a server over HTTP whether it does its work, for container health checks, service
 // managers and scripts on machines without other tools. Exit code 0: yes; 1: no, with the reason; 2: wrong
-// usage. Paths: docs/operate/http.md.
+// usage. Paths: docs/reference/http.md.
 
 import { type AnySetting, bool, duration, text } from "../../src/config/field.ts";
 import { readFlags } from "../../src/config/flags.ts";

@@ -1,6 +1,6 @@
 // Connections of a server to other clusters, where it is an ordinary user: "dup_" and the name of the own cluster. What it
 // shows there stands in files that may be renewed at any time. Invariant: without an authority for the other side nothing
-// leaves this machine, unless a setting allows it. docs/operate/regions.md, "Authentication".
+// leaves this machine, unless a setting allows it. docs/operate/cross-region-replication.md, "Authentication".
 
 import type { NodeId } from "../../src/base/ids.ts";
 import type { LogCallback } from "../../src/observe/logger.ts";

@@ -1,7 +1,7 @@
 // Counts and times every request of a server: data operations by operation, table and partition, everything else
 // by RPC, errors by name. Invariants: labels come from declarations and from tables this server serves, never
 // from what a client sends, so no client can make series; counting allocates nothing after the first request of
-// its kind. Page: docs/operate/metrics.md, "Requests".
+// its kind. Page: docs/reference/metrics.md, "Requests".
 
 import { errorName } from "../../src/base/errors.ts";
 import { type PartitionId, tableOf } from "../../src/base/ids.ts";

@@ -1,5 +1,5 @@
 // What a server needs besides its messages to be understood by clients of Apache Pegasus: its own address, and the IPv4
-// addresses of the servers that its answers name. docs/use/thrift.md.
+// addresses of the servers that its answers name. docs/develop/pegasus-clients.md.
 
 import { lookup } from "node:dns/promises";
 import { httpFronts } from "../../src/fronts/http_redirect.ts";

@@ -1,4 +1,4 @@
-// How a command is declared: once, as data. Parsing, usage, help, completion and docs/use/shell.md all read the same
+// How a command is declared: once, as data. Parsing, usage, help, completion and docs/reference/shell.md all read the same
 // declaration (help.ts, complete.ts), so they cannot disagree.
 
 import type { Context } from "./context.ts";
@@ -45,7 +45,7 @@ export interface Flag {
   readonly choices?: readonly string[];
   /** For people: what holds if the flag is absent. */
   readonly default?: string;
-  /** Of a file that is read: its content, which programs send instead (docs/operate/admin_api.md). */
+  /** Of a file that is read: its content, which programs send instead (docs/reference/admin-api.md). */
   readonly content?: { readonly name: string; readonly brief: string };
 }
 

@@ -1,5 +1,5 @@
 // Everything a user can read about the commands, made from their declarations: help at the prompt, usage lines in
-// errors, and docs/use/shell.md.
+// errors, and docs/reference/shell.md.
 
 import {
   type Command,
@@ -173,14 +173,14 @@ const INTRODUCTION: readonly string[] = [
   "- `--level (bytes; files, rows)`: the default, then the other values",
   "- `node`: a server, `HOST:PORT`; `gpid`: a partition, as in `1.3`: table 1, index 3",
   "- `SERVERS`: all options that stand below this word here",
-  "- `See backup.md`: that [page](../README.md) has the rules",
+  "- `See backup-restore.md`: that [page](../README.md) has the rules",
   "",
   "`help COMMAND` also describes the arguments and has more examples. These options mean the same in",
   "every command that names them:",
   "",
 ];
 
-/** Content of docs/use/shell.md. `programFlags` describes the command line of the shell itself. */
+/** Content of docs/reference/shell.md. `programFlags` describes the command line of the shell itself. */
 export function shellPage(
   commands: readonly Command[],
   programFlags: string,

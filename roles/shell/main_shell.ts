@@ -216,7 +216,7 @@ const OPTION_SETS: OptionSets = {
   BACKUP: BACKUP_FLAGS,
 };
 
-/** Content of docs/use/shell.md. */
+/** Content of docs/reference/shell.md. */
 export function shellMarkdown(): string {
   return shellPage(COMMANDS, USAGE, OPTION_SETS);
 }

@@ -1,6 +1,6 @@
 // Checksums. CRC-32 (IEEE, as in zlib) guards frames and log blocks, formats that are ours alone; the
 // runtime's native version takes 40 ns for 150 B and 1.4 µs for 64 KB. CRC-64/NVME is the partition hash
-// of the original (docs/use/data_api.md) and is computed in two 32-bit halves: a BigInt loop is 25 times slower.
+// of the original (docs/reference/data-operations.md) and is computed in two 32-bit halves: a BigInt loop is 25 times slower.
 
 import process from "node:process";
 import { crc32 as native } from "node:zlib";

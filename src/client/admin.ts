@@ -1,5 +1,5 @@
 // Administration: tables, nodes and the cluster, as asked of the meta leader. A change whose fate is unknown is
-// reported as such (StoreError.outcome) and never silently repeated. See docs/use/client.md, "Administration".
+// reported as such (StoreError.outcome) and never silently repeated. See docs/develop/client-typescript.md, "Administration".
 
 import type { Clock } from "../base/clock.ts";
 import { Err, StoreError } from "../base/errors.ts";
@@ -82,7 +82,7 @@ interface DropTableOptions {
 
 const DROP_OPTIONS: NamesOf<DropTableOptions> = { reserveSeconds: true, ignoreMissing: true };
 
-/** Health of a table's partitions; see docs/use/client.md. */
+/** Health of a table's partitions; see docs/develop/client-typescript.md. */
 export type TableHealth = ResponseOf<typeof rpc.ListTables>["health"][number];
 
 /** What the cluster says about itself. */
@@ -415,7 +415,7 @@ export class Admin {
   }
 
   /**
-   * Begins, tells, stops, continues or ends a load of finished tables into a table. docs/operate/bulk_load.md, "Loading"
+   * Begins, tells, stops, continues or ends a load of finished tables into a table. docs/develop/bulk-load.md, "Loading"
    *
    * @param from With start: the set.
    */

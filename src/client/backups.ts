@@ -1,4 +1,4 @@
-// Backups and their policies, as asked of the meta leader: `cluster.admin.backups`. docs/operate/backup.md.
+// Backups and their policies, as asked of the meta leader: `cluster.admin.backups`. docs/operate/backup-restore.md.
 
 import * as rpc from "../schema/messages/backup_admin_rpc.ts";
 import type { RequestOf, ResponseOf, Rpc } from "../schema/messages/rpc.ts";

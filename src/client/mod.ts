@@ -1,5 +1,5 @@
 // The public door of the client library, for Deno and Node. Everything an application may use is exported
-// here; the rest of src/client may change without notice. Documentation: docs/use/client.md.
+// here; the rest of src/client may change without notice. Documentation: docs/develop/client-typescript.md.
 
 import { systemClock } from "../base/clock.ts";
 import { Err, StoreError } from "../base/errors.ts";

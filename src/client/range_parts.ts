@@ -1,7 +1,7 @@
 // Reads of one hash key that take several requests, so that other requests have their turn between, and so that one that
 // is lost is repeated alone: a range of which a server found no row in what it looks at for one request, because all of
 // that has expired or does not pass the filter, and the count of any number of rows. Invariant: a range that was read has
-// a row to go on after, or is complete. See docs/use/data_api.md, "multi_get", "sortkey_count".
+// a row to go on after, or is complete. See docs/reference/data-operations.md, "multi_get", "sortkey_count".
 
 import { EMPTY } from "../base/bytes.ts";
 import { Err, StoreError } from "../base/errors.ts";

@@ -1,5 +1,5 @@
 // Other clusters, and the tables that live in them too, as asked of the meta leader: `cluster.admin.regions`. See
-// docs/operate/regions.md.
+// docs/operate/cross-region-replication.md.
 
 import type { ClusterRecord } from "../schema/dup_records.ts";
 import {

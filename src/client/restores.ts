@@ -1,4 +1,4 @@
-// Restores, as asked of the meta leader: `cluster.admin.restores`. See docs/internals/backup_format.md, "Restoring".
+// Restores, as asked of the meta leader: `cluster.admin.restores`. See docs/internals/backup-format.md, "Restoring".
 
 import type { TableRow } from "./options.ts";
 import { EMPTY } from "../base/bytes.ts";

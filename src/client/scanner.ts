@@ -3,7 +3,7 @@
 // opens again behind the last row it has handed out. Such a scan is no longer a view of one moment. A table that is
 // dropped and created again is another one: no scan goes on in it. One that moves to another cluster is read to the end
 // where the scan began.
-// At most one batch per partition is fetched ahead. See docs/use/client.md, "Scans".
+// At most one batch per partition is fetched ahead. See docs/develop/client-typescript.md, "Scans".
 
 import { EMPTY } from "../base/bytes.ts";
 import { adviceOf, Err, StoreError } from "../base/errors.ts";

@@ -1,5 +1,5 @@
 // What a table does with data structures: Redis' commands on keys that live together, and waiting for a key. Fronts of
-// Redis' protocol are built on it. docs/internals/redis_format.md.
+// Redis' protocol are built on it. docs/internals/redis-format.md.
 
 import { EMPTY } from "../base/bytes.ts";
 import { partitionIndexOf } from "../schema/key_format.ts";

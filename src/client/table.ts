@@ -1,6 +1,6 @@
 // The data operations of one table. Each method checks its arguments, names the partition by its key and
-// hands one call to the executor; what an operation does is specified in docs/use/data_api.md, how it is
-// repeated in docs/use/client.md. Keys and values may be bytes or text, results are always bytes. Invariant: what
+// hands one call to the executor; what an operation does is specified in docs/reference/data-operations.md, how it is
+// repeated in docs/develop/client-typescript.md. Keys and values may be bytes or text, results are always bytes. Invariant: what
 // returns a promise never throws.
 
 import { decodeKey, encodeKey } from "../schema/key_format.ts";
@@ -512,7 +512,7 @@ export class Table extends StructureTable {
    * Stores rows of a cluster of Apache Pegasus, in a table that takes its writes: each if nothing newer is here.
    *
    * @param from Id of that cluster, and the time of their version, microseconds.
-   * @param rows Raw keys (docs/use/data_api.md, "Encodings"); `expireTs` in seconds since 2016, 0 = never.
+   * @param rows Raw keys (docs/internals/data-encoding.md, "Encodings"); `expireTs` in seconds since 2016, 0 = never.
    * @returns How many were stored, and how many were older. Repeating it is harmless.
    */
   takeRows(
@@ -560,7 +560,7 @@ export class Table extends StructureTable {
   }
 
   /**
-   * What is written to the table, for as long as the caller iterates (docs/use/changes.md).
+   * What is written to the table, for as long as the caller iterates (docs/develop/change-data-capture.md).
    *
    * @throws {StoreError} INVALID_ARGUMENT; the iteration POSITION_LOST if changes behind `from` are missing
    */

@@ -1,5 +1,5 @@
 // Users and their rights, as asked of the meta leader: `cluster.admin.users`. Passwords stay here: what
-// is sent is what a server keeps of them (src/rpc/identity/scram.ts). See docs/use/client.md, "Users".
+// is sent is what a server keeps of them (src/rpc/identity/scram.ts). See docs/develop/client-typescript.md, "Users".
 
 import { Err, StoreError } from "../base/errors.ts";
 import { makeVerifier } from "../rpc/identity/scram.ts";

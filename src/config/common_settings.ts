@@ -45,7 +45,7 @@ export const PROCESS = group("Process", EVERY, {
     pattern: /^(none|(\[[0-9a-fA-F:.]+\]|[^\s:,[\]]+):\d{1,5})$/,
     expected: "HOST:PORT or none",
     doc:
-      "Address of health, metrics and settings over HTTP (docs/operate/http.md); port 0 takes a free port, " +
+      "Address of health, metrics and settings over HTTP (docs/reference/http.md); port 0 takes a free port, " +
       "which meta and the log tell",
   }),
   adminTokenFile: path({
@@ -54,7 +54,7 @@ export const PROCESS = group("Process", EVERY, {
   }),
   thrift: bool({
     default: false,
-    doc: "Serve clients of Apache Pegasus too, on the same port (docs/use/thrift.md)",
+    doc: "Serve clients of Apache Pegasus too, on the same port (docs/develop/pegasus-clients.md)",
   }),
   dialMap: path({
     default: "",
@@ -62,12 +62,12 @@ export const PROCESS = group("Process", EVERY, {
   }),
 });
 
-/** What backups need of every server (docs/operate/backup.md). */
+/** What backups need of every server (docs/operate/backup-restore.md). */
 export const BACKUP = group("Backup", BOTH, {
   stores: path({
     default: "",
     doc:
-      "TOML file that names the stores of backups, the same on all servers (docs/operate/backup.md); " +
+      "TOML file that names the stores of backups, the same on all servers (docs/operate/backup-restore.md); " +
       "empty = there are none",
   }),
 }, "backup");

@@ -1,5 +1,5 @@
 // Builders of settings. A setting is declared once (settings.ts) with its type, unit, bounds, default and
-// documentation; the flag, the key in the file, the check, the help and the row in docs/operate/config.md all come
+// documentation; the flag, the key in the file, the check, the help and the row in docs/reference/configuration.md all come
 // from that declaration. Invariant: every value that leaves `parse` is inside the declared bounds, and so
 // is every default (checked when the program loads).
 

@@ -1,4 +1,4 @@
-// A group of settings: what belongs together in the help, in docs/operate/config.md and in the code.
+// A group of settings: what belongs together in the help, in docs/reference/configuration.md and in the code.
 
 import type { AnySetting } from "./field.ts";
 

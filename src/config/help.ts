@@ -1,4 +1,4 @@
-// What people read about settings, made from the declarations: the --help of a role and docs/operate/config.md.
+// What people read about settings, made from the declarations: the --help of a role and docs/reference/configuration.md.
 
 import type { AnySetting } from "./field.ts";
 import type { ServerRole } from "./group.ts";
@@ -37,7 +37,7 @@ export function flagLines(flags: readonly (readonly [string, AnySetting])[]): st
   });
 }
 
-/** docs/operate/config.md. */
+/** docs/reference/configuration.md. */
 export function configPage(): string {
   const lines = [
     "# Settings",

@@ -1,6 +1,6 @@
 // Settings of a running server: what they are now, and the change of those that may change. Invariant: a
 // value gets in only through its declaration's check, together with all others (checkTogether), and only if
-// the declaration says that a running server takes it. Page: docs/operate/config.md.
+// the declaration says that a running server takes it. Page: docs/reference/configuration.md.
 
 import type { ServerRole } from "./group.ts";
 import { checkTogether, type Declared, declaredSettings, type Settings } from "./settings.ts";

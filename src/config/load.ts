@@ -108,7 +108,9 @@ function takeFile(
       problems.push(`Unexpected table [${key}] in "${path}": settings stand at the top level`);
     } else {
       const hint = suggestion(key, others.map((other) => other.key));
-      problems.push(`Unknown setting ${where}${hint || "; docs/operate/config.md lists all"}`);
+      problems.push(
+        `Unknown setting ${where}${hint || "; docs/reference/configuration.md lists all"}`,
+      );
     }
   }
 }

@@ -41,7 +41,7 @@ export const META_SERVER = group("Meta server", ["meta"], {
   stopTimeoutMs: stopTimeout("15s", ""),
 });
 
-/** How meta makes backups (docs/operate/backup.md). */
+/** How meta makes backups (docs/operate/backup-restore.md). */
 export const BACKUP_RUNS = group("Backup runs", ["meta"], {
   parallel: int({
     default: 2,
@@ -63,7 +63,7 @@ export const BACKUP_RUNS = group("Backup runs", ["meta"], {
   }),
 }, "backup");
 
-/** Moments of archived tables (docs/internals/backup_format.md, "Restore points"). */
+/** Moments of archived tables (docs/internals/backup-format.md, "Restore points"). */
 export const RESTORE_POINTS = group("Restore points", ["meta"], {
   restorePointIntervalMs: duration({
     default: "1m",

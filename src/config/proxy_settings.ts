@@ -4,7 +4,7 @@ import { stopTimeout } from "./common_settings.ts";
 import { hostPort, isHostPort, named } from "./field.ts";
 import { group } from "./group.ts";
 
-/** Where it listens, and which clusters stand behind it (docs/operate/regions.md). */
+/** Where it listens, and which clusters stand behind it (docs/operate/cross-region-replication.md). */
 export const PROXY_SERVER = group("Proxy", ["proxy"], {
   listen: hostPort({
     default: "127.0.0.1:34701",

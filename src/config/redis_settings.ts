@@ -1,4 +1,4 @@
-// Settings of fronts for Redis clients, in a process of their own or in replica servers. settings.ts joins all groups and explains names. docs/use/redis.md.
+// Settings of fronts for Redis clients, in a process of their own or in replica servers. settings.ts joins all groups and explains names. docs/develop/redis.md.
 
 import { stopTimeout } from "./common_settings.ts";
 import { bool, choice, duration, hostPort, hostPorts, names, text } from "./field.ts";

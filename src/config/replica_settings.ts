@@ -243,7 +243,7 @@ export const REPLICATION = group("Replication", ["replica"], {
   }),
 });
 
-/** The two write-ahead logs (docs/internals/log_format.md). */
+/** The two write-ahead logs (docs/internals/log-format.md). */
 export const LOGS = group("Write-ahead logs", ["replica"], {
   fsync: choice(["group", "none"], {
     default: "group",
@@ -276,7 +276,7 @@ export const LOGS = group("Write-ahead logs", ["replica"], {
   }),
 });
 
-/** LevelDB, one per replica (docs/internals/storage_layout.md). */
+/** LevelDB, one per replica (docs/internals/storage.md). */
 export const ENGINE = group("Storage engine", ["replica"], {
   writeBufferBytes: bytes({
     default: "4MiB",
@@ -339,7 +339,7 @@ export const SCRUB = group("Search for damage", ["replica"], {
   }),
 }, "scrub");
 
-/** What backups may use of a replica server (docs/operate/backup.md). */
+/** What backups may use of a replica server (docs/operate/backup-restore.md). */
 export const BACKUP_SOURCE = group("Copies for backups", ["replica"], {
   backupBytesPerSecond: bytes({
     default: "64MiB",

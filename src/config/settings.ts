@@ -1,5 +1,5 @@
 // Every setting of the servers, declared once. The declaration gives the type, the flag, the key in the
-// file, the check, the help and docs/operate/config.md. Names are flags and keys (`prepareTimeoutMs` is
+// file, the check, the help and docs/reference/configuration.md. Names are flags and keys (`prepareTimeoutMs` is
 // `--prepare-timeout` and `prepare-timeout = "3s"`), unique within a role. Groups whose fields equal an
 // interface of a core (ReplicaSettings, RpcSettings) are handed to it as they are.
 

@@ -1,6 +1,6 @@
 // The bytes of the embedded store: sealed blocks, of which a log holds many and a snapshot is one. Invariant: a
 // block names the checksum of the one before it, so that blocks of different histories never make one. Versions
-// are told by fields that are missing: docs/internals/storage_layout.md, "Meta's embedded store".
+// are told by fields that are missing: docs/internals/storage.md, "Meta's embedded store".
 
 import { crc32 } from "../base/crc.ts";
 import { decode, encode } from "../schema/codec/codec.ts";

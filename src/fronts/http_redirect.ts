@@ -1,5 +1,5 @@
 // HTTP on the port of our own protocol: tools of Apache Pegasus ask for pages there, because the original serves them on
-// one port. They are sent to the HTTP server of the process. docs/use/thrift.md, "Administration".
+// one port. They are sent to the HTTP server of the process. docs/develop/pegasus-clients.md, "Administration".
 
 import { concatBytes, EMPTY, utf8 } from "../base/bytes.ts";
 import type { RpcContext } from "../rpc/options.ts";

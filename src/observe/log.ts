@@ -41,7 +41,7 @@ export interface Log {
 }
 
 const ROOT = "pegasus";
-/** Category of what is kept of changes (docs/SECURITY.md, "Audit"); it bounds itself. */
+/** Category of what is kept of changes (docs/operate/security/audit.md, "Audit"); it bounds itself. */
 const AUDIT = "audit";
 /** Category of warnings that an operator must see, whatever the level: open doors, ending certificates. */
 export const SECURITY = "security";

@@ -2,7 +2,7 @@
 // path keeps the series it writes to (`child`), so recording is an addition to a plain number or array;
 // names, labels and text cost nothing until a scrape. Invariant: a family has at most SERIES_MAX series,
 // whatever tables and peers come and go; the rest is counted together under the label value "other".
-// The only importer of the Prometheus library, which writes the text form. List: docs/operate/metrics.md.
+// The only importer of the Prometheus library, which writes the text form. List: docs/reference/metrics.md.
 
 // @ts-types="./prometheus_registry.d.ts"
 import Registry from "@prometheus-io/client";

@@ -1,5 +1,5 @@
 // Every metric of the product, once. The handle is the only way to record, so a typo does not compile, and
-// docs/operate/metrics.md is generated from here. Names say the subject first and the base unit last; labels have
+// docs/reference/metrics.md is generated from here. Names say the subject first and the base unit last; labels have
 // few values: operations, tables, errors, kinds of events - never keys, clients or partitions.
 
 import {

@@ -1,5 +1,5 @@
 // The next configuration to ask meta for, one per kind of change: ballot + 1, exactly one member different
-// (docs/internals/protocol.md, "Reconfiguration", §9).
+// (docs/internals/replication.md, "Reconfiguration", §9).
 
 import { NO_NODE, type NodeId } from "../base/ids.ts";
 import type { PartitionConfig } from "../schema/types.ts";

@@ -1,5 +1,5 @@
 // From the commit point to the engine: committing what is logged, applying what is committed, answering who
-// waits, taking checkpoints. The same for every role. Rules: docs/internals/protocol.md, "Commit propagation" and "Durable decree" (§15).
+// waits, taking checkpoints. The same for every role. Rules: docs/internals/replication.md, "Commit propagation" and "Durable decree" (§15).
 
 import { Err } from "../base/errors.ts";
 import { type Decree, indexOf, type NodeId, type PartitionId, tableOf } from "../base/ids.ts";

@@ -1,7 +1,7 @@
 // How old the rows of a follower can be: when its primary last said what is committed, and all of that was
 // applied here. Invariant: at `freshAt` the primary that sent the word had acknowledged nothing that is missing here; what
 // travels with it is the commit point of the moment of sending, never one that was packed into a mutation
-// earlier. Rules: docs/internals/protocol.md, "Reads"; docs/use/data_api.md, "Follower reads".
+// earlier. Rules: docs/internals/replication.md, "Reads"; docs/reference/data-operations.md, "Follower reads".
 
 import type { Decree } from "../base/ids.ts";
 import type { ReplicaState } from "./state.ts";

@@ -1,6 +1,6 @@
 // A full disk in a group: writes are refused while any member's disk is full, because every member must log them;
 // reads go on. A member tells its primary when that changes, and with every answer to a group check. Rules:
-// docs/internals/protocol.md, "Failures of disk and engine" (§13).
+// docs/internals/replication.md, "Failures of disk and engine" (§13).
 
 import type { NodeId } from "../base/ids.ts";
 import { failQueue } from "./execution.ts";

@@ -1,5 +1,5 @@
 // Group checks: a primary tells its members and learners how far it is and asks how they stand; they answer. Rules:
-// docs/internals/protocol.md, "Commit propagation" (§7).
+// docs/internals/replication.md, "Commit propagation" (§7).
 
 import type { NodeId } from "../base/ids.ts";
 import { archivedIn } from "../schema/log_hold.ts";

@@ -1,7 +1,7 @@
 // A primary forms no mutation for a while, so that one moment can be found in many partitions at once. Invariants: it
 // says that it holds only when everything it has formed is committed; it says that the hold has lasted only if it formed
 // nothing since, led under the same ballot all the time, and may serve a read now: then no other has answered a write
-// meanwhile. A hold ends by itself, and one cut holds once. Rules: docs/internals/backup_format.md, "The cut".
+// meanwhile. A hold ends by itself, and one cut holds once. Rules: docs/internals/backup-format.md, "The cut".
 
 import type { Decree } from "../base/ids.ts";
 import type { ReplicaEvent } from "./io.ts";

@@ -1,7 +1,7 @@
 // What goes into a replica's state machine and what comes out of it. The core (replica.ts) takes one event
 // at a time and pushes effects; it never waits, reads a clock or touches a disk. A driver performs the effects
 // in order and feeds results back as events: roles/replica/driver/replica_driver.ts on real machines,
-// tests/sim/ under the simulator. The rules are in docs/internals/protocol.md; §n names its paragraphs.
+// tests/sim/ under the simulator. The rules are in docs/internals/replication.md; §n names its paragraphs.
 
 import type { ErrorCode } from "../base/errors.ts";
 import type { Ballot, Decree, NodeId, PartitionId } from "../base/ids.ts";
@@ -253,7 +253,7 @@ export type ReplicaEffect =
     readonly last: Decree;
   }
   /**
-   * Make the child of this partition out of its own files (docs/internals/protocol.md, "Split"); report `childCut`. With `decree`
+   * Make the child of this partition out of its own files (docs/internals/replication.md, "Split"); report `childCut`. With `decree`
    * 0 only what can be made ready while writes go on. Otherwise exactly that is applied, and `sessions` is the window as
    * of it.
    */
@@ -406,7 +406,7 @@ export interface ReplicaSettings {
   readonly splitPauseMs: number;
   /** Fewest live members to accept a write; 0 = from max_replica_count (§5.1). */
   readonly minReplicaCount: number;
-  /** Bounds of the exactly-once window (docs/internals/protocol.md, "Exactly once"). */
+  /** Bounds of the exactly-once window (docs/internals/replication.md, "Exactly once"). */
   readonly sessionsMax: number;
   readonly sessionResultsMax: number;
 }

@@ -1,5 +1,5 @@
 // A replica that is catching up: it asks its primary where to get what it lacks, copies an image or log, takes the
-// cached mutations and then prepares, and says when it holds everything. Rules: docs/internals/protocol.md, "Learning" (§11).
+// cached mutations and then prepares, and says when it holds everything. Rules: docs/internals/replication.md, "Learning" (§11).
 
 import { Err } from "../base/errors.ts";
 import { holdsMark } from "../schema/log_hold.ts";

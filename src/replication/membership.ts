@@ -1,5 +1,5 @@
 // What meta says, and what a replica makes of it: answers, configurations and proposals, losing and regaining contact,
-// coming back after a restart. Rules: docs/internals/protocol.md, "Status machine" (§3), "Reconfiguration" (§9), "Restart" (§12).
+// coming back after a restart. Rules: docs/internals/replication.md, "Status machine" (§3), "Reconfiguration" (§9), "Restart" (§12).
 
 import { Err } from "../base/errors.ts";
 import { NO_NODE } from "../base/ids.ts";

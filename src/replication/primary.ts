@@ -1,5 +1,5 @@
 // The primary's normal work: queued writes become mutations, mutations are prepared on every member, and the commit
-// point follows the slowest of them. Rules: docs/internals/protocol.md, "Write path" (§5) and "Takeover" (§10).
+// point follows the slowest of them. Rules: docs/internals/replication.md, "Write path" (§5) and "Takeover" (§10).
 
 import { assert } from "../base/assert.ts";
 import { ByteSlab } from "../base/byte_slab.ts";

@@ -1,5 +1,5 @@
 // A member whose process has started again: it counts when the primary has heard what it still holds. Rules:
-// docs/internals/protocol.md, "Restart" (§12.3, §12.2).
+// docs/internals/replication.md, "Restart" (§12.3, §12.2).
 
 import { NO_NODE } from "../base/ids.ts";
 import type { RejoinMessage, RejoinReplyMessage } from "../schema/messages/replica_rpc.ts";

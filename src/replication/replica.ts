@@ -1,4 +1,4 @@
-// One replica of one partition: the state machine of docs/internals/protocol.md, as a plain object. `step` takes one event and
+// One replica of one partition: the state machine of docs/internals/replication.md, as a plain object. `step` takes one event and
 // pushes effects; it never waits, reads a clock or throws because of what a peer did. The work is in the files
 // next to this one, by concern; this one owns the state and says who hears what.
 

@@ -1,5 +1,5 @@
 // Taking prepares and group checks from a primary, as a secondary or as a learner that has caught up.
-// Rules: docs/internals/protocol.md, "Prepare" (§6); the list there is the order of the checks here.
+// Rules: docs/internals/replication.md, "Prepare" (§6); the list there is the order of the checks here.
 
 import { Err } from "../base/errors.ts";
 import type { Decree } from "../base/ids.ts";

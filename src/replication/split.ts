@@ -1,7 +1,7 @@
 // A partition becomes two: how its primary brings all members to hold the child as of one decree, and what a member does
 // when it is asked to. Invariants: meta is asked to register a child only when every member holds it durably; the
 // primary forms no mutation between the decree of the cut and the answer; a cut holds writes back for `splitPauseMs` at
-// most. Rules: docs/internals/protocol.md, "Split" (§18).
+// most. Rules: docs/internals/replication.md, "Split" (§18).
 
 import { Err } from "../base/errors.ts";
 import { type Decree, indexOf } from "../base/ids.ts";

@@ -1,5 +1,5 @@
 // What a replica is now, below what its roles do: ballots and ends of reconciliation it adopts, the step from one status
-// to another, and the question to meta for the next configuration. Rules: docs/internals/protocol.md, "Status machine" (§3),
+// to another, and the question to meta for the next configuration. Rules: docs/internals/replication.md, "Status machine" (§3),
 // "Ballots" (§4), "Reconfiguration" (§9).
 
 import { type Ballot, type Decree, NO_NODE, type NodeId } from "../base/ids.ts";

@@ -1,7 +1,7 @@
 // The state of one replica, shared by the parts of its state machine (primary.ts, secondary.ts, learner.ts,
 // teacher.ts, membership.ts, execution.ts), and the few helpers all of them use. Only replica.ts creates it.
 //
-// Always: durable <= applied <= committed <= maxPrepared (docs/internals/protocol.md, "Terms").
+// Always: durable <= applied <= committed <= maxPrepared (docs/internals/replication.md, "Terms").
 
 import type { Ballot, Decree, NodeId, PartitionId } from "../base/ids.ts";
 import { minMembers as minMembersOf } from "../schema/partition_config.ts";

@@ -1,6 +1,6 @@
 // A replica whose process has started again compares itself with the other members before it leads: its disk may be an
 // older copy of itself, or have lost the end of its log, and nothing on the disk tells. Every member logged what was
-// committed, so each of them knows. Rules: docs/internals/protocol.md, "Restart" (§12.6).
+// committed, so each of them knows. Rules: docs/internals/replication.md, "Restart" (§12.6).
 
 import { NO_NODE } from "../base/ids.ts";
 import type { TailQueryMessage, TailReportMessage } from "../schema/messages/replica_rpc.ts";

@@ -1,5 +1,5 @@
 // The primary's side of learning, and its group checks: who learns from it, from which source, from which decree
-// on a learner gets prepares, and when it is promoted. Rules: docs/internals/protocol.md, "Learning" (§11), "Commit
+// on a learner gets prepares, and when it is promoted. Rules: docs/internals/replication.md, "Learning" (§11), "Commit
 // propagation" (§7).
 
 import { Err } from "../base/errors.ts";

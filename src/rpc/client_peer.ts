@@ -2,7 +2,7 @@
 // Invariants: a call is sent at most once, and reported as never sent (CONNECT_FAILED, BUSY,
 // CLOSED) only if that is certain; calls and messages that wait for a connection are bounded in
 // number and bytes; after a failed attempt no call dials again before the pause is over.
-// docs/internals/protocol.md, "Frames".
+// docs/internals/wire-protocol.md, "Frames".
 
 import { Err } from "../base/errors.ts";
 import { fromUtf8 } from "../base/bytes.ts";

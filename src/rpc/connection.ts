@@ -1,7 +1,7 @@
 // One connection of our protocol, the same for both ends: handshake, frames by their kind, signs of life.
 // Invariants: a handshake and a silent peer end in time; whatever a peer sends, at worst its own connection is
 // closed, with the reason in the log.
-// docs/internals/protocol.md, "Frames".
+// docs/internals/wire-protocol.md, "Frames".
 
 import { Err, errorName } from "../base/errors.ts";
 import { EMPTY, fromUtf8, utf8 } from "../base/bytes.ts";

@@ -1,5 +1,5 @@
 // What the rest of the system knows of the network: typed calls, one-way messages, peers that come and go.
-// Frames and connections are behind it (docs/internals/protocol.md, "Frames"); tests use the real thing on loopback or
+// Frames and connections are behind it (docs/internals/wire-protocol.md, "Frames"); tests use the real thing on loopback or
 // the simulator's network.
 
 import type { NodeId } from "../base/ids.ts";

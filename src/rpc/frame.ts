@@ -1,7 +1,7 @@
 // Frames: the unit in which bytes travel, as one parser and one writer.
 // Invariant: a frame leaves the parser only if its magic, kind, flags, length and checksum are
 // right.
-// The layout is docs/internals/protocol.md, "Frames"; all integers are little-endian.
+// The layout is docs/internals/wire-protocol.md, "Frames"; all integers are little-endian.
 
 import { assert } from "../base/assert.ts";
 import { EMPTY } from "../base/bytes.ts";

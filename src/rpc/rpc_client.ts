@@ -1,7 +1,7 @@
 // The dialing end: typed calls to addresses, one connection each.
 // Invariant: `done` runs exactly once per call, never inside `start`, and nothing it throws reaches
 // a socket.
-// docs/internals/protocol.md, "Frames".
+// docs/internals/wire-protocol.md, "Frames".
 
 import { Err, StoreError } from "../base/errors.ts";
 import type { NodeId } from "../base/ids.ts";

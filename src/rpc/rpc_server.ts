@@ -1,7 +1,7 @@
 // The listening end: accepts connections, keeps them apart, and closes in order.
 // Invariants: whatever one connection sends, others do not notice; there are at most `connectionsMax`
 // of them, and the listener goes last. What happens on one of them: serving/server_connection.ts.
-// docs/internals/protocol.md, "Frames".
+// docs/internals/wire-protocol.md, "Frames".
 
 import { Err } from "../base/errors.ts";
 import type { Judge } from "../schema/access.ts";

@@ -1,7 +1,7 @@
 // Who may do what: principals, ranks, users and the rights of tables, as pure data. The handshake
 // (src/rpc/identity/handshake.ts) finds out the user's name; what a call needs stands in its declaration
 // (messages/rpc.ts); what a user may do with a table follows from the table's variables.
-// Invariant: whatever is not understood gives no right. docs/SECURITY.md; docs/internals/protocol.md, "Authentication".
+// Invariant: whatever is not understood gives no right. docs/SECURITY.md; docs/internals/wire-protocol.md, "Authentication".
 
 import {
   bool,

@@ -1,5 +1,5 @@
 // What is written to a store of backups, as records. Fields are only appended, and each has a meaning when it is absent.
-// docs/internals/backup_format.md, "Objects".
+// docs/internals/backup-format.md, "Objects".
 
 import type { LogPosition } from "./log_position.ts";
 
@@ -38,7 +38,7 @@ export interface BackupPart {
   readonly requires: readonly string[];
   /** As in "3.0". */
   readonly partition: string;
-  /** The partition's own count (protocol.md, "Split"). */
+  /** The partition's own count (replication.md, "Split"). */
   readonly count: number;
   readonly engine: "leveldb";
   readonly lastSequence: number;
@@ -72,7 +72,7 @@ export interface ArchiveSection {
   readonly madeAt?: number;
   /** Of the mutation before the first one, microseconds: another history has another one there. Absent = not known. */
   readonly afterUs?: number;
-  /** Nothing was before it but what the partition had of which it is a half (protocol.md, §18). Absent = not known. */
+  /** Nothing was before it but what the partition had of which it is a half (replication.md, §18). Absent = not known. */
   readonly isFirst?: boolean;
 }
 
@@ -230,7 +230,7 @@ export interface PointPartition {
   readonly decree: number;
   /** Of that mutation, microseconds. */
   readonly timestampUs: number;
-  /** The partition's own count then (protocol.md, "Split"). */
+  /** The partition's own count then (replication.md, "Split"). */
   readonly count: number;
 }
 

@@ -1,5 +1,5 @@
 // What the two kinds of text files of a set say: rows that were made into tables outside of a cluster. Fields are only
-// appended, and each has a meaning when it is absent. docs/internals/storage_layout.md, "Sets".
+// appended, and each has a meaning when it is absent. docs/internals/storage.md, "Sets".
 
 /** Version of both records. */
 export const BULK_VERSION = 1;

@@ -1,4 +1,4 @@
-// The body of INGEST, the mutation with which all members of a partition take in tables from outside (docs/internals/protocol.md,
+// The body of INGEST, the mutation with which all members of a partition take in tables from outside (docs/internals/replication.md,
 // §20). Invariant: it is no whole body for a program that does not know it. Such a one would pass over rows that others
 // have; so it condemns its replica instead, which learns anew.
 

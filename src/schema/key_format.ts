@@ -1,7 +1,7 @@
 // Row keys as the engine stores them: u16 big-endian hash key length | hash key | sort key. Keys order as
 // plain bytes, so first by the LENGTH of the hash key. The partition hash is CRC-64/NVME of the hash key or the tag
 // in it, or of the sort key if the hash key is empty; a hash key with a slot is placed by that. Invariant: a user key starts with a length below 0xffff, so keys
-// from ff ff on are free for the replica's own rows. Vectors and reasons: docs/use/data_api.md, "Encodings".
+// from ff ff on are free for the replica's own rows. Vectors and reasons: docs/internals/data-encoding.md, "Encodings".
 
 import { assert } from "../base/assert.ts";
 import type { ByteSlab } from "../base/byte_slab.ts";

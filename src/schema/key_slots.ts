@@ -1,5 +1,5 @@
 // Redis' 16384 slots: CRC-16 of a key, or of the text between the first "{" and the next "}" if there is some. Where keys are
-// placed by them, partitions are ranges of slots: docs/use/data_api.md, "Partition".
+// placed by them, partitions are ranges of slots: docs/internals/data-encoding.md, "Partition".
 
 export const SLOTS = 16_384;
 

@@ -1,5 +1,5 @@
 // Who needs the log of a partition, and from where on: the archive of backups, named subscriptions, other clusters. The
-// primary knows it, all members keep their logs accordingly, and the next primary goes on (docs/internals/protocol.md, §14).
+// primary knows it, all members keep their logs accordingly, and the next primary goes on (docs/internals/replication.md, §14).
 // Invariant: a hold only moves forward until it is released; one that begins again under its name is another generation,
 // which nothing of the former one moves.
 

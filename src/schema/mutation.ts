@@ -1,5 +1,5 @@
 // A mutation: the unit of replication and of logging. One encoding serves the wire, the logs and memory,
-// so the primary encodes once and no member encodes again. Layout (docs/internals/log_format.md, "Mutation"), little-endian:
+// so the primary encodes once and no member encodes again. Layout (docs/internals/log-format.md, "Mutation"), little-endian:
 //
 //   u64 ballot | u64 decree | u64 lastCommitted | u64 timestampUs | body
 //

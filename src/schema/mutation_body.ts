@@ -1,5 +1,5 @@
 // The body of a mutation: session records first, then physical operations. Written by hand because every
-// write of every replica passes here. Layout (docs/internals/log_format.md, "Mutation body"):
+// write of every replica passes here. Layout (docs/internals/log-format.md, "Mutation body"):
 //
 //   varint n                                    number of session records
 //   n x { varint session | varint sequence | varint answeredBelow | varint error | varint length + 1 (0 = no result) | result }

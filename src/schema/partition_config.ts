@@ -3,7 +3,7 @@
 import { type Ballot, NO_NODE, type PartitionId } from "../base/ids.ts";
 import type { PartitionConfig } from "./types.ts";
 
-/** The child's first decree is so far above the parent's (protocol.md, §18.2): no session has one number in both. */
+/** The child's first decree is so far above the parent's (replication.md, §18.2): no session has one number in both. */
 export const CHILD_DECREE_GAP = 2 ** 44;
 
 /** A configuration without members: of a partition that never had one, or as long as it is not known. */
@@ -27,7 +27,7 @@ export function emptyConfig(
 
 /**
  * Fewest live members with which a partition takes writes, where `min-replica-count` of the servers says nothing
- * else: more than half of them, one of up to two (docs/internals/protocol.md, §5).
+ * else: more than half of them, one of up to two (docs/internals/replication.md, §5).
  */
 export function minMembers(maxReplicaCount: number): number {
   return maxReplicaCount <= 2 ? 1 : Math.floor(maxReplicaCount / 2) + 1;

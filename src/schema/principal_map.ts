@@ -1,6 +1,6 @@
 // Which user a Kerberos principal is. Invariants: a realm that is not accepted has no users; a name of several parts,
 // such as that of a host or an administrator, is no user unless the map names it; what is no name of a user never comes
-// out, "@cluster" least of all. docs/SECURITY.md, "Kerberos".
+// out, "@cluster" least of all. docs/operate/security/authentication.md, "Kerberos".
 
 import { userNameProblem } from "./access.ts";
 

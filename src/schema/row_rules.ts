@@ -1,7 +1,7 @@
 // Rules for rows: the table variable `user_specified_compaction`, JSON that says which rows are deleted or get another
 // end when the table is compacted. The form is the original's: every `params` is text that is JSON itself. Invariant:
 // a rule that cannot be read refuses the whole text, because an operation without one of its rules concerns more rows
-// than its author meant. Meaning: docs/use/data_api.md, "Rules for rows".
+// than its author meant. Meaning: docs/operate/tables.md, "Compaction rules".
 
 import { utf8 } from "../base/bytes.ts";
 import { crc32 } from "../base/crc.ts";

@@ -1,7 +1,7 @@
 // Environment variables of a table: which exist, what they may hold, and what they mean to a replica server.
 // Names and meanings follow the original; an unknown one is refused, so that a typo does not look like a
 // setting. Meta checks, stores and distributes them; replica servers act on those they know. Invariant: whatever
-// `envProblem` lets pass, `parseTableEnvs` understands. See docs/use/data_api.md, "Table variables".
+// `envProblem` lets pass, `parseTableEnvs` understands. See docs/reference/table-settings.md, "Table variables".
 
 import { RIGHT_ENVS, type TableRights, tableRights, USER_NAME } from "./access.ts";
 import { type DupRole, tableDups } from "./dup_records.ts";
@@ -39,11 +39,11 @@ const USERS = {
 /** Name of the variable with rules for rows. */
 export const ROW_RULES = "user_specified_compaction";
 
-/** Name of the variable with the store that a table's mutations are archived in (docs/operate/backup.md). */
+/** Name of the variable with the store that a table's mutations are archived in (docs/operate/backup-restore.md). */
 export const ARCHIVE_ENV = "backup.archive";
 
 /**
- * Name of the variable with which keys of Redis' clients are placed by slots (docs/internals/redis_format.md). Where the keys of a
+ * Name of the variable with which keys of Redis' clients are placed by slots (docs/internals/redis-format.md). Where the keys of a
  * table are follows from it, so it never changes.
  */
 export const SLOTS_ENV = "redis.slots";
@@ -90,7 +90,7 @@ const KNOWN: Readonly<Record<string, { readonly pattern: RegExp; readonly expect
   },
   [ROW_RULES]: {
     pattern: /^[\s\S]*$/,
-    expected: "JSON with operations and their rules; see docs/use/data_api.md",
+    expected: "JSON with operations and their rules; see docs/operate/tables.md",
   },
   ...Object.fromEntries(Object.keys(RIGHT_ENVS).map((env) => [env, USERS])),
 };

@@ -19,7 +19,7 @@ import {
 
 /**
  * The configuration of one partition, owned by meta. `ballot` versions it: +1 for every persisted change.
- * Members are primary and secondaries; learners are not members (docs/internals/protocol.md, "Terms").
+ * Members are primary and secondaries; learners are not members (docs/internals/replication.md, "Terms").
  */
 export const partitionConfig = struct({
   partition: u53,
@@ -33,7 +33,7 @@ export const partitionConfig = struct({
   /** Hint: a decree known committed when this configuration was proposed. */
   committedHint: u53,
   /**
-   * The own count (docs/internals/protocol.md, "Split"): a key belongs to the partition if its hash modulo this is the partition's
+   * The own count (docs/internals/replication.md, "Split"): a key belongs to the partition if its hash modulo this is the partition's
    * index. 0 = that of the table (from an older server).
    */
   count: withDefault(u32, 0),
@@ -51,7 +51,7 @@ export const tableInfo = struct({
   status: tableStatus,
   partitionCount: u32,
   maxReplicaCount: u16,
-  /** Table environment variables (docs/use/data_api.md, "Table variables"). */
+  /** Table environment variables (docs/reference/table-settings.md, "Table variables"). */
   envs: dict(str),
   /** Unix seconds; 0 = never. */
   createdAt: u53,
@@ -78,7 +78,7 @@ export const nodeAddress = struct({
 });
 export type NodeAddress = Of<typeof nodeAddress>;
 
-/** A replica's status (docs/internals/protocol.md, "Status machine"). */
+/** A replica's status (docs/internals/replication.md, "Status machine"). */
 export const replicaStatus = choice("inactive", "error", "primary", "secondary", "learner");
 export type ReplicaStatus = Of<typeof replicaStatus>;
 
@@ -102,7 +102,7 @@ export const replicaReport = struct({
   restarted: withDefault(bool, false),
   /** It still holds rows of the other half, from before its partition became two. */
   foreignRows: withDefault(bool, false),
-  /** The partition's own count, if it has heard one (protocol.md, §18). */
+  /** The partition's own count, if it has heard one (replication.md, §18). */
   count: withDefault(u32, 0),
   /**
    * Why its primary gave up to split the partition last; "" = it did not, or has done it since; absent = its server is of

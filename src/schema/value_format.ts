@@ -1,7 +1,7 @@
 // Row values as the engine stores them, version 1: u32 expireTs | u64 timetag | user data, big-endian. The
 // timetag is timestampUs << 8 | clusterId << 1 | deleted; the last bit is set on tombstones only, which tables that live
 // in several clusters have (docs/internals/duplication.md). Version 0 has no timetag, version 2 puts 0x82 in front; both are decoded for data that was imported. New replicas write
-// version 1 only. Vectors: docs/use/data_api.md, "Encodings".
+// version 1 only. Vectors: docs/internals/data-encoding.md, "Encodings".
 
 import { assert } from "../base/assert.ts";
 import { getU32, putU32 } from "../base/big_endian.ts";

@@ -95,7 +95,7 @@ export function checkRows(rows: number): void {
 /** So many are enough to find out that they are too many. */
 export const ROWS_READ_MAX = ROWS_MAX + 1;
 
-/** What the commands of one request may do together; docs/use/redis.md, "Limits". */
+/** What the commands of one request may do together; docs/develop/redis-compatibility.md, "Limits". */
 export const TOGETHER_MAX = {
   changedBytes: 4 * 1024 * 1024,
   /** They have to fit into a frame. */

@@ -1,7 +1,7 @@
 // How a structure is kept in rows: its key is a hash key, the row with the empty sort key (the head) says what it is, and
 // its members are further rows that name this life of it, its generation. So a key ends, or becomes something else, with
 // one row. Invariant: members of another generation than the head's are nothing; the sweeper deletes them. Format and
-// vectors: docs/internals/redis_format.md.
+// vectors: docs/internals/redis-format.md.
 
 import { getBigU64, getU32, putBigU64, putU32 } from "../base/big_endian.ts";
 import { ByteSlab } from "../base/byte_slab.ts";

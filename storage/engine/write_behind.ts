@@ -5,7 +5,7 @@
 // sees everything applied before it, in the newest version; batches reach the database in the order of their
 // applies and each is atomic; what waits in memory is bounded, then applies wait; once the database has refused
 // something nothing is written any more, and what is applied stays in memory and is read all the same. What waits here
-// is in the logs: docs/internals/storage_layout.md, "Engine".
+// is in the logs: docs/internals/storage.md, "Engine".
 
 import { spread } from "../../src/base/prng.ts";
 import {

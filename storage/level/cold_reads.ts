@@ -4,7 +4,7 @@
 // request looks it up: the database would have the loop wait for its lock, under which it removes tables after a compaction.
 // Invariant: what is kept is what the database would answer, so an answer is of the moment in which it is given, behind the
 // checks of that moment.
-// docs/internals/storage_layout.md, "Reads beyond memory".
+// docs/internals/storage.md, "Reads beyond memory".
 
 import process from "node:process";
 import { equalBytes } from "../../src/base/bytes.ts";

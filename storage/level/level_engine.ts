@@ -1,6 +1,6 @@
 // The storage engine over LevelDB. Reads are synchronous (400-500 k/s warm, an awaited get makes 25 k/s), and rows that
 // must come from the disk are fetched before (cold_reads.ts). Invariant: writes reach LevelDB in the order of their calls,
-// and `flush` returns only when LevelDB has proven that the memtable became a synced table: docs/internals/storage_layout.md,
+// and `flush` returns only when LevelDB has proven that the memtable became a synced table: docs/internals/storage.md,
 // "Engine".
 
 import { EMPTY } from "../../src/base/bytes.ts";

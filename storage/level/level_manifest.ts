@@ -1,6 +1,6 @@
 // The manifest of a LevelDB: which table files it consists of. A crash may leave tables behind that were never
 // finished and belong to no database, and those must not count as damage. Reads what LevelDB would read, and writes one for a
-// database that is made of tables. Page: docs/internals/storage_layout.md.
+// database that is made of tables. Page: docs/internals/storage.md.
 
 import { readFileSync } from "node:fs";
 import { concatBytes, fromUtf8, utf8 } from "../../src/base/bytes.ts";

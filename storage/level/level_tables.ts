@@ -1,7 +1,7 @@
 // The table files of a LevelDB, checked before it is opened. LevelDB parses blocks without looking at their
 // checksums, and ends the whole process when what it finds makes no sense; here damage is found first, and
 // costs one replica. Index and filter of every table are checked, and the rows of the newest tables up to a
-// bound, so that large databases open as fast as small ones. Page: docs/internals/storage_layout.md, "Engine".
+// bound, so that large databases open as fast as small ones. Page: docs/internals/storage.md, "Engine".
 
 import { closeSync, existsSync, openSync, readSync, statSync } from "node:fs";
 import { crc32c } from "../../src/base/crc.ts";

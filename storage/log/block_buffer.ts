@@ -1,6 +1,6 @@
 // Records on their way to a log file: encoded as they are queued, into blocks in one reused buffer,
 // so that writing a group is one call and queueing copies each payload exactly once. A burst goes on in further buffers:
-// one that grew with it would copy everything again and again. Writer's half of docs/internals/log_format.md; the reader's is
+// one that grew with it would copy everything again and again. Writer's half of docs/internals/log-format.md; the reader's is
 // log_reader.ts.
 
 import { blocks, grown } from "../../src/base/block_pool.ts";

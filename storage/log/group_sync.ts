@@ -1,7 +1,7 @@
 // How one group of the shared log reaches stable storage with the least waiting. Two measured facts decide:
 // a thread hop costs more than a fast disk needs for the sync itself, above all when the cores are busy; and a file
 // that grows makes every sync commit a journal that all servers of a machine share. Invariant: `sync` returns only
-// after fdatasync did, whichever way it was called. docs/internals/log_format.md, "Writing".
+// after fdatasync did, whichever way it was called. docs/internals/log-format.md, "Writing".
 
 import type { FileHandle } from "../../src/base/files.ts";
 import { BusyCores } from "../disk/busy_cores.ts";

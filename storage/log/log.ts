@@ -1,4 +1,4 @@
-// The two logs behind every replica (docs/internals/log_format.md). A *shared log* per shard is the one place a
+// The two logs behind every replica (docs/internals/log-format.md). A *shared log* per shard is the one place a
 // prepare must be durable in before it is acknowledged: one writer, one fdatasync per group. A *private
 // log* per replica holds the same records without anybody waiting for it; it is synced in the background and
 // feeds learners. A record names its partition, the generation of the replica and a sequence number that

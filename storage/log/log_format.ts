@@ -1,4 +1,4 @@
-// Layout of log segments, blocks and records, shared by writer and reader; docs/internals/log_format.md is
+// Layout of log segments, blocks and records, shared by writer and reader; docs/internals/log-format.md is
 // the page behind it. Invariant: whatever decodes here was written by us at exactly this place of
 // this log, because the checksum covers the position.
 

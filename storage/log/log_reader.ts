@@ -1,6 +1,6 @@
 // Reads one segment and decides what a broken place is: a torn tail, which was never confirmed and
 // may go, or damage, which must be reported because something confirmed may be missing. Reader's
-// half of docs/internals/log_format.md, "Reading". Invariant: no byte of an invalid block ever reaches a
+// half of docs/internals/log-format.md, "Reading". Invariant: no byte of an invalid block ever reaches a
 // visitor.
 
 import {

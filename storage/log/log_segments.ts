@@ -1,6 +1,6 @@
 // The files of a log: naming, reading them all in order, cutting a torn tail, starting a new one.
 // Invariant: after `readLog` with `repair` the files hold exactly the bytes that were handed to the
-// visitor (and damaged places), all of them on stable storage. docs/internals/log_format.md, "Segment" and
+// visitor (and damaged places), all of them on stable storage. docs/internals/log-format.md, "Segment" and
 // "Reading".
 
 import { type FileHandle, type Files, isDamaged } from "../../src/base/files.ts";

@@ -1,7 +1,7 @@
 // The front of a private log: segments that a start need not read, because the engine and the manifest have all that is in
 // them. They are kept for learners; what is where in them is found out when the first learner asks. Invariant: nothing
 // above the durable decree, and no ballot that the manifest lacks, is in a segment that is left out.
-// docs/internals/log_format.md, "Replay".
+// docs/internals/log-format.md, "Replay".
 
 import type { Files } from "../../src/base/files.ts";
 import type { Decree } from "../../src/base/ids.ts";

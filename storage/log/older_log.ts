@@ -1,7 +1,7 @@
 // Log from before the image that a replica began with, for followers of its partition. It comes from other members when
 // the rows are here already, from its oldest mutation on. Invariants: it has no hole from behind `base` up to `end`; no
 // start needs it, and what a start cannot use of it is fetched again; nothing is written once it is closed.
-// docs/internals/log_format.md, "Older log".
+// docs/internals/log-format.md, "Older log".
 
 import type { Files } from "../../src/base/files.ts";
 import type { Decree, PartitionId } from "../../src/base/ids.ts";

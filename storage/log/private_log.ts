@@ -1,6 +1,6 @@
 // The log of one replica: the same records as in the shared log, synced behind everybody's back,
 // kept for learners. Invariants: sequences are consecutive over all segments; `syncedSequence`
-// never claims a record whose bytes or directory entry a power loss could take. docs/internals/log_format.md,
+// never claims a record whose bytes or directory entry a power loss could take. docs/internals/log-format.md,
 // "Writing" and "Collecting".
 
 import { assert } from "../../src/base/assert.ts";

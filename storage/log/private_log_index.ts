@@ -1,6 +1,6 @@
 // Which part of a private log holds which decrees, and reading them back in bounded memory. The
 // same decree may stand there several times, re-prepared under larger ballots, and a ballot record
-// may have dropped it: what a learner gets is what replay would keep (docs/internals/log_format.md, "Replay",
+// may have dropped it: what a learner gets is what replay would keep (docs/internals/log-format.md, "Replay",
 // 5).
 
 import type { Files } from "../../src/base/files.ts";

@@ -2,7 +2,7 @@
 // sections nearly in that of decrees: an old and a new primary may have archived the same ones, one later than the other.
 // Invariants: a decree that no bundle has ends the reading with an error, if there is a later one or a bundle says that it is
 // lost; so does another history of the partition; and how far the archive is whole is said by bundles, not by its end.
-// docs/internals/backup_format.md, "Bundles".
+// docs/internals/backup-format.md, "Bundles".
 
 import { type Decree, indexOf, parsePartition, tableOf } from "../../src/base/ids.ts";
 import {

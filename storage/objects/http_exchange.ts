@@ -1,6 +1,6 @@
 // One question to a store over HTTP, and one answer. What may pass is asked again, after growing pauses; what hangs is
 // given up. Invariant: no text of an error holds more than the host, the object and a word of the store, because headers
-// and answers hold signatures and keys. docs/operate/backup.md, "Stores".
+// and answers hold signatures and keys. docs/operate/backup-restore.md, "Backup repositories".
 
 import { concatBytes } from "../../src/base/bytes.ts";
 import { StoreProblem } from "./object_store.ts";

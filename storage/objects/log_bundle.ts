@@ -1,5 +1,5 @@
 // Bundles of the archive: the newly committed mutations of many partitions in one object, each partition in a section of
-// its own that can be fetched alone. Invariant: a section holds its decrees without a gap. docs/internals/backup_format.md, "Bundles".
+// its own that can be fetched alone. Invariant: a section holds its decrees without a gap. docs/internals/backup-format.md, "Bundles".
 
 import { concatBytes, equalBytes, utf8 } from "../../src/base/bytes.ts";
 import type { Decree } from "../../src/base/ids.ts";

@@ -1,5 +1,5 @@
 // A store of objects outside the servers. Invariant: an object is there whole or not at all, and has one content for
-// ever. docs/internals/backup_format.md, "Objects"; back ends pass tests/conformance/object_store_suite.ts.
+// ever. docs/internals/backup-format.md, "Objects"; back ends pass tests/conformance/object_store_suite.ts.
 
 /** What a caller does about a failure differs only by this. */
 export type StoreProblemKind =

@@ -1,7 +1,7 @@
 // One partition of a backup as a database: its tables are fetched into a folder, opened, and brought to the wanted decree
 // by the tail and by what an archive has behind it. Invariants: nothing is used whose hash is not the one that the part
 // names; after a failure the folder can be given again, and what is whole in it is not fetched twice; memory holds a few
-// tables and the tail. docs/internals/backup_format.md, "Restoring".
+// tables and the tail. docs/internals/backup-format.md, "Restoring".
 
 import { compareBytes, fromHex, utf8 } from "../../src/base/bytes.ts";
 import { type Decree, indexOf, parsePartition } from "../../src/base/ids.ts";

@@ -1,5 +1,5 @@
 // Records of a store of backups as text: one line of JSON, then one line with its SHA-256. People can read it, `sha256sum`
-// can check it, and a bit that flipped is noticed. docs/internals/backup_format.md, "Objects".
+// can check it, and a bit that flipped is noticed. docs/internals/backup-format.md, "Objects".
 
 import { createHash } from "node:crypto";
 import { fromUtf8, utf8 } from "../../src/base/bytes.ts";

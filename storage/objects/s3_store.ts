@@ -1,6 +1,6 @@
 // Objects in a bucket of any store that speaks S3. Invariant: a body is stored only under the hash that was declared. The
 // only importer of the signing library; credentials come from the operator's file, never from variables or a service of
-// the machine. docs/operate/backup.md, "Stores".
+// the machine. docs/operate/backup-restore.md, "Backup repositories".
 
 import { createHash } from "node:crypto";
 import { AwsV4Signer } from "aws4fetch";

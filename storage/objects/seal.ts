@@ -1,6 +1,6 @@
 // The envelope of an object that is encrypted before it leaves. Invariants: sealing the same content under the same name
 // gives the same bytes, so an object still has one content for ever; pieces cannot be exchanged, left out or moved, nor
-// can whole objects; a part can be read without the rest. docs/internals/backup_format.md, "Objects".
+// can whole objects; a part can be read without the rest. docs/internals/backup-format.md, "Objects".
 //
 //   "PGBO" | u8 version | u8[3] 0 | 8 bytes id of the key | 32 bytes salt | u64 length of the content | pieces
 //   piece: 64 KiB of the content, the last one what is left; 16 bytes that prove it

@@ -1,6 +1,6 @@
 // A store whose objects are encrypted before they leave, and the guard of one whose are not: a server with another key,
 // or without one, is refused before it has stored anything. To callers names and bytes are the plain ones; only the order
-// of tables in listings is another. docs/internals/backup_format.md, "Objects".
+// of tables in listings is another. docs/internals/backup-format.md, "Objects".
 
 import { createCipheriv, createDecipheriv, createHmac } from "node:crypto";
 import { concatBytes, equalBytes, fromHex, toHex } from "../../src/base/bytes.ts";

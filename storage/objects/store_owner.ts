@@ -1,6 +1,6 @@
 // Which cluster writes to a store. Two that are called the same would remove each other's backups; one that was made
 // anew after a disaster must be able to go on. So the first writer signs, others read, and people who know that the
-// signer is gone remove its signature. docs/operate/backup.md, "Stores".
+// signer is gone remove its signature. docs/operate/backup-restore.md, "Backup repositories".
 
 import { BACKUP_VERSION, type BackupStoreOwner } from "../../src/schema/backup_records.ts";
 import { type ObjectStore, StoreProblem } from "./object_store.ts";

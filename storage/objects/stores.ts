@@ -1,6 +1,6 @@
 // The operator's file of stores: which there are, by name. Commands and policies name a store, never an address: no user
 // but the operator chooses where servers write. Back ends are loaded when a store of theirs is opened.
-// docs/operate/backup.md, "Stores".
+// docs/operate/backup-restore.md, "Backup repositories".
 
 import { fromHex } from "../../src/base/bytes.ts";
 import { readToml } from "../../src/config/load.ts";

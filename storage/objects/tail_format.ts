@@ -1,6 +1,6 @@
 // Mutations of one partition as an object: the tail of a part, or what an archive has of it. A frame for each, in the
 // order of decrees without a gap: u32 length, u32 CRC-32 of the mutation, both little-endian, and the mutation.
-// docs/internals/backup_format.md, "Objects".
+// docs/internals/backup-format.md, "Objects".
 
 import { concatBytes } from "../../src/base/bytes.ts";
 import { crc32 } from "../../src/base/crc.ts";

@@ -1,6 +1,6 @@
 // Objects as files of HDFS, over WebHDFS. The namenode names a datanode for every body, and only hosts that the operator
 // allows get one. An object is written under another name and renamed over the old one in one step.
-// docs/operate/backup.md, "Stores".
+// docs/operate/backup-restore.md, "Backup repositories".
 
 import { fromUtf8 } from "../../src/base/bytes.ts";
 import { type Answer, ask, type Patience, type Question, USUAL_PATIENCE } from "./http_exchange.ts";

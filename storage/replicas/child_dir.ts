@@ -1,7 +1,7 @@
 // The child of a partition that becomes two, on disk before its birth: a replica directory named `TABLE.INDEX.child`, made
 // of links to the files of its parent. Invariant: under that name it is whole and survives power loss; a start and a
-// report know nothing of it until meta's configuration names it. Rules: docs/internals/protocol.md, "Split" (§18); files:
-// docs/internals/storage_layout.md, "Children".
+// report know nothing of it until meta's configuration names it. Rules: docs/internals/replication.md, "Split" (§18); files:
+// docs/internals/storage.md, "Children".
 
 import type { Files } from "../../src/base/files.ts";
 import {

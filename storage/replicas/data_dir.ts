@@ -3,7 +3,7 @@
 // loss, because peers and generations rely on it; a directory that the server once had to go on
 // without is never taken up again with the replicas it holds, because logs no longer cover them;
 // the shared logs that a start needs stay noted until one has replayed them, however many fail before.
-// docs/internals/storage_layout.md, "Directories".
+// docs/internals/storage.md, "Directories".
 
 import { fromUtf8 } from "../../src/base/bytes.ts";
 import { type Files, FilesError } from "../../src/base/files.ts";

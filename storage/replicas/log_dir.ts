@@ -2,7 +2,7 @@
 // does not, for a directory may be moved, mounted elsewhere or restored from a copy, and a disk that is not mounted, or
 // the one of another server, looks like a directory whose logs are gone. A server that went on there would give up
 // replicas whose log is whole, or write where its next start does not look. Invariant: a mark is never given to two
-// directories. docs/internals/storage_layout.md, "Directories".
+// directories. docs/internals/storage.md, "Directories".
 
 import { type Files, FilesError } from "../../src/base/files.ts";
 import { makeDirDurable } from "../disk/durable_dir.ts";

@@ -1,6 +1,6 @@
 // A data directory that a running server shall use from now on. It is looked at as at a start, and must be empty of
 // what servers keep: nothing of it was replayed. Invariant: of several all are taken, or each is left as it was.
-// docs/internals/storage_layout.md, "Several directories".
+// docs/internals/storage.md, "Several directories".
 
 import { type Files, FilesError } from "../../src/base/files.ts";
 import { type DiskSpace, diskSpaceOf, isLow } from "../disk/disk_space.ts";

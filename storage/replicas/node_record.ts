@@ -1,7 +1,7 @@
 // The `node` file of a data directory: what the next start needs to know of this one and of its neighbours. It is
 // written in place, and so is a copy beside it: that takes no room, and a server whose disk is full can start.
 // Invariant: one of the two is whole at any time, because each is synced before the other is touched; the copy is never
-// the older one. docs/internals/storage_layout.md, "Several directories".
+// the older one. docs/internals/storage.md, "Several directories".
 
 import { toHex } from "../../src/base/bytes.ts";
 import { type Files, isNoSpace } from "../../src/base/files.ts";

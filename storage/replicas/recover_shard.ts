@@ -2,7 +2,7 @@
 // that can hold records of them. Invariant: when it returns, the private logs hold on stable
 // storage whatever any shared log of an earlier start held for this shard, so that nothing depends
 // on those any more, and records of this start follow without a gap. On a full disk the end of a private
-// log may still wait in memory; then the shard's own log has it. docs/internals/log_format.md, "Replay".
+// log may still wait in memory; then the shard's own log has it. docs/internals/log-format.md, "Replay".
 
 import { type Files, FilesError, isNoSpace } from "../../src/base/files.ts";
 import { formatPartition, type PartitionId } from "../../src/base/ids.ts";

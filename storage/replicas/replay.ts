@@ -1,7 +1,7 @@
 // What one replica held when its process ended, from the records of its two logs. Pure: the driver
 // around it (recover_shard.ts) does the reading. Invariant: what comes out is a prefix of what was
 // logged, with nothing confirmed missing, or the replica is condemned; never a wrong record.
-// docs/internals/log_format.md, "Replay".
+// docs/internals/log-format.md, "Replay".
 
 import type { Ballot, Decree, PartitionId } from "../../src/base/ids.ts";
 import { decodeMutation, type Mutation } from "../../src/schema/mutation.ts";

@@ -1,6 +1,6 @@
 // Copies a closed replica to another data directory. Invariant: at every moment a restart finds one
 // whole replica, and if it finds two, the later copy counts (recover_shard.ts); the source is not
-// used any more once the copy has its plain name. docs/internals/storage_layout.md, "Directories".
+// used any more once the copy has its plain name. docs/internals/storage.md, "Directories".
 
 import type { FileHandle, Files } from "../../src/base/files.ts";
 import type { PartitionId } from "../../src/base/ids.ts";

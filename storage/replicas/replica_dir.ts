@@ -1,6 +1,6 @@
 // Directories of a replica server: what is where, and how it changes without a moment in which a
 // crash leaves something half done. Invariant: a replica directory under its plain name has a whole
-// manifest, and the generation named there has its engine and log. docs/internals/storage_layout.md,
+// manifest, and the generation named there has its engine and log. docs/internals/storage.md,
 // "Directories".
 
 import { crc32 } from "../../src/base/crc.ts";
@@ -64,7 +64,7 @@ export interface Manifest {
   readonly base?: LogBase;
   /** Where the older log begins that came from other members (older_log.ts); absent = there is none. */
   readonly older?: LogBase | undefined;
-  /** Start of the operating system in which it was whole; absent = not known (protocol.md, §12.5). */
+  /** Start of the operating system in which it was whole; absent = not known (replication.md, §12.5). */
   readonly boot?: string;
 }
 
@@ -257,7 +257,7 @@ export class ReplicaDir {
       const next = { ...this.#manifest, ...change };
       const from = this.#manifest;
       assert(next.ballot >= from.ballot, "Stored ballot goes back", { from, next });
-      // Logs may have been collected up to it (protocol.md, §15.6); other rows have their own.
+      // Logs may have been collected up to it (replication.md, §15.6); other rows have their own.
       const isBack = next.durable < from.durable && next.generation === from.generation;
       assert(!isBack, "Stored durable goes back", { from, next });
       await this.#files.writeFileAtomic(`${this.path}/manifest`, encodeManifest(next));

@@ -1,6 +1,6 @@
 // The data directories as one shard uses them: which replica is where, and where the next one goes. Invariants:
 // a replica is never created in a directory that is bad, nearly full, or already holds something of its
-// partition; what was in a directory when it went bad is forgotten, not touched. docs/internals/storage_layout.md,
+// partition; what was in a directory when it went bad is forgotten, not touched. docs/internals/storage.md,
 // "Several directories".
 
 import { type Files, FilesError } from "../../src/base/files.ts";

@@ -1,6 +1,6 @@
 // What one replica keeps on disk, as its driver sees it: an engine, a private log, and the generation both
 // belong to. Invariant: the manifest names a generation only after its engine is flushed, and a record
-// carries the generation that was active when it was appended. On disk: docs/internals/storage_layout.md.
+// carries the generation that was active when it was appended. On disk: docs/internals/storage.md.
 
 import type { ChildCut, UnbornChild } from "./child_dir.ts";
 import type { TakeIn } from "./part_dir.ts";

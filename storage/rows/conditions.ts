@@ -1,5 +1,5 @@
 // The checks of check_and_set and check_and_mutate, and the integer texts they and incr share. Exact
-// semantics: docs/use/data_api.md, "Conditional writes" and "Integers as text".
+// semantics: docs/reference/data-operations.md, "Conditional writes" and "Integers as text".
 
 import { compareBytes } from "../../src/base/bytes.ts";
 import type { CheckType } from "../../src/schema/messages/client_rpc.ts";

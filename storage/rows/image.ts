@@ -1,7 +1,7 @@
 // A replica's whole content for a learner: rows of one moment in chunks, the decree they stand for, and the
 // exactly-once window. Invariant: decree and rows are of the same moment (§15.5), so the learner may
 // continue at decree + 1. Of the replica's own rows the window travels as the first row of
-// chunk 0, and those of a table that lives in several clusters travel last; the rest is made anew by the importer. docs/internals/storage_layout.md, "Images".
+// chunk 0, and those of a table that lives in several clusters travel last; the rest is made anew by the importer. docs/internals/storage.md, "Images".
 
 import { compareBytes, equalBytes } from "../../src/base/bytes.ts";
 import { crc32 } from "../../src/base/crc.ts";

@@ -1,6 +1,6 @@
 // Locked hash keys and open transactions of a partition, as its primary sees them. They stand in rows of the replica's own, which
 // mutations write, and are read anew when a replica begins to lead. Invariant: a lock hides its rows from linearizable reads from
-// the mutation that made it until the one that settled it is applied. docs/internals/transactions.md.
+// the mutation that made it until the one that settled it is applied. docs/develop/transactions.md.
 
 import { compareBytes, concatBytes, equalBytes, toHex } from "../../src/base/bytes.ts";
 import { type PhysicalOp, RowsMissing } from "../../src/replication/io.ts";

@@ -1,4 +1,4 @@
-// What the rules of a table make of one row. docs/use/data_api.md, "Rules for rows".
+// What the rules of a table make of one row. docs/operate/tables.md, "Compaction rules".
 
 import { decodeKey, type RowKey } from "../../src/schema/key_format.ts";
 import type { RowAction, RowOperation, RowRule } from "../../src/schema/row_rules.ts";

@@ -244,7 +244,7 @@ export class StructureScene implements Scene {
     if (view !== undefined) return view;
     if (!this.#isHere(hashKey)) {
       throw new Refusal(
-        "CROSSSLOT the key does not live where the named ones do: see docs/use/redis.md",
+        "CROSSSLOT the key does not live where the named ones do: see docs/develop/redis.md",
       );
     }
     this.#views.set(name, view = this.#viewOf(hashKey));

@@ -1,5 +1,5 @@
 // What the steps of a transaction do to the rows of one partition. Invariants: a step with another result than "done" changes
-// nothing; a lock holds absolute values, so settling it reads nothing and cannot fail. docs/internals/transactions.md.
+// nothing; a lock holds absolute values, so settling it reads nothing and cannot fail. docs/develop/transactions.md.
 
 import { EMPTY, equalBytes, utf8 } from "../../src/base/bytes.ts";
 import { Err } from "../../src/base/errors.ts";

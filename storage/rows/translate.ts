@@ -1,7 +1,7 @@
 // Client operations become physical puts and deletes, once, on the primary (§15.4): expiry is absolute,
 // conditions are decided, counters are computed. Invariant: the result depends only on the engine, the writes
 // in flight, the operations before in the same mutation, the mutation's timestamp and the table's default TTL.
-// Semantics of every operation: docs/use/data_api.md.
+// Semantics of every operation: docs/reference/data-operations.md.
 
 import { ByteSlab } from "../../src/base/byte_slab.ts";
 import { compareBytes, EMPTY, equalBytes, utf8 } from "../../src/base/bytes.ts";

@@ -1,6 +1,6 @@
 // A replica server that stores nothing: the product's own control part (beacons, lease, config sync) over replicas that are
 // only configurations. What others do after copying or comparing rows it does at once; how long it waits for members that
-// are away is as in docs/internals/protocol.md, "Restart" and "Reconfiguration".
+// are away is as in docs/internals/replication.md, "Restart" and "Reconfiguration".
 
 import { systemClock } from "../../src/base/clock.ts";
 import { type NodeId, type PartitionId, tableOf } from "../../src/base/ids.ts";

@@ -1,5 +1,5 @@
-// deno task bench:regions: two regions on this machine and a line between them that takes its time; what docs/operate/regions.md says
-// of copies and switches, in numbers. docs/operate/benchmark.md, "Two regions".
+// deno task bench:regions: two regions on this machine and a line between them that takes its time; what docs/operate/cross-region-replication.md says
+// of copies and switches, in numbers. docs/reference/benchmarks.md, "Two regions".
 
 import { EndSignals, Stopped } from "../../roles/bench/end_signals.ts";
 import { describeMachine } from "../../roles/bench/report.ts";

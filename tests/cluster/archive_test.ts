@@ -1,5 +1,5 @@
 // Every server and every disk is gone at once: what a policy with an archive had shown as restorable is there, and nothing
-// of it is missing. docs/operate/backup.md, "What is lost".
+// of it is missing. docs/operate/point-in-time-recovery.md, "Recovery point objective".
 
 import assert from "node:assert/strict";
 import { fromUtf8 } from "../../src/base/bytes.ts";

@@ -1,5 +1,5 @@
 // A table takes in sets while it is read and written on real servers that die: clients do not notice, every row of the set is
-// there, later writes win, and a set that is damaged changes nothing. docs/operate/bulk_load.md, "Loading".
+// there, later writes win, and a set that is damaged changes nothing. docs/develop/bulk-load.md, "Loading".
 
 import assert from "node:assert/strict";
 import { fromUtf8 } from "../../src/base/bytes.ts";

@@ -1,6 +1,6 @@
 // The whole move from a cluster that speaks the protocol of Apache Pegasus, with real processes: it ships its writes as that one
 // does, its rows are copied meanwhile, a server of each side dies, and afterwards everything that is written here goes back
-// there. docs/use/coming_over.md.
+// there. docs/migrate/from-apache-pegasus.md.
 
 import assert from "node:assert/strict";
 import { fromUtf8 } from "../../src/base/bytes.ts";

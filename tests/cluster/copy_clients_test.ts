@@ -1,5 +1,5 @@
 // A table that follows another cluster, as all kinds of clients meet it: writes are refused at once, however patient the
-// client is, and messages of Redis' clients are passed on. docs/operate/regions.md, "A copy in another region"; docs/use/redis.md.
+// client is, and messages of Redis' clients are passed on. docs/operate/cross-region-replication.md, "A copy in another region"; docs/develop/redis.md.
 
 import assert from "node:assert/strict";
 import { waitFor } from "../../roles/onebox/processes.ts";

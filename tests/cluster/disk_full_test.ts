@@ -1,5 +1,5 @@
 // Servers whose disks fill up, or that may open no more files: writes are refused as not done before anything is lost,
-// reads go on, and when there is room again everything goes on by itself. docs/internals/storage_layout.md, "Full disks".
+// reads go on, and when there is room again everything goes on by itself. docs/internals/storage.md, "Full disks".
 
 import assert from "node:assert/strict";
 import { existsSync } from "node:fs";

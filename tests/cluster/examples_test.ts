@@ -69,7 +69,7 @@ async function nodeProject(dir: string): Promise<void> {
 
 /** A Deno project with nothing but the settings that the page shows, and an example in it. @returns The example. */
 function denoProject(dir: string): string {
-  const page = Deno.readTextFileSync(`${ROOT}/docs/use/client.md`);
+  const page = Deno.readTextFileSync(`${ROOT}/docs/develop/client-typescript.md`);
   const settings = /## Deno\n[^]*?```json\n([^]*?)```/.exec(page)![1]!;
   Deno.mkdirSync(`${dir}/deno`);
   Deno.writeTextFileSync(`${dir}/deno/deno.json`, settings.replace("../pegasus", ROOT));

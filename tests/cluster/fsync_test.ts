@@ -1,4 +1,4 @@
-// A secondary acknowledges a prepare only after fdatasync returned, as the kernel sees it (docs/internals/protocol.md, I7).
+// A secondary acknowledges a prepare only after fdatasync returned, as the kernel sees it (docs/internals/replication.md, I7).
 
 import assert from "node:assert/strict";
 import { openCluster } from "../../src/client/mod.ts";

@@ -1,5 +1,5 @@
 // What RocksDB's own program prints of a replica of Apache Pegasus becomes a set, and a table takes it in.
-// docs/use/coming_over.md, "By files".
+// docs/migrate/from-apache-pegasus.md, "By files".
 
 import assert from "node:assert/strict";
 import { fromUtf8, toHex, utf8 } from "../../src/base/bytes.ts";

@@ -1,4 +1,4 @@
-// Commands of docs/operate/operations.md and docs/SECURITY.md, run as they stand against real servers. Addresses and
+// Commands of the pages under docs/operate, run as they stand against real servers. Addresses and
 // directories of the pages are replaced by those of the test, and nothing else.
 
 import assert from "node:assert/strict";
@@ -7,7 +7,7 @@ import { missing } from "../missing.ts";
 import { TestZooKeeper, zooKeeperMissing } from "../zookeeper.ts";
 import { blocksOf, freePort, inTerminal, type Terminal } from "./terminal.ts";
 
-const OPERATIONS = "docs/operate/operations.md";
+const RECOVERY = "docs/operate/disaster-recovery.md";
 const WAIT_MS = 60_000;
 
 /** Replaces places; each must stand in the text, or the page has changed. */
@@ -29,7 +29,7 @@ async function until(terminal: Terminal, line: string, expected: RegExp): Promis
 }
 
 Deno.test("security: authentication and TLS are switched on as the page says", async () => {
-  const section = ["docs/SECURITY.md", "Switching it on"] as const;
+  const section = ["docs/operate/security/tls.md", "Enabling TLS and authentication"] as const;
   const [make, administer] = blocksOf(...section);
   const [settings] = blocksOf(...section, "toml");
   await inTerminal(async (terminal) => {
@@ -59,7 +59,7 @@ Deno.test("security: authentication and TLS are switched on as the page says", a
     assert.match(await terminal.paste(`${shell} -e "drop orders --yes" || true`, app), /ACL_DENY/);
     assert.match(await terminal.paste(`${rows} || true`), /ERROR/);
 
-    const [renew] = blocksOf("docs/operate/runbook.md", "A certificate has ended");
+    const [renew] = blocksOf("docs/operate/troubleshooting.md", "A certificate has expired");
     const places = { "/etc/pegasus": etc, "10.0.0.1:34601": meta };
     const root = { PEGASUS_PASSWORD: "root word" };
     assert.match(await terminal.paste(at(renew!, places), root), /2 servers succeeded, 0 failed/);
@@ -67,9 +67,11 @@ Deno.test("security: authentication and TLS are switched on as the page says", a
 });
 
 Deno.test("operations: addresses, labels, and meta's state moved into ZooKeeper", async () => {
-  const [meta, replica] = at(blocksOf(OPERATIONS, "Addresses")[0]!, {}).split("\n").reverse();
-  const [labels] = blocksOf(OPERATIONS, "Racks, zones, hosts");
-  const [move] = blocksOf(OPERATIONS, "Moving meta's state");
+  const [meta, replica] = at(blocksOf("docs/operate/deploy-systemd.md", "Addresses")[0]!, {}).split(
+    "\n",
+  ).reverse();
+  const [labels] = blocksOf("docs/operate/scaling.md", "Racks, zones, hosts");
+  const [move] = blocksOf(RECOVERY, "Moving the metadata store");
   const lacking = zooKeeperMissing();
   await inTerminal(async (terminal) => {
     const [metaPort, replicaPort] = [freePort(), freePort()];
@@ -141,8 +143,8 @@ function loseTwo(
 }
 
 Deno.test("operations: a lost store of meta, and a partition without a primary", async () => {
-  const [rebuild] = blocksOf(OPERATIONS, "When meta's store is lost");
-  const block = blocksOf(OPERATIONS, "A partition without a primary")[0]!.trim().split("\n");
+  const [rebuild] = blocksOf(RECOVERY, "The metadata store is lost");
+  const block = blocksOf(RECOVERY, "A partition without a primary")[0]!.trim().split("\n");
   await inTerminal(async (terminal) => {
     const onebox = (...words: string[]) =>
       terminal.paste(words.map((word) => `deno task onebox ${word}`).join("\n"));
@@ -187,7 +189,7 @@ Deno.test("operations: a lost store of meta, and a partition without a primary",
 });
 
 Deno.test("operations: the last copy of a partition is damaged, and its rows get into a new one", async () => {
-  const [bring, store] = blocksOf(OPERATIONS, "The last copy is damaged");
+  const [bring, store] = blocksOf(RECOVERY, "The last replica is corrupt");
   const [propose, importing] = store!.trim().split("\n");
   await inTerminal(async (terminal) => {
     const onebox = (words: string) => terminal.paste(`deno task onebox ${words}`);

@@ -1,6 +1,6 @@
 // Tables of several clusters, and their changes, while servers are upgraded from the version before, which knows neither:
 // nothing begins as long as one server would not play its part, and who asks hears which one; with the last one all works.
-// Rules: docs/operate/operations.md, "Upgrading"; docs/operate/regions.md, "Limits".
+// Rules: docs/operate/upgrade.md, "Upgrading"; docs/operate/cross-region-replication.md, "Limits".
 
 import assert from "node:assert/strict";
 import { waitFor } from "../../roles/onebox/processes.ts";

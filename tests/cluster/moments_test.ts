@@ -1,5 +1,5 @@
 // A restore to a moment has what was acknowledged before it, or says up to when it has: while the table is split, renamed, or
-// dropped, and when its archive has just begun or has ended. docs/operate/backup.md, "The moment".
+// dropped, and when its archive has just begun or has ended. docs/operate/point-in-time-recovery.md, "Choosing the restore time".
 
 import assert from "node:assert/strict";
 import { cpSync } from "node:fs";

@@ -1,7 +1,7 @@
 // Data of the previous version opens whole: each server has the only copy of its partitions, so that nothing can be
 // learned from others. All servers are killed at once. One is started where it was, one after its directory was moved,
-// and one was started by the previous version after a move, which sets all replicas aside (docs/operate/operations.md,
-// "Replicas that were moved aside"). Meta's state comes from an export of the previous version.
+// and one was started by the previous version after a move, which sets all replicas aside (docs/operate/disks.md,
+// "Quarantined replicas"). Meta's state comes from an export of the previous version.
 
 import assert from "node:assert/strict";
 import { type Cluster, openCluster } from "../../src/client/mod.ts";

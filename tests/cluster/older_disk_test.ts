@@ -1,5 +1,5 @@
 // The data directory of a replica server is replaced by an older copy of itself, as when an operator restores a snapshot of
-// its disk: no acknowledged row is lost, whichever server comes back first. docs/internals/protocol.md, "Restart" (§12.6).
+// its disk: no acknowledged row is lost, whichever server comes back first. docs/internals/replication.md, "Restart" (§12.6).
 
 import assert from "node:assert/strict";
 import { cpSync } from "node:fs";

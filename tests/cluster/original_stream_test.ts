@@ -1,5 +1,5 @@
 // A cluster of Apache Pegasus ships its writes to servers of ours, as real processes: in any order, some of them twice, while the
-// table is split and a server dies. docs/use/coming_over.md.
+// table is split and a server dies. docs/migrate/from-apache-pegasus.md.
 
 import assert from "node:assert/strict";
 import { fromUtf8 } from "../../src/base/bytes.ts";

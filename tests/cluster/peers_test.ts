@@ -1,5 +1,5 @@
 // What counters, conditions and data structures promise where two clusters take the writes of one table: exact for keys that
-// one region changes, and the newer version on both sides for those that both do. docs/operate/regions.md, "Two active regions".
+// one region changes, and the newer version on both sides for those that both do. docs/operate/cross-region-replication.md, "Two active regions".
 
 import assert from "node:assert/strict";
 import { fromUtf8, utf8 } from "../../src/base/bytes.ts";

@@ -1,5 +1,5 @@
 // A table is shipped between two clusters that ask who is there, each with an authority of its own: what is wrong is told and
-// leaks nothing, and what is renewed needs no restart. docs/operate/regions.md, "Authentication".
+// leaks nothing, and what is renewed needs no restart. docs/operate/cross-region-replication.md, "Authentication".
 
 import assert from "node:assert/strict";
 import { makeAuthority, makeCertificate } from "../../roles/onebox/certificates.ts";

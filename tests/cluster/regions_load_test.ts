@@ -1,5 +1,5 @@
 // Sets are loaded into a table that lives in two clusters, while clients write it and servers die: what one has the other one
-// gets, and nothing that a set replaced comes back. docs/operate/bulk_load.md, "Loading".
+// gets, and nothing that a set replaced comes back. docs/develop/bulk-load.md, "Loading".
 
 import assert from "node:assert/strict";
 import { fromUtf8 } from "../../src/base/bytes.ts";

@@ -1,5 +1,5 @@
 // Two regions as real processes, and the drill: the right to write goes over and back while clients write, one region is
-// lost and comes back with writes that no other cluster had seen. docs/operate/regions.md, "When a region is lost".
+// lost and comes back with writes that no other cluster had seen. docs/operate/cross-region-replication.md, "When a region is lost".
 
 import assert from "node:assert/strict";
 import { waitFor } from "../../roles/onebox/processes.ts";

@@ -1,4 +1,4 @@
-// The commands of docs/operate/runbook.md, typed as they stand while servers, disks and tables of a real cluster are lost.
+// The commands of docs/operate/troubleshooting.md, typed as they stand while servers, disks and tables of a real cluster are lost.
 // Addresses and directories of the page are replaced by those of the test.
 
 import assert from "node:assert/strict";
@@ -8,13 +8,20 @@ import { blocksOf, inTerminal, type Terminal } from "./terminal.ts";
 const WAIT_MS = 90_000;
 const HEALTHY = /available +orders +8 +3 .* 8$/m;
 
+/** The sections that are not on the troubleshooting page. */
+const PAGES: Readonly<Record<string, string>> = {
+  "A disk is full": "docs/operate/disk-space.md",
+  "An upgrade, and the way back": "docs/operate/upgrade.md",
+};
+
 /** The lines in a section that begin with a program, with the places of this cluster. */
 function linesOf(
   section: string,
   places: Readonly<Record<string, string>>,
   program = "pegasus",
 ): string[] {
-  const lines = blocksOf("docs/operate/runbook.md", section).join("").split("\n");
+  const lines = blocksOf(PAGES[section] ?? "docs/operate/troubleshooting.md", section).join("")
+    .split("\n");
   return lines.filter((line) => line.startsWith(`${program} `)).map((line) =>
     Object.entries(places).reduce((now, [from, to]) => now.replaceAll(from, to), line)
   );

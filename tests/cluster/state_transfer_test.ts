@@ -1,5 +1,5 @@
 // The state of meta moves from the embedded store to ZooKeeper and back under a cluster with data, which serves
-// on as if nothing had happened. docs/operate/operations.md, "Moving meta's state".
+// on as if nothing had happened. docs/operate/disaster-recovery.md, "Moving the metadata store".
 
 import assert from "node:assert/strict";
 import { openCluster } from "../../src/client/mod.ts";

@@ -1,4 +1,4 @@
-// A transaction that is typed in the shell a command at a time. docs/use/transactions.md.
+// A transaction that is typed in the shell a command at a time. docs/develop/transactions.md.
 
 import assert from "node:assert/strict";
 import { openCluster } from "../../src/client/mod.ts";

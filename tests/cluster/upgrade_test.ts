@@ -1,7 +1,7 @@
 // From a release to this version without an outage: the program named in previous_release.txt
 // is taken out of git, starts a cluster and fills it; then its servers are replaced one after the other
 // while a client writes. Both orders of a mixed cluster come by: new replica servers under an old meta
-// server, and old replica servers under a new one. Rules: docs/operate/operations.md, "Upgrading".
+// server, and old replica servers under a new one. Rules: docs/operate/upgrade.md, "Upgrading".
 
 import assert from "node:assert/strict";
 import { type Cluster, openCluster } from "../../src/client/mod.ts";

@@ -1,4 +1,4 @@
-// What every store of objects does, whatever is behind it. docs/operate/backup.md, "Stores".
+// What every store of objects does, whatever is behind it. docs/operate/backup-restore.md, "Backup repositories".
 
 import { assert, assertEquals, assertRejects } from "@std/assert";
 import { utf8 } from "../../src/base/bytes.ts";

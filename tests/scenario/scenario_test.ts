@@ -1,6 +1,6 @@
 // Every script of this folder is a test: its commands must leave exactly the traces written below them. With
 // "-- --update" the traces are written anew; read the difference as you would read code, since each line is a
-// claim about docs/internals/protocol.md. tests/scenario/README.md.
+// claim about docs/internals/replication.md. tests/scenario/README.md.
 
 import assert from "node:assert/strict";
 import { parseScript, writeScript } from "./script.ts";

@@ -1,6 +1,6 @@
 // A replica group that tells its story: every change of status or ballot, every request to meta with its answer,
 // every reply to a client and every note of a core becomes one line, in the order in which it happened. It only
-// listens; the rules under test are those of docs/internals/protocol.md.
+// listens; the rules under test are those of docs/internals/replication.md.
 
 import { errorName } from "../../src/base/errors.ts";
 import type { ReplicaCore } from "../../src/replication/replica.ts";

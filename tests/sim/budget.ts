@@ -88,7 +88,7 @@ export class Budget {
 
   /**
    * Whether a server's newest records may have rotted and it is still finding out: another end now, and nothing
-   * would show it any more (limits.md, "Damaged data").
+   * would show it any more (limits.md, "Corruption").
    */
   #compares({ disk, process }: Machine): boolean {
     if (disk.rotten !== "tail") return false;

@@ -37,7 +37,7 @@ export const REQUIRED_SEEDS = 500;
 
 /** What {@link REQUIRED_SEEDS} seeds must reach, by name of its counter. */
 const REQUIRED: readonly string[] = [
-  // Every edge of the status table (protocol.md, "Status machine"); "between" is inactive until meta's word.
+  // Every edge of the status table (replication.md, "Status machine"); "between" is inactive until meta's word.
   "edge.new>between",
   "edge.new>inactive",
   "edge.inactive>between",

@@ -1,4 +1,4 @@
-// Deliberate bugs of named subscriptions (docs/use/changes.md); part of mutants.ts.
+// Deliberate bugs of named subscriptions (docs/develop/change-data-capture.md); part of mutants.ts.
 
 import type { Mutant } from "./mutant.ts";
 

@@ -206,7 +206,7 @@ export class Follower {
 
   /**
    * Whether a late request of an earlier run has moved the place over changes that the last run was hearing again: some rows are
-   * older than that place then. docs/use/changes.md, "Named subscriptions", names this limit.
+   * older than that place then. docs/develop/change-data-capture.md, "Named subscriptions", names this limit.
    */
   #isLateMove({ index, decree }: FeedPlace): boolean {
     const stopped = this.#stoppedAt.find((place) => place.index === index);

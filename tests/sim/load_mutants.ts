@@ -1,4 +1,4 @@
-// Deliberate bugs of taking in tables from outside (docs/internals/protocol.md, §20); part of mutants.ts.
+// Deliberate bugs of taking in tables from outside (docs/internals/replication.md, §20); part of mutants.ts.
 
 import type { Mutant } from "./mutant.ts";
 

@@ -1,5 +1,5 @@
 // Where bits flipped in a file of a stopped server, and what a restart must make of it: the judge's own reading of
-// docs/internals/log_format.md, "Reading", from the bytes before and after.
+// docs/internals/log-format.md, "Reading", from the bytes before and after.
 
 import type { Prng } from "../../src/base/prng.ts";
 import {

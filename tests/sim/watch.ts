@@ -1,5 +1,5 @@
 // The all-seeing judge of a run: it hears of every step, append, commit, read, answer and stored
-// configuration as it happens and throws a Violation when a rule of docs/internals/protocol.md is broken. S1-S13 are
+// configuration as it happens and throws a Violation when a rule of docs/internals/replication.md is broken. S1-S13 are
 // the rules' numbers in docs/internals/testing.md, "Invariants". It never influences the run.
 
 import { adviceOf, Err } from "../../src/base/errors.ts";

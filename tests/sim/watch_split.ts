@@ -1,4 +1,4 @@
-// What the judge asks of partitions that became two, beyond what it asks of all (docs/internals/protocol.md, §18): rows of the other
+// What the judge asks of partitions that became two, beyond what it asks of all (docs/internals/replication.md, §18): rows of the other
 // half stay until every partition has been whole for a while (S19), a follower calls its rows fresh only when it knows which
 // are its own (S20), and a child is stored when each member holds it (S21).
 

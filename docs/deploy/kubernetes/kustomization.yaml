@@ -2,7 +2,7 @@
 #
 #   kubectl apply -k docs/deploy/kubernetes
 #
-# What to change before, and how to reach it: docs/operate/operations.md, "Kubernetes".
+# What to change before, and how to reach it: docs/operate/deploy-kubernetes.md, "Kubernetes".
 apiVersion: kustomize.config.k8s.io/v1beta1
 kind: Kustomization
 namespace: pegasus

@@ -1,6 +1,6 @@
 // The paths below /api/v1: every command of the shell that is for a cluster, for programs and for the dashboard, with
 // who may do what as over the network. Invariant: an operation runs where its answer can be trusted, on the meta server
-// that leads; a change that was perhaps done is never called failed. docs/operate/admin_api.md.
+// that leads; a change that was perhaps done is never called failed. docs/reference/admin-api.md.
 
 import { createHash } from "node:crypto";
 import { utf8 } from "../../../src/base/bytes.ts";

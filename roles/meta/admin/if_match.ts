@@ -1,5 +1,5 @@
 // The header If-Match: a change is made only if its table is still as the caller has seen it. Invariant: a request that was held up,
-// or that a proxy repeats, changes neither another table of the name nor one that was changed since. docs/operate/admin_api.md,
+// or that a proxy repeats, changes neither another table of the name nor one that was changed since. docs/reference/admin-api.md,
 // "Doing things once".
 
 import { Err } from "../../../src/base/errors.ts";

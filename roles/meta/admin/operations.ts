@@ -1,6 +1,6 @@
 // The commands of the shell as operations for programs: which there are, what may be given, and how one runs without a
 // terminal and without files. Invariants: whatever is declared as a command of a cluster is here, without a line for it;
-// nothing of it reads or writes a file of this machine. docs/operate/admin_api.md, "Operations".
+// nothing of it reads or writes a file of this machine. docs/reference/admin-api.md, "Operations".
 
 import { concatBytes, fromUtf8, utf8 } from "../../../src/base/bytes.ts";
 import type { Cluster } from "../../../src/client/mod.ts";

@@ -1,6 +1,6 @@
 // Other clusters, for operations that HTTP asks for: copying rows there. Invariants: only clusters that an administrator has
 // made known are dialed, as the user that this cluster is there, and without TLS only where settings allow it; that user may
-// do more there than the caller, who therefore needs a right to the cluster. docs/operate/admin_api.md, "Other clusters".
+// do more there than the caller, who therefore needs a right to the cluster. docs/reference/admin-api.md, "Other clusters".
 
 import { systemClock } from "../../../src/base/clock.ts";
 import { Err, StoreError } from "../../../src/base/errors.ts";

@@ -1,5 +1,5 @@
 // What meta's leader tells to /metrics about backups. Events are counted when they happen, ages are looked at at each
-// asks. Alarms on them: docs/operate/monitoring.md, "Alarms".
+// asks. Alarms on them: docs/operate/alerts.md, "Alerts".
 
 import type { BackupCore } from "../../../src/meta/backup/backup.ts";
 import type { BackupNote } from "../../../src/meta/backup/io.ts";

@@ -1,6 +1,6 @@
 // What a restore is made of: the table that is meant, its backup, and what the archive has behind it. Before a user gets "as
 // of now", servers are asked to archive what they have. src/meta/backup/restore_plan.ts and names.ts decide.
-// docs/operate/backup.md, "The moment".
+// docs/operate/point-in-time-recovery.md, "Choosing the restore time".
 
 import type { PartitionId } from "../../../src/base/ids.ts";
 import { listNames } from "../../../src/base/name_list.ts";

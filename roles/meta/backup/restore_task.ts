@@ -1,7 +1,7 @@
 // Performs restores: src/meta/backup/restore.ts says what, here it is done, with meta's own core
 // for tables, with replica servers for rows. Invariants: a restore is stored before anything is made; what an earlier leader
 // has begun goes on here; while rows are restored the store is told not to remove what they are read from.
-// docs/internals/backup_format.md, "Restoring".
+// docs/internals/backup-format.md, "Restoring".
 
 import { Err, StoreError } from "../../../src/base/errors.ts";
 import type { StoredNode } from "../../../src/coordination/coordinator.ts";

@@ -1,4 +1,4 @@
-// Finds the set that an operator names, or says what there is instead. docs/operate/bulk_load.md, "Loading"
+// Finds the set that an operator names, or says what there is instead. docs/develop/bulk-load.md, "Loading"
 
 import { suggestion } from "../../../src/config/suggest.ts";
 import type { BulkSet } from "../../../src/schema/bulk_records.ts";

@@ -1,5 +1,5 @@
 // Loads of tables from outside: asks members, stores each step before it counts, answers operators. Invariant: one load of a
-// table at a time. The decisions are in src/meta/loads/load.ts. docs/operate/bulk_load.md, "Loading".
+// table at a time. The decisions are in src/meta/loads/load.ts. docs/develop/bulk-load.md, "Loading".
 
 import { fromUtf8 } from "../../../src/base/bytes.ts";
 import { Err, errorName, StoreError } from "../../../src/base/errors.ts";

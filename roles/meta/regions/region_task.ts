@@ -1,4 +1,4 @@
-// What operators and other clusters ask meta's leader about tables of several clusters. docs/operate/regions.md.
+// What operators and other clusters ask meta's leader about tables of several clusters. docs/operate/cross-region-replication.md.
 
 import { Err, StoreError } from "../../../src/base/errors.ts";
 import type { TableId } from "../../../src/base/ids.ts";

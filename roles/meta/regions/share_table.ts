@@ -1,5 +1,5 @@
 // How a table begins to live in another cluster. Each step may be repeated, and what is there already is fine: an operator
-// whose command lost its answer gives it again. Last comes what makes the own servers ship. docs/operate/regions.md.
+// whose command lost its answer gives it again. Last comes what makes the own servers ship. docs/operate/cross-region-replication.md.
 
 import { Err, errorName, StoreError } from "../../../src/base/errors.ts";
 import type { TableId } from "../../../src/base/ids.ts";

@@ -1,6 +1,6 @@
 // Writes what is committed in the partitions that a shard leads to the stores that their tables name, all the time.
 // Invariants: only committed mutations are written; a partition counts as archived up to a mutation only when the store has
-// confirmed it; whatever a store does costs room for logs up to a bound, and nothing else. docs/internals/backup_format.md, "The archive".
+// confirmed it; whatever a store does costs room for logs up to a bound, and nothing else. docs/internals/backup-format.md, "The archive".
 
 import type { Clock } from "../../../src/base/clock.ts";
 import {
@@ -423,7 +423,7 @@ function archivedUpTo({ core }: ReplicaDriver): Decree {
 }
 
 /**
- * One section has no mutation of a table from outside, whose rows are in no log: it is a hole (protocol.md, §20). Those that
+ * One section has no mutation of a table from outside, whose rows are in no log: it is a hole (replication.md, §20). Those that
  * the primary has formed itself begin one, so that its first time tells where another history begins.
  *
  * @param taken What the primary took over, up to this mutation

@@ -1,5 +1,5 @@
 // What a shard does for backups, put together: copies of its partitions, and the archive of what is written to them. Both use
-// one thread. docs/internals/backup_format.md.
+// one thread. docs/internals/backup-format.md.
 
 import { type ShardHost, type ShardService, shareOf } from "../service.ts";
 import { Archiver } from "./archiver.ts";

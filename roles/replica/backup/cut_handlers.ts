@@ -1,5 +1,5 @@
 // The primaries of a shard in a cut: meta's question goes to each replica, and their answers come back as one. Invariant:
-// every question is answered, at the latest when the time of the hold is over. docs/internals/backup_format.md, "The cut".
+// every question is answered, at the latest when the time of the hold is over. docs/internals/backup-format.md, "The cut".
 
 import type { PartitionId } from "../../../src/base/ids.ts";
 import type { ReplicaEvent } from "../../../src/replication/io.ts";

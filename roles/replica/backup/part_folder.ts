@@ -1,6 +1,6 @@
 // What a server keeps on its disk of one partition of a backup: links to tables, and notes from which a start goes on. The
 // folder may go at any moment; the backup then begins anew. Invariant: a content name is believed only of the very file
-// that was read, never of a number. docs/internals/backup_format.md, "The source of a partition".
+// that was read, never of a number. docs/internals/backup-format.md, "The source of a partition".
 
 import { fromUtf8, toHex } from "../../../src/base/bytes.ts";
 import {

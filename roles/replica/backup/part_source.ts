@@ -1,6 +1,6 @@
 // One partition that this server copies for a backup: one attempt, from the freeze to the part. Invariants: what it stores
 // is committed; tables and tail meet without a gap; whatever a store does costs the attempt and nothing else. Rules:
-// docs/internals/backup_format.md, "The source of a partition".
+// docs/internals/backup-format.md, "The source of a partition".
 
 import { type Decree, formatPartition } from "../../../src/base/ids.ts";
 import { BACKUP_VERSION, type BackupPart } from "../../../src/schema/backup_records.ts";
@@ -251,7 +251,7 @@ export class PartSource implements Job {
     return this.#hasTakenIn() || (this.#store?.logBytes ?? 0) - this.#logBytes > REFREEZE_BYTES;
   }
 
-  /** Tables from outside are in no log: what was linked before them cannot be led up to the cut (protocol.md, §20). */
+  /** Tables from outside are in no log: what was linked before them cannot be led up to the cut (replication.md, §20). */
   #hasTakenIn(last = Infinity): boolean {
     const { decree = 0 } = this.#host.driver(this.#order.partition)?.core.ingested ?? {};
     return decree > (this.#frozen?.tablesDecree ?? Infinity) && decree <= last;
@@ -366,7 +366,7 @@ export class PartSource implements Job {
       }
       for (const encoded of found) {
         const mutation = decodeMutation(encoded)!;
-        // Its rows are in no log (protocol.md, "Tables from outside").
+        // Its rows are in no log (replication.md, "Tables from outside").
         if (ingestIn(mutation.body) !== undefined) {
           throw new Problem("It took in tables from outside after its own were copied");
         }

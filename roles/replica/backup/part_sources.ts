@@ -1,6 +1,6 @@
 // The partitions that a shard copies for backups: takes meta's orders, keeps the logs, and lets go of what is not asked for.
 // Invariant: one attempt of a partition and backup at a time; the next one begins when nothing of it runs any more.
-// docs/internals/backup_format.md, "The source of a partition".
+// docs/internals/backup-format.md, "The source of a partition".
 
 import type { Clock } from "../../../src/base/clock.ts";
 import { Err } from "../../../src/base/errors.ts";

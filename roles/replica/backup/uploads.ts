@@ -1,6 +1,6 @@
 // What the thread of a shard's backups does: tables, tails and parts go to a store. Invariants: the content of an object
 // is what its name says, whatever happens to the file meanwhile; a damaged table is not stored; however many jobs there
-// are and whatever a store does, memory holds a few tables of each store, or one tail. docs/internals/backup_format.md, "The
+// are and whatever a store does, memory holds a few tables of each store, or one tail. docs/internals/backup-format.md, "The
 // source of a partition".
 
 import { BytePace } from "../../../src/base/byte_pace.ts";

@@ -1,6 +1,6 @@
 // Data directories that an operator adds to a running server, by the maintenance command `add-disk`. Invariants: all of
 // them are used from now on or none is; the server's own records name them before a replica is placed there; the answer
-// says what the settings must have, because the next start reads only those. docs/operate/operations.md, "Disks".
+// says what the settings must have, because the next start reads only those. docs/operate/disks.md, "Disks".
 
 import { Err, StoreError } from "../../../src/base/errors.ts";
 import { FilesError } from "../../../src/base/files.ts";

@@ -1,7 +1,7 @@
 // Finds out when a data directory stops working: at intervals, and when a replica in it failed. A directory that
 // cannot be written, or is not the one it was, is left for good: that is noted in the others first, then the
 // shards are told. The only directory is never left, but it is told to be bad as long as it fails: meta gives the server
-// nothing new. docs/internals/storage_layout.md, "Several directories".
+// nothing new. docs/internals/storage.md, "Several directories".
 
 import { type Files, FilesError, isNoSpace } from "../../../src/base/files.ts";
 import type { Logger } from "../../../src/observe/logger.ts";

@@ -138,7 +138,7 @@ async function timestampAt({ core, store }: Followed, decree: Decree): Promise<n
   return mutations?.[0] && decodeMutation(mutations[0])!.timestampUs;
 }
 
-// ---- log from before the image of a replica (docs/internals/protocol.md, §11.9) ---------------------------------------------------
+// ---- log from before the image of a replica (docs/internals/replication.md, §11.9) ---------------------------------------------------
 
 /** Behind which mutations followers want to go on, where the log for it has not come yet. */
 export function missingPlaces({ core, store }: Followed): readonly Decree[] {

@@ -1,5 +1,5 @@
 // What members of a partition copy from each other, both ends: images and logs for learners, and log from before an image.
-// Rules: docs/internals/protocol.md, "Learning" (§11).
+// Rules: docs/internals/replication.md, "Learning" (§11).
 
 import type { Clock } from "../../../src/base/clock.ts";
 import type { NodeId, PartitionId } from "../../../src/base/ids.ts";

@@ -1,7 +1,7 @@
 // Brings replicas that learned from an image the log from before it, if a follower needs that, and gives it to others.
 // Invariants: a replica that needs none asks for none; chunks take turns with those of learners, and half of the time is left to
 // others; nothing waits for it but who reads that log. Who is asked is decided in src/replication/log_holds/older_log.ts. Rules:
-// docs/internals/protocol.md, "The older log" (§11.9).
+// docs/internals/replication.md, "The older log" (§11.9).
 
 import type { Clock } from "../../../src/base/clock.ts";
 import { Err, StoreError } from "../../../src/base/errors.ts";

@@ -1,6 +1,6 @@
 // A learner's side of copying: pulls an image or a piece of the log from its primary, chunk by chunk, asking
 // again for what got lost. Invariant: nothing is used before its checksum and its place in the order are
-// right. The serving side is transfer_source.ts; rules: docs/internals/protocol.md, "Learning" (§11).
+// right. The serving side is transfer_source.ts; rules: docs/internals/replication.md, "Learning" (§11).
 
 import { Err, StoreError } from "../../../src/base/errors.ts";
 import type { Decree, NodeId } from "../../../src/base/ids.ts";

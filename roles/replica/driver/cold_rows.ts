@@ -1,6 +1,6 @@
 // Rows that are on the disk only, for requests that look rows up by their keys: they are fetched beside the event loop,
 // and then the request is served as if it had just come, behind all of its checks. Invariant: a request waits for this
-// once, so that rows which leave memory again at once do not hold it for ever. docs/internals/storage_layout.md, "Reads beyond
+// once, so that rows which leave memory again at once do not hold it for ever. docs/internals/storage.md, "Reads beyond
 // memory".
 
 import type { WriteOp } from "../../../src/replication/writes/write_op.ts";

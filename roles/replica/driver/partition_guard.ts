@@ -1,7 +1,7 @@
 // What a replica knows of its table, and what follows from it for every request: whether the key belongs here,
 // whether the table turns the request away, whether it is one too many. Pure: time is passed in. Invariant: a
 // request for a key of another partition never reaches the engine, so a client with an old partition count can
-// neither lose a write nor miss a row. docs/use/data_api.md, "Ownership", "Throttling".
+// neither lose a write nor miss a row. docs/internals/data-encoding.md, "Ownership", "Throttling".
 
 import { compareBytes, EMPTY } from "../../../src/base/bytes.ts";
 import { Err } from "../../../src/base/errors.ts";

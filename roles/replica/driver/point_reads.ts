@@ -1,6 +1,6 @@
 // Reads of rows by their keys: few of them at once, between two bytes of the socket; many in pieces between which
 // others are served, from a snapshot, so that the answer is of one moment all the same. Invariant: no bound of the
-// answer is exceeded, and what is missing in it lies behind its last row. docs/use/data_api.md, "Reads".
+// answer is exceeded, and what is missing in it lies behind its last row. docs/reference/data-operations.md, "Reads".
 
 import { isExpired, userDataOf } from "../../../src/schema/value_format.ts";
 import type { Engine, EngineSnapshot } from "../../../storage/engine/engine.ts";

@@ -1,6 +1,6 @@
 // The reads a replica answers, as functions over its engine. The driver has checked lease and role before. Point
 // reads are synchronous, between two bytes of the socket; ranges and long lists of keys wait. Invariant: no answer exceeds the
-// limits, whatever was asked for, and rows of the replica itself are never shown. docs/use/data_api.md, "Reads".
+// limits, whatever was asked for, and rows of the replica itself are never shown. docs/reference/data-operations.md, "Reads".
 
 import { compareBytes, EMPTY, equalBytes } from "../../../src/base/bytes.ts";
 import { Err, type ErrorCode } from "../../../src/base/errors.ts";

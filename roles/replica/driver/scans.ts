@@ -1,6 +1,6 @@
 // Scans that last longer than one answer: the iterators a replica keeps open between batches, so that a scan
 // sees one moment. Invariant: every context is either in the map or in the hands of exactly one running
-// batch; its name is used once, so a repeated request never skips rows. docs/use/data_api.md, "Scans".
+// batch; its name is used once, so a repeated request never skips rows. docs/reference/data-operations.md, "Scans".
 
 import { EMPTY } from "../../../src/base/bytes.ts";
 import { Err } from "../../../src/base/errors.ts";

@@ -1,7 +1,7 @@
 // How a table's requests are slowed down or refused when there are too many: counters per second for requests
 // and written bytes, a token bucket for bytes that reads return. Pure: time is passed in. Each partition
 // gets its share of the table's limit. Invariant: a refused request leaves the counters as they were, so that
-// refused clients cannot starve admitted ones. docs/use/data_api.md, "Throttling".
+// refused clients cannot starve admitted ones. docs/operate/tables.md, "Rate limits".
 
 import type { RateLimit, RateStep } from "../../../src/schema/table_envs.ts";
 

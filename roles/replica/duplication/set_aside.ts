@@ -1,5 +1,5 @@
 // Writes of a cluster of Apache Pegasus that can never be taken, as lines of JSON in a file beside the replicas: there a user
-// finds them. Invariant: what `setAside` has returned for stands on the disk. docs/use/coming_over.md, "Watching it".
+// finds them. Invariant: what `setAside` has returned for stands on the disk. docs/migrate/from-apache-pegasus.md, "Watching it".
 
 import { EMPTY, utf8 } from "../../../src/base/bytes.ts";
 import { Err, StoreError } from "../../../src/base/errors.ts";

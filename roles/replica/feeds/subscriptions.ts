@@ -2,7 +2,7 @@
 // and keep what is behind it, up to a bound. Invariants: a place only moves forward; it is believed as any other position, and
 // only as long as no other cluster has taken the writes since; a beginning or an end is answered when every member has it on
 // disk; a partition has a bounded number of them.
-// docs/use/changes.md, "Named subscriptions".
+// docs/develop/change-data-capture.md, "Named subscriptions".
 
 import type { Clock } from "../../../src/base/clock.ts";
 import { Err } from "../../../src/base/errors.ts";

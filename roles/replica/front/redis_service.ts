@@ -1,5 +1,5 @@
 // The fronts of a shard for Redis clients, at ports of their own. A server that has none does not load their code.
-// docs/use/redis.md, "In the servers".
+// docs/develop/redis.md, "Embedded gateway".
 
 import type { ShardHost, ShardService } from "../service.ts";
 import type { ShardFront } from "./shard_front.ts";

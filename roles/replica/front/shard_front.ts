@@ -1,7 +1,7 @@
 // The fronts for Redis clients in a shard. Two kinds of ports: one for every client, in the first shard, which finds all keys;
 // and one in each shard that cluster clients are sent to, for the partitions that the shard leads. What the shard has is read at
 // once, and written through its own handlers as by any other client, sessions and all; what others have is asked of them.
-// docs/use/redis.md, "In the servers".
+// docs/develop/redis.md, "Embedded gateway".
 
 import { systemClock } from "../../../src/base/clock.ts";
 import { Cluster } from "../../../src/client/cluster.ts";

@@ -1,4 +1,4 @@
-// The front of a shard for clients of Apache Pegasus, at the shard's own port. docs/use/thrift.md.
+// The front of a shard for clients of Apache Pegasus, at the shard's own port. docs/develop/pegasus-clients.md.
 
 import { ThriftSide } from "../../server/thrift.ts";
 import type { ShardHost, ShardService } from "../service.ts";

@@ -1,4 +1,4 @@
-// What a shard does for bulk loads: it fetches the parts of sets that meta orders. docs/operate/bulk_load.md, "Loading".
+// What a shard does for bulk loads: it fetches the parts of sets that meta orders. docs/develop/bulk-load.md, "Loading".
 
 import { type ShardHost, type ShardService, shareOf } from "../service.ts";
 import { PartThreads } from "./part_fetch.ts";

@@ -1,6 +1,6 @@
 // Brings one part of a set to this server and proves it: hash of the set, hash of the part, checksum of each table, then
 // every row. Invariant: what comes out may be taken in as it is; whatever is wrong is told with the name of its file.
-// docs/operate/bulk_load.md, "Loading".
+// docs/develop/bulk-load.md, "Loading".
 
 import { crc32 } from "../../../src/base/crc.ts";
 import { ownsKey } from "../../../src/replication/writes/ownership.ts";

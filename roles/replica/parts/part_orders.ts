@@ -1,6 +1,6 @@
 // What meta wants done with parts of loads in the partitions of this shard: copy, take in, forget. Invariants: a part is told
 // to the core only when it is whole, checked and durable; none is removed that the log may still ask for; a part that meta
-// does not ask about for an hour goes. docs/operate/bulk_load.md, "Loading".
+// does not ask about for an hour goes. docs/develop/bulk-load.md, "Loading".
 
 import type { Clock } from "../../../src/base/clock.ts";
 import { Err } from "../../../src/base/errors.ts";

@@ -2,7 +2,7 @@
 // replica's role forbid, and makes requests above the table's limits wait. It decides nothing about replication.
 // Every request meets the same checks in the same order: replica, rights, what the table denies, role and lease, whether
 // the key belongs here, throttle. Invariants: a linearizable read passes the lease at the moment it is served (§8); a request that waited is
-// checked again in full, only not throttled twice. docs/use/data_api.md, "Throttling", "Follower reads".
+// checked again in full, only not throttled twice. docs/operate/tables.md, "Rate limits", "Follower reads".
 
 import type { Clock, Now } from "../../../src/base/clock.ts";
 import { EMPTY } from "../../../src/base/bytes.ts";

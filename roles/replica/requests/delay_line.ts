@@ -1,6 +1,6 @@
 // Requests that a throttle makes wait: one coarse timer for all of them, which runs only while one
 // waits. Invariant: at most WAITING_MAX wait; the next ones are told to come back later. Late by up to
-// STEP_MS, never early. docs/use/data_api.md, "Throttling".
+// STEP_MS, never early. docs/operate/tables.md, "Rate limits".
 
 /** Distance of two looks at the waiting ones, ms. */
 const STEP_MS = 5;

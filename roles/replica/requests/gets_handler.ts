@@ -1,6 +1,6 @@
 // Gets that came in one message: one look at the clock, then one lookup after the other, straight into one answer.
 // Invariant: only a lookup that succeeded is answered here; whatever is in its way - no replica, no lease, rights, limits,
-// a damaged row - makes the client ask for that row by itself, and there it hears why. docs/internals/protocol.md, "Gets in one
+// a damaged row - makes the client ask for that row by itself, and there it hears why. docs/internals/wire-protocol.md, "Gets in one
 // frame".
 
 import { EMPTY } from "../../../src/base/bytes.ts";

@@ -1,5 +1,5 @@
 // Requests that wait until a transaction has settled the hash keys that they are about. Invariants: a request goes on as soon as
-// the settled rows can be read; it waits for a second at most, and then is refused as not done. docs/internals/transactions.md.
+// the settled rows can be read; it waits for a second at most, and then is refused as not done. docs/develop/transactions.md.
 
 import { Err } from "../../../src/base/errors.ts";
 import type { IncomingCall } from "../../../src/rpc/contract.ts";

@@ -1,6 +1,6 @@
 // Clients of ours that read whole partitions and do not tell how many they know, because they are older. After a split one that has not asked meta again would take half of the rows for all of them. It is refused once per
 // connection that is older than the split: then it asks. Who connects later has asked, because clients do when they have
-// lost a connection. docs/internals/protocol.md, "Split" (§18.6).
+// lost a connection. docs/internals/replication.md, "Split" (§18.6).
 
 import { type PartitionId, tableOf } from "../../../src/base/ids.ts";
 import type { IncomingCall } from "../../../src/rpc/contract.ts";

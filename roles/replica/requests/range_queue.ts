@@ -2,7 +2,7 @@
 // them is made into objects by the event loop, in one turn if it comes back in one. So only so many run at a time, and
 // the others wait as the requests they are, until the turn in which one of them answers is over: if the next began at
 // once, what it reads would come back into the same turn, which then would not end. Invariant: at most
-// RANGES_RUNNING_MAX run and WAITING_MAX wait; a read is checked again in full when its turn comes. docs/use/limits.md.
+// RANGES_RUNNING_MAX run and WAITING_MAX wait; a read is checked again in full when its turn comes. docs/reference/limits.md.
 
 /** Range reads that run at the same time, per shard. With 8 MiB each they hold 32 MiB at most. */
 export const RANGES_RUNNING_MAX = 4;

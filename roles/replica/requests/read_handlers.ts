@@ -1,6 +1,6 @@
 // Client reads at the border of a replica server. A read is checked (role, lease, key) and its engine view is
 // taken in the same turn of the event loop, so nothing can change in between; point reads are answered
-// without a promise, range reads go on asynchronously with what they took. Semantics: docs/use/data_api.md.
+// without a promise, range reads go on asynchronously with what they took. Semantics: docs/reference/data-operations.md.
 
 import { OldClients } from "./old_clients.ts";
 import { EMPTY } from "../../../src/base/bytes.ts";

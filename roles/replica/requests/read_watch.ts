@@ -1,6 +1,6 @@
 // Reads that took long or returned much, for the log. Invariant: keys of users appear at debug level only, values
 // never; at every level a line that repeats is held back, and the next one says how often.
-// docs/use/data_api.md, "Slow and large reads".
+// docs/reference/data-operations.md, "Slow and large reads".
 
 import { formatPartition } from "../../../src/base/ids.ts";
 import { LineLimit } from "../../../src/observe/line_limit.ts";

@@ -2,7 +2,7 @@
 // lease check; a write is evaluated when it becomes part of a mutation. Either may find out that it needs ranges which are
 // not in memory (storage/engine/kept_ranges.ts), or members that are on the disk only (cold_rows.ts): they are read, and the
 // command begins again, checked in full. Semantics:
-// docs/internals/redis_format.md.
+// docs/internals/redis-format.md.
 
 import { latin } from "../../../src/base/bytes.ts";
 import type { Clock, Now } from "../../../src/base/clock.ts";

@@ -1,6 +1,6 @@
 // Client writes at the border of a replica server: decoded requests become WriteOps, and what breaks a
 // documented limit is refused here, before anything happened. Deciding and executing is the core's business.
-// Semantics and limits: docs/use/data_api.md.
+// Semantics and limits: docs/reference/data-operations.md.
 
 import { ByteSlab } from "../../../src/base/byte_slab.ts";
 import { EMPTY } from "../../../src/base/bytes.ts";

@@ -1,7 +1,7 @@
 // The parts of backups that a server rebuilds for meta: takes its orders, answers how far they are, and gives up what
 // meta does not ask about. Invariants: an order that is repeated starts nothing anew; some parts are worked on at a time, the
 // others wait; no disk is filled beyond its reserve, and every folder goes when its part has ended, at the latest when the
-// server starts again. docs/internals/backup_format.md, "Restoring".
+// server starts again. docs/internals/backup-format.md, "Restoring".
 
 import type { Clock } from "../../../src/base/clock.ts";
 import type { Logger } from "../../../src/observe/logger.ts";

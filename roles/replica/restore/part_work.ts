@@ -1,6 +1,6 @@
 // What is done with one part of a backup: its rows go into a table, or it is proven that they could. Invariants: a row is
 // written as it stood, with its own end; an object that is missing or damaged ends the work, and is named; memory holds a
-// few tables and some batches of rows, the folder the tables once. docs/internals/backup_format.md, "Restoring".
+// few tables and some batches of rows, the folder the tables once. docs/internals/backup-format.md, "Restoring".
 
 import type { BatchRow } from "../../../src/client/mod.ts";
 import {

@@ -1,5 +1,5 @@
 // What a server does for restores: it rebuilds parts of backups, in its first shard, for they are of no partition here.
-// docs/internals/backup_format.md, "Restoring".
+// docs/internals/backup-format.md, "Restoring".
 
 import type { ShardHost, ShardService } from "../service.ts";
 import { PartRestores, restoreThread } from "./part_restores.ts";

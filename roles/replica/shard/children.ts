@@ -1,6 +1,6 @@
 // The children of partitions that become two, between their cut and their birth. Invariant: a child is opened only when
 // the replica of its parent here has adopted the doubled count, or is not here at all; one that came to nothing goes as
-// soon as its parent has another ballot with the old count. Rules: docs/internals/protocol.md, "Split" (§18).
+// soon as its parent has another ballot with the old count. Rules: docs/internals/replication.md, "Split" (§18).
 
 import { formatPartition, type PartitionId } from "../../../src/base/ids.ts";
 import type { Logger } from "../../../src/observe/logger.ts";

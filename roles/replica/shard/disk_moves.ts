@@ -1,6 +1,6 @@
 // Moves of replicas between the data directories of their server. A member is never closed for it: the move begins
 // when the replica has left the group, which an operator asks of its primary, and while it is away the group is
-// one short, as after any removal. The copy then learns what it missed. docs/operate/operations.md, "Disks".
+// one short, as after any removal. The copy then learns what it missed. docs/operate/disks.md, "Disks".
 
 import type { Clock } from "../../../src/base/clock.ts";
 import { Err, StoreError } from "../../../src/base/errors.ts";

@@ -1,6 +1,6 @@
 // What a shard and its control part tell to /metrics. What happens rarely is counted when it happens; what can
 // be looked at is measured at a scrape, so that nothing is followed without a reader.
-// List: docs/operate/metrics.md.
+// List: docs/reference/metrics.md.
 
 import type { Clock } from "../../../src/base/clock.ts";
 import { tableOf } from "../../../src/base/ids.ts";

@@ -1,7 +1,7 @@
 // One shard at work: its logs, engines, listener, peers and timers, in one thread. The order matters: logs are
 // recovered before engines open; every stored replica has its core before the first request can arrive.
 // Stopping goes the other way round, and every engine is closed before its thread may end.
-// Pages: docs/internals/storage_layout.md, docs/internals/protocol.md, "Restart".
+// Pages: docs/internals/storage.md, docs/internals/replication.md, "Restart".
 
 import type { Clock } from "../../../src/base/clock.ts";
 import type { Files } from "../../../src/base/files.ts";

@@ -2,7 +2,7 @@
 // requests, messages of other replicas, commands of the control part, durability of the log, time) to the
 // replica it concerns, and decides nothing about replication. Invariants: a partition has at most one open
 // replica; it is created empty only where meta or a primary says that nothing can be lost by it (§12.7); reads
-// pass the lease for every request. Rules: docs/internals/protocol.md, "Reads" (§8), "Learning" (§11).
+// pass the lease for every request. Rules: docs/internals/replication.md, "Reads" (§8), "Learning" (§11).
 
 import type { Clock } from "../../../src/base/clock.ts";
 import {

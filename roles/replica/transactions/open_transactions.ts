@@ -1,6 +1,6 @@
 // Brings open transactions to their end: the primary of the home tells all parties, and the primary of a party asks the home about
 // a lock that is a second old. Invariants: a lock becomes rows only after the home's log has the commit; a record goes only when
-// every party has settled, or its table is gone. docs/internals/transactions.md.
+// every party has settled, or its table is gone. docs/develop/transactions.md.
 
 import type { Clock } from "../../../src/base/clock.ts";
 import { EMPTY } from "../../../src/base/bytes.ts";

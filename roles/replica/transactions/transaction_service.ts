@@ -1,5 +1,5 @@
 // The part of a shard in transactions over several hash keys: requests become steps in the logs of its partitions, and open
-// transactions are brought to their end. docs/internals/transactions.md.
+// transactions are brought to their end. docs/develop/transactions.md.
 
 import type { Clock } from "../../../src/base/clock.ts";
 import { Err, StoreError } from "../../../src/base/errors.ts";

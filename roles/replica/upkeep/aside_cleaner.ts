@@ -2,7 +2,7 @@
 // for an operator to want them back. A few files at a time: a directory of many gigabytes must not stop what runs in
 // this thread. Invariants: only directories under a name that moving aside gives are touched; those of a partition
 // without a primary stay, for they may be the last copy.
-// docs/internals/storage_layout.md, "Directories".
+// docs/internals/storage.md, "Directories".
 
 import type { Files } from "../../../src/base/files.ts";
 import type { PartitionId } from "../../../src/base/ids.ts";

@@ -1,6 +1,6 @@
 // Compaction by table variables: once at a given time, or daily. Pure: it is asked from time to time and says which
 // tables are due. A time that lay before the start of the process has passed: it is not known whether it was obeyed, and a
-// restart must not rewrite everything again. docs/use/data_api.md, "Table variables".
+// restart must not rewrite everything again. docs/reference/table-settings.md, "Table variables".
 
 import type { TableId } from "../../../src/base/ids.ts";
 import type { CompactionRule } from "../../../src/schema/table_envs.ts";

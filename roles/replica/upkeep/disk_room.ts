@@ -1,7 +1,7 @@
 // Whether a shard has room for writes, on its disks and for the files it must open. A server stops taking writes while
 // there is still room for what is in flight and for what makes room: flushes, manifests, compactions. Invariants:
 // where something was refused counts as full until nothing was for a while; between full and not full lies a gap, so
-// that a disk at the bound does not flap. docs/internals/storage_layout.md, "Full disks".
+// that a disk at the bound does not flap. docs/internals/storage.md, "Full disks".
 
 import type { Clock } from "../../../src/base/clock.ts";
 import type { PartitionId } from "../../../src/base/ids.ts";

@@ -1,7 +1,7 @@
 // Removes the rows of the other half from replicas of partitions that became two: each replica for itself, in its own
 // engine, because reads do not show these rows any more. Invariants: nothing goes before meta has said that the other
 // half is whole elsewhere; the replica counts as clean only when no start can apply an old write to such a row again.
-// docs/internals/protocol.md, "Split" (§18.5).
+// docs/internals/replication.md, "Split" (§18.5).
 
 import type { Clock } from "../../../src/base/clock.ts";
 import { formatPartition, type PartitionId } from "../../../src/base/ids.ts";

@@ -1,5 +1,5 @@
 // Logs and exports whether the LevelDB of a shard reads table files with read calls or through memory mappings, because
-// mappings make reads of data beyond memory several times slower. docs/internals/storage_layout.md, "Reads beyond memory".
+// mappings make reads of data beyond memory several times slower. docs/internals/storage.md, "Reads beyond memory".
 
 import { mappingError } from "../../../storage/level/addon/level_library.ts";
 import type { ShardHost, ShardService } from "../service.ts";

@@ -1,7 +1,7 @@
 // The rules for rows at work: for a compaction that was asked for, the primary reads all rows of a partition once and
 // proposes what the rules make of them as `amend` writes, which every replica applies like any other. Invariants: a pass
 // concerns rows as they were when it began; how far it is stands among the replica's own rows, in the same mutation as
-// its changes, so that the next primary goes on there. docs/use/data_api.md, "Rules for rows".
+// its changes, so that the next primary goes on there. docs/operate/tables.md, "Compaction rules".
 
 import { EMPTY } from "../../../src/base/bytes.ts";
 import type { Now } from "../../../src/base/clock.ts";

@@ -1,7 +1,7 @@
 // Gives the space of expired rows back: on the primary, a few rows per tick are read in key order, and those that
 // are expired are proposed as one `sweep` write, which every replica applies like any other. Invariants: the
 // translator looks at each row again when the write is formed, so a row that was overwritten meanwhile stays; one
-// step and one sweep are under way at most; busy partitions are left alone. docs/use/data_api.md, "Expiry".
+// step and one sweep are under way at most; busy partitions are left alone. docs/develop/ttl.md, "Expiry".
 
 import { EMPTY, equalBytes } from "../../../src/base/bytes.ts";
 import type { Now } from "../../../src/base/clock.ts";
@@ -310,7 +310,7 @@ function newPass(engine: Engine): Pass {
   };
 }
 
-/** Members of structures that have ended (docs/internals/redis_format.md). Rows come in key order, so a head is read once. */
+/** Members of structures that have ended (docs/internals/redis-format.md). Rows come in key order, so a head is read once. */
 class LeftOvers {
   readonly #engine: Engine;
   readonly #nowSeconds: number;

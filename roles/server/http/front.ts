@@ -2,7 +2,7 @@
 // a request, so that a stranger could use up the process' file descriptors, which the data path needs too. It listens
 // on a loopback port of its own, and this stands in front of it: it counts connections, looks for the end of each
 // request's head, and passes bytes on. Invariants: a newcomer is always let in, the one who was silent longest goes;
-// every state of a connection has an end. Numbers: docs/use/limits.md, "HTTP".
+// every state of a connection has an end. Numbers: docs/reference/limits.md, "HTTP".
 
 import type { Logger } from "../../../src/observe/logger.ts";
 import { everyBeat } from "../../../src/rpc/beat.ts";

@@ -1,7 +1,7 @@
 // Who may ask for changes over HTTP: users with their passwords, a browser that has logged in, callers with the admin
 // token, and, without authentication, the users of this machine. Invariants: a password is taken by TLS or
 // from this machine only; a page from elsewhere can do nothing in the name of a browser's user; a session ends when
-// its user is dropped or gets another password. docs/operate/admin_api.md, "Authentication".
+// its user is dropped or gets another password. docs/reference/admin-api.md, "Authentication".
 
 import { randomBytes, timingSafeEqual } from "node:crypto";
 import { utf8 } from "../../../src/base/bytes.ts";

@@ -1,7 +1,7 @@
 // Who asks over HTTP: a user with their password for the cluster, or a caller with the admin token. The same users
 // and ranks as over the network (src/rpc/identity/access_book.ts). Invariants: a header is proven on another thread, one
 // at a time and 20 a second at most, so that guessing takes nothing from the data path; what was proven once is
-// remembered by its hash, and counts for as long as the user's password is the same. docs/SECURITY.md, "HTTP".
+// remembered by its hash, and counts for as long as the user's password is the same. docs/operate/security/authentication.md, "HTTP".
 
 import { Buffer } from "node:buffer";
 import { createHash, timingSafeEqual } from "node:crypto";

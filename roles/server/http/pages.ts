@@ -1,4 +1,4 @@
-// docs/operate/metrics.md and docs/operate/http.md, made from the declarations they describe.
+// docs/reference/metrics.md and docs/reference/http.md, made from the declarations they describe.
 
 import { markdownItem } from "../../../src/config/help.ts";
 import type { Declared } from "../../../src/observe/metric.ts";
@@ -18,7 +18,7 @@ const METRIC_GROUPS: Readonly<Record<keyof typeof METRICS, string>> = {
   log: "Shared log",
   engine: "Engines",
   archive: "Archive of backups",
-  feeds: "Changes of tables (changes.md)",
+  feeds: "Changes of tables (change-data-capture.md)",
   duplication: "Other clusters",
   loads: "Bulk loads",
   redis: "Redis clients",
@@ -28,7 +28,7 @@ const METRIC_GROUPS: Readonly<Record<keyof typeof METRICS, string>> = {
   process: "Process",
 };
 
-/** docs/operate/metrics.md. */
+/** docs/reference/metrics.md. */
 export function metricsPage(): string {
   const lines = [
     "# Metrics",
@@ -70,15 +70,17 @@ const MARKS: Readonly<Record<Route["access"], string>> = {
   token: "token",
 };
 
-/** docs/operate/http.md. */
+/** docs/reference/http.md. */
 export function httpPage(): string {
   const lines = [
+    "<!-- deno-fmt-ignore-file -->",
+    "",
     "# HTTP",
     "",
     "Generated from `roles/server/http/routes.ts` by `deno task docs`; do not edit.",
     "",
-    "Every server answers HTTP at the address of `--http` ([config.md](config.md)); with port 0 it takes",
-    "a free port, which it logs and tells meta (`nodes -d` in the shell, `/meta/nodes?detail`). Answers",
+    "Every server answers HTTP at the address of `--http` ([flags](configuration.md)); with port 0 it",
+    "takes a free port, which it logs and tells meta (`nodes -d`, `/meta/nodes?detail`). The responses",
     "are JSON unless stated. An unknown path is 404, an unknown, missing or repeated argument 400, each",
     'with the reason: `{"error": "..."}`. A standby meta server sends `/meta/*` to the leader (307), or',
     "answers 503 if it knows none.",

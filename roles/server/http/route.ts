@@ -1,5 +1,5 @@
 // How an HTTP path is declared and found. The declaration gives the check of method and arguments, the list
-// at "/", the page docs/operate/http.md and the answer to a wrong path. Invariant: a handler sees only arguments
+// at "/", the page docs/reference/http.md and the answer to a wrong path. Invariant: a handler sees only arguments
 // that were declared, each at most once, and only callers that the declaration lets in.
 
 import { suggestion } from "../../../src/config/suggest.ts";

@@ -1,4 +1,4 @@
-// Every HTTP path, once; docs/operate/http.md and the list at "/" are made from here. Paths and keys of answers
+// Every HTTP path, once; docs/reference/http.md and the list at "/" are made from here. Paths and keys of answers
 // follow the original's where it has them, so that its users and their scripts find their way.
 
 import type { Route, Routes } from "./route.ts";
@@ -29,7 +29,9 @@ export const COMMON_ROUTES = routes({
   "/config": {
     access: "admin",
     brief: "One setting, or all of them: value, default, allowed values, whether it is mutable",
-    args: { name: { doc: "name of the setting, as in docs/operate/config.md; all if left out" } },
+    args: {
+      name: { doc: "name of the setting, as in docs/reference/configuration.md; all if left out" },
+    },
   },
   "/configs": { access: "admin", brief: "All settings" },
   "/updateConfig": {
@@ -39,7 +41,7 @@ export const COMMON_ROUTES = routes({
   },
   "/metrics": {
     access: "user",
-    brief: "Metrics in the Prometheus text format, listed in docs/operate/metrics.md",
+    brief: "Metrics in the Prometheus text format, listed in docs/reference/metrics.md",
   },
   "/pprof/cmdline": {
     access: "token",
@@ -69,7 +71,7 @@ export const META_ROUTES = routes({
   [API_PATH]: {
     access: "everybody",
     brief:
-      "Below it is what the shell can do, as docs/operate/admin_api.md tells; this is the list",
+      "Below it is what the shell can do, as docs/reference/admin-api.md tells; this is the list",
   },
   "/meta/cluster": {
     access: "user",
@@ -168,7 +170,8 @@ export const PROXY_ROUTES = routes({
   "/proxy/clusters": { access: "user", brief: "The clusters, and why one does not answer" },
   "/tables": {
     access: "user",
-    brief: "/tables/NAME/changes below it tells what is written to a table (docs/use/changes.md)",
+    brief:
+      "/tables/NAME/changes below it tells what is written to a table (docs/develop/change-data-capture.md)",
   },
 });
 

@@ -1,6 +1,6 @@
 // The HTTP server of a process: status, metrics, settings, profiles, for people and monitoring. It shares
 // the event loop with the data path, so answers are small and made on demand. Invariants: a request never
-// fails the process; answers are not cached by anybody. Paths: docs/operate/http.md.
+// fails the process; answers are not cached by anybody. Paths: docs/reference/http.md.
 
 import type { Logger } from "../../../src/observe/logger.ts";
 import type { TlsBook } from "../../../src/rpc/identity/tls_book.ts";

@@ -15,7 +15,7 @@ const TEXTS: readonly (readonly [names: string, instead: string])[] = [
   ["auth login", "log in when the shell starts, with --user NAME"],
   [
     "lpush rpush lpop rpop lrange llen sadd srem smembers sismember scard",
-    "lists and sets are for Redis clients (docs/use/redis.md)",
+    "lists and sets are for Redis clients (docs/develop/redis.md)",
   ],
 ];
 

@@ -1,4 +1,4 @@
-// Single backups: make, list, look at, cancel, remove; restore points. docs/operate/backup.md.
+// Single backups: make, list, look at, cancel, remove; restore points. docs/operate/backup-restore.md.
 
 import type { BackupInfo } from "../../../src/client/mod.ts";
 import { formatPartition } from "../../../src/base/ids.ts";

@@ -1,4 +1,4 @@
-// Policies of backups, with the names and flags of the original. docs/operate/backup.md, "Policies and retention".
+// Policies of backups, with the names and flags of the original. docs/operate/backup-restore.md, "Policies and retention".
 
 import { listNames } from "../../../src/base/name_list.ts";
 import type { BackupPolicy } from "../../../src/client/mod.ts";
@@ -276,7 +276,7 @@ const queryPolicy: Command = {
   details: [
     "The exit status is 1 if the newest good backup is older than two intervals, if a table has had no",
     "backup for so long, or if the newest backup was verified and cannot be restored.",
-    'See docs/operate/backup.md, "The archive":',
+    'See docs/operate/point-in-time-recovery.md, "The log archive":',
     "With an archive it tells from when to when each table can be restored (restore_app --time);",
     "between two such stretches nothing can.",
   ],

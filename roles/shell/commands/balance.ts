@@ -1,5 +1,5 @@
 // Commands that move replicas between servers: balance, drain, undrain, forget_node. They start what meta does
-// and watch it; ended by Ctrl-C they leave it running. See docs/internals/meta.md, "Balancer", and docs/operate/operations.md.
+// and watch it; ended by Ctrl-C they leave it running. See docs/internals/meta.md, "Balancer", and docs/operate/deploy-systemd.md.
 
 import { formatPartition, parsePartition } from "../../../src/base/ids.ts";
 import type { BalanceState } from "../../../src/client/admin.ts";

@@ -40,7 +40,7 @@ const exportCommand: Command = {
     "Rows written meanwhile may or may not be in it. They grow in FILE.*.part, which replaces the file",
     "when it is whole. In CSV what a spreadsheet would take for a formula stands in the columns for",
     "bytes. If FILE is a folder or ends with /, Parquet has a file for each partition there.",
-    "See docs/use/row_files.md:",
+    "See docs/develop/import-export.md:",
     "expires_at is the moment of a row's end, in Unix seconds, and ttl what was left of its life.",
     "Parquet is for analysis: one file, or DIR/TABLE/partition=N/part-00000.parquet.",
   ],

@@ -1,4 +1,4 @@
-// bulk_load: tables of rows that were made elsewhere become a table's rows, while it is used. docs/operate/bulk_load.md, "Loading".
+// bulk_load: tables of rows that were made elsewhere become a table's rows, while it is used. docs/develop/bulk-load.md, "Loading".
 
 import type { LoadStatus } from "../../../src/client/mod.ts";
 import type { Context } from "../context.ts";
@@ -44,7 +44,7 @@ const bulkLoad: Command = {
   group: "tables",
   brief: "Take a set of ready tables into a table while it is read and written",
   details: [
-    "See docs/operate/bulk_load.md:",
+    "See docs/develop/bulk-load.md:",
     "The servers fetch and check the set first; nothing changes before all have everything. Then each",
     "partition takes its rows in at one moment. pause and cancel act until then.",
     "A set is made of JSON Lines, CSV or Parquet by the program itself, outside this shell:",

@@ -33,7 +33,7 @@ const changes: Command = {
   group: "data",
   brief: "Print what is written to the table, until Ctrl-C",
   details: [
-    "See docs/use/changes.md:",
+    "See docs/develop/change-data-capture.md:",
     "It ends with the position behind the last change; --from goes on there, also after days, as long",
     "as the servers keep the log.",
   ],

@@ -1,5 +1,5 @@
 // Commands on the data directories of replica servers: how full they are, what is where, moves between the directories
-// of one server, and more of them. See docs/operate/operations.md, "Disks".
+// of one server, and more of them. See docs/operate/disks.md, "Disks".
 
 import { formatPartition, parsePartition, tableOf } from "../../../src/base/ids.ts";
 import { pause } from "../../../src/client/routes/meta_client.ts";
@@ -288,7 +288,7 @@ const addDisk: Command = {
   brief: "Let a running server use more data directories",
   details: [
     "All are used, or none. A tag names the disk; without one it is data1, data2, ... by its place.",
-    'See docs/operate/operations.md, "Disks":',
+    'See docs/operate/disks.md, "Disks":',
     "Each is checked as at a start, and must be empty. New replicas go there at once, disk_balance",
     "moves others. Put the printed data-dir into the settings of the server, or the next start does",
     "without the directories.",

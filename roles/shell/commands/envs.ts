@@ -1,4 +1,4 @@
-// Commands on the environment variables of a table: get, set, delete, clear. The variables: docs/use/data_api.md.
+// Commands on the environment variables of a table: get, set, delete, clear. The variables: docs/reference/data-operations.md.
 
 import type { Admin } from "../../../src/client/mod.ts";
 import { RIGHT_ENVS, tableRights } from "../../../src/schema/access.ts";

@@ -106,7 +106,7 @@ export const IMPORT_COMMAND: Command = {
     "after a failure is harmless: rows are replaced. It ends early when the writes are not taken, and",
     "says from which line on nothing was stored; with --json that is nothing_from_line. Lines just",
     "before it may have failed, too.",
-    "See docs/use/row_files.md:",
+    "See docs/develop/import-export.md:",
     'Objects of JSON are like {"hash_key":"h","sort_key":"s","value":"v","ttl":60}; sort_key and ttl',
     'may be absent; bytes that are not text are written as {"base64":"..."}.',
     "Parquet: the same columns, as text or bytes; expire_ts as export writes it.",

@@ -1,5 +1,5 @@
 // import_cluster: the tables of a running cluster of Apache Pegasus, with their variables and rows, while it ships its writes here.
-// docs/use/coming_over.md.
+// docs/migrate/from-apache-pegasus.md.
 
 import { fromUtf8 } from "../../../src/base/bytes.ts";
 import { StoreError } from "../../../src/client/mod.ts";
@@ -37,7 +37,7 @@ const importCluster: Command = {
   group: "bulk",
   brief: "Copy tables of a running cluster of Apache Pegasus, which goes on being written",
   details: [
-    "See docs/use/coming_over.md:",
+    "See docs/migrate/from-apache-pegasus.md:",
     "Tables are made here with their variables, and begin to take the writes of the other cluster. It",
     "has to ship them before rows are copied: the command says how, and waits for it. A copied row",
     "never takes the place of a newer one, and brings no deleted one back. In the end both sides are",

@@ -13,7 +13,7 @@ const localExport: Command = {
   brief: "Write all rows of a replica that can be read into a file, whatever of it is damaged",
   details: [
     "hex_to_key translates the keys of what cannot be read.",
-    'See docs/operate/operations.md, "The last copy is damaged":',
+    'See docs/operate/disaster-recovery.md, "The last replica is corrupt":',
     "For a replica that was moved aside, one of a stopped server, or one that takes no writes any more.",
     "import stores the file's rows. What cannot be read is told by place, and the exit status is 1: a",
     "row whose newest version was there is missing, or as it was before.",

@@ -13,7 +13,7 @@ const localRestore: Command = {
   details: [
     "Of several copies of a partition the one with the most history is used; one in use that has as",
     "much stays. Exit status 1: some cannot be used.",
-    'See docs/operate/operations.md, "Replicas that were moved aside":',
+    'See docs/operate/disks.md, "Quarantined replicas":',
     "Name all data directories of the server. Copies that are not used stay aside. After its start the",
     "server asks the cluster whether a copy still counts. local_export reads the rows of those that",
     "cannot be used.",

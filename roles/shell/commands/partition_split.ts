@@ -1,4 +1,4 @@
-// partition_split: more partitions for a table while it is used. docs/operate/operations.md, "More partitions".
+// partition_split: more partitions for a table while it is used. docs/operate/scaling.md, "Splitting partitions".
 
 import type { SplitState } from "../../../src/client/mod.ts";
 import { type Args, type Command, eitherText, type Flag } from "../declare.ts";
@@ -45,7 +45,7 @@ const partitionSplit: Command = {
   group: "tables",
   brief: "Double the partitions of a table while it is read and written",
   details: [
-    'See docs/operate/operations.md, "More partitions":',
+    'See docs/operate/scaling.md, "Splitting partitions":',
     "One partition after the other becomes two, without copying a row; clients go on. It cannot be",
     "taken back once the first one is done. query tells how far it is and what the next partition waits",
     "for.",

@@ -37,7 +37,7 @@ const recover: Command = {
   group: "cluster",
   brief: "Rebuild the lost store of meta from what the replica servers hold",
   details: [
-    `See docs/operate/operations.md, "When meta's store is lost":`,
+    `See docs/operate/disaster-recovery.md, "The metadata store is lost":`,
     "For an empty store whose servers hold tables. Start all replica servers first: what only a missing",
     "one holds is lost for the new store. Prints what was found and what was decided.",
   ],
@@ -114,7 +114,7 @@ const dddDiagnose: Command = {
   brief: "Explain partitions without a primary, and give them to the server that has most",
   details: [
     "Also tells how many hash keys elsewhere are locked by transactions until the partition has one.",
-    'See docs/operate/operations.md, "A partition without a primary":',
+    'See docs/operate/disaster-recovery.md, "A partition without a primary":',
     "Lists partitions without a primary that meta gives to no server by itself: who had them, what is",
     "left of each copy, and why. -a proposes the least loss; what it lacks of committed rows is gone",
     "for good. By hand: propose GPID ASSIGN_PRIMARY NODE.",
@@ -271,7 +271,7 @@ const metaExport: Command = {
   details: [
     "If thousands of partitions take longer than an operation may, start the shell with a larger",
     "--timeout.",
-    `See docs/operate/operations.md, "Moving meta's state":`,
+    `See docs/operate/disaster-recovery.md, "Moving the metadata store":`,
     "Tables, configurations, users and marks as they are at one moment; no rows. An import of it is",
     "safe only if nothing has changed since.",
   ],

@@ -1,4 +1,4 @@
-// Commands on tables that live in several clusters. docs/operate/regions.md.
+// Commands on tables that live in several clusters. docs/operate/cross-region-replication.md.
 
 import type { DupStatusOfTable, UserThere } from "../../../src/client/mod.ts";
 import { listNames } from "../../../src/base/name_list.ts";
@@ -532,7 +532,7 @@ const switchDup: Command = {
   group: "regions",
   brief: "Let another cluster take the writes of a table",
   details: [
-    "See docs/operate/regions.md:",
+    "See docs/operate/cross-region-replication.md:",
     "No client can write for about a second, and nothing is lost. Clients behind a proxy follow by",
     "themselves. If the cluster that takes them is lost: --force, in the cluster that shall take them.",
     "What was not shipped yet is merged when the other one is back.",

@@ -1,5 +1,5 @@
 // Commands that make something of a backup: a table, a proof that it would work, some rows of one. Meta does the work, so
-// they only ask, and show how far it is. docs/internals/backup_format.md, "Restoring".
+// they only ask, and show how far it is. docs/internals/backup-format.md, "Restoring".
 
 import { listNames } from "../../../src/base/name_list.ts";
 import type { RestoreInfo, RestoreOptions } from "../../../src/client/mod.ts";
@@ -69,7 +69,7 @@ const restoreApp: Command = {
   brief: "Make a table out of a backup",
   details: [
     "If an object is damaged no table appears, and the answer names it. It goes on without the shell.",
-    'See docs/operate/backup.md, "Restoring":',
+    'See docs/operate/backup-restore.md, "Restoring":',
     "The table appears when it is whole. Rows that have ended since the backup stay away, unless --ttl",
     "says otherwise. With --replace the new table gets the name of one that exists, which stays as",
     "NAME__TIME.",

@@ -1,4 +1,4 @@
-// Commands on roles: names that rights are given to, for all who have them. docs/SECURITY.md, "Rights".
+// Commands on roles: names that rights are given to, for all who have them. docs/operate/security/authorization.md, "Permissions".
 
 import { roleKey } from "../../../src/schema/access.ts";
 import type { Command, Positional } from "../declare.ts";
@@ -13,7 +13,7 @@ const createRole: Command = {
   group: "users",
   brief: "Make a role: rights are given to role:NAME, for all who have it",
   details: [
-    'See docs/SECURITY.md, "Rights":',
+    'See docs/operate/security/authorization.md, "Permissions":',
     "Then grant role:readers read orders, and grant_role readers ada.",
   ],
   examples: ["create_role readers", "create_role operators --admin"],
@@ -49,7 +49,7 @@ const grantRole: Command = {
   group: "users",
   brief: "Give a user a role, or a right that is on no table: a store, a cluster, names of tables",
   details: [
-    'See docs/SECURITY.md, "Stores, clusters and names":',
+    'See docs/operate/security/authorization.md, "Stores, clusters and names":',
     "A role has to be made first, a right has not: store:NAME to load from that store, cluster:NAME to",
     "duplicate and copy tables to that cluster, name:NAME to rename a table to it. NAME may end in *.",
   ],

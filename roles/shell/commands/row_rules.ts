@@ -1,5 +1,5 @@
 // The command that adds an operation to a table's rules for rows, with the flags of the original's admin-cli, so that
-// users need not write JSON inside of JSON. What the rules do: docs/use/data_api.md, "Rules for rows".
+// users need not write JSON inside of JSON. What the rules do: docs/operate/tables.md, "Compaction rules".
 
 import { ROW_RULES } from "../../../src/schema/table_envs.ts";
 import type { Args, Command } from "../declare.ts";
@@ -70,7 +70,7 @@ const addCompactionOperation: Command = {
   brief: "Add to the rules by which compactions delete rows or change their end",
   details: [
     `They are the variable ${ROW_RULES}: del_app_envs removes them all.`,
-    'See docs/use/data_api.md, "Rules for rows":',
+    'See docs/operate/tables.md, "Compaction rules":',
     "All conditions of one operation must hold. The rules run with manual_compact, and at the times of",
     "manual_compact.*.trigger_time.",
   ],

@@ -166,7 +166,8 @@ const serverConfig: Command = {
     {
       name: "words",
       type: "text",
-      brief: "[meta|replica] [list | NAME [get | set VALUE]]; NAME as in docs/operate/config.md",
+      brief:
+        "[meta|replica] [list | NAME [get | set VALUE]]; NAME as in docs/reference/configuration.md",
       rest: true,
       optional: true,
     },

@@ -10,7 +10,7 @@ const localPartitionSplit: Command = {
   name: "local_partition_split",
   brief: "Make replicas of a new table with more partitions from those of a stopped server",
   details: [
-    'See docs/operate/operations.md, "More partitions":',
+    'See docs/operate/scaling.md, "Splitting partitions":',
     "For every data directory of every server, with the same words; then meta begins with an empty",
     "store and recover makes it of what the servers have. The old table stays as it is. copy_data to a",
     "table with more partitions needs no pause.",

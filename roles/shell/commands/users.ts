@@ -176,7 +176,7 @@ const grant: Command = {
   details: [
     "Rights are read, write, admin, and duplicate for the user that another cluster comes as; several",
     "with commas between.",
-    'See docs/SECURITY.md, "Rights":',
+    'See docs/operate/security/authorization.md, "Permissions":',
     "A table without a granted right to read or write is open to every user; the first grant closes it",
     "to the others. Conditional writes and incr need read and write. With duplicate another cluster may",
     "ship its table into this one, rows with their versions.",

@@ -1,7 +1,7 @@
 // The one loop behind every data operation: performs what operation.ts decides. Routes come from the
 // resolver, sequences from the partition's session, pauses from one shared timer, attempts from the RPC layer.
 // Invariant: attempts of one operation never overlap, and a repeated write keeps its (session, sequence).
-// The normal path costs one object, one callback and one promise per operation. See docs/use/client.md.
+// The normal path costs one object, one callback and one promise per operation. See docs/develop/client-typescript.md.
 
 import { type Clock, monoOf } from "../../base/clock.ts";
 import { adviceOf, Err, errorMeaning, StoreError } from "../../base/errors.ts";

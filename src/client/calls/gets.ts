@@ -1,7 +1,7 @@
 // Gets that an application issues in one turn of its event loop travel together: one message for each server, one answer.
 // At 32 outstanding that is a fifth less processor time than a message each. Invariants: a get that is not answered here,
 // for whatever reason, is sent again by itself with the time that is left, so that retries, routes and errors have one
-// place (execute.ts); a read may be repeated. A get without company goes by itself at once. docs/internals/protocol.md, "Gets in one
+// place (execute.ts); a read may be repeated. A get without company goes by itself at once. docs/internals/wire-protocol.md, "Gets in one
 // frame"; docs/internals/clients.md, "Operations".
 
 import { Err } from "../../base/errors.ts";

@@ -1,5 +1,5 @@
 // Commands on data structures as requests: which keys they name, whether they change anything, and what their answers are.
-// docs/internals/redis_format.md.
+// docs/internals/redis-format.md.
 
 import type { ByteSlab } from "../../base/byte_slab.ts";
 import { EMPTY, equalBytes } from "../../base/bytes.ts";

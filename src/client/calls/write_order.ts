@@ -1,6 +1,6 @@
 // The order of one client's writes to one hash key: they take effect in the order of their calls, also when some are
 // refused and repeated. Writes follow each other without waiting for answers; each names the one before it, and the
-// partition takes it after that one only (docs/internals/protocol.md, "Order of writes"). Here are the writes that are not over, so
+// partition takes it after that one only (docs/internals/replication.md, "Order of writes"). Here are the writes that are not over, so
 // that each finds the one before it, and waits while that one is not on its way. Writes to other hash keys never wait.
 // Pure: client and simulator tell what happens, and let go what is returned. Costs 70 ns per write (tests/bench/client_bench.ts).
 

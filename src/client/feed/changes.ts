@@ -1,6 +1,6 @@
 // The changes of a table as an async iterator: lines.ts decides which server to ask, this asks, waits and hands over. Invariants: what
 // was handed over before the application came back for more is taken; nothing is asked for before what was read is taken,
-// so that a slow application costs the servers nothing; an end is an error that says why. docs/use/changes.md.
+// so that a slow application costs the servers nothing; an end is an error that says why. docs/develop/change-data-capture.md.
 
 import { EMPTY } from "../../base/bytes.ts";
 import { adviceOf, Err, StoreError } from "../../base/errors.ts";

@@ -1,5 +1,5 @@
 // The public door of the index of places: apart from the client, because it brings a library of its own. Documentation:
-// docs/use/geo.md.
+// docs/develop/geospatial.md.
 
 export {
   type FoundPlace,

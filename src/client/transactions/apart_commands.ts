@@ -1,5 +1,5 @@
 // Redis' commands on keys that live in several partitions: this client reads what they need, evaluates them, and stores what they
-// change as a transaction, if everything is as it was read. Otherwise it begins again. docs/internals/transactions.md, "Redis".
+// change as a transaction, if everything is as it was read. Otherwise it begins again. docs/develop/transactions.md, "Redis".
 
 import { concatBytes, EMPTY, equalBytes, toHex, utf8 } from "../../base/bytes.ts";
 import { Err, StoreError } from "../../base/errors.ts";

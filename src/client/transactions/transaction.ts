@@ -1,5 +1,5 @@
 // Transactions as applications write them: a function reads and changes rows of any tables, and runs again after a conflict. What it
-// has read is checked when its changes are stored; until then they are known here only. docs/use/transactions.md.
+// has read is checked when its changes are stored; until then they are known here only. docs/develop/transactions.md.
 
 import { compareBytes, EMPTY, equalBytes, toHex } from "../../base/bytes.ts";
 import { Err, StoreError } from "../../base/errors.ts";

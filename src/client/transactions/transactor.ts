@@ -1,6 +1,6 @@
 // Brings a transaction over several hash keys through its partitions. Invariants: the commit leaves only when every other hash key is
 // locked for it; a lock is released only if the commit has not left, and then it never does; without an answer to the commit the
-// outcome is unknown, and the servers settle the rest. docs/internals/transactions.md.
+// outcome is unknown, and the servers settle the rest. docs/develop/transactions.md.
 
 import { compareBytes, EMPTY, equalBytes } from "../../base/bytes.ts";
 import { Err, StoreError } from "../../base/errors.ts";

@@ -1,4 +1,4 @@
-// One client as its commands see it: who it is, which table it uses, how it wants its answers. docs/use/redis.md.
+// One client as its commands see it: who it is, which table it uses, how it wants its answers. docs/develop/redis.md.
 
 import type { Command } from "../../structures/command.ts";
 import type { Reply } from "../../structures/reply.ts";

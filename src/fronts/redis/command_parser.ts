@@ -1,6 +1,6 @@
 // Commands as Redis clients send them: arrays of byte strings, or lines of words. Invariants: what a client only announces
 // takes no memory; what is larger than any command may be is read and forgotten, so that the connection stays;
-// after the first fault nothing more is delivered. docs/use/redis.md, "Limits".
+// after the first fault nothing more is delivered. docs/develop/redis-compatibility.md, "Limits".
 
 import { concatBytes, EMPTY, fromUtf8 } from "../../base/bytes.ts";
 import { WRITE_BYTES_MAX } from "../../schema/messages/write_size.ts";

@@ -1,5 +1,5 @@
 // What a front has counted since it began: calls of each command, their time, errors, and the slow ones. INFO, SLOWLOG and
-// LATENCY tell it. A call costs a few additions, and the clock is read for all that came together; docs/use/redis.md, "Figures".
+// LATENCY tell it. A call costs a few additions, and the clock is read for all that came together; docs/develop/redis-compatibility.md, "INFO and statistics".
 
 import { concatBytes, utf8 } from "../../base/bytes.ts";
 

@@ -1,6 +1,6 @@
 // Cursors of SCAN. Clients read them as numbers of 64 bits, into which no key fits: the front remembers the key behind
 // each number. A number of another front, or from before a restart, still names its partition, which begins again: a scan
-// may give keys twice, and never leaves one out that lived all the time. docs/use/redis.md, "Scans".
+// may give keys twice, and never leaves one out that lived all the time. docs/develop/redis-compatibility.md, "Scans".
 
 import { RecentMap } from "../../base/recent_map.ts";
 import type { PlaceNumbers } from "../../structures/members.ts";

@@ -1,5 +1,5 @@
 // Refusals in the words that Redis clients know: they look at the first word, some of them at whole texts.
-// docs/use/redis.md, "Errors".
+// docs/develop/redis-compatibility.md, "Errors".
 
 import { adviceOf, Err, StoreError } from "../../base/errors.ts";
 import { fromUtf8 } from "../../base/bytes.ts";

@@ -1,6 +1,6 @@
 // Messages on their way to those who listen. They are entries of a stream in the first table, which a front reads while one of
 // its clients listens, for each user with their own rights. Invariant: a client that was told that it listens gets every later message,
-// in the order of all others, or loses his connection. docs/use/redis.md, "Messages".
+// in the order of all others, or loses his connection. docs/develop/redis-compatibility.md, "Pub/Sub".
 
 import { fromUtf8, latin, utf8 } from "../../base/bytes.ts";
 import { Err, StoreError } from "../../base/errors.ts";

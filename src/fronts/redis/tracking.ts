@@ -2,7 +2,7 @@
 // table, which has all writes, whichever server or protocol they came by; the end of a key that was read is known from its expiry.
 // Invariant: a copy that is not true any more is followed by a message to its client, or by the end of its connection. So a
 // key is registered before it is read, its message comes behind the answer, and while changes may be missing no copy lasts.
-// docs/use/redis.md, "Copies in clients".
+// docs/develop/redis-compatibility.md, "Client-side caching".
 
 import { latin, utf8 } from "../../base/bytes.ts";
 import { Err, StoreError } from "../../base/errors.ts";

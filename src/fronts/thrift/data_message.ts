@@ -1,6 +1,6 @@
 // What the data messages have in common: the partition they name, keys, filters, limits of lists, and how the fields of
 // an answer end. Every field that is not optional is written in every answer, also when it is empty: clients read it
-// whatever `error` says. docs/use/thrift.md, "Data".
+// whatever `error` says. docs/develop/pegasus-clients.md, "Data".
 
 import { EMPTY, utf8 } from "../../base/bytes.ts";
 import { Err } from "../../base/errors.ts";

@@ -1,6 +1,6 @@
 // Our error codes as clients of Apache Pegasus read them: the name in an answer's frame, the storage status in the
 // body of a data answer, the name in the `err` of an admin answer. Only names that every released client knows may
-// leave: one unknown name ends a session of the Go client and a connection of the Java client. docs/use/thrift.md, "Errors".
+// leave: one unknown name ends a session of the Go client and a connection of the Java client. docs/develop/pegasus-clients.md, "Errors".
 
 import { adviceOf, Err, TABLE_LIMIT_REACHED } from "../../base/errors.ts";
 

@@ -1,5 +1,5 @@
 // How connections of clients of Apache Pegasus begin: each framing has first bytes of its own, and the messages are the
-// same. docs/use/thrift.md.
+// same. docs/develop/pegasus-clients.md.
 
 import type { Front } from "../../rpc/serving/door.ts";
 import { ThriftConnection } from "./connection.ts";

@@ -1,5 +1,5 @@
 // How one message of Apache Pegasus becomes a request of ours, and the answer one of theirs. The messages themselves
-// stand in `data_*.ts`, `routing.ts` and `admin_*.ts`; connection.ts carries them. docs/use/thrift.md.
+// stand in `data_*.ts`, `routing.ts` and `admin_*.ts`; connection.ts carries them. docs/develop/pegasus-clients.md.
 
 import type { Rpc } from "../../schema/messages/rpc.ts";
 import type { ThriftReader, ThriftWriter } from "./binary.ts";

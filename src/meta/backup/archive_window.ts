@@ -1,6 +1,6 @@
 // What an archive of mutations needs to stay: the backups that its window is restored from, and the bundles since the oldest
 // of them. Pure. Invariant: only the store's clock says how old something is, and what it does not say stays.
-// docs/operate/backup.md, "How long the archive stays".
+// docs/operate/point-in-time-recovery.md, "Archive retention".
 
 import type { PolicyRecord } from "./records.ts";
 

@@ -1,5 +1,5 @@
 // The core of backups: runs, policies, retention, the sweep. One logical thread beside meta's own (src/meta/meta.ts): it takes one
-// event, decides, and pushes effects. Rules: docs/internals/backup_format.md.
+// event, decides, and pushes effects. Rules: docs/internals/backup-format.md.
 
 import type { Now } from "../../base/clock.ts";
 import { Err } from "../../base/errors.ts";

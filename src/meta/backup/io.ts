@@ -1,6 +1,6 @@
 // What goes into the core of backups and what comes out of it. It runs beside meta's own core (src/meta/meta.ts), only
 // while this process leads, and only reads what that one knows. roles/meta/backup/ performs the effects. Invariant:
-// whatever a server is asked to do was stored before, so that the next leader knows of it. docs/operate/backup.md.
+// whatever a server is asked to do was stored before, so that the next leader knows of it. docs/operate/backup-restore.md.
 
 import type { ArchiveIndex } from "../../schema/backup_records.ts";
 import {

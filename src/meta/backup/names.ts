@@ -1,6 +1,6 @@
 // Which table had a name at a moment: names go from one table to another, numbers do not. The cluster knows when its tables got
 // their names; of other clusters, and of names that an earlier version gave, backups and restore points tell. Pure.
-// docs/operate/backup.md, "The moment".
+// docs/operate/point-in-time-recovery.md, "Choosing the restore time".
 
 import { isSameTable } from "../../schema/backup_records.ts";
 import type { ClusterState } from "../state/cluster_state.ts";

@@ -1,4 +1,4 @@
-// Policies: what operators ask about them, and the backups they make. Rules: docs/operate/backup.md, "Policies and retention".
+// Policies: what operators ask about them, and the backups they make. Rules: docs/operate/backup-restore.md, "Policies and retention".
 
 import { Err } from "../../base/errors.ts";
 import type { TableId } from "../../base/ids.ts";

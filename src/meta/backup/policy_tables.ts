@@ -1,7 +1,7 @@
 // The tables that a policy means. Policies follow names: when a restore, a rename or `create` gives the name of one of their
 // tables to another table, that one is backed up from then on. A table that was only renamed stays in its policies.
 // Invariant: names and numbers are stored together, so that the next leader follows from the same place.
-// docs/operate/backup.md, "Policies and retention".
+// docs/operate/backup-restore.md, "Policies and retention".
 
 import type { TableId } from "../../base/ids.ts";
 import { ARCHIVE_ENV } from "../../schema/table_envs.ts";

@@ -2,7 +2,7 @@
 // name. Pure: `advance` says what to do now, the driver (roles/meta/backup/restore_task.ts) does it and tells how it
 // ended. Invariants: nothing is done that is not stored as the present phase, so that the next leader goes on; the table
 // gets its name only after every part is through and no server can still be writing; a restore that fails leaves no table.
-// docs/internals/backup_format.md, "Restoring".
+// docs/internals/backup-format.md, "Restoring".
 
 import type { NodeId } from "../../base/ids.ts";
 import { Err } from "../../base/errors.ts";

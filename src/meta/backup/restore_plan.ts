@@ -1,5 +1,5 @@
 // What a restore begins with: which backup, which of its tables and partitions, and what the new table shall be. Pure;
-// everything that can be refused is refused here, before anything is made. docs/internals/backup_format.md, "Restoring".
+// everything that can be refused is refused here, before anything is made. docs/internals/backup-format.md, "Restoring".
 
 import { toHex } from "../../base/bytes.ts";
 import { listNames } from "../../base/name_list.ts";

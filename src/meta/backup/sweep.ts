@@ -1,7 +1,7 @@
 // Gives back what no backup of a store needs any more. Invariants: never while a backup is made there; an object goes when
 // two looks, a day apart by the store's own clock, found that no backup needs it, and another look at the backups finds none
 // that does; a listing is not believed if it lacks a backup that meta knows of; what cannot be read ends the sweep.
-// docs/internals/backup_format.md, "The sweep".
+// docs/internals/backup-format.md, "The sweep".
 
 import {
   BACKUP_VERSION,

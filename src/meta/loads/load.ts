@@ -1,6 +1,6 @@
 // One load of tables from outside into a table, as meta's leader leads it: which server it asks for what, and when a step is over.
 // Invariants: nothing is taken in before every member of every partition has its part, checked; from then on the load goes
-// to its end, also over a change of leaders, because members tell what they have done. docs/operate/bulk_load.md, "Loading".
+// to its end, also over a change of leaders, because members tell what they have done. docs/develop/bulk-load.md, "Loading".
 
 import type { Starter } from "../../schema/access.ts";
 import { formatPartition, NO_NODE, type NodeId, type PartitionId } from "../../base/ids.ts";

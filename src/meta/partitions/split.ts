@@ -1,6 +1,6 @@
 // Which partition of a table becomes two next, and what is stored when it does. Parents are split in the order of their
 // indices, one at a time, so that children come in order too, and a table's list of partitions never has a hole. Rules:
-// docs/internals/protocol.md, "Split" (§18); docs/internals/meta.md, "Splitting a table".
+// docs/internals/replication.md, "Split" (§18); docs/internals/meta.md, "Splitting a table".
 
 import { indexOf, partitionId } from "../../base/ids.ts";
 import { tableDups } from "../../schema/dup_records.ts";

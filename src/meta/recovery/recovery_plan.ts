@@ -164,7 +164,7 @@ interface FoundSplit {
   readonly partitions: number;
 }
 
-/** How far a split was when the store was lost: who has become two has the doubled own count (protocol.md, §18). */
+/** How far a split was when the store was lost: who has become two has the doubled own count (replication.md, §18). */
 function splitFound(info: TableInfo, answers: ReadonlyMap<NodeId, Stock>): FoundSplit {
   const reports = reportsOf(info.tableId, answers);
   const count = Math.max(info.partitionCount, ...reports.map((report) => report.count));

@@ -1,5 +1,5 @@
 // Who may use a table here and would be refused in another cluster, after a switch: users are not shipped, and rights only
-// where the table was made there for its copy. Pure. docs/operate/regions.md, "Authentication".
+// where the table was made there for its copy. Pure. docs/operate/cross-region-replication.md, "Authentication".
 
 import {
   mayUse,

@@ -244,7 +244,7 @@ export interface Reign {
   users: Users;
   /** Requests for tables whose health is being counted, oldest first. */
   readonly listings: Listing[];
-  /** Tables that take rows in from outside now: none of them is split (docs/operate/bulk_load.md). `undefined` = not known yet. */
+  /** Tables that take rows in from outside now: none of them is split (docs/develop/bulk-load.md). `undefined` = not known yet. */
   loading: ReadonlySet<TableId> | undefined;
   /** Partitions whose configuration changed in this step: looked at again before it ends. */
   readonly touched: { readonly table: TableState; readonly partition: PartitionState }[];

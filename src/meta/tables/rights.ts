@@ -1,5 +1,5 @@
 // The names in the variables of a table that say who may use it. Pure. Invariant: a table that was closed to others
-// stays closed when the last name goes. Rules: docs/SECURITY.md, "Rights".
+// stays closed when the last name goes. Rules: docs/operate/security/authorization.md, "Permissions".
 
 import { Err } from "../../base/errors.ts";
 import { listNames } from "../../base/name_list.ts";

@@ -1,6 +1,6 @@
 // Who needs the log of the partition, as its members know it: the primary tells them, each writes the names into its manifest
 // and says so. Invariant: `areHoldsKept` means that every member has on disk what the primary knows, so that neither the next
-// primary nor the child of a split lacks a hold, or finds one again that has ended. Rules: docs/internals/protocol.md, "Log
+// primary nor the child of a split lacks a hold, or finds one again that has ended. Rules: docs/internals/replication.md, "Log
 // collection" (§14.6).
 
 import { heardHolds, holdsMark, type LogHold, withHold } from "../../schema/log_hold.ts";

@@ -1,6 +1,6 @@
 // Who needs log from before the image that a replica began with, and which member has it: pure decisions; the driver around
 // them (roles/replica/copies/older_logs.ts) asks and writes. Invariant: it counts as lost only when every other member has
-// said that it has nothing of what is needed, or does not answer. Rules: docs/internals/protocol.md, "The older log" (§11.9).
+// said that it has nothing of what is needed, or does not answer. Rules: docs/internals/replication.md, "The older log" (§11.9).
 
 import type { Decree, NodeId } from "../../base/ids.ts";
 import type { LogHold } from "../../schema/log_hold.ts";

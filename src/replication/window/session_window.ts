@@ -2,7 +2,7 @@
 // mutation is applied, by what the mutation says, so every replica holds the same window at the same decree;
 // checkpoints and images carry it. A write that is found here is answered from here and never applied again; one whose
 // outcome has been forgotten is refused as "session expired", and so is one that is not its owner's, or another
-// operation than the one that had the outcome. Rules: docs/internals/protocol.md, "Exactly once".
+// operation than the one that had the outcome. Rules: docs/internals/replication.md, "Exactly once".
 
 import { decode } from "../../schema/codec/codec.ts";
 import {

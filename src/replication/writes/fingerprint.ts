@@ -1,6 +1,6 @@
 // What a write asks for, as a number of 32 bits. The exactly-once window keeps it beside the outcome, so that a
 // request gets only the answer to its own operation. Invariant: the numbers are part of the format of logs and
-// images: servers of different versions compare them. Rules: docs/internals/protocol.md, "Exactly once" (§16).
+// images: servers of different versions compare them. Rules: docs/internals/replication.md, "Exactly once" (§16).
 
 import { utf8 } from "../../base/bytes.ts";
 import { crc32 } from "../../base/crc.ts";

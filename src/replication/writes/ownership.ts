@@ -1,5 +1,5 @@
 // Whether keys and writes belong to a partition: the hash of a key modulo the partition's own count is its index. Whatever
-// names no row is for others to refuse. docs/internals/protocol.md, "Split"; docs/use/data_api.md, "Ownership".
+// names no row is for others to refuse. docs/internals/replication.md, "Split"; docs/internals/data-encoding.md, "Ownership".
 
 import { EMPTY } from "../../base/bytes.ts";
 import { encodeKey, partitionIndexOfKey } from "../../schema/key_format.ts";

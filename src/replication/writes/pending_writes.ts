@@ -1,5 +1,5 @@
 // What a conditional write must see beside the engine: the newest version of a row among the mutations that are not
-// applied yet. Rules: docs/internals/protocol.md, "Write path" (§5.2). A mutation of many rows is looked through once, for the
+// applied yet. Rules: docs/internals/replication.md, "Write path" (§5.2). A mutation of many rows is looked through once, for the
 // hashes of its keys: beside an import with 30 000 small rows in flight a counter costs 10 us, and 3 ms if it looks at
 // each of them.
 

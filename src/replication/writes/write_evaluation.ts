@@ -1,5 +1,5 @@
 // One client write on its way into a mutation, before it has a decree: answered from the exactly-once window, joined
-// with its first attempt, translated, or refused as not done. Rules: docs/internals/protocol.md, "Write path" (§5), "Exactly
+// with its first attempt, translated, or refused as not done. Rules: docs/internals/replication.md, "Write path" (§5), "Exactly
 // once" (§16).
 
 import { Err, type ErrorCode } from "../../base/errors.ts";

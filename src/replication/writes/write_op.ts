@@ -95,7 +95,7 @@ export type WriteOp =
     readonly kind: "checkAndMutate";
     readonly mutations: readonly (PutRow | { readonly key: Uint8Array; readonly remove: true })[];
   } & Check)
-  /** Commands on data structures (docs/internals/redis_format.md): all of them, or none if a key is not as it was watched. */
+  /** Commands on data structures (docs/internals/redis-format.md): all of them, or none if a key is not as it was watched. */
   | StructureOp
   /** Deletes rows that are expired at `nowSeconds` (since 2016) and still so when translated. */
   | { readonly kind: "sweep"; readonly keys: readonly Uint8Array[]; readonly nowSeconds: number }
@@ -108,7 +108,7 @@ export type WriteOp =
   }
   | { readonly kind: "transaction"; readonly step: TransactionStep };
 
-/** What a partition does for a transaction over several hash keys (docs/internals/transactions.md). */
+/** What a partition does for a transaction over several hash keys (docs/develop/transactions.md). */
 export type TransactionStep =
   | {
     readonly kind: "lock";

@@ -1,7 +1,7 @@
 // What an accepting end knows of users: their verifiers and ranks, as meta told last, and the secret
 // of the cluster. One per listener's thread. Invariant: a principal that was handed out follows the
 // book: who loses a rank or a role loses it on connections that stand, who is dropped or gets another password
-// is cut off. docs/internals/protocol.md, "Authentication".
+// is cut off. docs/internals/wire-protocol.md, "Authentication".
 
 import {
   CLUSTER_USER,

@@ -1,5 +1,5 @@
 // What certificates say, and whether they belong together: judged from their texts, without a connection.
-// docs/SECURITY.md, "Renewing certificates".
+// docs/operate/security/tls.md, "Renewing certificates".
 
 import { createPrivateKey, createPublicKey, X509Certificate } from "node:crypto";
 

@@ -2,7 +2,7 @@
 // out, for servers (accept a ticket) and clients (fetch and show one). Calls that touch network, disk or key tables run
 // on other threads. Invariants: all memory that C sees is C's own, so nothing moves under it, and no pointer object is
 // made, so a process may give back the permission once the library is open; whatever is opened is closed.
-// docs/SECURITY.md, "Kerberos".
+// docs/operate/security/authentication.md, "Kerberos".
 
 import { fromUtf8, utf8 } from "../../base/bytes.ts";
 import { choiceOf, type GssAccepting, type GssOpened, readChoice } from "./sasl_gssapi.ts";

@@ -2,7 +2,7 @@
 // both ends fit, and who the dialer is. Invariants: an acceptor that requires authentication opens
 // only for a certificate of its authority or a proven password, secret or ticket; a dialer that has
 // credentials opens only for a server that proved to know their verifier, or the service's key; the
-// name a dialer gives itself counts only if it is a server. docs/internals/protocol.md, "Handshake", "Authentication".
+// name a dialer gives itself counts only if it is a server. docs/internals/wire-protocol.md, "Handshake", "Authentication".
 
 import { Err } from "../../base/errors.ts";
 import { CLUSTER_USER, Rank, userNameProblem } from "../../schema/access.ts";

@@ -1,6 +1,6 @@
 // The handshake: what both ends say about themselves in their first frame, and whether they fit.
 // Invariant: no request is dispatched and none is sent before both ends found that they fit.
-// docs/internals/protocol.md, "Frames".
+// docs/internals/wire-protocol.md, "Frames".
 
 import { decode, encode } from "../../schema/codec/codec.ts";
 import { bytes, type Of, str, struct, u16, u32, withDefault } from "../../schema/codec/field.ts";

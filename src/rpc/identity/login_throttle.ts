@@ -2,7 +2,7 @@
 // address. Invariants: no user is locked out, the longest wait is shorter than a client's patience; a right password
 // waits as long as a wrong one, so that being quick tells nothing; who has shown the right one from an address is slowed
 // only by wrong ones for the same user from there; names that strangers make up take no memory.
-// docs/SECURITY.md, "Guessed passwords".
+// docs/operate/security/authentication.md, "Login throttling".
 
 import { createHash } from "node:crypto";
 import { randomPlain } from "./scram.ts";

@@ -1,6 +1,6 @@
 // How clients of Apache Pegasus say who they are: the messages of RPC_NEGOTIATION, in their order, around the SASL
 // mechanism GSSAPI, as a state machine that knows neither Thrift nor sockets. Invariant: a message that is not the next
-// one ends the connection, and no caller is admitted before the last one. docs/internals/protocol.md, "Authentication".
+// one ends the connection, and no caller is admitted before the last one. docs/internals/wire-protocol.md, "Authentication".
 
 import { EMPTY, fromUtf8, utf8 } from "../../base/bytes.ts";
 import { type Admitted, UNASKED } from "./access_book.ts";

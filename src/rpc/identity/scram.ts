@@ -1,6 +1,6 @@
 // SCRAM-SHA-256 (RFC 5802, RFC 7677) as both ends compute it: a password, or the secret of a cluster,
 // is proven without being sent, and the acceptor proves that it knows the verifier. The messages are
-// ours (docs/internals/protocol.md, "Authentication"); the keys are the RFC's. Invariant: a password exists only
+// ours (docs/internals/wire-protocol.md, "Authentication"); the keys are the RFC's. Invariant: a password exists only
 // where it was typed or read; what a server keeps and what travels do not allow to log in.
 
 import {

@@ -1,6 +1,6 @@
 // How a Kerberos ticket proves who dials, in our own handshake: the first token of the mechanism, and with it a proof
 // that speaks about this connection alone. Invariant: a token that was seen on the way is refused, and a server that
-// does not have the service's key passes for none that has. docs/internals/protocol.md, "Authentication".
+// does not have the service's key passes for none that has. docs/internals/wire-protocol.md, "Authentication".
 
 import { createHash } from "node:crypto";
 import { toHex } from "../../base/bytes.ts";

@@ -1,6 +1,6 @@
 // One accepted connection of our own protocol: its frames become requests of dispatch, and answers become frames.
 // Invariants: past its deadline a request does not start; a connection ends with what let its dialer in.
-// docs/internals/protocol.md, "Frames".
+// docs/internals/wire-protocol.md, "Frames".
 
 import { Err } from "../../base/errors.ts";
 import { utf8 } from "../../base/bytes.ts";

@@ -1,5 +1,5 @@
 // Gets of one turn of a client's event loop towards one server, as bytes in one message, and their answers in the same
-// order. Written by hand, because it is all there is to a get beside the lookup. docs/internals/protocol.md, "Gets in one frame".
+// order. Written by hand, because it is all there is to a get beside the lookup. docs/internals/wire-protocol.md, "Gets in one frame".
 
 /** Bytes before the raw key of a get: table id u32, partition index u16, length of the key u32, little-endian. */
 export const GET_HEAD_BYTES = 10;

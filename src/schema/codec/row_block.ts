@@ -7,7 +7,7 @@
 // A server writes rows into the block as it reads them, so that none of them lives as an object until the answer is
 // complete: with 3000 rows as two arrays each a server collected garbage for twice as long, held 50 to 60 MB more and
 // answered 0.7 times as many such reads. The reader gets rows that share one copy of the block, so they outlive
-// the received frame. Page: docs/internals/protocol.md, "Rows".
+// the received frame. Page: docs/internals/wire-protocol.md, "Rows".
 
 import { blocks } from "../../base/block_pool.ts";
 import { EMPTY } from "../../base/bytes.ts";

@@ -1,5 +1,5 @@
 // What operators ask meta's leader about backups: runs, what is in a store, policies, restore points. Codes 394-408.
-// Commands: docs/use/shell.md; rules: docs/internals/backup_format.md.
+// Commands: docs/reference/shell.md; rules: docs/internals/backup-format.md.
 
 import {
   bool,

@@ -1,6 +1,6 @@
 // What meta's leader and replica servers say to each other while a backup is made or restored. Codes 390-393, 409.
 // Every request may be repeated: a server that has done what it asks for answers with the result. What names partitions goes to
-// the shard that has them (`shardAddress`): another one says that they are not there. docs/operate/backup.md.
+// the shard that has them (`shardAddress`): another one says that they are not there. docs/operate/backup-restore.md.
 
 import { bytes, choice, list, str, struct, u32, u53, withDefault } from "../codec/field.ts";
 import { rowBlock } from "../codec/row_block.ts";

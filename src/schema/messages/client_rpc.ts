@@ -1,5 +1,5 @@
 // What clients ask replica servers. Codes 100-149: every request names its partition first. Exact
-// semantics, limits and errors: docs/use/data_api.md.
+// semantics, limits and errors: docs/reference/data-operations.md.
 
 import {
   bool,

@@ -48,7 +48,7 @@ const toTarget = {
 };
 
 /**
- * And last: the target's own count (docs/internals/protocol.md, "Split") as the source takes it, which chooses rows by it. A target with
+ * And last: the target's own count (docs/internals/replication.md, "Split") as the source takes it, which chooses rows by it. A target with
  * another one refuses: what was left out would count as heard. 0 = an earlier version does not say.
  */
 const ofTarget = { ownCount: withDefault(u32, 0) };

@@ -286,7 +286,7 @@ export const RenameTable = defineTableChange({
   response: {},
 });
 
-/** How many partitions of a table are in which health (docs/use/client.md, "Administration"). */
+/** How many partitions of a table are in which health (docs/develop/client-typescript.md, "Administration"). */
 export const tableHealth = struct({
   tableId: u32,
   healthy: u32,

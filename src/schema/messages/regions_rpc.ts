@@ -1,4 +1,4 @@
-// What operators ask meta about other clusters and the tables that live in them too. Codes 450-459. docs/operate/regions.md.
+// What operators ask meta about other clusters and the tables that live in them too. Codes 450-459. docs/operate/cross-region-replication.md.
 
 import {
   bool,

@@ -1,5 +1,5 @@
 // What replica servers say to each other about one partition. Codes 200-249. All but the bulk fetch are
-// one-way messages: loss, delay, duplication and reordering are the state machine's business (docs/internals/protocol.md).
+// one-way messages: loss, delay, duplication and reordering are the state machine's business (docs/internals/replication.md).
 // Every message names the sender and its incarnation, so that a restart is never invisible.
 
 import {
@@ -278,7 +278,7 @@ export const LearnFetch = defineRpc({
   hand: { response: hand.learnChunk },
 });
 
-/** A member that learned from an image, to another one: log from before it (protocol.md, §11.9). */
+/** A member that learned from an image, to another one: log from before it (replication.md, §11.9). */
 export const LearnOlder = defineRpc({
   code: 221,
   name: "learn_older",

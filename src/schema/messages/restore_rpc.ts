@@ -1,5 +1,5 @@
 // What operators ask meta's leader about restores: making a table out of a backup, proving that it would work, reading some
-// rows of one. Codes 410-419. Commands: docs/use/shell.md; rules: docs/internals/backup_format.md, "Restoring".
+// rows of one. Codes 410-419. Commands: docs/reference/shell.md; rules: docs/internals/backup-format.md, "Restoring".
 
 import {
   bool,

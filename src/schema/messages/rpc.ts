@@ -1,5 +1,5 @@
 // How one RPC is declared: once, typed for both ends. The declarations are in client_rpc.ts,
-// replica_rpc.ts and meta_rpc.ts; registry.ts lists them all; docs/internals/protocol.md describes the frames.
+// replica_rpc.ts and meta_rpc.ts; registry.ts lists them all; docs/internals/wire-protocol.md describes the frames.
 
 import {
   type Access,

@@ -1,4 +1,4 @@
-// Commands on data structures (docs/internals/redis_format.md), which the primary evaluates. Their names and arguments are Redis';
+// Commands on data structures (docs/internals/redis-format.md), which the primary evaluates. Their names and arguments are Redis';
 // answers are replies of src/structures/reply.ts, an array with one for each command. Added after version 1.
 
 import { fromUtf8 } from "../../base/bytes.ts";

@@ -1,5 +1,5 @@
 // Transactions over several hash keys: what clients ask the partitions, and what servers tell each other about open ones.
-// docs/internals/transactions.md. Added after version 1.
+// docs/develop/transactions.md. Added after version 1.
 
 import { bool, bytes, list, optional, str, struct, u53 } from "../codec/field.ts";
 import {

@@ -1,5 +1,5 @@
 // How large a write is, and how large it may be: the same count at both ends, so that a client refuses what a
-// server would. Keys and values count, with the hash key once per row. See docs/use/data_api.md, "Writes".
+// server would. Keys and values count, with the hash key once per row. See docs/reference/data-operations.md, "Writes".
 
 import type { CheckAndMutate, CheckAndSet, MultiPut, MultiRemove } from "./client_rpc.ts";
 import type { TransactionPart } from "./transaction_records.ts";

@@ -1,6 +1,6 @@
 // FCALL: functions of libraries, as scripts that have a name. A call brings the text of its library: it is run from its
 // beginning each time, which registers the functions, and then the one that is meant. So a call finds nothing that an
-// earlier one left behind, and every server does the same. docs/use/redis.md, "Functions".
+// earlier one left behind, and every server does the same. docs/develop/redis-compatibility.md, "Functions".
 
 import { EMPTY, latin } from "../../base/bytes.ts";
 import { RecentMap } from "../../base/recent_map.ts";

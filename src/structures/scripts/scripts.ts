@@ -1,6 +1,6 @@
 // EVAL: Lua scripts that run commands on keys which live together. A script is one command like any other: what it does is
 // done at one moment, and replicas get the rows that it wrote. Invariant: a script that fails has changed nothing, unless it
-// says so itself with `redis.error_reply`, as programs written for Redis expect. docs/use/redis.md, "Scripts".
+// says so itself with `redis.error_reply`, as programs written for Redis expect. docs/develop/redis-compatibility.md, "Scripts".
 
 import { concatBytes, equalBytes, latin, utf8 } from "../../base/bytes.ts";
 import { RecentMap } from "../../base/recent_map.ts";

@@ -1,6 +1,6 @@
 // A group of consumers of a stream: how far it has read, and which consumer has which entry and has not acknowledged it.
 // Invariants: an entry is pending for one consumer at most; the counts in the rows of the group and of its consumers are those
-// of the rows of pending entries. docs/internals/redis_format.md.
+// of the rows of pending entries. docs/internals/redis-format.md.
 
 import { getBigU64, getU32, putBigU64, putU32 } from "../../base/big_endian.ts";
 import { compareBytes, concatBytes, EMPTY, equalBytes, toHex } from "../../base/bytes.ts";

@@ -3,7 +3,7 @@
 // costs only its block, and sequential reads (scans, compactions) still get read-ahead. The addon has no option for this, but it
 // exports LevelDB's function that sets the limit. That function aborts the process if a database has been opened before, so it
 // is called once for each copy of the library, before this module exports the class that opens one.
-// docs/internals/storage_layout.md, "Reads beyond memory".
+// docs/internals/storage.md, "Reads beyond memory".
 
 import { ClassicLevel } from "classic-level";
 import { createRequire } from "node:module";

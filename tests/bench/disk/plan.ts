@@ -18,7 +18,7 @@ export interface DiskPlan {
   readonly rate: number;
 }
 
-/** That of docs/operate/benchmark.md. */
+/** That of docs/reference/benchmarks.md. */
 export const DISK_PLAN: DiskPlan = {
   memoryMebibytes: 360,
   times: 3,

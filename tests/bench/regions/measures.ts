@@ -1,4 +1,4 @@
-// What is measured between two regions, each by itself: docs/operate/regions.md promises it, docs/operate/benchmark.md has the figures.
+// What is measured between two regions, each by itself: docs/operate/cross-region-replication.md promises it, docs/reference/benchmarks.md has the figures.
 
 import { openCluster, type Table } from "../../../src/client/mod.ts";
 import { withProxy } from "../../cluster/proxy.ts";

@@ -1,5 +1,5 @@
-// deno task bench:suite: every number of docs/operate/benchmark.md that has an aim, in one run beside its peers, with the
-// verdict. Page: docs/operate/benchmark.md, "All of it in one run".
+// deno task bench:suite: every number of docs/reference/benchmarks.md that has an aim, in one run beside its peers, with the
+// verdict. Page: docs/reference/benchmarks.md, "All of it in one run".
 
 import { EndSignals, type Stopped } from "../../../roles/bench/end_signals.ts";
 import { startRedis } from "../../../roles/bench/peers/redis_servers.ts";
@@ -21,7 +21,7 @@ import {
 const USAGE: Usage = {
   task: "bench:suite",
   summary:
-    "Measures everything docs/operate/benchmark.md aims for, on clusters of its own beside Redis and etcd.",
+    "Measures everything docs/reference/benchmarks.md aims for, on clusters of its own beside Redis and etcd.",
   flags: {
     "--only": {
       value: "A,B",

@@ -1,4 +1,4 @@
-// The results of a suite as Markdown, in the shape of docs/operate/benchmark.md. Pure.
+// The results of a suite as Markdown, in the shape of docs/reference/benchmarks.md. Pure.
 
 import type { Report } from "../../../roles/bench/report.ts";
 import { type Judged, wordsOf } from "./aims.ts";

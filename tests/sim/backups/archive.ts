@@ -1,5 +1,5 @@
 // The archive in a simulated world of backups: servers write bundles all the time, with a hole now and then. What policies and
-// the sweep remove must leave the window restorable, and what is shown as restorable must be so. docs/internals/backup_format.md, "The archive".
+// the sweep remove must leave the window restorable, and what is shown as restorable must be so. docs/internals/backup-format.md, "The archive".
 
 import { partitionId } from "../../../src/base/ids.ts";
 import type {

@@ -1,5 +1,5 @@
 // What must hold of a store of backups at every moment: whatever is listed is whole, and of one moment if it says so.
-// docs/internals/backup_format.md, "Rules".
+// docs/internals/backup-format.md, "Rules".
 
 import { partitionId } from "../../../src/base/ids.ts";
 import type { BackupManifest, BackupPart, ObjectRef } from "../../../src/schema/backup_records.ts";

@@ -1,6 +1,6 @@
 // A table that is archived while its partitions are split, get other leaders, and lose mutations for good, and while its archive
 // is switched off and on: real archivers write, and real readers restore it to moments. What comes back is exactly what was
-// acknowledged before the moment, or the restore says since when it lacks something, or refuses. docs/operate/backup.md, "The moment".
+// acknowledged before the moment, or the restore says since when it lacks something, or refuses. docs/operate/point-in-time-recovery.md, "Choosing the restore time".
 
 import { fromUtf8, utf8 } from "../../../src/base/bytes.ts";
 import { type Decree, formatPartition, partitionId } from "../../../src/base/ids.ts";

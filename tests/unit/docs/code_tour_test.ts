@@ -1,8 +1,8 @@
-// Each step of docs/internals/code_tour.md names a function of the file that it links.
+// Each step of docs/internals/code-tour.md names a function of the file that it links.
 
 import assert from "node:assert/strict";
 
-const PAGE = new URL("../../../docs/internals/code_tour.md", import.meta.url);
+const PAGE = new URL("../../../docs/internals/code-tour.md", import.meta.url);
 
 Deno.test("The code tour names functions that are there", () => {
   const steps = [

@@ -34,7 +34,7 @@ Deno.test("The ports of all shards are known to the page and the image", () => {
   const port = /--listen \S+:(\d+)/.exec(service)![1];
   const { shardPort } = settingsOf("replica", ["--config=pegasus.toml"]).replicaServer;
   const ports = shardPorts(`h:${port}`, shardPort);
-  const page = read("docs/operate/operations.md");
+  const page = read("docs/operate/deploy-systemd.md");
   const reserved = portsOf(/ip_local_reserved_ports = ([\d,-]+)/.exec(page)![1]!);
   const exposed = portsOf(/^EXPOSE (.*)$/m.exec(read("Dockerfile"))![1]!);
   for (const port of ports) {
@@ -59,7 +59,7 @@ Deno.test("Services and containers are killed only after their own time to stop"
 });
 
 Deno.test("Services may write the audit file of the security page, and are started again for ever", () => {
-  const auditFile = /^audit-file = "(.*)"$/m.exec(read("docs/SECURITY.md"))![1]!;
+  const auditFile = /^audit-file = "(.*)"$/m.exec(read("docs/operate/security/tls.md"))![1]!;
   for (const role of ["meta", "replica"]) {
     const unit = read(`docs/deploy/pegasus-${role}.service`);
     const logs = /^LogsDirectory=(.*)$/m.exec(unit)?.[1];

@@ -1,4 +1,4 @@
-// Stories of a primary and meta: lost contact, lost answers, writes that come meanwhile. docs/internals/protocol.md §9.
+// Stories of a primary and meta: lost contact, lost answers, writes that come meanwhile. docs/internals/replication.md §9.
 
 import assert from "node:assert/strict";
 import { Err } from "../../../src/base/errors.ts";

@@ -1,4 +1,4 @@
-// Stories of repeated writes: docs/internals/protocol.md §16.
+// Stories of repeated writes: docs/internals/replication.md §16.
 
 import assert from "node:assert/strict";
 import { utf8 } from "../../../src/base/bytes.ts";

@@ -1,5 +1,5 @@
 // The last primary of a partition was cut off and removed, its process went on, and meta takes it back because no other
-// server holds as much. docs/internals/protocol.md, "Restart" (§12.4).
+// server holds as much. docs/internals/replication.md, "Restart" (§12.4).
 
 import assert from "node:assert/strict";
 import { formed, type Group } from "./group.ts";

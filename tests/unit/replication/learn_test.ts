@@ -1,4 +1,4 @@
-// Stories of learners, told through group.ts: where a learner gets what it lacks, and when it counts. docs/internals/protocol.md,
+// Stories of learners, told through group.ts: where a learner gets what it lacks, and when it counts. docs/internals/replication.md,
 // "Learning" (§11).
 
 import assert from "node:assert/strict";

@@ -1,5 +1,5 @@
 // Stories of what must be impossible, and is noticed: a member finds that something committed is gone, a word comes from
-// a process that has died since, a ballot was promised before a crash. docs/internals/protocol.md, §6, §10.5, §12.2, I6.
+// a process that has died since, a ballot was promised before a crash. docs/internals/replication.md, §6, §10.5, §12.2, I6.
 
 import assert from "node:assert/strict";
 import { Err } from "../../../src/base/errors.ts";

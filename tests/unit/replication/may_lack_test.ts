@@ -1,5 +1,5 @@
 // A replica that may lack what it acknowledged, because it was written without fsync and the power was lost: what it
-// does not do before a primary has vouched for it. docs/internals/protocol.md, "Restart" (§12.5).
+// does not do before a primary has vouched for it. docs/internals/replication.md, "Restart" (§12.5).
 
 import assert from "node:assert/strict";
 import { Err } from "../../../src/base/errors.ts";

@@ -1,5 +1,5 @@
 // A server that numbers its starts too low: its disk is an older copy, and its clock went back. What it says counts for
-// nothing, so it must hear of it. docs/internals/protocol.md, "Restart" (§12.2).
+// nothing, so it must hear of it. docs/internals/replication.md, "Restart" (§12.2).
 
 import assert from "node:assert/strict";
 import { formed } from "./group.ts";

@@ -1,5 +1,5 @@
 // Stories of a learner whose promotion is stored late, of one that gives up, and of a primary that missed configurations.
-// docs/internals/protocol.md, "Learning" (§11.8).
+// docs/internals/replication.md, "Learning" (§11.8).
 
 import assert from "node:assert/strict";
 import { Err } from "../../../src/base/errors.ts";

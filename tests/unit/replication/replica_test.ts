@@ -1,4 +1,4 @@
-// Stories of one replica group, told through group.ts: each pins down one rule of docs/internals/protocol.md.
+// Stories of one replica group, told through group.ts: each pins down one rule of docs/internals/replication.md.
 
 import assert from "node:assert/strict";
 import { Err } from "../../../src/base/errors.ts";

@@ -1,5 +1,5 @@
 // How a primary brings its members to hold the child of its partition, and when it gives up. Beyond the simulator, which
-// judges what follows from it (docs/internals/protocol.md, §18).
+// judges what follows from it (docs/internals/replication.md, §18).
 
 import assert from "node:assert/strict";
 import { Err } from "../../../src/base/errors.ts";

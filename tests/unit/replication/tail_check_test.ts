@@ -1,4 +1,4 @@
-// Stories of replicas that compare themselves with the others before they lead (docs/internals/protocol.md, §12.6).
+// Stories of replicas that compare themselves with the others before they lead (docs/internals/replication.md, §12.6).
 
 import assert from "node:assert/strict";
 import type { PeerMessage } from "../../../src/schema/messages/replica_rpc.ts";

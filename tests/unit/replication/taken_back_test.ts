@@ -1,5 +1,5 @@
 // A member that its primary has taken back after a restart, and that does not hold yet all that the primary took over:
-// perhaps that was committed, and its disk is an older copy. docs/internals/protocol.md, "Restart" (§12.3, §12.6).
+// perhaps that was committed, and its disk is an older copy. docs/internals/replication.md, "Restart" (§12.3, §12.6).
 
 import assert from "node:assert/strict";
 import { Err } from "../../../src/base/errors.ts";

@@ -1,4 +1,4 @@
-// Vectors of docs/use/data_api.md, "Encodings": row keys and the partition hash.
+// Vectors of docs/internals/data-encoding.md, "Encodings": row keys and the partition hash.
 
 import assert from "node:assert/strict";
 import fc from "fast-check";

@@ -1,4 +1,4 @@
-// Vectors of docs/use/data_api.md, "Encodings": row values.
+// Vectors of docs/internals/data-encoding.md, "Encodings": row values.
 
 import assert from "node:assert/strict";
 import fc from "fast-check";

@@ -57,8 +57,8 @@ Deno.test("The page keeps what became of each mutant, and takes new results", ()
   assert.equal(readOutcomes(written).size, readOutcomes(page).size);
 });
 
-Deno.test("Code names rules of protocol.md that are there", () => {
-  const text = Deno.readTextFileSync(new URL("docs/internals/protocol.md", ROOT));
+Deno.test("Code names rules of replication.md that are there", () => {
+  const text = Deno.readTextFileSync(new URL("docs/internals/replication.md", ROOT));
   /** Rules by paragraph: how many are numbered. */
   const rules = new Map<number, number>();
   for (const part of text.split("\n### §").slice(1)) {
@@ -74,7 +74,7 @@ Deno.test("Code names rules of protocol.md that are there", () => {
       for (const [reference, paragraph, rule] of code.matchAll(/§(\d+)(?:\.(\d+))?/g)) {
         const known = rules.get(Number(paragraph));
         const isThere = known !== undefined && (rule === undefined || Number(rule) <= known);
-        assert.ok(isThere, `${path} names ${reference}, which protocol.md does not have`);
+        assert.ok(isThere, `${path} names ${reference}, which replication.md does not have`);
         count++;
       }
       for (const [, name] of code.matchAll(/\b(I(?:10|[1-9]))\b/g)) {

@@ -1,4 +1,4 @@
-// The rows of structures against the vectors of docs/internals/redis_format.md, and values of others that only look like heads.
+// The rows of structures against the vectors of docs/internals/redis-format.md, and values of others that only look like heads.
 
 import assert from "node:assert/strict";
 import fc from "fast-check";

@@ -1,5 +1,5 @@
 // The last changes of configurations and of servers, as this meta server made or saw them, for people who
-// ask what just happened. Kept in memory: a new leader starts with none. Page: docs/operate/http.md.
+// ask what just happened. Kept in memory: a new leader starts with none. Page: docs/reference/http.md.
 
 import type { MetaNote } from "../../../../src/meta/state/io.ts";
 

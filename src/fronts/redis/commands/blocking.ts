@@ -1,5 +1,5 @@
 // Pops that wait until there is something: BLPOP and its like. Each looks whether a key has something, and takes it by the
-// command that does not wait; so an element is given to one client, once. docs/use/redis.md, "Waiting".
+// command that does not wait; so an element is given to one client, once. docs/develop/redis-compatibility.md, "Blocking commands".
 
 import { fromUtf8, utf8 } from "../../../base/bytes.ts";
 import { StoreError } from "../../../base/errors.ts";

@@ -75,7 +75,7 @@ function docsOf({ group, flags, keys, arity }: CommandFacts): Reply {
     });
   const places = Array.from({ length: Math.max(Math.abs(arity) - 1, named) }, (_, i) => i + 1);
   return mapReply({
-    summary: textReply("See docs/use/redis.md"),
+    summary: textReply("See docs/develop/redis.md"),
     since: textReply("1.0.0"),
     group: textReply(group),
     complexity: textReply(flags.includes("fast") ? "O(1) or O(log N)" : "O(N) or more"),

@@ -1,5 +1,5 @@
 // CLIENT and MONITOR: the connections of the front. A user sees and ends their own ones, an administrator all; what every
-// client would notice is for administrators. docs/use/redis.md, "Users".
+// client would notice is for administrators. docs/develop/redis.md, "Users".
 
 import { fromUtf8 } from "../../../base/bytes.ts";
 import { integer, OK, type Reply } from "../../../structures/reply.ts";

@@ -1,6 +1,6 @@
 // What cluster clients ask: who has which slots. Where the servers of a table have fronts of their own, clients are sent
 // there; else one front answers for all slots, because it finds every key. Replicas are not told: a client takes a server for
-// a master or a replica, and here each is both. docs/use/redis.md, "Cluster clients".
+// a master or a replica, and here each is both. docs/develop/redis.md, "Cluster clients".
 
 import { hashBytes, utf8 } from "../../../base/bytes.ts";
 import { slotOf, SLOTS } from "../../../schema/key_slots.ts";

@@ -1,5 +1,5 @@
 // FUNCTION and FCALL. A function runs on the server that has its keys, which gets the text of its library with the call.
-// docs/use/redis.md, "Functions".
+// docs/develop/redis-compatibility.md, "Functions".
 
 import { equalBytes, fromUtf8, utf8 } from "../../../base/bytes.ts";
 import type { CommandCall } from "../../../structures/command.ts";

@@ -1,5 +1,5 @@
 // INFO: what the front knows and has counted, under the names that tools for a Redis read. What a Redis has and a front has
-// not, as a file of its data, is left out, or 0 where tools expect a number. docs/use/redis.md, "Figures".
+// not, as a file of its data, is left out, or 0 where tools expect a number. docs/develop/redis-compatibility.md, "INFO and statistics".
 
 import type { Client, SubscriptionKind } from "../client.ts";
 import type { FrontReply } from "../reply_writer.ts";

@@ -1,4 +1,4 @@
-// Commands about all keys of a table. docs/use/redis.md, "Scans".
+// Commands about all keys of a table. docs/develop/redis-compatibility.md, "Scans".
 
 import { fromUtf8 } from "../../../base/bytes.ts";
 import { NIL, OK, type Reply } from "../../../structures/reply.ts";

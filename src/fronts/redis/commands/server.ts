@@ -150,7 +150,7 @@ function operating([name, reply]: readonly [string, Reply]): OwnCommand {
 }
 
 const NO_FOLLOWER = refusal(
-  "ERR a front follows no Redis; for copies in other clusters see docs/operate/regions.md",
+  "ERR a front follows no Redis; for copies in other clusters see docs/operate/cross-region-replication.md",
 );
 
 /** Only that it follows none is true. */

@@ -1,5 +1,5 @@
 // SLOWLOG and LATENCY: commands that took long at this front. A user sees their own ones; administrators see all, and
-// may forget them. docs/use/redis.md, "Figures".
+// may forget them. docs/develop/redis-compatibility.md, "INFO and statistics".
 
 import { array, bytes, integer, OK, type Reply } from "../../../structures/reply.ts";
 import type { Client } from "../client.ts";

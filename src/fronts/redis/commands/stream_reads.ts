@@ -1,6 +1,6 @@
 // XREAD and XREADGROUP: at once they are commands like others; with BLOCK they read again whenever one of their streams is
-// another than it was. All clients that wait with XREAD get every entry, and one consumer of each group does. docs/use/redis.md,
-// "Waiting".
+// another than it was. All clients that wait with XREAD get every entry, and one consumer of each group does. docs/develop/redis-compatibility.md,
+// "Blocking commands".
 
 import { equalIfAny, fromUtf8, toHex, utf8 } from "../../../base/bytes.ts";
 import { type CommandCall, Refusal, WRONG_TYPE } from "../../../structures/command.ts";

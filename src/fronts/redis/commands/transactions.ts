@@ -1,7 +1,7 @@
 // MULTI, EXEC and WATCH. Invariant: a transaction is done at one moment or not at all. One request does it if all keys live together,
 // else a transaction of the cluster; what is too much for that is refused before anything is done, unless the front was told to run
 // such commands one by one.
-// docs/use/redis.md, "Transactions".
+// docs/develop/redis-compatibility.md, "Transactions".
 
 import { EMPTY, equalBytes } from "../../../base/bytes.ts";
 import { Err, errorMeaning, StoreError } from "../../../base/errors.ts";

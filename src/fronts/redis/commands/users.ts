@@ -1,5 +1,5 @@
 // ACL. Where clients must log in, it shows the users of the cluster, which are made in its shell; elsewhere it also makes users of its
-// own, who may do less than a client without a log-in. docs/use/redis.md, "Users".
+// own, who may do less than a client without a log-in. docs/develop/redis.md, "Users".
 
 import { randomBytes } from "node:crypto";
 import { fromUtf8 } from "../../../base/bytes.ts";

@@ -1,5 +1,5 @@
 // Users that ACL SETUSER has made, for fronts that serve clients without a log-in: they limit what a client does that logs in as one of
-// them. Users of a cluster that asks who its clients are belong to the cluster. docs/use/redis.md, "Users".
+// them. Users of a cluster that asks who its clients are belong to the cluster. docs/develop/redis.md, "Users".
 
 import { utf8 } from "../../../base/bytes.ts";
 import type { Client, ClientList } from "../client.ts";

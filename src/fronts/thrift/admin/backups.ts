@@ -1,5 +1,5 @@
 // What tools of Apache Pegasus ask meta about backups: a provider is one of our stores, and a policy one of our policies.
-// docs/use/thrift.md, "Administration".
+// docs/develop/pegasus-clients.md, "Administration".
 
 import { Err } from "../../../base/errors.ts";
 import {

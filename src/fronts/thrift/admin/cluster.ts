@@ -1,5 +1,5 @@
 // What tools of Apache Pegasus ask meta about servers, the cluster, and partitions that need an operator.
-// docs/use/thrift.md, "Administration".
+// docs/develop/pegasus-clients.md, "Administration".
 
 import { Err } from "../../../base/errors.ts";
 import { NO_NODE, type NodeId, type PartitionId, partitionId } from "../../../base/ids.ts";

@@ -1,5 +1,5 @@
 // What tools of Apache Pegasus ask meta about tables that live in other clusters, too: they are begun, paused, ended and told as
-// in the shell. docs/use/thrift.md, "Administration".
+// in the shell. docs/develop/pegasus-clients.md, "Administration".
 
 import { Err } from "../../../base/errors.ts";
 import { indexOf } from "../../../base/ids.ts";

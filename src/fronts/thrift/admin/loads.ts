@@ -1,5 +1,5 @@
 // What tools of Apache Pegasus ask meta about bulk loads. A provider is one of our stores, and a set of ours stands where
-// theirs does: ROOT/CLUSTER/TABLE, below the folder of sets. docs/use/thrift.md, "Administration".
+// theirs does: ROOT/CLUSTER/TABLE, below the folder of sets. docs/develop/pegasus-clients.md, "Administration".
 
 import { Err } from "../../../base/errors.ts";
 import { QueryConfig } from "../../../schema/messages/meta_rpc.ts";

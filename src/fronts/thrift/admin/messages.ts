@@ -1,6 +1,6 @@
 // All messages that tools send to meta, those about restores among them: tools are told in the response that these work
 // otherwise here, because the Go client takes an error in the frame for a lost server and asks until its deadline.
-// docs/use/thrift.md, "Administration".
+// docs/develop/pegasus-clients.md, "Administration".
 
 import { Err } from "../../../base/errors.ts";
 import { ListTables } from "../../../schema/messages/meta_rpc.ts";

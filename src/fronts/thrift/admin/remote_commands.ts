@@ -1,7 +1,7 @@
 // Remote commands of tools: the maintenance commands of a server, and counters by the names of the original, which
 // admin-cli's tables of statistics and its balancers read, and the Go collector. Each shard tells its own replicas. Rates
 // are measured at a request, over a second, because servers keep sums; what they do not count is left out.
-// docs/use/thrift.md, "Administration".
+// docs/develop/pegasus-clients.md, "Administration".
 
 import { Err } from "../../../base/errors.ts";
 import { formatPartition } from "../../../base/ids.ts";

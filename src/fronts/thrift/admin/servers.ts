@@ -1,5 +1,5 @@
 // What tools of Apache Pegasus ask one server about its disks, replicas and hot keys. A server with several shards tells
-// its disks at the port of each; replicas and hot keys are those of the shard. docs/use/thrift.md, "Administration".
+// its disks at the port of each; replicas and hot keys are those of the shard. docs/develop/pegasus-clients.md, "Administration".
 
 import { Err } from "../../../base/errors.ts";
 import {

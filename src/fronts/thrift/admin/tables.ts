@@ -1,6 +1,6 @@
 // What tools of Apache Pegasus ask meta about tables: their life, variables, number of replicas, compaction and
 // split.
-// docs/use/thrift.md, "Administration".
+// docs/develop/pegasus-clients.md, "Administration".
 
 import { Err } from "../../../base/errors.ts";
 import {

@@ -1,6 +1,6 @@
 // Restore points that meta makes by itself: a cut over the archived tables, stored when the archive has passed it, so that
 // each that is listed can be restored. A table whose archive has a hole is in none until a new backup ends it, and its policy
-// makes that at once. docs/internals/backup_format.md, "Restore points".
+// makes that at once. docs/internals/backup-format.md, "Restore points".
 
 import { partitionId, type TableId } from "../../../base/ids.ts";
 import {

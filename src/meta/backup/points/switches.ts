@@ -1,5 +1,5 @@
 // Which tables are archived: those of the policies that want it. Meta's own core keeps the variable that says so; servers go by it
-// (docs/internals/backup_format.md, "The archive"). Invariant: a variable that no policy has asked for stays as it is.
+// (docs/internals/backup-format.md, "The archive"). Invariant: a variable that no policy has asked for stays as it is.
 
 import type { TableId } from "../../../base/ids.ts";
 import { ARCHIVE_ENV } from "../../../schema/table_envs.ts";

@@ -1,6 +1,6 @@
 // One moment in many partitions. Primaries hold their writes until everything formed is committed; when all of them do,
 // they go on, and each confirms that its hold lasted under the same ballot and a valid lease. Then there was a moment in
-// which no primary formed a mutation. Without all confirmations there was none. docs/internals/backup_format.md, "Making a backup".
+// which no primary formed a mutation. Without all confirmations there was none. docs/internals/backup-format.md, "Making a backup".
 
 import { NO_NODE, type PartitionId, type TableId } from "../../../base/ids.ts";
 import { namesOf, NOBODY_LISTED, RIGHT_ENVS } from "../../../schema/access.ts";

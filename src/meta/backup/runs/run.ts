@@ -1,6 +1,6 @@
 // One backup from its record to its manifest: prepare, copy, cut, finish, seal, release. Invariants: the manifest is
 // written when every part of it is stored, and last; a run ends, one way or the other; a new leader goes on where the
-// record says. docs/internals/backup_format.md, "Making a backup".
+// record says. docs/internals/backup-format.md, "Making a backup".
 
 import { formatPartition, NO_NODE, partitionId, type TableId } from "../../../base/ids.ts";
 import { BACKUP_VERSION, type BackupPoint } from "../../../schema/backup_records.ts";

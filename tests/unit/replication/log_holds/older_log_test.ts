@@ -1,4 +1,4 @@
-// Who is asked for log from before an image, and when it is lost. docs/internals/protocol.md, §11.9.
+// Who is asked for log from before an image, and when it is lost. docs/internals/replication.md, §11.9.
 
 import assert from "node:assert/strict";
 import {

@@ -1,4 +1,4 @@
-// Where the shared log is synced: on the event loop, unless the disk is slow. docs/internals/log_format.md, "Writing".
+// Where the shared log is synced: on the event loop, unless the disk is slow. docs/internals/log-format.md, "Writing".
 
 import assert from "node:assert/strict";
 import type { FileHandle } from "../../../../src/base/files.ts";

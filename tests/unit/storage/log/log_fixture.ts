@@ -1,5 +1,5 @@
 // Records and helpers shared by the tests of the logs. Every record carries bytes that say which
-// one it is, so that a record in the wrong place cannot pass for the right one. docs/internals/log_format.md,
+// one it is, so that a record in the wrong place cannot pass for the right one. docs/internals/log-format.md,
 // "Record".
 
 import type { LogRecord } from "../../../../storage/log/log.ts";

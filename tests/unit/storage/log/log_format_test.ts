@@ -1,5 +1,5 @@
 // Bytes of segment heads, blocks and records: what is written reads back, and nothing else does.
-// Every flipped bit, every cut and every wrong place must be noticed. docs/internals/log_format.md,
+// Every flipped bit, every cut and every wrong place must be noticed. docs/internals/log-format.md,
 // "Segment", "Block", "Record".
 
 import assert from "node:assert/strict";

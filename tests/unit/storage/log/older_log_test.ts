@@ -1,5 +1,5 @@
 // Log from before an image is without a hole from where it begins to where it ends, whatever stops it, and gives back what
-// is not needed. docs/internals/log_format.md, "Older log".
+// is not needed. docs/internals/log-format.md, "Older log".
 
 import assert from "node:assert/strict";
 import { fromUtf8, utf8 } from "../../../../src/base/bytes.ts";

@@ -1,5 +1,5 @@
 // Writing, rolling, collecting and reading back of the private log, against a plain model where it
-// pays. What it calls synced must survive every power loss. docs/internals/log_format.md, "Writing" and
+// pays. What it calls synced must survive every power loss. docs/internals/log-format.md, "Writing" and
 // "Collecting".
 
 import assert from "node:assert/strict";

@@ -1,6 +1,6 @@
 // Group commit, rolling, collection, poisoning and torn tails of the shared log. What it reported
 // durable must survive every power loss, and a broken place that had been confirmed must be
-// reported. docs/internals/log_format.md, "Writing" and "Reading".
+// reported. docs/internals/log-format.md, "Writing" and "Reading".
 
 import assert from "node:assert/strict";
 import fc from "fast-check";

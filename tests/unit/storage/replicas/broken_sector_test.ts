@@ -1,5 +1,5 @@
 // A disk that cannot give back a sector of the shared log: the shard starts, and only replicas that may have lost
-// something by it are condemned, or know it. docs/internals/log_format.md, "Reading".
+// something by it are condemned, or know it. docs/internals/log-format.md, "Reading".
 
 import assert from "node:assert/strict";
 import type { PartitionId } from "../../../../src/base/ids.ts";

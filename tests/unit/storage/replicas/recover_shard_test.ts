@@ -1,6 +1,6 @@
 // Recovery of whole shards from real files on a forgetful disk, with a plain model of what was
 // logged: what was confirmed is there, in the right versions, or the replica is condemned; never a
-// wrong record. docs/internals/log_format.md, "Replay".
+// wrong record. docs/internals/log-format.md, "Replay".
 
 import assert from "node:assert/strict";
 import { FilesError } from "../../../../src/base/files.ts";

@@ -1,6 +1,6 @@
 // What the records of one replica mean after a restart, and what
 // condemns it: one test per rule of
-// docs/internals/log_format.md, "Replay". The files around it are the business of recover_shard_test.ts.
+// docs/internals/log-format.md, "Replay". The files around it are the business of recover_shard_test.ts.
 
 import assert from "node:assert/strict";
 import type { Mutation } from "../../../../src/schema/mutation.ts";

@@ -1,6 +1,6 @@
 // Directories and manifests are whole or absent, whatever crashes and whenever; incarnations and
 // generations only grow, and a ballot never goes back. The rules are those of
-// docs/internals/storage_layout.md, "Directories".
+// docs/internals/storage.md, "Directories".
 
 import assert from "node:assert/strict";
 import { FilesError } from "../../../../src/base/files.ts";

@@ -1,4 +1,4 @@
-// Integer texts and check types, row by row of docs/use/data_api.md.
+// Integer texts and check types, row by row of docs/reference/data-operations.md.
 
 import assert from "node:assert/strict";
 import fc from "fast-check";

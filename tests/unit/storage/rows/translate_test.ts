@@ -1,4 +1,4 @@
-// Every write operation of docs/use/data_api.md, as the physical operations it becomes.
+// Every write operation of docs/reference/data-operations.md, as the physical operations it becomes.
 
 import assert from "node:assert/strict";
 import fc from "fast-check";

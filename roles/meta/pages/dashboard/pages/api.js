@@ -1,4 +1,4 @@
-// Operations of the cluster for the pages (docs/operate/admin_api.md): asks who is there when that is needed, asks people before
+// Operations of the cluster for the pages (docs/reference/admin-api.md): asks who is there when that is needed, asks people before
 // something is destroyed, waits for long work, and repeats a request whose answer was lost without doing it twice.
 
 import { button, element, labelled } from "./dom.js";

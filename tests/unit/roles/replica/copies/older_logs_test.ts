@@ -1,5 +1,5 @@
 // Servers that learned from an image get the log from before it, if a follower needs that: over real servers.
-// docs/internals/protocol.md, "The older log" (§11.9).
+// docs/internals/replication.md, "The older log" (§11.9).
 
 import assert from "node:assert/strict";
 import { Err, StoreError } from "../../../../../src/base/errors.ts";

@@ -1,4 +1,4 @@
-// Point reads, multi_get and counting, row by row of docs/use/data_api.md.
+// Point reads, multi_get and counting, row by row of docs/reference/data-operations.md.
 
 import assert from "node:assert/strict";
 import fc from "fast-check";

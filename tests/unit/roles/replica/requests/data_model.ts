@@ -1,5 +1,5 @@
 // What a table should do, written down a second time as simply as possible: rows in a sorted list, no bytes of
-// any format, no engine. Written from docs/use/data_api.md, not from the code it judges.
+// any format, no engine. Written from docs/reference/data-operations.md, not from the code it judges.
 
 import { compareBytes, fromUtf8, toHex, utf8 } from "../../../../../src/base/bytes.ts";
 import type { CheckType } from "../../../../../src/schema/messages/client_rpc.ts";
