@@ -45,6 +45,16 @@ export function latin(bytes: Uint8Array): string {
   return text;
 }
 
+/**
+ * The same memory as a plain Uint8Array. Node's Buffer is a subclass whose `slice()` does not copy and whose `toString()` decodes
+ * UTF-8, and its views are Buffers too, so bytes that come from a library are converted where they enter.
+ */
+export function plainBytes(bytes: Uint8Array): Uint8Array {
+  return bytes.constructor === Uint8Array
+    ? bytes
+    : new Uint8Array(bytes.buffer, bytes.byteOffset, bytes.length);
+}
+
 /** Negative, zero or positive as `a` sorts before, with or after `b`. */
 export function compareBytes(a: Uint8Array, b: Uint8Array): number {
   const length = Math.min(a.length, b.length);

@@ -1,7 +1,7 @@
 // What the steps of a transaction do to the rows of one partition. Invariants: a step with another result than "done" changes
 // nothing; a lock holds absolute values, so settling it reads nothing and cannot fail. docs/develop/transactions.md.
 
-import { EMPTY, equalBytes, utf8 } from "../../src/base/bytes.ts";
+import { EMPTY, equalBytes, latin, utf8 } from "../../src/base/bytes.ts";
 import { Err } from "../../src/base/errors.ts";
 import type { PhysicalOp, Translation } from "../../src/replication/io.ts";
 import type { TransactionStep } from "../../src/replication/writes/write_op.ts";
@@ -147,8 +147,8 @@ function shed({ hashKeys }: Of<"shed">, locks: Locks, { ops, timestampUs }: Step
     ops.push({ key: lockedKey(hashKey), value: undefined });
     locks.unlock(held, timestampUs);
   }
-  const gone = new Set(hashKeys.map(String));
-  for (const { name } of locks.records) if (gone.has(String(name.hashKey))) locks.close(name);
+  const gone = new Set(hashKeys.map(latin));
+  for (const { name } of locks.records) if (gone.has(latin(name.hashKey))) locks.close(name);
   return answer("done");
 }
 
@@ -176,7 +176,7 @@ function planOf({ hashKey, checks, changes }: TransactionPart, rows: StepRows): 
   }
   const after = new Map<string, LockedRow>();
   for (const [index, { kind, sortKey, value, expireTs, increment }] of changes.entries()) {
-    const name = String(sortKey);
+    const name = latin(sortKey);
     if (kind !== "incr") {
       after.set(name, { isRemoved: kind === "remove" ? 1 : 0, sortKey, value, expireTs });
       continue;

@@ -2,7 +2,7 @@
 // another cluster is bounded before it is unpacked, and is whole or refused.
 
 import * as zlib from "node:zlib";
-import { EMPTY } from "../../../src/base/bytes.ts";
+import { EMPTY, plainBytes } from "../../../src/base/bytes.ts";
 import { Err, StoreError } from "../../../src/base/errors.ts";
 import { isUserKey } from "../../../src/schema/key_format.ts";
 import { encodeBody, readBody } from "../../../src/schema/mutation_body.ts";
@@ -42,7 +42,7 @@ export function unpackRows({ packing, size, rows }: PackedRows): StoredRow[] | u
   let body = rows;
   if (packing === "zstd") {
     try {
-      body = zlib.zstdDecompressSync(rows, { maxOutputLength: Math.max(1, size) });
+      body = plainBytes(zlib.zstdDecompressSync(rows, { maxOutputLength: Math.max(1, size) }));
     } catch {
       return undefined;
     }

@@ -3,6 +3,7 @@
 // The addon decodes texts faster, 1500 of them in 0.2 instead of 0.3 ms; rows are bytes.
 
 import { Packr } from "npm:msgpackr@2.1.3/pack";
+import { plainBytes } from "../../base/bytes.ts";
 import { type Field, SchemaError } from "./field.ts";
 import { Packer, Unpacker } from "./pack.ts";
 import { flawOf } from "./well_formed.ts";
@@ -29,18 +30,19 @@ export function encode<T>(field: Field<T>, value: T): Uint8Array {
 /** The same for a caller that copies the bytes at once: they hold until the next message is encoded. */
 export function encodeShared<T>(field: Field<T>, value: T): Uint8Array {
   const { hand } = field;
-  if (hand === undefined) return packr.pack(field.write(value)) as Uint8Array;
+  if (hand === undefined) return plainBytes(packr.pack(field.write(value)));
   packer.begin();
   hand.write(packer, value);
   return packer.end();
 }
 
 /**
- * Decodes bytes of `field`. Byte strings in the result may be views into `bytes`.
+ * Decodes bytes of `field`. Byte strings in the result may be views into `encoded`; they are never Buffers.
  *
  * @throws {Error} If the bytes are not msgpack, or not of the declared shape (SchemaError).
  */
-export function decode<T>(field: Field<T>, bytes: Uint8Array, path: string): T {
+export function decode<T>(field: Field<T>, encoded: Uint8Array, path: string): T {
+  const bytes = plainBytes(encoded);
   const { hand } = field;
   if (hand !== undefined) {
     unpacker.begin(bytes);

@@ -1,6 +1,7 @@
 // Messages through msgpack and back, including the numbers and byte strings msgpack treats specially.
 
 import assert from "node:assert/strict";
+import { Buffer } from "node:buffer";
 import fc from "fast-check";
 import { toHex, utf8 } from "../../../../src/base/bytes.ts";
 import { decode, encode } from "../../../../src/schema/codec/codec.ts";
@@ -82,4 +83,12 @@ Deno.test("decode throws on damaged bytes and never hangs", () => {
       assert.ok(error instanceof Error);
     }
   }));
+});
+
+Deno.test("codec never returns a Buffer, whose slice() and toString() behave differently", () => {
+  const encoded = encode(list(bytes, 10), [Buffer.of(0x80, 1)]);
+  assert.equal(encoded.constructor, Uint8Array);
+  for (const input of [encoded, Buffer.from(encoded)]) {
+    assert.deepEqual(decode(list(bytes, 10), input, "keys"), [Uint8Array.of(0x80, 1)]);
+  }
 });
