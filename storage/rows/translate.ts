@@ -236,8 +236,10 @@ export class StorageTranslator implements WriteTranslator {
         return this.versions.merge(op, scope.role, this.#versioned(scope));
       case "take":
         return this.versions.take(op, scope.role, this.#versioned(scope));
-      case "forget":
-        return this.versions.forget(op, this.#versioned(scope));
+      case "forget": {
+        const rows = op.rows.filter(({ key }) => !this.locks.isLocked(key));
+        return this.versions.forget({ ...op, rows }, this.#versioned(scope));
+      }
       case "role":
         return this.versions.changeRole(op, this.#versioned(scope));
       case "renew":
@@ -366,6 +368,8 @@ export class StorageTranslator implements WriteTranslator {
     const now = Math.min(op.nowSeconds, scope.nowSeconds);
     const { role } = scope;
     const gone = op.keys.filter((key) => {
+      // A prepared transaction saw the key alive and may extend its TTL, so the members must stay until it is settled.
+      if (this.locks.isLocked(key)) return false;
       const stored = isUserKey(key) ? this.#stored(key, scope) : undefined;
       if (stored === undefined) return false;
       // Where others may send an older version, an ended row is `forget`'s, and an unended one is deleted by the cluster that writes.

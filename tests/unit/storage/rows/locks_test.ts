@@ -1,6 +1,7 @@
 // Steps of transactions as the translator takes them: what they lock, what becomes of the rows, and who has to wait.
 
 import assert from "node:assert/strict";
+import { Buffer } from "node:buffer";
 import { EMPTY, fromUtf8, utf8 } from "../../../../src/base/bytes.ts";
 import { type PhysicalOp, RowsMissing } from "../../../../src/replication/io.ts";
 import type { TransactionStep, WriteOp } from "../../../../src/replication/writes/write_op.ts";
@@ -13,7 +14,9 @@ import {
   versionOperand,
   WRITTEN_AT,
 } from "../../../../src/schema/messages/transaction_records.ts";
-import { encodeValue, userDataOf } from "../../../../src/schema/value_format.ts";
+import { NO_ENVS } from "../../../../src/schema/table_envs.ts";
+import { encodeValue, secondsSince2016, userDataOf } from "../../../../src/schema/value_format.ts";
+import { encodeHead, memberKey } from "../../../../src/structures/heads.ts";
 import { metaKey } from "../../../../storage/rows/apply.ts";
 import { isLockRow, lockedKey } from "../../../../storage/rows/locks.ts";
 import { NOTHING_PENDING, StorageTranslator } from "../../../../storage/rows/translate.ts";
@@ -320,3 +323,52 @@ Deno.test("Sweeps and rules leave a locked hash key as it is, and rows of other 
   partition.step({ kind: "settle", hashKey: utf8("a"), name: nameOf(1), isCommitted: true });
   assert.equal(partition.get("a"), "7");
 });
+
+Deno.test("Binary keys that are Buffers stay distinct in a transaction", () => {
+  const partition = new Partition();
+  // None of these is valid UTF-8, so Buffer's toString() gives the same text for all.
+  const keys = [0x80, 0x81, 0xff].map((byte) => Buffer.of(byte));
+  const changes = keys.map((sortKey) => ({ ...change("put", "", "v"), sortKey }));
+  const commit = { kind: "commit", parties: [{ table: 2, hashKey: utf8("far") }] };
+  partition.step({ ...commit, parts: [partOf("a", changes)], name: nameOf(1, "a") });
+  for (const sortKey of keys) assert.ok(partition.engine.get(encodeKey(utf8("a"), sortKey)));
+
+  keys.forEach((hashKey, i) => {
+    const parts = [{ ...partOf("", []), hashKey }];
+    partition.step({ ...commit, parts, name: { ...nameOf(2 + i), hashKey } });
+  });
+  partition.step({ kind: "shed", hashKeys: [keys[1]] });
+  const open = Array.from(partition.translator.locks.records, ({ name }) => name.sequence);
+  assert.deepEqual(open, [1, 2, 4]);
+});
+
+for (const isCommitted of [true, false]) {
+  const outcome = isCommitted ? "commits" : "aborts";
+  Deno.test(`A collection that expires under a lock is kept until the transaction ${outcome}`, () => {
+    const partition = new Partition();
+    partition.translator.describe({ ...NO_ENVS, hasCollections: true });
+    const expireMs = FIRST_US / 1000 + 1000;
+    const head = { type: "hash", generation: 5n, members: 1, expireMs };
+    const keys = [EMPTY, memberKey(5n, "field", utf8("field"))].map((one) =>
+      encodeKey(utf8("a"), one)
+    );
+    partition.write({
+      kind: "put",
+      rows: [
+        { key: keys[0], value: encodeHead(head), expireTs: secondsSince2016(expireMs) },
+        { key: keys[1], value: utf8("value"), expireTs: 0 },
+      ],
+    });
+    const versionUs = partition.us;
+    const persist = { ...change("put", ""), value: encodeHead({ ...head, expireMs: 0 }) };
+    partition.lock(partOf("a", [persist]));
+    partition.us += 5_000_000;
+    const nowSeconds = secondsSince2016(partition.us / 1000);
+    const sweep = () => partition.write({ kind: "sweep", keys, nowSeconds }).ops.length;
+    assert.equal(sweep(), 0);
+    const forget = { kind: "forget", rows: [{ key: keys[0], versionUs }], nowSeconds };
+    assert.equal(partition.write(forget).ops.length, 0);
+    partition.step({ kind: "settle", hashKey: utf8("a"), name: nameOf(1), isCommitted });
+    assert.equal(sweep(), isCommitted ? 0 : 2);
+  });
+}
