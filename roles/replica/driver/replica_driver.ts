@@ -24,6 +24,7 @@ import {
   isOutOfFiles,
   isShortOfRoom,
 } from "../../../storage/engine/engine.ts";
+import type { PackedOps } from "../../../storage/engine/packed_ops.ts";
 import type { InstalledImage } from "../../../storage/rows/image.ts";
 import type { StorageTranslator } from "../../../storage/rows/translate.ts";
 import { PartitionGuard } from "./partition_guard.ts";
@@ -135,6 +136,8 @@ export class ReplicaDriver {
   readonly locks: Locks | undefined;
   /** Called when something may have been committed or applied; they must not throw. */
   readonly followers = new Set<() => void>();
+  /** Sees each batch, and the decree that it reaches, just before the engine does. It must not throw. */
+  onApply: ((ops: PackedOps, decree: number) => void) | undefined;
   readonly #host: ReplicaDriverHost;
   readonly #translator: Pick<StorageTranslator, "describe"> | undefined;
   readonly #queue: ReplicaEvent[] = [];
@@ -436,7 +439,9 @@ export class ReplicaDriver {
     const isLarge = mutations.some(({ body }) => body.length > HEAVY_BYTES);
     const since = isLarge ? this.#host.clock.now().mono : 0;
     try {
-      waiting = this.store.engine.apply(applyOps(mutations, mutations[0]!.decree - 1));
+      const ops = applyOps(mutations, mutations[0]!.decree - 1);
+      this.onApply?.(ops, applied.decree);
+      waiting = this.store.engine.apply(ops);
     } catch (error) {
       return this.deliver({ kind: "applyFailed", reason: String(error) });
     }
