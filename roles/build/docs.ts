@@ -1,5 +1,5 @@
 // The generated pages of docs/, from the declarations they describe. `deno task docs` writes them;
-// tests/tidy_test.ts compares, so a page never tells something else than the code does.
+// tests/lint/rules_test.ts compares, so a page never tells something else than the code does.
 
 import { errorTable } from "../../src/base/errors.ts";
 import { configPage, markdownItem } from "../../src/config/help.ts";

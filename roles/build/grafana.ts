@@ -1,5 +1,5 @@
 // The Grafana dashboard docs/deploy/grafana.json: rows of panels, each with its queries. Grafana's own fields are filled
-// in here, so that a panel is one line of what it shows. tests/unit/docs/grafana_test.ts holds the queries against the
+// in here, so that a panel is one line of what it shows. tests/external/grafana_test.ts holds the queries against the
 // metrics that exist.
 
 /** A panel: title, unit, queries with the legend of their series, and what it says when there are none. */

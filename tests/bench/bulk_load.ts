@@ -7,7 +7,7 @@ import { LatencyHistogram } from "../../roles/bench/latency_histogram.ts";
 import { startRedis } from "../../roles/bench/peers/redis_servers.ts";
 import { RespClient } from "../../roles/bench/peers/resp_client.ts";
 import { MARK } from "../../storage/objects/directory_store.ts";
-import { withCluster } from "../cluster/harness.ts";
+import { withCluster } from "../support/harness.ts";
 
 const [rows = 1_000_000, importRows = 100_000, valueBytes = 100] = Deno.args.map(Number);
 const PARTITIONS = 8;

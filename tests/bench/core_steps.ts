@@ -16,11 +16,11 @@ import {
 import { encode } from "../../src/schema/codec/codec.ts";
 import { QueryConfig } from "../../src/schema/messages/meta_rpc.ts";
 import { tableValue } from "../../src/schema/table_record.ts";
-import { tableInfo } from "../table_info.ts";
+import { tableInfo } from "../support/table_info.ts";
 import { World } from "../unit/meta/world.ts";
 import { spread, STORE } from "./stored_cluster.ts";
 import { usedMs } from "./thread_clock.ts";
-import { flagsOrExit, type Usage } from "../flags.ts";
+import { flagsOrExit, type Usage } from "../support/flags.ts";
 
 /** One of so many servers is in the rack that is lost. */
 const RACKS = 25;

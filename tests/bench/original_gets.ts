@@ -12,8 +12,8 @@ import { TcpRpcClient } from "../../src/rpc/rpc_client.ts";
 import { encodeKey } from "../../src/schema/key_format.ts";
 import { Get } from "../../src/schema/messages/client_rpc.ts";
 import { openCluster } from "../../src/client/mod.ts";
-import { withCluster } from "../cluster/harness.ts";
-import { requestBytes, requestKind } from "../original_client.ts";
+import { withCluster } from "../support/harness.ts";
+import { requestBytes, requestKind } from "../support/original_client.ts";
 
 const ROWS = 10_000;
 const VALUE = new Uint8Array(100).fill(7);

@@ -3,7 +3,7 @@
 
 import { EndSignals, Stopped } from "../../roles/bench/end_signals.ts";
 import { describeMachine } from "../../roles/bench/report.ts";
-import { flagsOrExit, namesOf, type Usage } from "../flags.ts";
+import { flagsOrExit, namesOf, type Usage } from "../support/flags.ts";
 import { type Figure, MEASURES } from "./regions/measures.ts";
 import { withRegions } from "./regions/two_regions.ts";
 

@@ -2,7 +2,7 @@
 // measures the same beside its aims. docs/reference/benchmarks.md, "Splits".
 // Run: deno run -A tests/bench/splits.ts [partitions] [rows] [bytes of a value] [seconds before, and from the split on]
 
-import { withCluster } from "../cluster/harness.ts";
+import { withCluster } from "../support/harness.ts";
 import { type Calls, heldTimes, measureSplit } from "./suite/splits.ts";
 
 const [partitions = 8, rows = 100_000, valueBytes = 1000, seconds = 60] = Deno.args.map(Number);

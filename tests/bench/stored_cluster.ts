@@ -15,7 +15,7 @@ import { tableValue } from "../../src/schema/table_record.ts";
 import type { PartitionConfig } from "../../src/schema/types.ts";
 import type { StateNode } from "../../roles/meta/state_file.ts";
 import { writeTree } from "../../roles/meta/state_tree.ts";
-import { tableInfo } from "../table_info.ts";
+import { tableInfo } from "../support/table_info.ts";
 
 const SESSION_MS = 30_000;
 /** Identity of the store, which its servers know. */

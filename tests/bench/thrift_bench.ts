@@ -9,7 +9,7 @@ import type { Message } from "../../src/fronts/thrift/message.ts";
 import { decode, encodeShared } from "../../src/schema/codec/codec.ts";
 import { RowBlock } from "../../src/schema/codec/row_block.ts";
 import type { AnyRpc } from "../../src/schema/messages/rpc.ts";
-import { type MessageName, requestKind, written } from "../original_client.ts";
+import { type MessageName, requestKind, written } from "../support/original_client.ts";
 
 const key = new Uint8Array(24).fill(1, 2);
 key[1] = 10;

@@ -10,11 +10,12 @@ import { TcpRpcClient } from "../../src/rpc/rpc_client.ts";
 import { QueryConfig } from "../../src/schema/messages/meta_rpc.ts";
 import { diskFiles } from "../../storage/disk/disk_files.ts";
 import { listAside } from "../../storage/replicas/replica_dir.ts";
-import { FakeClock, fakeClockMissing } from "../fake_clock.ts";
-import { SmallDisk, smallDiskMissing } from "../small_disk.ts";
-import { TestZooKeeper, zooKeeperMissing } from "../zookeeper.ts";
+import { FakeClock } from "../support/fake_clock.ts";
+import { SmallDisk, smallDiskMissing } from "../support/small_disk.ts";
+import { TestZooKeeper } from "../support/zookeeper.ts";
 import { ProxiedServers } from "./servers.ts";
 import type { Timing } from "./timing.ts";
+import { unmet } from "../support/requirements.ts";
 
 /** Name of the application's host in the network, and of ZooKeeper's. */
 export const CLIENT = "c";
@@ -66,7 +67,7 @@ export class ChaosCluster extends ProxiedServers {
     const servers = this.local.state.servers;
     for (const { name } of servers) this.#dialFlags.set(name, this.writeDialMap(name));
     this.#clientMap = this.dialMap(CLIENT);
-    if (size.clocks === true && fakeClockMissing() === undefined) {
+    if (size.clocks === true && unmet("faketime") === undefined) {
       for (const { name } of servers) this.clocks.set(name, new FakeClock(`${dir}/${name}.clock`));
     }
     if (smallDiskMissing() !== undefined) return;
@@ -99,7 +100,7 @@ export class ChaosCluster extends ProxiedServers {
   static async start(dir: string, size: ChaosSize): Promise<ChaosCluster> {
     let store: TestZooKeeper | undefined;
     if (size.metas > 1) {
-      const missing = zooKeeperMissing();
+      const missing = unmet("zookeeper");
       if (missing !== undefined) throw new Error(missing);
       store = await TestZooKeeper.start();
     }

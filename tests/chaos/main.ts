@@ -1,12 +1,12 @@
 // deno task chaos: real servers, real signals, a network that is cut; prints what every fault cost.
 // Page: tests/chaos/README.md.
 
-import { fakeClockMissing } from "../fake_clock.ts";
-import { exitUsage, flagsOrExit, namesOf, type Usage } from "../flags.ts";
-import { smallDiskMissing } from "../small_disk.ts";
+import { exitUsage, flagsOrExit, namesOf, type Usage } from "../support/flags.ts";
+import { smallDiskMissing } from "../support/small_disk.ts";
 import { FAULTS } from "./faults.ts";
 import { resultTable, runChaos } from "./run.ts";
 import { TIMINGS } from "./timing.ts";
+import { unmet } from "../support/requirements.ts";
 
 const USAGE: Usage = {
   task: "chaos",
@@ -40,7 +40,7 @@ async function main(): Promise<void> {
   console.log(`Seed ${seed}, faults ${faults.join(", ")}`);
   const histories = flags.get("--histories");
   const disks = smallDiskMissing();
-  const clocks = fakeClockMissing();
+  const clocks = unmet("faketime");
   for (const missing of [disks, clocks]) if (missing !== undefined) console.warn(missing);
   const { results, violations, summary, dir } = await runChaos({
     seed,

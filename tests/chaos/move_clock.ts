@@ -3,7 +3,7 @@
 
 import type { Prng } from "../../src/base/prng.ts";
 import { waitFor } from "../../roles/onebox/processes.ts";
-import { FakeClock } from "../fake_clock.ts";
+import { FakeClock } from "../support/fake_clock.ts";
 import { SORT, type Workload } from "./workload.ts";
 
 const DAY_SECONDS = 86_400;

@@ -1,7 +1,7 @@
 // How fast a chaos cluster notices that a server cannot be heard, and what follows from it: lengths of faults and
 // bounds of what they may cost. Page: tests/chaos/README.md.
 
-import { TEST_SETTINGS } from "../cluster/harness.ts";
+import { TEST_SETTINGS } from "../support/harness.ts";
 
 /** Times of one cluster, ms. */
 export interface Timing {

@@ -4,8 +4,8 @@
 import assert from "node:assert/strict";
 import { existsSync } from "node:fs";
 import { waitFor } from "../../roles/onebox/processes.ts";
-import { freePort, inTerminal } from "./terminal.ts";
-import { Writer } from "./writer.ts";
+import { freePort, inTerminal } from "../support/terminal.ts";
+import { Writer } from "../support/writer.ts";
 
 const WAIT_MS = 60_000;
 const ANSWER = /^OK, \S+ uses ssd2 \(\S+\/ssd2\), ssd3 \(\S+\/ssd3\)\n.*: data-dir = "(.*)"$/m;

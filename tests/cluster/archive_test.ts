@@ -5,8 +5,8 @@ import assert from "node:assert/strict";
 import { fromUtf8 } from "../../src/base/bytes.ts";
 import { type Cluster, openCluster } from "../../src/client/mod.ts";
 import { waitFor } from "../../roles/onebox/processes.ts";
-import { makeStore } from "./backup_store.ts";
-import { withCluster } from "./harness.ts";
+import { makeStore } from "../support/backup_store.ts";
+import { withCluster } from "../support/harness.ts";
 
 const WAIT_MS = 120_000;
 /** Pause between two writes, ms. */

@@ -4,8 +4,8 @@
 import assert from "node:assert/strict";
 import { type BackupInfo, type Cluster, openCluster, StoreError } from "../../src/client/mod.ts";
 import { waitFor } from "../../roles/onebox/processes.ts";
-import { makeStore } from "./backup_store.ts";
-import { type TestCluster, withCluster } from "./harness.ts";
+import { makeStore } from "../support/backup_store.ts";
+import { type TestCluster, withCluster } from "../support/harness.ts";
 
 const WAIT_MS = 180_000;
 const PARTITIONS = 4;

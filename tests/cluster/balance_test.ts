@@ -2,7 +2,7 @@
 // deadline sees an error. scale_story.ts plays the same in any size.
 
 import assert from "node:assert/strict";
-import { playScale } from "./scale_story.ts";
+import { playScale } from "../support/scale_story.ts";
 
 function gapOf(counts: readonly number[]): number {
   return Math.max(...counts) - Math.min(...counts);

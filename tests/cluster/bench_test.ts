@@ -4,8 +4,8 @@
 import assert from "node:assert/strict";
 import { type Cluster, openCluster } from "../../src/client/mod.ts";
 import { FIRST_WORKS, WORKS } from "../../roles/bench/large_works.ts";
-import { makeStore } from "./backup_store.ts";
-import { withCluster } from "./harness.ts";
+import { makeStore } from "../support/backup_store.ts";
+import { withCluster } from "../support/harness.ts";
 
 const MAIN = new URL("../../roles/main.ts", import.meta.url).pathname;
 

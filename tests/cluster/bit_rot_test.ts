@@ -6,7 +6,7 @@ import { fromUtf8 } from "../../src/base/bytes.ts";
 import { formatPartition } from "../../src/base/ids.ts";
 import { type Cluster, openCluster } from "../../src/client/mod.ts";
 import { pathsOf, waitFor } from "../../roles/onebox/processes.ts";
-import { type TestCluster, withCluster } from "./harness.ts";
+import { type TestCluster, withCluster } from "../support/harness.ts";
 
 const ROWS = 300;
 const WAIT_MS = 60_000;

@@ -7,8 +7,8 @@ import { type Cluster, openCluster, StoreError, type Table } from "../../src/cli
 import type { LoadStatus } from "../../src/client/mod.ts";
 import { waitFor } from "../../roles/onebox/processes.ts";
 import { MARK } from "../../storage/objects/directory_store.ts";
-import { makeSet, type SetRow } from "../bulk_set.ts";
-import { type TestCluster, withCluster } from "./harness.ts";
+import { makeSet, type SetRow } from "../support/bulk_set.ts";
+import { type TestCluster, withCluster } from "../support/harness.ts";
 
 const WAIT_MS = 90_000;
 const PARTITIONS = 4;

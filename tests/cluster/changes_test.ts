@@ -6,8 +6,8 @@ import assert from "node:assert/strict";
 import { fromUtf8 } from "../../src/base/bytes.ts";
 import { type Cluster, openCluster, StoreError, type Table } from "../../src/client/mod.ts";
 import { waitFor } from "../../roles/onebox/processes.ts";
-import { type TestCluster, withCluster } from "./harness.ts";
-import { withProxy } from "./proxy.ts";
+import { type TestCluster, withCluster } from "../support/harness.ts";
+import { withProxy } from "../support/proxy.ts";
 
 const WAIT_MS = 90_000;
 const KEYS = 60;

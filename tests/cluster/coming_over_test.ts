@@ -6,8 +6,8 @@ import assert from "node:assert/strict";
 import { fromUtf8 } from "../../src/base/bytes.ts";
 import { type Cluster, openCluster } from "../../src/client/mod.ts";
 import { waitFor } from "../../roles/onebox/processes.ts";
-import { stopAll, WAIT_MS, writeOn, Writer } from "./counting.ts";
-import { type TestCluster, withCluster } from "./harness.ts";
+import { stopAll, WAIT_MS, writeOn, Writer } from "../support/counting.ts";
+import { type TestCluster, withCluster } from "../support/harness.ts";
 
 const MAIN = new URL("../../roles/main.ts", import.meta.url).pathname;
 const PERMISSIONS = ["read", "write", "net", "env", "sys", "ffi"].map((name) => `--allow-${name}`);

@@ -6,10 +6,10 @@ import { waitFor } from "../../roles/onebox/processes.ts";
 import { EMPTY, utf8 } from "../../src/base/bytes.ts";
 import { Err, openCluster, type StoreError } from "../../src/client/mod.ts";
 import { encodeKey } from "../../src/schema/key_format.ts";
-import { OriginalTable } from "../original_client.ts";
+import { OriginalTable } from "../support/original_client.ts";
 import { RawClient } from "../unit/fronts/redis/raw_client.ts";
-import { withCluster } from "./harness.ts";
-import { Front } from "./redis_front.ts";
+import { withCluster } from "../support/harness.ts";
+import { Front } from "../support/redis_front.ts";
 
 const WAIT_MS = 60_000;
 /** That is not waited for. */

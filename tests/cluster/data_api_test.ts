@@ -9,8 +9,8 @@ import { type Cluster, openCluster, type Table } from "../../src/client/mod.ts";
 import { decodeKey } from "../../src/schema/key_format.ts";
 import { waitFor } from "../../roles/onebox/processes.ts";
 import { DataModel, REFUSED } from "../unit/roles/replica/requests/data_model.ts";
-import { type TestCluster, withCluster } from "./harness.ts";
-import { areLevel, askServers, rowsOf, SERVERS } from "./stored_rows.ts";
+import { type TestCluster, withCluster } from "../support/harness.ts";
+import { areLevel, askServers, rowsOf, SERVERS } from "../support/stored_rows.ts";
 
 const WAIT_MS = 60_000;
 const HASH_KEYS = ["a", "b", "c", "d", "e", "\xff"].map(utf8);

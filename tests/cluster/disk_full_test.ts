@@ -2,35 +2,37 @@
 // reads go on, and when there is room again everything goes on by itself. docs/internals/storage.md, "Full disks".
 
 import assert from "node:assert/strict";
-import { existsSync } from "node:fs";
 import { fromUtf8 } from "../../src/base/bytes.ts";
 import { Err, StoreError } from "../../src/base/errors.ts";
 import { openCluster, type Table } from "../../src/client/mod.ts";
 import { waitFor } from "../../roles/onebox/processes.ts";
-import { notRun } from "../missing.ts";
-import { smallDiskMissing } from "../small_disk.ts";
-import { type TestCluster, withCluster } from "./harness.ts";
+import { smallDiskMissing } from "../support/small_disk.ts";
+import { type TestCluster, withCluster } from "../support/harness.ts";
+import { needs } from "../support/requirements.ts";
 
 const WAIT_MS = 60_000;
 const PRLIMIT = "/usr/bin/prlimit";
 
-const forbidden = smallDiskMissing();
 Deno.test(
   "A server whose disk is nearly full takes no writes until it has room",
-  () => forbidden === undefined ? nearlyFull() : notRun(forbidden),
+  needs(smallDiskMissing),
+  nearlyFull,
 );
 Deno.test(
   "A cluster whose disks are full to the last byte loses nothing",
-  () => forbidden === undefined ? full() : notRun(forbidden),
+  needs(smallDiskMissing),
+  full,
 );
 Deno.test(
   "A server starts on a disk that is full to the last byte, and goes on when there is room",
-  () => forbidden === undefined ? startFull() : notRun(forbidden),
+  needs(smallDiskMissing),
+  startFull,
 );
 
 Deno.test(
   "A cluster whose servers may open no more files loses nothing",
-  () => existsSync(PRLIMIT) ? outOfFiles() : notRun(`${PRLIMIT} is not on this machine`),
+  needs("prlimit"),
+  outOfFiles,
 );
 
 /** Small files, so that there is something to collect, and nothing ever condemned. */

@@ -6,7 +6,7 @@ import { fromUtf8 } from "../../src/base/bytes.ts";
 import { parsePartition } from "../../src/base/ids.ts";
 import { type Cluster, openCluster } from "../../src/client/mod.ts";
 import { waitFor } from "../../roles/onebox/processes.ts";
-import { type TestCluster, withCluster } from "./harness.ts";
+import { type TestCluster, withCluster } from "../support/harness.ts";
 
 const ROWS = 40;
 const PARTITIONS = 6;

@@ -4,7 +4,7 @@ import assert from "node:assert/strict";
 import { Err, openCluster, StoreError } from "../../src/client/mod.ts";
 import { clientDialSecurity } from "../../src/rpc/identity/security.ts";
 import { CLUSTER_USER } from "../../src/schema/access.ts";
-import { withCluster } from "./harness.ts";
+import { withCluster } from "../support/harness.ts";
 
 const SECRET = "8f1d0a4be20c47d1a97b";
 const PASSWORD = "correct horse";

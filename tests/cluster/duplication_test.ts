@@ -13,9 +13,9 @@ import { ListTables } from "../../src/schema/messages/meta_rpc.ts";
 import { ChangeDups, Clusters } from "../../src/schema/messages/regions_rpc.ts";
 import { waitFor } from "../../roles/onebox/processes.ts";
 import { RawClient } from "../unit/fronts/redis/raw_client.ts";
-import { differingRows } from "./differing_rows.ts";
-import { type TestCluster, withCluster } from "./harness.ts";
-import { Front } from "./redis_front.ts";
+import { differingRows } from "../support/differing_rows.ts";
+import { type TestCluster, withCluster } from "../support/harness.ts";
+import { Front } from "../support/redis_front.ts";
 
 const WAIT_MS = 180_000;
 const CALL = { timeoutMs: 30_000 };

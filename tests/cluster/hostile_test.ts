@@ -3,8 +3,8 @@
 
 import assert from "node:assert/strict";
 import { openCluster } from "../../src/client/mod.ts";
-import type { AttackOrder, AttackReport } from "./attacker.ts";
-import { withCluster } from "./harness.ts";
+import type { AttackOrder, AttackReport } from "../support/attacker.ts";
+import { withCluster } from "../support/harness.ts";
 
 /** Fewer than the attacker opens. */
 const CONNECTIONS_MAX = 200;
@@ -27,7 +27,9 @@ Deno.test("clients of a server under attack get their answers, old ones and new 
     const table = served.table("t");
     for (let i = 0; i < 20; i++) await table.set("big", `s${i}`, new Uint8Array(50_000));
     const { partitions } = await served.admin.tableConfig("t");
-    const attacker = new Worker(new URL("./attacker.ts", import.meta.url), { type: "module" });
+    const attacker = new Worker(new URL("../support/attacker.ts", import.meta.url), {
+      type: "module",
+    });
     const order: AttackOrder = {
       address: cluster.addressOf("r1"),
       partition: partitions[0]!.partition,

@@ -2,7 +2,7 @@
 // sort-key order. Machines without such records get made-up ones of the same shape.
 
 import assert from "node:assert/strict";
-import { withCluster } from "./harness.ts";
+import { withCluster } from "../support/harness.ts";
 
 const MAIN = new URL("../../roles/main.ts", import.meta.url).pathname;
 const PERMISSIONS = ["read", "write", "net", "env", "sys", "ffi"].map((name) => `--allow-${name}`);

@@ -7,7 +7,7 @@ import { formatPartition } from "../../src/base/ids.ts";
 import { openCluster } from "../../src/client/mod.ts";
 import { ReplicaRescue } from "../../roles/offline/offline_rescue.ts";
 import { pathsOf, waitFor } from "../../roles/onebox/processes.ts";
-import { withCluster } from "./harness.ts";
+import { withCluster } from "../support/harness.ts";
 
 const ROWS = 3000;
 const WAIT_MS = 60_000;

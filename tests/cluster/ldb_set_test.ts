@@ -7,8 +7,8 @@ import { openCluster } from "../../src/client/mod.ts";
 import { encodeKey } from "../../src/schema/key_format.ts";
 import { encodeValue } from "../../src/schema/value_format.ts";
 import { waitFor } from "../../roles/onebox/processes.ts";
-import { makeStore } from "./backup_store.ts";
-import { withCluster } from "./harness.ts";
+import { makeStore } from "../support/backup_store.ts";
+import { withCluster } from "../support/harness.ts";
 
 const MAIN = new URL("../../roles/main.ts", import.meta.url).pathname;
 const ROWS = 300;

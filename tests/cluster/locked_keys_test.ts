@@ -7,8 +7,8 @@ import { type Cluster, openCluster, type RowWritten, type Table } from "../../sr
 import { TcpRpcClient } from "../../src/rpc/rpc_client.ts";
 import { waitFor } from "../../roles/onebox/processes.ts";
 import { RawClient } from "../unit/fronts/redis/raw_client.ts";
-import { type TestCluster, withCluster } from "./harness.ts";
-import { partOf, put, SlowTransaction } from "./slow_transaction.ts";
+import { type TestCluster, withCluster } from "../support/harness.ts";
+import { partOf, put, SlowTransaction } from "../support/slow_transaction.ts";
 
 const MAIN = new URL("../../roles/main.ts", import.meta.url).pathname;
 const WAIT_MS = 60_000;

@@ -4,7 +4,7 @@
 import assert from "node:assert/strict";
 import { type Cluster, openCluster, type Table } from "../../src/client/mod.ts";
 import { waitFor } from "../../roles/onebox/processes.ts";
-import { withCluster } from "./harness.ts";
+import { withCluster } from "../support/harness.ts";
 
 const WAIT_MS = 90_000;
 /** Writes wait for so long on a busy machine. */

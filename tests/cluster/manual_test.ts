@@ -1,7 +1,7 @@
 // The front page's ten minutes and the scripts of docs/examples, run as they stand: what people paste works.
 
 import assert from "node:assert/strict";
-import { blocksOf, inTerminal, ROOT } from "./terminal.ts";
+import { blocksOf, inTerminal, ROOT } from "../support/terminal.ts";
 
 Deno.test("the ten minutes of the front page do what it says", async () => {
   const [start, data, failure, bench, look, end] = blocksOf("README.md", "Ten minutes");

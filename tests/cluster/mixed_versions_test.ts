@@ -6,7 +6,8 @@ import assert from "node:assert/strict";
 import { waitFor } from "../../roles/onebox/processes.ts";
 import { fromUtf8 } from "../../src/base/bytes.ts";
 import { type Cluster, openCluster, type StoreError } from "../../src/client/mod.ts";
-import { ROOT, Server, withPrevious } from "./previous_version.ts";
+import { releasesMissing, ROOT, Server, withPrevious } from "../support/previous_version.ts";
+import { needs } from "../support/requirements.ts";
 
 const TABLE = "orders";
 const WAIT_MS = 60_000;
@@ -111,14 +112,18 @@ async function upgradeBoth(west: Side, east: Side): Promise<void> {
   assert.ok(await waitFor(() => hasAll().catch(() => false), WAIT_MS), "the rows are in east");
 }
 
-Deno.test("while servers of the version before are there, no table is duplicated or followed by halves", async () => {
-  await withPrevious(async (dir, old) => {
-    const [west, east] = [new Side("west", dir, REPLICAS), new Side("east", dir, 1)];
-    try {
-      await Promise.all([west.start(old), east.start(old)]);
-      await upgradeBoth(west, east);
-    } finally {
-      await Promise.all([west.stop(), east.stop()]);
-    }
-  });
-});
+Deno.test(
+  "while servers of the version before are there, no table is duplicated or followed by halves",
+  needs("git", releasesMissing),
+  async () => {
+    await withPrevious(async (dir, old) => {
+      const [west, east] = [new Side("west", dir, REPLICAS), new Side("east", dir, 1)];
+      try {
+        await Promise.all([west.start(old), east.start(old)]);
+        await upgradeBoth(west, east);
+      } finally {
+        await Promise.all([west.stop(), east.stop()]);
+      }
+    });
+  },
+);

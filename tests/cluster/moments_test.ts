@@ -7,8 +7,8 @@ import { fromUtf8 } from "../../src/base/bytes.ts";
 import { partitionId } from "../../src/base/ids.ts";
 import { type Cluster, openCluster, type RestoreOptions } from "../../src/client/mod.ts";
 import { waitFor } from "../../roles/onebox/processes.ts";
-import { backUp, makeStore, restore } from "./backup_store.ts";
-import { type TestCluster, withCluster } from "./harness.ts";
+import { backUp, makeStore, restore } from "../support/backup_store.ts";
+import { type TestCluster, withCluster } from "../support/harness.ts";
 
 const WAIT_MS = 120_000;
 const ROWS = 60;

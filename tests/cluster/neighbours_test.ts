@@ -5,7 +5,7 @@ import { utf8 } from "../../src/base/bytes.ts";
 import { openCluster } from "../../src/client/mod.ts";
 import { hashKeyFor } from "../../src/structures/heads.ts";
 import { slowQuery } from "../../roles/cluster/slow_requests.ts";
-import { withCluster } from "./harness.ts";
+import { withCluster } from "../support/harness.ts";
 
 const MEMBERS = 60_000;
 const PIECE = 1000;

@@ -5,8 +5,8 @@ import assert from "node:assert/strict";
 import { fromUtf8 } from "../../src/base/bytes.ts";
 import { openCluster, type Table } from "../../src/client/mod.ts";
 import { waitFor } from "../../roles/onebox/processes.ts";
-import { differingRows } from "./differing_rows.ts";
-import { withCluster } from "./harness.ts";
+import { differingRows } from "../support/differing_rows.ts";
+import { withCluster } from "../support/harness.ts";
 
 const WAIT_MS = 180_000;
 const TABLE = "orders";

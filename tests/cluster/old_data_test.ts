@@ -6,7 +6,15 @@
 import assert from "node:assert/strict";
 import { type Cluster, openCluster } from "../../src/client/mod.ts";
 import { waitFor } from "../../roles/onebox/processes.ts";
-import { RELEASES, ROOT, run, Server, withPrevious } from "./previous_version.ts";
+import {
+  RELEASES,
+  releasesMissing,
+  ROOT,
+  run,
+  Server,
+  withPrevious,
+} from "../support/previous_version.ts";
+import { needs } from "../support/requirements.ts";
 
 const ROWS = 300;
 const WAIT_MS = 60_000;
@@ -86,8 +94,12 @@ function asideIn({ dataDir }: Server): string[] {
 }
 
 for (const release of RELEASES) {
-  Deno.test(`data of release ${release.slice(0, 8)} opens whole, also what it has set aside`, async () => {
-    const setsAside = release === RELEASES[0];
-    await withPrevious((dir, old) => story(dir, old, setsAside), release);
-  });
+  Deno.test(
+    `data of release ${release.slice(0, 8)} opens whole, also what it has set aside`,
+    needs("git", releasesMissing),
+    async () => {
+      const setsAside = release === RELEASES[0];
+      await withPrevious((dir, old) => story(dir, old, setsAside), release);
+    },
+  );
 }

@@ -3,8 +3,8 @@
 
 import assert from "node:assert/strict";
 import { cpSync } from "node:fs";
-import { type TestCluster, withCluster } from "./harness.ts";
-import { Writer } from "./writer.ts";
+import { type TestCluster, withCluster } from "../support/harness.ts";
+import { Writer } from "../support/writer.ts";
 
 /** Writes, copies the directory of a stopped server, writes on, and puts the copy back when `end` has ended servers. */
 async function goBack(

@@ -5,13 +5,13 @@ import assert from "node:assert/strict";
 import { waitFor } from "../../roles/onebox/processes.ts";
 import { unpacked } from "../../src/fronts/thrift/addresses.ts";
 import { type Kind, list, type Of, struct, text } from "../../src/fronts/thrift/fields.ts";
-import { makeSet } from "../bulk_set.ts";
-import { missing } from "../missing.ts";
-import { OriginalClient } from "../original_client.ts";
+import { makeSet } from "../support/bulk_set.ts";
+import { OriginalClient } from "../support/original_client.ts";
 import { SHAPES } from "../unit/fronts/thrift/admin_shapes.ts";
-import { TestZooKeeper, zooKeeperMissing } from "../zookeeper.ts";
-import { makeStore } from "./backup_store.ts";
-import { withCluster } from "./harness.ts";
+import { TestZooKeeper } from "../support/zookeeper.ts";
+import { makeStore } from "../support/backup_store.ts";
+import { withCluster } from "../support/harness.ts";
+import { needs } from "../support/requirements.ts";
 
 const WAIT_MS = 60_000;
 const SERVERS = 3;
@@ -264,8 +264,8 @@ async function standbys(): Promise<void> {
   }
 }
 
-const lacking = zooKeeperMissing();
 Deno.test(
   "Standby meta servers send clients of Apache Pegasus to their leader",
-  () => lacking === undefined ? standbys() : missing(lacking),
+  needs("zookeeper"),
+  standbys,
 );

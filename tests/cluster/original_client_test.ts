@@ -19,8 +19,8 @@ import {
   type MessageName,
   OriginalTable,
   type RequestOf,
-} from "../original_client.ts";
-import { type TestCluster, withCluster } from "./harness.ts";
+} from "../support/original_client.ts";
+import { type TestCluster, withCluster } from "../support/harness.ts";
 
 const WAIT_MS = 60_000;
 const NOT_FOUND = 1;

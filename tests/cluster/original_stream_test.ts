@@ -5,8 +5,8 @@ import assert from "node:assert/strict";
 import { fromUtf8 } from "../../src/base/bytes.ts";
 import { type Cluster, openCluster } from "../../src/client/mod.ts";
 import { waitFor } from "../../roles/onebox/processes.ts";
-import { OriginalSender, type SourceWrite } from "../original_sender.ts";
-import { type TestCluster, withCluster } from "./harness.ts";
+import { OriginalSender, type SourceWrite } from "../support/original_sender.ts";
+import { type TestCluster, withCluster } from "../support/harness.ts";
 
 const WAIT_MS = 240_000;
 const TABLE = "orders";

@@ -8,10 +8,17 @@ import { fromUtf8 } from "../../src/base/bytes.ts";
 import { type Cluster, Err, openCluster, type StoreError } from "../../src/client/mod.ts";
 import { CLUSTER_USER } from "../../src/schema/access.ts";
 import { hashKeyFor } from "../../src/structures/heads.ts";
-import { makeSet } from "../bulk_set.ts";
+import { makeSet } from "../support/bulk_set.ts";
 import { respOf, wordsOf } from "../unit/structures/resp.ts";
-import { makeStore, restore } from "./backup_store.ts";
-import { RELEASES, ROOT, Server, withPrevious } from "./previous_version.ts";
+import { makeStore, restore } from "../support/backup_store.ts";
+import {
+  RELEASES,
+  releasesMissing,
+  ROOT,
+  Server,
+  withPrevious,
+} from "../support/previous_version.ts";
+import { needs } from "../support/requirements.ts";
 
 const SECRET = "3b0d2f7e11c84a95a6de";
 const PASSWORD = "correct horse";
@@ -228,21 +235,25 @@ async function story(t: Deno.TestContext, dir: string, old: string, storeDir: st
   }
 }
 
-Deno.test("A table keeps its rights, ends, structures, transactions and subscription through all that is done with it", async (t) => {
-  const store = makeStore();
-  try {
-    await withPrevious((dir, old) => {
-      Deno.writeTextFileSync(`${dir}/secret`, `${SECRET}\n`, { mode: 0o600 });
-      const more = {
-        ...store.settings,
-        "auth": "required",
-        "cluster-secret-file": `${dir}/secret`,
-      };
-      const lines = Object.entries(more).map(([key, value]) => `${key} = "${value}"\n`);
-      Deno.writeTextFileSync(`${dir}/pegasus.toml`, lines.join(""), { append: true });
-      return story(t, dir, old, store.dir);
-    }, RELEASES.at(-1));
-  } finally {
-    Deno.removeSync(store.dir, { recursive: true });
-  }
-});
+Deno.test(
+  "A table keeps its rights, ends, structures, transactions and subscription through all that is done with it",
+  needs("git", releasesMissing),
+  async (t) => {
+    const store = makeStore();
+    try {
+      await withPrevious((dir, old) => {
+        Deno.writeTextFileSync(`${dir}/secret`, `${SECRET}\n`, { mode: 0o600 });
+        const more = {
+          ...store.settings,
+          "auth": "required",
+          "cluster-secret-file": `${dir}/secret`,
+        };
+        const lines = Object.entries(more).map(([key, value]) => `${key} = "${value}"\n`);
+        Deno.writeTextFileSync(`${dir}/pegasus.toml`, lines.join(""), { append: true });
+        return story(t, dir, old, store.dir);
+      }, RELEASES[1]);
+    } finally {
+      Deno.removeSync(store.dir, { recursive: true });
+    }
+  },
+);

@@ -6,9 +6,9 @@ import { fromUtf8, utf8 } from "../../src/base/bytes.ts";
 import { type Cluster, openCluster, type Table } from "../../src/client/mod.ts";
 import { hashKeyFor } from "../../src/structures/heads.ts";
 import { waitFor } from "../../roles/onebox/processes.ts";
-import { WAIT_MS } from "./counting.ts";
-import { differingRows } from "./differing_rows.ts";
-import { withCluster } from "./harness.ts";
+import { WAIT_MS } from "../support/counting.ts";
+import { differingRows } from "../support/differing_rows.ts";
+import { withCluster } from "../support/harness.ts";
 
 const SMALL = { replicas: 1 };
 const TABLE = "orders";

@@ -5,8 +5,8 @@ import assert from "node:assert/strict";
 import { fromUtf8 } from "../../src/base/bytes.ts";
 import { openCluster } from "../../src/client/mod.ts";
 import { waitFor } from "../../roles/onebox/processes.ts";
-import { makeStore, restore } from "./backup_store.ts";
-import { withCluster } from "./harness.ts";
+import { makeStore, restore } from "../support/backup_store.ts";
+import { withCluster } from "../support/harness.ts";
 
 const WAIT_MS = 120_000;
 

@@ -5,7 +5,7 @@ import assert from "node:assert/strict";
 import { waitFor } from "../../roles/onebox/processes.ts";
 import { fromUtf8 } from "../../src/base/bytes.ts";
 import { type Cluster, openCluster, type StoreError, type Table } from "../../src/client/mod.ts";
-import { withCluster } from "./harness.ts";
+import { withCluster } from "../support/harness.ts";
 
 const WAIT_MS = 60_000;
 const TABLE = "t";

@@ -6,10 +6,10 @@ import { fromUtf8, utf8 } from "../../src/base/bytes.ts";
 import { type Cluster, Err, openCluster, StoreError } from "../../src/client/mod.ts";
 import { encodeKey } from "../../src/schema/key_format.ts";
 import { waitFor } from "../../roles/onebox/processes.ts";
-import { OriginalTable } from "../original_client.ts";
-import { type TestCluster, withCluster } from "./harness.ts";
-import { stopAll, WAIT_MS, writeOn, Writer } from "./counting.ts";
-import { type TestProxy, withProxy } from "./proxy.ts";
+import { OriginalTable } from "../support/original_client.ts";
+import { type TestCluster, withCluster } from "../support/harness.ts";
+import { stopAll, WAIT_MS, writeOn, Writer } from "../support/counting.ts";
+import { type TestProxy, withProxy } from "../support/proxy.ts";
 
 const SMALL = { replicas: 1, settings: { thrift: true } };
 const TABLE = "orders";

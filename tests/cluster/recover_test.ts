@@ -4,8 +4,8 @@
 import assert from "node:assert/strict";
 import { waitFor } from "../../roles/onebox/processes.ts";
 import { openCluster } from "../../src/client/mod.ts";
-import { withCluster } from "./harness.ts";
-import { Writer } from "./writer.ts";
+import { withCluster } from "../support/harness.ts";
+import { Writer } from "../support/writer.ts";
 
 const WAIT_MS = 60_000;
 const SERVERS = ["r1", "r2", "r3", "r4"];

@@ -4,8 +4,8 @@
 import assert from "node:assert/strict";
 import { waitFor } from "../../roles/onebox/processes.ts";
 import { RawClient } from "../unit/fronts/redis/raw_client.ts";
-import { withCluster } from "./harness.ts";
-import { Front } from "./redis_front.ts";
+import { withCluster } from "../support/harness.ts";
+import { Front } from "../support/redis_front.ts";
 
 const TYPES = new Map([["redis.types", "all"]]);
 const WAIT_MS = 60_000;

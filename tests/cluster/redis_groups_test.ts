@@ -4,9 +4,9 @@
 import assert from "node:assert/strict";
 import { openCluster } from "../../src/client/mod.ts";
 import { RawClient } from "../unit/fronts/redis/raw_client.ts";
-import { backUp, makeStore, restore } from "./backup_store.ts";
-import { withCluster } from "./harness.ts";
-import { Front } from "./redis_front.ts";
+import { backUp, makeStore, restore } from "../support/backup_store.ts";
+import { withCluster } from "../support/harness.ts";
+import { Front } from "../support/redis_front.ts";
 
 const ENTRIES = 600;
 /** Of its entries each consumer acknowledges all but every so many-th. */

@@ -7,7 +7,7 @@ import { waitFor } from "../../roles/onebox/processes.ts";
 import { type Cluster, openCluster, type StoreError, type Table } from "../../src/client/mod.ts";
 import { clientDialSecurity } from "../../src/rpc/identity/security.ts";
 import { CLUSTER_USER } from "../../src/schema/access.ts";
-import { type TestCluster, withCluster } from "./harness.ts";
+import { type TestCluster, withCluster } from "../support/harness.ts";
 
 const TABLE = "orders";
 const WAIT_MS = 60_000;

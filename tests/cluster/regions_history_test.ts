@@ -8,9 +8,9 @@ import { waitFor } from "../../roles/onebox/processes.ts";
 import { fromUtf8 } from "../../src/base/bytes.ts";
 import { partitionId } from "../../src/base/ids.ts";
 import { type Cluster, openCluster, StoreError, type Table } from "../../src/client/mod.ts";
-import { backUp, makeStore, restore } from "./backup_store.ts";
-import { differingRows } from "./differing_rows.ts";
-import { type TestCluster, withCluster } from "./harness.ts";
+import { backUp, makeStore, restore } from "../support/backup_store.ts";
+import { differingRows } from "../support/differing_rows.ts";
+import { type TestCluster, withCluster } from "../support/harness.ts";
 
 const WAIT_MS = 120_000;
 const TABLE = "orders";

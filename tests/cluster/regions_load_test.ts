@@ -6,10 +6,10 @@ import { fromUtf8 } from "../../src/base/bytes.ts";
 import { type Cluster, openCluster, StoreError } from "../../src/client/mod.ts";
 import { waitFor } from "../../roles/onebox/processes.ts";
 import { MARK } from "../../storage/objects/directory_store.ts";
-import { makeSet, type SetRow } from "../bulk_set.ts";
-import { stopAll, WAIT_MS, writeOn, Writer } from "./counting.ts";
-import { differingRows } from "./differing_rows.ts";
-import { type TestCluster, withCluster } from "./harness.ts";
+import { makeSet, type SetRow } from "../support/bulk_set.ts";
+import { stopAll, WAIT_MS, writeOn, Writer } from "../support/counting.ts";
+import { differingRows } from "../support/differing_rows.ts";
+import { type TestCluster, withCluster } from "../support/harness.ts";
 
 const TABLE = "users";
 const PARTITIONS = 2;

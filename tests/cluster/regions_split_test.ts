@@ -4,8 +4,8 @@
 import assert from "node:assert/strict";
 import { waitFor } from "../../roles/onebox/processes.ts";
 import { type Cluster, openCluster, type Table } from "../../src/client/mod.ts";
-import { stopAll, WAIT_MS, writeOn, Writer } from "./counting.ts";
-import { withCluster } from "./harness.ts";
+import { stopAll, WAIT_MS, writeOn, Writer } from "../support/counting.ts";
+import { withCluster } from "../support/harness.ts";
 
 const TABLE = "orders";
 const PARTITIONS = 3;

@@ -5,10 +5,10 @@ import assert from "node:assert/strict";
 import { waitFor } from "../../roles/onebox/processes.ts";
 import { fromUtf8 } from "../../src/base/bytes.ts";
 import { type Cluster, Err, openCluster, type StoreError } from "../../src/client/mod.ts";
-import { differingRows } from "./differing_rows.ts";
-import { stopAll, WAIT_MS, writeOn, Writer } from "./counting.ts";
-import { type TestCluster, withCluster } from "./harness.ts";
-import { withProxy } from "./proxy.ts";
+import { differingRows } from "../support/differing_rows.ts";
+import { stopAll, WAIT_MS, writeOn, Writer } from "../support/counting.ts";
+import { type TestCluster, withCluster } from "../support/harness.ts";
+import { withProxy } from "../support/proxy.ts";
 
 const SMALL = { replicas: 2 };
 const TABLE = "orders";

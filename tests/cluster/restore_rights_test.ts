@@ -6,8 +6,8 @@ import { Err } from "../../src/base/errors.ts";
 import { type Cluster, openCluster, type StoreError } from "../../src/client/mod.ts";
 import { clientDialSecurity } from "../../src/rpc/identity/security.ts";
 import { CLUSTER_USER } from "../../src/schema/access.ts";
-import { makeStore, restore } from "./backup_store.ts";
-import { type TestCluster, withCluster } from "./harness.ts";
+import { makeStore, restore } from "../support/backup_store.ts";
+import { type TestCluster, withCluster } from "../support/harness.ts";
 
 const SECRET = "3b0d2f7e11c84a95a6de";
 const PASSWORD = "correct horse";

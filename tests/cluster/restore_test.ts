@@ -5,8 +5,8 @@ import assert from "node:assert/strict";
 import { fromUtf8 } from "../../src/base/bytes.ts";
 import { openCluster, type RestoreOptions, type Table } from "../../src/client/mod.ts";
 import { waitFor } from "../../roles/onebox/processes.ts";
-import { backUp, makeStore, restore } from "./backup_store.ts";
-import { withCluster } from "./harness.ts";
+import { backUp, makeStore, restore } from "../support/backup_store.ts";
+import { withCluster } from "../support/harness.ts";
 
 const WAIT_MS = 120_000;
 const ROWS = 4000;

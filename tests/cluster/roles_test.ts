@@ -7,7 +7,7 @@ import { type Cluster, openCluster, type StoreError } from "../../src/client/mod
 import { Err } from "../../src/base/errors.ts";
 import { clientDialSecurity } from "../../src/rpc/identity/security.ts";
 import { CLUSTER_USER } from "../../src/schema/access.ts";
-import { type TestCluster, withCluster } from "./harness.ts";
+import { type TestCluster, withCluster } from "../support/harness.ts";
 
 const SECRET = "8f1d0a4be20c47d1a97b";
 const PASSWORD = "correct horse";

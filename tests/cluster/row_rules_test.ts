@@ -9,8 +9,8 @@ import { decodeKey } from "../../src/schema/key_format.ts";
 import { decodeValue } from "../../src/schema/value_format.ts";
 import { compactionsOf, isOpen, startCompaction } from "../../roles/cluster/table_compaction.ts";
 import { waitFor } from "../../roles/onebox/processes.ts";
-import { type TestCluster, withCluster } from "./harness.ts";
-import { areLevel, rowsOf, SERVERS } from "./stored_rows.ts";
+import { type TestCluster, withCluster } from "../support/harness.ts";
+import { areLevel, rowsOf, SERVERS } from "../support/stored_rows.ts";
 
 const WAIT_MS = 60_000;
 const GROUPS = 60;

@@ -3,7 +3,7 @@
 
 import assert from "node:assert/strict";
 import { waitFor } from "../../roles/onebox/processes.ts";
-import { blocksOf, inTerminal, type Terminal } from "./terminal.ts";
+import { blocksOf, inTerminal, type Terminal } from "../support/terminal.ts";
 
 const WAIT_MS = 90_000;
 const HEALTHY = /available +orders +8 +3 .* 8$/m;

@@ -12,7 +12,7 @@ import { SyncUsers } from "../../src/schema/messages/access_rpc.ts";
 import { Beacon, ConfigSync } from "../../src/schema/messages/meta_rpc.ts";
 import { LearnFetch, RemoveReplica } from "../../src/schema/messages/replica_rpc.ts";
 import { NO_MARK } from "../../src/schema/types.ts";
-import { type TestCluster, withCluster } from "./harness.ts";
+import { type TestCluster, withCluster } from "../support/harness.ts";
 
 const SECRET = "8f1d0a4be20c47d1a97b";
 const PASSWORD = "correct horse";

@@ -3,8 +3,8 @@
 
 import assert from "node:assert/strict";
 import { type Cluster, openCluster } from "../../src/client/mod.ts";
-import { type TestCluster, withCluster } from "./harness.ts";
-import { Writer } from "./writer.ts";
+import { type TestCluster, withCluster } from "../support/harness.ts";
+import { Writer } from "../support/writer.ts";
 
 const TABLE = "temp";
 const SERVERS = ["r1", "r2", "r3"];

@@ -10,8 +10,8 @@ import { type Cluster, openCluster, StoreError, type Table } from "../../src/cli
 import { partitionIndexOfKey } from "../../src/schema/key_format.ts";
 import { waitFor } from "../../roles/onebox/processes.ts";
 import { openOffline, rowsIn } from "../../roles/offline/offline.ts";
-import { type TestCluster, withCluster } from "./harness.ts";
-import { SERVERS } from "./stored_rows.ts";
+import { type TestCluster, withCluster } from "../support/harness.ts";
+import { SERVERS } from "../support/stored_rows.ts";
 
 const WAIT_MS = 90_000;
 const KEYS = 200;

@@ -7,8 +7,8 @@ import { type Cluster, openCluster, StoreError, type Table } from "../../src/cli
 import { encodeKey, partitionIndexOf } from "../../src/schema/key_format.ts";
 import { NAME_LEASE_MS } from "../../src/schema/messages/meta_rpc.ts";
 import { waitFor } from "../../roles/onebox/processes.ts";
-import { OriginalTable } from "../original_client.ts";
-import { type TestCluster, withCluster } from "./harness.ts";
+import { OriginalTable } from "../support/original_client.ts";
+import { type TestCluster, withCluster } from "../support/harness.ts";
 
 const WAIT_MS = 60_000;
 const WRITERS = 8;

@@ -6,7 +6,7 @@ import { fromUtf8, utf8 } from "../../src/base/bytes.ts";
 import { openCluster, type Table } from "../../src/client/mod.ts";
 import { hashKeyFor } from "../../src/structures/heads.ts";
 import type { Reply } from "../../src/structures/reply.ts";
-import { withCluster } from "./harness.ts";
+import { withCluster } from "../support/harness.ts";
 
 const WORKERS = 32;
 const ELEMENTS = 1500;

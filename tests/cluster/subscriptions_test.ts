@@ -6,10 +6,10 @@ import { waitFor } from "../../roles/onebox/processes.ts";
 import { fromUtf8 } from "../../src/base/bytes.ts";
 import { type Cluster, Err, openCluster, StoreError, type Table } from "../../src/client/mod.ts";
 import { MARK } from "../../storage/objects/directory_store.ts";
-import { makeSet } from "../bulk_set.ts";
-import { backUp, makeStore, restore } from "./backup_store.ts";
-import { type TestCluster, withCluster } from "./harness.ts";
-import { withProxy } from "./proxy.ts";
+import { makeSet } from "../support/bulk_set.ts";
+import { backUp, makeStore, restore } from "../support/backup_store.ts";
+import { type TestCluster, withCluster } from "../support/harness.ts";
+import { withProxy } from "../support/proxy.ts";
 
 const WAIT_MS = 90_000;
 const NAME = "index";

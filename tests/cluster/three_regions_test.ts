@@ -6,10 +6,10 @@ import assert from "node:assert/strict";
 import { fromUtf8 } from "../../src/base/bytes.ts";
 import { type Cluster, openCluster } from "../../src/client/mod.ts";
 import { waitFor } from "../../roles/onebox/processes.ts";
-import { stopAll, WAIT_MS, writeOn, Writer } from "./counting.ts";
-import { differingRows } from "./differing_rows.ts";
-import { type TestCluster, withCluster } from "./harness.ts";
-import { withProxy } from "./proxy.ts";
+import { stopAll, WAIT_MS, writeOn, Writer } from "../support/counting.ts";
+import { differingRows } from "../support/differing_rows.ts";
+import { type TestCluster, withCluster } from "../support/harness.ts";
+import { withProxy } from "../support/proxy.ts";
 
 const SMALL = { replicas: 1 };
 const TABLE = "orders";

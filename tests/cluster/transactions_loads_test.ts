@@ -5,9 +5,9 @@ import assert from "node:assert/strict";
 import { waitFor } from "../../roles/onebox/processes.ts";
 import { fromUtf8 } from "../../src/base/bytes.ts";
 import { type Cluster, openCluster, StoreError } from "../../src/client/mod.ts";
-import { makeSet } from "../bulk_set.ts";
-import { backUp, makeStore, restore } from "./backup_store.ts";
-import { withCluster } from "./harness.ts";
+import { makeSet } from "../support/bulk_set.ts";
+import { backUp, makeStore, restore } from "../support/backup_store.ts";
+import { withCluster } from "../support/harness.ts";
 
 const WAIT_MS = 90_000;
 const PARTITIONS = 2;

@@ -11,8 +11,8 @@ import { OpenSession } from "../../src/schema/messages/client_rpc.ts";
 import { transactionResult } from "../../src/schema/messages/transaction_records.ts";
 import { TransactionPrepare, TransactionStage } from "../../src/schema/messages/transaction_rpc.ts";
 import { waitFor } from "../../roles/onebox/processes.ts";
-import { backUp, makeStore, restore } from "./backup_store.ts";
-import { withCluster } from "./harness.ts";
+import { backUp, makeStore, restore } from "../support/backup_store.ts";
+import { withCluster } from "../support/harness.ts";
 
 const MAIN = new URL("../../roles/main.ts", import.meta.url).pathname;
 const WAIT_MS = 60_000;

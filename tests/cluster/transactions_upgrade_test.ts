@@ -6,8 +6,15 @@ import { waitFor } from "../../roles/onebox/processes.ts";
 import { fromUtf8 } from "../../src/base/bytes.ts";
 import { type Cluster, openCluster, StoreError } from "../../src/client/mod.ts";
 import { TcpRpcClient } from "../../src/rpc/rpc_client.ts";
-import { RELEASES, ROOT, Server, withPrevious } from "./previous_version.ts";
-import { partOf, put, SlowTransaction } from "./slow_transaction.ts";
+import {
+  RELEASES,
+  releasesMissing,
+  ROOT,
+  Server,
+  withPrevious,
+} from "../support/previous_version.ts";
+import { partOf, put, SlowTransaction } from "../support/slow_transaction.ts";
+import { needs } from "../support/requirements.ts";
 
 const TABLES = ["home", "party"];
 const WAIT_MS = 60_000;
@@ -25,62 +32,66 @@ async function allRows(client: Cluster): Promise<string[]> {
   return found.sort();
 }
 
-Deno.test("Transactions begin when the last server knows locks, and an earlier one shows none", async () => {
-  await withPrevious(async (dir, old) => {
-    const meta = new Server("meta", "m1", dir);
-    const replicas = [1, 2].map((n) => new Server("replica", `r${n}`, dir));
-    const flags = () => [`--meta=${meta.address}`];
-    const startAll = async (program: string) => {
-      await meta.start(program, []);
-      await Promise.all(replicas.map((one) => one.start(program, flags())));
-    };
-    let client: Cluster | undefined;
-    const rpc = new TcpRpcClient({ identity: { cluster: "upgrade", node: "", role: "client" } });
-    try {
-      await startAll(old);
-      const own = client = openCluster({ meta: [meta.address], timeoutMs: 20_000 });
-      const areAlive = async () =>
-        (await own.admin.listNodes()).filter((n) => n.alive).length === 2;
-      assert.ok(await waitFor(areAlive, WAIT_MS));
-      for (const table of TABLES) {
-        await own.admin.createTable(table, { partitionCount: 1, replicaCount: 2 });
-      }
-      const wait = async () =>
-        assert.ok(await waitFor(() => isWhole(own).catch(() => false), WAIT_MS), "whole");
-      await wait();
-      const changes = [{ put: "s", value: "1" }];
-      const write = () => own.write(TABLES.map((table) => ({ table, hashKey: "a", changes })));
-      for (const server of replicas) {
-        const error = await write().then(() => undefined, (error) => error);
-        assert.ok(error instanceof StoreError, "it was taken");
-        assert.equal(error.outcome, "not done");
-        assert.match(error.message, /earlier version/);
-        assert.deepEqual(await allRows(own), []);
-        await server.stop();
-        await server.start(ROOT, flags());
+Deno.test(
+  "Transactions begin when the last server knows locks, and an earlier one shows none",
+  needs("git", releasesMissing),
+  async () => {
+    await withPrevious(async (dir, old) => {
+      const meta = new Server("meta", "m1", dir);
+      const replicas = [1, 2].map((n) => new Server("replica", `r${n}`, dir));
+      const flags = () => [`--meta=${meta.address}`];
+      const startAll = async (program: string) => {
+        await meta.start(program, []);
+        await Promise.all(replicas.map((one) => one.start(program, flags())));
+      };
+      let client: Cluster | undefined;
+      const rpc = new TcpRpcClient({ identity: { cluster: "upgrade", node: "", role: "client" } });
+      try {
+        await startAll(old);
+        const own = client = openCluster({ meta: [meta.address], timeoutMs: 20_000 });
+        const areAlive = async () =>
+          (await own.admin.listNodes()).filter((n) => n.alive).length === 2;
+        assert.ok(await waitFor(areAlive, WAIT_MS));
+        for (const table of TABLES) {
+          await own.admin.createTable(table, { partitionCount: 1, replicaCount: 2 });
+        }
+        const wait = async () =>
+          assert.ok(await waitFor(() => isWhole(own).catch(() => false), WAIT_MS), "whole");
         await wait();
+        const changes = [{ put: "s", value: "1" }];
+        const write = () => own.write(TABLES.map((table) => ({ table, hashKey: "a", changes })));
+        for (const server of replicas) {
+          const error = await write().then(() => undefined, (error) => error);
+          assert.ok(error instanceof StoreError, "it was taken");
+          assert.equal(error.outcome, "not done");
+          assert.match(error.message, /earlier version/);
+          assert.deepEqual(await allRows(own), []);
+          await server.stop();
+          await server.start(ROOT, flags());
+          await wait();
+        }
+        await write();
+        await meta.stop();
+        await meta.start(ROOT, []);
+        await write();
+        // Back, with a lock on the disks.
+        const transaction = await SlowTransaction.begin(own, rpc);
+        await transaction.lock(own, "party", [partOf("k", [put("s", "locked")])]);
+        await Promise.all([meta, ...replicas].map((server) => server.kill()));
+        await startAll(old);
+        await wait();
+        assert.deepEqual(await allRows(own), ["a s 1"]);
+        await own.table("party").set("k", "s", "later");
+        await Promise.all([...replicas, meta].map((server) => server.stop()));
+        await startAll(ROOT);
+        await wait();
+        assert.deepEqual(await allRows(own), ["a s 1", "k s later"]);
+        await write();
+      } finally {
+        await client?.close();
+        await rpc.close();
+        for (const server of [...replicas, meta]) await server.stop().catch(() => server.kill());
       }
-      await write();
-      await meta.stop();
-      await meta.start(ROOT, []);
-      await write();
-      // Back, with a lock on the disks.
-      const transaction = await SlowTransaction.begin(own, rpc);
-      await transaction.lock(own, "party", [partOf("k", [put("s", "locked")])]);
-      await Promise.all([meta, ...replicas].map((server) => server.kill()));
-      await startAll(old);
-      await wait();
-      assert.deepEqual(await allRows(own), ["a s 1"]);
-      await own.table("party").set("k", "s", "later");
-      await Promise.all([...replicas, meta].map((server) => server.stop()));
-      await startAll(ROOT);
-      await wait();
-      assert.deepEqual(await allRows(own), ["a s 1", "k s later"]);
-      await write();
-    } finally {
-      await client?.close();
-      await rpc.close();
-      for (const server of [...replicas, meta]) await server.stop().catch(() => server.kill());
-    }
-  }, RELEASES.at(-1));
-});
+    }, RELEASES[1]);
+  },
+);

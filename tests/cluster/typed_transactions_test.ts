@@ -4,7 +4,7 @@ import assert from "node:assert/strict";
 import { openCluster } from "../../src/client/mod.ts";
 import { memoryIo } from "../unit/roles/shell/fake_shell.ts";
 import { runShell } from "../../roles/shell/main_shell.ts";
-import { withCluster } from "./harness.ts";
+import { withCluster } from "../support/harness.ts";
 
 Deno.test("What is typed between begin and commit happens at one moment, or not at all", () =>
   withCluster({ replicas: 1 }, async (cluster) => {

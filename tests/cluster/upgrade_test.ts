@@ -7,7 +7,14 @@ import assert from "node:assert/strict";
 import { type Cluster, openCluster } from "../../src/client/mod.ts";
 import { waitFor } from "../../roles/onebox/processes.ts";
 import { encodeChecked } from "../../storage/replicas/replica_dir.ts";
-import { RELEASES, ROOT, Server, withPrevious } from "./previous_version.ts";
+import {
+  RELEASES,
+  releasesMissing,
+  ROOT,
+  Server,
+  withPrevious,
+} from "../support/previous_version.ts";
+import { needs } from "../support/requirements.ts";
 
 const ROWS = 200;
 
@@ -135,8 +142,12 @@ async function upgrade(dir: string, old: string, knowsSplits: boolean): Promise<
 }
 
 for (const release of RELEASES) {
-  Deno.test(`a cluster of release ${release.slice(0, 8)} is upgraded server by server under load`, async () => {
-    const knowsSplits = release !== RELEASES[0];
-    await withPrevious((dir, old) => upgrade(dir, old, knowsSplits), release);
-  });
+  Deno.test(
+    `a cluster of release ${release.slice(0, 8)} is upgraded server by server under load`,
+    needs("git", releasesMissing),
+    async () => {
+      const knowsSplits = release !== RELEASES[0];
+      await withPrevious((dir, old) => upgrade(dir, old, knowsSplits), release);
+    },
+  );
 }

@@ -3,14 +3,12 @@
 import assert from "node:assert/strict";
 import { fromUtf8, utf8 } from "../../src/base/bytes.ts";
 import { openLevelEngine } from "../../storage/level/level_engine.ts";
-import { SmallDisk, smallDiskMissing } from "../small_disk.ts";
-
-const missing = smallDiskMissing();
-if (missing !== undefined) console.warn(missing);
+import { SmallDisk, smallDiskMissing } from "../support/small_disk.ts";
+import { needs } from "../support/requirements.ts";
 
 Deno.test({
   name: "LevelEngine that can make no more files does not flush, and goes on",
-  ignore: missing !== undefined,
+  ...needs(smallDiskMissing),
   async fn() {
     const root = Deno.makeTempDirSync({ prefix: "pegasus-inodes-" });
     const disk = new SmallDisk(`${root}/disk`, 64, 64);

@@ -1,6 +1,6 @@
 // deno task fuzz: hostile bytes against everything that reads bytes of others. Page: docs/internals/testing.md, "Fuzzing".
 
-import { flagsOrExit, namesOf, type Usage } from "../flags.ts";
+import { flagsOrExit, namesOf, type Usage } from "../support/flags.ts";
 import type { FuzzNews, FuzzOrder } from "./fuzz_worker.ts";
 import { TARGETS } from "./targets.ts";
 

@@ -16,7 +16,7 @@ import { RDSN_HEADER_BYTES, RdsnFraming } from "../../src/fronts/thrift/rdsn_fra
 import { ROUTING_MESSAGES } from "../../src/fronts/thrift/routing.ts";
 import { ThftFraming } from "../../src/fronts/thrift/thft_frames.ts";
 import { decode, encode } from "../../src/schema/codec/codec.ts";
-import { type Framed, requestBytes, requestKind, written } from "../original_client.ts";
+import { type Framed, requestBytes, requestKind, written } from "../support/original_client.ts";
 import { SHAPES } from "../unit/fronts/thrift/admin_shapes.ts";
 import { DUPLICATED } from "../unit/fronts/thrift/duplicated.ts";
 import { VECTORS } from "../unit/fronts/thrift/vectors.ts";

@@ -5,7 +5,7 @@
 import { Probe } from "../../roles/onebox/probe.ts";
 import type { PartitionConfig } from "../../src/client/mod.ts";
 import { ProxiedServers } from "../chaos/servers.ts";
-import { TestZooKeeper } from "../zookeeper.ts";
+import { TestZooKeeper } from "../support/zookeeper.ts";
 
 export const STORE = "zk";
 export const TABLE = "chaos";

@@ -1,11 +1,11 @@
 // deno task chaos:metas: several meta servers over a real ZooKeeper under load; the leader is killed, stopped,
 // paused and cut off again and again, and the time until another one leads is printed. Page: tests/chaos/README.md.
 
-import { TEST_SETTINGS } from "../cluster/harness.ts";
-import { exitUsage, flagsOrExit, namesOf, type Usage } from "../flags.ts";
-import { zooKeeperMissing } from "../zookeeper.ts";
+import { TEST_SETTINGS } from "../support/harness.ts";
+import { exitUsage, flagsOrExit, namesOf, type Usage } from "../support/flags.ts";
 import { FAULTS } from "./faults.ts";
 import { runHandover } from "./run.ts";
+import { unmet } from "../support/requirements.ts";
 
 const NUMBERS = { rounds: 2, metas: 3, replicas: 5, session: 4000, tick: 2000 };
 const FAST = { ...NUMBERS, session: 2000, tick: 200 };
@@ -31,7 +31,7 @@ const USAGE: Usage = {
 async function main(): Promise<void> {
   const given = flagsOrExit(USAGE);
   const { flags } = given;
-  const missing = zooKeeperMissing();
+  const missing = unmet("zookeeper");
   if (missing !== undefined) exitUsage(USAGE, missing);
   const isFast = flags.has("--fast");
   const numberOf = (name: keyof typeof NUMBERS) =>

@@ -2,23 +2,22 @@
 // tests/chaos/README.md.
 
 import assert from "node:assert/strict";
-import { hostsForbidden, programsMissing } from "../chaos/cuts/sandbox.ts";
-import { missing, notRun } from "../missing.ts";
-import { zooKeeperMissing } from "../zookeeper.ts";
+import { hostsForbidden } from "../chaos/cuts/sandbox.ts";
+import { needs } from "../support/requirements.ts";
 
 const MAIN = new URL("../chaos/cuts/main.ts", import.meta.url).pathname;
 const FAULTS = ["reset-primary", "refused-leader", "deaf-leader", "kill"];
 
-Deno.test("A cluster whose network is cut in part keeps what it promised", async () => {
-  const lacking = programsMissing() ?? zooKeeperMissing();
-  if (lacking !== undefined) return missing(lacking);
-  const forbidden = hostsForbidden();
-  if (forbidden !== undefined) return notRun(forbidden);
-  // What is judged here is correctness; how long things take is for a machine of its own.
-  const flags = ["--timing", "fast", "--patience", "10", "--seed", "smoke"];
-  const args = ["run", "-A", MAIN, ...flags, "--faults", FAULTS.join()];
-  const { code, stdout, stderr } = await new Deno.Command(Deno.execPath(), { args }).output();
-  const [output, errors] = [stdout, stderr].map((bytes) => new TextDecoder().decode(bytes));
-  assert.equal(code, 0, `${output}${errors}`);
-  for (const fault of FAULTS) assert.match(output!, new RegExp(`^${fault}: `, "m"));
-});
+Deno.test(
+  "A cluster whose network is cut in part keeps what it promised",
+  needs("namespaces", "zookeeper", hostsForbidden),
+  async () => {
+    // What is judged here is correctness; how long things take is for a machine of its own.
+    const flags = ["--timing", "fast", "--patience", "10", "--seed", "smoke"];
+    const args = ["run", "-A", MAIN, ...flags, "--faults", FAULTS.join()];
+    const { code, stdout, stderr } = await new Deno.Command(Deno.execPath(), { args }).output();
+    const [output, errors] = [stdout, stderr].map((bytes) => new TextDecoder().decode(bytes));
+    assert.equal(code, 0, `${output}${errors}`);
+    for (const fault of FAULTS) assert.match(output!, new RegExp(`^${fault}: `, "m"));
+  },
+);

@@ -4,15 +4,12 @@
 
 import assert from "node:assert/strict";
 import { runHandover } from "../handover/run.ts";
-import { missing } from "../missing.ts";
-import { zooKeeperMissing } from "../zookeeper.ts";
-import { TEST_SETTINGS } from "../cluster/harness.ts";
+import { TEST_SETTINGS } from "../support/harness.ts";
+import { needs } from "../support/requirements.ts";
 
 /** Long, so that only the look at the leader's process can explain a quick hand-over. */
 const LONG_SESSION_MS = 30_000;
 const SESSION_MS = 2000;
-
-const lacking = zooKeeperMissing();
 
 async function run(faults: readonly string[], sessionMs: number) {
   const lines: string[] = [];
@@ -30,15 +27,21 @@ async function run(faults: readonly string[], sessionMs: number) {
   return handoverMs;
 }
 
-Deno.test("A killed meta leader is replaced before its session ends, and loses nothing", async () => {
-  if (lacking !== undefined) return missing(lacking);
-  const times = await run(["kill", "stop"], LONG_SESSION_MS);
-  for (const ms of [...times.values()].flat()) {
-    assert.ok(ms < LONG_SESSION_MS, `Another one led only after ${ms} ms`);
-  }
-});
+Deno.test(
+  "A killed meta leader is replaced before its session ends, and loses nothing",
+  needs("zookeeper"),
+  async () => {
+    const times = await run(["kill", "stop"], LONG_SESSION_MS);
+    for (const ms of [...times.values()].flat()) {
+      assert.ok(ms < LONG_SESSION_MS, `Another one led only after ${ms} ms`);
+    }
+  },
+);
 
-Deno.test("A meta leader without its store keeps no old primary alive, and a deleted store loses nothing", async () => {
-  if (lacking !== undefined) return missing(lacking);
-  await run(["cut-with-server", "store-lost"], SESSION_MS);
-});
+Deno.test(
+  "A meta leader without its store keeps no old primary alive, and a deleted store loses nothing",
+  needs("zookeeper"),
+  async () => {
+    await run(["cut-with-server", "store-lost"], SESSION_MS);
+  },
+);

@@ -4,23 +4,12 @@
 
 import assert from "node:assert/strict";
 import { waitFor } from "../../roles/onebox/processes.ts";
-import { freePort } from "../cluster/terminal.ts";
-import { notRun } from "../missing.ts";
+import { freePort } from "../support/terminal.ts";
+import { needs } from "../support/requirements.ts";
 
 const FOLDER = new URL("../../docs/deploy/kubernetes", import.meta.url).pathname;
-const PROGRAMS = ["etcd", "kube-apiserver", "kube-controller-manager", "kubectl", "openssl"];
 const PODS = 9;
 const WAIT_MS = 120_000;
-
-function isInstalled(name: string): boolean {
-  return Deno.env.get("PATH")!.split(":").some((dir) => {
-    try {
-      return Deno.statSync(`${dir}/${name}`).isFile;
-    } catch {
-      return false;
-    }
-  });
-}
 
 /** Programs of one control plane, below a directory of its own. */
 class ControlPlane implements AsyncDisposable {
@@ -99,20 +88,20 @@ class ControlPlane implements AsyncDisposable {
   }
 }
 
-Deno.test("Kubernetes takes the manifests, and makes all pods", async () => {
-  const lacking = PROGRAMS.filter((name) => !isInstalled(name));
-  if (lacking.length > 0) {
-    return notRun(`${lacking.join(", ")}: not installed, no manifest is tried`);
-  }
-  await using plane = new ControlPlane();
-  await plane.start();
-  const { code, said } = await plane.run("kubectl", "apply", "-k", FOLDER);
-  assert.equal(code, 0, said);
-  assert.doesNotMatch(said, /Warning/);
-  let pods = "";
-  const areMade = async () => {
-    pods = (await plane.run("kubectl", "get", "pods", "-n", "pegasus", "-o", "name")).said;
-    return pods.match(/^pod\//gm)?.length === PODS;
-  };
-  assert.ok(await waitFor(areMade, WAIT_MS, 500), pods);
-});
+Deno.test(
+  "Kubernetes takes the manifests, and makes all pods",
+  needs("kubernetes", "etcd", "openssl"),
+  async () => {
+    await using plane = new ControlPlane();
+    await plane.start();
+    const { code, said } = await plane.run("kubectl", "apply", "-k", FOLDER);
+    assert.equal(code, 0, said);
+    assert.doesNotMatch(said, /Warning/);
+    let pods = "";
+    const areMade = async () => {
+      pods = (await plane.run("kubectl", "get", "pods", "-n", "pegasus", "-o", "name")).said;
+      return pods.match(/^pod\//gm)?.length === PODS;
+    };
+    assert.ok(await waitFor(areMade, WAIT_MS, 500), pods);
+  },
+);

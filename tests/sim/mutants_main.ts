@@ -1,7 +1,7 @@
 // deno task sim:mutants: plants each deliberate bug in a copy of the tree and counts the seeds until the
 // simulator finds it.
 
-import { exitUsage, flagsOrExit, type Usage } from "../flags.ts";
+import { exitUsage, flagsOrExit, type Usage } from "../support/flags.ts";
 import { type Mutant, numberOf, type Planting, plantingsOf } from "./mutant.ts";
 import { type Outcome, writeOutcomes } from "./mutant_outcomes.ts";
 import { MUTANTS } from "./mutants.ts";
@@ -26,8 +26,8 @@ const COPIED = [
   "src",
   "storage",
   "roles",
-  "tests/flags.ts",
-  "tests/table_info.ts",
+  "tests/support/flags.ts",
+  "tests/support/table_info.ts",
   "tests/sim",
   "tests/unit",
   "tests/conformance",

@@ -1,6 +1,6 @@
 // deno task sim:regions: a table in two or three clusters, seed after seed, of each kind there is in turn.
 
-import { exitUsage, flagsOrExit, type Usage } from "../flags.ts";
+import { exitUsage, flagsOrExit, type Usage } from "../support/flags.ts";
 import { Coverage, unreached } from "./coverage.ts";
 import { Violation } from "./env.ts";
 import { runRegions } from "./regions.ts";

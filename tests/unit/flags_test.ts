@@ -2,7 +2,7 @@
 
 import assert from "node:assert/strict";
 import { Chance } from "../sim/chance.ts";
-import { helpOf, parseFlags, type Usage, UsageError } from "../flags.ts";
+import { helpOf, parseFlags, type Usage, UsageError } from "../support/flags.ts";
 import { type Bend, bend, bendFlags, shrink, UNBENT } from "../sim/shrink.ts";
 import { drawSwarm } from "../sim/swarm.ts";
 

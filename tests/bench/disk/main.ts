@@ -1,7 +1,7 @@
 // deno task bench:disk: data that is larger than memory, beside kvrocks and beside the last release with the same limit; writes
 // for a long time; a server with tens of gigabytes. docs/reference/benchmarks.md, "Beyond memory".
 
-import { flagsOrExit, namesOf, type Usage } from "../../flags.ts";
+import { flagsOrExit, namesOf, type Usage } from "../../support/flags.ts";
 import { judge, wordsOf } from "../suite/aims.ts";
 import { measureTable } from "./beside_kvrocks.ts";
 import { measureBesideRelease } from "./beside_release.ts";

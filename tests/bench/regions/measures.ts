@@ -1,7 +1,7 @@
 // What is measured between two regions, each by itself: docs/operate/cross-region-replication.md promises it, docs/reference/benchmarks.md has the figures.
 
 import { openCluster, type Table } from "../../../src/client/mod.ts";
-import { withProxy } from "../../cluster/proxy.ts";
+import { withProxy } from "../../support/proxy.ts";
 import { whole } from "../suite/table.ts";
 import { PLAIN, type Region, type Regions, SHARED } from "./two_regions.ts";
 

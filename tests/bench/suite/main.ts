@@ -4,7 +4,7 @@
 import { EndSignals, type Stopped } from "../../../roles/bench/end_signals.ts";
 import { startRedis } from "../../../roles/bench/peers/redis_servers.ts";
 import { describeMachine } from "../../../roles/bench/report.ts";
-import { exitUsage, flagsOrExit, namesOf, type Usage } from "../../flags.ts";
+import { exitUsage, flagsOrExit, namesOf, type Usage } from "../../support/flags.ts";
 import { type Judged, type Pace, PACE_GETS, paceOf } from "./aims.ts";
 import { CHAPTERS, type Extent } from "./chapters.ts";
 import { SuiteCluster } from "./cluster.ts";

@@ -5,7 +5,7 @@ import { LocalCluster } from "../../../roles/onebox/local_cluster.ts";
 import { Probe } from "../../../roles/onebox/probe.ts";
 import { type Cluster, openCluster, type PartitionConfig } from "../../../src/client/mod.ts";
 import { TcpRpcClient } from "../../../src/rpc/rpc_client.ts";
-import { TestZooKeeper } from "../../zookeeper.ts";
+import { TestZooKeeper } from "../../support/zookeeper.ts";
 import { MEMBERS, PARTITIONS, TABLE } from "../cluster.ts";
 import { Hosts } from "./hosts.ts";
 import type { CutTiming } from "./timing.ts";

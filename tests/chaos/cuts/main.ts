@@ -2,11 +2,11 @@
 // namespaces that end with it. Page: tests/chaos/README.md.
 
 import { waitFor } from "../../../roles/onebox/processes.ts";
-import { exitUsage, flagsOrExit, namesOf, type Usage } from "../../flags.ts";
-import { zooKeeperMissing } from "../../zookeeper.ts";
+import { exitUsage, flagsOrExit, namesOf, type Usage } from "../../support/flags.ts";
 import { FAULTS } from "./faults.ts";
-import { hostsForbidden, programsMissing, runInside } from "./sandbox.ts";
+import { hostsForbidden, runInside } from "./sandbox.ts";
 import { TIMINGS } from "./timing.ts";
+import { unmet } from "../../support/requirements.ts";
 
 const REMOVE_MS = 10_000;
 
@@ -40,7 +40,7 @@ function isRemoved(dir: string): boolean {
 
 async function main(): Promise<number> {
   const given = flagsOrExit(USAGE);
-  const missing = programsMissing() ?? zooKeeperMissing() ?? hostsForbidden();
+  const missing = unmet("namespaces") ?? unmet("zookeeper") ?? hostsForbidden();
   if (missing !== undefined) exitUsage(USAGE, missing);
   const numberOf = (flag: string, usual: number) => Number(given.flags.get(flag) ?? usual);
   const replicas = numberOf("--replicas", 3);

@@ -2,19 +2,9 @@
 // servers - is gone with its first process, however that ends, and nothing outside can be reached or changed.
 // Page: tests/chaos/README.md.
 
-const PROGRAMS = ["/usr/sbin/ip", "/usr/sbin/nft", "/usr/bin/unshare", "/usr/bin/setpriv"];
-const APT = "apt-get install -y --no-install-recommends iproute2 nftables util-linux";
-
 // The new mounts have a /run of their own, so that names of hosts stay inside ("ip netns" keeps them in /run/netns).
 const ENTER =
   'mount -t tmpfs pegasus-cuts /run && cp /etc/hosts /run/hosts && mount --bind /run/hosts /etc/hosts && ip link set lo up && exec "$0" "$@"';
-
-/** What is not installed, with the remedy; `undefined` if all is there. */
-export function programsMissing(): string | undefined {
-  const missing = PROGRAMS.filter((path) => !exists(path));
-  if (missing.length === 0) return undefined;
-  return `No hosts on this machine: ${missing.join(", ")} missing. Get them with "${APT}"`;
-}
 
 /** Why this machine does not allow hosts; `undefined` if it does. */
 export function hostsForbidden(): string | undefined {
@@ -23,7 +13,7 @@ export function hostsForbidden(): string | undefined {
   const [program, ...args] = command("/bin/sh", ["-c", trial]);
   const { success, stderr } = new Deno.Command(program!, { args }).outputSync();
   if (success) return undefined;
-  return `No hosts on this machine, cuts were not tried: ${
+  return `This user may not create network namespaces. Run the tests as root. ${
     new TextDecoder().decode(stderr).trim()
   }`;
 }
@@ -58,12 +48,4 @@ function command(program: string, args: readonly string[]): string[] {
     ...["/usr/bin/unshare", "--net", "--mount", "--pid", "--fork", "--mount-proc", "--kill-child"],
     ...["/bin/sh", "-c", ENTER, program, ...args],
   ];
-}
-
-function exists(path: string): boolean {
-  try {
-    return Deno.statSync(path).isFile;
-  } catch {
-    return false;
-  }
 }

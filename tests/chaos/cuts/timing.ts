@@ -1,7 +1,7 @@
 // How fast a cluster with hosts notices that a server cannot be heard, and how long its cuts last. Page:
 // tests/chaos/README.md.
 
-import { TEST_SETTINGS } from "../../cluster/harness.ts";
+import { TEST_SETTINGS } from "../../support/harness.ts";
 
 /** Times of one cluster, ms. */
 export interface CutTiming {

@@ -1,6 +1,6 @@
 // deno task sim:backups: weeks of backups, seed after seed, under everything that can go wrong.
 
-import { exitUsage, flagsOrExit, type Usage } from "../../flags.ts";
+import { exitUsage, flagsOrExit, type Usage } from "../../support/flags.ts";
 import { MomentWorld } from "./moments.ts";
 import { BackupWorld } from "./world.ts";
 

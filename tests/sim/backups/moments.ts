@@ -29,7 +29,7 @@ import { StoreProblem } from "../../../storage/objects/object_store.ts";
 import { rebuildPart } from "../../../storage/objects/part_reader.ts";
 import { recordText, sha256Hex } from "../../../storage/objects/record_text.ts";
 import { appliedOp, applyOps } from "../../../storage/rows/apply.ts";
-import { tableInfo } from "../../table_info.ts";
+import { tableInfo } from "../../support/table_info.ts";
 import { Chance, integerBetween } from "../chance.ts";
 import { MemoryEngine } from "../memory_engine.ts";
 import { SimObjectStore } from "../sim_object_store.ts";

@@ -1,6 +1,6 @@
 // deno task sim:together: clusters in which everything happens at once, seed after seed.
 
-import { exitUsage, flagsOrExit, type Usage } from "../../flags.ts";
+import { exitUsage, flagsOrExit, type Usage } from "../../support/flags.ts";
 import { Coverage, unreached } from "../coverage.ts";
 import { Violation } from "../env.ts";
 import { formatEntry } from "../trace.ts";

@@ -16,7 +16,7 @@ import {
   OriginalTable,
   requestBytes,
   requestKind,
-} from "../../../original_client.ts";
+} from "../../../support/original_client.ts";
 import { ManualTimers, MemoryLog, optionsOf, SERVER, Stranger, until } from "../../rpc/fixture.ts";
 
 const HEAD = { tableId: 2, partitionIndex: 3, timeoutMs: 2000, partitionHash: 7n };

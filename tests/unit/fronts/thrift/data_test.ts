@@ -27,7 +27,7 @@ import {
   REQUESTS,
   responseKind,
   written,
-} from "../../../original_client.ts";
+} from "../../../support/original_client.ts";
 import { BATCH, FOUND, key, MISSING, type Vector, VECTORS } from "./vectors.ts";
 
 function by(server: string) {

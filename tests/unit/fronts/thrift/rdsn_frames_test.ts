@@ -5,7 +5,12 @@ import { concatBytes, fromHex, fromUtf8, toHex, utf8 } from "../../../../src/bas
 import { OutBuffer } from "../../../../src/base/out_buffer.ts";
 import { ThriftWriter } from "../../../../src/fronts/thrift/binary.ts";
 import { RdsnFraming } from "../../../../src/fronts/thrift/rdsn_frames.ts";
-import { rdsnFrame, type RdsnHeader, rdsnHeader, REQUEST_CONTEXT } from "../../../rdsn_bytes.ts";
+import {
+  rdsnFrame,
+  type RdsnHeader,
+  rdsnHeader,
+  REQUEST_CONTEXT,
+} from "../../../support/rdsn_bytes.ts";
 
 const BYTES_MAX = 1000;
 const SERVER = 0x7f000001_87f1_0001n;

@@ -4,7 +4,7 @@
 import { COUNT_KEPT } from "../../../../src/schema/messages/client_rpc.ts";
 import { EMPTY, utf8 } from "../../../../src/base/bytes.ts";
 import { encodeKey } from "../../../../src/schema/key_format.ts";
-import type { Head, MessageName } from "../../../original_client.ts";
+import type { Head, MessageName } from "../../../support/original_client.ts";
 
 /** One recorded request. */
 export interface Vector {

@@ -7,7 +7,7 @@ import type { ClusterView } from "../../../../src/meta/cluster_view.ts";
 import { ROLE_ENV } from "../../../../src/schema/dup_records.ts";
 import { emptyConfig } from "../../../../src/schema/partition_config.ts";
 import type { PartitionConfig, TableInfo } from "../../../../src/schema/types.ts";
-import { tableInfo } from "../../../table_info.ts";
+import { tableInfo } from "../../../support/table_info.ts";
 
 const STORED: StoredLoad = {
   load: 7,

@@ -5,7 +5,7 @@ import { partitionId } from "../../../../src/base/ids.ts";
 import { ClusterState } from "../../../../src/meta/state/cluster_state.ts";
 import { nextConfig } from "../../../../src/meta/state/config_change.ts";
 import { emptyConfig } from "../../../../src/schema/partition_config.ts";
-import { tableInfo } from "../../../table_info.ts";
+import { tableInfo } from "../../../support/table_info.ts";
 import { World } from "../world.ts";
 
 Deno.test("A report takes every value of the next one", () => {

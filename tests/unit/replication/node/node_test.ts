@@ -1,6 +1,6 @@
 // Stories of one replica server and its metas.
 
-import { tableInfo } from "../../../table_info.ts";
+import { tableInfo } from "../../../support/table_info.ts";
 import assert from "node:assert/strict";
 import { Err } from "../../../../src/base/errors.ts";
 import { partitionId } from "../../../../src/base/ids.ts";

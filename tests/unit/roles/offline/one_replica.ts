@@ -25,7 +25,7 @@ import { GenerationSource, sharedLogDir } from "../../../../storage/replicas/rep
 import { ReplicaPlaces } from "../../../../storage/replicas/replica_places.ts";
 import type { OpenedReplica, ReplicaStore } from "../../../../storage/replicas/replica_store.ts";
 import { StoredReplicas } from "../../../../storage/replicas/stored_replicas.ts";
-import { tableInfo } from "../../../table_info.ts";
+import { tableInfo } from "../../../support/table_info.ts";
 
 export const P = partitionId(1, 0);
 /** Decrees of checkpoints; what comes behind is in logs only. */

@@ -1,6 +1,6 @@
 // A replica's store in memory that remembers what was asked of it, for tests of drivers and hosts.
 
-import { tableInfo } from "../../../table_info.ts";
+import { tableInfo } from "../../../support/table_info.ts";
 import type { PartitionId } from "../../../../src/base/ids.ts";
 import type { AppendRecord } from "../../../../src/replication/io.ts";
 import { LOG_BEGIN } from "../../../../src/schema/log_position.ts";

@@ -1,7 +1,7 @@
 // Real replica servers in one process, on loopback and real directories, under a scripted meta that stores
 // one partition's configuration. Waits are for conditions, never for fixed times.
 
-import { tableInfo } from "../../../table_info.ts";
+import { tableInfo } from "../../../support/table_info.ts";
 import { Err, type StoreError } from "../../../../src/base/errors.ts";
 import type { Files } from "../../../../src/base/files.ts";
 import { partitionId } from "../../../../src/base/ids.ts";

@@ -1,7 +1,7 @@
 // One shard that leads one partition, with the real core and handlers called by hand, over an engine of the
 // test's choice. Time passes only when the test says so; the shared log is durable when the test settles.
 
-import { tableInfo } from "../../../table_info.ts";
+import { tableInfo } from "../../../support/table_info.ts";
 import assert from "node:assert/strict";
 import { Err } from "../../../../src/base/errors.ts";
 import { partitionId } from "../../../../src/base/ids.ts";

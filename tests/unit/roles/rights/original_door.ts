@@ -20,8 +20,8 @@ import {
   requestKind,
   responseKind,
   written,
-} from "../../../original_client.ts";
-import { DUPLICATE_REQUEST, DUPLICATE_RESPONSE } from "../../../original_sender.ts";
+} from "../../../support/original_client.ts";
+import { DUPLICATE_REQUEST, DUPLICATE_RESPONSE } from "../../../support/original_sender.ts";
 import { SHAPES } from "../../fronts/thrift/admin_shapes.ts";
 import { key } from "../replica/reads_fixture.ts";
 import { PARTITIONS } from "../secured_cluster.ts";

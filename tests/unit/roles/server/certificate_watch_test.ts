@@ -7,7 +7,7 @@ import { CertificateWatch } from "../../../../roles/server/certificate_watch.ts"
 import { loggerOf } from "../../../../src/observe/logger.ts";
 import { openMetrics } from "../../../../src/observe/metrics.ts";
 import { certificatesOf } from "../../../../src/rpc/identity/certificates.ts";
-import { revoke } from "../../../revocation_list.ts";
+import { revoke } from "../../../support/revocation_list.ts";
 
 interface Setting {
   readonly dir: string;

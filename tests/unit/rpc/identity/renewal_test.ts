@@ -19,7 +19,7 @@ import { TcpRpcClient } from "../../../../src/rpc/rpc_client.ts";
 import { TcpRpcServer } from "../../../../src/rpc/rpc_server.ts";
 import { dial, listen, type Wire } from "../../../../src/rpc/tcp_transport.ts";
 import { defineRpc } from "../../../../src/schema/messages/rpc.ts";
-import { revoke } from "../../../revocation_list.ts";
+import { revoke } from "../../../support/revocation_list.ts";
 import { CLIENT, optionsOf, SERVER, until } from "../fixture.ts";
 
 const Ask = defineRpc({

@@ -18,7 +18,7 @@ import { bytes, type Field, list, struct, u53 } from "../../../../src/schema/cod
 import { ReplicaLoad } from "../../../../src/schema/messages/load_rpc.ts";
 import { ConfigSync } from "../../../../src/schema/messages/meta_rpc.ts";
 import { LearnFetch, Prepare, PrepareAck } from "../../../../src/schema/messages/replica_rpc.ts";
-import { tableInfo } from "../../../table_info.ts";
+import { tableInfo } from "../../../support/table_info.ts";
 import { RowBlock } from "../../../../src/schema/codec/row_block.ts";
 
 const anyNumber = fc.oneof(

@@ -1,5 +1,5 @@
 // What an S3 store does when the other end is busy, silent, elsewhere or indiscreet. The contract itself is tested with
-// real servers: tests/cluster/s3_store_test.ts, tests/cluster/s3_servers_test.ts.
+// real servers: tests/external/s3_store_test.ts, tests/external/s3_servers_test.ts.
 
 import { assert, assertEquals, assertMatch } from "@std/assert";
 import { utf8 } from "../../../../src/base/bytes.ts";

@@ -11,7 +11,7 @@ import { dropKept, keepLogs, listKept } from "../../../../storage/replicas/kept_
 import { recoverShard } from "../../../../storage/replicas/recover_shard.ts";
 import { listAside, listReplicas, ReplicaDir } from "../../../../storage/replicas/replica_dir.ts";
 import { MemoryFiles } from "../../../sim/memory_files.ts";
-import { tableInfo } from "../../../table_info.ts";
+import { tableInfo } from "../../../support/table_info.ts";
 import { mutationRecord, PARTITION } from "../log/log_fixture.ts";
 
 const DIRS = [{ tag: "a", path: "/a" }, { tag: "b", path: "/b" }];

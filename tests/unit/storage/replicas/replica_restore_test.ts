@@ -19,7 +19,7 @@ import {
 import { listAside, listReplicas, ReplicaDir } from "../../../../storage/replicas/replica_dir.ts";
 import { MemoryEngine } from "../../../sim/memory_engine.ts";
 import { MemoryFiles } from "../../../sim/memory_files.ts";
-import { tableInfo } from "../../../table_info.ts";
+import { tableInfo } from "../../../support/table_info.ts";
 import { mutationRecord, PARTITION } from "../log/log_fixture.ts";
 
 const [A, B] = ["a", "b"].map((tag) => ({ tag, path: `/${tag}` })) as [DataDir, DataDir];

@@ -18,7 +18,7 @@ import { ReplicaReplay } from "../../../../storage/replicas/replay.ts";
 import { ReplicaDir } from "../../../../storage/replicas/replica_dir.ts";
 import { MemoryEngine } from "../../../sim/memory_engine.ts";
 import { MemoryFiles } from "../../../sim/memory_files.ts";
-import { tableInfo } from "../../../table_info.ts";
+import { tableInfo } from "../../../support/table_info.ts";
 
 function emptyDisk(): MemoryFiles {
   const files = new MemoryFiles();

@@ -10,8 +10,8 @@ import type { Asked } from "../../../../../src/fronts/thrift/message.ts";
 import { encodeKey } from "../../../../../src/schema/key_format.ts";
 import { readBody } from "../../../../../src/schema/mutation_body.ts";
 import { encodeTombstone, encodeValue } from "../../../../../src/schema/value_format.ts";
-import { written } from "../../../../original_client.ts";
-import { DUPLICATE_REQUEST, type DuplicateEntry } from "../../../../original_sender.ts";
+import { written } from "../../../../support/original_client.ts";
+import { DUPLICATE_REQUEST, type DuplicateEntry } from "../../../../support/original_sender.ts";
 import {
   DUPLICATED,
   DUPLICATED_ALONE,

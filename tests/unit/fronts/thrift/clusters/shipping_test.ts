@@ -8,7 +8,7 @@ import { SHIP, writeOf } from "../../../../../src/fronts/thrift/clusters/shippin
 import { encodeKey } from "../../../../../src/schema/key_format.ts";
 import { readBody } from "../../../../../src/schema/mutation_body.ts";
 import { encodeTombstone, encodeValue } from "../../../../../src/schema/value_format.ts";
-import { written } from "../../../../original_client.ts";
+import { written } from "../../../../support/original_client.ts";
 
 const US = 0x0006_0a24_181e_4000;
 const KEY = encodeKey(utf8("h"), utf8("s"));

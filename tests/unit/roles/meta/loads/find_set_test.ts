@@ -5,7 +5,7 @@ import { countExpired, findSet } from "../../../../../roles/meta/loads/find_set.
 import { RowEnds } from "../../../../../roles/bulk/row_ends.ts";
 import { DirectoryStore, MARK } from "../../../../../storage/objects/directory_store.ts";
 import { expiredRows } from "../../../../../storage/objects/bulk_set.ts";
-import { makeSet } from "../../../../bulk_set.ts";
+import { makeSet } from "../../../../support/bulk_set.ts";
 
 Deno.test("a set is found by its name, and without one it is told which there are", async () => {
   const dir = await Deno.makeTempDir();

@@ -15,7 +15,7 @@ import { Archiver } from "../../../../../roles/replica/backup/archiver.ts";
 import type { ReplicaDriver } from "../../../../../roles/replica/driver/replica_driver.ts";
 import { readBundleIndex } from "../../../../../storage/objects/log_bundle.ts";
 import { sha256Hex } from "../../../../../storage/objects/record_text.ts";
-import { tableInfo } from "../../../../table_info.ts";
+import { tableInfo } from "../../../../support/table_info.ts";
 import { Chance } from "../../../../sim/chance.ts";
 import { SimObjectStore } from "../../../../sim/sim_object_store.ts";
 

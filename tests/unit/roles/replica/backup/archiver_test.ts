@@ -9,7 +9,7 @@ import { ARCHIVE_ENV } from "../../../../../src/schema/table_envs.ts";
 import type { Mutation } from "../../../../../src/schema/mutation.ts";
 import { DirectoryStore, MARK } from "../../../../../storage/objects/directory_store.ts";
 import { readBundleIndex, readSection } from "../../../../../storage/objects/log_bundle.ts";
-import { tableInfo } from "../../../../table_info.ts";
+import { tableInfo } from "../../../../support/table_info.ts";
 import { type Cluster, until, withCluster } from "../group_fixture.ts";
 
 /** Times that a store took nothing. */

@@ -16,7 +16,7 @@ import { sha256Hex } from "../../../../../storage/objects/record_text.ts";
 import { Archiver } from "../../../../../roles/replica/backup/archiver.ts";
 import type { UploadThread } from "../../../../../roles/replica/backup/uploads.ts";
 import type { ReplicaDriver } from "../../../../../roles/replica/driver/replica_driver.ts";
-import { tableInfo } from "../../../../table_info.ts";
+import { tableInfo } from "../../../../support/table_info.ts";
 import { MapStore } from "../../../storage/objects/part_fixture.ts";
 
 const VALUE_BYTES = 100_000;

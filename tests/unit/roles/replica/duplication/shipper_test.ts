@@ -26,7 +26,7 @@ import {
   ROLE_KEY,
 } from "../../../../../storage/rows/dup_rows.ts";
 import { MemoryEngine } from "../../../../sim/memory_engine.ts";
-import { tableInfo } from "../../../../table_info.ts";
+import { tableInfo } from "../../../../support/table_info.ts";
 
 const P = partitionId(1, 0);
 const ROLE = { term: 129, self: 1, masters: [1] };

@@ -12,7 +12,7 @@ import { DupAsk, DupCompare, DupShip } from "../../../../../src/schema/messages/
 import { QueryConfig } from "../../../../../src/schema/messages/meta_rpc.ts";
 import type { Rpc } from "../../../../../src/schema/messages/rpc.ts";
 import { waitFor } from "../../../../../roles/onebox/processes.ts";
-import { tableInfo } from "../../../../table_info.ts";
+import { tableInfo } from "../../../../support/table_info.ts";
 import { type Cluster, withCluster } from "../group_fixture.ts";
 
 const MASTERS = { term: 1, masters: [1] };

@@ -16,7 +16,7 @@ import { WriteTaker } from "../../../../../roles/replica/duplication/write_taker
 import type { ReplicaDriver } from "../../../../../roles/replica/driver/replica_driver.ts";
 import { encodeRoleRow, NOTHING_LOADED, ROLE_KEY } from "../../../../../storage/rows/dup_rows.ts";
 import { MemoryEngine } from "../../../../sim/memory_engine.ts";
-import { tableInfo } from "../../../../table_info.ts";
+import { tableInfo } from "../../../../support/table_info.ts";
 
 type Request = RequestOf<typeof TakeWrites>;
 type Response = ResponseOf<typeof TakeWrites>;

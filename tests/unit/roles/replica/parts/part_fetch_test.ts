@@ -15,7 +15,7 @@ import { openLevelEngine } from "../../../../../storage/level/level_engine.ts";
 import { DirectoryStore, MARK } from "../../../../../storage/objects/directory_store.ts";
 import { SET_FILE } from "../../../../../storage/objects/bulk_set.ts";
 import { sha256Hex } from "../../../../../storage/objects/record_text.ts";
-import { makeSet, type SetRow } from "../../../../bulk_set.ts";
+import { makeSet, type SetRow } from "../../../../support/bulk_set.ts";
 
 const ROWS: SetRow[] = Array.from({ length: 500 }, (_, i) => [`u${i}`, "f", `value ${i}`]);
 

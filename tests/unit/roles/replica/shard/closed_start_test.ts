@@ -8,7 +8,7 @@ import { emptyConfig } from "../../../../../src/schema/partition_config.ts";
 import { diskFiles } from "../../../../../storage/disk/disk_files.ts";
 import { LeaseGate } from "../../../../../roles/replica/link/control_link.ts";
 import { Shard } from "../../../../../roles/replica/shard/shard.ts";
-import { tableInfo } from "../../../../table_info.ts";
+import { tableInfo } from "../../../../support/table_info.ts";
 import { planIn } from "../shard_plan.ts";
 
 const P = partitionId(1, 0);

@@ -1,7 +1,7 @@
 // One shard with the real core, an engine and logs in memory, and handlers called by hand: every step is
 // visible, and time passes only when the test says so.
 
-import { tableInfo } from "../../../../table_info.ts";
+import { tableInfo } from "../../../../support/table_info.ts";
 import { NEW_REPLICA } from "../../../../../src/replication/io.ts";
 import assert from "node:assert/strict";
 import { Err } from "../../../../../src/base/errors.ts";

@@ -1,0 +1,193 @@
+// What the alarms say to numbers that a cluster tells, judged by Prometheus' own promtool.
+
+import assert from "node:assert/strict";
+import { needs } from "../support/requirements.ts";
+
+const RULES = new URL("../../docs/deploy/alerts.yaml", import.meta.url).pathname;
+
+/** Values of a series every 15 s, as promtool writes them: "0x8 1x8" is nine times 0, then nine times 1. */
+type Series = Readonly<Record<string, string>>;
+
+const LEADER: Series = { 'pegasus_meta_role{role="leading"}': "1x100" };
+
+/** Fails unless, after each time of `expected`, that alarm fires and no other; "" = none does. */
+async function fires(input: Series, expected: Readonly<Record<string, string>>): Promise<void> {
+  const story = {
+    interval: "15s",
+    input_series: Object.entries({ ...LEADER, ...input }).map(([series, values]) => ({
+      series,
+      values,
+    })),
+    promql_expr_test: Object.entries(expected).map(([at, name]) => ({
+      expr: 'count by (alertname) (ALERTS{alertstate="firing"})',
+      eval_time: at,
+      exp_samples: name === "" ? [] : [{ labels: `{alertname="${name}"}`, value: 1 }],
+    })),
+  };
+  const dir = Deno.makeTempDirSync({ prefix: "alert-rules-" });
+  try {
+    // JSON is YAML. Rules are looked at between the moments that numbers are read, as they are in life.
+    const file = { rule_files: [RULES], evaluation_interval: "20s", tests: [story] };
+    Deno.writeTextFileSync(`${dir}/test.yaml`, JSON.stringify(file));
+    const { success, stdout, stderr } = await new Deno.Command("promtool", {
+      args: ["test", "rules", `${dir}/test.yaml`],
+    }).output();
+    const said = new TextDecoder().decode(stdout) + new TextDecoder().decode(stderr);
+    assert.ok(success, said);
+  } finally {
+    Deno.removeSync(dir, { recursive: true });
+  }
+}
+
+Deno.test(
+  "a cluster in which no server may serve pages, one server without a lease does not",
+  needs("prometheus"),
+  async () => {
+    const [a, b] = [
+      'pegasus_lease_remaining_seconds{instance="a"}',
+      'pegasus_lease_remaining_seconds{instance="b"}',
+    ];
+    // Meta leads and tells of no partitions: its store is lost.
+    await fires({ [a]: "4 0x20", [b]: "4 0x20" }, { "20s": "", "1m": "PegasusNobodyServes" });
+    await fires({ [a]: "4 0x20", [b]: "4x20" }, { "1m": "" });
+  },
+);
+
+Deno.test(
+  "a server that stood still once raises an alarm, a restart that takes long does not",
+  needs("prometheus"),
+  async () => {
+    const [all, prompt, started] = [
+      'pegasus_event_loop_delay_seconds_count{instance="a"}',
+      'pegasus_event_loop_delay_seconds_bucket{instance="a",le="2.5"}',
+      'process_start_time_seconds{instance="a"}',
+    ];
+    // Ten turns a second; at 10 min one that came 8 s late.
+    await fires(
+      { [all]: "0+150x39 5901+150x40", [prompt]: "0+150x39 5900+150x40", [started]: "0x80" },
+      { "9m": "", "11m": "PegasusStandsStill", "16m": "" },
+    );
+    await fires(
+      { [all]: "0+150x39 51+150x40", [prompt]: "0+150x39 50+150x40", [started]: "0x39 595x40" },
+      { "10m": "", "11m": "", "16m": "", "16m20s": "" },
+    );
+  },
+);
+
+Deno.test(
+  "three servers may die in a quarter of an hour, not four",
+  needs("prometheus"),
+  async () => {
+    const deaths = 'pegasus_meta_events_total{event="nodeDead"}';
+    await fires({ [deaths]: "0x19 1x9 2x9 3x99" }, { "15m20s": "", "18m20s": "" });
+    await fires({ [deaths]: "0x19 1x9 2x9 3x9 4x99" }, {
+      "12m20s": "",
+      "15m20s": "PegasusServerFlaps",
+    });
+  },
+);
+
+Deno.test("a certificate raises an alarm 30 days before it ends", needs("prometheus"), async () => {
+  const end = 'pegasus_certificate_expiration_timestamp_seconds{setting="tls-cert"}';
+  const days30 = 30 * 24 * 60 * 60;
+  await fires({ [end]: `${days30 + 600}x80` }, { "9m": "", "11m": "PegasusCertificateEnds" });
+});
+
+Deno.test(
+  "a list of revoked certificates raises an alarm when it is old, and none where there is none",
+  needs("prometheus"),
+  async () => {
+    const due = "pegasus_revocation_list_next_update_timestamp_seconds";
+    await fires({ [due]: "600x80" }, { "9m": "", "21m": "PegasusRevocationListOld" });
+    await fires({ [due]: "0x80" }, { "21m": "" });
+  },
+);
+
+Deno.test(
+  "a disk of ZooKeeper raises an alarm while there is room to act",
+  needs("prometheus"),
+  async () => {
+    const disk = '{instance="zk1",mountpoint="/var/lib/zookeeper"}';
+    await fires({
+      [`node_filesystem_size_bytes${disk}`]: "100x120",
+      [`node_filesystem_avail_bytes${disk}`]: "11x40 9x80",
+    }, { "10m": "", "21m": "PegasusStoreDiskNearlyFull" });
+  },
+);
+
+Deno.test(
+  "a policy whose backups stay away raises an alarm, one that is late does not",
+  needs("prometheus"),
+  async () => {
+    const [age, interval] = [
+      'pegasus_backup_age_seconds{policy="nightly"}',
+      'pegasus_backup_interval_seconds{policy="nightly"}',
+    ];
+    await fires({ [age]: "170000+15x100", [interval]: "86400x100" }, { "10m": "" });
+    await fires({ [age]: "260000+15x100", [interval]: "86400x100" }, { "10m": "PegasusBackupOld" });
+  },
+);
+
+Deno.test(
+  "two clusters that take writes of one table page, one that hands over does not",
+  needs("prometheus"),
+  async () => {
+    const [west, east] = ["west", "east"].map((one) =>
+      `pegasus_dup_master{table="t",instance="${one}"}`
+    );
+    await fires({ [west!]: "1x4 0x16", [east!]: "0x4 1x16" }, { "4m": "" });
+    await fires({ [west!]: "1x20", [east!]: "0x4 1x16" }, { "1m": "", "4m": "PegasusTwoMasters" });
+  },
+);
+
+Deno.test(
+  "rows that two clusters write all the time raise an alarm, a batch that is sent again does not",
+  needs("prometheus"),
+  async () => {
+    const lost = 'pegasus_dup_merged_total{instance="a",winner="local"}';
+    await fires({ [lost]: "0x10 50000x130" }, { "5m": "", "12m": "", "20m": "" });
+    await fires({ [lost]: "0+30x120" }, { "14m": "", "24m": "PegasusDupConflicts" });
+  },
+);
+
+Deno.test(
+  "a subscription whose follower stays away raises an alarm after an hour",
+  needs("prometheus"),
+  async () => {
+    const lag = 'pegasus_feed_lag_seconds{table="t",name="index"}';
+    await fires({ [lag]: "3000+15x100" }, { "9m": "", "16m": "PegasusSubscriberAway" });
+  },
+);
+
+Deno.test(
+  "a line to another cluster that is cut raises an alarm, a short trouble does not",
+  needs("prometheus"),
+  async () => {
+    const lag = (instance: string) =>
+      `pegasus_dup_lag_seconds{table="t",cluster="east",instance="${instance}"}`;
+    // Cut at 1 min: nothing arrives any more, and the oldest write gets older.
+    await fires({ [lag("a")]: "0x4 0+15x36 0x40" }, {
+      "2m": "",
+      "5m": "PegasusDupLags",
+      "10m": "PegasusDupLags",
+      "11m": "",
+    });
+    // Its server dies meanwhile, and another one leads.
+    await fires({ [lag("a")]: "0x4 0+15x12 _x60", [lag("b")]: "_x18 200+15x60" }, {
+      "10m": "PegasusDupLags",
+    });
+    await fires({ [lag("a")]: "0x4 0+15x4 0x40" }, { "3m": "", "5m": "" });
+  },
+);
+
+Deno.test(
+  "log that fills for another cluster pages, and one that refuses rows raises an alarm",
+  needs("prometheus"),
+  async () => {
+    const labels = 'table="t",cluster="east"';
+    const kept = `pegasus_dup_log_kept_ratio{${labels}}`;
+    await fires({ [kept]: "0.4x8 0.6x20" }, { "1m": "", "4m": "PegasusDupLogFills" });
+    const refused = `pegasus_dup_state{${labels},state="refused"}`;
+    await fires({ [refused]: "0x4 2x30" }, { "2m": "", "5m": "PegasusDupRefused" });
+  },
+);

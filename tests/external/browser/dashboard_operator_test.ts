@@ -1,0 +1,133 @@
+// The dashboard as an operator uses it, in a real browser: a table is backed up, split, renamed and restored, a server is
+// emptied and taken back, a user gets a right. Each is checked in the cluster itself.
+
+import assert from "node:assert/strict";
+import type { Page } from "playwright-core";
+import { waitFor } from "../../../roles/onebox/processes.ts";
+import { type Cluster, openCluster } from "../../../src/client/mod.ts";
+import { makeStore } from "../../support/backup_store.ts";
+import { withBrowser } from "../../support/browser.ts";
+import { type TestCluster, withCluster } from "../../support/harness.ts";
+import { needs } from "../../support/requirements.ts";
+
+const WAIT_MS = 60_000;
+
+/** Everything that an operator works with. */
+interface Desk {
+  readonly page: Page;
+  readonly server: string;
+  readonly client: Cluster;
+}
+
+const dialog = (page: Page) => page.getByRole("dialog").last();
+
+/** Opens a page by its address. */
+async function open({ page, server }: Desk, place: string): Promise<void> {
+  await page.goto("about:blank");
+  await page.goto(`${server}/dashboard#${place}`);
+}
+
+/** Presses a button of the page that opens a form, fills it, and sends it. */
+async function fill(
+  { page }: Desk,
+  name: string,
+  fields: Readonly<Record<string, string>>,
+): Promise<void> {
+  await page.getByRole("button", { name, exact: true }).first().click();
+  for (const [label, value] of Object.entries(fields)) {
+    await dialog(page).getByLabel(label, { exact: false }).first().fill(value);
+  }
+  await dialog(page).getByRole("button", { name: name.replace("…", ""), exact: true }).click();
+}
+
+async function becomes(what: string, isSo: () => Promise<boolean>): Promise<void> {
+  assert.ok(await waitFor(isSo, WAIT_MS, 100), what);
+}
+
+async function backUpAndRestore(desk: Desk): Promise<void> {
+  const { page, client } = desk;
+  await open(desk, "table/notes");
+  await fill(desk, "Back up…", {});
+  await dialog(page).getByText("✔ Done").waitFor();
+  await client.table("notes").set("h", "s", "later");
+  await open(desk, "backups");
+  await fill(desk, "Restore…", { "name of the new table": "notes_before" });
+  const restored = async () => {
+    const { tables } = await client.admin.listTables("available");
+    return tables.some(({ name }) => name === "notes_before");
+  };
+  await becomes("the table comes out of the backup", restored);
+  const value = await client.table("notes_before").get("h", "s");
+  assert.equal(new TextDecoder().decode(value), "first");
+}
+
+async function splitAndRename(desk: Desk): Promise<void> {
+  const { page, client } = desk;
+  await open(desk, "table/notes");
+  await fill(desk, "Split…", {});
+  await dialog(page).getByText("✔ Done").waitFor();
+  const isSplit = async () => (await client.admin.tableConfig("notes")).partitionCount === 8;
+  await becomes("the table has twice the partitions", isSplit);
+  await open(desk, "table/notes");
+  await fill(desk, "Rename…", { "new name": "diary" });
+  await page.getByRole("link", { name: "diary" }).waitFor();
+  assert.equal((await client.admin.tableConfig("diary")).partitionCount, 8);
+}
+
+async function emptyServer(desk: Desk, node: string): Promise<void> {
+  const { page, client } = desk;
+  await open(desk, `server/${node}`);
+  await page.getByText("It can be stopped now").waitFor();
+  await fill(desk, "Take out for maintenance…", {});
+  const replicas = async () =>
+    (await client.admin.listNodes()).find((one) => one.node === node)!.replicas;
+  await becomes("the server is empty", async () => await replicas() === 0);
+  await open(desk, `server/${node}`);
+  await page.getByRole("button", { name: "Take back" }).click();
+  await page.getByText("It is being emptied").waitFor({ state: "detached" });
+  await becomes("the server has replicas again", async () => {
+    await client.admin.balance("start");
+    return await replicas() > 0;
+  });
+}
+
+async function allowUser(desk: Desk): Promise<void> {
+  const { page, client } = desk;
+  await open(desk, "users");
+  await fill(desk, "New user…", { user: "ada", password: "ada password" });
+  await page.getByRole("cell", { name: "ada", exact: true }).waitFor();
+  await fill(desk, "Allow…", { rights: "read", table: "diary" });
+  await page.getByText("diary: read").waitFor();
+  const { tables } = await client.admin.listTables("available");
+  const { envs } = tables.find(({ name }) => name === "diary")!;
+  assert.equal(envs.get("replica_access_controller.read_users"), "ada");
+}
+
+async function story(cluster: TestCluster): Promise<void> {
+  const [, address] = /HTTP listens address=(\S+)/.exec(cluster.outputOf("m1")) ?? [];
+  await cluster.createTable("notes", 4, 2);
+  await using client = openCluster({ meta: cluster.metas });
+  await client.table("notes").set("h", "s", "first");
+  await withBrowser(async (openPage) => {
+    const { page, problems } = await openPage();
+    const desk = { page, client, server: `http://${address}` };
+    await backUpAndRestore(desk);
+    await splitAndRename(desk);
+    await emptyServer(desk, cluster.addressOf("r3"));
+    await allowUser(desk);
+    assert.deepEqual(problems, []);
+  });
+}
+
+Deno.test(
+  "dashboard: an operator backs up, restores, splits, renames, empties a server and gives rights",
+  needs("chromium"),
+  async () => {
+    const store = makeStore();
+    try {
+      await withCluster({ settings: store.settings }, story);
+    } finally {
+      Deno.removeSync(store.dir, { recursive: true });
+    }
+  },
+);

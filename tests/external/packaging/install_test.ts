@@ -1,0 +1,89 @@
+// The client library as new projects get it: from the package and from git, with the settings that tools give a new
+// project, and on Deno with none. Nothing is sent: what is tried is whether it is there.
+
+import assert from "node:assert/strict";
+import { buildPackage } from "../../../roles/build/npm.ts";
+
+const ROOT = new URL("../../..", import.meta.url).pathname.replace(/\/$/, "");
+const QUIET = ["--silent", "--no-audit", "--no-fund"];
+
+const PROGRAM = `import { openCluster } from "@pegasus/client";
+import { GeoTable } from "@pegasus/client/geo";
+
+console.log(typeof GeoTable);
+const cluster = openCluster({ meta: ["127.0.0.1:34601"] });
+const table = cluster.table("users");
+export const read = async (): Promise<Uint8Array | undefined> => await table.get("user:1", "name");
+for (const option of ["ttl", "end"]) {
+  try {
+    table.scan("user:1", { [option]: 1 });
+  } catch (error) {
+    console.log(String(error).includes(option));
+  }
+}
+await cluster.close();
+`;
+
+async function run(cwd: string, ...words: string[]): Promise<string> {
+  const [command, ...args] = words;
+  const { code, stdout, stderr } = await new Deno.Command(command!, { args, cwd }).output();
+  const decoder = new TextDecoder();
+  const out = decoder.decode(stdout);
+  assert.equal(code, 0, `${words.join(" ")}\n${out}${decoder.decode(stderr)}`);
+  return out;
+}
+
+/** An empty project of ES modules with the program in it. */
+function project(dir: string, source: string): string {
+  Deno.mkdirSync(dir);
+  Deno.writeTextFileSync(`${dir}/package.json`, '{ "type": "module" }');
+  Deno.writeTextFileSync(`${dir}/program.ts`, source);
+  return dir;
+}
+
+Deno.test("a new TypeScript project compiles with the package, and runs on Node.js", async () => {
+  const dir = Deno.makeTempDirSync({ prefix: "pegasus-install-" });
+  const archive = await buildPackage(ROOT, `${dir}/dist`);
+  const fresh = project(`${dir}/fresh`, PROGRAM);
+  await run(fresh, "npm", "install", ...QUIET, archive, "typescript@5.9.3");
+  await run(fresh, "npx", "tsc", "--init");
+  // Without "types" there is no console: the program's own matter.
+  await run(fresh, "npx", "tsc", "--strict", "--lib", "esnext,dom", "--skipLibCheck", "false");
+  assert.equal(await run(fresh, "node", "program.js"), "function\ntrue\ntrue\n");
+  Deno.removeSync(dir, { recursive: true });
+});
+
+Deno.test("a Deno program outside of the checkout checks with Deno's own settings", async () => {
+  const dir = Deno.makeTempDirSync({ prefix: "pegasus-install-" });
+  const lines = ["client/mod.ts", "client/geo/mod.ts"].map((path, i) =>
+    `import * as part${i} from "file://${ROOT}/src/${path}";\nconsole.log(part${i});`
+  );
+  Deno.writeTextFileSync(`${dir}/program.ts`, lines.join("\n"));
+  await run(dir, Deno.execPath(), "check", "--quiet", "program.ts");
+  Deno.removeSync(dir, { recursive: true });
+});
+
+Deno.test("npm installs the client from git, and Deno imports it without settings", async () => {
+  const dir = Deno.makeTempDirSync({ prefix: "pegasus-install-" });
+  const repository = `${dir}/pegasus`;
+  Deno.mkdirSync(`${repository}/roles/build`, { recursive: true });
+  for (const part of ["package.json", "README.md", "LICENSE", "src", "roles/build"]) {
+    await run(ROOT, "cp", "-r", part, `${repository}/${part.replace("/build", "")}`);
+  }
+  const git = ["git", "-c", "user.name=test", "-c", "user.email=test@example.org"];
+  await run(repository, ...git, "init", "--quiet");
+  await run(repository, ...git, "add", ".");
+  await run(repository, ...git, "commit", "--quiet", "--message=all");
+  const node = project(`${dir}/node`, "");
+  await run(node, "npm", "install", ...QUIET, `git+file://${repository}`);
+  const line = 'import("@pegasus/client").then((client) => console.log(typeof client.openCluster))';
+  assert.equal(await run(node, "node", "--eval", line), "function\n");
+  Deno.mkdirSync(`${dir}/deno`);
+  const own = `file://${repository}/src/client`;
+  const source = PROGRAM.replace("@pegasus/client/geo", `${own}/geo/mod.ts`)
+    .replace("@pegasus/client", `${own}/mod.ts`);
+  Deno.writeTextFileSync(`${dir}/deno/program.ts`, source);
+  const program = [Deno.execPath(), "run", "--quiet", "--no-prompt", "--allow-net", "program.ts"];
+  assert.equal(await run(`${dir}/deno`, ...program), "function\ntrue\ntrue\n");
+  Deno.removeSync(dir, { recursive: true });
+});

@@ -1,0 +1,165 @@
+// A release before this version as a program: taken out of git by a commit that previous_release.txt names, with the
+// packages of this one. Its servers and those of this version share directories and addresses.
+
+import assert from "node:assert/strict";
+import { TEST_SETTINGS } from "./harness.ts";
+
+/** Directory of this version. */
+export const ROOT = decodeURIComponent(new URL("../../", import.meta.url).pathname).replace(
+  /\/$/,
+  "",
+);
+/** The previous version has fewer rights to ask for; it is trusted as it was then. */
+const PERMISSIONS = ["--no-prompt", "--quiet", "-A"];
+
+/** Git also reads a checkout that belongs to another user. */
+const IN_ROOT = ["-c", `safe.directory=${ROOT}`, "-C", ROOT];
+
+function git(args: readonly string[]): Promise<Deno.CommandOutput> {
+  return new Deno.Command("git", { args: [...IN_ROOT, ...args] }).output();
+}
+
+/** Commits of the releases, the oldest first. */
+export const RELEASES: readonly string[] = Deno.readTextFileSync(
+  new URL("../cluster/previous_release.txt", import.meta.url),
+).match(/^[0-9a-f]{40}$/gm)!;
+
+/** A requirement of upgrade tests: a shallow clone or a source archive lacks the commits of the releases. */
+export function releasesMissing(): string | undefined {
+  const has = (commit: string) =>
+    new Deno.Command("git", { args: [...IN_ROOT, "cat-file", "-e", `${commit}^{commit}`] })
+      .outputSync().success;
+  if (RELEASES.every(has)) return undefined;
+  return "This clone lacks the previous releases. Fetch them with: git fetch --unshallow";
+}
+
+/** Its files below `dir`, with the packages of this one. */
+async function checkOut(commit: string, dir: string): Promise<void> {
+  const { success, stdout } = await git(["archive", "--format=tar", commit]);
+  assert.ok(success, "git archive");
+  Deno.mkdirSync(dir);
+  Deno.writeFileSync(`${dir}/all.tar`, stdout);
+  const tar = new Deno.Command("tar", { args: ["-xf", "all.tar"], cwd: dir });
+  assert.ok((await tar.output()).success, "tar");
+  Deno.symlinkSync(`${ROOT}/node_modules`, `${dir}/node_modules`);
+}
+
+/** A server that is stopped and started again by another version, at the same address. */
+export class Server {
+  address = "127.0.0.1:0";
+  /** Where its data is; it may be moved while the server is stopped. */
+  dataDir: string;
+  #process: Deno.ChildProcess | undefined;
+  readonly #role: string;
+  readonly #name: string;
+  readonly #dir: string;
+
+  /** Variables of its next starts. */
+  env: Readonly<Record<string, string>> = {};
+
+  constructor(role: "meta" | "replica", name: string, dir: string) {
+    this.#role = role;
+    this.#name = name;
+    this.#dir = dir;
+    this.dataDir = `${dir}/${name}`;
+  }
+
+  get pid(): number {
+    return this.#process!.pid;
+  }
+
+  get log(): string {
+    return `${this.#dir}/${this.#name}.log`;
+  }
+
+  /** @param program Directory of the version. */
+  async start(program: string, flags: readonly string[]): Promise<void> {
+    const common = [`--config=${this.#dir}/pegasus.toml`, "--cluster=upgrade", "--http=none"];
+    const own = [
+      `--listen=${this.address}`,
+      `--data-dir=${this.dataDir}`,
+      `--log-file=${this.log}`,
+    ];
+    this.#process = new Deno.Command(Deno.execPath(), {
+      args: [
+        ...["run", ...PERMISSIONS, `${program}/roles/main.ts`, this.#role],
+        ...[...common, ...own, ...flags],
+      ],
+      cwd: program,
+      stdout: "piped",
+      stderr: "null",
+      stdin: "null",
+      env: { NO_COLOR: "1", ...this.env },
+    }).spawn();
+    const reader = this.#process.stdout.getReader();
+    let said = "";
+    try {
+      while (!said.includes("\n")) {
+        const { value, done } = await reader.read();
+        if (done) throw new Error(`${this.#name} does not start; see ${this.log}`);
+        said += new TextDecoder().decode(value);
+      }
+    } finally {
+      reader.releaseLock();
+    }
+    this.address = /ready at (\S+)/.exec(said)![1]!;
+  }
+
+  /** Ends it in order. */
+  stop(): Promise<void> {
+    return this.#end("SIGTERM");
+  }
+
+  /** Ends it as a crash would. */
+  kill(): Promise<void> {
+    return this.#end("SIGKILL");
+  }
+
+  async #end(signal: Deno.Signal): Promise<void> {
+    if (this.#process === undefined) return;
+    try {
+      this.#process.kill(signal);
+    } catch {
+      // It has ended by itself.
+    }
+    await this.#process.status;
+    await this.#process.stdout.cancel();
+    this.#process = undefined;
+  }
+}
+
+/** Runs a role that ends by itself. @returns What it printed. @throws {Error} If it fails */
+export async function run(program: string, ...args: readonly string[]): Promise<string> {
+  const { success, stdout, stderr } = await new Deno.Command(Deno.execPath(), {
+    args: ["run", ...PERMISSIONS, `${program}/roles/main.ts`, ...args],
+    cwd: program,
+    env: { NO_COLOR: "1" },
+  }).output();
+  const [out, err] = [stdout, stderr].map((bytes) => new TextDecoder().decode(bytes));
+  assert.ok(success, `${args.join(" ")}: ${out}${err}`);
+  return out!;
+}
+
+/**
+ * Plays a story in a directory of its own, with the settings of tests. After a failure the directory stays.
+ *
+ * @param story Gets the directory, and that of the release.
+ * @param release Its commit. @default The oldest one
+ */
+export async function withPrevious(
+  story: (dir: string, old: string) => Promise<void>,
+  release: string = RELEASES[0]!,
+): Promise<void> {
+  const dir = Deno.realPathSync(Deno.makeTempDirSync({ prefix: "pegasus-upgrade-" }));
+  const lines = Object.entries(TEST_SETTINGS).map(([key, value]) =>
+    `${key} = ${JSON.stringify(value)}`
+  );
+  Deno.writeTextFileSync(`${dir}/pegasus.toml`, lines.join("\n") + "\n");
+  await checkOut(release, `${dir}/old`);
+  try {
+    await story(dir, `${dir}/old`);
+  } catch (cause) {
+    throw new Error(`${(cause as Error).message}\nThe servers' logs are in ${dir}`, { cause });
+  }
+  Deno.removeSync(dir, { recursive: true });
+}

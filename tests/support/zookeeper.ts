@@ -1,0 +1,260 @@
+// A real ZooKeeper server for tests, from Debian's jars: one process on a free loopback port, state in a
+// temporary directory, short ticks, so that sessions of one second are allowed. It dies with the test process
+// (setpriv), so that a killed test run leaves no server behind.
+
+import { ZkClient, ZkError } from "../../src/coordination/zookeeper_client.ts";
+
+const JARS = ["zookeeper", "zookeeper-jute", "slf4j-nop"].map((name) =>
+  `/usr/share/java/${name}.jar`
+);
+const START_MS = 30_000;
+const STARTS_MAX = 3;
+const POLL_MS = 20;
+
+/** How the server runs. */
+export interface ZooKeeperOptions {
+  /** Its unit of time: sessions last from 2 to 200 ticks, and expire at a tick. @default 200 */
+  readonly tickMs?: number;
+  /** Address it listens on. @default 127.0.0.1 */
+  readonly hostname?: string;
+  /** Its heap. @default 96 */
+  readonly memoryMb?: number;
+  /** Command that starts it elsewhere, as "ip netns exec"; it must become the server. @default none */
+  readonly through?: readonly string[];
+}
+
+/** See the file comment. */
+export class TestZooKeeper {
+  readonly #dir = Deno.makeTempDirSync({ prefix: "pegasus_zookeeper_" });
+  readonly #tickMs: number;
+  readonly #hostname: string;
+  readonly #memoryMb: number;
+  readonly #through: readonly string[];
+  #port = 0;
+  #child: Deno.ChildProcess | undefined;
+
+  private constructor(options: ZooKeeperOptions) {
+    this.#tickMs = options.tickMs ?? 200;
+    this.#hostname = options.hostname ?? "127.0.0.1";
+    this.#memoryMb = options.memoryMb ?? 96;
+    this.#through = options.through ?? [];
+  }
+
+  /** A running server. @throws {Error} If it does not answer in time. */
+  static async start(options: ZooKeeperOptions = {}): Promise<TestZooKeeper> {
+    const server = new TestZooKeeper(options);
+    // Another program may take the port between our look and the server's start.
+    for (let attempt = 1;; attempt++) {
+      server.#port = freePort();
+      try {
+        await server.start();
+        return server;
+      } catch (error) {
+        if (attempt < STARTS_MAX) continue;
+        Deno.removeSync(server.#dir, { recursive: true });
+        throw error;
+      }
+    }
+  }
+
+  /** "host:port"; the same for its whole life. */
+  get address(): string {
+    return `${this.#hostname}:${this.#port}`;
+  }
+
+  /** Starts it again after `stop` or `kill`, with its state. */
+  async start(): Promise<void> {
+    const config = `${this.#dir}/zoo.cfg`;
+    Deno.writeTextFileSync(
+      config,
+      [
+        `dataDir=${this.#dir}/data`,
+        `clientPort=${this.#port}`,
+        `clientPortAddress=${this.#hostname}`,
+        `tickTime=${this.#tickMs}`,
+        `minSessionTimeout=${this.#tickMs * 2}`,
+        `maxSessionTimeout=${this.#tickMs * 200}`,
+        "maxClientCnxns=0",
+        "admin.enableServer=false",
+        "4lw.commands.whitelist=ruok",
+      ].join("\n"),
+    );
+    const [program, ...words] = [...this.#through, "/usr/bin/setpriv"];
+    this.#child = new Deno.Command(program!, {
+      args: [
+        ...words,
+        ...["--pdeathsig", "KILL", "/usr/bin/java"],
+        // Fast to start, small, and without waiting for the disk: only processes die in these tests.
+        ...[
+          `-Xmx${this.#memoryMb}m`,
+          "-XX:+UseSerialGC",
+          "-XX:TieredStopAtLevel=1",
+          "-Xshare:auto",
+        ],
+        ...["-Dzookeeper.forceSync=no", "-Dzookeeper.jmx.log4j.disable=true"],
+        "-Dzookeeper.enforceQuota=true",
+        ...["-cp", JARS.join(":"), "org.apache.zookeeper.server.ZooKeeperServerMain", config],
+      ],
+      stdin: "null",
+      stdout: "null",
+      stderr: "null",
+    }).spawn();
+    const child = this.#child;
+    let gone = false;
+    child.status.then(() => gone = true);
+    const until = performance.now() + START_MS;
+    while (!(await this.#answers())) {
+      if (gone || performance.now() > until) {
+        await this.kill();
+        throw new Error(`ZooKeeper ${gone ? "ended while starting" : "does not answer"}`);
+      }
+      await new Promise((resolve) => setTimeout(resolve, POLL_MS));
+    }
+  }
+
+  /** Freezes the process: connections stand, nothing answers. */
+  async freeze(): Promise<void> {
+    const { pid } = this.#child!;
+    this.#child!.kill("SIGSTOP");
+    // The signal reaches each thread when it is scheduled next; until then it may still answer.
+    const running = `grep -L ') T ' /proc/${pid}/task/*/stat`;
+    for (;;) {
+      const look = new Deno.Command("/bin/sh", { args: ["-c", running] });
+      if ((await look.output()).stdout.length === 0) return;
+    }
+  }
+
+  /** Lets a frozen process go on. */
+  thaw(): void {
+    this.#child!.kill("SIGCONT");
+  }
+
+  /** Ends the process as a crash would; `start` brings it back with its state. */
+  async kill(): Promise<void> {
+    const child = this.#child;
+    if (child === undefined) return;
+    this.#child = undefined;
+    try {
+      child.kill("SIGKILL");
+    } catch {
+      // It ended by itself.
+    }
+    await child.status;
+  }
+
+  /** Bytes that it has logged since its last start, up to a MiB. */
+  loggedBytes(): number {
+    const dir = `${this.#dir}/data/version-2`;
+    const logs = [...Deno.readDirSync(dir)].map(({ name }) => name).filter((n) => /^log\./.test(n));
+    const newest = logs.sort((a, b) => parseInt(a.slice(4), 16) - parseInt(b.slice(4), 16)).at(-1)!;
+    // The rest of its 64 MiB is empty.
+    const bytes = new Uint8Array(1024 * 1024);
+    using file = Deno.openSync(`${dir}/${newest}`);
+    let end = file.readSync(bytes) ?? 0;
+    while (bytes[end - 1] === 0) end--;
+    return end;
+  }
+
+  /** Lets a node and everything below it have so many bytes at most, as `setquota -B` of its own shell does. */
+  async limitBytes(path: string, bytes: number): Promise<void> {
+    const client = await this.#connect();
+    let at = "/zookeeper/quota";
+    for (const part of path.split("/").slice(1)) {
+      at += `/${part}`;
+      await client.create(at, new Uint8Array(0), false);
+    }
+    const text = `count=-1,bytes=-1=;byteHardLimit=${bytes};countHardLimit=-1`;
+    await client.create(`${at}/zookeeper_limits`, new TextEncoder().encode(text), false);
+    await client.create(
+      `${at}/zookeeper_stats`,
+      new TextEncoder().encode("count=0,bytes=0"),
+      false,
+    );
+    await client.end("done");
+  }
+
+  /** Keeps what is stored now under a name. Restarts the process. */
+  async saveState(name: string): Promise<void> {
+    await this.kill();
+    await copyTree(`${this.#dir}/data`, `${this.#dir}/${name}`);
+    await this.start();
+  }
+
+  /** Puts back what was kept, as an operator does with a backup. Restarts the process. */
+  async restoreState(name: string): Promise<void> {
+    await this.kill();
+    Deno.removeSync(`${this.#dir}/data`, { recursive: true });
+    await copyTree(`${this.#dir}/${name}`, `${this.#dir}/data`);
+    await this.start();
+  }
+
+  /** Removes a node and everything below it, as an operator with the wrong command would. */
+  async removeTree(path: string): Promise<void> {
+    const client = await this.#connect();
+    const remove = async (at: string) => {
+      for (const name of await client.children(at)) await remove(`${at}/${name}`);
+      // Who is watching makes it anew meanwhile: whatever is made below it now is of a new tree.
+      await client.remove(at).catch((error) => {
+        if (!(error instanceof ZkError) || !/noNode|notEmpty/.test(error.code)) throw error;
+      });
+    };
+    await remove(path);
+    await client.end("done");
+  }
+
+  #connect(): Promise<ZkClient> {
+    return new Promise((resolve, reject) => {
+      const client: ZkClient = new ZkClient({
+        servers: [{ host: this.#hostname, port: this.#port }],
+        sessionMs: 5000,
+        onConnected: () => resolve(client),
+        onDisconnected: () => {},
+        onEnd: reject,
+      });
+    });
+  }
+
+  /** Like `destroy`, where nothing can be awaited any more. */
+  destroyNow(): void {
+    this.#child?.kill("SIGKILL");
+    Deno.removeSync(this.#dir, { recursive: true });
+  }
+
+  /** Ends the process and removes its state. */
+  async destroy(): Promise<void> {
+    await this.kill();
+    Deno.removeSync(this.#dir, { recursive: true });
+  }
+
+  async #answers(): Promise<boolean> {
+    let connection: Deno.TcpConn;
+    try {
+      connection = await Deno.connect({ hostname: this.#hostname, port: this.#port });
+    } catch {
+      return false;
+    }
+    try {
+      await connection.write(new TextEncoder().encode("ruok"));
+      const answer = new Uint8Array(4);
+      const length = await connection.read(answer);
+      return length !== null && new TextDecoder().decode(answer.subarray(0, length)) === "imok";
+    } catch {
+      return false;
+    } finally {
+      connection.close();
+    }
+  }
+}
+
+/** Copies a directory to a place where nothing is. */
+export async function copyTree(from: string, to: string): Promise<void> {
+  const { success } = await new Deno.Command("/bin/cp", { args: ["-a", from, to] }).output();
+  if (!success) throw new Error(`Cannot copy "${from}" to "${to}"`);
+}
+
+function freePort(): number {
+  const listener = Deno.listen({ hostname: "127.0.0.1", port: 0 });
+  const { port } = listener.addr;
+  listener.close();
+  return port;
+}
