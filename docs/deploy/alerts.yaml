@@ -1,30 +1,34 @@
 # Alarms of a pegasus cluster for Prometheus. What each means and what to do: docs/operate/alerts.md, "Alerts".
+# One Prometheus may watch several clusters: every rule is evaluated per job, so give each cluster a job of its own.
 # page: an operator must act now. ticket: an operator must act soon.
 
 groups:
   - name: pegasus
     rules:
+      # A dead server exports nothing, so a job counts as a cluster for a day after its last sample.
       - alert: PegasusNobodyServes
-        expr: max(pegasus_lease_remaining_seconds) == 0
+        expr: >-
+          group by (job) (last_over_time(pegasus_lease_remaining_seconds[1d]))
+          unless on (job) pegasus_lease_remaining_seconds > 0
         for: 30s
         labels: { severity: page }
         annotations: { summary: "No replica server has a lease: every request fails" }
       - alert: PegasusPartitionsUnreadable
-        expr: sum by (table) (pegasus_meta_partitions{health="unreadable"}) > 0
+        expr: sum by (job, table) (pegasus_meta_partitions{health="unreadable"}) > 0
         for: 30s
         labels: { severity: page }
         annotations: {
           summary: "{{ $value }} partitions of table {{ $labels.table }} have no primary",
         }
       - alert: PegasusPartitionsUnwritable
-        expr: sum by (table) (pegasus_meta_partitions{health="unwritable"}) > 0
+        expr: sum by (job, table) (pegasus_meta_partitions{health="unwritable"}) > 0
         for: 30s
         labels: { severity: page }
         annotations: {
           summary: "{{ $value }} partitions of table {{ $labels.table }} take no writes",
         }
       - alert: PegasusPartitionsDegraded
-        expr: sum by (table) (pegasus_meta_partitions{health="degraded"}) > 0
+        expr: sum by (job, table) (pegasus_meta_partitions{health="degraded"}) > 0
         for: 15m
         labels: { severity: ticket }
         annotations: {
@@ -36,22 +40,30 @@ groups:
         labels: { severity: page }
         annotations: { summary: "Only {{ $value }} of the probes of the last minute succeeded" }
       - alert: PegasusServerDead
-        expr: max(pegasus_meta_nodes{state="dead"}) > 0
+        expr: max by (job) (pegasus_meta_nodes{state="dead"}) > 0
         for: 1m
         labels: { severity: ticket }
         annotations: { summary: "{{ $value }} replica servers are dead" }
       # increase() makes a little more than 3 of 3.
       - alert: PegasusServerFlaps
-        expr: sum(increase(pegasus_meta_events_total{event="nodeDead"}[15m])) > 3.5
+        expr: sum by (job) (increase(pegasus_meta_events_total{event="nodeDead"}[15m])) > 3.5
         labels: { severity: ticket }
         annotations: { summary: "Replica servers died more than three times in 15 minutes" }
       - alert: PegasusNoMetaLeader
-        expr: (sum(pegasus_meta_role{role="leading"}) or vector(0)) == 0
+        expr: >-
+          group by (job) (last_over_time(pegasus_meta_role{role="leading"}[1d]))
+          unless on (job) pegasus_meta_role{role="leading"} == 1
+          or absent(last_over_time(pegasus_meta_role{role="leading"}[1d]))
         for: 30s
         labels: { severity: page }
         annotations: { summary: "No meta server leads" }
+      - alert: PegasusMetaServerDead
+        expr: max by (job) (pegasus_meta_servers{state="dead"}) > 0
+        for: 1m
+        labels: { severity: ticket }
+        annotations: { summary: "{{ $value }} meta servers are dead" }
       - alert: PegasusStoreRefuses
-        expr: sum(increase(pegasus_meta_events_total{event="storeRefused"}[15m])) > 0
+        expr: sum by (job) (increase(pegasus_meta_events_total{event="storeRefused"}[15m])) > 0
         labels: { severity: ticket }
         annotations: { summary: "The store of meta does not accept changes" }
       # Of the node exporter, on the machines of ZooKeeper.
@@ -77,7 +89,7 @@ groups:
         labels: { severity: ticket }
         annotations: { summary: "The lease of {{ $labels.instance }} ends in {{ $value }} s" }
       - alert: PegasusForeignServer
-        expr: sum(increase(pegasus_meta_events_total{event=~"foreignServer|oldStore"}[1h])) > 0
+        expr: sum by (job) (increase(pegasus_meta_events_total{event=~"foreignServer|oldStore"}[1h])) > 0
         labels: { severity: ticket }
         annotations: {
           summary: "Meta turned servers away that hold data of another store, or know more than its own",
@@ -127,12 +139,12 @@ groups:
           summary: "{{ $labels.instance }} has an old list of revoked certificates in tls-crl",
         }
       - alert: PegasusCureStuck
-        expr: sum(increase(pegasus_meta_events_total{event=~"noCandidate|cureGivenUp"}[15m])) > 0
+        expr: sum by (job) (increase(pegasus_meta_events_total{event=~"noCandidate|cureGivenUp"}[15m])) > 0
         for: 1m
         labels: { severity: ticket }
         annotations: { summary: "Meta does not get partitions healthy" }
       - alert: PegasusSlowLog
-        expr: histogram_quantile(0.99, sum by (instance, le) (rate(pegasus_log_sync_seconds_bucket[5m]))) > 0.25
+        expr: histogram_quantile(0.99, sum by (job, instance, le) (rate(pegasus_log_sync_seconds_bucket[5m]))) > 0.25
         for: 5m
         labels: { severity: ticket }
         annotations: { summary: "{{ $labels.instance }} syncs its log in {{ $value }} s (p99)" }
@@ -145,7 +157,7 @@ groups:
         labels: { severity: ticket }
         annotations: { summary: "{{ $labels.instance }} did nothing for more than 2.5 s" }
       - alert: PegasusOverloaded
-        expr: sum by (instance) (rate(pegasus_request_errors_total{error=~"BUSY|CAPACITY_EXCEEDED"}[5m])) > 1
+        expr: sum by (job, instance) (rate(pegasus_request_errors_total{error=~"BUSY|CAPACITY_EXCEEDED"}[5m])) > 1
         for: 5m
         labels: { severity: ticket }
         annotations: {
@@ -159,39 +171,40 @@ groups:
           summary: "The newest backup of policy {{ $labels.policy }} is {{ $value | humanizeDuration }} old",
         }
       - alert: PegasusDupLags
-        expr: max by (table, cluster) (pegasus_dup_lag_seconds) > 10
+        expr: max by (job, table, cluster) (pegasus_dup_lag_seconds) > 10
         for: 2m
         labels: { severity: ticket }
         annotations: {
           summary: "Table {{ $labels.table }} is {{ $value }} s behind in {{ $labels.cluster }}",
         }
       - alert: PegasusDupLogFills
-        expr: max by (table, cluster) (pegasus_dup_log_kept_ratio) > 0.5
+        expr: max by (job, table, cluster) (pegasus_dup_log_kept_ratio) > 0.5
         labels: { severity: page }
         annotations: {
           summary: "Half of the log that may be kept of table {{ $labels.table }} waits for {{ $labels.cluster }}",
         }
       - alert: PegasusDupRefused
-        expr: sum by (table, cluster) (pegasus_dup_state{state="refused"}) > 0
+        expr: sum by (job, table, cluster) (pegasus_dup_state{state="refused"}) > 0
         for: 2m
         labels: { severity: ticket }
         annotations: {
           summary: "{{ $labels.cluster }} does not take rows of table {{ $labels.table }}",
         }
+      # The one rule that compares clusters.
       - alert: PegasusTwoMasters
         expr: sum by (table) (pegasus_dup_master) > 1
         for: 1m
         labels: { severity: page }
         annotations: { summary: "Two clusters take writes of table {{ $labels.table }}" }
       - alert: PegasusDupConflicts
-        expr: sum(rate(pegasus_dup_merged_total{winner="local"}[10m])) > 1
+        expr: sum by (job) (rate(pegasus_dup_merged_total{winner="local"}[10m])) > 1
         for: 15m
         labels: { severity: ticket }
         annotations: {
           summary: "Two clusters write the same rows: {{ $value }} writes/s lose against newer ones",
         }
       - alert: PegasusSubscriberAway
-        expr: max by (table, name) (pegasus_feed_lag_seconds) > 60 * 60
+        expr: max by (job, table, name) (pegasus_feed_lag_seconds) > 60 * 60
         for: 5m
         labels: { severity: ticket }
         annotations: {

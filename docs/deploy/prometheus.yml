@@ -17,11 +17,12 @@ scrape_configs:
     basic_auth:
       username: prometheus
       password_file: /etc/prometheus/pegasus.password
+    # A target label named "role" would hide the label of pegasus_meta_role, which the alerts read.
     static_configs:
       - targets: ["10.0.0.1:34901", "10.0.0.2:34901", "10.0.0.3:34901"]
-        labels: { role: meta }
+        labels: { component: meta }
       - targets: ["10.0.0.1:34911", "10.0.0.2:34911", "10.0.0.3:34911"]
-        labels: { role: replica }
+        labels: { component: replica }
       # Proxies, and servers for Redis clients:
       # - targets: ["10.0.0.4:34921"]
-      #   labels: { role: proxy }
+      #   labels: { component: proxy }

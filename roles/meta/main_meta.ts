@@ -16,6 +16,7 @@ import type { RemoteCommands } from "../server/remote_commands.ts";
 import { registerHandlers } from "./handlers.ts";
 import { askOf, type MetaAsk } from "./watch/meta_ask.ts";
 import { MetaDriver } from "./meta_driver.ts";
+import { MetaRoster } from "./meta_roster.ts";
 import { LeaderTasks } from "./leader_tasks.ts";
 import { type TaskSettings, tasksOf } from "./tasks.ts";
 
@@ -113,18 +114,25 @@ export async function startMeta(options: MetaServerOptions): Promise<RunningMeta
   });
   const startedAt = Math.floor(clock.now().wall);
   const { version = "", httpPort = 0, commands = () => ({}) } = options;
-  registerHandlers(server, driver, { version, startedAt, httpPort }, commands);
+  const roster = rosterOf(coordinator, driver, logger);
+  const allCommands = () => ({ ...commands(), ...roster?.commands });
+  registerHandlers(server, driver, { version, startedAt, httpPort }, allCommands);
   const ask = askOf(driver);
   const metas = () => [...new Set([address, ...options.metas ?? []])];
   const pause = (ms: number) => new Promise<void>((resolve) => setTimeout(resolve, ms));
   const { audit } = options;
   const host = { core, ask, coordinator, client, clock, logger, metas, pause, audit };
-  const tasks = new LeaderTasks(host, tasksOf(host, options.tasks ?? {}));
+  const tasks = new LeaderTasks(host, [
+    ...tasksOf(host, options.tasks ?? {}),
+    ...roster === undefined ? [] : [roster],
+  ]);
   tasks.serve(server);
   driver.start(address);
+  roster?.start();
   logger.info("Meta server started", { address, coordinator: coordinator.description });
   const close = async () => {
     // The store first: the next leader need not wait for what this one still has to close.
+    roster?.stop();
     tasks.close();
     driver.resign();
     await coordinator.close();
@@ -139,4 +147,15 @@ export async function startMeta(options: MetaServerOptions): Promise<RunningMeta
       .output;
   let closing: Promise<void> | undefined;
   return { address, core, ask, tasks, httpPortOf, remote, close: () => closing ??= close() };
+}
+
+/** An embedded store has one meta server and needs no roster. */
+function rosterOf(store: Coordinator, driver: MetaDriver, logger: Logger): MetaRoster | undefined {
+  const candidates = store.candidates?.bind(store);
+  return candidates && new MetaRoster({
+    candidates,
+    logger,
+    isLeading: () => driver.core.role === "leading",
+    publish: (names, dead) => driver.deliver({ kind: "candidates", names, dead }),
+  });
 }

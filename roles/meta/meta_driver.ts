@@ -38,8 +38,6 @@ const TICK_MS = 100;
 const WATCHES_PER_TICK = 25;
 /** How often a tree without the cluster's own node is read again before it is refused. */
 const HALF_MAX = 20;
-/** Who else would lead is looked up this often, ms. */
-const CANDIDATES_MS = 2000;
 /** ZooKeeper confirms a hundred writes at a time, and what follows from one is up to 1 ms of work. */
 const CONFIRMED: Share = { ms: 5, count: Infinity };
 /** Pause before the tree is read again after a failure, ms. */
@@ -76,7 +74,6 @@ export class MetaDriver {
   #stopTicking: () => void = () => {};
   #resigned = false;
   #isFollowing = false;
-  #lookAround: ReturnType<typeof setInterval> | undefined;
   #closed = false;
 
   constructor(options: MetaDriverOptions) {
@@ -95,21 +92,11 @@ export class MetaDriver {
       this.deliver({ kind: "tick" });
       this.#watchLives();
     });
-    this.#lookAround = setInterval(() => void this.#askForCandidates(), CANDIDATES_MS);
-  }
-
-  async #askForCandidates(): Promise<void> {
-    const { coordinator, core } = this.#options;
-    if (core.role !== "leading" || coordinator.candidates === undefined) return;
-    // Only people want to know; the store's troubles are noticed elsewhere.
-    const names = await coordinator.candidates().catch(() => undefined);
-    if (names !== undefined) this.deliver({ kind: "candidates", names });
   }
 
   /** Gives up the leadership and joins no election any more: requests are still answered, by "not I". */
   resign(): void {
     this.#stopTicking();
-    clearInterval(this.#lookAround);
     this.#epoch = 0;
     this.deliver({ kind: "lost", reason: "The server stops" });
     this.#watchLives();
@@ -120,7 +107,6 @@ export class MetaDriver {
   stop(): void {
     this.#closed = true;
     this.#stopTicking();
-    clearInterval(this.#lookAround);
   }
 
   /** Hands a request to the core; the call is answered now, later or never. */

@@ -36,14 +36,16 @@ export class MetaMetrics {
 
   /** Looks at the cluster. */
   async collect({ core, ask }: Pick<RunningMeta, "core" | "ask">): Promise<void> {
-    const { role, nodes, partitions, pendingActions, dupMaster } = this.#metrics;
+    const { role, nodes, servers, partitions, pendingActions, dupMaster } = this.#metrics;
     for (const name of ROLES) role.child(name).set(name === core.role ? 1 : 0);
-    for (const family of [nodes, partitions, pendingActions, dupMaster]) family.clear();
+    for (const family of [nodes, servers, partitions, pendingActions, dupMaster]) family.clear();
     const { reign } = core;
     if (reign === undefined || !reign.started) return;
     const { aliveCount, knownCount } = reign.detector;
     nodes.child("alive").set(aliveCount);
     nodes.child("dead").set(knownCount - aliveCount);
+    servers.child("alive").set(core.metaServers.length);
+    servers.child("dead").set(core.deadMetaServers.length);
     const pending = pendingActions.child();
     for (const table of reign.cluster.tables.values()) {
       const { status, name, envs } = table.info;

@@ -99,6 +99,8 @@ export interface RunningReplica {
   dataDirs(): string[];
   /** Those of some partitions that have no primary. @throws {RpcError} If meta does not answer */
   leaderless(partitions: readonly PartitionId[]): Promise<Set<PartitionId>>;
+  /** Sends a request to meta's leader. */
+  readonly ask: AskMeta;
   /** Takes new values of settings that may change. */
   configure(replication: ReplicaSettings, traces: TraceSettings): void;
   /** Why this server does not serve now; "" if it does. */
@@ -437,10 +439,11 @@ class ReplicaServer implements RunningReplica {
     return this.#dirs.good.map(({ path }) => path);
   }
 
+  readonly ask: AskMeta = (rpc, request) =>
+    this.#client!.call(this.control.leader, rpc, request, ASK_MS);
+
   leaderless(partitions: readonly PartitionId[]): Promise<Set<PartitionId>> {
-    const ask: AskMeta = (rpc, request) =>
-      this.#client!.call(this.control.leader, rpc, request, ASK_MS);
-    return leaderless(ask, partitions);
+    return leaderless(this.ask, partitions);
   }
 
   configure(replication: ReplicaSettings, traces: TraceSettings): void {

@@ -8,6 +8,7 @@ import { processCommands } from "../server/remote_commands.ts";
 import { diskFiles } from "../../storage/disk/disk_files.ts";
 import { CACHE_BYTES_MAX } from "../../storage/level/level_engine.ts";
 import { AsideCleaner } from "./upkeep/aside_cleaner.ts";
+import { CatchUp } from "./control/catch_up.ts";
 import { startReplica } from "./main_replica.ts";
 import { absolutePath } from "../process/paths.ts";
 import { frontSettings } from "../redis/front_settings.ts";
@@ -61,7 +62,17 @@ async function assemble(process: ServerProcess): Promise<string> {
     REPLICA_ROUTES,
     replicaHandlers(() => replica.view(), (...words) => replica.remote(...words)),
   );
-  http?.setReadiness(() => replica.readiness());
+  if (http !== undefined) {
+    const catchUp = new CatchUp({
+      node: replica.address,
+      ask: replica.ask,
+      replicas: async () => (await replica.view()).replicas,
+      trouble: () => replica.readiness(),
+    });
+    catchUp.start();
+    lifecycle.onStop("catch-up check", () => catchUp.stop());
+    http.setReadiness(() => catchUp.readiness());
+  }
   return replica.address;
 }
 

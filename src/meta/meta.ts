@@ -92,6 +92,7 @@ export class MetaCore {
       self: options.self,
       clusterName: options.cluster,
       metaServers: options.metaServers,
+      deadMetaServers: [],
       coordinator: options.coordinator,
       settings: options.settings,
       level: options.settings.functionLevel,
@@ -172,6 +173,11 @@ export class MetaCore {
     return this.#s.metaServers;
   }
 
+  /** Meta servers that belong to the cluster but are down; only the leader knows them. */
+  get deadMetaServers(): readonly string[] {
+    return this.#s.deadMetaServers;
+  }
+
   /** Tables that this leader makes from now on have larger numbers. */
   skipTableIds(upTo: TableId): void {
     this.#s.reign?.cluster.skipTableIds(upTo);
@@ -213,6 +219,7 @@ export class MetaCore {
         break;
       case "candidates":
         s.metaServers = event.names;
+        s.deadMetaServers = event.dead;
         break;
       case "rivals":
         onRivals(s, event.servers);

@@ -13,6 +13,7 @@ import { membersOf } from "./state/config_change.ts";
 import type { MetaAnswer, MetaBody, Token } from "./state/io.ts";
 import { doubtText } from "./recovery/doubt.ts";
 import { foreignText, recoveryHold } from "./recovery/recovery.ts";
+import { DEAD_METAS } from "../schema/cluster_details.ts";
 import { isDrained } from "./servers/drain.ts";
 import {
   fail,
@@ -280,6 +281,7 @@ export function onClusterInfo(s: MetaState, reign: Reign, token: Token): void {
       ["epoch", String(epoch)],
       ["store", reign.identity.store],
       ...warnings(s, reign),
+      ...s.deadMetaServers.length === 0 ? [] : [[DEAD_METAS, s.deadMetaServers.join(",")] as const],
       ["alive_nodes", `${detector.aliveCount}/${detector.knownCount}`],
       ["partitions", String(partitions)],
       ["changes_in_flight", String(cluster.writing.size)],

@@ -374,6 +374,11 @@ const META = {
     labels: ["state"],
     doc: "Replica servers the leader knows, alive and dead",
   }),
+  servers: gauge({
+    name: "pegasus_meta_servers",
+    labels: ["state"],
+    doc: "Meta servers of the cluster, alive and dead, as reported by the leader",
+  }),
   partitions: gauge({
     name: "pegasus_meta_partitions",
     labels: ["table", "health"],

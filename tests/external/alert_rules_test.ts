@@ -191,3 +191,24 @@ Deno.test(
     await fires({ [refused]: "0x4 2x30" }, { "2m": "", "5m": "PegasusDupRefused" });
   },
 );
+
+Deno.test(
+  "a healthy cluster does not hide a dead one in another job",
+  needs("prometheus"),
+  async () => {
+    const lease = (job: string) => `pegasus_lease_remaining_seconds{job="${job}"}`;
+    const leading = (job: string) => `pegasus_meta_role{job="${job}",role="leading"}`;
+    const east = { [lease("east")]: "4x40", [leading("east")]: "1x40" };
+    await fires({ ...east, [lease("west")]: "4 stale" }, { "7m": "PegasusNobodyServes" });
+    await fires({ ...east, [leading("west")]: "1 stale" }, { "7m": "PegasusNoMetaLeader" });
+  },
+);
+
+Deno.test(
+  "a dead standby meta server raises an alert, a restart does not",
+  needs("prometheus"),
+  async () => {
+    const dead = 'pegasus_meta_servers{state="dead"}';
+    await fires({ [dead]: "0 1 1 0x10 2x20" }, { "1m": "", "5m": "PegasusMetaServerDead" });
+  },
+);

@@ -234,6 +234,7 @@ Deno.test(
       for (const name of ["m1", "r1", "r2", "r3"]) {
         const http = httpOf(cluster, name);
         assert.equal((await getJson(`${http}/healthz`)).status, 200, name);
+        await waitFor(async () => (await getJson(`${http}/readyz`)).status === 200, 30_000);
         assert.deepEqual(await getJson(`${http}/readyz`), {
           status: 200,
           json: { status: "ready" },

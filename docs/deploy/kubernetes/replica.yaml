@@ -30,7 +30,7 @@ spec:
   serviceName: pegasus-replica
   replicas: 3
   podManagementPolicy: Parallel
-  # After a change of this file the next server follows when this one has been ready for so long.
+  # A rollout stops the next server when this one has been ready for this many seconds.
   minReadySeconds: 30
   selector: { matchLabels: { app: pegasus-replica } }
   template:
@@ -86,6 +86,7 @@ spec:
             - { name: shard-7, containerPort: 34807 }
             - { name: shard-8, containerPort: 34808 }
             - { name: http, containerPort: 34900 }
+          # Ready means caught up, so rollouts and the disruption budget wait for full replication.
           readinessProbe:
             httpGet: { path: /readyz, port: http }
             periodSeconds: 5

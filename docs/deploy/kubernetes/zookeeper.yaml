@@ -30,6 +30,7 @@ spec:
   serviceName: pegasus-zookeeper
   replicas: 3
   podManagementPolicy: Parallel
+  minReadySeconds: 10
   selector: { matchLabels: { app: pegasus-zookeeper } }
   template:
     metadata:
@@ -76,8 +77,10 @@ spec:
             - { name: client, containerPort: 2181 }
             - { name: peers, containerPort: 2888 }
             - { name: election, containerPort: 3888 }
+          # The port is open before the server has joined the quorum; "status" succeeds only afterwards.
           readinessProbe:
-            tcpSocket: { port: client }
+            exec: { command: [zkServer.sh, status] }
+            timeoutSeconds: 10
             periodSeconds: 5
           resources:
             requests: { cpu: 100m, memory: 512Mi }

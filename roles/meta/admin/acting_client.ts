@@ -32,7 +32,7 @@ import type { IfMatch } from "./if_match.ts";
 export interface Home {
   /** Its name in the cluster. */
   readonly address: string;
-  readonly core: Pick<MetaCore, "reign" | "metaServers">;
+  readonly core: Pick<MetaCore, "reign" | "metaServers" | "deadMetaServers">;
   /** Its handlers by code. */
   readonly routes: ReadonlyMap<number, Route>;
   /** Reaches other servers, as a server. */
@@ -141,7 +141,8 @@ export class ActingClient extends BorrowedClient {
     if (address === this.#home.address) return undefined;
     // It holds gets of several tables; without it each comes by itself, and is judged by its table.
     if (rpc.code === Gets.code) return { error: Err.HANDLER_NOT_FOUND, detail: "" };
-    if (!ANSWERED_BY_ALL.has(rpc) || !core.metaServers.includes(address)) {
+    const isMeta = core.metaServers.includes(address) || core.deadMetaServers.includes(address);
+    if (!ANSWERED_BY_ALL.has(rpc) || !isMeta) {
       const servers = [...reign.detector.nodes];
       const isOurs = servers.some((server) =>
         server.node === address || shardAddresses(server).includes(address)

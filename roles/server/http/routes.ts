@@ -17,9 +17,9 @@ export const COMMON_ROUTES = routes({
   "/readyz": {
     access: "everybody",
     brief:
-      "200 if the server does its work, 503 with the reason if not; a replica server needs meta, " +
-      "the lease, its logs and a data directory, a meta server leads and has its " +
-      "store, or knows the leader",
+      "200 if the server is ready, otherwise 503 with the reason. A replica server is ready when it " +
+      "has a lease, working disks, and has caught up since its start. A meta server is ready " +
+      "when it leads or knows the leader",
   },
   "/version": { access: "user", brief: "Versions, role, cluster, and when the process started" },
   "/recentStartTime": {

@@ -6,6 +6,7 @@ import type { BalanceState } from "../../../src/client/admin.ts";
 import { pause } from "../../../src/client/routes/meta_client.ts";
 import type { Admin, NodeInfo } from "../../../src/client/mod.ts";
 import { placeOf } from "../../../src/meta/state/domains.ts";
+import { deadMetasOf } from "../../../src/schema/cluster_details.ts";
 import type { Context } from "../context.ts";
 import type { Args, Command, Flag } from "../declare.ts";
 import { absenceOf, MAY_STOP_COMMANDS } from "./may_stop.ts";
@@ -351,13 +352,18 @@ const forgetNode: Command = {
   details: [
     "Only one that is dead and no member of any partition: drain it, stop its process, then forget",
     "it. A process that starts again under its name is a new server.",
+    "A dead meta server is forgotten in the same way.",
   ],
   examples: ["forget_node 10.0.0.4:34801"],
   positionals: [{ name: "node", type: "node", brief: "host:port of the server" }],
   flags: [],
   async run(context, args) {
     const node = args.needText("node");
-    await context.admin.forgetNode(node);
+    const { admin } = context;
+    const info = await admin.clusterInfo();
+    if (info.metaServers.includes(node) || deadMetasOf(info).includes(node)) {
+      await admin.remoteCommand(info.primaryMeta, "forget-meta", [node]);
+    } else await admin.forgetNode(node);
     context.answer({ node }, `OK, ${node} is forgotten`);
   },
 };

@@ -2,6 +2,7 @@
 // answer, not the end of it: such questions are asked when something is wrong.
 
 import { type NodeInfo, StoreError } from "../../../src/client/mod.ts";
+import { deadMetasOf } from "../../../src/schema/cluster_details.ts";
 import type { Context } from "../context.ts";
 import type { Args, Flag } from "../declare.ts";
 import { namesOf, RESOLVE } from "./host_names.ts";
@@ -57,7 +58,9 @@ async function chosen({ admin }: Context, args: Args): Promise<Omit<Target, "sho
       return { address, role: node === undefined ? "" : "replica", node };
     });
   }
-  const metas = type === "replica-server" ? [] : (await admin.clusterInfo()).metaServers;
+  const metas = type === "replica-server"
+    ? []
+    : await admin.clusterInfo().then((info) => [...info.metaServers, ...deadMetasOf(info)]);
   const nodes = type === "meta-server" ? [] : await admin.listNodes();
   return [
     ...metas.map((address) => ({ address, role: "meta" as const, node: undefined })),

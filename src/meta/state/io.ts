@@ -177,8 +177,12 @@ export type MetaEvent =
     readonly nodes: readonly (StoredValue | undefined)[] | undefined;
   }
   | { readonly kind: "request"; readonly token: Token; readonly request: MetaRequest }
-  /** Everybody who would lead if this process did not, and itself. */
-  | { readonly kind: "candidates"; readonly names: readonly string[] }
+  /** The live meta servers, including this one, and those that belong to the cluster but are down. */
+  | {
+    readonly kind: "candidates";
+    readonly names: readonly string[];
+    readonly dead: readonly string[];
+  }
   /** Answer to the askRivals effect: the most servers that another candidate is in touch with. */
   | { readonly kind: "rivals"; readonly servers: number }
   /**

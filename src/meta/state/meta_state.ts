@@ -255,6 +255,7 @@ export interface MetaState {
   readonly self: NodeId;
   readonly clusterName: string;
   metaServers: readonly string[];
+  deadMetaServers: readonly string[];
   readonly coordinator: string;
   readonly settings: MetaSettings;
   level: FunctionLevel;

@@ -10,6 +10,7 @@ import { CLUSTER_USER } from "../../../src/schema/access.ts";
 import { TestZooKeeper } from "../../support/zookeeper.ts";
 import { type TestCluster, withCluster } from "../../support/harness.ts";
 import { needs } from "../../support/requirements.ts";
+import { deadMetasOf } from "../../../src/schema/messages/meta_rpc.ts";
 
 const METAS = ["m1", "m2", "m3"];
 const MAIN = new URL("../../../roles/main.ts", import.meta.url).pathname;
@@ -61,6 +62,9 @@ async function threeMetas(): Promise<void> {
       try {
         const table = client.table("t");
         await table.set("h", "s", "0");
+        const isListed = async () =>
+          (await client.admin.clusterInfo()).metaServers.length === METAS.length;
+        assert.ok(await waitFor(isListed, 30_000));
         // Each in turn: one of them leads, and so does one of those that are left.
         for (const [index, name] of METAS.entries()) {
           await cluster.kill(name);
@@ -72,6 +76,9 @@ async function threeMetas(): Promise<void> {
           await other.set("h", "s", name);
           assert.equal(fromUtf8((await other.get("h", "s"))!), name);
           await table.set("h", "s", `${index + 1}`);
+          const isReported = async () =>
+            deadMetasOf(await client.admin.clusterInfo()).join() === cluster.addressOf(name);
+          assert.ok(await waitFor(isReported, 30_000), `${name} is not reported as dead`);
           await cluster.start(name);
         }
         const isWhole = async () =>

@@ -6,6 +6,7 @@ import { Err } from "../../../../src/base/errors.ts";
 import { formatPartition, indexOf } from "../../../../src/base/ids.ts";
 import type { MetaAnswer } from "../../../../src/meta/state/io.ts";
 import type { Principal } from "../../../../src/schema/access.ts";
+import { deadMetasOf } from "../../../../src/schema/cluster_details.ts";
 import type { NodeInfo } from "../../../../src/schema/messages/meta_rpc.ts";
 import { minMembers } from "../../../../src/schema/partition_config.ts";
 import type { PartitionConfig, TableInfo } from "../../../../src/schema/types.ts";
@@ -14,7 +15,7 @@ import { problemsOf } from "./problems.ts";
 import type { RecentChange } from "./recent_changes.ts";
 import { type LoadPoint, noRequests } from "../../watch/load_history.ts";
 import type { WatchedLoad } from "../../watch/watching.ts";
-import type { Health, NodeView, Overview, PartitionView, TableView } from "./view.ts";
+import type { Health, MetaView, NodeView, Overview, PartitionView, TableView } from "./view.ts";
 
 /** What the overview is made from. */
 export interface OverviewOptions {
@@ -74,6 +75,7 @@ export async function overviewOf(
     level: info.answer.level,
     warning: info.answer.details.get("warning") ?? "",
     at: Date.now(),
+    metas: metaViews(info.answer),
     nodes: nodes.map((node) => nodeView(node, watching)),
     tables: views,
     totals: totalsOf(views),
@@ -89,6 +91,14 @@ export async function overviewOf(
   };
   const hot = new Set(hotspots.map(({ app_name: name }) => String(name)));
   return { ...body, problems: problemsOf(body), tables: chosenOf(views, choice, hot) };
+}
+
+function metaViews(info: MetaAnswer<"clusterInfo">): MetaView[] {
+  const dead = deadMetasOf(info);
+  return [...new Set([...info.metaServers, ...dead])].sort().map((address) => ({
+    address,
+    state: address === info.primaryMeta ? "leader" : dead.includes(address) ? "dead" : "standby",
+  }));
 }
 
 function totalsOf(tables: readonly TableView[]): Overview["totals"] {

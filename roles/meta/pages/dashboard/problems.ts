@@ -5,7 +5,7 @@
 import type { HotspotRow } from "../../watch/watching.ts";
 import type { NodeView, Overview, PartitionView, Problem, TableView } from "./view.ts";
 
-type Cluster = Pick<Overview, "level" | "warning" | "nodes" | "tables" | "hotspots">;
+type Cluster = Pick<Overview, "level" | "warning" | "metas" | "nodes" | "tables" | "hotspots">;
 
 /** How many times its share a server may lead. */
 const SPREAD_MAX = 1.5;
@@ -18,6 +18,7 @@ const DISK_FREE_MIN = 0.1;
 export function problemsOf(cluster: Cluster): Problem[] {
   const problems: Problem[] = [
     ...cluster.warning === "" ? [] : [{ level: "critical" as const, text: cluster.warning }],
+    ...ofMetas(cluster),
     ...cluster.nodes.flatMap((node) => ofNode(node)),
     ...cluster.tables.flatMap((table) => ofTable(table)),
     ...ofServerCount(cluster),
@@ -27,6 +28,15 @@ export function problemsOf(cluster: Cluster): Problem[] {
   ];
   const order = ["critical", "warning", "info"];
   return problems.sort((a, b) => order.indexOf(a.level) - order.indexOf(b.level));
+}
+
+function ofMetas({ metas }: Cluster): Problem[] {
+  const hasStandby = metas.some(({ state }) => state === "standby");
+  const effect = hasStandby ? "" : ", and no standby is left to replace the leader";
+  return metas.filter(({ state }) => state === "dead").map(({ address }) => ({
+    level: hasStandby ? "warning" : "critical",
+    text: `Meta server ${address} is dead${effect}: start it, or remove it with forget_node`,
+  }));
 }
 
 function ofNode(node: NodeView): Problem[] {

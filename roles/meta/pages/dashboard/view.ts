@@ -62,6 +62,12 @@ export interface NodeView {
   readonly numbers: ServerNumbers | null;
 }
 
+/** One meta server. */
+export interface MetaView {
+  readonly address: string;
+  readonly state: "leader" | "standby" | "dead";
+}
+
 /** The answer of /meta/overview. */
 export interface Overview {
   readonly cluster: string;
@@ -72,6 +78,7 @@ export interface Overview {
   /** Unix milliseconds. */
   readonly at: number;
   readonly problems: readonly Problem[];
+  readonly metas: readonly MetaView[];
   readonly nodes: readonly NodeView[];
   /** All, or those that were asked for. */
   readonly tables: readonly TableView[];

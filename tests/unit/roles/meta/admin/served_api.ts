@@ -113,6 +113,7 @@ export async function withApi(
       return isLeading ? core.reign : undefined;
     },
     metaServers: core.metaServers,
+    deadMetaServers: [],
   };
   const peers = new PeerClusters({
     settings: { dir: peerDir, plain: false },

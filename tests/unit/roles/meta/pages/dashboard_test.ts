@@ -160,7 +160,7 @@ const TABLE: TableView = {
   rates: noRequests(),
 };
 
-const STEADY = { level: "steady", warning: "", hotspots: [] };
+const STEADY = { metas: [], level: "steady", warning: "", hotspots: [] };
 
 Deno.test("problemsOf() tells hot partitions, full disks and servers that lead too much", () => {
   const hotspot = {
