@@ -12,7 +12,7 @@ const POLL_MS = 2000;
 /** As many as a response to cluster_info may list. */
 const SERVERS_MAX = 64;
 
-/** What the roster reads and whom it informs. */
+/** The dependencies of the roster. */
 export interface RosterOptions {
   /** The addresses in the election queue. */
   readonly candidates: () => Promise<string[]>;

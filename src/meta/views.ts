@@ -13,7 +13,7 @@ import { membersOf } from "./state/config_change.ts";
 import type { MetaAnswer, MetaBody, Token } from "./state/io.ts";
 import { doubtText } from "./recovery/doubt.ts";
 import { foreignText, recoveryHold } from "./recovery/recovery.ts";
-import { DEAD_METAS } from "../schema/cluster_details.ts";
+import { DEAD_METAS } from "../schema/messages/meta_rpc.ts";
 import { isDrained } from "./servers/drain.ts";
 import {
   fail,

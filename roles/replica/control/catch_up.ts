@@ -26,7 +26,7 @@ export interface CatchUpHost {
  *
  * @throws {RpcError} If meta does not respond.
  */
-export async function pendingPartitions(host: CatchUpHost): Promise<PartitionId[]> {
+async function pendingPartitions(host: CatchUpHost): Promise<PartitionId[]> {
   const { tables, health } = await host.ask(ListTables, { status: "available" });
   const stored = await host.replicas();
   const serving = new Set<PartitionId>();

@@ -6,7 +6,7 @@ import type { BalanceState } from "../../../src/client/admin.ts";
 import { pause } from "../../../src/client/routes/meta_client.ts";
 import type { Admin, NodeInfo } from "../../../src/client/mod.ts";
 import { placeOf } from "../../../src/meta/state/domains.ts";
-import { deadMetasOf } from "../../../src/schema/cluster_details.ts";
+import { deadMetasOf } from "../../../src/schema/messages/meta_rpc.ts";
 import type { Context } from "../context.ts";
 import type { Args, Command, Flag } from "../declare.ts";
 import { absenceOf, MAY_STOP_COMMANDS } from "./may_stop.ts";

@@ -2,7 +2,7 @@
 // answer, not the end of it: such questions are asked when something is wrong.
 
 import { type NodeInfo, StoreError } from "../../../src/client/mod.ts";
-import { deadMetasOf } from "../../../src/schema/cluster_details.ts";
+import { deadMetasOf } from "../../../src/schema/messages/meta_rpc.ts";
 import type { Context } from "../context.ts";
 import type { Args, Flag } from "../declare.ts";
 import { namesOf, RESOLVE } from "./host_names.ts";

@@ -383,6 +383,14 @@ export const ClusterInfo = defineRpc({
   },
 });
 
+/** The entry in the details of {@link ClusterInfo} that lists the dead meta servers, separated by commas. */
+export const DEAD_METAS = "dead_meta_servers";
+
+/** The meta servers that belong to the cluster but are down. */
+export function deadMetasOf(info: { readonly details: ReadonlyMap<string, string> }): string[] {
+  return info.details.get(DEAD_METAS)?.split(",") ?? [];
+}
+
 /** Reads the level, or sets it when `level` is present. */
 export const ControlMeta = defineRpc({
   code: 332,
