@@ -3,6 +3,7 @@
 //   pegasus replica ready at 127.0.0.1:34801            (--log-format text)
 //   {"ready":"replica","address":"127.0.0.1:34801"}     (--log-format json)
 
+import { threadMemory } from "../../src/base/memory_budget.ts";
 import type { ServerRole } from "../../src/config/group.ts";
 import { roleHelp } from "../../src/config/help.ts";
 import { LiveSettings } from "../../src/config/live.ts";
@@ -21,6 +22,7 @@ import { fileProblem } from "../process/file_problem.ts";
 import { type HttpSide, startHttp } from "./http/main_http.ts";
 import { Lifecycle } from "./lifecycle.ts";
 import { LogFile } from "./log_file.ts";
+import { memoryLimit } from "./memory_limit.ts";
 import { absolutePath } from "../process/paths.ts";
 import { exposures, loadSecurity, looseMode } from "../process/security.ts";
 import { VERSION } from "../process/version.ts";
@@ -87,6 +89,9 @@ export async function runServer(
   const lifecycle = new Lifecycle(logger, () => serverOf(role, live.settings).stopTimeoutMs);
   live.onChange(({ process: { logLevel } }) => log.setLevel(logLevel));
   const metrics = openMetrics();
+  const { bytes: limitBytes, source } = memoryLimit(settings.memory.limit);
+  threadMemory.configure({ limitBytes, threads: 1, storesData: role === "replica" });
+  logger.info("Memory limit", { mebibytes: Math.floor(limitBytes / 2 ** 20), source });
   try {
     const warnings = log.logger(SECURITY);
     const output = { metrics: metrics.live.process, logger, warnings };

@@ -15,6 +15,7 @@ import {
   path,
 } from "./field.ts";
 import { group } from "./group.ts";
+import { bytesOrAuto } from "./memory_settings.ts";
 
 /** Addresses and directories. */
 export const REPLICA_SERVER = group("Replica server", ["replica"], {
@@ -278,17 +279,17 @@ export const LOGS = group("Write-ahead logs", ["replica"], {
 
 /** LevelDB, one per replica (docs/internals/storage.md). */
 export const ENGINE = group("Storage engine", ["replica"], {
-  writeBufferBytes: bytes({
-    default: "4MiB",
+  writeBufferBytes: bytesOrAuto({
     min: "64KiB",
     max: "1GiB",
-    doc: "Writes of one replica kept in memory before they go to a table file; up to two are held",
+    doc: "Size of the memtable of one replica; auto is 4 to 32 MiB, depending on memory-limit. " +
+      "The largest memtables are flushed early when their sum exceeds the memory budget",
   }),
-  cacheBytes: bytes({
-    default: "8MiB",
+  cacheBytes: bytesOrAuto({
     min: "64KiB",
     max: "64GiB",
-    doc: "Cache of uncompressed blocks, per replica; more than 4 GiB count as 4 GiB",
+    doc: "Size of the block cache of one replica, at most 4 GiB; auto divides a share of " +
+      "memory-limit among the replicas",
   }),
   tableBytes: bytes({
     default: "4MiB",

@@ -23,6 +23,7 @@ import {
   SPLITS,
   TRACES,
 } from "./replica_settings.ts";
+import { MEMORY } from "./memory_settings.ts";
 import { PROXY_SERVER } from "./proxy_settings.ts";
 import { REDIS_CLIENTS, REDIS_FRONT, REDIS_LISTENER } from "./redis_settings.ts";
 import { SECURITY, securityProblems } from "./security_settings.ts";
@@ -30,6 +31,7 @@ import { SECURITY, securityProblems } from "./security_settings.ts";
 /** All groups, in the order of the documentation. */
 export const GROUPS = {
   process: PROCESS,
+  memory: MEMORY,
   security: SECURITY,
   metaServer: META_SERVER,
   replicaServer: REPLICA_SERVER,

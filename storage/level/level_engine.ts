@@ -15,6 +15,7 @@ import {
   META_KEY_PREFIX,
   type RangeOptions,
 } from "../engine/engine.ts";
+import type { EngineLease } from "../engine/engine_memory.ts";
 import { othersTurn } from "../disk/event_loop.ts";
 import { ColdReads } from "./cold_reads.ts";
 import { ExternalMemory } from "./external_memory.ts";
@@ -52,6 +53,8 @@ export interface LevelOptions {
   readonly isInUse?: boolean | undefined;
   /** Make the directory if it holds no database. @default true */
   readonly createIfMissing?: boolean;
+  /** Its part of the memory budget, which replaces the two sizes above and is released on close. @default none */
+  readonly memory?: EngineLease;
 }
 
 /** What the addon takes 32 bits for: of 4 GiB it would cache nothing. */
@@ -86,11 +89,15 @@ const VIEWS = { keyEncoding: "view", valueEncoding: "view" } as const;
  * fit together, `noSpace` and `noFile` for want of room, `io` for anything else the file system refused.
  */
 export async function openLevelEngine(dir: string, options: LevelOptions = {}): Promise<Engine> {
-  const db = await openDb(dir, options);
+  const { memory, manifestBytesMax = 16 * 1024 * 1024 } = options;
+  const db = await openDb(dir, options).catch((error) => {
+    memory?.release();
+    throw error;
+  });
   try {
-    const { manifestBytesMax = 16 * 1024 * 1024 } = options;
-    return new LevelEngine(db, dir, hasChecksums(db), manifestBytesMax);
+    return new LevelEngine(db, dir, hasChecksums(db), manifestBytesMax, memory);
   } catch (error) {
+    memory?.release();
     await db.close();
     throw engineError(`Cannot read the data version in "${dir}"`, error);
   }
@@ -109,10 +116,11 @@ async function openDb(dir: string, options: LevelOptions): Promise<Db> {
   if (damage !== undefined) {
     throw new EngineError("corruption", `Cannot open the database in "${dir}": ${damage}`);
   }
+  const sizes = options.memory ?? options;
   const db: Db = new ClassicLevel<Uint8Array, Uint8Array>(dir, {
     ...VIEWS,
-    writeBufferSize: options.writeBufferBytes ?? 4 * 1024 * 1024,
-    cacheSize: Math.min(options.cacheBytes ?? 8 * 1024 * 1024, CACHE_BYTES_MAX),
+    writeBufferSize: sizes.writeBufferBytes ?? 4 * 1024 * 1024,
+    cacheSize: Math.min(sizes.cacheBytes ?? 8 * 1024 * 1024, CACHE_BYTES_MAX),
     maxFileSize: options.tableBytes ?? 4 * 1024 * 1024,
     maxOpenFiles: options.openFilesMax ?? 1024,
     compression: options.compression ?? true,
@@ -145,6 +153,16 @@ export async function describeLevel(
 /** Rows that are copied into a batch in one turn: 0.4 ms. */
 const PIECE_ROWS = 500;
 
+/** What a row takes in a memtable besides its key and value: a skip list node, lengths, sequence and checksum. */
+const MEMTABLE_ROW_BYTES = 40;
+
+/**
+ * LevelDB's block cache has 16 shards, and each keeps its newest block however large it is. A database with rows above
+ * this part of the cache would exceed its size, so it stops filling the cache.
+ */
+const CACHED_ROW_PART = 1 / 16;
+const UNCACHED = { fillCache: false } as const;
+
 class LevelEngine implements Engine {
   readonly #db: Db;
   readonly #dir: string;
@@ -158,8 +176,23 @@ class LevelEngine implements Engine {
   /** Operations that must end before the native database may be freed. */
   readonly #running = new Set<Promise<unknown>>();
   #closing: Promise<void> | undefined;
+  readonly #memory: EngineLease | undefined;
+  /** Memtable bytes of the rows that were added to batches since the last write. */
+  #addedBytes = 0;
+  readonly #cachedRowBytesMax: number;
+  #fillsCache = true;
 
-  constructor(db: Db, dir: string, hasChecksums: boolean, manifestBytesMax: number) {
+  constructor(
+    db: Db,
+    dir: string,
+    hasChecksums: boolean,
+    manifestBytesMax: number,
+    memory: EngineLease | undefined,
+  ) {
+    this.#memory = memory;
+    this.#cachedRowBytesMax = CACHED_ROW_PART * (memory?.cacheBytes ?? Infinity);
+    // It fails only on a closed database. LevelDB reports a failed flush with the next write.
+    memory?.attach(() => this.#flushMemtable().catch(() => {}));
     this.#db = db;
     this.#dir = dir;
     this.#manifestBytesMax = manifestBytesMax;
@@ -167,7 +200,8 @@ class LevelEngine implements Engine {
     this.#log = new LogWriteBack(dir);
     this.#moment = new LevelMoment<DbSnapshot>(db);
     this.#cold = new ColdReads(
-      (keys) => this.#native("Cannot fetch rows", () => db.getMany(keys)),
+      (keys) =>
+        this.#native("Cannot fetch rows", () => db.getMany(keys, { fillCache: this.#fillsCache })),
       (key) => void this.#timed(key),
     );
   }
@@ -188,17 +222,24 @@ class LevelEngine implements Engine {
     try {
       const fetched = this.#closing === undefined ? this.#cold.take(key) : undefined;
       if (fetched !== undefined) return this.#check.open(key, fetched.stored);
-      const stored = this.#cold.isTimed() ? this.#timed(key) : this.#db.getSync(key);
+      const stored = this.#cold.isTimed() ? this.#timed(key) : this.#lookUp(key);
       return this.#check.open(key, stored);
     } catch (error) {
       throw this.#check.failed("Cannot read a row", error);
     }
   }
 
+  #lookUp(key: Uint8Array): Uint8Array | undefined {
+    if (!this.#fillsCache) return this.#db.getSync(key, UNCACHED);
+    const stored = this.#db.getSync(key);
+    if (stored !== undefined && stored.length > this.#cachedRowBytesMax) this.#fillsCache = false;
+    return stored;
+  }
+
   /** Of a row that was not fetched before. */
   #timed(key: Uint8Array): Uint8Array | undefined {
     const startedAt = performance.now();
-    const stored = this.#db.getSync(key);
+    const stored = this.#lookUp(key);
     this.#cold.note(performance.now() - startedAt);
     return stored;
   }
@@ -259,8 +300,13 @@ class LevelEngine implements Engine {
   }
 
   async #write(batch: FilledBatch): Promise<void> {
+    const added = this.#addedBytes;
+    this.#addedBytes = 0;
     try {
+      const admitted = this.#memory?.admit();
+      if (admitted !== undefined) await admitted;
       await this.#moment.write(() => batches.write(this, batch));
+      this.#memory?.wrote(added);
     } finally {
       this.#cold.changed();
     }
@@ -280,7 +326,9 @@ class LevelEngine implements Engine {
   /** @returns The same of one: the batch's memory doubles as it grows. */
   #add(batch: NativeBatch, op: BatchOp): number {
     const { key } = op;
-    this.#log.add(key.length + (op.type === "del" ? 0 : op.value.length));
+    const bytes = key.length + (op.type === "del" ? 0 : op.value.length);
+    this.#log.add(bytes);
+    this.#addedBytes += bytes + MEMTABLE_ROW_BYTES;
     if (op.type === "del") {
       batch._del(key);
       return 2 * key.length;
@@ -323,7 +371,7 @@ class LevelEngine implements Engine {
     // manifest and directory, and finds nothing to compact. It reports no errors, so both are proven apart:
     // a log file leaves the directory only after the manifest names the table made of it, and after a failed
     // background job LevelDB refuses every later write.
-    await this.#native("Cannot flush", () => this.#db.compactRange(LOWEST, LOWEST));
+    await (this.#memory?.flushing(() => this.#flushMemtable()) ?? this.#flushMemtable());
     await this.write([{ type: "del", key: PROBE }]);
     const after = logFilesOf(this.#dir);
     const kept = before.find((name) => after.includes(name));
@@ -332,6 +380,10 @@ class LevelEngine implements Engine {
       throw new EngineError(whyLogStayed(this.#dir), what);
     }
     forgetNotes(this.#dir);
+  }
+
+  #flushMemtable(): Promise<void> {
+    return this.#native("Cannot flush", () => this.#db.compactRange(LOWEST, LOWEST));
   }
 
   async compact(start: Uint8Array, end: Uint8Array): Promise<void> {
@@ -351,6 +403,8 @@ class LevelEngine implements Engine {
         await this.#db.close();
       } catch (error) {
         throw engineError("Cannot close the database", error);
+      } finally {
+        this.#memory?.release();
       }
       await this.#log.write();
     })();

@@ -5,6 +5,7 @@
 
 import type { Clock } from "../../../src/base/clock.ts";
 import type { Files } from "../../../src/base/files.ts";
+import { replicaCapacity, threadMemory } from "../../../src/base/memory_budget.ts";
 import { listNames } from "../../../src/base/name_list.ts";
 import { formatPartition, type NodeId } from "../../../src/base/ids.ts";
 import { callbackOf, type Logger } from "../../../src/observe/logger.ts";
@@ -25,6 +26,7 @@ import { openLevelEngine } from "../../../storage/level/level_engine.ts";
 import type { SharedLog } from "../../../storage/log/log.ts";
 import { type RecoveredReplica, recoverShard } from "../../../storage/replicas/recover_shard.ts";
 import { EngineError } from "../../../storage/engine/engine.ts";
+import { EngineMemory } from "../../../storage/engine/engine_memory.ts";
 import { LateEngine } from "../../../storage/engine/late_engine.ts";
 import { batchMsOf, WriteBehindEngine } from "../../../storage/engine/write_behind.ts";
 import { GenerationSource, sharedLogDir } from "../../../storage/replicas/replica_dir.ts";
@@ -32,6 +34,7 @@ import { diskSpaceOf, isLow } from "../../../storage/disk/disk_space.ts";
 import { atEndOfTurn, turnsAreFast } from "../../../storage/disk/event_loop.ts";
 import { openKerberos } from "../../process/kerberos.ts";
 import { type AuditSink, callAudit } from "../../server/audit.ts";
+import { memoryLimit } from "../../server/memory_limit.ts";
 import { nodeName } from "../../server/node_name.ts";
 import { RequestMetrics } from "../../server/request_metrics.ts";
 import { openSpans } from "../../server/spans.ts";
@@ -109,6 +112,7 @@ export class Shard implements ShardLink {
   readonly #places: ReplicaPlaces;
   readonly #stores: StoredReplicas;
   readonly #room: DiskRoom;
+  readonly #engineMemory = new EngineMemory(threadMemory.accounts);
   readonly #book: AccessBook;
   readonly #tls: TlsBook | undefined;
   readonly #requests: RequestMetrics | undefined;
@@ -117,6 +121,7 @@ export class Shard implements ShardLink {
   #turnsAreFast = false;
   /** Opened so far. */
   #engines = 0;
+  #found = 0;
   #recovered: RecoveredReplica[] = [];
   #opened: OpenedReplica[] = [];
   /** Found, and not opened. */
@@ -132,6 +137,8 @@ export class Shard implements ShardLink {
     const { files, clock, registry } = around;
     const { logs, engine: engineSettings, replicaServer, backupSource } = plan.settings;
     const { clusterSecret, tls } = plan.security;
+    const limitBytes = memoryLimit(plan.settings.memory.limit).bytes;
+    threadMemory.configure({ limitBytes, threads: plan.shardCount, storesData: true });
     this.#book = new AccessBook(clusterSecret);
     this.#tls = tls === undefined ? undefined : new TlsBook(tls);
     const { dataDirReserveBytes: reserveBytes, writeStopFreeBytes: stopBytes } = replicaServer;
@@ -150,6 +157,7 @@ export class Shard implements ShardLink {
         const open = () =>
           openLevelEngine(dir, {
             ...engineSettings,
+            memory: this.#engineMemory.lease(this.#expectedEngines, engineSettings),
             isInUse: state !== "stored",
             createIfMissing: state === "new",
           });
@@ -182,6 +190,11 @@ export class Shard implements ShardLink {
     this.#metrics = new ReplicaMetrics(registry.live, clock);
   }
 
+  /** The number of replicas that are stored, or were found at the start. */
+  get #expectedEngines(): number {
+    return Math.max(1, this.#found, this.#running?.inbox.drivers.size ?? 0);
+  }
+
   /** The replicas of the shard, once it listens; for tests. */
   get inbox(): ShardInbox {
     return this.#needRunning().inbox;
@@ -210,6 +223,14 @@ export class Shard implements ShardLink {
     this.#turnsAreFast = await turnsAreFast();
     this.#sharedLog = sharedLog;
     this.#recovered = replicas;
+    this.#found = replicas.length;
+    const capacity = Math.floor(
+      replicaCapacity(threadMemory.plan.limitBytes, shardCount) / shardCount,
+    );
+    if (replicas.length > capacity) {
+      const details = { shard, replicas: replicas.length, capacity };
+      logger.warn("The shard holds more replicas than memory-limit allows for", details);
+    }
     this.#kept = kept;
     for (const found of damage) logger.warn("Shared log is damaged", { ...found });
     const torn = replicas.filter(({ recovery }) => recovery.tornTail);

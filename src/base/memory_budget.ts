@@ -1,0 +1,113 @@
+// The memory budget of a server process. The limit is divided evenly among the threads that serve requests, and each
+// thread divides its part among consumers in fixed proportions. A consumer that exceeds its share relieves itself (it
+// flushes, evicts, pauses a reader or responds with BUSY), so consumers never wait for each other. The shares add up to
+// less than the limit because the runtime, garbage that awaits collection and the page cache need the rest.
+
+const MIB = 1024 * 1024;
+
+/** Memory of a process that serves nothing. */
+const PROCESS_BYTES = 128 * MIB;
+/** Memory of each further serving thread: its heap and its copy of the code. */
+const THREAD_BYTES = 48 * MIB;
+/** Memory of an open replica that is in no share: its state, its log buffer and an empty LevelDB. */
+const REPLICA_BYTES = 256 * 1024;
+/** Part of the usable memory that open replicas may take at {@link REPLICA_BYTES} each. */
+const REPLICAS_PART = 0.2;
+
+/** Parts of the usable memory in a process that stores data. */
+const STORAGE_PARTS = {
+  memtables: 0.2,
+  block_cache: 0.1,
+  row_cache: 0.05,
+  write_behind: 0.03,
+  mutation_cache: 0.03,
+  requests: 0.06,
+  responses: 0.05,
+} as const;
+
+/** What draws from the budget. The names are label values of metrics. */
+export type Consumer = keyof typeof STORAGE_PARTS;
+
+/** Parts in a process that only forwards or coordinates: meta server, Redis gateway and proxy. */
+const NETWORK_PARTS: Readonly<Partial<Record<Consumer, number>>> = {
+  requests: 0.15,
+  responses: 0.15,
+};
+
+/** Any share holds a few of the largest writes, however small the limit is. */
+const SHARE_BYTES_MIN = 4 * MIB;
+
+/** The share of one consumer in one thread. */
+export class MemoryAccount {
+  limitBytes: number;
+  usedBytes = 0;
+
+  constructor(limitBytes: number) {
+    this.limitBytes = limitBytes;
+  }
+
+  get isExceeded(): boolean {
+    return this.usedBytes > this.limitBytes;
+  }
+
+  /** Whether relief has fallen so far behind that new work has to wait. */
+  get isExhausted(): boolean {
+    return this.usedBytes > 1.5 * this.limitBytes;
+  }
+}
+
+/** What a budget is computed from. */
+export interface MemoryPlan {
+  /** Memory that the whole process may use. */
+  readonly limitBytes: number;
+  /** Number of threads that serve requests. */
+  readonly threads: number;
+  readonly storesData: boolean;
+}
+
+/** Applies until a server configures its thread: in tools, in the client library and in tests. */
+const DEFAULT_PLAN: MemoryPlan = { limitBytes: 8192 * MIB, threads: 1, storesData: true };
+
+function usableBytes({ limitBytes, threads }: Omit<MemoryPlan, "storesData">): number {
+  return Math.max(limitBytes - PROCESS_BYTES - (threads - 1) * THREAD_BYTES, limitBytes / 4);
+}
+
+/** The number of replicas that a replica server can hold within its limit. */
+export function replicaCapacity(limitBytes: number, threads: number): number {
+  return Math.floor(REPLICAS_PART * usableBytes({ limitBytes, threads }) / REPLICA_BYTES);
+}
+
+/** The shares of one thread. */
+export class MemoryBudget {
+  /** The objects stay the same when the budget is configured again, so consumers may keep them. */
+  readonly accounts: Readonly<Record<Consumer, MemoryAccount>>;
+  #plan = DEFAULT_PLAN;
+
+  constructor(plan: MemoryPlan = DEFAULT_PLAN) {
+    const entries = Object.keys(STORAGE_PARTS).map((name) => [name, new MemoryAccount(0)]);
+    this.accounts = Object.fromEntries(entries);
+    this.configure(plan);
+  }
+
+  get plan(): MemoryPlan {
+    return this.#plan;
+  }
+
+  /** The consumers that exist in this kind of process. */
+  get consumers(): Consumer[] {
+    return Object.keys(this.#plan.storesData ? STORAGE_PARTS : NETWORK_PARTS) as Consumer[];
+  }
+
+  configure(plan: MemoryPlan): void {
+    this.#plan = plan;
+    const parts = plan.storesData ? STORAGE_PARTS : NETWORK_PARTS;
+    const threadBytes = usableBytes(plan) / plan.threads;
+    for (const [name, account] of Object.entries(this.accounts)) {
+      const part = parts[name as Consumer] ?? 0;
+      account.limitBytes = Math.max(SHARE_BYTES_MIN, Math.floor(part * threadBytes));
+    }
+  }
+}
+
+/** The budget of this thread. */
+export const threadMemory: MemoryBudget = new MemoryBudget();

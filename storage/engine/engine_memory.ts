@@ -1,0 +1,159 @@
+// Keeps the databases of one thread within their shares of the memory budget. LevelDB fixes the size of a memtable and
+// of a block cache when a database is opened, and shares neither between databases. A memtable takes memory only as it
+// fills, so each may be large (which lowers write amplification), and the largest is flushed whenever their sum exceeds
+// the share. A block cache cannot shrink, so each database is granted a part of what is left when it opens.
+
+import type { MemoryAccount } from "../../src/base/memory_budget.ts";
+
+const MIB = 1024 * 1024;
+
+/** A larger memtable would occupy LevelDB's only background thread for too long when it is flushed. */
+const MEMTABLE_BYTES_MAX = 32 * MIB;
+const MEMTABLE_BYTES_MIN = 4 * MIB;
+const CACHE_BYTES_MAX = 64 * MIB;
+const CACHE_BYTES_MIN = 64 * 1024;
+/** The first databases of a thread are sized as if it had at least so many. */
+const DATABASES_MIN = 8;
+/** More flushes at a time would only queue for the background thread. */
+const FLUSHES_MAX = 4;
+
+/** What one open database holds of the budget. */
+export interface EngineLease {
+  readonly writeBufferBytes: number;
+  readonly cacheBytes: number;
+  /** Starts the accounting of the memtable. @param flush Turns the memtable into a table, and never rejects. */
+  attach(flush: () => Promise<void>): void;
+  /** Resolves when the database may take another batch; `undefined` if it may now. */
+  admit(): Promise<void> | undefined;
+  /** The memtable has grown. */
+  wrote(bytes: number): void;
+  /** Runs a flush that the database was asked for, and accounts for it. */
+  flushing(flush: () => Promise<void>): Promise<void>;
+  /** The database is closed. */
+  release(): void;
+}
+
+interface Memtable {
+  /** An upper bound: LevelDB does not report when it flushes a full memtable by itself. */
+  bytes: number;
+  /** The part of `bytes` that running flushes are about to free. */
+  flushingBytes: number;
+  flush: (() => Promise<void>) | undefined;
+}
+
+/** Sizes that the operator has set; 0 or absent lets the budget decide. */
+export interface FixedSizes {
+  readonly writeBufferBytes?: number;
+  readonly cacheBytes?: number;
+}
+
+/** See the file comment. */
+export class EngineMemory {
+  /** Number of memtables that were flushed to stay within the share. */
+  forcedFlushes = 0;
+  readonly #memtables: MemoryAccount;
+  readonly #caches: MemoryAccount;
+  readonly #open = new Set<Memtable>();
+  #flushes = 0;
+  #flushingBytes = 0;
+  #waiting: (() => void)[] = [];
+
+  constructor(accounts: { memtables: MemoryAccount; block_cache: MemoryAccount }) {
+    this.#memtables = accounts.memtables;
+    this.#caches = accounts.block_cache;
+  }
+
+  /** @param databases How many databases the thread is expected to hold, including this one. */
+  lease(databases: number, fixed: FixedSizes = {}): EngineLease {
+    const writeBufferBytes = fixed.writeBufferBytes ||
+      clamp(this.#memtables.limitBytes / 4, MEMTABLE_BYTES_MIN, MEMTABLE_BYTES_MAX);
+    const cacheBytes = fixed.cacheBytes || this.#cacheGrant(databases);
+    const table: Memtable = { bytes: 0, flushingBytes: 0, flush: undefined };
+    this.#caches.usedBytes += cacheBytes;
+    this.#open.add(table);
+    return {
+      writeBufferBytes,
+      cacheBytes,
+      attach: (flush) => void (table.flush = flush),
+      admit: () => this.#admit(),
+      wrote: (bytes) => {
+        if (!this.#open.has(table)) return;
+        // LevelDB holds at most the active memtable and the one that is being flushed.
+        this.#resize(table, Math.min(table.bytes + bytes, Math.max(2 * writeBufferBytes, bytes)));
+        this.#relieve();
+      },
+      flushing: (flush) => this.#flush(table, flush),
+      release: () => {
+        if (!this.#open.delete(table)) return;
+        this.#caches.usedBytes -= cacheBytes;
+        this.#resize(table, 0);
+        this.#relieve();
+      },
+    };
+  }
+
+  /** The databases that are not open yet share at most half of what is left, so that later tables also get a cache. */
+  #cacheGrant(databases: number): number {
+    const { limitBytes, usedBytes } = this.#caches;
+    const unopened = Math.max(1, databases - this.#open.size);
+    const fair = (limitBytes - usedBytes) / (unopened + Math.max(databases, DATABASES_MIN));
+    return clamp(fair, CACHE_BYTES_MIN, CACHE_BYTES_MAX);
+  }
+
+  #admit(): Promise<void> | undefined {
+    // Without a running flush, nothing would end the wait.
+    if (!this.#memtables.isExhausted || this.#flushes === 0) return undefined;
+    return new Promise((resume) => this.#waiting.push(resume));
+  }
+
+  #resize(table: Memtable, bytes: number): void {
+    this.#memtables.usedBytes += bytes - table.bytes;
+    table.bytes = bytes;
+  }
+
+  #relieve(): void {
+    const account = this.#memtables;
+    while (
+      this.#flushes < FLUSHES_MAX && account.usedBytes - this.#flushingBytes > account.limitBytes
+    ) {
+      const largest = this.#largest();
+      if (largest === undefined) break;
+      this.forcedFlushes++;
+      void this.#flush(largest, largest.flush!);
+    }
+    if (this.#waiting.length === 0 || (account.isExhausted && this.#flushes > 0)) return;
+    const waiting = this.#waiting;
+    this.#waiting = [];
+    for (const resume of waiting) resume();
+  }
+
+  #largest(): Memtable | undefined {
+    let largest: Memtable | undefined;
+    for (const table of this.#open) {
+      const isIdle = table.flush !== undefined && table.flushingBytes === 0;
+      if (isIdle && table.bytes > (largest?.bytes ?? 0)) largest = table;
+    }
+    return largest;
+  }
+
+  /** After a failed flush the bytes are written off too: the database refuses all writes until it is reopened. */
+  async #flush(table: Memtable, flush: () => Promise<void>): Promise<void> {
+    const bytes = Math.max(0, table.bytes - table.flushingBytes);
+    this.#flushes++;
+    this.#flushingBytes += bytes;
+    table.flushingBytes += bytes;
+    try {
+      await flush();
+    } finally {
+      this.#flushes--;
+      this.#flushingBytes -= bytes;
+      table.flushingBytes -= bytes;
+      this.#resize(table, Math.max(0, table.bytes - bytes));
+      this.#relieve();
+    }
+  }
+}
+
+function clamp(bytes: number, min: number, max: number): number {
+  return Math.floor(Math.min(max, Math.max(min, bytes)));
+}

@@ -1,0 +1,84 @@
+// The memory budget and the accounting of memtables and block caches.
+
+import assert from "node:assert/strict";
+import { MemoryAccount, MemoryBudget } from "../../../../src/base/memory_budget.ts";
+import { EngineMemory } from "../../../../storage/engine/engine_memory.ts";
+import { openLevelEngine } from "../../../../storage/level/level_engine.ts";
+
+const MIB = 2 ** 20;
+
+function setUp(memtableBytes: number, cacheBytes = 64 * MIB) {
+  const accounts = {
+    memtables: new MemoryAccount(memtableBytes),
+    block_cache: new MemoryAccount(cacheBytes),
+  };
+  return { ...accounts, memory: new EngineMemory(accounts) };
+}
+
+Deno.test("memory budget: the shares of all threads leave headroom below the limit", () => {
+  for (const [limit, threads] of [[256, 1], [512, 1], [2048, 4], [65536, 8]] as const) {
+    for (const storesData of [true, false]) {
+      const budget = new MemoryBudget({ limitBytes: limit * MIB, threads, storesData });
+      const sum = budget.consumers.reduce((all, name) => all + budget.accounts[name].limitBytes, 0);
+      assert.ok(sum * threads < 0.6 * limit * MIB, `${limit} MiB, ${threads} threads`);
+    }
+  }
+});
+
+Deno.test("engine memory: the largest memtable is flushed, and writes wait for it", async () => {
+  const { memory, memtables } = setUp(10 * MIB);
+  const flushed: number[] = [];
+  const gate = Promise.withResolvers<void>();
+  const leases = [0, 1, 2].map((i) => {
+    const lease = memory.lease(3);
+    lease.attach(() => (flushed.push(i), gate.promise));
+    return lease;
+  });
+  leases[0]!.wrote(3 * MIB);
+  leases[1]!.wrote(6 * MIB);
+  assert.deepEqual(flushed, []);
+  leases[2]!.wrote(2 * MIB);
+  assert.deepEqual(flushed, [1]);
+  assert.equal(leases[0]!.admit(), undefined);
+  leases[2]!.wrote(5 * MIB);
+  const waiting = leases[0]!.admit();
+  assert.ok(waiting !== undefined);
+  gate.resolve();
+  await waiting;
+  assert.equal(memtables.usedBytes, 10 * MIB);
+  for (const lease of leases) lease.release();
+  assert.equal(memtables.usedBytes, 0);
+});
+
+Deno.test("engine memory: block caches of tables that come one by one fit the share", () => {
+  const { memory, block_cache: caches } = setUp(10 * MIB, 64 * MIB);
+  const leases = [];
+  for (const partitions of [1, 8, 8, 100]) {
+    const total: number = leases.length + partitions;
+    while (leases.length < total) leases.push(memory.lease(total));
+  }
+  assert.ok(!caches.isExceeded, `${caches.usedBytes}`);
+  assert.equal(memory.lease(1000, { cacheBytes: 9 * MIB }).cacheBytes, 9 * MIB);
+});
+
+Deno.test("engine memory: real databases stay within the share and keep their rows", async () => {
+  const root = Deno.makeTempDirSync();
+  const { memory, memtables, block_cache: caches } = setUp(MIB, MIB);
+  const engines = [];
+  for (const i of [0, 1, 2]) {
+    engines.push(await openLevelEngine(`${root}/${i}`, { memory: memory.lease(3) }));
+  }
+  const value = crypto.getRandomValues(new Uint8Array(60_000));
+  for (let row = 1; row <= 60; row++) {
+    await engines[row % 3]!.write([{ type: "put", key: Uint8Array.of(row), value }]);
+    assert.ok(memtables.usedBytes < 1.5 * MIB + 2 * value.length);
+  }
+  for (const engine of engines) await engine.flush();
+  assert.ok(memory.forcedFlushes > 0);
+  for (let row = 1; row <= 60; row++) {
+    assert.deepEqual(new Uint8Array(engines[row % 3]!.get(Uint8Array.of(row))!), value);
+  }
+  for (const engine of engines) await engine.close();
+  assert.deepEqual([memtables.usedBytes, caches.usedBytes], [0, 0]);
+  Deno.removeSync(root, { recursive: true });
+});
