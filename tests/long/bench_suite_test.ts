@@ -1,5 +1,5 @@
 // The suite of benchmarks runs, ends when it is asked to, and writes what it has: on real servers, with a hundredth of
-// its work. What it makes of its numbers is in tests/bench/suite_test.ts.
+// its work. What it makes of its numbers is in tests/unit/bench_suite_test.ts.
 
 import assert from "node:assert/strict";
 import { existsSync } from "node:fs";

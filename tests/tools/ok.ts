@@ -2,9 +2,6 @@
 // fast tests of the folders that the change touches. With --all, and where git tells no change, all fast tests.
 // Page: docs/CONTRIBUTING.md.
 
-const PERMISSIONS = ["read", "write", "net", "env", "sys", "ffi", "run"].map((name) =>
-  `--allow-${name}`
-);
 const ALL = ["tests/unit", "tests/conformance", "tests/scenario"];
 /** Tests of others that judge a folder, too. */
 const JUDGES: Readonly<Record<string, readonly string[]>> = {
@@ -12,7 +9,7 @@ const JUDGES: Readonly<Record<string, readonly string[]>> = {
   "src/meta/": ["tests/unit/sim/sim_test.ts"],
   "storage/": ["tests/conformance"],
   "src/coordination/": ["tests/conformance"],
-  "docs/": ["tests/unit/docs", "tests/lint/doc_commands_test.ts"],
+  "docs/": ["tests/unit/docs"],
 };
 
 function exists(path: string): boolean {
@@ -68,8 +65,6 @@ if (import.meta.main) {
   const tests = changed.length === 0 ? ALL : withoutInner(changed.flatMap(testsFor));
   await run("format", "fmt", "--check", "--quiet");
   await run("lint", "lint", "--quiet");
-  await run("types", "check", "--quiet", "src", "roles", "storage", "tests", "docs/examples");
-  const test = ["test", "--parallel", "--no-check", "--no-prompt", "--quiet", ...PERMISSIONS];
-  await run("house rules", ...test, "tests/lint/rules_test.ts");
-  if (tests.length > 0) await run(tests.join(", "), ...test, ...tests);
+  await run("types", "check", "--quiet", "src", "roles", "storage", "docs/examples");
+  await run("house rules and tests", "task", "--quiet", "test", "tests/lint", ...tests);
 }

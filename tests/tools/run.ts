@@ -1,103 +1,125 @@
-// `deno task test` and `deno task test:long`: runs tests, and ends what they started. Invariants: when this program ends,
-// by itself or by SIGINT or SIGTERM, no process is left that a test started, however deep below it; and no such process
-// lives longer than a test may take, so that the test that waits for it goes on, and fails. Processes are known by a variable
-// that they inherit. docs/internals/testing.md, "Running them".
+// `deno task test` and the tasks of the other tiers: runs jobs in parallel, prints a line for each, and ends with a count.
+// See docs/internals/testing.md.
 
-/** What measures or soaks. */
-const LONG = "tests/long";
-/** Real clusters wait more than they work. More side by side than this would need too much memory. */
-const JOBS_MAX = 4;
-const PERMISSIONS = ["read", "write", "net", "env", "sys", "ffi", "run"].map((name) =>
-  `--allow-${name}`
-);
-/** No test needs a process for so long, seconds. */
-const PROCESS_SECONDS = 300;
-/** Nor one that measures or soaks, or that a developer runs by itself. */
-const LONG_PROCESS_SECONDS = 900;
-const LOOK_MS = 5000;
-/** What was asked to end by a signal gets so long. */
-const END_MS = 5000;
+import { resolve } from "node:path";
+import { exitUsage, flagsOrExit, namesOf, type Usage } from "../support/flags.ts";
+import { SKIPPED } from "../support/requirements.ts";
+import { type Counts, type JobOptions, type JobResult, runJob } from "./job.ts";
+import { type Job, jobsIn, ROOT, TIERS } from "./tiers.ts";
 
-/** A name of its own, because one run may be started by a test of another. */
-const MARK = `PEGASUS_TEST_RUN_${crypto.randomUUID().slice(0, 8)}`;
+const USAGE: Usage = {
+  task: "test",
+  summary: "Runs a tier of tests, or the named files and folders.",
+  flags: {
+    "--tier": { value: "A,B", help: `${Object.keys(TIERS).join(", ")} (default)` },
+    "--filter": { value: "TEXT", help: "run only tests whose name contains TEXT" },
+    "--jobs": { value: "N", help: "test processes at a time (one more than there are CPUs)" },
+    "--timeout": { value: "M", help: "seconds after which a test process is killed (600)" },
+    "--times": { value: "FILE", help: "write the time of every test file there, slowest first" },
+    "--no-check": { value: "", help: "has no effect: tests are never type-checked" },
+  },
+  rest: "[FILE|FOLDER...]",
+  exitCodes: "Exit codes: 0 no test failed; 1 a test failed; 2 wrong flags; 130, 143 interrupted.",
+};
 
-interface Found {
-  readonly pid: number;
-  readonly seconds: number;
-  readonly command: string;
+/** More clusters than this at a time need too much memory. */
+const JOBS_MAX = 8;
+const SIGNAL_EXIT_CODES = { SIGINT: 130, SIGTERM: 143 } as const;
+
+/** The results of all jobs so far. */
+class Summary implements Counts {
+  passed = 0;
+  failed = 0;
+  skipped = 0;
+  readonly #failedJobs: string[] = [];
+  readonly #skipReasons = new Set<string>();
+  readonly #fileSeconds: [string, number][] = [];
+
+  add(job: Job, { passed, failed, skipped, output, fileSeconds }: JobResult): void {
+    this.passed += passed;
+    this.failed += failed;
+    this.skipped += skipped;
+    if (failed > 0) this.#failedJobs.push(`FAILED: deno task test ${job.files.join(" ")}`);
+    for (const line of output.split("\n")) {
+      if (line.startsWith(SKIPPED)) this.#skipReasons.add(line);
+    }
+    this.#fileSeconds.push(...fileSeconds);
+  }
+
+  times(): string {
+    return this.#fileSeconds.toSorted(([, a], [, b]) => b - a)
+      .map(([file, seconds]) => `${seconds.toFixed(1)}\t${file}\n`).join("");
+  }
+
+  toString(): string {
+    const skipped = this.skipped === 0 ? "" : `, ${this.skipped} skipped`;
+    const count = `${this.passed} passed, ${this.failed} failed${skipped}`;
+    return [...this.#skipReasons, ...this.#failedJobs, count].join("\n");
+  }
 }
 
-/** Processes that tests started, but for `deno test` itself. */
-function started(own: number): Found[] {
-  const script = `ps -o pid=,etimes=,args= -p "$(grep -lsz "^$0=" /proc/[0-9]*/environ |
-    cut -d/ -f3 | grep -vx "$1" | paste -sd, -)" 2>/dev/null`;
-  const { stdout } = new Deno.Command("sh", { args: ["-c", script, MARK, `${own}`] }).outputSync();
-  const lines = new TextDecoder().decode(stdout).matchAll(/^ *(\d+) +(\d+) (.*)$/gm);
-  return [...lines].map(([, pid, seconds, command]) => ({
-    pid: Number(pid),
-    seconds: Number(seconds),
-    command: command!,
-  }));
-}
-
-function end({ pid }: Found): void {
+function jobsAt(path: string): Job[] {
+  const absolute = resolve(path);
+  const name = absolute.startsWith(ROOT) ? absolute.slice(ROOT.length) : absolute;
   try {
-    Deno.kill(pid, "SIGKILL");
-  } catch {
-    // It has ended.
+    return Deno.statSync(absolute).isDirectory ? jobsIn(name) : [{ name, files: [name] }];
+  } catch (error) {
+    if (error instanceof Deno.errors.NotFound) exitUsage(USAGE, `"${path}" does not exist`);
+    throw error;
   }
 }
 
-let running: Deno.ChildProcess | undefined;
-let interrupted: Deno.Signal | undefined;
-
-/** Runs `deno test`. @returns Its exit code. */
-async function run(args: readonly string[], processSeconds: number): Promise<number> {
-  const child = running = new Deno.Command(Deno.execPath(), {
-    args: ["test", "--no-prompt", ...PERMISSIONS, ...args],
-    env: { DENO_JOBS: `${Math.min(JOBS_MAX, navigator.hardwareConcurrency)}`, [MARK]: "1" },
-  }).spawn();
-  const look = setInterval(() => {
-    for (const found of started(child.pid)) {
-      if (found.seconds < processSeconds) continue;
-      console.error(`Ended after ${found.seconds} s: ${found.command}`);
-      end(found);
+async function runAll(jobs: Job[], parallel: number, options: JobOptions): Promise<Summary> {
+  const summary = new Summary();
+  const total = jobs.length;
+  let done = 0;
+  const work = async () => {
+    for (let job = jobs.shift(); job !== undefined; job = jobs.shift()) {
+      const startedAt = performance.now();
+      const result = await runJob(job, options);
+      if (options.signal.aborted) return;
+      summary.add(job, result);
+      if (result.failed > 0 && !options.live) console.log(result.output);
+      for (const command of result.leaked) console.log(`Killed, because it was left: ${command}`);
+      const state = result.failed > 0 ? "FAILED" : result.skipped > 0 ? "skipped" : "ok";
+      const seconds = ((performance.now() - startedAt) / 1000).toFixed(1);
+      console.log(`[${++done}/${total}] ${state} ${job.name} (${seconds} s)`);
     }
-  }, LOOK_MS);
-  const { code } = await child.status;
-  clearInterval(look);
-  // One that starts others may do so until it is gone itself.
-  for (let left = started(0); left.length > 0; left = started(0)) {
-    if (interrupted === undefined) {
-      for (const { command } of left) console.error(`Left running by a test: ${command}`);
-    }
-    left.forEach(end);
-  }
-  return code;
+  };
+  await Promise.all(Array.from({ length: parallel }, work));
+  return summary;
 }
 
-for (const signal of ["SIGINT", "SIGTERM"] as const) {
-  Deno.addSignalListener(signal, () => {
-    interrupted = signal;
-    const child = running;
-    try {
-      child?.kill(signal);
-      setTimeout(() => child?.kill("SIGKILL"), END_MS);
-    } catch {
-      // It has ended.
-    }
+async function main(): Promise<number> {
+  const given = flagsOrExit(USAGE);
+  const { flags, rest } = given;
+  const tiers = flags.has("--tier")
+    ? namesOf(USAGE, given, "--tier", Object.keys(TIERS))
+    : ["default"];
+  const jobs = rest.length > 0
+    ? rest.flatMap(jobsAt)
+    : tiers.flatMap((tier) => TIERS[tier]!).flatMap(jobsIn);
+  const parallel = Number(
+    flags.get("--jobs") ?? Math.min(JOBS_MAX, navigator.hardwareConcurrency + 1),
+  );
+  const interruption = new AbortController();
+  for (const signal of ["SIGINT", "SIGTERM"] as const) {
+    Deno.addSignalListener(signal, () => interruption.abort(SIGNAL_EXIT_CODES[signal]));
+  }
+  const files = jobs.reduce((sum, job) => sum + job.files.length, 0);
+  console.log(`Running ${files} test files in ${jobs.length} jobs, ${parallel} at a time`);
+  const filter = flags.get("--filter");
+  const summary = await runAll(jobs, parallel, {
+    flags: filter === undefined ? [] : [`--filter=${filter}`],
+    timeoutMs: 1000 * Number(flags.get("--timeout") ?? 600),
+    live: jobs.length === 1,
+    signal: interruption.signal,
   });
+  if (interruption.signal.aborted) return interruption.signal.reason;
+  const times = flags.get("--times");
+  if (times !== undefined) Deno.writeTextFileSync(times, summary.times());
+  console.log(`Finished in ${Math.round(performance.now() / 1000)} s\n${summary}`);
+  return summary.failed === 0 && summary.passed + summary.skipped > 0 ? 0 : 1;
 }
 
-const isLong = Deno.args[0] === "--long";
-const args = isLong ? Deno.args.slice(1) : Deno.args;
-const isNamed = args.some((word) => /\.ts$|^(\.\/)?tests(\/|$)/.test(word));
-const seconds = isLong || isNamed ? LONG_PROCESS_SECONDS : PROCESS_SECONDS;
-// What measures is alone, and who looks at one test reads what it says in order.
-const which = isLong ? [LONG] : isNamed ? [] : ["--parallel", `--ignore=${LONG}`, "tests"];
-const code = await run(
-  [...which, ...args],
-  Number(Deno.env.get("PEGASUS_TEST_PROCESS_SECONDS") ?? seconds),
-);
-const ended = { SIGINT: 130, SIGTERM: 143 } as Record<string, number>;
-Deno.exit(interrupted === undefined ? code : ended[interrupted]);
+Deno.exit(await main());

@@ -1,52 +1,76 @@
-// What tests start ends with them: when they are interrupted, and when it lives longer than a test may take.
+// The test runner counts what happened, and leaves no process behind after an interruption or a timeout.
 
 import assert from "node:assert/strict";
+import { fileURLToPath } from "node:url";
+import { waitFor } from "../support/wait.ts";
+import { jobsIn, TIERS } from "../tools/tiers.ts";
 
-const ROOT = new URL("../..", import.meta.url);
+const RUNNER = fileURLToPath(new URL("../tools/run.ts", import.meta.url));
+const REQUIREMENTS = import.meta.resolve("../support/requirements.ts");
 
-/** A test that starts a server which would never end, says its process id, and waits for it. */
+/** A test that starts a server, prints the server's port, and never ends. */
 const ENDLESS = `Deno.test("endless", async () => {
-  const server = new Deno.Command("setsid", { args: ["sleep", "100000"], stdout: "null" }).spawn();
-  console.log("server " + server.pid);
-  await server.status;
-  throw new Error("The server ended");
+  const server = "console.log('port ' + Deno.listen({ hostname: '127.0.0.1', port: 0 }).addr.port); setInterval(() => {}, 1000)";
+  await new Deno.Command(Deno.execPath(), { args: ["eval", "--no-config", server] }).spawn().status;
 });`;
 
-async function runEndless(env: Record<string, string>, onServer: (own: number) => void) {
+async function run(text: string, flags: string[] = [], onServer = (_runner: number) => {}) {
   const file = Deno.makeTempFileSync({ suffix: "_test.ts" });
-  Deno.writeTextFileSync(file, ENDLESS);
+  Deno.writeTextFileSync(file, text);
   const child = new Deno.Command(Deno.execPath(), {
-    args: ["task", "--quiet", "test", "--no-check", file],
-    ...{ cwd: ROOT, env: { ...env, NO_COLOR: "1" }, stdout: "piped", stderr: "piped" },
+    args: ["run", "-A", RUNNER, ...flags, file],
+    env: { NO_COLOR: "1" },
+    stdout: "piped",
   }).spawn();
-  const errors = new Response(child.stderr).text();
-  let said = "";
-  let server = 0;
+  let output = "";
+  let port = 0;
   for await (const part of child.stdout.pipeThrough(new TextDecoderStream())) {
-    said += part;
-    const found = Number(/server (\d+)\n/.exec(said)?.[1] ?? 0);
-    if (server === 0 && found > 0) onServer(child.pid);
-    server = found;
+    output += part;
+    if (port === 0 && (port = Number(/port (\d+)\n/.exec(output)?.[1] ?? 0)) > 0) {
+      onServer(child.pid);
+    }
   }
   const { code } = await child.status;
   Deno.removeSync(file);
-  // A program that starts no process any more may leave a dead one unburied.
-  const args = ["-o", "stat=", "-p", `${server}`];
-  const { stdout } = new Deno.Command("ps", { args }).outputSync();
-  const isGone = /^(Z.*)?$/.test(new TextDecoder().decode(stdout).trim());
-  assert.ok(server > 0 && isGone, `${said}\n${await errors}`);
-  return { code, said, errors: await errors };
+  return { code, output, port, last: output.trimEnd().split("\n").at(-1) };
 }
 
-Deno.test("SIGINT to `deno task test` ends the servers that tests have started", async () => {
-  const { code } = await runEndless({}, (own) => Deno.kill(own, "SIGINT"));
-  assert.equal(code, 130);
+function isClosed(port: number) {
+  return Deno.connect({ hostname: "127.0.0.1", port }).then(
+    (open) => void open.close(),
+    () => true,
+  );
+}
+
+Deno.test("The runner counts passed, failed and skipped tests separately", async () => {
+  const { code, output, last } = await run(`import { needs } from "${REQUIREMENTS}";
+    Deno.test("passes", () => {});
+    Deno.test("fails", () => { throw new Error("planted"); });
+    Deno.test("is skipped", needs(() => "install the planted program"), () => {});`);
+  assert.deepEqual([code, last], [1, "1 passed, 1 failed, 1 skipped"]);
+  assert.match(output.split("Finished in")[1]!, /install the planted program/);
 });
 
-Deno.test("A test that waits for a process without end fails when that was there for too long", async () => {
-  const env = { PEGASUS_TEST_PROCESS_SECONDS: "1" };
-  const { code, said, errors } = await runEndless(env, () => {});
-  assert.equal(code, 1);
-  assert.match(said, /The server ended/);
-  assert.match(errors, /Ended after \d+ s: sleep 100000/);
+Deno.test("A test file that does not load counts as a failure", async () => {
+  const { code, last } = await run(`import "./absent.ts";`);
+  assert.deepEqual([code, last], [1, "0 passed, 1 failed"]);
+});
+
+Deno.test("SIGINT to the runner kills the servers that tests started", async () => {
+  const { code, port } = await run(ENDLESS, [], (runner) => Deno.kill(runner, "SIGINT"));
+  assert.equal(code, 130);
+  assert.ok(port > 0);
+  await waitFor("the server to exit", () => isClosed(port));
+});
+
+Deno.test("A test that never ends fails after the timeout", async () => {
+  const { code, last } = await run(ENDLESS, ["--timeout", "1"]);
+  assert.deepEqual([code, last], [1, "0 passed, 1 failed"]);
+});
+
+Deno.test("Every test file belongs to a tier", () => {
+  const inTiers = Object.values(TIERS).flat().flatMap(jobsIn).flatMap(({ files }) => files);
+  const outside = jobsIn("tests").flatMap(({ files }) => files)
+    .filter((file) => !inTiers.includes(file));
+  assert.deepEqual(outside, []);
 });

@@ -1,7 +1,7 @@
 // The suite of benchmarks: what its verdicts say, and what it reads from servers. That it runs: tests/long.
 
 import assert from "node:assert/strict";
-import { atLeast, atMost, judge, paceOf, rate, time, wordsOf } from "./suite/aims.ts";
+import { atLeast, atMost, judge, paceOf, rate, time, wordsOf } from "../bench/suite/aims.ts";
 import {
   isAlone,
   LEARNING,
@@ -13,9 +13,9 @@ import {
   UNSYNCED,
   WRITES,
   YCSB,
-} from "./suite/lines.ts";
-import { between, parseSample, quantileOf, shareAbove, sumOf } from "./suite/samples.ts";
-import { figureTable, workloadTable } from "./suite/table.ts";
+} from "../bench/suite/lines.ts";
+import { between, parseSample, quantileOf, shareAbove, sumOf } from "../bench/suite/samples.ts";
+import { figureTable, workloadTable } from "../bench/suite/table.ts";
 import type { Report } from "../../roles/bench/report.ts";
 import { readBenchFlags } from "../../roles/bench/flags.ts";
 

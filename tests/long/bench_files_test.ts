@@ -10,7 +10,7 @@ Deno.test("Every micro-benchmark builds what it measures", async () => {
   }).output();
   assert(success, new TextDecoder().decode(stderr));
   const text = new TextDecoder().decode(stdout);
-  for (const { name } of Deno.readDirSync(new URL(".", import.meta.url))) {
+  for (const { name } of Deno.readDirSync(new URL("../bench", import.meta.url))) {
     if (!name.endsWith("_bench.ts") || name === "rpc_bench.ts") continue;
     assert(text.includes(name), `${name} is not in "task bench:micro"`);
   }

@@ -1,0 +1,114 @@
+// Runs test files in one `deno test` process and reads its report. When a job ends, for whatever reason, no process that
+// its tests started is left. Those processes are recognized by an environment variable that they inherit.
+
+import { type Job, ROOT } from "./tiers.ts";
+
+const PERMISSIONS = ["read", "write", "net", "env", "sys", "ffi", "run"]
+  .map((name) => `--allow-${name}`);
+
+export interface Counts {
+  passed: number;
+  failed: number;
+  skipped: number;
+}
+
+export interface JobResult extends Counts {
+  /** What `deno test` printed. */
+  readonly output: string;
+  /** The time that the tests of each file took, in seconds. */
+  readonly fileSeconds: ReadonlyMap<string, number>;
+  /** Command lines of the processes that were still running when the job ended. */
+  readonly leaked: readonly string[];
+}
+
+export interface JobOptions {
+  /** Flags for `deno test`. */
+  readonly flags: readonly string[];
+  readonly timeoutMs: number;
+  /** Whether output goes to the terminal while the tests run. */
+  readonly live: boolean;
+  readonly signal: AbortSignal;
+}
+
+function readOrEmpty(path: string): string {
+  try {
+    return Deno.readTextFileSync(path);
+  } catch {
+    // The process has exited or belongs to another user, or `deno test` wrote no report.
+    return "";
+  }
+}
+
+/** Kills the processes that have the variable `mark`, and returns their command lines. Only Linux lists them. */
+function killMarked(mark: string): string[] {
+  if (Deno.build.os !== "linux") return [];
+  const killed: string[] = [];
+  for (const { name } of Deno.readDirSync("/proc")) {
+    if (!/^\d+$/.test(name) || !readOrEmpty(`/proc/${name}/environ`).includes(`${mark}=`)) continue;
+    const command = readOrEmpty(`/proc/${name}/cmdline`).replaceAll("\0", " ").trim();
+    try {
+      Deno.kill(Number(name), "SIGKILL");
+      killed.push(command);
+    } catch (error) {
+      if (!(error instanceof Deno.errors.NotFound)) throw error;
+    }
+  }
+  // A process can start another one until it is killed.
+  return killed.length === 0 ? [] : [...new Set([...killed, ...killMarked(mark)])];
+}
+
+/** Adds up the time of each file from a JUnit report. A step's time is part of its test's time. */
+function secondsByFile(report: string): Map<string, number> {
+  const seconds = new Map<string, number>();
+  const cases = /<testcase name="([^"]*)" classname="(?:\.\/)?([^"]*)" time="([\d.]+)"/g;
+  for (const [, name, file, time] of report.matchAll(cases)) {
+    if (!name!.includes(" &gt; ")) seconds.set(file!, (seconds.get(file!) ?? 0) + Number(time));
+  }
+  return seconds;
+}
+
+/** Reads the closing line of `deno test`: "ok | 12 passed (2 steps) | 0 failed | 1 ignored (3s)". */
+function countsIn(output: string): Counts {
+  const line = output.match(/^.*(?:ok|FAILED).* \| \d+ passed.*$/gm)?.at(-1) ?? "";
+  const count = (word: string) => Number(new RegExp(`(\\d+) ${word}`).exec(line)?.[1] ?? 0);
+  return { passed: count("passed"), failed: count("failed"), skipped: count("ignored") };
+}
+
+export async function runJob({ files }: Job, options: JobOptions): Promise<JobResult> {
+  const mark = `TEST_JOB_${crypto.randomUUID().slice(0, 8)}`;
+  const report = Deno.makeTempFileSync({ prefix: "pegasus-junit-" });
+  const flags = ["--no-check", "--no-prompt", `--junit-path=${report}`, ...PERMISSIONS];
+  const child = new Deno.Command(Deno.execPath(), {
+    args: ["test", ...flags, ...options.flags, ...files],
+    cwd: ROOT,
+    env: { [mark]: "1" },
+    stdin: "null",
+    stdout: "piped",
+    stderr: "piped",
+  }).spawn();
+  let output = "";
+  const collected = Promise.all([child.stdout, child.stderr].map(async (stream) => {
+    const decoder = new TextDecoder();
+    for await (const bytes of stream) {
+      output += decoder.decode(bytes, { stream: true });
+      if (options.live) await Deno.stdout.write(bytes);
+    }
+  }));
+  const kill = () => child.kill("SIGKILL");
+  const timer = setTimeout(() => {
+    output += `\nTimed out after ${options.timeoutMs / 1000} s\n`;
+    kill();
+  }, options.timeoutMs);
+  options.signal.addEventListener("abort", kill);
+  const { success } = await child.status;
+  options.signal.removeEventListener("abort", kill);
+  clearTimeout(timer);
+  const leaked = killMarked(mark);
+  await collected;
+  const fileSeconds = secondsByFile(readOrEmpty(report));
+  Deno.removeSync(report);
+  const counts = countsIn(output);
+  // A file that does not load, or a process that was killed, counts no failed test.
+  if (!success) counts.failed = Math.max(1, counts.failed);
+  return { ...counts, output, fileSeconds, leaked };
+}
