@@ -3,7 +3,7 @@
 // the packages that Deno has installed. Page: docs/develop/client-typescript.md, "Node.js".
 
 /** What npm needs of the project. */
-const PARTS = ["package.json", "README.md", "LICENSE", "src", "roles/build/npm_prepare.js"];
+const PARTS = ["package.json", "LICENSE", "src", "roles/build/npm_prepare.js"];
 
 /**
  * Builds the package of the project in `root`.
@@ -19,6 +19,7 @@ export async function buildPackage(root: string, dir: string): Promise<string> {
     for (const part of PARTS) {
       await run(["cp", "-r", `${root}/${part}`, `${staging}/${part}`], root);
     }
+    Deno.copyFileSync(`${root}/src/client/README.md`, `${staging}/README.md`);
     Deno.mkdirSync(dir, { recursive: true });
     const args = ["npm", "pack", "--silent", "--pack-destination", dir];
     return `${dir}/${(await run(args, staging)).trim().split("\n").at(-1)}`;

@@ -1,9 +1,11 @@
-// Compiles the client library for Node.js: dist/node, JavaScript with types. npm runs it before it packs the project, also
+// Compiles the client library for Node.js: ES modules in dist/node and CommonJS in dist/node/cjs, both with types.
+// npm runs it before it packs the project, also
 // one that it installs from git, so there is nothing but Node.js and npm yet, and this file is no TypeScript. The compiler
 // works in a directory of its own: node_modules here belongs to Deno. Page: docs/develop/client-typescript.md, "Node.js".
 
 import { execFileSync } from "node:child_process";
 import fs from "node:fs";
+import { createRequire } from "node:module";
 import os from "node:os";
 import path from "node:path";
 import process from "node:process";
@@ -52,6 +54,20 @@ function rewrite(dir, ending, change) {
   }
 }
 
+/** Turns a copy of the ES modules into CommonJS, which Jest needs, and `require` before Node.js 20.19. */
+function addCommonJs(staging) {
+  const ts = createRequire(path.join(staging, "package.json"))("typescript");
+  const dir = path.join(staging, "cjs");
+  fs.cpSync(path.join(staging, "out"), dir, { recursive: true });
+  const compilerOptions = { target: "ES2022", module: "CommonJS", esModuleInterop: true };
+  rewrite(dir, ".js", (text) => {
+    const source = text.replaceAll("import.meta.url", "__filename");
+    return ts.transpileModule(source, { compilerOptions }).outputText;
+  });
+  fs.writeFileSync(path.join(dir, "package.json"), '{ "type": "commonjs" }\n');
+  fs.renameSync(dir, path.join(staging, "out/cjs"));
+}
+
 function compile(root, staging) {
   const run = (command, ...args) =>
     execFileSync(command, args, { cwd: staging, env: environment(), stdio: "inherit" });
@@ -76,6 +92,7 @@ function compile(root, staging) {
     `client${path.sep}mod.d.ts`,
     (text) => LIBRARIES.join("") + text,
   );
+  addCommonJs(staging);
   fs.rmSync(path.join(root, "dist/node"), { recursive: true, force: true });
   fs.cpSync(path.join(staging, "out"), path.join(root, "dist/node"), { recursive: true });
 }
@@ -88,4 +105,7 @@ if (process.env._PACOTE_NO_PREPARE_ === undefined) {
   } finally {
     fs.rmSync(staging, { recursive: true, force: true });
   }
+} else {
+  // This is npm's temporary clone, so the server's README can make way for the package's.
+  fs.copyFileSync("src/client/README.md", "README.md");
 }

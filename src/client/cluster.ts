@@ -12,9 +12,10 @@ import { type TraceOptions, Tracing } from "./calls/tracing.ts";
 import { MetaClient } from "./routes/meta_client.ts";
 import { checkOptions, type NamesOf } from "./option_names.ts";
 import { type ClientLog, toHedgeMs, toTimeoutMs } from "./options.ts";
+import type { RedisSupport } from "./redis_support.ts";
 import { Resolver } from "./routes/resolver.ts";
 import { Table } from "./table.ts";
-import { ApartCommands } from "./transactions/apart_commands.ts";
+import type { ApartCommands } from "./transactions/apart_commands.ts";
 import type { TransactionRows, TransactionWrite } from "./transactions/steps.ts";
 import * as transactions from "./transactions/transaction.ts";
 import { Transactor } from "./transactions/transactor.ts";
@@ -86,7 +87,7 @@ export class Cluster {
   readonly #gets: GetMessages;
   readonly #tables = new Map<string, TableState>();
   readonly #transactor: Transactor;
-  readonly #apart: ApartCommands;
+  readonly #apart: (redis: RedisSupport) => ApartCommands;
   #closed = false;
 
   /** @throws {StoreError} INVALID_ARGUMENT if an option is wrong */
@@ -101,7 +102,8 @@ export class Cluster {
     this.#executor = new Executor(rpc, clock, this.#log, tracing);
     this.#gets = new GetMessages(this.#executor, rpc);
     this.#transactor = new Transactor(this.#executor);
-    this.#apart = new ApartCommands(this.#transactor);
+    let apart: ApartCommands | undefined;
+    this.#apart = (redis) => apart ??= new redis.ApartCommands(this.#transactor);
     // Changes of the cluster may take longer than operations on rows; finding a server may not.
     const patience = { timeoutMs: Math.max(timeoutMs, TIMEOUT_MS), findMs: timeoutMs };
     this.admin = new Admin(this.#meta, rpc, clock, patience);

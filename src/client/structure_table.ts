@@ -3,18 +3,20 @@
 
 import { EMPTY } from "../base/bytes.ts";
 import { partitionIndexOf } from "../schema/key_format.ts";
-import { SentTexts } from "../structures/scripts/texts.ts";
+import type { SentTexts } from "../structures/scripts/texts.ts";
 import type { CallSpec, Target } from "./calls/call.ts";
 import * as requests from "./calls/requests.ts";
-import * as structures from "./calls/structures.ts";
+import type * as structures from "./calls/structures.ts";
 import { checkOptions } from "./option_names.ts";
 import type { CallOptions, StaleHead } from "./options.ts";
+import { withRedis } from "./redis_loader.ts";
+import type { RedisSupport } from "./redis_support.ts";
 import type { RouteMap } from "./routes/route_map.ts";
 
 /** See the file comment. */
 export abstract class StructureTable {
   /** Scripts that its servers have. */
-  readonly #texts = new SentTexts();
+  #texts: SentTexts | undefined;
 
   protected abstract read<Q, A, T>(
     spec: CallSpec<Q, A, T>,
@@ -56,9 +58,10 @@ export abstract class StructureTable {
     options?: CallOptions,
     mayPublish = false,
   ): Promise<readonly structures.Reply[] | undefined> {
-    return requests.rejecting(() => {
+    return withRedis((redis) => {
       checkOptions("structure", options, { timeoutMs: true });
-      return this.#structure(requests.groupTarget(hashKey), calls, watched, options, mayPublish);
+      const target = requests.groupTarget(hashKey);
+      return this.#structure(redis, target, calls, watched, options, mayPublish);
     });
   }
 
@@ -77,10 +80,11 @@ export abstract class StructureTable {
     const index = partitionIndexOf(hashKey, EMPTY, partitionCount);
     const pin = { moves, tableId, partitionCount, index };
     const target = { ...requests.groupTarget(hashKey), pin };
-    return (await this.#structure(target, [call], [], undefined))![0]!;
+    return (await withRedis((redis) => this.#structure(redis, target, [call], [], undefined)))![0]!;
   }
 
   #structure(
+    { structures, SentTexts }: RedisSupport,
     target: requests.ReadTarget,
     calls: readonly structures.CommandCall[],
     watched: readonly structures.WatchedKey[],
@@ -90,7 +94,7 @@ export abstract class StructureTable {
     const { isWrite, ...body } = structures.structureBody(target.hashKey, calls, watched);
     if (isWrite) {
       const request = { ...requests.writeHead(), ...body, mayPublish, scripts: [] };
-      const form = this.#texts.formOf(calls);
+      const form = (this.#texts ??= new SentTexts()).formOf(calls);
       return this.write(structures.writeSpec(calls.length, form), request, target, options);
     }
     const { keys, commands } = body;
@@ -104,7 +108,7 @@ export abstract class StructureTable {
 
   /** What a key of a data structure is now, to be compared later; `undefined`: there is none. */
   watchStructure(hashKey: Uint8Array, options?: CallOptions): Promise<Uint8Array | undefined> {
-    return requests.rejecting(() => {
+    return withRedis(({ structures }) => {
       checkOptions("watchStructure", options, { timeoutMs: true });
       const keys = [structures.headKey(hashKey)];
       return this.read(
@@ -132,7 +136,7 @@ export abstract class StructureTable {
     seen: readonly (Uint8Array | undefined)[] = [],
     isSoon = false,
   ): Promise<boolean> {
-    return this.#wait("awaitStructure", structures.PRESENCE, hashKeys, options, {
+    return this.#wait("awaitStructure", (redis) => redis.structures.PRESENCE, hashKeys, options, {
       seen,
       isSoon,
       calls: [],
@@ -151,7 +155,7 @@ export abstract class StructureTable {
     commands: readonly structures.CommandCall[],
     options?: CallOptions,
   ): Promise<readonly structures.Reply[] | boolean> {
-    const spec = structures.changeSpec(commands.length);
+    const spec = (redis: RedisSupport) => redis.structures.changeSpec(commands.length);
     return this.#wait("readStructureOnChange", spec, hashKeys, options, {
       seen,
       isSoon: false,
@@ -161,7 +165,7 @@ export abstract class StructureTable {
 
   #wait<T>(
     name: string,
-    spec: structures.WaitSpec<T>,
+    specOf: (redis: RedisSupport) => structures.WaitSpec<T>,
     hashKeys: readonly Uint8Array[],
     options: CallOptions | undefined,
     { seen, isSoon, calls }: {
@@ -170,14 +174,15 @@ export abstract class StructureTable {
       readonly calls: readonly structures.CommandCall[];
     },
   ): Promise<T> {
-    return requests.rejecting(() => {
+    return withRedis((redis) => {
+      const { structures } = redis;
       checkOptions(name, options, { timeoutMs: true });
       requests.needSome(hashKeys, "hash keys");
       const keys = hashKeys.map((key) => structures.headKey(key));
       const commands = calls.map((call) => ({ name: call.name, args: [...call.args] }));
       const versions = seen.map(structures.versionFrom);
       return this.read(
-        spec,
+        specOf(redis),
         (head) => ({ partition: 0, ...head, keys, versions, isSoon, commands }),
         requests.groupTarget(hashKeys[0]!),
         options,

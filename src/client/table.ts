@@ -62,6 +62,8 @@ import {
 import type { FullScanOptions, ScanOptions } from "./scan_plan.ts";
 import { Scan } from "./scanner.ts";
 import { type ChangeFeed, type ChangesOptions, openFeed } from "./feed/changes.ts";
+import { withRedis } from "./redis_loader.ts";
+import type { RedisSupport } from "./redis_support.ts";
 import type { RouteMap } from "./routes/route_map.ts";
 import { StructureTable } from "./structure_table.ts";
 import type { ApartCommands } from "./transactions/apart_commands.ts";
@@ -84,7 +86,7 @@ export class Table extends StructureTable {
   readonly cluster: TransactionWriter | undefined;
   readonly #executor: Executor;
   readonly #gets: GetMessages;
-  readonly #apart: ApartCommands;
+  readonly #apart: (redis: RedisSupport) => ApartCommands;
   readonly #state: TableState;
   readonly #defaults: TableDefaults;
   readonly #zstd: ZstdValues | undefined;
@@ -94,7 +96,7 @@ export class Table extends StructureTable {
     cluster: TransactionWriter,
     executor: Executor,
     gets: GetMessages,
-    apart: ApartCommands,
+    apart: (redis: RedisSupport) => ApartCommands,
     state: TableState,
     defaults: TableDefaults,
     zstd: ZstdValues | undefined,
@@ -489,7 +491,9 @@ export class Table extends StructureTable {
   ): Promise<readonly Reply[] | undefined> {
     checkOptions("structuresApart", options, { timeoutMs: true });
     const deadline = this.#executor.now() + this.#timeoutMs(options);
-    return await this.#apart.run(this.#state, calls, watched, deadline);
+    return await withRedis((redis) =>
+      this.#apart(redis).run(this.#state, calls, watched, deadline)
+    );
   }
 
   /**
@@ -505,7 +509,9 @@ export class Table extends StructureTable {
   ): Promise<Reply> {
     checkOptions("transferStructure", options, { timeoutMs: true });
     const deadline = this.#executor.now() + this.#timeoutMs(options);
-    return await this.#apart.transfer(this.#state, other.#state, transfer, deadline);
+    return await withRedis((redis) =>
+      this.#apart(redis).transfer(this.#state, other.#state, transfer, deadline)
+    );
   }
 
   /**
