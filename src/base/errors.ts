@@ -120,7 +120,7 @@ const TABLE = {
   CANCELLED: {
     code: 27,
     advice: "never",
-    meaning: "The caller gave up before the request was sent",
+    meaning: "The call was aborted, or timed out before it was sent",
   },
 
   // Changes of a table.
@@ -250,25 +250,58 @@ export function adviceOf(code: number): Advice {
   return BY_CODE.get(code)?.advice ?? "unknownOutcome";
 }
 
+/** What is known about a failure besides its code. */
+export interface StoreErrorOptions {
+  readonly cause?: unknown;
+  /** Name of the argument or option at fault. */
+  readonly argument?: string | undefined;
+  /** @default true if the code proves that nothing happened and its cause is temporary */
+  readonly retryable?: boolean | undefined;
+  /** Earlier steps of the call have taken effect, so the outcome is unknown whatever the code says. */
+  readonly isPartlyDone?: boolean;
+}
+
+/** Refusals that the client retries in case they are stale. Once they are reported, they last until an operator acts. */
+const LASTING: ReadonlySet<number> = new Set([Err.UNAUTHENTICATED, Err.WRONG_CLUSTER]);
+
+/** Whether a call that failed with this code may succeed later, and is safe to repeat. */
+export function isRetryable(code: number, isIdempotent: boolean): boolean {
+  const advice = adviceOf(code);
+  if (advice === "unknownOutcome") return isIdempotent;
+  return (advice === "backoff" || advice === "refreshRoute") && !LASTING.has(code);
+}
+
 /**
  * The exception of every public API: a code of the table and a message for people.
  * Decide by `code` or {@link adviceOf}, never by the text.
  */
 export class StoreError extends Error {
   override readonly name = "StoreError";
+  /** The numeric code, one of the values of {@link Err}. */
   readonly code: number;
+  /** The name of the code, such as `"APP_NOT_EXIST"`. */
+  readonly codeName: ErrorName | `UNKNOWN_${number}`;
+  /** Whether the same call may succeed later and is safe to repeat. It is false for a write whose outcome is unknown. */
+  readonly retryable: boolean;
+  /** Name of the argument or option at fault, if the client refused one. */
+  declare readonly argument?: string;
+  readonly #isPartlyDone: boolean;
   /** The message without the name of the code: what travels in an answer. */
   readonly detail: string;
 
-  constructor(code: number, message?: string, options?: { cause?: unknown }) {
+  constructor(code: number, message?: string, options?: StoreErrorOptions) {
     const detail = message ?? errorMeaning(code);
     super(`${errorName(code)}: ${detail}`, options);
     this.code = code;
+    this.codeName = errorName(code) as StoreError["codeName"];
+    this.retryable = options?.retryable ?? isRetryable(code, false);
+    if (options?.argument !== undefined) this.argument = options.argument;
+    this.#isPartlyDone = options?.isPartlyDone === true;
     this.detail = detail;
   }
 
   /** `"not done"` proves that nothing happened; `"unknown"` proves nothing. */
   get outcome(): "not done" | "unknown" {
-    return adviceOf(this.code) === "unknownOutcome" ? "unknown" : "not done";
+    return this.#isPartlyDone || adviceOf(this.code) === "unknownOutcome" ? "unknown" : "not done";
   }
 }

@@ -11,6 +11,7 @@ import * as operator from "../schema/messages/operator_rpc.ts";
 import * as part from "../schema/messages/part_rpc.ts";
 import type { RequestOf, ResponseOf, Rpc } from "../schema/messages/rpc.ts";
 import type { ConfigChange, TableInfo, TableStatus } from "../schema/types.ts";
+import { abortable, toSignal } from "./abort.ts";
 import { Backups } from "./backups.ts";
 import {
   type MetaCallOptions,
@@ -36,6 +37,8 @@ interface ReadyOptions {
   readonly timeoutMs?: number;
   /** Hears how many of how many partitions are ready, whenever it changes. */
   readonly onProgress?: (ready: number, total: number) => void;
+  /** Aborts the call; see {@link Admin.withSignal}. */
+  readonly signal?: AbortSignal | undefined;
 }
 
 /** Options of {@link Admin.createTable}. */
@@ -50,7 +53,7 @@ export interface CreateTableOptions extends ReadyOptions {
   readonly failIfExists?: boolean;
 }
 
-const READY_OPTIONS: NamesOf<ReadyOptions> = { timeoutMs: true, onProgress: true };
+const READY_OPTIONS: NamesOf<ReadyOptions> = { timeoutMs: true, onProgress: true, signal: true };
 
 const CREATE_OPTIONS: NamesOf<CreateTableOptions> = {
   partitionCount: true,
@@ -78,9 +81,15 @@ interface DropTableOptions {
   readonly reserveSeconds?: number;
   /** A table that does not exist is no failure. @default false */
   readonly ignoreMissing?: boolean;
+  /** Aborts the call; see {@link Admin.withSignal}. */
+  readonly signal?: AbortSignal | undefined;
 }
 
-const DROP_OPTIONS: NamesOf<DropTableOptions> = { reserveSeconds: true, ignoreMissing: true };
+const DROP_OPTIONS: NamesOf<DropTableOptions> = {
+  reserveSeconds: true,
+  ignoreMissing: true,
+  signal: true,
+};
 
 /** Health of a table's partitions; see docs/develop/client-typescript.md. */
 export type TableHealth = ResponseOf<typeof rpc.ListTables>["health"][number];
@@ -104,6 +113,8 @@ export interface RecoverOptions {
   readonly skipLostPartitions?: boolean;
   /** Hears every change of state or detail. */
   readonly onProgress?: (state: RecoveryState) => void;
+  /** Aborts the call; see {@link Admin.withSignal}. */
+  readonly signal?: AbortSignal | undefined;
 }
 
 const RECOVER_OPTIONS: NamesOf<RecoverOptions> = {
@@ -111,6 +122,7 @@ const RECOVER_OPTIONS: NamesOf<RecoverOptions> = {
   skipBadNodes: true,
   skipLostPartitions: true,
   onProgress: true,
+  signal: true,
 };
 
 /** What the balancer does and would do next. */
@@ -165,6 +177,15 @@ export class Admin {
     this.regions = new Regions(meta, patience);
   }
 
+  /**
+   * The same administration, with every call bound to a signal, including those of `users`, `backups`, `restores` and
+   * `regions`. An aborted change that was already sent fails with OUTCOME_UNKNOWN, and may still take effect.
+   */
+  withSignal(signal: AbortSignal): Admin {
+    const patience = { ...this.#patience, signal: toSignal(signal) };
+    return new Admin(this.#meta, this.#rpc, this.#clock, patience);
+  }
+
   /** Address of the meta leader as far as known. */
   get leader(): string {
     return this.#meta.leader;
@@ -178,6 +199,8 @@ export class Admin {
    */
   async createTable(name: string, options: CreateTableOptions = {}): Promise<TableId> {
     needOptions("createTable", options, CREATE_OPTIONS);
+    const { signal, ...rest } = options;
+    if (signal !== undefined) return await this.withSignal(signal).createTable(name, rest);
     const deadline = this.#clock.now().mono + toTimeoutMs(options.timeoutMs ?? CREATE_MS);
     const partitionCount = options.partitionCount ?? 8;
     const { tableId } = await this.#change(rpc.CreateTable, {
@@ -238,6 +261,8 @@ export class Admin {
    */
   async dropTable(name: string, options: DropTableOptions = {}): Promise<number> {
     needOptions("dropTable", options, DROP_OPTIONS);
+    const { signal, ...rest } = options;
+    if (signal !== undefined) return await this.withSignal(signal).dropTable(name, rest);
     const { reserveSeconds = 0, ignoreMissing = false } = options;
     const request = { name, reserveSeconds, successIfNotExists: ignoreMissing };
     try {
@@ -260,6 +285,10 @@ export class Admin {
     options: ReadyOptions = {},
   ): Promise<TableInfo> {
     needOptions("recallTable", options, READY_OPTIONS);
+    const { signal, ...rest } = options;
+    if (signal !== undefined) {
+      return await this.withSignal(signal).recallTable(tableId, newName, rest);
+    }
     const deadline = this.#clock.now().mono + toTimeoutMs(options.timeoutMs ?? CREATE_MS);
     // A late copy must not bring it back after it was dropped again.
     const { tables } = await this.listTables("dropped");
@@ -364,6 +393,8 @@ export class Admin {
    */
   async recover(options: RecoverOptions = {}): Promise<RecoveryState> {
     needOptions("recover", options, RECOVER_OPTIONS);
+    const { signal, ...rest } = options;
+    if (signal !== undefined) return await this.withSignal(signal).recover(rest);
     const { nodes = [], skipBadNodes = false, skipLostPartitions = false, onProgress } = options;
     const request = { nodes: [...nodes], skipBadNodes, skipLostPartitions };
     let state = await this.#change(operator.Recover, { action: "start", ...request });
@@ -377,7 +408,11 @@ export class Admin {
         throw new StoreError(Err.OUTCOME_UNKNOWN, "Another meta server leads now; start it again");
       }
       await pause(POLL_MS);
-      state = await this.#ask(operator.Recover, { action: "status", ...request });
+      state = await this.#ask(operator.Recover, { action: "status", ...request })
+        .catch((error: unknown) => {
+          const isAborted = this.#patience.signal?.aborted === true;
+          throw isAborted ? partlyDone("The recovery was started", error) : error;
+        });
     }
   }
 
@@ -461,19 +496,19 @@ export class Admin {
 
   /** What a server, meta or replica, says about itself. */
   serverInfo(address: string): Promise<ServerDescription> {
-    return this.#rpc.call(address, ServerInfo, {}, this.#patience.timeoutMs);
+    return this.#callServer(address, ServerInfo, {});
   }
 
   /** Runs a maintenance command on one server and returns what it printed. */
   async remoteCommand(address: string, command: string, args: readonly string[]): Promise<string> {
     const request = { command, args: [...args] };
-    return (await this.#rpc.call(address, rpc.RemoteCommand, request, this.#patience.timeoutMs))
+    return (await this.#callServer(address, rpc.RemoteCommand, request, true))
       .output;
   }
 
   /** What one shard of a replica server tells of its load; `address` is the shard's. */
   replicaLoad(address: string): Promise<ResponseOf<typeof ReplicaLoad>> {
-    return this.#rpc.call(address, ReplicaLoad, {}, this.#patience.timeoutMs);
+    return this.#callServer(address, ReplicaLoad, {});
   }
 
   /** Requests that a shard of a replica server has kept because they were slow; `address` is the shard's. */
@@ -481,7 +516,7 @@ export class Admin {
     address: string,
     request: RequestOf<typeof SlowRequests>,
   ): Promise<ResponseOf<typeof SlowRequests>> {
-    return this.#rpc.call(address, SlowRequests, request, this.#patience.timeoutMs);
+    return this.#callServer(address, SlowRequests, request);
   }
 
   /** Starts, stops or looks at the search for a hot key; `address` is the shard's that has the partition. */
@@ -489,13 +524,23 @@ export class Admin {
     address: string,
     request: RequestOf<typeof DetectHotkey>,
   ): Promise<ResponseOf<typeof DetectHotkey>> {
-    return this.#rpc.call(address, DetectHotkey, request, this.#patience.timeoutMs);
+    return this.#callServer(address, DetectHotkey, request, true);
+  }
+
+  #callServer<Q, A>(
+    address: string,
+    declared: Rpc<Q, A>,
+    request: Q,
+    isChange = false,
+  ): Promise<A> {
+    const { signal, timeoutMs } = this.#patience;
+    return abortable(signal, () => this.#rpc.call(address, declared, request, timeoutMs), isChange);
   }
 
   #ask<Q, A>(declared: Rpc<Q, A>, request: Q, options?: Partial<MetaCallOptions>): Promise<A> {
     const usual = options?.timeoutMs === undefined
       ? this.#patience
-      : { timeoutMs: options.timeoutMs };
+      : { timeoutMs: options.timeoutMs, signal: this.#patience.signal };
     return this.#meta.call(declared, request, { ...usual, isRead: true, ...options });
   }
 

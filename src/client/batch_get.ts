@@ -4,6 +4,7 @@ import { Err, StoreError } from "../base/errors.ts";
 import { EMPTY, equalBytes } from "../base/bytes.ts";
 import { decodeKey, partitionIndexOfKey } from "../schema/key_format.ts";
 import type { Row } from "../schema/codec/row_block.ts";
+import { abortable } from "./abort.ts";
 import { BATCH_GET } from "./calls/call_specs.ts";
 import { Call, type TableState } from "./calls/call.ts";
 import type { Executor } from "./calls/execute.ts";
@@ -19,6 +20,7 @@ export interface BatchGetRequest {
   readonly keys: readonly Uint8Array[];
   readonly timeoutMs: number;
   readonly traceparent: string | undefined;
+  readonly signal: AbortSignal | undefined;
   readonly head: StaleHead;
 }
 
@@ -30,7 +32,7 @@ export async function batchGet(
 ): Promise<TableRow[]> {
   const deadline = executor.now() + request.timeoutMs;
   for (;;) {
-    const map = await state.resolver.load(deadline);
+    const map = await abortable(request.signal, () => state.resolver.load(deadline));
     const groups = groupByPartition(request.keys, map.partitionCount);
     try {
       const parts = await Promise.all(
@@ -68,7 +70,7 @@ async function readPartition(
   part: Omit<BatchGetRequest, "keys"> & { index: number; keys: Uint8Array[]; deadline: number },
 ): Promise<TableRow[]> {
   const { moves, tableId, partitionCount } = map;
-  const { index, head, traceparent } = part;
+  const { index, head, traceparent, signal } = part;
   const target = {
     hashKey: EMPTY,
     sortKey: EMPTY,
@@ -81,7 +83,7 @@ async function readPartition(
     const keys = takeChunk(rest, KEYS_MAX, 0);
     const startedAt = executor.now();
     const timeoutMs = part.deadline - startedAt;
-    const timing = { kind: "read" as const, startedAt, timeoutMs, traceparent };
+    const timing = { kind: "read" as const, startedAt, timeoutMs, traceparent, signal };
     const request = { partition: 0, ...head, keys };
     const answer = await executor.run(new Call(state, BATCH_GET, request, target, timing));
     for (const row of answer.rows) {

@@ -1,18 +1,19 @@
 // batchSet: rows of many hash keys, one request at a time to each partition involved. What one request carries is written
 // whole or not at all, the rest is not. Invariant: of two rows with one key the later one stays.
 
-import { Err, StoreError } from "../base/errors.ts";
+import { Err, isRetryable, StoreError } from "../base/errors.ts";
 import { encodeKey, partitionIndexOfKey } from "../schema/key_format.ts";
 import { RowBlock } from "../schema/codec/row_block.ts";
 import { sizeProblem } from "../schema/messages/write_size.ts";
 import { EXPIRE_TS_MAX } from "../schema/value_format.ts";
+import { abortable } from "./abort.ts";
 import { BATCH_PUT } from "./calls/call_specs.ts";
 import { Call, type TableState } from "./calls/call.ts";
 import type { Executor } from "./calls/execute.ts";
 import type { OperationKind } from "./calls/operation.ts";
 import { writeHead } from "./calls/requests.ts";
 import { type NamesOf, needOptions } from "./option_names.ts";
-import { type Data, toBytes, toExpireTs, toHashKey } from "./options.ts";
+import { bytesOf, type Data, toExpireTs, toHashKey } from "./options.ts";
 import type { RouteMap } from "./routes/route_map.ts";
 
 /** A row for `batchSet`, with its end: `ttl` as in `set`, or `expireTs` as a scan reports it. */
@@ -50,22 +51,23 @@ export interface BatchSetRequest {
   readonly rows: readonly RawRow[];
   readonly timeoutMs: number;
   readonly traceparent: string | undefined;
+  readonly signal: AbortSignal | undefined;
   readonly kind: OperationKind;
 }
 
 /** A row as it travels. @throws {StoreError} If it can be none */
 export function toRawRow(row: BatchRow, wallMs: number): RawRow {
   needOptions("A row of batchSet", row, BATCH_ROW);
-  const key = encodeKey(toHashKey(row.hashKey), toBytes(row.sortKey));
-  const value = toBytes(row.value);
+  const key = encodeKey(toHashKey(row.hashKey), bytesOf("sortKey", row.sortKey));
+  const value = bytesOf("value", row.value);
   const problem = sizeProblem(key.length + value.length);
-  if (problem !== undefined) throw new StoreError(Err.INVALID_DATA, problem);
+  if (problem !== undefined) throw new StoreError(Err.INVALID_DATA, problem, { argument: "value" });
   const { expireTs } = row;
   if (expireTs === undefined) return { key, value, expireTs: toExpireTs(row.ttl, wallMs) };
   if (!Number.isInteger(expireTs) || expireTs < 0 || expireTs > EXPIRE_TS_MAX) {
     const text =
       `expireTs is ${expireTs}, expected whole seconds since 2016 in 0..${EXPIRE_TS_MAX}`;
-    throw new StoreError(Err.INVALID_ARGUMENT, text);
+    throw new StoreError(Err.INVALID_ARGUMENT, text, { argument: "expireTs" });
   }
   // The last moment there is stands for never; 0 would leave it to the table.
   return { key, value, expireTs: expireTs === 0 ? EXPIRE_TS_MAX : expireTs };
@@ -77,13 +79,40 @@ export async function batchSet(
   state: TableState,
   request: BatchSetRequest,
 ): Promise<void> {
+  const progress = { mayHaveWritten: false };
+  try {
+    await writeAll(executor, state, request, progress);
+  } catch (error) {
+    if (!(error instanceof StoreError)) throw error;
+    const isPartlyDone = progress.mayHaveWritten;
+    const isAborted = request.signal?.aborted === true;
+    const isCancelled = error.code === Err.CANCELLED;
+    const code = isPartlyDone && isCancelled ? Err.OUTCOME_UNKNOWN : error.code;
+    // Writing the same rows again is harmless.
+    const retryable = !isAborted && (isCancelled || isRetryable(code, true));
+    const cause = isAborted ? { cause: request.signal.reason } : {};
+    throw new StoreError(code, error.detail, { isPartlyDone, retryable, ...cause });
+  }
+}
+
+/** Shared by the requests of one batch: the error of one of them says nothing about the others. */
+interface Progress {
+  mayHaveWritten: boolean;
+}
+
+async function writeAll(
+  executor: Executor,
+  state: TableState,
+  request: BatchSetRequest,
+  progress: Progress,
+): Promise<void> {
   const deadline = executor.now() + request.timeoutMs;
   for (;;) {
-    const map = await state.resolver.load(deadline);
+    const map = await abortable(request.signal, () => state.resolver.load(deadline));
     const groups = groupByPartition(request.rows, map.partitionCount);
     const ends = await Promise.allSettled(
       [...groups].map(([index, group]) =>
-        writePartition(executor, state, map, { ...request, index, group, deadline })
+        writePartition(executor, state, map, { ...request, index, group, deadline }, progress)
       ),
     );
     const failures = ends.filter((end) => end.status === "rejected").map(({ reason }) => reason);
@@ -126,11 +155,12 @@ async function writePartition(
   executor: Executor,
   state: TableState,
   { moves, tableId, partitionCount }: RouteMap,
-  { index, group, deadline, kind, traceparent }: BatchSetRequest & {
+  { index, group, deadline, kind, traceparent, signal }: BatchSetRequest & {
     readonly index: number;
     readonly group: readonly RawRow[];
     readonly deadline: number;
   },
+  progress: Progress,
 ): Promise<void> {
   for (let at = 0; at < group.length;) {
     const first = group[at]!;
@@ -144,9 +174,13 @@ async function writePartition(
     const target = { hashKey: first.key, sortKey: first.key, pin };
     const startedAt = executor.now();
     const timeoutMs = Math.max(1, deadline - startedAt);
-    const timing = { kind, startedAt, timeoutMs, traceparent };
+    const timing = { kind, startedAt, timeoutMs, traceparent, signal };
     const call = new Call(state, BATCH_PUT, { ...writeHead(), rows }, target, timing);
-    await executor.run(call);
+    try {
+      await executor.run(call);
+    } finally {
+      if (call.error === Err.OK || call.maybeDone) progress.mayHaveWritten = true;
+    }
   }
 }
 

@@ -196,7 +196,7 @@ function toZstd(compression: string): ZstdValues | undefined {
   if (compression === "none") return undefined;
   if (compression === "zstd") return new ZstdValues();
   const text = `compression is "${compression}", expected "none" or "zstd"`;
-  throw new StoreError(Err.INVALID_ARGUMENT, text);
+  throw new StoreError(Err.INVALID_ARGUMENT, text, { argument: "compression" });
 }
 
 /** A log that throws must not end what it was told about: operations would wait for ever. */

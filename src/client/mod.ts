@@ -59,7 +59,7 @@ export type {
   TableRow,
   WriteOptions,
 } from "./options.ts";
-export { Err, errorName, StoreError } from "../base/errors.ts";
+export { Err, type ErrorName, errorName, StoreError } from "../base/errors.ts";
 export type { CheckType } from "../schema/messages/client_rpc.ts";
 export type { RightName } from "../schema/access.ts";
 export type { RoleRecord } from "../schema/access.ts";
@@ -148,14 +148,16 @@ export function openCluster(options: OpenOptions): Cluster {
   checkOptions('The option "kerberos"', kerberos, KERBEROS);
   if (auth !== undefined && kerberos !== undefined) {
     const problem = 'The options "auth" and "kerberos" are two ways to log in: give one';
-    throw new StoreError(Err.INVALID_ARGUMENT, problem);
+    throw new StoreError(Err.INVALID_ARGUMENT, problem, { argument: "kerberos" });
   }
   checkOptions('The option "tls"', options.tls, TLS);
   const tls = options.tls && { cert: "", key: "", ca: "", ...options.tls };
   if (tls !== undefined) {
     const problem = tlsProblem(tls, Date.now());
     if (problem !== undefined) {
-      throw new StoreError(Err.INVALID_ARGUMENT, `The certificates cannot be used: ${problem}`);
+      throw new StoreError(Err.INVALID_ARGUMENT, `The certificates cannot be used: ${problem}`, {
+        argument: "tls",
+      });
     }
   }
   const dial = clientDialSecurity(kerberos === undefined ? auth : ticketProver(kerberos), tls);

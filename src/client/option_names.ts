@@ -52,7 +52,9 @@ function unknownOption(
 ): StoreError {
   if (Array.isArray(options) || ArrayBuffer.isView(options)) return noOptions(call, options, names);
   const known = Object.keys(names).join(", ");
-  return new StoreError(Err.INVALID_ARGUMENT, `${call} has no option "${name}", only ${known}`);
+  return new StoreError(Err.INVALID_ARGUMENT, `${call} has no option "${name}", only ${known}`, {
+    argument: name,
+  });
 }
 
 function noOptions(
@@ -65,5 +67,6 @@ function noOptions(
   return new StoreError(
     Err.INVALID_ARGUMENT,
     `${call} expects its options in an object, { ${known} }, and got a value of type ${kind}`,
+    { argument: "options" },
   );
 }

@@ -6,6 +6,7 @@ import { Err, StoreError } from "../base/errors.ts";
 import type { CheckType } from "../schema/messages/client_rpc.ts";
 import { HASH_KEY_BYTES_MAX } from "../schema/key_format.ts";
 import { EXPIRE_TS_MAX, nextSecondSince2016 } from "../schema/value_format.ts";
+import { invalidArgument, typeName } from "./failures.ts";
 import { checkOptions, type NamesOf } from "./option_names.ts";
 
 /** A key or value; text stands for its UTF-8 bytes. */
@@ -24,6 +25,11 @@ export interface CallOptions {
   readonly timeoutMs?: number;
   /** The span that it belongs to, as in the header of HTTP (W3C Trace Context). @default what `trace.parent` says */
   readonly traceparent?: string;
+  /**
+   * Aborts the call. It then fails with CANCELLED if nothing was done, and with OUTCOME_UNKNOWN if a write may have been
+   * applied. The error's `cause` is the signal's reason.
+   */
+  readonly signal?: AbortSignal | undefined;
 }
 
 /** Options of reads. */
@@ -49,6 +55,7 @@ export const READ_OPTIONS: NamesOf<ReadOptions> = {
   hedgeAfterMs: true,
   timeoutMs: true,
   traceparent: true,
+  signal: true,
 };
 
 /** How old data may be: the newest, any age, or at most so many ms old (1 .. 2^31-1). */
@@ -76,6 +83,7 @@ export function toStaleHead(staleness: Staleness | undefined): StaleHead {
     throw new StoreError(
       Err.INVALID_ARGUMENT,
       `maxStalenessMs is ${maxStalenessMs}, expected whole milliseconds in 1..2147483647`,
+      { argument: "maxStalenessMs" },
     );
   }
   return { stale: true, stalenessMaxMs: maxStalenessMs };
@@ -87,6 +95,7 @@ export function toHedgeMs(hedgeAfterMs: number): number {
   throw new StoreError(
     Err.INVALID_ARGUMENT,
     `hedgeAfterMs is ${hedgeAfterMs}, expected a number of milliseconds from 0`,
+    { argument: "hedgeAfterMs" },
   );
 }
 
@@ -100,6 +109,7 @@ export const WRITE_OPTIONS: NamesOf<WriteOptions> = {
   exactlyOnce: true,
   timeoutMs: true,
   traceparent: true,
+  signal: true,
 };
 
 /** Options of Table.multiDelRange. */
@@ -272,30 +282,34 @@ export function toTimeoutMs(timeoutMs: number): number {
   throw new StoreError(
     Err.INVALID_ARGUMENT,
     `timeoutMs is ${given}, expected a positive number of milliseconds`,
+    { argument: "timeoutMs" },
   );
 }
 
 /** A number that may leave as 32 bits. @throws {StoreError} INVALID_ARGUMENT if it is not whole, or below `min` */
-export function toWhole(what: string, value: number, min: number): number {
+export function toWhole(what: string, value: number, min: number, argument = what): number {
   if (Number.isInteger(value) && value >= min) return Math.min(value, 0xffff_ffff);
   throw new StoreError(
     Err.INVALID_ARGUMENT,
     `${what} is ${value}, expected a whole number from ${min}`,
+    { argument },
   );
 }
 
 /** Bytes of a key or value. @throws {StoreError} INVALID_ARGUMENT if it is neither bytes nor text */
 export function toBytes(data: Data): Uint8Array {
+  return bytesOf("A key or value", data);
+}
+
+/** Bytes of the named argument. @throws {StoreError} INVALID_ARGUMENT if it is neither bytes nor text */
+export function bytesOf(argument: string, data: Data): Uint8Array {
   if (typeof data === "string") {
     const bytes = utf8(data);
-    checkText(data, bytes.length);
+    checkText(argument, data, bytes.length);
     return bytes;
   }
   if (data instanceof Uint8Array) return data;
-  throw new StoreError(
-    Err.INVALID_ARGUMENT,
-    `Expected a Uint8Array or a string, got ${data === null ? "null" : typeof data}`,
-  );
+  throw invalidArgument(argument, `must be a Uint8Array or a string, got ${typeName(data)}`);
 }
 
 /**
@@ -304,24 +318,23 @@ export function toBytes(data: Data): Uint8Array {
  * @param bytes How many the text has become: a text of ASCII has as many as characters, and needs no second look.
  * @throws {StoreError} INVALID_ARGUMENT
  */
-export function checkText(text: string, bytes: number): void {
+export function checkText(argument: string, text: string, bytes: number): void {
   if (bytes === text.length || text.isWellFormed()) return;
-  throw new StoreError(
-    Err.INVALID_ARGUMENT,
-    `The text has half of a character (a lone surrogate) at index ${
-      text.search(/\p{Surrogate}/u)
-    }: ` +
-      "there is no UTF-8 for it; give bytes if it is no text",
+  const index = text.search(/\p{Surrogate}/u);
+  throw invalidArgument(
+    argument,
+    `has a lone surrogate at index ${index}, which UTF-8 cannot encode; pass binary data as a Uint8Array`,
   );
 }
 
 /** Bytes of a hash key. @throws {StoreError} INVALID_DATA if it is too long */
 export function toHashKey(data: Data): Uint8Array {
-  const bytes = toBytes(data);
+  const bytes = bytesOf("hashKey", data);
   if (bytes.length > HASH_KEY_BYTES_MAX) {
     throw new StoreError(
       Err.INVALID_DATA,
       `The hash key has ${bytes.length} bytes, at most ${HASH_KEY_BYTES_MAX} are allowed`,
+      { argument: "hashKey" },
     );
   }
   return bytes;
@@ -338,6 +351,7 @@ export function toGroupKey(data: Data): Uint8Array {
     throw new StoreError(
       Err.INVALID_ARGUMENT,
       "The hash key is empty, but this operation works on all rows of one hash key",
+      { argument: "hashKey" },
     );
   }
   return bytes;
@@ -357,6 +371,7 @@ export function toExpireTs(ttl: number | undefined, wallMs: number): number {
     throw new StoreError(
       Err.INVALID_ARGUMENT,
       `The TTL is ${ttl}, expected whole seconds in 0..2147483647, or Infinity`,
+      { argument: "ttl" },
     );
   }
   return Math.min(nextSecondSince2016(wallMs) + ttl, EXPIRE_TS_MAX);

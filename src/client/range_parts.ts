@@ -43,7 +43,7 @@ export async function countParts(
     from = rest;
   }
   const text = `${total} rows were counted within ${timeoutMs} ms, and there are more`;
-  throw new StoreError(Err.TIMEOUT, text);
+  throw new StoreError(Err.TIMEOUT, text, { retryable: true });
 }
 
 /**
@@ -66,7 +66,7 @@ export function readParts(
       const leftMs = deadline - clock.now();
       if (leftMs <= 0) {
         const text = `No row was found within ${timeoutMs} ms, and the range goes on`;
-        throw new StoreError(Err.TIMEOUT, text);
+        throw new StoreError(Err.TIMEOUT, text, { retryable: true });
       }
       const rest = range.reverse === true
         ? { stop: stoppedAt, stopInclusive: false }

@@ -15,6 +15,7 @@ import type { RequestOf, ResponseOf } from "../schema/messages/rpc.ts";
 import { Err, StoreError } from "../base/errors.ts";
 import { type CompareDupOptions, Comparison, type DupComparison } from "./dup_comparison.ts";
 import { checkOptions, type NamesOf } from "./option_names.ts";
+import { partlyDone } from "./options.ts";
 import type { MetaClient, Patience } from "./routes/meta_client.ts";
 
 /** How a table is to live in another cluster. */
@@ -103,7 +104,7 @@ export class Regions {
     return await this.#meta.call(
       AddDup,
       { table, cluster, ...remote, peer, noCopy, thrift },
-      { timeoutMs: SHARE_MS, findMs: this.#patience.findMs },
+      { ...this.#patience, timeoutMs: SHARE_MS },
     );
   }
 
@@ -119,7 +120,7 @@ export class Regions {
     dup: number,
     action: RequestOf<typeof ControlDup>["action"],
   ): Promise<string> {
-    const options = { timeoutMs: SHARE_MS, findMs: this.#patience.findMs };
+    const options = { ...this.#patience, timeoutMs: SHARE_MS };
     return (await this.#meta.call(ControlDup, { table, dup, action }, options)).detail;
   }
 
@@ -136,7 +137,7 @@ export class Regions {
    * @returns How it ended, for people.
    */
   async switchTo(table: string, cluster: string, force = false): Promise<string> {
-    const options = { timeoutMs: SHARE_MS, findMs: this.#patience.findMs };
+    const options = { ...this.#patience, timeoutMs: SHARE_MS };
     return (await this.#meta.call(SwitchDup, { table, cluster, force }, options)).detail;
   }
 
@@ -155,11 +156,17 @@ export class Regions {
     const call = {
       timeoutMs: SHARE_MS,
       findMs: this.#patience.findMs,
+      signal: this.#patience.signal,
       isRead: true,
       attemptMs: SHARE_MS,
     };
     const ask = (part: Omit<RequestOf<typeof CompareDup>, "table" | "dup">) =>
       this.#meta.call(CompareDup, { table, dup, ...part }, call);
-    return await new Comparison(ask, status, options).run();
+    try {
+      return await new Comparison(ask, status, options).run();
+    } catch (error) {
+      const mayHaveRepaired = options.repair === true && call.signal?.aborted === true;
+      throw mayHaveRepaired ? partlyDone("Some rows may have been repaired", error) : error;
+    }
   }
 }

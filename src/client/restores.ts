@@ -52,7 +52,7 @@ export class Restores {
   /** Begins one. From then on it goes on by itself. */
   async start(options: RestoreOptions): Promise<RestoreInfo> {
     const request = { ...ALL, hashKeys: [], ...options };
-    const patience = { timeoutMs: START_MS, findMs: this.#patience.findMs };
+    const patience = { ...this.#patience, timeoutMs: START_MS };
     return (await this.#meta.call(StartRestore, request, patience)).info;
   }
 

@@ -7,7 +7,7 @@ import { USER_KEYS_END, USER_KEYS_START } from "../schema/key_format.ts";
 import type { Filter } from "../schema/types.ts";
 import type { KeyFilter, SortKeyRange, Staleness } from "./options.ts";
 import type { NamesOf } from "./option_names.ts";
-import { SORT_KEY_RANGE, toBytes, toWhole } from "./options.ts";
+import { bytesOf, SORT_KEY_RANGE, toWhole } from "./options.ts";
 import { toFilter } from "./calls/requests.ts";
 
 /** How a scan reads. */
@@ -34,6 +34,8 @@ export interface ScanOptions {
    * @default 30000
    */
   readonly timeoutMs?: number;
+  /** Aborts the scan: the iteration fails with CANCELLED. */
+  readonly signal?: AbortSignal | undefined;
 }
 
 const SCAN_OPTIONS: NamesOf<ScanOptions> = {
@@ -44,6 +46,7 @@ const SCAN_OPTIONS: NamesOf<ScanOptions> = {
   returnVersion: true,
   stale: true,
   timeoutMs: true,
+  signal: true,
 };
 
 /** Of a scan of one hash key. */
@@ -89,8 +92,8 @@ export interface ScanPart {
 /** The range of one hash key. A prefix filter narrows it, so that the server need not walk over the rest. */
 export function hashScanPart(hashKey: Uint8Array, range: SortKeyRange): ScanPart {
   const sortKeyFilter = toFilter(range.filter);
-  const stop = toBytes(range.stop ?? EMPTY);
-  let startKey = encodeKey(hashKey, toBytes(range.start ?? EMPTY));
+  const stop = bytesOf("stop", range.stop ?? EMPTY);
+  let startKey = encodeKey(hashKey, bytesOf("start", range.start ?? EMPTY));
   let startInclusive = range.startInclusive ?? true;
   let stopKey = stop.length === 0 ? nextHashKey(hashKey) : encodeKey(hashKey, stop);
   let stopInclusive = stop.length > 0 && (range.stopInclusive ?? false);
@@ -116,7 +119,7 @@ export function hashScanPart(hashKey: Uint8Array, range: SortKeyRange): ScanPart
 export function checkFullScan(options: FullScanOptions): void {
   const { parallel = 1, partitions = [], hashKeyFilter, sortKeyFilter } = options;
   toWhole("parallel", parallel, 1);
-  for (const index of partitions) toWhole("The index of a partition", index, 0);
+  for (const index of partitions) toWhole("The index of a partition", index, 0, "partitions");
   toFilter(hashKeyFilter);
   toFilter(sortKeyFilter);
 }
@@ -134,6 +137,7 @@ export function fullScanParts(partitionCount: number, options: FullScanOptions):
     throw new StoreError(
       Err.INVALID_ARGUMENT,
       `There is no partition ${stranger}: the table has partitions 0..${partitionCount - 1}`,
+      { argument: "partitions" },
     );
   }
   const hashKeyFilter = toFilter(options.hashKeyFilter);

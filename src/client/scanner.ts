@@ -18,6 +18,8 @@ import {
   timestampUsOf,
   userDataOf,
 } from "../schema/value_format.ts";
+import { abortable, throwIfAborted, toSignal } from "./abort.ts";
+import { withCurrentStack } from "./failures.ts";
 import { GET_SCANNER } from "./calls/call_specs.ts";
 import { Call, type Pin, type TableState } from "./calls/call.ts";
 import type { Executor } from "./calls/execute.ts";
@@ -67,6 +69,7 @@ export class Scan implements AsyncIterable<TableRow> {
       ...options,
       timeoutMs: toTimeoutMs(options.timeoutMs ?? PATIENCE_MS),
       batchSize: toWhole("batchSize", options.batchSize ?? BATCH_SIZE, 1),
+      signal: toSignal(options.signal),
     };
     this.#plan = plan;
     this.#parallel = Math.max(1, parallel);
@@ -81,7 +84,13 @@ export class Scan implements AsyncIterable<TableRow> {
 
   /** Row by row. @throws {StoreError} */
   async *[Symbol.asyncIterator](): AsyncGenerator<TableRow, void> {
-    for await (const rows of this.batches()) yield* rows;
+    const { signal } = this.#options;
+    for await (const rows of this.batches()) {
+      for (const row of rows) {
+        throwIfAborted(signal);
+        yield row;
+      }
+    }
   }
 
   /** Batches of at least one row; cheaper than row by row. @throws {StoreError} */
@@ -113,7 +122,7 @@ export class Scan implements AsyncIterable<TableRow> {
     try {
       for (let i = Math.min(this.#parallel, parts.length); i > 0; i--) startNext();
       while (!ahead.isEmpty) {
-        const { reader, rows } = await ahead.take();
+        const { reader, rows } = await abortable(this.#options.signal, () => ahead.take());
         // The server reads the next batch while this one is taken apart and used.
         if (reader.isOver) startNext();
         else ahead.start(reader);
@@ -128,7 +137,10 @@ export class Scan implements AsyncIterable<TableRow> {
   async #open(countOnly: boolean): Promise<PartReader[]> {
     // Parts of the whole table belong to one shape of it, and an old shape would fail the scan: ask meta.
     const deadline = this.#executor.now() + this.#options.timeoutMs;
-    const map = await this.#state.resolver.load(deadline, this.#isWholeTable);
+    const map = await abortable(
+      this.#options.signal,
+      () => this.#state.resolver.load(deadline, this.#isWholeTable),
+    );
     const { moves, tableId, partitionCount } = map;
     return this.#plan(partitionCount).filter((part) => !isEmptyPart(part)).map((part) => {
       const pin = part.index === undefined
@@ -175,7 +187,7 @@ class ReadAhead {
   async take(): Promise<Fetched> {
     if (this.#ready.length === 0) await new Promise<void>((wake) => this.#wake = wake);
     const fetched = this.#ready.shift()!;
-    if (fetched.failure !== undefined) throw fetched.failure.error;
+    if (fetched.failure !== undefined) throw withCurrentStack(fetched.failure.error);
     return fetched;
   }
 
@@ -195,7 +207,7 @@ class ReadAhead {
 }
 
 /** What ends a scan that has begun: nothing can be asked any more, or the rows it has had were not all. */
-const FINAL: ReadonlySet<number> = new Set([Err.CLOSED, Err.DISK_IO_ERROR]);
+const FINAL: ReadonlySet<number> = new Set([Err.CLOSED, Err.CANCELLED, Err.DISK_IO_ERROR]);
 
 /** Reads one part, batch by batch. */
 class PartReader {
@@ -302,6 +314,7 @@ class PartReader {
         if (!isRefusal(error) || this.#executor.now() >= deadline) throw error;
       }
       await pause(pauseMs);
+      throwIfAborted(this.#options.signal);
     }
   }
 
@@ -374,6 +387,7 @@ class PartReader {
       kind: "read" as const,
       startedAt,
       timeoutMs: options.timeoutMs,
+      signal: options.signal,
     };
     const call = new Call(this.#state, GET_SCANNER, request, target, timing);
     const answer = await this.#executor.run(call);

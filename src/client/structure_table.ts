@@ -59,7 +59,7 @@ export abstract class StructureTable {
     mayPublish = false,
   ): Promise<readonly structures.Reply[] | undefined> {
     return withRedis((redis) => {
-      checkOptions("structure", options, { timeoutMs: true });
+      checkOptions("structure", options, { timeoutMs: true, signal: true });
       const target = requests.groupTarget(hashKey);
       return this.#structure(redis, target, calls, watched, options, mayPublish);
     });
@@ -109,7 +109,7 @@ export abstract class StructureTable {
   /** What a key of a data structure is now, to be compared later; `undefined`: there is none. */
   watchStructure(hashKey: Uint8Array, options?: CallOptions): Promise<Uint8Array | undefined> {
     return withRedis(({ structures }) => {
-      checkOptions("watchStructure", options, { timeoutMs: true });
+      checkOptions("watchStructure", options, { timeoutMs: true, signal: true });
       const keys = [structures.headKey(hashKey)];
       return this.read(
         structures.VERSION,
@@ -176,7 +176,7 @@ export abstract class StructureTable {
   ): Promise<T> {
     return withRedis((redis) => {
       const { structures } = redis;
-      checkOptions(name, options, { timeoutMs: true });
+      checkOptions(name, options, { timeoutMs: true, signal: true });
       requests.needSome(hashKeys, "hash keys");
       const keys = hashKeys.map((key) => structures.headKey(key));
       const commands = calls.map((call) => ({ name: call.name, args: [...call.args] }));

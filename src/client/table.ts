@@ -6,6 +6,7 @@
 import { decodeKey, encodeKey } from "../schema/key_format.ts";
 import { encodeBody } from "../schema/mutation_body.ts";
 import { encodeValue } from "../schema/value_format.ts";
+import { toSignal } from "./abort.ts";
 import { batchGet } from "./batch_get.ts";
 import { type BatchRow, batchSet, toRawRow } from "./batch_set.ts";
 import * as specs from "./calls/call_specs.ts";
@@ -19,6 +20,7 @@ import { checkOptions, needOptions } from "./option_names.ts";
 import { Err, StoreError } from "../base/errors.ts";
 import { ANY_AGE, type Data, type MultiGetResult, type StaleHead } from "./options.ts";
 import {
+  bytesOf,
   CONDITIONAL_ROW,
   MULTI_DEL_RANGE_OPTIONS,
   MULTI_GET_RANGE,
@@ -26,7 +28,6 @@ import {
   READ_OPTIONS,
   SET_OPTIONS,
   SORT_KEY_RANGE,
-  toBytes,
   toExpireTs,
   toGroupKey,
   toHashKey,
@@ -245,7 +246,9 @@ export class Table extends StructureTable {
     const range: MultiGetRange = isList ? {} : which as MultiGetRange;
     needOptions("The range of multiGet", range, MULTI_GET_RANGE);
     checkOptions("multiGet", options, READ_OPTIONS);
-    const sortKeys = isList ? (which as readonly Data[]).map(toBytes) : [];
+    const sortKeys = isList
+      ? (which as readonly Data[]).map((key) => bytesOf("sortKeys", key))
+      : [];
     // On the wire an empty list means "the range".
     if (isList && sortKeys.length === 0) return { rows: [], complete: true };
     const how = { ...range, ...options };
@@ -343,6 +346,7 @@ export class Table extends StructureTable {
     const scan = this.scan(hashKey, {
       ...range,
       ...timeout,
+      signal: options?.signal,
       noValue: true,
       batchSize: DELETE_CHUNK,
     });
@@ -387,8 +391,8 @@ export class Table extends StructureTable {
     const request = {
       ...requests.writeHead(),
       ...requests.checkHead(target.hashKey, check),
-      setSortKey: set.sortKey === undefined ? undefined : toBytes(set.sortKey),
-      setValue: toBytes(this.#stored(set.value)),
+      setSortKey: set.sortKey === undefined ? undefined : bytesOf("sortKey", set.sortKey),
+      setValue: bytesOf("value", this.#stored(set.value)),
       expireTs: this.#expireTs(set.ttl),
     };
     return this.#checked(this.write(specs.CHECK_AND_SET, request, target, options));
@@ -449,9 +453,10 @@ export class Table extends StructureTable {
     checkOptions("batchGet", options, READ_OPTIONS);
     return this.#unpacked(
       await batchGet(this.#executor, this.#state, {
-        keys: keys.map((k) => encodeKey(toHashKey(k.hashKey), toBytes(k.sortKey))),
+        keys: keys.map((k) => encodeKey(toHashKey(k.hashKey), bytesOf("sortKey", k.sortKey))),
         timeoutMs: this.#timeoutMs(options),
         traceparent: options?.traceparent,
+        signal: toSignal(options?.signal),
         head: toStaleHead(options?.stale),
       }),
     );
@@ -471,6 +476,7 @@ export class Table extends StructureTable {
       rows: rows.map((row) => toRawRow(this.#storedRow(row), wall)),
       timeoutMs: this.#timeoutMs(options),
       traceparent: options?.traceparent,
+      signal: toSignal(options?.signal),
       kind: options?.exactlyOnce ?? this.#defaults.exactlyOnce ? "once" : "bare",
     });
   }
@@ -631,6 +637,7 @@ export class Table extends StructureTable {
       startedAt: executor.now(),
       timeoutMs: this.#timeoutMs(options),
       traceparent: options?.traceparent,
+      signal: options?.signal,
     };
     const call = new Call(this.#state, spec, request(target.head), target, timing);
     call.trace = stepsOf(trace);
@@ -657,6 +664,7 @@ export class Table extends StructureTable {
       startedAt: this.#executor.now(),
       timeoutMs: this.#timeoutMs(options),
       traceparent: options?.traceparent,
+      signal: options?.signal,
     };
     return this.#executor.run(new Call(this.#state, spec, request, target, timing));
   }

@@ -17,7 +17,7 @@ import {
 } from "../schema/messages/access_rpc.ts";
 import type { Rpc } from "../schema/messages/rpc.ts";
 import { checkOptions, type NamesOf, needOptions } from "./option_names.ts";
-import { toBytes } from "./options.ts";
+import { bytesOf } from "./options.ts";
 import type { MetaClient, Patience } from "./routes/meta_client.ts";
 
 /** Shorter passwords are refused: they can be guessed. */
@@ -112,7 +112,7 @@ export class Users {
 }
 
 function verifierOf(password: string): Verifier {
-  toBytes(password);
+  bytesOf("password", password);
   const { length } = password;
   if (length >= PASSWORD_CHARACTERS_MIN && length <= PASSWORD_CHARACTERS_MAX) {
     return makeVerifier(password);

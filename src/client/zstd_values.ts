@@ -6,7 +6,7 @@ import * as zlib from "node:zlib";
 import { assert } from "../base/assert.ts";
 import { Err, StoreError } from "../base/errors.ts";
 import type { Check, Data } from "./options.ts";
-import { toBytes } from "./options.ts";
+import { bytesOf } from "./options.ts";
 
 /** What the runtime has, or not: Node.js from 22.15 on, Deno from 2.7 on. */
 interface Zstd {
@@ -97,7 +97,7 @@ export class ZstdValues {
 
   /** The stored form of a value. @throws {StoreError} */
   pack(value: Data): Uint8Array {
-    const bytes = toBytes(value);
+    const bytes = bytesOf("value", value);
     if (bytes.length > this.#bytesMax) {
       const text = `The value has ${bytes.length} bytes, at most ${this.#bytesMax} are allowed`;
       throw new StoreError(Err.INVALID_DATA, text);

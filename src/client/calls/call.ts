@@ -1,9 +1,9 @@
 // What one operation on its way is made of, and what operations on one table share. execute.ts moves it.
 
-import type { StoreError } from "../../base/errors.ts";
 import type { NodeId, PartitionId } from "../../base/ids.ts";
 import type { CallDone } from "../../rpc/contract.ts";
 import type { Rpc } from "../../schema/messages/rpc.ts";
+import { toSignal } from "../abort.ts";
 import type { Attempt } from "./attempts.ts";
 import { Operation, type OperationKind } from "./operation.ts";
 import type { StaleHead } from "../options.ts";
@@ -115,6 +115,12 @@ export class Call<Q, A, T> extends Operation implements Sleeper, Attempt, WaveMe
   readonly request: Q;
   readonly target: Target;
   readonly traceparent: string | undefined;
+  readonly signal: AbortSignal | undefined;
+  /** Stops listening to the signal. */
+  unlisten: (() => void) | undefined = undefined;
+  /** An attempt has been handed to the RPC layer, and its response is awaited. */
+  isInFlight = false;
+  isFinished = false;
   waitId = 0;
   wave = 0;
   sentAt = 0;
@@ -144,8 +150,7 @@ export class Call<Q, A, T> extends Operation implements Sleeper, Attempt, WaveMe
   trace: OperationSteps | undefined = undefined;
   response: A | undefined;
   done!: CallDone<A>;
-  resolve!: (result: T) => void;
-  reject!: (error: StoreError) => void;
+  resolve!: (result: T | Promise<never>) => void;
 
   constructor(
     table: TableState,
@@ -158,6 +163,7 @@ export class Call<Q, A, T> extends Operation implements Sleeper, Attempt, WaveMe
       readonly timeoutMs: number;
       /** See CallOptions. */
       readonly traceparent?: string | undefined;
+      readonly signal?: AbortSignal | undefined;
     },
   ) {
     super(timing.kind, timing.startedAt, timing.timeoutMs);
@@ -166,6 +172,7 @@ export class Call<Q, A, T> extends Operation implements Sleeper, Attempt, WaveMe
     this.request = request;
     this.target = target;
     this.traceparent = timing.traceparent;
+    this.signal = toSignal(timing.signal);
   }
 }
 

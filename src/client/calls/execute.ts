@@ -4,13 +4,15 @@
 // The normal path costs one object, one callback and one promise per operation. See docs/develop/client-typescript.md.
 
 import { type Clock, monoOf } from "../../base/clock.ts";
-import { adviceOf, Err, errorMeaning, StoreError } from "../../base/errors.ts";
+import { adviceOf, Err, errorMeaning, isRetryable, StoreError } from "../../base/errors.ts";
 import { formatPartition, indexOf, NO_NODE, type NodeId } from "../../base/ids.ts";
 import type { CallDone, RpcClient } from "../../rpc/contract.ts";
 import { OpenSession } from "../../schema/messages/client_rpc.ts";
 import { copyText } from "../../schema/dup_records.ts";
 import { partitionIndexOf } from "../../schema/key_format.ts";
 import type { Rpc } from "../../schema/messages/rpc.ts";
+import { onAbort } from "../abort.ts";
+import { rejectAtCaller } from "../failures.ts";
 import { Attempts } from "./attempts.ts";
 import type { AnyCall, Call, RequestHead, SessionSlot } from "./call.ts";
 import { Hedges } from "./hedge.ts";
@@ -90,14 +92,19 @@ export class Executor {
    * @throws {StoreError} Its `outcome` says what is certain.
    */
   run<Q, A, T>(call: Call<Q, A, T>, now = call.startedAt): Promise<T> {
-    return new Promise<T>((resolve, reject) => {
+    return new Promise<T>((resolve) => {
       call.resolve = resolve;
-      call.reject = reject;
       this.#listen(call);
       if (this.tracing.isOn || call.traceparent !== undefined) {
         call.trace ??= stepsOf(this.tracing.begin(call.traceparent));
       }
       if (call.kind !== "read" && call.isOrdered) call.table.writes.enter(call, call.target);
+      const { signal } = call;
+      if (signal !== undefined) {
+        if (signal.aborted) return this.#abort(call);
+        // A log or trace callback may abort in the middle of a step.
+        call.unlisten = onAbort(signal, () => queueMicrotask(() => this.#abort(call)));
+      }
       this.#perform(call, step(call, this.#closed ? "closed" : "start", 0, now), now);
     });
   }
@@ -130,7 +137,22 @@ export class Executor {
     }
   }
 
+  /** Ends a call whose signal has aborted, wherever it waits. */
+  #abort(call: AnyCall): void {
+    if (call.isFinished) return;
+    const { isInFlight } = call;
+    if (isInFlight) {
+      this.#ended(call);
+      this.#listen(call);
+    }
+    call.waitId++;
+    call.detail = "The call was aborted";
+    this.#event(call, "aborted", isInFlight ? 1 : 0);
+  }
+
   #event(call: AnyCall, event: OperationEvent, value: number): void {
+    // An aborted write stays in the list of its wave.
+    if (call.isFinished) return;
     const now = this.now();
     this.#perform(call, step(call, event, value, now), now);
   }
@@ -340,6 +362,8 @@ export class Executor {
   // ---- attempts -------------------------------------------------------------------------------------
 
   #start(call: AnyCall, now: number): void {
+    if (call.isFinished) return this.#waves.answered(call.wave);
+    call.isInFlight = true;
     const head = call.request as RequestHead;
     head.partition = call.partition;
     if (call.session !== undefined) {
@@ -358,6 +382,7 @@ export class Executor {
 
   /** The attempt has its answer, or is not waited for any more. */
   #ended(call: AnyCall): void {
+    call.isInFlight = false;
     this.#attempts.remove(call);
     if (call.kind === "read") return;
     this.#waves.answered(call.wave);
@@ -441,14 +466,17 @@ export class Executor {
   }
 
   #finish(call: AnyCall): void {
+    call.isFinished = true;
+    call.unlisten?.();
     if (call.trace !== undefined) this.tracing.end(call, call.trace);
     this.#releaseSession(call);
-    if (call.error !== Err.OK) call.reject(this.#failure(call));
+    if (call.error !== Err.OK) call.resolve(rejectAtCaller(this.#failure(call)));
     else {
       try {
         call.resolve(call.spec.result(call.response));
       } catch (cause) {
-        call.reject(new StoreError(Err.INTERNAL, "The answer cannot be decoded", { cause }));
+        const error = new StoreError(Err.INTERNAL, "The answer cannot be decoded", { cause });
+        call.resolve(rejectAtCaller(error));
       }
     }
     if (call.kind === "read" || !call.isOrdered) return;
@@ -465,7 +493,12 @@ export class Executor {
     facts.push(`${Math.round(this.now() - call.startedAt)} ms`);
     const invalid = error === Err.INVALID_ARGUMENT ? spec.invalid : undefined;
     const reason = detail === "" ? invalid ?? errorMeaning(error) : detail;
-    return new StoreError(error, `${spec.rpc.name} failed: ${reason} (${facts.join(", ")})`);
+    // Without an abort, CANCELLED means that the deadline passed before the write could be sent.
+    const options = call.signal?.aborted === true
+      ? { cause: call.signal.reason, retryable: false }
+      : { retryable: error === Err.CANCELLED || isRetryable(error, call.kind === "read") };
+    const text = `${spec.rpc.name} failed: ${reason} (${facts.join(", ")})`;
+    return new StoreError(error, text, options);
   }
 }
 

@@ -3,6 +3,7 @@
 // nothing is repeated once an answer is there. See docs/develop/client-typescript.md, "Follower reads".
 
 import type { Clock } from "../../base/clock.ts";
+import { rejectAtCaller } from "../failures.ts";
 import { type Sleeper, Wakeups } from "./wakeups.ts";
 
 interface Hedge extends Sleeper {
@@ -24,7 +25,7 @@ export class Hedges {
    * @returns The first success; the failure of `first` if both failed.
    */
   run<T>(first: Promise<T>, at: number, again: () => Promise<T> | undefined): Promise<T> {
-    return new Promise<T>((resolve, reject) => {
+    return new Promise<T>((resolve) => {
       let second: Promise<T> | undefined;
       const hedge: Hedge = {
         waitId: 0,
@@ -40,8 +41,8 @@ export class Hedges {
         resolve(value);
       }, (error) => {
         hedge.waitId++;
-        if (second === undefined) reject(error);
-        else second.then(resolve, () => reject(error));
+        if (second === undefined) resolve(rejectAtCaller(error));
+        else second.then(resolve, () => resolve(rejectAtCaller(error)));
       });
     });
   }

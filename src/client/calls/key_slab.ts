@@ -4,7 +4,7 @@
 
 import { ByteSlab, SHARE_MAX } from "../../base/byte_slab.ts";
 import { encodeKey } from "../../schema/key_format.ts";
-import { checkText, type Data, toBytes, toHashKey } from "../options.ts";
+import { bytesOf, checkText, type Data, toHashKey } from "../options.ts";
 
 const encoder = new TextEncoder();
 
@@ -23,18 +23,18 @@ export class KeySlab {
   readonly #slab = new ByteSlab();
 
   /** Bytes of a key or value; bytes are passed through. @throws {StoreError} INVALID_ARGUMENT */
-  bytes(data: Data): Uint8Array {
-    if (typeof data !== "string" || data.length * 3 > SHARE_MAX) return toBytes(data);
+  bytes(data: Data, argument = "value"): Uint8Array {
+    if (typeof data !== "string" || data.length * 3 > SHARE_MAX) return bytesOf(argument, data);
     const at = this.#slab.reserve(data.length * 3);
-    return this.#slab.take(putData(this.#slab.bytes, at, data) - at);
+    return this.#slab.take(putData(this.#slab.bytes, at, data, argument) - at);
   }
 
   /** The key of a row. @throws {StoreError} If a part is too long, or neither bytes nor text */
   rowKey(hashKey: Data, sortKey: Data): RowKeyBytes {
-    const bound = 2 + boundOf(hashKey) + boundOf(sortKey);
+    const bound = 2 + boundOf(hashKey, "hashKey") + boundOf(sortKey, "sortKey");
     if (bound > SHARE_MAX) {
       const hash = toHashKey(hashKey);
-      const raw = encodeKey(hash, toBytes(sortKey));
+      const raw = encodeKey(hash, bytesOf("sortKey", sortKey));
       return views(raw, 2 + hash.length);
     }
     const start = this.#slab.reserve(bound);
@@ -51,15 +51,15 @@ export class KeySlab {
  * @throws {StoreError} INVALID_ARGUMENT if a text has half of a character
  */
 export function putRowKey(target: Uint8Array, at: number, hashKey: Data, sortKey: Data): number {
-  const middle = putData(target, at + 2, hashKey);
+  const middle = putData(target, at + 2, hashKey, "hashKey");
   const length = middle - at - 2;
   target[at] = length >>> 8;
   target[at + 1] = length & 0xff;
-  return putData(target, middle, sortKey);
+  return putData(target, middle, sortKey, "sortKey");
 }
 
 /** @returns Where it ends. */
-function putData(target: Uint8Array, at: number, data: Data): number {
+function putData(target: Uint8Array, at: number, data: Data, argument: string): number {
   if (typeof data !== "string") {
     target.set(data, at);
     return at + data.length;
@@ -75,7 +75,7 @@ function putData(target: Uint8Array, at: number, data: Data): number {
     if (i === length) return at + length;
   }
   const { written } = encoder.encodeInto(data, target.subarray(at));
-  checkText(data, written);
+  checkText(argument, data, written);
   return at + written;
 }
 
@@ -84,8 +84,8 @@ function views(raw: Uint8Array, middle: number): RowKeyBytes {
 }
 
 /** Most bytes of the data. @throws {StoreError} INVALID_ARGUMENT if it is no data */
-function boundOf(data: Data): number {
+function boundOf(data: Data, argument: string): number {
   if (typeof data === "string") return data.length * 3;
   if (data instanceof Uint8Array) return data.length;
-  return toBytes(data).length;
+  return bytesOf(argument, data).length;
 }

@@ -33,6 +33,7 @@ export type OperationKind = "read" | "once" | "bare";
  *   it any more. Its answer, if one comes, must not be reported.
  * - `woke`: a wait is over, or the deadline passed during a longer one.
  * - `closed`: the client is closing.
+ * - `aborted`: the caller's signal has aborted; value = 1 if an attempt is in flight.
  */
 export type OperationEvent =
   | "start"
@@ -46,7 +47,8 @@ export type OperationEvent =
   | "copy"
   | "moved"
   | "woke"
-  | "closed";
+  | "closed"
+  | "aborted";
 
 /**
  * What to do next.
@@ -144,6 +146,9 @@ export function step(op: Operation, event: OperationEvent, value: number, now: n
       return now >= op.deadline ? onLate(op) : op.afterWait;
     case "closed":
       return finish(op, op.maybeDone ? Err.OUTCOME_UNKNOWN : Err.CLOSED);
+    case "aborted":
+      if (value === 1 && op.kind !== "read") op.maybeDone = true;
+      return finish(op, op.maybeDone ? Err.OUTCOME_UNKNOWN : Err.CANCELLED);
   }
 }
 

@@ -11,9 +11,9 @@ import type { KeySlab } from "./key_slab.ts";
 import type { Check, Data, KeyFilter, MultiGetRange, Mutate, ReadOptions } from "../options.ts";
 import { type NamesOf, needOptions } from "../option_names.ts";
 import {
+  bytesOf,
   CHECK,
   type StaleHead,
-  toBytes,
   toExpireTs,
   toGroupKey,
   toStaleHead,
@@ -78,9 +78,9 @@ export function multiGetRequest(
     countMax: toWhole("countMax", range.countMax ?? 0, 0),
     bytesMax: toWhole("bytesMax", range.bytesMax ?? 0, 0),
     noValue: range.noValue ?? false,
-    startSortKey: toBytes(range.start ?? EMPTY),
+    startSortKey: bytesOf("start", range.start ?? EMPTY),
     startInclusive: range.startInclusive ?? true,
-    stopSortKey: toBytes(range.stop ?? EMPTY),
+    stopSortKey: bytesOf("stop", range.stop ?? EMPTY),
     stopInclusive: range.stopInclusive ?? false,
     sortKeyFilter: toFilter(range.filter),
     reverse: range.reverse ?? false,
@@ -94,15 +94,15 @@ export function rowOf(
 ): { sortKey: Uint8Array; value: Uint8Array } {
   if ("ttl" in row) {
     const text = "multiSet takes one ttl for all rows, as an option; a row cannot have its own";
-    throw new StoreError(Err.INVALID_ARGUMENT, text);
+    throw new StoreError(Err.INVALID_ARGUMENT, text, { argument: "ttl" });
   }
-  return { sortKey: slab.bytes(row.sortKey), value: slab.bytes(row.value) };
+  return { sortKey: slab.bytes(row.sortKey, "sortKey"), value: slab.bytes(row.value) };
 }
 
 /** Removal of several rows. @throws {StoreError} If there are none, or too many */
 export function multiRemoveRequest(hashKey: Uint8Array, sortKeys: readonly Data[]) {
   needSome(sortKeys, "sort keys");
-  return { ...writeHead(), hashKey, sortKeys: sortKeys.map(toBytes) };
+  return { ...writeHead(), hashKey, sortKeys: sortKeys.map((key) => bytesOf("sortKeys", key)) };
 }
 
 /** The condition of a conditional write. @throws {StoreError} If the check type is unknown */
@@ -113,13 +113,14 @@ export function checkHead(hashKey: Uint8Array, check: Check) {
     throw new StoreError(
       Err.INVALID_ARGUMENT,
       `Unknown check type "${check.type}", expected one of ${CHECK_TYPES.join(", ")}`,
+      { argument: "type" },
     );
   }
   return {
     hashKey,
-    checkSortKey: toBytes(check.sortKey),
+    checkSortKey: bytesOf("sortKey", check.sortKey),
     checkType,
-    checkOperand: toBytes(check.operand ?? EMPTY),
+    checkOperand: bytesOf("operand", check.operand ?? EMPTY),
     returnCheckValue: check.returnValue ?? false,
   };
 }
@@ -132,13 +133,18 @@ export function mutateOp(change: Mutate, wallMs: number) {
   const isRemoval = (change as { remove?: Data } | null)?.remove !== undefined;
   needOptions("A change of checkAndMutate", change, isRemoval ? REMOVAL : PUT);
   if ("remove" in change) {
-    return { kind: "remove" as const, sortKey: toBytes(change.remove), value: EMPTY, expireTs: 0 };
+    return {
+      kind: "remove" as const,
+      sortKey: bytesOf("remove", change.remove),
+      value: EMPTY,
+      expireTs: 0,
+    };
   }
   const expireTs = toExpireTs(change.ttl, wallMs);
   return {
     kind: "put" as const,
-    sortKey: toBytes(change.put),
-    value: toBytes(change.value),
+    sortKey: bytesOf("put", change.put),
+    value: bytesOf("value", change.value),
     expireTs,
   };
 }
@@ -146,7 +152,7 @@ export function mutateOp(change: Mutate, wallMs: number) {
 /** @throws {StoreError} If the write is larger than a server takes */
 export function checkSize(bytes: number, bytesMax?: number): void {
   const problem = sizeProblem(bytes, bytesMax);
-  if (problem !== undefined) throw new StoreError(Err.INVALID_DATA, problem);
+  if (problem !== undefined) throw new StoreError(Err.INVALID_DATA, problem, { argument: "value" });
 }
 
 /** Takes keys from the front of a list: at most `max` and what one write may have, but at least one. */
@@ -163,19 +169,27 @@ export function takeChunk(keys: Uint8Array[], max: number, extraBytes: number): 
 
 /** @throws {StoreError} If it is no list, empty, or too long for one request */
 export function needSome(list: readonly unknown[], what: string): void {
+  // "sort keys" is the argument `sortKeys`.
+  const fault = () => ({ argument: what.replace(" k", "K") });
   if (!Array.isArray(list)) {
-    throw new StoreError(Err.INVALID_ARGUMENT, `Expected a list of ${what}, got ${typeof list}`);
+    throw new StoreError(
+      Err.INVALID_ARGUMENT,
+      `Expected a list of ${what}, got ${typeof list}`,
+      fault(),
+    );
   }
   if (list.length > LIST_MAX) {
     throw new StoreError(
       Err.INVALID_DATA,
       `The list of ${what} has ${list.length} elements, at most ${LIST_MAX} are allowed`,
+      fault(),
     );
   }
   if (list.length === 0) {
     throw new StoreError(
       Err.INVALID_ARGUMENT,
       `The list of ${what} is empty, expected at least one`,
+      fault(),
     );
   }
 }
@@ -189,6 +203,7 @@ export function toInt64(value: bigint | number): bigint {
   throw new StoreError(
     Err.INVALID_ARGUMENT,
     `The increment is ${value}, expected a signed 64-bit integer`,
+    { argument: "increment" },
   );
 }
 
@@ -203,7 +218,8 @@ export function toFilter(filter: KeyFilter | undefined): Filter {
     throw new StoreError(
       Err.INVALID_ARGUMENT,
       `Unknown type of filter "${filter.type}", expected one of ${FILTER_TYPES.join(", ")}`,
+      { argument: "type" },
     );
   }
-  return { type: filter.type, pattern: toBytes(filter.pattern) };
+  return { type: filter.type, pattern: bytesOf("pattern", filter.pattern) };
 }

@@ -24,6 +24,7 @@ import {
   timestampUsOf,
   userDataOf,
 } from "../../schema/value_format.ts";
+import { abortable, toSignal } from "../abort.ts";
 import type { Executor } from "../calls/execute.ts";
 import type { TableState } from "../calls/call.ts";
 import { checkOptions, type NamesOf } from "../option_names.ts";
@@ -105,7 +106,7 @@ export function openFeed(
   if (options?.name !== undefined) checkSubscriptionName(name);
   if (typeof from !== "string") {
     const text = `from is a ${typeof from}, expected "now", "rows" or a position`;
-    throw new StoreError(Err.INVALID_ARGUMENT, text);
+    throw new StoreError(Err.INVALID_ARGUMENT, text, { argument: "from" });
   }
   if (from !== "now" && from !== "rows") decodePosition(from);
   const filter = toFeedFilter(options ?? {});
@@ -117,7 +118,7 @@ export function openFeed(
     return table.fullScan({ ...asked, hashKeyFilter: { type: "prefix", pattern: key } });
   };
   const how = { from, filter, name, wantsOld: old === true, progressMs: toTimeoutMs(progressMs) };
-  return new ChangeFeed({ executor, state, zstd, rows, ...how, signal: options?.signal });
+  return new ChangeFeed({ executor, state, zstd, rows, ...how, signal: toSignal(options?.signal) });
 }
 
 function toFeedFilter({ hashKey, prefix }: ChangesOptions): FeedFilter {
@@ -246,7 +247,10 @@ export class ChangeFeed implements AsyncIterable<Change> {
     const wake = () => run?.wake();
     signal?.addEventListener("abort", wake);
     try {
-      const map = await state.resolver.load(executor.now() + ROUTES_MS, true);
+      const map = await abortable(
+        signal,
+        () => state.resolver.load(executor.now() + ROUTES_MS, true),
+      );
       run = new FeedRun(this.#source, map);
       yield* this.#all(run);
     } catch (error) {

@@ -6,7 +6,8 @@ import { fromUtf8, toHex } from "../../base/bytes.ts";
 import { Err, StoreError } from "../../base/errors.ts";
 import { encodeKey, type RowKey } from "../../schema/key_format.ts";
 import { EPOCH_2016_SECONDS } from "../../schema/value_format.ts";
-import { type Check, type Data, type TableRow, toBytes, toHashKey } from "../options.ts";
+import { abortable, throwIfAborted } from "../abort.ts";
+import { bytesOf, type Check, type Data, type TableRow, toHashKey } from "../options.ts";
 import type { Table } from "../table.ts";
 import type { TransactionChange, TransactionWrite } from "../transactions/steps.ts";
 import { type CellPart, cellsIn, metersBetween, type Position } from "./cells.ts";
@@ -39,8 +40,14 @@ export interface GeoTableOptions {
   readonly now?: () => number;
 }
 
+/** Options of every call of a {@link GeoTable}. */
+export interface GeoCallOptions {
+  /** Aborts the call with CANCELLED. A write that has begun to change rows runs to its end. */
+  readonly signal?: AbortSignal | undefined;
+}
+
 /** Options of {@link GeoTable.search}. */
-export interface SearchOptions {
+export interface SearchOptions extends GeoCallOptions {
   /** At most so many, the nearest ones. @default all */
   readonly count?: number;
   /** `false` believes the copies in the index: one read less, but a place that has just moved may be found where it was. */
@@ -100,14 +107,19 @@ export class GeoTable {
   }
 
   /** Stores a row whose value has a position. @throws {StoreError} */
-  async set(hashKey: Data, sortKey: Data, value: Data, options?: { ttl?: number }): Promise<void> {
-    const key = { hashKey: toHashKey(hashKey), sortKey: toBytes(sortKey) };
-    const bytes = toBytes(value);
+  async set(
+    hashKey: Data,
+    sortKey: Data,
+    value: Data,
+    options?: GeoCallOptions & { ttl?: number },
+  ): Promise<void> {
+    const key = { hashKey: toHashKey(hashKey), sortKey: bytesOf("sortKey", sortKey) };
+    const bytes = bytesOf("value", value);
     const to = indexKeyOf(positionIn(bytes, this.#fields), key);
     const ttl = options?.ttl ?? 0;
     const own = ttl === 0 ? {} : { ttl };
     const kept = ttl === 0 ? {} : { ttl: ttl + LINGER_SECONDS };
-    await this.#change(key, async (before, hasTime) => {
+    await this.#change(key, options, async (before, hasTime) => {
       const put = { put: key.sortKey, value: bytes, ...own };
       const isTogether = await this.#together(key, before, put, { key: to, value: bytes }, kept);
       if (isTogether !== undefined) return isTogether;
@@ -133,15 +145,15 @@ export class GeoTable {
     hashKey: Data,
     sortKey: Data,
     position: Position,
-    options?: { ttl?: number },
+    options?: GeoCallOptions & { ttl?: number },
   ): Promise<void> {
     return this.set(hashKey, sortKey, valueAt(position, this.#fields), options);
   }
 
   /** Removes a row, whether it exists or not. */
-  async del(hashKey: Data, sortKey: Data): Promise<void> {
-    const key = { hashKey: toHashKey(hashKey), sortKey: toBytes(sortKey) };
-    await this.#change(key, async (before, hasTime) => {
+  async del(hashKey: Data, sortKey: Data, options?: GeoCallOptions): Promise<void> {
+    const key = { hashKey: toHashKey(hashKey), sortKey: bytesOf("sortKey", sortKey) };
+    await this.#change(key, options, async (before, hasTime) => {
       if (before === undefined) return true;
       const removal = { remove: key.sortKey };
       const isTogether = await this.#together(key, before, removal);
@@ -156,16 +168,19 @@ export class GeoTable {
   }
 
   /** Value of a row; `undefined` if there is none. */
-  get(hashKey: Data, sortKey: Data): Promise<Uint8Array | undefined> {
-    return this.#data.get(hashKey, sortKey);
+  get(hashKey: Data, sortKey: Data, options?: GeoCallOptions): Promise<Uint8Array | undefined> {
+    return this.#data.get(hashKey, sortKey, options?.signal && { signal: options.signal });
   }
 
   /** Metres between two rows; `undefined` if one of them does not exist. */
   async distance(
     one: { readonly hashKey: Data; readonly sortKey: Data },
     other: { readonly hashKey: Data; readonly sortKey: Data },
+    options?: GeoCallOptions,
   ): Promise<number | undefined> {
-    const values = await Promise.all([one, other].map((key) => this.get(key.hashKey, key.sortKey)));
+    const values = await Promise.all(
+      [one, other].map((key) => this.get(key.hashKey, key.sortKey, options)),
+    );
     const [from, to] = values.map((value) => value && positionIn(value, this.#fields));
     return from && to && metersBetween(from, to);
   }
@@ -186,10 +201,11 @@ export class GeoTable {
       const text = `A circle of ${radiusMeters} m is too large for one search: at most about 75 km`;
       throw new StoreError(Err.INVALID_ARGUMENT, text);
     }
-    const candidates = await this.#candidates(parts);
+    const { signal } = options;
+    const candidates = await abortable(signal, () => this.#candidates(parts, signal));
     const rows = options.verify === false
       ? [...candidates.values()].map(({ key, copy }) => ({ ...key, value: copy }))
-      : await this.#verified(candidates);
+      : await abortable(signal, () => this.#verified(candidates));
     const found: FoundPlace[] = [];
     for (const row of rows) {
       const position = this.#positionOf(row.value);
@@ -203,9 +219,12 @@ export class GeoTable {
   }
 
   /** Looks at every row of the data, and puts what the index lacks: after an import, or a table that was restored. */
-  async check(onProgress: (check: GeoCheck) => void = () => {}): Promise<GeoCheck> {
+  async check(
+    onProgress: (check: GeoCheck) => void = () => {},
+    options?: GeoCallOptions,
+  ): Promise<GeoCheck> {
     let [rows, mended, without] = [0, 0, 0];
-    for await (const batch of this.#data.fullScan().batches()) {
+    for await (const batch of this.#data.fullScan({ signal: options?.signal }).batches()) {
       for (const { hashKey, sortKey, value } of batch) {
         rows++;
         const position = this.#positionOf(value);
@@ -226,12 +245,13 @@ export class GeoTable {
   /** Tries a change again until no other client has changed the row meanwhile. */
   async #change(
     key: RowKey,
+    options: GeoCallOptions | undefined,
     attempt: (before: Uint8Array | undefined, hasTime: () => boolean) => Promise<boolean>,
   ): Promise<void> {
     const startedAt = this.#now();
     for (;;) {
       const attemptAt = this.#now();
-      const before = await this.#data.get(key.hashKey, key.sortKey);
+      const before = await this.get(key.hashKey, key.sortKey, options);
       if (await attempt(before, () => this.#now() - attemptAt < WRITE_MS)) return;
       if (this.#now() - startedAt < WRITE_MS) continue;
       const text = `"${
@@ -344,11 +364,17 @@ export class GeoTable {
     }
   }
 
-  async #candidates(parts: readonly CellPart[]): Promise<Map<string, Candidate>> {
+  async #candidates(
+    parts: readonly CellPart[],
+    signal: AbortSignal | undefined,
+  ): Promise<Map<string, Candidate>> {
     const found = new Map<string, Candidate>();
     const waiting = parts.values();
     const work = async () => {
-      for (const part of waiting) await this.#readPart(part, found);
+      for (const part of waiting) {
+        throwIfAborted(signal);
+        await this.#readPart(part, found);
+      }
     };
     await Promise.all(Array.from({ length: Math.min(PARALLEL_CELLS, parts.length) }, work));
     return found;

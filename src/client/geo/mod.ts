@@ -3,6 +3,7 @@
 
 export {
   type FoundPlace,
+  type GeoCallOptions,
   type GeoCheck,
   type GeoStorage,
   GeoTable,

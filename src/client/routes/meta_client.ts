@@ -3,11 +3,12 @@
 // See docs/internals/clients.md, "Routes".
 
 import type { Clock } from "../../base/clock.ts";
-import { adviceOf, Err, errorMeaning, StoreError } from "../../base/errors.ts";
+import { adviceOf, Err, errorMeaning, isRetryable, StoreError } from "../../base/errors.ts";
 import type { RpcClient } from "../../rpc/contract.ts";
 import { parseAddress } from "../../rpc/tcp_transport.ts";
 import { CLUSTER_FROZEN, QueryConfig } from "../../schema/messages/meta_rpc.ts";
 import { NO_TABLE, type Rpc } from "../../schema/messages/rpc.ts";
+import { abortable } from "../abort.ts";
 import type { ClientLog } from "../options.ts";
 
 /** A meta server gets this long for a first answer, so that one that hangs leaves time for the others. */
@@ -31,6 +32,7 @@ interface Outcome<A> {
 export interface Patience {
   readonly timeoutMs: number;
   readonly findMs: number;
+  readonly signal?: AbortSignal | undefined;
 }
 
 /** How one request is repeated. */
@@ -38,6 +40,7 @@ export interface MetaCallOptions {
   readonly timeoutMs: number;
   /** @default `timeoutMs` */
   readonly findMs?: number;
+  readonly signal?: AbortSignal | undefined;
   /**
    * The request changes nothing: it may be repeated when its fate is unknown. One that may not has nothing to gain from
    * giving up early, and is waited for until the deadline.
@@ -64,7 +67,7 @@ export class MetaClient {
   constructor(rpc: RpcClient, addresses: readonly string[], clock: Clock, log: ClientLog) {
     if (!Array.isArray(addresses) || addresses.length === 0) {
       const text = 'Expected a list of meta servers, such as ["127.0.0.1:34601"]';
-      throw new StoreError(Err.INVALID_ARGUMENT, text);
+      throw new StoreError(Err.INVALID_ARGUMENT, text, { argument: "meta" });
     }
     for (const address of addresses) needAddress(address);
     this.#rpc = rpc;
@@ -106,9 +109,9 @@ export class MetaClient {
     }
   }
 
-  async #look(table: string, { timeoutMs, findMs = timeoutMs }: MetaCallOptions) {
+  async #look(table: string, { timeoutMs, findMs = timeoutMs, signal }: MetaCallOptions) {
     const request = { table, indices: [0], known: undefined };
-    const options = { timeoutMs, findMs, isRead: true };
+    const options = { timeoutMs, findMs, signal, isRead: true };
     try {
       const { tableId: meant, revision } = await this.#ask(
         QueryConfig,
@@ -141,9 +144,10 @@ export class MetaClient {
       const remaining = timeoutMs - spent;
       if (this.#closed) throw new StoreError(Err.CLOSED);
       if (remaining <= 0) throw this.#failure(rpc.name, last, options);
-      if (spent >= findMs) throw this.#failure(rpc.name, last, { timeoutMs: findMs });
+      if (spent >= findMs) throw this.#failure(rpc.name, last, { ...options, timeoutMs: findMs });
       const address = this.#leader;
-      last = await this.#attempt(address, rpc, request, Math.min(remaining, attemptMs));
+      const attempt = () => this.#attempt(address, rpc, request, Math.min(remaining, attemptMs));
+      last = await abortable(options.signal, attempt, options.isRead !== true);
       if (last.code === Err.OK) return last.response!;
       if (last.code === Err.TIMEOUT) attemptMs *= 2;
       const advice = adviceOf(last.code);
@@ -206,7 +210,8 @@ export class MetaClient {
     const isAnswer = adviceOf(code) === "never" || FINAL.has(code) ||
       code === Err.STORE_FAILED || (last !== undefined && isForbidden(last));
     const where = isAnswer ? "" : ` (${name}, meta servers ${metas}, ${options.timeoutMs} ms)`;
-    return new StoreError(code, `${detail}${where}`);
+    const retryable = !isAnswer && isRetryable(code, options.isRead === true);
+    return new StoreError(code, `${detail}${where}`, { retryable });
   }
 }
 
@@ -225,6 +230,6 @@ function needAddress(address: string): void {
   try {
     parseAddress(address);
   } catch (error) {
-    throw new StoreError(Err.INVALID_ARGUMENT, (error as Error).message);
+    throw new StoreError(Err.INVALID_ARGUMENT, (error as Error).message, { argument: "meta" });
   }
 }

@@ -4,7 +4,7 @@
 // broken server does not turn into a storm at meta. docs/internals/clients.md, "Routes".
 
 import type { Clock } from "../../base/clock.ts";
-import { adviceOf, Err, StoreError } from "../../base/errors.ts";
+import { adviceOf, Err, isRetryable, StoreError } from "../../base/errors.ts";
 import { NAME_LEASE_MS, QueryConfig } from "../../schema/messages/meta_rpc.ts";
 import { type MetaClient, pause } from "./meta_client.ts";
 import type { ClientLog } from "../options.ts";
@@ -131,7 +131,9 @@ export class Resolver {
       // Meta is the first to know of a user: waiting does not help.
       if (isForbidden || code === Err.UNAUTHENTICATED) throw new StoreError(code, detail);
       if (outcome !== NO_ANSWER) last = outcome;
-      if (this.#clock.now().mono >= deadline) throw new StoreError(last.code, last.detail);
+      if (this.#clock.now().mono >= deadline) {
+        throw new StoreError(last.code, last.detail, { retryable: isRetryable(last.code, true) });
+      }
     }
   }
 

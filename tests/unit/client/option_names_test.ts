@@ -76,6 +76,7 @@ const ADMIN_CALLS: readonly (readonly [name: string, run: (admin: Any, o: unknow
 /** Methods whose last argument is no object of options. */
 const WITHOUT_OPTIONS = [
   "splitTable",
+  "withSignal",
   ...["leader", "renameTable", "listTables", "tableConfig", "setReplicaCount", "listNodes"],
   ...["clusterInfo", "metaLevel", "setMetaLevel", "balance", "drain", "recoveryState", "blackList"],
   ...["dddDiagnose", "exportState", "moveReplica", "forgetNode", "serverInfo", "remoteCommand"],
