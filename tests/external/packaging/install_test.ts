@@ -24,6 +24,21 @@ for (const option of ["ttl", "end"]) {
 await cluster.close();
 `;
 
+/** Prints whether Redis modules are loaded before and after the first Redis call. */
+const COMMON_JS = `import client = require("@pegasus/client");
+import geo = require("@pegasus/client/geo");
+
+declare const require: { cache: object };
+const hasRedis = () => Object.keys(require.cache).some((path) => path.includes("/structures/"));
+const cluster = client.openCluster({ meta: ["127.0.0.1:34601"] });
+console.log(typeof geo.GeoTable, hasRedis());
+const signal = AbortSignal.abort();
+cluster.table("t").watchStructure(new Uint8Array(1), { signal }).catch((error) => {
+  console.log(error instanceof client.StoreError && error.codeName, hasRedis());
+  return cluster.close();
+});
+`;
+
 async function run(cwd: string, ...words: string[]): Promise<string> {
   const [command, ...args] = words;
   const { code, stdout, stderr } = await new Deno.Command(command!, { args, cwd }).output();
@@ -31,6 +46,13 @@ async function run(cwd: string, ...words: string[]): Promise<string> {
   const out = decoder.decode(stdout);
   assert.equal(code, 0, `${words.join(" ")}\n${out}${decoder.decode(stderr)}`);
   return out;
+}
+
+function assertOwnReadme(project: string): void {
+  assert.equal(
+    Deno.readTextFileSync(`${project}/node_modules/@pegasus/client/README.md`),
+    Deno.readTextFileSync(`${ROOT}/src/client/README.md`),
+  );
 }
 
 /** An empty project of ES modules with the program in it. */
@@ -46,10 +68,20 @@ Deno.test("a new TypeScript project compiles with the package, and runs on Node.
   const archive = await buildPackage(ROOT, `${dir}/dist`);
   const fresh = project(`${dir}/fresh`, PROGRAM);
   await run(fresh, "npm", "install", ...QUIET, archive, "typescript@5.9.3");
+  Deno.writeTextFileSync(`${fresh}/common.cts`, COMMON_JS);
   await run(fresh, "npx", "tsc", "--init");
   // Without "types" there is no console: the program's own matter.
   await run(fresh, "npx", "tsc", "--strict", "--lib", "esnext,dom", "--skipLibCheck", "false");
   assert.equal(await run(fresh, "node", "program.js"), "function\ntrue\ntrue\n");
+  // Without require(esm) Node.js takes the CommonJS build, as Jest does.
+  const hasFlag =
+    (await run(fresh, "node", "--print", "process.features.require_module")) === "true\n";
+  const flags = hasFlag ? ["--no-experimental-require-module"] : [];
+  assert.equal(
+    await run(fresh, "node", ...flags, "common.cjs"),
+    "function false\nCANCELLED true\n",
+  );
+  assertOwnReadme(fresh);
   Deno.removeSync(dir, { recursive: true });
 });
 
@@ -78,6 +110,7 @@ Deno.test("npm installs the client from git, and Deno imports it without setting
   await run(node, "npm", "install", ...QUIET, `git+file://${repository}`);
   const line = 'import("@pegasus/client").then((client) => console.log(typeof client.openCluster))';
   assert.equal(await run(node, "node", "--eval", line), "function\n");
+  assertOwnReadme(node);
   Deno.mkdirSync(`${dir}/deno`);
   const own = `file://${repository}/src/client`;
   const source = PROGRAM.replace("@pegasus/client/geo", `${own}/geo/mod.ts`)
