@@ -20,7 +20,7 @@ import type {
 } from "../../src/fronts/redis/host.ts";
 import { versionFrom } from "../../src/client/calls/structures.ts";
 // Loaded up front, so that no command waits for the import.
-import "../../src/client/redis_support.ts";
+import "../../src/client/redis_modules.ts";
 import type { RouteMap } from "../../src/client/routes/route_map.ts";
 import { partitionIndexOf } from "../../src/schema/key_format.ts";
 import { slotRanges, SLOTS } from "../../src/schema/key_slots.ts";

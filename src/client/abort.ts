@@ -23,7 +23,7 @@ export function toSignal(signal: AbortSignal | undefined): AbortSignal | undefin
 }
 
 /** The error of an aborted call. @param maybeDone Whether a write may have been executed. */
-export function abortError(signal: AbortSignal, maybeDone = false): StoreError {
+function abortError(signal: AbortSignal, maybeDone = false): StoreError {
   const options = { cause: signal.reason, retryable: false };
   return maybeDone
     ? new StoreError(Err.OUTCOME_UNKNOWN, "The call was aborted after it was sent", options)

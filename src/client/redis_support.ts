@@ -1,19 +1,16 @@
-// Everything the client needs for Redis data structures, which includes the command table and the Lua interpreter.
-// Applications load it on first use (redis_loader.ts). The Redis gateway imports it, so that no command waits for it.
+// What `Table.structure` and its relatives need: the Redis command table and the Lua interpreter. This file names only
+// their types. The code arrives when redis_modules.ts is evaluated.
 
-import { SentTexts } from "../structures/scripts/texts.ts";
-import * as structures from "./calls/structures.ts";
-import { provideRedis } from "./redis_loader.ts";
-import { ApartCommands } from "./transactions/apart_commands.ts";
+import type { SentTexts } from "../structures/scripts/texts.ts";
+import type * as structures from "./calls/structures.ts";
+import type { ApartCommands } from "./transactions/apart_commands.ts";
 
-/** The modules behind `Table.structure` and its relatives. */
+/** The client's Redis code. */
 export interface RedisSupport {
   readonly structures: typeof structures;
   readonly SentTexts: typeof SentTexts;
   readonly ApartCommands: typeof ApartCommands;
 }
 
-/** See {@link RedisSupport}. */
-export const REDIS_SUPPORT: RedisSupport = { structures, SentTexts, ApartCommands };
-
-provideRedis(REDIS_SUPPORT);
+/** Holds the code once it is loaded. */
+export const redisSupport: { loaded?: RedisSupport } = {};
