@@ -4,10 +4,11 @@
 // docs/develop/redis.md, "Users".
 
 import { createHmac } from "node:crypto";
+import { toHex } from "../../src/base/bytes.ts";
 import { type Cluster, Err, StoreError } from "../../src/client/mod.ts";
 import type { Account, Keyspace, ListedUser } from "../../src/fronts/redis/host.ts";
 import { LoginThrottle } from "../../src/rpc/identity/login_throttle.ts";
-import { randomPlain } from "../../src/rpc/identity/scram.ts";
+import { type Prover, randomPlain } from "../../src/rpc/identity/scram.ts";
 import { mayUse, Rank, Right, roleKey, tableRights } from "../../src/schema/access.ts";
 import { ClusterKeyspace, type OwnShard } from "./cluster_keyspace.ts";
 import { NodeKeyspace } from "./node_keyspace.ts";
@@ -25,6 +26,8 @@ export interface Opened {
   readonly cluster: Cluster;
   /** Where the front stands. @default in a process of its own */
   readonly shard?: OwnShard | undefined;
+  /** Proves the user's password to the servers. */
+  readonly prover?: Pick<Prover, "lastSalt"> | undefined;
 }
 
 type Outcome = { readonly account: ClusterAccount } | { readonly refusal: string };
@@ -51,16 +54,24 @@ export class ClusterAccount implements Account {
   readonly cluster: Cluster;
   /** The same user where cluster clients are sent to. */
   readonly node: Account;
+  readonly identity: () => string;
   readonly #nodeKeyspace: NodeKeyspace | undefined;
 
-  constructor(name: string, { cluster, shard }: Opened, { tables, timeoutMs }: AccountOptions) {
+  constructor(
+    name: string,
+    { cluster, shard, prover }: Opened,
+    { tables, timeoutMs }: AccountOptions,
+  ) {
     this.name = name;
+    this.identity = () => `${name} ${toHex(prover?.lastSalt ?? new Uint8Array())}`;
     this.cluster = cluster;
     const opened = tables.map((table) => cluster.table(table, { timeoutMs }));
     this.keyspaces = opened.map((table) => new ClusterKeyspace(cluster, table, shard));
     const first = this.#nodeKeyspace = shard && new NodeKeyspace(cluster, opened[0]!, shard);
     this.node = {
       name,
+      identity: this.identity,
+      keyspaces: this.keyspaces,
       database: (index) => index === 0 ? first : undefined,
       users: (database) => this.users(database),
     };

@@ -24,10 +24,11 @@ import "../../src/client/redis_modules.ts";
 import type { RouteMap } from "../../src/client/routes/route_map.ts";
 import { partitionIndexOf } from "../../src/schema/key_format.ts";
 import { slotRanges, SLOTS } from "../../src/schema/key_slots.ts";
+import { TRANSACTION_KEYS_MAX } from "../../src/schema/messages/transaction_records.ts";
 import { EPOCH_2016_SECONDS } from "../../src/schema/value_format.ts";
 import { type CommandCall, Refusal, WRONG_TYPE } from "../../src/structures/command.ts";
 import { COMMANDS, keysNamedBy } from "../../src/structures/command_table.ts";
-import { decodeHead, hashKeyFor, keyFrom } from "../../src/structures/heads.ts";
+import { decodeHead, encodeHead, hashKeyFor, keyFrom } from "../../src/structures/heads.ts";
 import type { KeyTransfer } from "../../src/structures/keys.ts";
 import { NIL, OK, type Reply } from "../../src/structures/reply.ts";
 import { BEHIND_MEMBERS, slotHeads } from "./slot_keys.ts";
@@ -100,6 +101,11 @@ function kindOf(name: string, args: readonly Uint8Array[]): "get" | "list" | "pu
     default:
       return undefined;
   }
+}
+
+/** Whether a command stores strings without options. */
+function isPlainSet({ name, args }: CommandCall): boolean {
+  return name === "mset" ? args.length % 2 === 0 : name === "set" && args.length === 2;
 }
 
 /** The key of a command that reads one; `undefined`: it does something else. */
@@ -260,13 +266,41 @@ export class ClusterKeyspace implements Keyspace, Slots {
     watched: readonly WatchedKey[] = [],
   ): Promise<readonly Reply[] | undefined> {
     const routes = await this.routes();
-    const replies = await this.rows.structuresApart(calls, watched);
+    const replies = await this.rows.structuresApart(calls, watched).catch((error) => {
+      const isDenied = error instanceof StoreError && error.code === Err.ACL_DENY;
+      if (!isDenied || watched.length > 0 || !calls.every(isPlainSet)) throw error;
+      return this.#setAll(routes, calls);
+    });
     for (const { name, args } of calls) {
       for (const key of keysNamedBy(COMMANDS.get(name)!, args)) {
         this.#wrote(partitionOf(routes, hashKeyFor(key, routes.isSlotted)));
       }
     }
     return replies;
+  }
+
+  /** Stores strings in one transaction that reads nothing, so that it needs only the `write` permission. */
+  async #setAll({ isSlotted }: RouteMap, calls: readonly CommandCall[]): Promise<readonly Reply[]> {
+    const words = calls.flatMap(({ args }) => args);
+    const writes = words.filter((_, i) => i % 2 === 0).map((key, i) => {
+      const value = encodeHead({ type: "string", expireMs: 0, value: words[2 * i + 1]! });
+      const changes = [{ put: EMPTY, value }];
+      return { table: this.table, hashKey: hashKeyFor(key, isSlotted), changes };
+    });
+    const keys = new Set(writes.map(({ hashKey }) => toHex(hashKey))).size;
+    if (keys > TRANSACTION_KEYS_MAX) {
+      throw new StoreError(
+        Err.INVALID_DATA,
+        `A transaction has at most ${TRANSACTION_KEYS_MAX} keys`,
+      );
+    }
+    await this.#cluster.write(writes).catch((error) => {
+      const isDenied = error instanceof StoreError && error.code === Err.ACL_DENY;
+      if (!isDenied || calls.some(({ name }) => name !== "mset")) throw error;
+      // Servers of earlier versions require `read` too. MSET is then sent key by key, which tells whether the user may write.
+      throw new StoreError(Err.OPERATION_DISABLED, error.detail, { cause: error });
+    });
+    return calls.map(() => OK);
   }
 
   async transfer(other: Keyspace, transfer: KeyTransfer): Promise<Reply> {

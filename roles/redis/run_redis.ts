@@ -1,11 +1,14 @@
 // `pegasus redis`: from settings to a front that Redis clients connect to. It keeps nothing: any number of them may stand
 // beside each other. docs/develop/redis.md.
 
-import { openCluster } from "../../src/client/mod.ts";
+import { systemClock } from "../../src/base/clock.ts";
+import { Cluster } from "../../src/client/cluster.ts";
 import { PROCESS } from "../../src/config/common_settings.ts";
 import { RedisPort } from "../../src/fronts/redis/listener.ts";
 import { callbackOf } from "../../src/observe/logger.ts";
+import { clientDialSecurity } from "../../src/rpc/identity/security.ts";
 import { rpcContext } from "../../src/rpc/options.ts";
+import { TcpRpcClient } from "../../src/rpc/rpc_client.ts";
 import { runServer, type ServerProcess } from "../server/server_process.ts";
 import { Front } from "./front.ts";
 import { frontSettings } from "./front_settings.ts";
@@ -23,14 +26,14 @@ async function assemble(process: ServerProcess): Promise<string> {
   const { listen, advertise, redisCluster, meta } = settings.redisFront;
   const { cluster } = settings.process;
   // Without a name of its own the front serves the cluster that its meta servers or the proxy lead to.
-  const named = cluster === PROCESS.fields.cluster.default ? {} : { cluster };
+  const named = cluster === PROCESS.fields.cluster.default ? "" : cluster;
   const { tls } = security;
   const logger = log.logger("redis");
   const front = new Front(frontSettings(listen, settings, security), metrics.live.redis, (auth) => {
-    const who = auth === undefined ? {} : { auth };
     // Without our own certificate, which would say that a server comes.
-    const trust = tls === undefined ? {} : { tls: { ca: tls.ca } };
-    return { cluster: openCluster({ meta, ...named, role: "redis", ...who, ...trust }) };
+    const dial = clientDialSecurity(auth, tls && { cert: "", key: "", ca: tls.ca });
+    const rpc = new TcpRpcClient({ identity: { cluster: named, node: "", role: "redis" }, dial });
+    return { cluster: new Cluster(rpc, { meta }, systemClock), prover: dial.prover };
   });
   lifecycle.onStop("connections to the cluster", () => front.close());
   let address = advertise;

@@ -81,10 +81,11 @@ export class ShardFront {
     const reads = this.#reads;
     // Without our own certificate, which would say that a server comes.
     const tls = book && { cert: "", key: "", ca: book.material.ca };
+    const dial = clientDialSecurity(auth, tls);
     const client = new TcpRpcClient({
       settings: rpc,
       identity: { cluster, node: "", role: "redis" },
-      dial: clientDialSecurity(auth, tls),
+      dial,
       dialMap,
       log: callbackOf(logger),
     });
@@ -92,6 +93,7 @@ export class ShardFront {
     const shownAddress = () => this.#address;
     return {
       cluster: new Cluster(short, { meta }, systemClock),
+      prover: dial.prover,
       shard: {
         get redis() {
           return shownAddress();

@@ -7,7 +7,6 @@ import type { TransactionStep } from "../../../src/replication/writes/write_op.t
 import type { IncomingCall, RpcServer } from "../../../src/rpc/contract.ts";
 import { HASH_KEY_BYTES_MAX } from "../../../src/schema/key_format.ts";
 import { CHECK_TYPES } from "../../../src/schema/messages/client_rpc.ts";
-import type { Rpc } from "../../../src/schema/messages/rpc.ts";
 import {
   TransactionAsk,
   TransactionCommit,
@@ -15,6 +14,7 @@ import {
   TransactionPrepare,
   TransactionRead,
   TransactionRelease,
+  transactionRights,
   TransactionSettle,
   TransactionStage,
   TransactionVote,
@@ -61,7 +61,7 @@ export function registerTransactions(server: RpcServer, host: TransactionDeskHos
   server.handle(TransactionPrepare, (request, call) => {
     const { part, name } = request;
     const step = { kind: "lock", part, name, user: userOf(call) } as const;
-    submit(admission, request, call, TransactionPrepare, step, [part]);
+    submit(admission, request, call, step, [part]);
   });
   server.handle(TransactionStage, (request, call) => {
     const { part, name, place, voters } = request;
@@ -69,7 +69,7 @@ export function registerTransactions(server: RpcServer, host: TransactionDeskHos
     const isPlaced = request.session === place.session && request.sequence === place.sequence;
     if (!isPlaced) return call.reply({ decree: 0, result: GIVEN_UP });
     const step = { kind: "lock", part, name, user: userOf(call), voters } as const;
-    submit(admission, request, call, TransactionStage, step, [part]);
+    submit(admission, request, call, step, [part]);
   });
   server.handle(TransactionConfirm, (request, call) => {
     const driver = admission.find(request.partition, refusable(call), TransactionConfirm.rights);
@@ -89,7 +89,7 @@ export function registerTransactions(server: RpcServer, host: TransactionDeskHos
       const driver = admission.driverOf(request.partition);
       if (result.state === "done" && driver !== undefined) open.committed(driver, name);
     });
-    submit(admission, request, token, TransactionCommit, step, parts);
+    submit(admission, request, token, step, parts);
   });
   server.handle(TransactionRelease, (request, call) => {
     const driver = admission.find(request.partition, refusable(call), TransactionRelease.rights);
@@ -132,7 +132,6 @@ function submit(
   admission: Admission,
   head: WriteHead,
   call: WriteCall,
-  rpc: Pick<Rpc<unknown, unknown>, "rights">,
   step: TransactionStep,
   parts: readonly TransactionPart[],
 ): void {
@@ -149,7 +148,7 @@ function submit(
   const request = { session, sequence, answeredBelow, follows, user: userOf(call) };
   const op = { kind: "transaction", step } as const;
   const write = { token: call, op, ...request, bytes: bytes + OVERHEAD_BYTES };
-  admission.write(partition, write, call, rpc.rights);
+  admission.write(partition, write, call, transactionRights(parts));
 }
 
 function partProblem({ hashKey, checks, changes }: TransactionPart): string | undefined {

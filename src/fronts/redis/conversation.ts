@@ -24,7 +24,7 @@ import {
 } from "./commands/own_command.ts";
 import type { Paused } from "./pause.ts";
 import { type FrontReply, writeReply } from "./reply_writer.ts";
-import { type Follower, followerOf, trackerOf } from "./tracking.ts";
+import { type Follower, followerOf, trackerOf, trackScript } from "./tracking.ts";
 import { keysIn, type Wave, waveOf } from "./wave.ts";
 
 /** A command as it came. */
@@ -290,6 +290,14 @@ export class Conversation {
     const tracker = trackerOf(this.#client.keyspace);
     const named = keysIn(command, args);
     const keys = "kind" in named ? [] : named;
+    if (command.access === "write" && command.group === "scripting") {
+      await this.#settle();
+      const ended = await trackScript(follower, this.#client.keyspace, keys);
+      follower.caching = undefined;
+      await this.#send(command, args);
+      await this.#settle();
+      return await ended();
+    }
     if (command.access === "write") {
       const ended = tracker.writes(follower, command.name, keys);
       follower.caching = undefined;

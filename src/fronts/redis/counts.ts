@@ -30,7 +30,7 @@ export interface CommandMetrics {
 }
 
 /** Commands with passwords: what they say is never shown. */
-const SECRET = /^(auth|hello|acl|config)(\||$)/;
+const SECRET = /^(auth|hello|acl|config|migrate)(\||$)/;
 
 /** What was counted of one command. */
 export class CommandCount {
@@ -90,7 +90,7 @@ export class CommandCount {
 export interface Sender {
   readonly remote: string;
   readonly name: string;
-  readonly account: { readonly name: string } | undefined;
+  readonly account: { readonly identity: () => string } | undefined;
 }
 
 /** A command that took long. */
@@ -102,6 +102,7 @@ export interface SlowCommand {
   readonly words: readonly Uint8Array[];
   readonly remote: string;
   readonly client: string;
+  /** The identity of its account. */
   readonly user: string | undefined;
 }
 
@@ -259,7 +260,7 @@ export class Counts {
   #keep(all: readonly (readonly Uint8Array[])[], sender: Sender, micros: number): void {
     const { remote, name: client, account } = sender;
     const at = Math.floor(this.#now() / 1000);
-    const about = { at, micros: Math.round(micros), remote, client, user: account?.name };
+    const about = { at, micros: Math.round(micros), remote, client, user: account?.identity() };
     const fresh = all.map((words): SlowCommand => {
       return { id: this.#slowId++, words: shownWords(words), ...about };
     });

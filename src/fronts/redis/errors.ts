@@ -87,3 +87,13 @@ export function isFinal(error: unknown): boolean {
   const { code } = error;
   return code === Err.UNAUTHENTICATED || code === Err.CLOSED || adviceOf(code) === "never";
 }
+
+/** The result of a request, or `undefined` if its table does not exist: `redis-tables` may name tables that are created later. */
+export async function unlessMissing<T>(request: Promise<T>): Promise<T | undefined> {
+  try {
+    return await request;
+  } catch (error) {
+    if (error instanceof StoreError && error.code === Err.APP_NOT_EXIST) return undefined;
+    throw error;
+  }
+}

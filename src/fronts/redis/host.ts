@@ -190,6 +190,10 @@ export interface WatchedKey {
 /** A user of tables. */
 export interface Account {
   readonly name: string;
+  /** Unlike the name, it differs from that of an earlier user who was dropped. */
+  readonly identity: () => string;
+  /** The tables of all databases, including those that a port for cluster clients does not offer. */
+  readonly keyspaces: readonly Keyspace[];
   /** The table of a database number; `undefined` = there is none. */
   database(index: number): Keyspace | undefined;
   /**

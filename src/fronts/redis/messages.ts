@@ -159,8 +159,9 @@ export class Messages {
     return [...this.#clients].filter((one) => this.#isListening(one));
   }
 
-  #isListening({ isLeaving, subscriptions }: Client): boolean {
-    return !isLeaving && subscriptions.countOf(this.#kind) > 0;
+  #isListening({ isLeaving, subscriptions, account }: Client): boolean {
+    return !isLeaving && subscriptions.countOf(this.#kind) > 0 &&
+      account?.database(0) === this.#keyspace;
   }
 
   async #run(...calls: CommandCall[]): Promise<readonly Reply[]> {
@@ -263,7 +264,7 @@ export class Messages {
   }
 
   #hangUp(): void {
-    for (const client of this.#clients) client.hangUp();
+    for (const client of this.listeners) client.hangUp();
     this.#clients.clear();
   }
 
@@ -306,7 +307,9 @@ export class Messages {
       const [channel, message] = fields.items;
       if (channel?.kind !== "bytes" || message?.kind !== "bytes") continue;
       const known = latin(channel.value);
-      for (const { subscriptions, tell } of this.#clients) {
+      for (const client of this.#clients) {
+        if (!this.#isListening(client)) continue;
+        const { subscriptions, tell } = client;
         const isNew = (one: Subscription | undefined) => one !== undefined && at > one.after;
         const isSharded = this.#kind === "shardChannels";
         if (isNew(subscriptions[this.#kind].get(known))) {

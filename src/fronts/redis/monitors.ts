@@ -16,7 +16,7 @@ export interface Unseen {
 interface Party {
   readonly remote: string;
   readonly database: number;
-  readonly account: { readonly name: string } | undefined;
+  readonly account: { readonly identity: () => string } | undefined;
   readonly host: { now(): number };
   readonly isLeaving: boolean;
   isMonitor: boolean;
@@ -33,9 +33,19 @@ interface Monitor {
   seesAll: boolean;
   /** When that was asked last, monotonic ms. */
   askedAt: number;
+  /** Lines that wait for a permission check in progress. */
+  held?: { readonly lines: Line[]; bytes: number } | undefined;
+}
+
+/** A line of MONITOR's output, and the identity of the user who sent the command. */
+interface Line {
+  readonly text: string;
+  readonly user: string | undefined;
 }
 
 const ASK_MS = 1000;
+/** A monitor with a larger backlog is disconnected, like one that reads too slowly. */
+const HELD_BYTES_MAX = 16 * 1024 * 1024;
 
 const ESCAPED: Readonly<Record<string, string>> = {
   "\\": "\\\\",
@@ -69,6 +79,7 @@ export class Monitors {
   async add(client: Party, mayOversee: Monitor["mayOversee"]): Promise<void> {
     const seesAll = await mayOversee();
     client.isMonitor = true;
+    for (const one of this.#monitors) if (one.client === client) this.#monitors.delete(one);
     this.#monitors.add({ client, mayOversee, seesAll, askedAt: performance.now() });
   }
 
@@ -92,29 +103,46 @@ export class Monitors {
   }
 
   #show(sender: Party, one: Unseen): void {
-    let line = "";
+    let line: Line | undefined;
     for (const monitor of this.#monitors) {
-      const { client, seesAll } = monitor;
-      if (client.isLeaving || !client.isMonitor) {
+      if (!isWatching(monitor)) {
         this.#monitors.delete(monitor);
         continue;
       }
-      if (performance.now() - monitor.askedAt > ASK_MS) void this.#ask(monitor);
-      if (!seesAll && sender.account?.name !== client.account?.name) continue;
-      line ||= lineOf(sender, one);
-      client.send({ kind: "simple", text: line });
+      line ??= { text: lineOf(sender, one), user: sender.account?.identity() };
+      if (monitor.held === undefined && performance.now() - monitor.askedAt > ASK_MS) {
+        void this.#ask(monitor);
+      }
+      if (monitor.held === undefined) deliver(monitor, line);
+      else if ((monitor.held.bytes += line.text.length) > HELD_BYTES_MAX) monitor.client.hangUp();
+      else monitor.held.lines.push(line);
     }
   }
 
+  /** Checks the user's permissions again. Lines are held back until the result is known. */
   async #ask(monitor: Monitor): Promise<void> {
-    monitor.askedAt = performance.now();
+    const { lines } = monitor.held = { lines: [], bytes: 0 };
     try {
       monitor.seesAll = await monitor.mayOversee();
     } catch (error) {
-      // While meta does not answer, what was true last counts, as for servers.
-      if (isFinal(error)) monitor.client.hangUp();
+      // While meta does not respond, the last known permissions apply, as they do on servers.
+      if (isFinal(error)) {
+        monitor.client.isMonitor = false;
+        return monitor.client.hangUp();
+      }
     }
+    monitor.askedAt = performance.now();
+    monitor.held = undefined;
+    if (isWatching(monitor)) { for (const line of lines) deliver(monitor, line); }
   }
+}
+
+function isWatching({ client }: Monitor): boolean {
+  return !client.isLeaving && client.isMonitor;
+}
+
+function deliver({ client, seesAll }: Monitor, { text, user }: Line): void {
+  if (seesAll || user === client.account?.identity()) client.send({ kind: "simple", text });
 }
 
 function lineOf({ host, database, remote }: Party, { words, isOfScript }: Unseen): string {

@@ -161,6 +161,20 @@ export function follow(client: Client, follower: Follower): void {
   client.isFollowing = true;
 }
 
+/** Continues tracking as the client's new user, with an empty cache. It ends if that user may not read the table. */
+export async function retrack(client: Client): Promise<void> {
+  const before = followerOf(client);
+  if (before === undefined) return;
+  const follower = new Follower(client);
+  follower.mode = before.mode;
+  follow(client, follower);
+  follower.changedAll();
+  await trackerOf(client.keyspace).add(follower).catch((error) => {
+    // After any other failure the tracker keeps trying, and invalidates every read until then.
+    if (isFinal(error)) client.isFollowing = false;
+  });
+}
+
 /** The connection with a number. */
 export function clientOf({ others }: Client, id: number): Client | undefined {
   for (const one of others.all()) if (one.id === id && !one.isLeaving) return one;
@@ -280,6 +294,11 @@ class Tracker {
     };
   }
 
+  /** Those of some keys that a client has cached. */
+  cached(follower: Follower, keys: readonly Uint8Array[]): readonly Uint8Array[] {
+    return keys.filter((key) => this.#keys.get(latin(key))?.followers.has(follower) === true);
+  }
+
   /** The feed tells a client nothing more of these keys. @returns Those of which it has copies */
   #release(follower: Follower, keys: readonly Uint8Array[]): readonly Uint8Array[] {
     return keys.filter((key) => this.#keys.get(latin(key))?.followers.delete(follower) === true)
@@ -371,6 +390,38 @@ class Tracker {
       if (followed !== undefined && followed.endsAt <= tick * TICK_MS) this.#changed(followed.key);
     }
   }
+}
+
+/**
+ * Registers the keys that a script names as read, as Redis 7.0 does. Call it when the client's earlier commands are done.
+ *
+ * @returns To be called after the script: invalidates the keys that the client had cached and that the script has changed, so
+ *   that the client does not read its old copy until the change feed reports it. Neither function rejects.
+ */
+export async function trackScript(
+  follower: Follower,
+  keyspace: Keyspace,
+  keys: readonly Uint8Array[],
+): Promise<() => Promise<void>> {
+  const tracker = trackerOf(keyspace);
+  const cached = tracker.cached(follower, keys);
+  // A version that cannot be read equals no other, so the key is invalidated.
+  const versions = () =>
+    Promise.all(
+      cached.map((key) =>
+        keyspace.watch(key).then(({ seen }) => seen && latin(seen), () => Symbol("unknown"))
+      ),
+    );
+  const expiries = tracker.reads(follower, keys).map(async (key) => {
+    const replies = await keyspace.run(key, [{ name: "pexpiretime", args: [key] }])
+      .catch(() => undefined);
+    tracker.ends(key, replies?.[0] ?? NIL);
+  });
+  const [before] = await Promise.all([versions(), ...expiries]);
+  return async () => {
+    const after = await versions();
+    tracker.wrote(follower, cached.filter((_, i) => before[i] !== after[i]));
+  };
 }
 
 /** Each user has tables of his own. */

@@ -108,13 +108,16 @@ export function isRefusedApart(error: unknown): error is StoreError {
   return error instanceof StoreError && adviceOf(error.code) === "never";
 }
 
+/** Whether the commands exceed the limits of a transaction, or the table has no transactions. */
+function isBeyondTransaction(error: unknown): error is StoreError {
+  return error instanceof StoreError &&
+    (error.code === Err.INVALID_DATA || error.code === Err.OPERATION_DISABLED);
+}
+
 /** What a client hears of a failure of {@link Keyspace.runApart}. */
 export function apartFailure(error: unknown, isWrite: boolean): Reply {
-  const { code = Err.OK, detail = "" } = error instanceof StoreError ? error : {};
-  if (code !== Err.INVALID_DATA && code !== Err.OPERATION_DISABLED) {
-    return failureReply(error, isWrite);
-  }
-  return refusal(`CROSSSLOT ${detail}; keys with the same {tag} live together`);
+  if (!isBeyondTransaction(error)) return failureReply(error, isWrite);
+  return refusal(`CROSSSLOT ${error.detail}; keys with the same {tag} live together`);
 }
 
 /** Where {@link ApartBatch} does its commands. */
@@ -186,7 +189,7 @@ async function runAlone(
   try {
     return (await runApart(place, [{ command, args }]))[0]!;
   } catch (error) {
-    if (isRefusedApart(error) && command.joining !== "never") {
+    if (isBeyondTransaction(error) && command.joining !== "never") {
       return await place.byKey(command, args);
     }
     return apartFailure(error, command.access === "write");

@@ -144,6 +144,8 @@ export function signatureOf(verifier: Verifier, exchange: Exchange): Uint8Array 
 /** Proves the same credentials to every server. */
 export class Prover {
   readonly user: string;
+  /** The salt of the last proof. It changes when the user is created again, even with the same password. */
+  lastSalt: Uint8Array | undefined;
   readonly #password: string;
   readonly #salted = new Map<string, Uint8Array>();
 
@@ -162,6 +164,7 @@ export class Prover {
   /** The dialer's proof, and what the acceptor must answer to it. */
   prove(exchange: Exchange): { readonly proof: Uint8Array; readonly signature: Uint8Array } {
     const key = this.#key(exchange.salt, exchange.iterations);
+    this.lastSalt = exchange.salt;
     const message = encode(authMessage, exchange);
     const clientKey = hmac(key, CLIENT_KEY);
     return {

@@ -1,10 +1,12 @@
 // Transactions over several hash keys: what clients ask the partitions, and what servers tell each other about open ones.
 // docs/develop/transactions.md. Added after version 1.
 
+import { DATA_RIGHTS } from "../access.ts";
 import { bool, bytes, list, optional, str, struct, u53 } from "../codec/field.ts";
 import {
   TRANSACTION_KEYS_MAX,
   transactionName,
+  type TransactionPart,
   transactionPart,
   transactionParty,
   transactionVoter,
@@ -12,11 +14,23 @@ import {
 import { LIST_MAX, readHead, readTail, writeHead, writeResponse, writeTail } from "./client_rpc.ts";
 import { defineRpc } from "./rpc.ts";
 
+const BLIND = "only `write` if it only stores and deletes rows";
+
+/** The permissions that a step needs. A step whose result reveals nothing of the stored rows needs only `write`. */
+export function transactionRights(parts: readonly TransactionPart[]): number {
+  const isBlind = parts.every(({ checks, reads, changes }) =>
+    checks.length + reads.length === 0 && changes.length > 0 &&
+    changes.every(({ kind }) => kind !== "incr")
+  );
+  return isBlind && parts.length > 0 ? DATA_RIGHTS.write : TransactionCommit.rights;
+}
+
 /** Judges the checks of a hash key and locks it until the transaction is settled. The result is a `transactionResult`. */
 export const TransactionPrepare = defineRpc({
   code: 110,
   name: "transaction_prepare",
   access: "read and write",
+  also: BLIND,
   request: { ...writeHead, part: transactionPart, name: transactionName, ...writeTail },
   response: writeResponse,
 });
@@ -29,6 +43,7 @@ export const TransactionCommit = defineRpc({
   code: 111,
   name: "transaction_commit",
   access: "read and write",
+  also: BLIND,
   request: {
     ...writeHead,
     parts: list(transactionPart, TRANSACTION_KEYS_MAX),
@@ -80,6 +95,7 @@ export const TransactionStage = defineRpc({
   code: 115,
   name: "transaction_stage",
   access: "read and write",
+  also: BLIND,
   request: {
     ...writeHead,
     part: transactionPart,

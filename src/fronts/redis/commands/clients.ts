@@ -39,7 +39,8 @@ function onOrOff(arg: Uint8Array | undefined): Reply {
 /** Connections that the user may see. */
 async function visible(client: Client): Promise<Client[]> {
   const all = [...client.others.all()];
-  const own = all.filter((one) => one.account?.name === client.account!.name);
+  const identity = client.account!.identity();
+  const own = all.filter((one) => one.account?.identity() === identity);
   // Most users are alone, and need not be looked up.
   return own.length === all.length || !await isAdministrator(client) ? own : all;
 }

@@ -8,6 +8,8 @@ import { NO_INTEGER, refusal, SYNTAX_ERROR } from "../errors.ts";
 import { storedUsersOf } from "../kept/users.ts";
 import { integerOf, type OwnCommand, textReply, wordOf } from "./own_command.ts";
 import type { RespVersion } from "../reply_writer.ts";
+import { retrack } from "../tracking.ts";
+import { resubscribe } from "./pubsub.ts";
 
 /** What the front calls itself where clients compare versions. Some refuse older ones. */
 export const REDIS_VERSION = "7.2.0";
@@ -50,10 +52,19 @@ async function logIn(
     sawRefusal(client, { reason: "auth", object: "AUTH", user: name });
     return refusal(result.refusal);
   }
+  const isOther = client.account?.identity() !== result.account.identity();
   client.logIn(result.account);
   client.database = 0;
+  if (isOther) await changeUser(client);
   if (own !== undefined) storedUsersOf(anyone!).follow(client.others);
   return undefined;
+}
+
+/** Moves what a connection receives unasked to the permissions of the user who has just logged in. */
+async function changeUser(client: Client): Promise<void> {
+  client.isMonitor = false;
+  await retrack(client);
+  await resubscribe(client);
 }
 
 async function auth(client: Client, args: readonly Uint8Array[]): Promise<Reply> {

@@ -2,7 +2,7 @@
 // docs/develop/redis-compatibility.md, "Functions".
 
 import { equalBytes, fromUtf8, utf8 } from "../../../base/bytes.ts";
-import type { CommandCall } from "../../../structures/command.ts";
+import { type CommandCall, Refusal } from "../../../structures/command.ts";
 import { COMMANDS } from "../../../structures/command_table.ts";
 import { decodeLibraries, encodeLibraries } from "../../../structures/dump/payload.ts";
 import { type FunctionFacts, readLibrary } from "../../../structures/scripts/functions.ts";
@@ -12,7 +12,7 @@ import { array, bytes, integer, NIL, OK, type Reply } from "../../../structures/
 import type { Client } from "../client.ts";
 import { refusal, SYNTAX_ERROR } from "../errors.ts";
 import type { Keyspace } from "../host.ts";
-import { Libraries, type Library } from "../kept/libraries.ts";
+import { digestOf, Libraries, type Library } from "../kept/libraries.ts";
 import { bySubcommand, type OwnCommand, textReply, wordOf } from "./own_command.ts";
 
 type Args = readonly Uint8Array[];
@@ -34,7 +34,14 @@ function librariesOf({ account }: Client): Libraries {
 function libraryFrom(view: Uint8Array): Library {
   // It is a part of what was read from the client.
   const text = new Uint8Array(view);
-  return { ...readLibrary(text), text };
+  const library = readLibrary(text);
+  const names = new Set(library.functions.map(({ name }) => name.toLowerCase()));
+  if (names.size < library.functions.length) {
+    throw new Refusal(
+      "ERR Error registering functions: ERR Function already exists in the library",
+    );
+  }
+  return { ...library, text, digest: digestOf(text) };
 }
 
 /** With one more, in place of one of the same name. @returns An error if a function is in another one, too */
@@ -43,9 +50,11 @@ function withLibrary(
   one: Library,
 ): ReadonlyMap<string, Library> | Reply {
   const after = new Map(before).set(one.name, one);
-  const names = new Set(one.functions.map(({ name }) => name));
+  const names = new Set(one.functions.map(({ name }) => name.toLowerCase()));
   for (const { name, functions } of before.values()) {
-    const taken = functions.find((other) => name !== one.name && names.has(other.name));
+    const taken = functions.find((other) =>
+      name !== one.name && names.has(other.name.toLowerCase())
+    );
     if (taken !== undefined) return refusal(`ERR Function ${taken.name} already exists`);
   }
   return after;
@@ -66,7 +75,7 @@ async function load(client: Client, args: Args): Promise<Reply> {
   if (unknown !== undefined) return refusal(`ERR Unknown option given: ${fromUtf8(unknown)}`);
   const library = libraryFrom(args.at(-1)!);
   const { name } = library;
-  const problem = await librariesOf(client).change((before) => {
+  const problem = await librariesOf(client).change(client, [library], (before) => {
     if (!before.has(name) || options.length > 0) return withLibrary(before, library);
     return mayRepeat(client) && areEqual(before.get(name), library)
       ? before
@@ -76,7 +85,7 @@ async function load(client: Client, args: Args): Promise<Reply> {
 }
 
 async function remove(client: Client, [name]: Args): Promise<Reply> {
-  const problem = await librariesOf(client).change((before) => {
+  const problem = await librariesOf(client).change(client, [], (before) => {
     const after = new Map(before);
     const isDone = after.delete(fromUtf8(name!)) || mayRepeat(client);
     return isDone ? after : refusal("ERR Library not found");
@@ -88,7 +97,7 @@ async function flush(client: Client, args: Args): Promise<Reply> {
   if (args.length > 1 || (args.length === 1 && !/^a?sync$/.test(wordOf(args[0])))) {
     return refusal("ERR FUNCTION FLUSH only supports SYNC|ASYNC option");
   }
-  return await librariesOf(client).change(() => new Map()) ?? OK;
+  return await librariesOf(client).change(client, [], () => new Map()) ?? OK;
 }
 
 function map(entries: Readonly<Record<string, Reply>>): Reply {
@@ -146,7 +155,7 @@ async function restore(client: Client, [payload, policy]: Args): Promise<Reply> 
     );
   }
   const libraries = decodeLibraries(payload!).map(libraryFrom);
-  const problem = await librariesOf(client).change((before) => {
+  const problem = await librariesOf(client).change(client, libraries, (before) => {
     let after: ReadonlyMap<string, Library> = word === "flush" ? new Map() : before;
     for (const one of libraries) {
       if (mayRepeat(client) && areEqual(after.get(one.name), one)) continue;
@@ -186,7 +195,7 @@ function calling(name: "fcall" | "fcall_ro"): OwnCommand {
     // One that says that it only reads needs no right to write.
     const isReading = found.facts.flags.includes("no-writes");
     const text = client.host.monitors.size > 0 ? toldScript(found.text) : found.text;
-    return { name: isReading ? "fcall_ro" : name, args: [text, word!, ...args] };
+    return { name: isReading ? "fcall_ro" : name, args: [text, utf8(found.facts.name), ...args] };
   };
   return {
     name,

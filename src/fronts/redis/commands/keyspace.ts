@@ -1,9 +1,9 @@
 // Commands about all keys of a table. docs/develop/redis-compatibility.md, "Scans".
 
-import { fromUtf8 } from "../../../base/bytes.ts";
+import { EMPTY, fromUtf8, utf8 } from "../../../base/bytes.ts";
 import { NIL, OK, type Reply } from "../../../structures/reply.ts";
 import type { Client } from "../client.ts";
-import { NO_INTEGER, refusal, SYNTAX_ERROR } from "../errors.ts";
+import { NO_INTEGER, refusal, SYNTAX_ERROR, unlessMissing } from "../errors.ts";
 import { FIRST_KEY, TWO_KEYS } from "../../../structures/command.ts";
 import type { KeyTransfer } from "../../../structures/keys.ts";
 import { apartFailure } from "../wide_commands.ts";
@@ -115,16 +115,36 @@ async function randomKey({ keyspace }: Client): Promise<Reply> {
   return key === undefined ? NIL : { kind: "bytes", value: key };
 }
 
-async function flush({ keyspace }: Client, args: readonly Uint8Array[]): Promise<Reply> {
-  if (args.length > 1 || (args.length === 1 && !/^(a?sync)$/.test(wordOf(args[0])))) {
-    return SYNTAX_ERROR;
+/** FLUSHDB and FLUSHALL. @param tablesOf The tables to empty */
+function flush(
+  tablesOf: (client: Client) => readonly Keyspace[] | Promise<readonly Keyspace[]>,
+): OwnCommand["run"] {
+  return async (client, args) => {
+    if (args.length > 1 || (args.length === 1 && !/^(a?sync)$/.test(wordOf(args[0])))) {
+      return SYNTAX_ERROR;
+    }
+    for (const keyspace of await tablesOf(client)) {
+      try {
+        await keyspace.clear();
+      } finally {
+        trackerOf(keyspace).changedAll();
+      }
+    }
+    return OK;
+  };
+}
+
+/** The tables of all databases that exist. @throws {StoreError} If the user may not empty one of them */
+async function allTables({ account, host, keyspace }: Client): Promise<readonly Keyspace[]> {
+  if (host.databases === 1) return [keyspace];
+  const tables = new Set(Array.from({ length: host.databases }, (_, i) => account!.database(i)!));
+  const found: Keyspace[] = [];
+  for (const table of tables) {
+    // It removes nothing, and needs the same permissions as emptying the table.
+    const probe = table.run(EMPTY, [{ name: "lpop", args: [EMPTY, utf8("0")] }]);
+    if (await unlessMissing(probe) !== undefined) found.push(table);
   }
-  try {
-    await keyspace.clear();
-  } finally {
-    trackerOf(keyspace).changedAll();
-  }
-  return OK;
+  return found;
 }
 
 /** A key goes to the table of another database. */
@@ -208,6 +228,12 @@ export const KEYSPACE_COMMANDS: readonly OwnCommand[] = [
     group: "server",
     run: async ({ keyspace }) => ({ kind: "integer", value: await keyspace.count() }),
   },
-  { name: "flushdb", arity: -1, flags: ["write"], group: "server", run: flush },
-  { name: "flushall", arity: -1, flags: ["write"], group: "server", run: flush },
+  {
+    name: "flushdb",
+    arity: -1,
+    flags: ["write"],
+    group: "server",
+    run: flush(({ keyspace }) => [keyspace]),
+  },
+  { name: "flushall", arity: -1, flags: ["write"], group: "server", run: flush(allTables) },
 ];

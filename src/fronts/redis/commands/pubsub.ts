@@ -58,6 +58,20 @@ const subscribe = (kind: SubscriptionKind): OwnCommand["run"] => async (client, 
   return SAID;
 };
 
+/** Continues a client's subscriptions as its new user. It is disconnected if that user may not read messages. */
+export async function resubscribe(client: Client): Promise<void> {
+  for (const kind of ["channels", "shardChannels"] as const) {
+    if (client.subscriptions.countOf(kind) === 0) continue;
+    const messages = messagesOf(client, kind);
+    try {
+      messages.add(client, await messages.start());
+    } catch {
+      // A closed connection is how a subscriber learns that it misses messages.
+      return client.hangUp();
+    }
+  }
+}
+
 const unsubscribe = (kind: SubscriptionKind): OwnCommand["run"] => async (client, names) => {
   const word = WORDS[kind].replace("sub", "unsub");
   // A Redis has told of every message by the time it answers PUBLISH.

@@ -17,7 +17,8 @@ const EVENT = "command";
 async function shownTo(client: Client): Promise<readonly SlowCommand[]> {
   const { slow } = client.host.counts;
   if (slow.length === 0 || await isAdministrator(client)) return slow;
-  return slow.filter(({ user }) => user === client.account!.name);
+  const own = client.account!.identity();
+  return slow.filter(({ user }) => user === own);
 }
 
 async function get(client: Client, [count]: Args): Promise<Reply> {

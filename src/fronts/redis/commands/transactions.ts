@@ -13,7 +13,7 @@ import type { WatchedKey } from "../host.ts";
 import { sendPublished } from "../messages.ts";
 import type { OwnCommand } from "./own_command.ts";
 import { cursorReply } from "../../../structures/members.ts";
-import { followerOf, trackerOf } from "../tracking.ts";
+import { followerOf, trackerOf, trackScript } from "../tracking.ts";
 import { areTogether, keysIn, placingOf, waveOf } from "../wave.ts";
 import { apartFailure, isRefusedApart } from "../wide_commands.ts";
 
@@ -71,7 +71,7 @@ async function isSame({ keyspace }: Client, { key, seen }: WatchedKey): Promise<
 }
 
 /** Takes the answers to the commands of a transaction; none if it was not done. */
-type Ended = (replies: readonly Reply[]) => void;
+type Ended = (replies: readonly Reply[]) => void | Promise<void>;
 
 /** Registers what a client with copies reads and writes. @param ends Gets what waits for the answers */
 async function follow(
@@ -83,14 +83,19 @@ async function follow(
   const follower = followerOf(client);
   if (follower === undefined) return;
   const tracker = trackerOf(keyspace);
+  const scriptKeys: Uint8Array[] = [];
   const fresh = commands.flatMap(({ command, args }, i) => {
     const keys = keysIn(command, args);
     if ("kind" in keys) return [];
     if (command.access === "read") return tracker.reads(follower, keys);
-    const ended = tracker.writes(follower, command.name, keys);
-    ends.push((replies) => ended(replies[i]));
+    if (command.group === "scripting") scriptKeys.push(...keys);
+    else {
+      const ended = tracker.writes(follower, command.name, keys);
+      ends.push((replies) => ended(replies[i]));
+    }
     return [];
   });
+  ends.push(await trackScript(follower, keyspace, scriptKeys));
   follower.caching = undefined;
   await Promise.all(fresh.map(async (key) => {
     const [reply] = (await keyspace.run(key, [{ name: "pexpiretime", args: [key] }]))!;
@@ -142,7 +147,7 @@ async function exec(client: Client): Promise<Reply> {
     if (isTooMuch) return TOO_MUCH;
     return failureReply(error, commands.some(({ command }) => command.access === "write"));
   } finally {
-    for (const ended of ends) ended(done === undefined || "kind" in done ? [] : done);
+    for (const ended of ends) await ended(done === undefined || "kind" in done ? [] : done);
   }
   if (done === undefined) return NIL_ARRAY;
   if ("kind" in done) return done;

@@ -1,12 +1,14 @@
 // Libraries of functions, as FUNCTION LOAD keeps them. Invariant: a client that calls a function gets the one that was stored when
 // it called, whichever front has stored it, so each look at them begins after the call came.
 
+import { createHash } from "node:crypto";
 import { Refusal } from "../../../structures/command.ts";
 import { type FunctionFacts, readLibrary } from "../../../structures/scripts/functions.ts";
 import type { Reply } from "../../../structures/reply.ts";
 import type { Client } from "../client.ts";
 import { failureReply, refusal } from "../errors.ts";
 import type { Keyspace } from "../host.ts";
+import { approve, approvedIn } from "./approvals.ts";
 import { type Entries, HiddenHash } from "./hidden_hash.ts";
 import { FUNCTIONS } from "./hidden_keys.ts";
 
@@ -14,11 +16,26 @@ import { FUNCTIONS } from "./hidden_keys.ts";
 export interface Library {
   readonly name: string;
   readonly text: Uint8Array;
+  /** The SHA-256 of the text. */
+  readonly digest: string;
   readonly functions: readonly FunctionFacts[];
 }
 
 type All = Entries<Library>;
-type Found = { readonly text: Uint8Array; readonly facts: FunctionFacts };
+type Found = Library & { readonly facts: FunctionFacts };
+
+/** What a client knows for one batch of commands in one table. */
+interface Prepared {
+  readonly batch: number;
+  readonly keyspace: Keyspace;
+  readonly failure?: Reply;
+  /** Absent if every library may run. */
+  readonly approved?: ReadonlySet<string> | undefined;
+}
+
+export function digestOf(text: Uint8Array): string {
+  return createHash("sha256").update(text).digest("hex");
+}
 
 /** The libraries of one table for one user. */
 export class Libraries {
@@ -28,13 +45,13 @@ export class Libraries {
   /** By their names. */
   #functions: ReadonlyMap<string, Found> = new Map();
   /** For which of its batches a client knows them, and why it does not. */
-  #known = new WeakMap<Client, { readonly batch: number; readonly failure?: Reply }>();
+  #known = new WeakMap<Client, Prepared>();
 
   constructor(keyspace: Keyspace) {
     this.#stored = new HiddenHash(keyspace, {
       key: FUNCTIONS,
       what: "the libraries",
-      read: (name, text) => ({ name, text, functions: functionsIn(text) }),
+      read: (name, text) => ({ name, text, digest: digestOf(text), functions: functionsIn(text) }),
       write: ({ text }) => text,
       bytesMax: 4 * 1024 * 1024,
     });
@@ -42,18 +59,32 @@ export class Libraries {
 
   /** Settles when the client may {@link find} functions for what it has said; `undefined`: it may. */
   ready(client: Client): Promise<void> | undefined {
-    const { batch } = client;
-    if (this.#known.get(client)?.batch === batch) return undefined;
-    return this.look().then(
-      () => void this.#known.set(client, { batch }),
-      (error) => void this.#known.set(client, { batch, failure: failureReply(error, false) }),
+    const { batch, keyspace, database, host } = client;
+    const known = this.#known.get(client);
+    if (known?.batch === batch && known.keyspace === keyspace) return undefined;
+    // Without authentication everybody may write to every table.
+    const needsApproval = database !== 0 && host.anyone === undefined;
+    // In this order, because a library is approved before it is stored.
+    return this.look().then(() => needsApproval ? approvedIn(keyspace) : undefined).then(
+      (approved) => void this.#known.set(client, { batch, keyspace, approved }),
+      (error) => {
+        this.#known.set(client, { batch, keyspace, failure: failureReply(error, false) });
+      },
     );
   }
 
   /** A function with the text of its library, or an error. */
   find(client: Client, name: string): Found | Reply {
-    return this.#known.get(client)?.failure ?? this.#functions.get(name) ??
-      refusal("ERR Function not found");
+    const { failure, approved } = this.#known.get(client) ?? {};
+    if (failure !== undefined) return failure;
+    // Earlier versions stored names that differ only in case, so the exact name comes first.
+    const found = this.#functions.get(name) ?? this.#functions.get(name.toLowerCase());
+    if (found === undefined) return refusal("ERR Function not found");
+    if (approved?.has(found.digest) !== false) return found;
+    return refusal(
+      `NOPERM library '${found.name}' was not loaded by a user who may write to table ` +
+        `"${client.keyspace.table}": load it again with FUNCTION LOAD REPLACE`,
+    );
   }
 
   /** All libraries as they are now. @throws {StoreError} */
@@ -63,8 +94,13 @@ export class Libraries {
     return this.#seen = all;
   }
 
-  /** See {@link HiddenHash.change}. @throws {StoreError} */
-  async change(decide: (all: All) => All | Reply): Promise<Reply | undefined> {
+  /** See {@link HiddenHash.change}. @param added Libraries that the client has sent @throws {StoreError} */
+  async change(
+    client: Client,
+    added: readonly Library[],
+    decide: (all: All) => All | Reply,
+  ): Promise<Reply | undefined> {
+    await approve(client, added, (await this.look()).values());
     const problem = await this.#stored.change(decide);
     // A client may call what it has loaded just before.
     this.#known = new WeakMap();
@@ -83,9 +119,11 @@ function functionsIn(text: Uint8Array): readonly FunctionFacts[] {
 }
 
 function functionsOf(all: All): ReadonlyMap<string, Found> {
-  return new Map(
-    [...all.values()].flatMap(({ text, functions }) => {
-      return functions.map((facts) => [facts.name, { text, facts }] as const);
-    }),
+  const found = [...all.values()].flatMap((library) =>
+    library.functions.map((facts) => ({ ...library, facts }))
   );
+  return new Map([
+    ...found.map((one) => [one.facts.name.toLowerCase(), one] as const),
+    ...found.map((one) => [one.facts.name, one] as const),
+  ]);
 }

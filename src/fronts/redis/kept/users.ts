@@ -33,6 +33,8 @@ class StoredUsers extends HiddenHash<UserRules> {
     if (!rules.isOn || !isPasswordOf(rules, password)) return { refusal: WRONG };
     const account = {
       name,
+      identity: () => `${name} acl`,
+      keyspaces: anyone.keyspaces,
       database: (index: number) => anyone.database(index),
       users: (database: number) => anyone.users(database),
       limits: () => this.known.get(name),

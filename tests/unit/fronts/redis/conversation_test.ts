@@ -114,7 +114,7 @@ Deno.test("conversation: a write whose outcome is open is UNKNOWN, and the next 
     /^-ERR Table "a" does not exist: make it with "create NAME -e redis.types=all"/,
   );
   table!.failure = new StoreError(Err.ACL_DENY, "ada may not write");
-  assertEquals(await talk.say("INCR a", "FLUSHALL"), "-NOPERM ada may not write +OK");
+  assertEquals(await talk.say("INCR a", "FLUSHDB"), "-NOPERM ada may not write +OK");
   table!.failure = undefined;
   assertEquals(await talk.say("INCR a"), ":1");
 });
@@ -310,7 +310,7 @@ Deno.test("conversation: a user sees and stops their own clients, and no others"
   const waiting = new Talk();
   const other = new Talk(waiting.host, [waiting.client]);
   assertMatch(await other.say("CLIENT LIST"), /id=8 .*id=7 /s);
-  other.client.account = { ...other.client.account!, name: "bob" };
+  other.client.account = { ...other.client.account!, name: "bob", identity: () => "bob" };
   other.host.isAdministrator = false;
   assertMatch(await other.say("CLIENT LIST"), /^\$\d+ id=8 (?!.*id=7)/s);
   const said = waiting.say("BLPOP k 0.1");

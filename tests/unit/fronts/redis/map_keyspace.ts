@@ -292,10 +292,14 @@ export class MapHost implements Host {
     this.counts = new Counts(now);
     this.#account = {
       name: "ada",
+      identity: () => "ada",
+      keyspaces: this.tables,
       database: (index) => this.tables[index],
       users: () => this.#users(),
     };
-    this.anyone = password === "" ? { ...this.#account, name: "default" } : undefined;
+    this.anyone = password === ""
+      ? { ...this.#account, name: "default", identity: () => "default" }
+      : undefined;
   }
 
   #users(): Promise<readonly ListedUser[]> {

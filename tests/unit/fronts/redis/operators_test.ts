@@ -4,6 +4,7 @@ import { assert, assertEquals, assertMatch } from "@std/assert";
 import { utf8 } from "../../../../src/base/bytes.ts";
 import { sha1 } from "../../../../src/base/sha1.ts";
 import type { Client } from "../../../../src/fronts/redis/client.ts";
+import { Monitors } from "../../../../src/fronts/redis/monitors.ts";
 import { MapHost } from "./map_keyspace.ts";
 import { Talk } from "./talk.ts";
 
@@ -91,7 +92,13 @@ function twoUsers() {
   const eve = new Talk(host);
   const ada = new Talk(host, [eve.client]);
   const users = () => Promise.resolve(host.users);
-  eve.client.account = { name: "eve", database: (i) => host.tables[i], users };
+  eve.client.account = {
+    name: "eve",
+    identity: () => "eve",
+    keyspaces: host.tables,
+    database: (i) => host.tables[i],
+    users,
+  };
   return { host, ada, eve };
 }
 
@@ -244,4 +251,34 @@ Deno.test("COMMAND LIST has second words, and filters", async () => {
   assertEquals(await talk.say("COMMAND LIST FILTERBY"), "-ERR syntax error");
   const keys = await talk.say("COMMAND GETKEYS EVAL x 0", "COMMAND GETKEYS MIGRATE h 1 a 0 9");
   assertEquals(keys, "*0 *1 $1 a");
+});
+
+Deno.test("MONITOR: nothing is shown while a stale permission is checked again", async () => {
+  const monitors = new Monitors();
+  const shown: unknown[] = [];
+  const party = (name: string) => ({
+    remote: "127.0.0.1:1",
+    database: 0,
+    account: { identity: () => name },
+    host: { now: () => 0 },
+    isLeaving: false,
+    isMonitor: false,
+    unseen: [{ words: [utf8("SET")], isOfScript: false }],
+    send: (line: unknown) => void shown.push(line),
+    hangUp: () => {},
+  });
+  let isAdministrator = true;
+  await monitors.add(party("ada"), () => Promise.resolve(isAdministrator));
+  const now = performance.now;
+  try {
+    for (const [i, isStill] of [true, false].entries()) {
+      isAdministrator = isStill;
+      performance.now = () => now.call(performance) + 5000 * (i + 1);
+      monitors.show(party("bob"));
+      await new Promise((next) => setTimeout(next, 0));
+      assertEquals(shown.length, 1);
+    }
+  } finally {
+    performance.now = now;
+  }
 });

@@ -144,7 +144,7 @@ Deno.test("tracking: NOLOOP tells of a write that has changed nothing, as the ke
   await reader.say("SET a 1", "CLIENT TRACKING ON NOLOOP", "GET a");
   assertEquals(await reader.say("SETNX a 2"), `:0 ${invalid("a")}`);
   await reader.say("GET a");
-  assertEquals(await reader.say("EVAL return(1) 1 a"), `:1 ${invalid("a")}`);
+  assertEquals(await reader.say("EVAL return(1) 1 a"), ":1", "a script leaves it tracked");
   await reader.say("GET a", "WATCH b");
   await writer.say("SET b 1");
   assertEquals(await reader.say("MULTI", "SET a 2", "EXEC"), `+OK +QUEUED _ ${invalid("a")}`);
@@ -191,4 +191,15 @@ Deno.test("tracking: BCAST tells all keys that begin so; REDIRECT tells another 
     await new Promise((next) => setTimeout(next, 5));
   }
   assertMatch(await client.say("CLIENT TRACKINGINFO"), /broken_redirect/);
+});
+
+Deno.test("tracking: a key that a script has read is invalidated, but not by scripts that only read it", async () => {
+  const { reader, writer } = await pair();
+  const read = "EVAL return(redis.call('get',KEYS[1])) 1";
+  await writer.say("SET a 1", "SET b 1");
+  assertEquals(await reader.say("CLIENT TRACKING ON", `${read} a`, `${read} a`), "+OK $1 1 $1 1");
+  await reader.say("MULTI", `${read} b`);
+  assertEquals(await reader.say("EXEC"), "*1 $1 1");
+  await writer.say("DEL a", "DEL b");
+  await reader.heard(invalid("a", "b"));
 });

@@ -4,6 +4,7 @@
 import { Rank, Right } from "../../../../src/schema/access.ts";
 import type { AnyRpc } from "../../../../src/schema/messages/rpc.ts";
 import { Structure, structureRights } from "../../../../src/schema/messages/structure_rpc.ts";
+import { transactionRights } from "../../../../src/schema/messages/transaction_rpc.ts";
 import { tableOf } from "../../../../src/base/ids.ts";
 import { PARTITIONS } from "../secured_cluster.ts";
 
@@ -43,7 +44,12 @@ export function needsOf(rpc: AnyRpc, request: unknown): Need[] {
   const partitions = rpc.partitions?.(request) ?? [partition];
   const nameOf = (partition: number) =>
     Object.entries(PARTITIONS).find(([, own]) => tableOf(own) === tableOf(partition))?.[0];
-  const bits = rpc === Structure ? structureRights(request as never) : rpc.rights;
+  const { part, parts = part && [part] } = request as { part?: never; parts?: never[] };
+  const bits = rpc === Structure
+    ? structureRights(request as never)
+    : rpc.name.startsWith("transaction_") && parts !== undefined
+    ? transactionRights(parts)
+    : rpc.rights;
   const rights = [[Right.READ, "read"], [Right.WRITE, "write"], [Right.DUPLICATE, "duplicate"]];
   return [
     ...rights.flatMap(([bit, right]) =>

@@ -1,0 +1,112 @@
+// Redis commands neither bypass a user's permissions nor lose their guarantees because of them.
+
+import { assert, assertEquals, assertMatch, assertRejects } from "@std/assert";
+import { fromUtf8 } from "../../../../src/base/bytes.ts";
+import { waitFor } from "../../../support/wait.ts";
+import { Gateway } from "./gateway.ts";
+
+const library = (body: string) =>
+  `"#!lua name=shop\\nredis.register_function('Look', function(k) ${body} end)"`;
+
+async function mset(gateway: Gateway): Promise<void> {
+  const writer = await gateway.createUser("blind", ["write"]);
+  const keys = ["ma", "mb", "mc", "md"];
+  const rows = keys.map((hashKey) => ({ table: "first", hashKey, sortKeys: [""] }));
+  for (let i = 0; i < 40; i++) {
+    const [reply, seen] = await Promise.all([
+      writer.say(`MSET ${keys.map((key) => `${key} ${i}`).join(" ")}`),
+      gateway.cluster.read(rows),
+    ]);
+    assertEquals(reply, "+OK");
+    assertEquals(new Set(seen.map(([value]) => value && fromUtf8(value))).size, 1);
+  }
+  const transaction = [];
+  for (const line of ["MULTI", "SET ma x", "SET mb y", "EXEC"]) {
+    transaction.push(await writer.say(line));
+  }
+  assertEquals(transaction.at(-1), "*2 +OK +OK");
+  // Beyond the limits of a transaction it is still done key by key.
+  const many = Array.from({ length: 150 }, (_, i) => `many${i} v`).join(" ");
+  assertEquals(await writer.say(`MSET ${many}`), "+OK");
+  const large = "x".repeat(600_000);
+  assertEquals(await writer.say(`MSET mc ${large} md ${large}`), "+OK");
+  const admin = await gateway.connect();
+  assertEquals(await admin.say("MGET ma mb many149"), "*3 $1 x $1 y $1 v");
+}
+
+async function functions(gateway: Gateway): Promise<void> {
+  const admin = await gateway.connect("admin", 1);
+  const user = await gateway.connect("local");
+  await admin.say("SET balance 42");
+  await admin.say(`FUNCTION LOAD ${library("return redis.call('get', k[1])")}`);
+  const changed = library("return redis.call('set', k[1], 0)");
+  for (const line of [`LOAD REPLACE ${changed}`, "DELETE shop", "FLUSH"]) {
+    assertMatch(await user.say(`FUNCTION ${line}`), /^-NOPERM/);
+  }
+  assertEquals(await admin.say("FCALL look 1 balance"), "$2 42");
+  assertEquals(await user.say(`HSET "\u00ff\\x00functions" shop ${changed}`), ":0");
+  assertMatch(await admin.say("FCALL Look 1 balance"), /^-NOPERM/);
+  assertEquals(await admin.say("GET balance"), "$2 42");
+  assertEquals(await admin.say("DBSIZE"), ":1");
+}
+
+async function flushAll(gateway: Gateway): Promise<void> {
+  const [first, second] = [await gateway.connect(), await gateway.connect("admin", 1)];
+  for (const client of [first, second]) await client.say("SET left 1");
+  assertMatch(await (await gateway.connect("local")).say("FLUSHALL"), /^-NOPERM/);
+  assertEquals(await first.say("EXISTS left"), ":1");
+  assertEquals(await first.say("FLUSHDB"), "+OK");
+  assertEquals(await second.say("EXISTS left"), ":1");
+  assertEquals(await first.say("FLUSHALL"), "+OK");
+  assertEquals(await second.say("EXISTS left"), ":0");
+}
+
+async function slowLog(gateway: Gateway): Promise<void> {
+  const admin = await gateway.connect();
+  await admin.say("CONFIG SET slowlog-log-slower-than 0");
+  const former = await gateway.createUser("temp", []);
+  await former.say("ECHO private-value");
+  assertMatch(await former.say("SLOWLOG GET"), /private-value/);
+  await admin.say("MIGRATE 127.0.0.1 1 none 0 100 AUTH private-password");
+  assert(!(await admin.say("SLOWLOG GET 128")).includes("private-password"));
+  await gateway.cluster.admin.users.drop("temp");
+  const later = await gateway.createUser("temp", []);
+  assert(!(await later.say("SLOWLOG GET 128")).includes("private-value"));
+  await admin.say("CONFIG SET slowlog-log-slower-than 10000");
+}
+
+async function otherUser(gateway: Gateway): Promise<void> {
+  const [client, writer] = [await gateway.connect(), await gateway.connect()];
+  const witness = await gateway.connect();
+  for (const one of [client, witness]) {
+    await one.say("HELLO 3");
+    assertEquals(await one.say("CLIENT TRACKING ON BCAST"), "+OK");
+  }
+  assertEquals(await client.say("MONITOR"), "+OK");
+  await client.send('AUTH plain "plain password"');
+  await waitFor("AUTH", async () => await client.hear() === "+OK");
+  await writer.say("SET secret-name 1");
+  await waitFor("the invalidation", async () => (await witness.hear()).includes("secret-name"));
+  assertEquals(await client.say("PING"), "+PONG");
+
+  const listener = await gateway.connect();
+  await listener.say("HELLO 3");
+  await listener.say("SUBSCRIBE news");
+  assertEquals(await listener.say('AUTH local "local password"'), "+OK");
+  await writer.say("PUBLISH news one");
+  assertEquals(await listener.hear(), ">3 $7 message $4 news $3 one");
+  await assertRejects(() => listener.say('AUTH plain "plain password"'));
+}
+
+Deno.test("permissions of Redis commands", async (t) => {
+  await using gateway = await Gateway.start();
+  await gateway.createUser("local", ["read", "write"]);
+  const steps = {
+    "MSET across partitions is atomic for a user who may only write": mset,
+    "a library runs only in tables that its author may write to": functions,
+    "FLUSHALL empties all databases, or none if a permission is missing": flushAll,
+    "SLOWLOG shows no passwords, and nothing of an earlier user with the same name": slowLog,
+    "after AUTH a connection receives only what the new user may see": otherUser,
+  };
+  for (const [title, step] of Object.entries(steps)) await t.step(title, () => step(gateway));
+});
