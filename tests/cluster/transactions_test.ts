@@ -146,7 +146,7 @@ Deno.test("A transaction that cannot be is refused by name, and nothing is done"
       const counted = await failure(
         client.write([put("b", "y"), { table: "a", hashKey: "x", changes: [{ incr: "n" }] }]),
       );
-      assert.match(counted.message, /row "x" "n" of table "a" is no whole number/);
+      assert.match(counted.message, /row "x" "n" of table "a"/);
       const many = Array.from({ length: 101 }, (_, i) => put("a", `k${i}`));
       assert.match((await failure(client.write(many))).message, /101 hash keys, at most 100/);
       const large = [put("a", "x", "v".repeat(600_000)), put("b", "y", "v".repeat(600_000))];

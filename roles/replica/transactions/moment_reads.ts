@@ -13,13 +13,21 @@ import type { RequestOf, ResponseOf } from "../../../src/schema/messages/rpc.ts"
 import { TransactionRead } from "../../../src/schema/messages/transaction_rpc.ts";
 import { MUTATION_HEAD_BYTES } from "../../../src/schema/mutation.ts";
 import { readPlaces } from "../../../src/schema/mutation_body.ts";
-import { isExpired, secondsSince2016, userDataOf } from "../../../src/schema/value_format.ts";
+import {
+  expireTsOf,
+  isExpired,
+  secondsSince2016,
+  timestampUsOf,
+  userDataOf,
+} from "../../../src/schema/value_format.ts";
 import { type Admission, type ReadNeeds, refusable } from "../requests/admission.ts";
 
 type Request = RequestOf<typeof TransactionRead>;
 
 /** More mutations are not looked through: the hash key counts as changed. */
 const LOOKED_MAX = 1000;
+
+const NO_ROW = { expireTs: 0, version: 0 };
 
 const NEEDS: ReadNeeds<Pick<Request, "partition" | "hashKey">> = {
   rpc: TransactionRead,
@@ -47,11 +55,18 @@ export function readMoment(
   const { engine } = replica;
   const nowSeconds = secondsSince2016(now.wall);
   try {
-    const values = sortKeys.map((sortKey) => {
+    const rows = sortKeys.map((sortKey) => {
       const stored = engine.get(encodeKey(hashKey, sortKey));
-      return stored === undefined || isExpired(stored, nowSeconds) ? undefined : userDataOf(stored);
+      return stored === undefined || isExpired(stored, nowSeconds) ? undefined : stored;
     });
-    call.reply({ values, applied: core.applied, isSame: isSameSince(core, hashKey, since) });
+    call.reply({
+      values: rows.map((row) => row && userDataOf(row)),
+      applied: core.applied,
+      isSame: isSameSince(core, hashKey, since),
+      headers: rows.map((row) =>
+        row === undefined ? NO_ROW : { expireTs: expireTsOf(row), version: timestampUsOf(row) }
+      ),
+    });
   } catch {
     // A damaged replica is about to be replaced.
     call.fail(Err.INVALID_STATE);

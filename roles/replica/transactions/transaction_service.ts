@@ -38,7 +38,7 @@ import { OpenTransactions } from "./open_transactions.ts";
 const OVERHEAD_BYTES = 256;
 
 const SEVERAL_CLUSTERS =
-  "The table is written in several clusters, or in another one: it takes part in no transaction over several hash keys";
+  "The table is written in several clusters: it takes part in no transaction over several hash keys";
 
 /** Starts the one of a shard. */
 export function startTransactions(host: ShardHost): ShardService {
@@ -142,7 +142,9 @@ function submit(
   if (tooLong !== undefined) return call.fail(Err.INVALID_DATA, tooLong);
   const { partition, session, sequence, answeredBelow, follows } = head;
   const isAlone = step.kind === "commit" && step.parties.length === 0;
-  if (!isAlone && admission.driverOf(partition)?.guard.isOneOfSeveral === true) {
+  const guard = admission.driverOf(partition)?.guard;
+  // If writes go to another cluster, or are being switched, the step gets the same retryable error as any other write.
+  if (!isAlone && guard?.isOneOfSeveral === true && guard.writesGoTo.length === 0) {
     return call.fail(Err.OPERATION_DISABLED, SEVERAL_CLUSTERS);
   }
   const request = { session, sequence, answeredBelow, follows, user: userOf(call) };

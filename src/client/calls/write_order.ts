@@ -4,7 +4,7 @@
 // that each finds the one before it, and waits while that one is not on its way. Writes to other hash keys never wait.
 // Pure: client and simulator tell what happens, and let go what is returned. Costs 70 ns per write (tests/bench/client_bench.ts).
 
-import { hashBytes } from "../../base/bytes.ts";
+import { EMPTY, hashBytes } from "../../base/bytes.ts";
 import { adviceOf, Err } from "../../base/errors.ts";
 
 /** Lists of writes, by hash. */
@@ -92,6 +92,43 @@ export class WriteOrder<W extends OrderedWrite> {
   }
 }
 
+/**
+ * Stands for a transaction among the writes to one hash key. It has no session, so it waits until the earlier writes are over, and
+ * later ones wait until it is removed.
+ */
+export class WriteBarrier<W extends OrderedWrite> implements OrderedWrite {
+  readonly session = undefined;
+  readonly sequence = 0;
+  orderHash = 0;
+  before: OrderedWrite | undefined = undefined;
+  behind: OrderedWrite | undefined = undefined;
+  isOut = false;
+  isAlone = false;
+  isEarly = false;
+  isHeld = false;
+  /** Resolves when the earlier writes are over; `undefined` if there are none. */
+  readonly opened: Promise<void> | undefined;
+  open: () => void = () => {};
+  readonly #order: WriteOrder<OrderedWrite>;
+  readonly #owner: object;
+
+  /** @param owner Barriers of one owner do not wait for each other if their hash keys have the same hash. */
+  constructor(order: WriteOrder<W>, hashKey: Uint8Array, owner: object) {
+    this.#order = order;
+    this.#owner = owner;
+    this.#order.enter(this, { hashKey, sortKey: EMPTY });
+    const first = beforeOf(this);
+    const isOwn = first instanceof WriteBarrier && first.#owner === owner;
+    if (isOwn || this.#order.mayLeave(this)) return;
+    this.opened = new Promise((resolve) => this.open = resolve);
+  }
+
+  /** @returns The held write that may leave now */
+  remove(): W | undefined {
+    return this.#order.over(this) as W | undefined;
+  }
+}
+
 function beforeOf(write: OrderedWrite): OrderedWrite | undefined {
   let one = write.before;
   while (one !== undefined && one.orderHash !== write.orderHash) one = one.before;
@@ -117,5 +154,7 @@ function released<W extends OrderedWrite>(moved: W): W | undefined {
   const first = beforeOf(next);
   if (first !== undefined && !mayFollow(next, first)) return undefined;
   next.isHeld = false;
-  return next as W;
+  if (!(next instanceof WriteBarrier)) return next as W;
+  next.open();
+  return undefined;
 }

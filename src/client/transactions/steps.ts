@@ -1,6 +1,6 @@
 // The requests of a transaction over several hash keys, and what applications say of its parts.
 
-import { EMPTY } from "../../base/bytes.ts";
+import { EMPTY, toHex } from "../../base/bytes.ts";
 import { Err, StoreError } from "../../base/errors.ts";
 import { decode } from "../../schema/codec/codec.ts";
 import type { RequestOf, ResponseOf } from "../../schema/messages/rpc.ts";
@@ -63,6 +63,43 @@ export interface TablePart {
   readonly isBusy?: boolean;
 }
 
+/** A hash key of a table. */
+export interface TableKey {
+  readonly table: TableState;
+  readonly hashKey: Uint8Array;
+}
+
+/** @throws {StoreError} INVALID_ARGUMENT */
+export function toTableKey(table: TableState, hashKey: Data): TableKey {
+  return { table, hashKey: ownBytes(toGroupKey(hashKey)) };
+}
+
+export function keyOfPart({ table, part }: TablePart): TableKey {
+  return { table, hashKey: part.hashKey };
+}
+
+/** Identifies a hash key among those of all tables. */
+export function nameOfKey({ table, hashKey }: TableKey): string {
+  return `${toHex(hashKey)} ${table.name}`;
+}
+
+/** A part that only locks its hash key. */
+export function emptyPart({ table, hashKey }: TableKey): TablePart {
+  return { table, part: { hashKey, checks: [], changes: [], reads: [] } };
+}
+
+/** An error whose message names a row. */
+export function rowError(
+  code: number,
+  { table, hashKey }: TableKey,
+  sortKey: Uint8Array,
+  message: (row: string) => string,
+): StoreError {
+  const text = (bytes: Uint8Array) => JSON.stringify(new TextDecoder().decode(bytes));
+  const row = `row ${text(hashKey)} ${text(sortKey)} of table "${table.name}"`;
+  return new StoreError(code, message(row));
+}
+
 type Answer = ResponseOf<typeof TransactionPrepare>;
 
 function resultOf({ result }: Answer): TransactionResult {
@@ -108,9 +145,18 @@ export const RELEASE: CallSpec<
 
 export const CONFIRM: typeof RELEASE = { rpc: TransactionConfirm, result: () => {} };
 
+/** A row as a transaction reads it. Older servers return only the value. */
+export interface StoredRow {
+  readonly value: Uint8Array;
+  /** Seconds since 2016; 0 = never. */
+  readonly expireTs?: number;
+  /** When it was written, microseconds. */
+  readonly version?: number;
+}
+
 /** Rows as of a decree. */
 export interface ReadRows {
-  readonly values: (Uint8Array | undefined)[];
+  readonly rows: (StoredRow | undefined)[];
   readonly applied: number;
   readonly isSame: boolean;
 }
@@ -121,18 +167,11 @@ export const READ: CallSpec<
   ReadRows
 > = {
   rpc: TransactionRead,
-  result: ({ values, applied, isSame }) => ({ values: values.map(copyOf), applied, isSame }),
+  result: ({ values, headers, applied, isSame }) => {
+    const rows = values.map((value, i) => value && { value: new Uint8Array(value), ...headers[i] });
+    return { rows, applied, isSame };
+  },
 };
-
-/** A row that must be as it was read. */
-export function sameAs(sortKey: Uint8Array, value: Uint8Array | undefined) {
-  return value === undefined
-    ? { sortKey, type: NOT_EXIST, operand: EMPTY }
-    : { sortKey, type: BYTES_EQUAL, operand: value };
-}
-
-const NOT_EXIST = 1;
-const BYTES_EQUAL = 10;
 
 const WRITE = { table: true, hashKey: true, checks: true, changes: true, busy: true } as const;
 const CHANGES = {
@@ -162,7 +201,11 @@ export function toPart(write: TransactionWrite, wallMs: number): TransactionPart
   };
 }
 
-function toChange(change: TransactionChange, wallMs: number): TransactionPart["changes"][number] {
+/** @throws {StoreError} INVALID_ARGUMENT */
+export function toChange(
+  change: TransactionChange,
+  wallMs: number,
+): TransactionPart["changes"][number] {
   const kind = (["put", "remove", "incr"] as const).find((one) => one in (change ?? {}));
   if (kind === undefined) {
     const text = 'A change of a transaction needs "put", "remove" or "incr" with a sort key';

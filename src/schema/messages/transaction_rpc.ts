@@ -2,7 +2,7 @@
 // docs/develop/transactions.md. Added after version 1.
 
 import { DATA_RIGHTS } from "../access.ts";
-import { bool, bytes, list, optional, str, struct, u53 } from "../codec/field.ts";
+import { bool, bytes, list, optional, str, struct, u32, u53, withDefault } from "../codec/field.ts";
 import {
   TRANSACTION_KEYS_MAX,
   transactionName,
@@ -151,5 +151,7 @@ export const TransactionRead = defineRpc({
     applied: u53,
     /** Certainly no mutation behind `since` has touched the hash key. */
     isSame: bool,
+    /** For each value, its expiry time and write timestamp; zeros for a missing row. Earlier servers send none. */
+    headers: withDefault(list(struct({ expireTs: u32, version: u53 }), LIST_MAX), []),
   },
 });

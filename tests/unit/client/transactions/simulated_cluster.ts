@@ -6,6 +6,7 @@ import { setImmediate } from "node:timers";
 import { loadCommands } from "../../../../roles/replica/requests/structure_handlers.ts";
 import { fromUtf8 } from "../../../../src/base/bytes.ts";
 import { StoreError } from "../../../../src/base/errors.ts";
+import { tableOf } from "../../../../src/base/ids.ts";
 import type { Cluster } from "../../../../src/client/cluster.ts";
 import { withoutAmbient } from "../../../sim/ambient.ts";
 import { Chance } from "../../../sim/chance.ts";
@@ -17,6 +18,7 @@ import { simulateTime } from "../../../sim/together/time.ts";
 import { openProgram } from "../../../sim/together/users.ts";
 import { Trace } from "../../../sim/trace.ts";
 
+const TABLES = ["a", "b"];
 const VIRTUAL_MS_MAX = 300_000;
 const RATES = {
   mode: "tcp",
@@ -33,7 +35,30 @@ export interface Simulated {
   readonly client: Cluster;
   /** A second client. */
   readonly other: Cluster;
-  readonly network: Network;
+  /** Decides the fate of each request of the client under test: delivered (`undefined`), lost, or refused with an error code. */
+  intercept(decide: (request: Request) => number | "lost" | undefined): void;
+}
+
+export interface Request {
+  readonly name: string;
+  /** "a" or "b"; `undefined` for requests to meta. */
+  readonly table: string | undefined;
+}
+
+function interceptor(network: Network): Simulated["intercept"] {
+  const send = network.send.bind(network);
+  return (decide) => {
+    network.send = (from, to, envelope) => {
+      if (from !== "client:1") return send(from, to, envelope);
+      const { partition } = envelope.body as { partition?: number };
+      const table = partition === undefined ? undefined : TABLES[tableOf(partition) - 1];
+      const error = decide({ name: envelope.rpc.name, table });
+      if (error === undefined) send(from, to, envelope);
+      else if (error !== "lost") {
+        send(to, from, { ...envelope, kind: "response", error, detail: "", body: undefined });
+      }
+    };
+  };
 }
 
 /** Runs a test in a cluster with the tables "a" and "b", of two partitions each. */
@@ -50,14 +75,14 @@ export async function withSimulatedCluster(test: (world: Simulated) => Promise<v
     const other = openProgram(cluster.env, "other:1", 5000);
     let isOver = false;
     const running = (async () => {
-      for (const table of ["a", "b"]) {
+      for (const table of TABLES) {
         await other.admin.createTable(table, {
           partitionCount: 2,
           replicaCount: 2,
           timeoutMs: 60_000,
         });
       }
-      await test({ client, other, network });
+      await test({ client, other, intercept: interceptor(network) });
     })();
     running.then(() => isOver = true, () => isOver = true);
     try {
@@ -77,6 +102,21 @@ export async function withSimulatedCluster(test: (world: Simulated) => Promise<v
 
 export const text = (value: Uint8Array | undefined) => value && fromUtf8(value);
 export const sleep = (ms: number) => new Promise<void>((resolve) => setTimeout(resolve, ms));
+
+/** Runs `work` while each of the writers repeats its write without a pause. */
+export async function beside<T>(writers: (() => Promise<unknown>)[], work: () => Promise<T>) {
+  let isOver = false;
+  const writing = Promise.all(writers.map(async (write) => {
+    while (!isOver) await write();
+  }));
+  try {
+    await sleep(50);
+    return await work();
+  } finally {
+    isOver = true;
+    await writing;
+  }
+}
 
 /** The error that an operation fails with. */
 export async function failure(operation: Promise<unknown>): Promise<StoreError> {

@@ -1,0 +1,58 @@
+// Signed 64-bit integers as text, as counters and conditional writes read them. Servers and the client, which evaluates its own
+// increments in a transaction, must agree on it. docs/reference/data-operations.md, "Integers as text".
+
+const INT64_MIN = -(1n << 63n);
+const INT64_MAX = (1n << 63n) - 1n;
+
+/** Longest digit strings of 64 bits: 22 octal digits. More digits never fit. */
+const DIGITS_MAX = 22;
+
+/** Whether a number fits 64 bits with sign. */
+export function isInt64(value: bigint): boolean {
+  return value >= INT64_MIN && value <= INT64_MAX;
+}
+
+/**
+ * Reads a whole byte string as C `strtoll` with base 0 does: leading white space, a sign, then decimal,
+ * `0x` hexadecimal or `0` octal digits.
+ *
+ * @returns `undefined` if there are no digits, anything follows them, or the number needs more than 64 bits.
+ */
+export function parseInt64(text: Uint8Array): bigint | undefined {
+  let at = 0;
+  while (at < text.length && isSpace(text[at]!)) at++;
+  const negative = text[at] === 0x2d;
+  if (negative || text[at] === 0x2b) at++;
+  let base = 10;
+  if (text[at] === 0x30) {
+    base = 8;
+    // "0x" counts as a prefix only before a digit; otherwise it is 0 followed by rubbish.
+    if ((text[at + 1] === 0x78 || text[at + 1] === 0x58) && digitOf(text[at + 2]) < 16) {
+      base = 16;
+      at += 2;
+    }
+  }
+  const first = at;
+  while (text[at] === 0x30) at++;
+  const significant = at;
+  let digits = base === 16 ? "0x0" : base === 8 ? "0o0" : "0";
+  for (; at < text.length; at++) {
+    if (digitOf(text[at]) >= base || at - significant >= DIGITS_MAX) return undefined;
+    digits += String.fromCharCode(text[at]!);
+  }
+  if (at === first) return undefined;
+  const value = negative ? -BigInt(digits) : BigInt(digits);
+  return isInt64(value) ? value : undefined;
+}
+
+function isSpace(byte: number): boolean {
+  return byte === 0x20 || (byte >= 0x09 && byte <= 0x0d);
+}
+
+/** Value of a digit; 16 and more for anything else. */
+function digitOf(byte: number | undefined): number {
+  if (byte === undefined) return 99;
+  if (byte >= 0x30 && byte <= 0x39) return byte - 0x30;
+  const lower = byte | 0x20;
+  return lower >= 0x61 && lower <= 0x66 ? lower - 0x61 + 10 : 99;
+}
