@@ -12,6 +12,7 @@ import { startHotKeys } from "./requests/hot_keys.ts";
 import { startRestores } from "./restore/restore_service.ts";
 import type { StartService } from "./service.ts";
 import { startDiskMoves } from "./shard/disk_moves.ts";
+import { startReplayBound } from "./shard/replay_bound.ts";
 import { startCompactions } from "./upkeep/compaction.ts";
 import { startForeignRows } from "./upkeep/foreign_rows.ts";
 import { startMappingReport } from "./upkeep/mapping_report.ts";
@@ -22,6 +23,7 @@ import { startSweeper } from "./upkeep/sweeper.ts";
 /** See the file comment. */
 export const SERVICES: readonly StartService[] = [
   startDiskMoves,
+  startReplayBound,
   startMappingReport,
   startScrubber,
   startSweeper,

@@ -90,7 +90,11 @@ export async function runServer(
   live.onChange(({ process: { logLevel } }) => log.setLevel(logLevel));
   const metrics = openMetrics();
   const { bytes: limitBytes, source } = memoryLimit(settings.memory.limit);
-  threadMemory.configure({ limitBytes, threads: 1, storesData: role === "replica" });
+  threadMemory.configure({
+    limitBytes,
+    threads: 1,
+    kind: role === "replica" ? "control" : "network",
+  });
   logger.info("Memory limit", { mebibytes: Math.floor(limitBytes / 2 ** 20), source });
   try {
     const warnings = log.logger(SECURITY);

@@ -21,7 +21,7 @@ const STORAGE_PARTS = {
   row_cache: 0.05,
   write_behind: 0.03,
   mutation_cache: 0.03,
-  requests: 0.06,
+  requests: 0.04,
   responses: 0.05,
 } as const;
 
@@ -30,9 +30,11 @@ export type Consumer = keyof typeof STORAGE_PARTS;
 
 /** Parts in a process that only forwards or coordinates: meta server, Redis gateway and proxy. */
 const NETWORK_PARTS: Readonly<Partial<Record<Consumer, number>>> = {
-  requests: 0.15,
-  responses: 0.15,
+  requests: 0.1,
+  responses: 0.1,
 };
+
+const PARTS = { storage: STORAGE_PARTS, network: NETWORK_PARTS, control: {} } as const;
 
 /** Any share holds a few of the largest writes, however small the limit is. */
 const SHARE_BYTES_MIN = 4 * MIB;
@@ -50,6 +52,11 @@ export class MemoryAccount {
     return this.usedBytes > this.limitBytes;
   }
 
+  /** Whether the share is so far exceeded that even work which is under way is cut short. */
+  get isOverrun(): boolean {
+    return this.usedBytes > 3 * this.limitBytes;
+  }
+
   /** Whether relief has fallen so far behind that new work has to wait. */
   get isExhausted(): boolean {
     return this.usedBytes > 1.5 * this.limitBytes;
@@ -62,13 +69,14 @@ export interface MemoryPlan {
   readonly limitBytes: number;
   /** Number of threads that serve requests. */
   readonly threads: number;
-  readonly storesData: boolean;
+  /** `control` is the main thread of a replica server, which has no consumers unless it also runs the only shard. */
+  readonly kind: keyof typeof PARTS;
 }
 
 /** Applies until a server configures its thread: in tools, in the client library and in tests. */
-const DEFAULT_PLAN: MemoryPlan = { limitBytes: 8192 * MIB, threads: 1, storesData: true };
+const DEFAULT_PLAN: MemoryPlan = { limitBytes: 8192 * MIB, threads: 1, kind: "storage" };
 
-function usableBytes({ limitBytes, threads }: Omit<MemoryPlan, "storesData">): number {
+function usableBytes({ limitBytes, threads }: Omit<MemoryPlan, "kind">): number {
   return Math.max(limitBytes - PROCESS_BYTES - (threads - 1) * THREAD_BYTES, limitBytes / 4);
 }
 
@@ -95,12 +103,12 @@ export class MemoryBudget {
 
   /** The consumers that exist in this kind of process. */
   get consumers(): Consumer[] {
-    return Object.keys(this.#plan.storesData ? STORAGE_PARTS : NETWORK_PARTS) as Consumer[];
+    return Object.keys(PARTS[this.#plan.kind]) as Consumer[];
   }
 
   configure(plan: MemoryPlan): void {
     this.#plan = plan;
-    const parts = plan.storesData ? STORAGE_PARTS : NETWORK_PARTS;
+    const parts: typeof NETWORK_PARTS = PARTS[plan.kind];
     const threadBytes = usableBytes(plan) / plan.threads;
     for (const [name, account] of Object.entries(this.accounts)) {
       const part = parts[name as Consumer] ?? 0;

@@ -3,6 +3,7 @@
 
 import { bool, bytes, choice, duration, int, path, text } from "./field.ts";
 import { BOTH, EVERY, group } from "./group.ts";
+import { bytesOrAuto } from "./memory_settings.ts";
 
 /** What every process has. */
 export const PROCESS = group("Process", EVERY, {
@@ -140,11 +141,11 @@ export const RPC = group("Network", EVERY, {
     max: 1_000_000,
     doc: "Unanswered calls of one connection; more are answered BUSY",
   }),
-  inflightBytesMax: bytes({
-    default: "256MiB",
+  inflightBytesMax: bytesOrAuto({
     min: "16MiB",
     max: "64GiB",
-    doc: "Bytes of requests that wait at a server, over all connections; more are answered BUSY",
+    doc: "Bytes of requests in progress, over all connections; further requests get BUSY. " +
+      "auto is a share of memory-limit",
   }),
   sendBufferBytesMax: bytes({
     default: "16MiB",

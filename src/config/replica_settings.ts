@@ -262,6 +262,12 @@ export const LOGS = group("Write-ahead logs", ["replica"], {
     max: "1GiB",
     doc: "Size at which a new file of a replica's private log is begun",
   }),
+  replayLogBytesMax: bytesOrAuto({
+    min: "1MiB",
+    max: "1TiB",
+    doc: "Log that a restart may have to replay, over all replicas; beyond it, those that have " +
+      "logged most take a checkpoint. auto depends on memory-limit and is at most 1 GiB per shard",
+  }),
   privateLogSyncIntervalMs: duration({
     default: "1s",
     min: "10ms",

@@ -10,6 +10,7 @@ import {
   type Live,
   MetricRegistry,
 } from "./metric.ts";
+import { MEMORY } from "./memory_metrics.ts";
 
 /** Sizes of groups: 1 to 4096. */
 const COUNTS = [1, 2, 4, 8, 16, 32, 64, 128, 256, 512, 1024, 4096];
@@ -548,6 +549,7 @@ export const METRICS = {
   disk: DISK,
   lease: LEASE,
   meta: META,
+  memory: MEMORY,
   process: PROCESS,
 } as const satisfies Declarations;
 

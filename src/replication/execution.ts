@@ -100,8 +100,10 @@ export function onApplied(s: ReplicaState, decree: Decree): void {
   maybeCheckpoint(s);
   followCommit(s);
   const { cacheMutationsMax, cacheBytesMax } = s.settings;
-  const share = s.learners.values().some(isLagging) ? 1 : CACHE_SHARE;
-  s.list.trim(s.applied, cacheMutationsMax, share * cacheBytesMax);
+  const bytesMax = s.learners.values().some(isLagging)
+    ? cacheBytesMax
+    : Math.min(CACHE_SHARE * cacheBytesMax, s.cacheShareBytes());
+  s.list.trim(s.applied, cacheMutationsMax, bytesMax);
 }
 
 function answer(s: ReplicaState, reply: PendingReply, decree: Decree, times: MutationTimes): void {

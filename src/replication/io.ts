@@ -504,6 +504,8 @@ export type ReplicaMachine =
   & {
     /** The exactly-once window as of `applied`. */
     readonly sessionsImage: Uint8Array;
+    /** Bytes of the mutations in memory. @default 0 */
+    readonly heldBytes?: number;
     /** A member that has nothing to do: it is ticked rarely. @default false */
     readonly settled?: boolean;
     /** Inactive, but it may be a member: it waits for meta's word. @default false */

@@ -91,6 +91,8 @@ export interface ReplicaOptions {
   readonly maxReplicaCount: number;
   /** Decree from which on the private log certainly holds everything. @default Infinity */
   readonly logFirstDecree?: () => Decree;
+  /** This replica's part of the memory for applied mutations; it does not apply while a learner lags. @default no limit */
+  readonly cacheShareBytes?: () => number;
   /** @default not noted */
   readonly timing?: Timing;
 }
@@ -134,6 +136,10 @@ export class ReplicaCore implements Core<ReplicaEvent, ReplicaEffect>, ReplicaVi
   }
   get applied(): Decree {
     return this.#s.applied;
+  }
+  /** Bytes of the mutations in memory. */
+  get heldBytes(): number {
+    return this.#s.list.heldBytes;
   }
   get durable(): Decree {
     return this.#s.durable;
@@ -447,6 +453,14 @@ const NOTHING_TO_SAY = {
   queueWait: undefined,
 };
 
+function optionalInputs(options: ReplicaOptions) {
+  return {
+    logFirstDecree: options.logFirstDecree ?? (() => Infinity),
+    cacheShareBytes: options.cacheShareBytes ?? (() => Infinity),
+    timing: options.timing ?? NOBODY_ASKS,
+  };
+}
+
 function initialState(options: ReplicaOptions, now: Now): ReplicaState {
   const { recovered, settings, partition } = options;
   return {
@@ -455,8 +469,7 @@ function initialState(options: ReplicaOptions, now: Now): ReplicaState {
     incarnation: options.incarnation,
     settings,
     translator: options.translator,
-    logFirstDecree: options.logFirstDecree ?? (() => Infinity),
-    timing: options.timing ?? NOBODY_ASKS,
+    ...optionalInputs(options),
     status: "inactive",
     transient: recovered.existed,
     restarted: recovered.existed && recovered.newborn !== true,

@@ -204,6 +204,8 @@ export interface ReplicaState {
   readonly translator: WriteTranslator;
   /** Decree from which on the own log certainly holds everything; asked when a learner comes. */
   readonly logFirstDecree: () => Decree;
+  /** This replica's part of the memory for applied mutations. */
+  readonly cacheShareBytes: () => number;
   readonly timing: Timing;
 
   status: ReplicaStatus;

@@ -125,7 +125,7 @@ export interface RpcSettings {
   readonly frameBytesMax: number;
   /** Unanswered calls per connection, on both sides; more answer BUSY. */
   readonly inflightMax: number;
-  /** Bytes of requests that wait for their answers at one server, over all connections; more answer BUSY. */
+  /** Bytes of requests that wait for their answers at one server, over all connections; more answer BUSY. 0 = the memory budget decides. */
   readonly inflightBytesMax: number;
   /** Bytes waiting in a socket before its reader is paused or its sender answers BUSY. */
   readonly sendBufferBytesMax: number;
@@ -150,7 +150,7 @@ export interface RpcSettings {
 export const RPC_DEFAULTS: RpcSettings = {
   frameBytesMax: 16 * 1024 * 1024,
   inflightMax: 10_000,
-  inflightBytesMax: 256 * 1024 * 1024,
+  inflightBytesMax: 0,
   sendBufferBytesMax: 16 * 1024 * 1024,
   connectTimeoutMs: 2000,
   frameTimeoutMs: 10_000,

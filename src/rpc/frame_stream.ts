@@ -2,6 +2,7 @@
 // sent is bounded (the accepting end stops reading, the dialing end sees `congested`); a frame that has begun ends in
 // time, and so does a peer that reads nothing.
 
+import { threadMemory } from "../base/memory_budget.ts";
 import type { OutBuffer } from "../base/out_buffer.ts";
 import type { Cutter } from "./cutter.ts";
 import type { RpcContext } from "./options.ts";
@@ -16,6 +17,13 @@ const FRAMES_PER_CLOCK_READ = 32;
 // One write of so many is timed, because a look at the clock costs a tenth of a small one; it counts for so much of the mean.
 const TIMED_WRITES = 8;
 const WRITE_MS_PART = 1 / 4;
+
+/** Unsent responses of all accepted connections of this thread. */
+const responses = threadMemory.accounts.responses;
+/** While those exceed their share, a connection with so many unsent bytes is not read. */
+const BACKLOG_BYTES = 64 * 1024;
+/** While they overrun it, such a connection is closed if its peer has read nothing for so long. */
+const STALLED_MS = 2000;
 
 /** Finds frames in what comes. */
 type Parser = Pick<Cutter, "push" | "next" | "partial" | "fault">;
@@ -68,6 +76,8 @@ export class FrameStream implements WireEvents, Sender {
   #progressAt: number;
   #flushPending = false;
   #writes = 0;
+  // The part of `#writingBytes` that is counted in `responses`.
+  #accountedBytes = 0;
 
   /** @param mayPause Of an accepting end. */
   constructor(
@@ -107,6 +117,17 @@ export class FrameStream implements WireEvents, Sender {
     return this.pendingBytes >= this.#context.settings.sendBufferBytesMax;
   }
 
+  /** Whether no further request should be served: the connection is congested, or holds memory that is short. */
+  get isBackedUp(): boolean {
+    return this.congested || (this.pendingBytes >= BACKLOG_BYTES && responses.isExceeded);
+  }
+
+  #account(): void {
+    const bytes = this.#mayPause && !this.isClosed ? this.#writingBytes : 0;
+    responses.usedBytes += bytes - this.#accountedBytes;
+    this.#accountedBytes = bytes;
+  }
+
   /**
    * Something was added to {@link out}. What is added in one turn of the event loop leaves in one socket write.
    *
@@ -129,6 +150,7 @@ export class FrameStream implements WireEvents, Sender {
     const bytes = this.out.take();
     if (this.#writingBytes === 0) this.#progressAt = now ?? timers.now();
     this.#writingBytes += bytes.length;
+    this.#account();
     this.#owner.onSent?.(bytes.length);
     const isTimed = ++this.#writes % TIMED_WRITES === 0;
     const startedAt = isTimed ? timers.now() : 0;
@@ -145,6 +167,10 @@ export class FrameStream implements WireEvents, Sender {
     if (this.#writingBytes > 0 && now - this.#progressAt >= 2 * keepAliveMs) {
       return `The peer has read nothing for ${2 * keepAliveMs} ms`;
     }
+    const isStalled = this.#accountedBytes >= BACKLOG_BYTES && now - this.#progressAt >= STALLED_MS;
+    if (isStalled && responses.isOverrun) {
+      return `The peer has read nothing for ${STALLED_MS} ms, and memory for responses is short`;
+    }
     return undefined;
   }
 
@@ -152,12 +178,14 @@ export class FrameStream implements WireEvents, Sender {
   end(): void {
     this.flush();
     this.isClosed = true;
+    this.#account();
     this.#wire.end();
   }
 
   /** Closes at once. */
   destroy(): void {
     this.isClosed = true;
+    this.#account();
     this.#wire.destroy();
   }
 
@@ -178,6 +206,7 @@ export class FrameStream implements WireEvents, Sender {
   onClose(reason: string): void {
     if (this.isClosed) return;
     this.isClosed = true;
+    this.#account();
     this.#owner.onGone(reason);
   }
 
@@ -193,7 +222,7 @@ export class FrameStream implements WireEvents, Sender {
       if (++frames % FRAMES_PER_CLOCK_READ === 0) this.now = this.#context.timers.now();
       this.#owner.onFrame();
       if (this.isClosed || this.#isHeld) break;
-      if (this.#mayPause && this.congested) {
+      if (this.#mayPause && this.isBackedUp) {
         this.#pause();
         break;
       }
@@ -235,10 +264,12 @@ export class FrameStream implements WireEvents, Sender {
 
   #onWritten(bytes: Uint8Array): void {
     this.#writingBytes -= bytes.length;
+    this.#account();
     this.out.recycle(bytes);
     if (this.isClosed) return;
     if (this.#writingBytes > 0) this.#progressAt = this.#context.timers.now();
-    if (!this.congested) this.#owner.onDrained?.();
+    if (this.#mayPause ? this.isBackedUp : this.congested) return;
+    this.#owner.onDrained?.();
     if (!this.isPaused || this.pendingBytes > this.#context.settings.sendBufferBytesMax / 2) return;
     this.isPaused = false;
     this.now = this.#progressAt = this.#context.timers.now();

@@ -5,17 +5,19 @@
 // is counted from the beginning of time, so that what was overwritten is never taken for a row.
 
 import { ByteSlab } from "../../src/base/byte_slab.ts";
+import { threadMemory } from "../../src/base/memory_budget.ts";
 
-/** Memory that is taken as rows come. */
-const RING_BYTES = 64 * 1024 * 1024;
+/** Memory that is taken as rows come, if the budget allows so much. */
+const RING_BYTES_MAX = 64 * 1024 * 1024;
 /** Larger rows would drive out many others. */
 const ROW_BYTES_MAX = 16 * 1024;
 /**
- * A power of two: rows of 128 bytes fill the ring. Each has a choice of {@link CHOICES} slots: with one, a tenth of 3000 rows
+ * There is a slot for so many bytes of the ring. Each has a choice of {@link CHOICES} slots: with one, a tenth of 3000 rows
  * would share theirs with another, and both would drive each other out.
  */
-const SLOTS = 512 * 1024;
-const MASK = SLOTS - 1;
+const BYTES_PER_SLOT = 128;
+/** The three columns of a slot. */
+const SLOT_BYTES = 16;
 const CHOICES = 4;
 /** No row begins there. */
 const NOTHING = 0;
@@ -28,16 +30,27 @@ const copies = new ByteSlab();
 
 /** What the databases of a thread share. */
 class Ring {
-  readonly bytes = new Uint8Array(RING_BYTES);
+  readonly size = takeRingBytes();
+  readonly mask = this.size / BYTES_PER_SLOT - 1;
+  readonly bytes = new Uint8Array(this.size);
   readonly heads = new Int32Array(this.bytes.buffer);
   /** Where the row of a slot begins. */
-  readonly places = new Float64Array(SLOTS);
+  readonly places = new Float64Array(this.mask + 1);
   /** Its hash. */
-  readonly hashes = new Int32Array(SLOTS);
+  readonly hashes = new Int32Array(this.mask + 1);
   /** The hash that was asked for last and not found. */
-  readonly asked = new Int32Array(SLOTS);
+  readonly asked = new Int32Array(this.mask + 1);
   /** Bytes ever written, gaps included. */
   end = HEAD_BYTES;
+}
+
+/** The largest power of two that fits the share of the row cache together with its slots. */
+function takeRingBytes(): number {
+  const account = threadMemory.accounts.row_cache;
+  const withSlots = 1 + SLOT_BYTES / BYTES_PER_SLOT;
+  const size = Math.min(RING_BYTES_MAX, 2 ** Math.floor(Math.log2(account.limitBytes / withSlots)));
+  account.usedBytes += size * withSlots;
+  return size;
 }
 
 let ring: Ring | undefined;
@@ -68,11 +81,11 @@ export class RecentRows {
   }
 
   #valueAt(slot: number, key: Uint8Array): Uint8Array | null | undefined {
-    const { bytes, heads, places, end } = ring!;
+    const { bytes, heads, places, end, size } = ring!;
     const place = places[slot]!;
-    if (place === NOTHING || place + RING_BYTES < end) return undefined;
+    if (place === NOTHING || place + size < end) return undefined;
     const length = key.length;
-    const head = place % RING_BYTES;
+    const head = place % size;
     const cell = head >>> 2;
     if (heads[cell] !== this.#owner || heads[cell + 1] !== length) return undefined;
     const at = head + HEAD_BYTES;
@@ -97,9 +110,9 @@ export class RecentRows {
     ring ??= new Ring();
     const { bytes, heads, places, hashes } = ring;
     const slot = this.#slotToFill(hash);
-    const left = RING_BYTES - ring.end % RING_BYTES;
+    const left = ring.size - ring.end % ring.size;
     if (left < size) ring.end += left;
-    const head = ring.end % RING_BYTES;
+    const head = ring.end % ring.size;
     heads[head >>> 2] = this.#owner;
     heads[(head >>> 2) + 1] = key.length;
     heads[(head >>> 2) + 2] = value?.length ?? ABSENT;
@@ -139,6 +152,6 @@ export class RecentRows {
 
   /** The first of its choices. Equal keys of different databases have places of their own. */
   #slotOf(hash: number): number {
-    return (hash ^ Math.imul(this.#owner, 0x9e3779b1)) & MASK & -CHOICES;
+    return (hash ^ Math.imul(this.#owner, 0x9e3779b1)) & ring!.mask & -CHOICES;
   }
 }

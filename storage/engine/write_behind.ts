@@ -7,6 +7,7 @@
 // something nothing is written any more, and what is applied stays in memory and is read all the same. What waits here
 // is in the logs: docs/internals/storage.md, "Engine".
 
+import type { MemoryAccount } from "../../src/base/memory_budget.ts";
 import { spread } from "../../src/base/prng.ts";
 import {
   type BatchOp,
@@ -32,6 +33,8 @@ export interface WriteBehindOptions {
   readonly batchMs?: number;
   /** While so many bytes wait, applies wait too. @default 4 MiB */
   readonly waitingBytesMax?: number;
+  /** Shared by the databases of a thread. Above its limit batches leave at once, and then applies wait. @default none */
+  readonly memory?: MemoryAccount;
   /** Runs something later. @returns What calls it off. @default The runtime's timer */
   readonly later?: (run: () => void, ms: number) => () => void;
   /**
@@ -90,6 +93,9 @@ export class WriteBehindEngine implements Engine {
   readonly #later: (run: () => void, ms: number) => () => void;
   readonly #written: ((rows: number, ms: number) => void) | undefined;
   readonly #room: WriteBehindOptions["room"];
+  readonly #memory: MemoryAccount | undefined;
+  /** What this database has added to `#memory`. */
+  #accountedBytes = 0;
   /** Takes new rows. */
   #active: RowLayer;
   /** On its way to the database; older than `#active`. */
@@ -118,6 +124,7 @@ export class WriteBehindEngine implements Engine {
     this.#later = options.later ?? later;
     this.#written = options.written;
     this.#room = options.room;
+    this.#memory = options.memory;
   }
 
   get(key: Uint8Array): Uint8Array | undefined {
@@ -279,6 +286,7 @@ export class WriteBehindEngine implements Engine {
       }
       this.#cancel?.();
       for (const { failed } of this.#held.splice(0)) failed(closedError());
+      this.#account(0);
       await this.#engine.close();
     })();
     return this.#closing;
@@ -298,7 +306,19 @@ export class WriteBehindEngine implements Engine {
 
   /** What comes after a failure is little: the driver looks for one all the time, and writes end. */
   get #isFull(): boolean {
-    return this.#failure === undefined && this.#waitingBytes >= this.#waitingBytesMax;
+    if (this.#failure !== undefined) return false;
+    // Only the end of an own batch lets held applies go.
+    const isShort = this.#leaving !== undefined && this.#memory?.isExceeded === true;
+    return isShort || this.#waitingBytes >= this.#waitingBytesMax;
+  }
+
+  get #isBatchDue(): boolean {
+    return this.#active.bytes >= this.#batchBytes || this.#memory?.isExceeded === true;
+  }
+
+  #account(bytes: number): void {
+    if (this.#memory !== undefined) this.#memory.usedBytes += bytes - this.#accountedBytes;
+    this.#accountedBytes = bytes;
   }
 
   /** The rows as they are now, when nothing of them reaches the database any more: applies wait. */
@@ -326,11 +346,11 @@ export class WriteBehindEngine implements Engine {
   }
 
   #take(ops: Iterable<BatchOp>): void {
-    const layer = this.#active;
-    layer.add(ops);
+    this.#active.add(ops);
+    this.#account(this.#waitingBytes);
     this.kept.note(ops);
     if (this.#leaving !== undefined || this.#failure !== undefined) return;
-    if (layer.bytes >= this.#batchBytes) this.#startBatch();
+    if (this.#isBatchDue) this.#startBatch();
     else this.#planBatch();
   }
 
@@ -377,6 +397,7 @@ export class WriteBehindEngine implements Engine {
       this.#leaving = undefined;
       for (const { done } of layer.waiters) done();
       layer.clear();
+      this.#account(this.#waitingBytes);
       this.#spare = layer;
       // A microtask later, so that the waiting callers find the database as it was promised.
       queueMicrotask(() => this.#onBatch());
@@ -420,9 +441,9 @@ export class WriteBehindEngine implements Engine {
 
   #onBatch(): void {
     this.#release();
-    const { size, bytes, waiters } = this.#active;
+    const { size, waiters } = this.#active;
     if (size === 0) return;
-    if (bytes >= this.#batchBytes || waiters.length > 0) this.#startBatch();
+    if (this.#isBatchDue || waiters.length > 0) this.#startBatch();
     else this.#planBatch();
   }
 

@@ -15,7 +15,7 @@ import type { LogVisitor } from "../log/log_reader.ts";
 import { listSegments, readLog, readSegmentHead, segmentPath } from "../log/log_segments.ts";
 import type { LogDamage, LogRecord, PrivateLog, SharedLog } from "../log/log.ts";
 import { openPrivateLog } from "../log/private_log.ts";
-import { type ReplayResult, ReplicaReplay } from "./replay.ts";
+import { type BodyAllowance, type ReplayResult, ReplicaReplay } from "./replay.ts";
 import {
   LayoutError,
   listReplicas,
@@ -42,6 +42,8 @@ export interface RecoverShardOptions {
   readonly pause?: (ms: number) => Promise<void>;
   /** Sees the groups of the shared log. */
   readonly groups?: GroupObserver;
+  /** Mutations beyond so many bytes are not kept in memory, but read again when a replica opens. @default all are */
+  readonly keptBytesMax?: number;
 }
 
 /** A replica that is ready to be opened. */
@@ -92,9 +94,10 @@ export function shardOf(partition: PartitionId, shardCount: number): number {
 export async function recoverShard(options: RecoverShardOptions): Promise<RecoveredShard> {
   const condemned: CondemnedReplica[] = [];
   const openings = new Map<PartitionId, Opening>();
+  const allowance = { bytes: options.keptBytesMax ?? Infinity };
   removeUnborn(options);
   for (const dir of await findReplicas(options, condemned)) {
-    const opening = await openReplica(options, dir, condemned);
+    const opening = await openReplica(options, dir, allowance, condemned);
     if (opening !== undefined) openings.set(dir.manifest.partition, opening);
   }
   const kept = await readKeptLogs(options, openings);
@@ -222,6 +225,7 @@ function openDir(
 async function openReplica(
   options: RecoverShardOptions,
   dir: ReplicaDir,
+  allowance: BodyAllowance,
   condemned: CondemnedReplica[],
 ): Promise<Opening | undefined> {
   const { files, privateSegmentBytes, storage } = options;
@@ -231,7 +235,7 @@ async function openReplica(
     return undefined;
   }
   try {
-    const recovery = new ReplicaReplay(dir.manifest);
+    const recovery = new ReplicaReplay(dir.manifest, allowance);
     const opened = await openPrivateLog({
       files,
       dir: dir.logPath,

@@ -23,7 +23,8 @@ export interface ReplayResult {
   /** Highest decree known committed and present without a hole; at least the durable one. */
   readonly committed: Decree;
   /**
-   * Above the durable decree, ascending, newest version of each; without holes up to `committed`.
+   * Above the durable decree, ascending, newest version of each; without holes up to `committed`. See
+   * {@link lacksBody}.
    */
   readonly mutations: readonly Mutation[];
   readonly lastSequence: number;
@@ -35,6 +36,18 @@ export interface ReplayResult {
   readonly condemned?: string;
 }
 
+/** Bytes of mutation bodies that a recovery may still keep in memory; the replicas of a shard share it. */
+export interface BodyAllowance {
+  bytes: number;
+}
+
+const NOT_KEPT = new Uint8Array(0);
+
+/** Whether only the header of a mutation was kept: streamed_replay.ts reads its body again. */
+export function lacksBody({ body }: Mutation): boolean {
+  return body === NOT_KEPT;
+}
+
 /** Collects the records of one replica: the whole private log, then the shared logs. */
 export class ReplicaReplay {
   readonly #partition: PartitionId;
@@ -42,6 +55,7 @@ export class ReplicaReplay {
   readonly #durable: Decree;
   readonly #syncedSequence: number;
   readonly #tail = new Map<Decree, Mutation>();
+  readonly #allowance: BodyAllowance;
   #ballot: Ballot;
   #lastCommitted: Decree = 0;
   #mutationBallot: Ballot = 0;
@@ -54,7 +68,8 @@ export class ReplicaReplay {
   #sharedTorn = false;
   #condemned: string | undefined;
 
-  constructor(start: ReplayStart) {
+  constructor(start: ReplayStart, allowance: BodyAllowance = { bytes: Infinity }) {
+    this.#allowance = allowance;
     this.#partition = start.partition;
     this.#generation = start.generation;
     this.#durable = start.durable;
@@ -230,6 +245,10 @@ export class ReplicaReplay {
     if (head.decree <= this.#durable) return;
     const held = this.#tail.get(head.decree);
     if (held !== undefined && held.ballot > head.ballot) return;
+    this.#allowance.bytes -= record.payload.length;
+    if (this.#allowance.bytes < 0) {
+      return void this.#tail.set(head.decree, { ...head, body: NOT_KEPT });
+    }
     // The payload is a view into a whole segment, which must not live as long as the mutation.
     this.#tail.set(head.decree, decodeMutation(record.payload.slice())!);
   }

@@ -20,6 +20,7 @@ import { dropParts, type JoinEngine, type TakeIn, takeIn } from "./part_dir.ts";
 import type { GenerationSource, ReplicaDir } from "./replica_dir.ts";
 import type { ReplicaPlaces } from "./replica_places.ts";
 import { describeTable, imageBallotOf, tableOfManifest } from "./stored_info.ts";
+import type { WindowLimits } from "./streamed_replay.ts";
 import type { ReplicaStore, StagedGeneration } from "./replica_store.ts";
 
 /**
@@ -57,6 +58,8 @@ export interface StoredReplicaOptions {
   readonly isScarce?: (path: string) => boolean;
   /** Leaves the disk to others for a moment. @default it is not left */
   readonly rest?: () => Promise<void>;
+  /** Needed where recovery keeps only `keptBytesMax` bytes of the log in memory. @default It keeps all */
+  readonly streamedReplay?: WindowLimits & { readonly keptBytesMax: number };
 }
 
 /** The same with what the stores make for themselves. */

@@ -44,12 +44,11 @@ import {
   type StoredReplicaOptions,
 } from "./stored_replica.ts";
 import { describeTable, imageBallotOf, maxReplicaCountOf } from "./stored_info.ts";
+import { applyCommitted, withBodies } from "./streamed_replay.ts";
 import type { OpenedReplica, ReplicaStores } from "./replica_store.ts";
 
 /** Replicas a table has if nothing else is known. */
 const REPLICA_COUNT_UNKNOWN = 3;
-/** Mutations of one engine batch during replay. */
-const REPLAY_BATCH = 256;
 
 /** The stored replica must not be used: it is to be moved aside and learned again. */
 export class CondemnedError extends Error {
@@ -114,7 +113,8 @@ export class StoredReplicas implements ReplicaStores {
     if (place === undefined) return undefined;
     const dir = ReplicaDir.open(files, place.path, partition);
     if (this.#late.has(partition)) return await this.#openLate(dir);
-    const recovery = new ReplicaReplay(dir.manifest);
+    const bytes = this.#options.streamedReplay?.keptBytesMax ?? Infinity;
+    const recovery = new ReplicaReplay(dir.manifest, { bytes });
     const opened = await this.#openLog(dir, recovery);
     recovery.privateEnd(opened);
     // Its log was synced when it was closed: the shared log has nothing to add.
@@ -201,7 +201,9 @@ export class StoredReplicas implements ReplicaStores {
       await finishBirth(this.#options.files, dir, engine);
       const { info, partitionCount, durable } = dir.manifest;
       const mutationBallot = Math.max(recovery.mutationBallot, imageBallotOf(info));
-      const replayed = await replay(engine, durable, recovery);
+      const begun = await replay(engine, log, durable, recovery);
+      const limits = this.#options.streamedReplay;
+      const replayed = limits ? await applyCommitted(engine, log, begun, limits) : begun;
       const { tornTail } = recovery;
       // What an image replaced may be all there is if the image turns out to be damaged.
       await dir.dropOldGenerations();
@@ -379,6 +381,7 @@ function checkApplied(engine: Engine, durable: Decree, mutations: readonly Mutat
  */
 async function replay(
   engine: Engine,
+  log: PrivateLog,
   durable: Decree,
   { ballot, committed, mutations }: ReplayResult,
 ): Promise<OpenedReplica["recovered"]> {
@@ -397,8 +400,8 @@ async function replay(
   }
   checkApplied(engine, durable, mutations);
   const first: Mutation[] = needed.slice(0, sessions.decree - durable);
-  for (let at = 0; at < first.length; at += REPLAY_BATCH) {
-    await engine.write(applyOps(first.slice(at, at + REPLAY_BATCH), durable + at));
+  for await (const batch of withBodies(log, first)) {
+    await engine.write(applyOps(batch, batch[0]!.decree - 1));
   }
   const isThere = readApplied(engine) === sessions.decree;
   return {

@@ -310,6 +310,8 @@ export class WholeProcess implements SimProcess, WholeHome {
     const storage = dataDirs.plan;
     this.#incarnation = storage.incarnation;
     const { sharedSegmentBytes, privateSegmentBytes } = swarm.disk;
+    // Every other start streams the log, as a server does that is short of memory.
+    const keptBytesMax = this.#incarnation % 2 === 0 ? 200 : Infinity;
     const stores = new StoredReplicas({
       files: this.#files,
       disks: new ReplicaPlaces({ files: this.#files, dirs, reserveBytes: 0, space: () => ROOM }),
@@ -325,6 +327,7 @@ export class WholeProcess implements SimProcess, WholeHome {
       joinEngine: (old, { dir }, to) => this.#join(old?.path ?? "", dir, to),
       privateSegmentBytes,
       privateReserveBytes: swarm.disk.privateReserveBytes,
+      streamedReplay: { ...swarm.replica, keptBytesMax },
     }, () => this.now().wall);
     const watched = new WatchedStores(this.#env, this, stores);
     const shard = await recoverShard({
@@ -336,6 +339,7 @@ export class WholeProcess implements SimProcess, WholeHome {
       fsync: swarm.disk.fsync ? "group" : "none",
       sharedSegmentBytes,
       privateSegmentBytes,
+      keptBytesMax,
       pause: (ms) => this.#pause("full disk", ms),
     });
     if (shard.damage.length > 0) this.#env.coverage.hit("recovery.damage");

@@ -113,6 +113,9 @@ export type CutToken = (
 /** There is room again, but the database refuses until it is opened anew; what it lacks is in the logs. */
 const HAD_NO_ROOM = "Its database had no room";
 
+/** Memory that recovery needs for each mutation even if it keeps only the header. */
+const REPLAYED_MUTATION_BYTES = 512;
+
 /** See the file comment. */
 export class ReplicaDriver {
   readonly partition: PartitionId;
@@ -128,6 +131,8 @@ export class ReplicaDriver {
   scans: ScanContexts;
   /** Approximate bytes of the engine, as last measured. */
   bytes = 0;
+  /** Log that a restart would replay: bytes since the last checkpoint, and the cost of tracking each mutation. */
+  replayBytes = 0;
   /** What the table demands of every request. */
   readonly guard: PartitionGuard;
   /** Of a table that lives in several clusters: what the translator did in this reign. */
@@ -435,6 +440,7 @@ export class ReplicaDriver {
     // The core has taken the previous `applied` and the engine does not move yet: the quiescent moment.
     this.#takeQuiescent();
     const applied = { kind: "applied", decree: mutations[mutations.length - 1]!.decree } as const;
+    for (const { body } of mutations) this.replayBytes += body.length + REPLAYED_MUTATION_BYTES;
     let waiting: Promise<void> | undefined;
     const isLarge = mutations.some(({ body }) => body.length > HEAVY_BYTES);
     const since = isLarge ? this.#host.clock.now().mono : 0;
@@ -517,8 +523,10 @@ export class ReplicaDriver {
     let event: ReplicaEvent = { kind: "checkpointed", attempt, decree: 0 };
     // A database whose flush fails refuses everything from then on.
     if (this.#flushRefused || this.#host.isFull(this)) return this.deliver(event);
+    const savedBytes = this.replayBytes;
     try {
       const written = await this.store.checkpoint(effect, () => this.core.holds ?? []);
+      if (written) this.replayBytes = Math.max(0, this.replayBytes - savedBytes);
       // 0: the engine was replaced meanwhile, and the new one has its own durable decree.
       event = { kind: "checkpointed", attempt, decree: written ? effect.decree : 0 };
       this.bytes = await this.store.measure();
@@ -597,6 +605,7 @@ export class ReplicaDriver {
       await staged.commit(this.core.ballot, image.decree, this.core.holds);
       staged.activate(this.#releaseEngine());
       this.#flushRefused = false;
+      this.replayBytes = 0;
       this.measure();
       this.#queue.unshift({ kind: "imageInstalled", signature: pull.signature, ...image });
     } finally {

@@ -94,6 +94,11 @@ const INLINE_SYNC_MS_MAX = 2;
 /** Running requests get so long to end when the server stops. */
 const CLOSE_GRACE_MS = 1000;
 
+/** Recovery uses the share of requests for the log that it keeps in memory, because no request runs yet. */
+function keptLogBytes(): number {
+  return threadMemory.accounts.requests.limitBytes;
+}
+
 /** What is running once the shard listens. */
 interface Running {
   readonly inbox: ShardInbox;
@@ -138,7 +143,7 @@ export class Shard implements ShardLink {
     const { logs, engine: engineSettings, replicaServer, backupSource } = plan.settings;
     const { clusterSecret, tls } = plan.security;
     const limitBytes = memoryLimit(plan.settings.memory.limit).bytes;
-    threadMemory.configure({ limitBytes, threads: plan.shardCount, storesData: true });
+    threadMemory.configure({ limitBytes, threads: plan.shardCount, kind: "storage" });
     this.#book = new AccessBook(clusterSecret);
     this.#tls = tls === undefined ? undefined : new TlsBook(tls);
     const { dataDirReserveBytes: reserveBytes, writeStopFreeBytes: stopBytes } = replicaServer;
@@ -169,7 +174,8 @@ export class Shard implements ShardLink {
           return await open();
         };
         const engine = isNone ? new LateEngine(make) : await open();
-        return new WriteBehindEngine(engine, { written, batchMs, room: this.#room.of(dir) });
+        const [room, memory] = [this.#room.of(dir), threadMemory.accounts.write_behind];
+        return new WriteBehindEngine(engine, { written, batchMs, room, memory });
       },
       copyEngine: async (from, to, isLast) => {
         if (isLast) await freezeLevel(from, to);
@@ -183,6 +189,7 @@ export class Shard implements ShardLink {
       privateReserveBytes: logs.privateLogReserveBytes,
       keptLogBytesMax: backupSource.backupLogBytesMax,
       isScarce: (path) => this.#room.of(path).isScarce,
+      streamedReplay: { ...plan.settings.replication, keptBytesMax: keptLogBytes() },
       rest: () => new Promise((over) => setTimeout(over, REST_MS)),
     }, () => clock.now().wall);
     if (registry === undefined) return;
@@ -218,6 +225,7 @@ export class Shard implements ShardLink {
       sharedSegmentBytes: logs.sharedLogSegmentBytes,
       privateSegmentBytes: logs.privateLogSegmentBytes,
       inlineSyncMsMax: INLINE_SYNC_MS_MAX,
+      keptBytesMax: keptLogBytes(),
       ...(this.#metrics === undefined ? {} : { groups: this.#metrics }),
     });
     this.#turnsAreFast = await turnsAreFast();
@@ -471,6 +479,7 @@ export class Shard implements ShardLink {
     registry.onScrape(() => {
       requests.tablesChanged();
       services.collect(registry.live);
+      registry.live.memory.forcedFlushes.child().value = this.#engineMemory.forcedFlushes;
       this.#metrics!.collect(inbox.view(), server.connectionCount);
     });
     registerLoad(server, {

@@ -12,6 +12,7 @@ import {
   type PartitionId,
   tableOf,
 } from "../../../src/base/ids.ts";
+import { threadMemory } from "../../../src/base/memory_budget.ts";
 import type { Logger } from "../../../src/observe/logger.ts";
 import type {
   NoteName,
@@ -257,6 +258,7 @@ export class ShardInbox implements ReplicaDriverHost {
       recovered,
       maxReplicaCount,
       logFirstDecree: () => store.ownFirstDecree,
+      cacheShareBytes: () => threadMemory.accounts.mutation_cache.limitBytes / this.#drivers.size,
       ...(this.traces === undefined ? {} : { timing: this.traces }),
     }, this.clock.now());
     const driver = new ReplicaDriver({

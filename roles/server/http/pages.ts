@@ -25,6 +25,7 @@ const METRIC_GROUPS: Readonly<Record<keyof typeof METRICS, string>> = {
   disk: "Data directories",
   lease: "Contact with meta (replica servers)",
   meta: "Meta servers",
+  memory: "Memory and overload",
   process: "Process",
 };
 

@@ -2,9 +2,11 @@
 // the last is measured at a scrape. Names follow Prometheus' own libraries (process_*).
 
 import nodeProcess from "node:process";
+import { threadMemory } from "../../../src/base/memory_budget.ts";
+import { shedCounts } from "../../../src/base/shed_counts.ts";
 import { longTurns } from "../../../src/observe/long_turns.ts";
 import type { MetricRegistry } from "../../../src/observe/metric.ts";
-import type { METRICS } from "../../../src/observe/metrics.ts";
+import type { METRICS, Metrics } from "../../../src/observe/metrics.ts";
 import { BEAT_MS, everyBeat } from "../../../src/rpc/beat.ts";
 
 /** What identifies the process. */
@@ -33,6 +35,16 @@ export function watchProcess(
   return unwatch;
 }
 
+function collectMemory(memory: Metrics["memory"]): void {
+  memory.limitBytes.child().set(threadMemory.plan.limitBytes);
+  for (const name of threadMemory.consumers) {
+    const { limitBytes, usedBytes } = threadMemory.accounts[name];
+    memory.budgetBytes.child(name).set(limitBytes);
+    memory.usedBytes.child(name).set(usedBytes);
+  }
+  for (const [reason, count] of Object.entries(shedCounts)) memory.shed.child(reason).value = count;
+}
+
 /** Begins to measure what every thread has of its own: heap and event loop. @returns A function that ends it. */
 export function watchThread(registry: MetricRegistry<typeof METRICS>): () => void {
   const { process } = registry.live;
@@ -41,6 +53,7 @@ export function watchThread(registry: MetricRegistry<typeof METRICS>): () => voi
     process.heapUsedBytes.child().set(heapUsed);
     process.heapTotalBytes.child().set(heapTotal);
     process.externalBytes.child().set(external);
+    collectMemory(registry.live.memory);
     process.longestTurnSeconds.clear();
     for (const [work, ms] of longTurns.recent(performance.now())) {
       process.longestTurnSeconds.child(work).set(ms / 1000);

@@ -16,10 +16,10 @@ import type { Host } from "./host.ts";
 const WAITING_MAX = 10_000;
 const WAITING_BYTES_MAX = 16 * 1024 * 1024;
 /** Commands that are done together: as many as answers of the size of late would fill so many bytes. */
-const TOGETHER_MIN = 16;
-const TOGETHER_FIRST = 64;
+const TOGETHER_MIN = 2;
+const TOGETHER_FIRST = 4;
 const TOGETHER_MAX = 4096;
-const ANSWER_BYTES = 4 * 1024 * 1024;
+const ANSWER_BYTES = 1024 * 1024;
 
 /** What a connection needs of its listener. */
 export interface RedisListener extends ClientList {
@@ -114,7 +114,7 @@ export class RedisConnection implements StreamOwner {
         if (!this.#isOpen) break;
         this.#adapt(some.length, this.#out.end - before);
         this.#stream.flush(endedAt);
-        if (this.#stream.congested) await new Promise<void>((drained) => this.#drained = drained);
+        if (this.#stream.isBackedUp) await new Promise<void>((drained) => this.#drained = drained);
         this.#readOn();
         if (this.#waiting.length > 0) startedAt = timers.now();
       }

@@ -94,6 +94,11 @@ export class PrepareList {
     return this.#entryBytes;
   }
 
+  /** Bytes of all mutations in memory, applied or not. */
+  get heldBytes(): number {
+    return this.#entryBytes + this.#cache.bytes;
+  }
+
   /** The entry of a mutation that is not applied yet. */
   get(decree: Decree): Entry | undefined {
     return this.#entries.get(decree);

@@ -7,6 +7,8 @@
 // to it as the request's response, with the `ticket` it gave. Its first bytes: door.ts.
 
 import { Err } from "../../base/errors.ts";
+import { threadMemory } from "../../base/memory_budget.ts";
+import { shedCounts } from "../../base/shed_counts.ts";
 import { longTurns } from "../../observe/long_turns.ts";
 import { traceIdOf } from "../../observe/trace/trace_context.ts";
 import type { Judge, Principal } from "../../schema/access.ts";
@@ -15,6 +17,11 @@ import type { Handler, IncomingCall } from "../contract.ts";
 import type { RpcContext } from "../options.ts";
 import { type Listed, RunningCalls } from "./running_calls.ts";
 import type { Turns } from "./turns.ts";
+
+/** Requests that run, over all connections of this thread. */
+const requests = threadMemory.accounts.requests;
+/** Heartbeats and other small requests are admitted for longer when memory is short. */
+const SMALL_BYTES = 4096;
 
 /** A registered handler. */
 export interface Route {
@@ -188,7 +195,18 @@ export class Dispatch<T> {
   /** An admitted request waits for its turn, or (-1) does so no more. */
   wait(bytes: number, sign: 1 | -1): void {
     this.#waiting += sign;
-    this.#server.runningBytes += sign * bytes;
+    this.#account(sign * bytes);
+  }
+
+  #account(bytes: number): void {
+    this.#server.runningBytes += bytes;
+    requests.usedBytes += bytes;
+  }
+
+  #hasMemoryFor(bytes: number): boolean {
+    const { inflightBytesMax } = this.#context.settings;
+    if (inflightBytesMax > 0) return this.#server.runningBytes + bytes <= inflightBytesMax;
+    return bytes <= SMALL_BYTES ? !requests.isOverrun : !requests.isExhausted;
   }
 
   /**
@@ -209,12 +227,12 @@ export class Dispatch<T> {
     if (route.rpc.rank > who.rank) {
       return this.#forbid(route.rpc, ticket, rankDenial(route.rpc, who, route.rpc.rank));
     }
-    const { inflightMax, inflightBytesMax } = this.#context.settings;
-    if (this.runningCount >= inflightMax) {
+    if (this.runningCount >= this.#context.settings.inflightMax) {
       const detail = "Too many requests of this connection are running";
       return this.refuse(code, ticket, Err.BUSY, detail);
     }
-    if (this.#server.runningBytes + bytes > inflightBytesMax) {
+    if (!this.#hasMemoryFor(bytes)) {
+      shedCounts.request_memory++;
       return this.refuse(code, ticket, Err.BUSY, "Requests of too many bytes are running");
     }
     return route;
@@ -259,7 +277,7 @@ export class Dispatch<T> {
     this.#dispatched = undefined;
     this.#running.add(call);
     call.bytes = bytes;
-    this.#server.runningBytes += bytes;
+    this.#account(bytes);
     if (deadline < this.#earliest) this.#earliest = deadline;
   }
 
@@ -316,7 +334,7 @@ export class Dispatch<T> {
   /** Takes a call out of those that run; false if it is not one of them. */
   #end(call: DispatchedCall<T>): boolean {
     if (!this.#running.delete(call)) return false;
-    this.#server.runningBytes -= call.bytes;
+    this.#account(-call.bytes);
     return true;
   }
 

@@ -4,6 +4,7 @@
 
 import { Err } from "../../base/errors.ts";
 import { utf8 } from "../../base/bytes.ts";
+import { shedCounts } from "../../base/shed_counts.ts";
 import { type Principal, TRUSTED } from "../../schema/access.ts";
 import { decode, encodeShared } from "../../schema/codec/codec.ts";
 import type { AnyRpc } from "../../schema/messages/rpc.ts";
@@ -152,7 +153,7 @@ export class ServerConnection implements ServedConnection, ConnectionOwner, Aske
       ? now + ((frame.word - Math.floor(now)) | 0)
       : this.#connection.readAt + frame.word;
     // The caller no longer waits: work and answer would be in vain.
-    if (deadline <= now) return;
+    if (deadline <= now) return void shedCounts.deadline++;
     const route = this.#dispatch.admit(code, id, body.length);
     if (route === undefined) return;
     const { turns } = route;

@@ -17,8 +17,8 @@ function setUp(memtableBytes: number, cacheBytes = 64 * MIB) {
 
 Deno.test("memory budget: the shares of all threads leave headroom below the limit", () => {
   for (const [limit, threads] of [[256, 1], [512, 1], [2048, 4], [65536, 8]] as const) {
-    for (const storesData of [true, false]) {
-      const budget = new MemoryBudget({ limitBytes: limit * MIB, threads, storesData });
+    for (const kind of ["storage", "network"] as const) {
+      const budget = new MemoryBudget({ limitBytes: limit * MIB, threads, kind });
       const sum = budget.consumers.reduce((all, name) => all + budget.accounts[name].limitBytes, 0);
       assert.ok(sum * threads < 0.6 * limit * MIB, `${limit} MiB, ${threads} threads`);
     }

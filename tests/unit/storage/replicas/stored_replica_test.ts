@@ -5,6 +5,8 @@ import { FilesError, isNoSpace } from "../../../../src/base/files.ts";
 import { partitionId } from "../../../../src/base/ids.ts";
 import { Prng } from "../../../../src/base/prng.ts";
 import { encodeMutation, type Mutation } from "../../../../src/schema/mutation.ts";
+import { encodeBody } from "../../../../src/schema/mutation_body.ts";
+import { SessionWindow } from "../../../../src/replication/window/session_window.ts";
 import type { ReplicaReport } from "../../../../src/schema/types.ts";
 import { applyOps } from "../../../../storage/rows/apply.ts";
 import type { LogHold } from "../../../../src/schema/log_hold.ts";
@@ -360,4 +362,44 @@ Deno.test("StoredReplica leaves a small end of its log unsynced until it is aske
   await store.syncLog();
   assert.equal(store.covered(store.generation), 1);
   await store.close();
+});
+
+Deno.test("StoredReplicas replays a log that it does not keep in memory", async () => {
+  for (const keptBytesMax of [0, 700]) {
+    const files = emptyDisk();
+    const partition = partitionId(1, 0);
+    const engine = new MemoryEngine();
+    engine.close = () => Promise.resolve();
+    const streamedReplay = { keptBytesMax, sessionsMax: 10, sessionResultsMax: 1000 };
+    const options = { ...optionsOf(files), openEngine: () => Promise.resolve(engine) };
+    const stores = new StoredReplicas({ ...options, streamedReplay }, () => 0);
+    const { store } = await stores.create(partition, undefined);
+    const log = (decree: number, ballot: number, value: number) => {
+      const [session, sequence] = [1, decree - 1];
+      const record = { session, sequence, answeredBelow: 0, error: 0, fingerprint: 0 };
+      const ops = [{ key: Uint8Array.of(0, 1, decree % 200), value: Uint8Array.of(value) }];
+      const body = encodeBody([{ ...record, result: undefined }], ops);
+      const head = { ballot, decree, lastCommitted: Math.max(0, decree - 2), timestampUs: decree };
+      store.append({ kind: "mutation", decree, payload: encodeMutation({ ...head, body }) });
+    };
+    for (let decree = 1; decree <= 500; decree++) log(decree, 1, 1);
+    // A new primary drops the last two and writes others.
+    store.append({ kind: "ballot", ballot: 2, reconcileEnd: 498 });
+    for (let decree = 499; decree <= 600; decree++) log(decree, 2, 2);
+    await store.close();
+
+    const { recovered, store: again } = (await stores.reopen(partition))!;
+    assert.deepEqual([recovered.applied, recovered.appliedUs], [598, 598]);
+    assert.deepEqual(recovered.tail.map(({ decree }) => decree), [599, 600]);
+    assert.ok(recovered.tail.every(({ body }) => body.length > 0));
+    assert.deepEqual([98, 99, 199].map((row) => engine.get(Uint8Array.of(0, 1, row))![0]), [
+      1,
+      2,
+      1,
+    ]);
+    const window = new SessionWindow(10, 1000);
+    window.load(recovered.sessions, recovered.applied);
+    assert.deepEqual([window.has(1, 597), window.has(1, 598)], [true, false]);
+    await again.close();
+  }
 });
