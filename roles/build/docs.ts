@@ -2,9 +2,10 @@
 // tests/lint/rules_test.ts compares, so a page never tells something else than the code does.
 
 import { errorTable } from "../../src/base/errors.ts";
-import { configPage, markdownItem } from "../../src/config/help.ts";
-import { httpPage, metricsPage } from "../server/http/pages.ts";
-import { shellMarkdown } from "../shell/main_shell.ts";
+import { configPage } from "./config_page.ts";
+import { anchored, code, escaped, pageHeader, table } from "./markdown.ts";
+import { httpPage, metricsPage } from "./server_pages.ts";
+import { shellPage } from "./shell_page.ts";
 import { rightsTables } from "./rights.ts";
 import { grafanaDashboard } from "./grafana.ts";
 
@@ -16,7 +17,7 @@ export function generatedPages(): ReadonlyMap<string, string> {
     ["docs/reference/errors.md", errorsPage()],
     ["docs/reference/http.md", httpPage()],
     ["docs/reference/metrics.md", metricsPage()],
-    ["docs/reference/shell.md", shellMarkdown()],
+    ["docs/reference/shell.md", shellPage()],
     ["docs/operate/security/authorization.md", withRights()],
   ]);
 }
@@ -39,20 +40,24 @@ function withRights(): string {
 }
 
 function errorsPage(): string {
-  const items = errorTable().flatMap(({ code, name, advice, meaning }) =>
-    markdownItem(`${code} \`${name}\``, [advice], meaning)
-  );
+  const rows = errorTable().map((error) => {
+    return [`${error.code}`, anchored(error.name), code(error.advice), escaped(error.meaning)];
+  });
   return [
-    "# Errors",
+    ...pageHeader("Error codes", "src/base/errors.ts"),
+    "Every error has a code, whose number never changes, and an advice, which states whether the request",
+    "may have been applied and whether to retry it. The client library follows the advice automatically.",
     "",
-    "Generated from `src/base/errors.ts` by `deno task docs`; do not edit.",
+    ...table(["Advice", "Applied?", "What the caller should do"], [
+      ["`never`", "No", "Do not retry the same request."],
+      ["`backoff`", "No", "Retry after a pause."],
+      ["`refreshRoute`", "No", "Fetch the route from the meta server, then retry."],
+      ["`unknownOutcome`", "Possibly", "Retry only a read, or a write in an exactly-once session."],
+    ]),
     "",
-    "The advice says what a caller may conclude. `never`, `backoff` and `refreshRoute` prove that nothing",
-    "happened: give up, try again after a pause, or ask meta for the route first. After `unknownOutcome`",
-    "the request may have been carried out; only a read or an exactly-once retry is safe. Numbers are",
-    "frozen.",
+    "## Codes",
     "",
-    ...items,
+    ...table(["Code", "Name", "Advice", "Meaning"], rows),
     "",
   ].join("\n");
 }

@@ -1,13 +1,15 @@
 // The list of rights in docs/operate/security/authorization.md, from the declarations of requests. See src/schema/messages/rpc.ts.
 
-import { markdownItem } from "../../src/config/help.ts";
 import { Rank, RIGHT_BY_NAME, type Touch } from "../../src/schema/access.ts";
 import { RPC_BY_CODE } from "../../src/schema/messages/registry.ts";
 import type { AnyRpc } from "../../src/schema/messages/rpc.ts";
+import { table } from "./markdown.ts";
 
 function placeOf(touch: Exclude<Touch, "admin">): string {
   if ("table" in touch) {
-    return touch.right === "any" ? "any right on the table" : `\`${touch.right}\` on the table`;
+    return touch.right === "any"
+      ? "any permission on the table"
+      : `\`${touch.right}\` on the table`;
   }
   if ("newName" in touch) return "`name:NAME`";
   if ("store" in touch) return "`store:NAME`";
@@ -22,7 +24,7 @@ function needOf(rpc: AnyRpc, request: unknown): string {
     .map(([name]) => `\`${name}\``);
   const places = touches.flatMap((touch) => touch === "admin" ? [] : [placeOf(touch)]);
   const all = [...rights.length === 0 ? [] : [`${rights.join(" and ")} on the table`], ...places];
-  return all.length === 0 ? "a user" : all.join(", ");
+  return all.length === 0 ? "any user" : all.join(", ");
 }
 
 /** In what a request differs from the usual one. */
@@ -58,14 +60,24 @@ export function rightsTables(): string[] {
     .filter(({ kind, rank }) => kind === "call" && rank < Rank.SERVER)
     .sort((a, b) => a.name < b.name ? -1 : 1);
   const also = rpcs.flatMap(({ name, also }) => also === undefined ? [] : [[`\`${name}\``, also]]);
-  return [...byNeed(rpcs.flatMap(needsOf)), "", "What else they touch:", "", ...byNeed(also)];
+  return [
+    "<!-- deno-fmt-ignore-start -->",
+    "",
+    ...table(["Requires", "Requests"], byNeed(rpcs.flatMap(needsOf))),
+    "",
+    "Some requests have further conditions or effects:",
+    "",
+    ...table(["Note", "Requests"], byNeed(also)),
+    "",
+    "<!-- deno-fmt-ignore-end -->",
+  ];
 }
 
 /** Requests that take the same stand together. @param rows Request and what it takes */
-function byNeed(rows: readonly string[][]): string[] {
+function byNeed(rows: readonly string[][]): string[][] {
   const requests = new Map<string, string[]>();
   for (const [request, need] of rows) {
     requests.set(need!, [...requests.get(need!) ?? [], request!]);
   }
-  return [...requests].flatMap(([need, names]) => markdownItem(need, [], names.join(", ")));
+  return [...requests].map(([need, names]) => [need, names.join(", ")]);
 }

@@ -78,7 +78,7 @@ export interface Command {
   readonly group: (typeof GROUPS)[number];
   /** One line. */
   readonly brief: string;
-  /** More, if needed: rules. A page of the manual tells those behind a line "See docs/...:", and shell.md does not. */
+  /** More, if needed: rules. */
   readonly details?: readonly string[];
   /** Whole lines that work, with a comment where one helps. */
   readonly examples?: readonly string[];
@@ -313,7 +313,7 @@ function looksLikeFlag(word: Word): boolean {
 }
 
 /** The flag that a word with its dashes names. */
-export function findFlag(flags: readonly Flag[], name: string): Flag | undefined {
+function findFlag(flags: readonly Flag[], name: string): Flag | undefined {
   const wanted = name.replaceAll("-", "_");
   return flags.find((f) =>
     wanted === `__${f.name}` || (f.short !== undefined && name === `-${f.short}`)

@@ -12,14 +12,10 @@ import {
   readClientSecurity,
   type SecurityFlags,
 } from "../process/client_security.ts";
-import { BACKUP_FLAGS } from "./commands/restore.ts";
-import { FILTER_FLAGS, RANGE_FLAGS } from "./commands/scan_flags.ts";
-import { TARGET_FLAGS } from "./commands/targets.ts";
 import { type Flags, parseFlags, USAGE } from "./flags.ts";
-import { type OptionSets, shellPage } from "./help.ts";
 import { Connections, type KnownCluster, readAddresses, readClusters } from "./connections.ts";
 import { environment, type ShellIo, terminalIo } from "./io.ts";
-import { COMMANDS, Runner, STATUS_FAILED, STATUS_OK, STATUS_USAGE } from "./runner.ts";
+import { Runner, STATUS_FAILED, STATUS_OK, STATUS_USAGE } from "./runner.ts";
 import { readText, textOf } from "../process/saved_text.ts";
 
 /** As shells have it: 128 + SIGINT. */
@@ -206,17 +202,4 @@ function knownClusters(named: string | undefined): KnownCluster[] {
     if (path === usual && error instanceof Deno.errors.NotFound) return [];
     throw error;
   }
-}
-
-/** What stands on the page for options that commands take together. */
-const OPTION_SETS: OptionSets = {
-  FILTERS: FILTER_FLAGS,
-  RANGE: RANGE_FLAGS,
-  SERVERS: TARGET_FLAGS,
-  BACKUP: BACKUP_FLAGS,
-};
-
-/** Content of docs/reference/shell.md. */
-export function shellMarkdown(): string {
-  return shellPage(COMMANDS, USAGE, OPTION_SETS);
 }

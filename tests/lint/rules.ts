@@ -309,7 +309,7 @@ export function checkAnchors(page: Source, textOf: (path: string) => string): st
       : new URL(name!, `file:///${page.path}`).pathname.slice(1);
     const text = target === page.path ? page.text : textOf(target);
     const headings = [...text.matchAll(/^#+ (.*)$/gm)].map(([, heading]) => anchorOf(heading!));
-    if (!headings.includes(anchor!)) {
+    if (!headings.includes(anchor!) && !text.includes(`<a id="${anchor}">`)) {
       problems.push(`${page.path}: "${target}" has no heading #${anchor}`);
     }
   }

@@ -29,7 +29,7 @@ const NUMBER: Flag = {
   default: "the newest one",
 };
 /** What a backup is looked for by, but its number. */
-export const BACKUP_FLAGS: readonly Flag[] = [
+const BACKUP_FLAGS: readonly Flag[] = [
   STORE,
   {
     name: "time",

@@ -118,7 +118,7 @@ export const TABLE_FILTERS: readonly Flag[] = [
 ];
 
 /** {@link TABLE_FILTERS}, and the filter on values. */
-export const FILTER_FLAGS: readonly Flag[] = [...TABLE_FILTERS, ...VALUE_FILTER, TIMEOUT];
+const FILTER_FLAGS: readonly Flag[] = [...TABLE_FILTERS, ...VALUE_FILTER, TIMEOUT];
 
 /** {@link FILTER_FLAGS}, and how much is read at once. */
 export const WALK_FLAGS: readonly Flag[] = [

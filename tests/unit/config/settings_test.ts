@@ -11,7 +11,8 @@ import {
   int,
   listedPath,
 } from "../../../src/config/field.ts";
-import { configPage, roleHelp } from "../../../src/config/help.ts";
+import { configPage } from "../../../roles/build/config_page.ts";
+import { roleHelp } from "../../../src/config/help.ts";
 import { defaultSettings, loadSettings } from "../../../src/config/load.ts";
 import { declaredSettings } from "../../../src/config/settings.ts";
 import { nearest } from "../../../src/config/suggest.ts";
@@ -219,10 +220,13 @@ Deno.test("nearest() suggests slips of the finger only", () => {
 
 Deno.test("Help and the generated page name every setting", () => {
   const page = configPage();
-  for (const { key } of declaredSettings()) assert(page.includes(`- \`${key}\` `), key);
+  for (const { key } of declaredSettings()) assert(page.includes(`<a id="${key}">`), key);
   const help = roleHelp("replica", "Serves");
   for (const { key } of declaredSettings("replica")) assert(help.includes(`--${key}`), key);
   assert(!help.includes("--cure-interval"));
+  for (const { key, field } of declaredSettings("replica")) {
+    if (field.kind === "choice") assert.match(help, new RegExp(`--${key} .*${field.bounds}`));
+  }
 });
 
 Deno.test("A list of names with values takes one flag for each, or all in one", () => {

@@ -6,7 +6,8 @@ import { Err } from "../../../../src/base/errors.ts";
 import { Cluster } from "../../../../src/client/cluster.ts";
 import { RowBlock } from "../../../../src/schema/codec/row_block.ts";
 import type { ShellIo } from "../../../../roles/shell/io.ts";
-import { runShell, shellMarkdown } from "../../../../roles/shell/main_shell.ts";
+import { shellPage } from "../../../../roles/build/shell_page.ts";
+import { runShell } from "../../../../roles/shell/main_shell.ts";
 import { COMMANDS } from "../../../../roles/shell/runner.ts";
 import { FakeCluster } from "../../client/fake_cluster.ts";
 
@@ -398,12 +399,13 @@ Deno.test("shell says when the fate of a write is unknown, and only then", async
 });
 
 Deno.test("shell page documents every command", () => {
-  const page = shellMarkdown();
-  for (const { name, brief, standsFor } of COMMANDS) {
-    const entry = standsFor === undefined
-      ? `^${name}(,? .*)?\n  ${RegExp.escape(brief)}$`
-      : `^${standsFor} .*\n(  .*\n)*  In one word: (.*,\n  )*(.*, )?${name}\\b`;
-    assert.match(page, new RegExp(entry, "m"));
+  const page = shellPage();
+  for (const { name, flags } of COMMANDS) {
+    const entry = page.split(`\n### ${name}\n`)[1]?.split("\n### ")[0];
+    assert.ok(entry, name);
+    for (const flag of flags) {
+      assert.ok(entry.includes(`\`--${flag.name}`), `${name} --${flag.name}`);
+    }
   }
   assert.ok([...page].every((char) => char.charCodeAt(0) < 128));
 });
