@@ -5,6 +5,7 @@ import { AMOUNTS, type LoadAnswer, type PackedLoad } from "./packed_load.ts";
 
 const WRITE_OPERATIONS: ReadonlySet<string> = new Set([
   ...["put", "remove", "multi_put", "multi_remove", "incr", "check_and_set", "check_and_mutate"],
+  "expire",
 ]);
 
 /** What happened per second. */

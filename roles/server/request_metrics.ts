@@ -32,6 +32,7 @@ const WRITES: ReadonlySet<number> = new Set(
     clientRpc.MultiPut,
     clientRpc.MultiRemove,
     clientRpc.Incr,
+    clientRpc.Expire,
     clientRpc.CheckAndSet,
     clientRpc.CheckAndMutate,
     Structure,

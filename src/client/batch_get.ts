@@ -8,7 +8,7 @@ import { abortable } from "./abort.ts";
 import { BATCH_GET } from "./calls/call_specs.ts";
 import { Call, type TableState } from "./calls/call.ts";
 import type { Executor } from "./calls/execute.ts";
-import type { StaleHead, TableRow } from "./options.ts";
+import { type StaleHead, type TableRow, toUnixMs } from "./options.ts";
 import { takeChunk } from "./calls/requests.ts";
 import type { RouteMap } from "./routes/route_map.ts";
 
@@ -22,6 +22,7 @@ export interface BatchGetRequest {
   readonly traceparent: string | undefined;
   readonly signal: AbortSignal | undefined;
   readonly head: StaleHead;
+  readonly returnExpireTs: boolean;
 }
 
 /** The rows that exist, in no particular order; a key given twice has its row twice. @throws {StoreError} */
@@ -88,7 +89,10 @@ async function readPartition(
     const answer = await executor.run(new Call(state, BATCH_GET, request, target, timing));
     for (const row of answer.rows) {
       const key = decodeKey(row.key);
-      if (key !== undefined) rows.push({ ...key, value: row.value ?? EMPTY });
+      if (key === undefined) continue;
+      const { value = EMPTY, expireTs = 0 } = row;
+      const hasExpiry = part.returnExpireTs && expireTs !== 0;
+      rows.push(hasExpiry ? { ...key, value, expiresAt: toUnixMs(expireTs) } : { ...key, value });
     }
     if (answer.complete) continue;
     rest.unshift(...afterLast(keys, answer.rows));

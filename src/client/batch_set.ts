@@ -5,25 +5,28 @@ import { Err, isRetryable, StoreError } from "../base/errors.ts";
 import { encodeKey, partitionIndexOfKey } from "../schema/key_format.ts";
 import { RowBlock } from "../schema/codec/row_block.ts";
 import { sizeProblem } from "../schema/messages/write_size.ts";
-import { EXPIRE_TS_MAX } from "../schema/value_format.ts";
+import { EPOCH_2016_SECONDS, EXPIRE_TS_MAX } from "../schema/value_format.ts";
 import { abortable } from "./abort.ts";
 import { BATCH_PUT } from "./calls/call_specs.ts";
 import { Call, type TableState } from "./calls/call.ts";
 import type { Executor } from "./calls/execute.ts";
 import type { OperationKind } from "./calls/operation.ts";
 import { writeHead } from "./calls/requests.ts";
+import { invalidArgument } from "./failures.ts";
 import { type NamesOf, needOptions } from "./option_names.ts";
 import { bytesOf, type Data, toExpireTs, toHashKey } from "./options.ts";
 import type { RouteMap } from "./routes/route_map.ts";
 
-/** A row for `batchSet`, with its end: `ttl` as in `set`, or `expireTs` as a scan reports it. */
+/** A row for `batchSet`, with its expiry: `ttl` as in `set`, or `expiresAt` as reads report it. */
 export interface BatchRow {
   readonly hashKey: Data;
   readonly sortKey: Data;
   readonly value: Data;
   /** @default 0: for ever, or as long as the table's `default_ttl` says */
   readonly ttl?: number;
-  /** Seconds since 2016 at which the row ends; 0 = never, whatever the table says. Goes before `ttl`. */
+  /** When the row expires, in Unix milliseconds, rounded up to a second. Overrides `ttl`. */
+  readonly expiresAt?: number;
+  /** The same in seconds since 2016; 0 = never, whatever the table's default TTL is. Overrides `expiresAt`. */
   readonly expireTs?: number;
 }
 
@@ -32,6 +35,7 @@ const BATCH_ROW: NamesOf<BatchRow> = {
   sortKey: true,
   value: true,
   ttl: true,
+  expiresAt: true,
   expireTs: true,
 };
 
@@ -62,7 +66,8 @@ export function toRawRow(row: BatchRow, wallMs: number): RawRow {
   const value = bytesOf("value", row.value);
   const problem = sizeProblem(key.length + value.length);
   if (problem !== undefined) throw new StoreError(Err.INVALID_DATA, problem, { argument: "value" });
-  const { expireTs } = row;
+  const { expiresAt } = row;
+  const expireTs = row.expireTs ?? (expiresAt === undefined ? undefined : fromUnixMs(expiresAt));
   if (expireTs === undefined) return { key, value, expireTs: toExpireTs(row.ttl, wallMs) };
   if (!Number.isInteger(expireTs) || expireTs < 0 || expireTs > EXPIRE_TS_MAX) {
     const text =
@@ -71,6 +76,13 @@ export function toRawRow(row: BatchRow, wallMs: number): RawRow {
   }
   // The last moment there is stands for never; 0 would leave it to the table.
   return { key, value, expireTs: expireTs === 0 ? EXPIRE_TS_MAX : expireTs };
+}
+
+/** @throws {StoreError} INVALID_ARGUMENT before 2016, because that is most likely a time in seconds */
+function fromUnixMs(expiresAt: number): number {
+  const seconds = Math.ceil(expiresAt / 1000) - EPOCH_2016_SECONDS;
+  if (typeof expiresAt === "number" && seconds > 0) return Math.min(seconds, EXPIRE_TS_MAX);
+  throw invalidArgument("expiresAt", `is ${expiresAt}, expected Unix time in milliseconds`);
 }
 
 /** Writes all rows. @throws {StoreError} Some of them may be written then */

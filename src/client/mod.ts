@@ -32,6 +32,7 @@ export type {
   RowRemoved,
   RowWritten,
 } from "./feed/changes.ts";
+export type { ListOptions, Page } from "./list.ts";
 export type { FullScanOptions, ScanOptions } from "./scan_plan.ts";
 export type {
   Admin,
@@ -52,6 +53,7 @@ export type {
   MultiGetResult,
   Mutate,
   ReadOptions,
+  RowReadOptions,
   SetOptions,
   SortKeyRange,
   SortKeyRow,

@@ -5,7 +5,7 @@ import { utf8 } from "../base/bytes.ts";
 import { Err, StoreError } from "../base/errors.ts";
 import type { CheckType } from "../schema/messages/client_rpc.ts";
 import { HASH_KEY_BYTES_MAX } from "../schema/key_format.ts";
-import { EXPIRE_TS_MAX, nextSecondSince2016 } from "../schema/value_format.ts";
+import { EPOCH_2016_SECONDS, EXPIRE_TS_MAX, nextSecondSince2016 } from "../schema/value_format.ts";
 import { invalidArgument, typeName } from "./failures.ts";
 import { checkOptions, type NamesOf } from "./option_names.ts";
 
@@ -57,6 +57,14 @@ export const READ_OPTIONS: NamesOf<ReadOptions> = {
   traceparent: true,
   signal: true,
 };
+
+/** Options of reads that return rows. */
+export interface RowReadOptions extends ReadOptions {
+  /** Rows that have a TTL carry `expiresAt`. @default false */
+  readonly returnExpireTs?: boolean;
+}
+
+export const ROW_READ_OPTIONS: NamesOf<RowReadOptions> = { returnExpireTs: true, ...READ_OPTIONS };
 
 /** How old data may be: the newest, any age, or at most so many ms old (1 .. 2^31-1). */
 export type Staleness = boolean | { readonly maxStalenessMs: number };
@@ -170,7 +178,7 @@ export const SORT_KEY_RANGE: NamesOf<SortKeyRange> = {
 };
 
 /** A range read in one request. */
-export interface MultiGetRange extends SortKeyRange, ReadOptions {
+export interface MultiGetRange extends SortKeyRange, RowReadOptions {
   /** Most rows of the answer; 0 = the server's limit. @default 0 */
   readonly countMax?: number;
   /** Most bytes of the answer; 0 = the server's limit. @default 0 */
@@ -187,7 +195,7 @@ export const MULTI_GET_RANGE: NamesOf<MultiGetRange> = {
   bytesMax: true,
   reverse: true,
   noValue: true,
-  ...READ_OPTIONS,
+  ...ROW_READ_OPTIONS,
 };
 
 /** One row inside a hash key. Rows of one answer share memory: copy what outlives the others by far. */
@@ -195,6 +203,8 @@ export interface SortKeyRow {
   readonly sortKey: Uint8Array;
   /** Empty if only keys were asked for. */
   readonly value: Uint8Array;
+  /** When the row expires, in Unix milliseconds. Absent if it has no TTL; reported by `list`, and with `returnExpireTs`. */
+  readonly expiresAt?: number;
 }
 
 /** Rows of a {@link MultiGetRange} or of a list of sort keys. */
@@ -210,7 +220,7 @@ export interface MultiGetResult {
 /** One row of a table. */
 export interface TableRow extends SortKeyRow {
   readonly hashKey: Uint8Array;
-  /** Seconds since 2016 at which the row expires, 0 = never; only if asked for. */
+  /** `expiresAt` as it is stored: seconds since 2016, 0 = never. Only scans report it. */
   readonly expireTs?: number;
   /** Seconds since 2016 at which the row was last written; only if asked for, and a server knows it. */
   readonly writeTs?: number;
@@ -355,6 +365,11 @@ export function toGroupKey(data: Data): Uint8Array {
     );
   }
   return bytes;
+}
+
+/** A stored expiry, which counts seconds since 2016, in Unix milliseconds. */
+export function toUnixMs(expireTs: number): number {
+  return (expireTs + EPOCH_2016_SECONDS) * 1000;
 }
 
 /**

@@ -25,7 +25,7 @@ import { Call, type Pin, type TableState } from "./calls/call.ts";
 import type { Executor } from "./calls/execute.ts";
 import { pause } from "./routes/meta_client.ts";
 import { BACKOFF_MAX_MS, BACKOFF_MIN_MS } from "./calls/operation.ts";
-import { type TableRow, toStaleHead, toTimeoutMs, toWhole } from "./options.ts";
+import { type TableRow, toStaleHead, toTimeoutMs, toUnixMs, toWhole } from "./options.ts";
 import { isEmptyPart, type ScanOptions, type ScanPart } from "./scan_plan.ts";
 import type { ZstdValues } from "./zstd_values.ts";
 
@@ -420,16 +420,21 @@ function tableRow(row: Row, { returnVersion, returnWriteTs }: ScanOptions): Tabl
     if (returnVersion !== true || value.length === 0) return { hashKey, sortKey, value };
     const cluster = clusterIdOf(value);
     const version = changeVersion(timestampUsOf(value), cluster, 0);
-    return {
+    const expireTs = expireTsOf(value);
+    return withExpiresAt({
       hashKey,
       sortKey,
       value: userDataOf(value),
-      expireTs: expireTsOf(value),
+      expireTs,
       version,
       cluster,
-    };
+    });
   }
   return returnWriteTs === true
     ? { hashKey, sortKey, value, writeTs: row.expireTs }
-    : { hashKey, sortKey, value, expireTs: row.expireTs };
+    : withExpiresAt({ hashKey, sortKey, value, expireTs: row.expireTs });
+}
+
+function withExpiresAt(row: TableRow & { readonly expireTs: number }): TableRow {
+  return row.expireTs === 0 ? row : { ...row, expiresAt: toUnixMs(row.expireTs) };
 }

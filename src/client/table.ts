@@ -16,6 +16,8 @@ import type { GetMessages } from "./calls/gets.ts";
 import type { KeyTransfer } from "../structures/keys.ts";
 import type { CommandCall, Reply, WatchedKey } from "./calls/structures.ts";
 import { isKept, stepsOf } from "./calls/tracing.ts";
+import { invalidArgument } from "./failures.ts";
+import { LIST_OPTIONS, type ListOptions, listPage, type Page } from "./list.ts";
 import { checkOptions, needOptions } from "./option_names.ts";
 import { Err, StoreError } from "../base/errors.ts";
 import { ANY_AGE, type Data, type MultiGetResult, type StaleHead } from "./options.ts";
@@ -26,6 +28,7 @@ import {
   MULTI_GET_RANGE,
   partlyDone,
   READ_OPTIONS,
+  ROW_READ_OPTIONS,
   SET_OPTIONS,
   SORT_KEY_RANGE,
   toExpireTs,
@@ -45,8 +48,10 @@ import type {
   MultiGetRange,
   Mutate,
   ReadOptions,
+  RowReadOptions,
   SetOptions,
   SortKeyRange,
+  SortKeyRow,
   TableDefaults,
   TableRow,
   WriteOptions,
@@ -230,6 +235,55 @@ export class Table extends StructureTable {
     });
   }
 
+  /**
+   * Sets the TTL of a row and keeps its value. The change is atomic, and the value is not transferred.
+   *
+   * @param ttl Seconds from now, at least 1. `Infinity` removes the TTL.
+   * @returns Whether the row exists. A missing or expired row is not created.
+   */
+  async expire(
+    hashKey: Data,
+    sortKey: Data,
+    ttl: number,
+    options?: WriteOptions,
+  ): Promise<boolean> {
+    checkOptions("expire", options, WRITE_OPTIONS);
+    // Zero means "no TTL" in set, and "delete now" in Redis.
+    if (!(ttl >= 1)) {
+      throw invalidArgument(
+        "ttl",
+        `is ${ttl}, expected at least 1 second; persist() removes a TTL`,
+      );
+    }
+    return await this.#expire(
+      hashKey,
+      sortKey,
+      ttl === Infinity ? 0 : this.#expireTs(ttl),
+      options,
+    );
+  }
+
+  /**
+   * Removes the TTL of a row and keeps its value. The table's `default_ttl` does not apply.
+   *
+   * @returns Whether the row exists.
+   */
+  async persist(hashKey: Data, sortKey: Data, options?: WriteOptions): Promise<boolean> {
+    checkOptions("persist", options, WRITE_OPTIONS);
+    return await this.#expire(hashKey, sortKey, 0, options);
+  }
+
+  #expire(
+    hashKey: Data,
+    sortKey: Data,
+    expireTs: number,
+    options?: WriteOptions,
+  ): Promise<boolean> {
+    const target = requests.rowTarget(this.#executor.slab, hashKey, sortKey);
+    const request = { ...requests.writeHead(), key: target.key, expireTs };
+    return this.write(specs.EXPIRE, request, target, options);
+  }
+
   // ---- many rows of one hash key ----------------------------------------------------------------------
 
   /**
@@ -240,12 +294,12 @@ export class Table extends StructureTable {
   async multiGet(
     hashKey: Data,
     which: readonly Data[] | MultiGetRange = {},
-    options?: ReadOptions,
+    options?: RowReadOptions,
   ): Promise<MultiGetResult> {
     const isList = Array.isArray(which);
     const range: MultiGetRange = isList ? {} : which as MultiGetRange;
     needOptions("The range of multiGet", range, MULTI_GET_RANGE);
-    checkOptions("multiGet", options, READ_OPTIONS);
+    checkOptions("multiGet", options, ROW_READ_OPTIONS);
     const sortKeys = isList
       ? (which as readonly Data[]).map((key) => bytesOf("sortKeys", key))
       : [];
@@ -256,13 +310,26 @@ export class Table extends StructureTable {
     const target = requests.groupTarget(hashKey, how);
     const read = (part: MultiGetRange, timeoutMs: number) =>
       this.read(
-        specs.MULTI_GET,
+        how.returnExpireTs === true ? specs.MULTI_GET_WITH_EXPIRY : specs.MULTI_GET,
         (head) => requests.multiGetRequest(head, target.hashKey, sortKeys, part),
         target,
         { ...how, timeoutMs },
       );
     const { rows, complete } = await readParts(range, this.#timeoutMs(how), this.#executor, read);
     return { rows: this.#unpacked(rows), complete };
+  }
+
+  /**
+   * Reads one page of the rows of a hash key, in ascending or descending order of their sort keys.
+   *
+   * @returns The rows, and a cursor if more rows follow. The cursor holds no server state, so it stays valid across
+   * failovers, splits and processes.
+   */
+  async list(hashKey: Data, options: ListOptions = {}): Promise<Page<SortKeyRow>> {
+    needOptions("list", options, LIST_OPTIONS);
+    const key = toGroupKey(hashKey);
+    const read = (range: MultiGetRange) => this.multiGet(key, range);
+    return await listPage(key, options, this.#timeoutMs(options), this.#executor, read);
   }
 
   /** Sort keys of a hash key, in ascending order. `complete` as in {@link multiGet}. */
@@ -448,9 +515,9 @@ export class Table extends StructureTable {
    */
   async batchGet(
     keys: readonly { readonly hashKey: Data; readonly sortKey: Data }[],
-    options?: ReadOptions,
+    options?: RowReadOptions,
   ): Promise<TableRow[]> {
-    checkOptions("batchGet", options, READ_OPTIONS);
+    checkOptions("batchGet", options, ROW_READ_OPTIONS);
     return this.#unpacked(
       await batchGet(this.#executor, this.#state, {
         keys: keys.map((k) => encodeKey(toHashKey(k.hashKey), bytesOf("sortKey", k.sortKey))),
@@ -458,6 +525,7 @@ export class Table extends StructureTable {
         traceparent: options?.traceparent,
         signal: toSignal(options?.signal),
         head: toStaleHead(options?.stale),
+        returnExpireTs: options?.returnExpireTs === true,
       }),
     );
   }

@@ -15,6 +15,7 @@ import type {
 import type { PutRow, StructureOp, WriteOp } from "../../src/replication/writes/write_op.ts";
 import {
   checkResult,
+  expireResult,
   incrResult,
   multiRemoveResult,
 } from "../../src/schema/messages/client_rpc.ts";
@@ -34,7 +35,7 @@ import {
   userDataOf,
 } from "../../src/schema/value_format.ts";
 import type { Evaluate, StructureRules } from "../../src/structures/command.ts";
-import { generationOf, isLeftOver } from "../../src/structures/heads.ts";
+import { decodeHead, generationOf, isLeftOver } from "../../src/structures/heads.ts";
 import { encodeReply, NIL_ARRAY } from "../../src/structures/reply.ts";
 import { RULES_KEY } from "./apply.ts";
 import { checkCondition, isInt64, parseInt64 } from "./conditions.ts";
@@ -46,6 +47,7 @@ import { takeStep } from "./transaction_steps.ts";
 import { Versions, type VersionScope } from "./versions.ts";
 
 type Incr = Extract<WriteOp, { kind: "incr" }>;
+type Expire = Extract<WriteOp, { kind: "expire" }>;
 type CheckedOp = Extract<WriteOp, { kind: "checkAndSet" | "checkAndMutate" }>;
 type Sweep = Extract<WriteOp, { kind: "sweep" }>;
 type Amend = Extract<WriteOp, { kind: "amend" }>;
@@ -93,6 +95,13 @@ function isClients(op: WriteOp): boolean {
     default:
       return true;
   }
+}
+
+/** Whether a row is a Redis key that repeats its expiry inside its value, where `expire` would leave it unchanged. */
+function hasRedisHeader(key: Uint8Array, { userData, expireTs }: LiveRow): boolean {
+  if (decodeKey(key)!.sortKey.length > 0) return false;
+  const head = decodeHead(userData, expireTs);
+  return typeof head !== "string" && (head.type !== "string" || head.value !== userData);
 }
 
 /** See the file comment. One per replica. */
@@ -223,6 +232,8 @@ export class StorageTranslator implements WriteTranslator {
         return this.#remove(op.keys, op.returnCount, scope);
       case "incr":
         return this.#incr(op, scope);
+      case "expire":
+        return this.#expire(op, scope);
       case "checkAndSet":
       case "checkAndMutate":
         return this.#checked(op, scope);
@@ -282,6 +293,18 @@ export class StorageTranslator implements WriteTranslator {
     const expireTs = op.expireTs === 0 ? row?.expireTs ?? 0 : Math.max(0, op.expireTs);
     this.#pushPut(op.key, utf8(String(newValue)), expireTs, scope);
     return { error: Err.OK, result: encode(incrResult, { newValue }) };
+  }
+
+  /** Becomes an ordinary put, so replicas, change feeds and other clusters need not know the operation. */
+  #expire({ key, expireTs }: Expire, scope: Scope): Translation {
+    if (!isUserKey(key)) return INVALID;
+    const row = this.#live(key, scope);
+    const result = encode(expireResult, { exists: row !== undefined });
+    if (row === undefined) return { error: Err.OK, result };
+    if (hasRedisHeader(key, row)) return INVALID;
+    if (row.expireTs === expireTs) return { error: Err.OK, result };
+    this.#pushPut(key, row.userData, expireTs || EXPIRE_TS_MAX, scope);
+    return { error: Err.OK, result, bytes: key.length + row.userData.length };
   }
 
   #checked(op: CheckedOp, scope: Scope): Translation {

@@ -74,6 +74,7 @@ function addClientRequests(add: Add): void {
   add(client.Remove, { ...write, key });
   add(client.MultiPut, { ...write, hashKey: utf8("hash"), rows, expireTs: 0 });
   add(client.BatchPut, { ...write, rows: RowBlock.of([{ key, value: key, expireTs: 7 }]) });
+  add(client.Expire, { ...write, key, expireTs: 7 });
   add(client.Incr, { ...write, key, increment: -5n, expireTs: -1 });
   add(client.CheckAndSet, {
     ...write,

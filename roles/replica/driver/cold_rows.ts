@@ -34,6 +34,7 @@ const NONE: readonly Uint8Array[] = [];
 function keysLookedUp(op: WriteOp, readsOld: boolean): readonly Uint8Array[] {
   switch (op.kind) {
     case "incr":
+    case "expire":
       return [op.key];
     case "checkAndSet":
       return readsOld ? [op.checkKey, op.row.key] : [op.checkKey];

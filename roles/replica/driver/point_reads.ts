@@ -2,7 +2,7 @@
 // others are served, from a snapshot, so that the answer is of one moment all the same. Invariant: no bound of the
 // answer is exceeded, and what is missing in it lies behind its last row. docs/reference/data-operations.md, "Reads".
 
-import { isExpired, userDataOf } from "../../../src/schema/value_format.ts";
+import { expireTsOf, isExpired, userDataOf } from "../../../src/schema/value_format.ts";
 import type { Engine, EngineSnapshot } from "../../../storage/engine/engine.ts";
 import { type Caller, nextPiece } from "./long_work.ts";
 
@@ -22,7 +22,7 @@ export interface PointsRequest {
   readonly rowsMax: number;
   readonly bytesMax: number;
   /** Takes a living row by the number of its key; returns its bytes. */
-  readonly add: (i: number, value: Uint8Array) => number;
+  readonly add: (i: number, value: Uint8Array, expireTs: number) => number;
 }
 
 /**
@@ -84,7 +84,7 @@ class Walk {
       if (stored !== undefined && !isExpired(stored, nowSeconds)) {
         this.complete = this.#rows < rowsMax && this.#bytes < bytesMax;
         if (!this.complete) return true;
-        this.#bytes += add(i, userDataOf(stored));
+        this.#bytes += add(i, userDataOf(stored), expireTsOf(stored));
         this.#rows++;
       }
       if (end !== Infinity && now() > end) return this.#at >= count;

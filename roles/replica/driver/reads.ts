@@ -122,9 +122,9 @@ export function readBatchGet(
       keyAt: (i) => keys[i]!,
       rowsMax: Infinity,
       bytesMax: scope.limits.answerBytesMax,
-      add: (i, value) => {
+      add: (i, value, expireTs) => {
         const key = keys[i]!;
-        rows.add(key, value);
+        rows.add(key, value, expireTs || undefined);
         return key.length + value.length;
       },
     }),
@@ -146,9 +146,9 @@ export function readMultiGetKeys(
       ...multiGetBounds(scope.limits, request),
       count: sortKeys.length,
       keyAt: (i) => encodeKey(hashKey, sortKeys[i]!),
-      add: (i, value) => {
+      add: (i, value, expireTs) => {
         const key = sortKeys[i]!;
-        rows.add(key, noValue ? undefined : value);
+        rows.add(key, noValue ? undefined : value, expireTs || undefined);
         return key.length + (noValue ? 0 : value.length);
       },
     }),
@@ -188,7 +188,8 @@ export async function readMultiGetRange(
         examined++;
         last = entry[0].subarray(2 + hashKey.length);
         if (!isExpired(entry[1], scope.nowSeconds) && matchesFilter(last, sortKeyFilter)) {
-          rows.add(last, noValue ? undefined : userDataOf(entry[1]));
+          const expireTs = expireTsOf(entry[1]) || undefined;
+          rows.add(last, noValue ? undefined : userDataOf(entry[1]), expireTs);
         }
         stopped = rows.count >= rowsMax || rows.dataBytes >= bytesMax ||
           examined >= scope.limits.multiGetExaminedMax;

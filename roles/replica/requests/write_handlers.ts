@@ -13,6 +13,7 @@ import {
   CHECK_TYPES,
   CheckAndMutate,
   CheckAndSet,
+  Expire,
   Incr,
   MultiPut,
   MultiRemove,
@@ -98,6 +99,7 @@ export function registerWrites(server: RpcServer, submit: SubmitWrite): void {
   write(BatchPut, decodeBatchPut);
   write(MultiRemove, decodeMultiRemove);
   write(Incr, decodeIncr);
+  write(Expire, decodeExpire);
   write(CheckAndSet, decodeCheckAndSet);
   write(CheckAndMutate, decodeCheckAndMutate);
 }
@@ -169,6 +171,11 @@ export function decodeIncr(request: RequestOf<typeof Incr>): Decoded {
   const { key, increment, expireTs } = request;
   if (!isUserKey(key)) return BAD_KEY;
   return checked({ kind: "incr", key, increment, expireTs }, rawKeyBytes(key));
+}
+
+function decodeExpire({ key, expireTs }: RequestOf<typeof Expire>): Decoded {
+  if (!isUserKey(key)) return BAD_KEY;
+  return checked({ kind: "expire", key, expireTs }, rawKeyBytes(key));
 }
 
 interface CheckHead {

@@ -143,6 +143,50 @@ const ttl: Command = {
   },
 };
 
+/** Reports whether the row of expire or persist exists. */
+function reportTtlChange(context: Context, exists: boolean): void {
+  context.isMissing = !exists;
+  context.answer(exists, exists ? "OK" : "Not found");
+}
+
+const expire: Command = {
+  ...row,
+  name: "expire",
+  changes: true,
+  brief: "Set the TTL of a row and keep its value; print OK or Not found",
+  examples: ["expire user:1 name 3600"],
+  result: "bool",
+  positionals: [HASH_KEY, SORT_KEY, {
+    name: "ttl",
+    type: "int",
+    brief: "New TTL in seconds, at least 1",
+  }],
+  flags: [],
+  async run(context, args) {
+    const [h, s] = [args.needBytes("hash_key"), args.needBytes("sort_key")];
+    const seconds = args.int("ttl")!;
+    if (seconds < 1) {
+      throw new UsageProblem(`<ttl> is ${seconds}, expected at least 1; "persist" removes a TTL`);
+    }
+    reportTtlChange(context, await context.table.expire(h, s, seconds));
+  },
+};
+
+const persist: Command = {
+  ...row,
+  name: "persist",
+  changes: true,
+  brief: "Remove the TTL of a row and keep its value; print OK or Not found",
+  examples: ["persist user:1 name"],
+  result: "bool",
+  positionals: [HASH_KEY, SORT_KEY],
+  flags: [],
+  async run(context, args) {
+    const [h, s] = [args.needBytes("hash_key"), args.needBytes("sort_key")];
+    reportTtlChange(context, await context.table.persist(h, s));
+  },
+};
+
 const incr: Command = {
   ...row,
   name: "incr",
@@ -256,6 +300,8 @@ export const DATA_COMMANDS: readonly Command[] = [
   del,
   exist,
   ttl,
+  expire,
+  persist,
   incr,
   multiSet,
   multiGet,

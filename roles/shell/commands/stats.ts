@@ -26,7 +26,7 @@ const COLUMNS: readonly (readonly [string, readonly string[]])[] = [
   ["GET", ["get", "ttl"]],
   ["MGET", ["multi_get", "sortkey_count"]],
   ["BGET", ["batch_get"]],
-  ["PUT", ["put"]],
+  ["PUT", ["put", "expire"]],
   ["MPUT", ["multi_put"]],
   ["DEL", ["remove"]],
   ["MDEL", ["multi_remove"]],

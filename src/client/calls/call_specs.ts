@@ -17,7 +17,7 @@ import {
 } from "../../schema/messages/write_size.ts";
 import { TakeWrites } from "../../schema/messages/dup_rpc.ts";
 import type { CallSpec } from "./call.ts";
-import type { CheckOutcome, SortKeyRow } from "../options.ts";
+import { type CheckOutcome, type SortKeyRow, toUnixMs } from "../options.ts";
 import type { RangePart } from "../range_parts.ts";
 
 type WriteAnswer = ResponseOf<typeof rpc.Put>;
@@ -43,6 +43,12 @@ function sortKeyRows(rows: readonly Row[]): SortKeyRow[] {
   return rows.map(({ key, value }) => ({ sortKey: key, value: value ?? EMPTY }));
 }
 
+function rowsWithExpiry(rows: readonly Row[]): SortKeyRow[] {
+  return rows.map(({ key: sortKey, value = EMPTY, expireTs = 0 }) =>
+    expireTs === 0 ? { sortKey, value } : { sortKey, value, expiresAt: toUnixMs(expireTs) }
+  );
+}
+
 function spec<Q, A, T>(of: CallSpec<Q, A, T>): CallSpec<Q, A, T> {
   return of;
 }
@@ -58,14 +64,19 @@ export const TTL = spec({
   },
 });
 
-export const MULTI_GET = spec({
-  rpc: rpc.MultiGet,
-  result: (answer): RangePart => ({
-    rows: sortKeyRows(answer.rows.toArray()),
-    complete: answer.complete,
-    stoppedAt: copyOf(answer.stoppedAt),
-  }),
-});
+function multiGet(rowsOf: (rows: readonly Row[]) => SortKeyRow[]) {
+  return spec({
+    rpc: rpc.MultiGet,
+    result: (answer): RangePart => ({
+      rows: rowsOf(answer.rows.toArray()),
+      complete: answer.complete,
+      stoppedAt: copyOf(answer.stoppedAt),
+    }),
+  });
+}
+
+export const MULTI_GET = multiGet(sortKeyRows);
+export const MULTI_GET_WITH_EXPIRY = multiGet(rowsWithExpiry);
 
 export const SORT_KEY_COUNT = spec({
   rpc: rpc.SortKeyCount,
@@ -111,6 +122,14 @@ export const INCR = spec({
   rpc: rpc.Incr,
   result: (answer) => resultOf(rpc.incrResult, answer, "incrResult").newValue,
   invalid: "The row is not a whole number as text, or the sum does not fit into 64 bits",
+  bytes: ({ key }) => rawKeyBytes(key),
+});
+
+export const EXPIRE = spec({
+  rpc: rpc.Expire,
+  result: (answer) => resultOf(rpc.expireResult, answer, "expireResult").exists,
+  invalid:
+    "The row is a Redis key that stores its own expiry; use the Redis commands EXPIRE and PERSIST",
   bytes: ({ key }) => rawKeyBytes(key),
 });
 

@@ -492,7 +492,9 @@ export class Executor {
     facts.push(`${attempts} ${attempts === 1 ? "attempt" : "attempts"}`);
     facts.push(`${Math.round(this.now() - call.startedAt)} ms`);
     const invalid = error === Err.INVALID_ARGUMENT ? spec.invalid : undefined;
-    const reason = detail === "" ? invalid ?? errorMeaning(error) : detail;
+    const reason = error === Err.HANDLER_NOT_FOUND && attempts > 0
+      ? `The server runs an older version that does not support "${spec.rpc.name}"; upgrade it`
+      : detail || (invalid ?? errorMeaning(error));
     // Without an abort, CANCELLED means that the deadline passed before the write could be sent.
     const options = call.signal?.aborted === true
       ? { cause: call.signal.reason, retryable: false }

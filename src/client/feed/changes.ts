@@ -16,7 +16,6 @@ import {
 import {
   changeVersion,
   clusterIdOf,
-  EPOCH_2016_SECONDS,
   expireTsOf,
   isExpired,
   isTombstone,
@@ -35,6 +34,7 @@ import {
   toGroupKey,
   toHashKey,
   toTimeoutMs,
+  toUnixMs,
 } from "../options.ts";
 import type { RouteMap } from "../routes/route_map.ts";
 import type { ZstdValues } from "../zstd_values.ts";
@@ -370,7 +370,7 @@ class FeedRun {
     for await (const stored of this.#source.rows()) {
       signal?.throwIfAborted();
       const { hashKey, sortKey, value, expireTs = 0, version = 0n, cluster = 0 } = stored;
-      const end = expireTs === 0 ? {} : { expiresAt: unixMs(expireTs) };
+      const end = expireTs === 0 ? {} : { expiresAt: toUnixMs(expireTs) };
       const row = { hashKey, sortKey, value, version, cluster, ...end };
       yield { kind: "row", ...row, position: "rows" };
     }
@@ -448,7 +448,7 @@ class FeedRun {
       value: this.#unpacked(value),
       version: changeVersion(timestampUsOf(value), cluster, 0),
       cluster,
-      ...(expireTs === 0 ? {} : { expiresAt: unixMs(expireTs) }),
+      ...(expireTs === 0 ? {} : { expiresAt: toUnixMs(expireTs) }),
       ...before,
       get position() {
         return position();
@@ -607,8 +607,4 @@ function finalOf(error: unknown, address: string): unknown {
 
 function copyOf(view: Uint8Array | undefined): Uint8Array | undefined {
   return view === undefined ? undefined : new Uint8Array(view);
-}
-
-function unixMs(expireTs: number): number {
-  return (expireTs + EPOCH_2016_SECONDS) * 1000;
 }

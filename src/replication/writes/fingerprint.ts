@@ -25,6 +25,8 @@ function rawFingerprint(op: WriteOp): number {
       const halves = [BigInt.asUintN(32, op.increment), BigInt.asUintN(32, op.increment >> 32n)];
       return [...halves.map(Number), op.expireTs].reduce(withNumber, withBytes(3, op.key));
     }
+    case "expire":
+      return withNumber(withBytes(7, op.key), op.expireTs);
     case "checkAndSet":
       return withRow(withCheck(4, op), op.row);
     case "checkAndMutate":

@@ -22,6 +22,7 @@ export function ownsWrite(op: WriteOp, index: number, count: number): boolean {
     case "remove":
       return ownsAll(op.keys.length, (i) => op.keys[i]!, owns);
     case "incr":
+    case "expire":
       return owns(op.key);
     case "structure":
       return op.keys.every(owns);
@@ -84,6 +85,7 @@ export function keysOfWrite(op: WriteOp): readonly Uint8Array[] {
     case "remove":
       return op.keys.slice(0, 1);
     case "incr":
+    case "expire":
       return [op.key];
     case "checkAndSet":
     case "checkAndMutate":

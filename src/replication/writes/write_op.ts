@@ -90,6 +90,8 @@ export type WriteOp =
     readonly increment: bigint;
     readonly expireTs: number;
   }
+  /** Rewrites a row, if it exists, with another expiry; 0 = never. */
+  | { readonly kind: "expire"; readonly key: Uint8Array; readonly expireTs: number }
   | ({ readonly kind: "checkAndSet"; readonly row: PutRow } & Check)
   | ({
     readonly kind: "checkAndMutate";

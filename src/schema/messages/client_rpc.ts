@@ -132,6 +132,22 @@ export const Incr = defineRpc({
 /** `result` of {@link Incr}. */
 export const incrResult = struct({ newValue: i64 });
 
+/** Changes the expiry of a row and keeps its value. Added after version 1: older servers answer HANDLER_NOT_FOUND. */
+export const Expire = defineRpc({
+  code: 119,
+  name: "expire",
+  access: "read and write",
+  request: {
+    ...writeHead,
+    key: bytes,
+    /** Seconds since 2016; 0 = never, whatever the table's default TTL is. */ expireTs: u32,
+    ...writeTail,
+  },
+  response: writeResponse,
+});
+/** `result` of {@link Expire}. */
+export const expireResult = struct({ exists: bool });
+
 /** Check types of the conditional writes, by their wire number (data API, check_and_set). */
 export const CHECK_TYPES = [
   "no_check",
@@ -252,7 +268,7 @@ export const MultiGet = defineRpc({
     ...readTail,
   },
   response: {
-    /** `key` is the sort key. Ascending, also when reading in reverse. */
+    /** `key` is the sort key. Ascending, also when reading in reverse. Rows with a TTL have `expireTs`, except from older servers. */
     rows: rowBlock,
     /** False if a limit stopped the read: more rows may follow. */
     complete: bool,

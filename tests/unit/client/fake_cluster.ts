@@ -89,6 +89,7 @@ export class FakeCluster implements RpcClient {
   onPeer = (): void => {};
   onTick: (() => void) | undefined;
   scanBatch = 1000;
+  multiGetRows = Infinity;
   nextContext = 1;
   closed = false;
 

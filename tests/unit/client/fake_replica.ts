@@ -43,6 +43,11 @@ const WRITES = new Map<string, (p: FakePartition, q: Any) => Uint8Array | undefi
     return encode(rpc.multiRemoveResult, { count: q.sortKeys.length });
   }],
   ["incr", incr],
+  ["expire", (p, q) => {
+    const row = p.find(q.key);
+    if (row !== undefined) put(p, q.key, row.value, q.expireTs);
+    return encode(rpc.expireResult, { exists: row !== undefined });
+  }],
   ["check_and_set", (p, q) =>
     check(p, q, () => {
       put(p, encodeKey(q.hashKey, q.setSortKey ?? q.checkSortKey), q.setValue, q.expireTs);
@@ -126,13 +131,13 @@ function answerRead(cluster: FakeCluster, p: FakePartition, name: string, q: Any
       const isWanted = wanted(q);
       const rows = p.sorted().map((r) => ({ ...r, ...decodeKey(r.key)! }))
         .filter((r) => compareBytes(r.hashKey, q.hashKey) === 0 && isWanted(r.sortKey));
-      const max = q.countMax === 0 ? rows.length : q.countMax;
+      const max = Math.min(q.countMax === 0 ? rows.length : q.countMax, cluster.multiGetRows);
       return {
         rows: RowBlock.of(
-          rows.slice(0, max).map((r) => ({
+          (q.reverse ? rows.slice(-max) : rows.slice(0, max)).map((r) => ({
             key: r.sortKey,
             value: q.noValue ? undefined : r.value,
-            expireTs: undefined,
+            expireTs: r.expireTs || undefined,
           })),
         ),
         complete: rows.length <= max,

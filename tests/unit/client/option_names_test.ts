@@ -26,6 +26,9 @@ const TABLE_CALLS: readonly (readonly [name: string, run: (table: Any, o: unknow
     ["set", (t, o) => t.set("h", "s", "v", o)],
     ["del", (t, o) => t.del("h", "s", o)],
     ["incr", (t, o) => t.incr("h", "s", 1, o)],
+    ["expire", (t, o) => t.expire("h", "s", 1, o)],
+    ["persist", (t, o) => t.persist("h", "s", o)],
+    ["list", (t, o) => t.list("h", o)],
     ["multiGet", (t, o) => t.multiGet("h", ["s"], o)],
     ["multiGet", (t, o) => t.multiGet("h", o)],
     ["multiGetSortKeys", (t, o) => t.multiGetSortKeys("h", o)],
@@ -99,7 +102,7 @@ async function refusal(run: () => unknown): Promise<string> {
 
 Deno.test("every call refuses an option it does not know, by its name, and sends nothing", async () => {
   const { fake, cluster, table } = open();
-  const wrong = [{ end: "2025" }, { ttlSeconds: 60 }, { limit: 1 }, { upTo: "a", stop: undefined }];
+  const wrong = [{ until: "2025" }, { ttlSeconds: 60 }, { max: 1 }, { upTo: "a", stop: undefined }];
   for (const options of wrong) {
     const [name] = Object.keys(options);
     const isNamed = new RegExp(`has no option "${name}", only `);
