@@ -22,6 +22,8 @@ export type { TransactionChange, TransactionRows, TransactionWrite } from "./tra
 export type {
   Transaction,
   TransactionOptions,
+  TransactionRange,
+  TransactionSetOptions,
   TransactionTable,
 } from "./transactions/transaction.ts";
 export type {

@@ -63,6 +63,18 @@ class Bench {
   }
 }
 
+Deno.test("expire and persist change the TTL of a row and report whether it exists", async () => {
+  const shell = new Bench();
+  const json = async (line: string) => JSON.parse((await shell.exec(line, "--json"))[1]);
+  await shell.exec("set h s v");
+  assert.equal(await json("expire h s 600"), true);
+  assert.ok(await json("ttl h s") > 500);
+  assert.equal((await shell.exec("expire h s 0"))[0], 2);
+  assert.equal(await json("persist h s"), true);
+  assert.equal(await json("ttl h s"), -1);
+  assert.deepEqual([await json("expire h other 5"), await json("persist h other")], [false, false]);
+});
+
 Deno.test("shell stores, reads and removes rows", async () => {
   const shell = new Bench();
   assert.deepEqual(await shell.exec('set h s "v 1"; get h s; ttl h s; exist h s'), [
