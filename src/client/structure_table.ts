@@ -100,20 +100,28 @@ export abstract class StructureTable {
     const { keys, commands } = body;
     return this.read(
       structures.readSpec(calls.length),
-      (head) => ({ partition: 0, ...head, keys, commands }),
+      (head) => ({ partition: 0, ...head, keys, commands, tracksAbsence: false }),
       target,
       options,
     );
   }
 
-  /** What a key of a data structure is now, to be compared later; `undefined`: there is none. */
-  watchStructure(hashKey: Uint8Array, options?: CallOptions): Promise<Uint8Array | undefined> {
+  /**
+   * What a key of a data structure is now, to be compared later; `undefined`: there is none.
+   *
+   * @param tracksAbsence An absent key has a value too, which changes if the key is created, even if it is deleted again.
+   */
+  watchStructure(
+    hashKey: Uint8Array,
+    options?: CallOptions,
+    tracksAbsence = false,
+  ): Promise<Uint8Array | undefined> {
     return withRedis(({ structures }) => {
       checkOptions("watchStructure", options, { timeoutMs: true, signal: true });
       const keys = [structures.headKey(hashKey)];
       return this.read(
         structures.VERSION,
-        (head) => ({ partition: 0, ...head, keys, commands: [] }),
+        (head) => ({ partition: 0, ...head, keys, commands: [], tracksAbsence }),
         requests.groupTarget(hashKey),
         options,
       );

@@ -413,6 +413,8 @@ export interface ReplicaSettings {
 
 /** Looks up rows while an operation is translated: the newest value including everything in flight. */
 export interface PendingView {
+  /** Timestamp of the last applied mutation, in microseconds. */
+  readonly appliedUs?: number;
   /** Stored value bytes, `null` if deleted by a write in flight, `undefined` if none in flight touches the key. */
   lookup(key: Uint8Array): Uint8Array | null | undefined;
   /**
@@ -520,6 +522,8 @@ export type ReplicaMachine =
     mutation?(decree: Decree): Uint8Array | undefined;
     /** Timestamp of such a one, microseconds. */
     timestampOf?(decree: Decree): number | undefined;
+    /** Whether a mutation that is not applied yet writes or removes a raw key. */
+    isPending?(key: Uint8Array): boolean;
     /** The partition's own count; 0 = that of its table. @default 0 */
     readonly count?: number;
     /** What the primary took over ends there. @default not known */

@@ -64,6 +64,7 @@ import {
 } from "./primary.ts";
 import { onRejoin, onRejoinReply } from "./rejoin.ts";
 import { advanceAck, flushAck, onGroupCheck, onPrepare } from "./secondary.ts";
+import { PendingWrites } from "./writes/pending_writes.ts";
 import { noteLogged } from "./writes/write_times.ts";
 import { SessionWindow } from "./window/session_window.ts";
 import { head, NO_RECONCILE_END, type ReplicaState, send } from "./state.ts";
@@ -164,6 +165,9 @@ export class ReplicaCore implements Core<ReplicaEvent, ReplicaEffect>, ReplicaVi
   }
   timestampOf(decree: Decree): number | undefined {
     return decree > this.#s.list.committed ? undefined : timestampOf(this.#s, decree);
+  }
+  isPending(key: Uint8Array): boolean {
+    return new PendingWrites(this.#s).lookup(key) !== undefined;
   }
   /** The partition's own count; 0 = that of its table. */
   get count(): number {

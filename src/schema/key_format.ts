@@ -209,3 +209,8 @@ export function hashOfGroup(bytes: Uint8Array, at = 0): number {
   const length = (bytes[at]! << 8) | bytes[at + 1]!;
   return hashBytes(bytes, at + 2, Math.min(length, bytes.length - at - 2), HASH_SEED);
 }
+
+/** Whether a raw key has the empty sort key, as the head of a Redis key does. */
+export function isHeadKey(raw: Uint8Array): boolean {
+  return raw.length === 2 + ((raw[0]! << 8) | raw[1]!);
+}

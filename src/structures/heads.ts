@@ -227,6 +227,20 @@ function marked(letter: number, length: number, expireMs: number): Uint8Array {
   return stored;
 }
 
+/**
+ * When a head expires, in Unix ms; 0 = never. It accepts any value, because native clients write rows with an empty sort key too.
+ *
+ * @param expireTs Of the row, seconds since 2016.
+ */
+export function headExpiryMs(value: Uint8Array, expireTs: number): number {
+  if (expireTs === 0) return 0;
+  if (value[0] === MARK && value.length >= STRING_HEAD_BYTES) {
+    const expireMs = getU32(value, 3) * 2 ** 32 + getU32(value, 7);
+    if (rowExpiryOf(expireMs) === expireTs) return expireMs;
+  }
+  return (expireTs + EPOCH_2016_SECONDS) * 1000;
+}
+
 /** The expiry of a head's row: the first whole second at which it is over; 0 = never. */
 export function rowExpiryOf(expireMs: number): number {
   if (expireMs === 0) return 0;

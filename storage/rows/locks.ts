@@ -60,6 +60,12 @@ export interface OpenRecord {
   isOver: boolean;
 }
 
+/** Raw keys between two bounds, both inclusive. An empty upper bound means that there is none. */
+export interface KeyRange {
+  readonly from: Uint8Array;
+  readonly to: Uint8Array;
+}
+
 /** See the file comment. One per replica. */
 export class Locks {
   /** Nothing is locked. False until the rows have been read in this reign. */
@@ -72,6 +78,8 @@ export class Locks {
   /** Settled by mutations that may not be applied yet. */
   #ending: Lock[] = [];
   readonly #records = new Map<string, OpenRecord>();
+  /** Ranges in which a scan waits for the last lock to be settled. */
+  readonly #reserved = new Set<KeyRange>();
   #bytes = 0;
   #staged: (() => void) | undefined;
 
@@ -176,9 +184,21 @@ export class Locks {
     if (!this.tryLoad()) return [];
     this.trim(appliedUs);
     return [...this.#held.values(), ...this.#ending].filter(({ hashKey, sinceUs }) =>
-      sinceUs <= appliedUs && compareBytes(nextHashKey(hashKey), from) > 0 &&
-      (to.length === 0 || compareBytes(encodeKey(hashKey, NOTHING), to) < 0)
+      sinceUs <= appliedUs && overlaps(hashKey, { from, to })
     );
+  }
+
+  /** Keeps new transactions from locking keys in a range. @returns A function that ends the reservation. */
+  reserve(range: KeyRange): () => void {
+    const own = { ...range };
+    this.#reserved.add(own);
+    return () => void this.#reserved.delete(own);
+  }
+
+  /** Whether a reservation refuses a new lock. A transaction that already has a lock here may finish. */
+  isReserved(hashKey: Uint8Array, name: TransactionName): boolean {
+    if (!this.#reserved.values().some((range) => overlaps(hashKey, range))) return false;
+    return !this.#held.values().some((lock) => lock.name.mark === name.mark);
   }
 
   /** Whether the row of a raw key is hidden. */
@@ -291,6 +311,11 @@ export class Locks {
 }
 
 const NOTHING = new Uint8Array(0);
+
+function overlaps(hashKey: Uint8Array, { from, to }: KeyRange): boolean {
+  return compareBytes(nextHashKey(hashKey), from) > 0 &&
+    (to.length === 0 || compareBytes(encodeKey(hashKey, NOTHING), to) <= 0);
+}
 
 function textOf({ table, hashKey, session, sequence }: TransactionName): string {
   return `${table} ${session} ${sequence} ${toHex(hashKey)}`;

@@ -34,6 +34,7 @@ import {
 import { generationOf } from "../../src/structures/heads.ts";
 import { encodeReply, type Reply } from "../../src/structures/reply.ts";
 import type { RowMemory } from "../engine/engine.ts";
+import { expiryMsOf } from "./expiring_rows.ts";
 
 /** What each row costs a range that was changed before by the same request. */
 const STEPS_PER_CHANGE = 3;
@@ -234,7 +235,9 @@ export class StructureScene implements Scene {
   /** When the head of a key was written, microseconds; 0 = there is none. */
   versionOf(key: Uint8Array): number {
     const stored = this.#rows.stored(key);
-    return stored === undefined || this.#isOver(stored) ? 0 : timestampUsOf(stored);
+    if (stored === undefined || this.#isOver(stored)) return 0;
+    const expiresAtMs = expiryMsOf(key, stored);
+    return expiresAtMs !== 0 && expiresAtMs <= this.nowMs ? 0 : timestampUsOf(stored);
   }
 
   view(hashKey: Uint8Array): KeyView {

@@ -1,7 +1,7 @@
 // What the steps of a transaction do to the rows of one partition. Invariants: a step with another result than "done" changes
 // nothing; a lock holds absolute values, so settling it reads nothing and cannot fail. docs/develop/transactions.md.
 
-import { EMPTY, equalBytes, latin, utf8 } from "../../src/base/bytes.ts";
+import { EMPTY, latin, utf8 } from "../../src/base/bytes.ts";
 import { Err } from "../../src/base/errors.ts";
 import type { PhysicalOp, Translation } from "../../src/replication/io.ts";
 import type { TransactionStep } from "../../src/replication/writes/write_op.ts";
@@ -15,10 +15,10 @@ import {
   type TransactionPart,
   type TransactionResult,
   transactionResult,
-  versionOperand,
+  versionInOperand,
   WRITTEN_AT,
 } from "../../src/schema/messages/transaction_records.ts";
-import { EXPIRE_TS_MAX, timestampUsOf } from "../../src/schema/value_format.ts";
+import { EXPIRE_TS_MAX } from "../../src/schema/value_format.ts";
 import { checkCondition, isInt64, parseInt64 } from "./conditions.ts";
 import { type Lock, lockedKey, type Locks } from "./locks.ts";
 
@@ -30,6 +30,8 @@ export interface StepRows {
   live(key: Uint8Array): { readonly userData: Uint8Array; readonly expireTs: number } | undefined;
   /** The newest stored bytes. */
   stored(key: Uint8Array): Uint8Array | undefined;
+  /** Whether a row is unchanged, and has not expired, since a read reported this version. */
+  hasVersion(key: Uint8Array, version: number): boolean;
   put(key: Uint8Array, userData: Uint8Array, expireTs: number): void;
   remove(key: Uint8Array): void;
 }
@@ -86,6 +88,7 @@ function lock(
   // Its own client may say anew what the rows become, as long as it has not sent the commit.
   const isOwn = held !== undefined && isSameName(held.name, name) && held.user === user;
   if (held !== undefined && !isOwn) return answer("locked");
+  if (held === undefined && locks.isReserved(hashKey, name)) return answer("locked");
   if (held === undefined && locks.isFull) return answer("full");
   const plan = planOf(part, rows);
   if ("state" in plan) return answer(plan.state, 0, plan.index);
@@ -165,12 +168,12 @@ interface Refused {
 function planOf({ hashKey, checks, changes }: TransactionPart, rows: StepRows): Plan | Refused {
   for (const [index, { sortKey, type, operand }] of checks.entries()) {
     const key = encodeKey(hashKey, sortKey);
-    const row = rows.live(key);
     if (type === WRITTEN_AT) {
-      const version = row === undefined ? 0 : timestampUsOf(rows.stored(key)!);
-      if (equalBytes(operand, versionOperand(version))) continue;
+      const version = versionInOperand(operand);
+      if (version !== undefined && rows.hasVersion(key, version)) continue;
       return { state: "failed", index };
     }
+    const row = rows.live(key);
     const found = checkCondition(CHECK_TYPES[type] ?? "no_check", row?.userData, operand);
     if (found !== "passed") return { state: found, index };
   }

@@ -19,6 +19,7 @@ import {
   incrResult,
   multiRemoveResult,
 } from "../../src/schema/messages/client_rpc.ts";
+import { ABSENT_VERSION_MIN } from "../../src/schema/messages/transaction_records.ts";
 import { encode } from "../../src/schema/codec/codec.ts";
 import { type DupRole, takesWrites } from "../../src/schema/dup_records.ts";
 import { decodeKey, encodeKey, hashOfGroup, isUserKey } from "../../src/schema/key_format.ts";
@@ -37,11 +38,13 @@ import {
 import type { Evaluate, StructureRules } from "../../src/structures/command.ts";
 import { decodeHead, generationOf, isLeftOver } from "../../src/structures/heads.ts";
 import { encodeReply, NIL_ARRAY } from "../../src/structures/reply.ts";
+import { AbsentKeys } from "./absent_keys.ts";
 import { RULES_KEY } from "./apply.ts";
 import { checkCondition, isInt64, parseInt64 } from "./conditions.ts";
 import type { Engine, RowMemory } from "../engine/engine.ts";
 import { hashOf } from "../engine/row_layer.ts";
 import { encodeAnswers, type SceneRows, StructureScene, TooMuchWork } from "./structure_scene.ts";
+import { ExpiringRows, expiryMsOf } from "./expiring_rows.ts";
 import { Locks } from "./locks.ts";
 import { takeStep } from "./transaction_steps.ts";
 import { Versions, type VersionScope } from "./versions.ts";
@@ -121,6 +124,8 @@ export class StorageTranslator implements WriteTranslator {
   #needsRole = false;
   /** Of transactions over several hash keys. */
   readonly locks: Locks;
+  readonly expiringRows = new ExpiringRows();
+  readonly absentKeys = new AbsentKeys();
   #structures: Omit<StructureRules, "defaultTtlSeconds"> = NO_ENVS;
   readonly #generation = { newest: 0n };
   readonly #engine: RowSource;
@@ -149,6 +154,8 @@ export class StorageTranslator implements WriteTranslator {
   reign(): void {
     this.versions.forgetState();
     this.locks.forget();
+    this.expiringRows.reset();
+    this.absentKeys.reset();
   }
 
   get isSettled(): boolean {
@@ -174,8 +181,11 @@ export class StorageTranslator implements WriteTranslator {
       locks.needFree(op);
       locks.begin();
     }
+    this.expiringRows.begin(pending.appliedUs ?? Infinity);
     const translation = this.#translateFree(op, timestampUs, pending, ops);
     if (!isFree) locks.keep(ops);
+    if (ops.length > first) this.expiringRows.commit();
+    this.absentKeys.written(ops, first);
     this.#engine.kept?.announce(ops, first);
     return translation;
   }
@@ -263,6 +273,7 @@ export class StorageTranslator implements WriteTranslator {
           ops: scope.ops,
           live: (key) => this.#live(key, scope),
           stored: (key) => this.#stored(key, scope),
+          hasVersion: (key, version) => this.#hasVersion(key, version, scope),
           put: (key, userData, expireTs) => this.#pushPut(key, userData, expireTs, scope),
           remove: (key) => this.#pushRemove(key, scope),
         });
@@ -374,7 +385,7 @@ export class StorageTranslator implements WriteTranslator {
       draw: op.draw,
       mayPublish: op.mayPublish,
     });
-    if (watched.some(({ key, version }) => scene.versionOf(key) !== version)) {
+    if (watched.some(({ key, version }) => !this.#hasVersion(key, version, scope))) {
       return { error: Err.OK, result: encodeReply(NIL_ARRAY) };
     }
     try {
@@ -477,8 +488,27 @@ export class StorageTranslator implements WriteTranslator {
     return { userData: userDataOf(stored), expireTs: expireTsOf(stored) };
   }
 
-  /** Newest stored bytes: this mutation, then what is in flight, then the engine. */
+  /** Whether a row is unchanged, and has not expired, since a read reported this version. */
+  #hasVersion(key: Uint8Array, version: number, scope: Scope): boolean {
+    const stored = this.#stored(key, scope);
+    const expiresAtMs = stored === undefined ? 0 : expiryMsOf(key, stored);
+    if (stored !== undefined && (expiresAtMs === 0 || expiresAtMs * 1000 > scope.timestampUs)) {
+      return timestampUsOf(stored) === version;
+    }
+    return version >= ABSENT_VERSION_MIN ? this.absentKeys.isCurrent(key, version) : version === 0;
+  }
+
+  /** The stored bytes of a row that the write depends on. */
   #stored(key: Uint8Array, scope: Scope): Uint8Array | undefined {
+    const stored = this.#newest(key, scope);
+    if (stored !== undefined && isUserKey(key)) {
+      this.expiringRows.observe(key, stored, scope.timestampUs, scope.nowSeconds);
+    }
+    return stored;
+  }
+
+  /** Newest stored bytes: this mutation, then what is in flight, then the engine. */
+  #newest(key: Uint8Array, scope: Scope): Uint8Array | undefined {
     const earlier = this.#index.find(scope.ops, key);
     if (earlier !== undefined) return earlier.value;
     const inFlight = scope.pending.lookup(key);

@@ -15,6 +15,8 @@ import type {
 import type { TableEnvs } from "../../../src/schema/table_envs.ts";
 import type { TableInfo } from "../../../src/schema/types.ts";
 import { applyOps } from "../../../storage/rows/apply.ts";
+import type { AbsentKeys } from "../../../storage/rows/absent_keys.ts";
+import type { ExpiringRows } from "../../../storage/rows/expiring_rows.ts";
 import type { Locks } from "../../../storage/rows/locks.ts";
 import type { Versions } from "../../../storage/rows/versions.ts";
 import {
@@ -137,6 +139,8 @@ export class ReplicaDriver {
   readonly guard: PartitionGuard;
   /** Of a table that lives in several clusters: what the translator did in this reign. */
   readonly versions: Versions | undefined;
+  readonly expiringRows: ExpiringRows | undefined;
+  readonly absentKeys: AbsentKeys | undefined;
   /** Of transactions over several hash keys. */
   readonly locks: Locks | undefined;
   /** Called when something may have been committed or applied; they must not throw. */
@@ -169,9 +173,9 @@ export class ReplicaDriver {
     readonly core: ReplicaMachine;
     readonly store: ReplicaStore;
     readonly host: ReplicaDriverHost;
-    readonly translator?: Pick<StorageTranslator, "describe" | "versions"> & {
-      readonly locks?: Locks;
-    };
+    readonly translator?:
+      & Pick<StorageTranslator, "describe" | "versions">
+      & Partial<Pick<StorageTranslator, "locks" | "expiringRows" | "absentKeys">>;
     readonly partitionCount?: number;
   }) {
     this.core = options.core;
@@ -184,6 +188,8 @@ export class ReplicaDriver {
     this.#translator = options.translator;
     this.versions = options.translator?.versions;
     this.locks = options.translator?.locks;
+    this.expiringRows = options.translator?.expiringRows;
+    this.absentKeys = options.translator?.absentKeys;
   }
 
   /** Takes over what meta says about the table. */
@@ -211,10 +217,20 @@ export class ReplicaDriver {
     return this.core.timestampOf?.(this.core.applied) ?? 0;
   }
 
-  /** Whether a linearizable read of a row has to wait for a transaction. To be asked on a replica that may answer one. */
-  hidesRow(key: Uint8Array): boolean {
-    return this.locks !== undefined && !this.locks.isIdle &&
-      this.locks.hides(key, this.appliedUs);
+  /** The quick test that precedes {@link hidesRow}. If it is false, no read has to wait. */
+  mayHideRows(wallMs: number): boolean {
+    return this.locks?.isIdle === false || wallMs >= (this.expiringRows?.earliestMs ?? Infinity);
+  }
+
+  /**
+   * Whether a linearizable read of a row has to wait, either for a transaction or for an unapplied write that saw a row of its
+   * hash key before that row expired. Call it only on a replica that may serve such a read.
+   */
+  hidesRow(key: Uint8Array, wallMs: number): boolean {
+    if (!this.mayHideRows(wallMs)) return false;
+    const { appliedUs } = this;
+    return this.locks?.hides(key, appliedUs) === true ||
+      this.expiringRows?.blocks(key, wallMs, appliedUs) === true;
   }
 
   /** Takes one event. Events raised by its effects follow after it. */

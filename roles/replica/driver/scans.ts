@@ -2,7 +2,7 @@
 // sees one moment. Invariant: every context is either in the map or in the hands of exactly one running
 // batch; its name is used once, so a repeated request never skips rows. docs/reference/data-operations.md, "Scans".
 
-import { EMPTY } from "../../../src/base/bytes.ts";
+import { compareBytes, EMPTY } from "../../../src/base/bytes.ts";
 import { Err } from "../../../src/base/errors.ts";
 import type {
   GetScanner,
@@ -27,7 +27,14 @@ import {
   timestampUsOf,
   userDataOf,
 } from "../../../src/schema/value_format.ts";
-import { EngineError, type Entry, type RangeOptions } from "../../../storage/engine/engine.ts";
+import {
+  type Engine,
+  EngineError,
+  type EngineIterator,
+  type Entry,
+  type RangeOptions,
+} from "../../../storage/engine/engine.ts";
+import { LateIterator } from "../../../storage/engine/late_ranges.ts";
 import { BLOCK, type BlockSize, RangeReader } from "./range_reader.ts";
 import {
   type Answer,
@@ -62,6 +69,8 @@ interface OpenScan {
   client: ScanClient;
   readonly reader: RangeReader;
   readonly request: GetScannerRequest;
+  /** Time of the snapshot, in seconds since 2016. A later time would drop rows whose TTL has been extended since. */
+  readonly nowSeconds: number;
   /** Monotonic ms from which on the scan may be given up; 0 during its first batch. */
   idleUntil: number;
 }
@@ -104,15 +113,19 @@ export class ScanContexts {
     if (this.size >= scope.limits.scanContextsMax && !this.#giveWay()) return Err.BUSY;
     const range = scanRange(request);
     if (range === undefined) return { context: 0, rows: new RowBlock(), count: 0 };
-    const { endOfTurn, isShared, shows } = scope;
+    const { engine, nowSeconds, endOfTurn, isShared, shows } = scope;
+    const isExact = !request.stale && spansHashKeys(request.startKey, request.stopKey);
     const atOnce = (): BlockSize => {
       if (isShared?.() === true) return SHARED_BLOCK;
       const goesOn = scan.idleUntil > 0;
       return goesOn && this.size <= LONE_SCANS_MAX ? LONE_BLOCK : BLOCK;
     };
     const options = { readsAhead: true, atOnce, endOfTurn, shows };
-    const reader = new RangeReader(scope.engine.range(range), options);
-    const scan: OpenScan = { owner, client, reader, request, idleUntil: 0 };
+    const reader = new RangeReader(
+      isExact ? exactRange(engine, range) : engine.range(range),
+      options,
+    );
+    const scan: OpenScan = { owner, client, reader, request, nowSeconds, idleUntil: 0 };
     return await this.#run(scope, scan);
   }
 
@@ -213,12 +226,32 @@ export class ScanContexts {
   }
 }
 
+/** Whether the bounds of a scan may include more than one hash key. An empty bound means that there is none. */
+export function spansHashKeys(startKey: Uint8Array, stopKey: Uint8Array): boolean {
+  const hashKey = stopKey.length === 0 ? undefined : decodeKey(startKey)?.hashKey;
+  return hashKey === undefined || compareBytes(stopKey, nextHashKey(hashKey)) > 0;
+}
+
+/** A range of exactly the rows applied so far. An ordinary range may include later mutations, and so a part of a transaction. */
+function exactRange(engine: Engine, range: RangeOptions): EngineIterator {
+  const { promise, resolve, reject } = Promise.withResolvers<EngineIterator>();
+  let iterator: EngineIterator | undefined;
+  engine.exclusive(() => {
+    try {
+      resolve(iterator = engine.range(range));
+    } catch (error) {
+      reject(error);
+    }
+  });
+  return iterator ?? new LateIterator(promise);
+}
+
 async function readBatch(
   scope: ReadScope,
   scan: OpenScan,
 ): Promise<{ rows: RowBlock; count: number; more: boolean }> {
-  const { limits, nowSeconds } = scope;
-  const { reader, request } = scan;
+  const { limits } = scope;
+  const { reader, request, nowSeconds } = scan;
   const rowsMax = Math.min(
     request.batchSize === 0 ? Infinity : request.batchSize,
     limits.scanRowsMax,

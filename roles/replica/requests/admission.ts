@@ -5,7 +5,6 @@
 // checked again in full, only not throttled twice. docs/operate/tables.md, "Rate limits", "Follower reads".
 
 import type { Clock, Now } from "../../../src/base/clock.ts";
-import { EMPTY } from "../../../src/base/bytes.ts";
 import { Err, TABLE_LIMIT_REACHED } from "../../../src/base/errors.ts";
 import { type PartitionId, partitionId, tableOf } from "../../../src/base/ids.ts";
 import type { ReplicaMachine, WriteRequest } from "../../../src/replication/io.ts";
@@ -37,7 +36,7 @@ export interface Readable {
 
 /** Who answers linearizable gets of a partition. */
 export type Served = Pick<Readable, "engine" | "guard"> & {
-  readonly driver: Pick<ReplicaDriver, "locks" | "hidesRow">;
+  readonly driver: Pick<ReplicaDriver, "hidesRow">;
 };
 
 /** What every read says first. */
@@ -47,15 +46,6 @@ export interface ReadHead {
   readonly stale?: boolean;
   /** How old a stale answer may be, ms; 0 = any age. */
   readonly stalenessMaxMs?: number;
-}
-
-/** How reads name their rows: by raw keys, by a hash key, or as a range of raw keys. */
-interface ReadKeys {
-  readonly key?: Uint8Array;
-  readonly keys?: readonly Uint8Array[];
-  readonly hashKey?: Uint8Array;
-  readonly startKey?: Uint8Array;
-  readonly stopKey?: Uint8Array;
 }
 
 /** What admission has to know of a kind of read. */
@@ -102,8 +92,6 @@ export class Admission {
   readonly #host: AdmissionHost;
   readonly #line: DelayLine;
   readonly #lockWaits: LockWaits;
-  /** Range reads that have waited for the transactions that were open when they came. */
-  readonly #haveWaited = new WeakSet<object>();
   readonly #staleRoutes = new StaleRoutes();
   /** When the last write, or read of single keys, came, monotonic ms. */
   #shortAt = -Infinity;
@@ -111,7 +99,7 @@ export class Admission {
   constructor(host: AdmissionHost) {
     this.#host = host;
     this.#line = new DelayLine(() => host.clock.now().mono, host.flush);
-    this.#lockWaits = new LockWaits(this.#line, host.flush);
+    this.#lockWaits = new LockWaits(this.#line, host.flush, host.clock);
   }
 
   /** Requests that wait because of a throttle. */
@@ -173,8 +161,8 @@ export class Admission {
       if (heir === undefined) return void call.fail(Err.PARENT_PARTITION_MISUSED);
       return this.reader({ ...head, partition: heir }, call, { rpc, owns }, now, again, goOn);
     }
-    const isLinearizable = head.stale === false && driver.locks?.isIdle === false;
-    if (isLinearizable && this.#waitsForLocks(driver, head, call, now, goOn)) return undefined;
+    const mayWait = head.stale === false && driver.mayHideRows(now.wall);
+    if (mayWait && this.#lockWaits.holdsRead(driver, head, call, now, goOn)) return undefined;
     if (again !== undefined) {
       const verdict = guard.admitRead(head.stale ?? false, now.mono);
       if (verdict !== undefined) {
@@ -204,7 +192,7 @@ export class Admission {
   /** Whether the replica may answer a linearizable get of this key: to be asked for every one. */
   mayGet({ guard, driver }: Served, key: Uint8Array, now: Now): boolean {
     this.#shortAt = now.mono;
-    if (driver.locks?.isIdle === false && driver.hidesRow(key)) return false;
+    if (driver.hidesRow(key, now.wall)) return false;
     // Another thread writes the lease.
     return guard.ownsKey(key) && this.#host.lease.heldAt(now);
   }
@@ -375,37 +363,6 @@ export class Admission {
     if (ageMax === 0) return core.readable || status === "primary" || status === "secondary";
     if (status === "secondary") return now.mono - core.freshAt <= ageMax;
     return core.readable && this.#host.lease.heldAt(now);
-  }
-
-  /**
-   * Whether a read waits for transactions. One of known rows is looked at again; a range waits for those alone that were open
-   * when it came, or it might wait for ever.
-   */
-  #waitsForLocks(
-    driver: ReplicaDriver,
-    head: ReadHead & ReadKeys,
-    call: IncomingCall<never>,
-    now: Now,
-    goOn: (() => void) | undefined,
-  ): boolean {
-    const { hashKey, key, keys = key && [key] } = head;
-    const known = hashKey !== undefined && hashKey.length > 0 ? [encodeKey(hashKey, EMPTY)] : keys;
-    if (known !== undefined) {
-      const isFree = () => !driver.core.readable || !known.some((one) => driver.hidesRow(one));
-      if (isFree()) return false;
-      if (goOn === undefined) call.fail(Err.BUSY);
-      else this.#lockWaits.add(driver, call, now.mono, isFree, goOn);
-      return true;
-    }
-    const locks = driver.locks!;
-    const { startKey = EMPTY, stopKey = EMPTY } = head;
-    const open = locks.hiding(startKey, stopKey, driver.appliedUs);
-    if (open.length === 0 || goOn === undefined || this.#haveWaited.has(call)) return false;
-    this.#haveWaited.add(call);
-    const isFree = () =>
-      !driver.core.readable || open.every(({ endedUs }) => endedUs <= driver.appliedUs);
-    this.#lockWaits.add(driver, call, now.mono, isFree, goOn);
-    return true;
   }
 
   /** Waiting for half of the caller's patience at most, it still gets its answer in time. */

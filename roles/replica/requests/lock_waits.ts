@@ -1,17 +1,34 @@
-// Requests that wait until a transaction has settled the hash keys that they are about. Invariants: a request goes on as soon as
-// the settled rows can be read; it waits for a second at most, and then is refused as not done. docs/develop/transactions.md.
+// Requests that wait until a transaction has settled their hash keys, or until a write that races with a row's expiry is applied.
+// Invariants: a request continues as soon as the rows can be read; each wait lasts a second at most, after which the request is
+// refused as not done. docs/internals/transactions.md.
 
+import { EMPTY } from "../../../src/base/bytes.ts";
+import type { Clock, Now } from "../../../src/base/clock.ts";
 import { Err } from "../../../src/base/errors.ts";
 import type { IncomingCall } from "../../../src/rpc/contract.ts";
+import { encodeKey } from "../../../src/schema/key_format.ts";
 import type { ReplicaDriver } from "../driver/replica_driver.ts";
+import { spansHashKeys } from "../driver/scans.ts";
 import type { DelayLine } from "./delay_line.ts";
 
 const WAIT_MS = 1000;
-const LOCKED = "A transaction that is not settled has locked the hash key";
+const LOCKED =
+  "The hash key is locked by a transaction, or a write to it is still being replicated";
+
+/** How reads name their rows: by raw keys, by a hash key, or as a range of raw keys. */
+interface ReadKeys {
+  readonly partition: number;
+  readonly key?: Uint8Array;
+  readonly keys?: readonly Uint8Array[];
+  readonly hashKey?: Uint8Array;
+  readonly startKey?: Uint8Array;
+  readonly stopKey?: Uint8Array;
+}
 
 interface Waiting {
   readonly isFree: () => boolean;
   readonly go: () => void;
+  readonly onEnd: (() => void) | undefined;
   isOver: boolean;
 }
 
@@ -19,21 +36,92 @@ interface Waiting {
 export class LockWaits {
   readonly #line: DelayLine;
   readonly #flush: () => void;
+  readonly #clock: Clock;
+  /** Scans that have waited for the transactions that were open when they arrived. */
+  readonly #haveWaited = new WeakSet<object>();
   readonly #waiting = new Map<
     ReplicaDriver,
     { all: Waiting[]; readonly follow: () => void }
   >();
 
   /** @param flush Forms mutations of writes that went on. */
-  constructor(line: DelayLine, flush: () => void) {
+  constructor(line: DelayLine, flush: () => void, clock: Clock) {
     this.#line = line;
     this.#flush = flush;
+    this.#clock = clock;
+  }
+
+  /**
+   * Whether a linearizable read cannot be served now. In that case it has been queued or refused.
+   *
+   * @param goOn Admits the read again; `undefined` = it cannot wait.
+   */
+  holdsRead(
+    driver: ReplicaDriver,
+    request: ReadKeys,
+    call: IncomingCall<never>,
+    now: Now,
+    goOn: (() => void) | undefined,
+  ): boolean {
+    const { hashKey, key, keys = key && [key] } = request;
+    const known = hashKey === undefined ? keys : [encodeKey(hashKey, EMPTY)];
+    if (known === undefined) return this.#holdsScan(driver, request, call, now, goOn);
+    const isHidden = (wallMs: number) => known.some((one) => driver.hidesRow(one, wallMs));
+    if (!isHidden(now.wall)) return false;
+    this.#addRead(driver, call, now, isHidden, goOn);
+    return true;
+  }
+
+  /**
+   * A scan over several hash keys is a snapshot only if none of them is locked when it opens. It first waits for the locks that
+   * it finds, without affecting anybody, because one of them may be stuck. If new locks have appeared by then, it reserves the
+   * range and waits for those.
+   */
+  #holdsScan(
+    driver: ReplicaDriver,
+    { startKey: from = EMPTY, stopKey: to = EMPTY }: ReadKeys,
+    call: IncomingCall<never>,
+    now: Now,
+    goOn: (() => void) | undefined,
+  ): boolean {
+    const { locks, expiringRows, appliedUs: arrivalUs } = driver;
+    const isWide = spansHashKeys(from, to);
+    const hasWaited = this.#haveWaited.has(call);
+    const lockedUntilUs = !hasWaited ? arrivalUs : isWide ? Infinity : -1;
+    const isHidden = (wallMs: number) => {
+      const { appliedUs } = driver;
+      if (expiringRows?.blocks(isWide ? undefined : from, wallMs, appliedUs) === true) return true;
+      const open = locks?.hiding(from, to, appliedUs) ?? [];
+      return open.some(({ sinceUs }) => sinceUs <= lockedUntilUs);
+    };
+    if (!isHidden(now.wall)) return false;
+    this.#haveWaited.add(call);
+    const release = hasWaited && isWide ? locks?.reserve({ from, to }) : undefined;
+    this.#addRead(driver, call, now, isHidden, goOn, release);
+    return true;
+  }
+
+  #addRead(
+    driver: ReplicaDriver,
+    call: IncomingCall<never>,
+    now: Now,
+    isHidden: (wallMs: number) => boolean,
+    goOn: (() => void) | undefined,
+    onEnd?: () => void,
+  ): void {
+    if (goOn === undefined) {
+      onEnd?.();
+      return call.fail(Err.BUSY, LOCKED);
+    }
+    const isFree = () => !driver.core.readable || !isHidden(this.#clock.now().wall);
+    this.add(driver, call, now.mono, isFree, goOn, onEnd);
   }
 
   /**
    * Lets a request go on when it is free.
    *
    * @param now Monotonic ms.
+   * @param onEnd Called once when the wait is over, whatever the reason.
    */
   add(
     driver: ReplicaDriver,
@@ -41,16 +129,18 @@ export class LockWaits {
     now: number,
     isFree: () => boolean,
     go: () => void,
+    onEnd?: () => void,
   ): void {
-    const one: Waiting = { isFree, go, isOver: false };
+    const one: Waiting = { isFree, go, onEnd, isOver: false };
     const ms = Math.min(WAIT_MS, Math.max(0, call.deadline - now) / 2);
     const refuse = () => {
       if (one.isOver) return;
       one.isOver = true;
+      onEnd?.();
       call.fail(Err.BUSY, LOCKED);
       this.#release(driver);
     };
-    if (!this.#line.add(ms, refuse)) return call.fail(Err.BUSY, LOCKED);
+    if (!this.#line.add(ms, refuse)) return refuse();
     const known = this.#waiting.get(driver);
     if (known !== undefined) return void known.all.push(one);
     const follow = () => {
@@ -72,6 +162,7 @@ export class LockWaits {
       this.#waiting.delete(driver);
       driver.followers.delete(waiting.follow);
     }
+    for (const { onEnd } of free) onEnd?.();
     for (const { go } of free) go();
     if (free.length > 0) this.#flush();
   }

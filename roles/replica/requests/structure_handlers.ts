@@ -12,7 +12,7 @@ import type { Logger } from "../../../src/observe/logger.ts";
 import { RowsMissing } from "../../../src/replication/io.ts";
 import type { StructureOp, WantedRows } from "../../../src/replication/writes/write_op.ts";
 import type { Handler, IncomingCall, RpcServer } from "../../../src/rpc/contract.ts";
-import { isUserKey } from "../../../src/schema/key_format.ts";
+import { isHeadKey, isUserKey } from "../../../src/schema/key_format.ts";
 import type { RequestOf, ResponseOf } from "../../../src/schema/messages/rpc.ts";
 import {
   Structure,
@@ -71,7 +71,7 @@ type WriteRequest = RequestOf<typeof Structure>;
 type WaitRequest = RequestOf<typeof StructureWait>;
 type WaitCall = IncomingCall<ResponseOf<typeof StructureWait>>;
 
-const READ_NEEDS: ReadNeeds<Omit<ReadRequest, "commands">> = {
+const READ_NEEDS: ReadNeeds<Omit<ReadRequest, "commands" | "tracksAbsence">> = {
   rpc: StructureRead,
   owns: (guard, { keys }) => keys.every((key) => guard.ownsKey(key)),
 };
@@ -142,7 +142,10 @@ function reading(
   const { deadline, peer, who } = call;
   const caller = { deadline, peer, ...who && { who }, fail: call.fail.bind(call) };
   const readNow = () =>
-    read(request, { ...caller, reply: ({ replies }) => call.reply({ isThere: true, replies }) });
+    read({ ...request, tracksAbsence: false }, {
+      ...caller,
+      reply: ({ replies }) => call.reply({ isThere: true, replies }),
+    });
   // A key comes while a mutation is being applied; no other input is taken before the read.
   return {
     ...caller,
@@ -259,6 +262,7 @@ class StructureDesk {
     }
     try {
       const answer = evaluateRead(request, replica, now, needed);
+      if (request.tracksAbsence) this.#versionAbsentKeys(request, answer.versions, now);
       const { guard } = replica;
       guard.readBytes.charge(answer.replies.length);
       call.reply(answer);
@@ -276,6 +280,17 @@ class StructureDesk {
       }
     }
     needed.release();
+  }
+
+  /** Replaces the version 0 of absent heads with one that changes when the key is created. Only the primary can. */
+  #versionAbsentKeys({ partition, keys }: ReadRequest, versions: number[], now: Now): void {
+    const { core, absentKeys } = this.#host.admission.driverOf(partition)!;
+    if (!core.readable || absentKeys === undefined) return;
+    const isPending = (key: Uint8Array) => core.isPending?.(key) === true;
+    for (const [i, key] of keys.entries()) {
+      if (versions[i] !== 0 || !isHeadKey(key)) continue;
+      versions[i] = absentKeys.versionOf(key, now.wall, isPending);
+    }
   }
 
   /**

@@ -7,6 +7,7 @@ import { encodeKey } from "../../schema/key_format.ts";
 import type { RequestOf, ResponseOf } from "../../schema/messages/rpc.ts";
 import { StructureRead } from "../../schema/messages/structure_rpc.ts";
 import {
+  isSameVersion,
   type TransactionPart,
   versionOperand,
   WRITTEN_AT,
@@ -332,7 +333,7 @@ export class ApartCommands {
     }
     if (elsewhere !== undefined) first.set(rows.key(elsewhere.alias), HEAD);
     if (!await this.#read(own, first)) return CONFLICT;
-    if (watched.some(({ seen: then }, i) => versionFrom(then) !== seen[i]!.version)) {
+    if (watched.some(({ seen: then }, i) => !isSameVersion(versionFrom(then), seen[i]!.version!))) {
       return undefined;
     }
     for (;;) {
@@ -397,6 +398,7 @@ export class ApartCommands {
       // A stale read waits for no lock. If it is too old, the check of the version finds out.
       stale: isHeld,
       stalenessMaxMs: 0,
+      tracksAbsence: true,
       keys: [headKey(hashKey), ...others.map((sortKey) => encodeKey(hashKey, sortKey))],
       commands: [{ name, args: [...args] }],
     };

@@ -20,6 +20,10 @@ const hashes = new WeakMap<Uint8Array, Set<number>>();
 export class PendingWrites implements PendingView {
   constructor(readonly s: ReplicaState) {}
 
+  get appliedUs(): number {
+    return this.s.appliedUs;
+  }
+
   lookup(key: Uint8Array): Uint8Array | null | undefined {
     const { list, applied } = this.s;
     const hash = hashBytes(key, 0, key.length, SEED);

@@ -91,7 +91,14 @@ export const StructureRead = defineRpc({
   code: 128,
   name: "structure_read",
   access: "read",
-  request: { ...readHead, keys, commands, ...readTail },
+  request: {
+    ...readHead,
+    keys,
+    commands,
+    ...readTail,
+    /** Absent keys get a version that changes when they are created. Earlier servers ignore this and report 0. */
+    tracksAbsence: withDefault(bool, false),
+  },
   response: {
     replies: bytes,
     /** Of each key: when its head was written, microseconds; 0 = there is none. */

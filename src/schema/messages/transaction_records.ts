@@ -45,11 +45,25 @@ export type TransactionVoter = Of<typeof transactionVoter>;
  */
 export const WRITTEN_AT = 128;
 
+/** Versions from here on describe a key that does not exist (storage/rows/absent_keys.ts). No timestamp is this high. */
+export const ABSENT_VERSION_MIN = 2 ** 52;
+
+/** Whether a key is unchanged. Version 0 says only that it was absent, so it matches every version of an absent key. */
+export function isSameVersion(before: number, now: number): boolean {
+  return before === now || (before === 0 && now >= ABSENT_VERSION_MIN);
+}
+
 /** @param version Timestamp of a row, microseconds; 0 = there is none. */
 export function versionOperand(version: number): Uint8Array {
   const bytes = new Uint8Array(8);
   new DataView(bytes.buffer).setBigUint64(0, BigInt(version));
   return bytes;
+}
+
+/** The reverse of {@link versionOperand}; `undefined` if the operand is malformed. */
+export function versionInOperand(operand: Uint8Array): number | undefined {
+  if (operand.length !== 8) return undefined;
+  return Number(new DataView(operand.buffer, operand.byteOffset).getBigUint64(0));
 }
 
 /** Checks and changes of one hash key; all checks are judged before the first change. */

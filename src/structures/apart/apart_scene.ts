@@ -19,7 +19,7 @@ import {
   TOGETHER_MAX,
 } from "../command.ts";
 import { evaluate } from "../command_table.ts";
-import { generationOf, isGroupRow } from "../heads.ts";
+import { generationOf, headExpiryMs, isGroupRow } from "../heads.ts";
 import type { Reply } from "../reply.ts";
 import type { FoundRows, WantedRows } from "./stored_rows.ts";
 
@@ -142,6 +142,14 @@ export class ApartRows {
     return [...this.#keys.values()];
   }
 
+  /** When the first of the keys that were read expires, in Unix ms. */
+  get earliestExpiryMs(): number {
+    return Math.min(...this.keys.map((key) => {
+      const head = key.single("");
+      return (head && headExpiryMs(head.value, head.expireTs)) || Infinity;
+    }));
+  }
+
   /** @throws {BeyondTransaction} */
   key(hashKey: Uint8Array): ApartKey {
     const name = latin(hashKey);
@@ -191,7 +199,8 @@ export class ApartScene implements Scene {
     this.#rows = rows;
     this.#moment = moment;
     this.rules = moment.rules;
-    this.nowMs = moment.nowMs;
+    // The clock is an estimate. A key that its server reported as alive stays so here; if it has expired, its version check fails.
+    this.nowMs = Math.min(moment.nowMs, rows.earliestExpiryMs - 1);
     this.#prng = new Prng(moment.seed);
   }
 

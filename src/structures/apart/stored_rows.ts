@@ -21,6 +21,7 @@ import {
   type Scene,
   STEPS_PER_ROW,
 } from "../command.ts";
+import { headExpiryMs } from "../heads.ts";
 
 /** Rows of a key in the order in which they are asked for. */
 const wantedRows = struct({
@@ -51,7 +52,12 @@ function readRows(scene: Scene, [hashKey, wanted]: readonly Uint8Array[]) {
   const found = encode(foundRows, {
     nowMs: scene.nowMs,
     rules: { hasCollections, hasPlainExpiry, isSlotted, defaultTtlSeconds },
-    single: single.map((sortKey) => view.get(sortKey)),
+    single: single.map((sortKey) => {
+      const row = view.get(sortKey);
+      // The server decides whether a key has expired, so that the rows agree with the version that it reports.
+      const expiresAtMs = row && sortKey.length === 0 ? headExpiryMs(row.value, row.expireTs) : 0;
+      return expiresAtMs !== 0 && expiresAtMs <= scene.nowMs ? undefined : row;
+    }),
     ranges: ranges.map(({ from, to, isReverse, count }) => {
       const rows = view.range(from, to, isReverse, count);
       scene.pay(rows.length * STEPS_PER_ROW);

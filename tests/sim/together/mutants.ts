@@ -108,6 +108,6 @@ export const TOGETHER_MUTANTS: readonly Mutant[] = [
     name: "M204 a read does not wait for a transaction",
     file: "roles/replica/driver/replica_driver.ts",
     together: true,
-    edits: [["return this.locks !== undefined && !this.locks.isIdle &&", "return false &&"]],
+    edits: [["return this.locks?.hides(key, appliedUs) === true ||", "return false ||"]],
   },
 ];

@@ -1,0 +1,64 @@
+// Versions for Redis keys that do not exist. A deleted key leaves nothing behind, so two reads that both find it absent cannot
+// tell whether it existed in between. On request the primary gives an absent key a version, and revokes it when the key is
+// written. The versions live in memory: one that is lost to a failover, a split or eviction reads as a change, which is safe.
+// docs/internals/transactions.md, "Absent keys".
+
+import type { PhysicalOp } from "../../src/replication/io.ts";
+import { hashOfGroup, isHeadKey } from "../../src/schema/key_format.ts";
+import { ABSENT_VERSION_MIN } from "../../src/schema/messages/transaction_records.ts";
+import { isTombstone } from "../../src/schema/value_format.ts";
+
+/** More than one connection may WATCH. */
+const TRACKED_MAX = 16_384;
+/** Beyond this many keys, versions older than {@link RETENTION_US} are evicted. */
+const TRACKED_MIN = 1024;
+const RETENTION_US = 60_000_000;
+
+/** The tracked keys of one partition. */
+export class AbsentKeys {
+  /** By the hash of the key, oldest first. Keys with the same hash share a version, and a write to either revokes it. */
+  readonly #versions = new Map<number, number>();
+  #newest = 0;
+
+  /** Revokes all versions, because another primary may have written the keys. */
+  reset(): void {
+    this.#versions.clear();
+  }
+
+  /**
+   * The version of a key that is absent from the applied rows. It stays the same until the key is written.
+   *
+   * @param isPending Whether an unapplied mutation touches the key. Its version is then revoked from the start.
+   */
+  versionOf(head: Uint8Array, wallMs: number, isPending: (key: Uint8Array) => boolean): number {
+    const hash = hashOfGroup(head);
+    const known = this.#versions.get(hash);
+    if (known !== undefined) return known;
+    // The clock makes a version differ from those that earlier primaries gave out.
+    const version = Math.max(this.#newest + 1, ABSENT_VERSION_MIN + Math.floor(wallMs * 1000));
+    this.#newest = version;
+    if (isPending(head)) return version;
+    for (const [oldest, since] of this.#versions) {
+      const limit = version - since > RETENTION_US ? TRACKED_MIN : TRACKED_MAX;
+      if (this.#versions.size < limit) break;
+      this.#versions.delete(oldest);
+    }
+    this.#versions.set(hash, version);
+    return version;
+  }
+
+  /** Whether no write has created the key since it was given this version. */
+  isCurrent(head: Uint8Array, version: number): boolean {
+    return this.#versions.get(hashOfGroup(head)) === version;
+  }
+
+  /** Revokes the versions of the keys that a write creates. @param first Index of its first operation. */
+  written(ops: readonly PhysicalOp[], first: number): void {
+    if (this.#versions.size === 0) return;
+    for (let i = first; i < ops.length; i++) {
+      const { key, value } = ops[i]!;
+      if (value === undefined || !isHeadKey(key) || isTombstone(value)) continue;
+      this.#versions.delete(hashOfGroup(key));
+    }
+  }
+}
