@@ -5,8 +5,8 @@
 #   docker run -p 127.0.0.1:34601:34601 -v meta:/data pegasus meta --listen=0.0.0.0:34601 --http=0.0.0.0:34900
 #
 # A replica server has a port per shard: --listen=HOST:34801 --shard-port=34802 keeps them to those below.
-# Data is below /data. Give servers --http=0.0.0.0:34900, or set PEGASUS_HTTP to where they have it: that is
-# what the health check asks. A cluster to try out: docs/deploy/compose.yaml.
+# Data is below /data. Give servers PEGASUS_HTTP=0.0.0.0:34900: the health check asks that
+# address, or 127.0.0.1:34900 without the variable. A cluster to try out: docs/deploy/compose.yaml.
 
 FROM node:20-bookworm-slim AS build
 WORKDIR /app
@@ -19,7 +19,7 @@ COPY roles roles
 # Test tools and the sources of native addons stay behind.
 RUN deno install --frozen --entrypoint roles/main.ts \
   && rm -rf node_modules/.deno/classic-level@*/node_modules/classic-level/deps /deno/npm \
-  && deno run --no-prompt --cached-only -R -E roles/main.ts --version
+  && deno run --no-prompt --cached-only -A roles/main.ts --version
 # The runtime itself, without npm around it.
 RUN cp "$(deno eval 'console.log(Deno.execPath())')" /usr/local/bin/deno-runtime
 
@@ -32,21 +32,16 @@ COPY --from=build /deno /deno
 COPY --from=build /app /app
 # Deno finds the limit of a container's memory (DENO_USE_CGROUPS), but not on hosts with the first version of cgroups.
 RUN printf '%s\n' '#!/bin/sh' \
-  'flags=--v8-flags=--max-semi-space-size=4' \
-  'case "${1:-}" in' \
-  '  meta | --role=meta) flags=--v8-flags=--max-semi-space-size=4,--no-memory-reducer,--no-allocation-site-pretenuring,--no-compact,--no-incremental-marking-task ;;' \
-  'esac' \
   'limit=$(cat /sys/fs/cgroup/memory/memory.limit_in_bytes 2>/dev/null)' \
   'case "$limit" in' \
   '  "" | 9223372*) ;;' \
-  '  *) flags=$flags,--max-old-space-size=$((limit / 2097152)) ;;' \
+  '  *) export DENO_V8_FLAGS=--max-old-space-size=$((limit / 2097152))${DENO_V8_FLAGS:+,$DENO_V8_FLAGS} ;;' \
   'esac' \
-  'exec deno run --quiet --no-prompt --cached-only "$flags" --allow-read --allow-write --allow-net --allow-env --allow-sys --allow-ffi /app/roles/main.ts "$@"' \
+  'exec deno run --quiet --no-prompt --cached-only --allow-all /app/roles/main.ts "$@"' \
   > /usr/local/bin/pegasus && chmod 755 /usr/local/bin/pegasus
 # The JavaScript heap keeps to half of the container's memory, and leaves the rest to the storage engine.
 ENV DENO_DIR=/deno DENO_NO_UPDATE_CHECK=1 DENO_USE_CGROUPS=1 \
-  DENO_TOKIO_EVENT_INTERVAL=1 DENO_TOKIO_GLOBAL_QUEUE_INTERVAL=1 \
-  OTEL_EXPORTER_OTLP_TIMEOUT=2000 PEGASUS_HTTP=127.0.0.1:34900
+  OTEL_EXPORTER_OTLP_TIMEOUT=2000
 USER pegasus
 # Relative defaults such as data/replica are then below /data.
 WORKDIR /
@@ -54,6 +49,6 @@ VOLUME /data
 EXPOSE 34601 34801 34802 34803 34804 34805 34806 34807 34808 34900
 STOPSIGNAL SIGTERM
 HEALTHCHECK --interval=10s --timeout=5s --start-period=30s --retries=3 \
-  CMD pegasus health --http "$PEGASUS_HTTP"
+  CMD ["pegasus", "health"]
 ENTRYPOINT ["pegasus"]
 CMD ["--help"]

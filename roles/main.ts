@@ -3,7 +3,9 @@
 // run, by literal imports, so that a shell does not wait for the storage engine to load.
 
 import { suggestion } from "../src/config/suggest.ts";
+import "./process/boot_id.ts";
 import { extractedFor } from "./process/extraction.ts";
+import { relaunchAs } from "./process/launcher.ts";
 import { narrowPermissions } from "./process/permissions.ts";
 import { commitOfProgram } from "./process/commit.ts";
 import { VERSION } from "./process/version.ts";
@@ -78,6 +80,13 @@ const ROLES: Readonly<Record<string, Role>> = {
     brief: "Ask a server whether it does its work",
     load: async () => (await import("./server/health.ts")).runHealth,
   },
+  completion: {
+    brief: "Print a completion script for bash, zsh or fish",
+    load: async () => {
+      const { runCompletion } = await import("./cli/completion.ts");
+      return async (args) => runCompletion(described(), args);
+    },
+  },
 };
 
 /**
@@ -91,11 +100,15 @@ export async function main(
   onRole: (name: string) => void = () => {},
 ): Promise<number | undefined> {
   const [first = "", ...others] = args;
-  if (first === "--help" || first === "-h" || first === "") {
+  const [topic = "help"] = others;
+  if (first === "help" && !Object.hasOwn(BUILT_IN, topic) && !topic.startsWith("-")) {
+    return await main([topic, "--help"], onRole);
+  }
+  if (["help", "--help", "-h", ""].includes(first)) {
     console.log(programHelp());
     return first === "" ? 2 : 0;
   }
-  if (first === "--version") {
+  if (["version", "--version", "-V", "-v"].includes(first)) {
     const commit = commitOfProgram();
     const of = commit === undefined ? "" : `, commit ${commit}`;
     console.log(`pegasus ${VERSION} (deno ${Deno.version.deno}, ${Deno.build.target}${of})`);
@@ -108,7 +121,7 @@ export async function main(
     onRole(name);
     return await (await extractedFor(role.load))(others);
   }
-  const known = Object.keys(ROLES);
+  const known = described().map(([name]) => name);
   const what = name.startsWith("-")
     ? `Unknown flag "${name}" before the role`
     : `Unknown role "${name}"`;
@@ -116,21 +129,33 @@ export async function main(
   return 2;
 }
 
+const BUILT_IN: Readonly<Record<string, string>> = {
+  help: "Print this text, or the flags of a command",
+  version: "Print the version and the commit",
+};
+
+function described(): [name: string, brief: string][] {
+  const roles = Object.entries(ROLES).map(([name, { brief }]): [string, string] => [name, brief]);
+  return [...roles, ...Object.entries(BUILT_IN)];
+}
+
 function programHelp(): string {
   return [
     "pegasus: a distributed, strongly consistent key-value store",
     "",
-    "Usage: pegasus <role> [flags]",
+    "Usage: pegasus <command> [flags]",
     "",
-    "Roles:",
-    ...Object.entries(ROLES).map(([name, { brief }]) => `  ${name.padEnd(10)} ${brief}`),
+    "Commands:",
+    ...described().map(([name, brief]) => `  ${name.padEnd(10)}  ${brief}`),
     "",
-    "pegasus <role> --help    flags of a role",
-    "pegasus --version        version",
+    'To try it: "pegasus onebox start --detach", then "pegasus shell".',
   ].join("\n");
 }
 
 if (import.meta.main) {
-  const code = await main(Deno.args, narrowPermissions);
+  const code = await main(Deno.args, (role) => {
+    relaunchAs(role);
+    narrowPermissions(role);
+  });
   if (code !== undefined) Deno.exit(code);
 }

@@ -11,8 +11,10 @@ import {
   text,
   type Values,
 } from "../../src/config/field.ts";
+import { fromEnvironment } from "../../src/config/environment.ts";
 import { readFlags } from "../../src/config/flags.ts";
 import { suggestion } from "../../src/config/suggest.ts";
+import { processEnvironment } from "../process/environment.ts";
 import { SECURITY_FLAGS } from "../process/client_security.ts";
 import { comparedFiles } from "./compare.ts";
 import { DISTRIBUTIONS } from "./distribution.ts";
@@ -25,7 +27,8 @@ import { type Workload, workloadNameOf, WORKLOADS } from "./workload.ts";
  */
 const WARM_UP_MAX = 50_000;
 
-const FLAGS = {
+/** The flags of `pegasus bench`. */
+export const FLAGS = {
   ...SECURITY_FLAGS,
   meta: META,
   workload: text({ default: "mixed", doc: `One of ${Object.keys(WORKLOADS).join(", ")}` }),
@@ -134,7 +137,10 @@ export function readBenchFlags(args: readonly string[]): BenchRequest {
   const options = Object.fromEntries(
     Object.entries<AnySetting>(FLAGS).map(([name, field]) => {
       const key = keyOf(name, field);
-      const given = flags.given.get(key);
+      const given = flags.given.get(key) ??
+        (key === "meta" || key === "cluster"
+          ? fromEnvironment(processEnvironment(), key)
+          : undefined);
       if (given === undefined) return [name, field.default];
       const parsed = field.parse(given);
       if (!parsed.ok) problems.push(`Flag "--${key}": expected ${parsed.expected}, got "${given}"`);

@@ -15,3 +15,9 @@ export async function withCommit(root: string, build: () => Promise<void> | void
     Deno.removeSync(`${root}/${MARK}`);
   }
 }
+
+/** Writes the commit of this program into a copy of its sources. */
+export function markCommit(copy: string): void {
+  const commit = commitOfProgram();
+  if (commit !== undefined) Deno.writeTextFileSync(`${copy}/${MARK}`, `${commit}\n`);
+}

@@ -2,10 +2,10 @@
 // addon inside. Invariant: what is written under the final name has been started once, if this machine
 // can start it at all. How to use the file: docs/start/install.md, "Install".
 
+import { fileURLToPath } from "node:url";
 import { type AnySetting, choice, text } from "../../src/config/field.ts";
 import { readFlags } from "../../src/config/flags.ts";
 import { flagLines } from "../../src/config/help.ts";
-import { V8_FLAGS } from "../process/runtime_flags.ts";
 import { withCommit } from "./commit_mark.ts";
 
 /** What can be compiled for, by ELF machine. */
@@ -13,11 +13,6 @@ const MACHINES: Readonly<Record<string, number>> = {
   "x86_64-unknown-linux-gnu": 0x3e,
   "aarch64-unknown-linux-gnu": 0xb7,
 };
-
-/** What the executable may do. It starts processes in the role "onebox" only, and those are itself. */
-export const PERMISSIONS = ["read", "write", "net", "env", "sys", "ffi", "run"].map((name) =>
-  `--allow-${name}`
-);
 
 /** Deno 2.4 overflows the stack of its own threads while it packs node_modules; 64 MiB is plenty. */
 const STACK_BYTES = 64 * 1024 * 1024;
@@ -108,7 +103,8 @@ function checkStub(path: string, target: string): void {
 function compilerArgs(root: string, target: string, output: string): string[] {
   return [
     ...["compile", "--no-check", "--no-code-cache", "--no-prompt", "--frozen"],
-    ...[V8_FLAGS, ...PERMISSIONS],
+    // Each role gives up what it does not need (roles/process/permissions.ts).
+    "--allow-all",
     ...["--target", target, "--output", output],
     ...unusedIn(root, target).flatMap((path) => ["--exclude", path]),
     ...assetsIn(root, "roles").filter((path) => !path.startsWith("roles/build/"))
@@ -168,7 +164,7 @@ async function main(args: readonly string[]): Promise<number> {
     console.error(all.join("\n"));
     return 2;
   }
-  const root = new URL("../..", import.meta.url).pathname.replace(/\/$/, "");
+  const root = fileURLToPath(new URL("../..", import.meta.url)).replace(/\/$/, "");
   const name = given.get("output") ?? FLAGS.output.default;
   const output = name.startsWith("/") ? name : `${Deno.cwd()}/${name}`;
   try {

@@ -2,8 +2,11 @@
 // package.json, how it is compiled in npm_prepare.js, which npm runs. It is made of a copy, because npm must not touch
 // the packages that Deno has installed. Page: docs/develop/client-typescript.md, "Node.js".
 
+import { fileURLToPath } from "node:url";
+import { markCommit } from "./commit_mark.ts";
+
 /** What npm needs of the project. */
-const PARTS = ["package.json", "LICENSE", "src", "roles/build/npm_prepare.js"];
+const PARTS = ["package.json", "LICENSE", "deno.json", "deno.lock", "src", "storage", "roles"];
 
 /**
  * Builds the package of the project in `root`.
@@ -15,10 +18,9 @@ const PARTS = ["package.json", "LICENSE", "src", "roles/build/npm_prepare.js"];
 export async function buildPackage(root: string, dir: string): Promise<string> {
   const staging = Deno.realPathSync(Deno.makeTempDirSync({ prefix: "pegasus-npm-" }));
   try {
-    Deno.mkdirSync(`${staging}/roles/build`, { recursive: true });
-    for (const part of PARTS) {
-      await run(["cp", "-r", `${root}/${part}`, `${staging}/${part}`], root);
-    }
+    const sources = PARTS.map((part) => `${root}/${part}`);
+    await run(["cp", "-r", ...sources, staging], root);
+    markCommit(staging);
     Deno.copyFileSync(`${root}/src/client/README.md`, `${staging}/README.md`);
     Deno.mkdirSync(dir, { recursive: true });
     const args = ["npm", "pack", "--silent", "--pack-destination", dir];
@@ -39,7 +41,7 @@ async function run(words: readonly string[], cwd: string): Promise<string> {
 }
 
 if (import.meta.main) {
-  const root = new URL("../..", import.meta.url).pathname.replace(/\/$/, "");
+  const root = fileURLToPath(new URL("../..", import.meta.url)).replace(/\/$/, "");
   try {
     console.log(await buildPackage(root, `${Deno.cwd()}/dist/npm`));
   } catch (error) {

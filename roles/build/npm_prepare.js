@@ -3,7 +3,8 @@
 // one that it installs from git, so there is nothing but Node.js and npm yet, and this file is no TypeScript. The compiler
 // works in a directory of its own: node_modules here belongs to Deno. Page: docs/develop/client-typescript.md, "Node.js".
 
-import { execFileSync } from "node:child_process";
+import { execFileSync, spawnSync } from "node:child_process";
+import { createHash } from "node:crypto";
 import fs from "node:fs";
 import { createRequire } from "node:module";
 import os from "node:os";
@@ -12,6 +13,10 @@ import process from "node:process";
 
 /** Tools of the build, never dependencies of the package. */
 const TOOLS = { typescript: "5.9.3", "@types/node": "20.19.43" };
+
+/** The runtime of the `pegasus` command, and what the command runs. */
+const DENO_VERSION = "2.9.6";
+const SERVER_PARTS = ["deno.json", "deno.lock", "package.json", "src", "storage", "roles"];
 
 /** What package.json exports. */
 const ENTRIES = ["src/client/mod.ts", "src/client/geo/mod.ts"];
@@ -97,11 +102,31 @@ function compile(root, staging) {
   fs.cpSync(path.join(staging, "out"), path.join(root, "dist/node"), { recursive: true });
 }
 
+/** Packs the server's sources for the `pegasus` command (pegasus.sh), which installs the runtime on its first run. */
+function packServer(root, staging) {
+  const app = path.join(staging, "server");
+  for (const part of SERVER_PARTS) {
+    fs.cpSync(path.join(root, part), path.join(app, part), { recursive: true });
+  }
+  if (fs.existsSync(path.join(root, ".git"))) {
+    const { status, stdout } = spawnSync("git", ["rev-parse", "HEAD"], { cwd: root });
+    if (status === 0) fs.writeFileSync(path.join(app, "roles/process/commit.txt"), stdout);
+  }
+  const archive = execFileSync("tar", ["czf", "-", ...SERVER_PARTS], {
+    cwd: app,
+    maxBuffer: 2 ** 28,
+  });
+  const key = createHash("sha256").update(archive).digest("hex").slice(0, 16);
+  fs.writeFileSync(path.join(root, "dist/server.tar.gz"), archive);
+  fs.writeFileSync(path.join(root, "dist/server.txt"), `${key} ${DENO_VERSION}\n`);
+}
+
 // From git npm prepares twice, and the first time is for installing what is needed to prepare.
 if (process.env._PACOTE_NO_PREPARE_ === undefined) {
   const staging = fs.realpathSync(fs.mkdtempSync(path.join(os.tmpdir(), "pegasus-npm-")));
   try {
     compile(process.cwd(), staging);
+    packServer(process.cwd(), staging);
   } finally {
     fs.rmSync(staging, { recursive: true, force: true });
   }

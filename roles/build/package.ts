@@ -4,9 +4,9 @@
 // all, and its name tells its content, so that starts at the same time and other versions do no harm; only the
 // user who starts it can have put it there.
 
-import { META_V8_FLAGS, RUNTIME_ENV_WORDS, V8_FLAGS } from "../process/runtime_flags.ts";
-import { withCommit } from "./commit_mark.ts";
-import { PERMISSIONS, unusedIn } from "./compile.ts";
+import { fileURLToPath } from "node:url";
+import { markCommit } from "./commit_mark.ts";
+import { unusedIn } from "./compile.ts";
 
 /** Parts of the project that the program consists of. */
 const PARTS = ["deno.json", "deno.lock", "package.json", "roles", "src", "storage", "node_modules"];
@@ -36,11 +36,7 @@ export function launcher(key: string): string {
     '  mv -T "$part" "$dir" 2>/dev/null || rm -rf "$part"',
     "fi",
     'export PEGASUS_PACKAGE="$self" DENO_DIR="$dir/cache" DENO_NO_UPDATE_CHECK=1',
-    `export ${RUNTIME_ENV_WORDS}`,
-    `flags=${V8_FLAGS}`,
-    `case "\${1:-}" in meta | --role=meta) flags=${META_V8_FLAGS} ;; esac`,
-    `exec "$dir/deno" run --quiet --no-prompt --cached-only "$flags" ${PERMISSIONS.join(" ")} ` +
-    '"$dir/app/roles/main.ts" "$@"',
+    'exec "$dir/deno" run --quiet --no-prompt --cached-only --allow-all "$dir/app/roles/main.ts" "$@"',
   ];
   return lines.join("\n").replace("@FIRST@", String(lines.length + 1)) + "\n";
 }
@@ -63,7 +59,8 @@ export async function pack(root: string, output: string): Promise<void> {
   try {
     const app = `${dir}/content/app`;
     Deno.mkdirSync(app, { recursive: true });
-    await withCommit(root, () => run("cp", ["-a", ...PARTS.map((part) => `${root}/${part}`), app]));
+    run("cp", ["-a", ...PARTS.map((part) => `${root}/${part}`), app]);
+    markCommit(app);
     for (const path of unusedIn(app, Deno.build.target)) {
       // Test tools stay: Deno checks that every package of the lock file is there.
       if (path.includes("/classic-level/")) Deno.removeSync(path, { recursive: true });
@@ -86,7 +83,7 @@ export async function pack(root: string, output: string): Promise<void> {
 }
 
 if (import.meta.main) {
-  const root = new URL("../..", import.meta.url).pathname.replace(/\/$/, "");
+  const root = fileURLToPath(new URL("../..", import.meta.url)).replace(/\/$/, "");
   const output = `${Deno.cwd()}/dist/pegasus`;
   try {
     await pack(root, output);

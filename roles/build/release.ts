@@ -2,6 +2,7 @@
 // the image is made of, and SHA256SUMS, which `sha256sum -c` reads. Words after the task name the machines; without
 // words, this one. Invariant: SHA256SUMS names exactly what this run made. Page: docs/start/install.md, "Install".
 
+import { fileURLToPath } from "node:url";
 import { VERSION } from "../process/version.ts";
 import { withCommit } from "./commit_mark.ts";
 import { compile, isTarget } from "./compile.ts";
@@ -46,7 +47,7 @@ export async function release(root: string, targets: readonly string[], dir: str
 }
 
 if (import.meta.main) {
-  const root = new URL("../..", import.meta.url).pathname.replace(/\/$/, "");
+  const root = fileURLToPath(new URL("../..", import.meta.url)).replace(/\/$/, "");
   if (Deno.args.includes("--help")) {
     console.log("Usage: deno task release [target ...]\n\nTargets: see deno task compile --help");
     Deno.exit(0);

@@ -11,7 +11,8 @@ import type { SetPlan } from "./make_set.ts";
 const PARTITIONS_MAX = 65_536;
 const TTL_MAX = 2 ** 31 - 1;
 
-const FLAGS = {
+/** The flags of `pegasus bulk`. */
+export const FLAGS = {
   input: text({ default: "", doc: "Folder or file with rows; more may follow: --input A B C" }),
   output: text({ default: "", doc: "Folder for the set; nothing may be there" }),
   stores: path({

@@ -7,6 +7,7 @@ import { CLUSTER_PATH } from "../../src/meta/state/stored.ts";
 import { openCoordinator } from "./meta_store.ts";
 import { decodeState, encodeState } from "./state_file.ts";
 import { readStableTree, writeTree } from "./state_tree.ts";
+import { processEnvironment } from "../process/environment.ts";
 import { readText } from "../process/saved_text.ts";
 
 /** What is asked for. */
@@ -34,7 +35,7 @@ export function stateAction(args: readonly string[]): StateAction | undefined {
 
 /** Does it. @returns The exit code */
 export async function runStateAction({ kind, file, rest }: StateAction): Promise<number> {
-  const loaded = loadSettings("meta", rest, readText);
+  const loaded = loadSettings("meta", rest, readText, processEnvironment());
   if (loaded.kind !== "settings" || file === "") {
     const problems = loaded.kind === "invalid"
       ? loaded.problems

@@ -20,7 +20,8 @@ import { doPart, type PartOrder } from "../replica/restore/part_work.ts";
 import { ParquetFolder } from "../rows/parquet_folder.ts";
 import { writeRow } from "../rows/write_rows.ts";
 
-const FLAGS = {
+/** The flags of `pegasus backup`. */
+export const FLAGS = {
   stores: path({ default: "", doc: "File of the stores, as servers have it with --backup-stores" }),
   store: text({ default: "", doc: "Name of the store in it; also -b" }),
   cluster: text({

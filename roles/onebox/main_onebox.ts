@@ -27,7 +27,7 @@ interface Command {
   readonly run: (options: Options, argument: string) => Promise<number>;
 }
 
-const COMMANDS: Readonly<Record<string, Command>> = {
+export const COMMANDS: Readonly<Record<string, Command>> = {
   start: { brief: "Start and stay; Ctrl-C stops all (default)", argument: "", run: start },
   stop: { brief: "Stop all servers; the data stays", argument: "", run: alone("stop", stop) },
   status: { brief: "Servers, and what meta says of them", argument: "", run: status },
@@ -52,7 +52,11 @@ const COMMANDS: Readonly<Record<string, Command>> = {
     argument: "",
     run: alone("recover", recover),
   },
-  clear: { brief: "Remove all data of a stopped onebox", argument: "", run: alone("clear", clear) },
+  clear: {
+    brief: "Remove the data of a stopped onebox, except its backups",
+    argument: "",
+    run: alone("clear", clear),
+  },
 };
 
 /** Table every onebox has. */

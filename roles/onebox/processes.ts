@@ -5,8 +5,10 @@
 
 import { spawn } from "node:child_process";
 import { closeSync, openSync } from "node:fs";
+import { fileURLToPath } from "node:url";
+import { variableOf } from "../../src/config/environment.ts";
 import { listedPath } from "../../src/config/field.ts";
-import { RUNTIME_ENV, V8_FLAGS } from "../process/runtime_flags.ts";
+import { runtimeEnvironment } from "../process/runtime_flags.ts";
 
 /** Where a server keeps its things, below the directory of the onebox. */
 export interface ServerPaths {
@@ -19,15 +21,15 @@ export function pathsOf(dir: string, name: string): ServerPaths {
   return { dataDir: `${dir}/${name}/data`, outputFile: `${dir}/${name}/log/server.log` };
 }
 
-// What a server may do. No --allow-run: only the onebox starts processes.
-const PERMISSIONS = [
-  "--no-prompt",
-  "--allow-read",
-  "--allow-write",
-  "--allow-net",
-  "--allow-env",
-  "--allow-sys",
-  "--allow-ffi",
+/** Settings that are also connection flags of the shell, where they describe some other cluster. */
+const SHELL_KEYS = [
+  "meta",
+  "cluster",
+  "cluster-secret-file",
+  "tls-ca",
+  "tls-cert",
+  "tls-key",
+  "http",
 ];
 
 /** Time in which a new process must show its command line; it takes about a millisecond. */
@@ -51,15 +53,20 @@ export function selfName(): string {
 }
 
 /** The command that runs this same program in another role, from sources or compiled. */
-function selfCommand(role: string): { command: string; args: string[] } {
+function selfCommand(): { command: string; args: string[] } {
   const packaged = Deno.env.get(PACKAGE_VARIABLE);
   if (packaged !== undefined) return { command: packaged, args: [] };
   const command = Deno.execPath();
   if (Deno.build.standalone) return { command, args: [] };
-  const main = new URL("../main.ts", import.meta.url);
-  // A front for Redis clients has many answers on their way: with the flags a pipelined SET costs it a third more.
-  const flags = role === "redis" ? [] : [V8_FLAGS];
-  return { command, args: ["run", "--quiet", ...flags, ...PERMISSIONS, main.pathname] };
+  const main = fileURLToPath(new URL("../main.ts", import.meta.url));
+  return { command, args: ["run", "--quiet", "--no-prompt", "--allow-all", main] };
+}
+
+/** With the runtime's variables already set, the server does not have to start twice. */
+function serverEnvironment(role: string): Record<string, string> {
+  const inherited = Deno.env.toObject();
+  for (const key of SHELL_KEYS) delete inherited[variableOf(key)];
+  return { ...inherited, ...runtimeEnvironment(role, inherited), NO_COLOR: "1" };
 }
 
 /**
@@ -85,7 +92,7 @@ export async function launch(
   output.close();
   const descriptor = openSync(paths.outputFile, "a");
   try {
-    const self = selfCommand(args[0]!);
+    const self = selfCommand();
     const child = spawn("/bin/sh", [
       "-c",
       GATE,
@@ -96,7 +103,7 @@ export async function launch(
     ], {
       detached: true,
       stdio: ["pipe", descriptor, descriptor],
-      env: { ...RUNTIME_ENV, ...Deno.env.toObject(), NO_COLOR: "1", ...how.env },
+      env: { ...serverEnvironment(args[0]!), ...how.env },
     });
     let hasExited = false;
     child.once("exit", () => hasExited = true);

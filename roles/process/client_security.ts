@@ -1,9 +1,11 @@
 // How programs that talk to a cluster (shell, bench, onebox) learn their user and which servers to trust:
 // the same flags everywhere, secrets from files, the environment or the terminal, never from a flag.
 
-import { type AnySetting, path, text } from "../../src/config/field.ts";
+import { type Environment, fromEnvironment } from "../../src/config/environment.ts";
+import { type AnySetting, keyOf, path, text } from "../../src/config/field.ts";
 import { CLUSTER_USER } from "../../src/schema/access.ts";
 import type { ClientSecurityOptions } from "../../src/client/mod.ts";
+import { processEnvironment } from "./environment.ts";
 import { fileProblem } from "./file_problem.ts";
 import { readText } from "./saved_text.ts";
 import { readSecret } from "./security.ts";
@@ -60,21 +62,35 @@ function problemOf(flags: SecurityFlags): string {
   return "";
 }
 
+/** Fills the flags that were not given from PEGASUS_* variables. Only one login method is taken, and a flag chooses it. */
+export function withEnvironment(given: SecurityFlags, environment: Environment): SecurityFlags {
+  const flags = { ...given };
+  const fill = (...names: (keyof SecurityFlags)[]): void => {
+    for (const name of names) {
+      flags[name] ||= fromEnvironment(environment, keyOf(name, SECURITY_FLAGS[name])) ?? "";
+    }
+  };
+  const methods = ["user", "clusterSecretFile", "kerberos"] as const;
+  for (const method of methods) if (methods.every((name) => flags[name] === "")) fill(method);
+  if (flags.user !== "") fill("passwordFile");
+  if (flags.kerberos !== "") fill("keytab", "principal");
+  fill("tlsCa", "tlsCert", "tlsKey");
+  return flags;
+}
+
 /**
- * Reads what the flags name.
+ * Reads what the flags and the environment name.
  *
  * @param ask Asks the terminal for a password; `undefined` = there is none.
  * @throws {Error} If flags do not go together, or a file cannot be used.
  */
 export async function readClientSecurity(
-  flags: SecurityFlags,
+  given: SecurityFlags,
   ask?: (question: string) => Promise<string>,
 ): Promise<ClientSecurityOptions> {
+  const flags = withEnvironment(given, processEnvironment());
   const { kerberos, keytab, principal } = flags;
-  const user = flags.user === "" && flags.clusterSecretFile === "" && kerberos === ""
-    ? Deno.env.get("PEGASUS_USER") ?? ""
-    : flags.user;
-  const problem = problemOf({ ...flags, user });
+  const problem = problemOf(flags);
   if (problem !== "") throw new Error(problem);
   const tls = await readTls(flags);
   const encrypted = tls === undefined ? {} : { tls };
@@ -82,7 +98,7 @@ export async function readClientSecurity(
     const named = { ...(keytab && { keytab }), ...(principal && { principal }) };
     return { ...encrypted, kerberos: { service: kerberos, ...named } };
   }
-  const auth = await readCredentials({ ...flags, user }, ask);
+  const auth = await readCredentials(flags, ask);
   return { ...encrypted, ...(auth === undefined ? {} : { auth }) };
 }
 

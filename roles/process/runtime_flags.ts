@@ -1,10 +1,10 @@
-// How the runtime is set up, for everything that starts a server: the onebox, and the executables.
+// How the runtime is set up, for each server role. This is the only definition; launcher.ts applies it.
 
 /**
  * A young generation of 4 MiB at most: 3 to 19 MB less than with 8 while a server works, at rates that differ no more than
  * two runs do. With 1 MiB there are 0.97x to 0.99x the sets and 0.90x to 1.02x the gets.
  */
-export const V8_FLAGS = "--v8-flags=--max-semi-space-size=4";
+const YOUNG_GENERATION = "--max-semi-space-size=4";
 
 /**
  * Those of a meta server that may have a thousand replica servers: the whole heap is collected beside its work, and not in one
@@ -16,20 +16,35 @@ export const V8_FLAGS = "--v8-flags=--max-semi-space-size=4";
  * - `--no-allocation-site-pretenuring`: what lasts a second is made among what is old, 300 instead of 146 MB in the 45 s after
  *   the loss of a rack. Gets of replica servers take 3 to 6 % longer with it, so only meta has it.
  */
-export const META_V8_FLAGS =
-  `${V8_FLAGS},--no-memory-reducer,--no-allocation-site-pretenuring,--no-compact,--no-incremental-marking-task`;
+const META_HEAP =
+  `${YOUNG_GENERATION},--no-memory-reducer,--no-allocation-site-pretenuring,--no-compact,--no-incremental-marking-task`;
 
 /**
  * The runtime looks at its sockets, and at what threads have finished, in every turn of the event loop. While large work keeps
  * it awake it would look at sockets in every 61st turn only, and at a finished sync of the log in every 31st: gets and sets of
- * others then wait three times as long. This costs a busy server a twentieth of its operations. The runtime reads the
- * variables before a program begins, so an executable of `deno task compile` cannot set them for itself.
+ * others then wait three times as long. This costs a busy server a twentieth of its operations.
  */
 export const RUNTIME_ENV: Readonly<Record<string, string>> = {
   DENO_TOKIO_EVENT_INTERVAL: "1",
   DENO_TOKIO_GLOBAL_QUEUE_INTERVAL: "1",
 };
 
-/** The same as words of a shell. */
-export const RUNTIME_ENV_WORDS: string = Object.entries(RUNTIME_ENV)
-  .map((pair) => pair.join("=")).join(" ");
+/** The proxy and the Redis gateway have many responses in flight: a small young generation costs a pipelined SET a third more. */
+const V8_FLAGS: Readonly<Record<string, string>> = {
+  meta: META_HEAP,
+  replica: YOUNG_GENERATION,
+  proxy: "",
+  redis: "",
+};
+
+/** The variables that `role` needs and `current` lacks. Values that are already set take precedence. */
+export function runtimeEnvironment(
+  role: string,
+  current: Readonly<Record<string, string | undefined>>,
+): Record<string, string> {
+  if (!Object.hasOwn(V8_FLAGS, role)) return {};
+  const missing = Object.entries(RUNTIME_ENV).filter(([name]) => current[name] === undefined);
+  const [own, given = ""] = [V8_FLAGS[role]!, current["DENO_V8_FLAGS"]];
+  if (!given.includes(own)) missing.push(["DENO_V8_FLAGS", given === "" ? own : `${own},${given}`]);
+  return Object.fromEntries(missing);
+}

@@ -65,6 +65,8 @@ export interface ReplicaOptions {
   readonly dialMap?: ReadonlyMap<string, string>;
   readonly httpPort?: number;
   readonly version?: string;
+  /** Identifies the current boot of the machine. @default read from `files` */
+  readonly boot?: string;
   /** Maintenance commands of the process. @default none */
   readonly commands?: RemoteCommands;
   readonly logger: Logger;
@@ -119,11 +121,11 @@ const LEAP_MAX = 1000;
  * @throws {LayoutError} `newer`: a newer program wrote the data.
  */
 export async function startReplica(options: ReplicaOptions): Promise<RunningReplica> {
-  const { files = diskFiles, clock = systemClock } = options;
+  const { files = diskFiles, clock = systemClock, boot = "" } = options;
   const { dataDir, logDir } = options.settings.replicaServer;
   const nowSeconds = Math.floor(clock.now().wall / 1000);
   const leap = 1 + Math.floor(Math.random() * LEAP_MAX);
-  const dirs = await DataDirs.open(files, dataDir, { logDir, nowSeconds, leap });
+  const dirs = await DataDirs.open(files, dataDir, { logDir, nowSeconds, leap, boot });
   const server = new ReplicaServer({ ...options, files, clock }, dirs);
   try {
     await server.start();

@@ -10,6 +10,7 @@ import { CACHE_BYTES_MAX } from "../../storage/level/level_engine.ts";
 import { AsideCleaner } from "./upkeep/aside_cleaner.ts";
 import { CatchUp } from "./control/catch_up.ts";
 import { startReplica } from "./main_replica.ts";
+import { CURRENT_BOOT } from "../process/boot_id.ts";
 import { absolutePath } from "../process/paths.ts";
 import { frontSettings } from "../redis/front_settings.ts";
 import { runServer, type ServerProcess } from "../server/server_process.ts";
@@ -29,6 +30,11 @@ async function assemble(process: ServerProcess): Promise<string> {
     const text = "The cache of a replica has 4 GiB at most; engine-cache-bytes asks for more";
     log.logger("replica").warn(text, { cacheBytes });
   }
+  if (settings.logs.fsync === "none" && CURRENT_BOOT === "") {
+    log.logger("replica").warn(
+      'Cannot read the boot id (it needs Linux and --allow-all): with fsync = "none", a crash of this process will count as a loss of its replicas',
+    );
+  }
   const { redisListener: { redisListen }, process: { dialMap } } = settings;
   // What cannot be served is refused before anything is opened.
   if (redisListen !== "") frontSettings(redisListen, settings, security);
@@ -41,6 +47,7 @@ async function assemble(process: ServerProcess): Promise<string> {
     dialMap: readDialMap(dialMap, readText),
     httpPort: http?.port ?? 0,
     version: VERSION,
+    boot: CURRENT_BOOT,
     commands: processCommands({ role: "replica", ...process }),
     logger: log.logger("replica"),
     registry,

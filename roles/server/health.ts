@@ -3,12 +3,15 @@
 // usage. Paths: docs/reference/http.md.
 
 import { type AnySetting, bool, duration, text } from "../../src/config/field.ts";
+import { fromEnvironment } from "../../src/config/environment.ts";
 import { readFlags } from "../../src/config/flags.ts";
+import { processEnvironment } from "../process/environment.ts";
 import { fileProblem } from "../process/file_problem.ts";
 import { flagLines } from "../../src/config/help.ts";
 import { readText } from "../process/saved_text.ts";
 
-const FLAGS = {
+/** The flags of `pegasus health`. */
+export const FLAGS = {
   "tls-ca": text({ default: "", doc: "PEM file with the authority of an https server" }),
   http: text({
     default: "127.0.0.1:34900",
@@ -86,7 +89,10 @@ export async function runHealth(args: readonly string[]): Promise<number> {
   const all = [...problems, ...words.map((word) => `Unexpected word "${word}"; see --help`)];
   const values = new Map<string, unknown>();
   for (const [name, field] of fields) {
-    const written = given.get(name);
+    const written = given.get(name) ??
+      (name === "http" || name === "tls-ca"
+        ? fromEnvironment(processEnvironment(), name)
+        : undefined);
     const parsed = written === undefined ? undefined : field.parse(written);
     if (parsed?.ok === false) {
       all.push(`Bad value of --${name}: got "${written}", expected ${parsed.expected}`);

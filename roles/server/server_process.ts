@@ -18,12 +18,15 @@ import type { SecurityOptions } from "../../src/rpc/identity/security.ts";
 import type { TlsBook } from "../../src/rpc/identity/tls_book.ts";
 import { type AuditSink, openAudit } from "./audit.ts";
 import { CertificateWatch } from "./certificate_watch.ts";
+import { environmentWarnings, processEnvironment } from "../process/environment.ts";
 import { fileProblem } from "../process/file_problem.ts";
+import { awaitFreePort } from "./free_port.ts";
 import { type HttpSide, startHttp } from "./http/main_http.ts";
 import { Lifecycle } from "./lifecycle.ts";
 import { LogFile } from "./log_file.ts";
 import { memoryLimit } from "./memory_limit.ts";
 import { absolutePath } from "../process/paths.ts";
+import { runtimeEnvironment } from "../process/runtime_flags.ts";
 import { exposures, loadSecurity, looseMode } from "../process/security.ts";
 import { VERSION } from "../process/version.ts";
 import { readText } from "../process/saved_text.ts";
@@ -65,7 +68,7 @@ export async function runServer(
   args: readonly string[],
   assemble: Assemble,
 ): Promise<number | undefined> {
-  const loaded = loadSettings(role, args, readText);
+  const loaded = loadSettings(role, args, readText, processEnvironment());
   if (loaded.kind === "help") {
     console.log(roleHelp(role, brief));
     return 0;
@@ -97,6 +100,7 @@ export async function runServer(
   });
   logger.info("Memory limit", { mebibytes: Math.floor(limitBytes / 2 ** 20), source });
   try {
+    await checkSurroundings(role, settings, logger);
     const warnings = log.logger(SECURITY);
     const output = { metrics: metrics.live.process, logger, warnings };
     const certificates = await CertificateWatch.open(settings.security, output);
@@ -113,12 +117,27 @@ export async function runServer(
     const shared = { settings, live, log, recentLines, lifecycle, metrics, certificates };
     const address = await assemble({ ...shared, http, security, book, audit });
     announce(role, address, settings.process.logFormat);
-    logger.info("Ready", { address, cluster: clusterOf(role, settings), pid: Deno.pid });
+    // Readiness comes later, and /readyz reports it: it needs meta, or ZooKeeper.
+    logger.info("Listening", { address, cluster: clusterOf(role, settings), pid: Deno.pid });
     return undefined;
   } catch (error) {
     logger.error("Cannot start", isExpected(error) ? { reason: error.message } : { error });
     await lifecycle.stop();
     return 1;
+  }
+}
+
+async function checkSurroundings(
+  role: ServerRole,
+  settings: Settings,
+  logger: Logger,
+): Promise<void> {
+  for (const warning of environmentWarnings()) logger.warn(warning);
+  if (Object.keys(runtimeEnvironment(role, processEnvironment())).length > 0) {
+    logger.info("Running without the tuned runtime flags, which need Linux and --allow-all");
+  }
+  for (const address of [serverOf(role, settings).listen, settings.process.http]) {
+    if (address !== "none") await awaitFreePort(address, logger);
   }
 }
 

@@ -7,7 +7,15 @@ import type { Connections } from "./connections.ts";
 import { escapeBytes, quote, UsageProblem } from "./words.ts";
 import type { OpenTransaction } from "./open_transaction.ts";
 import type { ShellIo, TextSink, Written } from "./io.ts";
-import { type Json, Progress, renderPairs, renderTable, rowObjects, visible } from "./render.ts";
+import {
+  type Json,
+  Progress,
+  renderPairs,
+  renderTable,
+  renderWithin,
+  rowObjects,
+  visible,
+} from "./render.ts";
 import { jsonBytes, jsonText } from "../rows/json_values.ts";
 
 /** What lasts from one command to the next. */
@@ -140,7 +148,8 @@ export class Context {
 
   /** Rows in columns, in colours where they are welcome. */
   renderTable(head: readonly string[], rows: readonly (readonly Json[])[]): string {
-    return renderTable(head, rows, this.io.useColour && this.sink === undefined);
+    if (this.sink !== undefined) return renderTable(head, rows);
+    return renderWithin(this.io.columns?.() ?? Infinity, head, rows, this.io.useColour);
   }
 
   /** For people only: nothing with --json. */

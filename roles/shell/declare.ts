@@ -244,6 +244,8 @@ export function parseArgs(command: Command, words: readonly Word[]): Args {
         i += takeFlag(args, flag, { name, inline, next: words[i + 1] });
         continue;
       }
+      // Scripts may confirm every change, also one that asks no question.
+      if (command.changes === true && (word.text === "--yes" || word.text === "-y")) continue;
       throw new UsageProblem(unknownFlag(command, name));
     }
     const positional = command.positionals[position];

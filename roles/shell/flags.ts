@@ -1,5 +1,6 @@
 // The command line of the shell.
 
+import { type Environment, fromEnvironment, variableOf } from "../../src/config/environment.ts";
 import { type AnySetting, keyOf } from "../../src/config/field.ts";
 import { suggestion } from "../../src/config/suggest.ts";
 import {
@@ -36,6 +37,7 @@ export const USAGE = `Usage: pegasus shell [options]
   --stop-at-missing       End a script also where get, exist or ttl finds no row
   -h, --help              Print this text
 
+Each connection option is also a variable: --meta is PEGASUS_META, --tls-ca is PEGASUS_TLS_CA.
 Without -e commands come from standard input: a prompt on a terminal, a script in UTF-8 otherwise.
 The command help lists the others; "help WORD" finds those for a task, as in -e "help disk".`;
 
@@ -62,7 +64,8 @@ export const SECURITY_NAMES: ReadonlyMap<string, string> = new Map(
     name,
   ]),
 );
-const VALUE_FLAGS = [
+/** Flags that take a value. */
+export const VALUE_FLAGS = [
   "--meta",
   "--cluster",
   "--clusters",
@@ -71,7 +74,8 @@ const VALUE_FLAGS = [
   "--timeout",
   ...SECURITY_NAMES.keys(),
 ];
-const BOOLEAN_FLAGS = ["--json", "--yes", "--keep-going", "--stop-at-missing", "--help"];
+/** Flags that take none. */
+export const BOOLEAN_FLAGS = ["--json", "--yes", "--keep-going", "--stop-at-missing", "--help"];
 const SHORT: Readonly<Record<string, string>> = {
   "-e": "--execute",
   "-h": "--help",
@@ -79,7 +83,7 @@ const SHORT: Readonly<Record<string, string>> = {
 };
 
 /** The flags, or what is wrong with them. */
-export function parseFlags(args: readonly string[]): Flags | string {
+export function parseFlags(args: readonly string[], environment: Environment = {}): Flags | string {
   const flags: Flags = {
     meta: DEFAULT_META,
     clusters: undefined,
@@ -94,6 +98,14 @@ export function parseFlags(args: readonly string[]): Flags | string {
     stopAtMissing: false,
     help: false,
   };
+  for (const key of ["meta", "cluster", "table", "timeout"]) {
+    const value = fromEnvironment(environment, key);
+    const isOverridden = args.some((word) => splitFlag(word)[0] === `--${key}`);
+    const problem = value === undefined || isOverridden
+      ? undefined
+      : takeValue(flags, `--${key}`, value);
+    if (problem !== undefined) return `${variableOf(key)}: ${problem}`;
+  }
   for (let i = 0; i < args.length; i++) {
     const [given, inline] = splitFlag(args[i]!);
     const name = SHORT[given] ?? given;

@@ -3,6 +3,7 @@
 // line_editor.ts and offline.ts.
 
 import dns from "node:dns/promises";
+import { fstatSync } from "node:fs";
 import { isIP } from "node:net";
 import { fromUtf8, utf8 } from "../../src/base/bytes.ts";
 import { fileProblem } from "../process/file_problem.ts";
@@ -54,6 +55,10 @@ export interface ShellIo {
   onInterrupt?(handler: () => void): () => void;
   /** Everything on standard input. */
   readInput(): Promise<Uint8Array>;
+  /** Standard input as it arrives. Absent if it is a terminal, or a file, which is checked as a whole before it runs. */
+  pipedInput?(): AsyncIterable<Uint8Array>;
+  /** The width of the terminal on standard output; absent or `undefined` if there is none. */
+  columns?(): number | undefined;
   /** Files of rows in a folder; `undefined`: the path is none. Absent: there are no folders. */
   filesIn?(path: string, takesUnfinished: boolean): readonly FoundFile[] | undefined;
   /** The password that is in a file. Absent: files are those of this process. */
@@ -95,6 +100,8 @@ export function terminalIo(): ShellIo {
     filesIn: (path, takesUnfinished) =>
       isFolder(path) ? inputFiles([path], takesUnfinished) : undefined,
     readInput: async () => await new Response(Deno.stdin.readable).bytes(),
+    ...(inputIsTerminal || fstatSync(0).isFile() ? {} : { pipedInput: () => Deno.stdin.readable }),
+    columns: () => outIsTerminal ? Deno.consoleSize().columns || undefined : undefined,
     async openFile(path) {
       if (path === "-") return { size: 0, chunks: Deno.stdin.readable };
       try {

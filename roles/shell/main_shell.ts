@@ -16,10 +16,15 @@ import { type Flags, parseFlags, USAGE } from "./flags.ts";
 import { Connections, type KnownCluster, readAddresses, readClusters } from "./connections.ts";
 import { environment, type ShellIo, terminalIo } from "./io.ts";
 import { Runner, STATUS_FAILED, STATUS_OK, STATUS_USAGE } from "./runner.ts";
+import { commandBatches } from "./script_stream.ts";
+import { SyntaxProblem } from "./words.ts";
+import { environmentWarnings, processEnvironment } from "../process/environment.ts";
 import { readText, textOf } from "../process/saved_text.ts";
 
 /** As shells have it: 128 + SIGINT. */
 const STATUS_INTERRUPTED = 130;
+
+const REST_WAIT_MS = 100;
 
 /** What tests replace. */
 export interface ShellOptions {
@@ -40,7 +45,7 @@ export async function runShell(
   options: ShellOptions = {},
 ): Promise<number> {
   const io = options.io ?? terminalIo();
-  const flags = parseFlags(args);
+  const flags = parseFlags(args, processEnvironment());
   if (typeof flags === "string") {
     io.err(`${flags}\n`);
     return STATUS_USAGE;
@@ -49,6 +54,7 @@ export async function runShell(
     io.out(`${USAGE}\n`);
     return STATUS_OK;
   }
+  for (const warning of environmentWarnings()) io.err(`${warning}\n`);
   let connections: Connections;
   try {
     const known = knownClusters(flags.clusters);
@@ -73,7 +79,10 @@ export async function runShell(
   });
   try {
     if (flags.execute.length > 0) {
-      return await runScript(runner, io, flags.execute.join("\n"), flags.keepGoing);
+      return await runScript(runner, io, [flags.execute.join("\n")].values(), flags.keepGoing);
+    }
+    if (io.pipedInput !== undefined) {
+      return await runScript(runner, io, commandBatches(io.pipedInput()), flags.keepGoing);
     }
     if (!io.inputIsTerminal) {
       let script: string;
@@ -83,7 +92,7 @@ export async function runShell(
         io.err("The script is not UTF-8; write bytes as \\xHH\n");
         return STATUS_USAGE;
       }
-      return await runScript(runner, io, script, flags.keepGoing);
+      return await runScript(runner, io, [script].values(), flags.keepGoing);
     }
     const metas = connections.metas.join(",");
     io.out(`pegasus shell, cluster at ${metas}; "help" lists the commands\n`);
@@ -112,20 +121,43 @@ function statusAtEnd({ state }: Runner, io: ShellIo, status: number): number {
 async function runScript(
   runner: Runner,
   io: ShellIo,
-  text: string,
+  batches: Iterator<string> | AsyncIterator<string>,
   keepGoing: boolean,
 ): Promise<number> {
   let isInterrupted = false;
+  let stopWaiting = (): void => {};
   const forget = io.onInterrupt?.(() => {
     isInterrupted = true;
     runner.interrupt();
+    stopWaiting();
   });
+  const next = () =>
+    new Promise<IteratorResult<string> | undefined>((resolve, reject) => {
+      stopWaiting = () => resolve(undefined);
+      Promise.resolve(batches.next()).then(resolve, reject);
+    });
+  let status = STATUS_OK;
   try {
-    const status = statusAtEnd(runner, io, await runner.run(text, keepGoing));
-    return isInterrupted ? STATUS_INTERRUPTED : status;
+    for (let batch = await next(); batch?.done === false; batch = await next()) {
+      const result = await runner.run(batch.value, keepGoing);
+      if (status === STATUS_OK) status = result;
+      if (!runner.hasStopped && !isInterrupted) continue;
+      if (runner.state.isLeaving) break;
+      // A writer that keeps the pipe open is not waited for.
+      const timer = setTimeout(() => stopWaiting(), REST_WAIT_MS);
+      const rest = await next().finally(() => clearTimeout(timer));
+      if (rest?.done !== true) io.err("The rest of the input was not run\n");
+      break;
+    }
+  } catch (error) {
+    if (!(error instanceof SyntaxProblem)) throw error;
+    io.err(`${error.message}\n`);
+    status = STATUS_USAGE;
   } finally {
     forget?.();
   }
+  status = statusAtEnd(runner, io, status);
+  return isInterrupted ? STATUS_INTERRUPTED : status;
 }
 
 /** @throws {Error} If the clusters file is wrong, or --meta names nothing. */

@@ -67,6 +67,35 @@ export function renderTable(
   return table.toString().split("\n").map((line: string) => line.trimEnd()).join("\n");
 }
 
+/** As {@link renderTable}, but a table wider than `width` becomes several, each of which repeats the first column. */
+export function renderWithin(
+  width: number,
+  head: readonly string[],
+  rows: readonly (readonly Json[])[],
+  useColour: boolean,
+): string {
+  if (width === Infinity) return renderTable(head, rows, useColour);
+  const widths = head.map((name, i) =>
+    rows.reduce((most, row) => Math.max(most, inCell(String(row[i] ?? "-")).length), name.length)
+  );
+  const groups: number[][] = [[0]];
+  let used = widths[0]!;
+  for (let column = 1; column < head.length; column++) {
+    const needed = BLANK.middle.length + widths[column]!;
+    // A column that fits nowhere, such as a long message, wraps wherever it is.
+    if (used + needed > width && widths[0]! + needed <= width) {
+      groups.push([0]);
+      used = widths[0]!;
+    }
+    groups.at(-1)!.push(column);
+    used += needed;
+  }
+  return groups.map((group) => {
+    const pick = <T>(cells: readonly T[]): T[] => group.map((column) => cells[column]!);
+    return renderTable(pick(head), rows.map(pick), useColour);
+  }).join("\n\n");
+}
+
 function isNumeric(cell: Json | undefined): boolean {
   return typeof cell === "number" || cell === null;
 }

@@ -52,6 +52,8 @@ export class Runner {
   askSecret: ((question: string) => Promise<string>) | undefined;
   /** The terminal at which a user reads; absent: nothing waits for a key. */
   screen: Screen | undefined;
+  /** The last call of {@link run} ended the script: a command failed, was interrupted, or was `exit`. */
+  hasStopped = false;
   readonly #io: ShellIo;
   readonly #connections: Connections;
   #abort: AbortController | undefined;
@@ -106,6 +108,7 @@ export class Runner {
    */
   async run(text: string, keepGoing: boolean): Promise<number> {
     let commands: Word[][];
+    this.hasStopped = true;
     try {
       commands = parseLine(text);
     } catch (error) {
@@ -122,8 +125,9 @@ export class Runner {
         (this.#isMissing && !this.state.stopAtMissing);
       if (mayGoOn && !this.state.isLeaving && !isInterrupted) continue;
       if (!this.state.isLeaving) this.#tellRest(words, commands.length - index - 1);
-      break;
+      return first;
     }
+    this.hasStopped = false;
     return first;
   }
 

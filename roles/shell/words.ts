@@ -53,7 +53,20 @@ export function parseLine(line: string): Word[][] {
   return scanner.run();
 }
 
+/** Whether the text ends inside quotes or inside a JSON value, so that its last command continues on the next line. */
+export function isUnfinished(text: string): boolean {
+  const scanner = new LineScanner(text);
+  try {
+    scanner.run();
+  } catch (error) {
+    if (!(error instanceof SyntaxProblem)) throw error;
+  }
+  return scanner.isOpen;
+}
+
 class LineScanner {
+  /** The text has ended inside quotes or inside what may still become JSON. */
+  isOpen = false;
   readonly #line: string;
   #at = 0;
   #commands: Word[][] = [];
@@ -95,6 +108,7 @@ class LineScanner {
       }
     }
     if (quote !== "") {
+      this.isOpen = true;
       throw new SyntaxProblem(`A closing ${quote} is missing; \\${quote} is the character itself`);
     }
     this.#endCommand();
@@ -114,6 +128,7 @@ class LineScanner {
     const text = this.#line.slice(this.#at, end);
     if (!/^[\s;]?$/.test(this.#line.charAt(end)) || !isJson(text)) {
       this.#plainUntil = end;
+      this.isOpen ||= end === this.#line.length && mayBecomeJson(text);
       return false;
     }
     this.#inWord = this.#quoted = true;
@@ -188,6 +203,10 @@ function closingEnd(line: string, from: number): number {
     if (depth === 0) return marks.lastIndex;
   }
   return line.length;
+}
+
+function mayBecomeJson(text: string): boolean {
+  return !/[^\s\d{}[\],:.+\-eE]/.test(text.replace(/"(?:[^"\\]|\\[^])*"|true|false|null/g, ""));
 }
 
 function isJson(text: string): boolean {

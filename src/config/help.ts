@@ -15,7 +15,8 @@ export function roleHelp(role: ServerRole, brief: string): string {
   }
   lines.push(
     "",
-    "The same names are keys of the settings file. Exit code 2: a wrong flag or file.",
+    "Each flag is also a key of the settings file and a variable (--log-level is PEGASUS_LOG_LEVEL).",
+    "Flags override variables, and variables override the file. Exit code 2: an invalid setting.",
   );
   return lines.join("\n");
 }

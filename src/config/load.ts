@@ -1,9 +1,11 @@
-// Settings of one server: defaults, then the file named by --config, then flags. What is not understood is
+// Settings of one server: defaults, then the file named by --config, then the environment, then flags.
+// What is not understood is
 // refused with what was wrong, what was expected and what to do; nothing is ignored and nothing guessed.
 // A file may serve several roles: keys of other roles are checked and left alone. Used by roles only;
 // the only importer of the TOML library.
 
 import { parse as parseToml, TomlError } from "smol-toml";
+import { type Environment, fromEnvironment, serverValue, variableOf } from "./environment.ts";
 import { type AnySetting, path } from "./field.ts";
 import { readFlags } from "./flags.ts";
 import type { ServerRole } from "./group.ts";
@@ -20,7 +22,7 @@ export type Loaded =
 /** The flag that names the file; it cannot be in the file. */
 export const CONFIG_FLAG: AnySetting = path({
   default: "",
-  doc: "TOML file with settings; flags stand above it",
+  doc: "TOML file with settings; flags and PEGASUS_* variables override it",
 });
 
 /**
@@ -33,6 +35,7 @@ export function loadSettings(
   role: ServerRole,
   args: readonly string[],
   readFile: (path: string) => string,
+  environment: Environment = {},
 ): Loaded {
   const own = declaredSettings(role);
   const fields = new Map<string, AnySetting>([
@@ -46,11 +49,13 @@ export function loadSettings(
     problems.push(`Unexpected word "${word}": ${role} takes only flags, see --help`);
   }
   const values = defaults();
-  const file = flags.given.get("config");
+  const file = flags.given.get("config") ?? fromEnvironment(environment, "config");
   if (file !== undefined) takeFile(file, own, readFile, values, problems);
   for (const declared of own) {
-    const given = flags.given.get(declared.key);
-    if (given !== undefined) take(declared, given, `--${declared.key}`, values, problems);
+    const { key } = declared;
+    const [flag, variable] = [flags.given.get(key), serverValue(environment, key)];
+    if (flag !== undefined) take(declared, flag, `--${key}`, values, problems);
+    else if (variable !== undefined) take(declared, variable, variableOf(key), values, problems);
   }
   const settings = values as unknown as Settings;
   if (problems.length === 0) problems.push(...checkTogether(settings, role));

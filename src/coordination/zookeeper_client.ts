@@ -53,6 +53,8 @@ export interface ZkClientOptions {
   /** The connection stands, for the first time or again. */
   readonly onConnected: () => void;
   readonly onDisconnected: () => void;
+  /** An attempt to connect has failed; the next one follows by itself. */
+  readonly onDialFailed?: (server: string, reason: string) => void;
   /** A request was answered. */
   readonly onHeard?: () => void;
   /** The session is over; every call fails from now on. Not called after `end`. */
@@ -319,6 +321,8 @@ export class ZkClient {
       const delayMs = round === 0 ? 0 : pauseMs * (0.5 + Math.random() / 2);
       this.#dialTimer = setTimeout(() => {
         callback(server);
+        const name = `${server.host}:${server.port}`;
+        manager.socket?.once("error", (error) => this.#options.onDialFailed?.(name, error.message));
         // The limit below covers connecting. The library forgets its own timer when a socket that is still
         // connecting is destroyed, and then cuts the next connection.
         clearTimeout(manager.connectTimeoutHandler ?? undefined);

@@ -69,6 +69,7 @@ export class ZooKeeperSession {
   readonly #leaderWatch: LeaderWatch;
   readonly #rivals: Rivals;
   readonly #writes = new SharedWrites((ops) => this.#writeGroup(ops));
+  readonly #dialErrors = new Map<string, string>();
   #isReady = false;
   #isOver = false;
   /** A write may still be on its way to the server that answers reads. */
@@ -84,6 +85,12 @@ export class ZooKeeperSession {
       sessionMs: options.sessionMs,
       onConnected: () => this.#onConnected(),
       onDisconnected: () => options.log("warn", "Connection to ZooKeeper lost"),
+      onDialFailed: (server, reason) => {
+        // Dialing is repeated every second, so each cause is logged once.
+        if (this.#dialErrors.get(server) === reason) return;
+        this.#dialErrors.set(server, reason);
+        options.log("warn", "Cannot connect to ZooKeeper", { server, reason });
+      },
       onHeard: () => this.#heardAt = this.#now().mono,
       onEnd: (reason) => this.#end(reason),
     });
@@ -211,6 +218,7 @@ export class ZooKeeperSession {
   #onConnected(): void {
     const { sessionMs } = this.#client;
     const { log, sessionMsMax } = this.#options;
+    this.#dialErrors.clear();
     log("info", "Connected to ZooKeeper", { sessionMs });
     this.#reignMs = Math.min(this.#reignMs, sessionMs * PROOF_PART);
     if (this.#provenAt !== undefined) return;

@@ -109,7 +109,12 @@ export class DataDirs {
   static async open(
     files: Files,
     dirs: readonly DataDir[],
-    options: { readonly logDir: string; readonly nowSeconds: number; readonly leap?: number },
+    options: {
+      readonly logDir: string;
+      readonly nowSeconds: number;
+      readonly leap?: number;
+      readonly boot?: string;
+    },
   ): Promise<DataDirs> {
     const opening = new Opening(files, dirs, options);
     try {
@@ -266,6 +271,7 @@ class Opening {
   readonly #dirs: readonly DataDir[];
   readonly #nowSeconds: number;
   readonly #leap: number;
+  readonly #boot: string;
   readonly good: Candidate[] = [];
   readonly bad: BadDir[] = [];
   version = 0;
@@ -278,12 +284,17 @@ class Opening {
   constructor(
     files: Files,
     dirs: readonly DataDir[],
-    { nowSeconds, leap = 1 }: { readonly nowSeconds: number; readonly leap?: number },
+    { nowSeconds, leap = 1, boot = "" }: {
+      readonly nowSeconds: number;
+      readonly leap?: number;
+      readonly boot?: string;
+    },
   ) {
     this.#files = files;
     this.#dirs = dirs;
     this.#nowSeconds = nowSeconds;
     this.#leap = leap;
+    this.#boot = boot;
   }
 
   get store(): string {
@@ -363,7 +374,7 @@ class Opening {
     );
     const { clean, logDir: lastLogDir } = this.logs;
     const lostLog = clean || lastLogDir === "" || found !== "" ? "" : lostText(lastLogDir);
-    const boot = bootId(this.#files);
+    const boot = this.#boot || bootId(this.#files);
     return { incarnation, dataDirs, logDir, formerLogDirs, lostLog, wasClean: clean, boot };
   }
 

@@ -1,6 +1,6 @@
 // A meta server as a process of its own that is measured: the steps of its event loop, its processor time, its log.
 
-import { META_V8_FLAGS } from "../../roles/process/runtime_flags.ts";
+import { runtimeEnvironment } from "../../roles/process/runtime_flags.ts";
 
 const START_MS = 30_000;
 /** Of /proc/PID/stat. */
@@ -39,7 +39,6 @@ export class MetaProcess {
         ...[
           "run",
           "--quiet",
-          META_V8_FLAGS,
           "-A",
           "--no-check",
           `--preload=${here("step_watch.ts")}`,
@@ -49,7 +48,7 @@ export class MetaProcess {
         ...["--data-dir", `${dir}/${name}`, "--coordinator", coordinator],
         ...["--log-file", this.#path("log"), "--log-level", "warn", ...flags],
       ],
-      env: { PEGASUS_STEPS: this.#path("steps") },
+      env: { ...runtimeEnvironment("meta", {}), PEGASUS_STEPS: this.#path("steps") },
       stdout: "piped",
     }).spawn();
     this.#child = child;

@@ -65,7 +65,7 @@ const addCluster: Command = {
     const rows = (await regions.list()).map(({ id, name, metas, self }) => {
       return [id, name, self && metas.length === 0 ? "this cluster" : metas.join(",")];
     });
-    context.answer(rowObjects(head, rows), renderTable(head, rows));
+    context.answer(rowObjects(head, rows), context.renderTable(head, rows));
   },
 };
 

@@ -8,6 +8,7 @@ import { type Args, type Command, eitherText, type Flag } from "../declare.ts";
 import { STORE, storeOf } from "./backup.ts";
 import { endOf } from "../life.ts";
 import { counted, formatBytes, type Json } from "../render.ts";
+import { parseTimestamp } from "../timestamps.ts";
 import { UsageProblem } from "../words.ts";
 
 /** Pause between two looks, ms. */
@@ -288,9 +289,7 @@ async function which(context: Context, args: Args): Promise<RestoreOptions> {
 /** @returns Unix ms; 0 = as late as possible. @throws {UsageProblem} */
 export function momentOf(text: string | undefined): number {
   if (text === undefined || text === "now") return 0;
-  const moment = Date.parse(text.trim().replace(/^(\d{4}-\d\d-\d\d) +(?=\d)/, "$1T"));
-  if (!Number.isNaN(moment)) return moment;
-  throw new UsageProblem(`--time is "${text}", expected a moment such as "2026-12-21 22:15"`);
+  return parseTimestamp("--time", text);
 }
 
 async function hashKeysOf(context: Context, path: string | undefined): Promise<Uint8Array[]> {

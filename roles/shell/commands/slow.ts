@@ -17,7 +17,7 @@ import {
 } from "../../cluster/slow_requests.ts";
 import type { Context } from "../context.ts";
 import type { Args, Command } from "../declare.ts";
-import { counted, type Json } from "../render.ts";
+import { counted, type Json, renderTable } from "../render.ts";
 import { UsageProblem } from "../words.ts";
 import { boundedInt } from "./scan_flags.ts";
 import { type Target, TARGET_FLAGS, targetsOf } from "./targets.ts";
@@ -128,7 +128,9 @@ function textOf(
     return [timeOf(at), shownMs(ms), operation, place, keyOf(context, request), reason];
   });
   const head = ["time", "took", "operation", "partition", "key", "reason"];
-  const lines = context.renderTable(head, rows).split("\n");
+  const lines = renderTable(head, rows, context.io.useColour && context.sink === undefined).split(
+    "\n",
+  );
   if (!args.has("stages")) return lines.join("\n");
   const [first = "", ...others] = lines;
   return [first, ...others.flatMap((line, i) => [line, ...stageLines(requests[i]!)])].join("\n");

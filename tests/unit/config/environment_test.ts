@@ -1,0 +1,92 @@
+// Settings and connection flags from PEGASUS_* variables.
+
+import assert from "node:assert/strict";
+import { NO_SECURITY_FLAGS, withEnvironment } from "../../../roles/process/client_security.ts";
+import { runtimeEnvironment } from "../../../roles/process/runtime_flags.ts";
+import { parseFlags } from "../../../roles/shell/flags.ts";
+import { type Environment, unknownVariables } from "../../../src/config/environment.ts";
+import type { ServerRole } from "../../../src/config/group.ts";
+import { loadSettings } from "../../../src/config/load.ts";
+import { declaredSettings } from "../../../src/config/settings.ts";
+
+const KEYS = declaredSettings().map(({ key }) => key);
+
+function load(role: ServerRole, args: string[], environment: Environment, file = "") {
+  const loaded = loadSettings(role, args, () => file, environment);
+  assert(loaded.kind === "settings", JSON.stringify(loaded));
+  return loaded.settings;
+}
+
+Deno.test("A variable overrides the file, and a flag overrides the variable", () => {
+  const cluster = (args: string[], environment: Environment) =>
+    load("meta", args, { PEGASUS_CONFIG: "f", ...environment }, 'cluster = "file"').process.cluster;
+  assert.equal(cluster([], {}), "file");
+  assert.equal(cluster([], { PEGASUS_CLUSTER: "" }), "file");
+  assert.equal(cluster([], { PEGASUS_CLUSTER: "variable" }), "variable");
+  assert.equal(cluster(["--cluster=flag"], { PEGASUS_CLUSTER: "variable" }), "flag");
+});
+
+Deno.test("PEGASUS_AUTH never leaves a server open", () => {
+  for (const value of ["required", "yes"]) {
+    assert.equal(loadSettings("meta", [], () => "", { PEGASUS_AUTH: value }).kind, "invalid");
+  }
+});
+
+Deno.test("Variables of the systemd units, the image, the shell and Kubernetes break no start", () => {
+  const environment = {
+    PEGASUS_HOST: "10.0.0.1",
+    PEGASUS_DATA_DIR: "a:/mnt/a,b:/mnt/b",
+    PEGASUS_HTTP: "https://m1:34900",
+    PEGASUS_CLUSTERS: "/home/me/clusters",
+    PEGASUS_PASSWORD: "secret",
+    PEGASUS_SHARD_PORT: "tcp://10.96.0.7:34802",
+    PEGASUS_DASHBOARD_PORT: "tcp://10.96.0.8:34900",
+    PEGASUS_DASHBOARD_SERVICE_HOST: "10.96.0.8",
+    PEGASUS_DASHBOARD_SERVICE_PORT_HTTP: "34900",
+    PEGASUS_DASHBOARD_PORT_34900_TCP_PROTO: "tcp",
+  };
+  assert.equal(load("meta", ["--data-dir=/m"], environment).metaServer.dataDir, "/m");
+  assert.equal(load("replica", ["--data-dir=/r"], environment).replicaServer.shardPort, 0);
+  const proxy = load("proxy", ["--config=f"], environment, 'clusters = "west=w:1"');
+  assert.deepEqual([...proxy.proxyServer.clusters.keys()], ["west"]);
+  assert.deepEqual(unknownVariables(environment, KEYS), []);
+});
+
+Deno.test("An unknown variable is reported with a suggestion and without its value", () => {
+  const [warning, ...others] = unknownVariables({ PEGASUS_LOG_LEVL: "secret", PATH: "/" }, KEYS);
+  assert.deepEqual(others, []);
+  assert(warning!.includes('"PEGASUS_LOG_LEVEL"') && !warning!.includes("secret"), warning);
+});
+
+Deno.test("The shell takes its connection from variables, and a flag chooses the login", () => {
+  const environment = {
+    PEGASUS_META: "a:1",
+    PEGASUS_TABLE: "t",
+    PEGASUS_CLUSTER_SECRET_FILE: "/secret",
+    PEGASUS_PASSWORD_FILE: "/password",
+    PEGASUS_TLS_CA: "/ca",
+  };
+  const flags = parseFlags(["--table=u"], environment);
+  assert(typeof flags !== "string");
+  assert.deepEqual([flags.meta, flags.table], ["a:1", "u"]);
+  const base = { ...NO_SECURITY_FLAGS, tlsCa: "/ca" };
+  assert.deepEqual(withEnvironment(NO_SECURITY_FLAGS, environment), {
+    ...base,
+    clusterSecretFile: "/secret",
+  });
+  assert.deepEqual(withEnvironment({ ...NO_SECURITY_FLAGS, user: "app" }, environment), {
+    ...base,
+    user: "app",
+    passwordFile: "/password",
+  });
+});
+
+Deno.test("A server is relaunched at most once, and keeps the operator's V8 flags", () => {
+  for (const role of ["meta", "replica", "proxy", "redis"]) {
+    const given = { DENO_V8_FLAGS: "--max-old-space-size=100" };
+    const next = { ...given, ...runtimeEnvironment(role, given) };
+    assert(next.DENO_V8_FLAGS.endsWith(given.DENO_V8_FLAGS));
+    assert.deepEqual(runtimeEnvironment(role, next), {});
+  }
+  assert.deepEqual(runtimeEnvironment("shell", {}), {});
+});

@@ -1,0 +1,74 @@
+// What people type and pipe into the shell, and tables on a narrow terminal.
+
+import assert from "node:assert/strict";
+import { COMMANDS } from "../../../../roles/shell/commands/all.ts";
+import { parseArgs } from "../../../../roles/shell/declare.ts";
+import { renderWithin } from "../../../../roles/shell/render.ts";
+import { commandBatches } from "../../../../roles/shell/script_stream.ts";
+import { parseTimestamp } from "../../../../roles/shell/timestamps.ts";
+import { parseLine, SyntaxProblem, UsageProblem } from "../../../../roles/shell/words.ts";
+import { utf8 } from "../../../../src/base/bytes.ts";
+
+async function* byteByByte(bytes: Uint8Array) {
+  for (const byte of bytes) yield Uint8Array.of(byte);
+}
+
+Deno.test("Piped commands are released line by line, however the input is cut", async () => {
+  const lines = [
+    "ls\n",
+    "set a b 'x\ny'\n",
+    'set a b {"k":\n [1,\n 2]}\n',
+    "set a b [é\n",
+    "# it's\n",
+    "ls",
+  ];
+  const text = lines.join("");
+  const utf16 = new Uint8Array(Uint16Array.from(`\ufeff${text}`, (c) => c.charCodeAt(0)).buffer);
+  for (const bytes of [utf8(text), utf8(`\ufeff${text}`), utf16]) {
+    assert.deepEqual(await Array.fromAsync(commandBatches(byteByByte(bytes))), lines);
+  }
+  const latin1 = Uint8Array.of(115, 101, 116, 32, 0xe9, 10);
+  await assert.rejects(Array.fromAsync(commandBatches(byteByByte(latin1))), SyntaxProblem);
+});
+
+Deno.test("A timestamp without a zone is local time, also when it is only a date", () => {
+  const cases: [string, number][] = [
+    ["2026-12-05", new Date(2026, 11, 5).getTime()],
+    ["2026-12-05 22:15", new Date(2026, 11, 5, 22, 15).getTime()],
+    ["Dec 5, 2026 10:15 PM", new Date(2026, 11, 5, 22, 15).getTime()],
+    ["2026-12-05T22:15:01.25Z", Date.UTC(2026, 11, 5, 22, 15, 1, 250)],
+    ["2026-12-05 22:15:01 UTC", Date.UTC(2026, 11, 5, 22, 15, 1)],
+    ["2026-12-05T22:15-05:30", Date.UTC(2026, 11, 6, 3, 45)],
+    ["Sat, 05 Dec 2026 22:15:00 +0100", Date.UTC(2026, 11, 5, 21, 15)],
+    ["Sat Dec  5 22:15:00 UTC 2026", Date.UTC(2026, 11, 5, 22, 15)],
+  ];
+  for (const [text, expected] of cases) {
+    assert.equal(parseTimestamp("--time", text), expected, text);
+  }
+});
+
+Deno.test("Ambiguous and impossible timestamps are refused", () => {
+  const texts = ["05.12.2026", "5/12/26", "2026-02-30", "2026-13-01", "2026-12-05 24:30", "12", ""];
+  for (
+    const text of [...texts, "1969-01-01", "2026-12-05 1:00+25", "Dec 5 2026 1:00 CST", "Dec 5"]
+  ) {
+    assert.throws(() => parseTimestamp("--time", text), UsageProblem, text);
+  }
+});
+
+Deno.test("A table wider than the terminal is split between columns", () => {
+  const text = renderWithin(20, ["name", "first", "second"], [["a", 1234567890, 987654321]], false);
+  assert.deepEqual(text.split("\n").map((line) => line.split(/ +/)), [
+    ["name", "first"],
+    ["a", "1234567890"],
+    [""],
+    ["name", "second"],
+    ["a", "987654321"],
+  ]);
+});
+
+Deno.test("Every command that changes something accepts --yes", () => {
+  const clear = COMMANDS.find(({ name }) => name === "clear_data")!;
+  assert.ok(parseArgs(clear, parseLine("-f --yes")[0]!).has("force"));
+  assert.ok(!parseArgs(clear, parseLine("--yes")[0]!).has("force"));
+});
