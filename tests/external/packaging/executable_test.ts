@@ -1,11 +1,7 @@
 // The executable as people and scripts call it: roles, help, versions, mistakes and exit codes.
 
 import assert from "node:assert/strict";
-import {
-  META_V8_FLAGS,
-  RUNTIME_ENV_WORDS,
-  V8_FLAGS,
-} from "../../../roles/process/runtime_flags.ts";
+import { runtimeEnvironment } from "../../../roles/process/runtime_flags.ts";
 import { VERSION } from "../../../roles/process/version.ts";
 
 const ROOT = new URL("../../..", import.meta.url).pathname;
@@ -34,32 +30,59 @@ Deno.test("pegasus --help lists the roles, and each role has its own help", asyn
   }
 });
 
-Deno.test("The tasks and the image start servers with the flags that are known for their roles", () => {
-  for (const file of ["deno.json", "Dockerfile"]) {
-    const text = Deno.readTextFileSync(new URL(`../../../${file}`, import.meta.url));
-    for (const flags of [V8_FLAGS, META_V8_FLAGS]) {
-      assert(
-        new RegExp(`${flags}[ ']`).test(text),
-        `${file} lacks "${flags}" (roles/process/runtime_flags.ts)`,
-      );
+Deno.test("A server sets the runtime flags of its role itself", async () => {
+  const dir = Deno.makeTempDirSync();
+  const args = ["run", "--quiet", "--allow-all", MAIN, "meta", `--data-dir=${dir}`];
+  const env = { PEGASUS_LISTEN: "127.0.0.1:0", PEGASUS_LOG_FORMAT: "json" };
+  const child = new Deno.Command(Deno.execPath(), { args, env, stdout: "piped", stderr: "null" })
+    .spawn();
+  try {
+    for await (const line of child.stdout.pipeThrough(new TextDecoderStream())) {
+      assert.equal(JSON.parse(line).ready, "meta");
+      break;
     }
+    const variables = Deno.readTextFileSync(`/proc/${child.pid}/environ`).split("\0");
+    for (const pair of Object.entries(runtimeEnvironment("meta", {}))) {
+      assert(variables.includes(pair.join("=")), pair[0]);
+    }
+  } finally {
+    child.kill();
+    await child.status;
+    Deno.removeSync(dir, { recursive: true });
   }
 });
 
-Deno.test("The tasks, the image and the services start servers with the runtime's variables", () => {
-  const services = ["meta", "replica", "proxy"].map((role) =>
-    `docs/deploy/pegasus-${role}.service`
-  );
-  for (const file of ["deno.json", "Dockerfile", ...services]) {
-    const text = Deno.readTextFileSync(new URL(`../../../${file}`, import.meta.url));
-    assert(text.includes(RUNTIME_ENV_WORDS), `${file} lacks "${RUNTIME_ENV_WORDS}"`);
-  }
+Deno.test("The completion script of bash offers commands, flags and values", async () => {
+  const { out: script } = await pegasus("completion", "bash");
+  const complete = async (...words: string[]) => {
+    const call = 'COMP_WORDS=("$0" "$@"); COMP_CWORD=$#; _pegasus; echo "${COMPREPLY[*]}"';
+    const args = ["-c", `eval "$(cat)"; ${call}`, "pegasus", ...words];
+    const bash = new Deno.Command("bash", { args, stdin: "piped", stdout: "piped" }).spawn();
+    await new Response(script).body!.pipeTo(bash.stdin);
+    return (await new Response(bash.stdout).text()).trim();
+  };
+  assert.equal(await complete("oneb"), "onebox");
+  assert.equal(await complete("onebox", "stat"), "status");
+  assert.equal(await complete("replica", "--log-lev"), "--log-level");
+  assert.equal(await complete("meta", "--log-format", ""), "text json");
+});
+
+Deno.test("The shell responds to a piped command while the pipe is still open", async () => {
+  const args = ["run", "--quiet", "--allow-all", MAIN, "shell", "--meta=127.0.0.1:1"];
+  const shell = new Deno.Command(Deno.execPath(), { args, stdin: "piped", stdout: "piped" })
+    .spawn();
+  const [input, output] = [shell.stdin.getWriter(), shell.stdout.getReader()];
+  await input.write(new TextEncoder().encode("version\n"));
+  assert(new TextDecoder().decode((await output.read()).value).includes(VERSION));
+  await input.close();
+  assert.equal((await shell.status).code, 0);
+  await output.cancel();
 });
 
 Deno.test("pegasus --version tells the version of deno.json", async () => {
   const config = Deno.readTextFileSync(new URL("../../../deno.json", import.meta.url));
   assert.equal(VERSION, JSON.parse(config).version);
-  const { code, out } = await pegasus("--version");
+  const { code, out } = await pegasus("version");
   assert.equal(code, 0);
   assert(out.startsWith(`pegasus ${VERSION} `), out);
   const git = new Deno.Command("git", { args: ["-C", ROOT, "rev-parse", "HEAD"] }).outputSync();

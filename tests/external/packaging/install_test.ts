@@ -95,13 +95,12 @@ Deno.test("a Deno program outside of the checkout checks with Deno's own setting
   Deno.removeSync(dir, { recursive: true });
 });
 
-Deno.test("npm installs the client from git, and Deno imports it without settings", async () => {
+Deno.test("npm installs the client and the command from git, and Deno imports it without settings", async () => {
   const dir = Deno.makeTempDirSync({ prefix: "pegasus-install-" });
   const repository = `${dir}/pegasus`;
-  Deno.mkdirSync(`${repository}/roles/build`, { recursive: true });
-  for (const part of ["package.json", "README.md", "LICENSE", "src", "roles/build"]) {
-    await run(ROOT, "cp", "-r", part, `${repository}/${part.replace("/build", "")}`);
-  }
+  Deno.mkdirSync(repository);
+  const parts = ["package.json", "README.md", "LICENSE", "deno.json", "deno.lock"];
+  await run(ROOT, "cp", "-r", ...parts, "src", "storage", "roles", repository);
   const git = ["git", "-c", "user.name=test", "-c", "user.email=test@example.org"];
   await run(repository, ...git, "init", "--quiet");
   await run(repository, ...git, "add", ".");
@@ -111,6 +110,11 @@ Deno.test("npm installs the client from git, and Deno imports it without setting
   const line = 'import("@pegasus/client").then((client) => console.log(typeof client.openCluster))';
   assert.equal(await run(node, "node", "--eval", line), "function\n");
   assertOwnReadme(node);
+  // The runtime comes with the first run of the command, not with the library.
+  assert(![...Deno.readDirSync(`${node}/node_modules`)].some(({ name }) => /deno/.test(name)));
+  const command = ["env", `PEGASUS_HOME=${dir}/a home`, `${node}/node_modules/.bin/pegasus`];
+  assert.match(await run(node, ...command, "version"), /commit [0-9a-f]{8}/);
+  assert.match(await run(node, ...command, "help", "replica"), /--data-dir/);
   Deno.mkdirSync(`${dir}/deno`);
   const own = `file://${repository}/src/client`;
   const source = PROGRAM.replace("@pegasus/client/geo", `${own}/geo/mod.ts`)
