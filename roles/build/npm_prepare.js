@@ -85,7 +85,9 @@ function compile(root, staging) {
   write("package.json", { private: true, type: "module", dependencies, devDependencies: TOOLS });
   write("tsconfig.json", { compilerOptions: COMPILER_OPTIONS, files: ENTRIES });
   run("npm", "install", "--silent", "--no-audit", "--no-fund", "--ignore-scripts");
-  run("node", "node_modules/typescript/bin/tsc", "-p", ".");
+  // An installation from git skips the type check, which is most of its time.
+  const check = fs.existsSync(path.join(root, ".git")) ? ["--noCheck"] : [];
+  run("node", "node_modules/typescript/bin/tsc", "-p", ".", ...check);
   // Declarations keep the names of sources; outside the project there are only their outputs.
   rewrite(
     path.join(staging, "out"),
@@ -121,6 +123,19 @@ function packServer(root, staging) {
   fs.writeFileSync(path.join(root, "dist/server.txt"), `${key} ${DENO_VERSION}\n`);
 }
 
+/**
+ * With --global, npm links its temporary clone into the global directory, then unpacks the package through that link and
+ * deletes the clone. An empty directory in place of the link makes the package arrive where it belongs.
+ */
+function unlinkClone() {
+  const { npm_config_global_prefix: prefix = "", npm_package_name: name = "" } = process.env;
+  const link = path.join(prefix, "lib/node_modules", name);
+  if (!fs.lstatSync(link, { throwIfNoEntry: false })?.isSymbolicLink()) return;
+  if (path.resolve(path.dirname(link), fs.readlinkSync(link)) !== process.cwd()) return;
+  fs.unlinkSync(link);
+  fs.mkdirSync(link);
+}
+
 // From git npm prepares twice, and the first time is for installing what is needed to prepare.
 if (process.env._PACOTE_NO_PREPARE_ === undefined) {
   const staging = fs.realpathSync(fs.mkdtempSync(path.join(os.tmpdir(), "pegasus-npm-")));
@@ -133,4 +148,5 @@ if (process.env._PACOTE_NO_PREPARE_ === undefined) {
 } else {
   // This is npm's temporary clone, so the server's README can make way for the package's.
   fs.copyFileSync("src/client/README.md", "README.md");
+  unlinkClone();
 }
