@@ -104,7 +104,7 @@ export async function main(
   if (first === "help" && !Object.hasOwn(BUILT_IN, topic) && !topic.startsWith("-")) {
     return await main([topic, "--help"], onRole);
   }
-  if (["help", "--help", "-h", ""].includes(first)) {
+  if (["help", "--help", "-h", ""].includes(first) || (first === "version" && topic === "--help")) {
     console.log(programHelp());
     return first === "" ? 2 : 0;
   }
