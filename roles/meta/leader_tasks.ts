@@ -1,6 +1,6 @@
 // Work that meta's leader does beside its core: when it begins and ends, what it knows of meta's store, and what callers hear.
 // Invariants: a task does nothing before it has read its nodes in this reign; after a write whose outcome is not known the
-// reign is over for the task, and it begins again with what is stored. docs/ARCHITECTURE.md, "Seams".
+// reign is over for the task, and it begins again with what is stored. docs/ARCHITECTURE.md, "Extension points".
 
 import type { CallAudit } from "../../src/rpc/options.ts";
 import type { Clock, Now } from "../../src/base/clock.ts";

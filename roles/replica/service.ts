@@ -1,5 +1,5 @@
 // What a feature does in one shard, and what it finds there. services.ts lists the features of a shard; the shard starts and
-// closes them, passes time and questions on, and knows none of them by name. docs/ARCHITECTURE.md, "Seams".
+// closes them, passes time and questions on, and knows none of them by name. docs/ARCHITECTURE.md, "Extension points".
 
 import type { Clock } from "../../src/base/clock.ts";
 import type { NodeId, PartitionId } from "../../src/base/ids.ts";

@@ -1,5 +1,5 @@
 // The features of a shard: the one place that names them all. They are started in this order and closed in the reverse one;
-// a feature that uses another one stands behind it. docs/ARCHITECTURE.md, "Seams".
+// a feature that uses another one stands behind it. docs/ARCHITECTURE.md, "Extension points".
 
 import { startBackups } from "./backup/backup_service.ts";
 import { startCuts } from "./backup/cut_handlers.ts";

@@ -1,10 +1,17 @@
-// The front page's ten minutes and the scripts of docs/examples, run as they stand: what people paste works.
+// The getting-started page and the scripts of docs/examples, run as they stand: what people paste works.
 
 import assert from "node:assert/strict";
 import { blocksOf, inTerminal, ROOT } from "../support/terminal.ts";
 
-Deno.test("the ten minutes of the front page do what it says", async () => {
-  const [start, data, failure, bench, look, end] = blocksOf("README.md", "Ten minutes");
+Deno.test("the commands of the getting-started page work", async () => {
+  const [start, data, failure, bench, look, end] = [
+    "Start a cluster",
+    "Write and read rows",
+    "Kill a server",
+    "Measure your machine",
+    "Look at the cluster",
+    "Stop the cluster",
+  ].map((section) => blocksOf("docs/start/getting-started.md", section).join(""));
   await inTerminal(async (terminal) => {
     const started = await terminal.paste(start!);
     const [, dashboard] = /The cluster serves .*browser: (http:[^ ]*)\/\n/s.exec(started) ?? [];

@@ -2,7 +2,7 @@
 // Requests to meta go to the handlers of this process; those to other servers go there in the name of the cluster, and
 // are judged here before by the rules by which the other server would judge the user. Invariants: nothing is asked
 // that the same user could not ask over the network; only servers of this cluster are dialed; what changes something
-// is in the audit with the user's name. docs/reference/admin-api.md, "Rights".
+// is in the audit with the user's name. docs/reference/admin-api.md, "Permissions".
 
 import { adviceOf, Err } from "../../../src/base/errors.ts";
 import { type PartitionId, tableOf } from "../../../src/base/ids.ts";

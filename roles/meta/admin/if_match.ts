@@ -1,6 +1,6 @@
 // The header If-Match: a change is made only if its table is still as the caller has seen it. Invariant: a request that was held up,
 // or that a proxy repeats, changes neither another table of the name nor one that was changed since. docs/reference/admin-api.md,
-// "Doing things once".
+// "Idempotency".
 
 import { Err } from "../../../src/base/errors.ts";
 import { type TableId, tableOf } from "../../../src/base/ids.ts";

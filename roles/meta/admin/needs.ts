@@ -1,5 +1,5 @@
 // The rights that an operation has used, which are asked for again when its answer is told later: the user may have lost them.
-// docs/reference/admin-api.md, "Long work".
+// docs/reference/admin-api.md, "Background tasks".
 
 import { tableOf } from "../../../src/base/ids.ts";
 import type { MetaCore } from "../../../src/meta/meta.ts";

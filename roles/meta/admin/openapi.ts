@@ -1,5 +1,5 @@
 // The description of the API in the form of OpenAPI 3.1, made from the declarations of the commands: programs make
-// clients of it, and people read it in their tools. docs/reference/admin-api.md, "Description for programs".
+// clients of it, and people read it in their tools. docs/reference/admin-api.md, "OpenAPI".
 
 import type { Flag, Positional, Shape } from "../../shell/declare.ts";
 import { type Operation, OPERATIONS, type Parameter } from "./operations.ts";

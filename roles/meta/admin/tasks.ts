@@ -2,7 +2,7 @@
 // is; one that was asked for with a key of the caller's is done once, however often it is asked for. Invariants: only
 // the user who asked for a task, and administrators, see it, and its answer only with the rights that it took; what is
 // kept is bounded in number, bytes and time; a task
-// ends with its meta server, and says so where the work goes on without it. docs/reference/admin-api.md, "Long work".
+// ends with its meta server, and says so where the work goes on without it. docs/reference/admin-api.md, "Background tasks".
 
 import { Err, StoreError } from "../../../src/base/errors.ts";
 import { type Principal, Rank } from "../../../src/schema/access.ts";
