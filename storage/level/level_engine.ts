@@ -387,7 +387,28 @@ class LevelEngine implements Engine {
   }
 
   async compact(start: Uint8Array, end: Uint8Array): Promise<void> {
+    // compactRange never rewrites a file of the deepest level unless a file above overlaps it, and a memtable that overlaps
+    // nothing is flushed straight to such a level, with its deleted rows. So the memtable is flushed first, and the
+    // next one is made to span the range.
+    await this.#native("Cannot compact", () => this.#db.compactRange(LOWEST, LOWEST));
+    await this.#native("Cannot compact", () => this.#rewrite([start, end]));
     await this.#native("Cannot compact", () => this.#db.compactRange(start, end));
+  }
+
+  /** Writes keys again as they are, present or absent, between two other writes. */
+  #rewrite(keys: Uint8Array[]): Promise<void> {
+    const written = this.#tail.then(async () => {
+      // If a block is corrupt, the compaction meets it too, and the next write reports it.
+      const values = await this.#db.getMany(keys).catch(() => undefined);
+      if (values === undefined) return;
+      const ops = keys.map((key, i): BatchOp => {
+        const value = values[i];
+        return value === undefined ? { type: "del", key } : { type: "put", key, value };
+      });
+      await this.#moment.write(() => this.#db.batch(ops));
+    });
+    this.#tail = written.catch(() => {});
+    return written;
   }
 
   approximateSize(start: Uint8Array, end: Uint8Array): Promise<number> {

@@ -39,7 +39,7 @@ const NAMING_FEATURES: Readonly<Record<string, string>> = {
   "roles/replica/run_replica.ts": "refuses passwords in the clear before anything is opened",
   "roles/replica/requests/direct_reads.ts": "reads for Redis clients",
   "roles/replica/requests/structure_handlers.ts": "requests of Redis clients",
-  "roles/replica/upkeep/sweeper.ts": "members of Redis' collections go when these have ended",
+  "roles/replica/space/orphan_members.ts": "members of Redis' collections go when these have ended",
   "roles/meta/tasks.ts": "the list of what meta's leader does beside its core",
 };
 
@@ -53,6 +53,7 @@ const FLOORS: readonly (readonly [string, number])[] = [
   ["src/meta/", 2],
   ["src/duplication/", 2],
   ["src/structures/", 2],
+  ["src/space/", 2],
   ["src/rpc/", 3],
   ["src/coordination/", 3],
   ["storage/", 3],

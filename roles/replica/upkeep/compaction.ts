@@ -1,7 +1,6 @@
-// Manual compaction: rewrites the tables of an engine to give back the space of deleted rows. LevelDB does this by
-// itself only where new rows arrive. Invariant: one engine of the shard at a time, so that reads of the others keep
-// their disk; a replica that is closed or replaced meanwhile is skipped; a table's rules for rows have run before its
-// files are rewritten, so that the space of what they delete comes back on every member.
+// Manual compaction: removes the expired rows of a replica and rewrites all of its table files. Invariants: one engine of the
+// shard at a time, so that reads of the others keep their disk; a replica that is closed or replaced meanwhile is skipped; a
+// table's compaction rules have run before its files are rewritten, so that every member frees the space of what they delete.
 
 import { Err, StoreError } from "../../../src/base/errors.ts";
 import { formatPartition, type PartitionId, tableOf } from "../../../src/base/ids.ts";
@@ -10,13 +9,25 @@ import { USER_KEYS_END, USER_KEYS_START } from "../../../src/schema/key_format.t
 import type { Engine } from "../../../storage/engine/engine.ts";
 import { chosenReplicas, WHICH } from "../chosen_replicas.ts";
 import type { ShardHost, ShardService } from "../service.ts";
+import { untilSwept } from "../space/manual_sweep.ts";
 import { CompactionTimer, wallTime } from "./compaction_timer.ts";
 import { walkIn } from "./row_walk.ts";
 import { RulePasses, type RuleRequest } from "./rule_passes.ts";
+import { Sweeper } from "./sweeper.ts";
 
 /** What is compacted: open replicas by partition. */
 export interface Compactable {
   readonly engine: Engine | undefined;
+  /** Updates the size that the replica reports. */
+  measure?(): void;
+}
+
+/** Removes expired rows before a replica is compacted. */
+interface Expiry {
+  /** The replica was queued. */
+  start(partition: PartitionId): void;
+  /** It is the replica's turn; resolves when its files may be rewritten. */
+  finish(partition: PartitionId): Promise<void>;
 }
 
 /** How far one replica is. */
@@ -39,7 +50,7 @@ export function startCompactions(host: ShardHost): ShardService {
     timesTold: (table) => tables.timesTold(table),
     ask: () => host.requestConfigSync(),
   });
-  const compactor = new Compactor(drivers, logger, rules);
+  const compactor = new Compactor(drivers, logger, rules, expiryOf(host));
   const timer = new CompactionTimer(wallTime(clock.now().wall));
   const startDue = () => {
     const { wall } = clock.now();
@@ -77,6 +88,18 @@ export function startCompactions(host: ShardHost): ShardService {
   };
 }
 
+function expiryOf(host: ShardHost): Expiry {
+  const sweeper = host.find(Sweeper);
+  return {
+    start: (partition) => sweeper.hurry(partition),
+    async finish(partition) {
+      const space = sweeper.spaceOf(partition);
+      if (space !== undefined && sweeper.isEnabled) await untilSwept(space, host);
+      space?.deleted.forget();
+    },
+  };
+}
+
 /** Chosen partitions. @throws {StoreError} If a table that was named must not be compacted */
 function compactable({ drivers, tables }: ShardHost, words: readonly string[]): PartitionId[] {
   const all = chosenReplicas(drivers, words).map(({ partition }) => partition);
@@ -96,6 +119,7 @@ export class Compactor {
   readonly #replicas: ReadonlyMap<PartitionId, Compactable>;
   readonly #logger: Logger;
   readonly #rules: Pick<RulePasses, "request"> | undefined;
+  readonly #expiry: Expiry | undefined;
   readonly #jobs = new Map<PartitionId, Job>();
   #isRunning = false;
 
@@ -103,10 +127,12 @@ export class Compactor {
     replicas: ReadonlyMap<PartitionId, Compactable>,
     logger: Logger,
     rules?: Pick<RulePasses, "request">,
+    expiry?: Expiry,
   ) {
     this.#replicas = replicas;
     this.#logger = logger;
     this.#rules = rules;
+    this.#expiry = expiry;
   }
 
   /** Queues replicas, but for those that wait or run already. @returns How many */
@@ -126,6 +152,7 @@ export class Compactor {
         rules: this.#rules?.request(partition),
         standing: undefined,
       });
+      this.#expiry?.start(partition);
       queued++;
     }
     this.tick();
@@ -179,10 +206,12 @@ export class Compactor {
       // What is still in memory has no size on disk yet.
       await engine.flush();
       job.bytesBefore = await engine.approximateSize(USER_KEYS_START, USER_KEYS_END);
+      await this.#expiry?.finish(job.partition);
       await engine.compact(USER_KEYS_START, USER_KEYS_END);
       job.bytesAfter = await engine.approximateSize(USER_KEYS_START, USER_KEYS_END);
       job.ms = Math.round(performance.now() - began);
       job.state = "finished";
+      this.#replicas.get(job.partition)?.measure?.();
     } catch (error) {
       // Closed under our feet, or a failing disk, which the next write will tell its caller.
       job.state = "failed";

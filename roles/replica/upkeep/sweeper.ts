@@ -1,83 +1,67 @@
-// Gives the space of expired rows back: on the primary, a few rows per tick are read in key order, and those that
-// are expired are proposed as one `sweep` write, which every replica applies like any other. Invariants: the
-// translator looks at each row again when the write is formed, so a row that was overwritten meanwhile stays; one
-// step and one sweep are under way at most; busy partitions are left alone. docs/develop/ttl.md, "Expiry".
+// Gives back the space of expired and deleted rows. The primary proposes expired rows and orphaned members as `sweep` writes,
+// which every replica applies like any other, and every replica compacts where it has applied many deletes. What to look at
+// is decided in src/space; this service schedules the steps of a shard. Invariant: nothing here decides that a row goes. The
+// translator checks each row again when the write is formed, so a renewed or locked row stays.
+// docs/internals/storage.md, "Reclamation".
 
-import { EMPTY, equalBytes } from "../../../src/base/bytes.ts";
-import type { Now } from "../../../src/base/clock.ts";
+import { latin } from "../../../src/base/bytes.ts";
 import { formatPartition, type PartitionId } from "../../../src/base/ids.ts";
-import { multiRemoveResult } from "../../../src/schema/messages/client_rpc.ts";
-import { decode } from "../../../src/schema/codec/codec.ts";
-import {
-  decodeKey,
-  encodeKey,
-  USER_KEYS_END,
-  USER_KEYS_START,
-} from "../../../src/schema/key_format.ts";
-import type { WriteOp } from "../../../src/replication/writes/write_op.ts";
-import {
-  expireTsOf,
-  isExpired,
-  secondsSince2016,
-  timestampUsOf,
-  userDataOf,
-} from "../../../src/schema/value_format.ts";
-import { generationOf, isLeftOver } from "../../../src/structures/heads.ts";
 import type { Metrics } from "../../../src/observe/metrics.ts";
-import type { Engine } from "../../../storage/engine/engine.ts";
+import type { WriteOp } from "../../../src/replication/writes/write_op.ts";
+import { decode } from "../../../src/schema/codec/codec.ts";
+import { multiRemoveResult } from "../../../src/schema/messages/client_rpc.ts";
+import { secondsSince2016 } from "../../../src/schema/value_format.ts";
+import type { QueueMemory } from "../../../src/space/expiry_queue.ts";
+import { type Backlog, nextEffort } from "../../../src/space/sweep_effort.ts";
 import type { RecentTombstone } from "../../../storage/rows/versions.ts";
 import type { RemoteCommands } from "../../server/remote_commands.ts";
-import { Pieces } from "../driver/long_work.ts";
 import type { ReplicaDriver } from "../driver/replica_driver.ts";
 import type { WriteCall } from "../driver/write_calls.ts";
 import type { ShardHost, ShardService } from "../service.ts";
+import { AutoCompaction } from "../space/auto_compaction.ts";
+import { ReplicaSpace, ROW_OVERHEAD_BYTES } from "../space/replica_space.ts";
+import {
+  checkQueue,
+  type Findings,
+  scanOrphans,
+  scanRange,
+  type Step,
+} from "../space/sweep_steps.ts";
 import {
   KEY_OVERHEAD_BYTES,
   RowBudget,
-  rowsBehind,
   WALK_ANSWER_MS,
   WALK_WRITE_BYTES,
   walkIn,
   type WalkOptions,
 } from "./row_walk.ts";
 
-/** A walk over all rows of one partition. */
-interface Pass {
-  readonly engine: Engine;
-  /** Rows after this key come next; `undefined` = from the beginning. */
-  after: Uint8Array | undefined;
-  /** What was applied when it began: as long as nothing is since, the rows are those it saw. */
-  applied: number;
-  /** Earliest expiry it saw, seconds since 2016; Infinity = no row ever expires. */
-  expiresAt: number;
-  /** When the next pass may begin, monotonic ms. */
-  restUntil: number;
-  /** Until when the answer to the last sweep is waited for, monotonic ms; 0 = none is. */
-  waitUntil: number;
-  /** Deleted since the last compaction, and from which key on. */
-  uncompacted: number;
-  compactFrom: Uint8Array;
-}
-
-/** Mutations on their way from which on a partition counts as busy. */
-const BUSY_MUTATIONS = 8;
-/** Pause of a partition after a pass, and again while nothing was written to it and none of its rows has expired. */
-const PASS_PAUSE_MS = 60_000;
-/** Pause before rows whose deletion failed are looked at again. */
-const RETRY_MS = 1000;
-/** Partitions looked at in one tick: with 256 idle ones, all of them each time were an eighth of what a server did. */
-const LOOKS_MAX = 8;
-/** Part of the rate that a member of an ended structure takes: tables that live from deleting leave many. */
-const LEFT_OVER_COST = 0.1;
-/** Deleted rows worth rewriting their range. */
-const COMPACT_ROWS = 5000;
+/** Memory for the expiry queues of a shard: about 55,000 keys of 20 bytes. */
+const QUEUE_BYTES = 8 * 1024 * 1024;
+/** Rows of a step at the lowest effort; it reads about as many KiB at most. */
+const STEP_ROWS = 512;
+/** A survey runs this many times faster than `sweep-rows-per-second`. */
+const SURVEY_SPEED = 10;
+/** Rows that a write did not delete, because it failed or they were locked, are checked again after this time. */
+const RETRY_SECONDS = 2;
+/** A replica is left alone for this long after an error. */
+const ERROR_PAUSE_MS = 10_000;
 
 /** Since the start of the shard. */
 interface SweepCounters {
   examined: number;
   deleted: number;
+  /** Surveys of a whole replica. */
   passes: number;
   compactions: number;
+}
+
+/** What a replica could give back. */
+export interface Reclaimable {
+  readonly expiredBytes: number;
+  readonly deletedBytes: number;
+  /** For how long urgent sweeps or a compaction have waited. */
+  readonly lagSeconds: number;
 }
 
 /** Starts the one of a shard. */
@@ -102,38 +86,85 @@ export class Sweeper implements ShardService {
   /** Hears of versions that have ended and must stay for others. */
   onHeldBack: (driver: ReplicaDriver, rows: RecentTombstone[]) => void = () => {};
   readonly #options: WalkOptions;
-  readonly #passes = new Map<PartitionId, Pass>();
-  /** The partitions of this round that are still to be looked at. */
-  #round: Iterator<PartitionId>;
-  #last: PartitionId = 0;
+  /** `undefined` if expired rows are never deleted. */
+  readonly #memory: QueueMemory | undefined;
   readonly #budget: RowBudget;
-  #step: Promise<void> | undefined;
-  #closed = false;
+  readonly #compaction: AutoCompaction;
+  readonly #spaces = new Map<PartitionId, ReplicaSpace>();
+  /** Replicas that may have work, in the order of their turns. */
+  readonly #active = new Set<ReplicaSpace>();
+  /** After an error: until when, monotonic ms. */
+  readonly #paused = new WeakMap<ReplicaSpace, number>();
+  readonly #steps = new Set<Promise<void>>();
+  /** Ends the wait for a write, with its deadline in monotonic ms. */
+  readonly #writes = new Map<() => void, number>();
+  #effort = 1;
+  #backlog: Backlog = { bytes: 0, lagSeconds: 0 };
+  #refreshedAt = -1;
+  #turns = 0;
+  #isClosed = false;
 
-  constructor(options: WalkOptions) {
-    this.#options = options;
-    this.#budget = new RowBudget(options.rowsPerSecond, options.clock.now().mono);
-    this.#round = options.drivers.keys();
+  constructor(options: WalkOptions, queueBytes = QUEUE_BYTES) {
+    const { rowsPerSecond, clock } = this.#options = options;
+    this.#memory = rowsPerSecond === 0 ? undefined : { bytes: 0, bytesMax: queueBytes };
+    this.#budget = new RowBudget(rowsPerSecond, clock.now().mono);
+    this.#compaction = new AutoCompaction({
+      clock,
+      compacted: () => this.counters.compactions++,
+      failed: (space, error) => this.#failed("Cannot compact deleted rows", space, error),
+    });
   }
 
-  /** Does what the rate allows, in the background. Call it every 20 to 100 ms. */
+  /** Starts what is due, in the background. Call it every 20 to 100 ms. */
   tick(): void {
-    const { rowsPerSecond, clock, mayWrite } = this.#options;
-    if (rowsPerSecond === 0 || this.#closed) return;
-    const now = clock.now();
-    this.#budget.earn(now.mono);
-    if (this.#step !== undefined || !mayWrite()) return;
-    const { rows } = this.#budget;
-    if (rows === 0) return;
-    const driver = this.#next(now);
-    if (driver === undefined) return;
-    this.#last = driver.partition;
-    this.#step = this.#take(driver, rows, now).catch((error) => {
-      // An engine that was closed or replaced meanwhile; a broken one shows with the next write.
-      const partition = formatPartition(driver.partition);
-      this.#options.logger.debug("Sweep given up", { partition, error: String(error) });
-      this.#passes.delete(driver.partition);
-    }).finally(() => this.#step = undefined);
+    if (this.#isClosed) return;
+    const { mono, wall } = this.#options.clock.now();
+    this.#budget.earn(mono);
+    for (const [giveUp, deadline] of this.#writes) if (deadline <= mono) giveUp();
+    const now = secondsSince2016(wall);
+    if (now !== this.#refreshedAt) this.#refresh(now, mono);
+    this.#startSteps();
+  }
+
+  /** What is known about a replica; `undefined` if it is not open. */
+  spaceOf(partition: PartitionId): ReplicaSpace | undefined {
+    const driver = this.#options.drivers.get(partition);
+    const known = this.#spaces.get(partition);
+    if (known?.driver === driver && known?.isCurrent !== false) return known;
+    known?.release();
+    this.#spaces.delete(partition);
+    if (driver?.engine === undefined) return undefined;
+    const space = new ReplicaSpace(driver, this.#options.clock, this.#memory);
+    this.#spaces.set(partition, space);
+    space.refresh(this.#now());
+    return space;
+  }
+
+  /** Has the primary scan all of its rows that may have expired, as fast as it can. */
+  hurry(partition: PartitionId): void {
+    const space = this.spaceOf(partition);
+    space?.refresh(this.#now());
+    if (space?.isLeading !== true) return;
+    space.ranges.force();
+    this.#active.add(space);
+  }
+
+  /** False if `sweep-rows-per-second` is 0. */
+  get isEnabled(): boolean {
+    return this.#memory !== undefined;
+  }
+
+  /** Estimates, from the sizes of rows before compression. Only a primary knows its expired bytes. */
+  reclaimable(partition: PartitionId): Reclaimable {
+    const space = this.spaceOf(partition);
+    if (space === undefined) return { expiredBytes: 0, deletedBytes: 0, lagSeconds: 0 };
+    const { bytes, lagSeconds } = space.backlog(this.#now());
+    const waited = this.#compaction.lagSeconds(space, this.#options.clock.now().mono);
+    return {
+      expiredBytes: bytes,
+      deletedBytes: space.deleted.bytes,
+      lagSeconds: Math.max(lagSeconds, waited),
+    };
   }
 
   collect({ engine }: Pick<Metrics, "engine">): void {
@@ -143,200 +174,184 @@ export class Sweeper implements ShardService {
 
   /** Begins nothing more; resolves when nothing runs. */
   async close(): Promise<void> {
-    this.#closed = true;
-    await this.#step;
+    this.#isClosed = true;
+    for (const giveUp of this.#writes.keys()) giveUp();
+    await Promise.all([...this.#steps, this.#compaction.close()]);
   }
 
-  /** The next partition in turn that is led here, has rows left in its pass, and is not busy. */
-  #next(now: Now): ReplicaDriver | undefined {
+  #now(): number {
+    return secondsSince2016(this.#options.clock.now().wall);
+  }
+
+  /** Once a second, because expiry times are whole seconds. */
+  #refresh(now: number, mono: number): void {
     const { drivers } = this.#options;
-    for (let looks = Math.min(LOOKS_MAX, drivers.size); looks > 0; looks--) {
-      const driver = drivers.get(this.#nextInRound());
-      if (driver !== undefined && this.#isDue(driver, now)) return driver;
+    this.#refreshedAt = now;
+    for (const partition of this.#spaces.keys()) {
+      if (!drivers.has(partition)) this.spaceOf(partition);
     }
-    // The others will be looked at; until then it goes on with the one that is known to have work.
-    const last = drivers.get(this.#last);
-    return last !== undefined && this.#isDue(last, now) ? last : undefined;
+    const backlog = { bytes: 0, lagSeconds: 0 };
+    for (const partition of drivers.keys()) {
+      const space = this.spaceOf(partition);
+      if (space === undefined) continue;
+      space.refresh(now);
+      if ((this.#paused.get(space) ?? 0) > mono) continue;
+      this.#compaction.consider(space, mono);
+      if (this.#memory === undefined || !hasWork(space, now)) continue;
+      this.#active.add(space);
+      const { bytes, lagSeconds } = space.backlog(now);
+      if (lagSeconds > 0) backlog.bytes += bytes;
+      backlog.lagSeconds = Math.max(backlog.lagSeconds, lagSeconds);
+    }
+    this.#effort = nextEffort(this.#effort, this.#backlog, backlog);
+    this.#backlog = backlog;
   }
 
-  /** 0, which is no partition, if there is none. */
-  #nextInRound(): PartitionId {
-    const { drivers } = this.#options;
-    const next = this.#round.next();
-    if (next.done !== true) return next.value;
-    for (const partition of this.#passes.keys()) {
-      if (!drivers.has(partition)) this.#passes.delete(partition);
+  #startSteps(): void {
+    if (this.#isClosed || this.#active.size === 0 || !this.#options.mayWrite()) return;
+    const now = this.#now();
+    for (const space of [...this.#active]) {
+      if (this.#steps.size >= this.#effort) return;
+      const { core, engine } = space.driver;
+      const isReady = engine === space.engine && (!space.isLeading || core.readable);
+      space.notePending(now);
+      if (!isReady || !hasWork(space, now)) {
+        this.#active.delete(space);
+        continue;
+      }
+      const finding = this.#find(space, now);
+      if (finding === undefined) continue;
+      this.#active.delete(space);
+      this.#active.add(space);
+      const step = this.#take(space, finding).then((goesOn) => {
+        this.#steps.delete(step);
+        if (goesOn) this.#startSteps();
+      });
+      this.#steps.add(step);
     }
-    this.#round = drivers.keys();
-    return this.#round.next().value ?? 0;
   }
 
-  #isDue(driver: ReplicaDriver, now: Now): boolean {
-    const { core, engine, partition } = driver;
-    const pass = this.#passes.get(partition);
-    if (!core.readable || engine === undefined || (pass !== undefined && pass.engine !== engine)) {
-      this.#passes.delete(partition);
+  /** Starts the reading part of a step. The three sources take turns to come first, so that none starves. */
+  #find(space: ReplicaSpace, now: number): Promise<Findings> | undefined {
+    const stepOf = (rows: number): Step => ({
+      space,
+      size: { rows, bytes: rows * 1024 },
+      now: () => this.#now(),
+      heardUntil: () => this.heldBack(space.driver),
+    });
+    const rows = STEP_ROWS * this.#effort;
+    const sources = [
+      () => space.queue.nextAt <= now ? checkQueue(stepOf(rows)) : undefined,
+      () => space.orphans.length > 0 ? scanOrphans(stepOf(rows)) : undefined,
+      () => this.#scan(space, now, stepOf),
+    ];
+    // Not in a fixed rotation, which could fall into step with that of the replicas.
+    const first = Math.floor((this.#turns++ * Math.SQRT2) % 1 * sources.length);
+    for (let i = 0; i < sources.length; i++) {
+      const finding = sources[(first + i) % sources.length]!();
+      if (finding !== undefined) return finding;
+    }
+    return undefined;
+  }
+
+  #scan(
+    space: ReplicaSpace,
+    now: number,
+    stepOf: (rows: number) => Step,
+  ): Promise<Findings> | undefined {
+    const { ranges } = space;
+    const allowed = this.#budget.rows;
+    const order = ranges.begin(now, allowed > 0);
+    if (order === undefined) return undefined;
+    const cost = { urgent: 0, survey: 1 / SURVEY_SPEED, background: 1 }[order.kind];
+    const rows = cost === 0
+      ? 2 * STEP_ROWS * this.#effort
+      : Math.min(allowed / cost, 2 * STEP_ROWS);
+    const wasKnown = ranges.isKnown;
+    return scanRange(stepOf(Math.ceil(rows)), order).then((found) => {
+      for (const [, stored] of found.examined) this.#budget.spend(stored, cost);
+      if (!wasKnown && ranges.isKnown) this.counters.passes++;
+      return found;
+    });
+  }
+
+  /** @returns Whether the next step may start at once. After one that found no row it waits for a tick. */
+  async #take(space: ReplicaSpace, finding: Promise<Findings>): Promise<boolean> {
+    try {
+      const { examined, sweep, forget, heldBack } = await finding;
+      this.counters.examined += examined.length;
+      if (!space.isCurrent || this.#isClosed) return false;
+      if (heldBack.length > 0) this.onHeldBack(space.driver, heldBack);
+      const writes = [
+        ...inWrites(sweep).map((rows) => this.#delete(space, "sweep", rows)),
+        ...inWrites(forget).map((rows) => this.#delete(space, "forget", rows)),
+      ];
+      // The next scan of this replica need not wait for the writes.
+      if (writes.length > 0) this.#startSteps();
+      await Promise.all(writes);
+      return examined.length > 0;
+    } catch (error) {
+      this.#failed("Cannot sweep expired rows", space, error);
       return false;
     }
-    if (pass !== undefined && Math.max(pass.restUntil, pass.waitUntil) > now.mono) return false;
-    const { maxPrepared, applied } = core.report();
-    if (pass !== undefined && isSameAsSeen(pass, applied, now)) {
-      pass.restUntil = now.mono + PASS_PAUSE_MS;
-      return false;
-    }
-    return maxPrepared - applied < BUSY_MUTATIONS;
   }
 
-  async #take(driver: ReplicaDriver, rows: number, now: Now): Promise<void> {
-    let pass = this.#passes.get(driver.partition);
-    if (pass === undefined) {
-      pass = newPass(driver.engine!);
-      this.#passes.set(driver.partition, pass);
-    }
-    if (pass.uncompacted >= COMPACT_ROWS) return await this.#compact(pass);
-    const { after } = pass;
-    if (after === undefined) {
-      pass.applied = driver.core.report().applied;
-      pass.expiresAt = Infinity;
-    }
-    const entries = await rowsBehind(pass.engine, after, rows);
-    if (entries.length === 0) return this.#endPass(pass, now);
-    const nowSeconds = secondsSince2016(now.wall);
-    const keys: Uint8Array[] = [];
-    const versions: number[] = [];
-    const heardUntil = this.heldBack(driver);
-    const members = driver.guard.envs.hasCollections && driver.guard.writesGoTo.length === 0
-      ? new LeftOvers(pass.engine, nowSeconds)
-      : undefined;
-    /** Of a table that lives in several clusters: they are deleted, and not forgotten. */
-    const leftOver: Uint8Array[] = [];
-    const waiting: RecentTombstone[] = [];
-    let bytes = 0;
-    const pieces = new Pieces(() => this.#options.clock.now().mono);
-    for (const [key, stored] of entries) {
-      const pause = pieces.pause();
-      if (pause !== undefined) await pause;
-      const isLeftOver = members?.has(key) === true;
-      this.#budget.spend(stored, isLeftOver ? LEFT_OVER_COST : 1);
-      this.counters.examined++;
-      pass.after = key;
-      const expireTs = expireTsOf(stored);
-      if (expireTs > 0 && expireTs < pass.expiresAt) pass.expiresAt = expireTs;
-      // A write for a row of the other half would be refused.
-      const isGone = isLeftOver || isExpired(stored, nowSeconds);
-      if (!isGone || !driver.guard.ownsKey(key)) continue;
-      bytes += key.length + KEY_OVERHEAD_BYTES;
-      if (heardUntil !== undefined && !isExpired(stored, nowSeconds)) leftOver.push(key);
-      else if (heardUntil === undefined || timestampUsOf(stored) <= heardUntil(key)) {
-        keys.push(key);
-        versions.push(timestampUsOf(stored));
-      } else waiting.push({ key: key.slice(), versionUs: timestampUsOf(stored) });
-      if (bytes >= WALK_WRITE_BYTES) break;
-    }
-    if (driver.closed || this.#closed) return;
-    if (waiting.length > 0) this.onHeldBack(driver, waiting);
-    if (leftOver.length > 0) {
-      const token = { reply: () => {}, fail: () => {} };
-      const op: WriteOp = { kind: "sweep", keys: leftOver, nowSeconds };
-      const head = { session: 0, sequence: 0, answeredBelow: 0 };
-      this.#options.submit(driver, { token, op, ...head, bytes });
-    }
-    if (keys.length > 0) {
-      pass.waitUntil = now.mono + WALK_ANSWER_MS;
-      const op: WriteOp = heardUntil === undefined ? { kind: "sweep", keys, nowSeconds } : {
-        kind: "forget",
-        rows: keys.map((key, i) => ({ key, versionUs: versions[i]! })),
-        nowSeconds,
-      };
-      this.#propose(driver, pass, { op, bytes }, after);
-    }
-  }
-
-  #propose(
-    driver: ReplicaDriver,
-    pass: Pass,
-    { op, bytes }: { op: WriteOp; bytes: number },
-    from: Uint8Array | undefined,
-  ): void {
-    const end = pass.after;
-    const token: Pick<WriteCall, "reply" | "fail"> = {
-      reply: ({ result }) => {
-        pass.waitUntil = 0;
-        if (result === undefined) return;
-        const { count } = decode(multiRemoveResult, result, "multiRemoveResult");
+  /** Proposes one write. If it does not delete all of its rows, they are checked again later. */
+  #delete(space: ReplicaSpace, kind: "sweep" | "forget", rows: RecentTombstone[]): Promise<void> {
+    const { clock, submit } = this.#options;
+    const nowSeconds = this.#now();
+    const op: WriteOp = kind === "sweep"
+      ? { kind, keys: rows.map(({ key }) => key), nowSeconds }
+      : { kind, rows, nowSeconds };
+    return new Promise((resolve) => {
+      const end = (count = 0) => {
         this.counters.deleted += count;
-        pass.uncompacted += count;
-      },
-      // The rows may still be there, as when the group changes: the pass looks again, unless it has gone on.
-      fail: () => {
-        if (pass.after !== end) return;
-        pass.after = from;
-        pass.waitUntil = this.#options.clock.now().mono + RETRY_MS;
-      },
-    };
-    const head = { session: 0, sequence: 0, answeredBelow: 0 };
-    this.#options.submit(driver, { token, op, ...head, bytes });
+        if (!this.#writes.delete(end)) return;
+        const now = this.#now();
+        for (const { key } of count < rows.length ? rows : []) {
+          const bytes = key.length + ROW_OVERHEAD_BYTES;
+          space.track({ key: latin(key), at: now + RETRY_SECONDS, bytes }, now);
+        }
+        resolve();
+      };
+      const token: Pick<WriteCall, "reply" | "fail"> = {
+        reply: ({ result }) =>
+          end(result && decode(multiRemoveResult, result, "multiRemoveResult").count),
+        fail: () => end(),
+      };
+      this.#writes.set(end, clock.now().mono + WALK_ANSWER_MS);
+      const bytes = rows.reduce((sum, { key }) => sum + key.length + KEY_OVERHEAD_BYTES, 0);
+      submit(space.driver, { token, op, session: 0, sequence: 0, answeredBelow: 0, bytes });
+    });
   }
 
-  #endPass(pass: Pass, now: Now): void {
-    this.counters.passes++;
-    pass.after = undefined;
-    pass.uncompacted = 0;
-    pass.compactFrom = USER_KEYS_START;
-    pass.restUntil = now.mono + PASS_PAUSE_MS;
-  }
-
-  /** One stretch at a time: rewriting everything at once would hold up the engine, and the end of the server. */
-  async #compact(pass: Pass): Promise<void> {
-    const start = pass.compactFrom;
-    const end = pass.after ?? USER_KEYS_END;
-    pass.uncompacted = 0;
-    pass.compactFrom = end;
-    this.counters.compactions++;
-    await pass.engine.compact(start, end);
+  #failed(message: string, space: ReplicaSpace, error: unknown): void {
+    // An engine that was closed or replaced meanwhile is no fault.
+    if (space.driver.engine !== space.engine) return;
+    const { logger, clock } = this.#options;
+    const details = { partition: formatPartition(space.driver.partition), error: String(error) };
+    if (this.#paused.has(space)) logger.debug(message, details);
+    else logger.warn(message, details);
+    this.#paused.set(space, clock.now().mono + ERROR_PAUSE_MS);
+    this.#active.delete(space);
   }
 }
 
-function newPass(engine: Engine): Pass {
-  return {
-    engine,
-    after: undefined,
-    applied: 0,
-    expiresAt: Infinity,
-    restUntil: 0,
-    waitUntil: 0,
-    uncompacted: 0,
-    compactFrom: USER_KEYS_START,
-  };
+function hasWork({ queue, orphans, ranges }: ReplicaSpace, now: number): boolean {
+  return queue.nextAt <= now || orphans.length > 0 || ranges.hasWork(now);
 }
 
-/** Members of structures that have ended (docs/internals/redis-format.md). Rows come in key order, so a head is read once. */
-class LeftOvers {
-  readonly #engine: Engine;
-  readonly #nowSeconds: number;
-  #hashKey: Uint8Array | undefined;
-  #head: Uint8Array | undefined;
-
-  constructor(engine: Engine, nowSeconds: number) {
-    this.#engine = engine;
-    this.#nowSeconds = nowSeconds;
-  }
-
-  has(key: Uint8Array): boolean {
-    const { hashKey, sortKey } = decodeKey(key)!;
-    if (hashKey.length === 0 || generationOf(sortKey) === undefined) return false;
-    if (this.#hashKey === undefined || !equalBytes(this.#hashKey, hashKey)) {
-      const stored = this.#engine.get(encodeKey(hashKey, EMPTY));
-      const lives = stored !== undefined && !isExpired(stored, this.#nowSeconds);
-      this.#head = lives ? userDataOf(stored) : undefined;
-      this.#hashKey = hashKey;
+/** Divides rows into writes of a size that does not hold up those of clients. */
+function inWrites(rows: readonly RecentTombstone[]): RecentTombstone[][] {
+  const writes: RecentTombstone[][] = [];
+  let bytes = Infinity;
+  for (const row of rows) {
+    if (bytes >= WALK_WRITE_BYTES) {
+      writes.push([]);
+      bytes = 0;
     }
-    return isLeftOver(sortKey, this.#head);
+    writes.at(-1)!.push(row);
+    bytes += row.key.length + KEY_OVERHEAD_BYTES;
   }
-}
-
-/** Whether another pass would find what the last one found, and nothing to delete. */
-function isSameAsSeen(pass: Pass, applied: number, { wall }: Now): boolean {
-  const isOver = pass.after === undefined && pass.restUntil > 0;
-  return isOver && applied === pass.applied && pass.expiresAt > secondsSince2016(wall);
+  return writes;
 }

@@ -68,9 +68,15 @@ export interface LeadOptions {
   readonly engine?: Engine;
   readonly logger?: Logger;
   readonly sweepRowsPerSecond?: number;
+  /** Memory for the expiry queue; with 0, range scans find everything. */
+  readonly sweepQueueBytes?: number;
   readonly ruleRowsPerSecond?: number;
   /** Which requests are kept. @default none */
   readonly traces?: TraceSettings;
+}
+
+function sweeperOf(host: Parameters<typeof walkIn>[0], options: LeadOptions): Sweeper {
+  return new Sweeper(walkIn(host, options.sweepRowsPerSecond ?? 0), options.sweepQueueBytes);
 }
 
 /** See the file comment. */
@@ -155,7 +161,7 @@ export class LeadShard {
     const { drivers, admission, tables } = this.inbox;
     const logger = options.logger ?? SILENT;
     const host = { clock, logger, drivers, admission, lease: this.#lease, shardCount: 1 };
-    this.sweeper = new Sweeper(walkIn(host, options.sweepRowsPerSecond ?? 0));
+    this.sweeper = sweeperOf(host, options);
     this.rules = new RulePasses(walkIn(host, options.ruleRowsPerSecond ?? 0), {
       timesTold: (table) => tables.timesTold(table),
       ask: () => this.inbox.requestConfigSync(),

@@ -3,18 +3,15 @@
 import assert from "node:assert/strict";
 import { fromUtf8, utf8 } from "../../../../../src/base/bytes.ts";
 import { Err } from "../../../../../src/base/errors.ts";
-import { partitionId } from "../../../../../src/base/ids.ts";
-import { SILENT } from "../../../../../src/observe/logger.ts";
-import { MultiPut, Put } from "../../../../../src/schema/messages/client_rpc.ts";
+import { MultiPut, MultiRemove, Put } from "../../../../../src/schema/messages/client_rpc.ts";
 import { decodeKey, USER_KEYS_END, USER_KEYS_START } from "../../../../../src/schema/key_format.ts";
 import { encodeValue } from "../../../../../src/schema/value_format.ts";
-import { PartitionGuard } from "../../../../../roles/replica/driver/partition_guard.ts";
-import type { ReplicaDriver } from "../../../../../roles/replica/driver/replica_driver.ts";
-import { Sweeper } from "../../../../../roles/replica/upkeep/sweeper.ts";
 import type { WriteCall } from "../../../../../roles/replica/driver/write_calls.ts";
 import type { Engine } from "../../../../../storage/engine/engine.ts";
 import { openLevelEngine } from "../../../../../storage/level/level_engine.ts";
 import { MemoryEngine } from "../../../../sim/memory_engine.ts";
+import { untilSwept } from "../../../../../roles/replica/space/manual_sweep.ts";
+import { waitFor } from "../../../../support/wait.ts";
 import { key } from "../reads_fixture.ts";
 import { LeadShard, WRITE_HEAD } from "../shard_fixture.ts";
 
@@ -36,100 +33,109 @@ async function fill(shard: LeadShard, names: readonly string[], expireTs: number
   await shard.must(MultiPut, { ...WRITE_HEAD, hashKey: utf8("h"), rows, expireTs });
 }
 
-/** Lets time pass until the pass that runs, or the next one, is over. */
-async function pass(shard: LeadShard, passes = shard.sweeper.counters.passes + 1) {
-  for (let i = 0; i < 3000 && shard.sweeper.counters.passes < passes; i++) {
-    shard.pass(250);
+/** Lets simulated time pass, second by second. */
+async function seconds(shard: LeadShard, count: number, ms = 1000): Promise<void> {
+  for (let i = 0; i < count; i++) {
+    shard.pass(ms);
     await shard.settle();
   }
-  assert.equal(shard.sweeper.counters.passes, passes, "The pass ends");
+}
+
+/** Lets time pass until a condition holds. */
+async function until(shard: LeadShard, what: string, check: () => boolean | Promise<boolean>) {
+  await waitFor(what, async () => (await seconds(shard, 1), await check()));
+}
+
+/** Lets time pass until the replica has been surveyed. */
+function pass(shard: LeadShard): Promise<void> {
+  return until(shard, "the survey", () => shard.sweeper.counters.passes > 0);
+}
+
+async function withLevel(test: (engine: Engine, size: () => Promise<number>) => Promise<void>) {
+  const dir = Deno.makeTempDirSync({ prefix: "pegasus_sweep_" });
+  const engine = await openLevelEngine(`${dir}/engine`);
+  try {
+    await test(engine, () => engine.approximateSize(USER_KEYS_START, USER_KEYS_END));
+  } finally {
+    await engine.close();
+    Deno.removeSync(dir, { recursive: true });
+  }
+}
+
+/** Writes rows that do not compress straight to an engine, as an earlier process did. */
+async function store(engine: Engine, all: readonly string[], expireTs: number, bytes = 200) {
+  await engine.write(all.map((name) => {
+    const value = encodeValue(crypto.getRandomValues(new Uint8Array(bytes)), expireTs, 1);
+    return { type: "put", key: key("h", name), value };
+  }));
+  await engine.flush();
 }
 
 function names(prefix: string, count: number): string[] {
   return Array.from({ length: count }, (_, i) => `${prefix}${String(i).padStart(4, "0")}`);
 }
 
-for (const kind of ["memory", "LevelDB"] as const) {
+for (
+  const [kind, sweepQueueBytes] of [["queue", 1 << 20], ["ranges", 0], ["both", 20_000]] as const
+) {
   Deno.test(`Sweeper deletes expired rows and no others (${kind})`, async () => {
-    const dir = Deno.makeTempDirSync({ prefix: "pegasus_sweep_" });
-    const engine = kind === "LevelDB" ? await openLevelEngine(`${dir}/engine`) : undefined;
-    const shard = await LeadShard.start({
-      sweepRowsPerSecond: 2000,
-      ...(engine === undefined ? {} : { engine }),
-    });
-    const soon = shard.seconds + 60;
-    await fill(shard, names("a", 300), soon);
+    const shard = await LeadShard.start({ sweepRowsPerSecond: 2000, sweepQueueBytes });
+    await pass(shard);
+    await fill(shard, names("a", 300), shard.seconds + 10);
     await fill(shard, names("b", 300), 0);
     await fill(shard, names("c", 300), shard.seconds + 100_000);
-    await pass(shard);
-    assert.equal((await stored(shard.store.engine)).length, 900, "Nothing is expired yet");
-    await pass(shard);
+    await fill(shard, ["a0001"], shard.seconds + 100_000);
+    await fill(shard, ["a0002"], 0);
+    await seconds(shard, 8);
+    assert.equal(shard.sweeper.counters.examined, 0, "Nothing is due yet");
+    await until(shard, "the sweep", () => shard.sweeper.counters.deleted === 298);
     const left = await stored(shard.store.engine);
-    assert.deepEqual(left, [...names("b", 300), ...names("c", 300)]);
-    assert.equal(shard.sweeper.counters.deleted, 300);
-    assert.equal(shard.sweeper.counters.examined, 1800);
+    assert.deepEqual(left, ["a0001", "a0002", ...names("b", 300), ...names("c", 300)]);
+    await seconds(shard, 3, 50_000_000);
+    await until(shard, "the long TTLs", () => shard.sweeper.counters.deleted === 599);
     await shard.close();
-    Deno.removeSync(dir, { recursive: true });
   });
 }
 
-Deno.test("Sweeper reads a partition again when something was written, or when a row expires", async () => {
-  const shard = await LeadShard.start({ sweepRowsPerSecond: 1000 });
+Deno.test("Rows without a TTL are never read, and one that expires among them goes within seconds", async () => {
+  const shard = await LeadShard.start({ sweepRowsPerSecond: 1 });
   const { counters } = shard.sweeper;
-  const hours = async (count: number) => {
-    for (let i = 0; i < count * 12; i++) {
-      for (let step = 0; step < 30; step++) shard.pass(10_000);
-      await shard.settle();
-    }
-  };
-  await fill(shard, names("a", 100), 0);
-  await fill(shard, names("b", 10), shard.seconds + 3 * 3600);
   await pass(shard);
-  assert.equal(counters.examined, 110);
-  await hours(2);
-  assert.deepEqual([counters.examined, counters.passes], [110, 1], "nothing has changed");
-  await fill(shard, ["c"], 0);
-  await pass(shard);
-  assert.equal(counters.examined, 221);
-  await hours(2);
-  assert.deepEqual(await stored(shard.store.engine), [...names("a", 100), "c"]);
-  assert.equal(counters.deleted, 10);
-  const { passes } = counters;
-  await hours(2);
-  assert.equal(counters.passes, passes, "what it deleted itself is seen once more, then it rests");
+  await fill(shard, names("a", 5000), 0);
+  await seconds(shard, 10, 3_600_000);
+  await fill(shard, ["a2500"], shard.seconds + 2);
+  await seconds(shard, 3);
+  assert.deepEqual([counters.examined, counters.deleted], [1, 1]);
   await shard.close();
 });
 
-Deno.test("Sweeper keeps to its rate, and never begins with a rate of 0", async () => {
-  const shard = await LeadShard.start({ sweepRowsPerSecond: 100 });
-  await fill(shard, names("a", 1000), 0);
-  for (let i = 0; i < 40; i++) {
-    shard.pass(50);
-    await shard.settle();
-  }
-  const { examined } = shard.sweeper.counters;
-  assert(examined > 100 && examined <= 200, `${examined} rows in 2 s`);
+Deno.test("Many due rows are deleted whatever the background rate is", async () => {
+  const shard = await LeadShard.start({ sweepRowsPerSecond: 1, sweepQueueBytes: 0 });
+  await pass(shard);
+  await fill(shard, names("a", 9000), shard.seconds + 1);
+  await seconds(shard, 1);
+  await shard.settle(() => shard.sweeper.counters.deleted === 9000);
   await shard.close();
-  const idle = await LeadShard.start({ sweepRowsPerSecond: 0 });
-  await fill(idle, names("a", 10), 1);
-  for (let i = 0; i < 40; i++) idle.pass(1000);
-  await idle.settle();
-  assert.equal((await stored(idle.store.engine)).length, 10);
-  await idle.close();
 });
 
-Deno.test("Sweeper counts a row of several KiB as several", async () => {
-  const shard = await LeadShard.start({ sweepRowsPerSecond: 100 });
-  const value = new Uint8Array(10_000);
-  for (const name of names("a", 100)) {
-    await shard.must(Put, { ...WRITE_HEAD, key: key("h", name), value, expireTs: 0 });
+Deno.test("A survey keeps to its rate, in which a row of several KiB counts as several", async () => {
+  for (const [bytes, least, most] of [[10, 100, 300], [10_000, 5, 40]] as const) {
+    const engine = new MemoryEngine();
+    await store(engine, names("a", 1000), 0, bytes);
+    const shard = await LeadShard.start({ sweepRowsPerSecond: 10, engine });
+    await seconds(shard, 20, 100);
+    const { examined } = shard.sweeper.counters;
+    assert(examined >= least && examined <= most, `${examined} rows of ${bytes} bytes in 2 s`);
+    await shard.close();
   }
-  for (let i = 0; i < 40; i++) {
-    shard.pass(50);
-    await shard.settle();
-  }
-  const { examined } = shard.sweeper.counters;
-  assert(examined > 5 && examined <= 40, `${examined} rows of 10 KB in 2 s`);
+});
+
+Deno.test("Sweeper deletes nothing with a rate of 0", async () => {
+  const shard = await LeadShard.start({ sweepRowsPerSecond: 0 });
+  await seconds(shard, 1);
+  await fill(shard, names("a", 10), 1);
+  await seconds(shard, 5);
+  assert.equal((await stored(shard.store.engine)).length, 10);
   await shard.close();
 });
 
@@ -162,7 +168,7 @@ Deno.test("Sweeper spares a row that is overwritten between its look and its wri
   await shard.close();
 });
 
-Deno.test("Sweeper looks again at rows whose deletion failed, in the same pass", async () => {
+Deno.test("Sweeper looks again at rows whose deletion failed", async () => {
   const shard = await LeadShard.start({ sweepRowsPerSecond: 1000 });
   await fill(shard, names("a", 20), shard.seconds - 5);
   const [driver] = shard.inbox.drivers.values();
@@ -175,7 +181,7 @@ Deno.test("Sweeper looks again at rows whose deletion failed, in the same pass",
     failed++;
     (event.request.token as WriteCall).fail(Err.INVALID_STATE);
   };
-  await pass(shard);
+  await until(shard, "the third attempt", () => shard.sweeper.counters.deleted > 0);
   assert.equal(failed, 2);
   assert.deepEqual(await stored(shard.store.engine), []);
   assert.equal(shard.sweeper.counters.deleted, 20);
@@ -197,65 +203,63 @@ Deno.test("Sweeper stands still without the lease", async () => {
   await shard.close();
 });
 
-Deno.test("Sweeper rewrites stretches where much was deleted", async () => {
-  const dir = Deno.makeTempDirSync({ prefix: "pegasus_sweep_" });
-  const engine = await openLevelEngine(`${dir}/engine`);
-  const value = encodeValue(new Uint8Array(100).map((_, i) => i * 7), 1, 1);
-  const all = names("n", 9999).concat(names("o", 5001));
-  await engine.write(all.map((name) => ({ type: "put", key: key("h", name), value })));
-  await engine.flush();
-  const size = () => engine.approximateSize(USER_KEYS_START, USER_KEYS_END);
-  const before = await size();
-  const shard = await LeadShard.start({ sweepRowsPerSecond: 100_000, engine });
-  await pass(shard);
-  const { deleted, compactions } = shard.sweeper.counters;
-  assert.deepEqual([deleted, compactions >= 2], [15_000, true]);
-  assert(await size() < before / 2, `${before} bytes became ${await size()}`);
-  await shard.close();
-  Deno.removeSync(dir, { recursive: true });
-});
+Deno.test("Expired rows that an earlier process stored leave the disk", () =>
+  withLevel(async (engine, size) => {
+    await store(engine, names("n", 9000), 1);
+    await store(engine, names("o", 500), 0);
+    const before = await size();
+    const shard = await LeadShard.start({ sweepRowsPerSecond: 10, engine });
+    await until(shard, "the space", async () => await size() < before / 10);
+    assert.deepEqual(await stored(engine), names("o", 500));
+    await shard.close();
+  }));
 
-/** A partition that is led here and holds so many rows, as far as a sweeper looks at it. */
-function led(index: number, rows: number): ReplicaDriver {
-  const keys = Array.from({ length: rows }, (_, i) => key("h", String(100_000 + i)));
-  const engine = new MemoryEngine({}, {
-    keys,
-    values: keys.map(() => encodeValue(utf8("v"), 0, 1)),
-  });
-  const core = { readable: true, report: () => ({ maxPrepared: 0, applied: 0 }) };
-  const partition = partitionId(1, index);
-  const guard = new PartitionGuard(partition);
-  return { partition, engine, core, guard } as unknown as ReplicaDriver;
-}
+Deno.test("Rows that an earlier process deleted leave the disk", () =>
+  withLevel(async (engine, size) => {
+    await store(engine, names("n", 9000), 0);
+    await engine.write(names("n", 9000).map((name) => ({ type: "del", key: key("h", name) })));
+    await store(engine, ["o"], 0);
+    const shard = await LeadShard.start({ sweepRowsPerSecond: 1000, engine });
+    await until(shard, "the space", async () => await size() < 10_000);
+    await shard.close();
+  }));
 
-Deno.test("Sweeper comes to all of many partitions, and goes on with one while the others rest", async () => {
-  const now = { mono: 0, wall: Date.UTC(2026, 0, 1) };
-  const all = Array.from({ length: 100 }, (_, i) => led(i, i === 77 ? 60_000 : 1));
-  const sweeper = new Sweeper({
-    rowsPerSecond: 50_000,
-    clock: { now: () => ({ ...now }) },
-    logger: SILENT,
-    drivers: new Map(all.map((driver) => [driver.partition, driver])),
-    mayWrite: () => true,
-    submit: () => assert.fail("Nothing is expired"),
-  });
-  const ticksUntil = async (isThere: () => boolean) => {
-    let ticks = 0;
-    for (; !isThere() && ticks < 1000; ticks++) {
-      now.mono += 100;
-      sweeper.tick();
-      await new Promise((resolve) => setTimeout(resolve));
-    }
-    return ticks;
-  };
-  // Two steps for each of the small ones: one reads its row, one finds the end. The large one has its turns too.
-  assert.equal(await ticksUntil(() => sweeper.counters.passes === 99), 200);
-  const before = sweeper.counters.examined;
-  // 5000 rows per tick, as the rate allows, though the others are looked at in between.
-  const rest = Math.ceil((60_099 - before) / 5000);
-  assert(rest > 8, `${before} rows`);
-  // And 13 ticks until the large one is come to, and one for its end.
-  const ticks = await ticksUntil(() => sweeper.counters.passes === 100);
-  assert(ticks <= rest + 14, `${ticks} ticks instead of ${rest}`);
-  await sweeper.close();
-});
+Deno.test("A few large rows that clients delete leave the disk, also with the sweeper off", () =>
+  withLevel(async (engine, size) => {
+    await store(engine, names("n", 5000), 0, 10);
+    const large = names("n", 5000).filter((_, i) => i % 100 === 0);
+    await store(engine, large, 0, 60_000);
+    const before = await size();
+    const shard = await LeadShard.start({ engine });
+    await seconds(shard, 1);
+    const request = { ...WRITE_HEAD, hashKey: utf8("h"), sortKeys: large.map(utf8) };
+    await shard.must(MultiRemove, request);
+    assert(shard.sweeper.reclaimable(shard.partition).deletedBytes > before / 2);
+    await until(shard, "the space", async () => await size() < before / 10);
+    assert.equal(shard.sweeper.reclaimable(shard.partition).deletedBytes, 0);
+    await shard.close();
+  }));
+
+Deno.test("A manual compaction waits for expired rows, however few and slow the background scan", () =>
+  withLevel(async (engine) => {
+    await store(engine, names("n", 5000), 0);
+    await store(engine, ["n0100", "n4900"], 1);
+    const shard = await LeadShard.start({ sweepRowsPerSecond: 1, engine });
+    shard.sweeper.hurry(shard.partition);
+    const clock = { now: () => ({ ...shard.now }) };
+    const pause = () => seconds(shard, 1, 1);
+    await untilSwept(shard.sweeper.spaceOf(shard.partition)!, { clock, pause });
+    assert.equal((await stored(engine)).length, 4998);
+    await shard.close();
+  }));
+
+Deno.test("Compaction drops deleted rows of a memtable that was flushed straight to the deepest level", () =>
+  withLevel(async (engine, size) => {
+    const value = encodeValue(crypto.getRandomValues(new Uint8Array(500)), 0, 1);
+    const keys = names("n", 2000).map((name) => key("h", name));
+    await engine.write(keys.map((key) => ({ type: "put", key, value })));
+    await engine.write(keys.slice(1).map((key) => ({ type: "del", key })));
+    await engine.compact(keys[0]!, keys.at(-1)!);
+    assert(await size() < 5000);
+    assert.deepEqual(await stored(engine), ["n0000"]);
+  }));
