@@ -9,6 +9,7 @@ import { TableState } from "./calls/call.ts";
 import { Executor } from "./calls/execute.ts";
 import { GetMessages } from "./calls/gets.ts";
 import { type TraceOptions, Tracing } from "./calls/tracing.ts";
+import { invalidArgument } from "./failures.ts";
 import { MetaClient } from "./routes/meta_client.ts";
 import { checkOptions, type NamesOf } from "./option_names.ts";
 import { type ClientLog, toHedgeMs, toTimeoutMs } from "./options.ts";
@@ -19,6 +20,10 @@ import type { ApartCommands } from "./transactions/apart_commands.ts";
 import type { TransactionRows, TransactionWrite } from "./transactions/steps.ts";
 import * as transactions from "./transactions/transaction.ts";
 import { Transactor } from "./transactions/transactor.ts";
+import type { Codec, CodecName } from "./typed/codecs.ts";
+import type { OrderedKey } from "./typed/ordered_keys.ts";
+import { type KeyFormat, RowCodec } from "./typed/row_codec.ts";
+import { TypedTable } from "./typed/typed_table.ts";
 import { ZstdValues } from "./zstd_values.ts";
 
 const TIMEOUT_MS = 5000;
@@ -67,7 +72,28 @@ export interface TableOptions {
   readonly compression?: "none" | "zstd";
 }
 
-const TABLE_OPTIONS: NamesOf<TableOptions> = {
+/** Options of a table with a codec. */
+export interface TypedTableOptions<ValueCodec = CodecName | Codec<unknown>> extends TableOptions {
+  /** How values are stored: "json", "text", "msgpack", or an object with `encode` and `decode`. */
+  readonly codec: ValueCodec;
+  /**
+   * "text": keys are strings. "bytes": keys are returned as bytes. "ordered": hash keys are strings, and sort keys are numbers,
+   * dates, tuples and the like, which sort by value.
+   *
+   * @default "text"
+   */
+  readonly keys?: KeyFormat;
+}
+
+type TextValues = TypedTableOptions<"text">;
+type Values<Value> = TypedTableOptions<"json" | "msgpack" | Codec<Value>>;
+type TextKeys = { readonly keys?: "text" };
+type OrderedKeys = { readonly keys: "ordered" };
+type ByteKeys = { readonly keys: "bytes" };
+
+const TABLE_OPTIONS: NamesOf<TypedTableOptions> = {
+  codec: true,
+  keys: true,
   timeoutMs: true,
   exactlyOnce: true,
   hedgeAfterMs: true,
@@ -110,11 +136,37 @@ export class Cluster {
   }
 
   /**
-   * A table by name. Nothing is sent: a missing table shows with its first operation.
+   * Returns a table by name. With a `codec` it is a `TypedTable`; without one it is a `Table`, which returns bytes. Nothing
+   * is sent, so a missing table is reported by its first call.
    *
    * @throws {StoreError} INVALID_ARGUMENT if an option is wrong
    */
-  table(name: string, options: TableOptions = {}): Table {
+  table<Value extends string = string>(
+    name: string,
+    options: TextValues & TextKeys,
+  ): TypedTable<Value>;
+  table<Value = unknown>(name: string, options: Values<Value> & TextKeys): TypedTable<Value>;
+  table<Value extends string = string, Sort extends OrderedKey = OrderedKey>(
+    name: string,
+    options: TextValues & OrderedKeys,
+  ): TypedTable<Value, Sort>;
+  table<Value = unknown, Sort extends OrderedKey = OrderedKey>(
+    name: string,
+    options: Values<Value> & OrderedKeys,
+  ): TypedTable<Value, Sort>;
+  table<Value extends string = string>(
+    name: string,
+    options: TextValues & ByteKeys,
+  ): TypedTable<Value, Uint8Array, Uint8Array>;
+  table<Value = unknown>(
+    name: string,
+    options: Values<Value> & ByteKeys,
+  ): TypedTable<Value, Uint8Array, Uint8Array>;
+  table(name: string, options?: TableOptions & { readonly codec?: undefined }): Table;
+  table(
+    name: string,
+    options: Partial<TypedTableOptions<CodecName | Codec<unknown> | undefined>> = {},
+  ): unknown {
     if (this.#closed) throw new StoreError(Err.CLOSED, "The cluster is closed");
     checkOptions("table", options, TABLE_OPTIONS);
     const timeoutMs = toTimeoutMs(options.timeoutMs ?? this.#options.timeoutMs ?? TIMEOUT_MS);
@@ -125,7 +177,13 @@ export class Cluster {
       hedgeAfterMs: toHedgeMs(options.hedgeAfterMs ?? 0),
     };
     const zstd = toZstd(options.compression ?? "none");
-    return new Table(this, this.#executor, this.#gets, this.#apart, state, defaults, zstd);
+    const table = new Table(this, this.#executor, this.#gets, this.#apart, state, defaults, zstd);
+    const { codec, keys } = options;
+    if (codec !== undefined) {
+      return new TypedTable(table, new RowCodec(name, codec, keys ?? "text"), zstd);
+    }
+    if (keys !== undefined) throw invalidArgument("keys", 'requires the option "codec"');
+    return table;
   }
 
   #state(name: string): TableState {

@@ -10,8 +10,41 @@ import { Cluster, CLUSTER_OPTIONS, type ClusterOptions } from "./cluster.ts";
 import { ticketProver } from "./kerberos.ts";
 import { checkOptions, type NamesOf, needOptions } from "./option_names.ts";
 
-export { Cluster, type ClusterOptions, type TableOptions } from "./cluster.ts";
+export {
+  Cluster,
+  type ClusterOptions,
+  type TableOptions,
+  type TypedTableOptions,
+} from "./cluster.ts";
 export { Table } from "./table.ts";
+export { TypedTable } from "./typed/typed_table.ts";
+export type { Codec, CodecName } from "./typed/codecs.ts";
+export {
+  decodeOrderedKey,
+  encodeOrderedKey,
+  type KeyPart,
+  type OrderedKey,
+} from "./typed/ordered_keys.ts";
+export { DecodeError, type KeyFormat } from "./typed/row_codec.ts";
+export type {
+  Entry,
+  KeyBound,
+  KeyInput,
+  TypedBatchRow,
+  TypedChange,
+  TypedChangeFeed,
+  TypedCheck,
+  TypedFilter,
+  TypedFullScanOptions,
+  TypedKey,
+  TypedMultiGetRange,
+  TypedMutate,
+  TypedOutcome,
+  TypedRange,
+  TypedRow,
+  TypedScan,
+  TypedScanOptions,
+} from "./typed/types.ts";
 export type { AddDupOptions } from "./regions.ts";
 export type { RestoreOptions } from "./restores.ts";
 export type { RestoreInfo } from "../schema/messages/restore_rpc.ts";
@@ -25,6 +58,8 @@ export type {
   TransactionRange,
   TransactionSetOptions,
   TransactionTable,
+  TypedTransactionRange,
+  TypedTransactionTable,
 } from "./transactions/transaction.ts";
 export type {
   Change,
@@ -135,10 +170,9 @@ const TLS: NamesOf<OpenOptions["tls"] & object> = { ca: true, cert: true, key: t
  *
  * async function example(): Promise<void> {
  *   await using cluster = openCluster({ meta: ["127.0.0.1:34601"] });
- *   const users = cluster.table("users");
+ *   const users = cluster.table("users", { codec: "text" });
  *   await users.set("user:1", "name", "Ada", { ttl: 3600 });
- *   const name = await users.get("user:1", "name");
- *   console.log(name === undefined ? "unknown" : new TextDecoder().decode(name));
+ *   console.log(await users.get("user:1", "name"));
  *   for await (const row of users.scan("user:1")) console.log(row.sortKey, row.value);
  * }
  * ```

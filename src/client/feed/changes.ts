@@ -72,7 +72,7 @@ export interface ChangesOptions {
    */
   readonly name?: string;
   /** Ends the iteration, also where it waits for a partition that is not served. */
-  readonly signal?: AbortSignal;
+  readonly signal?: AbortSignal | undefined;
 }
 
 const CHANGES_OPTIONS: NamesOf<ChangesOptions> = {

@@ -9,11 +9,11 @@ import { checksOf, isUnchanged, type KeyReads, queryOf, ReadSet, withResults } f
 import { notCommitted, type Scope } from "./scope.ts";
 import { forbidsLocks, Reader, readSnapshot } from "./snapshot.ts";
 import { emptyPart, nameOfKey, type TableKey, type TablePart } from "./steps.ts";
-import { type Transaction, type TransactionHome, Workspace } from "./workspace.ts";
+import { type RawTransaction, type TransactionHome, Workspace } from "./workspace.ts";
 import { HASTY_MAX, type HeldLocks, type Outcome } from "./transactor.ts";
 import { type KeyWrites, notInteger } from "./write_set.ts";
 
-export type Callback<T> = (transaction: Transaction) => Promise<T> | T;
+type Callback<T> = (transaction: RawTransaction) => Promise<T> | T;
 
 /** One finished run of the callback. */
 interface Run<T> {

@@ -2,6 +2,7 @@
 // is in flight, and after such an error none is sent.
 
 import { Err, StoreError } from "../../base/errors.ts";
+import { withCurrentStack } from "../failures.ts";
 import { checkOptions, type NamesOf } from "../option_names.ts";
 import { toTimeoutMs } from "../options.ts";
 
@@ -10,7 +11,7 @@ export interface TransactionOptions {
   /** Deadline of the whole call, including the callback and all retries. @default the cluster's timeoutMs */
   readonly timeoutMs?: number;
   /** Aborts the call: with CANCELLED ("not done") before the commit is sent, and with OUTCOME_UNKNOWN afterwards. */
-  readonly signal?: AbortSignal;
+  readonly signal?: AbortSignal | undefined;
 }
 
 const OPTIONS: NamesOf<TransactionOptions> = { timeoutMs: true, signal: true };
@@ -20,6 +21,10 @@ const TIMER_MS_MAX = 0x7fffffff;
 
 /** A failure before the commit was sent. Its outcome is "not done" even if its code, such as TIMEOUT, proves nothing. */
 class NotCommitted extends StoreError {
+  constructor(code: number, message: string, options?: { readonly cause: unknown }) {
+    super(code, message, { ...options, retryable: true });
+  }
+
   override get outcome(): "not done" {
     return "not done";
   }
@@ -47,7 +52,9 @@ export class Scope {
     checkOptions("A transaction", options, OPTIONS);
     const { timeoutMs = defaultTimeoutMs, signal } = options ?? {};
     if (signal !== undefined && typeof signal?.addEventListener !== "function") {
-      throw new StoreError(Err.INVALID_ARGUMENT, 'The option "signal" must be an AbortSignal');
+      throw new StoreError(Err.INVALID_ARGUMENT, 'The option "signal" must be an AbortSignal', {
+        argument: "signal",
+      });
     }
     this.#clock = clock;
     this.#timeoutMs = toTimeoutMs(timeoutMs);
@@ -69,9 +76,11 @@ export class Scope {
     try {
       return await this.#untilFailure(work);
     } catch (error) {
+      // It was made in a timer or an abort listener.
+      if (error === this.#failure) throw withCurrentStack(error);
       // A step that cannot be sent before the deadline reports CANCELLED, which would tell the caller not to retry.
       const isLate = error instanceof StoreError && error.code === Err.CANCELLED &&
-        error !== this.#failure && this.#clock.now() >= this.deadline;
+        this.#clock.now() >= this.deadline;
       throw isLate ? new NotCommitted(Err.TIMEOUT, error.detail, { cause: error }) : error;
     } finally {
       signal?.removeEventListener("abort", abort);

@@ -3,7 +3,7 @@
 
 import { Err, StoreError } from "../../base/errors.ts";
 import { type NamesOf, needOptions } from "../option_names.ts";
-import { Attempts, type Callback, isCommitted } from "./attempts.ts";
+import { Attempts, isCommitted } from "./attempts.ts";
 import { Scope, type TransactionOptions } from "./scope.ts";
 import { type KeyQuery, readSnapshot } from "./snapshot.ts";
 import {
@@ -17,11 +17,12 @@ import {
   type TransactionRows,
   type TransactionWrite,
 } from "./steps.ts";
+import { type Transaction, withTypedTables } from "./typed.ts";
 import type { TransactionHome } from "./workspace.ts";
 
 export type { TransactionOptions } from "./scope.ts";
+export type { Transaction, TypedTransactionRange, TypedTransactionTable } from "./typed.ts";
 export type {
-  Transaction,
   TransactionHome,
   TransactionRange,
   TransactionSetOptions,
@@ -31,11 +32,11 @@ export type {
 /** See Cluster.transact. */
 export async function transact<T>(
   home: TransactionHome,
-  act: Callback<T>,
+  act: (transaction: Transaction) => Promise<T> | T,
   options?: TransactionOptions,
 ): Promise<T> {
   const scope = new Scope(home.transactor, home.timeoutMs, options);
-  return await scope.run(() => new Attempts(home, scope, act).run());
+  return await scope.run(() => new Attempts(home, scope, (raw) => act(withTypedTables(raw))).run());
 }
 
 /** See Cluster.write. */

@@ -14,8 +14,8 @@ import { ownBytes, type TableKey, toChange, toTableKey } from "./steps.ts";
 import type { Transactor } from "./transactor.ts";
 import { keepsTtl, type RowChange, valueAfter, WriteSet } from "./write_set.ts";
 
-/** One run of the callback of `cluster.transact`. */
-export interface Transaction {
+/** One run of the callback of `cluster.transact`, before typed.ts adds typed tables. */
+export interface RawTransaction {
   /** A table of the cluster. */
   table(name: string): TransactionTable;
 }
@@ -90,7 +90,7 @@ export class Workspace {
   }
 
   /** Runs the callback, and completes its writes. @throws What it throws, or a StoreError that says "not done" */
-  async run<T>(act: (transaction: Transaction) => Promise<T> | T): Promise<T> {
+  async run<T>(act: (transaction: RawTransaction) => Promise<T> | T): Promise<T> {
     let result: T;
     try {
       result = await this.#scope.limit(() => act({ table: (name) => this.#table(name) }));
