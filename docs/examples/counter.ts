@@ -1,33 +1,31 @@
-// Page views counted by many writers at once. An increment is applied exactly once, however often the client
-// had to send it: after a server was lost, the sum is still right.
+// Counts page views from many writers. Each increment is applied exactly once, however often the
+// client has to retry it, so the sum stays correct through a failover.
 //
 //   deno run -NE docs/examples/counter.ts [META,...]   # default: $PEGASUS_META, or 127.0.0.1:34601
 
 import process from "node:process";
-import { openCluster, type Table } from "../../src/client/mod.ts";
+import { openCluster, type TypedTable } from "../../src/client/mod.ts";
 
-/** One hash key takes its writes one after the other; a popular counter is spread over so many rows. */
-const PARTS = 8;
+/** A popular counter is spread over several hash keys, because one hash key lives in one partition. */
+const SHARDS = 8;
 
-/** Adds a view of a page to one of the parts. */
-async function countView(counters: Table, page: string): Promise<void> {
-  await counters.incr(`${page}/${Math.floor(Math.random() * PARTS)}`, "views");
+async function countView(counters: TypedTable<number>, page: string): Promise<void> {
+  await counters.incr(`${page}/${Math.floor(Math.random() * SHARDS)}`, "views");
 }
 
-/** The sum of all parts. */
-async function viewsOf(counters: Table, page: string): Promise<bigint> {
-  const keys = Array.from({ length: PARTS }, (_, part) => {
-    return { hashKey: `${page}/${part}`, sortKey: "views" };
+async function viewsOf(counters: TypedTable<number>, page: string): Promise<number> {
+  const keys = Array.from({ length: SHARDS }, (_, shard) => {
+    return { hashKey: `${page}/${shard}`, sortKey: "views" };
   });
   const rows = await counters.batchGet(keys);
-  return rows.reduce((sum, row) => sum + BigInt(new TextDecoder().decode(row.value)), 0n);
+  return rows.reduce((sum, row) => sum + row.value, 0);
 }
 
 const meta = process.argv[2] ?? process.env.PEGASUS_META ?? "127.0.0.1:34601";
 const cluster = openCluster({ meta: meta.split(",") });
 try {
   await cluster.admin.createTable("example_counters", { partitionCount: 8 });
-  const counters = cluster.table("example_counters");
+  const counters = cluster.table<number>("example_counters", { codec: "json" });
   const page = `/index.html#${crypto.randomUUID()}`;
   const visitors = Array.from({ length: 20 }, async () => {
     for (let i = 0; i < 25; i++) await countView(counters, page);

@@ -1,63 +1,52 @@
-// A lock that frees itself when its holder dies: a row that is created only if it is missing, with a TTL. Every
-// holder gets a number that only grows; the protected resource refuses smaller ones, because a
-// holder may be paused for longer than its lock lives and not know it.
+// A lock that is released when its holder dies: a row with a TTL that is created only if it is
+// missing. Each holder gets a larger fencing token, and the protected resource must refuse smaller
+// ones, because a holder may be paused for longer than its lease without noticing.
 //
 //   deno run -NE docs/examples/lock.ts [META,...]   # default: $PEGASUS_META, or 127.0.0.1:34601
 
 import process from "node:process";
-import { openCluster, type Table } from "../../src/client/mod.ts";
+import { openCluster, type TypedTable } from "../../src/client/mod.ts";
 
-const text = (bytes: Uint8Array) => new TextDecoder().decode(bytes);
-
-/** A lock in the hand of its holder. */
-interface Held {
-  readonly owner: string;
-  /** Grows with every holder; show it to what the lock protects. */
-  readonly fencing: bigint;
-}
-
-/** One lock. Rows: "owner" -> who holds it, "fencing" -> number of the last holder. */
+/** The rows of a lock are "holder" and "last", which both contain a fencing token. */
 class Lock {
-  readonly #table: Table;
+  readonly #table: TypedTable<number>;
   readonly #name: string;
-  readonly #seconds: number;
+  readonly #ttl: number;
 
-  /** @param seconds The lock is free so long after its holder was last heard of. */
-  constructor(table: Table, name: string, seconds: number) {
+  /** @param ttl The lease in seconds. */
+  constructor(table: TypedTable<number>, name: string, ttl: number) {
     this.#table = table;
     this.#name = name;
-    this.#seconds = seconds;
+    this.#ttl = ttl;
   }
 
-  /** Takes the lock if it is free. */
-  async tryTake(): Promise<Held | undefined> {
-    const { rows } = await this.#table.multiGet(this.#name, ["owner", "fencing"]);
-    const found = new Map(rows.map(({ sortKey, value }) => [text(sortKey), text(value)]));
-    if (found.has("owner")) return undefined;
-    const last = found.get("fencing");
-    const held = { owner: crypto.randomUUID(), fencing: BigInt(last ?? 0) + 1n };
-    // Every holder of the lock changes the number: as long as it is the one read, none has.
+  /** Takes the lock if it is free, and returns the fencing token. */
+  async tryAcquire(): Promise<number | undefined> {
+    const { rows } = await this.#table.multiGet(this.#name, ["holder", "last"]);
+    if (rows.some((row) => row.sortKey === "holder")) return undefined;
+    const last = rows[0]?.value;
+    const token = (last ?? 0) + 1;
+    // Every holder changes "last", so the lock is still free if "last" is unchanged.
     const unchanged = last === undefined
-      ? { sortKey: "fencing", type: "not_exist" } as const
-      : { sortKey: "fencing", type: "bytes_equal", operand: last } as const;
+      ? { sortKey: "last", type: "not_exist" } as const
+      : { sortKey: "last", type: "int_equal", operand: last } as const;
     const { passed } = await this.#table.checkAndMutate(this.#name, unchanged, [
-      { put: "fencing", value: String(held.fencing) },
-      { put: "owner", value: held.owner, ttl: this.#seconds },
+      { put: "last", value: token },
+      { put: "holder", value: token, ttl: this.#ttl },
     ]);
-    return passed ? held : undefined;
+    return passed ? token : undefined;
   }
 
-  /** Holds on for another term. @returns False if the lock was lost: stop working. */
-  async renew(held: Held): Promise<boolean> {
-    const { owner } = held;
-    const life = { ttl: this.#seconds };
-    return (await this.#table.compareExchange(this.#name, "owner", owner, owner, life)).exchanged;
+  /** Extends the lease. If it returns false, the lock was lost and the holder must stop. */
+  async renew(token: number): Promise<boolean> {
+    const lease = { ttl: this.#ttl };
+    return (await this.#table.compareExchange(this.#name, "holder", token, token, lease)).exchanged;
   }
 
-  /** Gives the lock back, if it is still held. */
-  async release(held: Held): Promise<void> {
-    const mine = { sortKey: "owner", type: "bytes_equal", operand: held.owner } as const;
-    await this.#table.checkAndMutate(this.#name, mine, [{ remove: "owner" }]);
+  /** Releases the lock if the token still holds it. */
+  async release(token: number): Promise<void> {
+    const isHolder = { sortKey: "holder", type: "int_equal", operand: token } as const;
+    await this.#table.checkAndMutate(this.#name, isHolder, [{ remove: "holder" }]);
   }
 }
 
@@ -65,16 +54,16 @@ const meta = process.argv[2] ?? process.env.PEGASUS_META ?? "127.0.0.1:34601";
 const cluster = openCluster({ meta: meta.split(",") });
 try {
   await cluster.admin.createTable("example_locks", { partitionCount: 4 });
-  const lock = new Lock(cluster.table("example_locks"), `nightly-${crypto.randomUUID()}`, 30);
-  const takers = await Promise.all(Array.from({ length: 5 }, () => lock.tryTake()));
-  const holders = takers.filter((held) => held !== undefined);
-  console.log(`${holders.length} of ${takers.length} got the lock`);
-  const [first] = holders;
-  if (first === undefined) throw new Error("One of them must have got it");
+  const locks = cluster.table<number>("example_locks", { codec: "json" });
+  const lock = new Lock(locks, `nightly-${crypto.randomUUID()}`, 30);
+  const attempts = await Promise.all(Array.from({ length: 5 }, () => lock.tryAcquire()));
+  const tokens = attempts.filter((token) => token !== undefined);
+  console.log(`${tokens.length} of ${attempts.length} got the lock`);
+  const [first] = tokens;
+  if (first === undefined) throw new Error("One attempt must have succeeded");
   console.log(`renewed: ${await lock.renew(first)}`);
   await lock.release(first);
-  const next = await lock.tryTake();
-  console.log(`the next holder is number ${next?.fencing}`);
+  console.log(`the next holder is number ${await lock.tryAcquire()}`);
   console.log(`the first one can go on: ${await lock.renew(first)}`);
 } finally {
   await cluster.close();

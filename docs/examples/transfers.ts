@@ -1,43 +1,50 @@
-// Changes of several hash keys and tables at one moment: money between accounts, an index beside its rows, and jobs that move
-// from one queue to the next.
+// Transactions over several hash keys and tables: transfers between accounts, a unique index, and jobs
+// that move between queues.
 //
 //   deno run -NE docs/examples/transfers.ts [META,...]   # default: $PEGASUS_META, or 127.0.0.1:34601
 
 import process from "node:process";
-import { type Cluster, openCluster } from "../../src/client/mod.ts";
+import { openCluster } from "../../src/client/mod.ts";
 
-const text = (bytes: Uint8Array | undefined) => bytes && new TextDecoder().decode(bytes);
+const meta = process.argv[2] ?? process.env.PEGASUS_META ?? "127.0.0.1:34601";
+const cluster = openCluster({ meta: meta.split(",") });
+const accounts = cluster.table<number>("example_accounts", { codec: "json" });
+const journal = cluster.table<{ from: string; amount: number }>("example_journal", {
+  codec: "json",
+});
+const users = cluster.table("example_users", { codec: "text" });
+const addresses = cluster.table("example_addresses", { codec: "text" });
+const jobs = cluster.table("example_jobs", { codec: "text" });
 
-/** Moves money, if there is enough. The function runs again if another transfer was quicker. */
-function transfer(cluster: Cluster, from: string, to: string, amount: number): Promise<boolean> {
+/** Moves money if the balance covers it. The function runs again after a conflict. */
+function transfer(from: string, to: string, amount: number): Promise<boolean> {
   return cluster.transact(async (tx) => {
-    const accounts = tx.table("example_accounts");
-    const balance = Number(text(await accounts.get(from, "balance")) ?? 0);
+    const balance = await tx.table(accounts).get(from, "balance") ?? 0;
     if (balance < amount) return false;
-    accounts.set(from, "balance", String(balance - amount));
-    accounts.incr(to, "balance", amount);
-    tx.table("example_journal").set(to, crypto.randomUUID(), `${from}: ${amount}`);
+    tx.table(accounts).set(from, "balance", balance - amount);
+    tx.table(accounts).incr(to, "balance", amount);
+    tx.table(journal).set(to, crypto.randomUUID(), { from, amount });
     return true;
   });
 }
 
-/** Gives a user another address. Rows of the index: address -> user; no address is two users'. */
-function changeAddress(cluster: Cluster, user: string, address: string): Promise<boolean> {
+/** Changes a user's address unless another user has it. */
+function changeAddress(user: string, address: string): Promise<boolean> {
   return cluster.transact(async (tx) => {
-    const [users, index] = [tx.table("example_users"), tx.table("example_addresses")];
-    const owner = text(await index.get(address, "user"));
+    const index = tx.table(addresses);
+    const owner = await index.get(address, "user");
     if (owner !== undefined && owner !== user) return false;
-    const before = text(await users.get(user, "address"));
-    if (before !== undefined) index.del(before, "user");
+    const previous = await tx.table(users).get(user, "address");
+    if (previous !== undefined) index.del(previous, "user");
     index.set(address, "user", user);
-    users.set(user, "address", address);
+    tx.table(users).set(user, "address", address);
     return true;
   });
 }
 
-/** Takes a job out of one queue and puts it into another: it is never in both, and never in none. */
-async function moveJob(cluster: Cluster, job: string, from: string, to: string): Promise<void> {
-  const table = "example_jobs";
+/** Moves a job without reading it first. The job is always in exactly one queue. */
+async function moveJob(job: string, from: string, to: string): Promise<void> {
+  const table = jobs.name;
   await cluster.write([
     {
       table,
@@ -49,33 +56,26 @@ async function moveJob(cluster: Cluster, job: string, from: string, to: string):
   ]);
 }
 
-const meta = process.argv[2] ?? process.env.PEGASUS_META ?? "127.0.0.1:34601";
-const cluster = openCluster({ meta: meta.split(",") });
 try {
-  for (const name of ["accounts", "journal", "users", "addresses", "jobs"]) {
-    await cluster.admin.createTable(`example_${name}`, { partitionCount: 4 });
+  for (const { name } of [accounts, journal, users, addresses, jobs]) {
+    await cluster.admin.createTable(name, { partitionCount: 4 });
   }
   const run = crypto.randomUUID();
   const [ada, bob] = [`ada ${run}`, `bob ${run}`];
-  await cluster.table("example_accounts").set(ada, "balance", "100");
-  const moved = await Promise.all(Array.from({ length: 5 }, () => transfer(cluster, ada, bob, 30)));
-  const rows = [ada, bob].map((hashKey) => {
-    return { table: "example_accounts", hashKey, sortKeys: ["balance"] };
-  });
-  const balances = (await cluster.read(rows)).map(([value]) => text(value));
+  await accounts.set(ada, "balance", 100);
+  const moved = await Promise.all(Array.from({ length: 5 }, () => transfer(ada, bob, 30)));
+  const balances = await cluster.transact((tx) =>
+    Promise.all([ada, bob].map((user) => tx.table(accounts).get(user, "balance")))
+  );
   console.log(`${moved.filter(Boolean).length} of 5 transfers, then ${balances.join(" and ")}`);
 
   const address = `ada@example.org ${run}`;
-  const taken = [
-    await changeAddress(cluster, ada, address),
-    await changeAddress(cluster, bob, address),
-  ];
+  const taken = [await changeAddress(ada, address), await changeAddress(bob, address)];
   console.log(`ada gets the address: ${taken[0]}, and bob: ${taken[1]}`);
 
-  await cluster.table("example_jobs").set(`new ${run}`, "job 1", "");
-  await moveJob(cluster, "job 1", `new ${run}`, `running ${run}`);
-  const left = await cluster.table("example_jobs").sortKeyCount(`new ${run}`);
-  console.log(`${left} new jobs are left`);
+  await jobs.set(`new ${run}`, "job 1", "");
+  await moveJob("job 1", `new ${run}`, `running ${run}`);
+  console.log(`${await jobs.sortKeyCount(`new ${run}`)} new jobs are left`);
 } finally {
   await cluster.close();
 }

@@ -2,6 +2,7 @@
 // tests/lint/rules_test.ts compares, so a page never tells something else than the code does.
 
 import { errorTable } from "../../src/base/errors.ts";
+import { clientApiPage } from "./client_api_page.ts";
 import { configPage } from "./config_page.ts";
 import { anchored, code, escaped, pageHeader, table } from "./markdown.ts";
 import { httpPage, metricsPage } from "./server_pages.ts";
@@ -12,6 +13,7 @@ import { grafanaDashboard } from "./grafana.ts";
 /** Content of every generated page by its path from the project's root. */
 export function generatedPages(): ReadonlyMap<string, string> {
   return new Map([
+    ["docs/reference/client-api.md", clientApiPage()],
     ["docs/reference/configuration.md", configPage()],
     ["docs/deploy/grafana.json", grafanaDashboard()],
     ["docs/reference/errors.md", errorsPage()],

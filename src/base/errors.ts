@@ -235,7 +235,7 @@ export function errorTable(): { name: ErrorName; code: number; advice: Advice; m
   return [...BY_CODE.values()].sort((a, b) => a.code - b.code);
 }
 
-/** Name of a code; `"UNKNOWN_17"` for a code of a newer peer. */
+/** Returns the name of a numeric error code, or `"UNKNOWN_99"` for a code that only a newer version knows. */
 export function errorName(code: number): string {
   return BY_CODE.get(code)?.name ?? `UNKNOWN_${code}`;
 }
@@ -272,8 +272,7 @@ export function isRetryable(code: number, isIdempotent: boolean): boolean {
 }
 
 /**
- * The exception of every public API: a code of the table and a message for people.
- * Decide by `code` or {@link adviceOf}, never by the text.
+ * The error of every call. Programs should test `codeName`, `outcome` or `retryable`, because messages may change.
  */
 export class StoreError extends Error {
   override readonly name = "StoreError";
@@ -286,9 +285,10 @@ export class StoreError extends Error {
   /** Name of the argument or option at fault, if the client refused one. */
   declare readonly argument?: string;
   readonly #isPartlyDone: boolean;
-  /** The message without the name of the code: what travels in an answer. */
+  /** The message without the name of the code. */
   readonly detail: string;
 
+  /** Creates an error, for example for a mock. */
   constructor(code: number, message?: string, options?: StoreErrorOptions) {
     const detail = message ?? errorMeaning(code);
     super(`${errorName(code)}: ${detail}`, options);
@@ -300,7 +300,7 @@ export class StoreError extends Error {
     this.detail = detail;
   }
 
-  /** `"not done"` proves that nothing happened; `"unknown"` proves nothing. */
+  /** `"not done"` guarantees that nothing was applied. With `"unknown"`, a write may have been applied, or may still be. */
   get outcome(): "not done" | "unknown" {
     return this.#isPartlyDone || adviceOf(this.code) === "unknownOutcome" ? "unknown" : "not done";
   }

@@ -31,25 +31,25 @@ import { Users } from "./users.ts";
 const POLL_MS = 100;
 const CREATE_MS = 60_000;
 
-/** How the client waits for a table. */
+/** Options of the calls that wait until a table is ready. */
 interface ReadyOptions {
-  /** Time for all partitions to get a primary. @default 60000 */
+  /** How long to wait until every partition has a primary, in milliseconds. @default 60000 */
   readonly timeoutMs?: number;
-  /** Hears how many of how many partitions are ready, whenever it changes. */
+  /** Called whenever the number of ready partitions changes. */
   readonly onProgress?: (ready: number, total: number) => void;
-  /** Aborts the call; see {@link Admin.withSignal}. */
+  /** Aborts the call. */
   readonly signal?: AbortSignal | undefined;
 }
 
 /** Options of {@link Admin.createTable}. */
 export interface CreateTableOptions extends ReadyOptions {
-  /** @default 8 */
+  /** Number of partitions. @default 8 */
   readonly partitionCount?: number;
-  /** @default 3 */
+  /** Number of replicas of each partition. @default 3 */
   readonly replicaCount?: number;
-  /** Table environment variables. */
+  /** Table settings, such as `default_ttl`. */
   readonly envs?: Readonly<Record<string, string>>;
-  /** Fail if the table exists, even with the same options. @default false */
+  /** Fails if the table exists, even with the same options. @default false */
   readonly failIfExists?: boolean;
 }
 
@@ -151,21 +151,25 @@ const PROPOSE_OPTIONS: NamesOf<ProposeOptions> = {
   empty: true,
 };
 
-/** The administration of a cluster: `cluster.admin`. All methods throw {@link StoreError}. */
+/**
+ * The administration of a cluster: `cluster.admin`. A change whose outcome is unknown is reported
+ * as such, and is never retried automatically.
+ */
 export class Admin {
-  /** Users and their rights. */
+  /** Users, roles and permissions. */
   readonly users: Users;
-  /** Backups and their policies. */
+  /** Backups and backup policies. */
   readonly backups: Backups;
-  /** Tables made of backups. */
+  /** Restores from backups. */
   readonly restores: Restores;
-  /** Other clusters, and tables that live in them too. */
+  /** Cross-region replication. */
   readonly regions: Regions;
   readonly #meta: MetaClient;
   readonly #rpc: RpcClient;
   readonly #clock: Clock;
   readonly #patience: Patience;
 
+  /** @internal */
   constructor(meta: MetaClient, rpcClient: RpcClient, clock: Clock, patience: Patience) {
     this.#meta = meta;
     this.#rpc = rpcClient;
@@ -186,16 +190,17 @@ export class Admin {
     return new Admin(this.#meta, this.#rpc, this.#clock, patience);
   }
 
-  /** Address of the meta leader as far as known. */
+  /** The last known address of the meta leader. */
   get leader(): string {
     return this.#meta.leader;
   }
 
   /**
-   * Creates a table and waits until every partition has a primary.
+   * Creates a table, waits until every partition has a primary, and returns the table's id. It
+   * also succeeds if the table exists with the same options.
    *
-   * @returns The table's id
-   * @throws {StoreError} With an `outcome` of "unknown" if the table is there, but not known to be ready.
+   * @throws {StoreError} With the outcome "unknown" if the table was created but is not known to
+   * be ready.
    */
   async createTable(name: string, options: CreateTableOptions = {}): Promise<TableId> {
     needOptions("createTable", options, CREATE_OPTIONS);
@@ -255,9 +260,11 @@ export class Admin {
   }
 
   /**
-   * Drops a table; it can be recalled until its data is removed.
+   * Drops a table. It can be recalled until its data is removed.
    *
-   * @returns Unix seconds at which the data goes.
+   * @param options `reserveSeconds` is how long the data is kept (0 means the cluster's default).
+   * With `ignoreMissing`, a missing table is not an error.
+   * @returns When the data will be removed, in Unix seconds.
    */
   async dropTable(name: string, options: DropTableOptions = {}): Promise<number> {
     needOptions("dropTable", options, DROP_OPTIONS);
@@ -275,9 +282,8 @@ export class Admin {
   }
 
   /**
-   * Brings a dropped table back and waits until every partition has a primary. `newName` absent = its old name.
-   *
-   * @throws {StoreError} As {@link createTable}.
+   * Recovers a dropped table and waits until every partition has a primary. `newName` defaults to
+   * its old name.
    */
   async recallTable(
     tableId: TableId,
@@ -298,11 +304,12 @@ export class Admin {
     return table;
   }
 
+  /** Renames a table. Clients notice the change within 3 seconds. */
   async renameTable(oldName: string, newName: string): Promise<void> {
     await this.#change(rpc.RenameTable, { oldName, newName });
   }
 
-  /** Tables, those of one status if given, and the health of their partitions. */
+  /** Lists the tables, or those with one status, and the health of their partitions by table id. */
   async listTables(
     status?: TableStatus,
   ): Promise<{ tables: TableInfo[]; health: Map<TableId, TableHealth> }> {
@@ -310,12 +317,15 @@ export class Admin {
     return { tables, health: new Map(health.map((row) => [row.tableId, row])) };
   }
 
-  /** Configuration of every partition of a table. */
+  /** Returns the primary and the secondaries of every partition of a table. */
   tableConfig(name: string): Promise<RouteAnswer> {
     return this.#ask(rpc.QueryConfig, { table: name, indices: [], known: undefined });
   }
 
-  /** Changes table environment variables. @returns All of them afterwards */
+  /**
+   * Sets table settings, deletes them by name, or clears them by prefix. Returns all settings of
+   * the table.
+   */
   async updateEnvs(
     table: string,
     change:
@@ -337,30 +347,40 @@ export class Admin {
     return (await this.#change(rpc.UpdateTableEnvs, request)).envs;
   }
 
-  /** @returns The replica count before the change */
+  /** Changes the number of replicas of each partition, and returns the previous number. */
   async setReplicaCount(table: string, maxReplicaCount: number): Promise<number> {
     return (await this.#change(rpc.SetMaxReplicaCount, { table, maxReplicaCount })).previous;
   }
 
+  /** Lists the replica servers, with their liveness and their numbers of replicas. */
   async listNodes(): Promise<rpc.NodeInfo[]> {
     return (await this.#ask(rpc.ListNodes, {})).nodes;
   }
 
+  /** Returns a summary of the cluster. */
   clusterInfo(): Promise<ClusterDescription> {
     return this.#ask(rpc.ClusterInfo, {});
   }
 
-  /** How much meta may do by itself now: what was chosen, or less while too few servers are alive. */
+  /**
+   * Returns the effective function level, which limits what the meta server does automatically. It
+   * is lower than the configured level while too few servers are alive.
+   */
   async metaLevel(): Promise<rpc.FunctionLevel> {
     return (await this.#ask(rpc.ControlMeta, { level: undefined })).level;
   }
 
-  /** @returns The level before the change */
+  /** Sets the function level, and returns the previous one. */
   async setMetaLevel(level: rpc.FunctionLevel): Promise<rpc.FunctionLevel> {
     return (await this.#change(rpc.ControlMeta, { level })).previous;
   }
 
-  /** An operator's own configuration change of one partition. */
+  /**
+   * Proposes a configuration change of one partition manually.
+   *
+   * @param nodes `target` is the server that carries out the change, and `node` the server that it
+   * concerns. With ASSIGN_PRIMARY, `empty` gives up the partition's rows.
+   */
   async propose(
     partition: number,
     change: ConfigChange,
@@ -371,25 +391,28 @@ export class Admin {
     await this.#change(rpc.Propose, { partition, change, target, node, force, empty });
   }
 
-  /** Reads what the balancer does, "plan" with all moves to come; "start" runs it until shares are equal, "stop" ends the run. */
+  /**
+   * Controls the balancer. "status" reports its state, "plan" adds the pending moves, "start" runs
+   * it until the load is even, and "stop" ends the run.
+   */
   async balance(action: "status" | "plan" | "start" | "stop"): Promise<BalanceState> {
     if (action === "status" || action === "plan") return await this.#ask(rpc.Balance, { action });
     return await this.#change(rpc.Balance, { action });
   }
 
   /**
-   * Marks a server: everything moves away from it and nothing comes to it; or takes the mark away.
-   *
-   * @returns All marked servers
+   * Starts or stops draining a server, which moves all replicas away from it. Returns all servers
+   * that are being drained.
    */
   async drain(node: string, drained: boolean): Promise<string[]> {
     return (await this.#change(rpc.Drain, { node, drained })).drained;
   }
 
   /**
-   * Rebuilds the tables of an empty store of meta from what the replica servers hold, and waits for the end.
+   * Rebuilds an empty metadata store from the replica servers, and waits until that has finished.
    *
-   * @returns How it ended: "done", or "failed" with the reasons in `lines`; then nothing was stored.
+   * @returns The state "done", or "failed" with the reasons in `lines`. Nothing is stored after a
+   * failure.
    */
   async recover(options: RecoverOptions = {}): Promise<RecoveryState> {
     needOptions("recover", options, RECOVER_OPTIONS);
@@ -416,27 +439,24 @@ export class Admin {
     }
   }
 
-  /** How the recovery that was started last goes. */
+  /** Returns the state of the latest metadata recovery. */
   recoveryState(): Promise<RecoveryState> {
     const request = { nodes: [], skipBadNodes: false, skipLostPartitions: false };
     return this.#ask(operator.Recover, { action: "status", ...request });
   }
 
-  /**
-   * Shows or changes the servers that get no new replica.
-   *
-   * @returns All of them
-   */
+  /** Shows or changes the list of servers that receive no new replicas, and returns it. */
   async blackList(action: "show" | "add" | "remove", node = ""): Promise<string[]> {
     if (action === "show") return (await this.#ask(operator.BlackList, { action, node })).nodes;
     return (await this.#change(operator.BlackList, { action, node })).nodes;
   }
 
   /**
-   * Doubles the partitions of a table while it is used, or tells how far that is.
+   * Doubles the number of partitions of a table online, or reports on or controls a running split.
    *
-   * @param partitionCount With start: the new count; 0 = twice the present one, which is the only one there is.
-   * @param parent With pause and restart: only the partition with this index.
+   * @param partitionCount With "start", the new count, which must be twice the current one. 0
+   * computes it.
+   * @param parent With "pause" and "restart", the index of the only partition to affect.
    */
   async splitTable(
     table: string,
@@ -450,9 +470,10 @@ export class Admin {
   }
 
   /**
-   * Begins, tells, stops, continues or ends a load of finished tables into a table. docs/develop/bulk-load.md, "Loading"
+   * Starts, reports on, pauses, resumes or cancels a bulk load.
    *
-   * @param from With start: the set.
+   * @param from With "start", the repository and the directory of the dataset. `replace` removes
+   * all other rows.
    */
   async bulkLoad(
     table: string,
@@ -467,12 +488,18 @@ export class Admin {
     return (await this.#change(part.BulkLoad, request)).status;
   }
 
-  /** Partitions that have no primary and get none by themselves. `tableId` 0 = of all tables. */
+  /**
+   * Lists the partitions that have no primary and cannot get one automatically. A `tableId` of 0
+   * means all tables.
+   */
   async dddDiagnose(tableId: TableId = 0): Promise<operator.LostPartition[]> {
     return (await this.#ask(operator.DddDiagnose, { tableId })).partitions;
   }
 
-  /** The whole state of meta as text, for `pegasus meta --import`. A large one may need more than the usual timeoutMs. */
+  /**
+   * Exports all metadata as text, for `pegasus meta --import`. A large cluster may need a longer
+   * `timeoutMs` in `openCluster`.
+   */
   async exportState(): Promise<string> {
     // Begun again it would read the whole store once more, beside the first time.
     const options = { attemptMs: this.#patience.timeoutMs };
@@ -484,34 +511,39 @@ export class Admin {
     return texts.join("");
   }
 
-  /** Begins one move of a replica or a leadership. */
+  /** Starts moving one replica, or the role of primary, to another server. */
   async moveReplica(move: rpc.BalanceMove): Promise<void> {
     await this.#change(rpc.MoveReplica, { move });
   }
 
-  /** Forgets a dead replica server that holds no member of any partition. */
+  /** Removes a dead replica server that holds no replica from the list of servers. */
   async forgetNode(node: string): Promise<void> {
     await this.#change(rpc.ForgetNode, { node });
   }
 
-  /** What a server, meta or replica, says about itself. */
+  /** Returns the role, the version and the start time of a meta server or a replica server. */
   serverInfo(address: string): Promise<ServerDescription> {
     return this.#callServer(address, ServerInfo, {});
   }
 
-  /** Runs a maintenance command on one server and returns what it printed. */
+  /** Runs a maintenance command on one server and returns its output. */
   async remoteCommand(address: string, command: string, args: readonly string[]): Promise<string> {
     const request = { command, args: [...args] };
     return (await this.#callServer(address, rpc.RemoteCommand, request, true))
       .output;
   }
 
-  /** What one shard of a replica server tells of its load; `address` is the shard's. */
+  /**
+   * Returns the load counters of one shard of a replica server. `address` is the shard's address.
+   */
   replicaLoad(address: string): Promise<ResponseOf<typeof ReplicaLoad>> {
     return this.#callServer(address, ReplicaLoad, {});
   }
 
-  /** Requests that a shard of a replica server has kept because they were slow; `address` is the shard's. */
+  /**
+   * Returns the slow requests that one shard has recorded, newest first. `address` is the shard's
+   * address.
+   */
   slowRequests(
     address: string,
     request: RequestOf<typeof SlowRequests>,
@@ -519,7 +551,10 @@ export class Admin {
     return this.#callServer(address, SlowRequests, request);
   }
 
-  /** Starts, stops or looks at the search for a hot key; `address` is the shard's that has the partition. */
+  /**
+   * Starts, stops or queries hot-key detection for a partition. `address` is that of the shard
+   * that serves it.
+   */
   detectHotkey(
     address: string,
     request: RequestOf<typeof DetectHotkey>,

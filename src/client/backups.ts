@@ -52,51 +52,78 @@ const POLICY_OPTIONS: NamesOf<PolicyChange> = {
 /** A policy and how it goes. */
 export type PolicyState = ResponseOf<typeof rpc.ListBackupPolicies>["policies"][number];
 
-/** See the file comment. All methods throw {@link StoreError}. */
+/**
+ * Backups and backup policies: `cluster.admin.backups`. A `store` is the name of a backup
+ * repository.
+ */
 export class Backups {
   readonly #meta: MetaClient;
   readonly #patience: Patience;
 
+  /** @internal */
   constructor(meta: MetaClient, patience: Patience) {
     this.#meta = meta;
     this.#patience = patience;
   }
 
-  /** Begins a backup. @returns Its number; from now on it is made, also by the next leader */
+  /**
+   * Starts a backup and returns its id. The backup continues in the cluster, even across a meta
+   * failover.
+   *
+   * @param options `tables` defaults to all tables. With `consistent`, the backup fails rather
+   * than take a separate snapshot of each partition.
+   */
   async start(options: StartBackupOptions): Promise<number> {
     needOptions("start", options, START_OPTIONS);
     const { store, tables = [], consistent = false } = options;
     return (await this.#change(rpc.StartBackup, { store, tables: [...tables], consistent })).backup;
   }
 
-  /** Names of the stores that there are. @param table An administrator of this table alone has to name it */
+  /**
+   * Lists the names of the backup repositories.
+   *
+   * @param table Required if the caller administers only that table.
+   */
   async stores(table = ""): Promise<string[]> {
     return (await this.#ask(rpc.ListBackups, { store: "", table, all: false })).stores;
   }
 
-  /** What is in a store, newest first. */
+  /**
+   * Lists the backups in a repository, newest first.
+   *
+   * @param options `table` selects the backups of one table, and `all` includes running and failed
+   * ones.
+   */
   async list(store: string, options: ListBackupsOptions = {}): Promise<rpc.BackupInfo[]> {
     checkOptions("list", options, LIST_OPTIONS);
     const { table = "", all = false } = options;
     return (await this.#ask(rpc.ListBackups, { store, table, all })).backups;
   }
 
-  /** How far a backup is. @param table An administrator of this table alone has to name it */
+  /**
+   * Returns the progress of a backup.
+   *
+   * @param parts Includes the progress of each partition.
+   * @param table Required if the caller administers only that table.
+   */
   status(backup: number, parts = false, table = ""): Promise<BackupProgress> {
     return this.#ask(rpc.BackupStatus, { backup, parts, table });
   }
 
-  /** Ends a run without a backup. */
+  /** Cancels a running backup. */
   async cancel(backup: number): Promise<void> {
     await this.#change(rpc.CancelBackup, { backup });
   }
 
-  /** Removes a backup from a store. */
+  /** Removes a backup from a repository. */
   async remove(backup: number, store: string): Promise<void> {
     await this.#change(rpc.RemoveBackup, { backup, store });
   }
 
-  /** Adds, changes or removes a policy. */
+  /**
+   * Adds, modifies, enables, disables or removes a backup policy. Omitted fields keep their value
+   * or get their default.
+   */
   async changePolicy(
     name: string,
     action: RequestOf<typeof rpc.ChangeBackupPolicy>["action"],
@@ -121,12 +148,17 @@ export class Backups {
     return (await this.#change(rpc.ChangeBackupPolicy, request)).policy;
   }
 
-  /** Policies and how they go. @param names None = all. @param backups So many of the newest of each */
+  /**
+   * Lists backup policies and their state.
+   *
+   * @param names Defaults to all policies.
+   * @param backups Number of recent backups to include for each policy.
+   */
   async policies(names: readonly string[] = [], backups = 0): Promise<PolicyState[]> {
     return (await this.#ask(rpc.ListBackupPolicies, { names: [...names], backups })).policies;
   }
 
-  /** Remembers one moment of all tables. */
+  /** Creates a named restore point across all tables. */
   restorePoint(name: string, store: string): Promise<ResponseOf<typeof rpc.MakeRestorePoint>> {
     return this.#change(rpc.MakeRestorePoint, { name, store });
   }

@@ -28,17 +28,17 @@ import { ZstdValues } from "./zstd_values.ts";
 
 const TIMEOUT_MS = 5000;
 
-/** Options of a cluster, all but how to reach it. */
+/** Options of a cluster other than its security settings. */
 export interface ClusterOptions {
-  /** Meta servers as "host:port"; one is enough to find the others. */
+  /** Addresses of meta servers as "host:port". One is enough to find the leader. */
   readonly meta: readonly string[];
-  /** Deadline of an operation, retries included. @default 5000 */
+  /** Timeout of a call in milliseconds, including retries. @default 5000 */
   readonly timeoutMs?: number;
-  /** Writes are applied at most once, however often they are repeated. @default true */
+  /** Applies each write at most once, however often the client retries it. @default true */
   readonly exactlyOnce?: boolean;
-  /** Hears what the client does; silent by default. */
+  /** Receives the client's log messages as `(level, message, details)`. @default none */
   readonly log?: ClientLog;
-  /** Tells which operations were slow, and what they waited for; servers keep their part under the same name. @default off */
+  /** Reports slow calls and what they waited for. @default off */
   readonly trace?: TraceOptions;
 }
 
@@ -52,22 +52,18 @@ export const CLUSTER_OPTIONS: NamesOf<ClusterOptions> = {
 
 /** Options of one table. */
 export interface TableOptions {
-  /** @default the cluster's */
+  /** Timeout of a call in milliseconds. @default the cluster's */
   readonly timeoutMs?: number;
-  /** @default the cluster's */
+  /** Applies each write at most once. @default the cluster's */
   readonly exactlyOnce?: boolean;
   /**
-   * A get, ttl, multiGet or sortKeyCount without an answer after so many ms is also sent to another replica, and
-   * the first success counts; it may then be old data. 0 = never.
-   *
-   * @default 0
+   * Also sends a read to a secondary if it has no response after this many milliseconds, so the
+   * result may be stale. 0 disables hedging. @default 0
    */
   readonly hedgeAfterMs?: number;
   /**
-   * "zstd": values are compressed before they are written, and unpacked when they are read, as the original's Java client
-   * does; a value that is not compressed is read as it is. Needs Node.js 22.15, Deno 2.7 or newer.
-   *
-   * @default "none"
+   * "zstd" compresses each value, as the Java client of Apache Pegasus does. Uncompressed values
+   * remain readable. It requires Node.js 22.15 or Deno 2.7. @default "none"
    */
   readonly compression?: "none" | "zstd";
 }
@@ -100,9 +96,12 @@ const TABLE_OPTIONS: NamesOf<TypedTableOptions> = {
   compression: true,
 };
 
-/** An open cluster. Close it when done. */
+/**
+ * A connection to a cluster, as `openCluster` returns it. Its sockets keep the process alive until
+ * it is closed.
+ */
 export class Cluster {
-  /** Tables, nodes, the cluster itself. */
+  /** Administers tables, servers, users, backups and replication. */
   readonly admin: Admin;
   readonly #rpc: RpcClient;
   readonly #options: ClusterOptions;
@@ -116,7 +115,11 @@ export class Cluster {
   readonly #apart: (redis: RedisSupport) => ApartCommands;
   #closed = false;
 
-  /** @throws {StoreError} INVALID_ARGUMENT if an option is wrong */
+  /**
+   * @throws {StoreError} INVALID_ARGUMENT if an option is wrong
+   *
+   * @internal
+   */
   constructor(rpc: RpcClient, options: ClusterOptions, clock: Clock = systemClock) {
     const timeoutMs = toTimeoutMs(options.timeoutMs ?? TIMEOUT_MS);
     this.#rpc = rpc;
@@ -139,7 +142,7 @@ export class Cluster {
    * Returns a table by name. With a `codec` it is a `TypedTable`; without one it is a `Table`, which returns bytes. Nothing
    * is sent, so a missing table is reported by its first call.
    *
-   * @throws {StoreError} INVALID_ARGUMENT if an option is wrong
+   * @throws {StoreError} INVALID_ARGUMENT if an option is invalid.
    */
   table<Value extends string = string>(
     name: string,
@@ -196,10 +199,11 @@ export class Cluster {
   }
 
   /**
-   * Reads and changes rows of any hash keys and tables at one moment, or changes nothing. After a conflict the function runs
-   * again, so it should do nothing else.
+   * Runs a function as a serializable transaction over any hash keys and tables, and returns its
+   * result. After a conflict the function runs again, so it should have no other side effects.
    *
-   * @throws {StoreError} CONFLICT if others were quicker until the deadline, as not done; or what the function throws
+   * @throws {StoreError} If the transaction could not commit before its deadline. An exception of
+   * the function is passed on, and nothing is written.
    */
   transact<T>(
     act: (transaction: transactions.Transaction) => Promise<T> | T,
@@ -209,9 +213,10 @@ export class Cluster {
   }
 
   /**
-   * Changes rows of up to 100 hash keys in any tables at one moment, if all checks hold.
+   * Changes rows of up to 100 hash keys in any tables atomically, if all checks hold. It takes
+   * values as they are stored; use `transact` for typed tables.
    *
-   * @throws {StoreError} CONFLICT if one does not, as not done
+   * @throws {StoreError} CONFLICT if a check fails. Nothing is written then.
    */
   async write(
     writes: readonly TransactionWrite[],
@@ -220,7 +225,12 @@ export class Cluster {
     await transactions.write(this.#transactions(), writes, options);
   }
 
-  /** Rows of several hash keys, in any tables, as of one moment: for each hash key a value for each sort key. */
+  /**
+   * Reads rows of several hash keys and tables from one snapshot. It returns values as they are
+   * stored; use `transact` for typed tables.
+   *
+   * @returns For each hash key, one value per sort key.
+   */
   async read(
     rows: readonly TransactionRows[],
     options?: transactions.TransactionOptions,
@@ -234,7 +244,10 @@ export class Cluster {
     return { transactor: this.#transactor, timeoutMs, table: (name) => this.#state(name) };
   }
 
-  /** Ends everything: operations on their way fail, and say whether they may have been done. */
+  /**
+   * Closes all connections. Pending calls fail, and their `outcome` states whether they may have
+   * been applied. `await using` calls it at the end of the block.
+   */
   async close(): Promise<void> {
     if (this.#closed) return;
     this.#closed = true;

@@ -110,11 +110,14 @@ export type { ClusterRecord } from "../schema/dup_records.ts";
 export type { FunctionLevel, NodeInfo } from "../schema/messages/meta_rpc.ts";
 export type { PartitionConfig, TableInfo, TableStatus } from "../schema/types.ts";
 
-/** How a client shows who it is and what it trusts. Texts, not files: the library reads none. */
+/**
+ * Authentication and encryption. Certificates are given as PEM text, because the library reads no
+ * files.
+ */
 export interface ClientSecurityOptions {
-  /** Logs in with a password, which never leaves this process. @default without a name */
+  /** Logs in with a password, which never leaves the process. @default anonymous */
   readonly auth?: { readonly user: string; readonly password: string };
-  /** Logs in with a Kerberos ticket instead. */
+  /** Logs in with a Kerberos ticket instead of a password. */
   readonly kerberos?: {
     /** Principal of the servers, "pegasus/HOST" or "pegasus/HOST@REALM". */
     readonly service: string;
@@ -123,11 +126,7 @@ export interface ClientSecurityOptions {
     /** Whose tickets, if there are those of several. */
     readonly principal?: string;
   };
-  /**
-   * Encrypts connections; {} trusts the authorities of the system.
-   *
-   * @default plain TCP
-   */
+  /** Encrypts connections. `{}` trusts the system's CAs. @default no encryption */
   readonly tls?: {
     /** PEM text: the authority of the servers. */
     readonly ca?: string;
@@ -139,9 +138,9 @@ export interface ClientSecurityOptions {
 
 /** Options of {@link openCluster}. */
 export interface OpenOptions extends ClusterOptions, ClientSecurityOptions {
-  /** Name the servers must have; servers of another cluster are refused. @default any */
+  /** Refuses servers whose cluster has another name. @default any name */
   readonly cluster?: string;
-  /** What the servers' logs call this program. @default "client" */
+  /** The name of this program in the servers' logs. @default "client" */
   readonly role?: string;
 }
 
@@ -162,7 +161,7 @@ const KERBEROS: NamesOf<OpenOptions["kerberos"] & object> = {
 const TLS: NamesOf<OpenOptions["tls"] & object> = { ca: true, cert: true, key: true };
 
 /**
- * Opens a cluster. Nothing is sent before the first operation.
+ * Opens a cluster. Nothing is sent before the first call.
  *
  * @example
  * ```ts
@@ -177,7 +176,7 @@ const TLS: NamesOf<OpenOptions["tls"] & object> = { ca: true, cert: true, key: t
  * }
  * ```
  *
- * @throws {StoreError} INVALID_ARGUMENT if an option is wrong
+ * @throws {StoreError} INVALID_ARGUMENT if an option is invalid.
  */
 export function openCluster(options: OpenOptions): Cluster {
   needOptions("openCluster", options, OPEN_OPTIONS);

@@ -19,11 +19,11 @@ export type ClientLog = (
   details: Readonly<Record<string, unknown>>,
 ) => void;
 
-/** Options of every operation. */
+/** Options of every call on rows. */
 export interface CallOptions {
-  /** Deadline of the whole operation, retries included. @default the cluster's timeoutMs */
+  /** Timeout of the whole call in milliseconds, including retries. @default the table's */
   readonly timeoutMs?: number;
-  /** The span that it belongs to, as in the header of HTTP (W3C Trace Context). @default what `trace.parent` says */
+  /** The W3C Trace Context of the parent span. @default the result of `trace.parent` */
   readonly traceparent?: string;
   /**
    * Aborts the call. It then fails with CANCELLED if nothing was done, and with OUTCOME_UNKNOWN if a write may have been
@@ -35,17 +35,14 @@ export interface CallOptions {
 /** Options of reads. */
 export interface ReadOptions extends CallOptions {
   /**
-   * Any replica may answer, possibly with old data; the primary is spared if it can be. With `maxStalenessMs` the data
-   * is at most so old, the time messages travel apart: a replica that cannot promise it leaves the answer to the primary.
-   *
-   * @default false: the newest committed data
+   * Lets a secondary respond, possibly with stale data. `{ maxStalenessMs }` bounds the age, apart
+   * from network latency; a replica that cannot guarantee it leaves the read to the primary.
+   * @default false
    */
   readonly stale?: Staleness;
   /**
-   * A read without an answer after so many ms is also sent to another replica, as a stale read of any age, and the
-   * first success counts. 0 = never.
-   *
-   * @default the table's hedgeAfterMs
+   * Also sends the read to a secondary, as a stale read of any age, if it has no response after
+   * this many milliseconds. 0 disables hedging. @default the table's
    */
   readonly hedgeAfterMs?: number;
 }
@@ -109,7 +106,7 @@ export function toHedgeMs(hedgeAfterMs: number): number {
 
 /** Options of writes. */
 export interface WriteOptions extends CallOptions {
-  /** Apply at most once however often it is repeated. @default the table's, which is true */
+  /** Applies the write at most once, however often the client retries it. @default the table's */
   readonly exactlyOnce?: boolean;
 }
 
@@ -134,8 +131,9 @@ export const MULTI_DEL_RANGE_OPTIONS: NamesOf<MultiDelRangeOptions> = {
 /** Options of writes that store a value. */
 export interface SetOptions extends WriteOptions {
   /**
-   * Life of the row in seconds from now by the clock of this machine, and up to a second more. 0 = for ever, or as long
-   * as the table's `default_ttl` says; Infinity = for ever in any case. Bounds: 0 .. 2^31-1, Infinity.
+   * TTL in whole seconds, up to 2^31-1, counted from the client's clock and rounded up to a full
+   * second. 0 means no TTL, or the table's `default_ttl` if it has one. `Infinity` means no TTL in
+   * any case. @default 0
    */
   readonly ttl?: number;
 }
@@ -158,14 +156,18 @@ export interface KeyFilter {
 
 /** A range of sort keys of one hash key. */
 export interface SortKeyRange {
-  /** @default the first sort key */
+  /** The lower bound. @default the first sort key */
   readonly start?: Data;
-  /** @default true */
+  /** Whether `start` belongs to the range. @default true */
   readonly startInclusive?: boolean;
-  /** Empty = to the end. @default "" */
+  /** The upper bound; an empty key means none. @default none */
   readonly stop?: Data;
-  /** @default false */
+  /** Whether `stop` belongs to the range. @default false */
   readonly stopInclusive?: boolean;
+  /**
+   * Selects the sort keys that match `pattern` by `type`: "prefix", "postfix", "anywhere" or
+   * "exact".
+   */
   readonly filter?: KeyFilter;
 }
 
@@ -177,15 +179,18 @@ export const SORT_KEY_RANGE: NamesOf<SortKeyRange> = {
   filter: true,
 };
 
-/** A range read in one request. */
+/** A range that `multiGet` reads in one request. */
 export interface MultiGetRange extends SortKeyRange, RowReadOptions {
-  /** Most rows of the answer; 0 = the server's limit. @default 0 */
+  /** Maximum number of rows; 0 means the server's limit. @default 0 */
   readonly countMax?: number;
-  /** Most bytes of the answer; 0 = the server's limit. @default 0 */
+  /** Maximum number of bytes; 0 means the server's limit. @default 0 */
   readonly bytesMax?: number;
-  /** Limits count from the stop side. Rows come in ascending order all the same. @default false */
+  /**
+   * The limits count from the end of the range. The rows are still ascending; `list` returns them
+   * descending. @default false
+   */
   readonly reverse?: boolean;
-  /** Only keys. @default false */
+  /** Returns empty values. Not on typed tables. @default false */
   readonly noValue?: boolean;
 }
 
@@ -230,13 +235,15 @@ export interface TableRow extends SortKeyRow {
   readonly cluster?: number;
 }
 
-/** The condition of a conditional write: value of `sortKey` compared with `operand`. */
+/** The condition of a conditional write. */
 export interface Check {
+  /** The row to check. */
   readonly sortKey: Data;
+  /** The comparison, such as "exist", "not_exist", "bytes_equal" or "int_less". */
   readonly type: CheckType;
-  /** @default "" */
+  /** What the row's value is compared with. @default "" */
   readonly operand?: Data;
-  /** Report the checked row's value. @default false */
+  /** Returns the checked row's value. @default false */
   readonly returnValue?: boolean;
 }
 

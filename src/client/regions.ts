@@ -59,27 +59,29 @@ const COMPARE_DUP_OPTIONS: NamesOf<CompareDupOptions> = {
 /** Both clusters have their say, and a table is made. */
 const SHARE_MS = 60_000;
 
-/** See the file comment. All methods throw {@link StoreError}. */
+/** Cross-region replication, also called duplication: `cluster.admin.regions`. */
 export class Regions {
   readonly #meta: MetaClient;
   readonly #patience: Patience;
 
+  /** @internal */
   constructor(meta: MetaClient, patience: Patience) {
     this.#meta = meta;
     this.#patience = patience;
   }
 
-  /** The clusters that this one knows, itself among them. */
+  /** Lists the registered clusters, including this one. */
   async list(): Promise<ClusterRecord[]> {
     const options = { ...this.#patience, isRead: true };
     return (await this.#meta.call(Clusters, { add: undefined }, options)).clusters;
   }
 
   /**
-   * Makes a cluster known, or this one.
+   * Registers another cluster, or this one if `self` is true.
    *
-   * @param id 1 to 127, for ever.
-   * @param metas Its meta servers; of this cluster those that others reach it at, if they differ.
+   * @param id From 1 to 127. It can never be changed.
+   * @param metas The cluster's meta servers. For this cluster, the addresses at which other
+   * clusters reach it, if they differ.
    */
   async add(name: string, id: number, metas: readonly string[], self = false): Promise<void> {
     const add = { name, id, metas: [...metas], self };
@@ -87,10 +89,11 @@ export class Regions {
   }
 
   /**
-   * Duplicates a table to another cluster.
+   * Starts replicating a table to another cluster.
    *
-   * @returns Its number, whether it was there already, and the users of the table that that cluster would refuse; the
-   * partitions and replicas of the table there if the options name a number of them: one that was there keeps its own
+   * @returns The id of the duplication, whether it already existed, and the table's users that the
+   * other cluster would refuse. If the options name a partition or replica count, it includes the
+   * remote table's counts, because an existing table keeps its own.
    */
   async share(
     table: string,
@@ -109,11 +112,11 @@ export class Regions {
   }
 
   /**
-   * Changes a duplication.
+   * Starts, pauses, removes or otherwise changes a duplication.
    *
-   * @param dup Its number; with `dismiss` the id of a cluster that takes writes of the table, and that no cluster duplicates
-   * it to: from then on deletes are not kept for it.
-   * @returns What is left to be done, for people; "" = nothing
+   * @param dup Its id. With "dismiss", the id of a cluster that accepts writes of the table but is
+   * no duplication target; deletes are then no longer retained for it.
+   * @returns A description of the remaining manual steps, or "".
    */
   async change(
     table: string,
@@ -124,24 +127,27 @@ export class Regions {
     return (await this.#meta.call(ControlDup, { table, dup, action }, options)).detail;
   }
 
-  /** How the duplications of a table stand, or those of all. */
+  /** Returns the state of the duplications of one table, or of all tables. */
   async status(table = ""): Promise<DupStatusOfTable[]> {
     const options = { ...this.#patience, isRead: true };
     return (await this.#meta.call(QueryDup, { table }, options)).dups;
   }
 
   /**
-   * Gives the writes of a table to another cluster, without losing one; with `force` to this one, whatever the other one
-   * has not shipped.
+   * Moves the writes of a table to another cluster without losing any. With `force`, this cluster
+   * takes them over even if the other one has not shipped everything.
    *
-   * @returns How it ended, for people.
+   * @returns A description of the result.
    */
   async switchTo(table: string, cluster: string, force = false): Promise<string> {
     const options = { ...this.#patience, timeoutMs: SHARE_MS };
     return (await this.#meta.call(SwitchDup, { table, cluster, force }, options)).detail;
   }
 
-  /** Looks for rows that the other cluster of a duplication does not have like this one, and mends them if told to. */
+  /**
+   * Finds the rows that differ between this cluster and the target of a duplication. With
+   * `repair`, it writes them again.
+   */
   async compare(
     table: string,
     dup: number,

@@ -39,24 +39,31 @@ const ALL = {
 /** Meta reads the manifests of a store first. */
 const START_MS = 60_000;
 
-/** See the file comment. All methods throw {@link StoreError}. */
+/** Restores from backups: `cluster.admin.restores`. */
 export class Restores {
   readonly #meta: MetaClient;
   readonly #patience: Patience;
 
+  /** @internal */
   constructor(meta: MetaClient, patience: Patience) {
     this.#meta = meta;
     this.#patience = patience;
   }
 
-  /** Begins one. From then on it goes on by itself. */
+  /**
+   * Starts a restore, which then continues in the cluster. Omitted options are taken from the
+   * newest backup.
+   */
   async start(options: RestoreOptions): Promise<RestoreInfo> {
     const request = { ...ALL, hashKeys: [], ...options };
     const patience = { ...this.#patience, timeoutMs: START_MS };
     return (await this.#meta.call(StartRestore, request, patience)).info;
   }
 
-  /** How far it is, and the rows that it was asked to read; `undefined` = there is no such restore. */
+  /**
+   * Returns the progress of a restore and the rows that it was asked to read, or `undefined` if
+   * there is no such restore.
+   */
   async status(restore: number): Promise<{ info: RestoreInfo; found: TableRow[] } | undefined> {
     const options = { ...this.#patience, isRead: true };
     const { restores, found } = await this.#meta.call(RestoreStatus, { restore }, options);
@@ -68,13 +75,13 @@ export class Restores {
     return { info, found: rows };
   }
 
-  /** Those that run, and those of the last week, newest first. */
+  /** Lists the running restores and those of the last week, newest first. */
   async list(): Promise<RestoreInfo[]> {
     const options = { ...this.#patience, isRead: true };
     return (await this.#meta.call(RestoreStatus, { restore: 0 }, options)).restores;
   }
 
-  /** Ends one; the table that it was making goes. */
+  /** Cancels a restore and removes the table that it was creating. */
   async cancel(restore: number): Promise<void> {
     await this.#meta.call(CancelRestore, { restore }, this.#patience);
   }

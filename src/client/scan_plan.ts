@@ -10,28 +10,29 @@ import type { NamesOf } from "./option_names.ts";
 import { bytesOf, SORT_KEY_RANGE, toWhole } from "./options.ts";
 import { toFilter } from "./calls/requests.ts";
 
-/** How a scan reads. */
+/** Options of scans. Typed tables take `batchSize`, `stale`, `timeoutMs` and `signal`. */
 export interface ScanOptions {
-  /** Rows per request, from 1; servers give 1000 at most. @default 500 */
+  /** Rows per request. Servers return at most 1,000. @default 500 */
   readonly batchSize?: number;
-  /** Only keys. @default false */
+  /** Returns empty values. @default false */
   readonly noValue?: boolean;
-  /** Report when rows expire. @default false */
+  /** Rows carry `expiresAt` and `expireTs`. @default false */
   readonly returnExpireTs?: boolean;
-  /** Report when rows were written; not together with `returnExpireTs`. @default false */
+  /**
+   * Rows carry `writeTs`, the time of their last write in seconds since 2016, instead of their
+   * expiry. @default false
+   */
   readonly returnWriteTs?: boolean;
   /**
-   * Report the version of rows as their changes have it, the cluster where they were written, and when they expire; not
-   * together with `noValue`, and nothing of it by servers of an earlier version. @default false
+   * Rows carry `version`, `cluster` and their expiry, as in change feeds. It cannot be combined
+   * with `noValue`, and older servers report no version. @default false
    */
   readonly returnVersion?: boolean;
-  /** Any replica may answer, possibly with old data: see ReadOptions. @default false */
+  /** Lets a secondary respond, as in `ReadOptions`. @default false */
   readonly stale?: Staleness;
   /**
-   * Patience with one partition: how long a scan that lost its server tries to go on after the last row, and one that
-   * is refused by a limit of the table asks for its next batch.
-   *
-   * @default 30000
+   * How long the scan waits for one partition, for example during a failover or while it is
+   * rate-limited, in milliseconds. @default 30000
    */
   readonly timeoutMs?: number;
   /** Aborts the scan: the iteration fails with CANCELLED. */
@@ -55,15 +56,17 @@ export const HASH_SCAN_OPTIONS: NamesOf<SortKeyRange & ScanOptions> = {
   ...SCAN_OPTIONS,
 };
 
-/** How a scan over the whole table reads. */
+/** Options of a scan of the whole table. */
 export interface FullScanOptions extends ScanOptions {
-  /** Partitions read at the same time. Bounds: from 1. @default 4 */
+  /** Number of partitions that are read at the same time. @default 4 */
   readonly parallel?: number;
+  /** Selects hash keys by a pattern. */
   readonly hashKeyFilter?: KeyFilter;
+  /** Selects sort keys by a pattern. */
   readonly sortKeyFilter?: KeyFilter;
-  /** Only these partitions, by index. Bounds: 0 .. partition count - 1. @default all */
+  /** Indexes of the partitions to read. @default all */
   readonly partitions?: readonly number[];
-  /** Only rows behind this one, in the order that rows have inside a partition: to go on where another scan ended. */
+  /** Continues after this row, in the order of rows inside a partition. */
   readonly after?: { readonly hashKey: Uint8Array; readonly sortKey: Uint8Array };
 }
 

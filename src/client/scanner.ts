@@ -54,6 +54,7 @@ export class Scan implements AsyncIterable<TableRow> {
    * @param parallel Parts read at the same time; 0 = the plan is one part that follows a hash key.
    * @param zstd Present if values are compressed.
    * @throws {StoreError} INVALID_ARGUMENT if `timeoutMs` is no time, or `batchSize` no number of rows
+   * @internal
    */
   constructor(
     executor: Executor,
@@ -77,7 +78,11 @@ export class Scan implements AsyncIterable<TableRow> {
     this.#zstd = zstd;
   }
 
-  /** The partition of the last batch: what is done to its rows must not happen in another table. */
+  /**
+   * The partition of the last batch: what is done to its rows must not happen in another table.
+   *
+   * @internal
+   */
   get pin(): Pin | undefined {
     return this.#pin;
   }
@@ -93,7 +98,7 @@ export class Scan implements AsyncIterable<TableRow> {
     }
   }
 
-  /** Batches of at least one row; cheaper than row by row. @throws {StoreError} */
+  /** Yields batches of at least one row, which is cheaper than row by row. */
   async *batches(): AsyncGenerator<TableRow[], void> {
     const parts = await this.#open(false);
     for await (const stored of this.#read(parts)) {
@@ -102,7 +107,7 @@ export class Scan implements AsyncIterable<TableRow> {
     }
   }
 
-  /** Number of matching rows, counted by the servers. @throws {StoreError} */
+  /** Lets the servers count the matching rows. */
   async count(): Promise<number> {
     const parts = await this.#open(true);
     for await (const _ of this.#read(parts)) {

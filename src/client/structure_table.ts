@@ -35,10 +35,15 @@ export abstract class StructureTable {
   /**
    * Where which keys are, if that is known for certain; else {@link loadRoutes} asks. The hash key of a Redis key depends on
    * it (src/structures/heads.ts).
+   * @internal
    */
   abstract get routes(): RouteMap | undefined;
 
-  /** @param isFresh Asks although it is known. @throws {StoreError} */
+  /**
+   * @param isFresh Asks although it is known. @throws {StoreError}
+   *
+   * @internal
+   */
   abstract loadRoutes(isFresh?: boolean): Promise<RouteMap>;
 
   /**
@@ -50,6 +55,7 @@ export abstract class StructureTable {
    * @param mayPublish Scripts may publish: the caller sends what the replies of kind "sending" have.
    * @returns One reply each; `undefined`: one of the watched keys has changed, and nothing was done.
    * @throws {StoreError}
+   * @internal
    */
   structure(
     hashKey: Uint8Array,
@@ -71,6 +77,7 @@ export abstract class StructureTable {
    * @param hashKey Of one of them.
    * @param map What says that they are.
    * @throws {StoreError} PARENT_PARTITION_MISUSED: the table has other partitions now, and nothing was done.
+   * @internal
    */
   async structurePart(
     hashKey: Uint8Array,
@@ -110,6 +117,7 @@ export abstract class StructureTable {
    * What a key of a data structure is now, to be compared later; `undefined`: there is none.
    *
    * @param tracksAbsence An absent key has a value too, which changes if the key is created, even if it is deleted again.
+   * @internal
    */
   watchStructure(
     hashKey: Uint8Array,
@@ -137,6 +145,7 @@ export abstract class StructureTable {
    * @param seen What {@link watchStructure} gave for each: as long as a key is that, it does not count.
    * @param isSoon A write counts before it can be read: what the client writes next comes behind it.
    * @returns False: the time was over before.
+   * @internal
    */
   awaitStructure(
     hashKeys: readonly Uint8Array[],
@@ -156,6 +165,7 @@ export abstract class StructureTable {
    *
    * @param commands They only read, and only these keys.
    * @returns Their replies; false: the time was over before; true: the server is of an earlier version, and has not read.
+   * @internal
    */
   readStructureOnChange(
     hashKeys: readonly Uint8Array[],

@@ -82,12 +82,17 @@ const CLEAR_TTL = -1;
 /** Partitions that a scan of the whole table reads at the same time, by default. */
 const PARALLEL = 4;
 
-/** A table. Get one from `cluster.table(name)`; it costs nothing until it is used. */
+/**
+ * A table without a codec, as `cluster.table(name)` returns it. It takes keys and values as
+ * strings or bytes, and returns bytes.
+ */
 export class Table extends StructureTable {
+  /** Name of the table. */
   readonly name: string;
   /**
    * For code that was given tables alone, and changes rows of several at one moment. Absent where values are compressed:
    * transactions store them as they are given.
+   * @internal
    */
   readonly cluster: TransactionWriter | undefined;
   readonly #executor: Executor;
@@ -97,7 +102,11 @@ export class Table extends StructureTable {
   readonly #defaults: TableDefaults;
   readonly #zstd: ZstdValues | undefined;
 
-  /** @param zstd Present if values are compressed. */
+  /**
+   * @param zstd Present if values are compressed.
+   *
+   * @internal
+   */
   constructor(
     cluster: TransactionWriter,
     executor: Executor,
@@ -118,14 +127,14 @@ export class Table extends StructureTable {
     this.#zstd = zstd;
   }
 
-  /** Deadline of its operations unless they have their own, retries included, ms. */
+  /** The default timeout of its calls in milliseconds. */
   get timeoutMs(): number {
     return this.#defaults.timeoutMs;
   }
 
   // ---- one row --------------------------------------------------------------------------------------
 
-  /** Value of a row; `undefined` if there is none. @throws {StoreError} */
+  /** Returns the value of a row, or `undefined` if the row does not exist. */
   get(hashKey: Data, sortKey: Data, options?: ReadOptions): Promise<Uint8Array | undefined> {
     return requests.rejecting(() => {
       const { timeoutMs, hedgeAfterMs } = this.#defaults;
@@ -158,7 +167,10 @@ export class Table extends StructureTable {
     );
   }
 
-  /** Remaining life of a row in whole seconds, at least 1; -1 = for ever; `undefined` if there is no such row. */
+  /**
+   * Returns the remaining TTL of a row in seconds, -1 if it has no TTL, or `undefined` if the row
+   * does not exist.
+   */
   async ttl(hashKey: Data, sortKey: Data, options?: ReadOptions): Promise<number | undefined> {
     checkOptions("ttl", options, READ_OPTIONS);
     const target = requests.rowTarget(this.#executor.slab, hashKey, sortKey, options);
@@ -166,17 +178,16 @@ export class Table extends StructureTable {
     return this.read(specs.TTL, (head) => ({ partition: 0, ...head, key }), target, options);
   }
 
-  /** Whether a row exists. */
+  /** Returns whether a row exists. */
   async exist(hashKey: Data, sortKey: Data, options?: ReadOptions): Promise<boolean> {
     checkOptions("exist", options, READ_OPTIONS);
     return await this.ttl(hashKey, sortKey, options) !== undefined;
   }
 
   /**
-   * Stores a row, replacing value and TTL.
+   * Stores a row, replacing its value and its TTL.
    *
-   * @param value Bytes are not copied, here and in every other write: they must not change before the promise settles.
-   * @throws {StoreError}
+   * @param value No write copies its bytes, so they must not change before the promise settles.
    */
   set(hashKey: Data, sortKey: Data, value: Data, options?: SetOptions): Promise<void> {
     return requests.rejecting(() => {
@@ -195,7 +206,7 @@ export class Table extends StructureTable {
     });
   }
 
-  /** Removes a row, whether it exists or not. */
+  /** Removes a row. A missing row is not an error. */
   del(hashKey: Data, sortKey: Data, options?: WriteOptions): Promise<void> {
     return requests.rejecting(() => {
       checkOptions("del", options, WRITE_OPTIONS);
@@ -206,10 +217,12 @@ export class Table extends StructureTable {
   }
 
   /**
-   * Adds to an integer stored as decimal text and returns the new value. A missing or empty row counts as 0.
+   * Adds to an integer that is stored as decimal text, atomically, and returns the sum. A missing
+   * or empty row counts as 0.
    *
-   * @param options `ttl`: absent or 0 keeps the row's life, > 0 sets it, -1 makes it endless.
-   * @throws {StoreError} INVALID_ARGUMENT if the value is no integer, or the sum exceeds 64 bits.
+   * @param options A `ttl` of 0 or none keeps the row's TTL, and -1 removes it.
+   * @throws {StoreError} INVALID_ARGUMENT if the value is not an integer, or the sum exceeds 64
+   * bits.
    */
   incr(
     hashKey: Data,
@@ -287,9 +300,11 @@ export class Table extends StructureTable {
   // ---- many rows of one hash key ----------------------------------------------------------------------
 
   /**
-   * Rows by a list of sort keys, in the order of the list, or by a range of them, in ascending order.
+   * Reads rows of a hash key from one snapshot: a list of sort keys in the order of the list, or a
+   * range in ascending order.
    *
-   * @param options How to read; goes before the same options inside a range.
+   * @param options They override the same options inside a range.
+   * @returns The rows that exist. `complete` is false if a limit stopped the read.
    */
   async multiGet(
     hashKey: Data,
@@ -332,7 +347,10 @@ export class Table extends StructureTable {
     return await listPage(key, options, this.#timeoutMs(options), this.#executor, read);
   }
 
-  /** Sort keys of a hash key, in ascending order. `complete` as in {@link multiGet}. */
+  /**
+   * Returns the sort keys of a range in ascending order, without their values. `complete` is false
+   * if a limit stopped the read.
+   */
   async multiGetSortKeys(
     hashKey: Data,
     range: MultiGetRange = {},
@@ -343,10 +361,10 @@ export class Table extends StructureTable {
   }
 
   /**
-   * Number of rows of a hash key, however many there are; -1 if that took an older server too long. Rows that are written
-   * or removed meanwhile may or may not be counted.
+   * Counts the rows of a hash key. Rows that are written or removed meanwhile may or may not be
+   * counted. An older server returns -1 if counting takes too long.
    *
-   * @param options `timeoutMs` is the deadline of the whole count.
+   * @param options `timeoutMs` applies to the whole count.
    */
   async sortKeyCount(hashKey: Data, options?: ReadOptions): Promise<number> {
     checkOptions("sortKeyCount", options, READ_OPTIONS);
@@ -361,7 +379,7 @@ export class Table extends StructureTable {
     return countParts(this.#timeoutMs(options), this.#executor, read);
   }
 
-  /** Stores several rows of a hash key atomically, with one TTL. */
+  /** Stores several rows of a hash key atomically, all with the same TTL. */
   async multiSet(
     hashKey: Data,
     rows: readonly { readonly sortKey: Data; readonly value: Data }[],
@@ -380,7 +398,7 @@ export class Table extends StructureTable {
     return this.write(specs.MULTI_PUT, request, target, options);
   }
 
-  /** Removes several rows of a hash key atomically. @returns How many sort keys were named. */
+  /** Removes several rows of a hash key atomically, and returns the number of sort keys given. */
   async multiDel(
     hashKey: Data,
     sortKeys: readonly Data[],
@@ -393,12 +411,12 @@ export class Table extends StructureTable {
   }
 
   /**
-   * Removes a range of sort keys by scanning it, 100 rows per write. Not atomic: rows that appear meanwhile
-   * may stay, and after an error a part may be gone.
+   * Removes a range of sort keys, 100 rows per write, and returns the number of removed rows. It
+   * is not atomic: rows that are written meanwhile may remain.
    *
-   * @param options `timeoutMs` is the deadline of each of its reads and writes, not of all together.
-   * @returns How many rows were removed.
-   * @throws {StoreError} Once rows were removed its `outcome` is "unknown", and its message says how many.
+   * @param options `timeoutMs` applies to each request. `onChunk` receives the sort keys of each
+   * write.
+   * @throws {StoreError} With the outcome "unknown" if some rows were already removed.
    */
   async multiDelRange(
     hashKey: Data,
@@ -435,7 +453,10 @@ export class Table extends StructureTable {
     return removed;
   }
 
-  /** Stores a row if a check on a row of the same hash key holds. `set` absent = the checked row. */
+  /**
+   * Stores a row atomically if a check on a row of the same hash key holds. `set.sortKey` defaults
+   * to the checked row.
+   */
   async checkAndSet(
     hashKey: Data,
     check: Check,
@@ -465,7 +486,10 @@ export class Table extends StructureTable {
     return this.#checked(this.write(specs.CHECK_AND_SET, request, target, options));
   }
 
-  /** Applies puts and removals in order, all or none, if a check on a row of the hash key holds. */
+  /**
+   * Applies puts and removals in order and atomically, if a check on a row of the same hash key
+   * holds.
+   */
   async checkAndMutate(
     hashKey: Data,
     check: Check,
@@ -486,10 +510,10 @@ export class Table extends StructureTable {
   }
 
   /**
-   * Replaces a value if it is the expected one.
+   * Replaces a value atomically if its bytes equal the expected ones.
    *
-   * @param expected The value that must be there; `undefined` = the row must not exist.
-   * @returns Whether it was replaced, and what was there before.
+   * @param expected `undefined` requires that the row does not exist.
+   * @returns Whether the value was replaced, and the value that was found.
    */
   async compareExchange(
     hashKey: Data,
@@ -510,8 +534,8 @@ export class Table extends StructureTable {
   // ---- many hash keys ---------------------------------------------------------------------------------
 
   /**
-   * Rows by (hash key, sort key), one request per partition involved, in no particular order. Missing rows are left
-   * out; a key given twice has its row twice.
+   * Reads rows of any hash keys, in no particular order and not from one snapshot. Missing rows
+   * are left out, and a key that is given twice is returned twice.
    */
   async batchGet(
     keys: readonly { readonly hashKey: Data; readonly sortKey: Data }[],
@@ -531,10 +555,11 @@ export class Table extends StructureTable {
   }
 
   /**
-   * Stores rows of any hash keys, many with one request: the quick way to load a table. Not atomic, and not in order with
-   * other writes to the same rows that are on their way. After an error some rows may be stored; trying again is harmless.
+   * Stores rows of any hash keys, in requests of up to 2,000 rows or 128 KiB. It is not atomic,
+   * and it is not ordered with other pending writes to the same rows. After an error some rows may
+   * be stored, and a retry is harmless.
    *
-   * @param options `timeoutMs` is the deadline of all together.
+   * @param options `timeoutMs` applies to all requests together.
    */
   async batchSet(rows: readonly BatchRow[], options?: WriteOptions): Promise<void> {
     checkOptions("batchSet", options, WRITE_OPTIONS);
@@ -557,6 +582,7 @@ export class Table extends StructureTable {
    * @param options `timeoutMs` is the deadline of all tries.
    * @returns One reply each; `undefined`: one of the watched keys has changed, and nothing was done.
    * @throws {StoreError} INVALID_DATA if it is more than a transaction may be, as not done
+   * @internal
    */
   async structuresApart(
     calls: readonly CommandCall[],
@@ -575,6 +601,7 @@ export class Table extends StructureTable {
    *
    * @param options `timeoutMs` is the deadline of all tries.
    * @returns 1; 0: there is no such key, or the other table has one of that name.
+   * @internal
    */
   async transferStructure(
     other: Table,
@@ -594,6 +621,7 @@ export class Table extends StructureTable {
    * @param from Id of that cluster, and the time of their version, microseconds.
    * @param rows Raw keys (docs/internals/data-encoding.md, "Encodings"); `expireTs` in seconds since 2016, 0 = never.
    * @returns How many were stored, and how many were older. Repeating it is harmless.
+   * @internal
    */
   takeRows(
     from: { readonly cluster: number; readonly us: number },
@@ -618,14 +646,14 @@ export class Table extends StructureTable {
     });
   }
 
-  /** Rows of one hash key, in order, without an upper limit. */
+  /** Iterates over the rows of a hash key in ascending order, however many there are. */
   scan(hashKey: Data, options: SortKeyRange & ScanOptions = {}): Scan {
     needOptions("The range of scan", options, HASH_SCAN_OPTIONS);
     const part = hashScanPart(toGroupKey(hashKey), options);
     return new Scan(this.#executor, this.#state, options, () => [part], 0, this.#zstd);
   }
 
-  /** All rows of the table, partition by partition, several partitions at a time; in no overall order. */
+  /** Iterates over all rows of the table, several partitions at a time and in no overall order. */
   fullScan(options: FullScanOptions = {}): Scan {
     needOptions("fullScan", options, FULL_SCAN_OPTIONS);
     checkFullScan(options);
@@ -640,9 +668,10 @@ export class Table extends StructureTable {
   }
 
   /**
-   * What is written to the table, for as long as the caller iterates (docs/develop/change-data-capture.md).
+   * Follows the writes to the table for as long as the caller iterates.
    *
-   * @throws {StoreError} INVALID_ARGUMENT; the iteration POSITION_LOST if changes behind `from` are missing
+   * @throws {StoreError} The iteration fails with POSITION_LOST if changes after `from` are no
+   * longer retained.
    */
   changes(options?: ChangesOptions): ChangeFeed {
     return openFeed(this, options, this.#executor, this.#state, this.#zstd);
@@ -681,11 +710,13 @@ export class Table extends StructureTable {
     return ttl === undefined || ttl === 0 ? 0 : toExpireTs(ttl, this.#executor.wall());
   }
 
+  /** @internal */
   override get routes(): RouteMap | undefined {
     const { resolver } = this.#state;
     return resolver.isCurrent(this.#executor.now()) ? resolver.map : undefined;
   }
 
+  /** @internal */
   override loadRoutes(isFresh = false): Promise<RouteMap> {
     const { resolver } = this.#state;
     return resolver.load(this.#executor.now() + this.#defaults.timeoutMs, isFresh);

@@ -36,17 +36,24 @@ const USER_OPTIONS: NamesOf<CreateUserOptions> = { password: true, admin: true }
 
 const ROLE_OPTIONS: NamesOf<{ admin?: boolean }> = { admin: true };
 
-/** See the file comment. All methods throw {@link StoreError}. */
+/**
+ * Users, roles and permissions: `cluster.admin.users`. Passwords never leave the process; only
+ * their verifiers are sent.
+ */
 export class Users {
   readonly #meta: MetaClient;
   readonly #patience: Patience;
 
+  /** @internal */
   constructor(meta: MetaClient, patience: Patience) {
     this.#meta = meta;
     this.#patience = patience;
   }
 
-  /** Makes a user. */
+  /**
+   * Creates a user. Without a `password`, the user logs in with a certificate of this name.
+   * `admin` grants every permission.
+   */
   async create(name: string, options: CreateUserOptions): Promise<void> {
     needOptions("create", options, USER_OPTIONS);
     const { password, admin = false } = options;
@@ -54,7 +61,7 @@ export class Users {
     await this.#change(PutUser, { name, action: "create", admin, verifier });
   }
 
-  /** Gives a user another password, and ends the connections that came with the old one. */
+  /** Changes a user's password, and closes the connections that used the old one. */
   async setPassword(name: string, password: string): Promise<void> {
     const verifier = verifierOf(password);
     await this.#change(PutUser, { name, action: "password", admin: false, verifier });
@@ -65,18 +72,22 @@ export class Users {
     await this.#change(DropUser, { name });
   }
 
+  /** Lists the users with their roles and permissions. */
   async list(): Promise<UserInfo[]> {
     const options = { ...this.#patience, isRead: true };
     return (await this.#meta.call(ListUsers, {}, options)).users;
   }
 
-  /** Makes a role; rights are given to `role:NAME`. @param options `admin`: its users may do everything */
+  /**
+   * Creates a role. Grant permissions to it as `role:NAME`. With `admin`, its users have every
+   * permission.
+   */
   async createRole(name: string, options: { readonly admin?: boolean } = {}): Promise<void> {
     checkOptions("createRole", options, ROLE_OPTIONS);
     await this.#change(CreateRole, { name, admin: options.admin ?? false });
   }
 
-  /** Removes a role, also from users who have it. */
+  /** Removes a role, also from the users who have it. */
   async dropRole(name: string): Promise<void> {
     await this.#change(DropRole, { name });
   }
@@ -91,17 +102,21 @@ export class Users {
     await this.#change(GrantRole, { role, user, revoke: true });
   }
 
+  /** Lists the roles with their permissions. */
   async listRoles(): Promise<RoleRecord[]> {
     const options = { ...this.#patience, isRead: true };
     return (await this.#meta.call(ListRoles, {}, options)).roles;
   }
 
-  /** Gives a user, or `role:NAME`, rights on a table; without one `admin` of the whole cluster. */
+  /**
+   * Grants permissions on a table to a user or to `role:NAME`. Without a table, `admin` applies to
+   * the whole cluster.
+   */
   async grant(user: string, rights: readonly RightName[], table = ""): Promise<void> {
     await this.#change(Grant, { user, rights: [...rights], table, revoke: false });
   }
 
-  /** Takes rights away. */
+  /** Revokes permissions. */
   async revoke(user: string, rights: readonly RightName[], table = ""): Promise<void> {
     await this.#change(Grant, { user, rights: [...rights], table, revoke: true });
   }

@@ -51,27 +51,27 @@ import {
 /** Options of {@link Table.changes}. */
 export interface ChangesOptions {
   /**
-   * Where to begin: "now", behind what is committed; "rows", with all rows there are; or the position that a change had,
-   * behind it.
-   *
-   * @default "now"
+   * Where to start: "now" after the committed writes, "rows" with all existing rows, or the
+   * `position` of a change to continue after it. @default "now"
    */
   readonly from?: string;
-  /** Only rows of this hash key. */
+  /** Selects the rows of this hash key. */
   readonly hashKey?: Data;
-  /** Only rows whose hash keys begin so. */
+  /** Selects the hash keys that begin with this prefix. */
   readonly prefix?: Data;
-  /** With the values before, if the table's variable `changes.old_value` is true. @default false */
+  /**
+   * Includes the previous values, if the table setting `changes.old_value` is true. @default false
+   */
   readonly old?: boolean;
-  /** A `progress` comes at least so often, ms. @default 1000 */
+  /** Maximum interval between `progress` events in milliseconds. @default 1000 */
   readonly progressMs?: number;
   /**
-   * Name of a subscription: the servers keep its place and the log behind it, so `from` counts only the first time. So it
-   * does when another table has got the name meanwhile: there only "rows" misses nothing.
-   * Several programs with one name would take places from each other.
+   * Name of a subscription, whose position and log the servers retain, so `from` applies only the
+   * first time. It applies again if the table was re-created, where only "rows" misses nothing. A
+   * name must have one consumer at a time.
    */
   readonly name?: string;
-  /** Ends the iteration, also where it waits for a partition that is not served. */
+  /** Ends the iteration without an error, even while it waits for an unavailable partition. */
   readonly signal?: AbortSignal | undefined;
 }
 
@@ -232,10 +232,11 @@ interface Read {
   readonly read: readonly { readonly line: Line; readonly place: ReachedPlace }[];
 }
 
-/** See the file comment. Each iteration begins anew. */
+/** A change feed. Iterate it with `for await`; each iteration starts again at `from`. */
 export class ChangeFeed implements AsyncIterable<Change> {
   readonly #source: FeedSource;
 
+  /** @internal */
   constructor(source: FeedSource) {
     this.#source = source;
   }
@@ -276,8 +277,9 @@ export class ChangeFeed implements AsyncIterable<Change> {
   }
 
   /**
-   * Ends the subscription: its log is not kept any more, and a program that still follows under its name hears
-   * POSITION_LOST. Afterwards `from` counts again. If it fails with an unknown outcome, call it again.
+   * Ends the named subscription, so that the servers stop retaining its log. A consumer that still
+   * uses the name fails with POSITION_LOST, and `from` applies again. If the outcome is unknown,
+   * call it again.
    */
   async forget(): Promise<void> {
     const { executor, state, name } = this.#source;

@@ -34,7 +34,7 @@ export function cellOf({ longitude, latitude }: Position): { cell: string; digit
   return { cell: path.slice(0, end), digits: path.slice(end) };
 }
 
-/** Along the surface. */
+/** Returns the distance between two positions along the Earth's surface, in metres. */
 export function metersBetween(one: Position, other: Position): number {
   const at = ({ longitude, latitude }: Position) => S2LatLng.fromDegrees(latitude, longitude);
   return at(one).getDistance(at(other)).radians * EARTH_RADIUS_METERS;

@@ -89,7 +89,10 @@ interface Stored {
   readonly value: Uint8Array;
 }
 
-/** See the file comment. */
+/**
+ * A table whose values contain a position, with a second table as its geospatial index. Import it
+ * from `@pegasus/client/geo`.
+ */
 export class GeoTable {
   readonly #data: GeoStorage;
   readonly #index: GeoStorage;
@@ -98,7 +101,13 @@ export class GeoTable {
   /** Until when the tables are known to take part in no transaction. */
   #apartUntil = -Infinity;
 
-  /** @param data The application's table, which it may read as it likes, but changes through this. @param index A table of its own. */
+  /**
+   * Combines two tables without a codec.
+   *
+   * @param data The application's table. It may be read directly, but must be written through this
+   * class.
+   * @param index A table that holds only the index.
+   */
   constructor(data: GeoStorage, index: GeoStorage, options: GeoTableOptions = {}) {
     this.#data = data;
     this.#index = index;
@@ -106,7 +115,7 @@ export class GeoTable {
     this.#now = options.now ?? Date.now;
   }
 
-  /** Stores a row whose value has a position. @throws {StoreError} */
+  /** Stores a row whose value contains a position, and updates the index. */
   async set(
     hashKey: Data,
     sortKey: Data,
@@ -140,7 +149,7 @@ export class GeoTable {
     });
   }
 
-  /** Stores nothing but a position. */
+  /** Stores a row that contains only a position. */
   setPosition(
     hashKey: Data,
     sortKey: Data,
@@ -150,7 +159,7 @@ export class GeoTable {
     return this.set(hashKey, sortKey, valueAt(position, this.#fields), options);
   }
 
-  /** Removes a row, whether it exists or not. */
+  /** Removes a row and its index entry. A missing row is not an error. */
   async del(hashKey: Data, sortKey: Data, options?: GeoCallOptions): Promise<void> {
     const key = { hashKey: toHashKey(hashKey), sortKey: bytesOf("sortKey", sortKey) };
     await this.#change(key, options, async (before, hasTime) => {
@@ -167,12 +176,14 @@ export class GeoTable {
     });
   }
 
-  /** Value of a row; `undefined` if there is none. */
+  /** Returns the value of a row, or `undefined` if the row does not exist. */
   get(hashKey: Data, sortKey: Data, options?: GeoCallOptions): Promise<Uint8Array | undefined> {
     return this.#data.get(hashKey, sortKey, options?.signal && { signal: options.signal });
   }
 
-  /** Metres between two rows; `undefined` if one of them does not exist. */
+  /**
+   * Returns the distance between two rows in metres, or `undefined` if one of them does not exist.
+   */
   async distance(
     one: { readonly hashKey: Data; readonly sortKey: Data },
     other: { readonly hashKey: Data; readonly sortKey: Data },
@@ -185,7 +196,12 @@ export class GeoTable {
     return from && to && metersBetween(from, to);
   }
 
-  /** Rows within a circle, the nearest first. @throws {StoreError} */
+  /**
+   * Returns the rows within a circle, nearest first.
+   *
+   * @param options `count` limits the number of rows. `verify: false` saves a read by trusting the
+   * index, which may report a row that has just moved at its old position.
+   */
   async search(
     center: Position,
     radiusMeters: number,
@@ -218,7 +234,10 @@ export class GeoTable {
     return found.slice(0, options.count);
   }
 
-  /** Looks at every row of the data, and puts what the index lacks: after an import, or a table that was restored. */
+  /**
+   * Scans the data table and adds the missing index entries, for example after an import or a
+   * restore.
+   */
   async check(
     onProgress: (check: GeoCheck) => void = () => {},
     options?: GeoCallOptions,

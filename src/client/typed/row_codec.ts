@@ -32,8 +32,9 @@ export interface RowLocation {
 export class DecodeError extends StoreError {
   /** Name of the table. */
   readonly table: string;
-  /** The keys of the row as they are stored, for use with the `raw` table. */
+  /** The hash key of the row as it is stored, for use with the `raw` table. */
   readonly hashKey: Uint8Array;
+  /** The sort key of the row as it is stored. */
   readonly sortKey: Uint8Array;
   /** In a change feed, the position after this row: pass it as `from` to skip the row. */
   declare readonly position?: string;

@@ -18,11 +18,19 @@ const EXPECTED: Readonly<Record<string, string>> = {
   lock: "1 of 5 got the lock\nrenewed: true\nthe next holder is number 2\n" +
     "the first one can go on: false\n",
   places: "7 0 m, pergamon 1404 m\npergamon 1404 m, 7 2860 m, zoo 2870 m\n",
-  session_store: "ada has 2 things in the cart\nit ends by itself\nlogged out\n",
+  session_store: "ada has 2 things in the cart\nthe session was extended: true\nlogged out\n",
   time_series: "60 points around midnight, 20.59 degrees on average\n",
+  timeline: "day 5, day 4\nday 3, day 2\nday 1\n2 posts since January 4\n",
   transfers: "3 of 5 transfers, then 10 and 90\nada gets the address: true, and bob: false\n" +
     "0 new jobs are left\n",
 };
+
+/** The examples of the API reference, where a comment after `console.log` is the output. */
+const REFERENCE = Deno.readTextFileSync(`${EXAMPLES}/api/rows.ts`);
+const REFERENCE_OUTPUT = Array.from(
+  REFERENCE.matchAll(/^ +[^/\n]*console\.log\(.*\); \/\/ (.*\n)/gm),
+  (line) => line[1],
+).join("");
 
 async function run(words: readonly string[], cwd: string, env: Record<string, string> = {}) {
   const [command, ...args] = words;
@@ -55,6 +63,10 @@ async function nodeProject(dir: string): Promise<void> {
       .replace("../../src/client/geo/mod.ts", `${PACKAGE}/geo`);
     write(`${name}.ts`, named);
   }
+  write(
+    "reference.ts",
+    REFERENCE.replace(/"[./]+src\/client(\/geo)?\/mod\.ts"/g, `"${PACKAGE}$1"`),
+  );
   const compilerOptions = {
     target: "ES2022",
     module: "NodeNext",
@@ -95,6 +107,7 @@ Deno.test("the examples run on Deno, and on Node.js from the package", async () 
       assert.equal(shown, expected, `${name} on Deno`);
       assert.equal(await run(["node", `${name}.js`], dir, env), expected, `${name} on Node.js`);
     }
+    assert.equal(await run(["node", "reference.js"], dir, env), REFERENCE_OUTPUT, "API reference");
     const own = await runAtTerminal(denoProject(dir), `${dir}/deno`, env);
     assert.equal(own, EXPECTED["counter"], "in a project of its own");
     const installed = await runAtTerminal(`${dir}/counter.js`, dir, env);
