@@ -8,13 +8,14 @@ import { BIT_FIELD_COMMANDS } from "./strings/bit_fields.ts";
 import { BIT_COMMANDS } from "./strings/bits.ts";
 import { type Command, type CommandCall, Refusal, type Scene } from "./command.ts";
 import { DUMP_COMMANDS } from "./dump/dump.ts";
+import { RESTORE_ROWS } from "./dump/staged_restore.ts";
 import { functionCommands } from "./scripts/functions.ts";
 import { GEO_COMMANDS } from "./geo/geo.ts";
 import { HASH_COMMANDS } from "./hashes.ts";
 import { KEY_COMMANDS } from "./keys.ts";
 import { LIST_COMMANDS } from "./lists.ts";
 import type { Reply } from "./reply.ts";
-import { scriptCommands } from "./scripts/scripts.ts";
+import { type Scriptable, scriptCommands } from "./scripts/scripts.ts";
 import { SET_COMMANDS } from "./sets.ts";
 import { SORTED_SET_COMMANDS } from "./sorted_sets.ts";
 import { SORT_COMMANDS } from "./sort.ts";
@@ -25,6 +26,12 @@ import { STREAM_COMMANDS } from "./streams/streams.ts";
 import { COMMON_TEXT_COMMANDS } from "./strings/common_text.ts";
 import { HYPERLOGLOG_COMMANDS } from "./strings/hyperloglog.ts";
 import { STRING_COMMANDS } from "./strings/strings.ts";
+
+const SCRIPTABLE: Scriptable = {
+  evaluate,
+  find: (name) => COMMANDS.get(name),
+  keysOf: ({ name, args }) => keysNamedBy(COMMANDS.get(name)!, args),
+};
 
 /** By name, in lower case. */
 export const COMMANDS: ReadonlyMap<string, Command> = new Map(
@@ -47,15 +54,18 @@ export const COMMANDS: ReadonlyMap<string, Command> = new Map(
     STREAM_READS,
     PENDING_COMMANDS,
     STREAM_INFO,
-    scriptCommands({ evaluate, find: (name) => COMMANDS.get(name) }),
-    functionCommands({ evaluate, find: (name) => COMMANDS.get(name) }),
+    scriptCommands(SCRIPTABLE),
+    functionCommands(SCRIPTABLE),
   ].flat().map((one) => [one.name, one]),
 );
+
+/** Commands that only gateways and the client library send. Redis clients and scripts cannot name them. */
+const INTERNAL: readonly Command[] = [STORED_ROWS, RESTORE_ROWS];
 
 /** The command that a call names, or the error it is answered with. */
 export function commandOf({ name, args }: CommandCall): Command | string {
   const known = COMMANDS.get(name) ?? COMMANDS.get(name.toLowerCase()) ??
-    (name === STORED_ROWS.name ? STORED_ROWS : undefined);
+    INTERNAL.find((one) => one.name === name);
   if (known === undefined) return unknownCommand(name, args);
   const { arity } = known;
   const given = args.length + 1;

@@ -174,12 +174,17 @@ export class CommandParser {
     }
     this.#length = length;
     this.#kept += length + ARGUMENT_COST;
-    if (length > WRITE_BYTES_MAX) {
+    if (length > WRITE_BYTES_MAX && !this.#isDump()) {
       this.#forget(`ERR value is larger than a write may be (${WRITE_BYTES_MAX} bytes)`);
     } else if (this.#kept > COMMAND_BYTES_MAX) {
       this.#forget(`ERR command is larger than it may be (${COMMAND_BYTES_MAX} bytes)`);
     }
     return "on";
+  }
+
+  /** Whether the next argument is the payload of RESTORE, which holds many values. */
+  #isDump(): boolean {
+    return this.#taken.length === 3 && fromUtf8(this.#taken[0]!).toLowerCase() === "restore";
   }
 
   /** The command is read to its end and refused. Its name is kept, for who answers. */

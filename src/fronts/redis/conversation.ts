@@ -24,6 +24,7 @@ import {
 } from "./commands/own_command.ts";
 import type { Paused } from "./pause.ts";
 import { type FrontReply, writeReply } from "./reply_writer.ts";
+import { soloRunOf } from "./solo_commands.ts";
 import { type Follower, followerOf, trackerOf, trackScript } from "./tracking.ts";
 import { keysIn, type Wave, waveOf } from "./wave.ts";
 
@@ -343,6 +344,11 @@ export class Conversation {
       const answer = shape?.(shown) ?? shown;
       if (isWanted) answers[place] = answer;
     };
+    const solo = soloRunOf(command, args);
+    if (solo !== undefined) {
+      const failed = (error: unknown) => failureReply(error, command.access === "write");
+      return Promise.resolve(this.#settle()).then(() => solo(client).catch(failed)).then(take);
+    }
     const put = this.#put(command, args, take);
     if (put === undefined) arrivals.sent(table, command, args);
     return put;

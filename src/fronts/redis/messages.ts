@@ -103,26 +103,31 @@ export function sendPublished(
   table: Keyspace,
 ): readonly Reply[] | Promise<readonly Reply[]> {
   if (!replies.some(({ kind }) => kind === "sending")) return replies;
-  return sendAll(replies, messagesIn(table));
+  return sendAll(replies, table);
 }
 
-async function sendAll(replies: readonly Reply[], messages: Messages): Promise<readonly Reply[]> {
+async function sendAll(replies: readonly Reply[], table: Keyspace): Promise<readonly Reply[]> {
   const answers: Reply[] = [];
   for (const reply of replies) {
     if (reply.kind !== "sending") answers.push(reply);
     else {
       const [answer, ...more] = reply.items;
-      const words = more.flatMap((word) => word.kind === "bytes" ? [word.value] : []);
-      const sent = words.length === 0
-        ? answer!
-        : await messages.publish(words).catch((error) => failureReply(error, true));
-      const isSent = words.length === 0 || sent.kind !== "error";
+      const sharded = more.flatMap((one) => one.kind === "pairs" ? one.items : []);
+      const own = await publishAll(messagesIn(table), more) ??
+        await publishAll(messagesIn(table, "shardChannels"), sharded) ?? answer!;
       const calls = more.filter(({ kind }) => kind === "array");
-      const own = isSent ? answer! : notSent(sent.kind === "error" ? sent.text : "");
       answers.push(calls.length === 0 ? own : { kind: "sending", items: [own, ...calls] });
     }
   }
   return answers;
+}
+
+/** @param items Channels and messages in turn; replies of other kinds are skipped. @returns The error, if there is one */
+async function publishAll(messages: Messages, items: readonly Reply[]): Promise<Reply | undefined> {
+  const words = items.flatMap((word) => word.kind === "bytes" ? [word.value] : []);
+  if (words.length === 0) return undefined;
+  const sent = await messages.publish(words).catch((error) => failureReply(error, true));
+  return sent.kind === "error" ? notSent(sent.text) : undefined;
 }
 
 function notSent(why: string): Reply {

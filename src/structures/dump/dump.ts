@@ -17,10 +17,11 @@ import { bytes, NIL, OK, type Reply } from "../reply.ts";
 import { ofMemberRow } from "../sorted_ranges.ts";
 import { StructureKey } from "../structure_key.ts";
 import { type Content, decodePayload, encodePayload } from "./payload.ts";
+import { fillStream, streamContentOf } from "./stream_content.ts";
 
 type Args = readonly Uint8Array[];
 
-function contentOf(key: StructureKey, head: Head): Content {
+function contentOf(scene: Scene, key: StructureKey, head: Head): Content {
   switch (head.type) {
     case "string":
       return head;
@@ -41,14 +42,14 @@ function contentOf(key: StructureKey, head: Head): Content {
       return { type: "list", items: rows.map(({ value }) => value) };
     }
     case "stream":
-      throw new Refusal("ERR streams cannot be dumped here");
+      return streamContentOf(scene, key, head);
   }
 }
 
 function dump(scene: Scene, [name]: Args): Reply {
   const key = new StructureKey(scene, name!);
   const head = key.head();
-  return head === undefined ? NIL : bytes(encodePayload(contentOf(key, head)));
+  return head === undefined ? NIL : bytes(encodePayload(contentOf(scene, key, head)));
 }
 
 interface Options {
@@ -81,27 +82,39 @@ function optionsOf(args: Args): Options {
   return { replaces: words.has("REPLACE"), isMoment: words.has("ABSTTL") };
 }
 
-function restore(scene: Scene, [name, time, payload, ...args]: Args): Reply {
-  const { replaces, isMoment } = optionsOf(args);
-  const key = new StructureKey(scene, name!);
+/** Checks the arguments of RESTORE and whether the key may be written. @returns Its expiry time @throws {Refusal} */
+export function beginRestore(
+  scene: Scene,
+  key: StructureKey,
+  time: Uint8Array,
+  options: Args,
+): number {
+  const { replaces, isMoment } = optionsOf(options);
   if (!replaces && key.head() !== undefined) {
     throw new Refusal("BUSYKEY Target key name already exists.");
   }
-  const ms = boundedArg(time!, Infinity, "ERR Invalid TTL value, must be >= 0");
+  const ms = boundedArg(time, Infinity, "ERR Invalid TTL value, must be >= 0");
+  return ms === 0 ? key.newExpiry() : isMoment ? ms : scene.nowMs + ms;
+}
+
+function restore(scene: Scene, [name, time, payload, ...options]: Args): Reply {
+  const key = new StructureKey(scene, name!);
+  const expireMs = beginRestore(scene, key, time!, options);
   const content = decodePayload(payload!);
   key.remove();
-  const expireMs = ms === 0 ? key.newExpiry() : isMoment ? ms : scene.nowMs + ms;
   if (content.type === "string") key.put({ ...content, expireMs });
-  else if (expireMs === 0 || expireMs > scene.nowMs) fill(key, content, expireMs);
+  else if (expireMs === 0 || expireMs > scene.nowMs) fill(scene, key, content, expireMs);
   return OK;
 }
 
 /** Makes a key that is not there a collection. */
-function fill(
+export function fill(
+  scene: Scene,
   key: StructureKey,
   content: Exclude<Content, { type: "string" }>,
   expireMs: number,
 ): void {
+  if (content.type === "stream") return fillStream(scene, key, content, expireMs);
   if (content.type === "list") return makeList(key, content.items, expireMs);
   const head = key.collectionToFill(content.type);
   const { generation } = head;

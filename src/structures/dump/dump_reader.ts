@@ -91,6 +91,12 @@ export class DumpReader {
     return this.#length(first);
   }
 
+  /** A length that may have all 64 bits. */
+  bigCount(): bigint {
+    if (this.#bytes[this.at] !== 0x81) return BigInt(this.count());
+    return this.#view.getBigUint64(this.skip(9) + 1);
+  }
+
   #length(first: number): number {
     if (first < 0x40) return first;
     if (first < 0x80) return ((first & 0x3f) << 8) | this.byte();

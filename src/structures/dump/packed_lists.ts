@@ -4,6 +4,7 @@
 
 import { fromUtf8, utf8 } from "../../base/bytes.ts";
 import { DumpReader, fewElements } from "./dump_reader.ts";
+import { backLengthSize } from "./dump_writer.ts";
 
 const END = 0xff;
 
@@ -42,7 +43,7 @@ export function readListpack(packed: Uint8Array): Uint8Array[] {
   return untilEnd(reader, (first) => {
     const start = reader.at - 1;
     const item = listpackItem(reader, first);
-    reader.skip(backBytes(reader.at - start));
+    reader.skip(backLengthSize(reader.at - start));
     return item;
   });
 }
@@ -58,13 +59,6 @@ function listpackItem(reader: DumpReader, first: number): Uint8Array {
   if (first === 0xf0) return reader.bytes(reader.uint(4));
   const size = [2, 3, 4, 8][first - 0xf1];
   return size === undefined ? reader.fail() : textOf(reader.int(size));
-}
-
-/** How many bytes say how long an element is, for those who read backwards. */
-function backBytes(length: number): number {
-  let bytes = 1;
-  for (let most = 0x80; length >= most; most *= 0x80) bytes++;
-  return bytes;
 }
 
 /** Before Redis 7.0. */

@@ -1,14 +1,18 @@
 // What DUMP gives and RESTORE takes: a value as Redis has it in its files, the version of that format, a checksum. Read are
-// all forms of Redis 2.6 to 7.2 for the types that are served here; written are those that every Redis since 4.0 reads.
+// all forms of Redis 2.6 to 7.2 for the types that are served here; written are those that every Redis since 4.0 reads,
+// and for streams that of Redis 7.0.
 
 import { concatBytes } from "../../base/bytes.ts";
 import { redisCrc64 } from "../../base/crc.ts";
 import { Refusal } from "../command.ts";
 import { DumpReader, fewElements } from "./dump_reader.ts";
+import { lengthBytes } from "./dump_writer.ts";
 import { readIntegers, readListpack, readZiplist, readZipmap, scoreIn } from "./packed_lists.ts";
+import { readStream, STREAM_VERSIONS, type StreamContent, streamParts } from "./stream_payload.ts";
 
 /** A key's value without its end. */
 export type Content =
+  | StreamContent
   | { readonly type: "string"; readonly value: Uint8Array }
   /** Fields and values take turns. */
   | { readonly type: "hash" | "set" | "list"; readonly items: readonly Uint8Array[] }
@@ -18,11 +22,12 @@ export type Content =
   };
 
 const VERSION = 8;
+/** Streams are written as Redis 7.0 does it. */
+const STREAM_VERSION = 10;
 const FOOTER_BYTES = 10;
 
 /** The byte in front of a value, for those that are written. */
-const WRITTEN = { string: 0, list: 1, set: 2, hash: 4, zset: 5 } as const;
-const STREAMS = [15, 19, 21];
+const WRITTEN = { string: 0, list: 1, set: 2, hash: 4, zset: 5, stream: 19 } as const;
 const MODULES = [6, 7];
 /** How a part of a list is stored. */
 const PLAIN_NODE = 1;
@@ -41,7 +46,7 @@ function bodyOf(payload: Uint8Array): DumpReader {
 export function decodePayload(payload: Uint8Array): Content {
   const reader = bodyOf(payload);
   const content = contentOf(reader, reader.byte());
-  if (reader.left > 0 || (content.type !== "string" && content.items.length === 0)) reader.fail();
+  if (reader.left > 0 || ("items" in content && content.items.length === 0)) reader.fail();
   if (content.type === "hash" && content.items.length % 2 !== 0) reader.fail();
   return content;
 }
@@ -54,6 +59,8 @@ function strings(reader: DumpReader, count: number): Uint8Array[] {
 }
 
 function contentOf(reader: DumpReader, form: number): Content {
+  const streamVersion = STREAM_VERSIONS.get(form);
+  if (streamVersion !== undefined) return readStream(reader, streamVersion);
   switch (form) {
     case 0:
       return { type: "string", value: reader.string() };
@@ -125,16 +132,13 @@ function textScore(reader: DumpReader): number {
 }
 
 function notServed(form: number): Refusal {
-  const what = STREAMS.includes(form)
-    ? "a stream"
-    : MODULES.includes(form)
-    ? "a value of a module"
-    : `of form ${form}`;
+  const what = MODULES.includes(form) ? "a value of a module" : `of form ${form}`;
   return new Refusal(`ERR the dumped value is ${what}, which is not served here`);
 }
 
 export function encodePayload(content: Content): Uint8Array {
   const parts: Uint8Array[] = [Uint8Array.of(WRITTEN[content.type])];
+  if (content.type === "stream") return closed(parts.concat(streamParts(content)), STREAM_VERSION);
   const push = (text: Uint8Array) => void parts.push(lengthBytes(text.length), text);
   if (content.type === "string") push(content.value);
   else {
@@ -170,18 +174,9 @@ export function decodeLibraries(payload: Uint8Array): Uint8Array[] {
 }
 
 /** With the version and the checksum. */
-function closed(parts: readonly Uint8Array[]): Uint8Array {
-  const body = concatBytes([...parts, Uint8Array.of(VERSION, 0)]);
+function closed(parts: readonly Uint8Array[], version = VERSION): Uint8Array {
+  const body = concatBytes([...parts, Uint8Array.of(version, 0)]);
   const sum = new DataView(new ArrayBuffer(8));
   sum.setBigUint64(0, redisCrc64(body), true);
   return concatBytes([body, new Uint8Array(sum.buffer)]);
-}
-
-function lengthBytes(length: number): Uint8Array {
-  if (length < 0x40) return Uint8Array.of(length);
-  if (length < 0x4000) return Uint8Array.of(0x40 | (length >> 8), length & 0xff);
-  const bytes = new Uint8Array(5);
-  bytes[0] = 0x80;
-  new DataView(bytes.buffer).setUint32(1, length);
-  return bytes;
 }

@@ -1,8 +1,9 @@
 // Lua's functions without a library, and the libraries for tables, numbers and bits.
 
 import { type Arguments, library, named } from "./arguments.ts";
-import { areEqual, isLess, write } from "./code.ts";
+import { areRawEqual, isLess, write } from "./code.ts";
 import {
+  handlerOf,
   isTrue,
   LuaError,
   type LuaFunction,
@@ -36,6 +37,8 @@ function attempt(args: Arguments): readonly LuaValue[] {
   const { run } = args;
   const done = run.attempt(() => {
     if (typeof called === "function") return run.call(called, given);
+    const handler = handlerOf(called, "__call");
+    if (typeof handler === "function") return run.call(handler, args.all);
     throw new LuaError(`attempt to call a ${typeOf(called)} value`);
   });
   if (!(done instanceof LuaError)) return [true, ...done];
@@ -89,6 +92,31 @@ function unpack(args: Arguments): readonly LuaValue[] {
   return Array.from({ length: Math.max(0, count) }, (_, i) => table.get(from + i));
 }
 
+function setMetatable(args: Arguments): LuaTable {
+  const [table, metatable] = [args.table(0), args.all[1]];
+  if (args.all.length < 2 || !(metatable === undefined || metatable instanceof LuaTable)) {
+    return args.fail(1, "nil or table expected");
+  }
+  if (handlerOf(table, "__metatable") !== undefined) {
+    args.run.fail("cannot change a protected metatable");
+  }
+  writable(args).metatable = metatable;
+  return table;
+}
+
+function getMetatable(args: Arguments): LuaValue {
+  const value = args.any(0);
+  if (typeof value === "string") return library({}, { __index: args.run.globals.get("string") });
+  return value instanceof LuaTable ? handlerOf(value, "__metatable") ?? value.metatable : undefined;
+}
+
+function toText(args: Arguments): LuaValue {
+  const handler = handlerOf(args.any(0), "__tostring");
+  return typeof handler === "function"
+    ? args.run.call(handler, [args.all[0]])[0]
+    : textOf(args.all[0]);
+}
+
 export const BASICS: Readonly<Record<string, LuaFunction>> = Object.fromEntries(
   Object.entries<Parameters<typeof named>[1]>({
     assert: (args) => {
@@ -96,12 +124,13 @@ export const BASICS: Readonly<Record<string, LuaFunction>> = Object.fromEntries(
       return args.run.fail(args.text(1, "assertion failed!"));
     },
     error: fail,
+    getmetatable: getMetatable,
     ipairs: (args) => [NEXT_ELEMENT, args.table(0), 0],
     pairs: (args) => [NEXT, args.table(0), undefined],
     next,
     pcall: attempt,
     xpcall: attemptWith,
-    rawequal: (args) => areEqual(args.run, args.any(0), args.any(1)),
+    rawequal: (args) => areRawEqual(args.run, args.any(0), args.any(1)),
     rawget: (args) => {
       args.run.payForKey(args.any(1));
       return args.table(0).get(args.any(1));
@@ -111,8 +140,9 @@ export const BASICS: Readonly<Record<string, LuaFunction>> = Object.fromEntries(
       return args.table(0);
     },
     select,
+    setmetatable: setMetatable,
     tonumber: toNumber,
-    tostring: (args) => textOf(args.any(0)),
+    tostring: toText,
     type: (args) => typeOf(args.any(0)),
     unpack,
   }).map(([name, work]) => [name, named(name, work)]),

@@ -1,7 +1,8 @@
 // What the parts of a script become: functions that do them. Operators, calls and access to tables, with the errors of Lua.
-// Semantics are those of Lua 5.1 without metatables and coroutines.
+// Semantics are those of Lua 5.1 without coroutines.
 
 import {
+  handlerOf,
   isTrue,
   type LuaFunction,
   LuaTable,
@@ -53,7 +54,20 @@ export function failAt(run: Run, line: number, text: string): never {
   return run.fail(text);
 }
 
+/** Calls a handler of a metatable. @returns Its first result */
+function callHandler(run: Run, handler: LuaValue, args: readonly LuaValue[]): LuaValue {
+  if (typeof handler !== "function") run.fail(`attempt to call a ${typeOf(handler)} value`);
+  return run.call(handler, args)[0];
+}
+
+/** The handler that compares two values: both must have the same one. */
+function sharedHandler(a: LuaValue, b: LuaValue, event: string): LuaValue {
+  const handler = handlerOf(a, event);
+  return handler === handlerOf(b, event) ? handler : undefined;
+}
+
 function arithmetic(
+  event: string,
   compute: (a: number, b: number) => number,
 ): (left: Expression, right: Expression, line: number) => Eval {
   return (left, right, line) => (frame) => {
@@ -62,6 +76,8 @@ function arithmetic(
     if (typeof a === "number" && typeof b === "number") return compute(a, b);
     const [x, y] = [frame.run.numberOf(a), frame.run.numberOf(b)];
     if (x !== undefined && y !== undefined) return compute(x, y);
+    const handler = handlerOf(a, event) ?? handlerOf(b, event);
+    if (handler !== undefined) return callHandler(frame.run, handler, [a, b]);
     const [title, wrong] = x === undefined ? [left.title, a] : [right.title, b];
     const text = `attempt to perform arithmetic on ${title}(a ${typeOf(wrong)} value)`;
     return failAt(frame.run, line, title === "" ? plain(text) : text);
@@ -73,9 +89,15 @@ function plain(text: string): string {
   return text.replace(/\((.*)\)$/, "$1");
 }
 
-export function areEqual(run: Run, a: LuaValue, b: LuaValue): boolean {
+export function areRawEqual(run: Run, a: LuaValue, b: LuaValue): boolean {
   run.payForCompared(a);
   return a === b;
+}
+
+function areEqual(run: Run, a: LuaValue, b: LuaValue): boolean {
+  if (areRawEqual(run, a, b)) return true;
+  const handler = sharedHandler(a, b, "__eq");
+  return handler !== undefined && isTrue(callHandler(run, handler, [a, b]));
 }
 
 /** Whether a value comes before another. @throws {LuaError} */
@@ -84,6 +106,9 @@ export function isLess(run: Run, a: LuaValue, b: LuaValue, orEqual = false): boo
   const areSame = (typeof a === "number" && typeof b === "number") ||
     (typeof a === "string" && typeof b === "string");
   if (areSame) return orEqual ? a! <= b! : a! < b!;
+  const handler = sharedHandler(a, b, orEqual ? "__le" : "__lt");
+  if (handler !== undefined) return isTrue(callHandler(run, handler, [a, b]));
+  if (orEqual && sharedHandler(a, b, "__lt") !== undefined) return !isLess(run, b, a);
   const [one, other] = [typeOf(a), typeOf(b)];
   return run.fail(
     one === other
@@ -107,6 +132,8 @@ function concatenation(left: Expression, right: Expression, line: number): Eval 
     const a = left.one(frame);
     const b = right.one(frame);
     if (!isText(a) || !isText(b)) {
+      const handler = handlerOf(a, "__concat") ?? handlerOf(b, "__concat");
+      if (handler !== undefined) return callHandler(frame.run, handler, [a, b]);
       const [title, wrong] = isText(a) ? [right.title, b] : [left.title, a];
       const text = `attempt to concatenate ${title}(a ${typeOf(wrong)} value)`;
       failAt(frame.run, line, title === "" ? plain(text) : text);
@@ -145,12 +172,12 @@ export const BINARY: ReadonlyMap<string, readonly [Binary, number, number]> = ne
   ["~=", [({ one: a }, { one: b }) => (frame) => !areEqual(frame.run, a(frame), b(frame)), 3, 3]],
   ["==", [({ one: a }, { one: b }) => (frame) => areEqual(frame.run, a(frame), b(frame)), 3, 3]],
   ["..", [concatenation, 5, 4]],
-  ["+", [arithmetic((a, b) => a + b), 6, 6]],
-  ["-", [arithmetic((a, b) => a - b), 6, 6]],
-  ["*", [arithmetic((a, b) => a * b), 7, 7]],
-  ["/", [arithmetic((a, b) => a / b), 7, 7]],
-  ["%", [arithmetic((a, b) => a - Math.floor(a / b) * b), 7, 7]],
-  ["^", [arithmetic((a, b) => a ** b), 10, 9]],
+  ["+", [arithmetic("__add", (a, b) => a + b), 6, 6]],
+  ["-", [arithmetic("__sub", (a, b) => a - b), 6, 6]],
+  ["*", [arithmetic("__mul", (a, b) => a * b), 7, 7]],
+  ["/", [arithmetic("__div", (a, b) => a / b), 7, 7]],
+  ["%", [arithmetic("__mod", (a, b) => a - Math.floor(a / b) * b), 7, 7]],
+  ["^", [arithmetic("__pow", (a, b) => a ** b), 10, 9]],
 ]);
 
 export const UNARY_POWER = 8;
@@ -160,11 +187,12 @@ export function unary(sign: string, operand: Expression, line: number): Eval {
   const { one, title } = operand;
   if (sign === "not") return (frame) => !isTrue(one(frame));
   if (sign === "-") {
-    const zero: Expression = { one: () => 0, title: "" };
-    const negated = BINARY.get("-")![0](zero, operand, line);
+    const negate = arithmetic("__unm", (a) => -a);
     return (frame) => {
       const value = one(frame);
-      return typeof value === "number" ? -value : negated(frame);
+      if (typeof value === "number") return -value;
+      const evaluated: Expression = { one: () => value, title };
+      return negate(evaluated, evaluated, line)(frame);
     };
   }
   return (frame) => {
@@ -176,10 +204,21 @@ export function unary(sign: string, operand: Expression, line: number): Eval {
   };
 }
 
+/** The longest chain of `__index` or `__newindex` tables. */
+const HANDLERS_MAX = 100;
+
 /** What stands under a key. Texts have the functions of the string library. */
 function read(run: Run, object: LuaValue, key: LuaValue, title: string, line: number): LuaValue {
   run.payForKey(key);
-  if (object instanceof LuaTable) return object.get(key);
+  for (let depth = 0; object instanceof LuaTable; depth++) {
+    const value = object.get(key);
+    const handler = value === undefined ? object.metatable?.get("__index") : undefined;
+    if (handler === undefined) return value;
+    if (typeof handler === "function") return run.call(handler, [object, key])[0];
+    if (depth === HANDLERS_MAX) failAt(run, line, "loop in gettable");
+    run.pay(1);
+    object = handler;
+  }
   if (typeof object === "string") return (run.globals.get("string") as LuaTable).get(key);
   const text = `attempt to index ${title}(a ${typeOf(object)} value)`;
   return failAt(run, line, title === "" ? plain(text) : text);
@@ -196,6 +235,21 @@ export function write(run: Run, table: LuaTable, key: LuaValue, value: LuaValue)
   run.pay(STEPS_PER_WRITE);
   run.payForKey(key);
   table.set(key, value);
+}
+
+/** Assigns to a key, through `__newindex` if the table lacks that key. @throws {LuaError} */
+function assign(run: Run, table: LuaTable, key: LuaValue, value: LuaValue): void {
+  for (let depth = 0; depth < HANDLERS_MAX; depth++) {
+    const handler = table.metatable?.get("__newindex");
+    if (handler === undefined) return write(run, table, key, value);
+    run.pay(1);
+    run.payForKey(key);
+    if (table.get(key) !== undefined) return write(run, table, key, value);
+    if (typeof handler === "function") return void run.call(handler, [table, key, value]);
+    if (!(handler instanceof LuaTable)) run.fail(`attempt to index a ${typeOf(handler)} value`);
+    table = handler;
+  }
+  run.fail("loop in settable");
 }
 
 /** `object[key]` */
@@ -215,7 +269,7 @@ export function access(
           return failAt(frame.run, line, object.title === "" ? plain(text) : text);
         }
         frame.run.line = line;
-        write(frame.run, table, place, value);
+        assign(frame.run, table, place, value);
       };
     },
     title: name === "" ? "" : `field '${name}' `,
@@ -264,6 +318,11 @@ export function call(
     const target = method === "" ? object : read(run, object, method, called.title, line);
     const given = values(frame);
     if (typeof target !== "function") {
+      const handler = handlerOf(target, "__call");
+      if (typeof handler === "function") {
+        run.line = line;
+        return go(run, handler, method === "" ? [target, ...given] : [target, object, ...given]);
+      }
       const title = method === "" ? called.title : `method '${method}' `;
       const text = `attempt to call ${title}(a ${typeOf(target)} value)`;
       return failAt(run, line, title === "" ? plain(text) : text);

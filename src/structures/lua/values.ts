@@ -61,6 +61,8 @@ const CHARS_PER_NUMERAL_STEP = 8;
 export class Run {
   /** Of the statement that runs, for errors. */
   line = 0;
+  /** The script has called `redis.setresp(3)`. */
+  isResp3 = false;
   #steps: number;
   #depth = 0;
 
@@ -172,6 +174,7 @@ export class LuaTable {
   #place = 0;
   /** What is the same for all scripts. */
   isFixed = false;
+  metatable: LuaTable | undefined;
 
   static of(entries: Readonly<Record<string, LuaValue>>): LuaTable {
     const table = new LuaTable();
@@ -295,6 +298,11 @@ export class LuaTable {
     }
     return [...others.keys()];
   }
+}
+
+/** The handler that a value's metatable has for an event, such as "__index". */
+export function handlerOf(value: LuaValue, event: string): LuaValue {
+  return value instanceof LuaTable ? value.metatable?.get(event) : undefined;
 }
 
 export function typeOf(value: LuaValue): string {

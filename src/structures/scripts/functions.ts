@@ -25,6 +25,7 @@ import {
   type Scriptable,
   ScriptRun,
 } from "./scripts.ts";
+import { Listings } from "./listings.ts";
 import { oneLine } from "./script_values.ts";
 
 type Args = readonly Uint8Array[];
@@ -224,8 +225,10 @@ function callFunction(commands: Scriptable, mayWrite: boolean): Command["evaluat
     if (!mayWrite && !isReading) {
       throw new Refusal("ERR Can not execute a script with write flag using *_ro command.");
     }
-    const run = new FunctionRun(new Map(LIBRARIES), scene, commands, mayWrite && !isReading, text!);
-    const lists = [keys, args.slice(3 + keys.length)]
+    const listings = new Listings(args.slice(3 + keys.length));
+    const writes = mayWrite && !isReading;
+    const run = new FunctionRun(new Map(LIBRARIES), scene, commands, writes, text!, listings);
+    const lists = [keys, listings.args]
       .map((values) => LuaTable.from(values.map(latin)));
     const where = `${found.name}, on @user_function`;
     const refusalOf = (error: LuaError) => problemOf(error, where, run);

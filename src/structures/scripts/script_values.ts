@@ -51,6 +51,26 @@ export function valueOf(reply: Reply, run: Run): LuaValue {
   }
 }
 
+/** Replies as scripts see them after `redis.setresp(3)`. @param run Pays for it */
+export function resp3ValueOf(reply: Reply, run: Run): LuaValue {
+  if (reply.kind === "nil" || reply.kind === "nilArray") return undefined;
+  if (reply.kind === "double") return LuaTable.of({ double: reply.value });
+  if (!("items" in reply)) return valueOf(reply, run);
+  run.pay(1 + reply.items.length);
+  const values = reply.items.map((item) => resp3ValueOf(item, run));
+  if (reply.kind === "array" || reply.kind === "sending") return LuaTable.from(values);
+  const table = new LuaTable();
+  if (reply.kind === "set") {
+    for (const member of values) table.set(member, true);
+    return LuaTable.of({ set: table });
+  }
+  for (let i = 0; i < values.length; i += 2) {
+    if (reply.kind === "pairs") table.set(i / 2 + 1, LuaTable.from(values.slice(i, i + 2)));
+    else table.set(values[i], values[i + 1]);
+  }
+  return reply.kind === "pairs" ? table : LuaTable.of({ map: table });
+}
+
 /** What a script gives back, as an answer. @param run Pays for it: a table may be in many places */
 export function replyOf(value: LuaValue, run: Run, depth = 0): Reply {
   run.pay(1);
@@ -60,6 +80,7 @@ export function replyOf(value: LuaValue, run: Run, depth = 0): Reply {
   }
   if (typeof value === "number") return integer(BigInt(wholeOf(value)));
   if (value === true) return integer(1);
+  if (value === false && run.isResp3) return integer(0);
   if (!(value instanceof LuaTable)) return NIL;
   const word = (name: string) => {
     const found = value.get(name);

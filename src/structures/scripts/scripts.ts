@@ -19,6 +19,7 @@ import { JSON_LIBRARY } from "../lua/json.ts";
 import { MSGPACK } from "../lua/msgpack.ts";
 import { readScript } from "../lua/parser.ts";
 import { STRINGS } from "../lua/strings.ts";
+import { STRUCT } from "../lua/struct.ts";
 import {
   type Globals,
   LuaError,
@@ -33,7 +34,16 @@ import { cursorReply, placeArgs, type PlaceNumbers } from "../members.ts";
 import { countArg, intArg } from "../numbers.ts";
 import { array, bytes, integer, type Reply } from "../reply.ts";
 import { readingOf } from "../streams/reads.ts";
-import { bytesOf, commandArg, oneLine, replyOf, TEXT_PER_STEP, valueOf } from "./script_values.ts";
+import { Listings } from "./listings.ts";
+import {
+  bytesOf,
+  commandArg,
+  oneLine,
+  replyOf,
+  resp3ValueOf,
+  TEXT_PER_STEP,
+  valueOf,
+} from "./script_values.ts";
 
 type Args = readonly Uint8Array[];
 
@@ -42,6 +52,8 @@ export interface Scriptable {
   readonly evaluate: (scene: Scene, call: CommandCall) => Reply;
   /** By its name in lower case; `undefined`: there is none. */
   readonly find: (name: string) => Pick<Command, "access" | "arity"> | undefined;
+  /** The keys that a call of a known command names. */
+  readonly keysOf: (call: CommandCall) => Args;
 }
 
 /** What a script may do: some 100 ms, in which its shard does nothing else. */
@@ -54,8 +66,8 @@ const CALLS_PER_COMMAND = 1000;
 const OTHERS: ReadonlySet<string> = new Set(
   ("eval eval_ro evalsha evalsha_ro script multi exec discard watch unwatch cluster " +
     "blpop brpop brpoplpush blmove blmpop bzpopmin bzpopmax bzmpop wait " +
-    "keys scan randomkey dbsize flushdb flushall object memory " +
-    "pubsub subscribe psubscribe unsubscribe punsubscribe spublish ssubscribe sunsubscribe " +
+    "randomkey dbsize flushdb flushall object memory " +
+    "pubsub subscribe psubscribe unsubscribe punsubscribe ssubscribe sunsubscribe " +
     "fcall fcall_ro function monitor slowlog latency module role lastsave " +
     "auth client hello quit reset select acl command config info").split(" "),
 );
@@ -115,6 +127,10 @@ const ANSWERS = new Map<string, Pick<Command, "access" | "arity" | "evaluate">>(
   ["echo", { access: "read", arity: 2, evaluate: (_, [text]) => bytes(text) }],
   // With the right number of arguments it does not come to this.
   ["publish", { access: "write", arity: 3, evaluate: () => integer(0) }],
+  ["spublish", { access: "write", arity: 3, evaluate: () => integer(0) }],
+  // Their replies come from the gateway (listings.ts).
+  ["keys", { access: "read", arity: 2, evaluate: () => array([]) }],
+  ["scan", { access: "read", arity: -2, evaluate: () => array([]) }],
 ]);
 
 /** Of a cursor as hexadecimal digits: scripts calculate with 53 bits. */
@@ -163,7 +179,8 @@ export class ScriptRun extends Run {
   readonly #commands: Scriptable;
   readonly #mayWrite: boolean;
   readonly #mayPublish: boolean;
-  /** Channels and messages in turn. */
+  readonly #listings: Listings;
+  /** Channels and messages in turn; those of SPUBLISH as one reply of the kind "pairs" each. */
   readonly published: Reply[] = [];
   /** Commands with their arguments, if they are to be told. */
   readonly calls: Reply[] = [];
@@ -175,8 +192,10 @@ export class ScriptRun extends Run {
     commands: Scriptable,
     mayWrite: boolean,
     text: Uint8Array,
+    listings: Listings,
   ) {
     super(globals, STEPS_MAX);
+    this.#listings = listings;
     this.#toldBytes = isTold(text) ? 0 : TOLD_BYTES_MAX;
     this.#scene = new PaidScene(scene, this);
     this.#commands = commands;
@@ -189,13 +208,14 @@ export class ScriptRun extends Run {
   }
 
   /** It is sent when the script is done: how many clients hear it is not known here. */
-  #publish(args: Args): Reply {
+  #publish(args: Args, isSharded: boolean): Reply {
     // A front of an earlier version would not send it.
     if (!this.#mayPublish) return failed("ERR This Redis command is not allowed from script");
     if (!this.#mayWrite) {
       return failed("ERR Write commands are not allowed from read-only scripts.");
     }
-    this.published.push(...args.map(bytes));
+    const items = args.map(bytes);
+    this.published.push(...isSharded ? [{ kind: "pairs", items } as const] : items);
     return integer(0);
   }
 
@@ -203,6 +223,24 @@ export class ScriptRun extends Run {
     if (this.#toldBytes >= TOLD_BYTES_MAX) return;
     for (const { length } of words) this.#toldBytes += length;
     if (this.#toldBytes < TOLD_BYTES_MAX) this.calls.push(array(words.map(bytes)));
+  }
+
+  #exists(key: Uint8Array): boolean {
+    this.pay(STEPS_PER_COMMAND);
+    const reply = this.#commands.evaluate(this.#scene, { name: "exists", args: [key] });
+    return reply.kind === "integer" && reply.value > 0;
+  }
+
+  /** A reply as the script sees it. */
+  toLua(reply: Reply): LuaValue {
+    return this.isResp3 ? resp3ValueOf(reply, this) : valueOf(reply, this);
+  }
+
+  /** Whether the script may run a command; `undefined` if there is none of that name. */
+  mayRun(name: string): boolean | undefined {
+    const command = ANSWERS.get(name) ?? this.#commands.find(name);
+    if (command === undefined) return OTHERS.has(name) ? true : undefined;
+    return this.#mayWrite || command.access === "read";
   }
 
   /** Runs a command. */
@@ -223,7 +261,9 @@ export class ScriptRun extends Run {
     const name = String(words[0]).toLowerCase();
     const scene = this.#scene;
     if (OTHERS.has(name)) return failed("ERR This Redis command is not allowed from script");
-    if (name === "publish" && args.length === 2) return this.#publish(args);
+    if ((name === "publish" || name === "spublish") && args.length === 2) {
+      return this.#publish(args, name === "spublish");
+    }
     const own = ANSWERS.get(name);
     const command = own ?? this.#commands.find(name);
     if (command === undefined) return failed("ERR Unknown Redis command called from script");
@@ -234,7 +274,13 @@ export class ScriptRun extends Run {
     if (access === "write" && !this.#mayWrite) {
       return failed("ERR Write commands are not allowed from read-only scripts.");
     }
+    if (name === "keys" || name === "scan") {
+      return this.#listings.replyTo(name, args, (key) => this.#exists(key));
+    }
     if (own !== undefined) return own.evaluate(scene, args);
+    if (access === "write" && !this.#listings.isEmpty) {
+      this.#listings.wrote(this.#commands.keysOf({ name, args }));
+    }
     if (isWaiting(name, args)) {
       return failed(`ERR ${name} command is not allowed with BLOCK option from scripts`);
     }
@@ -299,12 +345,19 @@ function refuse(text: string): never {
 const noText = () => LuaTable.of({ err: "ERR wrong number or type of arguments" });
 
 const REDIS = library({
+  acl_check_cmd: (args) => {
+    if (args.all.length === 0) {
+      refuse("Please specify at least one argument for this redis lib call");
+    }
+    return (args.run as ScriptRun).mayRun(args.text(0).toLowerCase()) ??
+      refuse("Invalid command passed to redis.acl_check_cmd()");
+  },
   call: ({ run, all }) => {
     const reply = (run as ScriptRun).ask(all);
     if (reply.kind === "error") throw new LuaError(valueOf(reply, run));
-    return valueOf(reply, run);
+    return (run as ScriptRun).toLua(reply);
   },
-  pcall: ({ run, all }) => valueOf((run as ScriptRun).ask(all), run),
+  pcall: ({ run, all }) => (run as ScriptRun).toLua((run as ScriptRun).ask(all)),
   error_reply: (args) => {
     const text = onlyText(args);
     if (text === undefined) return noText();
@@ -323,7 +376,9 @@ const REDIS = library({
   },
   setresp: (args) => {
     if (args.all.length !== 1) refuse("redis.setresp() requires one argument.");
-    if (args.number(0) !== 2) args.run.fail("scripts see answers as with RESP2 only");
+    const version = args.run.numberOf(args.all[0]);
+    if (version !== 2 && version !== 3) refuse("RESP version must be 2 or 3.");
+    args.run.isResp3 = version === 3;
     return [];
   },
   sha1hex: (args) => {
@@ -357,6 +412,7 @@ export const LIBRARIES: readonly (readonly [string, LuaValue])[] = [
   ["math", NUMBERS],
   ["redis", REDIS],
   ["string", STRINGS],
+  ["struct", STRUCT],
   ["table", TABLES],
   ["_VERSION", "Lua 5.1"],
 ];
@@ -435,8 +491,10 @@ function evalScript(commands: Scriptable, mayWrite: boolean): Command["evaluate"
     const keys = keysOfScript([text!, ...args]);
     const script = scriptOf(text!);
     const list = (values: Args) => LuaTable.from(values.map(latin));
-    const globals = globalsWith(list(keys), list(args.slice(1 + keys.length)));
-    const run = new ScriptRun(globals, scene, commands, mayWrite && !script.isReading, text!);
+    const listings = new Listings(args.slice(1 + keys.length));
+    const globals = globalsWith(list(keys), list(listings.args));
+    const writes = mayWrite && !script.isReading;
+    const run = new ScriptRun(globals, scene, commands, writes, text!, listings);
     const refusalOf = (error: LuaError) => problemOf(error, `${script.sha}, on @user_script`, run);
     return answerOf(run, scene, () => run.call(script.run, [])[0], refusalOf);
   };

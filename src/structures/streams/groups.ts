@@ -195,6 +195,13 @@ export class Group {
     this.#change({ ...known, seenMs: nowMs, activeMs: isActive ? nowMs : known.activeMs });
   }
 
+  /** Adds a consumer without pending entries, which does not exist yet. */
+  add(consumer: Omit<Consumer, "pending">): void {
+    checkName(consumer.name);
+    this.state = { ...this.state, consumers: this.state.consumers + 1 };
+    this.#change({ ...consumer, pending: 0 });
+  }
+
   #change(consumer: Consumer): void {
     this.#changed.set(toHex(consumer.name), consumer);
   }

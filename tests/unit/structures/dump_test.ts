@@ -4,6 +4,8 @@
 import assert from "node:assert/strict";
 import { concatBytes, utf8 } from "../../../src/base/bytes.ts";
 import { redisCrc64 } from "../../../src/base/crc.ts";
+import { planRestore } from "../../../src/structures/dump/staged_restore.ts";
+import { encodePayload } from "../../../src/structures/dump/payload.ts";
 import type { Reply } from "../../../src/structures/reply.ts";
 import { MapScene } from "./map_scene.ts";
 import { wordsOf } from "./resp.ts";
@@ -34,6 +36,7 @@ const VALUES: readonly (readonly [line: string, read: string])[] = [
   [`hset k f 1 g ${"y".repeat(70)}`, "hgetall k"],
   ["sadd k a b 3", "smembers k"],
   ["zadd k 1 a -inf b 0.1 c", "zrange k 0 -1 withscores"],
+  [`xadd k 5-1 f ${LONG}`, "xinfo stream k full"],
   [`rpush k a ${LONG} a 5`, "lrange k 0 -1"],
 ];
 
@@ -91,7 +94,7 @@ Deno.test("dump: whatever stands behind a right checksum is read or refused", ()
   assert.ok(refused > 4000);
 });
 
-Deno.test("dump: a field that is there twice, and a stream, are refused", () => {
+Deno.test("dump: a field that is there twice, and a value of a module, are refused", () => {
   const keys = new Keys();
   const refusalOf = (body: readonly number[]) => {
     const all = Uint8Array.from([...body, 9, 0]);
@@ -103,7 +106,7 @@ Deno.test("dump: a field that is there twice, and a stream, are refused", () => 
     kind: "error",
     text: "ERR Bad data format",
   });
-  assert.match((refusalOf([15, 0]) as { text: string }).text, /a stream, which is not served/);
+  assert.match((refusalOf([7, 0]) as { text: string }).text, /a module, which is not served/);
 });
 
 Deno.test("dump: a small payload that becomes millions of elements is refused", () => {
@@ -129,4 +132,25 @@ Deno.test("dump: a small payload that becomes millions of elements is refused", 
     kind: "error",
     text: "ERR the value has more than 300000 elements",
   });
+});
+
+Deno.test("dump: a value restored in batches is invisible until the last one, and yields to another writer", () => {
+  const items = Array.from({ length: 8 }, (_, i) => new Uint8Array(500_000).fill(i));
+  const args = [utf8("k"), utf8("5000"), encodePayload({ type: "list", items })];
+  const calls = planRestore(args, () => 2n ** 63n);
+  assert.ok(calls.length > 2);
+  const keys = new Keys();
+  for (const call of calls) {
+    assert.deepEqual(keys.say("llen k"), { kind: "integer", value: 0 });
+    assert.equal(keys.scene.run(call).kind, "simple");
+  }
+  assert.deepEqual(keys.dumpOf("k"), args[2]);
+  assert.deepEqual(keys.say("pttl k"), { kind: "integer", value: 5000 });
+  assert.match((keys.scene.run(calls[0]!) as { text: string }).text, /^BUSYKEY/);
+
+  const other = new Keys();
+  other.scene.run(calls[0]!);
+  other.say("rpush k mine");
+  assert.match((other.scene.run(calls[1]!) as { text: string }).text, /^TRYAGAIN/);
+  assert.deepEqual(other.say("llen k"), { kind: "integer", value: 1 });
 });

@@ -88,7 +88,7 @@ async function record(redis: Redis, lines: readonly string[], version: 2 | 3): P
 if (import.meta.main) {
   const [port = "", ...names] = Deno.args;
   const server = new Deno.Command("redis-server", {
-    args: ["--port", port, "--save", "", "--appendonly", "no"],
+    args: ["--bind", "127.0.0.1", "--port", port, "--save", "", "--appendonly", "no"],
     stdout: "null",
   }).spawn();
   try {

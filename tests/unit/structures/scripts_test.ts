@@ -20,6 +20,8 @@ Deno.test("scripts: whatever does not end is ended, and cannot go on by itself",
       "while true do end",
       "repeat until false",
       "for i = 1, 1, 0 do end",
+      "return setmetatable({}, {__index = function(t, k) return t[k] .. '' end}).x",
+      "while true do struct.pack('c0', ('x'):rep(1e6)) end",
       "while true do pcall(function() while true do end end) end",
       "local function f(n) return n < 2 and n or f(n - 1) + f(n - 2) end return f(90)",
       "local t = {} while true do t[#t + 1] = #t end",
@@ -106,7 +108,7 @@ Deno.test("scripts: random numbers differ each time, unless the script says wher
   assert.equal(run("return {{big_number='12'}}"), "*1\r\n$2\r\n12");
   assert.equal(run("return {double=0/0}"), "$3\r\nnan");
   assert.equal(run("return {verbatim_string={format='txt', string='a'}}"), "$1\r\na");
-  for (const command of ["'blpop', KEYS[1], 0", "'keys', '*'", "'subscribe', 'a'"]) {
+  for (const command of ["'blpop', KEYS[1], 0", "'dbsize'", "'subscribe', 'a'"]) {
     assert.match(run(`return redis.call(${command})`, "l"), /not allowed from script/);
   }
   assert.equal(run("cjson.encode_keep_buffer(false) return cjson.encode({1})"), "$3\r\n[1]");

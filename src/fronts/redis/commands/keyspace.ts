@@ -50,7 +50,10 @@ function wantedBy(args: readonly Uint8Array[]): Wanted | Reply {
   return { count, matches, type };
 }
 
-async function scan(client: Client, [cursor, ...args]: readonly Uint8Array[]): Promise<Reply> {
+export async function scan(
+  client: Client,
+  [cursor, ...args]: readonly Uint8Array[],
+): Promise<Reply> {
   const { keyspace, host: { cursors } } = client;
   const text = fromUtf8(cursor!);
   const first = text === "0" ? { partition: 0, after: undefined } : cursors.placeOf(text);
@@ -90,7 +93,7 @@ async function page(
   return { keys: all, next: place };
 }
 
-async function keys({ keyspace }: Client, [pattern]: readonly Uint8Array[]): Promise<Reply> {
+export async function keys({ keyspace }: Client, [pattern]: readonly Uint8Array[]): Promise<Reply> {
   const matches = globOf(pattern!);
   const items: Reply[] = [];
   let place: ScanPlace | undefined = { partition: 0, after: undefined };
