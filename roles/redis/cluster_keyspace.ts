@@ -28,10 +28,12 @@ import { TRANSACTION_KEYS_MAX } from "../../src/schema/messages/transaction_reco
 import { EPOCH_2016_SECONDS } from "../../src/schema/value_format.ts";
 import { type CommandCall, Refusal, WRONG_TYPE } from "../../src/structures/command.ts";
 import { COMMANDS, keysNamedBy } from "../../src/structures/command_table.ts";
+import { isEventRow } from "../../src/structures/events/event_format.ts";
 import { decodeHead, encodeHead, hashKeyFor, keyFrom } from "../../src/structures/heads.ts";
 import type { KeyTransfer } from "../../src/structures/keys.ts";
 import { NIL, OK, type Reply } from "../../src/structures/reply.ts";
 import { BEHIND_MEMBERS, slotHeads } from "./slot_keys.ts";
+import { TableNotifications } from "./table_notifications.ts";
 
 /** First byte of values that say more of themselves. */
 const HEAD_MARK = 0xff;
@@ -161,6 +163,7 @@ function getReplies(stored: Uint8Array | undefined, count: number): readonly Rep
 /** See the file comment. */
 export class ClusterKeyspace implements Keyspace, Slots {
   readonly table: string;
+  readonly notifications: TableNotifications;
   /** As of the last command. */
   protected known: RouteMap | undefined;
   protected readonly rows: Table;
@@ -188,6 +191,12 @@ export class ClusterKeyspace implements Keyspace, Slots {
     this.rows = table;
     this.#cluster = cluster;
     this.#shard = shard;
+    this.notifications = new TableNotifications(cluster, table, this, (key) => this.reports(key));
+  }
+
+  /** Whether the keyspace events of a hash key are reported here. */
+  protected reports(_hashKey: Uint8Array): boolean {
+    return true;
   }
 
   get slots(): Slots {
@@ -426,8 +435,8 @@ export class ClusterKeyspace implements Keyspace, Slots {
 
   async *changes(): AsyncGenerator<Uint8Array | "live" | "late"> {
     for await (const change of this.rows.changes()) {
-      if ("hashKey" in change) yield keyFrom(change.hashKey);
-      else yield change.isLate === true ? "late" : "live";
+      if (!("hashKey" in change)) yield change.isLate === true ? "late" : "live";
+      else if (!isEventRow(change.sortKey)) yield keyFrom(change.hashKey);
     }
   }
 

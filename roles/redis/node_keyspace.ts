@@ -2,11 +2,13 @@
 // every server for its keys and adds up the answers, and wants to hear where a key is instead of having it fetched. docs/develop/redis.md,
 // "Cluster clients".
 
+import { EMPTY } from "../../src/base/bytes.ts";
 import { partitionId } from "../../src/base/ids.ts";
 import type { Cluster, Table } from "../../src/client/mod.ts";
 import type { RouteMap } from "../../src/client/routes/route_map.ts";
 import type { ScanPlace } from "../../src/fronts/redis/cursors.ts";
 import type { ScannedKeys } from "../../src/fronts/redis/host.ts";
+import { partitionIndexOf } from "../../src/schema/key_format.ts";
 import { partitionOfSlot } from "../../src/schema/key_slots.ts";
 import { ClusterKeyspace, type OwnShard } from "./cluster_keyspace.ts";
 
@@ -86,6 +88,13 @@ export class NodeKeyspace extends ClusterKeyspace {
     if (place.partition >= routes.partitionCount) return { keys: undefined, next: undefined };
     if (!this.#isHere(routes, place.partition)) return { keys: [], next: undefined };
     return await super.scan(place, count, withType);
+  }
+
+  /** Cluster clients subscribe at every server, and expect each event once. */
+  protected override reports(hashKey: Uint8Array): boolean {
+    const routes = this.rows.routes ?? this.known;
+    return routes === undefined ||
+      this.#isHere(routes, partitionIndexOf(hashKey, EMPTY, routes.partitionCount));
   }
 
   protected override async partitions(): Promise<number[]> {

@@ -48,6 +48,9 @@ export const ARCHIVE_ENV = "backup.archive";
  */
 export const SLOTS_ENV = "redis.slots";
 
+/** Name of the variable with the flags of Redis's `notify-keyspace-events` (docs/develop/redis.md). */
+export const KEYSPACE_EVENTS_ENV = "redis.notify_keyspace_events";
+
 const KNOWN: Readonly<Record<string, { readonly pattern: RegExp; readonly expected: string }>> = {
   [ARCHIVE_ENV]: { pattern: /^[0-9A-Za-z_-]{1,64}$/, expected: "the name of a store of backups" },
   "business.info": TEXT,
@@ -68,6 +71,10 @@ const KNOWN: Readonly<Record<string, { readonly pattern: RegExp; readonly expect
   },
   "manual_compact.periodic.target_level": LEVEL,
   "manual_compact.periodic.bottommost_level_compaction": BOTTOMMOST,
+  [KEYSPACE_EVENTS_ENV]: {
+    pattern: /^[KEAg$lshzxetdn]{1,32}$/,
+    expected: "flags of keyspace notifications, such as Ex or KEA",
+  },
   "redis.plain_expiry": BOOL,
   [SLOTS_ENV]: BOOL,
   "redis.types": { pattern: /^(all|strings)$/, expected: "all or strings" },
@@ -167,6 +174,8 @@ export interface TableEnvs {
   readonly hasPlainExpiry: boolean;
   /** Keys of Redis' clients are placed by slots. */
   readonly isSlotted: boolean;
+  /** The flags of keyspace notifications; "" if they are off. */
+  readonly keyspaceEvents: string;
   readonly rights: TableRights;
   readonly deny: DenyRule | undefined;
   /** Requests per second. */
@@ -232,7 +241,10 @@ export function parseTableEnvs(envs: ReadonlyMap<string, string>): TableEnvs {
     const value = valid(key);
     return value === undefined ? undefined : Number(value);
   };
+  const flags = valid(KEYSPACE_EVENTS_ENV) ?? "";
+  const keyspaceEvents = /[KE]/.test(flags) ? flags : "";
   return {
+    keyspaceEvents,
     defaultTtlSeconds: number("default_ttl") ?? 0,
     hasCollections: valid("redis.types") === "all",
     hasPlainExpiry: valid("redis.plain_expiry") === "true",
@@ -253,7 +265,8 @@ export function parseTableEnvs(envs: ReadonlyMap<string, string>): TableEnvs {
     },
     changes: {
       bytes: parseSize(valid("changes.keep")),
-      keepsOld: valid("changes.old_value") === "true",
+      // Only the old value tells an expiry from a deletion.
+      keepsOld: valid("changes.old_value") === "true" || keyspaceEvents !== "",
     },
     rowRules: parseRowRules(envs.get(ROW_RULES)),
     role: tableDups(envs).role,

@@ -60,6 +60,8 @@ export interface StructureRules {
   readonly isSlotted: boolean;
   /** Seconds that a new key lives if the command says nothing; 0 = for ever. */
   readonly defaultTtlSeconds: number;
+  /** The flags of keyspace notifications; absent or "" if they are off. */
+  readonly keyspaceEvents?: string | undefined;
 }
 
 /** What a command has besides its arguments. */

@@ -8,6 +8,8 @@ import { BIT_FIELD_COMMANDS } from "./strings/bit_fields.ts";
 import { BIT_COMMANDS } from "./strings/bits.ts";
 import { type Command, type CommandCall, Refusal, type Scene } from "./command.ts";
 import { DUMP_COMMANDS } from "./dump/dump.ts";
+import { eventsOf } from "./events/command_events.ts";
+import { EventRecorder, recordsEvents } from "./events/recorder.ts";
 import { RESTORE_ROWS } from "./dump/staged_restore.ts";
 import { functionCommands } from "./scripts/functions.ts";
 import { GEO_COMMANDS } from "./geo/geo.ts";
@@ -125,7 +127,13 @@ export function evaluate(scene: Scene, call: CommandCall): Reply {
   const command = commandOf(call);
   if (typeof command === "string") return { kind: "error", text: command };
   try {
-    return command.evaluate(scene, call.args);
+    const isRecorded = command.access === "write" && recordsEvents(scene.rules) &&
+      command.group !== "scripting";
+    if (!isRecorded) return command.evaluate(scene, call.args);
+    const recorder = new EventRecorder(scene);
+    const reply = command.evaluate(recorder, call.args);
+    recorder.finish((change) => eventsOf(command.name, call.args, change));
+    return reply;
   } catch (error) {
     if (error instanceof Refusal) return { kind: "error", text: error.message };
     throw error;

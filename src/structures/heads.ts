@@ -82,6 +82,9 @@ export interface GroupName {
 
 export type Head = StringHead | CollectionHead | ListHead | StreamHead;
 
+/** The expiry time of a head while RESTORE stores its members (dump/staged_restore.ts). It has always passed. */
+export const STAGING_EXPIRE_MS = 1;
+
 /** Where the first element of a list is put: there is room on both sides. */
 export const LIST_MIDDLE = 2n ** 63n;
 
@@ -297,6 +300,11 @@ export function memberKey(generation: bigint, kind: MemberKind, rest: Uint8Array
 /** Whether it is the row of a group of consumers, which is written with all that they get and acknowledge. */
 export function isGroupRow(sortKey: Uint8Array): boolean {
   return sortKey.length === MEMBER_HEAD_BYTES && sortKey[0] === MARK && sortKey[9] === KINDS.group;
+}
+
+/** Whether a row is that of a consumer of a stream. */
+export function isConsumerRow(sortKey: Uint8Array): boolean {
+  return sortKey[0] === MARK && sortKey[9] === KINDS.consumer;
 }
 
 /** Where all members of a kind end. */

@@ -12,6 +12,7 @@ import {
   TWO_KEYS,
   wordOf,
 } from "./command.ts";
+import { EventRecorder, recordsEvents } from "./events/recorder.ts";
 import { CLOCKS, momentOf } from "./expiry.ts";
 import { type Head, restOf } from "./heads.ts";
 import { int64Arg } from "./numbers.ts";
@@ -181,6 +182,20 @@ export interface KeyTransfer {
 
 /** MOVE, and COPY to another database. @param there The other table */
 export function transferKey(
+  here: Scene,
+  there: Scene,
+  transfer: KeyTransfer,
+): Reply {
+  const [source, target] = [here, there].map((scene) =>
+    recordsEvents(scene.rules) ? new EventRecorder(scene) : undefined
+  );
+  const reply = transferRows(source ?? here, target ?? there, transfer);
+  source?.finish(() => ["move_from"]);
+  target?.finish(() => [transfer.removes ? "move_to" : "copy_to"]);
+  return reply;
+}
+
+function transferRows(
   here: Scene,
   there: Scene,
   { from, to, replaces, removes }: KeyTransfer,

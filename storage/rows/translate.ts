@@ -368,9 +368,9 @@ export class StorageTranslator implements WriteTranslator {
         this.versions.forgetState();
       },
     };
-    const { hasCollections, hasPlainExpiry, isSlotted } = this.#structures;
+    const { hasCollections, hasPlainExpiry, isSlotted, keyspaceEvents } = this.#structures;
     const { defaultTtlSeconds } = this;
-    const rules = { hasCollections, hasPlainExpiry, isSlotted, defaultTtlSeconds };
+    const rules = { hasCollections, hasPlainExpiry, isSlotted, defaultTtlSeconds, keyspaceEvents };
     const generation = this.#generation;
     const scene = new StructureScene({
       evaluate: op.evaluate as Evaluate,

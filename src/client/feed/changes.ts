@@ -153,6 +153,8 @@ export interface RowWritten<Kind extends "put" | "row" = "put" | "row"> extends 
   readonly value: Uint8Array;
   /** Unix ms at which the row ends; absent = never. */
   readonly expiresAt?: number;
+  /** With the option `old`: the row had expired and was not removed yet, so no `expired` change reports it. */
+  readonly replacesExpired?: true;
 }
 
 /** A row that is not there any more: it was deleted, or has ended and was removed. */
@@ -414,11 +416,13 @@ class FeedRun {
   }
 
   #change(
-    { key, value, old }: ChangedRows["changes"][number],
+    { key, value, old: stored }: ChangedRows["changes"][number],
     timestampUs: number,
     position: () => string,
   ): Change {
     const { hashKey, sortKey } = decodeKey(copyOf(key)!)!;
+    // A tombstone was a deletion, which has been reported already.
+    const old = stored === undefined || isTombstone(stored) ? undefined : stored;
     const hasEnded = old !== undefined && isExpired(old, secondsSince2016(timestampUs / 1000));
     const isGone = value === undefined || isTombstone(value);
     // A row that had ended was not there for who writes it anew.
@@ -448,6 +452,7 @@ class FeedRun {
       hashKey,
       sortKey,
       value: this.#unpacked(value),
+      ...(hasEnded ? { replacesExpired: true } : {}),
       version: changeVersion(timestampUsOf(value), cluster, 0),
       cluster,
       ...(expireTs === 0 ? {} : { expiresAt: toUnixMs(expireTs) }),

@@ -76,12 +76,31 @@ export interface Parts {
   run(call: CommandCall): Promise<Reply>;
 }
 
+/** A keyspace notification. */
+export interface KeyEvent {
+  readonly key: Uint8Array;
+  /** As Redis names it, such as "set" or "expired". */
+  readonly event: string;
+}
+
+/** The keyspace notifications of a table. What its methods reject with is a StoreError. */
+export interface Notifications {
+  /** The table's `notify-keyspace-events`. */
+  flags(): Promise<string>;
+  /** Changes the flags, and settles when all partitions use the new ones. */
+  configure(flags: string): Promise<void>;
+  /** The events of all classes. "live" comes first, and then about once a second. Ends when the signal is aborted. */
+  events(signal: AbortSignal): AsyncIterable<KeyEvent | "live">;
+}
+
 /** A table of keys as one user may use it. What it rejects with is a StoreError. */
 export interface Keyspace {
   /** Name of the table. */
   readonly table: string;
   /** @default keys with one tag live together, and this front finds all of them */
   readonly slots?: Slots;
+  /** @default they are always off */
+  readonly notifications?: Notifications;
   /** The partitions as they are now. @default each key is asked for by itself @throws {StoreError} */
   parts?(): Promise<Parts>;
   /**

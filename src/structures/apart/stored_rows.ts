@@ -8,9 +8,11 @@ import {
   list,
   type Of,
   optional,
+  str,
   struct,
   u32,
   u53,
+  withDefault,
 } from "../../schema/codec/field.ts";
 import {
   BYTES_PER_STEP,
@@ -20,6 +22,7 @@ import {
   ROWS_READ_MAX,
   type Scene,
   STEPS_PER_ROW,
+  type StructureRules,
 } from "../command.ts";
 import { headExpiryMs } from "../heads.ts";
 
@@ -42,8 +45,12 @@ const foundRows = struct({
   }),
   single: list(optional(struct({ value: bytes, expireTs: u32 })), ROWS_READ_MAX),
   ranges: list(list(struct({ sortKey: bytes, value: bytes }), ROWS_READ_MAX), ROWS_READ_MAX),
+  /** It belongs to the rules, and was appended later. */
+  keyspaceEvents: withDefault(str, ""),
 });
-export type FoundRows = Of<typeof foundRows>;
+export type FoundRows = Omit<Of<typeof foundRows>, "keyspaceEvents"> & {
+  readonly rules: StructureRules;
+};
 
 function readRows(scene: Scene, [hashKey, wanted]: readonly Uint8Array[]) {
   const { single, ranges } = decode(wantedRows, wanted!, "wanted rows");
@@ -52,6 +59,7 @@ function readRows(scene: Scene, [hashKey, wanted]: readonly Uint8Array[]) {
   const found = encode(foundRows, {
     nowMs: scene.nowMs,
     rules: { hasCollections, hasPlainExpiry, isSlotted, defaultTtlSeconds },
+    keyspaceEvents: scene.rules.keyspaceEvents ?? "",
     single: single.map((sortKey) => {
       const row = view.get(sortKey);
       // The server decides whether a key has expired, so that the rows agree with the version that it reports.
@@ -78,5 +86,6 @@ export function storedRowsCall(hashKey: Uint8Array, wanted: WantedRows): Command
 
 /** What the server answers. Its byte strings may be views. */
 export function foundRowsIn(answer: Uint8Array): FoundRows {
-  return decode(foundRows, answer, "stored rows");
+  const { keyspaceEvents, ...found } = decode(foundRows, answer, "stored rows");
+  return { ...found, rules: { ...found.rules, keyspaceEvents } };
 }

@@ -15,7 +15,14 @@ import {
   type Scene,
   type StoredRow,
 } from "../command.ts";
-import { decodeHead, encodeHead, hashKeyFor, type Head, rowExpiryOf } from "../heads.ts";
+import {
+  decodeHead,
+  encodeHead,
+  hashKeyFor,
+  type Head,
+  rowExpiryOf,
+  STAGING_EXPIRE_MS,
+} from "../heads.ts";
 import { OK, type Reply } from "../reply.ts";
 import { NOT_ENABLED, StructureKey } from "../structure_key.ts";
 import { beginRestore, fill } from "./dump.ts";
@@ -28,8 +35,6 @@ const BATCH_BYTES = 512 * 1024;
 const ATOMIC_BYTES_MAX = 3 * 1024 * 1024;
 /** The next batch must arrive within this time. */
 const STAGING_MS = 60_000;
-/** An expiry time that has always passed. */
-const STAGING_EXPIRE_MS = 1;
 
 const batch = struct({
   isFirst: bool,

@@ -14,8 +14,20 @@ interface Field {
 }
 
 const SIZES: Readonly<Record<string, number>> = {
-  ...{ b: 1, B: 1, h: 2, H: 2, i: 4, I: 4, l: 8, L: 8, T: 8 },
-  ...{ f: 4, d: 8, x: 1, c: 1, s: 0 },
+  b: 1,
+  B: 1,
+  h: 2,
+  H: 2,
+  i: 4,
+  I: 4,
+  l: 8,
+  L: 8,
+  T: 8,
+  f: 4,
+  d: 8,
+  x: 1,
+  c: 1,
+  s: 0,
 };
 const INTEGER_BYTES_MAX = 32;
 const NATIVE_ALIGNMENT = 8;

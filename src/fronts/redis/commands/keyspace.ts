@@ -11,6 +11,7 @@ import { databaseOf, NO_DATABASE } from "./connection.ts";
 import { globOf } from "../../../structures/glob.ts";
 import type { ScanPlace } from "../cursors.ts";
 import type { FoundKey, Keyspace } from "../host.ts";
+import { databasesOf } from "../notifier.ts";
 import { trackerOf } from "../tracking.ts";
 import { integerOf, type OwnCommand, textReply, wordOf } from "./own_command.ts";
 
@@ -138,9 +139,9 @@ function flush(
 }
 
 /** The tables of all databases that exist. @throws {StoreError} If the user may not empty one of them */
-async function allTables({ account, host, keyspace }: Client): Promise<readonly Keyspace[]> {
-  if (host.databases === 1) return [keyspace];
-  const tables = new Set(Array.from({ length: host.databases }, (_, i) => account!.database(i)!));
+async function allTables(client: Client): Promise<readonly Keyspace[]> {
+  const tables = databasesOf(client);
+  if (tables.length === 1) return tables;
   const found: Keyspace[] = [];
   for (const table of tables) {
     // It removes nothing, and needs the same permissions as emptying the table.

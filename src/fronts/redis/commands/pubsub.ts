@@ -7,6 +7,7 @@ import type { Reply } from "../../../structures/reply.ts";
 import type { Client, Subscription, SubscriptionKind } from "../client.ts";
 import { failureReply, refusal } from "../errors.ts";
 import { messagesIn } from "../messages.ts";
+import { prepareNotifications } from "../notifier.ts";
 import type { FrontReply } from "../reply_writer.ts";
 import { bySubcommand, type OwnCommand, type Subcommand, textReply } from "./own_command.ts";
 
@@ -43,6 +44,10 @@ function confirm(
 const subscribe = (kind: SubscriptionKind): OwnCommand["run"] => async (client, names) => {
   const { subscriptions } = client;
   const messages = messagesOf(client, kind);
+  const notifying = kind === "shardChannels"
+    ? undefined
+    : prepareNotifications(client, names, kind === "patterns");
+  if (notifying !== undefined) await notifying;
   const start = messages.start();
   const after = typeof start === "bigint" ? start : await start;
   if (client.isLeaving) return SAID;
@@ -60,6 +65,10 @@ const subscribe = (kind: SubscriptionKind): OwnCommand["run"] => async (client, 
 
 /** Continues a client's subscriptions as its new user. It is disconnected if that user may not read messages. */
 export async function resubscribe(client: Client): Promise<void> {
+  for (const kind of ["channels", "patterns"] as const) {
+    const names = [...client.subscriptions[kind].values()].map(({ name }) => name);
+    await prepareNotifications(client, names, kind === "patterns");
+  }
   for (const kind of ["channels", "shardChannels"] as const) {
     if (client.subscriptions.countOf(kind) === 0) continue;
     const messages = messagesOf(client, kind);

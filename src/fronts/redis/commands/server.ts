@@ -2,11 +2,13 @@
 // answered is true of this front; what does not exist here is refused.
 
 import { fromUtf8 } from "../../../base/bytes.ts";
+import { normalizedFlags } from "../../../structures/events/event_format.ts";
 import { globOf } from "../../../structures/glob.ts";
 import { array, integer, OK, type Reply } from "../../../structures/reply.ts";
 import type { Client } from "../client.ts";
 import type { CountSettings } from "../counts.ts";
-import { NO_INTEGER, refusal, wrongArity } from "../errors.ts";
+import { NO_INTEGER, refusal, unlessMissing, wrongArity } from "../errors.ts";
+import { flagsOf, refreshNotifiers } from "../notifier.ts";
 import { needAdministrator } from "./administrators.ts";
 import { REDIS_VERSION } from "./connection.ts";
 import { info } from "./info.ts";
@@ -19,6 +21,8 @@ const CHANGING: ReadonlyMap<string, keyof CountSettings> = new Map([
   ["slowlog-max-len", "slowMax"],
   ["slowlog-log-slower-than", "slowMicros"],
 ]);
+/** Unlike the others, it is stored with the tables, so it is durable and the same at all gateways. */
+const EVENTS = "notify-keyspace-events";
 const SLEEP_MS_MAX = 60_000;
 /** A client that has left is noticed after so long, ms. */
 const LOOK_MS = 1000;
@@ -40,21 +44,33 @@ function settings({ host, others }: Client): ReadonlyMap<string, string> {
     ["maxclients", String(others.sizeMax)],
     ["maxmemory", "0"],
     ["maxmemory-policy", "noeviction"],
-    ["notify-keyspace-events", ""],
+    [EVENTS, ""],
     ["port", host.address.slice(host.address.lastIndexOf(":") + 1)],
     ["save", ""],
     ...changing,
   ]);
 }
 
-function configGet(client: Client, patterns: readonly Uint8Array[]): Reply {
+async function configGet(client: Client, patterns: readonly Uint8Array[]): Promise<Reply> {
   const globs = patterns.map((pattern) => globOf(pattern, true));
   const items: Reply[] = [];
   for (const [name, value] of settings(client)) {
     const bytes = new TextEncoder().encode(name);
-    if (globs.some((matches) => matches(bytes))) items.push(textReply(name), textReply(value));
+    if (!globs.some((matches) => matches(bytes))) continue;
+    const now = name === EVENTS ? await flagsOf(client.keyspace) : value;
+    // A setting that cannot be read now is left out, so that CONFIG GET * works while meta is down.
+    if (now === undefined) continue;
+    items.push(textReply(name), textReply(name === EVENTS ? normalizedFlags(now) : now));
   }
   return { kind: "map", items };
+}
+
+async function setEventFlags({ account }: Client, flags: string): Promise<void> {
+  const tables = new Map(account!.keyspaces.map((keyspace) => [keyspace.table, keyspace]));
+  await Promise.all(
+    [...tables.values()].map(({ notifications }) => unlessMissing(notifications!.configure(flags))),
+  );
+  await refreshNotifiers();
 }
 
 /** CONFIG SET: all of them, or none. */
@@ -63,6 +79,7 @@ async function configSet(client: Client, args: readonly Uint8Array[]): Promise<R
   await needAdministrator(client);
   const known = settings(client);
   const changes: [keyof CountSettings, number][] = [];
+  let flags: string | undefined;
   for (let i = 0; i < args.length; i += 2) {
     const name = wordOf(args[i]);
     const problem = (why: string) => {
@@ -71,6 +88,13 @@ async function configSet(client: Client, args: readonly Uint8Array[]): Promise<R
     const now = known.get(name);
     if (now === undefined) {
       return refusal(`ERR Unknown option or number of arguments for CONFIG SET - '${name}'`);
+    }
+    if (name === EVENTS && client.keyspace.notifications !== undefined) {
+      flags = fromUtf8(args[i + 1]!);
+      if (/^[KEAg$lshzxetdn]*$/.test(flags)) continue;
+      return problem(
+        "Invalid event class character. Use 'Ag$lshzxeKEtdn'. Key misses (m) are not reported.",
+      );
     }
     const key = CHANGING.get(name);
     if (key === undefined) {
@@ -82,6 +106,7 @@ async function configSet(client: Client, args: readonly Uint8Array[]): Promise<R
     if (value === undefined) return problem(`argument must be a whole number up to ${max}`);
     changes.push([key, value]);
   }
+  if (flags !== undefined) await setEventFlags(client, normalizedFlags(flags));
   const { counts } = client.host;
   for (const [key, value] of changes) counts.settings[key] = value;
   counts.slow = counts.slow.slice(0, counts.settings.slowMax);
