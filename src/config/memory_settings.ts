@@ -1,6 +1,6 @@
-// The memory limit, and the builder of sizes whose default is derived from it.
+// The memory limit, load shedding, and the builder of sizes whose default is derived from it.
 
-import { bytes, type Setting } from "./field.ts";
+import { bytes, duration, type Setting } from "./field.ts";
 import { EVERY, group } from "./group.ts";
 
 /** The value of a size that is set to `auto`. */
@@ -31,3 +31,14 @@ export const MEMORY = group("Memory", EVERY, {
       "limit of the cgroup, or half of the machine's memory if there is none",
   }),
 }, "memory");
+
+/** Load shedding (roles/replica/requests/load_shedder.ts). */
+export const OVERLOAD = group("Overload", ["replica"], {
+  queueDelayMaxMs: duration({
+    default: "1s",
+    min: "0",
+    max: "1h",
+    doc: "New requests get BUSY while those ahead of them have waited longer than this, or " +
+      "than a third of the request's timeout; 0 turns this off",
+  }),
+});

@@ -23,7 +23,7 @@ import {
   SPLITS,
   TRACES,
 } from "./replica_settings.ts";
-import { MEMORY } from "./memory_settings.ts";
+import { MEMORY, OVERLOAD } from "./memory_settings.ts";
 import { PROXY_SERVER } from "./proxy_settings.ts";
 import { REDIS_CLIENTS, REDIS_FRONT, REDIS_LISTENER } from "./redis_settings.ts";
 import { SECURITY, securityProblems } from "./security_settings.ts";
@@ -44,6 +44,7 @@ export const GROUPS = {
   collector: COLLECTOR,
   contact: CONTACT,
   replication: REPLICATION,
+  overload: OVERLOAD,
   logs: LOGS,
   engine: ENGINE,
   expiry: EXPIRY,

@@ -75,6 +75,17 @@ export interface WriteRequest {
   readonly follows?: number;
   /** Approximate bytes, for bounding queues and mutations. */
   readonly bytes: number;
+  /** Set when a client's write is admitted. The server's own writes have none, and are never dropped. */
+  times?: QueueTimes | undefined;
+}
+
+/** When a write was queued and how long it may stay there, in monotonic ms. */
+export interface QueueTimes {
+  readonly queuedAt: number;
+  /** It is refused with BUSY from then on if the queue is backed up, because it would probably finish too late. */
+  readonly startBy: number;
+  /** It is refused with BUSY from then on in any case. */
+  readonly deadline: number;
 }
 
 export type ReplicaEvent =
@@ -508,6 +519,10 @@ export type ReplicaMachine =
     readonly sessionsImage: Uint8Array;
     /** Bytes of the mutations in memory. @default 0 */
     readonly heldBytes?: number;
+    /** Since when the oldest write has waited for room in the window, monotonic ms. @default Infinity: none does */
+    readonly queuedSince?: number;
+    /** When the oldest mutation that is not applied was formed, monotonic ms. @default Infinity: there is none */
+    readonly preparedSince?: number;
     /** A member that has nothing to do: it is ticked rarely. @default false */
     readonly settled?: boolean;
     /** Inactive, but it may be a member: it waits for meta's word. @default false */

@@ -17,6 +17,7 @@ import { withoutMember } from "./config_steps.ts";
 import { continueHandOver, outdated, reconfigure } from "./standing.ts";
 import { fingerprintOf } from "./writes/fingerprint.ts";
 import { encodedOf, type Entry, type PendingReply, reballoted } from "./window/prepare_list.ts";
+import { WriteWindow } from "./window/write_window.ts";
 import { PendingWrites } from "./writes/pending_writes.ts";
 import {
   append,
@@ -85,6 +86,8 @@ export function becomePrimary(s: ReplicaState, newReign: boolean): void {
     parts: new Map(),
     ingest: 0,
     lockFreeUntil: 0,
+    window: new WriteWindow(),
+    isBackedUp: false,
   };
   for (let decree = committed + 1; decree <= end; decree++) prepareAgain(s, decree);
   if (newReign) addBarrier(s);
@@ -130,6 +133,7 @@ export function newReceiver(s: ReplicaState, node: NodeId, from: Decree): Receiv
     sent: from,
     sentAt: s.now,
     since: s.now,
+    advancedAt: s.now,
     heardAt: s.now,
     holdsSaved: 0,
   };
@@ -204,11 +208,19 @@ export function formMutations(s: ReplicaState): void {
   const before = s.list.maxPrepared;
   // Behind a long write the queue goes on when that is applied, or with the next ones that come.
   while (s.queueHead < s.queue.length && hasRoom(s) && !formOne(s));
+  s.primary!.isBackedUp = s.queueHead < s.queue.length;
   if (s.queueHead === s.queue.length) {
     s.queue = [];
     s.queueHead = 0;
     s.queueWait = undefined;
-  } else noteWait(s, "window");
+  } else {
+    noteWait(s, "window");
+    // Under sustained load the queue never drains, and would keep every write that has passed through it.
+    if (2 * s.queueHead > s.queue.length) {
+      s.queue = s.queue.slice(s.queueHead);
+      s.queueHead = 0;
+    }
+  }
   if (s.list.maxPrepared > before) {
     sendAll(s);
     tryCommit(s);
@@ -216,10 +228,15 @@ export function formMutations(s: ReplicaState): void {
 }
 
 /** What is on its way is bounded, so that a slow disk makes clients wait and not members miss their timeouts. */
-function hasRoom({ list, settings }: ReplicaState): boolean {
+function hasRoom({ list, settings, primary, now }: ReplicaState): boolean {
   if (list.inflight === 0) return true;
   return list.inflight < settings.inflightMutationsMax &&
-    list.entryBytes < settings.inflightBytesMax;
+    list.entryBytes < Math.min(settings.inflightBytesMax, primary!.window.bytes(now));
+}
+
+/** Whether a write has waited so long that its client has given up, or will before it is committed. */
+function isLate({ primary, now }: ReplicaState, { times }: WriteRequest): boolean {
+  return times !== undefined && now >= (primary!.isBackedUp ? times.startBy : times.deadline);
 }
 
 /** @returns Whether its last write took long. */
@@ -233,13 +250,18 @@ function formOne(s: ReplicaState): boolean {
   let bytes = 0;
   let opened = false;
   let isLong = false;
+  const bytesMax = Math.min(s.settings.mutationBytesMax, s.primary!.window.bytes(s.now));
   while (s.queueHead < s.queue.length && !isLong) {
     const request = s.queue[s.queueHead]!;
     const opens = request.op.kind === "openSession";
     // The decree names the session, so a mutation opens at most one.
     if (opens && opened) break;
-    if (bytes > 0 && bytes + request.bytes > s.settings.mutationBytesMax) break;
+    if (bytes > 0 && bytes + request.bytes > bytesMax) break;
     s.queueHead++;
+    if (isLate(s, request)) {
+      s.out.push(refusal(request, Err.BUSY));
+      continue;
+    }
     const { session, sequence, user = "" } = request;
     const fingerprint = session === 0 ? 0 : fingerprintOf(request.op);
     if (session !== 0 && answeredFromWindow(s, request, fingerprint)) continue;
@@ -331,6 +353,7 @@ export function onPrepareAck(s: ReplicaState, ack: PrepareAckMessage): void {
     case Err.OK:
       if (ack.decree > receiver.acked) {
         if (s.timing.isOn) noteAnswer(s, receiver, ack);
+        receiver.advancedAt = s.now;
         receiver.acked = Math.min(ack.decree, s.list.maxPrepared);
         tryCommit(s);
       }
@@ -410,6 +433,7 @@ export function tryCommit(s: ReplicaState): void {
     assert(entry.mutation.ballot === s.ballot, "Commit under an old ballot", { ballot: s.ballot });
     if (!entry.logged) break;
     s.list.commitNext();
+    s.primary!.window.committed(entry.encoded.length, s.now);
   }
   s.commitTarget = s.list.committed;
   startApply(s);
@@ -445,5 +469,5 @@ function askForMissing(s: ReplicaState, receiver: Receiver): void {
 
 function waitedMs(s: ReplicaState, receiver: Receiver): number {
   const oldest = s.list.get(Math.max(receiver.acked, s.list.committed) + 1);
-  return s.now - Math.max(oldest?.preparedAt ?? s.now, receiver.since);
+  return s.now - Math.max(oldest?.preparedAt ?? s.now, receiver.since, receiver.advancedAt);
 }

@@ -138,6 +138,14 @@ export class ReplicaCore implements Core<ReplicaEvent, ReplicaEffect>, ReplicaVi
   get applied(): Decree {
     return this.#s.applied;
   }
+  get queuedSince(): number {
+    const { primary, queue, queueHead } = this.#s;
+    return primary?.isBackedUp === true ? queue[queueHead]?.times?.queuedAt ?? Infinity : Infinity;
+  }
+  get preparedSince(): number {
+    const { status, list, applied } = this.#s;
+    return status === "primary" ? list.get(applied + 1)?.preparedAt ?? Infinity : Infinity;
+  }
   /** Bytes of the mutations in memory. */
   get heldBytes(): number {
     return this.#s.list.heldBytes;

@@ -19,6 +19,7 @@ import type {
   WriteWait,
 } from "./io.ts";
 import type { PendingReply, PrepareList } from "./window/prepare_list.ts";
+import type { WriteWindow } from "./window/write_window.ts";
 import type { SessionWindow } from "./window/session_window.ts";
 
 /** "No reconcile end known": a ballot record with it truncates nothing. */
@@ -35,6 +36,8 @@ export interface Receiver {
   sentAt: number;
   /** Start of this relation, monotonic ms: timeouts never count time before it. */
   readonly since: number;
+  /** When `acked` last grew, monotonic ms. A member that makes progress is slow, not failed. */
+  advancedAt: number;
   /** Last sign of life, monotonic ms. */
   heardAt: number;
   /** Checksum of the holds in its manifest, as it said last; 0 = it has not said (kept_holds.ts). */
@@ -102,6 +105,9 @@ export interface PrimaryState {
   ingest: Decree;
   /** Until then no transaction locks a hash key, for tables from outside wait for the open ones; monotonic ms. */
   lockFreeUntil: number;
+  readonly window: WriteWindow;
+  /** Writes wait in the queue because the window is full. */
+  isBackedUp: boolean;
 }
 
 /** What a member says with each answer to a group check, of one life of its process. */

@@ -25,11 +25,13 @@ export interface Source {
 export class ReadBudget {
   readonly #endOfTurn: (work: () => void) => void;
   readonly #onTurnEnd = () => this.#turnEnds();
+  readonly #turnBytes: number;
   #spent = 0;
   #resting: Source[] = [];
 
   /** @param endOfTurn Runs work at the end of the turn of the event loop. */
-  constructor(endOfTurn: (work: () => void) => void) {
+  constructor(endOfTurn: (work: () => void) => void, turnBytes = TURN_BYTES) {
+    this.#turnBytes = turnBytes;
     this.#endOfTurn = endOfTurn;
   }
 
@@ -38,7 +40,7 @@ export class ReadBudget {
     if (bytes < COUNTED_MIN) return;
     if (this.#spent === 0) this.#endOfTurn(this.#onTurnEnd);
     this.#spent += bytes;
-    if (this.#spent < TURN_BYTES) return;
+    if (this.#spent < this.#turnBytes) return;
     this.#resting.push(source);
     source.rest();
   }
@@ -51,5 +53,14 @@ export class ReadBudget {
   }
 }
 
-/** Of all sockets of this thread. */
+/** Of all sockets of this thread but those of {@link peerReadBudget}. */
 export const readBudget: ReadBudget = new ReadBudget((work) => setImmediate(work));
+
+/**
+ * Of the sockets that carry replication. They have a larger budget of their own, so that writes which were admitted
+ * complete before new ones are read, however many clients there are.
+ */
+export const peerReadBudget: ReadBudget = new ReadBudget(
+  (work) => setImmediate(work),
+  2 * TURN_BYTES,
+);

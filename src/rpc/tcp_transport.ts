@@ -7,7 +7,7 @@
 
 import net from "node:net";
 import tls from "node:tls";
-import { readBudget, type Source } from "./read_budget.ts";
+import { peerReadBudget, readBudget, type Source } from "./read_budget.ts";
 import type { TlsMaterial } from "./identity/certificates.ts";
 import type { Certified } from "./identity/security.ts";
 import { certifiedBy, endWhenRevoked, REVOKED, Shown } from "./identity/shown.ts";
@@ -43,6 +43,8 @@ export interface Wire {
   open(events: WireEvents): void;
   /** Sends bytes; `done` runs when the kernel has taken them and they may be overwritten. */
   write(bytes: Uint8Array, done: () => void): void;
+  /** From now on it is read ahead of the connections of clients. Absent: all are read alike. */
+  prefer?(): void;
   pause(): void;
   resume(): void;
   /** Sends what was written, then closes; gives up after {@link LINGER_MS}. */
@@ -120,6 +122,7 @@ class TcpWire implements Wire, Source {
   readonly #socket: net.Socket;
   #events: WireEvents | undefined;
   #reason = "The peer closed the connection";
+  #budget = readBudget;
   /** Asked for by its receiver. */
   #isPaused = false;
   /** Asked for by the budget. */
@@ -158,7 +161,7 @@ class TcpWire implements Wire, Source {
     if (isOpen) return;
     this.#socket.on("data", (chunk: Uint8Array) => {
       if (this.#events === undefined) return;
-      readBudget.spend(this, chunk.byteLength);
+      this.#budget.spend(this, chunk.byteLength);
       // A Buffer's views are Buffers, whose slice() does not copy: nothing above may meet one.
       this.#events.onData(new Uint8Array(chunk.buffer, chunk.byteOffset, chunk.byteLength));
       if (!this.#isPaused && !this.#isResting) return;
@@ -170,6 +173,10 @@ class TcpWire implements Wire, Source {
 
   write(bytes: Uint8Array, done: () => void): void {
     this.#socket.write(bytes, done);
+  }
+
+  prefer(): void {
+    this.#budget = peerReadBudget;
   }
 
   pause(): void {

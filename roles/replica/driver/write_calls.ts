@@ -3,6 +3,7 @@
 import type { Now } from "../../../src/base/clock.ts";
 import { Err } from "../../../src/base/errors.ts";
 import { formatPartition, type PartitionId } from "../../../src/base/ids.ts";
+import { shedCounts } from "../../../src/base/shed_counts.ts";
 import type {
   ReplicaEffect,
   ReplicaEvent,
@@ -68,6 +69,8 @@ export function nameOf({ op, token }: WriteRequest, partition: PartitionId) {
 /** Answers a write. */
 export function answer(effect: Reply): void {
   const call = effect.token as WriteCall;
+  // The core responds with BUSY only to writes that it drops from, or keeps out of, a long queue.
+  if (effect.error === Err.BUSY) shedCounts.queue_delay++;
   if (effect.error === Err.OK) call.reply({ decree: effect.decree, result: effect.result });
   else call.fail(effect.error);
 }

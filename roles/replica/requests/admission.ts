@@ -1,12 +1,14 @@
 // The door of a shard for client requests: finds the replica, turns away what the table, the lease or the
 // replica's role forbid, and makes requests above the table's limits wait. It decides nothing about replication.
 // Every request meets the same checks in the same order: replica, rights, what the table denies, role and lease, whether
-// the key belongs here, throttle. Invariants: a linearizable read passes the lease at the moment it is served (§8); a request that waited is
+// the key belongs here, throttle, overload (load_shedder.ts). A request that has waited starts only before its deadline.
+// Invariants: a linearizable read passes the lease at the moment it is served (§8); a request that waited is
 // checked again in full, only not throttled twice. docs/operate/tables.md, "Rate limits", "Follower reads".
 
 import type { Clock, Now } from "../../../src/base/clock.ts";
 import { Err, TABLE_LIMIT_REACHED } from "../../../src/base/errors.ts";
 import { type PartitionId, partitionId, tableOf } from "../../../src/base/ids.ts";
+import type { ShedReason } from "../../../src/base/shed_counts.ts";
 import type { ReplicaMachine, WriteRequest } from "../../../src/replication/io.ts";
 import type { IncomingCall } from "../../../src/rpc/contract.ts";
 import { keysOfWrite } from "../../../src/replication/writes/ownership.ts";
@@ -16,6 +18,7 @@ import { copyText } from "../../../src/schema/dup_records.ts";
 import { decodeKey, encodeKey, slotOfHashKey } from "../../../src/schema/key_format.ts";
 import type { LeaseGate } from "../link/control_link.ts";
 import { DelayLine } from "./delay_line.ts";
+import { LoadShedder, SHED_DETAILS } from "./load_shedder.ts";
 import { LockWaits } from "./lock_waits.ts";
 import type { RequestTraces } from "./request_traces.ts";
 import { StaleRoutes } from "./stale_routes.ts";
@@ -76,6 +79,8 @@ export interface AdmissionHost {
   readonly touch: (driver: ReplicaDriver) => void;
   /** Forms mutations of what was admitted outside of a batch of input. */
   readonly flush: () => void;
+  /** The setting `queue-delay-max`. @default 0: no request is refused because of the delay of others */
+  readonly queueDelayMaxMs?: number | undefined;
   /** A request met a limit of its table. */
   readonly throttled?: (kind: "read" | "write", verdict: Verdict["kind"]) => void;
   /** Keeps what requests waited for. @default it is not kept */
@@ -92,12 +97,14 @@ export class Admission {
   readonly #host: AdmissionHost;
   readonly #line: DelayLine;
   readonly #lockWaits: LockWaits;
+  readonly #shedder: LoadShedder;
   readonly #staleRoutes = new StaleRoutes();
   /** When the last write, or read of single keys, came, monotonic ms. */
   #shortAt = -Infinity;
 
   constructor(host: AdmissionHost) {
     this.#host = host;
+    this.#shedder = new LoadShedder(host.queueDelayMaxMs ?? 0);
     this.#line = new DelayLine(() => host.clock.now().mono, host.flush);
     this.#lockWaits = new LockWaits(this.#line, host.flush, host.clock);
   }
@@ -143,6 +150,7 @@ export class Admission {
   ): Readable | undefined {
     const driver = this.find(head.partition, call, rpc.rights);
     if (driver === undefined) return undefined;
+    if (this.shedsRead(call, now)) return undefined;
     if (followsKey === true) this.#shortAt = now.mono;
     const { engine, guard, scans } = driver;
     const denied = guard.denies("read");
@@ -172,6 +180,37 @@ export class Admission {
       }
     }
     return { engine, guard, scans };
+  }
+
+  /** Whether a read was refused because its deadline has passed or there is no memory for its response. */
+  shedsRead(call: IncomingCall<never>, now: Now): boolean {
+    return shed(call, this.#shedder.read(call.deadline, now.mono));
+  }
+
+  /** Whether a range read was refused because those ahead of it have waited for `delayMs`. */
+  shedsRangeRead(partition: PartitionId, call: IncomingCall<never>, delayMs: number): boolean {
+    const now = this.#host.clock.now().mono;
+    return shed(call, this.#shedder.rangeRead(tableOf(partition), delayMs, call.deadline, now));
+  }
+
+  /** Whether a write was refused because of overload. Otherwise it is told how long it may wait in the queue. */
+  #shedsWrite(
+    { core, partition }: ReplicaDriver,
+    request: WriteRequest,
+    call: IncomingCall<never>,
+    now: number,
+  ): boolean {
+    const { op, bytes } = request;
+    // The other steps of a transaction release locks, which relieves the server.
+    if (op.kind === "transaction" && op.step.kind !== "lock") return false;
+    const { deadline } = call;
+    const shedder = this.#shedder;
+    const ownMs = Math.max(0, now - (core.queuedSince ?? Infinity));
+    const sharedMs = Math.max(0, now - (core.preparedSince ?? Infinity));
+    const reason = shedder.expired(deadline, now) ??
+      shedder.write(tableOf(partition), bytes, { ownMs, sharedMs }, deadline, now);
+    request.times = { queuedAt: now, startBy: shedder.startBy(deadline, now), deadline };
+    return shed(call, reason);
   }
 
   /**
@@ -277,6 +316,7 @@ export class Admission {
         return this.#hold(verdict, refuse, now, partition, again);
       }
     }
+    if (this.#shedsWrite(driver, request, refuse, now.mono)) return;
     const fetching = isFetched ? undefined : fetchForWrite(driver, request.op);
     if (fetching !== undefined) {
       return void fetching.then(() => {
@@ -388,6 +428,12 @@ export class Admission {
     if (rejected && ms === 0) return call.fail(Err.BUSY, TABLE_LIMIT_REACHED);
     if (!this.#line.add(ms, rejected ? refuse : goOn)) call.fail(Err.BUSY, TABLE_LIMIT_REACHED);
   }
+}
+
+/** Refuses a request if there is a reason. @returns Whether there is one. */
+function shed(call: IncomingCall<never>, reason: ShedReason | undefined): boolean {
+  if (reason !== undefined) call.fail(Err.BUSY, SHED_DETAILS[reason]);
+  return reason !== undefined;
 }
 
 const HIDDEN_KEY =

@@ -73,6 +73,7 @@ class GetsDesk {
   ): void {
     const { admission, clock, observer } = this.#host;
     const now = clock.now();
+    if (admission.shedsRead(refusable(call), now)) return;
     const nowSeconds = secondsSince2016(now.wall);
     this.#used = 0;
     // Who leads a partition cannot change while the message is served; its lease can end.

@@ -4,6 +4,8 @@
 // once, what it reads would come back into the same turn, which then would not end. Invariant: at most
 // RANGES_RUNNING_MAX run and WAITING_MAX wait; a read is checked again in full when its turn comes. docs/reference/limits.md.
 
+import { shedCounts } from "../../../src/base/shed_counts.ts";
+
 /** Range reads that run at the same time, per shard. With 8 MiB each they hold 32 MiB at most. */
 export const RANGES_RUNNING_MAX = 4;
 /**
@@ -18,6 +20,8 @@ const RUNNING_WHILE_BUSY = 1;
 const WAITING_MAX = 10_000;
 
 interface Waiting {
+  /** Monotonic ms. */
+  readonly queuedAt: number;
   /** Monotonic ms; the answer is not waited for after that. */
   readonly deadline: number;
   readonly go: () => void;
@@ -56,6 +60,12 @@ export class RangeQueue {
     return this.#waiting.length - this.#head;
   }
 
+  /** How long the oldest waiting read has waited, ms; 0 if a read that asks now will not wait behind it. */
+  get delayMs(): number {
+    const oldest = this.#isCalling ? undefined : this.#waiting[this.#head];
+    return oldest === undefined ? 0 : this.#now() - oldest.queuedAt;
+  }
+
   /**
    * Whether a read may run now; it then has the turn until {@link done}. Otherwise `go` is called when it
    * may ask again, unless too many wait. None overtakes those that wait. `late` hears of one whose deadline passed first.
@@ -66,7 +76,7 @@ export class RangeQueue {
       return "run";
     }
     if (this.waiting >= WAITING_MAX) return "full";
-    this.#waiting.push({ deadline, go, late });
+    this.#waiting.push({ queuedAt: this.#now(), deadline, go, late });
     return "wait";
   }
 
@@ -109,7 +119,10 @@ export class RangeQueue {
         this.#head = 0;
       }
       if (deadline > this.#now()) go();
-      else late();
+      else {
+        shedCounts.deadline++;
+        late();
+      }
     }
   }
 }

@@ -159,6 +159,12 @@ class ReadDesk {
     const read = () => this.#read(kind, request, call, replica, now, fetchedFrom ?? now.mono);
     if (kind.isLong?.(request) !== true) return void read();
     const turns = kind.isUnbounded === true ? this.#unboundedTurns : this.#turns;
+    // A scan that is under way is not refused: its progress would be lost, and it waits for each response anyway.
+    const isNew = request.stale !== undefined && kind.isUnbounded !== true;
+    const { admission } = this.#host;
+    if (isNew && admission.shedsRangeRead(request.partition, refusable(call), turns.delayMs)) {
+      return;
+    }
     const late = () => {
       const { clock, traces } = this.#host;
       const cause = "its turn among other range reads";

@@ -81,6 +81,7 @@ export function registerWrites(server: RpcServer, submit: SubmitWrite): void {
           user: userOf(call),
           follows: request.follows,
           bytes: decoded.bytes + WRITE_OVERHEAD_BYTES,
+          times: undefined,
         },
         call,
         rpc.rights,

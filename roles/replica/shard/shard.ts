@@ -420,6 +420,7 @@ export class Shard implements ShardLink {
       lease,
       report,
       settings: replication,
+      ...this.#plan.settings.overload,
       stores: this.#stores,
       sharedLog: this.#sharedLog!,
       room: this.#room,

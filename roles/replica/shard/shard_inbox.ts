@@ -95,6 +95,8 @@ export interface ShardInboxOptions {
   readonly shard: number;
   readonly shardCount: number;
   readonly settings: ReplicaSettings;
+  /** The setting `queue-delay-max`. @default 0: off */
+  readonly queueDelayMaxMs?: number;
   readonly stores: ReplicaStores;
   readonly sharedLog: SharedLog;
   /** @default there is always room */
@@ -185,6 +187,7 @@ export class ShardInbox implements ReplicaDriverHost {
         // A session that it opened after the cut would mean nothing to the child.
         return driver === undefined || indexOf(child) < driver.guard.count ? undefined : driver;
       },
+      queueDelayMaxMs: options.queueDelayMaxMs,
       isStopping: () => this.#stopping,
       touch: (driver) => this.#touched.touch(driver),
       flush: () => this.#touched.flush(),

@@ -8,6 +8,7 @@ import type { Attempt } from "./attempts.ts";
 import { Operation, type OperationKind } from "./operation.ts";
 import type { StaleHead } from "../options.ts";
 import type { Resolver } from "../routes/resolver.ts";
+import { SendBudget } from "./send_budget.ts";
 import type { Session } from "./session.ts";
 import type { OperationSteps } from "./tracing.ts";
 import type { Sleeper } from "./wakeups.ts";
@@ -77,6 +78,8 @@ export class TableState {
   #slots: SessionSlots = new Map();
   #moves = 0;
   readonly writes = new WriteOrder<AnyCall>();
+  readonly readBudget = new SendBudget();
+  readonly writeBudget = new SendBudget();
   /** When overdue attempts last made it look at the routes, monotonic ms. */
   lookedAt = -Infinity;
   /** Until when its gets travel by themselves, monotonic ms: a server had something to say about one (gets.ts). */

@@ -5,7 +5,14 @@
 
 import { type Clock, monoOf } from "../../base/clock.ts";
 import { adviceOf, Err, errorMeaning, isRetryable, StoreError } from "../../base/errors.ts";
-import { formatPartition, indexOf, NO_NODE, type NodeId } from "../../base/ids.ts";
+import {
+  formatPartition,
+  indexOf,
+  NO_NODE,
+  type NodeId,
+  type PartitionId,
+} from "../../base/ids.ts";
+import { Prng } from "../../base/prng.ts";
 import type { CallDone, RpcClient } from "../../rpc/contract.ts";
 import { OpenSession } from "../../schema/messages/client_rpc.ts";
 import { copyText } from "../../schema/dup_records.ts";
@@ -20,6 +27,7 @@ import type { RouteListener } from "../routes/resolver.ts";
 import { type Action, attemptMs, type OperationEvent, step } from "./operation.ts";
 import type { ClientLog } from "../options.ts";
 import type { Route, RouteMap } from "../routes/route_map.ts";
+import type { SendBudget } from "./send_budget.ts";
 import { Session } from "./session.ts";
 import { KeySlab } from "./key_slab.ts";
 import { stepsOf, type Tracing } from "./tracing.ts";
@@ -37,6 +45,8 @@ const LOOK_MS = 500;
 const FOLLOWER_MS = 1000;
 /** Opening a session may be repeated at will, ms. */
 const OPEN_SESSION_MS = 1500;
+/** After BUSY no attempt starts in this last part of the timeout: it would probably end with an unknown outcome. */
+const LAST_PART = 1 / 5;
 
 /** See the file comment. */
 export class Executor {
@@ -55,6 +65,8 @@ export class Executor {
   readonly #waves: WriteWaves<AnyCall>;
   /** Writes whose turn has come. */
   readonly #released: AnyCall[] = [];
+  /** Spreads the pauses of operations that failed together. */
+  readonly #jitter: Prng;
   #rotation = 0;
   #closed = false;
 
@@ -63,6 +75,8 @@ export class Executor {
     this.#clock = clock;
     this.#log = log;
     this.tracing = tracing;
+    const { wall, mono } = clock.now();
+    this.#jitter = new Prng(`${wall} ${mono}`);
     this.hedges = new Hedges(clock);
     this.#wakeups = new Wakeups<AnyCall>(clock, (call) => this.#onWoke(call));
     this.#waves = new WriteWaves<AnyCall>(clock, (call, now) => this.#start(call, now));
@@ -195,11 +209,16 @@ export class Executor {
           return this.#release(call.table.writes.left(call), now);
         case "wait":
           call.trace?.wait("pause", now);
-          return this.#park(call, now + call.waitMs);
+          return this.#park(call, now + this.#pauseMs(call, now));
         case "finish":
           return this.#finish(call);
       }
     }
+  }
+
+  /** Between half of the backoff and all of it. A pause that lasts until the deadline ends the operation, and stays. */
+  #pauseMs({ waitMs, deadline }: AnyCall, now: number): number {
+    return now + waitMs >= deadline ? waitMs : waitMs * (1 - this.#jitter.float() / 2);
   }
 
   #park(call: AnyCall, until: number): void {
@@ -286,6 +305,10 @@ export class Executor {
       return step(call, "noRoute", Err.INVALID_STATE, now);
     }
     call.address = address;
+    if (!maySend(call, route.partition, now)) {
+      if (call.error !== Err.BUSY) call.detail = "The partition is overloaded";
+      return step(call, "noRoute", Err.BUSY, now);
+    }
     if (call.spec.namesCount === true) (call.request as RequestHead).count = map.partitionCount;
     return step(call, "route", route.partition, now);
   }
@@ -431,10 +454,12 @@ export class Executor {
   #onAnswer(call: AnyCall, code: number, response: unknown, detail: string): void {
     this.#ended(call);
     if (code === Err.OK) {
+      budgetOf(call).succeeded(call.partition);
       call.response = response;
       return this.#perform(call, step(call, "answer", Err.OK, 0), 0);
     }
     call.detail = detail;
+    if (code === Err.BUSY) budgetOf(call).refused(call.partition, this.now());
     if (code === Err.SESSION_EXPIRED) {
       const slot = this.#slot(call);
       if (slot.session === call.session) slot.session = undefined;
@@ -502,6 +527,17 @@ export class Executor {
     const text = `${spec.rpc.name} failed: ${reason} (${facts.join(", ")})`;
     return new StoreError(error, text, options);
   }
+}
+
+function budgetOf({ kind, table }: AnyCall): SendBudget {
+  return kind === "read" ? table.readBudget : table.writeBudget;
+}
+
+/** Whether an attempt may go to a partition that may be overloaded. */
+function maySend(call: AnyCall, partition: PartitionId, now: number): boolean {
+  const { error, deadline, startedAt } = call;
+  if (error === Err.BUSY && deadline - now < LAST_PART * (deadline - startedAt)) return false;
+  return budgetOf(call).take(partition, now);
 }
 
 /** The routes of an operation. */

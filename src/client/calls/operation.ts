@@ -69,6 +69,8 @@ export const ATTEMPT_MIN_MS = 1000;
 /** First pause; doubles up to the maximum. The first failure costs none if a new route may help. */
 export const BACKOFF_MIN_MS = 8;
 export const BACKOFF_MAX_MS = 250;
+/** The maximum after BUSY: overload lasts longer than a failover, and each retry adds to it. */
+const BUSY_BACKOFF_MAX_MS = 500;
 
 /** State of one operation. Changed only by {@link step}. */
 export class Operation {
@@ -225,7 +227,8 @@ function pause(op: Operation, next: "route" | "refresh", now: number): Action {
   op.failures++;
   if (op.failures === 1 && (next === "refresh" || op.error === Err.CANCELLED)) return next;
   const doubled = BACKOFF_MIN_MS * 2 ** Math.min(op.failures - 1, 10);
-  op.waitMs = Math.min(doubled, BACKOFF_MAX_MS, op.deadline - now);
+  const max = op.error === Err.BUSY ? BUSY_BACKOFF_MAX_MS : BACKOFF_MAX_MS;
+  op.waitMs = Math.min(doubled, max, op.deadline - now);
   op.afterWait = next;
   return "wait";
 }

@@ -83,6 +83,7 @@ export class ServerConnection implements ServedConnection, ConnectionOwner, Aske
   readonly #server: ConnectionServer;
   readonly #context: RpcContext;
   readonly #noAnswer: NoAnswer;
+  readonly #wire: Wire;
   // When what the dialer showed ends, monotonic ms.
   #admittedUntil = Infinity;
   #isLeaving = false;
@@ -90,6 +91,7 @@ export class ServerConnection implements ServedConnection, ConnectionOwner, Aske
   #waitedSince = -1;
 
   constructor(wire: Wire, server: ConnectionServer, context: RpcContext) {
+    this.#wire = wire;
     this.#server = server;
     this.#context = context;
     this.#noAnswer = new NoAnswer(this);
@@ -215,6 +217,8 @@ export class ServerConnection implements ServedConnection, ConnectionOwner, Aske
       });
       return;
     }
+    // Only servers send one-way messages.
+    this.#wire.prefer?.();
     let body: unknown;
     try {
       body = decode(route.rpc.request, frame.body, route.rpc.name);
