@@ -7,6 +7,7 @@ import { utf8 } from "../../src/base/bytes.ts";
 import { type Clock, systemClock } from "../../src/base/clock.ts";
 import type { Files } from "../../src/base/files.ts";
 import { parsePartition, type PartitionId } from "../../src/base/ids.ts";
+import { replicaCapacity, threadMemory } from "../../src/base/memory_budget.ts";
 import type { Settings } from "../../src/config/settings.ts";
 import { callbackOf, type Logger } from "../../src/observe/logger.ts";
 import type { MetricRegistry } from "../../src/observe/metric.ts";
@@ -324,6 +325,7 @@ class ReplicaServer implements RunningReplica {
       ...(this.#options.book === undefined ? {} : { book: this.#options.book }),
       shardPorts: this.shardPorts,
       redisPorts: this.redisPorts,
+      replicaCapacity: replicaCapacity(threadMemory.plan.limitBytes, this.#shardCount),
       labels,
       identity: dirs,
       disks: describe,

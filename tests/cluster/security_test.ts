@@ -112,7 +112,7 @@ async function checkStrangers(cluster: TestCluster, ca: string): Promise<void> {
   };
   const beacon = {
     ...{ node, incarnation: 2 ** 50, sentAt: 0, shardPorts: [1], redisPorts: [], httpPort: 0 },
-    ...{ store: "", leaseMs: 0, mark: NO_MARK, hears: true, misses: false },
+    ...{ store: "", leaseMs: 0, mark: NO_MARK, hears: true, misses: false, replicaCapacity: 0 },
   };
   const head = { partition: 2 ** 16, from: node, incarnation: 2 ** 50, ballot: 2 ** 40 };
   const fetch = { partition: 2 ** 16, from: node, signature: 0, source: "log" as const };

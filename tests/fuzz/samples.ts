@@ -122,6 +122,7 @@ function addServerRequests(add: Add): void {
       shardPorts: [1, 2],
       redisPorts: [],
       httpPort: 3,
+      replicaCapacity: 300,
     },
     labels: new Map([["zone", "a"]]),
     mark: { reign: "r1", revision: 5 },

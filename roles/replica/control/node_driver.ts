@@ -63,6 +63,8 @@ export interface NodeDriverOptions {
   readonly shardPorts: readonly number[];
   /** Ports for cluster clients of Redis, in the same order. @default none */
   readonly redisPorts?: readonly number[];
+  /** Number of replicas that the memory limit allows for. @default 0: not reported */
+  readonly replicaCapacity?: number;
   readonly httpPort: number;
   readonly labels: ReadonlyMap<string, string>;
   /** The store of meta whose tables are stored here. @default none, kept in memory */
@@ -317,7 +319,7 @@ export class NodeDriver {
 
   #beaconOf({ sentAt, touch }: { readonly sentAt: number; readonly touch: Touch }) {
     const { settings, node, incarnation, shardPorts, httpPort, labels } = this.#options;
-    const { redisPorts = [] } = this.#options;
+    const { redisPorts = [], replicaCapacity = 0 } = this.#options;
     const identity = this.#identity;
     return {
       ...touch,
@@ -331,6 +333,7 @@ export class NodeDriver {
       leaseMs: Math.ceil(settings.leaseMs),
       mark: identity.mark,
       redisPorts: [...redisPorts],
+      replicaCapacity,
     };
   }
 

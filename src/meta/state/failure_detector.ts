@@ -31,6 +31,8 @@ export interface NodeState {
   /** Empty until the first beacon. */
   shardPorts: number[];
   redisPorts: number[];
+  /** Number of replicas that its memory limit allows for; 0 = not reported. */
+  replicaCapacity: number;
   /** The same as it is told to others; `undefined` until the first beacon. */
   address: NodeAddress | undefined;
   httpPort: number;
@@ -312,6 +314,7 @@ export class FailureDetector {
       endedIncarnation: 0,
       shardPorts: [],
       redisPorts: [],
+      replicaCapacity: 0,
       address: undefined,
       httpPort: 0,
       store: "",
@@ -338,10 +341,11 @@ export class FailureDetector {
  */
 function renew(
   node: NodeState,
-  { shardPorts, redisPorts, store, mark, labels }: MetaBody<"beacon">,
+  { shardPorts, redisPorts, store, mark, labels, replicaCapacity }: MetaBody<"beacon">,
 ): void {
   if (!samePorts(node.shardPorts, shardPorts)) node.shardPorts = shardPorts;
   if (!samePorts(node.redisPorts, redisPorts)) node.redisPorts = redisPorts;
+  node.replicaCapacity = replicaCapacity;
   if (node.store !== store) node.store = store;
   if (node.mark.reign !== mark.reign || node.mark.revision !== mark.revision) node.mark = mark;
   if (sameLabels(node.labels, labels)) return;

@@ -17,6 +17,7 @@ import {
 } from "../state/meta_state.ts";
 import { isHandedOver, isHeld, knowsNoSplits, registeredChildren } from "../partitions/split.ts";
 import type { TableInfo } from "../../schema/types.ts";
+import { capacityProblem } from "./capacity.ts";
 import { changeable, changeTable } from "./table_changes.ts";
 
 type SplitAnswer = MetaAnswer<"splitTable">;
@@ -45,7 +46,10 @@ export function onSplitTable(
   if (action === "start" && !allows(levelNow(s, reign), "steady")) {
     return fail(s, token, Err.STATE_FREEZED, levelText(s, reign));
   }
-  const lack = action === "start" ? lackOfRoom(reign, table) : undefined;
+  const added = table.info.partitionCount * table.info.maxReplicaCount;
+  const lack = action === "start"
+    ? lackOfRoom(reign, table) ?? capacityProblem(reign, added)
+    : undefined;
   if (lack !== undefined) return fail(s, token, Err.INVALID_STATE, lack);
   changeTable(s, reign, table, { ...table.info, ...change }, token, () => {
     table.splitMovedAt = s.now.mono;

@@ -19,6 +19,7 @@ import {
   reply,
 } from "../state/meta_state.ts";
 import { checkEnv, nameProblem } from "../state/table_rules.ts";
+import { capacityProblem } from "./capacity.ts";
 import { giveUpName, whyNameWaits, whyRecallWaits } from "./names.ts";
 import { reservedProblem, whyShared } from "./shared.ts";
 import { withoutStrangers } from "./rights.ts";
@@ -202,7 +203,8 @@ export function onSetMaxReplicaCount(
   if (!allows(levelNow(s, reign), "steady")) {
     return fail(s, token, Err.STATE_FREEZED, levelText(s, reign));
   }
-  const problem = replicaCountProblem(reign, maxReplicaCount);
+  const added = table.info.partitionCount * (maxReplicaCount - table.info.maxReplicaCount);
+  const problem = replicaCountProblem(reign, maxReplicaCount) ?? capacityProblem(reign, added);
   if (problem !== undefined) return fail(s, token, Err.INVALID_ARGUMENT, problem);
   const previous = table.info.maxReplicaCount;
   changeTable(s, reign, table, { ...table.info, maxReplicaCount }, token, () => {

@@ -24,6 +24,7 @@ import {
   reply,
   write,
 } from "../state/meta_state.ts";
+import { capacityProblem } from "./capacity.ts";
 import { namesAfter, namesChange } from "./name_history.ts";
 import { whyNameWaits } from "./names.ts";
 import { checkEnv, nameProblem } from "../state/table_rules.ts";
@@ -94,7 +95,8 @@ export function onCreateTable(
   }
   const unfit = slotsProblem(partitionCount, envs);
   if (unfit !== undefined) return refuse(Err.INVALID_ARGUMENT, unfit);
-  const badCount = replicaCountProblem(reign, maxReplicaCount);
+  const badCount = replicaCountProblem(reign, maxReplicaCount) ??
+    capacityProblem(reign, partitionCount * maxReplicaCount);
   if (badCount !== undefined) return refuse(Err.INVALID_ARGUMENT, badCount);
   const info: TableInfo = {
     tableId: reign.cluster.takeTableId(),

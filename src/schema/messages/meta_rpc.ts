@@ -132,6 +132,8 @@ export const Beacon = defineRpc({
     misses: withDefault(bool, false),
     /** See `nodeAddress`. */
     redisPorts: withDefault(list(u16, 1024), []),
+    /** Number of replicas that the sender's memory limit allows for; 0 = not reported. */
+    replicaCapacity: withDefault(u53, 0),
   },
   response: {
     sentAt: u53,

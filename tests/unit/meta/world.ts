@@ -53,6 +53,7 @@ export interface FakeNode {
   mark: StoreMark;
   /** As its settings say, ms. */
   leaseMs: number;
+  replicaCapacity?: number;
   /** It tells a new leader what it stores. */
   syncs: boolean;
   shardPorts: number[];
@@ -282,6 +283,7 @@ export class World {
       mark: node.mark,
       hears: true,
       misses: false,
+      replicaCapacity: node.replicaCapacity ?? 0,
     });
     const answer = this.answer<"beacon">(token)!;
     node.syncHint = answer.response?.syncHint ?? 0;

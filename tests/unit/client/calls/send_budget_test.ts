@@ -36,7 +36,7 @@ Deno.test("Writes to a partition that stays BUSY fail as not done, after few ret
     (_, i) => table.set(`h${i}`, "s", "v", { timeoutMs: 1000 }).catch((error) => error),
   );
   for (const { code, outcome } of await Promise.all(writes)) {
-    assert.deepEqual([code, outcome], [Err.BUSY, "notDone"]);
+    assert.deepEqual([code, outcome], [Err.BUSY, "not done"]);
   }
   assert.ok(attempts < 300, `${attempts} attempts`);
   fake.fault = () => ({});

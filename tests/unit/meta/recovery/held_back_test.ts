@@ -47,7 +47,7 @@ function bodiesFor(
     beacon: {
       ...{ ...head, sentAt: w.mono, shardPorts: [7], redisPorts: [], httpPort: 8 },
       ...{ labels: new Map(), store: w.node(primary).store, leaseMs: 5000 },
-      ...{ mark: w.node(primary).mark, hears: true, misses: false },
+      ...{ mark: w.node(primary).mark, hears: true, misses: false, replicaCapacity: 0 },
     },
     configSync: { ...head, replicas: [], stats: { ...stats, disks: [] } },
     updateConfig: w.request(config, "DOWNGRADE_TO_INACTIVE", former, primary),

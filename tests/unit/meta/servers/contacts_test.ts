@@ -43,7 +43,7 @@ class Meta {
           httpPort: 0,
         },
         ...{ labels: new Map<string, string>(), store: "", leaseMs: 5000, mark: NO_MARK },
-        ...{ hears: true, misses: false, ...touch },
+        ...{ hears: true, misses: false, replicaCapacity: 0, ...touch },
       };
       this.event({ kind: "request", token: {}, request: { name: "beacon", body } });
     }

@@ -22,6 +22,7 @@ function beacon(node: string, incarnation = 1) {
     mark: NO_MARK,
     hears: true,
     misses: false,
+    replicaCapacity: 0,
   };
 }
 

@@ -564,3 +564,23 @@ Deno.test("Tables are told when the health of all is counted, which takes severa
   w.event({ kind: "lost", reason: "test" });
   assert.equal(w.answer(last)!.error, Err.FORWARD_TO_OTHERS);
 });
+
+Deno.test("Tables and replica counts that exceed the memory of the servers are refused", () => {
+  const w = new World(3);
+  const report = (...capacities: number[]) => {
+    [...w.nodes.values()].forEach((node, i) => {
+      node.replicaCapacity = capacities[i]!;
+      w.beacon(node);
+    });
+  };
+  report(100, 10, 100);
+  assert.equal(w.ask("createTable", creation({ partitionCount: 11 }))?.error, Err.INVALID_ARGUMENT);
+  w.ok("createTable", creation({ partitionCount: 12, maxReplicaCount: 2 }));
+  const more = creation({ name: "more", partitionCount: 3 });
+  assert.equal(w.ask("createTable", more)?.error, Err.INVALID_ARGUMENT);
+  const three = { table: "temp", maxReplicaCount: 3 } as MetaBody<"setMaxReplicaCount">;
+  assert.equal(w.ask("setMaxReplicaCount", three)?.error, Err.INVALID_ARGUMENT);
+  // A server of an earlier version reports nothing.
+  report(0, 10, 100);
+  w.ok("createTable", more);
+});

@@ -91,6 +91,7 @@ class ScriptedServer {
         mark: NO_MARK,
         hears: true,
         misses: false,
+        replicaCapacity: 0,
       };
       const request = { node, incarnation: 1, sentAt, ...rest };
       this.client.start(this.meta, Beacon, request, 500, (_error, answer) => {

@@ -203,6 +203,7 @@ export class Region {
       ...{
         hears: true,
         misses: false,
+        replicaCapacity: 0,
         shardPorts: [Number(this.#node.split(":")[1])],
         redisPorts: [],
       },
