@@ -47,6 +47,7 @@ const FOLLOWER_MS = 1000;
 const OPEN_SESSION_MS = 1500;
 /** After BUSY no attempt starts in this last part of the timeout: it would probably end with an unknown outcome. */
 const LAST_PART = 1 / 5;
+const OVERLOADED = "The partition is overloaded";
 
 /** See the file comment. */
 export class Executor {
@@ -306,7 +307,7 @@ export class Executor {
     }
     call.address = address;
     if (!maySend(call, route.partition, now)) {
-      if (call.error !== Err.BUSY) call.detail = "The partition is overloaded";
+      if (call.error !== Err.BUSY) call.detail = OVERLOADED;
       return step(call, "noRoute", Err.BUSY, now);
     }
     if (call.spec.namesCount === true) (call.request as RequestHead).count = map.partitionCount;
@@ -487,7 +488,11 @@ export class Executor {
       }
     }
     const isEarly = call.kind !== "read" && call.table.writes.wasEarly(call, code);
-    this.#event(call, this.#closed ? "closed" : isEarly ? "early" : "answer", code);
+    // A write that is out of order because an overloaded partition refused its predecessor reports the cause.
+    const isShed = code === Err.OUT_OF_ORDER && budgetOf(call).isLimited(call.partition);
+    if (isShed) call.detail = OVERLOADED;
+    const event = this.#closed ? "closed" : isEarly ? "early" : "answer";
+    this.#event(call, event, isShed ? Err.BUSY : code);
   }
 
   #finish(call: AnyCall): void {

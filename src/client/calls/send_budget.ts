@@ -40,6 +40,10 @@ export class SendBudget {
     return true;
   }
 
+  isLimited(partition: PartitionId): boolean {
+    return this.#buckets.has(partition);
+  }
+
   succeeded(partition: PartitionId): void {
     const bucket = this.#buckets.size === 0 ? undefined : this.#buckets.get(partition);
     if (bucket !== undefined) fill(bucket, TOKENS_PER_SUCCESS);
