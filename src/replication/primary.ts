@@ -17,7 +17,7 @@ import { withoutMember } from "./config_steps.ts";
 import { continueHandOver, outdated, reconfigure } from "./standing.ts";
 import { fingerprintOf } from "./writes/fingerprint.ts";
 import { encodedOf, type Entry, type PendingReply, reballoted } from "./window/prepare_list.ts";
-import { WriteWindow } from "./window/write_window.ts";
+import { WriteWindow } from "../base/write_window.ts";
 import { PendingWrites } from "./writes/pending_writes.ts";
 import {
   append,
@@ -35,6 +35,10 @@ import {
 import { groupCheck, waiting } from "./group_check.ts";
 import { answeredFromWindow, refusal, remember, translated } from "./writes/write_evaluation.ts";
 import { noteAnswer, noteMissed, noteWait } from "./writes/write_times.ts";
+
+/** A group has in replication what it commits in this time, and at least so many bytes. */
+const WINDOW_MS = 250;
+const WINDOW_BYTES_MIN = 256 * 1024;
 
 /** Mutations on their way to the engine: soon after they are applied, they are not referenced any more. */
 const slab = new ByteSlab();
@@ -86,7 +90,7 @@ export function becomePrimary(s: ReplicaState, newReign: boolean): void {
     parts: new Map(),
     ingest: 0,
     lockFreeUntil: 0,
-    window: new WriteWindow(),
+    window: new WriteWindow(WINDOW_MS, WINDOW_BYTES_MIN),
     isBackedUp: false,
   };
   for (let decree = committed + 1; decree <= end; decree++) prepareAgain(s, decree);
@@ -433,7 +437,7 @@ export function tryCommit(s: ReplicaState): void {
     assert(entry.mutation.ballot === s.ballot, "Commit under an old ballot", { ballot: s.ballot });
     if (!entry.logged) break;
     s.list.commitNext();
-    s.primary!.window.committed(entry.encoded.length, s.now);
+    s.primary!.window.completed(entry.encoded.length, s.now);
   }
   s.commitTarget = s.list.committed;
   startApply(s);

@@ -19,7 +19,7 @@ import type {
   WriteWait,
 } from "./io.ts";
 import type { PendingReply, PrepareList } from "./window/prepare_list.ts";
-import type { WriteWindow } from "./window/write_window.ts";
+import type { WriteWindow } from "../base/write_window.ts";
 import type { SessionWindow } from "./window/session_window.ts";
 
 /** "No reconcile end known": a ballot record with it truncates nothing. */

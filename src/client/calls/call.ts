@@ -12,6 +12,7 @@ import { SendBudget } from "./send_budget.ts";
 import type { Session } from "./session.ts";
 import type { OperationSteps } from "./tracing.ts";
 import type { Sleeper } from "./wakeups.ts";
+import { type LaneMember, WriteLane } from "./write_lane.ts";
 import { type OrderedWrite, WriteOrder } from "./write_order.ts";
 import type { WaveMember } from "./write_waves.ts";
 
@@ -80,6 +81,7 @@ export class TableState {
   readonly writes = new WriteOrder<AnyCall>();
   readonly readBudget = new SendBudget();
   readonly writeBudget = new SendBudget();
+  readonly #lanes = new Map<NodeId, WriteLane<AnyCall>>();
   /** When overdue attempts last made it look at the routes, monotonic ms. */
   lookedAt = -Infinity;
   /** Until when its gets travel by themselves, monotonic ms: a server had something to say about one (gets.ts). */
@@ -88,6 +90,12 @@ export class TableState {
   constructor(name: string, resolver: Resolver) {
     this.name = name;
     this.resolver = resolver;
+  }
+
+  laneTo(address: NodeId): WriteLane<AnyCall> {
+    let lane = this.#lanes.get(address);
+    if (lane === undefined) this.#lanes.set(address, lane = new WriteLane());
+    return lane;
   }
 
   /** The sessions in the cluster where the table is after so many moves: another one knows nothing of them. */
@@ -112,7 +120,8 @@ export interface RequestHead {
 }
 
 /** One operation on its way. */
-export class Call<Q, A, T> extends Operation implements Sleeper, Attempt, WaveMember, OrderedWrite {
+export class Call<Q, A, T> extends Operation
+  implements Sleeper, Attempt, LaneMember, WaveMember, OrderedWrite {
   readonly table: TableState;
   readonly spec: CallSpec<Q, A, T>;
   readonly request: Q;
@@ -126,6 +135,8 @@ export class Call<Q, A, T> extends Operation implements Sleeper, Attempt, WaveMe
   isFinished = false;
   waitId = 0;
   wave = 0;
+  lane: WriteLane<AnyCall> | undefined = undefined;
+  laneBytes = 0;
   sentAt = 0;
   sentBefore: Attempt | undefined = undefined;
   sentAfter: Attempt | undefined = undefined;

@@ -47,6 +47,8 @@ const FOLLOWER_MS = 1000;
 const OPEN_SESSION_MS = 1500;
 /** After BUSY no attempt starts in this last part of the timeout: it would probably end with an unknown outcome. */
 const LAST_PART = 1 / 5;
+/** What a write costs in the window of its server besides its keys and values. */
+const WRITE_OVERHEAD_BYTES = 128;
 const OVERLOADED = "The partition is overloaded";
 
 /** See the file comment. */
@@ -201,7 +203,10 @@ export class Executor {
             call.trace?.wait("order", now);
             return this.#park(call, call.deadline);
           }
-          action = step(call, "turn", Err.OK, now);
+          if (call.lane === undefined && !maySend(call, call.partition, now)) {
+            action = overloaded(call, now);
+          } else if (this.#entersLane(call, now)) action = step(call, "turn", Err.OK, now);
+          else return;
           break;
         case "send":
           if (call.kind === "read") return this.#start(call, now);
@@ -222,9 +227,37 @@ export class Executor {
     return now + waitMs >= deadline ? waitMs : waitMs * (1 - this.#jitter.float() / 2);
   }
 
+  /** Whether a write has a place in the window of its server; otherwise it is parked until it gets one. */
+  #entersLane(call: AnyCall, now: number): boolean {
+    // Steps of transactions do not wait, because others may be waiting for their locks.
+    if (call.lane !== undefined || !call.isOrdered) return true;
+    const lane = call.table.laneTo(call.address);
+    call.laneBytes ||= (call.spec.bytes?.(call.request) ?? 0) + WRITE_OVERHEAD_BYTES;
+    if (lane.enter(call, now)) return true;
+    call.error = Err.BUSY;
+    call.detail = OVERLOADED;
+    call.trace?.wait("wave", now);
+    this.#park(call, lastStart(call));
+    lane.wait(call);
+    return false;
+  }
+
+  /** Passes the place of a write on to those that wait for one. */
+  #leaveLane(call: AnyCall): void {
+    const { lane } = call;
+    if (lane === undefined) return;
+    lane.leave(call, call.isFinished && call.error === Err.OK);
+    if (!lane.hasWaiting) return;
+    const now = this.now();
+    for (let next = lane.next(now); next !== undefined; next = lane.next(now)) {
+      this.#release(next, now);
+    }
+  }
+
   #park(call: AnyCall, until: number): void {
     call.waitId++;
     this.#wakeups.add(call, until);
+    this.#leaveLane(call);
   }
 
   #onWoke(call: AnyCall): void {
@@ -306,10 +339,8 @@ export class Executor {
       return step(call, "noRoute", Err.INVALID_STATE, now);
     }
     call.address = address;
-    if (!maySend(call, route.partition, now)) {
-      if (call.error !== Err.BUSY) call.detail = OVERLOADED;
-      return step(call, "noRoute", Err.BUSY, now);
-    }
+    // A write is checked when its turn has come.
+    if (call.kind === "read" && !maySend(call, route.partition, now)) return overloaded(call, now);
     if (call.spec.namesCount === true) (call.request as RequestHead).count = map.partitionCount;
     return step(call, "route", route.partition, now);
   }
@@ -511,6 +542,7 @@ export class Executor {
     }
     if (call.kind === "read" || !call.isOrdered) return;
     const held = call.table.writes.over(call);
+    this.#leaveLane(call);
     if (held !== undefined) this.#release(held, this.now());
   }
 
@@ -540,9 +572,19 @@ function budgetOf({ kind, table }: AnyCall): SendBudget {
 
 /** Whether an attempt may go to a partition that may be overloaded. */
 function maySend(call: AnyCall, partition: PartitionId, now: number): boolean {
-  const { error, deadline, startedAt } = call;
-  if (error === Err.BUSY && deadline - now < LAST_PART * (deadline - startedAt)) return false;
+  if (call.error === Err.BUSY && now >= lastStart(call)) return false;
   return budgetOf(call).take(partition, now);
+}
+
+/** The latest time at which an attempt starts after BUSY, monotonic ms. */
+function lastStart({ deadline, startedAt }: AnyCall): number {
+  return deadline - LAST_PART * (deadline - startedAt);
+}
+
+/** Treats an attempt that may not be sent like one that got BUSY. */
+function overloaded(call: AnyCall, now: number): Action {
+  if (call.error !== Err.BUSY) call.detail = OVERLOADED;
+  return step(call, "noRoute", Err.BUSY, now);
 }
 
 /** The routes of an operation. */

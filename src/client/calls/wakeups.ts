@@ -23,7 +23,8 @@ interface Entry<S extends Sleeper> {
 export class Wakeups<S extends Sleeper> {
   readonly #clock: Clock;
   readonly #wake: (sleeper: S) => void;
-  #entries: Entry<S>[] = [];
+  /** Entries by the tick in which they are due, so that a tick does not look at the thousands that wait under overload. */
+  readonly #slots = new Map<number, Entry<S>[]>();
   #timer: ReturnType<typeof setInterval> | undefined;
 
   /** @param wake Called once per due entry whose sleeper still waits. */
@@ -34,14 +35,18 @@ export class Wakeups<S extends Sleeper> {
 
   /** Wakes the sleeper at `at` unless its `waitId` changes before. */
   add(sleeper: S, at: number): void {
-    this.#entries.push({ sleeper, waitId: sleeper.waitId, at });
+    const entry = { sleeper, waitId: sleeper.waitId, at };
+    const slot = Math.floor(at / TICK_MS);
+    const entries = this.#slots.get(slot);
+    if (entries === undefined) this.#slots.set(slot, [entry]);
+    else entries.push(entry);
     this.#timer ??= setInterval(() => this.#tick(), TICK_MS);
   }
 
   /** Wakes everybody who waits, now, and stops the timer. */
   drain(): S[] {
-    const waiting = this.#entries.filter((e) => e.sleeper.waitId === e.waitId);
-    this.#entries = [];
+    const waiting = [...this.#slots.values()].flat().filter(isWaiting);
+    this.#slots.clear();
     this.#stop();
     return waiting.map((e) => e.sleeper);
   }
@@ -49,21 +54,30 @@ export class Wakeups<S extends Sleeper> {
   #tick(): void {
     const now = this.#clock.now().mono;
     const due: Entry<S>[] = [];
-    const rest: Entry<S>[] = [];
-    for (const entry of this.#entries) {
-      if (entry.sleeper.waitId !== entry.waitId) continue;
-      (entry.at <= now ? due : rest).push(entry);
+    for (const [slot, entries] of this.#slots) {
+      if (slot * TICK_MS <= now) {
+        let kept = 0;
+        for (const entry of entries) {
+          if (entry.at <= now) due.push(entry);
+          else entries[kept++] = entry;
+        }
+        entries.length = kept;
+      }
+      // Void entries must keep neither the timer running nor their operations in memory.
+      while (entries.length > 0 && !isWaiting(entries.at(-1)!)) entries.pop();
+      if (entries.length === 0) this.#slots.delete(slot);
     }
-    // Woken operations may add new entries: the list must be complete before.
-    this.#entries = rest;
-    for (const entry of due) {
-      if (entry.sleeper.waitId === entry.waitId) this.#wake(entry.sleeper);
-    }
-    if (this.#entries.length === 0) this.#stop();
+    // Woken operations may add new entries: the slots must be complete before.
+    for (const entry of due) if (isWaiting(entry)) this.#wake(entry.sleeper);
+    if (this.#slots.size === 0) this.#stop();
   }
 
   #stop(): void {
     clearInterval(this.#timer);
     this.#timer = undefined;
   }
+}
+
+function isWaiting({ sleeper, waitId }: Entry<Sleeper>): boolean {
+  return sleeper.waitId === waitId;
 }

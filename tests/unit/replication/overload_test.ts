@@ -3,7 +3,7 @@
 import assert from "node:assert/strict";
 import { utf8 } from "../../../src/base/bytes.ts";
 import { Err } from "../../../src/base/errors.ts";
-import { WriteWindow } from "../../../src/replication/window/write_window.ts";
+import { WriteWindow } from "../../../src/base/write_window.ts";
 import { Group, SETTINGS } from "./group.ts";
 
 function put(group: Group, key: string, startInMs: number, timeoutMs: number): void {
@@ -53,10 +53,10 @@ Deno.test("A member stays while its acknowledgements advance, and is removed whe
 });
 
 Deno.test("WriteWindow follows what the group commits", () => {
-  const window = new WriteWindow();
+  const window = new WriteWindow(250, 1000);
   const idle = window.bytes(0);
-  window.committed(10 * idle, 100);
+  window.completed(10 * idle, 100);
   assert.deepEqual([window.bytes(200), window.bytes(400)], [10 * idle, 10 * idle]);
-  window.committed(2 * idle, 400);
+  window.completed(2 * idle, 400);
   assert.deepEqual([window.bytes(600), window.bytes(2000)], [2 * idle, idle]);
 });

@@ -43,3 +43,24 @@ Deno.test("Writes to a partition that stays BUSY fail as not done, after few ret
   await table.set("h", "s", "w");
   await cluster.close();
 });
+
+Deno.test("Writes beyond the window wait in the client, in order, and fail as not done", async () => {
+  const fake = new FakeCluster();
+  fake.addTable("t", 1);
+  const cluster = new Cluster(fake, { meta: ["m1:1"], timeoutMs: 60_000 });
+  const table = cluster.table("t");
+  const value = (i: number) => new Uint8Array(100_000).fill(i);
+  await Promise.all(Array.from({ length: 60 }, (_, i) => table.set(`h${i % 20}`, "s", value(i))));
+  assert.deepEqual(await table.get("h7", "s"), value(47));
+
+  const other = new Cluster(fake, { meta: ["m1:1"], timeoutMs: 60_000 });
+  await other.table("t").set("h", "s", "v");
+  let sent = 0;
+  fake.fault = ({ address }) => address === "n1:1" ? (sent++, { silent: true }) : {};
+  const write = (i: number) => other.table("t").set(`h${i}`, "s", value(i), { timeoutMs: 300 });
+  const writes = Array.from({ length: 20 }, (_, i) => write(i).catch((error) => error));
+  const { code, outcome } = await writes.at(-1);
+  assert.deepEqual([code, outcome], [Err.BUSY, "not done"]);
+  assert.ok(sent < 10, `${sent} were sent`);
+  await Promise.all([other.close(), cluster.close()]);
+});
