@@ -7,7 +7,6 @@ export const COLD_MUTANTS: readonly Mutant[] = [
   {
     name: "M190 a row that was fetched counts as it was before",
     file: "storage/engine/write_behind.ts",
-    whole: true,
     edits: [[
       "    await this.#engine.fetch?.(keys);\n",
       "    const rows = keys.map((key) => [key, this.#engine.get(key)] as const);\n" +

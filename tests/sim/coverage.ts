@@ -36,7 +36,7 @@ export class Coverage {
 export const REQUIRED_SEEDS = 500;
 
 /** What {@link REQUIRED_SEEDS} seeds must reach, by name of its counter. */
-const REQUIRED: readonly string[] = [
+export const REQUIRED: readonly string[] = [
   // Every edge of the status table (replication.md, "Status machine"); "between" is inactive until meta's word.
   "edge.new>between",
   "edge.new>inactive",
@@ -153,6 +153,6 @@ const REQUIRED: readonly string[] = [
 ];
 
 /** Required counters that are zero. */
-export function unreached(total: Coverage, names: readonly string[] = REQUIRED): string[] {
+export function unreached(total: Coverage, names: readonly string[]): string[] {
   return names.filter((name) => total.get(name) === 0);
 }

@@ -109,8 +109,6 @@ export class Faults {
       env,
       machine: (id) => machines.find((machine) => machine.id === id),
       crash: (chance, machine, kind, downMs) => this.#crash(chance, machine, kind, downMs),
-      // Where everything is synced it takes flipped bits, and models of logs have none.
-      canLoseEnd: env.swarm.whole || !env.swarm.disk.fsync,
       loseEnd: (chance, machine, downMs, absent) => this.#loseEnd(chance, machine, downMs, absent),
       putOlderDisk: (chance, machine, downMs) => this.#putOlderDisk(chance, machine, downMs, false),
       cut: (pairs, forMs) => this.#cutPairs(pairs, forMs),

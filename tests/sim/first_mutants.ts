@@ -14,14 +14,12 @@ export const FIRST_MUTANTS: readonly Mutant[] = [
     name: "M211 a restart keeps the tail of the ballot before",
     file: "storage/replicas/replay.ts",
     test: "tests/unit/storage/replicas/replay_test.ts",
-    whole: true,
     edits: [["ballot < adopted.ballot)", "ballot < adopted.ballot - 1)"]],
   },
   {
     name: "M212 the log tells the first version of a mutation",
     file: "storage/log/private_log_index.ts",
     test: "tests/unit/storage/log/private_log_test.ts",
-    whole: true,
     edits: [[
       "held === undefined || ballot >= held.ballot || isDropped(decree, held, ballots)",
       "held === undefined",
@@ -31,7 +29,6 @@ export const FIRST_MUTANTS: readonly Mutant[] = [
     name: "M213 what is written while the log is synced counts as synced",
     file: "storage/log/private_log.ts",
     test: "tests/unit/storage/log/private_log_test.ts",
-    whole: true,
     edits: [[
       "Math.max(this.#syncedSequence, sequence);",
       "Math.max(this.#syncedSequence, this.#writtenSequence);",
@@ -40,13 +37,11 @@ export const FIRST_MUTANTS: readonly Mutant[] = [
   {
     name: "M214 a row that was read lately outlives its next version",
     file: "storage/engine/row_layer.ts",
-    whole: true,
     edits: [["    this.#recent?.forget(hash);\n", ""]],
   },
   {
     name: "M215 a batch says that its first mutation is applied",
     file: "storage/rows/apply.ts",
-    whole: true,
     edits: [["stands ?? mutations[mutations.length - 1]!;", "stands ?? mutations[0]!;"]],
   },
   {
@@ -135,21 +130,18 @@ export const FIRST_MUTANTS: readonly Mutant[] = [
     name: "M226 an image is put together from two",
     file: "roles/replica/copies/transfer_pull.ts",
     test: "tests/unit/roles/replica/copies/transfer_pull_test.ts",
-    whole: true,
     edits: [["chunk.image !== name || chunk.decree !== decree", "chunk.decree < decree"]],
   },
   {
     name: "M227 a replica that was given up is forgotten at once",
     file: "roles/replica/shard/given_up.ts",
     test: "tests/unit/roles/replica/shard/shard_replicas_test.ts",
-    whole: true,
     edits: [["const isLed = config.primary !== NO_NODE;", "const isLed = true;"]],
   },
   {
     name: "M228 what a shared log should have is not compared",
     file: "storage/replicas/recover_shard.ts",
     test: "tests/unit/storage/replicas/recover_shard_test.ts",
-    whole: true,
     edits: [["(sequenceIn(head.table, dir));", "(Math.min(0, sequenceIn(head.table, dir)));"]],
   },
   {

@@ -26,7 +26,7 @@ import {
 } from "../../src/schema/messages/changes_rpc.ts";
 import { QueryConfig } from "../../src/schema/messages/meta_rpc.ts";
 import { type Env, Violation } from "./env.ts";
-import { keyBytes, keyText, rowHash } from "./model_engine.ts";
+import { keyBytes, keyText, rowHash } from "./model_rows.ts";
 import { SimRpc } from "./rpc.ts";
 import { SimSubscription } from "./sim_subscription.ts";
 import type { PartitionGhost } from "./watch_partition.ts";

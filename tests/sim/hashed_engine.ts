@@ -13,7 +13,7 @@ import {
   type RangeOptions,
   type RowMemory,
 } from "../../storage/engine/engine.ts";
-import { keyBytes, keyText, rowHash } from "./model_engine.ts";
+import { keyBytes, keyText, rowHash } from "./model_rows.ts";
 
 /** Whether a row belongs to its partition: of the replica's own rows those of duplications and transactions do. */
 export function isOfPartition(key: Uint8Array): boolean {

@@ -55,7 +55,6 @@ export const LATE_MUTANTS: readonly Mutant[] = [
   {
     name: "M157 a follower's clock of mutations stands still",
     file: "src/replication/secondary.ts",
-    whole: true,
     edits: [["  s.timestampUs = Math.max(s.timestampUs, mutation.timestampUs);\n", ""]],
   },
   {
@@ -92,7 +91,6 @@ export const LATE_MUTANTS: readonly Mutant[] = [
   {
     name: "M162 one life of a replica decides for the shared log of all",
     file: "storage/log/shared_log.ts",
-    whole: true,
     edits: [[
       "    for (const { partition, generation, sequence } of this.list()) {\n      if (covered(",
       "    const lives = new Map(this.list().map((life) => [life.partition, life]));\n" +
@@ -118,7 +116,6 @@ export const LATE_MUTANTS: readonly Mutant[] = [
   {
     name: "M165 what a member acknowledged before its restart still counts",
     file: "src/replication/rejoin.ts",
-    whole: true,
     edits: [[
       "newReceiver(s, message.from, committed);",
       "newReceiver(s, message.from, Math.max(committed, member.acked));",

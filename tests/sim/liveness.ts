@@ -5,7 +5,7 @@ import { formatPartition, type PartitionId } from "../../src/base/ids.ts";
 import type { PartitionConfig } from "../../src/schema/types.ts";
 import type { Env } from "./env.ts";
 import type { Machine } from "./machine.ts";
-import { bytesHash } from "./model_engine.ts";
+import { bytesHash } from "./model_rows.ts";
 import { membersOf } from "./watch_config.ts";
 
 /**

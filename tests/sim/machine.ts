@@ -5,8 +5,6 @@ import type { NodeId } from "../../src/base/ids.ts";
 import { integerBetween } from "./chance.ts";
 import { NodeClock } from "./clocks.ts";
 import { type Env, WALL_START } from "./env.ts";
-import { ServerDisk } from "./model_disk.ts";
-import { ServerProcess } from "./sim_server.ts";
 import { WholeDisk } from "./whole_disk.ts";
 import { WholeProcess } from "./whole_server.ts";
 import type { CrashKind, SimDisk, SimProcess } from "./watched.ts";
@@ -30,16 +28,8 @@ export class Machine {
       WALL_START + integerBetween(draw, -5000, 5000),
     );
     this.clock.setRate(1 + (draw.float() - 0.5) * 0.002);
-    const chance = env.chance.stream(`disk ${id}`);
-    if (env.swarm.whole) {
-      const disk = new WholeDisk(chance);
-      this.disk = disk;
-      this.#start = () => new WholeProcess(env, this, disk);
-    } else {
-      const disk = new ServerDisk(chance);
-      this.disk = disk;
-      this.#start = () => new ServerProcess(env, this, disk);
-    }
+    const disk = this.disk = new WholeDisk(env.chance.stream(`disk ${id}`));
+    this.#start = () => new WholeProcess(env, this, disk);
   }
 
   /** Starts the process. */

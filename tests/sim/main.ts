@@ -4,9 +4,9 @@
 import process from "node:process";
 import { suggestion } from "../../src/config/suggest.ts";
 import { Chance } from "./chance.ts";
-import { Coverage, REQUIRED_SEEDS, unreached } from "./coverage.ts";
-import { exitUsage, flagsOrExit, type Usage } from "../support/flags.ts";
-import { runOrder, type SeedOrder, type SeedReport } from "./seed_report.ts";
+import { Coverage, unreached } from "./coverage.ts";
+import { exitUsage, flagsOrExit, namesOf, type Usage } from "../support/flags.ts";
+import { FEATURES, loadWorld, type SeedOrder, type SeedReport, type SimWorld, WORLD_NAMES, type WorldName } from "./seed_report.ts";
 import { type Bend, bendable, bendFlags, shrink } from "./shrink.ts";
 import { drawSwarm } from "./swarm.ts";
 import { formatEntry } from "./trace.ts";
@@ -15,6 +15,7 @@ const USAGE: Usage = {
   task: "sim",
   summary: "Runs production code under a seeded scheduler with a failing network, disk and clock.",
   flags: {
+    "--world": { value: "NAME", help: `${WORLD_NAMES.join(", ")} (replication)` },
     "--seeds": { value: "N", help: "how many seeds (50)" },
     "--minutes": { value: "M", help: "until the time is over, instead of a number of seeds" },
     "--first": { value: "N", help: "number of the first seed (1)" },
@@ -22,12 +23,11 @@ const USAGE: Usage = {
     "--keep-going": { value: "", help: "also after a violation" },
     "--seed": { value: "S", help: "one seed, by name" },
     "--trace": { value: "", help: "with --seed: every event, its effects and every fault" },
-    "--whole": { value: "", help: "whole servers in every seed" },
     "--ends": { value: "", help: "metas hear of ended processes, and cuts refuse, in every seed" },
     "--cuts": { value: "", help: "backups take cuts through all partitions, in every seed" },
     "--follows": { value: "", help: "a program has a named subscription in every seed" },
     "--loads": { value: "", help: "partitions take in tables from outside in every seed" },
-    "--splits": { value: "", help: "partitions become two in every seed, on whole servers" },
+    "--splits": { value: "", help: "partitions become two in every seed" },
     "--histories": { value: "DIR", help: "what clients saw, one file per seed (task linearize)" },
     "--without": { value: "A,B", help: "kinds of faults that are switched off, or network" },
     "--clients": { value: "N", help: "at most so many clients" },
@@ -35,30 +35,34 @@ const USAGE: Usage = {
     "--shrink": { value: "SECONDS", help: "time to make a failing seed smaller (20); 0: do not" },
   },
   exitCodes:
-    "Exit codes: 0 all is well; 1 a rule was broken, or 500 seeds did not reach what they " +
-    "must; 2 wrong flags.",
+    "Exit codes: 0 all is well; 1 a rule was broken, or a long run did not reach what it must;" +
+    " 2 wrong flags.",
 };
 
+const REPLICATION_ONLY = [...FEATURES, "histories", "without", "clients", "events"];
+/** A long run reports its progress this often. */
+const PROGRESS_SEEDS = 50;
+
 interface Flags extends Bend {
+  world: WorldName;
   seeds: number;
   first: number;
   seed: string | undefined;
   minutes: number | undefined;
   jobs: number;
   trace: boolean;
-  whole: boolean;
-  ends: boolean;
-  splits: boolean;
-  loads: boolean;
-  cuts: boolean;
-  follows: boolean;
+  features: SeedOrder["features"];
   histories: string;
   keepGoing: boolean;
   shrinkMs: number;
 }
 
 function readFlags(): Flags {
-  const { flags } = flagsOrExit(USAGE);
+  const given = flagsOrExit(USAGE);
+  const { flags } = given;
+  const world = namesOf(USAGE, given, "--world", WORLD_NAMES)[0] as WorldName;
+  const foreign = REPLICATION_ONLY.find((name) => world !== "replication" && flags.has(`--${name}`));
+  if (foreign !== undefined) exitUsage(USAGE, `--${foreign} needs --world replication`);
   const number = (flag: string, otherwise: number) => Number(flags.get(flag) ?? otherwise);
   const seed = flags.get("--seed");
   const minutes = flags.get("--minutes");
@@ -74,16 +78,11 @@ function readFlags(): Flags {
   const seeds = number("--seeds", 50);
   const isShort = minutes === undefined && seeds < 100;
   return {
-    ...{ seeds, seed, shrinkMs, first: number("--first", 1) },
+    ...{ world, seeds, seed, shrinkMs, first: number("--first", 1) },
     minutes: minutes === undefined ? undefined : Number(minutes),
     jobs: number("--jobs", isShort ? 1 : navigator.hardwareConcurrency),
     trace: flags.has("--trace"),
-    whole: flags.has("--whole"),
-    ends: flags.has("--ends"),
-    splits: flags.has("--splits"),
-    loads: flags.has("--loads"),
-    cuts: flags.has("--cuts"),
-    follows: flags.has("--follows"),
+    features: FEATURES.filter((name) => flags.has(`--${name}`)),
     histories: flags.get("--histories") ?? "",
     keepGoing: flags.has("--keep-going"),
     without: kinds(flags.get("--without") ?? ""),
@@ -137,7 +136,7 @@ class Totals {
   }
 }
 
-async function runMany(flags: Flags): Promise<Totals> {
+async function runMany(world: SimWorld, flags: Flags): Promise<Totals> {
   const totals = new Totals();
   const startedAt = performance.now();
   let next = flags.first;
@@ -148,15 +147,16 @@ async function runMany(flags: Flags): Promise<Totals> {
   };
   const work = async (run: (order: SeedOrder) => Promise<SeedReport>) => {
     while (!isOver()) {
-      const report = await run(orderOf(flags, String(next++)));
+      const report = await run(orderOf(flags, world.seedOf(next++)));
       totals.add(report);
+      if (totals.seeds % PROGRESS_SEEDS === 0) console.error(`... ${totals.seeds} seeds`);
       if (report.failure === undefined) continue;
       if (flags.keepGoing) {
         console.log(`seed ${report.seed}: ${report.failure.message.slice(0, 300)}`);
-      } else if (totals.failed.length === 1) await tell(report, flags);
+      } else if (totals.failed.length === 1) await tell(world, report, flags);
     }
   };
-  if (flags.jobs === 1) await work(runOrder);
+  if (flags.jobs === 1) await work((order) => world.run(order));
   else {
     const threads = Array.from({ length: flags.jobs }, () => new Thread());
     await Promise.all(threads.map((thread) => work((order) => thread.run(order))));
@@ -166,24 +166,23 @@ async function runMany(flags: Flags): Promise<Totals> {
 }
 
 function orderOf(flags: Flags, seed: string): SeedOrder {
-  const { whole, ends, splits, loads, cuts, follows, histories } = flags;
-  const { without, clients, events } = flags;
-  const bend = { without, clients, events };
-  return { seed, whole, ends, splits, loads, cuts, follows, histories, bend };
+  const { world, features, histories, without, clients, events } = flags;
+  return { world, seed, features, histories, bend: { without, clients, events } };
 }
 
 async function main(): Promise<void> {
   const flags = readFlags();
+  const world = await loadWorld(flags.world);
   if (flags.seed !== undefined) {
     const onTrace = flags.trace
       ? (entry: Parameters<typeof formatEntry>[0]) => console.log(formatEntry(entry))
       : undefined;
-    const report = await runOrder(orderOf(flags, flags.seed), onTrace);
-    await tell(report, flags);
+    const report = await world.run(orderOf(flags, flags.seed), onTrace);
+    await tell(world, report, flags);
     Deno.exit(report.failure === undefined ? 0 : 1);
   }
   const startedAt = performance.now();
-  const { coverage, failed, seeds, events, operations } = await runMany(flags);
+  const { coverage, failed, seeds, events, operations } = await runMany(world, flags);
   const seconds = (performance.now() - startedAt) / 1000;
   const { user, system } = process.cpuUsage();
   const cpuSeconds = (user + system) / 1e6;
@@ -195,14 +194,13 @@ async function main(): Promise<void> {
       } per CPU second, ` +
       `${failed.length} failed`,
   );
-  const { whole, ends, splits, loads, cuts, follows, without } = flags;
   // Seeds that are bent towards something do not reach everything.
-  const isBent = whole || ends || splits || loads || cuts || follows || without.length > 0;
-  const missing = isBent ? [] : unreached(coverage);
+  const isBent = flags.features.length > 0 || flags.without.length > 0;
+  const missing = isBent ? [] : unreached(coverage, world.required);
   if (missing.length > 0) console.log(`Never reached: ${missing.join(", ")}`);
   // Fewer seeds may miss something by chance.
-  const isWeak = missing.length > 0 && seeds >= REQUIRED_SEEDS && failed.length === 0;
-  if (isWeak) console.log(`That is a failure: ${REQUIRED_SEEDS} seeds must reach all of them`);
+  const isWeak = missing.length > 0 && seeds >= world.requiredSeeds && failed.length === 0;
+  if (isWeak) console.log(`That is a failure: ${world.requiredSeeds} seeds must reach all of them`);
   Deno.exit(failed.length === 0 && !isWeak ? 0 : 1);
 }
 
@@ -222,34 +220,33 @@ function commit(): string {
   }
 }
 
-async function tell(report: SeedReport, flags: Flags): Promise<void> {
+async function tell(world: SimWorld, report: SeedReport, flags: Flags): Promise<void> {
   const { seed, hash, events, failure, swarm, tail } = report;
   if (failure === undefined) {
-    console.log(`seed ${seed}: ok, hash ${hash}, ${events} events`);
+    console.log(`seed ${seed}: ok, ${hash === "" ? "" : `hash ${hash}, `}${events} events`);
     return;
   }
   for (const line of tail) console.log(line);
-  console.log(JSON.stringify(swarm));
+  if (swarm !== undefined) console.log(JSON.stringify(swarm));
   console.log(failure.stack);
   console.log(`seed ${seed}: ${failure.rule} at event ${events}, commit ${commit()}`);
   const order = orderOf(flags, seed);
   console.log(`Replay: ${replay(order)}`);
-  if (flags.trace || flags.shrinkMs === 0) return;
-  const smaller = await shrunk(report, order, flags.shrinkMs);
+  if (flags.trace || flags.shrinkMs === 0 || swarm === undefined) return;
+  const smaller = await shrunk(world, report, order, flags.shrinkMs);
   if (smaller === undefined) return console.log("Nothing smaller breaks the same rule");
   console.log(`Smaller, ${smaller.events} events: ${replay({ ...order, bend: smaller.bend })}`);
 }
 
-function replay({ seed, whole, ends, splits, loads, cuts, follows, bend }: SeedOrder): string {
+function replay({ world, seed, features, bend }: SeedOrder): string {
   const name = /^[\w.-]+$/.test(seed) ? seed : JSON.stringify(seed);
-  const kinds = Object.entries({ whole, ends, splits, loads, cuts, follows })
-    .filter(([, isOn]) => isOn === true);
-  const flags = kinds.map(([kind]) => ` --${kind}`).join("") + bendFlags(bend);
-  return `npx -y deno@2.9.6 task sim --seed ${name}${flags} --trace`;
+  const flags = features.map((feature) => ` --${feature}`).join("") + bendFlags(bend);
+  return `npx -y deno@2.9.6 task sim --world ${world} --seed ${name}${flags} --trace`;
 }
 
 /** A smaller run that breaks the same rule; undefined if none was found in time. */
 async function shrunk(
+  world: SimWorld,
   { failure, swarm }: SeedReport,
   order: SeedOrder,
   ms: number,
@@ -257,7 +254,7 @@ async function shrunk(
   const isOver = ((until) => () => performance.now() > until)(performance.now() + ms);
   let found: { bend: Bend; events: number } | undefined;
   await shrink(swarm!, order.bend, async (bend) => {
-    const report = await runOrder({ ...order, histories: "", bend });
+    const report = await world.run({ ...order, histories: "", bend });
     if (report.failure?.rule !== failure!.rule) return undefined;
     found = { bend, events: report.events };
     return report.events;

@@ -12,8 +12,6 @@ export interface Mutant extends Planting {
   readonly name: string;
   /** A second line of defence that would hide the bug. */
   readonly also?: Planting;
-  /** The bug is in what only whole servers have: all seeds run them. */
-  readonly whole?: boolean;
   /** The bug needs metas that hear of ended processes. */
   readonly ends?: boolean;
   /** The bug needs partitions that become two. */

@@ -82,7 +82,6 @@ export const MUTANTS: readonly Mutant[] = [
   {
     name: "M9 the lease is enforced by the timer only",
     file: "roles/replica/requests/admission.ts",
-    whole: true,
     edits: [[
       "if (!stale) return core.readable && this.#host.lease.heldAt(now);",
       "if (!stale) return core.readable;",
@@ -123,31 +122,26 @@ export const MUTANTS: readonly Mutant[] = [
   {
     name: "M14 durable is claimed before the engine is flushed",
     file: "storage/replicas/stored_replica.ts",
-    whole: true,
     edits: [["    await engine.flush();\n", ""]],
   },
   {
     name: "M15 the log is collected beyond what is durable",
     file: "storage/replicas/stored_replica.ts",
-    whole: true,
     edits: [["#collect(log, at.decree,", "#collect(log, at.decree + 10,"]],
   },
   {
     name: "M16 acknowledged before the log is synced",
     file: "storage/log/shared_log.ts",
-    whole: true,
     edits: [["      await this.#sync.sync(segment.file, bytes);\n", ""]],
   },
   {
     name: "M17 damage inside a log is taken for its end",
     file: "storage/log/log_reader.ts",
     edits: [["    if (last && !proven) return offset;", "    if (last) return offset;"]],
-    whole: true,
   },
   {
     name: "M35 a torn tail leads without having compared itself",
     file: "src/replication/tail_check.ts",
-    whole: true,
     edits: [[
       "if (!s.restarted && !s.tailTorn) return lead(s);",
       "if (s.tailTorn) return lead(s);",
@@ -156,7 +150,6 @@ export const MUTANTS: readonly Mutant[] = [
   {
     name: "M38 an older copy of a disk leads because its log is clean",
     file: "src/replication/tail_check.ts",
-    whole: true,
     edits: [[
       "if (!s.restarted && !s.tailTorn) return lead(s);",
       "if (!s.tailTorn) return lead(s);",
@@ -175,7 +168,6 @@ export const MUTANTS: readonly Mutant[] = [
   {
     name: "M36 a restarted member counts by the length of its log alone",
     file: "src/replication/rejoin.ts",
-    whole: true,
     edits: [[
       "return message.mutationBallot >= committedBallot;",
       "return committedBallot >= 0;",
@@ -190,7 +182,6 @@ export const MUTANTS: readonly Mutant[] = [
   {
     name: "M56 who is taken back counts as whole at once",
     file: "src/replication/secondary.ts",
-    whole: true,
     edits: [[
       'if (s.status === "secondary" && s.ackEnd >= s.reconcileEnd) vouched(s);',
       'if (s.status === "secondary") vouched(s);',
@@ -240,7 +231,6 @@ export const MUTANTS: readonly Mutant[] = [
   {
     name: "M24 the engine's applied row is trusted after power loss",
     file: "storage/replicas/stored_replicas.ts",
-    whole: true,
     edits: [
       ["    applied: sessions.decree,\n", "    applied: proven,\n"],
       ["tail: mutations.slice(first.length)", "tail: mutations.slice(needed.length)"],
@@ -326,7 +316,6 @@ export const MUTANTS: readonly Mutant[] = [
         '  if (report === undefined) return { kind: "propose", change, target: last, node: last };\n',
       ]],
     },
-    whole: true,
   },
   {
     name: "M37 a damaged copy goes at once",
@@ -339,7 +328,6 @@ export const MUTANTS: readonly Mutant[] = [
   {
     name: "M29 an image comes without its exactly-once window",
     file: "roles/replica/copies/transfer_source.ts",
-    whole: true,
     edits: [[
       "new ImageExport(engine, core.sessionsImage,",
       "new ImageExport(engine, new Uint8Array(0),",
@@ -349,7 +337,6 @@ export const MUTANTS: readonly Mutant[] = [
   {
     name: "M31 a primary leads again whatever the power took",
     file: "storage/replicas/stored_replicas.ts",
-    whole: true,
     edits: [[
       'return wasUnsynced && (boot === "" || manifest.boot !== boot);',
       "return wasUnsynced && manifest.boot === boot && boot === manifest.tableName;",
@@ -365,7 +352,6 @@ export const MUTANTS: readonly Mutant[] = [
   {
     name: "M30 reads miss rows on their way to the database",
     file: "storage/engine/write_behind.ts",
-    whole: true,
     edits: [["    if (value === undefined) value = this.#leaving?.find(key, hash);\n", ""]],
   },
   {

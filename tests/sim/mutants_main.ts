@@ -14,6 +14,7 @@ const USAGE: Usage = {
     "--seeds": { value: "N", help: "give up after N seeds (2000)" },
     "--only": { value: "TEXT", help: "mutants whose name contains TEXT" },
     "--list": { value: "", help: "their names, and files of tests that find them; run nothing" },
+    "--check": { value: "", help: "only check that the text of each is still in the tree" },
     "--write": { value: "", help: "put the results into tests/sim/README.md" },
   },
   exitCodes:
@@ -26,8 +27,7 @@ const COPIED = [
   "src",
   "storage",
   "roles",
-  "tests/support/flags.ts",
-  "tests/support/table_info.ts",
+  "tests/support",
   "tests/sim",
   "tests/unit",
   "tests/conformance",
@@ -80,7 +80,6 @@ async function tryMutant(mutant: Mutant, dir: string, seeds: number): Promise<Ou
   }
   const permissions = ["--no-prompt", "--no-check", "--allow-read", "--allow-env", "--allow-ffi"];
   const worlds = [
-    ...(mutant.whole === true ? ["--whole"] : []),
     ...(mutant.ends === true ? ["--ends"] : []),
     ...(mutant.splits === true ? ["--splits"] : []),
     ...(mutant.loads === true ? ["--loads"] : []),
@@ -88,13 +87,9 @@ async function tryMutant(mutant: Mutant, dir: string, seeds: number): Promise<Ou
     ...(mutant.follows === true ? ["--follows"] : []),
   ];
   const limits = ["--seeds", String(seeds)];
-  const program = mutant.backups === true
-    ? ["tests/sim/backups/main.ts"]
-    : mutant.regions === true
-    ? ["tests/sim/regions_main.ts"]
-    : mutant.together === true
-    ? ["tests/sim/together/main.ts"]
-    : ["tests/sim/main.ts", "--jobs", "1", "--shrink", "0", ...worlds];
+  const world = (["backups", "regions", "together"] as const).find((name) => mutant[name] === true);
+  const options = ["--world", world ?? "replication", "--jobs", "1", "--shrink", "0", ...worlds];
+  const program = ["tests/sim/main.ts", ...options];
   const what = ["run", ...permissions, ...program, ...limits];
   const { test } = mutant;
   const tested = test === undefined ? undefined : await tryTest(test, dir);
@@ -119,12 +114,13 @@ async function main(): Promise<void> {
     }
     return;
   }
-  const dir = Deno.makeTempDirSync({ prefix: "mutants_" });
   const old = outOfDate(chosen);
   if (old.length > 0) {
     console.error(`Out of date, their text is not in the tree: ${old.join("; ")}`);
     Deno.exit(2);
   }
+  if (flags.has("--check")) return;
+  const dir = Deno.makeTempDirSync({ prefix: "mutants_" });
   const results = new Map<string, Outcome>();
   let missed = 0;
   try {

@@ -20,8 +20,6 @@ export interface Stage {
   machine(id: NodeId): Machine | undefined;
   /** @param downMs How long it stays down. @default By chance, also longer than any grace period */
   crash(chance: Prng, machine: Machine, kind: CrashKind, downMs?: number): void;
-  /** Whether anything here could take the end of a log. */
-  readonly canLoseEnd: boolean;
   /**
    * A server loses the end of its log and is back soon.
    *
@@ -103,7 +101,7 @@ export function dieHalfPreparedAgain(stage: Stage, chance: Prng): void {
 
 /** As above with ghosts, but the second primary lives, and the other one forgets that they are ghosts (§12.3). */
 export function forgetGhosts(stage: Stage, chance: Prng): void {
-  if (stage.canLoseEnd) waitForBadMoment(stage, chance, true, forgetGhost);
+  waitForBadMoment(stage, chance, true, forgetGhost);
 }
 
 /**
@@ -269,7 +267,7 @@ function leaveAlone(stage: Stage, chance: Prng, machine: Machine): void {
 export function forgetAcknowledged(stage: Stage, chance: Prng): void {
   const { env } = stage;
   const config = somePartition(env, chance);
-  if (!stage.canLoseEnd || config?.secondaries.length !== 2 || stage.isQuiet()) return;
+  if (config?.secondaries.length !== 2 || stage.isQuiet()) return;
   const { partition, primary, secondaries } = config;
   const slow = chance.pick(secondaries);
   const machine = stage.machine(secondaries.find((node) => node !== slow)!)!;
@@ -326,7 +324,7 @@ export function adoptDuringCheckpoint(stage: Stage, chance: Prng): void {
       env.coverage.hit("plot.adoptedDuringCheckpoint");
       stage.crash(chance, machine, "power", logUniform(chance, 5, 500));
     });
-  process.holdFlush?.(partition, (release) => {
+  process.holdFlush(partition, (release) => {
     const other = stage.machine(gone!);
     if (other !== undefined) stage.crash(chance, other, "process", 3 * env.swarm.graceMs);
     let adoptedAt = Infinity;

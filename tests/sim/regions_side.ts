@@ -454,7 +454,6 @@ function drawRegion(chance: Chance, hasMetas: boolean): Swarm {
   const metas = hasMetas ? draw.pick([1, 3]) : 0;
   return {
     ...drawn,
-    whole: true,
     splits: 0,
     loads: 0,
     cuts: false,

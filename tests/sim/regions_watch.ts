@@ -28,7 +28,7 @@ import {
 } from "../../storage/rows/dup_rows.ts";
 import { mergeResult } from "../../storage/rows/versions.ts";
 import { Violation } from "./env.ts";
-import { keyBytes, keyText } from "./model_engine.ts";
+import { keyBytes, keyText } from "./model_rows.ts";
 import type { Committed, PartitionGhost } from "./watch_partition.ts";
 
 interface Written {

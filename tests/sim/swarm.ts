@@ -75,11 +75,9 @@ export interface DiskRates {
   readonly applyTypicalMs: number;
   readonly checkpointTypicalMs: number;
   readonly privateSyncMs: number;
-  /** Probability that a private log is cut down to what durability needs, per checkpoint. */
-  readonly collect: number;
   /** Probability of a new engine segment per batch. */
   readonly segmentSwitch: number;
-  /** Whole servers only: sizes of log segments, and how much private log is kept for learners, bytes. */
+  /** Sizes of log segments, and how much private log is kept for learners, bytes. */
   readonly sharedSegmentBytes: number;
   readonly privateSegmentBytes: number;
   readonly privateReserveBytes: number;
@@ -103,8 +101,6 @@ export interface LoadRates {
 /** One seed's world. */
 export interface Swarm {
   readonly servers: number;
-  /** Servers are the production ones on disks of bytes, instead of production cores on models of logs. */
-  readonly whole: boolean;
   /**
    * Metas hear of ended processes (docs/internals/meta.md, "Proof of an end"), and cuts of a tcp network refuse connections in the
    * name of who lives behind them, as firewalls do.
@@ -115,13 +111,13 @@ export interface Swarm {
   /** The only meta server has the production store on a disk of its own, instead of the model of ZooKeeper. */
   readonly embedded: boolean;
   readonly partitions: number;
-  /** How often an operator doubles them; only whole servers can. */
+  /** How often an operator doubles them. */
   readonly splits: number;
-  /** How often each partition takes in tables from outside; only whole servers that split nothing. */
+  /** How often each partition takes in tables from outside; only where nothing is split. */
   readonly loads: number;
   /** Backups take cuts through all partitions. */
   readonly cuts: boolean;
-  /** A program follows the changes of the table; only whole servers tell them. */
+  /** A program follows the changes of the table. */
   readonly follows: boolean;
   /** It has a named subscription. */
   readonly subscribes: boolean;
@@ -142,8 +138,6 @@ export interface Swarm {
 }
 
 const GRACE_MS = 1200;
-/** Share of seeds with whole servers. */
-const WHOLE = 1 / 3;
 
 /** Draws the world of a seed. */
 export function drawSwarm(chance: Chance): Swarm {
@@ -154,7 +148,6 @@ export function drawSwarm(chance: Chance): Swarm {
   const mildness = draw.float();
   const swarm: Omit<Swarm, "embedded" | "splits" | "loads"> = {
     servers,
-    whole: draw.chance(WHOLE),
     ends: chance.stream("swarm.ends").chance(0.5),
     cuts: chance.stream("swarm.cuts").chance(0.25),
     follows: chance.stream("swarm.follows").chance(0.25),
@@ -205,9 +198,9 @@ export function drawSwarm(chance: Chance): Swarm {
     },
     faults: drawFaults(chance, mildness < 0.15),
   };
-  const loads = swarm.whole ? chance.stream("swarm.loads").pick([0, 0, 0, 2]) : 0;
-  const splits = swarm.whole && swarm.metas > 0 && loads === 0
-    ? chance.stream("swarm.splits").pick([1, 1, 2])
+  const loads = chance.stream("swarm.loads").chance(1 / 8) ? 2 : 0;
+  const splits = swarm.metas > 0 && loads === 0
+    ? chance.stream("swarm.splits").pick([0, 0, 0, 1, 1, 2])
     : 0;
   const embedded = swarm.metas === 1 && chance.stream("swarm.store").chance(0.6);
   const lateness = chance.stream("swarm.late");
@@ -265,7 +258,6 @@ function drawDisk(chance: Chance): DiskRates {
     applyTypicalMs: logUniform(draw, 0.05, 3),
     checkpointTypicalMs: logUniform(draw, 1, 100),
     privateSyncMs: integerBetween(draw, 100, 1500),
-    collect: draw.chance(0.7) ? draw.float() : 0,
     segmentSwitch: draw.chance(0.5) ? logUniform(draw, 0.01, 0.3) : 0,
     sharedSegmentBytes: integerBetween(draw, 1024, 8192),
     privateSegmentBytes: integerBetween(draw, 512, 4096),

@@ -6,11 +6,11 @@ import type { PhysicalOp } from "../../src/replication/io.ts";
 import type { Ingest } from "../../src/schema/ingest_body.ts";
 import { timestampUsOf } from "../../src/schema/value_format.ts";
 import { encodeRoleRow, readAhead, readRoleRow, ROLE_KEY } from "../../storage/rows/dup_rows.ts";
-import { keyBytes, type ModelEngine } from "./model_engine.ts";
+import { keyBytes, type ModelRows } from "./model_rows.ts";
 
 /** See the file comment. @param timestampUs Of the mutation */
 export function takenIn(
-  before: ModelEngine,
+  before: ModelRows,
   rows: readonly PhysicalOp[],
   { replace }: Ingest,
   timestampUs: number,

@@ -13,7 +13,7 @@ import {
   tableOf,
 } from "../../src/base/ids.ts";
 import { ownsKey } from "../../src/replication/writes/ownership.ts";
-import { keyBytes } from "./model_engine.ts";
+import { keyBytes } from "./model_rows.ts";
 import type {
   PhysicalOp,
   RecoveredState,

@@ -6,12 +6,20 @@ import type { RecoveredState } from "../../src/replication/io.ts";
 import { decodeMutation, type Mutation } from "../../src/schema/mutation.ts";
 import { type LogRecord, RecordKind } from "../../storage/log/log.ts";
 import { Violation } from "./env.ts";
-import { bytesHash } from "./model_engine.ts";
-import { readBallotPayload } from "./sim_replica.ts";
+import { bytesHash } from "./model_rows.ts";
 
 /** Names a payload whatever ballot carries it: timestamp and body. */
 export function payloadId(mutation: Mutation): string {
   return `${mutation.timestampUs}/${mutation.body.length}/${bytesHash(mutation.body)}`;
+}
+
+/** Reads the payload of a ballot record (storage/log/log.ts), independently of the production decoder. */
+function readBallotPayload(bytes: Uint8Array): { ballot: number; reconcileEnd: number } {
+  const view = new DataView(bytes.buffer, bytes.byteOffset, bytes.byteLength);
+  return {
+    ballot: Number(view.getBigUint64(0, true)),
+    reconcileEnd: Number(view.getBigUint64(8, true)),
+  };
 }
 
 /** See the file comment. */

@@ -16,7 +16,7 @@ import { isTombstone, userDataOf } from "../../src/schema/value_format.ts";
 import { isLockRow } from "../../storage/rows/locks.ts";
 import { Violation } from "./env.ts";
 import { isOfPartition } from "./hashed_engine.ts";
-import { keyBytes, keyText, ModelEngine, rowHash } from "./model_engine.ts";
+import { keyBytes, keyText, ModelRows, rowHash } from "./model_rows.ts";
 import { takenIn } from "./taken_in.ts";
 import { bodyOps } from "./watched_translator.ts";
 import type { WatchedReplica } from "./watched.ts";
@@ -88,7 +88,7 @@ export class PartitionGhost {
   readonly #ancestors: PartitionGhost[] = [];
   readonly #descendants: PartitionGhost[] = [];
   /** The committed history applied to an empty engine, and what it held after each decree. */
-  readonly #model = new ModelEngine();
+  readonly #model = new ModelRows();
   readonly #hashes = new Map<number, number>([[0, 0]]);
   /** The part of locks in these hashes. */
   readonly #lockHashes = new Map<number, number>();
@@ -141,7 +141,7 @@ export class PartitionGhost {
   #keep(rows: ReadonlyMap<string, Uint8Array>, index: number, count: number): void {
     const own = [...rows].filter(([key]) => ownsKey(keyBytes(key), index, count));
     this.count = count;
-    this.#model.install(own, this.committedMax, this.#model.sessions);
+    this.#model.install(own);
     this.#hashes.clear();
     this.#locks.clear();
     for (const [key, value] of own) this.#noteLock(key, value);
@@ -379,7 +379,7 @@ export class PartitionGhost {
     if (isWrite) this.#newestWriteUs = mutation.timestampUs;
     const ops = this.#opsOf(mutation);
     this.onCommitted({ mutation, ops, writes, rows: this.#model.rows });
-    this.#model.write(ops, decree);
+    this.#model.write(ops);
     for (const { key, value } of ops) this.#noteLock(keyText(key), value);
     this.#noteHash(decree);
     for (const { key, value } of ops) {

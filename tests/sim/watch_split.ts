@@ -46,7 +46,7 @@ export class SplitWatch {
 
   /** S21: meta was asked for a child that this member of it would not find after power loss. */
   childStored(child: PartitionId, { id, disk }: Machine): void {
-    if (disk.holdsChild?.(child) !== false) return;
+    if (disk.holdsChild(child)) return;
     const details = { node: id, child: formatPartition(child) };
     throw new Violation("S21", "A child was stored before each member held it", details);
   }

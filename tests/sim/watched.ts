@@ -1,5 +1,4 @@
-// What the judge, the faults and the checks of health see of a simulated server and its replicas, whichever way
-// it is built: production cores over models (sim_server.ts), or the whole production server (whole_server.ts).
+// What the judge, the faults and the health checks see of a simulated server (whole_server.ts) and its replicas.
 
 import type { NodeId, PartitionId } from "../../src/base/ids.ts";
 import type { Prng } from "../../src/base/prng.ts";
@@ -54,7 +53,7 @@ export interface SimProcess extends WatchedServer {
    * SIGTERM: others lead first what it leads, for so long, then everything is closed in order.
    *
    * @param onEnd The process has ended by itself.
-   * @returns False if this kind of server only ends at once.
+   * @returns False if it has not started yet or is already stopping.
    */
   stop(handOverMs: number, onEnd: () => void): boolean;
   /**
@@ -64,7 +63,7 @@ export interface SimProcess extends WatchedServer {
    */
   failDisk(fault: DiskFault, may: () => boolean): void;
   /** The next flush of a partition's database takes until it is released. */
-  holdFlush?(partition: PartitionId, onHeld: (release: () => void) => void): void;
+  holdFlush(partition: PartitionId, onHeld: (release: () => void) => void): void;
   /** Room comes back on a full disk. @returns False if the disk needs another life of the server. */
   freeDisk(): boolean;
 }
@@ -83,8 +82,8 @@ export interface SimDisk {
   /** Partitions that have files here. */
   readonly partitions: readonly PartitionId[];
   holds(partition: PartitionId): boolean;
-  /** Whether a child that waits for its birth survives power loss; only whole servers have some. */
-  holdsChild?(partition: PartitionId): boolean;
+  /** Whether a child that waits for its birth survives power loss. */
+  holdsChild(partition: PartitionId): boolean;
   /** Whether a restart knows that nothing acknowledged was lost with the power (§12.5). */
   isWhole(partition: PartitionId): boolean;
   /** Applies a crash. @returns Whether the end of what was being written to a log is torn. */

@@ -12,7 +12,7 @@ import {
   type RangeOptions,
 } from "../../storage/engine/engine.ts";
 import { MemoryEngine } from "./memory_engine.ts";
-import { keyText } from "./model_engine.ts";
+import { keyText } from "./model_rows.ts";
 import type { CrashKind } from "./watched.ts";
 
 interface Batch {

@@ -41,7 +41,7 @@ import { between, heavyTail } from "./chance.ts";
 import { type Env, type ServerExtension, Violation, WALL_START } from "./env.ts";
 import { HashedEngine } from "./hashed_engine.ts";
 import type { Machine } from "./machine.ts";
-import { keyText } from "./model_engine.ts";
+import { keyText } from "./model_rows.ts";
 import { SimRpc } from "./rpc.ts";
 import { rpcClientOf, rpcServerOf } from "./rpc_adapters.ts";
 import { configsHeard } from "./watch_config.ts";

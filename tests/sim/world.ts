@@ -93,8 +93,8 @@ class World {
     network.isRefusing = swarm.ends;
     const trace = new Trace();
     trace.onEntry = options.onTrace;
-    const { whole: keepsTime, disk: { fsync } } = swarm;
-    const watch = new Watch({ fsync, count, now: () => scheduler.now, keepsTime });
+    const { fsync } = swarm.disk;
+    const watch = new Watch({ fsync, count, now: () => scheduler.now, keepsTime: true });
     const metas = Array.from({ length: Math.max(1, swarm.metas) }, (_, i) => `m${i + 1}:1`);
     const state = { healed: false, fatal: undefined, quietUntil: 0 };
     this.#env = { swarm, scheduler, chance, trace, coverage, network, watch, metas, ...state };
@@ -115,7 +115,7 @@ class World {
     }
     if (swarm.loads > 0) new SimLoads(this.#env, this.#machines, keys, this.#history);
     this.#cuts = swarm.cuts ? new CutTaker(this.#env) : undefined;
-    const isFollowed = swarm.follows && swarm.whole && swarm.loads === 0;
+    const isFollowed = swarm.follows && swarm.loads === 0;
     this.#follower = isFollowed ? new Follower(this.#env, TABLE_ID) : undefined;
     this.#prioritize();
     const clientIds = this.#clients.map((client) => client.id);
@@ -135,8 +135,7 @@ class World {
   async run(): Promise<void> {
     const { scheduler, swarm, trace, watch } = this.#env;
     while (scheduler.events < swarm.eventsMax) {
-      const settled = this.#next();
-      if (settled !== undefined) await settled;
+      await this.#next();
     }
     this.#env.healed = true;
     scheduler.prioritize(undefined);
@@ -160,14 +159,13 @@ class World {
     this.#judge();
   }
 
-  /** Runs the next happening and what it sets going. Without whole servers, or their store, nothing here waits. */
-  #next(): Promise<void> | undefined {
+  /** Runs the next happening and what it sets going. */
+  #next(): Promise<void> {
     const planned = this.#env.scheduler.next();
     if (planned === undefined) throw new Violation("liveness", "Nothing is planned any more", {});
     const { now } = this.#env.scheduler;
     if (planned.label !== "think") this.#env.trace.mix(now, planned.label);
-    const { whole, embedded } = this.#env.swarm;
-    return whole || embedded ? this.#settle() : undefined;
+    return this.#settle();
   }
 
   /** Lets the promises of whole servers go on, always equally far. */
@@ -188,8 +186,7 @@ class World {
         }
         checkAt = scheduler.now + 100;
       }
-      const settled = this.#next();
-      if (settled !== undefined) await settled;
+      await this.#next();
     }
   }
 

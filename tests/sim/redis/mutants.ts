@@ -2,7 +2,7 @@
 
 import type { Mutant } from "../mutant.ts";
 
-/** They are found by `deno task sim:together`. */
+/** They are found by `deno task sim --world together`. */
 export const REDIS_MUTANTS: readonly Mutant[] = [
   {
     name: "M230 a client that waits for several lists takes from the last one",

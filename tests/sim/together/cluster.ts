@@ -264,7 +264,7 @@ function drawCluster(chance: Chance): Swarm {
   const { replica, faults, disk, server } = drawn;
   return {
     ...drawn,
-    ...{ whole: true, splits: 0, loads: 0, cuts: false, follows: false, partitions: 0 },
+    ...{ splits: 0, loads: 0, cuts: false, follows: false, partitions: 0 },
     ...{ metas, embedded: metas === 1 && draw.chance(0.5), servers: 3, tickMs: 100 },
     replicaCount: draw.pick([2, 3]),
     replica: {

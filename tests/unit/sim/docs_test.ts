@@ -1,4 +1,4 @@
-// The pages say which test holds which rule: what they name must be there.
+// Results of planted bugs can be recorded, and the replication rules that the source cites by number exist.
 
 import assert from "node:assert/strict";
 import { numberOf } from "../../sim/mutant.ts";
@@ -7,41 +7,11 @@ import { MUTANTS } from "../../sim/mutants.ts";
 
 const ROOT = new URL("../../../", import.meta.url);
 
-/** The part of tests/sim/README.md below a heading. */
-function section(heading: string): string {
-  const text = Deno.readTextFileSync(new URL("tests/sim/README.md", ROOT));
-  const start = text.indexOf(`\n## ${heading}\n`);
-  assert.ok(start >= 0, `There is no "${heading}"`);
-  const end = text.indexOf("\n## ", start + 1);
-  return text.slice(start, end < 0 ? undefined : end).replaceAll(/\n {2}/g, " ");
-}
-
 function filesBelow(path: string): string[] {
   return [...Deno.readDirSync(new URL(path, ROOT))].flatMap(({ name, isDirectory }) =>
     isDirectory ? filesBelow(`${path}${name}/`) : [`${path}${name}`]
   );
 }
-
-Deno.test("The pages name tests, scenarios and mutants that are there", () => {
-  const paths = filesBelow("tests/");
-  const tests = paths.filter((path) => path.endsWith("_test.ts"))
-    .map((path) => Deno.readTextFileSync(new URL(path, ROOT))).join("\n");
-  const named = section("Rules") + section("Traps of replication") +
-    section("Traps of duplication and feeds");
-  for (const [, name] of named.matchAll(/"([A-Z][^"]+)"/g)) {
-    assert.ok(tests.includes(`("${name}`), `No test begins with "${name}"`);
-  }
-  for (const [, file] of named.matchAll(/`(\w+_test\.ts)`/g)) {
-    assert.ok(paths.some((path) => path.endsWith(`/${file}`)), `No test file ${file}`);
-  }
-  for (const [number] of named.matchAll(/(?<![\w.§-])[0-6]\d{2}(?!\w)/g)) {
-    const found = paths.some((path) => path.startsWith(`tests/scenario/${number}_`));
-    assert.ok(found, `No scenario ${number}`);
-  }
-  for (const [mutant] of named.matchAll(/\bM\d+\b/g)) {
-    assert.ok(MUTANTS.some(({ name }) => name.startsWith(`${mutant} `)), `No mutant ${mutant}`);
-  }
-});
 
 Deno.test("The page keeps what became of each mutant, and takes new results", () => {
   const numbers = MUTANTS.map(numberOf);

@@ -1,4 +1,4 @@
-// A handful of seeds of clusters in which everything happens at once; `deno task sim:together` runs as many as there is time for.
+// A handful of seeds of clusters in which everything happens at once; `deno task sim --world together` runs as many as there is time for.
 
 import assert from "node:assert/strict";
 import type { Found, SimCluster } from "../../sim/together/cluster.ts";
@@ -7,11 +7,11 @@ import { runTogether } from "../../sim/together/world.ts";
 
 /** One cluster that restores tables, and two that share one: what the first seeds do not reach others do. */
 const WANTED = ["judged.restore", "judged.shared"];
-const SEEDS_MAX = 12;
+const SEEDS_MAX = 30;
 
 Deno.test("sim: each row is where its program was told that it is", async () => {
   const missing = new Set(WANTED);
-  const seeds = ["t-39", "together-5", ...Array.from({ length: SEEDS_MAX }, (_, i) => `more ${i}`)];
+  const seeds = Array.from({ length: SEEDS_MAX }, (_, i) => `together-${i + 1}`);
   for (const seed of seeds) {
     const { failure, writes, coverage } = await runTogether({ seed });
     assert.equal(failure, undefined, `seed ${seed}: ${failure}`);

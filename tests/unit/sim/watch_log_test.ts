@@ -4,7 +4,6 @@ import { assertThrows } from "@std/assert";
 import { NEW_REPLICA, type RecoveredState } from "../../../src/replication/io.ts";
 import { RecordKind } from "../../../storage/log/log.ts";
 import { Violation } from "../../sim/env.ts";
-import { ballotPayload } from "../../sim/sim_replica.ts";
 import { HeldLog } from "../../sim/watch_log.ts";
 
 const FOUND: RecoveredState = { ...NEW_REPLICA, ballot: 6, existed: true };
@@ -13,7 +12,7 @@ const FOUND: RecoveredState = { ...NEW_REPLICA, ballot: 6, existed: true };
 function promised(): HeldLog {
   const log = new HeldLog();
   for (const ballot of [6, 7]) {
-    const payload = ballotPayload(ballot, 0);
+    const payload = new Uint8Array(BigUint64Array.of(BigInt(ballot), 0n).buffer);
     const head = { partition: 1, generation: 0, sequence: ballot, decree: 0 };
     log.add({ ...head, kind: RecordKind.BALLOT, payload });
   }

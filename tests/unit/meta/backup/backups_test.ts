@@ -1,4 +1,4 @@
-// Some seeds of the simulated weeks; `deno task sim:backups` runs as many as one likes.
+// Some seeds of the simulated weeks; `deno task sim --world backups` runs as many as one likes.
 
 import assert from "node:assert/strict";
 import { MomentWorld } from "../../../sim/backups/moments.ts";
