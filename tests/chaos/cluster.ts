@@ -20,6 +20,7 @@ import { unmet } from "../support/requirements.ts";
 /** Name of the application's host in the network, and of ZooKeeper's. */
 export const CLIENT = "c";
 export const STORE = "zk";
+export const STORE_ROOT = "/pegasus/chaos";
 export const TABLE = "chaos";
 export const PARTITIONS = 8;
 /** Tables of accounts and lists, which are split. */
@@ -44,8 +45,16 @@ export interface ChaosSize {
   /** More than one needs ZooKeeper. */
   readonly metas: number;
   readonly timing: Timing;
+  /** The ZooKeeper session timeout of meta servers. */
+  readonly sessionMs: number;
   /** The wall clocks of servers can be moved. @default false */
   readonly clocks?: boolean;
+}
+
+/** Counts the replicas in these data directories that servers have quarantined as corrupt. */
+export function quarantinedIn(dataDirs: readonly string[]): number {
+  const all = dataDirs.flatMap((dir) => listAside(diskFiles, dir));
+  return all.filter(({ reason }) => reason === "err").length;
 }
 
 /** A running cluster: m1, m2, ..., r1, r2, ... */
@@ -56,14 +65,17 @@ export class ChaosCluster extends ProxiedServers {
   readonly clocks = new Map<string, FakeClock>();
   readonly #dialFlags = new Map<string, string>();
   readonly #clientMap: ReadonlyMap<string, string>;
-  readonly #store: TestZooKeeper | undefined;
+  readonly #sessionMs: number;
+  /** The store of the meta servers, if there are several. */
+  readonly store: TestZooKeeper | undefined;
   #leader = "m1";
 
   private constructor(dir: string, size: ChaosSize, store: TestZooKeeper | undefined) {
     const { metas, replicas, timing } = size;
     const settings = { ...timing.settings, ...CHAOS_SETTINGS };
     super({ dir, cluster: CLUSTER, metas, replicas, settings });
-    this.#store = store;
+    this.store = store;
+    this.#sessionMs = size.sessionMs;
     const servers = this.local.state.servers;
     for (const { name } of servers) this.#dialFlags.set(name, this.writeDialMap(name));
     this.#clientMap = this.dialMap(CLIENT);
@@ -87,13 +99,16 @@ export class ChaosCluster extends ProxiedServers {
   }
 
   #storeFlags(name: string): string[] {
-    if (this.#store === undefined || !this.metas.includes(name)) return [];
+    if (this.store === undefined || !this.metas.includes(name)) return [];
     let proxy = this.#storeProxies.get(name);
     if (proxy === undefined) {
-      proxy = this.network.proxy(name, STORE, this.#store.address);
+      proxy = this.network.proxy(name, STORE, this.store.address);
       this.#storeProxies.set(name, proxy);
     }
-    return [`--coordinator=zookeeper://${proxy}/pegasus/chaos`, "--zookeeper-session=3s"];
+    return [
+      `--coordinator=zookeeper://${proxy}${STORE_ROOT}`,
+      `--zookeeper-session=${this.#sessionMs}ms`,
+    ];
   }
 
   /** Starts everything and creates the table. @throws {Error} Several metas without ZooKeeper installed. */
@@ -123,11 +138,6 @@ export class ChaosCluster extends ProxiedServers {
     }
   }
 
-  /** Whether the metas share a store that can be cut off. */
-  get hasStore(): boolean {
-    return this.#store !== undefined;
-  }
-
   /** All hosts but `name`, the application included. */
   othersOf(name: string): string[] {
     return [...this.metas, ...this.replicas, CLIENT].filter((other) => other !== name);
@@ -135,8 +145,7 @@ export class ChaosCluster extends ProxiedServers {
 
   /** Replicas that servers have moved aside as damaged. */
   givenUp(): number {
-    const asides = (name: string) => listAside(diskFiles, this.dataDirOf(name));
-    return this.replicas.flatMap(asides).filter(({ reason }) => reason === "err").length;
+    return quarantinedIn(this.replicas.map((name) => this.dataDirOf(name)));
   }
 
   /** A client library whose connections go through the proxies. */
@@ -195,7 +204,7 @@ export class ChaosCluster extends ProxiedServers {
 
   override async destroy(): Promise<void> {
     await super.destroy();
-    await this.#store?.destroy();
+    await this.store?.destroy();
     for (const disk of this.disks.values()) disk.unmount();
     this.disks.clear();
   }

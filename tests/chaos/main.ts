@@ -1,66 +1,82 @@
-// deno task chaos: real servers, real signals, a network that is cut; prints what every fault cost.
-// Page: tests/chaos/README.md.
+// deno task chaos: injects faults into real servers under load, and prints what each fault cost. See tests/chaos/README.md.
 
 import { exitUsage, flagsOrExit, namesOf, type Usage } from "../support/flags.ts";
-import { smallDiskMissing } from "../support/small_disk.ts";
-import { FAULTS } from "./faults.ts";
-import { resultTable, runChaos } from "./run.ts";
-import { TIMINGS } from "./timing.ts";
 import { unmet } from "../support/requirements.ts";
+import { smallDiskMissing } from "../support/small_disk.ts";
+import { runInside } from "./cuts/sandbox.ts";
+import { type ChaosOptions, resultTable, runChaos } from "./run.ts";
+import { type SuiteName, SUITES } from "./suites.ts";
+import { TIMINGS } from "./timing.ts";
 
 const USAGE: Usage = {
   task: "chaos",
-  summary:
-    "Kills, stops, cuts off and damages real servers under load, and judges what clients saw.",
+  summary: "Injects faults into real servers under load, and checks what clients saw.\n\n" +
+    Object.entries(SUITES).map(([name, { faults }]) => `Faults of ${name}: ${faults.join(", ")}`)
+      .join("\n"),
   flags: {
-    "--minutes": { value: "M", help: "rounds of faults until the time is over (one round)" },
-    "--faults": { value: "A,B", help: `only these of ${Object.keys(FAULTS).join(", ")}` },
-    "--seed": { value: "S", help: "which victims and delays (the time)" },
-    "--replicas": { value: "N", help: "replica servers, three or more (5)" },
-    "--metas": { value: "N", help: "meta servers; more than one over ZooKeeper (1)" },
+    "--suite": { value: "NAME", help: `${Object.keys(SUITES).join(", ")} (servers)` },
+    "--faults": { value: "A,B", help: "only these faults of the suite" },
+    "--minutes": { value: "M", help: "repeat the faults until the time is over (one round)" },
+    "--seed": { value: "S", help: "chooses victims, delays and operations (the time)" },
+    "--replicas": { value: "N", help: "replica servers, three or more (5; hosts: 3)" },
+    "--metas": { value: "N", help: "meta servers; more than one use ZooKeeper (3; servers: 1)" },
     "--timing": {
       value: "NAME",
-      help: "fast: lease 2 s, grace 2.5 s; default: as delivered, 5 s and 6 s (fast)",
+      help: "fast: lease 2 s, grace 2.5 s; default: 5 s and 6 s (default; servers: fast)",
     },
-    "--histories": { value: "DIR", help: "what the clients of registers saw (task linearize)" },
+    "--session": { value: "N", help: "ZooKeeper session timeout in ms (4000; servers: 3000)" },
+    "--patience": { value: "M", help: "a factor on all bounds, for a busy machine (1)" },
+    "--histories": { value: "DIR", help: "write what clients of registers saw (task linearize)" },
+    "--inside": { value: "", help: "internal: this process is already in its own namespaces" },
   },
   exitCodes:
     "Exit codes: 0 no violation; 1 a violation, with the directory of the servers' logs; " +
-    "2 wrong flags.",
+    "2 wrong flags, or this machine cannot run the suite; 130 interrupted.",
 };
 
-async function main(): Promise<void> {
+async function main(): Promise<number> {
   const given = flagsOrExit(USAGE);
   const { flags } = given;
-  const faults = namesOf(USAGE, given, "--faults", Object.keys(FAULTS));
+  const suite = namesOf(USAGE, given, "--suite", Object.keys(SUITES))[0] as SuiteName;
+  const { defaults, requirements, faults: all } = SUITES[suite];
+  const numberOf = (flag: string, otherwise: number) => Number(flags.get(flag) ?? otherwise);
   const [timing] = namesOf(USAGE, given, "--timing", Object.keys(TIMINGS));
-  const replicas = Number(flags.get("--replicas") ?? 5);
-  if (replicas < 3) exitUsage(USAGE, "--replicas takes three or more");
-  const seed = flags.get("--seed") ?? String(Date.now());
-  console.log(`Seed ${seed}, faults ${faults.join(", ")}`);
   const histories = flags.get("--histories");
-  const disks = smallDiskMissing();
-  const clocks = unmet("faketime");
-  for (const missing of [disks, clocks]) if (missing !== undefined) console.warn(missing);
-  const { results, violations, summary, dir } = await runChaos({
-    seed,
-    faults,
-    timing: TIMINGS[flags.has("--timing") ? timing! : "fast"]!,
-    replicas,
-    metas: Number(flags.get("--metas") ?? 1),
+  const options: ChaosOptions = {
+    suite,
+    seed: flags.get("--seed") ?? String(Date.now()),
+    faults: namesOf(USAGE, given, "--faults", all),
+    timing: flags.has("--timing") ? timing! : defaults.timing,
+    replicas: numberOf("--replicas", defaults.replicas),
+    metas: numberOf("--metas", defaults.metas),
+    sessionMs: numberOf("--session", defaults.sessionMs),
+    minutes: numberOf("--minutes", 0),
+    patience: numberOf("--patience", 1),
     ...(histories === undefined ? {} : { histories }),
-    minutes: Number(flags.get("--minutes") ?? 0),
     print: (line) => console.log(line),
-  });
-  console.log(`\n${resultTable(results)}\n\n${summary.join("\n")}`);
-  if (violations.length === 0) return console.log("\nNo violation");
-  console.error(`\n${violations.join("\n")}\nSeed ${seed}; the servers' logs are below ${dir}`);
-  Deno.exit(1);
+  };
+  if (options.replicas! < 3) exitUsage(USAGE, "--replicas takes three or more");
+  if (suite === "metas" && options.metas! < 2) exitUsage(USAGE, "--metas takes two or more");
+  if (!flags.has("--inside")) {
+    const missing = requirements.map(unmet).find((reason) => reason !== undefined);
+    if (missing !== undefined) exitUsage(USAGE, missing);
+    const again = ["run", "-A", import.meta.filename!, ...Deno.args, "--inside"];
+    if (suite === "hosts") return await runInside(Deno.execPath(), again);
+  }
+  for (const missing of suite === "servers" ? [smallDiskMissing(), unmet("faketime")] : []) {
+    if (missing !== undefined) console.warn(`Some faults are skipped: ${missing}`);
+  }
+  console.log(`Seed ${options.seed}, faults ${options.faults.join(", ")}`);
+  const { results, violations, summary, dir } = await runChaos(options);
+  console.log(`\n${resultTable(results)}\n\n${summary.join("\n")}\n`);
+  if (violations.length === 0) console.log("No violation");
+  else console.error(`${violations.join("\n")}\nThe servers' logs are below ${dir}`);
+  return violations.length === 0 ? 0 : 1;
 }
 
-if (import.meta.main) {
+Deno.exit(
   await main().catch((error: unknown) => {
     console.error(`\n${error instanceof Error ? error.message : String(error)}`);
-    Deno.exit(1);
-  });
-}
+    return 1;
+  }),
+);

@@ -1,32 +1,28 @@
-// One chaos run: a cluster, clients, faults one after the other with health in between, a verdict. A run that
-// finds something keeps the directory with the servers' logs. Page: tests/chaos/README.md.
+// The chaos runner: starts the cluster of a suite, loads it, injects one fault after the other with recovery in between,
+// and judges what the clients saw. A run that finds a violation keeps the servers' logs. See tests/chaos/README.md.
 
 import { Prng } from "../../src/base/prng.ts";
-import { waitFor } from "../../roles/onebox/processes.ts";
 import { formatHeader, formatHistoryEntry } from "../sim/history.ts";
-import { ChaosCluster } from "./cluster.ts";
-import { type FaultContext, FAULTS } from "./faults.ts";
-import { type Timing, TIMINGS } from "./timing.ts";
+import { waitFor } from "../support/wait.ts";
+import { TABLE } from "./cluster.ts";
+import { type Stage, type StageOptions, type SuiteName, SUITES } from "./suites.ts";
 import { readWritten, verify } from "./verify.ts";
+import { Watch } from "./watch.ts";
 import { Workload } from "./workload.ts";
 
-/** What to run. */
-export interface ChaosOptions {
+export interface ChaosOptions extends Partial<Omit<StageOptions, "dir" | "faults">> {
+  /** @default "servers" */
+  readonly suite?: SuiteName;
   readonly seed: string;
-  readonly replicas: number;
-  /** @default 1 */
-  readonly metas?: number;
-  /** @default fast */
-  readonly timing?: Timing;
-  /** Directory for the histories of registers (docs/internals/testing.md, "Histories"). @default none are written */
+  /** The directory for the histories of registers (docs/internals/testing.md, "Histories"). @default none are written */
   readonly histories?: string;
-  /** Names of {@link FAULTS} in their order. */
+  /** Names of the suite's faults, in the order in which they are injected. */
   readonly faults: readonly string[];
-  /** Rounds go on until the time is over; at least one is complete. @default one round */
+  /** Rounds continue until the time is over; at least one is complete. @default one round */
   readonly minutes?: number;
-  /** Bounds count so many times, for machines with other things to do; planned changes may then fail a write. @default 1 */
+  /** A factor on all bounds, for a busy machine. Above 1, planned changes may fail a write. @default 1 */
   readonly patience?: number;
-  /** Hears one line per fault and per finding. @default nothing */
+  /** Receives one line per fault. */
   readonly print?: (line: string) => void;
 }
 
@@ -48,6 +44,8 @@ export interface FaultResult {
   readonly stalledMs: number;
   /** From the fault until every partition had all members, ms. */
   readonly healthyMs: number;
+  /** Until another meta server was the leader, ms, if the fault replaced the leader. */
+  readonly handoverMs: number | undefined;
   /** New configurations. */
   readonly ballots: number;
   /** Replicas that servers gave up as damaged, although nothing was ever damaged. */
@@ -63,40 +61,58 @@ export interface ChaosResult {
 }
 
 const WARM_UP_ROWS = 100;
-const PROGRESS_MS = 60_000;
+/** Stale reads come by the hundred. */
+const STALE_READS_SHOWN = 5;
 /** Below it the driver does not count as having stood still. */
 const STALL_MS = 50;
 /** What stands still for a while makes others late by more than that. */
 const STALL_FACTOR = 4;
 
-/** Runs it. @throws {Error} If a fault cannot be done or the cluster does not recover; names the directory. */
+/** A cluster under load. */
+interface Run {
+  readonly stage: Stage;
+  readonly workload: Workload;
+  /** It only runs in suites that ask for it. */
+  readonly watch: Watch;
+  readonly isWatched: boolean;
+}
+
+/** @throws {Error} If a fault cannot be injected or the cluster does not recover. The message names the logs. */
 export async function runChaos(options: ChaosOptions): Promise<ChaosResult> {
   const dir = Deno.realPathSync(Deno.makeTempDirSync({ prefix: "pegasus-chaos-" }));
-  const { replicas, metas = 1, timing = TIMINGS.fast! } = options;
-  const clocks = options.faults.some((fault) => FAULTS[fault]!.needs === "clocks");
-  const cluster = await ChaosCluster.start(dir, { replicas, metas, timing, clocks });
-  const client = cluster.openClient(timing.clientMs);
-  const workload = new Workload(client, options.seed, true);
+  const suite = SUITES[options.suite ?? "servers"];
+  const stage = await suite.start({ ...suite.defaults, ...options, dir });
+  const { cluster } = stage;
+  const client = cluster.openClient(stage.clientMs);
+  const { isWatched } = suite;
+  const workload = new Workload(client, options.seed, !isWatched);
+  const tableId = Math.floor((await cluster.configs())[0]!.partition / 65536);
+  const watch = new Watch(cluster, client.table(TABLE), tableId);
   try {
-    await workload.transfers!.open();
+    await workload.transfers?.open();
     workload.start();
-    await progress(workload, WARM_UP_ROWS);
-    const results = await runFaults(cluster, workload, { ...options, timing });
-    await progress(workload, WARM_UP_ROWS);
-    await workload.stop();
+    if (isWatched) watch.start();
+    await progress(workload);
+    const results = await runFaults({ stage, workload, watch, isWatched }, options);
+    await progress(workload);
+    await Promise.all([watch.stop(), workload.stop()]);
     writeHistories(workload, options);
     const { violations, summary } = await verify(cluster, workload);
     await client.close();
     await cluster.end();
     const all = [
       ...violations,
+      ...watch.violations.slice(0, STALE_READS_SHOWN),
+      ...isWatched && watch.reads === 0
+        ? ["No primary answered a read: the run proves nothing"]
+        : [],
       ...results.flatMap((result) => broken(result, options.patience ?? 1)),
       ...givenUpForNothing(results),
     ];
     if (all.length === 0) Deno.removeSync(dir, { recursive: true });
     return { results, violations: all, summary, dir };
   } catch (cause) {
-    await workload.stop();
+    await Promise.allSettled([watch.stop(), workload.stop()]);
     await client.close();
     await cluster.destroy();
     const reason = cause instanceof Error ? cause.message : String(cause);
@@ -108,24 +124,24 @@ export async function runChaos(options: ChaosOptions): Promise<ChaosResult> {
 }
 
 async function runFaults(
-  cluster: ChaosCluster,
-  workload: Workload,
-  { seed, faults, timing, minutes = 0, print = () => {} }: ChaosOptions & { timing: Timing },
+  run: Run,
+  { seed, faults, minutes = 0, print = () => {} }: ChaosOptions,
 ): Promise<FaultResult[]> {
+  const { stage, workload, watch } = run;
   const chance = new Prng(`${seed}/faults`);
   const results: FaultResult[] = [];
   const end = performance.now() + minutes * 60_000;
   do {
     for (const fault of faults) {
-      if (!isPossible(fault, cluster)) continue;
-      const result = await runFault(fault, { cluster, workload, chance, timing });
+      if (stage.fault(fault) === undefined) continue;
+      const result = await runFault(fault, run, chance);
       results.push(result);
       print(
         `${fault}: ${result.what}; no write for ${result.unavailableMs} ms, ` +
           `p99 ${result.p99Ms} ms, ${result.failed} failed, healthy after ${result.healthyMs} ms, ` +
           `${result.ballots} configurations, driver stood still for ${result.stalledMs} ms`,
       );
-      if (workload.violations.length > 0) return results;
+      if (workload.violations.length + watch.violations.length > 0) return results;
       if (minutes > 0 && performance.now() >= end && results.length >= faults.length) break;
     }
     const violations: string[] = [];
@@ -135,51 +151,43 @@ async function runFaults(
   return results;
 }
 
-async function runFault(
-  fault: string,
-  context: FaultContext,
-): Promise<FaultResult> {
-  const { cluster, workload, timing } = context;
+async function runFault(fault: string, run: Run, chance: Prng): Promise<FaultResult> {
+  const { stage, stage: { cluster }, workload, watch } = run;
+  const { inject, writeMsMax, p99MsMax } = stage.fault(fault)!;
   const givenUp = cluster.givenUp();
-  const ballots = await ballotSum(cluster);
+  const ballots = await ballotSum(stage);
   workload.waits = [];
+  watch.longestSilenceMs = 0;
+  watch.handoverMs = undefined;
   const failedBefore = workload.once.notDone + workload.once.unknown;
   const stalls = new Stalls();
   const startedAt = performance.now();
   try {
-    const what = await FAULTS[fault]!.run(context);
+    const what = await inject({ workload, watch, chance });
     await cluster.waitForHealth();
     const healthyAt = performance.now();
-    const healthyMs = Math.round(healthyAt - startedAt);
-    await progress(workload, WARM_UP_ROWS);
-    // A client that still waits has waited for this fault, and not for the next one.
-    if (!(await waitFor(() => workload.isSettled(healthyAt), PROGRESS_MS))) {
-      throw new Error(`A row waits for ${Math.round(workload.waitingMs)} ms after ${what}`);
-    }
+    await progress(workload);
+    // A client that still waits is waiting because of this fault, not the next one.
+    await waitFor(`all writes to finish after ${what}`, () => workload.isSettled(healthyAt));
     const waits = workload.waits.toSorted((a, b) => a - b);
+    const longestMs = Math.max(waits.at(-1) ?? 0, workload.waitingMs);
     return {
       fault,
       what,
-      ...boundsOf(fault, timing),
-      unavailableMs: Math.round(Math.max(waits.at(-1) ?? 0, workload.waitingMs)),
+      writeMsMax,
+      p99MsMax,
+      unavailableMs: Math.round(run.isWatched ? watch.longestSilenceMs : longestMs),
       p99Ms: Math.round(waits[Math.floor(waits.length * 0.99)] ?? 0),
       failed: workload.once.notDone + workload.once.unknown - failedBefore,
       stalledMs: stalls.longestMs,
-      healthyMs,
-      ballots: await ballotSum(cluster) - ballots,
+      healthyMs: Math.round(healthyAt - startedAt),
+      handoverMs: watch.handoverMs,
+      ballots: await ballotSum(stage) - ballots,
       givenUp: cluster.givenUp() - givenUp,
     };
   } finally {
     stalls.end();
   }
-}
-
-/** Whether the cluster has what the fault needs. */
-function isPossible(fault: string, cluster: ChaosCluster): boolean {
-  const { needs } = FAULTS[fault]!;
-  if (needs === "disks") return cluster.disks.size > 0;
-  if (needs === "clocks") return cluster.clocks.size > 0;
-  return needs !== "store" || cluster.hasStore;
 }
 
 /** Notices when this process gets no turn. */
@@ -196,14 +204,6 @@ class Stalls {
   end(): void {
     clearInterval(this.#timer);
   }
-}
-
-function boundsOf(fault: string, timing: Timing) {
-  const { writeMsMax, p99MsMax } = FAULTS[fault]!;
-  return {
-    writeMsMax: typeof writeMsMax === "function" ? writeMsMax(timing) : writeMsMax,
-    p99MsMax,
-  };
 }
 
 /** What a fault cost more than it may. */
@@ -239,21 +239,23 @@ function writeHistories(workload: Workload, { histories, seed }: ChaosOptions): 
   Deno.writeTextFileSync(`${histories}/registers.jsonl`, `${lines.join("\n")}\n`);
 }
 
-async function ballotSum(cluster: ChaosCluster): Promise<number> {
+async function ballotSum({ cluster }: Stage): Promise<number> {
   return (await cluster.configs()).reduce((sum, { ballot }) => sum + ballot, 0);
 }
 
-/** Waits until so many more rows are acknowledged. @throws {Error} If writing does not go on. */
-async function progress(workload: Workload, rows: number): Promise<void> {
-  const goal = workload.written.length + rows;
-  if (await waitFor(() => workload.written.length >= goal, PROGRESS_MS)) return;
-  throw new Error(`Only ${workload.written.length} of ${goal} rows after ${PROGRESS_MS} ms`);
+/** Waits until more rows have been acknowledged. */
+async function progress(workload: Workload): Promise<void> {
+  const goal = workload.written.length + WARM_UP_ROWS;
+  await waitFor(
+    () => `${workload.written.length} of ${goal} rows are written`,
+    () => workload.written.length >= goal,
+  );
 }
 
 /** The results as a table, worst of each fault. */
 export function resultTable(results: readonly FaultResult[]): string {
   const head = ["fault", "times", "no write, ms", "at most", "p99, ms", "at most", "failed"];
-  head.push("healthy, ms", "configurations");
+  head.push("healthy, ms", "new leader, ms", "configurations");
   const rows = [...new Set(results.map(({ fault }) => fault))].map((fault) => {
     const own = results.filter((result) => result.fault === fault);
     const worst = (value: (result: FaultResult) => number) => String(Math.max(...own.map(value)));
@@ -267,6 +269,7 @@ export function resultTable(results: readonly FaultResult[]): string {
       String(p99MsMax ?? "-"),
       worst(({ failed }) => failed),
       worst(({ healthyMs }) => healthyMs),
+      own[0]!.handoverMs === undefined ? "-" : worst(({ handoverMs }) => handoverMs ?? 0),
       worst(({ ballots }) => ballots),
     ];
   });

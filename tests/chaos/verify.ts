@@ -11,7 +11,8 @@ import { Get } from "../../src/schema/messages/client_rpc.ts";
 import { encodeKey, partitionIndexOf } from "../../src/schema/key_format.ts";
 import { waitFor } from "../../roles/onebox/processes.ts";
 import { checkLinearizable } from "../sim/linearizability.ts";
-import { type ChaosCluster, MEMBERS, PARTITIONS } from "./cluster.ts";
+import { MEMBERS, PARTITIONS } from "./cluster.ts";
+import type { RunningCluster } from "./suites.ts";
 import { PAIRS, SORT, type Workload } from "./workload.ts";
 
 const TOGETHER = 50;
@@ -31,7 +32,7 @@ export interface Verdict {
 }
 
 /** Judges everything; the workload has stopped and the cluster is healthy. */
-export async function verify(cluster: ChaosCluster, workload: Workload): Promise<Verdict> {
+export async function verify(cluster: RunningCluster, workload: Workload): Promise<Verdict> {
   const violations: string[] = [];
   const summary: string[] = [];
   judgeRegisters(workload, violations, summary);
@@ -46,7 +47,8 @@ export async function verify(cluster: ChaosCluster, workload: Workload): Promise
   await compareMembers(membersOf(cluster), workload, violations, summary);
   const families = { registers: workload.registers, once: workload.once };
   const { increments, pairs, groups, transactions, waiting } = workload;
-  const others = { increments, pairs, groups, transactions, waiting };
+  const optional = workload.transfers === undefined ? {} : { groups, transactions, waiting };
+  const others = { increments, pairs, ...optional };
   for (const [name, { ok, notDone, unknown }] of Object.entries({ ...families, ...others })) {
     summary.push(`${name}: ${ok} ok, ${notDone} not done, ${unknown} unknown`);
     if (ok < OK_MIN) violations.push(`Only ${ok} operations on ${name}: the run proves nothing`);
@@ -174,7 +176,7 @@ async function answersOf(
 }
 
 /** Members of a real cluster. */
-function membersOf(cluster: ChaosCluster): Members {
+function membersOf(cluster: RunningCluster): Members {
   return {
     configs: () => cluster.configs(),
     async readAt(node, partition, key) {

@@ -6,7 +6,15 @@ import { suggestion } from "../../src/config/suggest.ts";
 import { Chance } from "./chance.ts";
 import { Coverage, unreached } from "./coverage.ts";
 import { exitUsage, flagsOrExit, namesOf, type Usage } from "../support/flags.ts";
-import { FEATURES, loadWorld, type SeedOrder, type SeedReport, type SimWorld, WORLD_NAMES, type WorldName } from "./seed_report.ts";
+import {
+  FEATURES,
+  loadWorld,
+  type SeedOrder,
+  type SeedReport,
+  type SimWorld,
+  WORLD_NAMES,
+  type WorldName,
+} from "./seed_report.ts";
 import { type Bend, bendable, bendFlags, shrink } from "./shrink.ts";
 import { drawSwarm } from "./swarm.ts";
 import { formatEntry } from "./trace.ts";
@@ -61,7 +69,9 @@ function readFlags(): Flags {
   const given = flagsOrExit(USAGE);
   const { flags } = given;
   const world = namesOf(USAGE, given, "--world", WORLD_NAMES)[0] as WorldName;
-  const foreign = REPLICATION_ONLY.find((name) => world !== "replication" && flags.has(`--${name}`));
+  const foreign = REPLICATION_ONLY.find((name) =>
+    world !== "replication" && flags.has(`--${name}`)
+  );
   if (foreign !== undefined) exitUsage(USAGE, `--${foreign} needs --world replication`);
   const number = (flag: string, otherwise: number) => Number(flags.get(flag) ?? otherwise);
   const seed = flags.get("--seed");

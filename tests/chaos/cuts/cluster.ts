@@ -6,9 +6,10 @@ import { Probe } from "../../../roles/onebox/probe.ts";
 import { type Cluster, openCluster, type PartitionConfig } from "../../../src/client/mod.ts";
 import { TcpRpcClient } from "../../../src/rpc/rpc_client.ts";
 import { TestZooKeeper } from "../../support/zookeeper.ts";
-import { MEMBERS, PARTITIONS, TABLE } from "../cluster.ts";
+import { MEMBERS, PARTITIONS, quarantinedIn, TABLE } from "../cluster.ts";
 import { Hosts } from "./hosts.ts";
 import type { CutTiming } from "./timing.ts";
+import { pathsOf } from "../../../roles/onebox/processes.ts";
 
 /** ZooKeeper's host. */
 export const STORE = "zk";
@@ -139,6 +140,15 @@ export class CutCluster {
   /** Stops politely. @throws {Error} If a server had ended by itself. */
   async end(): Promise<void> {
     for (const name of [...this.metas, ...this.replicas]) await this.stop(name);
+    await this.destroy();
+  }
+
+  givenUp(): number {
+    return quarantinedIn(this.replicas.map((name) => pathsOf(this.#local.dir, name).dataDir));
+  }
+
+  async destroy(): Promise<void> {
+    await this.#local.killAll();
     await this.#probe.close();
     await this.direct.close();
     await this.#store.destroy();

@@ -12,7 +12,11 @@ for (const kind of KINDS) {
     for (let number = 1; number <= SEEDS_MAX; number++) {
       const seed = `${kind}-${number}`;
       const { failure, rows, coverage } = await runRegions({ seed, kind });
-      assert.equal(failure, undefined, `${failure}\nReplay: deno task sim --world regions --seed ${seed}`);
+      assert.equal(
+        failure,
+        undefined,
+        `${failure}\nReplay: deno task sim --world regions --seed ${seed}`,
+      );
       if (rows > 0 && coverage.get("regions.won") > 0) return;
     }
     assert.fail(`No write was replicated in ${SEEDS_MAX} seeds`);

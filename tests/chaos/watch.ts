@@ -1,10 +1,10 @@
-// What is watched all through a hand-over run, by questions straight to the servers: meta servers never go
+// What is watched all through a run, by questions straight to the servers: meta servers never go
 // back to an earlier reign, and no server answers a read with less than what was acknowledged before the read
 // was sent - which is what a second primary would do. Page: tests/chaos/README.md.
 
 import { fromUtf8, utf8 } from "../../src/base/bytes.ts";
 import { Err, StoreError } from "../../src/base/errors.ts";
-import { waitFor } from "../../roles/onebox/processes.ts";
+import { waitFor } from "../support/wait.ts";
 import type { Table } from "../../src/client/mod.ts";
 import type { RpcClient } from "../../src/rpc/contract.ts";
 import { Get } from "../../src/schema/messages/client_rpc.ts";
@@ -33,6 +33,8 @@ export class Watch {
   reads = 0;
   /** Longest time without an acknowledged write in any one partition since it was last set to 0, ms. */
   longestSilenceMs = 0;
+  /** How long the last change of leader took, ms. */
+  handoverMs: number | undefined;
   readonly #cluster: Watched;
   readonly #table: Table;
   readonly #tableId: number;
@@ -73,14 +75,14 @@ export class Watch {
     this.#reign = { epoch: 0, name: "" };
   }
 
-  /** Waits until another reign than that of now is seen. @throws {Error} After `limitMs`. */
-  async nextReign(limitMs: number): Promise<{ name: string; afterMs: number }> {
-    const { epoch } = this.#reign;
+  /** Waits for the next leader and returns its name. @throws {Error} After `limitMs`. */
+  async nextReign(limitMs: number): Promise<string> {
+    const { epoch, name } = this.#reign;
     const start = performance.now();
-    if (await waitFor(() => this.#reign.epoch > epoch, limitMs, 5)) {
-      return { name: this.#reign.name, afterMs: Math.round(performance.now() - start) };
-    }
-    throw new Error(`No leader followed ${this.#reign.name} within ${limitMs} ms`);
+    const options = { timeoutMs: limitMs, intervalMs: 5 };
+    await waitFor(`a leader to follow ${name}`, () => this.#reign.epoch > epoch, options);
+    this.handoverMs = Math.round(performance.now() - start);
+    return this.#reign.name;
   }
 
   async #loop(pauseMs: number, step: () => Promise<void>): Promise<void> {

@@ -1,11 +1,11 @@
-// The short form of `deno task chaos:cuts`: servers on hosts of their own, whose networks are cut in part under load.
+// The short form of `deno task chaos --suite hosts`: servers on hosts of their own, whose networks are cut in part under load.
 // tests/chaos/README.md.
 
 import assert from "node:assert/strict";
 import { hostsForbidden } from "../chaos/cuts/sandbox.ts";
 import { needs } from "../support/requirements.ts";
 
-const MAIN = new URL("../chaos/cuts/main.ts", import.meta.url).pathname;
+const MAIN = new URL("../chaos/main.ts", import.meta.url).pathname;
 const FAULTS = ["reset-primary", "refused-leader", "deaf-leader", "kill"];
 
 Deno.test(
@@ -13,7 +13,7 @@ Deno.test(
   needs("namespaces", "zookeeper", hostsForbidden),
   async () => {
     // What is judged here is correctness; how long things take is for a machine of its own.
-    const flags = ["--timing", "fast", "--patience", "10", "--seed", "smoke"];
+    const flags = ["--suite", "hosts", "--timing", "fast", "--patience", "10", "--seed", "smoke"];
     const args = ["run", "-A", MAIN, ...flags, "--faults", FAULTS.join()];
     const { code, stdout, stderr } = await new Deno.Command(Deno.execPath(), { args }).output();
     const [output, errors] = [stdout, stderr].map((bytes) => new TextDecoder().decode(bytes));

@@ -1,11 +1,10 @@
-// The short form of `deno task chaos:metas`: a leading meta server dies, and another one loses the store
+// The short form of `deno task chaos --suite metas`: a leading meta server dies, and another one loses the store
 // together with a primary, under load. Nothing acknowledged is lost, no client reads the past, and a dead process
 // is not waited for until its session ends. tests/chaos/README.md.
 
 import assert from "node:assert/strict";
-import { runHandover } from "../handover/run.ts";
-import { TEST_SETTINGS } from "../support/harness.ts";
-import { needs } from "../support/requirements.ts";
+import { runChaos } from "../../chaos/run.ts";
+import { needs } from "../../support/requirements.ts";
 
 /** Long, so that only the look at the leader's process can explain a quick hand-over. */
 const LONG_SESSION_MS = 30_000;
@@ -13,18 +12,17 @@ const SESSION_MS = 2000;
 
 async function run(faults: readonly string[], sessionMs: number) {
   const lines: string[] = [];
-  const { violations, handoverMs, dir } = await runHandover({
+  const { violations, results, dir } = await runChaos({
+    suite: "metas",
     seed: faults.join(),
     faults,
     sessionMs,
-    metas: 3,
     replicas: 3,
-    tickMs: 200,
-    settings: { ...TEST_SETTINGS } as Record<string, string>,
+    timing: "fast",
     print: (line) => lines.push(line),
   });
   assert.deepEqual(violations, [], `${lines.join("\n")}\nThe servers' logs are below ${dir}`);
-  return handoverMs;
+  return results.map(({ handoverMs }) => handoverMs!);
 }
 
 Deno.test(
@@ -32,7 +30,7 @@ Deno.test(
   needs("zookeeper"),
   async () => {
     const times = await run(["kill", "stop"], LONG_SESSION_MS);
-    for (const ms of [...times.values()].flat()) {
+    for (const ms of times) {
       assert.ok(ms < LONG_SESSION_MS, `Another one led only after ${ms} ms`);
     }
   },
