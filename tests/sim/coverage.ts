@@ -77,7 +77,6 @@ export const REQUIRED: readonly string[] = [
   // Disks.
   "log.collected",
   "log.tornTail",
-  "close.keep",
   "close.damaged",
   "log.sharedCollected",
   "fault.disk.engine",

@@ -61,6 +61,29 @@ const EXPECTED = new Set([
   "Asked to lead a partition whose replica is not here",
 ]);
 
+/** Counts the requests that find the lease expired. */
+class CountedLease extends LeaseGate {
+  readonly #process: WholeProcess;
+  readonly #env: Env;
+
+  constructor(process: WholeProcess, env: Env) {
+    super(process);
+    this.#process = process;
+    this.#env = env;
+  }
+
+  /** The judge and periodic checks read this. They are not requests. */
+  override get held(): boolean {
+    return super.heldAt(this.#process.now());
+  }
+
+  override heldAt(now: Now): boolean {
+    const isHeld = super.heldAt(now);
+    if (!isHeld) this.#env.coverage.hit("lease.readRefused");
+    return isHeld;
+  }
+}
+
 /** See the file comment. */
 export class WholeProcess implements SimProcess, WholeHome {
   readonly id: NodeId;
@@ -101,10 +124,12 @@ export class WholeProcess implements SimProcess, WholeHome {
     this.#heat = env.chance.stream(`heat ${machine.id}`);
     this.#isBeyondMemory = this.#heat.chance(0.3);
     this.#rpc = new SimRpc(this, this.id, env.network, env.scheduler);
-    this.#lease = new LeaseGate(this);
+    this.#lease = new CountedLease(this, env);
     disk.files.delay = () => this.#wait("sync", env.swarm.disk.syncTypicalMs, this.#syncMaxMs);
     disk.files.fault = () => {};
     this.#files.onDiscard = (path) => {
+      const isPrivateSegment = /\/log\.\d{10,}$/.test(path) && !path.includes("/shared.");
+      if (isPrivateSegment) env.coverage.hit("log.collected");
       // Worlds in which everything runs at once have the same logs, and no time to read them.
       if (this.isDamaged || env.extend !== undefined) return;
       env.fatal ??= removalProblem(disk.files, path, (id) => this.#inbox?.drivers.get(id)?.store);
@@ -419,6 +444,9 @@ export class WholeProcess implements SimProcess, WholeHome {
       onOutlived: (incarnation) => this.#outlived(incarnation),
       command: (_shard, command) => {
         if (command.kind === "clusters") this.#more?.learn(command.clusters);
+        const isContact = command.kind === "contact";
+        if (isContact) env.coverage.hit(command.connected ? "lease.gained" : "lease.lost");
+        else env.coverage.hit(`server.${command.kind}`);
         inbox.command(command);
         services.command(command);
       },
@@ -533,6 +561,7 @@ export class WholeProcess implements SimProcess, WholeHome {
     this.#env.trace.add(this.#env.scheduler.now, this.id, message, details);
     // That of harmed rows is judged when the replica closes.
     const isExpected = EXPECTED.has(message) || JSON.stringify(details).includes(HARM.reason);
+    if (EXPECTED.has(message)) this.#env.coverage.hit("server.missing");
     if (this.isDamaged || isExpected) return;
     this.#env.fatal ??= new Violation("S14", `Without a fault: ${message}`, details);
   }
