@@ -14,7 +14,7 @@ import { FakeClock } from "../support/fake_clock.ts";
 import { SmallDisk, smallDiskMissing } from "../support/small_disk.ts";
 import { TestZooKeeper } from "../support/zookeeper.ts";
 import { ProxiedServers } from "./servers.ts";
-import type { Timing } from "./timing.ts";
+import { type Timing, TIMINGS } from "./timing.ts";
 import { unmet } from "../support/requirements.ts";
 
 /** Name of the application's host in the network, and of ZooKeeper's. */
@@ -117,7 +117,8 @@ export class ChaosCluster extends ProxiedServers {
     if (size.metas > 1) {
       const missing = unmet("zookeeper");
       if (missing !== undefined) throw new Error(missing);
-      store = await TestZooKeeper.start();
+      // Sessions expire at a tick. With default timing the tick is that of a new installation.
+      store = await TestZooKeeper.start(size.timing === TIMINGS.default ? { tickMs: 2000 } : {});
     }
     const cluster = new ChaosCluster(dir, size, store);
     try {

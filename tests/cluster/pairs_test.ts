@@ -1,6 +1,6 @@
 // What a table holds - rights, rows with an end, Redis' structures and groups, transactions, a subscription - meets what is done
 // with a table, one thing after the other. The last release makes the table, a backup and a load of it.
-// docs/internals/testing.md, "Pairs of features".
+// tests/feature-pairs.md.
 
 import assert from "node:assert/strict";
 import { waitFor } from "../../roles/onebox/processes.ts";

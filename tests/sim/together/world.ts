@@ -1,6 +1,6 @@
 // One world in which everything that clusters do happens at once: tables change their names, are dropped, made anew, restored and
 // split, while programs write and servers fail. In the end each row must be where its program was told that it is.
-// docs/internals/testing.md, "Everything at once".
+// docs/internals/testing.md, "Combined simulation".
 
 import { setImmediate } from "node:timers";
 import { loadCommands } from "../../../roles/replica/requests/structure_handlers.ts";
