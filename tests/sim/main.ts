@@ -7,6 +7,7 @@ import { Chance } from "./chance.ts";
 import { Coverage, unreached } from "./coverage.ts";
 import { exitUsage, flagsOrExit, namesOf, type Usage } from "../support/flags.ts";
 import {
+  type Feature,
   FEATURES,
   loadWorld,
   type SeedOrder,
@@ -36,6 +37,7 @@ const USAGE: Usage = {
     "--follows": { value: "", help: "a program has a named subscription in every seed" },
     "--loads": { value: "", help: "partitions take in tables from outside in every seed" },
     "--splits": { value: "", help: "partitions become two in every seed" },
+    "--transactions": { value: "", help: "only transactions, scans, expiry and their restores" },
     "--histories": { value: "DIR", help: "what clients saw, one file per seed (task linearize)" },
     "--without": { value: "A,B", help: "kinds of faults that are switched off, or network" },
     "--clients": { value: "N", help: "at most so many clients" },
@@ -47,7 +49,14 @@ const USAGE: Usage = {
     " 2 wrong flags.",
 };
 
-const REPLICATION_ONLY = [...FEATURES, "histories", "without", "clients", "events"];
+/** Flags that only one world takes. */
+const WORLD_OF_FLAG: Readonly<Record<string, WorldName>> = {
+  ...FEATURES,
+  histories: "replication",
+  without: "replication",
+  clients: "replication",
+  events: "replication",
+};
 /** A long run reports its progress this often. */
 const PROGRESS_SEEDS = 50;
 
@@ -69,10 +78,11 @@ function readFlags(): Flags {
   const given = flagsOrExit(USAGE);
   const { flags } = given;
   const world = namesOf(USAGE, given, "--world", WORLD_NAMES)[0] as WorldName;
-  const foreign = REPLICATION_ONLY.find((name) =>
-    world !== "replication" && flags.has(`--${name}`)
-  );
-  if (foreign !== undefined) exitUsage(USAGE, `--${foreign} needs --world replication`);
+  for (const [name, needed] of Object.entries(WORLD_OF_FLAG)) {
+    if (flags.has(`--${name}`) && needed !== world) {
+      exitUsage(USAGE, `--${name} needs --world ${needed}`);
+    }
+  }
   const number = (flag: string, otherwise: number) => Number(flags.get(flag) ?? otherwise);
   const seed = flags.get("--seed");
   const minutes = flags.get("--minutes");
@@ -92,7 +102,7 @@ function readFlags(): Flags {
     minutes: minutes === undefined ? undefined : Number(minutes),
     jobs: number("--jobs", isShort ? 1 : navigator.hardwareConcurrency),
     trace: flags.has("--trace"),
-    features: FEATURES.filter((name) => flags.has(`--${name}`)),
+    features: (Object.keys(FEATURES) as Feature[]).filter((name) => flags.has(`--${name}`)),
     histories: flags.get("--histories") ?? "",
     keepGoing: flags.has("--keep-going"),
     without: kinds(flags.get("--without") ?? ""),

@@ -24,6 +24,8 @@ export interface Mutant extends Planting {
   readonly regions?: boolean;
   /** The bug is where two features meet, which have a world of their own. */
   readonly together?: boolean;
+  /** The bug needs the combined simulation to run only transactions. */
+  readonly transactions?: boolean;
   /** The bug needs a named subscription. */
   readonly follows?: boolean;
   /** The bug needs cuts. */

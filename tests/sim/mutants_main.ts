@@ -5,6 +5,7 @@ import { exitUsage, flagsOrExit, type Usage } from "../support/flags.ts";
 import { type Mutant, numberOf, type Planting, plantingsOf } from "./mutant.ts";
 import { type Outcome, writeOutcomes } from "./mutant_outcomes.ts";
 import { MUTANTS } from "./mutants.ts";
+import { type Feature, FEATURES } from "./seed_report.ts";
 
 const USAGE: Usage = {
   task: "sim:mutants",
@@ -79,16 +80,18 @@ async function tryMutant(mutant: Mutant, dir: string, seeds: number): Promise<Ou
     Deno.writeTextFileSync(`${dir}/${file}`, text);
   }
   const permissions = ["--no-prompt", "--no-check", "--allow-read", "--allow-env", "--allow-ffi"];
-  const worlds = [
-    ...(mutant.ends === true ? ["--ends"] : []),
-    ...(mutant.splits === true ? ["--splits"] : []),
-    ...(mutant.loads === true ? ["--loads"] : []),
-    ...(mutant.cuts === true ? ["--cuts"] : []),
-    ...(mutant.follows === true ? ["--follows"] : []),
-  ];
+  const features = (Object.keys(FEATURES) as Feature[]).filter((name) => mutant[name] === true);
   const limits = ["--seeds", String(seeds)];
   const world = (["backups", "regions", "together"] as const).find((name) => mutant[name] === true);
-  const options = ["--world", world ?? "replication", "--jobs", "1", "--shrink", "0", ...worlds];
+  const options = [
+    "--world",
+    world ?? "replication",
+    "--jobs",
+    "1",
+    "--shrink",
+    "0",
+    ...features.map((name) => `--${name}`),
+  ];
   const program = ["tests/sim/main.ts", ...options];
   const what = ["run", ...permissions, ...program, ...limits];
   const { test } = mutant;

@@ -9,14 +9,22 @@ import type { Trace } from "./trace.ts";
 export const WORLD_NAMES = ["replication", "backups", "regions", "together"] as const;
 export type WorldName = typeof WORLD_NAMES[number];
 
-/** Features that the world "replication" can turn on in every seed. */
-export const FEATURES = ["ends", "cuts", "follows", "loads", "splits"] as const;
+/** Variations that a flag turns on in every seed, with the world that has each. */
+export const FEATURES = {
+  ends: "replication",
+  cuts: "replication",
+  follows: "replication",
+  loads: "replication",
+  splits: "replication",
+  transactions: "together",
+} as const;
+export type Feature = keyof typeof FEATURES;
 
-/** What to run. Only the world "replication" has features, histories and bends. */
+/** What to run. Only the world "replication" has histories and bends. */
 export interface SeedOrder {
   readonly world: WorldName;
   readonly seed: string;
-  readonly features: readonly typeof FEATURES[number][];
+  readonly features: readonly Feature[];
   /** The directory for client histories, or "" to write none. */
   readonly histories: string;
   /** Makes the run smaller than what the seed draws. */

@@ -11,8 +11,9 @@ export const world: SimWorld = {
   required: REQUIRED,
   requiredSeeds: REQUIRED_SEEDS,
   seedOf: (number) => `together-${number}`,
-  async run({ seed }, onTrace) {
-    const { events, writes, coverage, failure } = await runTogether({ seed, onTrace });
+  async run({ seed, features }, onTrace) {
+    const options = { seed, onTrace, transactionsOnly: features.includes("transactions") };
+    const { events, writes, coverage, failure } = await runTogether(options);
     // The targets of weak references, and with them the whole run, stay alive until the event loop continues.
     await new Promise((resolve) => setTimeout(resolve, 0));
     return reportOf(seed, { events, operations: writes, coverage, failure });
