@@ -41,7 +41,7 @@ export function startCuts({ server, drivers, lease, pause }: ShardHost): undefin
 const LATE_MS = 100;
 
 /** Registers both handlers. */
-export function registerCuts(server: RpcServer, host: CutHost): void {
+function registerCuts(server: RpcServer, host: CutHost): void {
   server.handle(HoldWrites, ({ cut, partitions, holdMs }, call) => {
     const held = new Map<PartitionId, Held>();
     let isAnswered = false;
