@@ -13,6 +13,7 @@ import { startRestores } from "./restore/restore_service.ts";
 import type { StartService } from "./service.ts";
 import { startDiskMoves } from "./shard/disk_moves.ts";
 import { startReplayBound } from "./shard/replay_bound.ts";
+import { startScanBound } from "./shard/scan_bound.ts";
 import { startCompactions } from "./upkeep/compaction.ts";
 import { startForeignRows } from "./upkeep/foreign_rows.ts";
 import { startMappingReport } from "./upkeep/mapping_report.ts";
@@ -24,6 +25,7 @@ import { startSweeper } from "./upkeep/sweeper.ts";
 export const SERVICES: readonly StartService[] = [
   startDiskMoves,
   startReplayBound,
+  startScanBound,
   startMappingReport,
   startScrubber,
   startSweeper,

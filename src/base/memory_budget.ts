@@ -21,6 +21,7 @@ const STORAGE_PARTS = {
   row_cache: 0.05,
   write_behind: 0.03,
   mutation_cache: 0.03,
+  scans: 0.05,
   requests: 0.04,
   responses: 0.05,
 } as const;

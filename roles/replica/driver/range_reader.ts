@@ -70,6 +70,11 @@ export class RangeReader {
     return true;
   }
 
+  /** An estimate of its memory: the block, the one that is read ahead, and the engine's copy of that. */
+  get heldBytes(): number {
+    return 3 * this.#block.reduce((sum, [key, value]) => sum + key.length + value.length, 0);
+  }
+
   /** The next row of the block; `undefined` if it is used up: then call {@link fill}. */
   take(): Entry | undefined {
     const { shows } = this.#options;

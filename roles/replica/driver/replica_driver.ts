@@ -456,7 +456,10 @@ export class ReplicaDriver {
     // The core has taken the previous `applied` and the engine does not move yet: the quiescent moment.
     this.#takeQuiescent();
     const applied = { kind: "applied", decree: mutations[mutations.length - 1]!.decree } as const;
-    for (const { body } of mutations) this.replayBytes += body.length + REPLAYED_MUTATION_BYTES;
+    for (const { body } of mutations) {
+      this.replayBytes += body.length + REPLAYED_MUTATION_BYTES;
+      this.scans.writtenBytes += body.length;
+    }
     let waiting: Promise<void> | undefined;
     const isLarge = mutations.some(({ body }) => body.length > HEAVY_BYTES);
     const since = isLarge ? this.#host.clock.now().mono : 0;

@@ -34,6 +34,7 @@ import {
   type Entry,
   type RangeOptions,
 } from "../../../storage/engine/engine.ts";
+import { MEMTABLE_BYTES_MAX } from "../../../storage/engine/engine_memory.ts";
 import { LateIterator } from "../../../storage/engine/late_ranges.ts";
 import { BLOCK, type BlockSize, RangeReader } from "./range_reader.ts";
 import {
@@ -73,12 +74,19 @@ interface OpenScan {
   readonly nowSeconds: number;
   /** Monotonic ms from which on the scan may be given up; 0 during its first batch. */
   idleUntil: number;
+  /** Since when it waits for its client, monotonic ms, and the memory of its reader meanwhile. */
+  idleSince: number;
+  heldBytes: number;
+  /** {@link ScanContexts.writtenBytes} when it was opened. */
+  readonly writtenBefore: number;
 }
 
 type Batch = ResponseOf<typeof Scan>;
 
 /** See the file comment. One per replica and engine. */
 export class ScanContexts {
+  /** Bytes that were applied to the engine; its driver counts them. */
+  writtenBytes = 0;
   readonly #idle = new Map<number, OpenScan>();
   readonly #running = new Set<Promise<unknown>>();
   readonly #prefix: number;
@@ -99,6 +107,24 @@ export class ScanContexts {
     return this.#idle.size + this.#running.size;
   }
 
+  /** Since when the scan that has waited longest for its client has done so, monotonic ms; Infinity if none waits. */
+  get idleSince(): number {
+    return this.#idle.size === 0 ? Infinity : this.#idle.values().next().value!.idleSince;
+  }
+
+  /**
+   * An estimate of the memory of the scans that wait. Each may keep a memtable alive, and together those hold about what
+   * was written since the oldest scan was opened.
+   */
+  get heldBytes(): number {
+    let [blocks, written] = [0, 0];
+    for (const scan of this.#idle.values()) {
+      blocks += scan.heldBytes;
+      written = Math.max(written, this.writtenBytes - scan.writtenBefore);
+    }
+    return blocks + Math.min(written, this.#idle.size * MEMTABLE_BYTES_MAX);
+  }
+
   /** get_scanner: opens a scan and reads its first batch. @throws {EngineError} */
   async open(
     scope: ReadScope,
@@ -110,7 +136,7 @@ export class ScanContexts {
     const { type, pattern } = request.hashKeyFilter;
     if (pattern.length > HASH_KEY_BYTES_MAX && type !== "none") return Err.INVALID_ARGUMENT;
     this.expire(scope.now());
-    if (this.size >= scope.limits.scanContextsMax && !this.#giveWay()) return Err.BUSY;
+    if (this.size >= scope.limits.scanContextsMax && !this.giveWay()) return Err.BUSY;
     const range = scanRange(request);
     if (range === undefined) return { context: 0, rows: new RowBlock(), count: 0 };
     const { engine, nowSeconds, endOfTurn, isShared, shows } = scope;
@@ -125,7 +151,8 @@ export class ScanContexts {
       isExact ? exactRange(engine, range) : engine.range(range),
       options,
     );
-    const scan: OpenScan = { owner, client, reader, request, nowSeconds, idleUntil: 0 };
+    const idle = { idleUntil: 0, idleSince: 0, heldBytes: 0, writtenBefore: this.writtenBytes };
+    const scan: OpenScan = { owner, client, reader, request, nowSeconds, ...idle };
     return await this.#run(scope, scan);
   }
 
@@ -164,7 +191,7 @@ export class ScanContexts {
   }
 
   /** Gives up the scan that has waited longest for its client, which goes on with another one. @returns Whether there is one */
-  #giveWay(): boolean {
+  giveWay(): boolean {
     for (const context of this.#idle.keys()) return this.clear(context);
     return false;
   }
@@ -207,7 +234,9 @@ export class ScanContexts {
 
   #keep(scope: ReadScope, scan: OpenScan): number {
     const context = this.#newName();
-    scan.idleUntil = scope.now() + scope.limits.scanIdleMsMax;
+    scan.idleSince = scope.now();
+    scan.heldBytes = scan.reader.heldBytes;
+    scan.idleUntil = scan.idleSince + scope.limits.scanIdleMsMax;
     this.#idle.set(context, scan);
     return context;
   }

@@ -9,6 +9,8 @@ import { type Row, RowBlock } from "../../../../../src/schema/codec/row_block.ts
 import type { Filter } from "../../../../../src/schema/types.ts";
 import type { ReadScope } from "../../../../../roles/replica/driver/reads.ts";
 import { ScanContexts } from "../../../../../roles/replica/driver/scans.ts";
+import { ScanBound } from "../../../../../roles/replica/shard/scan_bound.ts";
+import { MemoryAccount } from "../../../../../src/base/memory_budget.ts";
 import { encodeValue } from "../../../../../src/schema/value_format.ts";
 import { EngineError } from "../../../../../storage/engine/engine.ts";
 import { openLevelEngine } from "../../../../../storage/level/level_engine.ts";
@@ -333,4 +335,27 @@ Deno.test("ScanContexts yields every row once, whatever the batch limits", async
       );
     },
   ));
+});
+
+Deno.test("ScanBound closes the scans of slow clients when they exceed their share", async () => {
+  const contexts = new ScanContexts(1);
+  let now = 0;
+  const scope = { ...scopeOf(engineOf(...ROWS)), now: () => now };
+  const open = async () => ok(await contexts.open(scope, scanRequest({ batchSize: 1 }))).context;
+  const account = new MemoryAccount(1_000_000);
+  const bound = new ScanBound(new Map([[1, { scans: contexts }]]), account, () => now);
+  const slow = await open();
+  bound.tick();
+  assert.ok(account.usedBytes > 0 && !account.isExceeded);
+  // The scan keeps a memtable with these rows alive.
+  contexts.writtenBytes += 2_000_000;
+  now = 500;
+  const recent = await open();
+  bound.tick();
+  assert.equal(contexts.size, 2);
+  now = 1200;
+  bound.tick();
+  assert.equal(await contexts.next(scope, next(slow)), Err.SCAN_CONTEXT_LOST);
+  assert.equal(ok(await contexts.next(scope, next(recent))).rows.count, 1);
+  await contexts.close();
 });
