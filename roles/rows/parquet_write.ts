@@ -28,7 +28,7 @@ export interface ParquetOptions {
 /** Rows of a group: 245 k rows/s of 100 bytes; of 100,000 it were 165 k, with 2.4 times the memory. */
 const GROUP_ROWS = 20_000;
 /** A group of large rows ends earlier. */
-const GROUP_BYTES = 32 * 1024 * 1024;
+const GROUP_BYTES = 8 * 1024 * 1024;
 const BYTE_COLUMNS = ["hash_key", "sort_key", "value"] as const;
 const { written, compressors } = parquetCodecs();
 
