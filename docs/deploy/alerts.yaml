@@ -163,6 +163,20 @@ groups:
         annotations: {
           summary: "{{ $labels.instance }} refuses {{ $value }} requests/s: queues are full",
         }
+      - alert: PegasusMemoryHigh
+        expr: process_resident_memory_bytes / pegasus_memory_limit_bytes > 0.95
+        for: 10m
+        labels: { severity: ticket }
+        annotations: {
+          summary: "{{ $labels.instance }} uses {{ $value | humanizePercentage }} of its memory limit",
+        }
+      - alert: PegasusShedsForMemory
+        expr: sum by (job, instance) (rate(pegasus_shed_requests_total{reason=~"request_memory|response_memory"}[5m])) > 1
+        for: 5m
+        labels: { severity: ticket }
+        annotations: {
+          summary: "{{ $labels.instance }} refuses {{ $value }} requests/s for lack of memory",
+        }
       - alert: PegasusBackupOld
         expr: pegasus_backup_age_seconds > 3 * pegasus_backup_interval_seconds
         for: 5m

@@ -89,6 +89,17 @@ const ROWS: readonly (readonly [title: string, panels: readonly Panel[]])[] = [
     ["Connections", "short", [[`sum by (instance) (pegasus_connections{${OF}})`, "{{instance}}"]]],
     ["Left of the lease", "s", [[`pegasus_lease_remaining_seconds{${OF}}`, "{{instance}}"]]],
   ]],
+  ["Memory and overload", [
+    ["Resident memory as a part of the limit", "percentunit", [
+      [`process_resident_memory_bytes{${OF}} / pegasus_memory_limit_bytes{${OF}}`, "{{instance}}"],
+    ]],
+    ["Use of the memory budget, fullest server", "percentunit", [[
+      `max by (consumer) (pegasus_memory_used_bytes{${OF}} / pegasus_memory_budget_bytes{${OF}})`,
+      "{{consumer}}",
+    ]]],
+    ["Shed requests", "reqps", [[rate("pegasus_shed_requests_total", "reason"), "{{reason}}"]]],
+    ["Log to replay after a crash", "bytes", [[`pegasus_replay_log_bytes{${OF}}`, "{{instance}}"]]],
+  ]],
   ["Copies and backups", [
     ["Behind in other clusters", "s", [
       [`max by (table, cluster) (pegasus_dup_lag_seconds{${OF}})`, "{{table}} in {{cluster}}"],

@@ -212,3 +212,19 @@ Deno.test(
     await fires({ [dead]: "0 1 1 0x10 2x20" }, { "1m": "", "5m": "PegasusMetaServerDead" });
   },
 );
+
+Deno.test(
+  "memory near the limit and requests shed for lack of memory raise alerts",
+  needs("prometheus"),
+  async () => {
+    await fires({
+      'process_resident_memory_bytes{instance="a"}': "80x20 97x60",
+      'pegasus_memory_limit_bytes{instance="a"}': "100x81",
+    }, { "14m": "", "17m": "PegasusMemoryHigh" });
+    const shed = (reason: string) => ({
+      [`pegasus_shed_requests_total{instance="a",reason="${reason}"}`]: "0+150x60",
+    });
+    await fires(shed("response_memory"), { "10m": "PegasusShedsForMemory" });
+    await fires(shed("deadline"), { "10m": "" });
+  },
+);

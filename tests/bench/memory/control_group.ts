@@ -1,0 +1,54 @@
+// A memory cgroup that a server is started in, so that it detects the limit by itself. Needs root.
+
+import { existsSync } from "node:fs";
+
+const V1 = "/sys/fs/cgroup/memory";
+
+/** See the file comment. */
+export class ControlGroup {
+  readonly #dir: string;
+  readonly #isVersion1 = existsSync(`${V1}/memory.limit_in_bytes`);
+  readonly #timer: ReturnType<typeof setInterval>;
+  #peakBytes = 0;
+
+  constructor(name: string, mebibytes: number) {
+    const own = /^\d+:memory:(.*)$/m.exec(Deno.readTextFileSync("/proc/self/cgroup"))?.[1];
+    // In version 2, a group that has processes cannot have children with limits.
+    const parent = this.#isVersion1 ? `${V1}${own}` : "/sys/fs/cgroup";
+    this.#dir = `${parent}/pegasus-bench-${Deno.pid}-${name}`;
+    Deno.mkdirSync(this.#dir);
+    const file = this.#isVersion1 ? "memory.limit_in_bytes" : "memory.max";
+    Deno.writeTextFileSync(`${this.#dir}/${file}`, String(mebibytes * 2 ** 20));
+    this.#timer = setInterval(() => {
+      const bytes = this.#number("memory.stat", this.#isVersion1 ? "rss" : "anon");
+      this.#peakBytes = Math.max(this.#peakBytes, bytes);
+    }, 50);
+  }
+
+  /** The words to put before a command so that it runs in the group. */
+  get command(): string[] {
+    return ["sh", "-c", 'echo $$ > "$0/cgroup.procs"; exec "$@"', this.#dir];
+  }
+
+  get oomKills(): number {
+    return this.#number(this.#isVersion1 ? "memory.oom_control" : "memory.events", "oom_kill");
+  }
+
+  /** The most anonymous memory since the last call, MiB. The page cache is not counted. */
+  takePeak(): number {
+    const peak = Math.round(this.#peakBytes / 2 ** 20);
+    this.#peakBytes = 0;
+    return peak;
+  }
+
+  #number(file: string, key: string): number {
+    const text = Deno.readTextFileSync(`${this.#dir}/${file}`);
+    return Number(new RegExp(`^${key} (\\d+)$`, "m").exec(text)?.[1] ?? 0);
+  }
+
+  /** Removes the group, whose processes must have ended. */
+  close(): void {
+    clearInterval(this.#timer);
+    Deno.removeSync(this.#dir);
+  }
+}

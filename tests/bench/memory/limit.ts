@@ -1,0 +1,133 @@
+// One replica server with default settings in a memory cgroup goes through the workloads that need most memory.
+
+import { type Cluster, openCluster } from "../../../src/client/mod.ts";
+import { makeStore } from "../../support/backup_store.ts";
+import { type TestCluster, withCluster } from "../../support/harness.ts";
+import { doWork } from "../disk/works.ts";
+import { ControlGroup } from "./control_group.ts";
+import { closedLoop, DEFAULT_SETTINGS, pause, valueOf } from "./load.ts";
+
+/** What is measured. */
+export interface LimitPlan {
+  readonly mebibytes: number;
+  readonly partitions: number;
+  readonly megabytes: number;
+  readonly steps: readonly string[];
+}
+
+interface Place {
+  readonly cluster: TestCluster;
+  readonly client: Cluster;
+  readonly plan: LimitPlan;
+}
+
+const ROW_BYTES = 100_000;
+const LARGE_BYTES = 500_000;
+const LARGE_ROWS = 100;
+const CLIENTS = 64;
+const TIMEOUT_MS = 60_000;
+
+const rowsOf = ({ megabytes }: LimitPlan) => megabytes * 1e6 / ROW_BYTES;
+
+function getAll({ client, plan }: Place, rows = rowsOf(plan)) {
+  return closedLoop(32, (i) => i < rows, async (i) => {
+    if (await client.table("wide").get(`k${i}`, "") === undefined) throw new Error(`k${i} is lost`);
+  });
+}
+
+/** Each of many clients keeps 16 operations on large values outstanding. */
+async function manyClients({ cluster }: Place, isWrite: boolean) {
+  const open = () => openCluster({ meta: cluster.metas, timeoutMs: TIMEOUT_MS });
+  const clients = Array.from({ length: CLIENTS }, open);
+  try {
+    return await closedLoop(16 * CLIENTS, (i) => i < (isWrite ? 16 : 32) * CLIENTS, (i, worker) => {
+      const [table, key] = [clients[worker % CLIENTS]!.table("large"), `k${i % LARGE_ROWS}`];
+      return isWrite ? table.set(key, "", valueOf(i, LARGE_BYTES)) : table.get(key, "");
+    });
+  } finally {
+    await Promise.all(clients.map((client) => client.close()));
+  }
+}
+
+/** Scans and change feeds that take one row and then stop reading. */
+async function slowConsumers({ client }: Place) {
+  const table = client.table("large");
+  const held: AsyncIterator<unknown>[] = [];
+  const tally = await closedLoop(8, (i) => i < 2 * CLIENTS, (i) => {
+    const rows = i % 2 === 0 ? table.fullScan() : table.changes({ from: "rows" });
+    held.push(rows[Symbol.asyncIterator]());
+    return held.at(-1)!.next();
+  });
+  await pause(2000);
+  await Promise.all(held.map((rows) => rows.return?.()));
+  return tally;
+}
+
+/** Does an operator's work on the table of large values while it is written and read. */
+async function underLoad({ cluster, client }: Place, work: string) {
+  const table = client.table("large");
+  let isOver = false;
+  const load = closedLoop(8, () => !isOver, async (i) => {
+    const key = `k${i % LARGE_ROWS}`;
+    await (i % 2 === 0 ? table.set(key, "", valueOf(i, ROW_BYTES)) : table.get(key, ""));
+    await pause(50);
+  });
+  const addServer = () => cluster.start("r2").then(() => cluster.waitForNodes(2));
+  await doWork(work, { cluster: client, table: "large", addServer }).finally(() => isOver = true);
+  return await load;
+}
+
+/** The steps in their order. `write` always runs. */
+export const STEPS: Readonly<Record<string, (place: Place) => Promise<unknown>>> = {
+  write: ({ client, plan }) =>
+    closedLoop(
+      96,
+      (i) => i < rowsOf(plan),
+      (i) => client.table("wide").set(`k${i}`, "", valueOf(i, ROW_BYTES)),
+    ),
+  async restart(place) {
+    await place.cluster.kill("r1");
+    await place.cluster.start("r1");
+    return await getAll(place, Math.min(rowsOf(place.plan), 4 * place.plan.partitions));
+  },
+  read: (place) => getAll(place),
+  "large-gets": (place) => manyClients(place, false),
+  "large-sets": (place) => manyClients(place, true),
+  "slow-consumers": slowConsumers,
+  backup: (place) => underLoad(place, "backup"),
+  split: (place) => underLoad(place, "split"),
+  learner: (place) => underLoad(place, "learner"),
+};
+
+/** Prints a line for each step. @returns Whether no server was killed. */
+export async function measureLimit(plan: LimitPlan): Promise<boolean> {
+  const groups = new Map(
+    ["r1", "r2"].map((name) => [name, new ControlGroup(name, plan.mebibytes)]),
+  );
+  const kills = () => [...groups.values()].reduce((sum, { oomKills }) => sum + oomKills, 0);
+  const store = makeStore();
+  const settings = { ...DEFAULT_SETTINGS, ...store.settings };
+  const through = (name: string) => groups.get(name)?.command ?? [];
+  try {
+    await withCluster({ replicas: 2, later: 1, settings, through }, async (cluster) => {
+      await cluster.createTable("wide", plan.partitions, 1);
+      await cluster.createTable("large", 8, 1);
+      const client = openCluster({ meta: cluster.metas, timeoutMs: TIMEOUT_MS });
+      const set = (i: number) => client.table("large").set(`k${i}`, "", valueOf(i, LARGE_BYTES));
+      await closedLoop(4, (i) => i < LARGE_ROWS, set);
+      for (const [name, step] of Object.entries(STEPS)) {
+        if (name !== "write" && !plan.steps.includes(name)) continue;
+        const result = await step({ cluster, client, plan });
+        const peak = Math.max(...[...groups.values()].map((group) => group.takePeak()));
+        console.log(`${name}: peak ${peak} of ${plan.mebibytes} MiB; ${result}`);
+        if (kills() > 0) break;
+      }
+      await client.close();
+    });
+    return kills() === 0;
+  } finally {
+    console.log(`OOM kills: ${kills()}`);
+    for (const group of groups.values()) group.close();
+    Deno.removeSync(store.dir, { recursive: true });
+  }
+}

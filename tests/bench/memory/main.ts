@@ -1,0 +1,45 @@
+// deno task bench:memory: a server under a memory limit, and a cluster under overload. The results are in
+// docs/operate/capacity-planning.md and docs/operate/overload.md.
+
+import { flagsOrExit, namesOf, type Usage } from "../../support/flags.ts";
+import { measureLimit, STEPS } from "./limit.ts";
+import { measureOverload } from "./overload.ts";
+
+const PARTS = [...Object.keys(STEPS), "overload"];
+
+const USAGE: Usage = {
+  task: "bench:memory",
+  summary: "Runs servers in memory cgroups (as root) under heavy workloads and under overload.",
+  flags: {
+    "--only": { value: "A,B", help: `some of ${PARTS.join(", ")} (all)` },
+    "--memory": { value: "N", help: "memory limit of a server in MiB (512)" },
+    "--partitions": { value: "N", help: "partitions of the wide table (256)" },
+    "--megabytes": { value: "N", help: "data written to the wide table (600)" },
+    "--factors": { value: "A,B", help: "multiples of the capacity that are offered (2,5,10)" },
+    "--value-size": { value: "N", help: "bytes of a value in the overload part (10000)" },
+    "--seconds": { value: "N", help: "duration of each load of the overload part (15)" },
+  },
+  exitCodes: "Exit codes: 0 measured; 1 a server was killed or a member removed; 2 wrong flags.",
+};
+
+const given = flagsOrExit(USAGE);
+const number = (name: string, otherwise: number) => Number(given.flags.get(name) ?? otherwise);
+const parts = given.flags.has("--only") ? namesOf(USAGE, given, "--only", PARTS) : PARTS;
+const steps = parts.filter((name) => name !== "overload");
+const mebibytes = number("--memory", 512);
+const factors = (given.flags.get("--factors") ?? "2,5,10").split(",").map(Number);
+
+const hasSurvived = steps.length === 0 || await measureLimit({
+  mebibytes,
+  partitions: number("--partitions", 256),
+  megabytes: number("--megabytes", 600),
+  steps,
+});
+const isStable = !parts.includes("overload") ||
+  await measureOverload(
+    factors,
+    number("--seconds", 15),
+    number("--value-size", 10_000),
+    mebibytes,
+  );
+Deno.exit(hasSurvived && isStable ? 0 : 1);
