@@ -21,7 +21,9 @@ import {
   answerOf,
   BYTES_PER_BYTE,
   LIBRARIES,
+  LOAD_CONSTANTS,
   problemOf,
+  SCRIPT_FLAGS,
   type Scriptable,
   ScriptRun,
 } from "./scripts.ts";
@@ -44,7 +46,6 @@ interface Registered extends FunctionFacts {
 
 /** What a library may do while it registers its functions. */
 const LOAD_STEPS = 100_000;
-const FLAGS = /^(no-writes|allow-oom|allow-stale|no-cluster|allow-cross-slot-keys)$/;
 const NAME = /^\w+$/;
 const BAD_NAME =
   "ERR Library names can only contain letters, numbers, or underscores(_) and must " +
@@ -92,6 +93,12 @@ function register({ run, all }: Arguments): LuaValue {
   const { functions } = run as LoadRun;
   const [first, second] = all;
   const isTable = all.length === 1 && first instanceof LuaTable;
+  if (!isTable && all.length === 1) {
+    refuse(
+      "calling redis.register_function with a single argument is only applicable to Lua table " +
+        "(representing named arguments).",
+    );
+  }
   if (!isTable && all.length !== 2) {
     refuse("wrong number of arguments to redis.register_function");
   }
@@ -102,18 +109,26 @@ function register({ run, all }: Arguments): LuaValue {
   const callback = options.get("callback");
   const description = options.get("description") ?? "";
   const flags = options.get("flags") ?? LuaTable.from([]);
-  if (name === undefined) refuse("redis.register_function must get a function name argument");
+  const argument = (option: string, place = "") =>
+    `${isTable ? `${option} argument given` : `${place} argument`} to redis.register_function`;
   if (typeof name !== "string") {
-    refuse("first argument to redis.register_function must be a string");
+    if (isTable && name === undefined) {
+      refuse("redis.register_function must get a function name argument");
+    }
+    refuse(`${argument("function_name", "first")} must be a string`);
   }
-  if (callback === undefined) refuse("redis.register_function must get a callback argument");
   if (typeof callback !== "function") {
-    refuse("second argument to redis.register_function must be a function");
+    if (isTable && callback === undefined) {
+      refuse("redis.register_function must get a callback argument");
+    }
+    refuse(`${argument("callback", "second")} must be a function`);
   }
-  if (typeof description !== "string") refuse("description argument must be a string");
-  if (!(flags instanceof LuaTable)) refuse("flags argument must be a table of flags");
+  if (typeof description !== "string") refuse(`${argument("description")} must be a string`);
+  if (!(flags instanceof LuaTable)) {
+    refuse("flags argument to redis.register_function must be a table representing function flags");
+  }
   const known = flags.list.map(textOf);
-  if (!known.every((flag) => FLAGS.test(flag))) refuse("unknown flag given");
+  if (!known.every((flag) => SCRIPT_FLAGS.test(flag))) refuse("unknown flag given");
   if (!NAME.test(name)) throw new LuaError(LuaTable.of({ err: BAD_NAME }));
   if (functions.has(name)) refuse("Function already exists in the library");
   functions.set(name, { name, callback, description, flags: known });
@@ -123,7 +138,7 @@ function register({ run, all }: Arguments): LuaValue {
 /** While functions are registered, nothing of the data is to be had. */
 const LOADING: ReadonlyMap<string, LuaValue> = new Map([
   ...LIBRARIES,
-  ["redis", library({ register_function: register, log: () => [] })],
+  ["redis", library({ register_function: register, log: () => [] }, LOAD_CONSTANTS)],
 ]);
 
 interface Library {
@@ -149,7 +164,7 @@ function nameIn(head: string | undefined): string {
     if (name !== undefined) {
       throw new Refusal("ERR Invalid metadata value, name argument was given multiple times");
     }
-    name = word.slice(5);
+    name = word.slice(5).replace(/^(["'])(.*)\1$/, "$2");
   }
   if (name === undefined) throw new Refusal("ERR Library name was not given");
   if (!NAME.test(name)) throw new Refusal(BAD_NAME);
@@ -181,7 +196,7 @@ function registeredBy({ run: script }: Library, pay: (steps: number) => void) {
     run.call(script, []);
   } catch (error) {
     if (error instanceof ScriptTooLong || error instanceof RangeError) {
-      throw new Refusal("ERR Error registering functions: it takes too long");
+      throw new Refusal("ERR Error registering functions: FUNCTION LOAD timeout");
     }
     if (!(error instanceof LuaError)) throw error;
     const { value } = error;

@@ -13,7 +13,7 @@ import {
   Refusal,
   type Scene,
 } from "../command.ts";
-import { type Arguments, library } from "../lua/arguments.ts";
+import { type Arguments, library, named } from "../lua/arguments.ts";
 import { BASICS, BITS, NUMBERS, TABLES } from "../lua/basics.ts";
 import { JSON_LIBRARY } from "../lua/json.ts";
 import { MSGPACK } from "../lua/msgpack.ts";
@@ -344,6 +344,19 @@ function refuse(text: string): never {
 
 const noText = () => LuaTable.of({ err: "ERR wrong number or type of arguments" });
 
+/** The constants of the `redis` table that a library can also use while it is loaded. */
+export const LOAD_CONSTANTS: Readonly<Record<string, LuaValue>> = {
+  LOG_DEBUG: 0,
+  LOG_VERBOSE: 1,
+  LOG_NOTICE: 2,
+  LOG_WARNING: 3,
+  REDIS_VERSION: "7.2.0",
+  REDIS_VERSION_NUM: 0x70200,
+};
+
+/** The flags that a script or function may declare. */
+export const SCRIPT_FLAGS = /^(no-writes|allow-oom|allow-stale|no-cluster|allow-cross-slot-keys)$/;
+
 const REDIS = library({
   acl_check_cmd: (args) => {
     if (args.all.length === 0) {
@@ -391,21 +404,41 @@ const REDIS = library({
     return text === undefined ? noText() : LuaTable.of({ ok: text });
   },
 }, {
-  LOG_DEBUG: 0,
-  LOG_VERBOSE: 1,
-  LOG_NOTICE: 2,
-  LOG_WARNING: 3,
+  ...LOAD_CONSTANTS,
   REPL_NONE: 0,
   REPL_AOF: 1,
   REPL_SLAVE: 2,
   REPL_REPLICA: 2,
   REPL_ALL: 3,
-  REDIS_VERSION: "7.2.0",
-  REDIS_VERSION_NUM: 0x70200,
+});
+
+/** `_G`: a read-only view of the globals of whichever script indexes it. */
+const GLOBALS = library({});
+GLOBALS.metatable = library({
+  __index: (args) => {
+    const [name, { run }] = [args.text(1), args];
+    return run.globals.get(name) ??
+      run.fail(`Script attempted to access nonexistent global variable '${name}'`);
+  },
+});
+
+/** Compiling a character takes about as long as this many steps. */
+const STEPS_PER_COMPILED_CHAR = 4;
+
+const LOAD_STRING = named("loadstring", (args) => {
+  args.run.pay(args.text(0).length * STEPS_PER_COMPILED_CHAR);
+  try {
+    return readScript(args.text(0));
+  } catch (error) {
+    if (error instanceof LuaError) return [undefined, error.value];
+    throw error;
+  }
 });
 
 export const LIBRARIES: readonly (readonly [string, LuaValue])[] = [
   ...Object.entries(BASICS),
+  ["_G", GLOBALS],
+  ["loadstring", LOAD_STRING],
   ["bit", BITS],
   ["cjson", JSON_LIBRARY],
   ["cmsgpack", MSGPACK],
@@ -439,19 +472,34 @@ function scriptOf(text: Uint8Array): Script {
   return script;
 }
 
+/** The flags of a script's first line, given without its "#!". @throws {Refusal} */
+function flagsIn(shebang: string): readonly string[] {
+  const [engine, ...options] = shebang.trimEnd().split(/\s+/);
+  if (engine !== "lua") {
+    throw new Refusal(`ERR Unexpected engine in script shebang: #!${oneLine(shebang)}`);
+  }
+  return options.flatMap((option) => {
+    if (!option.startsWith("flags=")) {
+      throw new Refusal(`ERR Unknown lua shebang option: ${oneLine(option)}`);
+    }
+    const flags = option.slice("flags=".length).split(",").filter((flag) => flag !== "");
+    const unknown = flags.find((flag) => !SCRIPT_FLAGS.test(flag));
+    if (unknown === undefined) return flags;
+    throw new Refusal(`ERR Unexpected flag in script shebang: ${oneLine(unknown)}`);
+  });
+}
+
 function readOrFind(text: Uint8Array): Script {
   const name = latin(text);
   let script = scripts.get(name);
   if (script !== undefined) return script;
   const head = /^#!([^\n]*)/.exec(name)?.[1];
-  if (head !== undefined && !/^lua(\s|$)/.test(head)) {
-    throw new Refusal(`ERR Unexpected engine in script shebang: #!${oneLine(head)}`);
-  }
+  const flags = head === undefined ? [] : flagsIn(head);
   try {
     // The first line goes, and is counted.
     const run = readScript(head === undefined ? name : name.slice(head.length + 2));
     const own = isTold(text) ? text.subarray(0, -TOLD.length) : text;
-    script = { run, sha: sha1(own), isReading: /\bno-writes\b/.test(head ?? "") };
+    script = { run, sha: sha1(own), isReading: flags.includes("no-writes") };
   } catch (error) {
     if (!(error instanceof LuaError)) throw error;
     throw new Refusal(`ERR Error compiling script (new function): ${oneLine(textOf(error.value))}`);

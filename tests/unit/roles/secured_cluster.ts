@@ -72,6 +72,8 @@ export interface Beside {
   readonly tls?: TlsMaterial;
   /** Tables for Redis clients, by database number. */
   readonly redisTables?: readonly string[];
+  /** Expired rows are removed, as by default in production. */
+  readonly sweeps?: boolean;
 }
 
 /** A request that the meta server has judged. */
@@ -281,6 +283,7 @@ export class SecuredCluster {
         process: { ...process, thrift: kerberos !== undefined },
         replicaServer: { ...replicaServer, meta: [this.#meta.address] },
         detector: { ...detector, beaconIntervalMs: 50 },
+        ...(this.#beside.sweeps === true ? { expiry: { sweepRowsPerSecond: 1000 } } : {}),
         traces: { slowRequestMs: 0, traceOneIn: 1 },
         redisListener: { redisListen: redisTables.length === 0 ? "" : "127.0.0.1:0" },
         redisClients: { ...redisClients, redisTables, redisTimeoutMs: 60_000 },

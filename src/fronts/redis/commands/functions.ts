@@ -93,8 +93,15 @@ async function remove(client: Client, [name]: Args): Promise<Reply> {
   return problem ?? OK;
 }
 
+function tooMany(word: string): Reply {
+  return refusal(
+    `ERR unknown subcommand or wrong number of arguments for '${word}'. Try FUNCTION HELP.`,
+  );
+}
+
 async function flush(client: Client, args: Args): Promise<Reply> {
-  if (args.length > 1 || (args.length === 1 && !/^a?sync$/.test(wordOf(args[0])))) {
+  if (args.length > 1) return tooMany("flush");
+  if (args.length === 1 && !/^a?sync$/.test(wordOf(args[0]))) {
     return refusal("ERR FUNCTION FLUSH only supports SYNC|ASYNC option");
   }
   return await librariesOf(client).change(client, [], () => new Map()) ?? OK;
@@ -115,14 +122,14 @@ function shown({ name, description, flags }: FunctionFacts): Reply {
 
 async function list(client: Client, args: Args): Promise<Reply> {
   let matches = (_: Uint8Array) => true;
-  let withCode = false;
+  let [withCode, isFiltered] = [false, false];
   for (let i = 0; i < args.length; i++) {
     const word = wordOf(args[i]);
-    if (word === "withcode") withCode = true;
-    else if (word !== "libraryname") {
+    if (word === "withcode" && !withCode) withCode = true;
+    else if (word !== "libraryname" || isFiltered) {
       return refusal(`ERR Unknown argument ${fromUtf8(args[i]!)}`);
     } else if (args[++i] === undefined) return refusal("ERR library name argument was not given");
-    else matches = globOf(args[i]!);
+    else [matches, isFiltered] = [globOf(args[i]!), true];
   }
   const found = [...(await librariesOf(client).look()).values()]
     .filter(({ name }) => matches(utf8(name)));
@@ -147,7 +154,8 @@ async function stats(client: Client): Promise<Reply> {
   return map({ running_script: NIL, engines: map({ LUA: lua }) });
 }
 
-async function restore(client: Client, [payload, policy]: Args): Promise<Reply> {
+async function restore(client: Client, [payload, policy, more]: Args): Promise<Reply> {
+  if (more !== undefined) return tooMany("restore");
   const word = policy === undefined ? "append" : wordOf(policy);
   if (!/^(append|replace|flush)$/.test(word)) {
     return refusal(

@@ -20,7 +20,9 @@ export class Gateway implements AsyncDisposable {
 
   /** "first" has four partitions and "second" has one. Only users who were granted something may use them. */
   static async start(): Promise<Gateway> {
-    const gateway = new Gateway(await SecuredCluster.start({ redisTables: ["first", "second"] }));
+    const gateway = new Gateway(
+      await SecuredCluster.start({ redisTables: ["first", "second"], sweeps: true }),
+    );
     const { admin } = gateway.cluster;
     for (const [name, partitionCount] of [["first", 4], ["second", 1]] as const) {
       const envs = { "redis.types": "all" };

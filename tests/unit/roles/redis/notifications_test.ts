@@ -42,6 +42,28 @@ async function configuration(gateway: Gateway): Promise<void> {
   assertEquals(await flags(), undefined);
 }
 
+async function expiry(gateway: Gateway): Promise<void> {
+  const [client, listener] = [await gateway.connect("admin", 1), await gateway.connect()];
+  await client.say("SET before 1 EX 1000");
+  await client.say("CONFIG SET notify-keyspace-events Ex");
+  await listener.say("SUBSCRIBE __keyevent@1__:expired");
+  const lines = [
+    "SET renewed 1 EX 1000",
+    "PERSIST renewed",
+    "SET deleted 1 EX 1000",
+    "DEL deleted",
+  ];
+  for (const line of [...lines, "PEXPIRE before 1", "HSET cart a 1", "PEXPIRE cart 1"]) {
+    await client.say(line);
+  }
+  assertEquals((await next(listener, 2)).map((one) => one.split(" ")[1]).sort(), [
+    "before",
+    "cart",
+  ]);
+  await client.say("SET last 1 PX 1");
+  assertEquals(await next(listener, 1), ["__keyevent@1__:expired last"]);
+}
+
 async function overwritten(gateway: Gateway): Promise<void> {
   const [client, listener] = [await gateway.connect("admin", 1), await gateway.connect()];
   await client.say("CONFIG SET notify-keyspace-events KAn");
@@ -90,6 +112,7 @@ Deno.test("keyspace notifications", async (t) => {
   const steps = {
     "while they are off, a write logs no event row and no old value": off,
     "CONFIG SET checks the flags and the permission, and CONFIG GET normalizes them": configuration,
+    "each key that expires is reported once, without being read": expiry,
     "an expired key that is overwritten, and writes by another protocol": overwritten,
     "flags set elsewhere reach subscribers, for the tables that they may read": elsewhere,
   };
