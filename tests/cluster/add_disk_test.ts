@@ -3,11 +3,10 @@
 
 import assert from "node:assert/strict";
 import { existsSync } from "node:fs";
-import { waitFor } from "../../roles/onebox/processes.ts";
 import { freePort, inTerminal } from "../support/terminal.ts";
 import { Writer } from "../support/writer.ts";
+import { waitFor } from "../support/wait.ts";
 
-const WAIT_MS = 60_000;
 const ANSWER = /^OK, \S+ uses ssd2 \(\S+\/ssd2\), ssd3 \(\S+\/ssd3\)\n.*: data-dir = "(.*)"$/m;
 
 interface Row {
@@ -56,11 +55,10 @@ Deno.test("add_disk gives a server of two shards more disks under load", async (
     assert.deepEqual([...await disksOf("new")].sort(), ["ssd2", "ssd3"], "the empty ones first");
     await shell(`disk_balance ${node}`);
     assert.ok((await disksOf("old")).size > 1, "nothing was moved");
-    const isKnown = await waitFor(async () => {
+    await waitFor("meta does not hear of the disks", async () => {
       const disks = await rows(`disk_capacity -n ${node}`);
       return disks.length === 3 && disks.every(({ state }) => state === "good");
-    }, WAIT_MS);
-    assert.ok(isKnown, "meta does not hear of the disks");
+    });
     await writer.more(200);
     await writer.stop();
     await writer.verify();

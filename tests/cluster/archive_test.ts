@@ -4,9 +4,9 @@
 import assert from "node:assert/strict";
 import { fromUtf8 } from "../../src/base/bytes.ts";
 import { type Cluster, openCluster } from "../../src/client/mod.ts";
-import { waitFor } from "../../roles/onebox/processes.ts";
 import { makeStore } from "../support/backup_store.ts";
 import { withCluster } from "../support/harness.ts";
+import { waitFor } from "../support/wait.ts";
 
 const WAIT_MS = 120_000;
 /** Pause between two writes, ms. */
@@ -24,7 +24,7 @@ async function restored(client: Cluster, target: string, exact: boolean): Promis
     told = `${info.state} ${info.detail}`;
     return info.state !== "working";
   };
-  assert(await waitFor(isOver, WAIT_MS), `The restore ends: ${told}`);
+  await waitFor(() => `The restore ends: ${told}`, isOver, { timeoutMs: WAIT_MS });
   assert.equal(told, "done ");
   const numbers: number[] = [];
   for await (const { value } of client.table(target).fullScan()) {
@@ -63,7 +63,7 @@ Deno.test("All servers vanish: what was shown as restorable is there, whole", as
       moments.add(shownUntil = await until());
       return moments.size > 4;
     };
-    assert(await waitFor(isShown, WAIT_MS), "The table is shown as restorable, up to now");
+    await waitFor("The table is shown as restorable, up to now", isShown, { timeoutMs: WAIT_MS });
     await Promise.all(["r1", "r2", "r3"].map((name) => cluster.kill(name)));
     isOver = true;
     await client.close();

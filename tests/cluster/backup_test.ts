@@ -3,9 +3,9 @@
 
 import assert from "node:assert/strict";
 import { type BackupInfo, type Cluster, openCluster, StoreError } from "../../src/client/mod.ts";
-import { waitFor } from "../../roles/onebox/processes.ts";
 import { makeStore } from "../support/backup_store.ts";
 import { type TestCluster, withCluster } from "../support/harness.ts";
+import { waitFor } from "../support/wait.ts";
 
 const WAIT_MS = 180_000;
 const PARTITIONS = 4;
@@ -34,7 +34,7 @@ async function until(
       throw error;
     }
   };
-  assert(await waitFor(look, WAIT_MS), `Backup ${backup}: ${JSON.stringify(last)}`);
+  await waitFor(() => `Backup ${backup}: ${JSON.stringify(last)}`, look, { timeoutMs: WAIT_MS });
   return last!;
 }
 
@@ -94,7 +94,7 @@ Deno.test("Tables are backed up while they are written and servers die, and each
       const whole = { store: "here", table: "t", target: "first", backup: first };
       const { restore: again } = await restores.start(whole);
       const isWhole = async () => (await restores.status(again))?.info.state === "done";
-      assert(await waitFor(isWhole, WAIT_MS), "The first one is whole");
+      await waitFor("The first one is whole", isWhole, { timeoutMs: WAIT_MS });
       let large = 0;
       for await (const { value } of client.table("first").fullScan({})) {
         if (value.length === VALUE_BYTES) large++;
@@ -119,7 +119,7 @@ Deno.test("Tables are backed up while they are written and servers die, and each
 
       const { restore } = await restores.start({ store: "here", table: "t", target: "copy" });
       const isBack = async () => (await restores.status(restore))?.info.state === "done";
-      assert(await waitFor(isBack, WAIT_MS), "The one that is left is whole");
+      await waitFor("The one that is left is whole", isBack, { timeoutMs: WAIT_MS });
       let rows = 0;
       for await (const _ of client.table("copy").fullScan({})) rows++;
       assert.equal(rows, ROWS + 50);

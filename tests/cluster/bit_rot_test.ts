@@ -5,11 +5,11 @@ import assert from "node:assert/strict";
 import { fromUtf8 } from "../../src/base/bytes.ts";
 import { formatPartition } from "../../src/base/ids.ts";
 import { type Cluster, openCluster } from "../../src/client/mod.ts";
-import { pathsOf, waitFor } from "../../roles/onebox/processes.ts";
+import { pathsOf } from "../../roles/onebox/processes.ts";
 import { type TestCluster, withCluster } from "../support/harness.ts";
+import { waitFor } from "../support/wait.ts";
 
 const ROWS = 300;
-const WAIT_MS = 60_000;
 const MARK = "this was written once and is read many times, row ";
 const valueOf = (i: number) => `${MARK}${i} ${"x".repeat(400)}`;
 
@@ -78,12 +78,12 @@ class Story {
   async rotAll(name: string): Promise<void> {
     let rows = 0;
     const isDone = async () => (rows += await this.rot(name)) > ROWS / 2;
-    assert(await waitFor(isDone, WAIT_MS, 300), `Only ${rows} rows of ${name} are in tables`);
+    await waitFor(() => `Only ${rows} rows of ${name} are in tables`, isDone, { intervalMs: 300 });
   }
 
   async learnedAgain(name: string): Promise<void> {
     const isSo = () => this.condemned(name) > 0;
-    assert(await waitFor(isSo, WAIT_MS, 100), `${name} does not notice`);
+    await waitFor(() => `${name} does not notice`, isSo, { intervalMs: 100 });
     await this.cluster.waitForTable("t", 3);
     assert.equal(this.condemned(name), 1, "once");
   }
@@ -115,7 +115,7 @@ async function foundBySearch(story: Story): Promise<void> {
   const before = story.condemned(secondary);
   await story.rotAll(secondary);
   const isFound = () => story.condemned(secondary) > before;
-  assert(await waitFor(isFound, WAIT_MS, 100), `${secondary} does not find it`);
+  await waitFor(() => `${secondary} does not find it`, isFound, { intervalMs: 100 });
   await cluster.waitForTable("t", 3);
   await story.check();
 }

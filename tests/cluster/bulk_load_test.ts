@@ -5,10 +5,10 @@ import assert from "node:assert/strict";
 import { fromUtf8 } from "../../src/base/bytes.ts";
 import { type Cluster, openCluster, StoreError, type Table } from "../../src/client/mod.ts";
 import type { LoadStatus } from "../../src/client/mod.ts";
-import { waitFor } from "../../roles/onebox/processes.ts";
 import { MARK } from "../../storage/objects/directory_store.ts";
 import { makeSet, type SetRow } from "../support/bulk_set.ts";
 import { type TestCluster, withCluster } from "../support/harness.ts";
+import { waitFor } from "../support/wait.ts";
 
 const WAIT_MS = 90_000;
 const PARTITIONS = 4;
@@ -78,7 +78,7 @@ async function ended(client: Cluster): Promise<LoadStatus> {
       throw error;
     }
   };
-  assert(await waitFor(isOver, WAIT_MS), `The load ends: ${JSON.stringify(status)}`);
+  await waitFor(() => `The load ends: ${JSON.stringify(status)}`, isOver, { timeoutMs: WAIT_MS });
   return status!;
 }
 
@@ -220,7 +220,7 @@ async function splitMeanwhile(shelf: Shelf, cluster: TestCluster, client: Cluste
     const { state } = await client.admin.bulkLoad("t", "query");
     return state === "ingesting" || state === "succeeded";
   };
-  assert(await waitFor(isTakingIn, WAIT_MS, 10));
+  await waitFor(isTakingIn, { timeoutMs: WAIT_MS });
   await cluster.kill("m1");
   const isBegun = async () => {
     try {
@@ -232,8 +232,7 @@ async function splitMeanwhile(shelf: Shelf, cluster: TestCluster, client: Cluste
       throw error;
     }
   };
-  const [begun] = await Promise.all([waitFor(isBegun, WAIT_MS, 20), cluster.start("m1")]);
-  assert(begun, "The split begins after the load");
+  await Promise.all([waitFor("The split begins after the load", isBegun), cluster.start("m1")]);
   const { state, detail } = await ended(client);
   assert.equal(state, "succeeded", detail);
   assert.equal(await client.table("t").fullScan().count(), ROWS);

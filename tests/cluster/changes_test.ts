@@ -5,9 +5,9 @@
 import assert from "node:assert/strict";
 import { fromUtf8 } from "../../src/base/bytes.ts";
 import { type Cluster, openCluster, StoreError, type Table } from "../../src/client/mod.ts";
-import { waitFor } from "../../roles/onebox/processes.ts";
 import { type TestCluster, withCluster } from "../support/harness.ts";
 import { withProxy } from "../support/proxy.ts";
+import { waitFor } from "../support/wait.ts";
 
 const WAIT_MS = 90_000;
 const KEYS = 60;
@@ -101,10 +101,12 @@ class Follower {
       await Promise.race([this.#running, Promise.resolve()]);
       return [...last].every(([key, value]) => this.heard.get(key) === value);
     };
-    const hasAll = await waitFor(isThere, WAIT_MS);
-    this.#isOver = true;
-    await this.#running;
-    assert(hasAll, "It hears of the last write of every key");
+    try {
+      await waitFor("It hears of the last write of every key", isThere);
+    } finally {
+      this.#isOver = true;
+      await this.#running;
+    }
   }
 }
 
@@ -119,7 +121,7 @@ async function split(client: Cluster, to: number): Promise<void> {
       throw error;
     }
   };
-  assert(await waitFor(isOver, WAIT_MS), `The table has ${to} partitions`);
+  await waitFor(() => `The table has ${to} partitions`, isOver, { timeoutMs: WAIT_MS });
 }
 
 /** Waits until servers have heard that values from before are wanted. */
@@ -140,7 +142,7 @@ async function keepOldValues({ admin }: Cluster, table: Table): Promise<void> {
     }
     return false;
   };
-  assert(await waitFor(isHeard, WAIT_MS), "Servers know of the variable");
+  await waitFor("Servers know of the variable", isHeard, { timeoutMs: WAIT_MS });
   for (const key of keys) await table.del(key, "n");
 }
 

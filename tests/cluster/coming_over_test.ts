@@ -5,9 +5,9 @@
 import assert from "node:assert/strict";
 import { fromUtf8 } from "../../src/base/bytes.ts";
 import { type Cluster, openCluster } from "../../src/client/mod.ts";
-import { waitFor } from "../../roles/onebox/processes.ts";
 import { stopAll, WAIT_MS, writeOn, Writer } from "../support/counting.ts";
 import { type TestCluster, withCluster } from "../support/harness.ts";
+import { waitFor } from "../support/wait.ts";
 
 const MAIN = new URL("../../roles/main.ts", import.meta.url).pathname;
 const PERMISSIONS = ["read", "write", "net", "env", "sys", "ffi"].map((name) => `--allow-${name}`);
@@ -69,7 +69,7 @@ async function areEqual(one: Cluster, other: Cluster, what: string): Promise<voi
     told = `${differing.length} of ${a.size} rows differ, as ${differing[0]}`;
     return a.size > 0 && differing.length === 0;
   };
-  assert.ok(await waitFor(() => isSo().catch(() => false), WAIT_MS), `${what}: ${told}`);
+  await waitFor(() => `${what}: ${told}`, () => isSo().catch(() => false), { timeoutMs: WAIT_MS });
 }
 
 /** Rows that are there before anything else: deleted ones, ones with an end, large ones, and one without a hash key. */
@@ -117,7 +117,7 @@ async function move(
   const slow = `import_cluster old ${notes} ${TABLE} --rows_per_second 1500`;
   const first = new Shell(here.metas[0]!, slow);
   const isAsked = () => Promise.resolve(first.said.includes("add_dup orders new"));
-  assert.ok(await waitFor(isAsked, WAIT_MS), "the shell waits for the other cluster");
+  await waitFor("the shell waits for the other cluster", isAsked, { timeoutMs: WAIT_MS });
   await there.admin.regions.share(TABLE, "new", { thrift: "both" });
   const isNoted = () => {
     try {
@@ -126,7 +126,7 @@ async function move(
       return false;
     }
   };
-  assert.ok(await waitFor(() => Promise.resolve(isNoted()), WAIT_MS), "rows are copied");
+  await waitFor("rows are copied", () => Promise.resolve(isNoted()), { timeoutMs: WAIT_MS });
   first.interrupt();
   const { code, out, err } = await first.end();
   assert.equal(code, 130, out + err);
@@ -176,7 +176,7 @@ Deno.test("a table moves here from a cluster of Apache Pegasus while it is writt
           return dup!.streams.length === 4 &&
             dup!.streams.every(({ state }) => state === "following");
         };
-        assert.ok(await waitFor(() => follows().catch(() => false), WAIT_MS), "writes go back");
+        await waitFor("writes go back", () => follows().catch(() => false), { timeoutMs: WAIT_MS });
         for (let i = 0; i < 300; i++) {
           await client.table(TABLE).set(`back${i % 20}`, `${i}`, "v", {
             ttl: i % 2 === 0 ? 0 : 9000,

@@ -2,7 +2,6 @@
 // client is, and messages of Redis' clients are passed on. docs/operate/cross-region-replication.md, "A copy in another region"; docs/develop/redis.md.
 
 import assert from "node:assert/strict";
-import { waitFor } from "../../roles/onebox/processes.ts";
 import { EMPTY, utf8 } from "../../src/base/bytes.ts";
 import { Err, openCluster, type StoreError } from "../../src/client/mod.ts";
 import { encodeKey } from "../../src/schema/key_format.ts";
@@ -10,6 +9,7 @@ import { OriginalTable } from "../support/original_client.ts";
 import { RawClient } from "../unit/fronts/redis/raw_client.ts";
 import { withCluster } from "../support/harness.ts";
 import { Front } from "../support/redis_front.ts";
+import { waitFor } from "../support/wait.ts";
 
 const WAIT_MS = 60_000;
 /** That is not waited for. */
@@ -24,7 +24,7 @@ async function writeAsOriginal(meta: string): Promise<string> {
   await waitFor(async () => {
     ({ frame } = await table.call("PUT", "h", row));
     return frame !== "ERR_INVALID_STATE";
-  }, WAIT_MS);
+  });
   await table.close();
   return frame;
 }
@@ -44,7 +44,7 @@ Deno.test("Who writes to a copy is refused at once in the words of his client, a
         const [dup] = await regions.status("t");
         return dup!.streams.length > 0 && dup!.streams.every(({ state }) => state === "following");
       };
-      assert.ok(await waitFor(follows, WAIT_MS));
+      await waitFor(follows);
 
       const refused = await east.table("t").set("h", "s", "v")
         .then(() => undefined, (error: StoreError) => error);

@@ -5,12 +5,11 @@ import assert from "node:assert/strict";
 import { fromUtf8 } from "../../src/base/bytes.ts";
 import { Err, StoreError } from "../../src/base/errors.ts";
 import { openCluster, type Table } from "../../src/client/mod.ts";
-import { waitFor } from "../../roles/onebox/processes.ts";
 import { smallDiskMissing } from "../support/small_disk.ts";
 import { type TestCluster, withCluster } from "../support/harness.ts";
 import { needs } from "../support/requirements.ts";
+import { waitFor } from "../support/wait.ts";
 
-const WAIT_MS = 60_000;
 const PRLIMIT = "/usr/bin/prlimit";
 
 Deno.test(
@@ -172,7 +171,7 @@ class Writer {
 
   /** Writes rows; each must be done within a minute. */
   async rows(count: number): Promise<void> {
-    for (let i = 0; i < count; i++) assert(await waitFor(() => this.#one(), WAIT_MS, 0));
+    for (let i = 0; i < count; i++) await waitFor(() => this.#one(), { intervalMs: 0 });
   }
 
   /** Tries rows at once. */
@@ -201,7 +200,7 @@ class Writer {
           .then(() => undefined, (error: unknown) => error);
         return isSo(last);
       };
-      assert(await waitFor(look, WAIT_MS), `A write ends with ${last}`);
+      await waitFor(() => `A write ends with ${last}`, look);
     };
     await Promise.all(Array.from({ length: 16 }, (_, i) => one(i)));
   }

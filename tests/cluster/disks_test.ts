@@ -5,12 +5,11 @@ import assert from "node:assert/strict";
 import { fromUtf8 } from "../../src/base/bytes.ts";
 import { parsePartition } from "../../src/base/ids.ts";
 import { type Cluster, openCluster } from "../../src/client/mod.ts";
-import { waitFor } from "../../roles/onebox/processes.ts";
 import { type TestCluster, withCluster } from "../support/harness.ts";
+import { waitFor } from "../support/wait.ts";
 
 const ROWS = 40;
 const PARTITIONS = 6;
-const WAIT_MS = 60_000;
 
 interface Stored {
   readonly partition: string;
@@ -75,15 +74,10 @@ async function moveOne(story: Story): Promise<void> {
   const change = { target: "", node };
   await admin.propose(parsePartition(partition)!, "DOWNGRADE_TO_INACTIVE", change);
   await story.write("second");
-  const hasMoved = await waitFor(
-    async () => {
-      const moved = (await story.replicasOf("r1")).find((r) => r.partition === partition);
-      return moved?.disk === "data2" && moved.status === "secondary";
-    },
-    WAIT_MS,
-    200,
-  );
-  assert.ok(hasMoved, "the replica does not move");
+  await waitFor("the replica does not move", async () => {
+    const moved = (await story.replicasOf("r1")).find((r) => r.partition === partition);
+    return moved?.disk === "data2" && moved.status === "secondary";
+  }, { intervalMs: 200 });
   await story.check();
 }
 
@@ -91,23 +85,17 @@ async function loseOne(story: Story): Promise<void> {
   const { cluster } = story;
   Deno.renameSync(story.path("r1/disk2"), story.path("r1/away"));
   await story.write("third");
-  const isBad = await waitFor(
+  await waitFor(
+    "the missing directory is not noticed",
     async () => await story.stateOf("r1", "data2") === "bad",
-    WAIT_MS,
-    200,
+    { intervalMs: 200 },
   );
-  assert.ok(isBad, "the missing directory is not noticed");
   // Meta may still believe the configurations from before.
-  const isWhole = await waitFor(
-    async () => {
-      // What was given up with the disk has none until meta has said that others lead.
-      const stored = await story.replicasOf("r1");
-      return stored.length === PARTITIONS && stored.every(({ disk }) => disk === "data1");
-    },
-    WAIT_MS,
-    200,
-  );
-  assert.ok(isWhole, "what was lost is not learned again on the other disk");
+  await waitFor("what was lost is not learned again on the other disk", async () => {
+    // What was given up with the disk has none until meta has said that others lead.
+    const stored = await story.replicasOf("r1");
+    return stored.length === PARTITIONS && stored.every(({ disk }) => disk === "data1");
+  }, { intervalMs: 200 });
   await cluster.waitForTable("t", 3);
   await story.check();
 
@@ -127,8 +115,9 @@ async function loseLog(story: Story): Promise<void> {
   const { cluster } = story;
   Deno.renameSync(story.path("r2/data"), story.path("r2/away"));
   await story.write("fourth");
-  const hasEnded = await waitFor(() => !cluster.running().includes("r2"), WAIT_MS, 100);
-  assert.ok(hasEnded, "it goes on without its shared log");
+  await waitFor("it goes on without its shared log", () => !cluster.running().includes("r2"), {
+    intervalMs: 100,
+  });
   assert.match(cluster.outputOf("r2"), /Cannot go on, ending at once.*shared logs failed.*Start/);
   await cluster.start("r2");
   await cluster.waitForTable("t", 3);
@@ -178,12 +167,11 @@ Deno.test("The last copy comes back with its disk, and has what only the shared 
       await copyDisk(story, "r1/disk2", "r1/copy");
       await story.write("second");
       Deno.renameSync(story.path("r1/disk2"), story.path("r1/away"));
-      const isKept = await waitFor(
+      await waitFor(
+        "no other server has them, and their logs are not kept",
         () => /Kept the logs of replicas that were given up/.test(cluster.outputOf("r1")),
-        WAIT_MS,
-        200,
+        { intervalMs: 200 },
       );
-      assert.ok(isKept, "no other server has them, and their logs are not kept");
       assert.equal(await lost(), PARTITIONS / 2, "meta does not hear of them");
       const segments = logOf(story);
       assert.equal(segments.length, 1);
@@ -191,8 +179,9 @@ Deno.test("The last copy comes back with its disk, and has what only the shared 
       await cluster.start("r1");
       assert.equal(await lost(), PARTITIONS / 2, "they are forgotten while the disk is away");
       const [segment] = segments;
-      const isCollected = await waitFor(() => !logOf(story).includes(segment!), WAIT_MS, 100);
-      assert.ok(isCollected, "the shared log is held up for them");
+      await waitFor("the shared log is held up for them", () => !logOf(story).includes(segment!), {
+        intervalMs: 100,
+      });
 
       await cluster.kill("r1");
       Deno.renameSync(story.path("r1/copy"), story.path("r1/disk2"));

@@ -11,11 +11,11 @@ import { dupEnv, type DupRecord, type DupRole, ROLE_ENV } from "../../src/schema
 import { DupStatus, type StreamStatus } from "../../src/schema/messages/dup_rpc.ts";
 import { ListTables } from "../../src/schema/messages/meta_rpc.ts";
 import { ChangeDups, Clusters } from "../../src/schema/messages/regions_rpc.ts";
-import { waitFor } from "../../roles/onebox/processes.ts";
 import { RawClient } from "../unit/fronts/redis/raw_client.ts";
 import { differingRows } from "../support/differing_rows.ts";
 import { type TestCluster, withCluster } from "../support/harness.ts";
 import { Front } from "../support/redis_front.ts";
+import { waitFor } from "../support/wait.ts";
 
 const WAIT_MS = 180_000;
 const CALL = { timeoutMs: 30_000 };
@@ -132,8 +132,9 @@ async function waitForEqual(west: Side, east: Side): Promise<void> {
     told = `${differing.length} of ${ours.size} rows differ, as ${differing[0]}`;
     return differing.length === 0;
   };
-  if (await waitFor(areEqual, WAIT_MS)) return;
-  assert.fail(`${told}: ${JSON.stringify(await west.streams())}`);
+  await waitFor(areEqual).catch(async (cause) => {
+    throw new Error(`${told}: ${JSON.stringify(await west.streams())}`, { cause });
+  });
 }
 
 Deno.test("Two clusters: a follower has what was there, and what is written while servers are killed", async () => {
@@ -176,25 +177,27 @@ Deno.test("Two clusters: what a follower missed for too long is compared, and wr
     for (let i = 0; i < 400; i++) await orders.set(`big${i % 10}`, `${i % 30}`, `${value}${i}`);
     for (let i = 0; i < 250; i++) await orders.del(`old${i % 50}`, `${i}`);
     const isLate = async () => (await west.streams()).some(({ lagMs }) => lagMs > 0);
-    assert.ok(await waitFor(isLate, WAIT_MS), "the lag of a stream without answers grows");
+    await waitFor("the lag of a stream without answers grows", isLate, { timeoutMs: WAIT_MS });
     // From there on the alarm PegasusDupLags counts.
-    assert.ok(await waitFor(async () => await west.lagSeconds() > 10, WAIT_MS), "metrics tell it");
+    await waitFor("metrics tell it", async () => await west.lagSeconds() > 10, {
+      timeoutMs: WAIT_MS,
+    });
     // A checkpoint gives it back, and may be the second one from now.
     const isGone = async () => {
       const streams = await west.streams();
       return streams.length > 0 && streams.every(({ keptBytes }) => keptBytes < 1.5 * 2 ** 20);
     };
-    assert.ok(await waitFor(isGone, WAIT_MS), "more of the log was kept than its bound");
+    await waitFor("more of the log was kept than its bound", isGone, { timeoutMs: WAIT_MS });
     await east.cluster.startAll();
     await east.cluster.waitForTable(TABLE, 2);
     await waitForEqual(west, east);
     assert.equal((await west.rows()).has("old0/0"), false);
     const hasFollowed = async () =>
       (await west.streams()).every(({ state }) => state === "following");
-    assert.ok(await waitFor(hasFollowed, WAIT_MS));
+    await waitFor(hasFollowed, { timeoutMs: WAIT_MS });
     const hasCompared = async () =>
       (await west.streams()).some(({ comparedAt }) => comparedAt > lostAt);
-    assert.ok(await waitFor(hasCompared, WAIT_MS), "the rows were not compared");
+    await waitFor("the rows were not compared", hasCompared, { timeoutMs: WAIT_MS });
   });
 });
 
@@ -232,7 +235,7 @@ async function moveLeads({ client: { admin }, cluster }: Side): Promise<void> {
     await admin.drain(node, true);
     const hasNone = async () =>
       (await admin.tableConfig(TABLE)).partitions.every(({ primary }) => primary !== node);
-    assert.ok(await waitFor(hasNone, WAIT_MS), `${name} leads no partition`);
+    await waitFor(() => `${name} leads no partition`, hasNone, { timeoutMs: WAIT_MS });
     await admin.drain(node, false);
   }
 }
@@ -251,7 +254,9 @@ Deno.test("Two clusters: a paused stream goes on after a crash, leads move below
     for (let i = 0; i < 100; i++) await orders.del(`old${i % 50}`, `${i}`);
     // A member writes its own log a moment after the shared one.
     const areKept = () => Math.min(...logBytes(west)) > 1_000_000;
-    assert.ok(await waitFor(areKept, WAIT_MS), `All members keep the log: ${logBytes(west)}`);
+    await waitFor(() => `All members keep the log: ${logBytes(west)}`, areKept, {
+      timeoutMs: WAIT_MS,
+    });
     await west.cluster.killAll();
     await west.cluster.startAll();
     await west.cluster.waitForTable(TABLE, 2);
@@ -278,7 +283,10 @@ Deno.test("Two clusters: a paused stream goes on after a crash, leads move below
       return Math.max(...logBytes(west)) < 700_000;
     };
     // A checkpoint gives it back, and what is written until the next one is there meanwhile.
-    assert.ok(await waitFor(isGone, WAIT_MS, 1500), `Log is kept in vain: ${logBytes(west)}`);
+    await waitFor(() => `Log is kept in vain: ${logBytes(west)}`, isGone, {
+      timeoutMs: WAIT_MS,
+      intervalMs: 1500,
+    });
   });
 });
 
@@ -302,7 +310,7 @@ Deno.test("Two clusters: rows that a follower lacks are found, and mended while 
       await regions.share(TABLE, "east", { noCopy: true });
       const compare = (repair = false) => regions.compare(TABLE, 1, { repair, pauseMs: 500 });
       const isCompared = async () => (await compare()).rows === 300;
-      assert.ok(await waitFor(() => isCompared().catch(() => false), WAIT_MS));
+      await waitFor(() => isCompared().catch(() => false), { timeoutMs: WAIT_MS });
       const found = (await compare()).differing
         .map(({ hashKey, there }) => `${fromUtf8(hashKey)} ${there}`).sort();
       assert.deepEqual(found, ["h1 missing", "h2 other", "strange extra"]);
@@ -333,7 +341,7 @@ Deno.test("Two clusters: a copy leaves room on the line", async () => {
         for await (const _row of east.table(TABLE).fullScan({ noValue: true })) rows++;
         return rows === 16;
       };
-      assert.ok(await waitFor(() => isThere().catch(() => false), WAIT_MS));
+      await waitFor(() => isThere().catch(() => false), { timeoutMs: WAIT_MS });
       const seconds = (performance.now() - since) / 1000;
       // The last message of each partition needs no room behind it.
       assert.ok(seconds > 3, `512 KiB came in ${seconds} s`);
@@ -375,7 +383,9 @@ Deno.test("Two clusters: groups of a stream come along, with what they have give
         // Since when an entry is pending counts on.
         return told.last.replace(/ :\d+ :1\b/g, "") === expected.replace(/ :\d+ :1\b/g, "");
       };
-      assert(await waitFor(isThere, WAIT_MS), `${question}: ${told.last}, not ${expected}`);
+      await waitFor(() => `${question}: ${told.last}, not ${expected}`, isThere, {
+        timeoutMs: WAIT_MS,
+      });
     }
     assert.match(await reader.say("XREADGROUP GROUP g a STREAMS s >"), /^-READONLY /);
   });

@@ -6,11 +6,11 @@ import { fromUtf8 } from "../../src/base/bytes.ts";
 import { formatPartition } from "../../src/base/ids.ts";
 import { openCluster } from "../../src/client/mod.ts";
 import { ReplicaRescue } from "../../roles/offline/offline_rescue.ts";
-import { pathsOf, waitFor } from "../../roles/onebox/processes.ts";
+import { pathsOf } from "../../roles/onebox/processes.ts";
 import { withCluster } from "../support/harness.ts";
+import { waitFor } from "../support/wait.ts";
 
 const ROWS = 3000;
-const WAIT_MS = 60_000;
 
 /** What happens to the directory of each partition. */
 const HARMS: readonly ((replica: string, engine: string) => void)[] = [
@@ -58,7 +58,7 @@ Deno.test("The last copies of partitions are never begun anew, whatever names th
       const names = [...Deno.readDirSync(replicas)].map(({ name }) => name).sort();
       const engineOf = (name: string) => firstIn(`${replicas}/${name}`, "data.");
       const areStored = () => Promise.resolve(names.every((name) => hasTable(engineOf(name))));
-      assert(await waitFor(areStored, WAIT_MS, 100), "There are no tables");
+      await waitFor("There are no tables", areStored, { intervalMs: 100 });
       await cluster.stop("r1");
       HARMS.forEach((harm, i) => harm(`${replicas}/${names[i]}`, engineOf(names[i]!)));
       await cluster.start("r1");
@@ -68,7 +68,7 @@ Deno.test("The last copies of partitions are never begun anew, whatever names th
         lost = found.map(({ config }) => formatPartition(config.partition)).sort();
         return lost.length === names.length;
       };
-      assert(await waitFor(areKnown, WAIT_MS, 100), `Meta gives others away than ${lost}`);
+      await waitFor(() => `Meta gives others away than ${lost}`, areKnown, { intervalMs: 100 });
       await cluster.stop("r1");
       const rows = await rowsIn(replicas);
       assert.deepEqual(keys.filter((key) => rows.get(key) !== `value of ${key}`), []);

@@ -6,9 +6,9 @@ import { fromUtf8, toHex, utf8 } from "../../src/base/bytes.ts";
 import { openCluster } from "../../src/client/mod.ts";
 import { encodeKey } from "../../src/schema/key_format.ts";
 import { encodeValue } from "../../src/schema/value_format.ts";
-import { waitFor } from "../../roles/onebox/processes.ts";
 import { makeStore } from "../support/backup_store.ts";
 import { withCluster } from "../support/harness.ts";
+import { waitFor } from "../support/wait.ts";
 
 const MAIN = new URL("../../roles/main.ts", import.meta.url).pathname;
 const ROWS = 300;
@@ -50,7 +50,7 @@ Deno.test("Rows that ldb printed of three replicas are loaded into a table", asy
         assert.notEqual(state, "failed", detail);
         return state === "succeeded";
       };
-      assert.ok(await waitFor(isLoaded, 90_000), "the load ends");
+      await waitFor("the load ends", isLoaded, { timeoutMs: 90_000 });
       const table = client.table("orders");
       assert.equal(await table.fullScan().count(), ROWS);
       assert.equal(fromUtf8((await table.get("user17", "name"))!), "value 17");

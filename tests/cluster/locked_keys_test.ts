@@ -5,13 +5,12 @@ import assert from "node:assert/strict";
 import { fromUtf8 } from "../../src/base/bytes.ts";
 import { type Cluster, openCluster, type RowWritten, type Table } from "../../src/client/mod.ts";
 import { TcpRpcClient } from "../../src/rpc/rpc_client.ts";
-import { waitFor } from "../../roles/onebox/processes.ts";
 import { RawClient } from "../unit/fronts/redis/raw_client.ts";
 import { type TestCluster, withCluster } from "../support/harness.ts";
 import { partOf, put, SlowTransaction } from "../support/slow_transaction.ts";
+import { waitFor } from "../support/wait.ts";
 
 const MAIN = new URL("../../roles/main.ts", import.meta.url).pathname;
-const WAIT_MS = 60_000;
 /** Requests get so long to meet the locks; one that comes later has the same answer. */
 const MEET_MS = 100;
 
@@ -187,7 +186,7 @@ Deno.test("Tables of an open transaction are renamed, split and dropped, and it 
       await last.commit();
       const areNone = async () =>
         await client.admin.remoteCommand(cluster.addressOf("r1"), "transactions", []) === "[]";
-      assert.ok(await waitFor(areNone, WAIT_MS), "a transaction stays open");
+      await waitFor("a transaction stays open", areNone);
     } finally {
       await client.close();
       await rpc.close();
@@ -230,7 +229,7 @@ Deno.test("Locks whose home has no primary are told, and go when an operator giv
       await cluster.kill(homeServer);
       const isTold = async () =>
         (await shell("ddd_diagnose")).includes("transactions: 1 hash keys");
-      assert.ok(await waitFor(isTold, WAIT_MS), await shell("ddd_diagnose"));
+      await waitFor("ddd_diagnose reports the locks", isTold);
       const other = cluster.addressOf(homeServer === "r1" ? "r2" : "r1");
       const node = { node: other, target: other, force: true, empty: true };
       await client.admin.propose(home!.partition, "ASSIGN_PRIMARY", node);

@@ -3,8 +3,8 @@
 
 import assert from "node:assert/strict";
 import { type Cluster, openCluster, type Table } from "../../src/client/mod.ts";
-import { waitFor } from "../../roles/onebox/processes.ts";
 import { withCluster } from "../support/harness.ts";
+import { waitFor } from "../support/wait.ts";
 
 const WAIT_MS = 90_000;
 /** Writes wait for so long on a busy machine. */
@@ -20,7 +20,7 @@ function rowsOf(hashKey: string, count: number) {
 async function split({ admin }: Cluster, count: number): Promise<void> {
   await admin.splitTable("t", "start", count);
   const isSplit = async () => (await admin.splitTable("t", "query")).partitionCount === count;
-  assert.ok(await waitFor(isSplit, WAIT_MS), `${count} partitions`);
+  await waitFor(() => `${count} partitions`, isSplit, { timeoutMs: WAIT_MS });
 }
 
 /** Repeats a call until the table was split for the last time, and once more. */

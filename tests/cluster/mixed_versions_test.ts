@@ -3,14 +3,13 @@
 // Rules: docs/operate/upgrade.md, "Upgrading"; docs/operate/cross-region-replication.md, "Limits".
 
 import assert from "node:assert/strict";
-import { waitFor } from "../../roles/onebox/processes.ts";
 import { fromUtf8 } from "../../src/base/bytes.ts";
 import { type Cluster, openCluster, type StoreError } from "../../src/client/mod.ts";
 import { releasesMissing, ROOT, Server, withPrevious } from "../support/previous_version.ts";
 import { needs } from "../support/requirements.ts";
+import { waitFor } from "../support/wait.ts";
 
 const TABLE = "orders";
-const WAIT_MS = 60_000;
 const REPLICAS = 2;
 
 /** A cluster whose servers become new ones. */
@@ -35,7 +34,7 @@ class Side {
     const areHere = async () =>
       (await this.client.admin.listNodes()).filter(({ alive }) => alive).length ===
         this.replicas.length;
-    assert.ok(await waitFor(() => areHere().catch(() => false), WAIT_MS), `${this.name} is there`);
+    await waitFor(() => `${this.name} is there`, () => areHere().catch(() => false));
   }
 
   async upgrade(server: Server): Promise<void> {
@@ -47,7 +46,7 @@ class Side {
       (await this.client.admin.tableConfig(TABLE)).partitions.every(({ primary, secondaries }) =>
         primary !== "" && secondaries.length === this.replicas.length - 1
       );
-    assert.ok(await waitFor(() => isWhole().catch(() => false), WAIT_MS), `${this.name} is whole`);
+    await waitFor(() => `${this.name} is whole`, () => isWhole().catch(() => false));
   }
 
   async stop(): Promise<void> {
@@ -109,7 +108,7 @@ async function upgradeBoth(west: Side, east: Side): Promise<void> {
   const there = east.client.table(TABLE);
   const hasAll = async () =>
     await there.get("before", "s") !== undefined && await there.get("followed", "s") !== undefined;
-  assert.ok(await waitFor(() => hasAll().catch(() => false), WAIT_MS), "the rows are in east");
+  await waitFor("the rows are in east", () => hasAll().catch(() => false));
 }
 
 Deno.test(

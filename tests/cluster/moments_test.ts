@@ -6,9 +6,9 @@ import { cpSync } from "node:fs";
 import { fromUtf8 } from "../../src/base/bytes.ts";
 import { partitionId } from "../../src/base/ids.ts";
 import { type Cluster, openCluster, type RestoreOptions } from "../../src/client/mod.ts";
-import { waitFor } from "../../roles/onebox/processes.ts";
 import { backUp, makeStore, restore } from "../support/backup_store.ts";
 import { type TestCluster, withCluster } from "../support/harness.ts";
+import { waitFor } from "../support/wait.ts";
 
 const WAIT_MS = 120_000;
 const ROWS = 60;
@@ -83,7 +83,7 @@ Deno.test("Until now is until now: after a split, under a new name, and to the e
 
     await admin.splitTable("t", "start", 8);
     const isSplit = async () => (await admin.splitTable("t", "query")).partitionCount === 8;
-    assert(await waitFor(isSplit, WAIT_MS), "It is split");
+    await waitFor("It is split", isSplit, { timeoutMs: WAIT_MS });
     await write(client, "t", "d");
     assert.deepEqual(await restored(client, { table: "t", ...now() }), ["abcd", 0]);
     assert.deepEqual(await restored(client, { table: "t", untilMs: before, exact: true }), [
@@ -93,7 +93,7 @@ Deno.test("Until now is until now: after a split, under a new name, and to the e
 
     await admin.renameTable("t", "t_old");
     const isFree = () => admin.renameTable("u", "t").then(() => true, () => false);
-    assert(await waitFor(isFree, WAIT_MS), "The other one takes the name");
+    await waitFor("The other one takes the name", isFree, { timeoutMs: WAIT_MS });
     await write(client, "t", "y");
     assert.deepEqual(await restored(client, { table: "t", ...now() }), ["xy", 0]);
     assert.deepEqual(await restored(client, { table: "t", untilMs: before, exact: true }), [
@@ -166,7 +166,7 @@ Deno.test("Rows of a lost history never come back among those that were written 
         target: "",
         force: true,
       }).then(() => client.table("t").get("h0", "a")).then(() => true, () => false);
-    assert(await waitFor(leads, WAIT_MS), "The copy leads");
+    await waitFor("The copy leads", leads, { timeoutMs: WAIT_MS });
     await write(client, "t", "d");
     const late = await restore(client, { ...exact(), target: "mixed" });
     assert.deepEqual(late.state, "failed");

@@ -4,9 +4,9 @@
 import assert from "node:assert/strict";
 import { fromUtf8 } from "../../src/base/bytes.ts";
 import { openCluster, type Table } from "../../src/client/mod.ts";
-import { waitFor } from "../../roles/onebox/processes.ts";
 import { differingRows } from "../support/differing_rows.ts";
 import { withCluster } from "../support/harness.ts";
+import { waitFor } from "../support/wait.ts";
 
 const WAIT_MS = 180_000;
 const TABLE = "orders";
@@ -52,7 +52,7 @@ Deno.test("A member that was added while another cluster was away leads, and not
             state === "following" && confirmed >= committed
           );
       };
-      assert.ok(await waitFor(() => follows().catch(() => false), WAIT_MS), "it is copied");
+      await waitFor("it is copied", () => follows().catch(() => false), { timeoutMs: WAIT_MS });
       const begun = hear(ours, "first");
       const isHeard = begun.then(() => true);
       while (!await Promise.race([isHeard, ours.set("h", "first", "v").then(() => false)]));
@@ -64,7 +64,7 @@ Deno.test("A member that was added while another cluster was away leads, and not
       await first.waitForExactly(2);
       await first.waitForTable(TABLE, 2);
       const hasLog = () => first.outputOf("r3").includes("log from before the image has come");
-      assert.ok(await waitFor(() => Promise.resolve(hasLog()), WAIT_MS), "the older log comes");
+      await waitFor("the older log comes", () => Promise.resolve(hasLog()), { timeoutMs: WAIT_MS });
       // With most of its servers gone meta would wait for them.
       await first.start("r2");
       await first.waitForExactly(3);
@@ -73,7 +73,7 @@ Deno.test("A member that was added while another cluster was away leads, and not
       const heard = await hear(ours, "after19");
       for (let i = 0; i < 200; i++) assert.ok(heard.has(`during${i}`), `change ${i} is missing`);
       await second.startAll();
-      assert.ok(await waitFor(() => follows().catch(() => false), WAIT_MS), "it follows again");
+      await waitFor("it follows again", () => follows().catch(() => false), { timeoutMs: WAIT_MS });
       assert.deepEqual(await differingRows(ours, theirs), []);
       const [dup] = await west.admin.regions.status(TABLE);
       assert.deepEqual(dup!.streams.map(({ comparedAt }) => comparedAt), [0], "rows were compared");

@@ -5,7 +5,6 @@
 
 import assert from "node:assert/strict";
 import { type Cluster, openCluster } from "../../src/client/mod.ts";
-import { waitFor } from "../../roles/onebox/processes.ts";
 import {
   RELEASES,
   releasesMissing,
@@ -15,9 +14,9 @@ import {
   withPrevious,
 } from "../support/previous_version.ts";
 import { needs } from "../support/requirements.ts";
+import { waitFor } from "../support/wait.ts";
 
 const ROWS = 300;
-const WAIT_MS = 60_000;
 
 function connect(meta: Server): Cluster {
   return openCluster({ meta: [meta.address], timeoutMs: 30_000 });
@@ -26,7 +25,7 @@ function connect(meta: Server): Cluster {
 async function fill(meta: Server, replicas: readonly Server[]): Promise<void> {
   await using cluster = connect(meta);
   const alive = async () => (await cluster.admin.listNodes()).filter((n) => n.alive).length === 3;
-  assert.ok(await waitFor(alive, WAIT_MS), "the old servers find each other");
+  await waitFor("the old servers find each other", alive);
   await cluster.admin.createTable("t", { partitionCount: 6, replicaCount: 1 });
   const table = cluster.table("t");
   const rows = Array.from({ length: ROWS }, (_, i) => i);
@@ -41,7 +40,7 @@ async function check(meta: Server): Promise<void> {
     const { partitions } = await cluster.admin.tableConfig("t");
     return partitions.every(({ primary }) => primary !== "");
   };
-  assert.ok(await waitFor(() => isServed().catch(() => false), WAIT_MS), "every partition is led");
+  await waitFor("every partition is led", () => isServed().catch(() => false));
   const { partitions } = await cluster.admin.tableConfig("t");
   assert.equal(new Set(partitions.map(({ primary }) => primary)).size, 3, "all servers have some");
   for (let i = 0; i < ROWS; i++) {

@@ -2,11 +2,11 @@
 // them works on it at a time, and an interrupted start leaves nothing behind.
 
 import assert from "node:assert/strict";
-import { waitFor } from "../../roles/onebox/processes.ts";
 import { readState } from "../../roles/onebox/state.ts";
 import { fromUtf8 } from "../../src/base/bytes.ts";
 import { openCluster } from "../../src/client/mod.ts";
 import { RawClient } from "../unit/fronts/redis/raw_client.ts";
+import { waitFor } from "../support/wait.ts";
 
 const MAIN = new URL("../../roles/main.ts", import.meta.url).pathname;
 const PERMISSIONS = ["read", "write", "net", "env", "sys", "ffi", "run"];
@@ -68,7 +68,7 @@ async function inPlace(story: (place: Place) => Promise<void>, name = "box"): Pr
     await story(place);
   } finally {
     for (const pid of place.servers()) Deno.kill(pid, "SIGKILL");
-    await waitFor(() => place.servers().length === 0, WAIT_MS);
+    await waitFor(() => place.servers().length === 0);
   }
   Deno.removeSync(place.parent, { recursive: true });
 }
@@ -120,7 +120,7 @@ Deno.test("onebox starts servers one by one in any order, each of which finds th
     const servers = () => readState(place.dir)!.servers;
     for (const name of ["m1", "r1"]) await place.done("kill", name, "--dir", place.dir);
     const first = place.onebox("start-one", "r1", "--dir", place.dir);
-    assert.ok(await waitFor(() => servers()[1]!.pid > 0, WAIT_MS), "r1 does not start");
+    await waitFor("r1 does not start", () => servers()[1]!.pid > 0);
     await place.done("start-one", "m1", "--dir", place.dir);
     assert.deepEqual(await first.then(({ code, err }) => [code, err]), [0, ""]);
     await place.done("stop", "--dir", place.dir);
@@ -268,7 +268,7 @@ async function interruptStart(words: readonly string[], exitCode: number): Promi
   await inPlace(async (place) => {
     const child = place.command("start", ...words, "--dir", place.dir).spawn();
     const isStarting = () => (readState(place.dir)?.servers[0]?.pid ?? 0) > 0;
-    assert(await waitFor(isStarting, WAIT_MS), "m1 does not start");
+    await waitFor("m1 does not start", isStarting);
     child.kill("SIGINT");
     const { code, stdout, stderr } = await child.output();
     const said = new TextDecoder().decode(stdout) + new TextDecoder().decode(stderr);

@@ -2,7 +2,6 @@
 // and standby meta servers that name their leader.
 
 import assert from "node:assert/strict";
-import { waitFor } from "../../roles/onebox/processes.ts";
 import { unpacked } from "../../src/fronts/thrift/addresses.ts";
 import { type Kind, list, type Of, struct, text } from "../../src/fronts/thrift/fields.ts";
 import { makeSet } from "../support/bulk_set.ts";
@@ -12,8 +11,8 @@ import { TestZooKeeper } from "../support/zookeeper.ts";
 import { makeStore } from "../support/backup_store.ts";
 import { withCluster } from "../support/harness.ts";
 import { needs } from "../support/requirements.ts";
+import { waitFor } from "../support/wait.ts";
 
-const WAIT_MS = 60_000;
 const SERVERS = 3;
 const SHARDS = 2;
 
@@ -68,7 +67,7 @@ async function wholeTable(meta: Tool, app_name: string) {
     partitions = answer.partitions;
     return partitions.every((one) => one.primary !== 0n && one.secondaries.length === SERVERS - 1);
   };
-  assert.ok(await waitFor(isWhole, WAIT_MS), `${app_name} lacks members`);
+  await waitFor(() => `${app_name} lacks members`, isWhole);
   return partitions;
 }
 
@@ -95,7 +94,7 @@ async function lifeOfTable(meta: Tool): Promise<void> {
     const { progress } = await meta.ok("RPC_CM_QUERY_MANUAL_COMPACT_STATUS", { app_name: "two" });
     return progress === 100;
   };
-  assert.ok(await waitFor(isCompact, WAIT_MS), "The compaction does not end");
+  await waitFor("The compaction does not end", isCompact);
 
   const gone = { success_if_not_exist: false, reserve_seconds: 600 };
   await meta.ok("RPC_CM_DROP_APP", { app_name: "two", options: gone });
@@ -103,7 +102,7 @@ async function lifeOfTable(meta: Tool): Promise<void> {
   assert.equal((await meta.call(name, { app_name: "two" })).err, "ERR_OBJECT_NOT_FOUND");
   const isBack = async () =>
     (await meta.call("RPC_CM_RECALL_APP", { app_id, new_app_name: "three" })).err === "ERR_OK";
-  assert.ok(await waitFor(isBack, WAIT_MS), "The table cannot be recalled");
+  await waitFor("The table cannot be recalled", isBack);
   await wholeTable(meta, "three");
 }
 
@@ -115,7 +114,7 @@ async function moveOfPrimary(meta: Tool): Promise<void> {
   const action_list = [downgrade, { target: to!, node: to!, type: 2 }];
   await meta.ok("RPC_CM_PROPOSE_BALANCER", { gpid, action_list });
   const hasMoved = async () => (await wholeTable(meta, "three"))[0]!.primary === to;
-  assert.ok(await waitFor(hasMoved, WAIT_MS), "The lead stays where it was");
+  await waitFor("The lead stays where it was", hasMoved);
 }
 
 async function singleServers(meta: Tool): Promise<void> {
@@ -167,7 +166,7 @@ async function loadAndBackup(meta: Tool, objects: string): Promise<void> {
     const { app_status } = await meta.ok("RPC_CM_QUERY_BULK_LOAD_STATUS", { app_name });
     return app_status === 4;
   };
-  assert.ok(await waitFor(isLoaded, WAIT_MS), "The load does not end");
+  await waitFor("The load does not end", isLoaded);
   assert.equal(
     (await meta.call("RPC_CM_CONTROL_BULK_LOAD", { app_name, type: 0 })).err,
     "ERR_INVALID_STATE",
@@ -183,7 +182,7 @@ async function loadAndBackup(meta: Tool, objects: string): Promise<void> {
     assert.equal(backup_items![0]!.is_backup_failed, false);
     return backup_items![0]!.end_time_ms > 0;
   };
-  assert.ok(await waitFor(isMade, WAIT_MS), "The backup does not end");
+  await waitFor("The backup does not end", isMade);
   const { backup_items } = await meta.ok("RPC_CM_QUERY_BACKUP_STATUS", { app_id });
   assert.deepEqual(backup_items!.map((one) => one.backup_id), [backup_id]);
   const elsewhere = await meta.call("RPC_CM_START_BACKUP_APP", {

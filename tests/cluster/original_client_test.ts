@@ -13,7 +13,6 @@ import {
 } from "../../src/schema/key_format.ts";
 import { WRITE_BYTES_MAX } from "../../src/schema/messages/write_size.ts";
 import { secondsSince2016 } from "../../src/schema/value_format.ts";
-import { waitFor } from "../../roles/onebox/processes.ts";
 import {
   type Answer,
   type MessageName,
@@ -21,8 +20,8 @@ import {
   type RequestOf,
 } from "../support/original_client.ts";
 import { type TestCluster, withCluster } from "../support/harness.ts";
+import { waitFor } from "../support/wait.ts";
 
-const WAIT_MS = 60_000;
 const NOT_FOUND = 1;
 const INVALID_ARGUMENT = 4;
 const INCOMPLETE = 7;
@@ -226,7 +225,7 @@ async function refusedWith(
 ): Promise<void> {
   let frame = "";
   const isSo = async () => (frame = (await ask()).frame) === error;
-  assert.ok(await waitFor(isSo, WAIT_MS), `${frame} instead of ${error}`);
+  await waitFor(() => `${frame} instead of ${error}`, isSo);
 }
 
 async function limitsOfTables(cluster: TestCluster, client: Cluster): Promise<void> {
@@ -258,7 +257,7 @@ async function deniedInSilence(cluster: TestCluster, client: Cluster): Promise<v
     served(await table.call("GET", "h", key("h", "s")));
     return connection.unanswered > 0;
   };
-  assert.ok(await waitFor(isSilent, WAIT_MS));
+  await waitFor(isSilent);
   await table.close();
 }
 

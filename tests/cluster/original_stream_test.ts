@@ -4,9 +4,9 @@
 import assert from "node:assert/strict";
 import { fromUtf8 } from "../../src/base/bytes.ts";
 import { type Cluster, openCluster } from "../../src/client/mod.ts";
-import { waitFor } from "../../roles/onebox/processes.ts";
 import { OriginalSender, type SourceWrite } from "../support/original_sender.ts";
 import { type TestCluster, withCluster } from "../support/harness.ts";
+import { waitFor } from "../support/wait.ts";
 
 const WAIT_MS = 240_000;
 const TABLE = "orders";
@@ -102,7 +102,9 @@ Deno.test("the writes of a cluster of Apache Pegasus arrive while the table is s
       await cluster.start("r1");
       const isSplit = async () =>
         (await client.admin.splitTable(TABLE, "query")).partitionCount === 4;
-      assert.ok(await waitFor(() => isSplit().catch(() => false), WAIT_MS), "the table is split");
+      await waitFor("the table is split", () => isSplit().catch(() => false), {
+        timeoutMs: WAIT_MS,
+      });
       assert.ok(sender.refusals > 0, "nothing was in the way");
       assert.deepEqual(sorted(await rowsOf(client)), sorted(source.rows));
 
@@ -165,7 +167,7 @@ Deno.test("a write of Apache Pegasus that can never be taken is put aside when a
         );
         return response.error_hint.includes(" old ");
       };
-      assert.ok(await waitFor(isNamed, WAIT_MS), "the refusal names the cluster");
+      await waitFor("the refusal names the cluster", isNamed, { timeoutMs: WAIT_MS });
       assert.equal(await client.table(TABLE).get("h", "small"), undefined);
 
       await regions.change(TABLE, dup, "skip");

@@ -3,7 +3,6 @@
 // tests/feature-pairs.md.
 
 import assert from "node:assert/strict";
-import { waitFor } from "../../roles/onebox/processes.ts";
 import { fromUtf8 } from "../../src/base/bytes.ts";
 import { type Cluster, Err, openCluster, type StoreError } from "../../src/client/mod.ts";
 import { CLUSTER_USER } from "../../src/schema/access.ts";
@@ -19,15 +18,11 @@ import {
   withPrevious,
 } from "../support/previous_version.ts";
 import { needs } from "../support/requirements.ts";
+import { waitFor } from "../support/wait.ts";
 
 const SECRET = "3b0d2f7e11c84a95a6de";
 const PASSWORD = "correct horse";
-const WAIT_MS = 90_000;
 const LIFE_SECONDS = 3600;
-
-async function until(what: string, check: () => Promise<boolean>): Promise<void> {
-  assert.ok(await waitFor(check, WAIT_MS, 50), what);
-}
 
 const codeOf = (work: Promise<unknown>) => work.then(() => Err.OK, ({ code }: StoreError) => code);
 
@@ -56,7 +51,7 @@ class Holdings {
     await admin.users.grant("ada", ["read", "write"], "t");
     const table = this.ada.table("t");
     const write = () => codeOf(table.set("ending", "", "v", { ttl: LIFE_SECONDS }));
-    await until("ada may write", async () => await write() === Err.OK);
+    await waitFor("ada may write", async () => await write() === Err.OK);
     await this.#say("hash", "hset hash a 1 b 2");
     await this.#say("hash", `expire hash ${LIFE_SECONDS}`);
     await this.#say("jobs", "xadd jobs * n 0");
@@ -135,7 +130,7 @@ class Operator {
   async backUp(): Promise<number> {
     const { backups } = this.root.admin;
     const backup = await backups.start({ store: "here", tables: ["t"] });
-    await until("the backup", async () => (await backups.status(backup)).info.state === "done");
+    await waitFor("the backup", async () => (await backups.status(backup)).info.state === "done");
     return backup;
   }
 
@@ -154,14 +149,14 @@ class Operator {
       "v",
     ]]);
     await admin.bulkLoad("t", "start", { store: "here", folder });
-    await until("the load", async () => (await admin.bulkLoad("t", "query")).endedAt > 0);
+    await waitFor("the load", async () => (await admin.bulkLoad("t", "query")).endedAt > 0);
     assert.ok(await this.root.table("t").get(folder, ""));
   }
 
   async split(): Promise<void> {
     const { admin } = this.root;
     await admin.splitTable("t", "start");
-    await until("the split", async () => (await admin.splitTable("t", "query")).splitTo === 0);
+    await waitFor("the split", async () => (await admin.splitTable("t", "query")).splitTo === 0);
   }
 
   async renameAndBack(): Promise<void> {
@@ -184,7 +179,7 @@ class Operator {
       );
     assert.ok(await isThere());
     await admin.drain(node, true);
-    await until("the drain", async () => !await isThere());
+    await waitFor("the drain", async () => !await isThere());
   }
 }
 
@@ -203,7 +198,7 @@ async function story(t: Deno.TestContext, dir: string, old: string, storeDir: st
     await using ada = open("ada", PASSWORD);
     await using eve = open("eve", PASSWORD);
     const alive = async () => (await root.admin.listNodes()).filter(({ alive }) => alive).length;
-    await until("the servers", async () => await alive() === replicas.length);
+    await waitFor("the servers", async () => await alive() === replicas.length);
     const [holdings, operator] = [new Holdings(root, ada, eve), new Operator(root, storeDir)];
     await holdings.make();
     await operator.load();

@@ -5,10 +5,10 @@ import assert from "node:assert/strict";
 import { fromUtf8, utf8 } from "../../src/base/bytes.ts";
 import { type Cluster, openCluster, type Table } from "../../src/client/mod.ts";
 import { hashKeyFor } from "../../src/structures/heads.ts";
-import { waitFor } from "../../roles/onebox/processes.ts";
 import { WAIT_MS } from "../support/counting.ts";
 import { differingRows } from "../support/differing_rows.ts";
 import { withCluster } from "../support/harness.ts";
+import { waitFor } from "../support/wait.ts";
 
 const SMALL = { replicas: 1 };
 const TABLE = "orders";
@@ -20,7 +20,7 @@ const numberIn = async (table: Table, hashKey: string, sortKey: string) =>
 async function becomes<T>(what: string, wanted: T, look: () => Promise<T>): Promise<void> {
   let last: T | undefined;
   const isSo = async () => JSON.stringify(last = await look()) === JSON.stringify(wanted);
-  assert.ok(await waitFor(isSo, WAIT_MS), `${what}: ${JSON.stringify(last)}`);
+  await waitFor(() => `${what}: ${JSON.stringify(last)}`, isSo, { timeoutMs: WAIT_MS });
 }
 
 /** Both regions do the same at the same time. */

@@ -4,9 +4,9 @@
 import assert from "node:assert/strict";
 import { fromUtf8 } from "../../src/base/bytes.ts";
 import { openCluster } from "../../src/client/mod.ts";
-import { waitFor } from "../../roles/onebox/processes.ts";
 import { makeStore, restore } from "../support/backup_store.ts";
 import { withCluster } from "../support/harness.ts";
+import { waitFor } from "../support/wait.ts";
 
 const WAIT_MS = 120_000;
 
@@ -46,7 +46,7 @@ Deno.test("A policy goes on with the restored table, and heals what vanished fro
             newest.tables.some((table) => table.name === name) &&
             found.verified.backup === newest.backup;
         };
-        assert(await waitFor(isSo, WAIT_MS), JSON.stringify(found));
+        await waitFor(() => JSON.stringify(found), isSo, { timeoutMs: WAIT_MS });
         return { ...found, newest: found.backups[0]! };
       };
       await provenWith("other");
@@ -68,9 +68,9 @@ Deno.test("A policy goes on with the restored table, and heals what vanished fro
 
       removeObject(store.dir);
       const again = await backups.start({ store: "here" });
-      assert(
-        await waitFor(async () => (await backups.status(again)).info.state === "done", WAIT_MS),
-      );
+      await waitFor(async () => (await backups.status(again)).info.state === "done", {
+        timeoutMs: WAIT_MS,
+      });
       const proof = await restore(client, { work: "bytes", backup: again });
       assert.deepEqual([proof.state, proof.detail], ["done", ""]);
       const copy = await restore(client, { table: "t", target: "copy", backup: again });

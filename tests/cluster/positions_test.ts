@@ -2,12 +2,11 @@
 // say why. docs/internals/clients.md, "Following changes".
 
 import assert from "node:assert/strict";
-import { waitFor } from "../../roles/onebox/processes.ts";
 import { fromUtf8 } from "../../src/base/bytes.ts";
 import { type Cluster, openCluster, type StoreError, type Table } from "../../src/client/mod.ts";
 import { withCluster } from "../support/harness.ts";
+import { waitForSuccess } from "../support/wait.ts";
 
-const WAIT_MS = 60_000;
 const TABLE = "t";
 
 /** Log goes as soon as it is durable elsewhere. */
@@ -38,10 +37,6 @@ async function next(table: Table, from: string): Promise<string> {
   }
 }
 
-async function until(what: string, check: () => Promise<boolean>): Promise<void> {
-  assert.ok(await waitFor(() => check().catch(() => false), WAIT_MS), what);
-}
-
 /** A table that was dropped is the same when it is back, and another one with its name is not. */
 async function dropAndMake(client: Cluster, table: Table): Promise<void> {
   const position = await here(table);
@@ -49,11 +44,17 @@ async function dropAndMake(client: Cluster, table: Table): Promise<void> {
   const id = (await client.admin.tableConfig(TABLE)).tableId;
   await client.admin.dropTable(TABLE, { reserveSeconds: 3600 });
   await client.admin.recallTable(id);
-  await until("the table is back", async () => await table.get("h", "first") !== undefined);
+  await waitForSuccess(
+    "the table is back",
+    async () => await table.get("h", "first") !== undefined,
+  );
   assert.equal(await next(table, position), "first");
   await client.admin.dropTable(TABLE);
   await client.admin.createTable(TABLE, { partitionCount: 1, replicaCount: 1 });
-  await until("another table is there", () => table.set("h", "other", "v").then(() => true));
+  await waitForSuccess(
+    "another table is there",
+    () => table.set("h", "other", "v").then(() => true),
+  );
   assert.match(await next(table, position), /^POSITION_LOST: .* it is of another table/);
 }
 
@@ -63,7 +64,7 @@ async function outlive(table: Table): Promise<void> {
   await table.set("h", "first", "v");
   const value = "x".repeat(10_000);
   let said = "";
-  await until("the log goes", async () => {
+  await waitForSuccess("the log goes", async () => {
     for (let i = 0; i < 50; i++) await table.set(`h${i}`, "more", value);
     said = await next(table, position);
     return said !== "first";

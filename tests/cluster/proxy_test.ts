@@ -5,11 +5,11 @@ import assert from "node:assert/strict";
 import { fromUtf8, utf8 } from "../../src/base/bytes.ts";
 import { type Cluster, Err, openCluster, StoreError } from "../../src/client/mod.ts";
 import { encodeKey } from "../../src/schema/key_format.ts";
-import { waitFor } from "../../roles/onebox/processes.ts";
 import { OriginalTable } from "../support/original_client.ts";
 import { type TestCluster, withCluster } from "../support/harness.ts";
 import { stopAll, WAIT_MS, writeOn, Writer } from "../support/counting.ts";
 import { type TestProxy, withProxy } from "../support/proxy.ts";
+import { waitFor } from "../support/wait.ts";
 
 const SMALL = { replicas: 1, settings: { thrift: true } };
 const TABLE = "orders";
@@ -46,7 +46,7 @@ async function move(from: Cluster, to: Cluster, proxy: TestProxy): Promise<void>
         () => false,
         (error) => error instanceof StoreError && error.code === Err.INVALID_STATE,
       );
-  assert.ok(await waitFor(isRefused, WAIT_MS));
+  await waitFor(isRefused, { timeoutMs: WAIT_MS });
   for await (const rows of from.table(TABLE).fullScan().batches()) {
     await to.table(TABLE).batchSet(rows);
   }

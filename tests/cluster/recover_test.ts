@@ -2,12 +2,11 @@
 // every table back with every acknowledged row. docs/internals/meta.md, "Recovery".
 
 import assert from "node:assert/strict";
-import { waitFor } from "../../roles/onebox/processes.ts";
 import { openCluster } from "../../src/client/mod.ts";
 import { withCluster } from "../support/harness.ts";
 import { Writer } from "../support/writer.ts";
+import { waitFor } from "../support/wait.ts";
 
-const WAIT_MS = 60_000;
 const SERVERS = ["r1", "r2", "r3", "r4"];
 
 Deno.test("A deleted store of meta is rebuilt from the replica servers", async () => {
@@ -32,7 +31,7 @@ Deno.test("A deleted store of meta is rebuilt from the replica servers", async (
         (await admin.remoteCommand(cluster.addressOf(name), "app-envs", []))
           .includes("kept default_ttl=100000");
       const areTold = async () => (await Promise.all(SERVERS.map(isToldTo))).every((is) => is);
-      assert.ok(await waitFor(areTold, WAIT_MS), "Servers do not hear of their tables");
+      await waitFor("Servers do not hear of their tables", areTold);
 
       await cluster.kill("m1");
       Deno.removeSync(`${cluster.dir}/m1/data`, { recursive: true });
@@ -41,7 +40,7 @@ Deno.test("A deleted store of meta is rebuilt from the replica servers", async (
         const { details } = await admin.clusterInfo();
         return (details.get("warning")?.match(/127\.0\.0\.1/g) ?? []).length === 4;
       };
-      assert.ok(await waitFor(() => isSeen().catch(() => false), WAIT_MS), "No warning");
+      await waitFor("No warning", () => isSeen().catch(() => false));
       const short = openCluster({ meta: cluster.metas, timeoutMs: 1000 });
       // Not "no such table": clients would believe it.
       await assert.rejects(short.table("kept").get("h", "s"), /TIMEOUT|UNDER_RECOVERY/);

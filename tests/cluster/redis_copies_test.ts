@@ -1,11 +1,11 @@
 // What Redis clients have in common over several fronts and servers: copies that end with every write, and functions.
 
 import assert from "node:assert/strict";
-import { waitFor } from "../../roles/onebox/processes.ts";
 import { openCluster } from "../../src/client/mod.ts";
 import { RawClient } from "../unit/fronts/redis/raw_client.ts";
 import { withCluster } from "../support/harness.ts";
 import { Front } from "../support/redis_front.ts";
+import { waitFor } from "../support/wait.ts";
 
 const TYPES = new Map([["redis.types", "all"]]);
 const LIBRARY = String.raw`"#!lua name=lib\nredis.register_function('next', function(keys, args) ` +
@@ -94,7 +94,7 @@ Deno.test("copies, waits and functions are the same at all fronts, also over a k
     await cluster.waitForTable("t", 3);
     await native.admin.splitTable("t", "start", 8);
     const isSplit = async () => (await native.admin.splitTable("t", "query")).splitTo === 0;
-    assert(await waitFor(isSplit, 120_000, 200), "the split does not end");
+    await waitFor("the split does not end", isSplit, { timeoutMs: 120_000, intervalMs: 200 });
     await native.close();
     for (const key of ["a", "b", "e", "f"]) {
       assert.equal(await writer.say(`SET ${key} 4`), "+OK");

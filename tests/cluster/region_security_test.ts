@@ -3,14 +3,13 @@
 
 import assert from "node:assert/strict";
 import { makeAuthority, makeCertificate } from "../../roles/onebox/certificates.ts";
-import { waitFor } from "../../roles/onebox/processes.ts";
 import { type Cluster, openCluster, type StoreError, type Table } from "../../src/client/mod.ts";
 import { clientDialSecurity } from "../../src/rpc/identity/security.ts";
 import { CLUSTER_USER } from "../../src/schema/access.ts";
 import { type TestCluster, withCluster } from "../support/harness.ts";
+import { waitForSuccess } from "../support/wait.ts";
 
 const TABLE = "orders";
-const WAIT_MS = 60_000;
 
 /** What the servers of a cluster show, and what they show to the other one. */
 class Site {
@@ -60,10 +59,6 @@ class Site {
   }
 }
 
-async function until(what: string, check: () => Promise<boolean>): Promise<void> {
-  assert.ok(await waitFor(() => check().catch(() => false), WAIT_MS, 200), what);
-}
-
 /** A cluster as its administrator has it. */
 interface Side {
   readonly site: Site;
@@ -83,11 +78,14 @@ async function begin(west: Side, east: Side): Promise<void> {
   assert.match(await share(), /belongs into east.pem in --peer-dir/);
   await east.root.admin.users.create("dup_west", { password: "the right one" });
   here.knows("east", "the wrong one", there.ca);
-  await until("a wrong password is told", async () => /password/i.test(await share()));
+  await waitForSuccess("a wrong password is told", async () => /password/i.test(await share()));
   here.knows("east", "the right one", here.ca);
-  await until("an unknown authority is told", async () => /certificate/i.test(await share()));
+  await waitForSuccess(
+    "an unknown authority is told",
+    async () => /certificate/i.test(await share()),
+  );
   here.knows("east", "the right one", there.ca);
-  await until(
+  await waitForSuccess(
     "what is for an administrator there is told",
     async () => /an administrator can do it there: add_cluster/.test(await share()),
   );
@@ -110,7 +108,8 @@ async function begin(west: Side, east: Side): Promise<void> {
 
 async function story(west: Side, east: Side): Promise<void> {
   const [ours, theirs] = [west, east].map(({ root }) => root.table(TABLE)) as [Table, Table];
-  const arrives = (name: string) => until(`${name} arrives`, () => theirs.exist(name, "s"));
+  const arrives = (name: string) =>
+    waitForSuccess(`${name} arrives`, () => theirs.exist(name, "s"));
   await west.root.admin.createTable(TABLE, { partitionCount: 2, replicaCount: 1 });
   await ours.set("before", "s", "v");
   await west.root.admin.regions.add("west", 1, [], true);
@@ -124,7 +123,7 @@ async function story(west: Side, east: Side): Promise<void> {
 
   // A password that was changed there only: connections end, and streams wait.
   await east.root.admin.users.setPassword("dup_west", "another one");
-  await until("the refusal is told", async () => {
+  await waitForSuccess("the refusal is told", async () => {
     await ours.set("meanwhile", "s", "v");
     return /UNAUTHENTICATED/.test(await detail());
   });
@@ -144,12 +143,12 @@ async function story(west: Side, east: Side): Promise<void> {
   await west.root.admin.users.create("dup_east", { password: "the way back" });
   await west.root.admin.users.grant("dup_east", ["duplicate"], TABLE);
   east.site.knows("west", "the way back", west.site.ca);
-  await until(
+  await waitForSuccess(
     "east takes the writes",
     () => west.root.admin.regions.switchTo(TABLE, "east").then(() => true),
   );
   await theirs.set("back", "s", "v");
-  await until("west follows", () => ours.exist("back", "s"));
+  await waitForSuccess("west follows", () => ours.exist("back", "s"));
 }
 
 Deno.test("two clusters with passwords and authorities of their own ship a table, and say what is wrong", async () => {

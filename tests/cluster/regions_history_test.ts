@@ -4,27 +4,15 @@
 // docs/internals/duplication.md, "Comparing".
 
 import assert from "node:assert/strict";
-import { waitFor } from "../../roles/onebox/processes.ts";
 import { fromUtf8 } from "../../src/base/bytes.ts";
 import { partitionId } from "../../src/base/ids.ts";
-import { type Cluster, openCluster, StoreError, type Table } from "../../src/client/mod.ts";
+import { type Cluster, openCluster, type Table } from "../../src/client/mod.ts";
 import { backUp, makeStore, restore } from "../support/backup_store.ts";
 import { differingRows } from "../support/differing_rows.ts";
 import { type TestCluster, withCluster } from "../support/harness.ts";
+import { waitForSuccess } from "../support/wait.ts";
 
-const WAIT_MS = 120_000;
 const TABLE = "orders";
-
-async function until(what: string, check: () => Promise<boolean>): Promise<void> {
-  let last: unknown;
-  const isSo = () =>
-    check().catch((error) => {
-      if (!(error instanceof StoreError)) throw error;
-      last = error;
-      return false;
-    });
-  assert.ok(await waitFor(isSo, WAIT_MS), `${what}: ${last ?? "no"}`);
-}
 
 async function follows({ admin }: Cluster): Promise<boolean> {
   const [dup] = await admin.regions.status(TABLE);
@@ -49,8 +37,8 @@ async function withTwo(
         await west.admin.regions.add("west", 1, [], true);
         await west.admin.regions.add("east", 2, there.metas);
         await west.admin.regions.share(TABLE, "east");
-        await until("east follows", () => follows(west));
-        await until("west would follow", () => follows(east));
+        await waitForSuccess("east follows", () => follows(west));
+        await waitForSuccess("west would follow", () => follows(east));
         await story(west, east, here, there);
       }));
   } finally {
@@ -97,13 +85,13 @@ Deno.test("a backup of a duplicated table becomes a table of its own, in both cl
       const copy = client.table("copy");
       assert.deepEqual(await differingRows(copy, west.table(TABLE)), []);
       // A follower takes no writes, what was made of its backup does.
-      await until("the copy is written", () => copy.set("h", "s", "v").then(() => true));
+      await waitForSuccess("the copy is written", () => copy.set("h", "s", "v").then(() => true));
       const dups = await client.admin.regions.status("copy");
       assert.deepEqual(dups, [], "it is shipped nowhere");
       await assert.rejects(here(copy, position), /POSITION_LOST/);
     }
     await write(west.table(TABLE), "later");
-    await until("east follows", () => follows(west));
+    await waitForSuccess("east follows", () => follows(west));
     assert.deepEqual(await differingRows(west.table(TABLE), east.table(TABLE)), []);
   }));
 
@@ -112,7 +100,7 @@ Deno.test("a partition that begins with nothing gets its rows back from the clus
     const table = west.table(TABLE);
     const position = await here(table);
     await write(table, "later");
-    await until("east follows", () => follows(west));
+    await waitForSuccess("east follows", () => follows(west));
     const rows = await east.table(TABLE).fullScan().count();
     const { tableId } = await west.admin.tableConfig(TABLE);
     const partition = partitionId(tableId, 0);
@@ -120,12 +108,12 @@ Deno.test("a partition that begins with nothing gets its rows back from the clus
     Deno.removeSync(`${first.dir}/r1/data/replicas/${tableId}.0`, { recursive: true });
     await first.start("r1");
     const node = first.addressOf("r1");
-    await until("it begins anew", async () => {
+    await waitForSuccess("it begins anew", async () => {
       await west.admin.propose(partition, "ASSIGN_PRIMARY", { node, target: "", empty: true });
       return await table.get("first1", "s", { timeoutMs: 1000 }).then(() => true);
     });
-    await until("all rows are back", async () => await table.fullScan().count() === rows);
-    await until("east follows", () => follows(west));
+    await waitForSuccess("all rows are back", async () => await table.fullScan().count() === rows);
+    await waitForSuccess("east follows", () => follows(west));
     assert.deepEqual(await differingRows(table, east.table(TABLE)), []);
     await assert.rejects(here(table, position), /POSITION_LOST/);
   }));
@@ -151,13 +139,13 @@ for (const isProven of [false, true]) {
       const copied = await new Deno.Command("cp", { args: ["-a", data, `${data}.old`] }).output();
       assert.ok(copied.success);
       await first.start("r1");
-      await until("it serves", () => write(table, "later").then(() => true));
-      await until("east follows", () => follows(west));
+      await waitForSuccess("it serves", () => write(table, "later").then(() => true));
+      await waitForSuccess("east follows", () => follows(west));
       const rows = await east.table(TABLE).fullScan().count();
       await first.stop("r1");
       if (isProven) {
         await first.start("r1");
-        await until("it leads again", async () => await table.fullScan().count() === rows);
+        await waitForSuccess("it leads again", async () => await table.fullScan().count() === rows);
         await first.stop("r1");
       }
       await second.killAll();
@@ -165,7 +153,7 @@ for (const isProven of [false, true]) {
       Deno.renameSync(`${data}.old`, data);
       await first.start("r1");
       let left = 0;
-      await until("it serves", async () => {
+      await waitForSuccess("it serves", async () => {
         // The copy may number its start as the one before: the server ends then, and its supervisor starts it again.
         await first.startAll();
         await assignLost(west);
@@ -173,9 +161,12 @@ for (const isProven of [false, true]) {
       });
       assert.ok(left < rows, `It has lost nothing: ${left} of ${rows} rows`);
       await second.startAll();
-      await until("all rows are back", async () => await table.fullScan().count() === rows);
+      await waitForSuccess(
+        "all rows are back",
+        async () => await table.fullScan().count() === rows,
+      );
       await write(table, "last");
-      await until("east follows", () => follows(west));
+      await waitForSuccess("east follows", () => follows(west));
       assert.deepEqual(await differingRows(table, east.table(TABLE)), []);
     }));
 }
@@ -187,7 +178,7 @@ async function loseStore(client: Cluster, cluster: TestCluster): Promise<void> {
   await cluster.start("m1");
   const isSeen = async () =>
     (await client.admin.clusterInfo()).details.get("warning")?.includes("127.0.0.1") === true;
-  await until("servers are of another store", isSeen);
+  await waitForSuccess("servers are of another store", isSeen);
   const { state, lines } = await client.admin.recover();
   assert.equal(state, "done", lines.join("\n"));
 }
@@ -198,20 +189,26 @@ Deno.test("clusters whose stores of meta were rebuilt follow each other when the
     const position = await here(table);
     await loseStore(west, first);
     await loseStore(east, second);
-    await until("west takes writes", () => write(table, "later").then(() => true));
+    await waitForSuccess("west takes writes", () => write(table, "later").then(() => true));
     const refused = east.table(TABLE).set("h", "s", "v", { timeoutMs: 2000 });
     await assert.rejects(refused, /WRONG_CLUSTER|TIMEOUT/);
     // The servers still have the same history.
-    await until("the feed has all since", async () => await changedSince(table, position) === 70);
+    await waitForSuccess(
+      "the feed has all since",
+      async () => await changedSince(table, position) === 70,
+    );
     for (const { admin } of [west, east]) {
       const isWest = admin === west.admin;
       await admin.regions.add("west", 1, isWest ? [] : first.metas, isWest);
       await admin.regions.add("east", 2, isWest ? second.metas : [], !isWest);
     }
-    await until("east follows", () => follows(west));
+    await waitForSuccess("east follows", () => follows(west));
     assert.deepEqual(await differingRows(table, east.table(TABLE)), []);
-    await until("east can lead", () => west.admin.regions.switchTo(TABLE, "east").then(() => true));
+    await waitForSuccess(
+      "east can lead",
+      () => west.admin.regions.switchTo(TABLE, "east").then(() => true),
+    );
     await write(east.table(TABLE), "last");
-    await until("west follows", () => follows(east));
+    await waitForSuccess("west follows", () => follows(east));
     assert.deepEqual(await differingRows(table, east.table(TABLE)), []);
   }));

@@ -3,26 +3,17 @@
 
 import assert from "node:assert/strict";
 import { fromUtf8 } from "../../src/base/bytes.ts";
-import { type Cluster, openCluster, StoreError } from "../../src/client/mod.ts";
-import { waitFor } from "../../roles/onebox/processes.ts";
+import { type Cluster, openCluster } from "../../src/client/mod.ts";
 import { MARK } from "../../storage/objects/directory_store.ts";
 import { makeSet, type SetRow } from "../support/bulk_set.ts";
 import { stopAll, WAIT_MS, writeOn, Writer } from "../support/counting.ts";
 import { differingRows } from "../support/differing_rows.ts";
 import { type TestCluster, withCluster } from "../support/harness.ts";
+import { waitForSuccess } from "../support/wait.ts";
 
 const TABLE = "users";
 const PARTITIONS = 2;
 const ROWS = 5000;
-
-async function until(what: string, check: () => Promise<boolean>): Promise<void> {
-  const isSo = () =>
-    check().catch((error) => {
-      if (error instanceof StoreError) return false;
-      throw error;
-    });
-  assert.ok(await waitFor(isSo, 2 * WAIT_MS), what);
-}
 
 async function follows({ admin }: Cluster): Promise<boolean> {
   const [dup] = await admin.regions.status(TABLE);
@@ -49,10 +40,14 @@ async function story(dir: string, here: TestCluster, west: Cluster, east: Cluste
     await admin.bulkLoad(TABLE, "start", { store: "shelf", folder: night, replace });
   };
   const end = async () => {
-    await until("the load ends", async () => (await admin.bulkLoad(TABLE, "query")).endedAt > 0);
+    await waitForSuccess(
+      "the load ends",
+      async () => (await admin.bulkLoad(TABLE, "query")).endedAt > 0,
+      { timeoutMs: 2 * WAIT_MS },
+    );
     const { state, detail } = await admin.bulkLoad(TABLE, "query");
     assert.equal(state, "succeeded", detail);
-    await until("east has everything", () => follows(west));
+    await waitForSuccess("east has everything", () => follows(west), { timeoutMs: 2 * WAIT_MS });
     assert.deepEqual(await differingRows(table, east.table(TABLE)), []);
   };
   const writers = ["a", "b"].map((name) =>
@@ -83,7 +78,11 @@ async function story(dir: string, here: TestCluster, west: Cluster, east: Cluste
   assert.equal(await east.table(TABLE).fullScan().count(), 1000);
   assert.equal(await read(east, "user100"), "tuesday 100");
 
-  await until("east can lead", () => admin.regions.switchTo(TABLE, "east").then(() => true));
+  await waitForSuccess(
+    "east can lead",
+    () => admin.regions.switchTo(TABLE, "east").then(() => true),
+    { timeoutMs: 2 * WAIT_MS },
+  );
   await assert.rejects(load("wednesday", rowsOf("wednesday", 0, 10), false), /Another cluster/);
   assert.deepEqual(await differingRows(table, east.table(TABLE)), []);
 }
@@ -107,7 +106,9 @@ Deno.test("a table that lives in two clusters takes sets in, and both have them"
           await west.admin.regions.add("west", 1, [], true);
           await west.admin.regions.add("east", 2, there.metas);
           await west.admin.regions.share(TABLE, "east", { remotePartitions: 4, remoteReplicas: 1 });
-          await until("east has everything", () => follows(west));
+          await waitForSuccess("east has everything", () => follows(west), {
+            timeoutMs: 2 * WAIT_MS,
+          });
           await story(dir, here, west, east);
         }),
     );

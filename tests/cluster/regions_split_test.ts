@@ -2,17 +2,13 @@
 // row that was acknowledged, and so has the next master. docs/internals/duplication.md, "A stream".
 
 import assert from "node:assert/strict";
-import { waitFor } from "../../roles/onebox/processes.ts";
 import { type Cluster, openCluster, type Table } from "../../src/client/mod.ts";
-import { stopAll, WAIT_MS, writeOn, Writer } from "../support/counting.ts";
+import { stopAll, writeOn, Writer } from "../support/counting.ts";
 import { withCluster } from "../support/harness.ts";
+import { waitForSuccess } from "../support/wait.ts";
 
 const TABLE = "orders";
 const PARTITIONS = 3;
-
-async function until(what: string, check: () => Promise<boolean>): Promise<void> {
-  assert.ok(await waitFor(() => check().catch(() => false), WAIT_MS), what);
-}
 
 async function follows({ admin }: Cluster): Promise<boolean> {
   const [dup] = await admin.regions.status(TABLE);
@@ -46,17 +42,17 @@ async function splitCopy(west: Cluster, east: Cluster): Promise<void> {
   await writeOn(writers);
   await east.admin.splitTable(TABLE, "start");
   await east.admin.splitTable(TABLE, "pause", 0, 1);
-  await until("one partition is split", async () => {
+  await waitForSuccess("one partition is split", async () => {
     return (await east.admin.tableConfig(TABLE)).partitions.length > PARTITIONS;
   });
   // West hears of it within 10 s.
   const until15s = Date.now() + 15_000;
   while (Date.now() < until15s) await writeOn(writers);
   await east.admin.splitTable(TABLE, "restart", 0, 1);
-  await until("all partitions are split", () => isSplit(east));
+  await waitForSuccess("all partitions are split", () => isSplit(east));
   await writeOn(writers);
   await stopAll(writers);
-  await until("east follows", () => follows(west));
+  await waitForSuccess("east follows", () => follows(west));
   for (const cluster of [west, east]) {
     assert.deepEqual(await lacking(cluster.table(TABLE), writers), []);
   }
@@ -76,13 +72,13 @@ async function splitMaster(west: Cluster, east: Cluster): Promise<void> {
   const switched = regions.switchTo(TABLE, "east").then(() => true, () => false);
   await west.admin.splitTable(TABLE, "start");
   if (!await switched) {
-    await until("east leads", () => regions.switchTo(TABLE, "east").then(() => true));
+    await waitForSuccess("east leads", () => regions.switchTo(TABLE, "east").then(() => true));
   }
   assert.deepEqual(await lacking(east.table(TABLE), writers), [], "at once");
   for (const writer of writers) writer.isOver = true;
   await Promise.allSettled(writers.map(({ ended }) => ended));
-  await until("all partitions are split", () => isSplit(west));
-  await until("west follows", () => follows(east));
+  await waitForSuccess("all partitions are split", () => isSplit(west));
+  await waitForSuccess("west follows", () => follows(east));
   assert.deepEqual(await lacking(west.table(TABLE), writers), []);
 }
 
@@ -95,7 +91,7 @@ Deno.test("a table of two regions is split in either of them, and no acknowledge
       await west.admin.regions.add("west", 1, [], true);
       await west.admin.regions.add("east", 2, there.metas);
       await west.admin.regions.share(TABLE, "east", {});
-      await until("east has everything", () => follows(west));
+      await waitForSuccess("east has everything", () => follows(west));
       await splitCopy(west, east);
       await splitMaster(west, east);
     }));

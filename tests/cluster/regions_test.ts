@@ -2,13 +2,13 @@
 // lost and comes back with writes that no other cluster had seen. docs/operate/cross-region-replication.md, "When a region is lost".
 
 import assert from "node:assert/strict";
-import { waitFor } from "../../roles/onebox/processes.ts";
 import { fromUtf8 } from "../../src/base/bytes.ts";
 import { type Cluster, Err, openCluster, type StoreError } from "../../src/client/mod.ts";
 import { differingRows } from "../support/differing_rows.ts";
 import { stopAll, WAIT_MS, writeOn, Writer } from "../support/counting.ts";
 import { type TestCluster, withCluster } from "../support/harness.ts";
 import { withProxy } from "../support/proxy.ts";
+import { waitForSuccess } from "../support/wait.ts";
 
 const SMALL = { replicas: 2 };
 const TABLE = "orders";
@@ -18,10 +18,6 @@ const SERVERS = ["m1", "r1", "r2"];
 interface Region {
   readonly processes: TestCluster;
   readonly client: Cluster;
-}
-
-async function until(what: string, check: () => Promise<boolean>): Promise<void> {
-  assert.ok(await waitFor(() => check().catch(() => false), WAIT_MS), what);
 }
 
 /** Whether the other region has everything. */
@@ -36,7 +32,7 @@ async function follows({ client }: Region): Promise<boolean> {
 /** It takes no writes. Where the machine is slow it has no time to say so at first. */
 async function refuses({ client }: Region): Promise<void> {
   let refused: StoreError | undefined;
-  await until("it answers", async () => {
+  await waitForSuccess("it answers", async () => {
     refused = await client.table(TABLE).set("h", "s", "v", { timeoutMs: 500 })
       .then(() => undefined, (error: StoreError) => error);
     return refused?.code !== Err.TIMEOUT;
@@ -53,7 +49,7 @@ async function share(west: Region, east: Region): Promise<void> {
   await regions.add("west", 1, [], true);
   await regions.add("east", 2, east.processes.metas);
   await regions.share(TABLE, "east", { remotePartitions: 6 });
-  await until("east has everything", () => follows(west));
+  await waitForSuccess("east has everything", () => follows(west));
   assert.deepEqual(await differingRows(table, east.client.table(TABLE)), []);
   await refuses(east);
 }
@@ -70,7 +66,7 @@ async function switchTwice(west: Region, east: Region, behind: Cluster): Promise
   await east.client.admin.regions.switchTo(TABLE, "west");
   await writeOn(writers);
   await stopAll(writers);
-  await until("east follows again", () => follows(west));
+  await waitForSuccess("east follows again", () => follows(west));
   for (const [region, { client }] of Object.entries({ west, east })) {
     for (const [hashKey, count] of writers.flatMap(({ counts }) => [...counts])) {
       const there = fromUtf8((await client.table(TABLE).get(hashKey, "n"))!);
@@ -84,7 +80,7 @@ async function loseWest(west: Region, east: Region, behind: Cluster): Promise<vo
   const { regions } = west.client.admin;
   const table = behind.table(TABLE);
   await regions.change(TABLE, 1, "pause");
-  await until("west has paused", async () => {
+  await waitForSuccess("west has paused", async () => {
     const [dup] = await regions.status(TABLE);
     return dup!.streams.every(({ state }) => state === "paused");
   });
@@ -92,17 +88,17 @@ async function loseWest(west: Region, east: Region, behind: Cluster): Promise<vo
   for (const name of SERVERS) await west.processes.kill(name);
   await east.client.admin.regions.switchTo(TABLE, "east", true);
   // Clients behind the proxy are there by themselves. What was on its way to west has an unknown outcome.
-  await until("clients write", () => table.set("overtaken", "s", "east").then(() => true));
+  await waitForSuccess("clients write", () => table.set("overtaken", "s", "east").then(() => true));
   assert.equal(await table.get("late", "s"), undefined, "it may come later");
   const seenFromEast = async () => (await east.client.admin.regions.status(TABLE))[0]!;
-  await until("east tells that west is silent", async () => {
+  await waitForSuccess("east tells that west is silent", async () => {
     const { problem, silentMs } = await seenFromEast();
     return problem !== "" && silentMs > 0;
   });
 
   await west.processes.startAll();
-  await until("west answers", () => regions.change(TABLE, 1, "start").then(() => true));
-  await until("east tells what came late", async () => {
+  await waitForSuccess("west answers", () => regions.change(TABLE, 1, "start").then(() => true));
+  await waitForSuccess("east tells what came late", async () => {
     const { streams, problem } = await seenFromEast();
     const sum = (of: (stream: typeof streams[number]) => number) =>
       streams.reduce((total, stream) => total + of(stream), 0);
@@ -110,7 +106,7 @@ async function loseWest(west: Region, east: Region, behind: Cluster): Promise<vo
   });
   const [here, there] = [west.client.table(TABLE), east.client.table(TABLE)];
   assert.equal(fromUtf8((await there.get("late", "s"))!), "west");
-  await until("west follows", () => follows(east));
+  await waitForSuccess("west follows", () => follows(east));
   assert.equal(fromUtf8((await here.get("overtaken", "s"))!), "east", "the newer one stays");
   // Two masters are none for long.
   await refuses(west);
@@ -119,7 +115,7 @@ async function loseWest(west: Region, east: Region, behind: Cluster): Promise<vo
   assert.ok(rows > 100 && left === 0, `${left} of ${rows} rows differ`);
   await east.client.admin.regions.switchTo(TABLE, "west");
   await table.set("back", "s", "west");
-  await until("east follows", () => follows(west));
+  await waitForSuccess("east follows", () => follows(west));
   assert.deepEqual(await differingRows(here, there), []);
 }
 

@@ -1,13 +1,13 @@
 // A closed table of a secured cluster is restored in its own place: rights and names meanwhile and afterwards.
 
 import assert from "node:assert/strict";
-import { waitFor } from "../../roles/onebox/processes.ts";
 import { Err } from "../../src/base/errors.ts";
 import { type Cluster, openCluster, type StoreError } from "../../src/client/mod.ts";
 import { clientDialSecurity } from "../../src/rpc/identity/security.ts";
 import { CLUSTER_USER } from "../../src/schema/access.ts";
 import { makeStore, restore } from "../support/backup_store.ts";
 import { type TestCluster, withCluster } from "../support/harness.ts";
+import { waitFor } from "../support/wait.ts";
 
 const SECRET = "3b0d2f7e11c84a95a6de";
 const PASSWORD = "correct horse";
@@ -20,7 +20,9 @@ async function codeOf(operation: () => Promise<unknown>): Promise<number> {
 async function becomes(expected: number, operation: () => Promise<unknown>): Promise<void> {
   let last = -1;
   const isSo = async () => (last = await codeOf(operation)) === expected;
-  assert(await waitFor(isSo, WAIT_MS, 50), `expected error ${expected}, the last one is ${last}`);
+  await waitFor(() => `expected error ${expected}, the last one is ${last}`, isSo, {
+    timeoutMs: WAIT_MS,
+  });
 }
 
 /** The next leader of meta reserves the name, too. */
@@ -32,7 +34,7 @@ async function keepsName(cluster: TestCluster, root: Cluster): Promise<void> {
   });
   const isBegun = async () =>
     (await root.admin.listTables()).tables.some(({ name }) => name === `late__restoring_${id}`);
-  assert(await waitFor(isBegun, WAIT_MS, 20));
+  await waitFor(isBegun, { timeoutMs: WAIT_MS });
   await cluster.kill("m1");
   await cluster.start("m1");
   const making = await root.admin.createTable("late").then(() => "made", String);
@@ -54,7 +56,7 @@ async function endsWithItsUser(root: Cluster, open: Open): Promise<void> {
   });
   await users.drop("boss");
   const infoOf = async () => (await restores.status(restore))!.info;
-  assert(await waitFor(async () => (await infoOf()).state !== "working", WAIT_MS));
+  await waitFor(async () => (await infoOf()).state !== "working", { timeoutMs: WAIT_MS });
   const { state, detail } = await infoOf();
   assert.deepEqual([state, detail], ["cancelled", 'User "boss", who began it, was dropped']);
   assert((await root.admin.listTables()).tables.every(({ name }) => name !== "theirs"));
@@ -77,7 +79,7 @@ async function story(cluster: TestCluster): Promise<void> {
   }));
   const backup = await backups.start({ store: "here", tables: ["t"] });
   const isMade = async () => (await backups.status(backup)).info.state === "done";
-  assert(await waitFor(isMade, WAIT_MS));
+  await waitFor(isMade, { timeoutMs: WAIT_MS });
   await using ada = open("ada", PASSWORD);
   await using bob = open("bob", PASSWORD);
   await becomes(Err.OK, () => bob.table("t").get("h1", "s"));
@@ -88,7 +90,7 @@ async function story(cluster: TestCluster): Promise<void> {
   const hidden = `t__restoring_${begun.restore}`;
   const isThere = async () =>
     (await root.admin.listTables()).tables.some(({ name }) => name === hidden);
-  assert(await waitFor(isThere, WAIT_MS, 20));
+  await waitFor(isThere, { timeoutMs: WAIT_MS });
   for (const user of [ada, bob]) {
     assert.equal(await codeOf(() => user.table(hidden).get("h1", "s")), Err.ACL_DENY);
     assert.equal(await codeOf(() => user.table(hidden).set("planted", "s", "v")), Err.ACL_DENY);
@@ -106,7 +108,7 @@ async function story(cluster: TestCluster): Promise<void> {
   }
   const infoOf = async () => (await root.admin.restores.status(begun.restore))!.info;
   assert.equal((await infoOf()).state, "working", "all that was asked while it ran");
-  assert(await waitFor(async () => (await infoOf()).state !== "working", WAIT_MS));
+  await waitFor(async () => (await infoOf()).state !== "working", { timeoutMs: WAIT_MS });
   const { state, detail, access, former } = await infoOf();
   assert.deepEqual([state, detail], ["done", ""]);
   assert.match(access, /^ada \(read, write\), administrators may use it/);

@@ -4,9 +4,9 @@
 import assert from "node:assert/strict";
 import { fromUtf8 } from "../../src/base/bytes.ts";
 import { openCluster, type RestoreOptions, type Table } from "../../src/client/mod.ts";
-import { waitFor } from "../../roles/onebox/processes.ts";
 import { backUp, makeStore, restore } from "../support/backup_store.ts";
 import { withCluster } from "../support/harness.ts";
+import { waitFor } from "../support/wait.ts";
 
 const WAIT_MS = 120_000;
 const ROWS = 4000;
@@ -77,7 +77,7 @@ Deno.test("A table comes back as it was at one moment, while it is written, and 
       assert.equal(replaced.state, "done");
       assert.equal(fromUtf8((await client.table(replaced.former).get("h1", "s"))!), "changed");
       const isBack = async () => fromUtf8((await table.get("h1", "s"))!) === "v1";
-      assert(await waitFor(isBack, WAIT_MS), "The name leads to the restored table");
+      await waitFor("The name leads to the restored table", isBack, { timeoutMs: WAIT_MS });
     } finally {
       await client.close();
     }

@@ -8,11 +8,10 @@ import { type Cluster, openCluster } from "../../src/client/mod.ts";
 import { decodeKey } from "../../src/schema/key_format.ts";
 import { decodeValue } from "../../src/schema/value_format.ts";
 import { compactionsOf, isOpen, startCompaction } from "../../roles/cluster/table_compaction.ts";
-import { waitFor } from "../../roles/onebox/processes.ts";
 import { type TestCluster, withCluster } from "../support/harness.ts";
 import { areLevel, rowsOf, SERVERS } from "../support/stored_rows.ts";
+import { waitFor } from "../support/wait.ts";
 
-const WAIT_MS = 60_000;
 const GROUPS = 60;
 const ROWS = 100;
 const ADDED = 10_000;
@@ -57,7 +56,7 @@ async function killInTheMiddle(cluster: TestCluster, client: Cluster, table: num
       state === "queued" && /[1-9]\d* deleted/.test(detail)
     );
   };
-  assert(await waitFor(isAtWork, WAIT_MS), "The rules are at work");
+  await waitFor("The rules are at work", isAtWork);
   await cluster.kill(victim);
   return victim;
 }
@@ -95,13 +94,10 @@ Deno.test("Rules for rows run to their end on all members, also when a primary d
         );
         return !states.flat().some(isOpen);
       };
-      assert(await waitFor(isOver, WAIT_MS), "The next primaries go on");
+      await waitFor("The next primaries go on", isOver);
       await cluster.start(victim);
       await cluster.waitForTable("t", 3);
-      assert(
-        await waitFor(() => areLevel(cluster, client), WAIT_MS),
-        "Every member has applied all",
-      );
+      await waitFor("Every member has applied all", () => areLevel(cluster, client));
     } finally {
       await client.close();
     }

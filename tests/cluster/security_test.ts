@@ -3,7 +3,6 @@
 
 import assert from "node:assert/strict";
 import { makeAuthority, makeCertificate } from "../../roles/onebox/certificates.ts";
-import { waitFor } from "../../roles/onebox/processes.ts";
 import { Err, openCluster, StoreError } from "../../src/client/mod.ts";
 import { TcpRpcClient } from "../../src/rpc/rpc_client.ts";
 import { clientDialSecurity } from "../../src/rpc/identity/security.ts";
@@ -13,6 +12,7 @@ import { Beacon, ConfigSync } from "../../src/schema/messages/meta_rpc.ts";
 import { LearnFetch, RemoveReplica } from "../../src/schema/messages/replica_rpc.ts";
 import { NO_MARK } from "../../src/schema/types.ts";
 import { type TestCluster, withCluster } from "../support/harness.ts";
+import { waitFor } from "../support/wait.ts";
 
 const SECRET = "8f1d0a4be20c47d1a97b";
 const PASSWORD = "correct horse";
@@ -59,7 +59,7 @@ function open(cluster: TestCluster, ca: string, user: string, password: string) 
 async function becomes(code: number, operation: () => Promise<unknown>): Promise<void> {
   let last = -1;
   const isSo = async () => (last = await codeOf(operation())) === code;
-  assert.ok(await waitFor(isSo, 20_000, 100), `expected error ${code}, the last one is ${last}`);
+  await waitFor(() => `expected error ${code}, the last one is ${last}`, isSo, { intervalMs: 100 });
 }
 
 async function checkUsers(cluster: TestCluster, ca: string): Promise<void> {

@@ -8,10 +8,10 @@ import { existsSync } from "node:fs";
 import { fromUtf8 } from "../../src/base/bytes.ts";
 import { type Cluster, openCluster, StoreError, type Table } from "../../src/client/mod.ts";
 import { partitionIndexOfKey } from "../../src/schema/key_format.ts";
-import { waitFor } from "../../roles/onebox/processes.ts";
 import { openOffline, rowsIn } from "../../roles/offline/offline.ts";
 import { type TestCluster, withCluster } from "../support/harness.ts";
 import { SERVERS } from "../support/stored_rows.ts";
+import { waitFor } from "../support/wait.ts";
 
 const WAIT_MS = 90_000;
 const KEYS = 200;
@@ -61,7 +61,7 @@ async function split(client: Cluster, to: number): Promise<void> {
       throw error;
     }
   };
-  assert(await waitFor(isOver, WAIT_MS), `The table has ${to} partitions`);
+  await waitFor(() => `The table has ${to} partitions`, isOver, { timeoutMs: WAIT_MS });
 }
 
 /** The store of meta is gone: servers know which partitions were split. */
@@ -81,7 +81,7 @@ async function loseStore(cluster: TestCluster, { admin }: Cluster): Promise<void
       return false;
     }
   };
-  assert(await waitFor(isRebuilt, WAIT_MS), said);
+  await waitFor(() => said, isRebuilt, { timeoutMs: WAIT_MS });
 }
 
 /** Where a server has a replica: in one of its two directories. */
@@ -129,7 +129,7 @@ Deno.test("A table is split while it is written and servers die: each increment 
         assert.equal(seen.length, 2 * KEYS, "No row is missing, and none comes twice");
         assert.equal(new Set(seen).size, 2 * KEYS);
         const isClean = async () => (await client.admin.splitTable("t", "query")).uncleaned === 0;
-        assert(await waitFor(isClean, WAIT_MS), "Rows of the other halves are removed");
+        await waitFor("Rows of the other halves are removed", isClean, { timeoutMs: WAIT_MS });
       } finally {
         await client.close();
       }

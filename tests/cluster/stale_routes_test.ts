@@ -6,9 +6,9 @@ import { EMPTY, utf8 } from "../../src/base/bytes.ts";
 import { type Cluster, openCluster, StoreError, type Table } from "../../src/client/mod.ts";
 import { encodeKey, partitionIndexOf } from "../../src/schema/key_format.ts";
 import { NAME_LEASE_MS } from "../../src/schema/messages/meta_rpc.ts";
-import { waitFor } from "../../roles/onebox/processes.ts";
 import { OriginalTable } from "../support/original_client.ts";
 import { type TestCluster, withCluster } from "../support/harness.ts";
+import { waitFor } from "../support/wait.ts";
 
 const WAIT_MS = 60_000;
 const WRITERS = 8;
@@ -101,7 +101,7 @@ async function replace({ admin }: Cluster, name: string): Promise<number> {
       throw error;
     }
   };
-  assert.ok(await waitFor(isMade, WAIT_MS));
+  await waitFor(isMade);
   return tableId;
 }
 
@@ -138,11 +138,11 @@ Deno.test("A name that another table has got leads idle and busy clients to that
         if (i % 4 === 0) await pause(0);
       }
       await Promise.all(writes);
-      assert.ok(await waitFor(() => Promise.resolve(busy.tableId === tableId), WAIT_MS));
+      await waitFor(() => Promise.resolve(busy.tableId === tableId));
       // What was on its way goes where it was sent.
       await pause(1000);
       const before = busy.written.length;
-      assert.ok(await waitFor(() => Promise.resolve(busy.written.length > before + 400), WAIT_MS));
+      await waitFor(() => Promise.resolve(busy.written.length > before + 400));
       await busy.stop();
       const there = await hashKeysOf(root.table("t"));
       const expected = [
@@ -164,11 +164,9 @@ Deno.test("Writes that clients of Apache Pegasus repeat to the old partition are
         await root.admin.splitTable("t", "start", count);
         const isSplit = async () =>
           (await root.admin.splitTable("t", "query")).partitionCount === count;
-        assert.ok(await waitFor(isSplit, WAIT_MS));
+        await waitFor(isSplit);
         const before = busy.written.length;
-        assert.ok(
-          await waitFor(() => Promise.resolve(busy.written.length > before + 400), WAIT_MS),
-        );
+        await waitFor(() => Promise.resolve(busy.written.length > before + 400));
       }
       await busy.stop();
       assert.equal(busy.failed, 0);

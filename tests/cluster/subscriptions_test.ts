@@ -2,7 +2,6 @@
 // hears that its place is lost.
 
 import assert from "node:assert/strict";
-import { waitFor } from "../../roles/onebox/processes.ts";
 import { fromUtf8 } from "../../src/base/bytes.ts";
 import { type Cluster, Err, openCluster, StoreError, type Table } from "../../src/client/mod.ts";
 import { MARK } from "../../storage/objects/directory_store.ts";
@@ -10,6 +9,7 @@ import { makeSet } from "../support/bulk_set.ts";
 import { backUp, makeStore, restore } from "../support/backup_store.ts";
 import { type TestCluster, withCluster } from "../support/harness.ts";
 import { withProxy } from "../support/proxy.ts";
+import { waitFor } from "../support/wait.ts";
 
 const WAIT_MS = 90_000;
 const NAME = "index";
@@ -101,13 +101,11 @@ Deno.test("After a planned switch to another cluster, and after one back, a subs
                 state === "following"
               ) === true;
             };
-            assert(
-              await waitFor(() =>
-                follows().catch(() => false), WAIT_MS),
-              "east follows",
-            );
+            await waitFor("east follows", () =>
+              follows().catch(() => false), { timeoutMs: WAIT_MS });
             const table = client.table("t");
-            await followTo(table, "k0", "now", () => write(table, 0, 1));
+            await followTo(table, "k0", "now", () =>
+              write(table, 0, 1));
             await regions.switchTo("t", "east");
             await write(table, 1, 20);
             await losesItsPlace(table);
@@ -135,7 +133,7 @@ Deno.test("After a bulk load a subscription has lost its place: the rows are in 
       const from = { store: "shelf", folder: "night", replace: false };
       await client.admin.bulkLoad("t", "start", from);
       const isThere = () => table.get("set", "s").then((value) => value !== undefined);
-      assert(await waitFor(isThere, WAIT_MS), "the rows are there");
+      await waitFor("the rows are there", isThere, { timeoutMs: WAIT_MS });
       await losesItsPlace(table);
     });
   }).finally(() => Deno.removeSync(dir, { recursive: true }));
@@ -166,7 +164,7 @@ Deno.test("Where a table gets its name back that another one had a subscription 
       const table = client.table("t");
       // Clients may take the name for the former table for a while.
       const rename = (from: string, to: string) =>
-        waitFor(() => client.admin.renameTable(from, to).then(() => true, isBusy), WAIT_MS);
+        waitFor(() => client.admin.renameTable(from, to).then(() => true, isBusy));
       await followTo(table, "k0", "now", () => write(table, 0, 1));
       await rename("t", "old");
       assert(
@@ -202,7 +200,7 @@ Deno.test("Where a restored table takes the place of another one a subscription 
       assert.equal(state, "done");
       await write(table, 1, 20);
       const isThere = () => table.get("k1", "s").then((value) => value !== undefined);
-      assert(await waitFor(isThere, WAIT_MS));
+      await waitFor(isThere, { timeoutMs: WAIT_MS });
       await losesItsPlace(table);
       // The table of before keeps it.
       await client.table(former).set("last", "s", "x");

@@ -5,11 +5,11 @@
 import assert from "node:assert/strict";
 import { fromUtf8 } from "../../src/base/bytes.ts";
 import { type Cluster, openCluster } from "../../src/client/mod.ts";
-import { waitFor } from "../../roles/onebox/processes.ts";
 import { stopAll, WAIT_MS, writeOn, Writer } from "../support/counting.ts";
 import { differingRows } from "../support/differing_rows.ts";
 import { type TestCluster, withCluster } from "../support/harness.ts";
 import { withProxy } from "../support/proxy.ts";
+import { waitForSuccess } from "../support/wait.ts";
 
 const SMALL = { replicas: 1 };
 const TABLE = "orders";
@@ -18,10 +18,6 @@ interface Region {
   readonly name: string;
   readonly processes: TestCluster;
   readonly client: Cluster;
-}
-
-async function until(what: string, check: () => Promise<boolean>): Promise<void> {
-  assert.ok(await waitFor(() => check().catch(() => false), WAIT_MS), what);
 }
 
 /** Whether all other clusters have everything of one. */
@@ -35,7 +31,9 @@ async function isFollowed({ client }: Region): Promise<boolean> {
 }
 
 async function haveAll(regions: readonly Region[], writers: readonly Writer[]): Promise<void> {
-  for (const region of regions) await until(`all follow ${region.name}`, () => isFollowed(region));
+  for (const region of regions) {
+    await waitForSuccess(`all follow ${region.name}`, () => isFollowed(region));
+  }
   for (const { name, client } of regions) {
     for (const [hashKey, count] of writers.flatMap(({ counts }) => [...counts])) {
       const there = fromUtf8((await client.table(TABLE).get(hashKey, "n"))!);
@@ -56,7 +54,9 @@ async function drill(west: Region, east: Region, north: Region, behind: Cluster)
   await regions.share(TABLE, "east", { remotePartitions: 4 });
   await regions.share(TABLE, "north");
   const all = [west, east, north];
-  for (const region of all) await until(`all follow ${region.name}`, () => isFollowed(region));
+  for (const region of all) {
+    await waitForSuccess(`all follow ${region.name}`, () => isFollowed(region));
+  }
 
   const writers = ["a", "b"].map((name) =>
     new Writer(name, async (hashKey) => void await behind.table(TABLE).incr(hashKey, "n"))
@@ -73,14 +73,14 @@ async function drill(west: Region, east: Region, north: Region, behind: Cluster)
   await east.client.admin.regions.switchTo(TABLE, "east", true);
   // What was on its way to west has an unknown outcome.
   const write = () => behind.table(TABLE).set("without west", "s", "v").then(() => true);
-  await until("clients write", write);
+  await waitForSuccess("clients write", write);
   await behind.table(TABLE).del("before1", "s");
   const isThere = async ({ client }: Region) =>
     await client.table(TABLE).get("without west", "s") !== undefined &&
     await client.table(TABLE).get("before1", "s") === undefined;
-  await until("north follows east", () => isThere(north));
+  await waitForSuccess("north follows east", () => isThere(north));
   await west.processes.startAll();
-  await until("west follows east", () => isThere(west));
+  await waitForSuccess("west follows east", () => isThere(west));
   await haveAll(all, writers);
 }
 
@@ -99,19 +99,22 @@ async function loseForEver(west: Region, east: Region, north: Region): Promise<v
   const table = west.client.table(TABLE);
   const [here, there] = [east.client.table(TABLE), north.client.table(TABLE)];
   const { regions } = west.client.admin;
-  await until(
+  await waitForSuccess(
     "west can lead",
     () => east.client.admin.regions.switchTo(TABLE, "west").then(() => true),
   );
   const toEast = (await regions.status(TABLE)).find(({ cluster }) => cluster === "east")!;
   await regions.change(TABLE, toEast.dup, "pause");
-  await until("nothing goes to east", async () => {
+  await waitForSuccess("nothing goes to east", async () => {
     const dup = (await regions.status(TABLE)).find(({ dup }) => dup === toEast.dup)!;
     return dup.streams.every(({ state }) => state === "paused");
   });
   await table.set("last", "s", "west");
   await table.set("before2", "s", "west");
-  await until("north has all", async () => fromUtf8((await there.get("before2", "s"))!) === "west");
+  await waitForSuccess(
+    "north has all",
+    async () => fromUtf8((await there.get("before2", "s"))!) === "west",
+  );
   for (const name of ["m1", "r1"]) await west.processes.kill(name);
   await east.client.admin.regions.switchTo(TABLE, "east", true);
 

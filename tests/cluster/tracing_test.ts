@@ -3,13 +3,12 @@
 
 import assert from "node:assert/strict";
 import { openCluster } from "../../src/client/mod.ts";
-import { waitFor } from "../../roles/onebox/processes.ts";
 import { slowQuery } from "../../roles/cluster/slow_requests.ts";
 import { withCluster } from "../support/harness.ts";
+import { waitFor } from "../support/wait.ts";
 
 const TRACE = "4bf92f3577b34da6a3ce929d0e0e4736";
 const CALLER = "00f067aa0ba902b7";
-const WAIT_MS = 60_000;
 
 interface Span {
   readonly traceId: string;
@@ -76,7 +75,7 @@ Deno.test("A write is followed from its program through all servers into a colle
       await table.set("h", "s", "not kept");
       await table.set("h", "s", "v", { traceparent: `00-${TRACE}-${CALLER}-01` });
       const own = () => collector.spans.filter(({ traceId }) => traceId === TRACE);
-      assert(await waitFor(() => own().length >= 5, WAIT_MS), `There are ${own().length} spans`);
+      await waitFor(() => `There are ${own().length} spans`, () => own().length >= 5);
       const server = own().find(({ parentSpanId }) => parentSpanId === CALLER)!;
       assert.equal(server.name, "put t");
       for (const end of ["server", "client"]) {

@@ -2,12 +2,12 @@
 // one moment, and none stays open. docs/develop/transactions.md, "With other features".
 
 import assert from "node:assert/strict";
-import { waitFor } from "../../roles/onebox/processes.ts";
 import { fromUtf8 } from "../../src/base/bytes.ts";
 import { type Cluster, openCluster, StoreError } from "../../src/client/mod.ts";
 import { makeSet } from "../support/bulk_set.ts";
 import { backUp, makeStore, restore } from "../support/backup_store.ts";
 import { withCluster } from "../support/harness.ts";
+import { waitFor } from "../support/wait.ts";
 
 const WAIT_MS = 90_000;
 const PARTITIONS = 2;
@@ -47,7 +47,9 @@ class Clerks {
   /** Waits for more transactions. */
   async more(): Promise<void> {
     const until = this.done + 10;
-    assert.ok(await waitFor(() => this.done >= until, WAIT_MS), `only ${this.done} of ${until}`);
+    await waitFor(() => `only ${this.done} of ${until}`, () => this.done >= until, {
+      timeoutMs: WAIT_MS,
+    });
   }
 
   async stop(): Promise<void> {
@@ -74,7 +76,7 @@ async function load(client: Cluster, folder: string): Promise<void> {
     assert.ok(isWhole(found), `a transaction in parts: ${found}`);
     return (status = await client.admin.bulkLoad("t", "query")).endedAt > 0;
   };
-  assert.ok(await waitFor(isOver, WAIT_MS), `The load ends: ${JSON.stringify(status)}`);
+  await waitFor(() => `The load ends: ${JSON.stringify(status)}`, isOver, { timeoutMs: WAIT_MS });
   assert.equal(status.state, "succeeded", status.detail);
 }
 
@@ -110,7 +112,7 @@ Deno.test("Transactions go on through a bulk load and a restore of their table",
       assert.ok(count >= done && count <= done + unknown, `${count}: ${done} and ${unknown}`);
       const areNone = async () =>
         await client.admin.remoteCommand(cluster.addressOf("r1"), "transactions", []) === "[]";
-      assert.ok(await waitFor(areNone, WAIT_MS), "a transaction stays open");
+      await waitFor("a transaction stays open", areNone, { timeoutMs: WAIT_MS });
     } finally {
       await client.close();
     }

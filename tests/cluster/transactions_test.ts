@@ -10,12 +10,11 @@ import { decode } from "../../src/schema/codec/codec.ts";
 import { OpenSession } from "../../src/schema/messages/client_rpc.ts";
 import { transactionResult } from "../../src/schema/messages/transaction_records.ts";
 import { TransactionPrepare, TransactionStage } from "../../src/schema/messages/transaction_rpc.ts";
-import { waitFor } from "../../roles/onebox/processes.ts";
 import { backUp, makeStore, restore } from "../support/backup_store.ts";
 import { withCluster } from "../support/harness.ts";
+import { waitFor } from "../support/wait.ts";
 
 const MAIN = new URL("../../roles/main.ts", import.meta.url).pathname;
-const WAIT_MS = 60_000;
 const TABLES = ["a", "b", "c"];
 const ACCOUNTS = 24;
 const FIRST = 100;
@@ -96,8 +95,10 @@ Deno.test("Transfers between tables keep their sum through crashes, a split and 
       const vanishing = new Bank(others[1]!, 4);
       const more = async (count: number) => {
         const until = bank.done + count;
-        const isDone = await waitFor(() => Promise.resolve(bank.done >= until), WAIT_MS);
-        assert.ok(isDone, `only ${bank.done} of ${until} transfers`);
+        await waitFor(
+          () => `only ${bank.done} of ${until} transfers`,
+          () => Promise.resolve(bank.done >= until),
+        );
         assert.equal(sumOf(await balances(client)), ACCOUNTS * FIRST);
       };
       await more(50);

@@ -2,7 +2,6 @@
 // back to it with locks on the disks. Rules: docs/develop/transactions.md, "With other features".
 
 import assert from "node:assert/strict";
-import { waitFor } from "../../roles/onebox/processes.ts";
 import { fromUtf8 } from "../../src/base/bytes.ts";
 import { type Cluster, openCluster, StoreError } from "../../src/client/mod.ts";
 import { TcpRpcClient } from "../../src/rpc/rpc_client.ts";
@@ -15,9 +14,9 @@ import {
 } from "../support/previous_version.ts";
 import { partOf, put, SlowTransaction } from "../support/slow_transaction.ts";
 import { needs } from "../support/requirements.ts";
+import { waitFor } from "../support/wait.ts";
 
 const TABLES = ["home", "party"];
-const WAIT_MS = 60_000;
 
 async function isWhole({ admin }: Cluster): Promise<boolean> {
   const all = await Promise.all(TABLES.map((table) => admin.tableConfig(table)));
@@ -51,12 +50,11 @@ Deno.test(
         const own = client = openCluster({ meta: [meta.address], timeoutMs: 20_000 });
         const areAlive = async () =>
           (await own.admin.listNodes()).filter((n) => n.alive).length === 2;
-        assert.ok(await waitFor(areAlive, WAIT_MS));
+        await waitFor(areAlive);
         for (const table of TABLES) {
           await own.admin.createTable(table, { partitionCount: 1, replicaCount: 2 });
         }
-        const wait = async () =>
-          assert.ok(await waitFor(() => isWhole(own).catch(() => false), WAIT_MS), "whole");
+        const wait = async () => await waitFor("whole", () => isWhole(own).catch(() => false));
         await wait();
         const changes = [{ put: "s", value: "1" }];
         const write = () => own.write(TABLES.map((table) => ({ table, hashKey: "a", changes })));

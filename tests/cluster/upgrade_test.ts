@@ -5,7 +5,6 @@
 
 import assert from "node:assert/strict";
 import { type Cluster, openCluster } from "../../src/client/mod.ts";
-import { waitFor } from "../../roles/onebox/processes.ts";
 import { encodeChecked } from "../../storage/replicas/replica_dir.ts";
 import {
   RELEASES,
@@ -15,6 +14,7 @@ import {
   withPrevious,
 } from "../support/previous_version.ts";
 import { needs } from "../support/requirements.ts";
+import { waitFor } from "../support/wait.ts";
 
 const ROWS = 200;
 
@@ -55,7 +55,7 @@ async function splitWaits({ admin }: Cluster): Promise<void> {
     const { done, waitsFor } = await admin.splitTable("t", "query");
     return done === 0 && /whose version knows no splits: upgrade it/.test(waitsFor);
   };
-  assert.ok(await waitFor(isClear, 30_000), "what the split waits for");
+  await waitFor("what the split waits for", isClear);
 }
 
 async function isWhole(cluster: Cluster): Promise<boolean> {
@@ -99,7 +99,7 @@ async function upgrade(dir: string, old: string, knowsSplits: boolean): Promise<
     for (const replica of replicas) await replica.start(old, flags());
     await using cluster = openCluster({ meta: [meta.address], timeoutMs: 30_000 });
     const alive = async () => (await cluster.admin.listNodes()).filter((n) => n.alive).length === 3;
-    assert.ok(await waitFor(alive, 30_000), "the old servers find each other");
+    await waitFor("the old servers find each other", alive);
     await cluster.admin.createTable("t", { partitionCount: 4, replicaCount: 3 });
     await fill(cluster, "t", "old");
     const counter = new Counter(cluster);
@@ -115,14 +115,14 @@ async function upgrade(dir: string, old: string, knowsSplits: boolean): Promise<
       await server.stop();
       await server.start(ROOT, own);
       const whole = () => isWhole(cluster).catch(() => false);
-      assert.ok(await waitFor(whole, 60_000), "every partition has its members again");
+      await waitFor("every partition has its members again", whole);
       await check(cluster, "old");
       if (server !== meta) continue;
       if (knowsSplits) await cluster.admin.splitTable("t", "start");
       else await splitWaits(cluster);
     }
     const isSplit = async () => (await cluster.admin.splitTable("t", "query")).partitionCount === 8;
-    assert.ok(await waitFor(isSplit, 60_000), "the split is over");
+    await waitFor("the split is over", isSplit);
     await check(cluster, "old");
     await counter.stop();
     const total = await cluster.table("t").incr("counter", "n", 0n);

@@ -4,16 +4,15 @@
 import assert from "node:assert/strict";
 import tls from "node:tls";
 import { makeAuthority, makeCertificate } from "../../roles/onebox/certificates.ts";
-import { waitFor } from "../../roles/onebox/processes.ts";
 import { type Cluster, Err, openCluster, type StoreError } from "../../src/client/mod.ts";
 import { clientDialSecurity } from "../../src/rpc/identity/security.ts";
 import { CLUSTER_USER } from "../../src/schema/access.ts";
 import { shardAddresses } from "../../src/schema/shard_address.ts";
 import { revoke } from "../support/revocation_list.ts";
 import { type TestCluster, withCluster } from "../support/harness.ts";
+import { waitFor } from "../support/wait.ts";
 
 const SECRET = "8f1d0a4be20c47d1a97b";
-const SOON_MS = 60_000;
 
 /** The number of the certificate that a listener shows; "" if no client can connect. */
 function shownAt(address: string, ca: string): Promise<string> {
@@ -92,8 +91,7 @@ async function allRenewed(listeners: readonly string[], ca: string, before: stri
     const shown = await Promise.all(listeners.map((address) => shownAt(address, ca)));
     return shown[0] !== before && shown[0] !== "" && shown.every((one) => one === shown[0]);
   };
-  const isSo = await waitFor(isRenewed, SOON_MS, 200);
-  assert.ok(isSo, "every listener shows the new certificate");
+  await waitFor("every listener shows the new certificate", isRenewed, { intervalMs: 200 });
 }
 
 Deno.test("a cluster of plain TCP gets TLS server by server while clients write", async () => {
@@ -167,9 +165,9 @@ Deno.test("a cluster takes renewed certificates and lists while clients write", 
       const isOut = () =>
         eve.table("t").get("eve", "s", { timeoutMs: 2000 })
           .then(() => false, (error: StoreError) => error.code === Err.UNAUTHENTICATED);
-      assert.ok(await waitFor(isOut, SOON_MS, 200), "a revoked user is out");
+      await waitFor("a revoked user is out", isOut, { intervalMs: 200 });
       const then = written;
-      assert.ok(await waitFor(() => written > then, SOON_MS, 50), "others go on");
+      await waitFor("others go on", () => written > then);
       isOver = true;
       await writing;
       // One that starts now meets the others' new certificates.

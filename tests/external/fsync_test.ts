@@ -2,9 +2,9 @@
 
 import assert from "node:assert/strict";
 import { openCluster } from "../../src/client/mod.ts";
-import { waitFor } from "../../roles/onebox/processes.ts";
 import { type TestCluster, withCluster } from "../support/harness.ts";
 import { needs } from "../support/requirements.ts";
+import { waitFor } from "../support/wait.ts";
 
 const MARK = "MARKED-VALUE";
 /** A frame of our protocol that carries a prepare_ack: kind one-way, no flags, code 201. */
@@ -44,7 +44,7 @@ async function traceOneWrite(cluster: TestCluster): Promise<string[]> {
   };
   try {
     const isSeen = () => isOver || read().length > 1;
-    assert(await waitFor(isSeen, 20_000), "strace does not see the server");
+    await waitFor("strace does not see the server", isSeen);
     if (isOver) assert.fail(await said);
     await table.set("key", "row", MARK);
     const isDone = () => {
@@ -52,7 +52,7 @@ async function traceOneWrite(cluster: TestCluster): Promise<string[]> {
       const from = lines.findIndex((line) => line.includes(MARK));
       return from >= 0 && lines.slice(from).some((line) => ACK.test(line));
     };
-    assert(await waitFor(isDone, 20_000), `No acknowledgement in ${file}`);
+    await waitFor(() => `No acknowledgement in ${file}`, isDone);
     return read();
   } finally {
     if (!isOver) strace.kill("SIGINT");

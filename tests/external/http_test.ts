@@ -6,9 +6,9 @@ import assert from "node:assert/strict";
 import { openCluster, type Table } from "../../src/client/mod.ts";
 import type { Family } from "../../src/observe/metric.ts";
 import { openMetrics } from "../../src/observe/metrics.ts";
-import { waitFor } from "../../roles/onebox/processes.ts";
 import { type TestCluster, withCluster } from "../support/harness.ts";
 import { needs } from "../support/requirements.ts";
+import { waitFor } from "../support/wait.ts";
 
 const TOKEN = "a-token-for-tests-only";
 
@@ -134,11 +134,10 @@ async function checkMetaPaths(meta: string, cluster: TestCluster): Promise<void>
 
 /** What the leader watches, once it has looked twice, and orders that need the token. */
 async function checkWatched(meta: string, replica: string, id: string): Promise<void> {
-  const looked = await waitFor(async () => {
+  await waitFor("the leader knows the load of every partition", async () => {
     const { json } = await getJson(`${meta}/meta/load?name=users`);
     return Object.keys(json.users?.partitions ?? {}).length === 4;
-  }, 20_000);
-  assert.ok(looked, "the leader knows the load of every partition");
+  });
   assert.equal((await getJson(`${meta}/meta/load?name=missing`)).status, 404);
   assert.deepEqual((await getJson(`${meta}/meta/hotspots`)).json, []);
   const { json: shares } = await getJson(`${meta}/meta/availability`);
@@ -149,11 +148,10 @@ async function checkWatched(meta: string, replica: string, id: string): Promise<
   const headers = { authorization: `Bearer ${TOKEN}` };
   const { json: told } = await getJson(order, { method: "POST", headers });
   assert.deepEqual(Object.values(told), Array(3).fill("4 replicas queued"));
-  const compacted = await waitFor(async () => {
+  await waitFor("every replica was compacted", async () => {
     const { json } = await getJson(`${replica}/replica/manual_compaction?app_id=${id}`);
     return json.finished === 4;
-  }, 20_000);
-  assert.ok(compacted, "every replica was compacted");
+  });
   assert.equal((await getJson(`${replica}/pprof/cmdline`)).status, 401);
   const words = await (await fetch(`${replica}/pprof/cmdline`, { headers })).text();
   assert.match(words, /\nreplica\n/);
@@ -201,13 +199,12 @@ async function checkMetrics(cluster: TestCluster, writes: number): Promise<void>
 async function checkDropped(cluster: TestCluster): Promise<void> {
   await using client = openCluster({ meta: cluster.metas, timeoutMs: 30_000 });
   await client.admin.dropTable("users", { reserveSeconds: 1 });
-  const gone = await waitFor(async () => {
+  await waitFor("a dropped table has no series", async () => {
     const texts = await Promise.all(
       ["r1", "r2", "r3"].map((name) => metricsOf(httpOf(cluster, name))),
     );
     return !texts.some((text) => text.includes('table="users"'));
-  }, 60_000);
-  assert.ok(gone, "a dropped table has no series");
+  });
 }
 
 Deno.test(
@@ -234,7 +231,7 @@ Deno.test(
       for (const name of ["m1", "r1", "r2", "r3"]) {
         const http = httpOf(cluster, name);
         assert.equal((await getJson(`${http}/healthz`)).status, 200, name);
-        await waitFor(async () => (await getJson(`${http}/readyz`)).status === 200, 30_000);
+        await waitFor(async () => (await getJson(`${http}/readyz`)).status === 200);
         assert.deepEqual(await getJson(`${http}/readyz`), {
           status: 200,
           json: { status: "ready" },
@@ -251,11 +248,10 @@ Deno.test(
       await checkWatched(httpOf(cluster, "m1"), httpOf(cluster, "r1"), id!);
       await checkMetrics(cluster, 101);
       await cluster.createTable("__stat", 2, 3);
-      const probed = await waitFor(async () => {
+      await waitFor("probes succeed", async () => {
         const { json } = await getJson(`${httpOf(cluster, "m1")}/meta/availability`);
         return json.hour !== null && json.hour > 0;
-      }, 20_000);
-      assert.ok(probed, "probes succeed");
+      });
       assert.match(
         await metricsOf(httpOf(cluster, "m1")),
         /pegasus_availability_ratio\{window="day"\}/,

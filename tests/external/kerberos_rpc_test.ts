@@ -42,9 +42,9 @@ import {
   optionsOf,
   SERVER,
   Stranger,
-  until,
 } from "../unit/rpc/fixture.ts";
 import { needs } from "../support/requirements.ts";
+import { waitFor } from "../support/wait.ts";
 
 const shape = { request: { body: bytes }, response: { body: bytes } };
 const Ask = defineRpc({ code: 60_010, name: "test_ask", access: "user", ...shape });
@@ -347,16 +347,16 @@ Deno.test("Kerberos: what runs when a ticket ends is answered, if that does not 
   const timers = new ManualTimers();
   await withServer(() => accepting, async ({ ask, connections }) => {
     const running = ask(prover, Slow);
-    await until(() => slow.length === 1, "the call runs");
+    await waitFor("the call runs", () => slow.length === 1);
     timers.jump(lifeMs + 1000);
     assert.equal(connections(), 1);
     slow.pop()!.reply(BODY);
     assert.equal(await running, "\x01");
-    await until(() => opened === 2, "the client comes back");
+    await waitFor("the client comes back", () => opened === 2);
   }, { timers });
   await withServer(() => accepting, async ({ ask }) => {
     const endless = ask(prover, Slow);
-    await until(() => slow.length === 1, "the call runs");
+    await waitFor("the call runs", () => slow.length === 1);
     timers.jump(lifeMs + 1000);
     timers.jump(5000);
     assert.match(await endless, /^CONNECTION_LOST .*ticket of user "ada" has ended/);
@@ -372,7 +372,7 @@ Deno.test("Kerberos: a client asks for one ticket at a time, and those who wait 
     return new Promise((_, reject) => gates.push(reject));
   });
   const all = Array.from({ length: 20 }, () => prover.open().catch(({ message }) => message));
-  await until(() => gates.length === 1, "the first one asks");
+  await waitFor("the first one asks", () => gates.length === 1);
   gates[0]!(new Error("no answer"));
   assert.deepEqual(new Set(await Promise.all(all)), new Set(["no answer"]));
   assert.equal(opened, 1);

@@ -3,9 +3,9 @@
 // etcd of conda-forge.
 
 import assert from "node:assert/strict";
-import { waitFor } from "../../roles/onebox/processes.ts";
 import { freePort } from "../support/terminal.ts";
 import { needs } from "../support/requirements.ts";
+import { waitFor } from "../support/wait.ts";
 
 const FOLDER = new URL("../../docs/deploy/kubernetes", import.meta.url).pathname;
 const PODS = 9;
@@ -70,7 +70,7 @@ class ControlPlane implements AsyncDisposable {
       "disable-admission-plugins": "ServiceAccount",
     });
     const isReady = async () => (await this.run("kubectl", "get", "--raw=/readyz")).code === 0;
-    assert.ok(await waitFor(isReady, WAIT_MS, 500), "the API server is ready");
+    await waitFor("the API server is ready", isReady, { timeoutMs: WAIT_MS, intervalMs: 500 });
     this.#start("kube-controller-manager", {
       "kubeconfig": "config",
       "leader-elect": "false",
@@ -102,6 +102,6 @@ Deno.test(
       pods = (await plane.run("kubectl", "get", "pods", "-n", "pegasus", "-o", "name")).said;
       return pods.match(/^pod\//gm)?.length === PODS;
     };
-    assert.ok(await waitFor(areMade, WAIT_MS, 500), pods);
+    await waitFor(() => pods, areMade, { timeoutMs: WAIT_MS, intervalMs: 500 });
   },
 );

@@ -2,13 +2,12 @@
 // directories of the pages are replaced by those of the test, and nothing else.
 
 import assert from "node:assert/strict";
-import { waitFor } from "../../roles/onebox/processes.ts";
 import { TestZooKeeper } from "../support/zookeeper.ts";
 import { blocksOf, freePort, inTerminal, type Terminal } from "../support/terminal.ts";
 import { needs } from "../support/requirements.ts";
+import { waitFor } from "../support/wait.ts";
 
 const RECOVERY = "docs/operate/disaster-recovery.md";
-const WAIT_MS = 60_000;
 
 /** Replaces places; each must stand in the text, or the page has changed. */
 function at(text: string, places: Record<string, string>): string {
@@ -21,11 +20,10 @@ function at(text: string, places: Record<string, string>): string {
 /** Runs a line until it prints what is expected; its exit code may be that of a cluster in trouble. */
 async function until(terminal: Terminal, line: string, expected: RegExp): Promise<void> {
   let said = "";
-  const holds = await waitFor(
+  await waitFor(
+    () => `${line}\n${said}`,
     async () => expected.test(said = await terminal.paste(`${line} || true`)),
-    WAIT_MS,
   );
-  assert.ok(holds, `${line}\n${said}`);
 }
 
 Deno.test("security: authentication and TLS are switched on as the page says", async () => {

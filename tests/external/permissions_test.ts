@@ -3,7 +3,6 @@
 
 import assert from "node:assert/strict";
 import { makeAuthority, makeCertificate } from "../../roles/onebox/certificates.ts";
-import { waitFor } from "../../roles/onebox/processes.ts";
 import { ClusterBehind } from "../../roles/proxy/cluster_behind.ts";
 import { Proxy, serveProxy } from "../../roles/proxy/main_proxy.ts";
 import { callAudit } from "../../roles/server/audit.ts";
@@ -38,6 +37,7 @@ import { openOriginal, say, SERVICE } from "../unit/roles/rights/original_door.t
 import { asRequest, REDIS_TABLES, redisLines, sayAll } from "../unit/roles/rights/redis_door.ts";
 import { HAS, isFor, RANKS, STRANGER, type Table } from "../unit/roles/rights/rule.ts";
 import { needs } from "../support/requirements.ts";
+import { waitFor } from "../support/wait.ts";
 
 const TABLES = Object.keys(PARTITIONS) as Table[];
 /** Those who show a password that counts. */
@@ -77,7 +77,7 @@ async function people(cluster: SecuredCluster): Promise<void> {
     await cluster.ask("remade", replica, Get, get("open")) === "OK" &&
     await cluster.ask("placed", replica, Get, get("closed")) === "OK" &&
     await cluster.ask("revoked", replica, Get, get("closed")) === "ACL_DENY";
-  assert.ok(await waitFor(isKnown, 30_000, 20), "the replica server knows the users");
+  await waitFor("the replica server knows the users", isKnown);
 }
 
 /** What a door did with requests, compared with the rule, and with the audit. */
@@ -167,7 +167,7 @@ async function operate(
   const task = `/tasks/${answer.id}`;
   let ended = answer;
   const isOver = async () => (ended = (await ask(task, headers)).body).state !== "running";
-  if (!await waitFor(isOver, 100, 2)) await send(task, { method: "DELETE", headers });
+  await waitFor(isOver, { timeoutMs: 100 }).catch(() => send(task, { method: "DELETE", headers }));
   return { isRefused: ended.error?.code === "ACL_DENY", isOver };
 }
 
@@ -186,7 +186,7 @@ async function walkHttp(api: ServedApi): Promise<void> {
         assert.ok(!isRefused || isKept, `${caller} ${asked.path}: refused without a line`);
       }
     }
-    for (const isOver of begun) assert.ok(await waitFor(isOver, 60_000, 20), caller);
+    for (const isOver of begun) await waitFor(() => caller, isOver);
     // Replica servers are asked in the name of the cluster.
     for (const one of judged) walk.judge(one.who || caller, one);
   }
@@ -306,7 +306,7 @@ async function changeAll({ cluster, cluster: { addresses, audited } }: ServedApi
         if (outcome === "OK") done++;
         const isKept = async () =>
           audited.slice(before).some((line) => line.startsWith(`admin ${rpc.name} `));
-        assert.ok(await waitFor(isKept, 10_000, 10), `${door}: ${rpc.name} ${outcome}`);
+        await waitFor(() => `${door}: ${rpc.name} ${outcome}`, isKept);
       }
     }
   }

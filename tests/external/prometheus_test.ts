@@ -3,18 +3,17 @@
 
 import assert from "node:assert/strict";
 import { makeAuthority, makeCertificate } from "../../roles/onebox/certificates.ts";
-import { waitFor } from "../../roles/onebox/processes.ts";
 import { openCluster } from "../../src/client/mod.ts";
 import { clientDialSecurity } from "../../src/rpc/identity/security.ts";
 import { CLUSTER_USER } from "../../src/schema/access.ts";
 import { withCluster } from "../support/harness.ts";
 import { freePort } from "../support/terminal.ts";
 import { needs } from "../support/requirements.ts";
+import { waitFor } from "../support/wait.ts";
 
 const SECRET = "5a0c9e1b7d3f48e2a6b1";
 const WORD = "a word for prometheus";
 const SERVERS = ["m1", "r1", "r2", "r3"];
-const WAIT_MS = 60_000;
 const DEPLOY = new URL("../../docs/deploy/", import.meta.url);
 
 const read = (name: string) => Deno.readTextFileSync(new URL(name, DEPLOY));
@@ -84,7 +83,7 @@ Deno.test(
       }).spawn();
       try {
         let said: unknown;
-        const isRead = await waitFor(async () => {
+        await waitFor(() => JSON.stringify(said), async () => {
           const found = await ask(port, "targets").catch(() => ({ activeTargets: [] }));
           const states = found.activeTargets.map((target: { health: string; lastError: string }) =>
             `${target.health} ${target.lastError}`.trim()
@@ -92,8 +91,7 @@ Deno.test(
           said = states;
           return states.length === SERVERS.length &&
             states.every((state: string) => state === "up");
-        }, WAIT_MS);
-        assert.ok(isRead, JSON.stringify(said));
+        });
         await checkPanels(port);
       } finally {
         prometheus.kill("SIGTERM");

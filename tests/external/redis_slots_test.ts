@@ -3,7 +3,6 @@
 
 import assert from "node:assert/strict";
 import { makeAuthority, makeCertificate } from "../../roles/onebox/certificates.ts";
-import { waitFor } from "../../roles/onebox/processes.ts";
 import { openCluster } from "../../src/client/mod.ts";
 import { clientDialSecurity } from "../../src/rpc/identity/security.ts";
 import { CLUSTER_USER } from "../../src/schema/access.ts";
@@ -11,6 +10,8 @@ import { RawClient } from "../unit/fronts/redis/raw_client.ts";
 import { makeStore } from "../support/backup_store.ts";
 import { type TestCluster, withCluster } from "../support/harness.ts";
 import { outputOf } from "../support/npm_program.ts";
+import { needs } from "../support/requirements.ts";
+import { waitFor } from "../support/wait.ts";
 
 const TABLE = new Map([["redis.types", "all"], ["redis.slots", "true"]]);
 const SETTINGS = { "redis-listen": "127.0.0.1:0", "redis-tables": "t" };
@@ -147,7 +148,7 @@ async function checkCounters(cluster: TestCluster, partitions: number): Promise<
   using any = await RawClient.connect(redisOf(cluster, "r1").any);
   const first = new RegExp(`^\\*${partitions} \\*3 :0 :${16_384 / partitions - 1} `);
   const isKnown = async () => first.test(await any.say("CLUSTER SLOTS"));
-  assert.ok(await waitFor(isKnown, 20_000, 100), `expected ${partitions} ranges of slots`);
+  await waitFor(() => `expected ${partitions} ranges of slots`, isKnown, { intervalMs: 100 });
   for (let i = 0; i < 16; i++) assert.equal(await any.say(`GET n:${i}`), "$3 300");
   assert.equal(await any.say("DBSIZE"), ":16");
 }
@@ -163,16 +164,16 @@ Deno.test("a split halves the slots of every partition, and a restored table has
     const counts = Array.from({ length: 16 }, (_, i) => countTo(300, `n:${i}`, nodes));
     await admin.splitTable("t", "start", 16);
     const isSplit = async () => (await admin.splitTable("t", "query")).partitionCount === 16;
-    assert.ok(await waitFor(isSplit, 120_000, 200), "the split does not end");
+    await waitFor("the split does not end", isSplit, { timeoutMs: 120_000, intervalMs: 200 });
     await Promise.all(counts);
     await checkCounters(cluster, 16);
     const backup = await admin.backups.start({ store: "here", tables: ["t"] });
     const isStored = async () => (await admin.backups.status(backup)).info.state === "done";
-    assert.ok(await waitFor(isStored, 120_000, 200), "the backup does not end");
+    await waitFor("the backup does not end", isStored, { timeoutMs: 120_000, intervalMs: 200 });
     const how = { store: "here", table: "t", replace: true, partitionCount: 4 };
     const { restore } = await admin.restores.start(how);
     const isBack = async () => (await admin.restores.status(restore))?.info.state === "done";
-    assert.ok(await waitFor(isBack, 120_000, 200), "the restore does not end");
+    await waitFor("the restore does not end", isBack, { timeoutMs: 120_000, intervalMs: 200 });
     await checkCounters(cluster, 4);
   });
   await Deno.remove(store.dir, { recursive: true });
@@ -183,7 +184,6 @@ const PACKAGES = ["ioredis@6.2.0", "redis@6.4.0"] as const;
 const PROGRAM = `
 import Redis from "npm:${PACKAGES[0]}";
 import { createCluster } from "npm:${PACKAGES[1]}";
-import { needs } from "../support/requirements.ts";
 const [address, dir] = Deno.args;
 const [host, port] = address.split(":");
 const io = new Redis.Cluster([{ host, port: Number(port) }]);
@@ -290,7 +290,7 @@ const PASSWORD = "correct horse";
 async function becomes(pattern: RegExp, ask: () => Promise<string>): Promise<void> {
   let last = "";
   const isSo = async () => pattern.test(last = await ask());
-  assert.ok(await waitFor(isSo, 20_000, 100), `expected ${pattern}, the last is ${last}`);
+  await waitFor(() => `expected ${pattern}, the last is ${last}`, isSo, { intervalMs: 100 });
 }
 
 /** Adds up the keys at every address that clients are sent to. */

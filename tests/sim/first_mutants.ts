@@ -75,7 +75,7 @@ export const FIRST_MUTANTS: readonly Mutant[] = [
   {
     name: "M220 a table is handed over before the next master has everything",
     file: "roles/meta/regions/region_driver.ts",
-    test: "tests/unit/roles/meta/regions/region_driver_test.ts",
+    test: "tests/integration/region_driver_test.ts",
     regions: true,
     edits: [["one.confirmed >= decree && one.count === count", "one.count === count"]],
   },

@@ -243,13 +243,13 @@ export const REGION_MUTANTS: readonly Mutant[] = [
   {
     name: "M122 a switch does not see that partitions were split",
     file: "roles/meta/regions/own_servers.ts",
-    test: "tests/unit/roles/meta/regions/region_driver_test.ts",
+    test: "tests/integration/region_driver_test.ts",
     edits: [["(!isTold || areWhole(holders));", "(isTold || areWhole(holders) || true);"]],
   },
   {
     name: "M123 whatever was a copy once is one of this table",
     file: "roles/meta/regions/region_task.ts",
-    test: "tests/unit/roles/meta/regions/region_driver_test.ts",
+    test: "tests/integration/region_driver_test.ts",
     edits: [["(isUntold || isSameOrigin(known, origin));", "(isUntold || known !== origin);"]],
   },
   {

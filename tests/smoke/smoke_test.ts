@@ -4,9 +4,10 @@
 import assert from "node:assert/strict";
 import { fromUtf8 } from "../../src/base/bytes.ts";
 import { openCluster, type Table } from "../../src/client/mod.ts";
-import { isRunning, pathsOf, waitFor } from "../../roles/onebox/processes.ts";
+import { isRunning, pathsOf } from "../../roles/onebox/processes.ts";
 import { readState } from "../../roles/onebox/state.ts";
 import { withCluster } from "../support/harness.ts";
+import { waitFor } from "../support/wait.ts";
 
 const ROWS = 50;
 const MAIN = new URL("../../roles/main.ts", import.meta.url).pathname;
@@ -208,10 +209,7 @@ Deno.test("onebox in the foreground keeps its state file and stops everything on
     const running = readState(dir)!.servers;
     // Removed below its feet: without the file no command could find the servers again.
     Deno.removeSync(`${dir}/onebox.json`);
-    assert(
-      await waitFor(() => readState(dir) !== undefined, 20_000),
-      "The state did not come back",
-    );
+    await waitFor("The state did not come back", () => readState(dir) !== undefined);
     assert.deepEqual(readState(dir)!.servers, running);
     foreground.kill("SIGINT");
     const stdout = new Response(rest).text();

@@ -1,12 +1,12 @@
 // A store of backups for the servers of a test, and what is done with it.
 
 import assert from "node:assert/strict";
-import { waitFor } from "../../roles/onebox/processes.ts";
 import type { Cluster, RestoreInfo, RestoreOptions } from "../../src/client/mod.ts";
 import { TcpRpcClient } from "../../src/rpc/rpc_client.ts";
 import { BackupStatus, StartBackup } from "../../src/schema/messages/backup_admin_rpc.ts";
 import { MARK } from "../../storage/objects/directory_store.ts";
 import type { TestCluster } from "./harness.ts";
+import { waitFor } from "./wait.ts";
 
 const WAIT_MS = 120_000;
 
@@ -33,7 +33,7 @@ export async function backUp({ metas }: TestCluster, tables: string[]): Promise<
       detail = `${info.state} ${info.detail}`;
       return info.state !== "running";
     };
-    assert(await waitFor(isDone, WAIT_MS), `The backup ends: ${detail}`);
+    await waitFor(() => `The backup ends: ${detail}`, isDone, { timeoutMs: WAIT_MS });
     assert.match(detail, /^done/);
     return backup;
   } finally {
@@ -51,6 +51,6 @@ export async function restore(
     info = (await client.admin.restores.status(restore))!.info;
     return info.state !== "working";
   };
-  assert(await waitFor(isOver, WAIT_MS), `The restore ends: ${JSON.stringify(info)}`);
+  await waitFor(() => `The restore ends: ${JSON.stringify(info)}`, isOver, { timeoutMs: WAIT_MS });
   return { restore, ...info };
 }

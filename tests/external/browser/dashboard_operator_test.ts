@@ -3,14 +3,12 @@
 
 import assert from "node:assert/strict";
 import type { Page } from "playwright-core";
-import { waitFor } from "../../../roles/onebox/processes.ts";
 import { type Cluster, openCluster } from "../../../src/client/mod.ts";
 import { makeStore } from "../../support/backup_store.ts";
 import { withBrowser } from "../../support/browser.ts";
 import { type TestCluster, withCluster } from "../../support/harness.ts";
 import { needs } from "../../support/requirements.ts";
-
-const WAIT_MS = 60_000;
+import { waitFor } from "../../support/wait.ts";
 
 /** Everything that an operator works with. */
 interface Desk {
@@ -40,10 +38,6 @@ async function fill(
   await dialog(page).getByRole("button", { name: name.replace("…", ""), exact: true }).click();
 }
 
-async function becomes(what: string, isSo: () => Promise<boolean>): Promise<void> {
-  assert.ok(await waitFor(isSo, WAIT_MS, 100), what);
-}
-
 async function backUpAndRestore(desk: Desk): Promise<void> {
   const { page, client } = desk;
   await open(desk, "table/notes");
@@ -56,7 +50,7 @@ async function backUpAndRestore(desk: Desk): Promise<void> {
     const { tables } = await client.admin.listTables("available");
     return tables.some(({ name }) => name === "notes_before");
   };
-  await becomes("the table comes out of the backup", restored);
+  await waitFor("the table comes out of the backup", restored);
   const value = await client.table("notes_before").get("h", "s");
   assert.equal(new TextDecoder().decode(value), "first");
 }
@@ -67,7 +61,7 @@ async function splitAndRename(desk: Desk): Promise<void> {
   await fill(desk, "Split…", {});
   await dialog(page).getByText("✔ Done").waitFor();
   const isSplit = async () => (await client.admin.tableConfig("notes")).partitionCount === 8;
-  await becomes("the table has twice the partitions", isSplit);
+  await waitFor("the table has twice the partitions", isSplit);
   await open(desk, "table/notes");
   await fill(desk, "Rename…", { "new name": "diary" });
   await page.getByRole("link", { name: "diary" }).waitFor();
@@ -81,11 +75,11 @@ async function emptyServer(desk: Desk, node: string): Promise<void> {
   await fill(desk, "Take out for maintenance…", {});
   const replicas = async () =>
     (await client.admin.listNodes()).find((one) => one.node === node)!.replicas;
-  await becomes("the server is empty", async () => await replicas() === 0);
+  await waitFor("the server is empty", async () => await replicas() === 0);
   await open(desk, `server/${node}`);
   await page.getByRole("button", { name: "Take back" }).click();
   await page.getByText("It is being emptied").waitFor({ state: "detached" });
-  await becomes("the server has replicas again", async () => {
+  await waitFor("the server has replicas again", async () => {
     await client.admin.balance("start");
     return await replicas() > 0;
   });

@@ -3,13 +3,11 @@
 
 import assert from "node:assert/strict";
 import type { Overview } from "../../../roles/meta/pages/dashboard/view.ts";
-import { waitFor } from "../../../roles/onebox/processes.ts";
 import { openCluster, type Table } from "../../../src/client/mod.ts";
 import { PICTURES, withBrowser } from "../../support/browser.ts";
 import { type TestCluster, withCluster } from "../../support/harness.ts";
 import { needs } from "../../support/requirements.ts";
-
-const WAIT_MS = 30_000;
+import { waitFor } from "../../support/wait.ts";
 
 /** Where the meta server said its HTTP is, in its log. */
 function httpOf(cluster: TestCluster, name: string): string {
@@ -27,8 +25,10 @@ async function overviewOf(meta: string, table = ""): Promise<Overview> {
 /** Asks until the overview is as expected. */
 async function waitForOverview(meta: string, isExpected: (o: Overview) => boolean) {
   let last: Overview | undefined;
-  const found = await waitFor(async () => isExpected(last = await overviewOf(meta)), WAIT_MS);
-  assert.ok(found, `The overview stays ${JSON.stringify(last?.problems)}`);
+  await waitFor(
+    () => `The overview stays ${JSON.stringify(last?.problems)}`,
+    async () => isExpected(last = await overviewOf(meta)),
+  );
   return last!;
 }
 

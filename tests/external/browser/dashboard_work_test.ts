@@ -3,7 +3,6 @@
 
 import assert from "node:assert/strict";
 import type { Page } from "playwright-core";
-import { waitFor } from "../../../roles/onebox/processes.ts";
 import { pathsOf } from "../../../roles/onebox/processes.ts";
 import { openCluster } from "../../../src/client/mod.ts";
 import { clientDialSecurity } from "../../../src/rpc/identity/security.ts";
@@ -11,10 +10,10 @@ import { CLUSTER_USER } from "../../../src/schema/access.ts";
 import { type Driven, withBrowser } from "../../support/browser.ts";
 import { type TestCluster, withCluster } from "../../support/harness.ts";
 import { needs } from "../../support/requirements.ts";
+import { waitFor } from "../../support/wait.ts";
 
 const SECRET = "8f1d0a4be20c47d1a97b";
 const MARKUP = '<img src=x onerror="alert(1)">';
-const WAIT_MS = 30_000;
 
 function httpOf(cluster: TestCluster): string {
   const found = [...cluster.outputOf("m1").matchAll(/HTTP listens address=(\S+)/g)].at(-1)?.[1];
@@ -177,7 +176,7 @@ Deno.test(
               await checkPhone(cluster, open);
               const log = () => Deno.readTextFileSync(pathsOf(cluster.dir, "m1").outputFile);
               const isKept = () => Promise.resolve(/who=root .*action=create_table/.test(log()));
-              assert.ok(await waitFor(isKept, WAIT_MS), "the audit knows who made the table");
+              await waitFor("the audit knows who made the table", isKept);
             });
           } finally {
             await client.close();

@@ -14,6 +14,7 @@ import { ZkClient } from "../../../src/coordination/zookeeper_client.ts";
 import { TestZooKeeper } from "../../support/zookeeper.ts";
 import { coordinatorSuite, create, elected, set } from "../../conformance/coordinator_suite.ts";
 import { needs } from "../../support/requirements.ts";
+import { waitFor } from "../../support/wait.ts";
 
 /** Long enough for a busy machine: a reign ends after two seconds of silence. */
 const SESSION_MS = 3000;
@@ -64,15 +65,7 @@ class Candidate {
   }
 
   async until(condition: () => boolean): Promise<void> {
-    await until(condition, () => `${this.name}: ${JSON.stringify(this.events)} ${this.#log}`);
-  }
-}
-
-async function until(condition: () => boolean, describe: () => string): Promise<void> {
-  const limit = performance.now() + LIMIT_MS;
-  while (!condition()) {
-    assert.ok(performance.now() < limit, `Did not happen: ${describe()}`);
-    await new Promise((resolve) => setTimeout(resolve, 5));
+    await waitFor(() => `${this.name}: ${JSON.stringify(this.events)} ${this.#log}`, condition);
   }
 }
 

@@ -3,15 +3,13 @@
 // "Recovery".
 
 import assert from "node:assert/strict";
-import { waitFor } from "../../../roles/onebox/processes.ts";
 import { openCluster } from "../../../src/client/mod.ts";
 import type { CoordinatorError, LeadershipEvent } from "../../../src/coordination/coordinator.ts";
 import { ZooKeeperCoordinator } from "../../../src/coordination/zookeeper.ts";
 import { TestZooKeeper } from "../../support/zookeeper.ts";
 import { withCluster } from "../../support/harness.ts";
 import { needs } from "../../support/requirements.ts";
-
-const WAIT_MS = 60_000;
+import { waitFor } from "../../support/wait.ts";
 
 /** The second tree has a first candidate and a first reign as well: the old leader must not take them for its own. */
 async function sameNumbersAgain(store: TestZooKeeper): Promise<void> {
@@ -23,7 +21,7 @@ async function sameNumbersAgain(store: TestZooKeeper): Promise<void> {
     const events: LeadershipEvent[] = [];
     coordinator.campaign(name, (event) => events.push(event));
     const has = (kind: LeadershipEvent["kind"]) =>
-      waitFor(() => events.some((event) => event.kind === kind), WAIT_MS);
+      waitFor(() => events.some((event) => event.kind === kind));
     return { coordinator, has };
   };
   const first = open("h:1");
@@ -62,7 +60,7 @@ Deno.test(
           const { details } = await admin.clusterInfo();
           return (details.get("warning")?.match(/127\.0\.0\.1/g) ?? []).length === 2;
         };
-        assert.ok(await waitFor(() => isSeen().catch(() => false), WAIT_MS), "No warning");
+        await waitFor("No warning", () => isSeen().catch(() => false));
         const { state, lines } = await admin.recover();
         assert.equal(state, "done", lines.join("\n"));
         await cluster.waitForTable("t", 2);

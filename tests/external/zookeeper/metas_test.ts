@@ -3,7 +3,6 @@
 
 import assert from "node:assert/strict";
 import { fromUtf8 } from "../../../src/base/bytes.ts";
-import { waitFor } from "../../../roles/onebox/processes.ts";
 import { openCluster } from "../../../src/client/mod.ts";
 import { clientDialSecurity } from "../../../src/rpc/identity/security.ts";
 import { CLUSTER_USER } from "../../../src/schema/access.ts";
@@ -11,6 +10,7 @@ import { TestZooKeeper } from "../../support/zookeeper.ts";
 import { type TestCluster, withCluster } from "../../support/harness.ts";
 import { needs } from "../../support/requirements.ts";
 import { deadMetasOf } from "../../../src/schema/messages/meta_rpc.ts";
+import { waitFor } from "../../support/wait.ts";
 
 const METAS = ["m1", "m2", "m3"];
 const MAIN = new URL("../../../roles/main.ts", import.meta.url).pathname;
@@ -34,7 +34,7 @@ async function makeUser(cluster: TestCluster): Promise<{ user: string; password:
       await using app = openCluster({ meta: [meta], timeoutMs: 5000, auth });
       return await app.admin.serverInfo(meta).then(() => true, () => false);
     };
-    assert.ok(await waitFor(isKnown, 30_000), `${meta} does not know the user`);
+    await waitFor(() => `${meta} does not know the user`, isKnown);
   }
   return auth;
 }
@@ -64,7 +64,7 @@ async function threeMetas(): Promise<void> {
         await table.set("h", "s", "0");
         const isListed = async () =>
           (await client.admin.clusterInfo()).metaServers.length === METAS.length;
-        assert.ok(await waitFor(isListed, 30_000));
+        await waitFor(isListed);
         // Each in turn: one of them leads, and so does one of those that are left.
         for (const [index, name] of METAS.entries()) {
           await cluster.kill(name);
@@ -78,15 +78,12 @@ async function threeMetas(): Promise<void> {
           await table.set("h", "s", `${index + 1}`);
           const isReported = async () =>
             deadMetasOf(await client.admin.clusterInfo()).join() === cluster.addressOf(name);
-          assert.ok(await waitFor(isReported, 30_000), `${name} is not reported as dead`);
+          await waitFor(() => `${name} is not reported as dead`, isReported);
           await cluster.start(name);
         }
         const isWhole = async () =>
           (await client.admin.clusterInfo()).metaServers.length === METAS.length;
-        assert.ok(
-          await waitFor(() => isWhole().catch(() => false), 30_000),
-          "Candidates are missing",
-        );
+        await waitFor("Candidates are missing", () => isWhole().catch(() => false));
         // Everybody at once, by a polite end: what was made is in the store.
         await Promise.all(METAS.map((name) => cluster.stop(name)));
         await cluster.startAll();

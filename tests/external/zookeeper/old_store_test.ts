@@ -2,14 +2,14 @@
 // acknowledged row is lost by it. docs/internals/meta.md, "Embedded store".
 
 import assert from "node:assert/strict";
-import { pathsOf, waitFor } from "../../../roles/onebox/processes.ts";
+import { pathsOf } from "../../../roles/onebox/processes.ts";
 import { type Cluster, openCluster } from "../../../src/client/mod.ts";
 import { copyTree, TestZooKeeper } from "../../support/zookeeper.ts";
 import { type TestCluster, withCluster } from "../../support/harness.ts";
 import { needs } from "../../support/requirements.ts";
+import { waitFor } from "../../support/wait.ts";
 
 const ROWS = 200;
-const WAIT_MS = 60_000;
 const WARNING = /old copy|another store/;
 
 /** A table of one partition, from which a secondary was removed before half of the rows were written. */
@@ -33,7 +33,7 @@ class Story {
     this.removed = cluster.running().find((name) => cluster.addressOf(name) === secondaries[0])!;
     await cluster.kill(this.removed);
     const isRemoved = async () => (await this.#config()).secondaries.length === 1;
-    assert.ok(await waitFor(isRemoved, WAIT_MS), "A dead secondary stays a member");
+    await waitFor("A dead secondary stays a member", isRemoved);
     await this.#write(ROWS);
   }
 
@@ -55,7 +55,7 @@ class Story {
       const text = (await admin.clusterInfo()).details.get("warning") ?? "";
       return WARNING.test(text) && text.match(/127\.0\.0\.1/g)!.length === servers;
     };
-    assert.ok(await waitFor(() => isSeen().catch(() => false), WAIT_MS), "No warning");
+    await waitFor("No warning", () => isSeen().catch(() => false));
     const short = openCluster({ meta: this.cluster.metas, timeoutMs: 500 });
     await assert.rejects(short.admin.createTable("new"), WARNING);
     await short.close();

@@ -4,6 +4,7 @@
 import assert from "node:assert/strict";
 import { Prng } from "../../../src/base/prng.ts";
 import { connect, type Faults, Now, Side } from "./two_clusters.ts";
+import { rounds } from "../../support/soak.ts";
 
 interface Plan {
   readonly seed: string;
@@ -75,7 +76,7 @@ async function run({ seed, clusters, hasPeers }: Plan): Promise<Side[]> {
 
 Deno.test("streams: what was deleted stays so while tables are split", async () => {
   // In the last ones rows come back if deletes go too early and new partitions pass for unheard ones.
-  for (const seed of [...Array(10).keys(), 64, 396, 417, 446]) {
+  for (const seed of [...Array(rounds(10)).keys(), 64, 396, 417, 446]) {
     const clusters = seed % 2 === 0 ? 2 : 3;
     const sides = await run({ seed: String(seed), clusters, hasPeers: seed % 3 !== 0 });
     const expected = sides[0]!.expected(...sides);

@@ -5,6 +5,7 @@ import assert from "node:assert/strict";
 import { isAdopting } from "../../../roles/replica/duplication/adopter.ts";
 import { Prng } from "../../../src/base/prng.ts";
 import { connect, type Faults, Now, Side } from "./two_clusters.ts";
+import { rounds } from "../../support/soak.ts";
 
 interface Plan {
   readonly seed: string;
@@ -72,7 +73,7 @@ async function run(plan: Plan) {
 
 Deno.test("stream: a follower ends with the master's rows, whatever the partition counts are", async () => {
   const counts = [[1, 1], [2, 2], [2, 4], [4, 2], [4, 6], [3, 2]] as const;
-  for (let i = 0; i < 120; i++) {
+  for (let i = 0; i < rounds(30); i++) {
     const seed = String(i);
     const { west, east } = await run({ seed, counts: counts[i % counts.length]! });
     assert.equal(await east.shown(), await west.shown(), `seed ${seed}`);
@@ -81,7 +82,7 @@ Deno.test("stream: a follower ends with the master's rows, whatever the partitio
 
 Deno.test("stream: a log that was given back is made up for by comparing", async () => {
   let breaks = 0;
-  for (let i = 0; i < 120; i++) {
+  for (let i = 0; i < rounds(30); i++) {
     const seed = `collect/${i}`;
     const ended = await run({ seed, counts: [2, i % 2 === 0 ? 2 : 3], collects: true });
     assert.equal(await ended.east.shown(), await ended.west.shown(), `seed ${seed}`);
@@ -91,7 +92,7 @@ Deno.test("stream: a log that was given back is made up for by comparing", async
 });
 
 Deno.test("stream: two masters end with equal rows", async () => {
-  for (let i = 0; i < 120; i++) {
+  for (let i = 0; i < rounds(30); i++) {
     const seed = `peers/${i}`;
     const counts = [2, i % 2 === 0 ? 2 : 4] as const;
     const { west, east } = await run({ seed, counts, hasPeers: true, collects: i % 3 === 0 });
@@ -100,7 +101,7 @@ Deno.test("stream: two masters end with equal rows", async () => {
 });
 
 Deno.test("stream: rows of sets that are loaded are the newest ones in all clusters", async () => {
-  for (let i = 0; i < 240; i++) {
+  for (let i = 0; i < rounds(60); i++) {
     const seed = `loads/${i}`;
     const counts = [2, i % 2 === 0 ? 2 : 4] as const;
     const hasPeers = i % 3 === 0;
@@ -117,7 +118,7 @@ Deno.test("stream: rows of sets that are loaded are the newest ones in all clust
 });
 
 Deno.test("stream: a load that a forced switch ends leaves no rows, also when its cluster gets the writes back", async () => {
-  for (let i = 0; i < 120; i++) {
+  for (let i = 0; i < rounds(30); i++) {
     const seed = `ended/${i}`;
     const counts = [2, i % 2 === 0 ? 2 : 4] as const;
     const { west, east, now, follow } = await run({ seed, counts, loads: true });
@@ -142,7 +143,7 @@ Deno.test("stream: a load that a forced switch ends leaves no rows, also when it
 });
 
 Deno.test("stream: rows end on both sides, and one that was renewed in time on neither", async () => {
-  for (let i = 0; i < 120; i++) {
+  for (let i = 0; i < rounds(30); i++) {
     const seed = `ends/${i}`;
     const counts = [2, i % 2 === 0 ? 2 : 4] as const;
     const { west, east, now } = await run({ seed, counts, hasPeers: true, lifeSeconds: 3 });
@@ -170,7 +171,7 @@ Deno.test("stream: a partition that has lost everything gets it back, and takes 
 });
 
 Deno.test("stream: a partition that is older than what it had shipped gets the newer rows back", async () => {
-  for (let i = 0; i < 120; i++) {
+  for (let i = 0; i < rounds(30); i++) {
     const counts = [2, i % 2 === 0 ? 2 : 4] as const;
     const { west, east, now, streams, follow } = await run({ seed: `older/${i}`, counts });
     const [partition] = west.partitions;

@@ -5,6 +5,7 @@ import assert from "node:assert/strict";
 import { Prng } from "../../../src/base/prng.ts";
 import { hasHadOld } from "../../../src/duplication/target.ts";
 import { connect, type Faults, Now, Side } from "./two_clusters.ts";
+import { rounds } from "../../support/soak.ts";
 
 const LOSS = 0.1;
 
@@ -85,7 +86,7 @@ Deno.test("hasHadOld() believes who began the table, and a copy that has got eve
 
 Deno.test("streams: three clusters end with equal rows, whichever was away and whichever takes the writes", async () => {
   // In the last one a row that was deleted comes from a follower when the comparison with its writer has passed its key.
-  for (const seed of [...Array(50).keys(), 1013]) {
+  for (const seed of [...Array(rounds(30)).keys(), 1013]) {
     const sides = await run(String(seed));
     const [west, ...others] = await Promise.all(sides.map((side) => side.shown()));
     for (const other of others) assert.equal(other, west, `seed ${seed}`);

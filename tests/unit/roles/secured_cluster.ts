@@ -1,7 +1,6 @@
 // A meta server and a replica server in this process that ask who is there, with a table "open" to every user, a table
 // "closed" to all but those who were granted something, and one user of each kind.
 
-import assert from "node:assert/strict";
 import { openKerberos } from "../../../roles/process/kerberos.ts";
 import { callAudit } from "../../../roles/server/audit.ts";
 import { ThriftSide } from "../../../roles/server/thrift.ts";
@@ -9,7 +8,6 @@ import { BorrowedClient } from "../../../roles/meta/admin/borrowed_client.ts";
 import { ActingClient, type Home } from "../../../roles/meta/admin/acting_client.ts";
 import { type RunningMeta, startMeta } from "../../../roles/meta/main_meta.ts";
 import { UserSource } from "../../../roles/meta/user_source.ts";
-import { waitFor } from "../../../roles/onebox/processes.ts";
 import { type RunningReplica, startReplica } from "../../../roles/replica/main_replica.ts";
 import { Err, errorName, type StoreError } from "../../../src/base/errors.ts";
 import { partitionId } from "../../../src/base/ids.ts";
@@ -40,6 +38,7 @@ import type { AnyRpc, Rpc } from "../../../src/schema/messages/rpc.ts";
 import { MemoryFiles } from "../../sim/memory_files.ts";
 import { quietSettings } from "./replica/quiet_settings.ts";
 import { key } from "./replica/reads_fixture.ts";
+import { waitFor } from "../../support/wait.ts";
 
 const CLUSTER = "test";
 /** What servers know together. */
@@ -297,7 +296,7 @@ export class SecuredCluster {
 
   async #fill(): Promise<void> {
     const isConnected = () => Promise.resolve(this.#replica.control.state === "connected");
-    assert.ok(await waitFor(isConnected, 15_000, 10), "the replica server is connected");
+    await waitFor("the replica server is connected", isConnected);
     const envs = new Map<string, string>();
     const table = { partitionCount: 1, maxReplicaCount: 1, envs, successIfExists: false };
     for (const name of ["open", "closed"]) await this.#must(CreateTable, { name, ...table });
@@ -316,11 +315,11 @@ export class SecuredCluster {
     for (const [table, partition] of Object.entries(PARTITIONS)) {
       const request = { ...read, partition };
       const isServed = async () => await this.ask("owner", replica, Get, request) === "OK";
-      assert.ok(await waitFor(isServed, 15_000, 10), `"${table}" is served`);
+      await waitFor(() => `"${table}" is served`, isServed);
     }
     const request = { ...read, partition: PARTITIONS.closed };
     const isClosed = async () => await this.ask("plain", replica, Get, request) === "ACL_DENY";
-    assert.ok(await waitFor(isClosed, 15_000, 10), "the table is closed");
+    await waitFor("the table is closed", isClosed);
   }
 
   async #must<Q, A>(rpc: Rpc<Q, A>, request: Q): Promise<void> {

@@ -7,7 +7,8 @@ import { TcpRpcClient } from "../../../src/rpc/rpc_client.ts";
 import { TcpRpcServer } from "../../../src/rpc/rpc_server.ts";
 import { bytes } from "../../../src/schema/codec/field.ts";
 import { defineRpc } from "../../../src/schema/messages/rpc.ts";
-import { CLIENT, ManualTimers, optionsOf, SERVER, until } from "./fixture.ts";
+import { CLIENT, ManualTimers, optionsOf, SERVER } from "./fixture.ts";
+import { waitFor } from "../../support/wait.ts";
 
 const shape = { request: { body: bytes }, response: { body: bytes } };
 const Change = defineRpc({ code: 60_021, name: "test_change", access: "admin", ...shape });
@@ -65,9 +66,9 @@ async function withServer(story: (setting: Setting) => Promise<void>): Promise<v
 Deno.test("audit: a change is kept once, also if it is answered twice", async () => {
   await withServer(async ({ audited, held, ask }) => {
     const answers = [ask(), ask()];
-    await until(() => held.length === 2, "two changes");
+    await waitFor("two changes", () => held.length === 2);
     answers.push(ask(Ask));
-    await until(() => held.length === 3, "a question");
+    await waitFor("a question", () => held.length === 3);
     held[0]!.reply(BODY);
     held[0]!.fail(Err.ACL_DENY, "Too late");
     held[1]!.fail(Err.ACL_DENY, "No");
@@ -86,12 +87,12 @@ Deno.test("audit: a change is kept once, also if it is answered twice", async ()
 Deno.test("audit: a change that is done after its caller left is kept", async () => {
   await withServer(async ({ audited, held, lost, ask, client }) => {
     const answers = [ask(), ask()];
-    await until(() => held.length === 2, "two changes");
+    await waitFor("two changes", () => held.length === 2);
     answers.push(ask(Ask));
-    await until(() => held.length === 3, "a question");
+    await waitFor("a question", () => held.length === 3);
     assert.equal(held[0]!.isGone, false);
     await client.close();
-    await until(() => lost.length === 1, "the end of the connection");
+    await waitFor("the end of the connection", () => lost.length === 1);
     assert.deepEqual([held[0]!.isGone, lost[0]], [true, held[0]!.peer]);
     await Promise.all(answers);
     assert.deepEqual(audited, []);
@@ -108,7 +109,7 @@ Deno.test("audit: a change that is done after its caller left is kept", async ()
 Deno.test("audit: a change that is done after its deadline is kept", async () => {
   await withServer(async ({ audited, held, timers, ask }) => {
     const answer = ask();
-    await until(() => held.length === 1, "the call");
+    await waitFor("the call", () => held.length === 1);
     timers.jump(TIMEOUT_MS + 100);
     assert.equal(await answer, "TIMEOUT");
     held[0]!.reply(BODY);

@@ -2,25 +2,16 @@
 
 import assert from "node:assert/strict";
 import { BEAT_MS, everyBeat } from "../../../src/rpc/beat.ts";
-
-function until(ready: () => boolean): Promise<void> {
-  return new Promise((resolve) => {
-    const look = setInterval(() => {
-      if (!ready()) return;
-      clearInterval(look);
-      resolve();
-    }, 5);
-  });
-}
+import { waitFor } from "../../support/wait.ts";
 
 Deno.test("everyBeat() runs each at its pace and stops", async () => {
   let [fast, slow] = [0, 0];
   const stopFast = everyBeat(1, () => fast++);
   const stopSlow = everyBeat(3 * BEAT_MS, () => slow++);
-  await until(() => slow === 2);
+  await waitFor(() => slow === 2);
   assert.equal(fast, 6);
   stopFast();
-  await until(() => slow === 3);
+  await waitFor(() => slow === 3);
   assert.equal(fast, 6);
   stopSlow();
   stopSlow();
@@ -38,7 +29,7 @@ Deno.test("everyBeat() gives others a turn behind a listener that takes long", a
       if (name === "first") setTimeout(() => order.push("other"), 0);
     })
   );
-  await until(() => order.length >= 3);
+  await waitFor(() => order.length >= 3);
   for (const stop of stops) stop();
   assert.deepEqual(order, ["first", "other", "second"]);
 });
@@ -55,7 +46,7 @@ Deno.test("everyBeat() keeps running for the others when one throws, and the err
     throw new Error("bad");
   });
   const stopGood = everyBeat(BEAT_MS, () => runs++);
-  await until(() => runs === 2);
+  await waitFor(() => runs === 2);
   stopBad();
   stopGood();
   globalThis.removeEventListener("error", onError);

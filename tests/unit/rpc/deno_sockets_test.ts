@@ -5,7 +5,7 @@ import { connect } from "node:net";
 import { fromUtf8, utf8 } from "../../../src/base/bytes.ts";
 import { listenCheaply } from "../../../src/rpc/serving/deno_sockets.ts";
 import type { Wire, WireEvents } from "../../../src/rpc/tcp_transport.ts";
-import { until } from "./fixture.ts";
+import { waitFor } from "../../support/wait.ts";
 
 /** A listener with one connection. */
 async function connected(
@@ -68,7 +68,7 @@ Deno.test("an owner hears that its client has gone, and why", async () => {
   const ends: string[] = [];
   const { peer, close } = await connected(() => ({ onClose: (reason) => ends.push(reason) }));
   peer.close();
-  await until(() => ends.length > 0, "the end");
+  await waitFor("the end", () => ends.length > 0);
   assert.deepEqual(ends, ["The peer closed the connection"]);
   await close();
 });
@@ -104,7 +104,10 @@ Deno.test("connections that are reset before they are accepted do not pause the 
   }) as typeof setTimeout;
   try {
     resets.resolve();
-    await until(() => wires.some(({ remote }) => remote.endsWith(`:${peer.localAddr.port}`)), "it");
+    await waitFor(
+      "it",
+      () => wires.some(({ remote }) => remote.endsWith(`:${peer.localAddr.port}`)),
+    );
   } finally {
     globalThis.setTimeout = setTimer;
     peer.close();

@@ -100,15 +100,6 @@ export function optionsOf(
   };
 }
 
-/** Waits until a condition holds; fails after five seconds. */
-export async function until(condition: () => boolean, what: string): Promise<void> {
-  const end = performance.now() + 5000;
-  while (!condition()) {
-    assert.ok(performance.now() < end, `Waited in vain: ${what}`);
-    await new Promise((resolve) => setTimeout(resolve, 1));
-  }
-}
-
 /** One frame as bytes. */
 export function frameOf(
   kind: number,

@@ -21,8 +21,8 @@ import {
   optionsOf,
   SERVER,
   Stranger,
-  until,
 } from "./fixture.ts";
+import { waitFor } from "../../support/wait.ts";
 
 interface Stage {
   readonly server: TcpRpcServer;
@@ -133,7 +133,7 @@ Deno.test("RpcServer stands any noise", async () => {
       ),
       { numRuns: 30 },
     );
-    await until(() => server.connectionCount === 0, "all are gone");
+    await waitFor("all are gone", () => server.connectionCount === 0);
     const good = await Stranger.dial(to);
     await good.greet();
     await good.write(request(1));
@@ -170,7 +170,7 @@ Deno.test("RpcServer cuts off a frame and a handshake that do not get complete",
     // The half frame was read when the answer to a later frame of another connection is here.
     const good = await dial();
     await good.greet();
-    await until(() => server.connectionCount === 3, "three connections");
+    await waitFor("three connections", () => server.connectionCount === 3);
     for (let i = 0; i < 3; i++) {
       await good.write(request(i));
       await good.read();
@@ -225,7 +225,7 @@ Deno.test("RpcServer does not grow for a peer that does not read its answers", a
     const small = encode(Echo.request, { body: new Uint8Array(0) });
     const requests = Array.from({ length: 2000 }, (_, id) => request(id, 1_000_000, small));
     const writing = slow.write(join(...requests)).catch(() => {});
-    await until(() => log.has("Reading paused"), "reading pauses");
+    await waitFor("reading pauses", () => log.has("Reading paused"));
     const client = new TcpRpcClient(optionsOf(CLIENT, {}, timers));
     for (let i = 0; i < 20; i++) await client.call(to, Echo, { body }, 1000);
     // What the kernel took (some MB of socket buffers) and the bound, not 200 MB.
@@ -245,7 +245,7 @@ Deno.test("RpcServer cuts off a peer that never reads", async () => {
     const slow = await dial();
     await slow.greet();
     await slow.write(join(request(1, 100_000), request(2, 100_000)));
-    await until(() => log.has("Reading paused"), "reading pauses");
+    await waitFor("reading pauses", () => log.has("Reading paused"));
     timers.advance(1999);
     assert.equal(server.connectionCount, 1);
     timers.advance(1);
@@ -290,7 +290,7 @@ Deno.test("RpcServer refuses connections over its limit and says why", async () 
     assert.equal((await second.readAll()).at(-1)!.word, Err.BUSY);
     assert.ok(log.has("The server has 1 connections already"));
     first.close();
-    await until(() => server.connectionCount === 0, "the first left");
+    await waitFor("the first left", () => server.connectionCount === 0);
     const third = await dial();
     assert.equal((await third.greet())!.kind, FrameKind.HELLO);
   });
@@ -301,7 +301,7 @@ Deno.test("RpcServer lets the connection give way that has waited longest for it
     const served = await dial();
     await served.greet();
     const silent = [await dial(), await dial()];
-    await until(() => server.connectionCount === 3, "the server is full");
+    await waitFor("the server is full", () => server.connectionCount === 3);
     const late = await dial();
     assert.equal((await silent[0]!.readAll()).at(-1)!.word, Err.BUSY);
     assert.equal((await late.greet())!.kind, FrameKind.HELLO);
@@ -349,9 +349,9 @@ Deno.test("A client that vanishes takes nothing with it", async () => {
     const stranger = await dial();
     await stranger.greet();
     await stranger.write(request(1));
-    await until(() => held.length === 1, "the request");
+    await waitFor("the request", () => held.length === 1);
     stranger.close();
-    await until(() => server.connectionCount === 0, "the server notices");
+    await waitFor("the server notices", () => server.connectionCount === 0);
     held[0]!();
   });
 });

@@ -7,7 +7,8 @@ import { TcpRpcClient } from "../../../src/rpc/rpc_client.ts";
 import { TcpRpcServer } from "../../../src/rpc/rpc_server.ts";
 import { u32 } from "../../../src/schema/codec/field.ts";
 import { defineRpc } from "../../../src/schema/messages/rpc.ts";
-import { CLIENT, frameOf, ManualTimers, optionsOf, SERVER, Stranger, until } from "./fixture.ts";
+import { CLIENT, frameOf, ManualTimers, optionsOf, SERVER, Stranger } from "./fixture.ts";
+import { waitFor } from "../../support/wait.ts";
 
 const Change = defineRpc({
   code: 60_010,
@@ -116,5 +117,5 @@ Deno.test("A change whose server never told its clock was not sent, and says so"
     slow.close();
     await server.close(0);
   }
-  await until(() => server.connectionCount === 0, "the connections end");
+  await waitFor("the connections end", () => server.connectionCount === 0);
 });

@@ -3,12 +3,11 @@
 
 import assert from "node:assert/strict";
 import net from "node:net";
-import { waitFor } from "../../../roles/onebox/processes.ts";
 import { ExactWire } from "../../../src/rpc/exact_wire.ts";
 import { type EndedProcess, LifeWatch } from "../../../src/rpc/life_watch.ts";
+import { waitFor } from "../../support/wait.ts";
 
 const PROGRAM = new URL("life_server.ts", import.meta.url).pathname;
-const WAIT_MS = 30_000;
 
 /** A server in a process of its own. */
 class Server {
@@ -73,12 +72,12 @@ Deno.test("LifeWatch proves the end of a killed process, and of one that says it
   const { watch, ended } = watchOf(first.address);
   await first.asked();
   await first.end("SIGKILL");
-  assert.ok(await waitFor(() => ended.length === 1, WAIT_MS));
+  await waitFor(() => ended.length === 1);
   assert.equal(ended[0]!.incarnation, 7);
   const second = await Server.start(first.address);
   await second.asked();
   await second.end("SIGTERM");
-  assert.ok(await waitFor(() => ended.length === 2, WAIT_MS));
+  await waitFor(() => ended.length === 2);
   watch.close();
 });
 

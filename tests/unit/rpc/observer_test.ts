@@ -6,7 +6,8 @@ import type { IncomingCall } from "../../../src/rpc/contract.ts";
 import type { CallObserver } from "../../../src/rpc/options.ts";
 import { TcpRpcClient } from "../../../src/rpc/rpc_client.ts";
 import { TcpRpcServer } from "../../../src/rpc/rpc_server.ts";
-import { CLIENT, Echo, ManualTimers, optionsOf, SERVER, Unknown, until } from "./fixture.ts";
+import { CLIENT, Echo, ManualTimers, optionsOf, SERVER, Unknown } from "./fixture.ts";
+import { waitFor } from "../../support/wait.ts";
 
 /** Writes down what it is told. */
 class Recorder implements CallObserver {
@@ -79,11 +80,11 @@ Deno.test("CallObserver sees a late answer, an error and a request without an an
     for (let i = 0; i < 3; i++) {
       client.start(address, Echo, BODY, 1000, (error) => ended.push(error));
     }
-    await until(() => calls.length === 3, "the calls arrive");
+    await waitFor("the calls arrive", () => calls.length === 3);
     timers.advance(5);
     calls[1]!.reply(BODY);
     calls[2]!.fail(Err.BUSY);
-    await until(() => ended.length === 2, "two answers");
+    await waitFor("two answers", () => ended.length === 2);
     timers.advance(995);
     calls[0]!.reply(BODY);
     assert.deepEqual(seen.lines.slice(3), [

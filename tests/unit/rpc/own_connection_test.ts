@@ -10,7 +10,8 @@ import { OwnClient } from "../../../src/rpc/own_client.ts";
 import { TcpRpcClient } from "../../../src/rpc/rpc_client.ts";
 import { TcpRpcServer } from "../../../src/rpc/rpc_server.ts";
 import type { OwnConnection } from "../../../src/rpc/serving/own_connection.ts";
-import { CLIENT, Echo, ManualTimers, optionsOf, SERVER, Unknown, until } from "./fixture.ts";
+import { CLIENT, Echo, ManualTimers, optionsOf, SERVER, Unknown } from "./fixture.ts";
+import { waitFor } from "../../support/wait.ts";
 
 type EchoCall = IncomingCall<{ readonly body: Uint8Array }>;
 
@@ -96,7 +97,7 @@ Deno.test("own: rights are those of the user, until he loses his password", asyn
     return open("ada", "two");
   });
   assert.equal(client.own, undefined, "it is opened in the background");
-  await until(() => client.own !== undefined, "the short way");
+  await waitFor("the short way", () => client.own !== undefined);
   assert.equal(asked, 1);
   const call = () =>
     new Promise<string>((resolve) => {

@@ -10,7 +10,7 @@ import { SILENT } from "../../../src/observe/logger.ts";
 import { TlsBook } from "../../../src/rpc/identity/tls_book.ts";
 import { listenCheaply } from "../../../src/rpc/serving/deno_sockets.ts";
 import { listen, type Wire } from "../../../src/rpc/tcp_transport.ts";
-import { until } from "./fixture.ts";
+import { waitFor } from "../../support/wait.ts";
 
 /** More than the kernel and a TLS library hold for one connection. */
 const FLOOD_BYTES = 64_000_000;
@@ -82,7 +82,7 @@ for (const kind of ["TCP", "TLS", "Deno's own TCP"]) {
       onClose: () => {},
     });
     let sent = first.taken + await first.waiting;
-    await until(() => arrived === sent, "everything that was sent before");
+    await waitFor("everything that was sent before", () => arrived === sent);
     wire.pause();
     const second = await flood(peer, (from) => numbered(sent + from, 65536));
     // It was on its way when the wire was paused.
@@ -92,7 +92,7 @@ for (const kind of ["TCP", "TLS", "Deno's own TCP"]) {
     );
     wire.resume();
     sent += second.taken + await second.waiting;
-    await until(() => arrived === sent, "everything that was sent meanwhile");
+    await waitFor("everything that was sent meanwhile", () => arrived === sent);
     peer.close();
     wire.destroy();
     await listening.close();

@@ -18,8 +18,8 @@ import {
   optionsOf,
   SERVER,
   Stranger,
-  until,
 } from "./fixture.ts";
+import { waitFor } from "../../support/wait.ts";
 
 const body = new Uint8Array([1, 2, 3]);
 
@@ -96,7 +96,7 @@ Deno.test("RpcClient reports a server down and reconnected", async () => {
   assert.deepEqual(events, []);
   await server.close(0);
   // It was in use, so it is dialed again at once, in vain.
-  await until(() => events.length === 1, "down");
+  await waitFor("down", () => events.length === 1);
   assert.deepEqual(events, ["down"]);
   // During the pause nothing is dialed.
   assert.equal(await codeOf(client.call(to, Echo, { body }, 1000)), Err.CONNECT_FAILED);
@@ -118,14 +118,14 @@ Deno.test("RpcClient dials again after the pause when a message was dropped", as
     first.close();
     // In use: dialed at once. This one is broken at once too, so now it waits.
     (await acceptAndGreet(fake)).close();
-    await until(() => events.length === 1, "reconnected");
+    await waitFor("reconnected", () => events.length === 1);
     client.send(to, Note, { number: 2 });
     for (let i = 0; i < 20; i++) {
       client.send(to, Note, { number: 3 });
       timers.advance(100);
     }
     const third = await acceptAndGreet(fake);
-    await until(() => events.length === 2, "reconnected again");
+    await waitFor("reconnected again", () => events.length === 2);
     assert.deepEqual(events, ["reconnected", "reconnected"]);
     third.close();
   });
@@ -163,7 +163,7 @@ Deno.test("RpcClient loses calls in flight when a connection breaks, and dials a
     stranger.close();
     assert.equal(await call, Err.CONNECTION_LOST);
     await acceptAndGreet(fake);
-    await until(() => fake.events.length === 1, "reconnected");
+    await waitFor("reconnected", () => fake.events.length === 1);
     assert.deepEqual(fake.events, ["reconnected"]);
   });
 });
@@ -190,7 +190,7 @@ Deno.test("RpcClient dials once when a lost call is repeated at once, and looks 
     const quiet = new Promise((resolve) => setTimeout(() => resolve("none"), 50));
     assert.equal(await Promise.race([third, quiet]), "none");
     fake.timers.advance(2100);
-    await until(() => codes.length === 2, "the repetition ends");
+    await waitFor("the repetition ends", () => codes.length === 2);
     assert.deepEqual(codes, [Err.CONNECTION_LOST, Err.TIMEOUT]);
   });
 });
@@ -236,10 +236,10 @@ Deno.test("RpcClient leaves a silent connection when the server answers on anoth
     assert.equal((await dead.read())!.kind, FrameKind.PING);
     fake.timers.advance(300);
     const alive = await acceptAndGreet(fake);
-    await until(() => {
+    await waitFor("the new connection counts", () => {
       fake.timers.jump(1);
       return fake.events.length > 0;
-    }, "the new connection counts");
+    });
     assert.deepEqual(fake.events, ["reconnected"]);
     assert.equal(await call, Err.CONNECTION_LOST);
     const again = codeOf(fake.client.call(fake.to, Echo, { body }, 60_000));
@@ -346,7 +346,7 @@ Deno.test("RpcClient sheds load when the server does not read", async () => {
       client.send(to, Note, { number: i });
       await Promise.resolve();
     }
-    await until(() => codes.length > 0, "calls are refused");
+    await waitFor("calls are refused", () => codes.length > 0);
     assert.ok(codes.length > 100 && codes.every((code) => code === Err.BUSY));
     stranger.close();
     assert.equal(await opened, Err.CONNECTION_LOST);

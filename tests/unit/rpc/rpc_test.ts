@@ -16,8 +16,8 @@ import {
   optionsOf,
   SERVER,
   Unknown,
-  until,
 } from "./fixture.ts";
+import { waitFor } from "../../support/wait.ts";
 
 type EchoCall = IncomingCall<{ readonly body: Uint8Array }>;
 
@@ -110,7 +110,7 @@ Deno.test("RpcClient send() delivers messages in order, also those sent while co
       call.reply({});
     });
     for (let number = 0; number < 100; number++) client.send(to, Note, { number });
-    await until(() => seen.length === 100, "all messages");
+    await waitFor("all messages", () => seen.length === 100);
     assert.deepEqual(seen, Array.from({ length: 100 }, (_, i) => i));
   });
 });
@@ -187,7 +187,7 @@ Deno.test("RpcClient times a call out and ignores the late answer", async () => 
       else call.reply({ body: request.body });
     });
     const call = codeOf(client.call(to, Echo, { body }, 1000));
-    await until(() => held !== undefined, "the request");
+    await waitFor("the request", () => held !== undefined);
     timers.advance(999);
     isHeld = false;
     await client.call(to, Echo, { body }, 1000);
@@ -205,7 +205,7 @@ Deno.test("RpcClient limits the calls in flight", async () => {
     for (const isOpen of [false, true]) {
       const calls = [1, 2, 3].map(() => codeOf(client.call(to, Echo, { body }, 1000)));
       assert.equal(await calls[2], Err.BUSY, `open: ${isOpen}`);
-      await until(() => held.length === 2, "two calls");
+      await waitFor("two calls", () => held.length === 2);
       for (const call of held.splice(0)) call.reply({ body });
       assert.deepEqual(await Promise.all(calls), [0, 0, Err.BUSY]);
     }
@@ -258,7 +258,7 @@ Deno.test("RpcClient never runs done inside start(), and survives done that thro
       });
     }
     inside = false;
-    await until(() => codes.length === 2, "both ends");
+    await waitFor("both ends", () => codes.length === 2);
     assert.deepEqual(codes.sort((a, b) => a - b), [0, Err.BUSY]);
     assert.ok(log.has("The end of a call failed"));
     assert.equal(await codeOf(client.call(to, Echo, { body }, 1000)), 0);
@@ -270,12 +270,12 @@ Deno.test("RpcServer close() answers running calls and refuses new ones", async 
     let held: EchoCall | undefined;
     server.handle(Echo, (_request, call) => held = call);
     const running = client.call(to, Echo, { body }, 1000);
-    await until(() => held !== undefined, "the request");
+    await waitFor("the request", () => held !== undefined);
     let isClosed = false;
     const closing = server.close(10_000).then(() => isClosed = true);
     const events: string[] = [];
     client.onPeer = (_address, event) => events.push(event);
-    await until(() => events.includes("down"), "the client notices");
+    await waitFor("the client notices", () => events.includes("down"));
     assert.equal(await codeOf(client.call(to, Echo, { body }, 1000)), Err.CONNECT_FAILED);
     assert.ok(!isClosed);
     held!.reply({ body });
@@ -291,7 +291,7 @@ Deno.test("RpcServer close() does not wait for calls longer than its grace", asy
     let seen = 0;
     server.handle(Echo, () => seen++);
     const call = codeOf(client.call(to, Echo, { body }, 60_000));
-    await until(() => seen === 1, "the request");
+    await waitFor("the request", () => seen === 1);
     const closing = server.close(500);
     timers.advance(500);
     await closing;
@@ -305,7 +305,7 @@ Deno.test("RpcClient close() ends calls in flight as lost and waiting ones as ne
     let seen = 0;
     server.handle(Echo, () => seen++);
     const sent = codeOf(client.call(to, Echo, { body }, 1000));
-    await until(() => seen === 1, "the request");
+    await waitFor("the request", () => seen === 1);
     const waiting = codeOf(client.call("127.0.0.1:1", Echo, { body }, 1000));
     await client.close();
     assert.equal(await sent, Err.CONNECTION_LOST);

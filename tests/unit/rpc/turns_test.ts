@@ -4,7 +4,8 @@ import assert from "node:assert/strict";
 import { TcpRpcClient } from "../../../src/rpc/rpc_client.ts";
 import { TcpRpcServer } from "../../../src/rpc/rpc_server.ts";
 import { type Share, Turns } from "../../../src/rpc/serving/turns.ts";
-import { CLIENT, Echo, ManualTimers, optionsOf, SERVER, Unknown, until } from "./fixture.ts";
+import { CLIENT, Echo, ManualTimers, optionsOf, SERVER, Unknown } from "./fixture.ts";
+import { waitFor } from "../../support/wait.ts";
 
 const REQUESTS = 20;
 const WORK_MS = 6;
@@ -30,7 +31,7 @@ async function ask(
   const answered = (error: number) => void order.push(error === 0 ? "long" : "failed");
   for (let i = 0; i < REQUESTS; i++) client.start(address, Echo, { body }, timeoutMs, answered);
   client.start(address, Unknown, {}, 60_000, () => order.push("short"));
-  await until(() => order.length > REQUESTS, "answers");
+  await waitFor("answers", () => order.length > REQUESTS);
   await client.close();
   await server.close(0);
   return { order, begun };

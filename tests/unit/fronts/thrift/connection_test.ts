@@ -17,7 +17,8 @@ import {
   requestBytes,
   requestKind,
 } from "../../../support/original_client.ts";
-import { ManualTimers, MemoryLog, optionsOf, SERVER, Stranger, until } from "../../rpc/fixture.ts";
+import { ManualTimers, MemoryLog, optionsOf, SERVER, Stranger } from "../../rpc/fixture.ts";
+import { waitFor } from "../../../support/wait.ts";
 
 const HEAD = { tableId: 2, partitionIndex: 3, timeoutMs: 2000, partitionHash: 7n };
 const KEY = concatBytes([new Uint8Array([0, 1]), utf8("hs")]);
@@ -147,7 +148,7 @@ Deno.test("Thrift: who has waited in silence for longest gives way when there ar
     await busy.send(get(1));
     assert.deepEqual(await busy.answer(), ["ERR_OK", GOT, 1]);
     const silent = await dial();
-    await until(() => server.connectionCount === 2, "the silent one");
+    await waitFor("the silent one", () => server.connectionCount === 2);
     const late = await dial();
     await late.send(get(2));
     assert.deepEqual(await late.answer(), ["ERR_OK", GOT, 2]);
@@ -175,7 +176,7 @@ Deno.test("Thrift: a write whose outcome is open is not answered, a refused one 
   await withServer({}, async ({ dial, writes }) => {
     const original = await dial();
     await original.send(put(1), put(2));
-    await until(() => writes.length === 2, "two writes");
+    await waitFor("two writes", () => writes.length === 2);
     writes[0]!.fail(Err.OUTCOME_UNKNOWN);
     writes[1]!.fail(Err.NOT_ENOUGH_MEMBER);
     assert.deepEqual(await original.answer(), [
@@ -191,7 +192,7 @@ Deno.test("Thrift: a client that computes the wrong partition is refused each ti
     const original = await dial();
     for (const id of [1, 2]) {
       await original.send(put(id));
-      await until(() => writes.length === id, "the write");
+      await waitFor("the write", () => writes.length === id);
       writes.at(-1)!.fail(Err.PARENT_PARTITION_MISUSED);
       const refused = ["ERR_PARENT_PARTITION_MISUSED", "RPC_RRDB_RRDB_PUT_ACK", id];
       assert.deepEqual(await original.answer(), refused);
@@ -254,7 +255,7 @@ Deno.test("Thrift: a C++ client is answered in its own frames, in all ways that 
     const put = () => client.call("PUT", HEAD, { key: KEY, value: utf8("v") });
     const [open, refused] = [put(), put()];
     open.catch(() => {}); // The connection ends with it.
-    await until(() => writes.length === 2, "two writes");
+    await waitFor("two writes", () => writes.length === 2);
     writes[0]!.fail(Err.OUTCOME_UNKNOWN);
     writes[1]!.fail(Err.NOT_ENOUGH_MEMBER);
     assert.equal((await refused).frame, "ERR_NOT_ENOUGH_MEMBER");

@@ -1,6 +1,7 @@
 // Applied mutations kept for learners: the blocks they are copied to go from one cache to the next, their bytes do not.
 
 import assert from "node:assert/strict";
+import { Buffer } from "node:buffer";
 import { BLOCK_BYTES } from "../../../../src/base/block_pool.ts";
 import { Prng } from "../../../../src/base/prng.ts";
 import { MutationCache } from "../../../../src/replication/window/mutation_cache.ts";
@@ -51,7 +52,7 @@ class Kept {
 
 function assertFilled(bytes: Uint8Array | undefined, fill: number, length: number): void {
   assert.equal(bytes?.length, length);
-  assert(bytes.every((byte) => byte === fill), `not all ${fill}`);
+  assert(Buffer.alloc(length, fill).equals(bytes), `not all ${fill}`);
 }
 
 Deno.test("MutationCache: several caches that share blocks hold what each was given", () => {

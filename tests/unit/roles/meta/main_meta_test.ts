@@ -24,6 +24,7 @@ import {
 import { type RunningMeta, startMeta } from "../../../../roles/meta/main_meta.ts";
 import { MemoryFiles } from "../../../sim/memory_files.ts";
 import { NO_MARK } from "../../../../src/schema/types.ts";
+import { waitFor } from "../../../support/wait.ts";
 
 const CLUSTER = "test";
 const QUICK: MetaSettings = {
@@ -119,17 +120,6 @@ class ScriptedServer {
   }
 }
 
-/** Repeats until `check` gives something. */
-async function until<T>(what: string, check: () => Promise<T | undefined>): Promise<T> {
-  const deadline = performance.now() + 10_000;
-  while (performance.now() < deadline) {
-    const value = await check();
-    if (value !== undefined) return value;
-    await new Promise((resolve) => setTimeout(resolve, 20));
-  }
-  throw new Error(`Not within 10 s: ${what}`);
-}
-
 async function cluster(
   files: MemoryFiles,
   body: (c: {
@@ -161,7 +151,7 @@ const TABLE = {
 
 /** Makes the table as soon as three servers are alive. */
 function createTable(client: TcpRpcClient, address: string): Promise<number> {
-  return until(
+  return waitFor(
     "the table is made",
     () =>
       client.call(address, CreateTable, TABLE, 2000).then(({ tableId }) => tableId, (error) => {
@@ -174,7 +164,7 @@ function createTable(client: TcpRpcClient, address: string): Promise<number> {
 }
 
 function healthy(client: TcpRpcClient, address: string, count: number): Promise<true> {
-  return until(`${count} partitions are healthy`, async () => {
+  return waitFor(`${count} partitions are healthy`, async () => {
     const { health } = await client.call(address, ListTables, { status: undefined }, 2000)
       .catch((error: StoreError) => {
         if (error.code === Err.SERVICE_NOT_ACTIVE || error.code === Err.FORWARD_TO_OTHERS) {
@@ -220,7 +210,7 @@ Deno.test("Meta server fails over when a server falls silent", async () => {
     await createTable(client, server.address);
     await healthy(client, server.address, 4);
     await nodes[0]!.stop();
-    const route = await until("every partition has two members", async () => {
+    const route = await waitFor("every partition has two members", async () => {
       const query = { table: "temp", indices: [], known: undefined };
       const answer = await client.call(server.address, QueryConfig, query, 2000);
       const done = answer.partitions.every(({ primary, secondaries }) =>
@@ -252,7 +242,7 @@ Deno.test("Meta server whose store fails refuses everything and asks to be ended
   try {
     await node.start(server.address);
     const small = { ...TABLE, maxReplicaCount: 1 };
-    await until(
+    await waitFor(
       "a table is made",
       () =>
         client.call(server.address, CreateTable, small, 2000).catch((error) => {
@@ -267,7 +257,7 @@ Deno.test("Meta server whose store fails refuses everything and asks to be ended
     };
     const other = client.call(server.address, CreateTable, { ...small, name: "other" }, 2000);
     await assert.rejects(other, { code: Err.OUTCOME_UNKNOWN });
-    await until("the server gives up", async () => fatal === "" ? undefined : fatal);
+    await waitFor("the server gives up", async () => fatal === "" ? undefined : fatal);
     assert.match(fatal, /injected/);
     const query = client.call(server.address, QueryConfig, {
       table: "temp",

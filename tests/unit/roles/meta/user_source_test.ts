@@ -8,7 +8,7 @@ import { AccessBook } from "../../../../src/rpc/identity/access_book.ts";
 import { makeVerifier } from "../../../../src/rpc/identity/scram.ts";
 import type { Coordinator } from "../../../../src/coordination/coordinator.ts";
 import { UserSource } from "../../../../roles/meta/user_source.ts";
-import { until } from "../../rpc/fixture.ts";
+import { waitFor } from "../../../support/wait.ts";
 
 /** A store with one node. */
 function stored(node: { path: string }) {
@@ -26,7 +26,7 @@ Deno.test("A standby takes the users of a store that was made anew, though it co
     const source = new UserSource(book, store, SILENT);
     source.start(core);
     try {
-      await until(() => book.verifierOf(name).known, `${name} is known`);
+      await waitFor(`${name} is known`, () => book.verifierOf(name).known);
     } finally {
       source.stop();
     }

@@ -5,10 +5,11 @@ import assert from "node:assert/strict";
 import { LocalCluster } from "../../../../roles/onebox/local_cluster.ts";
 import { lockDirectory, removeLock } from "../../../../roles/onebox/lock.ts";
 import { Probe } from "../../../../roles/onebox/probe.ts";
-import { launch, outputFrom, pathsOf, waitFor } from "../../../../roles/onebox/processes.ts";
+import { launch, outputFrom, pathsOf } from "../../../../roles/onebox/processes.ts";
 import { waitForServers } from "../../../../roles/onebox/recover.ts";
 import { planServers, writeState } from "../../../../roles/onebox/state.ts";
 import { realPath } from "../../../../roles/process/paths.ts";
+import { waitFor } from "../../../support/wait.ts";
 
 const WAIT_MS = 60_000;
 
@@ -96,7 +97,7 @@ Deno.test("launch() tells the process id before it waits, and ends what no state
     });
     assert(pid > 0);
     await assert.rejects(launched, /No space left/);
-    assert(await waitFor(() => isGone(pid), WAIT_MS), "the process goes on");
+    await waitFor("the process goes on", () => isGone(pid));
   });
 });
 
@@ -114,9 +115,10 @@ Deno.test("launch() leaves no server when its own process is killed before it kn
     const { signal } = await new Deno.Command(Deno.execPath(), { args: ["eval", script] }).output();
     assert.equal(signal, "SIGKILL");
     const pid = Number(Deno.readTextFileSync(`${dir}/pid`));
-    const hasEnded = await waitFor(() => isGone(pid), WAIT_MS);
-    if (!hasEnded) Deno.kill(pid, "SIGKILL");
-    assert(hasEnded, "the server goes on");
+    await waitFor("the server exits", () => isGone(pid)).catch((error) => {
+      Deno.kill(pid, "SIGKILL");
+      throw error;
+    });
   });
 });
 
@@ -127,7 +129,7 @@ Deno.test("launch() goes on when the process is killed before it has begun", asy
       // It is gone before anything is written to it.
       while (!isGone(pid) && !isDefunct(pid));
     });
-    assert(await waitFor(() => isGone(pid), WAIT_MS));
+    await waitFor(() => isGone(pid));
   });
 });
 

@@ -32,6 +32,7 @@ import {
   startReplica,
 } from "../../../../roles/replica/main_replica.ts";
 import { quietSettings } from "./quiet_settings.ts";
+import { waitFor } from "../../../support/wait.ts";
 
 /** The partition. */
 export const P = partitionId(1, 0);
@@ -182,7 +183,7 @@ export class Cluster {
     });
     this.nodes[i] = node;
     this.addresses[i] = node.address;
-    await until(() => node.control.state === "connected", "connected");
+    await waitFor("connected", () => node.control.state === "connected");
     return node;
   }
   async stop(i: number): Promise<void> {
@@ -219,19 +220,19 @@ export class Cluster {
   /** Primary on node 0. */
   async assign(): Promise<void> {
     const node = this.addresses[0]!;
-    await until(() => {
+    await waitFor("primary", () => {
       if (this.meta.config.primary === "") this.meta.propose(node, "ASSIGN_PRIMARY", node);
       return this.core(0)?.readable === true;
-    }, "primary");
+    });
   }
   /** Adds node `i` as secondary of the current primary. */
   async add(i: number): Promise<void> {
     const node = this.addresses[i]!;
-    await until(() => {
+    await waitFor(`secondary ${i}`, () => {
       const { primary, secondaries } = this.meta.config;
       if (!secondaries.includes(node)) this.meta.propose(primary, "ADD_SECONDARY", node);
       return secondaries.includes(node) && this.core(i)?.status === "secondary";
-    }, `secondary ${i}`);
+    });
   }
   async close(): Promise<void> {
     for (let i = 0; i < this.nodes.length; i++) await this.stop(i);
@@ -243,14 +244,6 @@ export class Cluster {
 
 export function keyOf(text: string): Uint8Array {
   return encodeKey(new TextEncoder().encode(text), new Uint8Array(0));
-}
-
-export async function until(ready: () => boolean, what: string): Promise<void> {
-  const end = performance.now() + 60_000;
-  while (!ready()) {
-    if (performance.now() > end) throw new Error(`Waited in vain for: ${what}`);
-    await new Promise((resolve) => setTimeout(resolve, 20));
-  }
 }
 
 /** Runs a story with so many servers, and cleans up. */

@@ -2,7 +2,7 @@
 // one partition's configuration (group_fixture.ts).
 
 import assert from "node:assert/strict";
-import { Cluster, keyOf, P, REPLICATION, until, withCluster } from "./group_fixture.ts";
+import { Cluster, keyOf, P, REPLICATION, withCluster } from "./group_fixture.ts";
 import { Err, type StoreError } from "../../../../src/base/errors.ts";
 import { type Files, FilesError } from "../../../../src/base/files.ts";
 import { formatPartition } from "../../../../src/base/ids.ts";
@@ -10,6 +10,7 @@ import { defaultSettings } from "../../../../src/config/load.ts";
 import { Get, Incr, incrResult, OpenSession } from "../../../../src/schema/messages/client_rpc.ts";
 import { decode } from "../../../../src/schema/codec/codec.ts";
 import { diskFiles } from "../../../../storage/disk/disk_files.ts";
+import { waitFor } from "../../../support/wait.ts";
 
 Deno.test("Replica servers form a group, replicate, and fail over without losing a write", () =>
   withCluster(3, async (cluster) => {
@@ -23,18 +24,18 @@ Deno.test("Replica servers form a group, replicate, and fail over without losing
     await cluster.stop(0);
     cluster.meta.drop(cluster.addresses[0]!);
     const next = cluster.addresses[1]!;
-    await until(() => {
+    await waitFor("new primary", () => {
       if (cluster.meta.config.primary === "") {
         cluster.meta.propose(next, "UPGRADE_TO_PRIMARY", next);
       }
       return cluster.core(1)?.readable === true;
-    }, "new primary");
+    });
     for (let i = 0; i < 200; i++) assert.equal(await cluster.get(1, `k${i}`), `v${i}`);
     await cluster.put(1, "after", "failover");
     assert.equal(await cluster.get(1, "after"), "failover");
     await cluster.start(0);
     await cluster.add(0);
-    await until(() => cluster.core(0)?.applied === cluster.core(1)?.committed, "caught up");
+    await waitFor("caught up", () => cluster.core(0)?.applied === cluster.core(1)?.committed);
   }));
 
 Deno.test("Replica server recovers its writes and exactly-once window after a restart", () =>
@@ -60,7 +61,7 @@ Deno.test("Replica server recovers its writes and exactly-once window after a re
     for (let i = 0; i < 50; i++) await cluster.put(0, `k${i}`, "x".repeat(3000));
     await cluster.stop(0);
     await cluster.start(0);
-    await until(() => cluster.core(0)?.readable === true, "primary again");
+    await waitFor("primary again", () => cluster.core(0)?.readable === true);
     await cluster.reconnect(0);
     assert.equal(await cluster.get(0, "k49"), "x".repeat(3000));
     const again = await cluster.client.call(cluster.addresses[0]!, Incr, incr, 5000);
@@ -77,9 +78,9 @@ Deno.test("Replica server learns from an image when cache and log do not reach b
       const batch = Array.from({ length: 10 }, (_, j) => i + j);
       for (const n of batch) await cluster.put(0, `k${n}`, `v${n}`.padEnd(400, "."));
     }
-    await until(() => (cluster.core(0)?.durable ?? 0) >= 1000, "checkpoint");
+    await waitFor("checkpoint", () => (cluster.core(0)?.durable ?? 0) >= 1000);
     await cluster.add(1);
-    await until(() => cluster.core(1)?.applied === cluster.core(0)?.committed, "caught up");
+    await waitFor("caught up", () => cluster.core(1)?.applied === cluster.core(0)?.committed);
     assert.equal(generationsStarted(cluster.dir, 1), 2, "An image starts a second generation");
     const stale = { partition: P, stale: true, key: keyOf("k3"), stalenessMaxMs: 0 };
     const read = await cluster.client.call(cluster.addresses[1]!, Get, stale, 5000);
@@ -91,12 +92,12 @@ Deno.test("Replica server stops answering when its lease ends, and serves again 
     await cluster.assign();
     await cluster.put(0, "k", "v");
     cluster.meta.silent = true;
-    await until(() => cluster.nodes[0]?.control.state === "disconnected", "disconnected");
-    await until(() => cluster.core(0)?.status === "inactive", "inactive");
+    await waitFor("disconnected", () => cluster.nodes[0]?.control.state === "disconnected");
+    await waitFor("inactive", () => cluster.core(0)?.status === "inactive");
     await assert.rejects(cluster.get(0, "k"), { code: Err.INVALID_STATE });
     await assert.rejects(cluster.put(0, "k", "w"), { code: Err.INVALID_STATE });
     cluster.meta.silent = false;
-    await until(() => cluster.core(0)?.readable === true, "primary again");
+    await waitFor("primary again", () => cluster.core(0)?.readable === true);
     assert.equal(await cluster.get(0, "k"), "v");
   }));
 
@@ -157,10 +158,10 @@ Deno.test("Replica server whose log cannot be synced lives on without what depen
     fault.armed = true;
     const outcome = await cluster.put(0, "k", "w").then(() => 0, (error: StoreError) => error.code);
     assert.equal(outcome, Err.OUTCOME_UNKNOWN, "never OK, never not done");
-    await until(() => cluster.nodes[0]!.inbox.drivers.size === 0, "the replica is given up");
+    await waitFor("the replica is given up", () => cluster.nodes[0]!.inbox.drivers.size === 0);
     // The disk works again, and is not believed: what the kernel did with the data is unknown.
     fault.armed = false;
-    await until(() => cluster.meta.draining, "meta hears of it");
+    await waitFor("meta hears of it", () => cluster.meta.draining);
     assert.equal(cluster.nodes[0]!.control.state, "connected");
     assert.match(cluster.nodes[0]!.readiness(), /^A shared log failed/);
     cluster.meta.config = { ...cluster.meta.config, ballot: 0, primary: "", lastDrops: [] };
@@ -170,7 +171,7 @@ Deno.test("Replica server whose log cannot be synced lives on without what depen
     await cluster.stop(0);
     // A restart may use the disk again.
     await cluster.start(0);
-    await until(() => !cluster.meta.draining, "a new process is fit");
+    await waitFor("a new process is fit", () => !cluster.meta.draining);
   } finally {
     await cluster.close();
   }
@@ -202,13 +203,13 @@ Deno.test("Replica server opens a database anew whose notes are long, while it i
     await cluster.add(1);
     // With its first row a replica gets a database.
     await cluster.put(0, "first", "v");
-    await until(() => {
+    await waitFor("two databases", () => {
       try {
         return [0, 1].every((i) => manifestOf(cluster, i).bytes > 0);
       } catch {
         return false;
       }
-    }, "two databases");
+    });
     const before = [0, 1].map((i) => manifestOf(cluster, i).number);
     const isNew = (i: number) => manifestOf(cluster, i).number > before[i]!;
     let refused = 0;
@@ -228,7 +229,7 @@ Deno.test("Replica server opens a database anew whose notes are long, while it i
     assert.equal(cluster.meta.config.secondaries.length, 1, "no member left the group");
     await cluster.stop(0);
     await cluster.start(0);
-    await until(() => cluster.core(0)?.readable === true, "primary again");
+    await waitFor("primary again", () => cluster.core(0)?.readable === true);
     await cluster.reconnect(0);
     for (let i = 0; i < written; i++) assert.equal(await cluster.get(0, `k${i}`), `v${i}`);
   }, options);

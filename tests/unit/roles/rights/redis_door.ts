@@ -2,7 +2,6 @@
 // what it takes by its declaration.
 
 import assert from "node:assert/strict";
-import { waitFor } from "../../../../roles/onebox/processes.ts";
 import { WORDS } from "../../../../src/fronts/redis/commands/catalogue.ts";
 import type { AnyRpc } from "../../../../src/schema/messages/rpc.ts";
 import { Structure, StructureRead } from "../../../../src/schema/messages/structure_rpc.ts";
@@ -12,6 +11,7 @@ import type { GoldenLine } from "../../structures/record_golden.ts";
 import { wordsOf } from "../../structures/resp.ts";
 import { PARTITIONS } from "../secured_cluster.ts";
 import type { Table } from "./rule.ts";
+import { waitFor } from "../../../support/wait.ts";
 
 /** Databases of the tables. */
 export const REDIS_TABLES: readonly Table[] = ["closed", "open"];
@@ -80,7 +80,7 @@ async function open(address: string, user: string, table: Table): Promise<RawCli
   // The front asks the cluster, which may take longer than it waits.
   const hello = `HELLO 3 AUTH ${user} "${user} password"`;
   const isKnown = async () => (await client.say(hello)).startsWith("%");
-  assert.ok(await waitFor(isKnown, 60_000, 50), `${user} logs in`);
+  await waitFor(() => `${user} logs in`, isKnown);
   assert.equal(await client.say(`SELECT ${REDIS_TABLES.indexOf(table)}`), "+OK");
   return client;
 }

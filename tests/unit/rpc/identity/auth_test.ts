@@ -33,8 +33,8 @@ import {
   optionsOf,
   SERVER,
   Stranger,
-  until,
 } from "../fixture.ts";
+import { waitFor } from "../../../support/wait.ts";
 
 const shape = { request: { body: bytes }, response: { body: bytes } };
 const Ask = defineRpc({ code: 60_010, name: "test_ask", access: "user", ...shape });
@@ -285,7 +285,7 @@ Deno.test("auth: with TLS a certificate names the user", async () => {
       );
       // Plain TCP meets TLS.
       assert.equal(await ask(undefined), "CONNECT_FAILED");
-      await until(() => audited.length >= 3, "refused TLS connections are kept");
+      await waitFor("refused TLS connections are kept", () => audited.length >= 3);
     });
     await withServer({}, async ({ ask }) => {
       assert.equal(await ask(password("ada", "right", none)), "CONNECT_FAILED");
@@ -300,7 +300,7 @@ Deno.test("auth: with TLS a certificate names the user", async () => {
       assert.equal(connections(), 2);
       timers.jump(3651 * DAY_MS);
       assert.equal(connections(), 1);
-      await until(() => log.has('The certificate of user "ada" has ended'), "she is told why");
+      await waitFor("she is told why", () => log.has('The certificate of user "ada" has ended'));
     }, timers);
     // Nothing is forbidden yet: a caller without the name of a user is a caller without a name.
     await withServer({ tls: server, auth: "optional" }, async ({ ask }) => {

@@ -6,7 +6,7 @@ import type { TlsMaterial } from "../../../../src/rpc/identity/certificates.ts";
 import { TlsBook } from "../../../../src/rpc/identity/tls_book.ts";
 import { ExactWire } from "../../../../src/rpc/exact_wire.ts";
 import { dial, listen, type Listening, type Wire } from "../../../../src/rpc/tcp_transport.ts";
-import { until } from "../fixture.ts";
+import { waitFor } from "../../../support/wait.ts";
 
 const BYTES = 3_000_000;
 
@@ -87,7 +87,7 @@ Deno.test("optional TLS: one port takes encrypted and plain connections, whole",
       assert.match(await talk(listening.address, stranger), /certificate/);
       await assert.rejects(ExactWire.dial(listening.address, new TlsBook(stranger)), /certificate/);
       (await ExactWire.dial(listening.address, new TlsBook(ada))).destroy();
-      await until(() => names.length === 4, "the server has seen it, too");
+      await waitFor("the server has seen it, too", () => names.length === 4);
     } finally {
       silent.close();
       await listening.close();

@@ -20,7 +20,8 @@ import { TcpRpcServer } from "../../../../src/rpc/rpc_server.ts";
 import { dial, listen, type Wire } from "../../../../src/rpc/tcp_transport.ts";
 import { defineRpc } from "../../../../src/schema/messages/rpc.ts";
 import { revoke } from "../../../support/revocation_list.ts";
-import { CLIENT, optionsOf, SERVER, until } from "../fixture.ts";
+import { CLIENT, optionsOf, SERVER } from "../fixture.ts";
+import { waitFor } from "../../../support/wait.ts";
 
 const Ask = defineRpc({
   code: 60_020,
@@ -193,12 +194,12 @@ Deno.test("renewal: a resumed session does not bring back what counts no more", 
         stderr: "null",
       }).spawn();
       const count = wires.length;
-      await until(() => wires.length > count, "the next connection");
+      await waitFor("the next connection", () => wires.length > count);
       const wire = wires.at(-1)!;
       wire.open({ onData() {}, onClose() {} });
       // The ticket comes behind the handshake, with the first bytes.
       wire.write(new TextEncoder().encode("hello\n"), () => {});
-      await until(() => sizeOf(`${old.dir}/session.pem`) > 0, "the ticket");
+      await waitFor("the ticket", () => sizeOf(`${old.dir}/session.pem`) > 0);
       wire.end();
       await child.stdin.close().catch(() => {});
       const said = new TextDecoder().decode((await child.output()).stdout);
@@ -237,7 +238,7 @@ Deno.test("revocation: who shows a revoked certificate goes, and does not come b
       second!.onPeer = (_address, event) => lost.push(`eve ${event}`);
       const { keys } = await readRevocations(await revoke(dir, [`${dir}/ada.pem`]), ca);
       book.update({ ...own, revoked: keys });
-      await until(() => lost.length > 0, "ada is cut off");
+      await waitFor("ada is cut off", () => lost.length > 0);
       assert.equal(await codeOf(first!), Err.UNAUTHENTICATED);
       assert.equal(await codeOf(second!), Err.OK);
       assert.ok(!lost.some((event) => event.startsWith("eve")), String(lost));

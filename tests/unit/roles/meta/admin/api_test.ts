@@ -1,11 +1,11 @@
 // Operations over HTTP: who may ask, what is asked back, what is done once, and what long work answers.
 
 import assert from "node:assert/strict";
-import { waitFor } from "../../../../../roles/onebox/processes.ts";
 import { PutUser } from "../../../../../src/schema/messages/access_rpc.ts";
 import { makeVerifier } from "../../../../../src/rpc/identity/scram.ts";
 import { SecuredCluster } from "../../secured_cluster.ts";
 import { basic, TOKEN, withApi } from "./served_api.ts";
+import { waitFor } from "../../../../support/wait.ts";
 
 const admin = basic("admin");
 const row = { table: "open", hash_key: "h", sort_key: "s" };
@@ -21,7 +21,7 @@ Deno.test("An operation is done for its caller, and the audit names them", async
     await ask("/grant_role", admin, { role: "name:shut", user: "owner" });
     // The meta server reads its users anew.
     const isNamed = async () => (await ask("/rename", basic("owner"), rename)).status === 200;
-    assert.ok(await waitFor(isNamed, 15_000, 50));
+    await waitFor(isNamed);
     const closed = { ...row, table: "shut", value: "v" };
     assert.equal((await ask("/set", basic("reader"), closed)).status, 403);
     assert.equal((await ask("/set", basic("writer"), closed)).status, 200);
@@ -180,7 +180,7 @@ Deno.test("Who does not wait for the end is told where to ask, and so are admini
     assert.equal(begun.body.state, "running");
     const place = begun.headers.get("location")!.replace("/api/v1", "");
     const ended = async () => (await ask(place, basic("owner"))).body.state === "done";
-    assert.ok(await waitFor(ended, 15_000, 20));
+    await waitFor(ended);
     assert.equal((await ask(place, admin)).body.user, "owner");
     assert.equal((await ask(place, basic("reader"))).status, 404);
     assert.equal((await ask("/tasks", basic("reader"))).body.tasks.length, 0);
@@ -192,7 +192,7 @@ Deno.test("Who does not wait for the end is told where to ask, and so are admini
     assert.equal((await ask(measuring, admin)).body.state, "running");
     await send(measuring, { method: "DELETE", headers: admin });
     const stopped = async () => (await ask(measuring, admin)).body.state !== "running";
-    assert.ok(await waitFor(stopped, 15_000, 20));
+    await waitFor(stopped);
   });
 });
 
@@ -204,7 +204,7 @@ Deno.test("A kept answer is for the user who asked, as long as their rights are 
     const exported = await ask("/export", now, { table: "closed" });
     const place = exported.headers.get("location")!.replace("/api/v1", "");
     const isDone = async () => (await ask(place, basic("reader"))).body.state === "done";
-    assert.ok(await waitFor(isDone, 15_000, 20));
+    await waitFor(isDone);
     assert.match((await ask(place, basic("reader"))).body.result, /a secret/);
     const incr = { ...row, table: "closed", sort_key: "n" };
     const once = { ...basic("owner"), "idempotency-key": "once" };
@@ -227,7 +227,7 @@ Deno.test("A kept answer is for the user who asked, as long as their rights are 
     await ask("/grant", admin, { ...takes });
     const other = basic("reader", "another password");
     const isIn = async () => (await ask("/me", other)).status === 200;
-    assert.ok(await waitFor(isIn, 15_000, 20));
+    await waitFor(isIn);
     assert.equal((await ask(place, other)).status, 404);
     assert.deepEqual((await ask("/tasks", other)).body.tasks, []);
     assert.match((await ask(place, admin)).body.result, /a secret/);
@@ -306,7 +306,7 @@ Deno.test("Rows are copied to a cluster that is known, as the user that this one
         assert.equal((await ask("/copy_data", basic("owner"), copy)).status, 403);
         // Its replica server hears of the user a little later.
         const isCopied = async () => (await ask("/copy_data", admin, copy)).body.result?.rows === 1;
-        assert.ok(await waitFor(isCopied, 15_000, 20));
+        await waitFor(isCopied);
         // An address is no name, even if something listens there.
         const dialed = await ask("/copy_data", admin, { ...copy, target_cluster: meta });
         assert.equal(dialed.status, 404);

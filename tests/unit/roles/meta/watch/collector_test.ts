@@ -6,15 +6,14 @@ import type { LoadAnswer } from "../../../../../roles/cluster/packed_load.ts";
 import { Collector } from "../../../../../roles/meta/watch/collector.ts";
 import type { MetaAsk } from "../../../../../roles/meta/watch/meta_ask.ts";
 import { Prober } from "../../../../../roles/meta/watch/prober.ts";
-import { waitFor } from "../../../../../roles/onebox/processes.ts";
 import { OPERATIONS } from "../../../../../roles/server/request_metrics.ts";
 import { Err } from "../../../../../src/base/errors.ts";
 import { partitionId } from "../../../../../src/base/ids.ts";
 import { SILENT } from "../../../../../src/observe/logger.ts";
 import { openMetrics } from "../../../../../src/observe/metrics.ts";
 import type { CallDone, RpcClient } from "../../../../../src/rpc/contract.ts";
+import { waitFor } from "../../../../support/wait.ts";
 
-const WAIT_MS = 20_000;
 const GET = OPERATIONS.indexOf("get");
 
 /** Two servers with two shards each; partition 1.3 has ten times the reads of the others. */
@@ -81,12 +80,12 @@ Deno.test("Collector finds the hot partition, starts a search, and forgets when 
     },
   });
   try {
-    assert.ok(await waitFor(() => Promise.resolve(collector.hotspots.length > 0), WAIT_MS));
+    await waitFor(() => Promise.resolve(collector.hotspots.length > 0));
     const [hot] = collector.hotspots;
     assert.deepEqual([hot!.partition, hot!.kind, hot!.rate, hot!.address], [
       ...[partitionId(1, 3), "read", 2000, "a:2"],
     ]);
-    assert.ok(await waitFor(() => Promise.resolve(servers.searches.length > 0), WAIT_MS));
+    await waitFor(() => Promise.resolve(servers.searches.length > 0));
     assert.deepEqual(servers.searches, [{
       address: "a:2",
       request: { partition: partitionId(1, 3), kind: "read", action: "start" },
@@ -96,7 +95,7 @@ Deno.test("Collector finds the hot partition, starts a search, and forgets when 
     assert.equal(collector.numbersOf("b:1")!.engineBytes, 20, "of the shard that answers");
     assert.equal(collector.numbersOf("dead:1"), undefined);
     servers.leads = false;
-    assert.ok(await waitFor(() => Promise.resolve(collector.points.length === 0), WAIT_MS));
+    await waitFor(() => Promise.resolve(collector.points.length === 0));
     assert.deepEqual([collector.hotspots.length, [...collector.rates.tables].length], [0, 0]);
   } finally {
     collector.close();
@@ -130,10 +129,10 @@ Deno.test("Prober tells what it saw while it leads, and nothing of it afterwards
     return (await registry.text()).includes("pegasus_availability_ratio{");
   };
   try {
-    assert.ok(await waitFor(() => Promise.resolve(prober.shares.day === 0), WAIT_MS));
+    await waitFor(() => Promise.resolve(prober.shares.day === 0));
     assert.equal(await told(), true);
     leads = false;
-    assert.ok(await waitFor(() => Promise.resolve(prober.shares.day === null), WAIT_MS));
+    await waitFor(() => Promise.resolve(prober.shares.day === null));
     assert.equal(await told(), false);
   } finally {
     await prober.close();

@@ -10,7 +10,8 @@ import type { Mutation } from "../../../../../src/schema/mutation.ts";
 import { DirectoryStore, MARK } from "../../../../../storage/objects/directory_store.ts";
 import { readBundleIndex, readSection } from "../../../../../storage/objects/log_bundle.ts";
 import { tableInfo } from "../../../../support/table_info.ts";
-import { type Cluster, until, withCluster } from "../group_fixture.ts";
+import { type Cluster, withCluster } from "../group_fixture.ts";
+import { waitFor } from "../../../../support/wait.ts";
 
 /** Times that a store took nothing. */
 let failures = 0;
@@ -83,9 +84,9 @@ function withArchive(
 /** Waits until the store has everything that a server has committed. */
 async function untilArchived(cluster: Cluster, node: number): Promise<void> {
   const { committed } = cluster.core(node)!;
-  await until(
-    () => archivedIn(cluster.core(node)?.holds ?? []) >= committed,
+  await waitFor(
     "the archive follows",
+    () => archivedIn(cluster.core(node)?.holds ?? []) >= committed,
   );
 }
 
@@ -98,17 +99,17 @@ Deno.test("The archive has every committed mutation, also after others have led 
     await cluster.stop(0);
     cluster.meta.drop(cluster.addresses[0]!);
     const next = cluster.addresses[1]!;
-    await until(() => {
+    await waitFor("new primary", () => {
       if (cluster.meta.config.primary === "") {
         cluster.meta.propose(next, "UPGRADE_TO_PRIMARY", next);
       }
       return cluster.core(1)?.readable === true;
-    }, "new primary");
+    });
     await write(cluster, 1, 200);
     await untilArchived(cluster, 1);
     await cluster.stop(1);
     await cluster.start(1);
-    await until(() => cluster.core(1)?.readable === true, "leads again");
+    await waitFor("leads again", () => cluster.core(1)?.readable === true);
     await write(cluster, 1, 20);
     await untilArchived(cluster, 1);
     assert.deepEqual((await archived(cluster)).holes, []);
@@ -123,14 +124,14 @@ Deno.test("A store that is away costs the archive and no more than a bound of lo
     Deno.renameSync(`${cluster.dir}/store`, `${cluster.dir}/away`);
     await write(cluster, 0, 1000);
     const driver = [...cluster.nodes[0]!.inbox.drivers.values()][0]!;
-    await until(() => {
+    await waitFor("the log is given back", () => {
       driver.deliver({ kind: "checkpointDue" });
       return driver.store.firstDecree > last + 1;
-    }, "the log is given back");
+    });
     assert.ok(driver.store.logBytes >= 256 * 1024, "but not all of it");
     // What was read before that is forgotten as well.
     const before = failures;
-    await until(() => failures >= before + 2, "the store is asked again");
+    await waitFor("the store is asked again", () => failures >= before + 2);
     Deno.renameSync(`${cluster.dir}/away`, `${cluster.dir}/store`);
     await untilArchived(cluster, 0);
     const { mutations, holes } = await archived(cluster);

@@ -11,7 +11,8 @@ import { decodeKey } from "../../../../../src/schema/key_format.ts";
 import { DirectoryStore, MARK } from "../../../../../storage/objects/directory_store.ts";
 import { rebuildPart } from "../../../../../storage/objects/part_reader.ts";
 import { readRecord } from "../../../../../storage/objects/record_text.ts";
-import { type Cluster, P, until, withCluster } from "../group_fixture.ts";
+import { type Cluster, P, withCluster } from "../group_fixture.ts";
+import { waitFor } from "../../../../support/wait.ts";
 
 type Order = RequestOf<typeof BackupPartition>;
 type Report = ResponseOf<typeof BackupPartition>;
@@ -146,9 +147,9 @@ Deno.test("A part has the rows of the cut, written to before and after, and the 
     const last = await story.must("finished", { ...next, step: "finish", decree: story.committed });
     assert.equal((await story.rowsOf(last)).get("k1"), "late");
     await story.order({ ...next, step: "release" });
-    await until(
-      () => [...Deno.readDirSync(`${story.cluster.dir}/r0/backup`)].length === 1,
+    await waitFor(
       "release",
+      () => [...Deno.readDirSync(`${story.cluster.dir}/r0/backup`)].length === 1,
     );
   }));
 

@@ -8,6 +8,7 @@ import { LeaseGate } from "../../../../../roles/replica/link/control_link.ts";
 import { ShardThread } from "../../../../../roles/replica/control/shard_thread.ts";
 import { beat, makeMemory, Watch } from "../../../../../roles/replica/link/shared_memory.ts";
 import { planIn } from "../shard_plan.ts";
+import { waitFor } from "../../../../support/wait.ts";
 
 async function withThread(
   story: (thread: ShardThread, faults: Error[], memory: SharedArrayBuffer) => Promise<void>,
@@ -32,14 +33,6 @@ async function withThread(
   }
 }
 
-async function until(ready: () => boolean): Promise<void> {
-  const end = performance.now() + 20_000;
-  while (!ready()) {
-    assert.ok(performance.now() < end, "Waited in vain");
-    await new Promise((resolve) => setTimeout(resolve, 5));
-  }
-}
-
 Deno.test("ShardThread takes its steps, shows life, answers and closes", () =>
   withThread(async (thread, faults, memory) => {
     await assert.rejects(thread.view(), /does not listen yet/);
@@ -53,7 +46,7 @@ Deno.test("ShardThread takes its steps, shows life, answers and closes", () =>
     const watch = new Watch(memory);
     const beats = new Int32Array(memory, 16);
     const before = Atomics.load(beats, 1);
-    await until(() => Atomics.load(beats, 1) > before);
+    await waitFor(() => Atomics.load(beats, 1) > before);
     assert.equal(watch.look().kind, "well");
     assert.deepEqual(faults, []);
   }));
@@ -82,7 +75,7 @@ Deno.test("ShardThread reports an uncaught exception, once, and answers nothing 
     thread.command({ kind: "config" } as unknown as ShardCommand);
     thread.command({ kind: "config" } as unknown as ShardCommand);
     const looking = assert.rejects(thread.view(), /shard 1 failed: TypeError/);
-    await until(() => faults.length > 0);
+    await waitFor(() => faults.length > 0);
     await looking;
     await assert.rejects(thread.view(), /shard 1 failed/);
     assert.equal(faults.length, 1);

@@ -15,7 +15,8 @@ import {
   reachesBack,
   releaseLog,
 } from "../../../../../roles/replica/copies/log_holds.ts";
-import { type Cluster, P, until, withCluster } from "../group_fixture.ts";
+import { type Cluster, P, withCluster } from "../group_fixture.ts";
+import { waitFor } from "../../../../support/wait.ts";
 
 const LIMITS = { bytesMax: 8000, mutationsMax: 7 };
 
@@ -50,7 +51,7 @@ Deno.test("readChanges() gives each committed mutation once, on every member and
     // One segment of the log, and more than memory keeps.
     await write(cluster, 60, 100);
     const { committed } = cluster.core(0)!;
-    await until(() => cluster.core(1)!.committed === committed, "the secondary follows");
+    await waitFor("the secondary follows", () => cluster.core(1)!.committed === committed);
     const all = await readAll(cluster, 0, LOG_BEGIN);
     assert.deepEqual(all.map(({ decree }) => decree), all.map((_, i) => i + 1));
     assert.equal(all.length, committed);
@@ -59,7 +60,7 @@ Deno.test("readChanges() gives each committed mutation once, on every member and
     await cluster.stop(1);
     await cluster.start(1);
     await cluster.add(1);
-    await until(() => cluster.core(1)?.committed === committed, "it is back");
+    await waitFor("it is back", () => cluster.core(1)?.committed === committed);
     const again = (await readAll(cluster, 1, half)).map(({ decree, body }) => ({ decree, body }));
     assert.deepEqual(again, all.slice(31).map(({ decree, body }) => ({ decree, body })));
     const newest = await positionOf(driverOf(cluster, 1), committed);
@@ -90,16 +91,19 @@ Deno.test("A held log stays on all members, also over restarts, until it is rele
     const [first, second] = [all[2]!, all[3]!];
     const hold = { name: "feed/a", from: first.decree + 1, bytesMax: 2 ** 30 };
     assert.equal(holdLog(driverOf(cluster, 0), hold), true);
-    await until(() => heldAs(driverOf(cluster, 1), "feed/a") !== undefined, "the secondary hears");
+    await waitFor(
+      "the secondary hears",
+      () => heldAs(driverOf(cluster, 1), "feed/a") !== undefined,
+    );
     const writeMuch = async () => {
       await write(cluster, 200);
       for (const node of [0, 1]) {
         const driver = driverOf(cluster, node);
         const { applied } = driver.core;
-        await until(() => {
+        await waitFor("a checkpoint", () => {
           driver.deliver({ kind: "checkpointDue" });
           return driver.core.durable >= applied;
-        }, "a checkpoint");
+        });
       }
     };
     await writeMuch();
@@ -112,11 +116,14 @@ Deno.test("A held log stays on all members, also over restarts, until it is rele
       assert.equal(await kindAfter(cluster, node, first), "mutations", `server ${node}`);
     }
     releaseLog(driverOf(cluster, 0), "feed/a");
-    await until(() => heldAs(driverOf(cluster, 1), "feed/a") === undefined, "the secondary hears");
+    await waitFor(
+      "the secondary hears",
+      () => heldAs(driverOf(cluster, 1), "feed/a") === undefined,
+    );
     await writeMuch();
-    await until(
-      () => [0, 1].every((node) => driverOf(cluster, node).store.firstDecree > 100),
+    await waitFor(
       "gone",
+      () => [0, 1].every((node) => driverOf(cluster, node).store.firstDecree > 100),
     );
     for (const node of [0, 1]) {
       const driver = driverOf(cluster, node);
@@ -132,5 +139,5 @@ Deno.test("A held log stays on all members, also over restarts, until it is rele
     assert.equal(holdLog(driverOf(cluster, 0), bound), true);
     releaseLog(driverOf(cluster, 0), "feed/b");
     await writeMuch();
-    await until(() => !reachesBack(driverOf(cluster, 0), bound.from), "it is too large");
+    await waitFor("it is too large", () => !reachesBack(driverOf(cluster, 0), bound.from));
   }));

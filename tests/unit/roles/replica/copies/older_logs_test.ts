@@ -28,7 +28,8 @@ import {
   reachesBack,
   releaseLog,
 } from "../../../../../roles/replica/copies/log_holds.ts";
-import { type Cluster, P, until, withCluster } from "../group_fixture.ts";
+import { type Cluster, P, withCluster } from "../group_fixture.ts";
+import { waitFor } from "../../../../support/wait.ts";
 
 const LIMITS = { bytesMax: 50_000, mutationsMax: 100 };
 
@@ -43,10 +44,10 @@ async function writeMuch(cluster: Cluster, nodes: readonly number[]): Promise<vo
   for (const node of nodes) {
     const driver = driverOf(cluster, node);
     const { applied } = driver.core;
-    await until(() => {
+    await waitFor("a checkpoint", () => {
       driver.deliver({ kind: "checkpointDue" });
       return driver.core.durable >= applied;
-    }, "a checkpoint");
+    });
   }
 }
 
@@ -72,7 +73,7 @@ Deno.test("A member that learned from an image gets the older log that is held, 
   withCluster(3, async (cluster) => {
     await cluster.assign();
     await writeMuch(cluster, [0]);
-    await until(() => driverOf(cluster, 0).store.firstDecree > 1, "the first log has gone");
+    await waitFor("the first log has gone", () => driverOf(cluster, 0).store.firstDecree > 1);
     // No log is needed: no server asks for any.
     await cluster.add(1);
     const [leader, plain] = [driverOf(cluster, 0), driverOf(cluster, 1)];
@@ -87,7 +88,7 @@ Deno.test("A member that learned from an image gets the older log that is held, 
       timestampUs: place.timestampUs,
     };
     assert.equal(holdLog(leader, hold), true);
-    await until(() => heldAs(plain, "feed/a") !== undefined, "the secondary hears");
+    await waitFor("the secondary hears", () => heldAs(plain, "feed/a") !== undefined);
     await writeMuch(cluster, [0, 1]);
     await writeMuch(cluster, [0, 1]);
     const all = await readAll(cluster, 0, place);
@@ -97,7 +98,7 @@ Deno.test("A member that learned from an image gets the older log that is held, 
     await cluster.add(2);
     const { store } = driverOf(cluster, 2);
     assert.ok(store.older.until.decree > place.decree);
-    await until(() => store.older.isWhole, "the older log comes");
+    await waitFor("the older log comes", () => store.older.isWhole);
     assert.equal(store.older.base!.decree, place.decree - 1);
     assert.deepEqual(bodies(await readAll(cluster, 2, place)), bodies(all));
     assert.ok(store.ownFirstDecree > place.decree, "no member learns from it");
@@ -111,13 +112,13 @@ Deno.test("A member that learned from an image gets the older log that is held, 
     assert.deepEqual(bodies(await readAll(cluster, 2, place)).slice(0, all.length), bodies(all));
     assert.ok(reachesBack(again, place.decree));
     releaseLog(leader, "feed/a");
-    await until(() => heldAs(again, "feed/a") === undefined, "it hears");
+    await waitFor("it hears", () => heldAs(again, "feed/a") === undefined);
     await writeMuch(cluster, [0, 1, 2]);
-    await until(() => again.store.older.end === undefined, "it is given back");
+    await waitFor("it is given back", () => again.store.older.end === undefined);
     assert.equal((await readChanges(again, place, LIMITS)).kind, "gone");
-    await until(
-      () => again.core.committed >= again.store.firstDecree,
+    await waitFor(
       "it hears that the last one is committed",
+      () => again.core.committed >= again.store.firstDecree,
     );
     assert.ok((await oldestPosition(again))!.decree > place.decree);
   }));
@@ -135,7 +136,7 @@ Deno.test("Who leads without the older log gets it from a secondary, and who fol
     const all = bodies(await readAll(cluster, 0, place));
     await cluster.add(2);
     const next = driverOf(cluster, 2);
-    await until(() => next.store.older.isWhole, "the older log comes");
+    await waitFor("the older log comes", () => next.store.older.isWhole);
     // As if it had not: no follower is told that it is gone, whatever has come of it meanwhile.
     await next.store.older.drop();
     const kinds = new Set<string>();
@@ -149,20 +150,20 @@ Deno.test("Who leads without the older log gets it from a secondary, and who fol
     await cluster.stop(0);
     cluster.meta.drop(cluster.addresses[0]!);
     const node = cluster.addresses[2]!;
-    await until(() => {
+    await waitFor("it leads", () => {
       if (cluster.meta.config.primary === "") {
         cluster.meta.propose(node, "UPGRADE_TO_PRIMARY", node);
       }
       return next.core.readable;
-    }, "it leads");
-    await until(() => next.store.older.isWhole, "the older log comes from the other one");
+    });
+    await waitFor("the older log comes from the other one", () => next.store.older.isWhole);
     assert.deepEqual(bodies(await readAll(cluster, 2, place)).slice(0, all.length), all);
     // With no other member it is gone.
     await cluster.stop(1);
     cluster.meta.drop(cluster.addresses[1]!);
-    await until(() => next.core.others!.length === 0, "it is alone");
+    await waitFor("it is alone", () => next.core.others!.length === 0);
     await next.store.older.drop();
-    await until(() => !reachesBack(next, place.decree + 1), "it is lost");
+    await waitFor("it is lost", () => !reachesBack(next, place.decree + 1));
     assert.equal((await readChanges(next, place, LIMITS)).kind, "gone");
     assert.equal((await readChanges(next, LOG_BEGIN, LIMITS)).kind, "gone");
   }));

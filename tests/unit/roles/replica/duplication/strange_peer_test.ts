@@ -11,9 +11,9 @@ import { dupEnv, type DupRecord, ROLE_ENV } from "../../../../../src/schema/dup_
 import { DupAsk, DupCompare, DupShip } from "../../../../../src/schema/messages/dup_rpc.ts";
 import { QueryConfig } from "../../../../../src/schema/messages/meta_rpc.ts";
 import type { Rpc } from "../../../../../src/schema/messages/rpc.ts";
-import { waitFor } from "../../../../../roles/onebox/processes.ts";
 import { tableInfo } from "../../../../support/table_info.ts";
 import { type Cluster, withCluster } from "../group_fixture.ts";
+import { waitFor } from "../../../../support/wait.ts";
 
 const MASTERS = { term: 1, masters: [1] };
 const DUP: DupRecord = {
@@ -175,7 +175,7 @@ Deno.test("Shipping outlives whatever the other cluster answers, and goes on whe
           const pairs = keys.map((key) => Promise.all([west.get(0, key), east.get(0, key)]));
           return (await Promise.all(pairs)).every(([ours, theirs]) => ours === theirs);
         };
-        assert.ok(await waitFor(areThere, 60_000), "the other cluster has all rows");
+        await waitFor("the other cluster has all rows", areThere);
       } finally {
         await strange.server.close(0);
       }

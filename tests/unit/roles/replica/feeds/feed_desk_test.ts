@@ -15,7 +15,8 @@ import {
   Subscription,
 } from "../../../../../src/schema/messages/changes_rpc.ts";
 import { FeedDesk } from "../../../../../roles/replica/feeds/feed_desk.ts";
-import { type Cluster, P, until, withCluster } from "../group_fixture.ts";
+import { type Cluster, P, withCluster } from "../group_fixture.ts";
+import { waitFor } from "../../../../support/wait.ts";
 
 const ALL: FeedFilter = { kind: "all", key: utf8("") };
 
@@ -52,13 +53,13 @@ Deno.test("A follower that waits is told of what passes its filter, by every mem
     const { after } = await poll(cluster, 0, { at: "newest" });
     const feeds = [0, 1].map((node) => cluster.nodes[node]!.services.find(FeedDesk));
     const applied = () => cluster.core(1)!.applied >= after.decree;
-    await until(applied, "the secondary follows");
+    await waitFor("the secondary follows", applied);
     const all = poll(cluster, 0, { after });
     const some = poll(cluster, 0, { after, filter: { kind: "prefix", key: utf8("user:") } });
     const one = poll(cluster, 1, { after, filter: { kind: "hashKey", key: utf8("user:2") } });
-    await until(
-      () => feeds[0]!.counters.waiting === 2 && feeds[1]!.counters.waiting === 1,
+    await waitFor(
       "waits",
+      () => feeds[0]!.counters.waiting === 2 && feeds[1]!.counters.waiting === 1,
     );
     await cluster.put(0, "other", "x");
     assert.deepEqual(keysOf(await all), ["other"]);
@@ -81,7 +82,7 @@ Deno.test("A follower hears how far it is although nothing passed, and when its 
     assert.deepEqual([keysOf(idle), idle.after.decree], [[], after.decree + 5]);
     const waiting = poll(cluster, 0, { after: idle.after });
     const feeds = cluster.nodes[0]!.services.find(FeedDesk);
-    await until(() => feeds.counters.waiting === 1, "it waits");
+    await waitFor("it waits", () => feeds.counters.waiting === 1);
     await cluster.stop(0);
     const { state, after: at } = await waiting;
     assert.deepEqual([state, at], ["read", idle.after]);
@@ -129,7 +130,7 @@ Deno.test("How far a named subscription is behind is the age of the oldest write
     await stand(after);
     assert.deepEqual(lag(), [["index", false]]);
     await cluster.put(0, "missed", "x");
-    await until(() => lag()[0]![1] === true, "it is behind");
+    await waitFor("it is behind", () => lag()[0]![1] === true);
     await stand((await poll(cluster, 0, { at: "newest" })).after);
     assert.deepEqual(lag(), [["index", false]]);
   }));

@@ -18,7 +18,8 @@ import {
 import { TakeRole } from "../../../../../src/schema/messages/dup_rpc.ts";
 import type { AnyRpc, RequestOf, ResponseOf, Rpc } from "../../../../../src/schema/messages/rpc.ts";
 import { FeedDesk } from "../../../../../roles/replica/feeds/feed_desk.ts";
-import { type Cluster, P, until, withCluster } from "../group_fixture.ts";
+import { type Cluster, P, withCluster } from "../group_fixture.ts";
+import { waitFor } from "../../../../support/wait.ts";
 
 const RIGHTS = "replica_access_controller.";
 
@@ -49,7 +50,7 @@ class Desk {
     const { guard } = nodes[0]!.inbox.drivers.get(P)!;
     const before = guard.envs;
     meta.table = { ...meta.table, envs, revision: meta.table.revision + 1 };
-    await until(() => guard.envs !== before, "the server has heard of the rights");
+    await waitFor("the server has heard of the rights", () => guard.envs !== before);
   }
 
   ask<Q, A>(rpc: Rpc<Q, A>, request: Q, user: string): Promise<A> {

@@ -6,7 +6,8 @@ import { RestorePartition } from "../../../../../src/schema/messages/backup_rpc.
 import type { RequestOf, ResponseOf } from "../../../../../src/schema/messages/rpc.ts";
 import { DirectoryStore, MARK } from "../../../../../storage/objects/directory_store.ts";
 import { mutationOf, storePart } from "../../../storage/objects/part_fixture.ts";
-import { until, withCluster } from "../group_fixture.ts";
+import { withCluster } from "../group_fixture.ts";
+import { waitFor } from "../../../../support/wait.ts";
 
 type Order = RequestOf<typeof RestorePartition>;
 type Report = ResponseOf<typeof RestorePartition>;
@@ -41,7 +42,7 @@ Deno.test("A server rebuilds parts for the leader that asks, answers repeated or
     const end = async (change: Partial<Order>) => {
       let report: Report | undefined;
       let isAsking = false;
-      await until(() => {
+      await waitFor("the end of a part", () => {
         if (!isAsking) {
           isAsking = true;
           void ask(change).then((answer) => {
@@ -50,7 +51,7 @@ Deno.test("A server rebuilds parts for the leader that asks, answers repeated or
           });
         }
         return report !== undefined && report.state !== "working";
-      }, "the end of a part");
+      });
       return report!;
     };
     const checked = await end({});
@@ -66,15 +67,15 @@ Deno.test("A server rebuilds parts for the leader that asks, answers repeated or
     assert.equal((await end({ restore: 3 })).state, "finished");
     const left = `${cluster.dir}/r0/restore`;
     const isEmpty = () => [...Deno.readDirSync(left)].length === 0;
-    await until(isEmpty, "empty folder");
+    await waitFor("empty folder", isEmpty);
     // The thread has a database open, or has had one: a server that stops then ends in order.
     await ask({ restore: 4 });
     await cluster.stop(0);
     Deno.mkdirSync(`${left}/1`, { recursive: true });
     await cluster.start(0);
-    await until(
-      () => ![...Deno.readDirSync(`${cluster.dir}/r0`)].some((e) => e.name === "restore"),
+    await waitFor(
       "removal",
+      () => ![...Deno.readDirSync(`${cluster.dir}/r0`)].some((e) => e.name === "restore"),
     );
   }, { backup });
   Deno.removeSync(dir, { recursive: true });

@@ -5,10 +5,9 @@ import { FRONT_LIMITS } from "../../../../../roles/server/http/front.ts";
 import type { Visit } from "../../../../../roles/server/http/gate.ts";
 import { Router } from "../../../../../roles/server/http/route.ts";
 import { type RunningHttp, serveHttp } from "../../../../../roles/server/http/server.ts";
-import { waitFor } from "../../../../../roles/onebox/processes.ts";
 import { SILENT } from "../../../../../src/observe/logger.ts";
+import { waitFor } from "../../../../support/wait.ts";
 
-const WAIT_MS = 20_000;
 const BIG = "x".repeat(3_000_000);
 
 async function withServer(
@@ -77,7 +76,6 @@ async function get({ address }: RunningHttp, path = "/small"): Promise<string> {
   return await (await fetch(`http://${address}${path}`)).text();
 }
 
-const isSoon = (done: () => boolean) => waitFor(done, WAIT_MS, 10);
 const REQUEST = "GET /small HTTP/1.1\r\nHost: a\r\n\r\n";
 
 Deno.test("HTTP ends clients that never finish a request, whatever they trickle", async () => {
@@ -90,7 +88,7 @@ Deno.test("HTTP ends clients that never finish a request, whatever they trickle"
       assert.equal(await get(http), "small");
       await new Promise((resolve) => setTimeout(resolve, 50));
     }
-    assert(await isSoon(() => silent.closed));
+    await waitFor(() => silent.closed);
     assert.equal(silent.text + trickling.text, "");
   });
 });
@@ -99,11 +97,11 @@ Deno.test("HTTP takes a request in pieces, and several one after the other", asy
   await withServer({ headMsMax: 10_000 }, async (http) => {
     const client = await Raw.open(http);
     for (const byte of REQUEST) await client.send(byte);
-    assert(await isSoon(() => client.text.endsWith("small")));
+    await waitFor(() => client.text.endsWith("small"));
     await client.send(REQUEST + REQUEST.slice(0, 20));
-    assert(await isSoon(() => client.text.split("small").length === 3));
+    await waitFor(() => client.text.split("small").length === 3);
     await client.send(REQUEST.slice(20));
-    assert(await isSoon(() => client.text.split("small").length === 4));
+    await waitFor(() => client.text.split("small").length === 4);
     assert.equal(client.closed, false);
     client.close();
     assert.equal((await get(http, "/big")).length, BIG.length);
@@ -118,11 +116,11 @@ Deno.test("HTTP takes bodies that are longer than a head, up to a bound", async 
       }`;
     const client = await Raw.open(http);
     await client.send(withBody(9000));
-    assert(await isSoon(() => client.text.endsWith("small")));
+    await waitFor(() => client.text.endsWith("small"));
     client.close();
     const greedy = await Raw.open(http);
     await greedy.send(withBody(12_000));
-    assert(await isSoon(() => greedy.closed));
+    await waitFor(() => greedy.closed);
     assert.equal(greedy.text, "");
   });
 });
@@ -138,19 +136,19 @@ Deno.test("HTTP takes bodies in chunks, as they come, up to the same bound", asy
       const text = withChunks(8);
       const client = await Raw.open(http);
       for (let at = 0; at < text.length; at += size) await client.send(text.slice(at, at + size));
-      assert(await isSoon(() => client.text.endsWith("small")), client.text);
+      await waitFor(() => client.text, () => client.text.endsWith("small"));
       client.close();
     }
     const next = await Raw.open(http);
     await next.send(withChunks(0) + REQUEST);
-    assert(await isSoon(() => next.text.split("small").length === 3), next.text);
+    await waitFor(() => next.text, () => next.text.split("small").length === 3);
     next.close();
     const greedy = await Raw.open(http);
     await greedy.send(withChunks(12));
-    assert(await isSoon(() => greedy.closed));
+    await waitFor(() => greedy.closed);
     const wrong = await Raw.open(http);
     await wrong.send(withChunks(1).replace("1388", "what"));
-    assert(await isSoon(() => wrong.closed));
+    await waitFor(() => wrong.closed);
   });
 });
 
@@ -160,7 +158,7 @@ Deno.test("HTTP lets newcomers in however many connections there are", async () 
     for (let i = 0; i < 100; i++) crowd.push(await Raw.open(http));
     assert.equal(await get(http), "small");
     const open = () => crowd.filter(({ closed }) => !closed).length;
-    assert(await isSoon(() => open() <= 20), `${open()} are open`);
+    await waitFor(() => `${open()} are open`, () => open() <= 20);
     for (const raw of crowd) raw.close();
   });
 });
@@ -169,18 +167,18 @@ Deno.test("HTTP ends connections that rest, whose heads are long, and whose answ
   await withServer({ idleMsMax: 600, headBytesMax: 2000 }, async (http) => {
     const resting = await Raw.open(http);
     await resting.send(REQUEST);
-    assert(await isSoon(() => resting.closed));
+    await waitFor(() => resting.closed);
     assert(resting.text.endsWith("small"));
     const long = await Raw.open(http);
     await long.send(`GET /small HTTP/1.1\r\nX: ${"y".repeat(3000)}`);
-    assert(await isSoon(() => long.closed));
+    await waitFor(() => long.closed);
     assert.equal(long.text, "");
     const deaf = await Deno.connect({ port: http.port, hostname: "127.0.0.1" });
     const ask = new TextEncoder().encode(REQUEST.replace("small", "big"));
     // More than the buffers of the system hold.
     for (let i = 0; i < 20; i++) await deaf.write(ask);
     const isReset = () => deaf.write(ask.subarray(0, 1)).then(() => false, () => true);
-    assert(await waitFor(isReset, WAIT_MS, 100), "it is still waited for");
+    await waitFor("it is still waited for", isReset, { intervalMs: 100 });
     deaf.close();
   });
 });

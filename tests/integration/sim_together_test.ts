@@ -1,9 +1,9 @@
 // A handful of seeds of clusters in which everything happens at once; `deno task sim --world together` runs as many as there is time for.
 
 import assert from "node:assert/strict";
-import type { Found, SimCluster } from "../../sim/together/cluster.ts";
-import { Ledger } from "../../sim/together/ledger.ts";
-import { runTogether } from "../../sim/together/world.ts";
+import type { Found, SimCluster } from "../sim/together/cluster.ts";
+import { Ledger } from "../sim/together/ledger.ts";
+import { runTogether } from "../sim/together/world.ts";
 
 /** One cluster that restores tables, and two that share one: what the first seeds do not reach others do. */
 const WANTED = ["judged.restore", "judged.shared"];

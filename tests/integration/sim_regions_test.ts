@@ -1,8 +1,8 @@
 // One seed of each cross-region topology. Rare events are required of many seeds, in tests/long/simulator_test.ts.
 
 import assert from "node:assert/strict";
-import { runRegions } from "../../sim/regions.ts";
-import { KINDS } from "../../sim/regions_plan.ts";
+import { runRegions } from "../sim/regions.ts";
+import { KINDS } from "../sim/regions_plan.ts";
 
 const SEEDS_MAX = 10;
 

@@ -1,7 +1,7 @@
 // A hundred thousand rows under one hash key: no way of reading them all loses or repeats one.
 
 import assert from "node:assert/strict";
-import { EMPTY, fromUtf8, utf8 } from "../../../../../src/base/bytes.ts";
+import { EMPTY, fromUtf8, utf8 } from "../../src/base/bytes.ts";
 import {
   BatchGet,
   GetScanner,
@@ -9,13 +9,13 @@ import {
   MultiPut,
   Scan,
   SortKeyCount,
-} from "../../../../../src/schema/messages/client_rpc.ts";
-import { decodeKey, encodeKey, nextHashKey } from "../../../../../src/schema/key_format.ts";
-import type { Row } from "../../../../../src/schema/codec/row_block.ts";
-import { openLevelEngine } from "../../../../../storage/level/level_engine.ts";
-import { RANGES_RUNNING_MAX } from "../../../../../roles/replica/requests/range_queue.ts";
-import { multiGet, scanRequest } from "../reads_fixture.ts";
-import { LeadShard, WRITE_HEAD } from "../shard_fixture.ts";
+} from "../../src/schema/messages/client_rpc.ts";
+import { decodeKey, encodeKey, nextHashKey } from "../../src/schema/key_format.ts";
+import type { Row } from "../../src/schema/codec/row_block.ts";
+import { openLevelEngine } from "../../storage/level/level_engine.ts";
+import { RANGES_RUNNING_MAX } from "../../roles/replica/requests/range_queue.ts";
+import { multiGet, scanRequest } from "../unit/roles/replica/reads_fixture.ts";
+import { LeadShard, WRITE_HEAD } from "../unit/roles/replica/shard_fixture.ts";
 
 const ROWS = 100_000;
 const HASH = utf8("big");

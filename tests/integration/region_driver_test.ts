@@ -9,14 +9,13 @@ import {
   ControlDup,
   QueryDup,
   SwitchDup,
-} from "../../../../../src/schema/messages/regions_rpc.ts";
-import { DropTable, UpdateTableEnvs } from "../../../../../src/schema/messages/meta_rpc.ts";
-import { dupEnv } from "../../../../../src/schema/dup_records.ts";
-import { indexOf } from "../../../../../src/base/ids.ts";
-import { waitFor } from "../../../../../roles/onebox/processes.ts";
-import { type Region, withRegions } from "./region.ts";
+} from "../../src/schema/messages/regions_rpc.ts";
+import { DropTable, UpdateTableEnvs } from "../../src/schema/messages/meta_rpc.ts";
+import { dupEnv } from "../../src/schema/dup_records.ts";
+import { indexOf } from "../../src/base/ids.ts";
+import { type Region, withRegions } from "../unit/roles/meta/regions/region.ts";
+import { waitFor } from "../support/wait.ts";
 
-const WAIT_MS = 30_000;
 const READERS = "replica_access_controller.read_users";
 const ADD = {
   ...{ table: "t", cluster: "east", remoteTable: "", remoteReplicas: 0, remotePartitions: 6 },
@@ -36,10 +35,6 @@ async function introduce(west: Region, east: Region): Promise<void> {
 async function begin(west: Region, east: Region): Promise<void> {
   await introduce(west, east);
   await west.ask(AddDup, ADD);
-}
-
-async function until(what: string, check: () => Promise<boolean>): Promise<void> {
-  assert.ok(await waitFor(check, WAIT_MS), what);
 }
 
 /** Lets all users use table "t", or only one of them. */
@@ -92,7 +87,7 @@ Deno.test("add_dup makes the table in the other cluster, which follows, and may 
       2,
       true,
     ]]);
-    await until("all partitions know", () => Promise.resolve(east.roles.size === 6));
+    await waitFor("all partitions know", () => Promise.resolve(east.roles.size === 6));
     await assert.rejects(west.ask(AddDup, { ...ADD, remoteTable: "u" }), /is duplicated to "t"/);
     await west.createTable("u", 4);
     await assert.rejects(
@@ -126,7 +121,7 @@ Deno.test("A table with rows of its own is no target, unless the operator says t
     await introduce(west, east);
     await east.createTable("t", 4);
     east.hasRows = true;
-    await until(
+    await waitFor(
       "its partitions are led",
       () =>
         west.ask(AddDup, ADD).then(() => false, ({ message }) => /has rows already/.test(message)),
@@ -150,14 +145,14 @@ Deno.test("A copy is not open where its table is closed", async () => {
     assert.match(await refusal({ peer: true }), /"t" is open to every user of west/);
     assert.equal((await east.shared("t"))!.role, undefined, "nothing has begun");
     // A follower sends no rows.
-    await until("it is taken", async () => (await refusal()) === "");
+    await waitFor("it is taken", async () => (await refusal()) === "");
   });
 });
 
 Deno.test("A table that was moved is no target for a new one of its name in the old cluster", async () => {
   await withRegions(async (west, east, north) => {
     await begin(west, east);
-    await until("it follows", () => Promise.resolve(east.roles.size === 6));
+    await waitFor("it follows", () => Promise.resolve(east.roles.size === 6));
     assert.equal((await switchTo(west, "east")).detail, "east takes the writes");
     await east.ask(ControlDup, { table: "t", dup: 1, action: "remove" });
     east.hasRows = true;
@@ -167,7 +162,7 @@ Deno.test("A table that was moved is no target for a new one of its name in the 
     assert.equal((await east.ask(AddDup, back)).isOld, false);
     await east.ask(ControlDup, { table: "t", dup: 1, action: "remove" });
     await west.ask(DropTable, { name: "t", reserveSeconds: 0, successIfNotExists: true });
-    await until("another table has its name", async () => {
+    await waitFor("another table has its name", async () => {
       await west.createTable("t", 4);
       return true;
     });
@@ -181,7 +176,7 @@ Deno.test("A table that was moved is no target for a new one of its name in the 
       add: { name: "east", id: 2, metas: [east.meta.address], self: false },
     });
     await north.createTable("t", 4);
-    await until("it has a copy in east", async () => !(await north.ask(AddDup, ADD)).isOld);
+    await waitFor("it has a copy in east", async () => !(await north.ask(AddDup, ADD)).isOld);
     await assert.rejects(west.ask(AddDup, ADD), /copy of another table .*: of table 1 of north/);
   });
 });
@@ -189,14 +184,14 @@ Deno.test("A table that was moved is no target for a new one of its name in the 
 Deno.test("A cluster that was away takes no later table of the name for its copy", async () => {
   await withRegions(async (west, east) => {
     await begin(west, east);
-    await until("it follows", () => Promise.resolve(east.roles.size === 6));
+    await waitFor("it follows", () => Promise.resolve(east.roles.size === 6));
     west.line = east.line = "cut";
     const { detail } = await east.ask(ControlDup, { table: "t", dup: 1, action: "remove" });
     assert.match(detail, /west has not heard of it/);
     await east.ask(DropTable, { name: "t", reserveSeconds: 0, successIfNotExists: false });
     await east.createTable("t", 4);
     west.line = "open";
-    await until("it hears so", async () => {
+    await waitFor("it hears so", async () => {
       const { dups } = await west.ask(QueryDup, { table: "t" });
       return /"t" of east is another one now, and no copy/.test(dups[0]!.problem);
     });
@@ -207,7 +202,7 @@ Deno.test("A cluster that was away takes no later table of the name for its copy
 Deno.test("A copy that has taken writes for itself is no target, unless the operator says so", async () => {
   await withRegions(async (west, east) => {
     await begin(west, east);
-    await until("it follows", () => Promise.resolve(east.roles.size === 6));
+    await waitFor("it follows", () => Promise.resolve(east.roles.size === 6));
     await west.ask(ControlDup, { table: "t", dup: 1, action: "remove" });
     await switchTo(east, "east", true);
     east.hasRows = true;
@@ -237,7 +232,7 @@ Deno.test("A cluster that is another one than it is taken for is refused before 
 async function switchAnd(region: Region, cluster: string, then: () => void): Promise<unknown> {
   region.ships = false;
   const switched = switchTo(region, cluster).then(({ detail }) => detail, (error: Error) => error);
-  await until(
+  await waitFor(
     "no cluster takes writes",
     async () => (await region.shared("t"))!.role?.next !== undefined,
   );
@@ -249,7 +244,7 @@ async function switchAnd(region: Region, cluster: string, then: () => void): Pro
 Deno.test("A planned switch ends with one master, also if answers are lost and the leader ends", async () => {
   await withRegions(async (west, east) => {
     await begin(west, east);
-    await until("it follows", () => Promise.resolve(east.roles.size === 6));
+    await waitFor("it follows", () => Promise.resolve(east.roles.size === 6));
     const { detail } = await switchTo(west, "east");
     assert.equal(detail, "east takes the writes");
     assert.deepEqual([await west.isMaster("t"), await east.isMaster("t")], [false, true]);
@@ -260,7 +255,7 @@ Deno.test("A planned switch ends with one master, also if answers are lost and t
       east.line = "answers are lost";
       west.line = "cut";
     });
-    await until("west leads", () => west.isMaster("t"));
+    await waitFor("west leads", () => west.isMaster("t"));
     assert.equal(await east.isMaster("t"), false, "it may lead there, so there is no way back");
     const { role } = (await east.shared("t"))!;
     assert.deepEqual([role?.masters, role?.next], [[1], [1]]);
@@ -268,7 +263,7 @@ Deno.test("A planned switch ends with one master, also if answers are lost and t
     await back;
     east.line = "open";
     await east.startMeta();
-    await until(
+    await waitFor(
       "the next leader ends it",
       async () => (await east.shared("t"))!.role?.next === undefined,
     );
@@ -279,7 +274,7 @@ Deno.test("A planned switch ends with one master, also if answers are lost and t
 Deno.test("A switch whose answers are all lost ends when the new master tells of itself", async () => {
   await withRegions(async (west, east) => {
     await begin(west, east);
-    await until("streams", () => Promise.resolve(west.roles.size === 4));
+    await waitFor("streams", () => Promise.resolve(west.roles.size === 4));
     const ended = await switchAnd(west, "east", () => west.line = "answers are lost");
     assert.equal(ended, "east takes the writes");
     assert.deepEqual([await west.isMaster("t"), await east.isMaster("t")], [false, true]);
@@ -289,9 +284,9 @@ Deno.test("A switch whose answers are all lost ends when the new master tells of
 Deno.test("A table is not handed over to a cluster that could not ship back", async () => {
   await withRegions(async (west, east) => {
     await begin(west, east);
-    await until("streams", () => Promise.resolve(west.roles.size === 4));
+    await waitFor("streams", () => Promise.resolve(west.roles.size === 4));
     east.line = "cut";
-    await until("east knows", async () => {
+    await waitFor("east knows", async () => {
       const { dups: [status] } = await east.ask(QueryDup, { table: "t" });
       return status!.problem !== "";
     });
@@ -305,7 +300,7 @@ Deno.test("A table is not handed over to a cluster that could not ship back", as
 Deno.test("A switch that cannot catch up is taken back, and its cluster writes again", async () => {
   await withRegions(async (west, east) => {
     await begin(west, east);
-    await until("streams", () => Promise.resolve(west.roles.size === 4));
+    await waitFor("streams", () => Promise.resolve(west.roles.size === 4));
     west.ships = false;
     await assert.rejects(switchTo(west, "east"), /west takes the writes again/);
     assert.deepEqual([await west.isMaster("t"), await east.isMaster("t")], [true, false]);
@@ -316,7 +311,7 @@ Deno.test("A switch that cannot catch up is taken back, and its cluster writes a
 Deno.test("A table that is split while it is handed over has its new partitions there, too", async () => {
   await withRegions(async (west, east) => {
     await begin(west, east);
-    await until("streams", () => Promise.resolve(west.roles.size === 4));
+    await waitFor("streams", () => Promise.resolve(west.roles.size === 4));
     // The first partition has become two, and the leader has not heard of the other one yet.
     const ended = switchAnd(west, "east", () => {
       west.countOf = (partition) => indexOf(partition) % 4 === 0 ? 8 : 4;
@@ -347,7 +342,7 @@ Deno.test("A table with two followers is handed over to one of them, and the oth
       (await Promise.all(
         Object.values(all).map(async ([region, expected]) => await targets(region) === expected),
       )).every((one) => one);
-    await until("each ships to every other one", areLinked);
+    await waitFor("each ships to every other one", areLinked);
     // As if it had been the master, and its last writes were on their way.
     north.ships = false;
     await assert.rejects(
@@ -358,14 +353,14 @@ Deno.test("A table with two followers is handed over to one of them, and the oth
     assert.equal((await switchTo(west, "east")).detail, "east takes the writes");
     west.line = "cut";
     const masters = async (region: Region) => (await region.shared("t"))!.role!.masters.join();
-    await until("north follows east", async () => await masters(north) === "2");
+    await waitFor("north follows east", async () => await masters(north) === "2");
     assert.deepEqual([await masters(west), await masters(east)], ["2", "2"]);
     west.line = "open";
     assert.ok(await areLinked(), "nothing had to be made anew");
     // East says now who belongs to it.
     const dup = [...(await east.shared("t"))!.dups].find(([, { cluster }]) => cluster === 3)![0];
     await east.ask(ControlDup, { table: "t", dup, action: "remove" });
-    await until("north is gone for west, too", async () => await targets(west) === "2");
+    await waitFor("north is gone for west, too", async () => await targets(west) === "2");
     assert.equal(await targets(north), "");
   });
 });
@@ -394,7 +389,7 @@ Deno.test("A table is not handed over to a cluster that does not know another fo
     await east.ask(Clusters, { add: NORTH });
     // No cluster answers: after a while that is taken for lost, and not waited for.
     const isSwitched = () => switchTo(west, "east").then(() => true, () => false);
-    await until("east takes the writes", isSwitched);
+    await waitFor("east takes the writes", isSwitched);
   });
 });
 
@@ -402,7 +397,7 @@ Deno.test("A follower that was not reached when another one was added hears of i
   await withRegions(async (west, east) => {
     await begin(west, east);
     await addNorth(west);
-    await until("east ships to north, too", async () => {
+    await waitFor("east ships to north, too", async () => {
       return [...(await east.shared("t"))!.dups.values()].some(({ cluster }) => cluster === 3);
     });
   });
@@ -416,7 +411,7 @@ async function forceWithoutNorth([west, east, north]: readonly [Region, Region, 
   });
   for (const region of [east, north]) region.line = "cut";
   await west.ask(AddDup, { ...ADD, cluster: "north" });
-  await until("east hears of north", async () => await targets(east) === "1,3");
+  await waitFor("east hears of north", async () => await targets(east) === "1,3");
   west.line = "cut";
   const { info } = (await east.shared("t"))!;
   const remove = [dupEnv(2)];
@@ -429,7 +424,7 @@ Deno.test("A copy that the next master had not heard of follows it after a force
     await forceWithoutNorth([west, east, north]);
     assert.equal(await targets(east), "1");
     north.line = "open";
-    await until("east ships to north", async () => await targets(east) === "1,3");
+    await waitFor("east ships to north", async () => await targets(east) === "1,3");
   });
 });
 
@@ -442,7 +437,7 @@ Deno.test("A copy to which its master ships nothing says so", async () => {
     const { info, dups } = (await east.shared("t"))!;
     const set = new Map([[dupEnv(1), JSON.stringify({ ...dups.get(1), createdAt: 1 })]]);
     await east.ask(ChangeDups, { table: "t", revision: info.revision, set, remove: [] });
-    await until("query_dup tells it", async () => {
+    await waitFor("query_dup tells it", async () => {
       const { dups: [status] } = await east.ask(QueryDup, { table: "t" });
       return status!.problem.includes("west takes the writes and ships nothing here");
     });
@@ -460,15 +455,15 @@ Deno.test("After a forced switch the other cluster hears of it with its first co
       [true, true],
       "for a while",
     );
-    await until("that west is away is told", async () => {
+    await waitFor("that west is away is told", async () => {
       const { dups: [status] } = await east.ask(QueryDup, { table: "t" });
       return status!.problem.includes("The line is cut");
     });
     // One line is enough, whichever side dials.
     west.line = "open";
-    await until("west follows", async () => !await west.isMaster("t"));
+    await waitFor("west follows", async () => !await west.isMaster("t"));
     assert.equal(await east.isMaster("t"), true);
-    await until(
+    await waitFor(
       "its partitions, too",
       () =>
         Promise.resolve([...west.roles.values()].every(({ masters }) => masters.join() === "2")),
@@ -524,13 +519,16 @@ Deno.test("Deletes wait for a master that is not linked until an operator says t
     await beginThree(west, east, north);
     await west.ask(AddDup, THIRD);
     const waitsFor = async () => (await east.ask(QueryDup, { table: "t" })).dups[0]?.unlinked;
-    await until("east names north", async () => (await waitsFor())?.[0]?.id === 3);
+    await waitFor("east names north", async () => (await waitsFor())?.[0]?.id === 3);
     const dismiss = () => east.ask(ControlDup, { table: "t", dup: 3, action: "dismiss" });
     await assert.rejects(dismiss(), /west still ships to north; first there: remove_dup t north/);
     await west.ask(ControlDup, { table: "t", dup: 2, action: "remove" });
     await dismiss();
     assert.deepEqual(await waitsFor(), []);
-    await until("west has heard", async () => (await west.shared("t"))!.role?.masters.length === 2);
+    await waitFor(
+      "west has heard",
+      async () => (await west.shared("t"))!.role?.masters.length === 2,
+    );
     assert.equal(await north.isMaster("t"), true, "It has a life of its own");
   });
 });
@@ -540,9 +538,9 @@ Deno.test("Who takes the writes next knows which subscriptions the table has whe
     west.subscriptions.add("old");
     await begin(west, east);
     // It may have to take them without asking.
-    await until("east has heard", () => Promise.resolve(east.subscriptions.has("old")));
+    await waitFor("east has heard", () => Promise.resolve(east.subscriptions.has("old")));
     west.subscriptions.add("young");
-    await until(
+    await waitFor(
       "east takes the writes",
       () => switchTo(west, "east").then(() => true, () => false),
     );

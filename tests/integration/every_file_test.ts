@@ -17,7 +17,7 @@ import {
   start,
   stop,
   written,
-} from "./one_replica.ts";
+} from "../unit/roles/offline/one_replica.ts";
 
 /** What becomes of a file. */
 const HARMS: Readonly<Record<string, (bytes: Uint8Array) => Uint8Array>> = {
