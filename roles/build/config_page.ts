@@ -5,9 +5,15 @@ import { type Declared, GROUPS } from "../../src/config/settings.ts";
 import { anchored, code, escaped, pageHeader, table } from "./markdown.ts";
 
 const INTRODUCTION = `\
-Every server setting is both a command-line flag (\`--prepare-timeout 3s\`) and a top-level key of the
-TOML file that \`--config\` names (\`prepare-timeout = "3s"\`). Flags override the file, and the file
-overrides the defaults. Unknown flags and keys are rejected. Several roles can share one file.
+Every server setting can be given in three ways, listed here from highest to lowest precedence:
+
+| Source | Example | Unknown names |
+| --- | --- | --- |
+| Command-line flag | \`--prepare-timeout 3s\` | Rejected |
+| Environment variable; an empty one counts as unset | \`PEGASUS_PREPARE_TIMEOUT=3s\` | Warning |
+| Top-level key of the TOML file in \`--config\` or \`PEGASUS_CONFIG\` | \`prepare-timeout = "3s"\` | Rejected |
+
+Several roles can share one file.
 
 | Value | Syntax |
 | --- | --- |
