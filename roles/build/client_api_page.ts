@@ -130,10 +130,11 @@ function membersOf(declaration: string): Member[] {
     const [whole, comment, modifiers, name] = found as unknown as [string, string, string, string];
     const { text, hasBody } = declarationAt(body.slice(found.index + whole.length - name.length));
     const isMethod = !modifiers.includes("get ") && /^\w+[(<]/.test(text);
+    const isOptional = text.startsWith(`${name}?`);
     const signature = isMethod
-      ? text.replaceAll("\n  ", "\n")
+      ? text.replaceAll("\n  ", "\n").replace(/\b(transactions|operator|rpc)\.(?=[A-Z])/g, "")
       : text.replace(/^\w+(\(\))?\??: /, "").replace(/\/\*\*[^]*?\*\/|readonly (?=\w+\??:)/g, "")
-        .replace(/\s+/g, " ").replace(/ \| undefined$/, "");
+        .replace(/\s+/g, " ").replace(isOptional ? / \| undefined$/ : /$/, "");
     const known = members.get(name);
     if (known === undefined) {
       members.set(name, { name, isMethod, signatures: [signature], doc: parseDoc(comment) });

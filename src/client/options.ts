@@ -313,11 +313,6 @@ export function toWhole(what: string, value: number, min: number, argument = wha
   );
 }
 
-/** Bytes of a key or value. @throws {StoreError} INVALID_ARGUMENT if it is neither bytes nor text */
-export function toBytes(data: Data): Uint8Array {
-  return bytesOf("A key or value", data);
-}
-
 /** Bytes of the named argument. @throws {StoreError} INVALID_ARGUMENT if it is neither bytes nor text */
 export function bytesOf(argument: string, data: Data): Uint8Array {
   if (typeof data === "string") {

@@ -22,7 +22,7 @@ import type { CallSpec, TableState } from "../calls/call.ts";
 import { copyOf } from "../calls/call_specs.ts";
 import { checkHead, toInt64 } from "../calls/requests.ts";
 import { needOptions } from "../option_names.ts";
-import { type Check, type Data, toBytes, toExpireTs, toGroupKey } from "../options.ts";
+import { bytesOf, type Check, type Data, toExpireTs, toGroupKey } from "../options.ts";
 
 /** A change of one row. `incr` counts in decimal text, as `table.incr` does. */
 export type TransactionChange =
@@ -181,8 +181,9 @@ const CHANGES = {
 } as const;
 
 /** Bytes that the caller cannot change afterwards. */
-export function ownBytes(data: Data): Uint8Array {
-  return typeof data === "string" ? toBytes(data) : new Uint8Array(toBytes(data));
+export function ownBytes(data: Data, argument = "sortKey"): Uint8Array {
+  const bytes = bytesOf(argument, data);
+  return typeof data === "string" ? bytes : new Uint8Array(bytes);
 }
 
 /** A part as it travels; it shares no memory with `write`. @throws {StoreError} INVALID_ARGUMENT that says what is wrong */
@@ -217,7 +218,12 @@ export function toChange(
   const { ttl } = change;
   if ("put" in change) {
     const expireTs = toExpireTs(ttl, wallMs);
-    return { ...plain, sortKey: ownBytes(change.put), value: ownBytes(change.value), expireTs };
+    return {
+      ...plain,
+      sortKey: ownBytes(change.put),
+      value: ownBytes(change.value, "value"),
+      expireTs,
+    };
   }
   const expireTs = ttl === -1 ? -1 : toExpireTs(ttl, wallMs);
   const increment = toInt64(change.by ?? 1n);

@@ -223,9 +223,9 @@ function toQuery(range: TransactionRange | undefined): RangeQuery {
   checkOptions("getRange", range, RANGE);
   const { start = EMPTY, stop = EMPTY, limit = Infinity } = range ?? {};
   return {
-    start: ownBytes(start),
+    start: ownBytes(start, "start"),
     startInclusive: range?.startInclusive ?? true,
-    stop: ownBytes(stop),
+    stop: ownBytes(stop, "stop"),
     stopInclusive: range?.stopInclusive ?? false,
     reverse: range?.reverse ?? false,
     limit: limit === Infinity ? limit : toWhole("limit", limit, 1),

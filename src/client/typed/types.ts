@@ -136,6 +136,8 @@ interface RowChange<Value, Sort, Hash> {
 interface Written<Kind, Value, Sort, Hash>
   extends RowChange<Value, Sort, Hash>, Entry<Value, Sort> {
   readonly kind: Kind;
+  /** With the option `old`: the row had expired and was not removed yet, so no `expired` change reports it. */
+  readonly replacesExpired?: true;
 }
 
 interface Removed<Kind, Value, Sort, Hash> extends RowChange<Value, Sort, Hash> {

@@ -152,7 +152,9 @@ function nodeParts(entries: readonly PackedEntry[]): Uint8Array[] {
 }
 
 function groupParts({ name, last, read, consumers, pending }: GroupContent): Uint8Array[] {
-  const owned = Map.groupBy(pending, ([, { consumer }]) => latin(consumer));
+  // The client loads this file on Node.js 20, which has no Map.groupBy.
+  const owned = new Map(consumers.map(({ name }) => [latin(name), [] as Uint8Array[]]));
+  for (const [id, { consumer }] of pending) owned.get(latin(consumer))?.push(entryNameBytes(id));
   return [
     ...[stringBytes(name), idBytes(last), lengthBytes(BigInt.asUintN(64, BigInt(read)))],
     lengthBytes(pending.length),
@@ -161,7 +163,7 @@ function groupParts({ name, last, read, consumers, pending }: GroupContent): Uin
     }),
     lengthBytes(consumers.length),
     ...consumers.flatMap(({ name, seenMs }) => {
-      const ids = (owned.get(latin(name)) ?? []).map(([id]) => entryNameBytes(id));
+      const ids = owned.get(latin(name))!;
       return [stringBytes(name), timeBytes(seenMs), lengthBytes(ids.length), ...ids];
     }),
   ];
