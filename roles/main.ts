@@ -64,6 +64,14 @@ const ROLES: Readonly<Record<string, Role>> = {
     brief: "Run a whole cluster on this machine",
     load: async () => (await import("./onebox/main_onebox.ts")).runOnebox,
   },
+  init: {
+    brief: "Write certificates, settings and systemd units for a secure cluster",
+    load: async () => (await import("./setup/init.ts")).runInit,
+  },
+  cert: {
+    brief: "List, issue and renew certificates",
+    load: async () => (await import("./setup/cert.ts")).runCert,
+  },
   backup: {
     brief: "Read a store of backups without a cluster",
     load: async () => (await import("./offline/backup_tool.ts")).runBackup,

@@ -10,6 +10,8 @@ import { FLAGS as BACKUP_FLAGS } from "../offline/backup_tool.ts";
 import { COMMANDS as ONEBOX_COMMANDS } from "../onebox/main_onebox.ts";
 import { FLAGS as ONEBOX_FLAGS } from "../onebox/options.ts";
 import { FLAGS as HEALTH_FLAGS } from "../server/health.ts";
+import { ACTIONS as CERT_COMMANDS, FLAGS as CERT_FLAGS } from "../setup/cert.ts";
+import { FLAGS as INIT_FLAGS } from "../setup/init.ts";
 import { BOOLEAN_FLAGS, VALUE_FLAGS } from "../shell/flags.ts";
 
 /** A command of the executable: its name and its one-line description. */
@@ -82,6 +84,8 @@ function commandsOf(described: readonly Described[]): Command[] {
     proxy: serverOptions("proxy"),
     redis: serverOptions("redis"),
     onebox: optionsOf(ONEBOX_FLAGS),
+    init: optionsOf(INIT_FLAGS),
+    cert: optionsOf(CERT_FLAGS),
     backup: optionsOf(BACKUP_FLAGS),
     bench: optionsOf(BENCH_FLAGS),
     bulk: optionsOf(BULK_FLAGS),
@@ -92,6 +96,7 @@ function commandsOf(described: readonly Described[]): Command[] {
   };
   const words: Readonly<Record<string, readonly string[]>> = {
     onebox: Object.keys(ONEBOX_COMMANDS),
+    cert: Object.keys(CERT_COMMANDS),
     completion: Object.keys(SHELLS),
     help: described.map(([name]) => name),
   };

@@ -4,10 +4,14 @@ import type { Settings } from "../../src/config/settings.ts";
 import type { Coordinator } from "../../src/coordination/coordinator.ts";
 import { EmbeddedCoordinator } from "../../src/coordination/embedded.ts";
 import { ZooKeeperCoordinator } from "../../src/coordination/zookeeper.ts";
+import type { ZkSecurity, ZkTls } from "../../src/coordination/zookeeper_client.ts";
+import { tlsProblem } from "../../src/rpc/identity/certificates.ts";
 import type { LogCallback } from "../../src/observe/logger.ts";
 import type { Lives } from "../../src/rpc/life_watch.ts";
 import { diskFiles } from "../../storage/disk/disk_files.ts";
+import { fileProblem } from "../process/file_problem.ts";
 import { absolutePath } from "../process/paths.ts";
+import { readText } from "../process/saved_text.ts";
 
 /**
  * @param lives Tells of the ends of other meta servers. @default the end of a session is waited for
@@ -29,12 +33,39 @@ export async function openCoordinator(
   }
   return new ZooKeeperCoordinator({
     address: coordinator,
+    security: zooKeeperSecurity(settings.metaServer),
     sessionMs: zookeeperSessionMs,
     // The last beacon that was answered may have been sent that much before the leader fell silent.
     sessionMsMax: leaseMs - beaconIntervalMs,
     log,
     ...(fastFailover && lives !== undefined ? { lives } : {}),
   });
+}
+
+/** @throws {Error} If a file cannot be used. */
+function zooKeeperSecurity(settings: Settings["metaServer"]): ZkSecurity {
+  const read = (path: string, flag: string): string => {
+    try {
+      return path === "" ? "" : readText(path);
+    } catch (error) {
+      throw fileProblem("read", `the file "${path}" of --zookeeper-${flag}`, error);
+    }
+  };
+  const credentials = read(settings.zookeeperAuthFile, "auth-file").trim();
+  if (settings.zookeeperAuthFile !== "" && !/^[^\s:]+:.+$/.test(credentials)) {
+    throw new Error(`Cannot use "${settings.zookeeperAuthFile}": expected one line USER:PASSWORD`);
+  }
+  const tls = (): ZkTls => ({
+    ca: read(settings.zookeeperTlsCa, "tls-ca"),
+    cert: read(settings.zookeeperTlsCert, "tls-cert"),
+    key: read(settings.zookeeperTlsKey, "tls-key"),
+  });
+  if (settings.zookeeperTlsCa === "") return { credentials };
+  const problem = tlsProblem(tls(), Date.now());
+  if (problem !== undefined) {
+    throw new Error(`Cannot use the certificates for ZooKeeper: ${problem}`);
+  }
+  return { credentials, tls };
 }
 
 /** Password verifiers are in them, and earlier versions made them readable for everybody on the machine. */

@@ -1,5 +1,5 @@
-// Lists of certificates that were taken back, as authorities sign them (RFC 5280). The only file that knows the library
-// which reads them: the runtime's own can read certificates and no lists. docs/operate/security/tls.md, "Revoked certificates".
+// Lists of certificates that were taken back, as authorities sign them (RFC 5280).
+// docs/operate/security/tls.md, "Revoked certificates".
 
 import { Buffer } from "node:buffer";
 import type { X509Certificate } from "node:crypto";
@@ -57,7 +57,7 @@ async function readList(der: Uint8Array, authorities: readonly X509Certificate[]
     throw new Error(`a list has ${der.length} bytes: expected ${LIST_BYTES_MAX} at most`);
   }
   // Here, because few have lists, and it takes 0.1 s.
-  const [{ fromBER }, pki] = await Promise.all([import("asn1js"), import("pkijs")]);
+  const { asn1: { fromBER }, pki } = await import("./pki.ts");
   const { offset, result } = fromBER(Uint8Array.from(der), { maxNodes: NODES_MAX });
   if (offset !== der.length) throw new Error("a list is damaged");
   const list = new pki.CertificateRevocationList({ schema: result });

@@ -38,6 +38,20 @@ export const META_SERVER = group("Meta server", ["meta"], {
       "A meta leader that ZooKeeper does not hear is replaced within this time; at most lease less " +
       "beacon-interval, or replica servers may stop serving until there is a new one",
   }),
+  zookeeperAuthFile: path({
+    default: "",
+    doc:
+      "File with USER:PASSWORD for ZooKeeper's digest authentication. Only that user can access the nodes that meta creates",
+  }),
+  zookeeperTlsCa: path({
+    default: "",
+    doc: "PEM file with the CA of the ZooKeeper servers; setting it enables TLS",
+  }),
+  zookeeperTlsCert: path({
+    default: "",
+    doc: "PEM file with the client certificate for ZooKeeper",
+  }),
+  zookeeperTlsKey: path({ default: "", doc: "PEM file with the key of that certificate" }),
   stopTimeoutMs: stopTimeout("15s", ""),
 });
 

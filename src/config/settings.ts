@@ -117,6 +117,15 @@ export function checkTogether(settings: Settings, role?: ServerRole): string[] {
   if (settings.rpc.reconnectMinMs > settings.rpc.reconnectMaxMs) {
     problems.push(`"rpc-reconnect-min" must not exceed "rpc-reconnect-max"`);
   }
+  const { zookeeperTlsCa, zookeeperTlsCert, zookeeperTlsKey } = settings.metaServer;
+  if (
+    zookeeperTlsCert + zookeeperTlsKey !== "" &&
+    [zookeeperTlsCa, zookeeperTlsCert, zookeeperTlsKey].includes("")
+  ) {
+    problems.push(
+      `"zookeeper-tls-cert" and "zookeeper-tls-key" need each other and "zookeeper-tls-ca"`,
+    );
+  }
   const servers = [settings.metaServer, settings.replicaServer, settings.proxyServer];
   for (const { listen, advertise } of [...servers, settings.redisFront]) {
     if (advertise === "" && isWildcard(listen)) {

@@ -16,7 +16,7 @@ import {
 } from "./coordinator.ts";
 import type { Lives } from "./leader_watch.ts";
 import { parseZooKeeperAddress, type ZooKeeperAddress } from "./zookeeper_address.ts";
-import { ZkError, type ZkErrorCode } from "./zookeeper_client.ts";
+import { ZkError, type ZkErrorCode, type ZkSecurity } from "./zookeeper_client.ts";
 import { ZooKeeperSession } from "./zookeeper_session.ts";
 
 /** Options of {@link ZooKeeperCoordinator}. */
@@ -32,6 +32,8 @@ export interface ZooKeeperOptions {
    * session. @default the end of the session is waited for
    */
   readonly lives?: Lives;
+  /** @default plaintext, and nodes that anybody may access */
+  readonly security?: ZkSecurity;
   readonly clock?: Clock;
   readonly log?: LogCallback;
 }
@@ -61,6 +63,7 @@ export class ZooKeeperCoordinator implements Coordinator {
   readonly #address: ZooKeeperAddress;
   readonly #sessionMs: number;
   readonly #sessionMsMax: number;
+  readonly #security: ZkSecurity | undefined;
   readonly #clock: Clock;
   readonly #log: LogCallback;
   readonly #lives: ZooKeeperOptions["lives"];
@@ -90,6 +93,7 @@ export class ZooKeeperCoordinator implements Coordinator {
     this.#address = parseZooKeeperAddress(options.address);
     this.#sessionMs = options.sessionMs ?? SESSION_MS;
     this.#sessionMsMax = options.sessionMsMax ?? Infinity;
+    this.#security = options.security;
     this.#clock = options.clock ?? systemClock;
     this.#log = options.log ?? (() => {});
     this.#lives = options.lives;
@@ -179,6 +183,7 @@ export class ZooKeeperCoordinator implements Coordinator {
       ...this.#address,
       sessionMs: this.#sessionMs,
       sessionMsMax: this.#sessionMsMax,
+      security: this.#security,
       clock: this.#clock,
       log: this.#log,
       lives: this.#lives,

@@ -4,11 +4,13 @@
 // "ZooKeeper".
 
 import { Buffer } from "node:buffer";
+import net from "node:net";
 import { nextTick } from "node:process";
+import tls from "node:tls";
 // @ts-types="./zookeeper_library.d.ts"
 import library from "node-zookeeper-client";
 import type { StoredNode, StoreOp } from "./coordinator.ts";
-import type { Client, ConnectionManager, Exception, Server } from "./zookeeper_library.d.ts";
+import type { Acl, Client, ConnectionManager, Exception, Server } from "./zookeeper_library.d.ts";
 import {
   ANSWER_HEAD,
   type ChangeOutcome,
@@ -45,11 +47,27 @@ export class ZkError extends Error {
   }
 }
 
+/** PEM texts; `cert` and `key` are "" without a client certificate. */
+export interface ZkTls {
+  readonly ca: string;
+  readonly cert: string;
+  readonly key: string;
+}
+
+/** How a session authenticates and encrypts. */
+export interface ZkSecurity {
+  /** USER:PASSWORD for digest authentication, which also makes new nodes private; "" = none. */
+  readonly credentials: string;
+  /** Called for each connection, so that renewed certificates need no restart. Absent: plaintext. */
+  readonly tls?: () => ZkTls;
+}
+
 /** What a session is opened with. */
 export interface ZkClientOptions {
   readonly servers: readonly Server[];
   /** Asked of the store, which may give another one: see {@link ZkClient.sessionMs}. */
   readonly sessionMs: number;
+  readonly security?: ZkSecurity | undefined;
   /** The connection stands, for the first time or again. */
   readonly onConnected: () => void;
   readonly onDisconnected: () => void;
@@ -144,6 +162,9 @@ export class ZkClient {
     this.#client.on("disconnected", () => this.#onDisconnected());
     this.#client.on("expired", () => this.#fail("The store ended the session"));
     this.#client.on("authenticationFailed", () => this.#fail("The store refused the credentials"));
+    if (this.#isPrivate) {
+      this.#client.addAuthInfo("digest", Buffer.from(options.security!.credentials));
+    }
     this.#client.connect();
   }
 
@@ -152,11 +173,23 @@ export class ZkClient {
     return this.#client.getSessionTimeout();
   }
 
+  get #isPrivate(): boolean {
+    return Boolean(this.#options.security?.credentials);
+  }
+
+  /** Whether the ACL of a node has an entry for everybody. */
+  async isPublic(path: string): Promise<boolean> {
+    const acl = await this.#call<Acl[]>((done) => this.#client.getACL(path, done));
+    return acl.some(({ id }) => id.scheme === "world");
+  }
+
   /** Creates a node; an ephemeral one gets a sequence number appended. @returns Its path. */
-  create(path: string, value: Uint8Array, isEphemeral: boolean): Promise<string> {
+  create(path: string, value: Uint8Array, isEphemeral: boolean, isShared = false): Promise<string> {
     const { EPHEMERAL_SEQUENTIAL, PERSISTENT } = library.CreateMode;
     const mode = isEphemeral ? EPHEMERAL_SEQUENTIAL : PERSISTENT;
-    return this.#call((done) => this.#client.create(path, bufferOf(value), mode, done));
+    const { CREATOR_ALL_ACL, OPEN_ACL_UNSAFE } = library.ACL;
+    const acl = this.#isPrivate && !isShared ? CREATOR_ALL_ACL : OPEN_ACL_UNSAFE;
+    return this.#call((done) => this.#client.create(path, bufferOf(value), acl, mode, done));
   }
 
   /** Changes a node, whatever its version. */
@@ -224,7 +257,7 @@ export class ZkClient {
         "write less at once";
       throw new ZkError("refused", text);
     }
-    const outcomes = await this.#ask(multiRequest(ops));
+    const outcomes = await this.#ask(multiRequest(ops, this.#isPrivate));
     const index = outcomes.findIndex(({ error }) => error !== 0 && error !== NOT_TRIED);
     if (index >= 0) throw groupError(outcomes, index);
     return outcomes.map(({ version }) => version);
@@ -309,8 +342,8 @@ export class ZkClient {
 
   #repair(manager: ConnectionManager): void {
     let rest: Buffer = NO_BYTES;
-    // Dialing: growing pauses, and a timer that can be stopped; the library's own cannot.
-    manager.findNextServer = (callback) => {
+    // Dialing: growing pauses, and a timer that can be stopped; the library's own cannot, and it knows no TLS.
+    manager.findNextServer = () => {
       clearTimeout(this.#handshakeTimer);
       // Half an answer of the last connection would be read as the beginning of the next one's first.
       rest = NO_BYTES;
@@ -319,15 +352,7 @@ export class ZkClient {
       const round = Math.floor(this.#dials++ / servers.length);
       const pauseMs = Math.min(DIAL_PAUSE_MAX_MS, DIAL_PAUSE_MIN_MS * 2 ** Math.min(round, 10));
       const delayMs = round === 0 ? 0 : pauseMs * (0.5 + Math.random() / 2);
-      this.#dialTimer = setTimeout(() => {
-        callback(server);
-        const name = `${server.host}:${server.port}`;
-        manager.socket?.once("error", (error) => this.#options.onDialFailed?.(name, error.message));
-        // The limit below covers connecting. The library forgets its own timer when a socket that is still
-        // connecting is destroyed, and then cuts the next connection.
-        clearTimeout(manager.connectTimeoutHandler ?? undefined);
-        this.#watchHandshake();
-      }, delayMs);
+      this.#dialTimer = setTimeout(() => this.#dial(manager, server), delayMs);
     };
     // Parsing: the library throws on error codes and answers it does not know, and copies everything that has arrived
     // behind an answer for each of them; so it gets one at a time.
@@ -349,13 +374,46 @@ export class ZkClient {
     };
   }
 
+  #dial(manager: ConnectionManager, server: Server): void {
+    const { security, onDialFailed } = this.#options;
+    const failed = (error: unknown): void => {
+      if (manager.state !== CONNECTED) {
+        onDialFailed?.(`${server.host}:${server.port}`, textOf(error));
+      }
+    };
+    let socket: net.Socket;
+    try {
+      socket = security?.tls === undefined
+        ? net.connect(server)
+        : connectTls(server, security.tls());
+    } catch (error) {
+      failed(error);
+      return manager.onSocketClosed();
+    }
+    manager.socket = socket.setNoDelay();
+    socket.once(
+      security?.tls === undefined ? "connect" : "secureConnect",
+      () => manager.onSocketConnected(),
+    );
+    socket.on("data", (chunk: Buffer) => manager.onSocketData(chunk));
+    socket.on("drain", () => manager.onSocketDrain());
+    socket.on("error", failed);
+    socket.once(
+      "end",
+      () =>
+        failed(
+          "The server closed the connection: it has no quorum, or it expects other TLS settings",
+        ),
+    );
+    socket.once("close", () => manager.onSocketClosed());
+    this.#watchHandshake();
+  }
+
   /** A server that is just starting may accept and never answer; the library would wait for ever. */
   #watchHandshake(): void {
     const limitMs = Math.min(HANDSHAKE_MAX_MS, this.#options.sessionMs * HANDSHAKE_PART);
-    this.#handshakeTimer = setTimeout(
-      () => this.redial(),
-      Math.max(HANDSHAKE_MIN_MS, limitMs),
-    );
+    const leastMs = this.#options.security?.tls === undefined ? HANDSHAKE_MIN_MS : HANDSHAKE_MAX_MS;
+    this.#handshakeTimer = setTimeout(() => this.redial(), Math.max(leastMs, limitMs));
   }
 
   #onConnected(): void {
@@ -373,6 +431,10 @@ export class ZkClient {
     void this.end(reason);
     this.#options.onEnd(reason);
   }
+}
+
+function connectTls({ host, port }: Server, { ca, cert, key }: ZkTls): net.Socket {
+  return tls.connect({ host, port, ca, ...cert === "" ? {} : { cert, key } });
 }
 
 function bufferOf(value: Uint8Array): Buffer {

@@ -31,19 +31,26 @@ export interface Server {
 /** The connection behind a client. */
 export interface ConnectionManager {
   readonly state: number;
-  readonly socket?: Socket;
-  readonly connectTimeoutHandler: ReturnType<typeof setTimeout> | null;
+  socket?: Socket;
   /** Newest change of the store that this session has heard of. */
   readonly zxid: Buffer;
   /** In the order of their answers. */
   readonly pendingQueue: Pending[];
   queue<T>(request: PacketRequest<T>, callback: (error?: Error | null, answer?: T) => void): void;
   connect(): void;
-  findNextServer(callback: (server: Server) => void): void;
+  findNextServer(): void;
   onSocketData(chunk: Buffer): void;
+  onSocketConnected(): void;
+  onSocketDrain(): void;
+  onSocketClosed(): void;
 }
 
 type Done<T extends unknown[] = []> = (error?: Exception | null, ...results: T) => void;
+
+/** One entry of an access control list. */
+export interface Acl {
+  readonly id: { readonly scheme: string };
+}
 
 /** One session. */
 export interface Client {
@@ -55,7 +62,9 @@ export interface Client {
     event: "connected" | "disconnected" | "expired" | "authenticationFailed",
     listener: () => void,
   ): this;
-  create(path: string, data: Buffer, mode: number, callback: Done<[string]>): void;
+  addAuthInfo(scheme: string, auth: Buffer): void;
+  getACL(path: string, callback: Done<[Acl[]]>): void;
+  create(path: string, data: Buffer, acl: Acl[], mode: number, callback: Done<[string]>): void;
   setData(path: string, data: Buffer, version: number, callback: Done<[Stat]>): void;
   remove(path: string, version: number, callback: Done): void;
   exists(path: string, watcher: (() => void) | undefined, callback: Done<[Stat | null]>): void;
@@ -67,6 +76,7 @@ declare const library: {
     servers: string,
     options: { sessionTimeout: number; retries: number },
   ): Client;
+  readonly ACL: { readonly OPEN_ACL_UNSAFE: Acl[]; readonly CREATOR_ALL_ACL: Acl[] };
   readonly CreateMode: { readonly PERSISTENT: number; readonly EPHEMERAL_SEQUENTIAL: number };
   /** Makes the error of a code. @throws {Error} If the library does not know the code. */
   readonly Exception: { create(code: number): Exception };

@@ -18,6 +18,8 @@ const END = -1;
 const NO_NODE = -101;
 
 const ANYBODY = { scheme: "world", id: "anyone" };
+/** Stands for the identities with which the session has authenticated. */
+const CREATOR = { scheme: "auth", id: "" };
 const ALL_RIGHTS = 31;
 /** Of what is told about a node: its version stands behind four numbers of 8 bytes. */
 const STAT_BYTES = 68;
@@ -144,8 +146,11 @@ export function sizeOf(op: StoreOp): number {
   return bytes + MULTI_HEAD + 12 + ANYBODY.scheme.length + ANYBODY.id.length + 20;
 }
 
-/** Changes all nodes or none. */
-export function multiRequest(ops: readonly StoreOp[]): PacketRequest<ChangeOutcome[]> {
+/** Changes all nodes or none. @param isPrivate Only the creator may access new nodes. */
+export function multiRequest(
+  ops: readonly StoreOp[],
+  isPrivate = false,
+): PacketRequest<ChangeOutcome[]> {
   const size = ops.reduce((sum, op) => sum + sizeOf(op), MULTI_HEAD);
   const writer = new Writer(size);
   for (const op of ops) {
@@ -154,7 +159,8 @@ export function multiRequest(ops: readonly StoreOp[]): PacketRequest<ChangeOutco
     if (op.op !== "create") writer.int(op.version);
     else {
       // One entry of who may do what; 0 = neither ephemeral nor numbered.
-      writer.int(1).int(ALL_RIGHTS).text(ANYBODY.scheme).text(ANYBODY.id).int(0);
+      const { scheme, id } = isPrivate ? CREATOR : ANYBODY;
+      writer.int(1).int(ALL_RIGHTS).text(scheme).text(id).int(0);
     }
   }
   return writer.end().request(MULTI, (answer) => outcomesOf(ops, answer));

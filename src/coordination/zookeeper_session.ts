@@ -11,7 +11,7 @@ import type { StoredNode, StoreOp } from "./coordinator.ts";
 import { LeaderWatch, type LeaderWatchOptions, promiseOf } from "./leader_watch.ts";
 import { Rivals } from "./rivals.ts";
 import { SharedWrites } from "./shared_writes.ts";
-import { ZkClient, ZkError } from "./zookeeper_client.ts";
+import { ZkClient, ZkError, type ZkSecurity } from "./zookeeper_client.ts";
 
 /** A reign ends when the store was not heard for this part of the session's length. (docs/internals/meta.md, "Leadership") */
 const PROOF_PART = 2 / 3;
@@ -33,6 +33,7 @@ export interface SessionOptions {
   readonly root: string;
   readonly sessionMs: number;
   readonly sessionMsMax: number;
+  readonly security?: ZkSecurity | undefined;
   readonly clock: Clock;
   readonly log: LogCallback;
   /** The nodes below the root exist; reads and `campaign` work. */
@@ -83,6 +84,7 @@ export class ZooKeeperSession {
     this.#client = new ZkClient({
       servers: options.servers,
       sessionMs: options.sessionMs,
+      security: options.security,
       onConnected: () => this.#onConnected(),
       onDisconnected: () => options.log("warn", "Connection to ZooKeeper lost"),
       onDialFailed: (server, reason) => {
@@ -240,7 +242,14 @@ export class ZooKeeperSession {
     for (const path of [...paths, this.#lockPath, this.#epochPath, `${root}/state`]) {
       // Asked first: making what exists may not be permitted above the root.
       if (await this.#client.exists(path)) continue;
-      await this.#client.create(path, NO_BYTES, false).catch(ignore("nodeExists"));
+      // Other clusters, with other credentials, may keep their roots below the same parents.
+      const isShared = path.length < root.length;
+      await this.#client.create(path, NO_BYTES, false, isShared).catch(ignore("nodeExists"));
+    }
+    if (this.#options.security?.credentials && await this.#client.isPublic(`${root}/state`)) {
+      const text =
+        "The nodes in ZooKeeper were created without credentials, and anybody may access them: set their ACLs";
+      this.#options.log("warn", text, { root });
     }
     if (this.#isOver) return;
     this.#isReady = true;
