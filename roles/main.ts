@@ -7,7 +7,7 @@ import "./process/boot_id.ts";
 import { extractedFor } from "./process/extraction.ts";
 import { relaunchAs } from "./process/launcher.ts";
 import { narrowPermissions } from "./process/permissions.ts";
-import { commitOfProgram } from "./process/commit.ts";
+import { COMMIT } from "./process/commit.ts";
 import { VERSION } from "./process/version.ts";
 
 /** A role of the executable. */
@@ -117,8 +117,7 @@ export async function main(
     return first === "" ? 2 : 0;
   }
   if (["version", "--version", "-V", "-v"].includes(first)) {
-    const commit = commitOfProgram();
-    const of = commit === undefined ? "" : `, commit ${commit}`;
+    const of = COMMIT === "" ? "" : `, commit ${COMMIT}`;
     console.log(`pegasus ${VERSION} (deno ${Deno.version.deno}, ${Deno.build.target}${of})`);
     return 0;
   }

@@ -8,6 +8,7 @@ import { ServerInfo } from "../../src/schema/messages/client_rpc.ts";
 import { RemoteCommand } from "../../src/schema/messages/meta_rpc.ts";
 import { ExportState } from "../../src/schema/messages/operator_rpc.ts";
 import type { AnyRpc, RequestOf, ResponseOf } from "../../src/schema/messages/rpc.ts";
+import { COMMIT } from "../process/commit.ts";
 import { judgeOf } from "./authorize.ts";
 import { type RemoteCommands, runRemote } from "../server/remote_commands.ts";
 import { formatPartition } from "../../src/base/ids.ts";
@@ -40,7 +41,8 @@ export function registerHandlers(
     ServerInfo,
     (_request, call) => {
       const caller = call.remote ?? "";
-      call.reply({ role: "meta", ...about, shardCount: 0, incarnation: 0, caller });
+      const own = { commit: COMMIT, residentBytes: Deno.memoryUsage().rss };
+      call.reply({ role: "meta", ...about, ...own, shardCount: 0, incarnation: 0, caller });
     },
   );
   const exports = new Exports(driver);

@@ -12,7 +12,9 @@ import type { CallAudit } from "../../src/rpc/options.ts";
 import { ServerInfo } from "../../src/schema/messages/client_rpc.ts";
 import { RemoteCommand } from "../../src/schema/messages/meta_rpc.ts";
 import { nodeName } from "../server/node_name.ts";
-import type { RemoteCommands } from "../server/remote_commands.ts";
+import { type RemoteCommands, runRemote } from "../server/remote_commands.ts";
+import { type ConfigTarget, ConfigTask } from "./config_task.ts";
+import { ServerBuilds } from "./watch/server_builds.ts";
 import { registerHandlers } from "./handlers.ts";
 import { askOf, type MetaAsk } from "./watch/meta_ask.ts";
 import { MetaDriver } from "./meta_driver.ts";
@@ -49,6 +51,8 @@ export interface MetaServerOptions {
   readonly version?: string;
   /** Maintenance commands of the process and of what watches the cluster. @default none */
   readonly commands?: () => RemoteCommands;
+  /** The setting `backup-stores` is given. @default false */
+  readonly hasStoresFile?: boolean;
   /** What the leader does beside its core. */
   readonly tasks?: TaskSettings;
   readonly logger: Logger;
@@ -72,6 +76,8 @@ export interface RunningMeta {
   readonly tasks: Pick<LeaderTasks, "ask" | "collect">;
   /** HTTP port of another meta server, 0 = none or it does not answer. */
   httpPortOf(address: string): Promise<number>;
+  /** The versions of the servers. */
+  readonly builds: ServerBuilds;
   /** Runs a maintenance command on another server. @throws {StoreError} */
   remote(address: string, command: string, words: readonly string[]): Promise<string>;
   /** Stops leading, closes network and store. Idempotent. */
@@ -115,7 +121,16 @@ export async function startMeta(options: MetaServerOptions): Promise<RunningMeta
   const startedAt = Math.floor(clock.now().wall);
   const { version = "", httpPort = 0, commands = () => ({}) } = options;
   const roster = rosterOf(coordinator, driver, logger);
-  const allCommands = () => ({ ...commands(), ...roster?.commands });
+  const infoOf = (other: string) => client.call(other, ServerInfo, {}, INFO_TIMEOUT_MS);
+  const remote = async (other: string, command: string, words: readonly string[]) =>
+    other === address && command === "config-sync"
+      ? await runRemote(commands(), command, words)
+      : (await client.call(other, RemoteCommand, { command, args: [...words] }, INFO_TIMEOUT_MS))
+        .output;
+  const { hasStoresFile = false } = options;
+  const targets = () => configTargets(core, address, infoOf);
+  const config = new ConfigTask({ targets, remote, hasStoresFile, logger });
+  const allCommands = () => ({ ...commands(), ...roster?.commands, ...config.commands });
   registerHandlers(server, driver, { version, startedAt, httpPort }, allCommands);
   const ask = askOf(driver);
   const metas = () => [...new Set([address, ...options.metas ?? []])];
@@ -124,6 +139,7 @@ export async function startMeta(options: MetaServerOptions): Promise<RunningMeta
   const host = { core, ask, coordinator, client, clock, logger, metas, pause, audit };
   const tasks = new LeaderTasks(host, [
     ...tasksOf(host, options.tasks ?? {}),
+    config,
     ...roster === undefined ? [] : [roster],
   ]);
   tasks.serve(server);
@@ -140,13 +156,19 @@ export async function startMeta(options: MetaServerOptions): Promise<RunningMeta
     driver.stop();
     await client.close();
   };
-  const httpPortOf = (other: string) =>
-    client.call(other, ServerInfo, {}, INFO_TIMEOUT_MS).then((info) => info.httpPort, () => 0);
-  const remote = async (other: string, command: string, words: readonly string[]) =>
-    (await client.call(other, RemoteCommand, { command, args: [...words] }, INFO_TIMEOUT_MS))
-      .output;
+  const httpPortOf = (other: string) => infoOf(other).then((info) => info.httpPort, () => 0);
+  const builds = new ServerBuilds(infoOf);
   let closing: Promise<void> | undefined;
-  return { address, core, ask, tasks, httpPortOf, remote, close: () => closing ??= close() };
+  return {
+    address,
+    core,
+    ask,
+    tasks,
+    httpPortOf,
+    builds,
+    remote,
+    close: () => closing ??= close(),
+  };
 }
 
 /** An embedded store has one meta server and needs no roster. */
@@ -158,4 +180,27 @@ function rosterOf(store: Coordinator, driver: MetaDriver, logger: Logger): MetaR
     isLeading: () => driver.core.role === "leading",
     publish: (names, dead) => driver.deliver({ kind: "candidates", names, dead }),
   });
+}
+
+/** Beacons show when a replica server has restarted; a standby has to be asked. */
+function configTargets(
+  core: MetaCore,
+  self: string,
+  infoOf: (address: string) => Promise<{ readonly startedAt: number }>,
+): ConfigTarget[] {
+  const metas = [...new Set([self, ...core.metaServers])].map((address): ConfigTarget => (
+    {
+      address,
+      role: "meta",
+      start: async () => address === self ? 0 : (await infoOf(address)).startedAt,
+    }
+  ));
+  const replicas = [...core.reign?.detector.nodes ?? []]
+    .filter(({ alive, incarnation }) => alive && incarnation !== 0)
+    .map(({ node, incarnation }): ConfigTarget => ({
+      address: node,
+      role: "replica",
+      start: () => incarnation,
+    }));
+  return [...metas, ...replicas];
 }

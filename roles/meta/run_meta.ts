@@ -102,6 +102,7 @@ async function assemble(process: ServerProcess): Promise<string> {
     lives,
     httpPort: http?.port ?? 0,
     version: VERSION,
+    hasStoresFile: settings.backup.stores !== "",
     tasks: taskSettings(process, peers),
     logger: log.logger("meta"),
     audit,
@@ -125,16 +126,21 @@ async function assemble(process: ServerProcess): Promise<string> {
     await watching.collect();
   });
   if (http !== undefined) {
-    servePages(http, { ...meta, watching }, changes);
+    servePages(http, { ...meta, watching }, changes, meta.builds);
     const client = openClient(meta.address);
     serveApi(process, http, meta, { routes: server.routes, client, audit, peers });
   }
   return meta.address;
 }
 
-function servePages(http: HttpSide, meta: MetaPathOptions, changes: RecentChanges): void {
+function servePages(
+  http: HttpSide,
+  meta: MetaPathOptions,
+  changes: RecentChanges,
+  builds: RunningMeta["builds"],
+): void {
   http.add(META_ROUTES, metaHandlers(meta));
-  http.add(DASHBOARD_ROUTES, dashboardHandlers({ ...meta, changes: () => changes.list() }));
+  http.add(DASHBOARD_ROUTES, dashboardHandlers({ ...meta, builds, changes: () => changes.list() }));
   for (const [path, area] of PAGE_AREAS) http.addArea(path, area);
   http.setReadiness(() => metaReadiness(meta));
 }

@@ -6,6 +6,7 @@ import { BACKUP_DEFAULTS } from "../../src/meta/backup/io.ts";
 import { openStore, storeNames } from "../process/backup_stores.ts";
 import type { PeerClusters } from "../server/peer_clusters.ts";
 import type { ServerProcess } from "../server/server_process.ts";
+import { storesFileOf } from "../server/stored_config.ts";
 import { BackupMetrics } from "./backup/backup_metrics.ts";
 import { type BackupOptions, BackupTask } from "./backup/backup_task.ts";
 import { RestoreTask } from "./backup/restore_task.ts";
@@ -43,7 +44,7 @@ export function taskSettings(
   { settings, live, metrics }: ServerProcess,
   peers: PeerClusters,
 ): TaskSettings {
-  const file = settings.backup.stores;
+  const file = storesFileOf("meta", settings);
   const decisionsOf = ({ backupRuns, restorePoints }: typeof settings) => {
     return { ...backupRuns, pointMs: restorePoints.restorePointIntervalMs };
   };

@@ -1,6 +1,8 @@
 // The commit that this program was made of. What is built carries it in a file beside this one, which
 // roles/build/commit_mark.ts writes; a checkout tells its own.
 
+import { pathToFileURL } from "node:url";
+
 const MARK = "commit.txt";
 
 function read(path: string): string | undefined {
@@ -11,13 +13,17 @@ function read(path: string): string | undefined {
   }
 }
 
-/** The first characters of the commit; `undefined` if nothing tells it, as in a copy of the sources. */
-export function commitOfProgram(): string | undefined {
-  const git = "../../.git";
-  const branch = /^ref: (.*)$/.exec(read(`${git}/HEAD`) ?? "")?.[1];
-  const packed = () =>
+/** In a linked work tree .git is a file, and the branches are in the main repository. */
+function commitOfCheckout(): string | undefined {
+  const linked = /^gitdir: (\/.*)$/.exec(read("../../.git") ?? "")?.[1];
+  const own = linked === undefined ? "../../.git" : pathToFileURL(linked).href;
+  const git = `${own}/${read(`${own}/commondir`) ?? "."}`;
+  const head = read(`${own}/HEAD`);
+  const branch = /^ref: (.*)$/.exec(head ?? "")?.[1];
+  if (branch === undefined) return head;
+  return read(`${git}/${branch}`) ??
     read(`${git}/packed-refs`)?.split("\n").find((line) => line.endsWith(` ${branch}`));
-  const commit = read(MARK) ??
-    (branch === undefined ? read(`${git}/HEAD`) : read(`${git}/${branch}`) ?? packed());
-  return commit?.slice(0, 8);
 }
+
+/** The first characters of the commit; "" if nothing records it, as in a copy of the sources. */
+export const COMMIT: string = (read(MARK) ?? commitOfCheckout() ?? "").slice(0, 8);

@@ -6,6 +6,7 @@ import { Err, StoreError } from "../../src/base/errors.ts";
 import type { Logger } from "../../src/observe/logger.ts";
 import type { IncomingCall, RpcServer } from "../../src/rpc/contract.ts";
 import { indexOf } from "../../src/base/ids.ts";
+import { COMMIT } from "../process/commit.ts";
 import { ServerInfo } from "../../src/schema/messages/client_rpc.ts";
 import { ClusterInfo, CreateTable, QueryConfig } from "../../src/schema/messages/meta_rpc.ts";
 import { RPC_BY_CODE } from "../../src/schema/messages/registry.ts";
@@ -228,8 +229,8 @@ export function serveProxy(server: RpcServer, proxy: Proxy, facts: ProxyFacts): 
     // To clients it is one, and older ones know no other role.
     const role = "meta";
     const caller = call.remote ?? "";
-    const numbers = { startedAt, httpPort, shardCount: 0, incarnation: 0 };
-    call.reply({ role, version: `${version} (proxy)`, caller, ...numbers });
+    const numbers = { startedAt, httpPort, shardCount: 0, incarnation: 0, residentBytes: 0 };
+    call.reply({ role, version: `${version} (proxy)`, commit: COMMIT, caller, ...numbers });
   });
 }
 

@@ -14,6 +14,7 @@ import { CURRENT_BOOT } from "../process/boot_id.ts";
 import { absolutePath } from "../process/paths.ts";
 import { frontSettings } from "../redis/front_settings.ts";
 import { runServer, type ServerProcess } from "../server/server_process.ts";
+import { storesFileOf } from "../server/stored_config.ts";
 import { VERSION } from "../process/version.ts";
 import { readText } from "../process/saved_text.ts";
 
@@ -95,7 +96,7 @@ function completed(settings: Settings): Settings {
       logDir: logDir && absolutePath(logDir),
       shards: shardsOf(shards, navigator.hardwareConcurrency),
     },
-    backup: { ...backup, stores: backup.stores && absolutePath(backup.stores) },
+    backup: { ...backup, stores: storesFileOf("replica", settings) },
     peers: { ...peers, dir: peers.dir && absolutePath(peers.dir) },
   };
 }

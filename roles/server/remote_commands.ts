@@ -8,7 +8,9 @@ import type { LiveSettings } from "../../src/config/live.ts";
 import { suggestion } from "../../src/config/suggest.ts";
 import { STORE_FINE } from "../../src/schema/messages/backup_admin_rpc.ts";
 import { whyNot } from "../process/backup_stores.ts";
+import { COMMIT } from "../process/commit.ts";
 import { VERSION } from "../process/version.ts";
+import { applyUpdate, storesFileOf } from "./stored_config.ts";
 
 /** One command. */
 export interface RemoteCommandSpec {
@@ -80,6 +82,7 @@ export const ASKING_COMMANDS: ReadonlySet<string> = new Set([
     "server-state",
     "config",
     "config-dump",
+    "stored-config",
     "metrics",
     "log",
   ],
@@ -145,16 +148,24 @@ export function processCommands(facts: ProcessFacts): RemoteCommands {
       args: "NAME",
       brief: "Whether this server can use a store of backups",
       run: async ([name = ""]) => {
-        const { backup, process } = live.settings;
-        return await whyNot(backup.stores, name, process.cluster) || STORE_FINE;
+        const { settings } = live;
+        return await whyNot(storesFileOf(role, settings), name, settings.process.cluster) ||
+          STORE_FINE;
       },
+    },
+    "config-sync": {
+      args: "JSON",
+      brief: "Apply the configuration that is stored in the cluster; meta's leader sends it",
+      run: async ([json = ""]) => (await applyUpdate(role, live, json)).join("; "),
     },
     version: { brief: "Version of the program", run: () => VERSION },
     "server-info": {
       brief: "Role, version, process and start",
       run: () => {
         const started = new Date(startedAt).toISOString();
-        return `${role} ${VERSION}, pid ${Deno.pid}, deno ${Deno.version.deno}, started ${started}`;
+        return `${role} ${VERSION}, pid ${Deno.pid}, deno ${Deno.version.deno}, started ${started}, commit ${
+          COMMIT || "unknown"
+        }`;
       },
     },
     "server-stat": {

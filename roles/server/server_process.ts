@@ -28,6 +28,7 @@ import { memoryLimit } from "./memory_limit.ts";
 import { absolutePath } from "../process/paths.ts";
 import { runtimeEnvironment } from "../process/runtime_flags.ts";
 import { exposures, loadSecurity, looseMode } from "../process/security.ts";
+import { COMMIT } from "../process/commit.ts";
 import { VERSION } from "../process/version.ts";
 import { readText } from "../process/saved_text.ts";
 
@@ -118,7 +119,13 @@ export async function runServer(
     const address = await assemble({ ...shared, http, security, book, audit });
     announce(role, address, settings.process.logFormat);
     // Readiness comes later, and /readyz reports it: it needs meta, or ZooKeeper.
-    logger.info("Listening", { address, cluster: clusterOf(role, settings), pid: Deno.pid });
+    logger.info("Listening", {
+      address,
+      cluster: clusterOf(role, settings),
+      pid: Deno.pid,
+      version: VERSION,
+      commit: COMMIT,
+    });
     return undefined;
   } catch (error) {
     logger.error("Cannot start", isExpected(error) ? { reason: error.message } : { error });

@@ -21,13 +21,13 @@ export const FLAGS = {
   dir: DIR_FLAG,
   cluster: text({
     default: "",
-    pattern: /^[0-9A-Za-z_][0-9A-Za-z_-]{0,63}$/,
+    pattern: /^[\w-]{0,64}$/,
     expected: "1 to 64 letters, digits, dashes or underscores",
     doc: "Name of the cluster [pegasus]",
   }),
   "backup-dir": text({
     default: "",
-    pattern: /^(\/[\w.+-]+)+$/,
+    pattern: /^(\/[\w.+-]+)*$/,
     expected: "an absolute path without spaces",
     doc: `Shared file system for backups, mounted on every host [${BACKUP_DIRECTORY}]`,
   }),

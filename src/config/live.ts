@@ -32,12 +32,16 @@ export class LiveSettings {
   readonly #role: ServerRole;
   readonly #declared: readonly Declared[];
   #settings: Settings;
+  /** The values before any change, and those that were last applied from the cluster. */
+  readonly #atStart: ReadonlyMap<string, string>;
+  readonly #stored = new Map<string, string>();
   readonly #listeners: ((settings: Settings) => void)[] = [];
 
   constructor(role: ServerRole, settings: Settings) {
     this.#role = role;
     this.#declared = declaredSettings(role);
     this.#settings = settings;
+    this.#atStart = new Map(this.list().map(({ name, value }) => [name, value]));
   }
 
   get settings(): Settings {
@@ -86,6 +90,26 @@ export class LiveSettings {
     this.#settings = next;
     for (const take of this.#listeners) take(next);
     return { kind: "changed", name, before, now: this.#view(declared).value };
+  }
+
+  /**
+   * Applies the settings that are stored in the cluster. One that is no longer stored returns to its value at the start.
+   *
+   * @returns One message for each setting that was refused.
+   */
+  applyStored(stored: Readonly<Record<string, string>>): string[] {
+    const apply = (name: string): string[] => {
+      const value = stored[name];
+      if (value === this.#stored.get(name)) return [];
+      const result = this.change(name, value ?? this.#atStart.get(name)!);
+      if (result.kind !== "changed") return [result.reason];
+      if (value === undefined) this.#stored.delete(name);
+      else this.#stored.set(name, value);
+      return [];
+    };
+    const names = [...new Set([...this.#stored.keys(), ...Object.keys(stored)])];
+    // Two settings that are checked together may be valid only in the other order.
+    return names.filter((name) => apply(name).length > 0).flatMap(apply);
   }
 
   #unknown(name: string): string {

@@ -449,7 +449,7 @@ const META = {
 const PROCESS = {
   info: gauge({
     name: "pegasus_build_info",
-    labels: ["version", "role", "cluster", "deno"],
+    labels: ["version", "role", "cluster", "deno", "commit"],
     doc: "Always 1; the labels say what runs",
   }),
   startTime: gauge({

@@ -125,7 +125,7 @@ export class Stores {
     if (entry === undefined) {
       const known = this.names.join(", ");
       const why = this.#file === ""
-        ? `this server knows none: give it a file of them with "backup-stores"`
+        ? `this server knows none: give it a file of them with "backup-stores", or use add_backup_store`
         : `"${this.#file}" has ${known || "none"}${suggestion(name, this.names)}`;
       throw new StoreProblem("denied", `There is no store "${name}": ${why}`);
     }

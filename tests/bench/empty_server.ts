@@ -95,7 +95,14 @@ export class EmptyServer {
       this.#driver?.onReport({ kind: "proposal", proposal });
     });
     listener.handle(ServerInfo, (_request, call) => {
-      const about = { version: "", startedAt: 0, httpPort: 0, shardCount: 1 };
+      const about = {
+        version: "",
+        commit: "",
+        residentBytes: 0,
+        startedAt: 0,
+        httpPort: 0,
+        shardCount: 1,
+      };
       const { remote: caller = "" } = call;
       call.reply({ role: "replica", ...about, incarnation: this.#incarnation, caller });
     });

@@ -19,6 +19,7 @@ import { TcpRpcServer } from "../../../src/rpc/rpc_server.ts";
 import { acceptSecurity, serverDialSecurity } from "../../../src/rpc/identity/security.ts";
 import { TlsBook } from "../../../src/rpc/identity/tls_book.ts";
 import { shardAddress } from "../../../src/schema/shard_address.ts";
+import { COMMIT } from "../../process/commit.ts";
 import { ServerInfo } from "../../../src/schema/messages/client_rpc.ts";
 import { freezeLevel, linkTables } from "../../../storage/level/frozen_tables.ts";
 import { joinAnyTables } from "../../../storage/level/joined_tables.ts";
@@ -406,7 +407,13 @@ export class Shard implements ShardLink {
     const { version, startedAt, httpPort } = this.#plan;
     server.handle(ServerInfo, (_request, call) => {
       const about = { role: "replica", version, startedAt, shardCount, httpPort } as const;
-      call.reply({ ...about, incarnation, caller: call.remote ?? "" });
+      call.reply({
+        ...about,
+        incarnation,
+        caller: call.remote ?? "",
+        commit: COMMIT,
+        residentBytes: 0,
+      });
     });
     return new ShardInbox({
       node,

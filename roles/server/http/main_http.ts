@@ -1,6 +1,7 @@
 // The HTTP side of a server process, put together. It listens before the server it reports on starts, so
 // that its port can be told to meta with the first beacon; until the server has started, /readyz says so.
 
+import { COMMIT } from "../../process/commit.ts";
 import type { LiveSettings } from "../../../src/config/live.ts";
 import type { Logger } from "../../../src/observe/logger.ts";
 import type { MetricRegistry } from "../../../src/observe/metric.ts";
@@ -140,7 +141,7 @@ function commonHandlers(
     },
     "/version": () => {
       const runtime = { deno: Deno.version.deno, v8: Deno.version.v8, target: Deno.build.target };
-      return { json: { version, role, cluster, started: started.utc, ...runtime } };
+      return { json: { version, commit: COMMIT, role, cluster, started: started.utc, ...runtime } };
     },
     "/recentStartTime": () => ({ json: { RecentStartTime: started } }),
     "/config": ({ args }) => {

@@ -7,6 +7,7 @@ import { shedCounts } from "../../../src/base/shed_counts.ts";
 import { longTurns } from "../../../src/observe/long_turns.ts";
 import type { MetricRegistry } from "../../../src/observe/metric.ts";
 import type { METRICS, Metrics } from "../../../src/observe/metrics.ts";
+import { COMMIT } from "../../process/commit.ts";
 import { BEAT_MS, everyBeat } from "../../../src/rpc/beat.ts";
 
 /** What identifies the process. */
@@ -25,7 +26,7 @@ export function watchProcess(
 ): () => void {
   const { process } = registry.live;
   const unwatch = watchThread(registry);
-  process.info.child(version, role, cluster, Deno.version.deno).set(1);
+  process.info.child(version, role, cluster, Deno.version.deno, COMMIT).set(1);
   process.startTime.child().set(startedAt / 1000);
   registry.onScrape(() => {
     process.residentBytes.child().set(Deno.memoryUsage().rss);

@@ -7,6 +7,7 @@ import { UsageProblem, type Word } from "../words.ts";
 import { commandHelp, commandList, overview } from "../help.ts";
 import { BACKUP_COMMANDS } from "./backup.ts";
 import { BACKUP_POLICY_COMMANDS } from "./backup_policies.ts";
+import { BACKUP_STORE_COMMANDS } from "./backup_stores.ts";
 import { BALANCE_COMMANDS } from "./balance.ts";
 import { BEGIN_COMMANDS } from "./begin.ts";
 import { BULK_COMMANDS } from "./bulk.ts";
@@ -37,6 +38,7 @@ import { PARTITION_SPLIT_COMMANDS } from "./partition_split.ts";
 import { SLOW_COMMANDS } from "./slow.ts";
 import { SPLIT_COMMANDS } from "./split.ts";
 import { STATS_COMMANDS } from "./stats.ts";
+import { SUPPORT_BUNDLE_COMMAND } from "./support_bundle.ts";
 import { ABSENT } from "./absent.ts";
 import { TABLE_COMMANDS } from "./tables.ts";
 import { TRANSACTION_COMMANDS } from "./transactions.ts";
@@ -115,6 +117,7 @@ export const COMMANDS: readonly Command[] = [
   ...SESSION_COMMANDS,
   ...BEGIN_COMMANDS,
   ...CLUSTER_COMMANDS,
+  SUPPORT_BUNDLE_COMMAND,
   ...BALANCE_COMMANDS,
   ...SHARD_COMMANDS,
   ...DISK_COMMANDS,
@@ -122,6 +125,7 @@ export const COMMANDS: readonly Command[] = [
   ...TABLE_COMMANDS,
   ...BACKUP_COMMANDS,
   ...BACKUP_POLICY_COMMANDS,
+  ...BACKUP_STORE_COMMANDS,
   ...RESTORE_COMMANDS,
   ...USER_COMMANDS,
   ...ROLE_COMMANDS,

@@ -33,7 +33,7 @@ export async function storeOf(context: Context, args: Args, table = ""): Promise
   if (stores.length === 1) return stores[0]!;
   throw new UsageProblem(
     stores.length === 0
-      ? "The servers know no store of backups: see their setting backup-stores"
+      ? "The servers know no store of backups: add one with add_backup_store, or see their setting backup-stores"
       : `-${STORE.short}, or --${STORE.name}, is missing: one of ${stores.join(", ")}`,
   );
 }

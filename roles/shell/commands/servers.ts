@@ -5,19 +5,22 @@ import { utf8 } from "../../../src/base/bytes.ts";
 import { Args, type Command } from "../declare.ts";
 import { UsageProblem } from "../words.ts";
 import { counted, type Json } from "../render.ts";
+import { Err, StoreError } from "../../../src/client/mod.ts";
+import { askLeader } from "./backup_stores.ts";
 import { askAll, type Reply, type Target, TARGET_FLAGS, targetsOf } from "./targets.ts";
 
-const HEAD = ["address", "role", "version", "started", "shards", "http_port", "error"];
+const HEAD = ["address", "role", "version", "commit", "started", "shards", "http_port", "error"];
 
 const serverInfo: Command = {
   name: "server_info",
   group: "cluster",
-  brief: "Print version and start of every server, or of some",
+  brief: "Print the version, commit and start time of every server, or of some",
   examples: ["server_info -t meta-server"],
   result: [{
     address: "text",
     role: "text",
     version: "text?",
+    commit: "text?",
     started: "text?",
     shards: "any",
     http_port: "any",
@@ -30,9 +33,18 @@ const serverInfo: Command = {
     const targets = await targetsOf(context, args);
     const replies = await askAll(targets, ({ address }) => context.admin.serverInfo(address));
     const rows = replies.map(({ target: { shown: address }, value, error }): Json[] => {
-      if (value === undefined) return [address, "", "", "", "", "", error];
-      const { role, version, startedAt, shardCount, httpPort } = value;
-      return [address, role, version, new Date(startedAt).toISOString(), shardCount, httpPort, ""];
+      if (value === undefined) return [address, "", "", "", "", "", "", error];
+      const { role, version, commit, startedAt, shardCount, httpPort } = value;
+      return [
+        address,
+        role,
+        version,
+        commit,
+        new Date(startedAt).toISOString(),
+        shardCount,
+        httpPort,
+        "",
+      ];
     });
     const shown = rows.filter(([, role]) =>
       type === "all" || role === "" || type.startsWith(String(role))
@@ -152,22 +164,25 @@ const serverConfig: Command = {
   name: "server_config",
   changes: true,
   group: "cluster",
-  brief: "Print settings of running servers, or change one until the next start",
+  brief: "Print settings of running servers, or change one",
   details: [
     "A setting that only a start takes is refused, with the list of those that can be changed.",
+    "A change is stored in the cluster and overrides flags, variables and files until it is reset.",
+    "With -l it applies only to those servers, until they restart.",
   ],
   examples: [
     "server_config -t meta-server  # all settings of meta servers",
     "server_config replica list",
     "server_config cure-interval",
     "server_config cure-interval set 2s",
+    "server_config cure-interval reset",
   ],
   positionals: [
     {
       name: "words",
       type: "text",
       brief:
-        "[meta|replica] [list | NAME [get | set VALUE]]; NAME as in docs/reference/configuration.md",
+        "[meta|replica] [list | NAME [get | set VALUE | reset]]; NAME as in docs/reference/configuration.md",
       rest: true,
       optional: true,
     },
@@ -177,7 +192,7 @@ const serverConfig: Command = {
     const [words, own] = kindFirst(args, ["words"]);
     const [name = "list", action = "get", value, ...more] = words;
     if (
-      !["get", "set"].includes(action) || more.length > 0 ||
+      !["get", "set", "reset"].includes(action) || more.length > 0 ||
       (action === "set") !== (value !== undefined)
     ) {
       throw new UsageProblem(`Say "server_config NAME", or "server_config NAME set VALUE"`);
@@ -189,9 +204,40 @@ const serverConfig: Command = {
     const found = await askSetting(context, targets, own, name);
     if (action === "get") return answerReplies(context, found);
     const servers = found.map(({ target }) => target);
-    answerReplies(context, await remote(context, servers, "config-set", [name, value!]));
+    if (action === "reset") {
+      if (own.has("list")) {
+        throw new UsageProblem("reset applies to all servers of a role: leave out -l");
+      }
+      await storeSetting(context, servers, [name]);
+      return answerReplies(context, await askSetting(context, servers, own, name));
+    }
+    const replies = await remote(context, servers, "config-set", [name, value!]);
+    const changed = replies.filter((reply) => reply.value !== undefined).map(({ target }) =>
+      target
+    );
+    if (!own.has("list")) await storeSetting(context, changed, [name, value!]);
+    answerReplies(context, replies);
   },
 };
+
+/** Stores a setting for the roles of some servers, or removes it if `words` has no value. */
+async function storeSetting(
+  context: Context,
+  servers: readonly Target[],
+  words: readonly string[],
+): Promise<void> {
+  for (const role of new Set(servers.map(({ role }) => role))) {
+    await askLeader(context, "store-setting", [role, ...words]).catch((error) => {
+      // The servers have accepted the value, so only a leader of an earlier version refuses it.
+      if (
+        words.length < 2 || !(error instanceof StoreError) || error.code !== Err.INVALID_ARGUMENT
+      ) throw error;
+      context.note(
+        `The change is not stored, and lasts until each server restarts: ${error.detail}`,
+      );
+    });
+  }
+}
 
 /** The setting of every server that has it: meta and replica servers have different ones. */
 async function askSetting(

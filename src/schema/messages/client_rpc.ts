@@ -406,5 +406,9 @@ export const ServerInfo = defineRpc({
     incarnation: withDefault(u53, 0),
     /** "host:port" of the asker's socket as the server sees it; "" = an older version. */
     caller: withDefault(str, ""),
+    /** The commit that the program was built from; "" = unknown. */
+    commit: withDefault(str, ""),
+    /** The resident memory of a meta server; 0 for other roles. */
+    residentBytes: withDefault(u53, 0),
   },
 });

@@ -7,7 +7,14 @@ if (import.meta.main) {
   const identity = { cluster: "life", node: "", role: "replica" };
   const server = new TcpRpcServer({ identity });
   server.handle(ServerInfo, (_request, call) => {
-    const about = { role: "replica", version: "", startedAt: 0, shardCount: 1 } as const;
+    const about = {
+      role: "replica",
+      version: "",
+      commit: "",
+      residentBytes: 0,
+      startedAt: 0,
+      shardCount: 1,
+    } as const;
     call.reply({ ...about, httpPort: 0, incarnation: 7, caller: call.remote! });
     // The answer leaves before the next turn of the event loop.
     setTimeout(() => console.log("asked"), 0);

@@ -13,7 +13,7 @@ const LATENCIES = [
   { label: "write P99", key: "writeP99Ms", color: "--warning" },
   { label: "write P50", key: "writeP50Ms", color: "--warning", dash: [4, 3] },
 ];
-const HEIGHT = 132;
+const HEIGHT = 240;
 /** What is drawn at least: an idle cluster does not look like a storm of tiny numbers. */
 const RATE_MAX_MIN = 10;
 /** From zero, evenly. */
@@ -48,11 +48,12 @@ function make(id, title, lines, y, unit) {
     cursor: { y: false },
     scales: { y },
     axes: [
-      { ...axis, size: 24, space: 60, values: (_plot, seconds) => seconds.map(clockTime) },
+      { ...axis, size: 28, space: 80, values: (_plot, seconds) => seconds.map(clockTime) },
       {
         ...axis,
-        size: 44,
-        values: (_plot, values) => values.map((value) => value === null ? "" : compact(value)),
+        size: 64,
+        values: (_plot, values) =>
+          values.map((value) => value === null ? "" : `${compact(value)}${unit}`),
         ...(y === LOGARITHMIC ? { splits: powersOfTen } : {}),
       },
     ],
@@ -61,7 +62,7 @@ function make(id, title, lines, y, unit) {
       ...lines.map(({ label, color: name, dash }) => ({
         label,
         stroke: resolved(name),
-        width: 1.5,
+        width: 2,
         points: { show: false },
         value: (_plot, value) => value === null ? "-" : `${compact(value)}${unit}`,
         ...(dash === undefined ? {} : { dash }),
@@ -99,7 +100,7 @@ function makeAll() {
   for (const { plot } of charts) plot.destroy();
   charts = [
     make("rates", "Requests", RATES, LINEAR, "/s"),
-    make("latencies", "Time to answer", LATENCIES, LOGARITHMIC, " ms"),
+    make("latencies", "Latency", LATENCIES, LOGARITHMIC, " ms"),
   ];
 }
 

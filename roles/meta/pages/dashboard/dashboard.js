@@ -11,6 +11,7 @@ import {
   showBalance,
   showChanges,
   showFacts,
+  showMetas,
   showPartitions,
   showServers,
   showTables,
@@ -68,6 +69,7 @@ async function ask() {
 function show(answer) {
   showFacts(answer);
   showVerdict(answer.problems, answer);
+  showMetas(answer);
   showServers(answer);
   chooseTables(chosen, answer.tables);
   showCharts(answer.history);

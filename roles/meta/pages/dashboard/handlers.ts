@@ -10,19 +10,20 @@ import {
 } from "../../../server/http/route.ts";
 import type { DASHBOARD_ROUTES } from "../../../server/http/routes.ts";
 import { type MetaPathOptions, refused } from "../meta_paths.ts";
-import { overviewOf } from "./overview.ts";
+import { overviewOf, type OverviewOptions } from "./overview.ts";
 import { type PageFile, pageFile } from "./page.ts";
 import type { RecentChange } from "./recent_changes.ts";
 
 /** What the dashboard needs of its meta server. */
-export interface DashboardOptions extends Omit<MetaPathOptions, "tasks"> {
+export interface DashboardOptions
+  extends Omit<MetaPathOptions, "tasks">, Pick<OverviewOptions, "builds"> {
   /** Newest first. */
   readonly changes: () => readonly RecentChange[];
 }
 
 /** Handlers of {@link DASHBOARD_ROUTES}. */
 export function dashboardHandlers(options: DashboardOptions): Handlers<typeof DASHBOARD_ROUTES> {
-  const { ask, changes, watching } = options;
+  const { ask, builds, changes, watching } = options;
   const file = (path: PageFile): Handler => () => pageFile(path);
   const handlers = {
     "/dashboard": async (request: Ask): Promise<Answer> => {
@@ -54,7 +55,7 @@ export function dashboardHandlers(options: DashboardOptions): Handlers<typeof DA
         tables: Number(tables),
         find: request.args.get("find") ?? "",
       };
-      const overview = await overviewOf({ ask, watching, changes }, choice, request.who);
+      const overview = await overviewOf({ ask, watching, changes, builds }, choice, request.who);
       if ("problems" in overview) return { json: overview };
       return await refused(options, overview.error, overview.detail, request);
     },

@@ -13,6 +13,7 @@ import type { MetaAsk, MetaReply } from "../../watch/meta_ask.ts";
 import { problemsOf } from "./problems.ts";
 import type { RecentChange } from "./recent_changes.ts";
 import { type LoadPoint, noRequests } from "../../watch/load_history.ts";
+import type { ServerBuilds } from "../../watch/server_builds.ts";
 import type { WatchedLoad } from "../../watch/watching.ts";
 import type { Health, MetaView, NodeView, Overview, PartitionView, TableView } from "./view.ts";
 
@@ -20,6 +21,7 @@ import type { Health, MetaView, NodeView, Overview, PartitionView, TableView } f
 export interface OverviewOptions {
   readonly ask: MetaAsk;
   readonly watching: WatchedLoad;
+  readonly builds?: Pick<ServerBuilds, "of"> | undefined;
   readonly changes: () => readonly RecentChange[];
 }
 
@@ -39,7 +41,7 @@ type Refused = Pick<MetaReply<"listNodes">, "error" | "detail">;
 
 /** Looks at the cluster in the name of a caller, who sees no partitions of tables that are closed to them. */
 export async function overviewOf(
-  { ask, watching, changes }: OverviewOptions,
+  { ask, watching, changes, builds }: OverviewOptions,
   choice: OverviewChoice,
   who: Principal,
 ): Promise<Overview | Refused> {
@@ -68,14 +70,22 @@ export async function overviewOf(
   }
   const { table, minutes } = choice;
   const hotspots = await watching.hotspots();
+  const buildOf = (address: string, isAlive: boolean) =>
+    isAlive ? builds?.of(address) ?? null : null;
   const body = {
     cluster: info.answer.cluster,
     leader: info.answer.primaryMeta,
     level: info.answer.level,
     warning: info.answer.details.get("warning") ?? "",
     at: Date.now(),
-    metas: metaViews(info.answer),
-    nodes: nodes.map((node) => nodeView(node, watching)),
+    metas: metaViews(info.answer).map((meta) => ({
+      ...meta,
+      build: buildOf(meta.address, meta.state !== "dead"),
+    })),
+    nodes: nodes.map((node) => ({
+      ...nodeView(node, watching),
+      build: buildOf(node.node, node.alive),
+    })),
     tables: views,
     totals: totalsOf(views),
     changes: changes().map((change) => withTable(change, views)),

@@ -1,6 +1,7 @@
 // What the dashboard shows of a cluster: the answer of /meta/overview, as data.
 
 import type { RequestRates, ServerNumbers } from "../../watch/load_history.ts";
+import type { ServerBuild } from "../../watch/server_builds.ts";
 import type { RecentChange } from "./recent_changes.ts";
 import type { HotspotRow } from "../../watch/watching.ts";
 import type { AvailabilityShares } from "../../watch/prober.ts";
@@ -60,12 +61,14 @@ export interface NodeView {
   readonly badDisks: readonly string[];
   /** `null` = the server did not tell its numbers. */
   readonly numbers: ServerNumbers | null;
+  readonly build?: ServerBuild | null;
 }
 
 /** One meta server. */
 export interface MetaView {
   readonly address: string;
   readonly state: "leader" | "standby" | "dead";
+  readonly build?: ServerBuild | null;
 }
 
 /** The answer of /meta/overview. */

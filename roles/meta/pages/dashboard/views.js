@@ -99,10 +99,35 @@ function headline(problems, worst, overview) {
     : `${sign} Serving, with ${counted(number, "note")}`;
 }
 
-/** Servers. */
+function version(build) {
+  const text = build ? [build.version, build.commit].join(" ").trim() : "-";
+  return element("td", { text, className: "words" });
+}
+
+/** Meta servers. */
+export function showMetas({ metas, at }) {
+  const rows = metas.map(({ address, state, build }) => {
+    const isDead = state === "dead";
+    const className = `${isDead ? "critical" : "good"}-text words`;
+    const cells = [
+      address,
+      element("td", { text: isDead ? "✖ DEAD" : `✔ ${state}`, className }),
+      version(build),
+      build ? age(Math.max(0, at - build.startedAt)) : "-",
+      build?.residentBytes ? bytes(build.residentBytes) : "-",
+    ];
+    return { cells, className: isDead ? "dead" : "" };
+  });
+  replace(
+    find("#metas .scroll"),
+    tableOf(["server", "state", "version", "uptime", "memory"], rows),
+  );
+}
+
+/** Replica servers. */
 export function showServers({ nodes }) {
   const headings = ["server", "state", "primaries", "secondaries", "learning"];
-  headings.push("data", "log", "disk free", "memory", "CPU", "errors/s");
+  headings.push("data", "log", "disk used", "memory", "CPU", "errors/s", "version");
   const rows = nodes.map((node) => {
     const { alive, numbers } = node;
     const state = alive
@@ -127,7 +152,10 @@ export function showServers({ nodes }) {
     const secondaries = node.replicas - node.primaries;
     const counts = [node.primaries, secondaries, node.learners].map(String);
     const name = link(node.node, `#server/${node.node}`, "Disks, threads, replicas, settings");
-    return { cells: [name, state, ...counts, ...told], className: alive ? "" : "dead" };
+    return {
+      cells: [name, state, ...counts, ...told, version(node.build)],
+      className: alive ? "" : "dead",
+    };
   });
   replace(find("#servers .scroll"), tableOf(headings, rows));
 }
@@ -139,11 +167,16 @@ function nothing(text, alive) {
 
 function disk({ diskTotalBytes, diskFreeBytes }) {
   if (diskTotalBytes === 0) return "-";
-  return `${bytes(diskFreeBytes)} (${Math.round(100 * diskFreeBytes / diskTotalBytes)} %)`;
+  const used = diskTotalBytes - diskFreeBytes;
+  return `${bytes(used)} of ${bytes(diskTotalBytes)} (${
+    Math.round(100 * used / diskTotalBytes)
+  } %)`;
 }
 
 function age(ms) {
   const seconds = Math.round(ms / 1000);
+  if (seconds >= 172_800) return `${Math.floor(seconds / 86_400)} d`;
+  if (seconds >= 7200) return `${Math.floor(seconds / 3600)} h`;
   return seconds < 120 ? `${seconds} s` : `${Math.floor(seconds / 60)} min`;
 }
 

@@ -12,7 +12,15 @@ class InformedCluster extends FakeCluster {
     if (rpc.name !== "server_info") return super.call(address, rpc, request, timeoutMs);
     if (address === "n2:1") return Promise.reject(new StoreError(Err.CONNECT_FAILED, "Refused"));
     const role = address.startsWith("m") ? "meta" : "replica";
-    const info = { role, version: "1.2.3", startedAt: 1000, shardCount: 1, httpPort: 8 };
+    const info = {
+      role,
+      version: "1.2.3",
+      commit: "abc",
+      residentBytes: 0,
+      startedAt: 1000,
+      shardCount: 1,
+      httpPort: 8,
+    };
     return Promise.resolve(info as A);
   }
 }
