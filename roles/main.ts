@@ -8,6 +8,8 @@ import { extractedFor } from "./process/extraction.ts";
 import { relaunchAs } from "./process/launcher.ts";
 import { narrowPermissions } from "./process/permissions.ts";
 import { COMMIT } from "./process/commit.ts";
+import { probeMemoryLimit } from "./server/memory_limit.ts";
+import { isServerRole } from "./process/runtime_flags.ts";
 import { VERSION } from "./process/version.ts";
 
 /** A role of the executable. */
@@ -162,6 +164,7 @@ function programHelp(): string {
 if (import.meta.main) {
   const code = await main(Deno.args, (role) => {
     relaunchAs(role);
+    if (isServerRole(role)) probeMemoryLimit();
     narrowPermissions(role);
   });
   if (code !== undefined) Deno.exit(code);

@@ -3,7 +3,9 @@
 #
 #   docker build -t pegasus .
 #   docker compose -p pegasus -f docs/deploy/compose.yaml up -d
-#   docker compose -p pegasus -f docs/deploy/compose.yaml exec r1 pegasus shell --meta m1:34601 -e "create temp; ls"
+#   docker compose -p pegasus -f docs/deploy/compose.yaml exec r1 pegasus shell -e "create temp; create_user root --admin"
+#
+# The dashboard is at https://localhost:34900. It takes logins only over TLS, so the service "setup" writes certificates.
 
 x-zookeeper: &zookeeper
   image: zookeeper:3.8
@@ -22,7 +24,25 @@ x-pegasus: &pegasus
   ulimits:
     nofile: 65536
 
+x-security: &security
+  PEGASUS_META: m1:34601,m2:34601,m3:34601
+  PEGASUS_AUTH: required
+  PEGASUS_CLUSTER_SECRET_FILE: /setup/cluster/secrets/cluster.secret
+  PEGASUS_TLS_CA: /setup/cluster/ca/ca.pem
+
 services:
+  setup:
+    image: pegasus
+    entrypoint: [
+      pegasus,
+      init,
+      "m1,m2,m3,r1,r2,r3",
+      --dir=/data/cluster,
+      --executable=/usr/local/bin/pegasus,
+    ]
+    healthcheck: { disable: true }
+    volumes: [setup:/data]
+
   zk1:
     <<: *zookeeper
     environment: &ensemble
@@ -48,9 +68,17 @@ services:
       - --listen=m1:34601
       - --http=0.0.0.0:34900
       - --coordinator=zookeeper://zk1:2181,zk2:2181,zk3:2181/pegasus/compose
-    depends_on: [zk1, zk2, zk3]
+    depends_on:
+      setup: { condition: service_completed_successfully }
+      zk1: { condition: service_started }
+      zk2: { condition: service_started }
+      zk3: { condition: service_started }
     ports: ["127.0.0.1:34900:34900"]
-    volumes: [m1:/data]
+    environment:
+      <<: *security
+      PEGASUS_TLS_CERT: /setup/cluster/hosts/m1/etc/server.pem
+      PEGASUS_TLS_KEY: /setup/cluster/hosts/m1/etc/server.key
+    volumes: ["m1:/data", "setup:/setup:ro"]
   m2:
     <<: *pegasus
     command:
@@ -59,8 +87,13 @@ services:
       - --listen=m2:34601
       - --http=0.0.0.0:34900
       - --coordinator=zookeeper://zk1:2181,zk2:2181,zk3:2181/pegasus/compose
-    depends_on: [zk1, zk2, zk3]
-    volumes: [m2:/data]
+    # The published server starts first and so becomes the leader.
+    depends_on: { m1: { condition: service_healthy } }
+    environment:
+      <<: *security
+      PEGASUS_TLS_CERT: /setup/cluster/hosts/m2/etc/server.pem
+      PEGASUS_TLS_KEY: /setup/cluster/hosts/m2/etc/server.key
+    volumes: ["m2:/data", "setup:/setup:ro"]
   m3:
     <<: *pegasus
     command:
@@ -69,8 +102,13 @@ services:
       - --listen=m3:34601
       - --http=0.0.0.0:34900
       - --coordinator=zookeeper://zk1:2181,zk2:2181,zk3:2181/pegasus/compose
-    depends_on: [zk1, zk2, zk3]
-    volumes: [m3:/data]
+    # The published server starts first and so becomes the leader.
+    depends_on: { m1: { condition: service_healthy } }
+    environment:
+      <<: *security
+      PEGASUS_TLS_CERT: /setup/cluster/hosts/m3/etc/server.pem
+      PEGASUS_TLS_KEY: /setup/cluster/hosts/m3/etc/server.key
+    volumes: ["m3:/data", "setup:/setup:ro"]
 
   r1:
     <<: *pegasus
@@ -80,9 +118,12 @@ services:
       - --listen=r1:34801
       - --shard-port=34802
       - --http=0.0.0.0:34900
-      - --meta=m1:34601,m2:34601,m3:34601
     depends_on: [m1, m2, m3]
-    volumes: [r1:/data]
+    environment:
+      <<: *security
+      PEGASUS_TLS_CERT: /setup/cluster/hosts/r1/etc/server.pem
+      PEGASUS_TLS_KEY: /setup/cluster/hosts/r1/etc/server.key
+    volumes: ["r1:/data", "setup:/setup:ro"]
   r2:
     <<: *pegasus
     command:
@@ -91,9 +132,12 @@ services:
       - --listen=r2:34801
       - --shard-port=34802
       - --http=0.0.0.0:34900
-      - --meta=m1:34601,m2:34601,m3:34601
     depends_on: [m1, m2, m3]
-    volumes: [r2:/data]
+    environment:
+      <<: *security
+      PEGASUS_TLS_CERT: /setup/cluster/hosts/r2/etc/server.pem
+      PEGASUS_TLS_KEY: /setup/cluster/hosts/r2/etc/server.key
+    volumes: ["r2:/data", "setup:/setup:ro"]
   r3:
     <<: *pegasus
     command:
@@ -102,11 +146,15 @@ services:
       - --listen=r3:34801
       - --shard-port=34802
       - --http=0.0.0.0:34900
-      - --meta=m1:34601,m2:34601,m3:34601
     depends_on: [m1, m2, m3]
-    volumes: [r3:/data]
+    environment:
+      <<: *security
+      PEGASUS_TLS_CERT: /setup/cluster/hosts/r3/etc/server.pem
+      PEGASUS_TLS_KEY: /setup/cluster/hosts/r3/etc/server.key
+    volumes: ["r3:/data", "setup:/setup:ro"]
 
 volumes:
+  setup:
   zk1:
   zk1-log:
   zk2:

@@ -2,13 +2,13 @@
 // without those of its role (runtime_flags.ts) replaces itself with the same command line in the right environment. The
 // process id stays the same. Every packaging therefore only has to run `deno run --allow-all roles/main.ts ROLE`.
 
-import { runtimeEnvironment } from "./runtime_flags.ts";
+import { isServerRole, runtimeEnvironment } from "./runtime_flags.ts";
 
 const LIBC = { execve: { parameters: ["buffer", "buffer", "buffer"], result: "i32" } } as const;
 
 /** Does not return if the process is replaced. Call it before the role opens anything. */
 export function relaunchAs(role: string): void {
-  if (Object.keys(runtimeEnvironment(role, {})).length === 0) return;
+  if (!isServerRole(role)) return;
   try {
     const current = Deno.env.toObject();
     const missing = runtimeEnvironment(role, current);

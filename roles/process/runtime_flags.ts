@@ -37,12 +37,17 @@ const V8_FLAGS: Readonly<Record<string, string>> = {
   redis: "",
 };
 
+/** Whether a command of the executable runs a server. */
+export function isServerRole(role: string): boolean {
+  return Object.hasOwn(V8_FLAGS, role);
+}
+
 /** The variables that `role` needs and `current` lacks. Values that are already set take precedence. */
 export function runtimeEnvironment(
   role: string,
   current: Readonly<Record<string, string | undefined>>,
 ): Record<string, string> {
-  if (!Object.hasOwn(V8_FLAGS, role)) return {};
+  if (!isServerRole(role)) return {};
   const missing = Object.entries(RUNTIME_ENV).filter(([name]) => current[name] === undefined);
   const [own, given = ""] = [V8_FLAGS[role]!, current["DENO_V8_FLAGS"]];
   if (!given.includes(own)) missing.push(["DENO_V8_FLAGS", given === "" ? own : `${own},${given}`]);

@@ -44,9 +44,17 @@ const SYSTEM: MemoryProbe = {
   },
 };
 
+let probedAtStart: MemoryLimit | undefined;
+
+/** Reads the limit now, because a role cannot read /proc and /sys once it has given up a permission. */
+export function probeMemoryLimit(): void {
+  probedAtStart = memoryLimit(AUTO);
+}
+
 /** @param setting The value of `memory-limit`. */
 export function memoryLimit(setting: number, probe: MemoryProbe = SYSTEM): MemoryLimit {
   if (setting !== AUTO) return { bytes: setting, source: "setting" };
+  if (probe === SYSTEM && probedAtStart !== undefined) return probedAtStart;
   const machine = probe.machineBytes();
   // A group without a limit reports "max" (version 2) or a number near 2^63 (version 1).
   const limits = [probe.constrainedBytes(), ...cgroupLimits(probe)]

@@ -11,7 +11,7 @@ const HEALTHY = /available +orders +8 +3 .* 8$/m;
 /** The sections that are not on the troubleshooting page. */
 const PAGES: Readonly<Record<string, string>> = {
   "A disk is full": "docs/operate/disk-space.md",
-  "An upgrade, and the way back": "docs/operate/upgrade.md",
+  "Upgrading one host by hand": "docs/operate/upgrade.md",
 };
 
 /** The lines in a section that begin with a program, with the places of this cluster. */
@@ -87,7 +87,7 @@ Deno.test("runbook: a server, a disk and a table are lost, and come back", async
     await terminal.paste(linesOf(full, places, "rm")[0]!);
     assert.doesNotMatch(await terminal.paste(asides), /\.gar\./);
 
-    const [backup, mayStop] = linesOf("An upgrade, and the way back", places);
+    const [backup, mayStop] = linesOf("Upgrading one host by hand", places);
     await terminal.paste(backup!);
     await until(terminal, mayStop!, /^Yes/m);
 
