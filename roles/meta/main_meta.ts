@@ -19,7 +19,7 @@ import { registerHandlers } from "./handlers.ts";
 import { askOf, type MetaAsk } from "./watch/meta_ask.ts";
 import { MetaDriver } from "./meta_driver.ts";
 import { MetaRoster } from "./meta_roster.ts";
-import { LeaderTasks } from "./leader_tasks.ts";
+import { type LeaderTask, LeaderTasks } from "./leader_tasks.ts";
 import { type TaskSettings, tasksOf } from "./tasks.ts";
 
 /** Requests that run when the server stops get so long to end. */
@@ -120,17 +120,8 @@ export async function startMeta(options: MetaServerOptions): Promise<RunningMeta
   });
   const startedAt = Math.floor(clock.now().wall);
   const { version = "", httpPort = 0, commands = () => ({}) } = options;
-  const roster = rosterOf(coordinator, driver, logger);
-  const infoOf = (other: string) => client.call(other, ServerInfo, {}, INFO_TIMEOUT_MS);
-  const remote = async (other: string, command: string, words: readonly string[]) =>
-    other === address && command === "config-sync"
-      ? await runRemote(commands(), command, words)
-      : (await client.call(other, RemoteCommand, { command, args: [...words] }, INFO_TIMEOUT_MS))
-        .output;
-  const { hasStoresFile = false } = options;
-  const targets = () => configTargets(core, address, infoOf);
-  const config = new ConfigTask({ targets, remote, hasStoresFile, logger });
-  const allCommands = () => ({ ...commands(), ...roster?.commands, ...config.commands });
+  const fleet = fleetOf(options, address, driver, client);
+  const allCommands = () => ({ ...commands(), ...fleet.commands });
   registerHandlers(server, driver, { version, startedAt, httpPort }, allCommands);
   const ask = askOf(driver);
   const metas = () => [...new Set([address, ...options.metas ?? []])];
@@ -139,16 +130,15 @@ export async function startMeta(options: MetaServerOptions): Promise<RunningMeta
   const host = { core, ask, coordinator, client, clock, logger, metas, pause, audit };
   const tasks = new LeaderTasks(host, [
     ...tasksOf(host, options.tasks ?? {}),
-    config,
-    ...roster === undefined ? [] : [roster],
+    ...fleet.tasks,
   ]);
   tasks.serve(server);
   driver.start(address);
-  roster?.start();
+  fleet.roster?.start();
   logger.info("Meta server started", { address, coordinator: coordinator.description });
   const close = async () => {
     // The store first: the next leader need not wait for what this one still has to close.
-    roster?.stop();
+    fleet.roster?.stop();
     tasks.close();
     driver.resign();
     await coordinator.close();
@@ -156,18 +146,45 @@ export async function startMeta(options: MetaServerOptions): Promise<RunningMeta
     driver.stop();
     await client.close();
   };
-  const httpPortOf = (other: string) => infoOf(other).then((info) => info.httpPort, () => 0);
-  const builds = new ServerBuilds(infoOf);
   let closing: Promise<void> | undefined;
+  return { address, core, ask, tasks, ...fleet.questions, close: () => closing ??= close() };
+}
+
+/** What a meta server keeps and asks about the other servers, beside its core. */
+interface Fleet {
+  readonly roster: MetaRoster | undefined;
+  readonly tasks: readonly LeaderTask[];
+  readonly commands: RemoteCommands;
+  readonly questions: Pick<RunningMeta, "httpPortOf" | "builds" | "remote">;
+}
+
+function fleetOf(
+  options: MetaServerOptions,
+  self: string,
+  driver: MetaDriver,
+  client: RpcClient,
+): Fleet {
+  const { coordinator, logger, hasStoresFile = false, commands = () => ({}) } = options;
+  const infoOf = (other: string) => client.call(other, ServerInfo, {}, INFO_TIMEOUT_MS);
+  const httpPortOf = (other: string) => infoOf(other).then((info) => info.httpPort, () => 0);
+  const remote: RunningMeta["remote"] = async (other, command, words) =>
+    (await client.call(other, RemoteCommand, { command, args: [...words] }, INFO_TIMEOUT_MS))
+      .output;
+  const roster = rosterOf(coordinator, driver, logger);
+  const config = new ConfigTask({
+    hasStoresFile,
+    logger,
+    targets: () => configTargets(driver.core, self, infoOf),
+    remote: async (other, command, words) =>
+      await (other === self
+        ? runRemote(commands(), command, words)
+        : remote(other, command, words)),
+  });
   return {
-    address,
-    core,
-    ask,
-    tasks,
-    httpPortOf,
-    builds,
-    remote,
-    close: () => closing ??= close(),
+    roster,
+    tasks: roster === undefined ? [config] : [config, roster],
+    commands: { ...roster?.commands, ...config.commands },
+    questions: { httpPortOf, remote, builds: new ServerBuilds(infoOf) },
   };
 }
 

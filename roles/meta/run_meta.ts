@@ -69,13 +69,16 @@ async function assemble(process: ServerProcess): Promise<string> {
   live.onChange((next) => Object.assign(decisions, decisionsOf(next)));
   const dialMap = readDialMap(settings.process.dialMap, readText);
   const network = { settings: settings.rpc, log: callbackOf(log.logger("meta.rpc")) };
-  const identity = { cluster, role: "meta" };
+  const identity = { cluster, role: "meta", node: "" };
   const [metrics, changes] = [new MetaMetrics(registry.live.meta), new RecentChanges()];
   const dial = serverDialSecurity(security, process.certificates?.book);
-  const lives = new LifeWatch({ ...network, identity: { ...identity, node: "" }, dial });
+  const lives = new LifeWatch({ ...network, identity, dial });
   lifecycle.onStop("watch over processes", () => lives.close());
-  const storeLog = callbackOf(log.logger("meta.zookeeper"));
-  const coordinator = await openCoordinator(settings, storeLog, lives);
+  const coordinator = await openCoordinator(
+    settings,
+    callbackOf(log.logger("meta.zookeeper")),
+    lives,
+  );
   const openClient = (node: string) =>
     new TcpRpcClient({ ...network, identity: { ...identity, node }, dialMap, dial });
   let commands = processCommands({ role: "meta", ...process });
@@ -83,7 +86,7 @@ async function assemble(process: ServerProcess): Promise<string> {
   const audit = callAudit(process.audit);
   const server = new TcpRpcServer({
     ...network,
-    identity: { ...identity, node: "" },
+    identity,
     observer: new RequestMetrics(registry.live.requests),
     accept: acceptSecurity(security, book, dial.tls, await openTickets(security)),
     audit,

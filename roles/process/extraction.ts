@@ -3,11 +3,22 @@
 // has a directory of its own for that, and it is gone once the addons are loaded; no process can take
 // away or change the file another one is about to load.
 
-/** Set to the id of a process of which a thread loads addons. */
-const LOADING = "PEGASUS_LOADING_ADDONS";
-const LOOK_MS = 5;
-/** No process loads for so long. */
+const RETRY_MS = 5;
+/** A thread that was terminated while it held the lock never releases it; no load takes this long. */
 const TURN_MS_MAX = 30_000;
+
+/** 1 while a thread of this process loads addons. Threads get it from their parent when they start (thread.ts). */
+let lock: Int32Array = new Int32Array(new SharedArrayBuffer(Int32Array.BYTES_PER_ELEMENT));
+
+/** The lock, to be sent to a new thread. */
+export function addonLock(): Int32Array {
+  return lock;
+}
+
+/** Makes this thread use the lock of its parent. */
+export function shareAddonLock(parents: Int32Array): void {
+  lock = parents;
+}
 
 /** Names the folder that LevelDB's addon is looked for in, instead of its package's. */
 const ADDON_FOLDER = "CLASSIC_LEVEL_PREBUILD";
@@ -22,16 +33,14 @@ export async function extractedFor<T>(load: () => Promise<T>): Promise<T> {
 
 /** The environment says where addons are, and belongs to all threads of a process: one of them loads at a time. */
 async function inTurn<T>(load: () => Promise<T>): Promise<T> {
-  const own = String(Deno.pid);
   const end = performance.now() + TURN_MS_MAX;
-  while (Deno.env.get(LOADING) === own && performance.now() < end) {
-    await new Promise((resolve) => setTimeout(resolve, LOOK_MS));
+  while (Atomics.compareExchange(lock, 0, 0, 1) !== 0 && performance.now() < end) {
+    await new Promise((resolve) => setTimeout(resolve, RETRY_MS));
   }
-  Deno.env.set(LOADING, own);
   try {
     return await load();
   } finally {
-    Deno.env.delete(LOADING);
+    Atomics.store(lock, 0, 0);
   }
 }
 

@@ -5,7 +5,7 @@
 
 import { getPriority, setPriority } from "node:os";
 import { StoreError } from "../../src/base/errors.ts";
-import { extractedForThread } from "./extraction.ts";
+import { addonLock, extractedForThread, shareAddonLock } from "./extraction.ts";
 
 /** Functions for another thread. Arguments, answers and progress are plain data. */
 type Program<P> = { readonly [Name in keyof P]: (...args: never) => unknown };
@@ -127,7 +127,7 @@ export class Thread<P extends Program<P>> implements Caller<P> {
       worker.then((loaded) => loaded.postMessage(message)).catch(fail);
     };
     const line = new Line(post, Promise.resolve(host));
-    post({ kind: "begin", plan: plan(), givesWay });
+    post({ kind: "begin", plan: plan(), givesWay, addonLock: addonLock() });
     return { line, worker };
   }
 
@@ -179,6 +179,7 @@ export function serveThread<Plan, P extends Program<P>, Host extends Program<Hos
   const line = new Line((message) => scope.postMessage(message), program);
   scope.onmessage = ({ data }) => {
     if (data.kind !== "begin") return line.take(data);
+    shareAddonLock(data.addonLock);
     if (data.givesWay) giveWay();
     plan.resolve(data.plan as Plan);
   };
@@ -225,7 +226,12 @@ interface WorkerScope {
 
 type ToThread =
   /** The first one. */
-  | { readonly kind: "begin"; readonly plan: unknown; readonly givesWay: boolean }
+  | {
+    readonly kind: "begin";
+    readonly plan: unknown;
+    readonly givesWay: boolean;
+    readonly addonLock: Int32Array;
+  }
   | Said;
 
 type FromThread =

@@ -112,7 +112,7 @@ export function processCommands(facts: ProcessFacts): RemoteCommands {
   const atStart = new Map(live.list().map(({ name, value }) => [name, value]));
   const old = Object.entries(SETTINGS_BY_OLD_NAME).filter(([, name]) => atStart.has(name));
   return {
-    ...settingCommands(live),
+    ...settingCommands(role, live),
     ...Object.fromEntries(
       old.map(([old, name]) => [old, oldSetting(live, old, name, atStart.get(name)!)]),
     ),
@@ -153,11 +153,6 @@ export function processCommands(facts: ProcessFacts): RemoteCommands {
           STORE_FINE;
       },
     },
-    "config-sync": {
-      args: "JSON",
-      brief: "Apply the configuration that is stored in the cluster; meta's leader sends it",
-      run: async ([json = ""]) => (await applyUpdate(role, live, json)).join("; "),
-    },
     version: { brief: "Version of the program", run: () => VERSION },
     "server-info": {
       brief: "Role, version, process and start",
@@ -183,8 +178,13 @@ export function processCommands(facts: ProcessFacts): RemoteCommands {
 }
 
 /** Commands on the settings of the process. */
-function settingCommands(live: LiveSettings): RemoteCommands {
+function settingCommands(role: string, live: LiveSettings): RemoteCommands {
   return {
+    "config-sync": {
+      args: "JSON",
+      brief: "Apply the configuration that is stored in the cluster; meta's leader sends it",
+      run: async ([json = ""]) => (await applyUpdate(role, live, json)).join("; "),
+    },
     config: {
       args: "[NAME]",
       brief: "Settings and their values",

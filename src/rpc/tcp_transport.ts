@@ -427,6 +427,9 @@ function createTlsServer(
     host,
   };
   const pending = new Map<string, net.Socket>();
+  // A failed TLS socket has usually lost its address, which only the TCP socket below it still has.
+  const reasons: string[] = [];
+  const evicted = new WeakSet<net.Socket>();
   const nameOf = (socket: net.Socket) => `${socket.remoteAddress} ${socket.remotePort}`;
   const server = tls.createServer(options, (socket) => {
     pending.delete(nameOf(socket));
@@ -438,18 +441,28 @@ function createTlsServer(
   server.on("connection", (socket: net.Socket) => {
     const name = nameOf(socket);
     pending.set(name, socket);
-    socket.once("close", () => pending.delete(name));
+    const remote = formatAddress(socket.remoteAddress ?? "unknown", socket.remotePort ?? 0);
+    socket.once("close", () => {
+      if (!pending.delete(name) && !evicted.has(socket)) return;
+      // The error of the handshake may come just before or just after this event.
+      setTimeout(() => refused(remote, reasons.shift() ?? "The TLS handshake was not completed"));
+    });
     if (pending.size <= TLS_PENDING_MAX) return;
     // The one that has waited longest gives way, so that a flood of silent ones keeps no other out.
     const [oldest, given] = pending.entries().next().value!;
     pending.delete(oldest);
+    evicted.add(given);
     given.destroy();
   });
   server.on("tlsClientError", (error: Error, socket: net.Socket) => {
-    refused(
-      formatAddress(socket.remoteAddress ?? "unknown", socket.remotePort ?? 0),
-      error.message,
-    );
+    const { remoteAddress, remotePort = 0 } = socket;
+    if (remoteAddress !== undefined) {
+      pending.delete(nameOf(socket));
+      refused(formatAddress(remoteAddress, remotePort), error.message);
+    } else {
+      reasons.push(error.message);
+      if (reasons.length > TLS_PENDING_MAX) reasons.shift();
+    }
     socket.destroy();
   });
   return server;

@@ -32,6 +32,7 @@ Deno.test("Settings and backup repositories survive restarts, and so do partitio
     await cluster.createTable("t", 1, 1);
     await client.table("t").set("PRIVATE-KEY", "s", "PRIVATE-VALUE");
     Deno.mkdirSync(`${cluster.dir}/backups`);
+    Deno.writeTextFileSync(`${cluster.dir}/backups/pegasus-store`, "");
     await shell(
       `add_backup_store here file://${cluster.dir}/backups; server_config log-level set info`,
     );

@@ -45,7 +45,10 @@ done
 backups=$(cat backup-directory)
 [ -d "$backups" ] || install -d -o pegasus -g pegasus -m 750 "$backups"
 if [ "$(stat -c %d "$backups")" = "$(stat -c %d /)" ]; then
-  echo "Warning: $backups is on this machine's root disk. Mount a shared file system there before the first backup." >&2
+  echo "Warning: backups are off until a shared file system is mounted at $backups and this script is run again." >&2
+else
+  # Servers take a directory without this marker for one that is not mounted.
+  runuser -u pegasus -- touch "$backups/pegasus-store" || echo "Warning: the user pegasus cannot write to $backups." >&2
 fi
 
 # Keeps outgoing connections off the servers' ports.

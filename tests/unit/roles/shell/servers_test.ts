@@ -38,6 +38,7 @@ Deno.test("server_info tells every server, and which ones do not answer", async 
     address: "n1:1",
     role: "replica",
     version: "1.2.3",
+    commit: "abc",
     started: "1970-01-01T00:00:01.000Z",
     shards: 1,
     http_port: 8,
