@@ -64,9 +64,6 @@ async function openTickets(security: SecurityOptions): Promise<KerberosEnd | und
 async function assemble(process: ServerProcess): Promise<string> {
   const { settings, live, log, lifecycle, http, metrics: registry, security, book } = process;
   const { metaServer: { listen, advertise }, process: { cluster } } = settings;
-  // The core looks at this object whenever it decides something: a new value counts from then on.
-  const decisions = decisionsOf(settings);
-  live.onChange((next) => Object.assign(decisions, decisionsOf(next)));
   const dialMap = readDialMap(settings.process.dialMap, readText);
   const network = { settings: settings.rpc, log: callbackOf(log.logger("meta.rpc")) };
   const identity = { cluster, role: "meta", node: "" };
@@ -74,11 +71,8 @@ async function assemble(process: ServerProcess): Promise<string> {
   const dial = serverDialSecurity(security, process.certificates?.book);
   const lives = new LifeWatch({ ...network, identity, dial });
   lifecycle.onStop("watch over processes", () => lives.close());
-  const coordinator = await openCoordinator(
-    settings,
-    callbackOf(log.logger("meta.zookeeper")),
-    lives,
-  );
+  const storeLog = callbackOf(log.logger("meta.zookeeper"));
+  const coordinator = await openCoordinator(settings, storeLog, lives);
   const openClient = (node: string) =>
     new TcpRpcClient({ ...network, identity: { ...identity, node }, dialMap, dial });
   let commands = processCommands({ role: "meta", ...process });
@@ -98,7 +92,7 @@ async function assemble(process: ServerProcess): Promise<string> {
     advertise,
     cluster,
     coordinator,
-    settings: decisions,
+    settings: liveDecisions(live),
     openServer: () => server,
     openClient,
     commands: () => commands,
@@ -239,6 +233,13 @@ function openWatching(
   const watching = new Watching({ ask, address, openClient, settings, metrics, logger });
   lifecycle.onStop("watch over load", () => watching.close());
   return watching;
+}
+
+/** The core reads this object at every decision, so a changed setting takes effect at once. */
+function liveDecisions(live: ServerProcess["live"]): MetaSettings {
+  const decisions = decisionsOf(live.settings);
+  live.onChange((next) => Object.assign(decisions, decisionsOf(next)));
+  return decisions;
 }
 
 /** Settings as the core wants them. */
