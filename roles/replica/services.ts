@@ -14,6 +14,7 @@ import type { StartService } from "./service.ts";
 import { startDiskMoves } from "./shard/disk_moves.ts";
 import { startReplayBound } from "./shard/replay_bound.ts";
 import { startScanBound } from "./shard/scan_bound.ts";
+import { startLogRetention } from "./space/log_retention.ts";
 import { startCompactions } from "./upkeep/compaction.ts";
 import { startForeignRows } from "./upkeep/foreign_rows.ts";
 import { startMappingReport } from "./upkeep/mapping_report.ts";
@@ -30,6 +31,7 @@ export const SERVICES: readonly StartService[] = [
   startScrubber,
   startSweeper,
   startCompactions,
+  startLogRetention,
   startForeignRows,
   startFeeds,
   startHotKeys,

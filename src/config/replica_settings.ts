@@ -281,6 +281,18 @@ export const LOGS = group("Write-ahead logs", ["replica"], {
     max: "64GiB",
     doc: "Private log kept for learners beyond what recovery needs, per replica",
   }),
+  logRetentionBytes: bytes({
+    default: "2GiB",
+    min: "0B",
+    max: "1TiB",
+    doc: "Limit on the private log reserves of all replicas of the server together",
+  }),
+  logRetentionMs: duration({
+    default: "1d",
+    min: "1s",
+    max: "3650d",
+    doc: "Age after which private log is no longer kept as a reserve",
+  }),
 });
 
 /** LevelDB, one per replica (docs/internals/storage.md). */
@@ -320,6 +332,14 @@ export const ASIDE = group("Directories moved aside", ["replica"], {
     max: "3650d",
     reload: true,
     doc: "The directory of a replica that is not needed any more is kept for so long",
+  }),
+  garbageKeepBytes: bytes({
+    default: "16GiB",
+    min: "0B",
+    max: "1024TiB",
+    reload: true,
+    doc:
+      "Limit on such directories together; the oldest are deleted early, but not in their first hour",
   }),
   damagedKeepMs: duration({
     default: "7d",

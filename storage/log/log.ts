@@ -88,8 +88,12 @@ export interface PrivateLog {
    * @throws {FilesError} `noSpace`: they wait on, and the next call tries again. Any other failure is final.
    */
   write(): void;
-  /** Writes and syncs; then `syncedSequence` covers everything appended before the call. */
-  sync(): Promise<void>;
+  /**
+   * Writes and syncs; then `syncedSequence` covers everything appended before the call.
+   *
+   * @param endAtBytes Ends the current segment if it has this size, even below the configured one.
+   */
+  sync(endAtBytes?: number): Promise<void>;
   readonly lastSequence: number;
   readonly syncedSequence: number;
   /** Appended since. */
@@ -97,6 +101,8 @@ export interface PrivateLog {
   readonly poisoned: boolean;
   /** Decree from which on the log certainly holds every mutation; Infinity if it holds none. */
   readonly firstDecree: Decree;
+  /** Bytes of the newest segments that fit into `bytesMax` and hold a decree from `from` on. */
+  recentBytes(from: Decree, bytesMax: number): number;
   /** Deletes segments that end at or below `durable`, keeping at least `reserveBytes`. @returns segments deleted. */
   collect(durable: Decree, reserveBytes: number): Promise<number>;
   /**

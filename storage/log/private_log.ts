@@ -361,9 +361,9 @@ class ReplicaLog implements PrivateLog {
     this.#current = undefined;
   }
 
-  async sync(): Promise<void> {
+  async sync(endAtBytes = Infinity): Promise<void> {
     while (this.#syncing !== undefined) await this.#syncing;
-    this.#syncing = this.#syncOnce();
+    this.#syncing = this.#syncOnce(Math.min(endAtBytes, this.#segmentBytes));
     try {
       await this.#syncing;
     } finally {
@@ -371,7 +371,7 @@ class ReplicaLog implements PrivateLog {
     }
   }
 
-  async #syncOnce(): Promise<void> {
+  async #syncOnce(endAtBytes: number): Promise<void> {
     this.write();
     const segment = this.#current;
     const sequence = this.#writtenSequence;
@@ -388,7 +388,7 @@ class ReplicaLog implements PrivateLog {
         await this.#files.syncDir(this.#dir);
       }
       this.#syncedSequence = Math.max(this.#syncedSequence, sequence);
-      if (segment === undefined || segment.size < this.#segmentBytes) return;
+      if (segment === undefined || segment.size < endAtBytes) return;
       await this.#syncMost(segment);
       this.#endSegment(segment);
     } catch (error) {
@@ -405,6 +405,16 @@ class ReplicaLog implements PrivateLog {
     this.#failure ??= reason instanceof Error ? reason : new Error(String(reason));
     this.#queue.clear();
     return this.#failure;
+  }
+
+  recentBytes(from: Decree, bytesMax: number): number {
+    let total = this.#queue.size;
+    for (const { index, bytes } of this.#kept.toReversed()) {
+      // A segment that has only ballot records has no age.
+      if (total + bytes > bytesMax || (index.maxDecree > 0 && index.maxDecree < from)) break;
+      total += bytes;
+    }
+    return total;
   }
 
   async collect(durable: Decree, reserveBytes: number): Promise<number> {

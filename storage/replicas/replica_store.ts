@@ -15,6 +15,12 @@ import type { LogRecord } from "../log/log.ts";
 import type { OlderLog } from "../log/older_log.ts";
 import type { GivenUp, KeptLog } from "./kept_log.ts";
 
+/** Segments are not kept as a reserve if they end before `from`, or do not fit into `bytesMax`. */
+export interface ReserveLimits {
+  readonly from: Decree;
+  readonly bytesMax: number;
+}
+
 /** One open replica on disk. */
 export interface ReplicaStore {
   readonly partition: PartitionId;
@@ -39,6 +45,14 @@ export interface ReplicaStore {
    * @param bytesMax Absent = as much as backups may have.
    */
   keepLog(who: string, from: Decree, bytesMax?: number): void;
+  /**
+   * Limits the reserve, the log that is kept although nobody has asked for it. It applies from the next checkpoint or trim.
+   *
+   * @returns Bytes of the private log beyond these limits.
+   */
+  limitReserve(limits: ReserveLimits): number;
+  /** Deletes the log that a checkpoint would delete, without taking one. @throws {FilesError} */
+  trimLog(ballot: Ballot, holdsNow: () => readonly LogHold[]): Promise<void>;
   /** Where the log began, with the older log if that is whole. Of a log that was given back in part only its end is there. */
   readonly base: LogBase;
   /** Bytes of the private log, and of the older one. */

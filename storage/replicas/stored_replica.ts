@@ -21,7 +21,7 @@ import type { GenerationSource, ReplicaDir } from "./replica_dir.ts";
 import type { ReplicaPlaces } from "./replica_places.ts";
 import { describeTable, imageBallotOf, tableOfManifest } from "./stored_info.ts";
 import type { WindowLimits } from "./streamed_replay.ts";
-import type { ReplicaStore, StagedGeneration } from "./replica_store.ts";
+import type { ReplicaStore, ReserveLimits, StagedGeneration } from "./replica_store.ts";
 
 /**
  * What must be in the directory of an engine. "new": nothing yet, so that one is made; "stored": a database, and without it
@@ -93,6 +93,9 @@ export class NoteTurns {
 /** Stands in a manifest for the start of the operating system in which the replica was whole: it may lack something. */
 export const DOUBTED = "doubted";
 
+/** A checkpoint ends a log segment of this size, so that retention can delete it although no more is written. */
+const SEAL_BYTES = 1024 * 1024;
+
 /** What a checkpoint makes durable. */
 interface CheckpointOf {
   readonly decree: Decree;
@@ -126,7 +129,8 @@ export class StoredReplica implements ReplicaStore {
   readonly #children: ChildMaker;
   /** From where on the log is wanted, by the follower's name. */
   readonly #wanted = new Map<string, { readonly from: Decree; readonly bytesMax: number }>();
-  /** Removal of old generations. */
+  #reserve: ReserveLimits = { from: 0, bytesMax: Infinity };
+  /** Removal of old generations, and of log segments between checkpoints. */
   #cleanup: Promise<void> = Promise.resolve();
 
   /** @param mutationBallot Of the newest mutation in the log; 0 = there is none. */
@@ -216,6 +220,30 @@ export class StoredReplica implements ReplicaStore {
     else this.#wanted.set(who, { from, bytesMax });
   }
 
+  limitReserve(limits: ReserveLimits): number {
+    this.#reserve = limits;
+    return this.#log.bytes - this.#log.recentBytes(limits.from, limits.bytesMax);
+  }
+
+  trimLog(ballot: Ballot, holdsNow: () => readonly LogHold[]): Promise<void> {
+    const log = this.#log;
+    const trimmed = this.#cleanup.then(async () => {
+      // The record of the newest ballot may be in a segment that goes: the manifest must have it.
+      await this.#serially(async () => {
+        const newest = Math.max(ballot, this.#ballot);
+        if (this.#log !== log || newest <= this.#dir.manifest.ballot) return;
+        await this.#dir.update({ ballot: newest });
+      });
+      const { durable, ballot: saved } = this.#dir.manifest;
+      const isSame = this.#log === log && this.#dir.manifest.generation === this.#generation;
+      if (isSame && this.#ballot <= saved) await this.#collect(log, durable, holdsNow);
+    });
+    this.#cleanup = trimmed.catch(() => {
+      // The caller knows of it.
+    });
+    return trimmed;
+  }
+
   append(record: AppendRecord): LogRecord {
     const isMutation = record.kind === "mutation";
     if (isMutation) this.#mutationBallot = Math.max(this.#mutationBallot, ballotIn(record.payload));
@@ -281,7 +309,7 @@ export class StoredReplica implements ReplicaStore {
     await engine.write([sessionsOp(at.decree, at.sessions)]);
     await engine.flush();
     const [savedSequence, mutationBallot] = [log.lastSequence, this.#mutationBallot];
-    await log.sync();
+    await log.sync(SEAL_BYTES);
     // A ballot adopted since the core asked may be in a segment that goes below: the manifest must have it.
     const ballot = Math.max(at.ballot, this.#ballot, this.#dir.manifest.ballot);
     const written = await this.#serially(async () => {
@@ -322,7 +350,11 @@ export class StoredReplica implements ReplicaStore {
       const others = Math.max(0, ...behind.slice(0, step).map(({ bytesMax }) => bytesMax));
       // First, or there would be a hole before the log. Learners do not need it.
       await older.collect(upTo, others - log.bytes);
-      await log.collect(upTo, Math.max(this.#options.privateReserveBytes, others));
+      const recent = log.recentBytes(this.#reserve.from, this.#reserve.bytesMax);
+      await log.collect(
+        upTo,
+        Math.max(Math.min(this.#options.privateReserveBytes, recent), others),
+      );
     }
   }
 

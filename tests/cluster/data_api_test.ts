@@ -145,11 +145,6 @@ Deno.test("Expired rows leave the disk of every replica, and the others stay", a
         await table.multiSet(`h${i}`, rows("living"), { ttl: 100_000 });
       }
       assert(await waitFor(async () => !(await table.exist("h39", "mortal9")), WAIT_MS));
-      // A new primary begins a new pass at once. Killed, for servers that stop hand their partitions over: the
-      // pass would begin on one that stops a moment later, and its counters with it.
-      await cluster.killAll();
-      await cluster.startAll();
-      await cluster.waitForTable("t", 3);
       const swept = async () => {
         const counters = (await askServers(cluster, client, "sweeper")).map((text) =>
           JSON.parse(text)

@@ -9,9 +9,10 @@ import type { PartitionId } from "../../../src/base/ids.ts";
 import type { Logger } from "../../../src/observe/logger.ts";
 import { type AsideDir, listAside } from "../../../storage/replicas/replica_dir.ts";
 
-/** How long they are kept, ms. */
+/** How long they are kept, ms, and how many bytes of garbage. */
 export interface AsideSettings {
   readonly garbageKeepMs: number;
+  readonly garbageKeepBytes: number;
   readonly damagedKeepMs: number;
 }
 
@@ -30,24 +31,38 @@ export interface AsideCleanerOptions {
 
 /** Files removed at a time: about a millisecond. */
 const STEPS = 16;
+/** Files measured at a time. */
+const SIZE_STEPS = 128;
 const STEP_PAUSE_MS = 50;
 const CHECK_MS = 600_000;
 const FIRST_CHECK_MS = 60_000;
+/** Garbage stays this long whatever its size, so that an operator can undo a mistake. */
+const GARBAGE_MS_MIN = 3_600_000;
 
 /**
- * Directories whose time is over. Others than damaged ones and garbage stay for ever, and so does everything of a
- * partition that no other server has: its log is kept.
+ * Directories whose time is over, and the oldest garbage beyond its size limit. Others than damaged ones and garbage stay for
+ * ever, and so does everything of a partition that no other server has: its log is kept.
+ *
+ * @param sizes Bytes of garbage directories by path.
  */
 export function expiredAside(
   found: readonly AsideDir[],
-  { garbageKeepMs, damagedKeepMs }: AsideSettings,
+  { garbageKeepMs, garbageKeepBytes, damagedKeepMs }: AsideSettings,
   wall: number,
+  sizes: ReadonlyMap<string, number> = new Map(),
 ): AsideDir[] {
   const needed = new Set(
     found.filter(({ reason }) => reason === "kept").map(({ partition }) => partition),
   );
-  return found.filter(({ partition, reason, timestamp }) => {
+  let bytes = 0;
+  const excess = new Set(
+    found.filter(({ reason }) => reason === "gar").sort((a, b) => b.timestamp - a.timestamp)
+      .filter(({ path }) => (bytes += sizes.get(path) ?? 0) > garbageKeepBytes),
+  );
+  return found.filter((dir) => {
+    const { partition, reason, timestamp } = dir;
     if (needed.has(partition)) return false;
+    if (excess.has(dir) && wall - timestamp * 1000 >= GARBAGE_MS_MIN) return true;
     const isDamaged = reason === "err" || reason === "log";
     const keepMs = reason === "gar" ? garbageKeepMs : isDamaged ? damagedKeepMs : Infinity;
     return wall - timestamp * 1000 >= keepMs;
@@ -58,6 +73,8 @@ export function expiredAside(
 export class AsideCleaner {
   readonly #options: AsideCleanerOptions;
   readonly #doomed: AsideDir[] = [];
+  /** Bytes of garbage directories, which do not change. */
+  #sizes = new Map<string, number>();
   #removing: Iterator<void> | undefined;
   #timer: ReturnType<typeof setTimeout> | undefined;
   #isStopped = false;
@@ -109,7 +126,12 @@ export class AsideCleaner {
     try {
       // All together: what is kept of a replica may be on another disk.
       const found = dataDirs().flatMap((path) => listAside(files, path));
-      const over = expiredAside(found, settings(), wall());
+      const sizes = new Map<string, number>();
+      for (const { path, reason } of found) {
+        if (reason === "gar") sizes.set(path, this.#sizes.get(path) ?? await sizeOf(files, path));
+      }
+      this.#sizes = sizes;
+      const over = expiredAside(found, settings(), wall(), sizes);
       if (over.length === 0) return;
       const needed = await leaderless([...new Set(over.map(({ partition }) => partition))]);
       this.#doomed.push(...over.filter(({ partition }) => !needed.has(partition)));
@@ -122,6 +144,27 @@ export class AsideCleaner {
     this.#doomed.shift();
     this.#removing = undefined;
   }
+}
+
+/** Bytes of the engines and logs in a replica's directory. */
+async function sizeOf(files: Files, path: string): Promise<number> {
+  let [bytes, count] = [0, 0];
+  for (const name of files.list(path).filter((name) => /^(data|log|older)\.\d+$/.test(name))) {
+    for (const file of files.list(`${path}/${name}`)) {
+      try {
+        const handle = files.open(`${path}/${name}/${file}`, "read");
+        try {
+          bytes += handle.size();
+        } finally {
+          handle.close();
+        }
+      } catch {
+        // A file that cannot be read counts as empty; the age limit still removes it.
+      }
+      if (++count % SIZE_STEPS === 0) await new Promise((resolve) => setTimeout(resolve, 0));
+    }
+  }
+  return bytes;
 }
 
 /** Removes a replica's directory file by file: manifest, engines and logs are one level below. */

@@ -39,6 +39,8 @@ export class FakeStore implements ReplicaStore {
   readonly isScarce = false;
   readonly older = NO_OLDER_LOG;
   readonly logBytes = 0;
+  limitReserve = () => 0;
+  trimLog = () => Promise.resolve();
   readonly base = LOG_BEGIN;
   readonly table = tableInfo();
   engine: Engine = new MemoryEngine();

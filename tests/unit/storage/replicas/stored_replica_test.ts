@@ -403,3 +403,26 @@ Deno.test("StoredReplicas replays a log that it does not keep in memory", async 
     await again.close();
   }
 });
+
+Deno.test("StoredReplica trims its reserve by size and age, but no log that is held or not durable", async () => {
+  const stores = new StoredReplicas({
+    ...optionsOf(emptyDisk()),
+    privateReserveBytes: 1e9,
+    openEngine: () => Promise.resolve(new MemoryEngine()),
+  }, () => 0);
+  const { store } = await stores.create(partitionId(1, 0), undefined);
+  await fillLog(store);
+  await store.checkpoint({ decree: 55, ballot: 1, sessions: new Uint8Array(0) });
+  assert.equal(store.firstDecree, 1);
+  const trim = async (from: number, bytesMax: number, heldFrom = Infinity) => {
+    assert(store.limitReserve({ from, bytesMax }) > 0);
+    await store.trimLog(2, () => [{ name: "feed", from: heldFrom, bytesMax: 1e9 }]);
+    return store.firstDecree;
+  };
+  assert.equal(await trim(61, 0, 2), 1);
+  const first = await trim(20, Infinity);
+  assert(first > 10 && first <= 20, `${first}`);
+  await trim(0, 3000);
+  assert(store.logBytes <= 3000 && store.logBytes > 1000, `${store.logBytes}`);
+  assert(await trim(61, 0) <= 56);
+});

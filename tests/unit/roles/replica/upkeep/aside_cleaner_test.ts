@@ -13,7 +13,7 @@ import { listAside } from "../../../../../storage/replicas/replica_dir.ts";
 import { MemoryFiles } from "../../../../sim/memory_files.ts";
 
 const DAY_MS = 86_400_000;
-const SETTINGS = { garbageKeepMs: DAY_MS, damagedKeepMs: 7 * DAY_MS };
+const SETTINGS = { garbageKeepMs: DAY_MS, garbageKeepBytes: 1e9, damagedKeepMs: 7 * DAY_MS };
 const SILENT = { debug() {}, info() {}, warn() {}, error() {} };
 
 async function make(files: MemoryFiles, name: string, count: number): Promise<void> {
@@ -99,4 +99,25 @@ Deno.test("AsideCleaner keeps what may be the last copy, also while meta does no
   while (await cleaner.step() < 1000);
   // The third table does not exist any more.
   assert.deepEqual(files.list("/d/replicas"), ["1.1.err.1000", "2.0.err.1000"]);
+});
+
+Deno.test("AsideCleaner removes the oldest garbage beyond the size limit, but none in its first hour", async () => {
+  const files = new MemoryFiles();
+  const names = ["1.0.err.1000", "1.1.gar.1000", "1.2.gar.2000", "1.3.gar.3000", "1.4.gar.9000"];
+  for (const name of names) await make(files, name, 10);
+  const left = async (garbageKeepBytes: number) => {
+    const cleaner = new AsideCleaner({
+      files,
+      dataDirs: () => ["/d"],
+      settings: () => ({ ...SETTINGS, garbageKeepBytes }),
+      wall: () => 10_000_000,
+      logger: SILENT,
+      leaderless: () => Promise.resolve(new Set()),
+    });
+    for (let i = 0; i < 20; i++) await cleaner.step();
+    return files.list("/d/replicas");
+  };
+  assert.deepEqual(await left(40), names);
+  assert.deepEqual(await left(25), ["1.0.err.1000", "1.3.gar.3000", "1.4.gar.9000"]);
+  assert.deepEqual(await left(0), ["1.0.err.1000", "1.4.gar.9000"]);
 });
