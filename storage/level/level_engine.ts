@@ -3,7 +3,8 @@
 // and `flush` returns only when LevelDB has proven that the memtable became a synced table: docs/internals/storage.md,
 // "Engine".
 
-import { EMPTY } from "../../src/base/bytes.ts";
+import { compareBytes, EMPTY } from "../../src/base/bytes.ts";
+import { EmptySpans, type FirstKey } from "../../src/space/empty_spans.ts";
 import { FORMAT_KEY } from "../rows/apply.ts";
 import {
   type BatchOp,
@@ -173,6 +174,9 @@ class LevelEngine implements Engine {
   readonly #log: LogWriteBack;
   /** End of the chain of writes; never rejects. */
   #tail: Promise<void> = Promise.resolve();
+  /** Writes in that chain. */
+  #writes = 0;
+  readonly #empty = new EmptySpans();
   /** Operations that must end before the native database may be freed. */
   readonly #running = new Set<Promise<unknown>>();
   #closing: Promise<void> | undefined;
@@ -269,10 +273,7 @@ class LevelEngine implements Engine {
     } catch (error) {
       return Promise.reject(engineError("Cannot write a batch", error));
     }
-    this.#tail = written.catch(() => {});
-    return this.#track(written.catch((error) => {
-      throw writeError(this.#dir, error);
-    }));
+    return this.#queued(written);
   }
 
   /** Copies the rows in pieces: 100,000 at once take 75 ms. */
@@ -293,7 +294,14 @@ class LevelEngine implements Engine {
       await this.#write({ native, grown });
     };
     const written = write();
-    this.#tail = written.catch(() => {});
+    return this.#queued(written);
+  }
+
+  /** Makes a write the end of the chain. */
+  #queued(written: Promise<void>): Promise<void> {
+    this.#writes++;
+    const done = () => void this.#writes--;
+    this.#tail = written.then(done, done);
     return this.#track(written.catch((error) => {
       throw writeError(this.#dir, error);
     }));
@@ -330,9 +338,11 @@ class LevelEngine implements Engine {
     this.#log.add(bytes);
     this.#addedBytes += bytes + MEMTABLE_ROW_BYTES;
     if (op.type === "del") {
+      this.#empty.deleting(key);
       batch._del(key);
       return 2 * key.length;
     }
+    this.#empty.putting(key);
     batch._put(key, this.#check.hasChecksums ? seal.close(key, op.value) : op.value);
     return 2 * (key.length + op.value.length);
   }
@@ -343,7 +353,16 @@ class LevelEngine implements Engine {
 
   range(options: RangeOptions): EngineIterator {
     this.#assertOpen();
-    return this.#moment.read((now) => newIterator(this.#db, options, this.#check, now));
+    const { gte, lt } = options;
+    const open = (range: RangeOptions) =>
+      this.#moment.read((now) => newIterator(this.#db, range, this.#check, now));
+    if (gte === undefined || lt === undefined || options.reverse === true) return open(options);
+    if (options.gt !== undefined || options.lte !== undefined) return open(options);
+    const start = this.#empty.skip(gte);
+    if (start !== gte && compareBytes(start, lt) >= 0) return NO_ROWS;
+    const iterator = open(start === gte ? options : { ...options, gte: start });
+    if (this.#writes === 0) iterator.onFirstKey = this.#empty.probe(gte, lt);
+    return iterator;
   }
 
   snapshot(): EngineSnapshot {
@@ -353,6 +372,7 @@ class LevelEngine implements Engine {
 
   tick(now: number): Promise<unknown> | undefined {
     this.#cold.tick();
+    this.#empty.tick(now);
     return this.#closing === undefined ? this.#log.look(now) : undefined;
   }
 
@@ -390,7 +410,7 @@ class LevelEngine implements Engine {
     // compactRange never rewrites a file of the deepest level unless a file above overlaps it, and a memtable that overlaps
     // nothing is flushed straight to such a level, with its deleted rows. So the memtable is flushed first, and the
     // next one is made to span the range.
-    await this.#native("Cannot compact", () => this.#db.compactRange(LOWEST, LOWEST));
+    await (this.#memory?.flushing(() => this.#flushMemtable()) ?? this.#flushMemtable());
     await this.#native("Cannot compact", () => this.#rewrite([start, end]));
     await this.#native("Cannot compact", () => this.#db.compactRange(start, end));
   }
@@ -453,7 +473,10 @@ class LevelEngine implements Engine {
   }
 }
 
+const NO_ROWS: EngineIterator = { next: () => Promise.resolve([]), close: () => Promise.resolve() };
+
 class LevelIterator implements EngineIterator {
+  onFirstKey: FirstKey | undefined;
   readonly #iterator: DbIterator;
   readonly #check: RowCheck;
   /** Bytes of the last native read and room for its rows: the addon keeps them until this is collected. */
@@ -472,6 +495,7 @@ class LevelIterator implements EngineIterator {
       while (entries.length < count && bytes < bytesMax) {
         const wanted = count - entries.length;
         const part = await this.#iterator.nextv(wanted) as Entry[];
+        this.#firstKey(part[0]?.[0] ?? null);
         if (part.length === 0) break;
         const before = bytes;
         for (let i = 0; i < part.length; i++) {
@@ -496,7 +520,13 @@ class LevelIterator implements EngineIterator {
     return entries;
   }
 
+  #firstKey(key: Uint8Array | null | undefined): void {
+    this.onFirstKey?.(key);
+    this.onFirstKey = undefined;
+  }
+
   async close(): Promise<void> {
+    this.#firstKey(undefined);
     await this.#iterator.close();
     garbage.abandon(this.#heldBytes);
     this.#heldBytes = 0;
@@ -508,7 +538,7 @@ function newIterator(
   options: RangeOptions,
   check: RowCheck,
   snapshot: DbSnapshot,
-): EngineIterator {
+): LevelIterator {
   try {
     return new LevelIterator(makeIterator(db, options, snapshot), check);
   } catch (error) {
