@@ -551,6 +551,8 @@ export type ReplicaMachine =
     readonly part?: number;
     /** INGEST is in its log, and not applied yet. @default false */
     readonly takesIn?: boolean;
+    /** It is the primary, and another replica is catching up from it. @default false */
+    readonly hasLearners?: boolean;
     /** Signature of a learner, or 0: images and logs are for learners only. */
     learnerSignature(node: NodeId): number;
   };

@@ -162,6 +162,9 @@ export class ReplicaCore implements Core<ReplicaEvent, ReplicaEffect>, ReplicaVi
     return areHoldsKept(this.#s);
   }
   /** Other members, as far as is known here; the primary comes last. */
+  get hasLearners(): boolean {
+    return this.#s.status === "primary" && this.#s.learners.size > 0;
+  }
   get others(): readonly NodeId[] {
     const { status, config: { primary, secondaries }, primaryNode, self } = this.#s;
     const leaders = status === "primary" ? [] : [primary, primaryNode];

@@ -7,13 +7,14 @@ import { DecreeAges, fairShare } from "../../../src/space/log_reserve.ts";
 import type { ReplicaDriver } from "../driver/replica_driver.ts";
 import { type ShardHost, type ShardService, shareOf } from "../service.ts";
 
-const CHECK_MS = 5000;
+const CHECK_MS = 2000;
 /** Replicas that one check trims at most; each takes some syncs. */
 const TRIMS_MAX = 16;
 /** A smaller excess is not worth trimming. */
 const EXCESS_BYTES_MIN = 1024 * 1024;
 /** Consumers may hold the excess, so a trim is not repeated sooner. */
 const TRIM_PAUSE_MS = 60_000;
+const NO_LIMITS = { from: 0, bytesMax: Infinity };
 
 interface Tracked {
   readonly ages: DecreeAges;
@@ -57,9 +58,13 @@ export function startLogRetention(host: Host): ShardService {
         tracked.set(driver, one);
         if (committed !== one.committed) [one.committed, one.changedAt] = [committed, now];
         const from = one.ages.firstRecent(committed, now, logRetentionMs);
-        const excess = driver.store.limitReserve({ from, bytesMax });
+        // A learner that finds the log gone after its snapshot has to start over.
+        const excess = driver.store.limitReserve(
+          driver.core.hasLearners ? NO_LIMITS : { from, bytesMax },
+        );
         const isIdle = driver.core.durable === committed && one.changedAt < now;
-        const isDue = excess >= EXCESS_BYTES_MIN && isIdle && now - one.trimmedAt >= TRIM_PAUSE_MS;
+        const isDue = excess >= EXCESS_BYTES_MIN && isIdle &&
+          now - one.trimmedAt >= Math.min(TRIM_PAUSE_MS, logRetentionMs);
         if (isDue && trims++ < TRIMS_MAX) trim(host, driver, one, now);
       }
     },
