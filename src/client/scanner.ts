@@ -401,7 +401,8 @@ class PartReader {
     this.pin ??= {
       moves: call.moves,
       tableId: tableOf(call.partition),
-      partitionCount: this.#state.resolver.mapFor(call.moves)!.partitionCount,
+      // The routes may have changed since the request was sent, or be gone after a rename.
+      partitionCount: request.count,
       index: indexOf(call.partition),
     };
     return answer;

@@ -379,3 +379,21 @@ Deno.test("Scan gives its context back before it opens another one", async () =>
   await turn();
   assert.equal(openScans(fake), 0);
 });
+
+Deno.test("A scan whose table is renamed while it opens continues in that table", async () => {
+  const { table, fake } = await filled(1, 3);
+  const start = fake.start.bind(fake);
+  const opened = Promise.withResolvers<() => void>();
+  fake.start = (address, rpc, request, timeoutMs, done) =>
+    start(address, rpc, request, timeoutMs, (...response) => {
+      if (rpc.name === "get_scanner") opened.resolve(() => done(...response));
+      else done(...response);
+    });
+  const scanning = keys(table.scan("h0"));
+  const respond = await opened.promise;
+  fake.table("t")!.name = "u";
+  fake.fault = ({ name }) => name === "put" ? { before: Err.INVALID_STATE } : undefined;
+  await assert.rejects(table.set("h0", "s", ""), { code: Err.APP_NOT_EXIST });
+  respond();
+  assert.equal((await scanning).length, 3);
+});
