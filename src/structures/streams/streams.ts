@@ -286,7 +286,7 @@ function range(reverse: boolean): Command["evaluate"] {
     const wanted = count === undefined ? Infinity : Math.max(0, intArg(count));
     const key = new StructureKey(scene, name!);
     const head = key.stream();
-    if (wanted === 0) return NIL_ARRAY;
+    if (wanted === 0 && head !== undefined) return NIL_ARRAY;
     const rows = head === undefined ? [] : between(key, head, start, end, wanted, reverse);
     return array(rows.map(entryReply));
   };

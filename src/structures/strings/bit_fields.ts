@@ -104,7 +104,9 @@ function perform(scene: Scene, name: Uint8Array, steps: readonly Step[]): Reply 
   const items = steps.map((step): Reply => {
     const before = read(value, step);
     if (step.kind === "GET") return integer(before);
-    const after = fitted(step.kind === "SET" ? step.value : before + step.value, step);
+    // Redis reads a negative value for an unsigned field as a large one, so it saturates at the maximum.
+    const given = step.isSigned ? step.value : BigInt.asUintN(64, step.value);
+    const after = fitted(step.kind === "SET" ? given : before + step.value, step);
     if (after === undefined) return NIL;
     write(value, step, after);
     return integer(step.kind === "SET" ? before : after);

@@ -94,9 +94,10 @@ function position(scene: Scene, [name, bit, start, end, unit, ...rest]: Args): R
   if (rest.length > 0) throw new Refusal(SYNTAX_ERROR);
   const wanted = intArg(bit!);
   if (wanted !== 0 && wanted !== 1) throw new Refusal("ERR The bit argument must be 1 or 0.");
-  const value = valueOf(scene, name!);
+  const head = new StructureKey(scene, name!).string();
+  const value = head?.value ?? EMPTY;
   const [first, last] = partOf(value, start, end, unit);
-  if (value.length === 0) return integer(wanted === 0 ? 0 : -1);
+  if (head === undefined) return integer(wanted === 0 ? 0 : -1);
   const passed = wanted === 0 ? 0xff : 0;
   for (let at = first; at <= last;) {
     if (at % 8 === 0 && value[at / 8] === passed) at += 8;

@@ -99,14 +99,16 @@ function getAndDelete(scene: Scene, [name]: Args): Reply {
 
 function getAndExpire(scene: Scene, [name, option, time, ...rest]: Args): Reply {
   const word = wordOf(option);
-  const isWhole = rest.length === 0 && (option === undefined || isClock(word) ||
-    (word === "PERSIST" && time === undefined));
+  const isWhole = rest.length === 0 &&
+    (option === undefined || (isClock(word) && time !== undefined) ||
+      (word === "PERSIST" && time === undefined));
   if (!isWhole) throw new Refusal(SYNTAX_ERROR);
   const key = new StructureKey(scene, name!);
   const head = key.string();
+  if (head === undefined) return bytes(undefined);
   const expireMs = isClock(word) ? endArg(scene, word, time, "getex") : 0;
-  if (head !== undefined && option !== undefined) key.put({ ...head, expireMs });
-  return bytes(head?.value);
+  if (option !== undefined) key.put({ ...head, expireMs });
+  return bytes(head.value);
 }
 
 function valueOf(scene: Scene, name: Uint8Array): Uint8Array | undefined {
