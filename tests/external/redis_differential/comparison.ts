@@ -1,0 +1,87 @@
+// Decides whether two replies agree. Everything that is not listed here must be equal, including RESP types and error messages.
+
+import type { Reply } from "./connection.ts";
+import type { Command } from "./generator.ts";
+import { FAR_FUTURE } from "./grammar.ts";
+
+/** Commands whose elements come in no defined order, with the number of items per element. */
+const UNORDERED = new Map([
+  ...["smembers", "sinter", "sunion", "sdiff", "spop", "srandmember", "hkeys", "hvals", "keys"]
+    .map((name) => [name, 1] as const),
+  ["hgetall", 2],
+]);
+
+/** Commands that report expiry, with their unit in ms. */
+const EXPIRY_UNITS = new Map([["ttl", 1000], ["pttl", 1], ["expiretime", 1000], [
+  "pexpiretime",
+  1,
+]]);
+/** The servers execute a command at different times. Relative TTLs differ from each other by far more than this. */
+const CLOCK_TOLERANCE_MS = 600_000;
+
+/** @returns Where the replies differ; `undefined` if they agree. */
+export function differenceOf(command: Command, ours: Reply, redis: Reply): string | undefined {
+  const { words: [name], inner } = command;
+  if (inner !== undefined && ours.items?.length === inner.length && redis.items !== undefined) {
+    for (const [i, one] of inner.entries()) {
+      const difference = differenceOf(one, ours.items[i]!, redis.items[i]!);
+      if (difference !== undefined) return `${difference}\n  inside ${name}`;
+    }
+    return undefined;
+  }
+  // A command with both an invalid argument and a key of the wrong type may report either.
+  const isWrongType = [ours, redis].filter(({ text }) => text?.startsWith("WRONGTYPE"));
+  if (ours.type === "-" && redis.type === "-" && isWrongType.length === 1) return undefined;
+  if (isSameExpiry(name!, ours, redis)) return undefined;
+  const [a, b] = [ours, redis].map((reply) => canonical(reply, UNORDERED.get(name!))) as [
+    string,
+    string,
+  ];
+  if (a === b) return undefined;
+  // A score of negative zero is reported as 0.
+  if (name!.startsWith("z") && a === b.replace(/([$,])-0(?![.\d])/g, (_, type) => `${type}0`)) {
+    return undefined;
+  }
+  let at = 0;
+  while (a[at] === b[at]) at++;
+  const excerpt = (text: string) =>
+    `${at > 60 ? "..." : ""}${text.slice(Math.max(0, at - 60), at + 140)}`;
+  return `${show(command)}\n  ours:  ${excerpt(a)}\n  Redis: ${excerpt(b)}`;
+}
+
+function isSameExpiry(name: string, ours: Reply, redis: Reply): boolean {
+  const unit = EXPIRY_UNITS.get(name);
+  if (unit === undefined || ours.type !== ":" || redis.type !== ":") return false;
+  const [a, b] = [Number(ours.text) * unit, Number(redis.text) * unit];
+  const isAbsolute = name.endsWith("time") && b >= FAR_FUTURE * 1000;
+  return a > 0 && b > 0 && !isAbsolute && Math.abs(a - b) < CLOCK_TOLERANCE_MS;
+}
+
+function canonical({ type, text, items }: Reply, unorderedBy?: number): string {
+  // Our error messages are UTF-8, whereas Redis copies a name's bytes into them, up to the first NUL.
+  if (type === "-" && text!.startsWith("NOGROUP")) {
+    return type + quoted(text!.replace(/'.*?'/g, ""));
+  }
+  if (items === undefined) return type + (text === null ? "nil" : quoted(text!));
+  const all = items.map((item) => canonical(item));
+  const size = unorderedBy ?? 1;
+  const elements = Array.from(
+    { length: Math.ceil(all.length / size) },
+    (_, i) => all.slice(i * size, (i + 1) * size).join(" "),
+  );
+  if (unorderedBy !== undefined) elements.sort();
+  return `${type}${items.length}[${elements.join(" ")}]`;
+}
+
+/** As redis-cli reads it. */
+function quoted(text: string): string {
+  const escape = (char: string) => `\\x${char.charCodeAt(0).toString(16).padStart(2, "0")}`;
+  return /^[\w.:{}+-]+$/.test(text) ? text : `"${text.replace(/[^ !#-[\]-~]/g, escape)}"`;
+}
+
+/** A command for a report, shortened if it is long. */
+export function show({ words, inner }: Command): string {
+  if (words[0] === "eval" && inner !== undefined) return `script: ${inner.map(show).join("; ")}`;
+  const shown = words.slice(0, 20).map((word) => quoted(word.slice(0, 40)));
+  return shown.join(" ") + (words.length > 20 ? ` ... (${words.length} words)` : "");
+}
