@@ -1,6 +1,8 @@
 // Signed 64-bit integers as text, as counters and conditional writes read them. Servers and the client, which evaluates its own
 // increments in a transaction, must agree on it. docs/reference/data-operations.md, "Integers as text".
 
+import { utf8 } from "../base/bytes.ts";
+
 const INT64_MIN = -(1n << 63n);
 const INT64_MAX = (1n << 63n) - 1n;
 
@@ -43,6 +45,12 @@ export function parseInt64(text: Uint8Array): bigint | undefined {
   if (at === first) return undefined;
   const value = negative ? -BigInt(digits) : BigInt(digits);
   return isInt64(value) ? value : undefined;
+}
+
+/** A counter after an increment. A missing or empty value counts as 0. @returns `undefined` if it is no integer, or overflows */
+export function incremented(value: Uint8Array | undefined, by: bigint): Uint8Array | undefined {
+  const old = value === undefined || value.length === 0 ? 0n : parseInt64(value);
+  return old !== undefined && isInt64(old + by) ? utf8(String(old + by)) : undefined;
 }
 
 function isSpace(byte: number): boolean {

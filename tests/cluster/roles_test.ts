@@ -49,6 +49,16 @@ async function story(cluster: TestCluster): Promise<void> {
   await users.grantRole("readers", "ada");
   await becomes(Err.OK, read);
   await becomes(Err.ACL_DENY, write);
+  // A transaction needs only "read" on a table that it does not write.
+  await root.admin.createTable("own", { partitionCount: 1 });
+  await users.grant("ada", ["read", "write"], "own");
+  await becomes(
+    Err.OK,
+    () =>
+      ada.transact(async (tx) =>
+        tx.table("own").set("h", "s", await tx.table("t").get("h", "s") ?? "")
+      ),
+  );
   // Both together: his own right and that of the role.
   await users.grant("ada", ["write"], "t");
   await becomes(Err.OK, () => ada.table("t").incr("h", "n", 1n));

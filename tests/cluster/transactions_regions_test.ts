@@ -6,6 +6,7 @@ import { waitFor } from "../../roles/onebox/processes.ts";
 import { fromUtf8 } from "../../src/base/bytes.ts";
 import { type Cluster, Err, openCluster, StoreError, type Table } from "../../src/client/mod.ts";
 import { withCluster } from "../support/harness.ts";
+import { withProxy } from "../support/proxy.ts";
 
 const WAIT_MS = 60_000;
 const ROUNDS = 20;
@@ -70,11 +71,54 @@ async function story(west: Cluster, east: Cluster, metas: readonly string[]): Pr
   }
 }
 
+/** Transactions over two tables continue behind a proxy while both tables are switched to the other cluster. */
+async function switchUnderLoad(west: Cluster, proxy: string): Promise<void> {
+  const tables = ["copied", "second"];
+  await west.admin.createTable("second", { partitionCount: 1, replicaCount: 1 });
+  await west.admin.regions.share("second", "east");
+  await using client = openCluster({ meta: [proxy], timeoutMs: WAIT_MS });
+  const counts = { done: 0, unknown: 0 };
+  let isOver = false;
+  const counting = (async () => {
+    while (!isOver) {
+      await client.write(tables.map((table) => ({ table, hashKey: "n", changes: [{ incr: "" }] })))
+        .then(() => counts.done++, (error) => {
+          if (error.outcome !== "unknown") throw error;
+          counts.unknown++;
+        });
+    }
+  })();
+  const commits = async () => {
+    const until = counts.done + 5;
+    const waiting = waitFor(() => Promise.resolve(counts.done >= until), WAIT_MS);
+    assert.ok(await Promise.race([waiting, counting]));
+  };
+  try {
+    await commits();
+    const isSwitched = (table: string) =>
+      west.admin.regions.switchTo(table, "east").then(() => true, () => false);
+    // A switch is refused until the other cluster has caught up.
+    for (const table of tables) assert.ok(await waitFor(() => isSwitched(table), WAIT_MS));
+    await commits();
+  } finally {
+    isOver = true;
+    await counting;
+  }
+  const values = await client.read(
+    tables.map((table) => ({ table, hashKey: "n", sortKeys: [""] })),
+  );
+  const [first, second] = values.map(([value]) => Number(fromUtf8(value!)));
+  assert.equal(first, second);
+  assert.ok(first! >= counts.done && first! <= counts.done + counts.unknown);
+}
+
 Deno.test("Another cluster hears of a transaction's changes once; tables of several masters take part in none", async () => {
   await withCluster({ replicas: 1 }, (here) =>
     withCluster({ replicas: 1 }, async (there) => {
       await using west = openCluster({ meta: here.metas, timeoutMs: 20_000 });
       await using east = openCluster({ meta: there.metas, timeoutMs: 20_000 });
       await story(west, east, there.metas);
+      const clusters = { west: here.metas, east: there.metas };
+      await withProxy(clusters, [], ({ address }) => switchUnderLoad(west, address));
     }));
 });

@@ -37,13 +37,13 @@ Deno.test("What is typed between begin and commit happens at one moment, or not 
     };
 
     const transfer =
-      "begin; use accounts; get ada balance; get bob balance; incr ada balance -10; " +
+      "begin; use accounts; get ada balance; get bob balance; incr ada balance -10; get ada balance; " +
       "set bob balance 10; get bob balance; set --table journal today 1 'ada -> bob: 10'";
     const done = await type(`${transfer}; commit; get ada balance`);
     assert.deepEqual(done, {
       // One row did not exist.
       status: 1,
-      out: 'OK\nOK, using "accounts"\n"30"\nNot found\nOK\nOK\n"10"\nOK\nOK\n"20"\n',
+      out: 'OK\nOK, using "accounts"\n"30"\nNot found\nOK\n"20"\nOK\n"10"\nOK\nOK\n"20"\n',
       err: "",
     });
     assert.equal(await text("journal", "today", "1"), "ada -> bob: 10");

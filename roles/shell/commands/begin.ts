@@ -1,6 +1,7 @@
 // Transactions that are typed a command at a time: between begin and commit, get, set, del and incr are gathered here.
 // Invariant: nothing is stored before commit, and then only if every row that was read is as it was.
 
+import { incremented } from "../../../src/schema/int64_text.ts";
 import { jsonBytes } from "../../rows/json_values.ts";
 import type { Context, ShellState } from "../context.ts";
 import type { Args, Command } from "../declare.ts";
@@ -27,15 +28,28 @@ function rowOf(context: Context, args: Args): Row {
 
 /** The value as the transaction sees it: its own changes, then what it has read before. */
 async function valueOf(
-  { cluster, state }: Context,
-  { reads, changes }: OpenTransaction,
+  context: Context,
+  open: OpenTransaction,
   row: Row,
 ): Promise<Uint8Array | undefined> {
-  const own = changes.findLast((one) => isSame(one, row));
-  if (own?.kind === "incr") {
-    throw new UsageProblem("The transaction has counted in this row before: read it first");
+  const own = open.changes.filter((one) => isSame(one, row));
+  const replacedAt = own.findLastIndex(({ kind }) => kind !== "incr");
+  let value = replacedAt < 0 ? await storedValueOf(context, open, row) : undefined;
+  for (const change of own.slice(Math.max(0, replacedAt))) {
+    if (change.kind === "incr") value = incremented(value, change.by);
+    else value = change.kind === "put" ? change.value : undefined;
+    if (change.kind === "incr" && value === undefined) {
+      throw new UsageProblem("Cannot increment the row: its value is not a 64-bit integer");
+    }
   }
-  if (own !== undefined) return own.kind === "put" ? own.value : undefined;
+  return value;
+}
+
+async function storedValueOf(
+  { cluster, state }: Context,
+  { reads }: OpenTransaction,
+  row: Row,
+): Promise<Uint8Array | undefined> {
   const known = reads.find((one) => isSame(one, row));
   if (known !== undefined) return known.value;
   const { table, hashKey, sortKey } = row;

@@ -54,8 +54,11 @@ export class ReadSet {
     for (const reads of cache) this.#cache.set(nameOfKey(reads), reads);
   }
 
+  /** A copy, because a callback that throws may leave reads in flight. */
   get keys(): KeyReads[] {
-    return [...this.#keys.values()];
+    return Array.from(this.#keys.values(), (reads) => {
+      return { ...reads, rows: new Map(reads.rows), ranges: new Map(reads.ranges) };
+    });
   }
 
   async row(key: TableKey, sortKey: Uint8Array, usesTtl: boolean): Promise<StoredRow | undefined> {

@@ -455,7 +455,8 @@ export class Transactor {
       since: 0,
     };
     await this.ask(table, READ, request, hashKey, deadline).catch((error) => {
-      throw notDone(error);
+      // A user who may only write is refused, but only by a server that knows the request.
+      if (!(error instanceof StoreError) || error.code !== Err.ACL_DENY) throw notDone(error);
     });
     this.#able.add(server);
   }

@@ -1,9 +1,9 @@
 // The buffered writes of one run of a transaction's callback. Invariant: each row has one change, into which later writes are folded,
 // so the time and the size of the commit grow with the number of rows and not with the number of calls.
 
-import { compareBytes, EMPTY, toHex, utf8 } from "../../base/bytes.ts";
+import { compareBytes, EMPTY, toHex } from "../../base/bytes.ts";
 import { Err, type StoreError } from "../../base/errors.ts";
-import { isInt64, parseInt64 } from "../../schema/int64_text.ts";
+import { incremented, isInt64 } from "../../schema/int64_text.ts";
 import type { TransactionPart } from "../../schema/messages/transaction_records.ts";
 import type { RangeQuery } from "./snapshot.ts";
 import { nameOfKey, rowError, type TableKey } from "./steps.ts";
@@ -87,9 +87,9 @@ export function valueAfter(
   before: Uint8Array | undefined,
 ): Uint8Array | undefined {
   if (change.kind !== "incr") return change.kind === "put" ? change.value : undefined;
-  const old = before === undefined || before.length === 0 ? 0n : parseInt64(before);
-  if (old === undefined || !isInt64(old + change.increment)) throw notInteger(key, change.sortKey);
-  return utf8(String(old + change.increment));
+  const sum = incremented(before, change.increment);
+  if (sum === undefined) throw notInteger(key, change.sortKey);
+  return sum;
 }
 
 /** The error of an increment that meets a value that is not an integer, or overflows. */

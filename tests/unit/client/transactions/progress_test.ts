@@ -123,6 +123,14 @@ Deno.test("Reading needs no write permission, and what was read is still validat
     assert.equal((await reading[0]!).reduce((sum, [value]) => sum + numberOf(value), 0), 0);
   }));
 
+Deno.test("A transaction that only writes needs no read permission, also in two rounds", () =>
+  withSimulatedCluster(async ({ client, other, intercept }) => {
+    intercept(({ name }) => name === "transaction_read" ? Err.ACL_DENY : undefined);
+    const changes = [{ put: "", value: "v" }];
+    await client.write(["a", "b"].map((table) => ({ table, hashKey: "h", changes, busy: true })));
+    assert.equal(text(await other.table("b").get("h", "")), "v");
+  }));
+
 Deno.test("A transaction that misses its deadline before the commit is not done", () =>
   withSimulatedCluster(async ({ client, other, intercept }) => {
     const timesOut = async (pause: () => Promise<unknown>) => {

@@ -188,6 +188,18 @@ Deno.test("A callback that does not await a read is refused, and nothing is writ
     }
   }));
 
+Deno.test("An exception reaches the caller although the callback left reads in flight", () =>
+  withSimulatedCluster(async ({ client }) => {
+    const problem = new Error("No stock");
+    const running = client.transact(async (tx) => {
+      await tx.table("a").get("h", "s");
+      tx.table("a").set("h", "s", "v");
+      await Promise.all([tx.table("a").getRange("h"), Promise.reject(problem)]);
+    });
+    await assert.rejects(running, (error) => error === problem);
+    assert.equal(await client.table("a").get("h", "s"), undefined);
+  }));
+
 Deno.test("Transactions and ordinary writes to a hash key take effect in the order of their calls", () =>
   withSimulatedCluster(async ({ client }) => {
     const write = (hashKey: string, value: string) =>
