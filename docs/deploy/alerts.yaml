@@ -107,6 +107,13 @@ groups:
         annotations: {
           summary: "Less than a tenth of disk {{ $labels.disk }} of {{ $labels.instance }} is free",
         }
+      - alert: PegasusReclamationBehind
+        expr: pegasus_reclaim_lag_seconds > 600
+        for: 10m
+        labels: { severity: ticket }
+        annotations: {
+          summary: "{{ $labels.instance }} frees the space of table {{ $labels.table }} too slowly",
+        }
       - alert: PegasusDiskBad
         expr: pegasus_disk_state{state="bad"} > 0
         labels: { severity: ticket }

@@ -81,6 +81,8 @@ const ROWS: readonly (readonly [title: string, panels: readonly Panel[]])[] = [
     ]],
     ["Size of tables", "bytes", [
       [`sum by (table) (pegasus_engine_bytes{${OF}})`, "{{table}}"],
+      [`sum by (table) (pegasus_reclaimable_bytes{${OF}})`, "{{table}} reclaimable"],
+      [`sum by (table) (pegasus_log_private_bytes{${OF}})`, "{{table}} log"],
     ]],
     ["Memory", "bytes", [[`process_resident_memory_bytes{${OF}}`, "{{instance}}"]]],
     ["Processor", "short", [

@@ -20,6 +20,7 @@ import { startForeignRows } from "./upkeep/foreign_rows.ts";
 import { startMappingReport } from "./upkeep/mapping_report.ts";
 import { startTransactions } from "./transactions/transaction_service.ts";
 import { startScrubber } from "./upkeep/scrubber.ts";
+import { startSpaceReport } from "./upkeep/space_report.ts";
 import { startSweeper } from "./upkeep/sweeper.ts";
 
 /** See the file comment. */
@@ -32,6 +33,7 @@ export const SERVICES: readonly StartService[] = [
   startSweeper,
   startCompactions,
   startLogRetention,
+  startSpaceReport,
   startForeignRows,
   startFeeds,
   startHotKeys,

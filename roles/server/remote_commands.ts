@@ -91,6 +91,7 @@ export const ASKING_COMMANDS: ReadonlySet<string> = new Set([
     "replicas",
     "app-envs",
     "sweeper",
+    "disk-usage",
     "estimate-rows",
     "data-version",
     "proposals",

@@ -161,6 +161,27 @@ const ENGINE = {
     labels: ["table"],
     doc: "Approximate bytes of the engines, as of their last checkpoints",
   }),
+  liveBytes: gauge({
+    name: "pegasus_live_bytes",
+    labels: ["table"],
+    doc: "Bytes of table files that are not known to be reclaimable",
+  }),
+  reclaimableBytes: gauge({
+    name: "pegasus_reclaimable_bytes",
+    labels: ["table"],
+    doc: "Estimated bytes of expired and deleted rows in table files",
+  }),
+  privateLogBytes: gauge({
+    name: "pegasus_log_private_bytes",
+    labels: ["table"],
+    doc: "Bytes of the private logs of replicas",
+  }),
+  reclaimLagSeconds: gauge({
+    name: "pegasus_reclaim_lag_seconds",
+    labels: ["table"],
+    together: "max",
+    doc: "How long the deletion of expired rows or the compaction of deleted rows has been overdue",
+  }),
   scrubbedBytes: counter({
     name: "pegasus_scrub_bytes_total",
     doc: "Bytes of tables read in the search for damage",

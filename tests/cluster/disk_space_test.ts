@@ -53,6 +53,14 @@ Deno.test("Expired rows, deleted rows and old log leave the disk of every replic
       const [deleted, expired, manual] = ids as [number, number, number];
       for (let i = 0; i < 12; i++) await client.table("deleted").multiSet(`h${i}`, rowsOf(40));
       await waitFor("table files", () => Math.min(...bytesOf(cluster, deleted, "data")) > 8 * MIB);
+      await waitFor("the reported size", async () => {
+        const line = await client.admin.remoteCommand(cluster.addressOf("r1"), "disk-usage", [
+          `${deleted}`,
+        ]);
+        const usage = JSON.parse(line.slice(line.indexOf("{")));
+        return usage.table === "deleted" && usage.live_bytes > 8 * MIB &&
+          usage.reclaimable_bytes === 0;
+      });
       await client.table("deleted").set("kept", "", "value");
       const sortKeys = rowsOf(40).map(({ sortKey }) => sortKey);
       for (let i = 0; i < 12; i++) await client.table("deleted").multiDel(`h${i}`, sortKeys);

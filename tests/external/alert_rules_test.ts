@@ -228,3 +228,13 @@ Deno.test(
     await fires(shed("deadline"), { "10m": "" });
   },
 );
+
+Deno.test(
+  "reclamation that stays behind raises an alert, a burst does not",
+  needs("prometheus"),
+  async () => {
+    const lag = 'pegasus_reclaim_lag_seconds{instance="a",table="t"}';
+    await fires({ [lag]: "0+15x100" }, { "15m": "", "22m": "PegasusReclamationBehind" });
+    await fires({ [lag]: "0+15x50 0x50" }, { "12m": "", "22m": "" });
+  },
+);

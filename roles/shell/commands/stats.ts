@@ -17,6 +17,7 @@ import type { Context } from "../context.ts";
 import type { Args, Command, Flag } from "../declare.ts";
 import { type NodeLoad, sampleLoad } from "../load_sample.ts";
 import { formatBytes, type Json } from "../render.ts";
+import { diskUsage } from "./disk_usage.ts";
 import { boundedInt } from "./scan_flags.ts";
 import { namesOf, RESOLVE } from "./host_names.ts";
 import { askAll, outputLines, type Target, TARGET_FLAGS, targetsOf } from "./targets.ts";
@@ -351,4 +352,10 @@ const dataVersion: Command = {
 };
 
 /** See the file comment. */
-export const STATS_COMMANDS: readonly Command[] = [appStat, serverStat, appDisk, dataVersion];
+export const STATS_COMMANDS: readonly Command[] = [
+  appStat,
+  serverStat,
+  appDisk,
+  diskUsage,
+  dataVersion,
+];

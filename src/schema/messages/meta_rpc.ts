@@ -489,7 +489,7 @@ export const ForgetNode = defineRpc({
 /** Maintenance commands for everybody: they tell what every user sees of the cluster, here and over HTTP. */
 const OPEN_COMMANDS: ReadonlySet<string> = new Set([
   ...["help", "version", "server-info", "server-stat", "metrics"],
-  ...["replicas", "app-envs", "hotspots", "availability"],
+  ...["replicas", "app-envs", "hotspots", "availability", "disk-usage"],
 ]);
 
 /** A named maintenance command run on one server; answered by every role. */

@@ -59,6 +59,12 @@ class LoadedCluster extends FakeCluster {
     if (command === "hotspots") {
       return JSON.stringify([{ app_name: "t", gpid: "1.1", kind: "read", rate: 9, score: 4 }]);
     }
+    if (command === "disk-usage") {
+      const sizes = { live_bytes: 2048, reclaimable_bytes: 1024, log_bytes: 100 };
+      const line = (i: number) =>
+        JSON.stringify({ table: "t", gpid: `1.${i}`, ...sizes, lag_seconds: i });
+      return `shard 0: ${line(0)}\nshard 1: ${line(1)}\nshard 2: `;
+    }
     if (command === "availability") return '{"minute":0.5,"hour":null,"day":null}';
     if (command === "config") {
       if (args[0] !== "a") throw new Error("Not asked here");
@@ -155,4 +161,23 @@ Deno.test("remote_command and server_config ask every server and tell each answe
   );
   assert.equal((await run("-e", "server_config a set"))[0], 2);
   assert.match((await run("-e", "remote-command -l n1:1 version"))[1], /version\(\)/);
+});
+
+Deno.test("disk_usage sums the replicas of a table, or lists them", async () => {
+  const replicas = await rows("disk_usage t -d");
+  const sizes = (count: number) => ({
+    live: 2048 * count,
+    reclaimable: 1024 * count,
+    log: 100 * count,
+  });
+  assert.deepEqual(replicas[0], {
+    table: "t",
+    gpid: "1.0",
+    node: "n1:1",
+    ...sizes(1),
+    lag_seconds: 0,
+  });
+  assert.deepEqual(await rows("disk_usage"), [
+    { table: "t", id: 1, replicas: replicas.length, ...sizes(replicas.length), lag_seconds: 1 },
+  ]);
 });

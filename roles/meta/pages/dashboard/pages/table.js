@@ -1,7 +1,7 @@
 // One table: what it is like, where its partitions are, what its variables say, and everything that can be done to it.
 
 import { run } from "./api.js";
-import { button, element, link, section, shown, tableOf } from "./dom.js";
+import { button, bytes, element, link, section, shown, tableOf } from "./dom.js";
 import { actionButton, formButton, openForm } from "./forms.js";
 
 export const title = "Table";
@@ -49,6 +49,12 @@ export async function show(holder, [name = ""]) {
       done: again,
     });
   const leads = (server) => server === "-" ? server : link(server, `#server/${server}`);
+  const space = element("div", {}, [element("p", { text: "Loading…", className: "quiet" })]);
+  // It asks every server, so a slow one must not hold up the page.
+  run("disk_usage", { table: name }, { isLook: true }).then(
+    ({ result }) => space.replaceChildren(usageOf(result)),
+    (error) => space.replaceChildren(element("p", { text: error.message, className: "quiet" })),
+  );
   holder.replaceChildren(
     element("h2", { text: `Table ${name}`, className: "title" }),
     tools,
@@ -61,6 +67,7 @@ export async function show(holder, [name = ""]) {
       "without writes": facts.write_unhealthy_partition_count,
       "without reads": facts.read_unhealthy_partition_count,
     })]),
+    section("Disk space", [space]),
     section("Variables", [
       variables.length === 0
         ? element("p", { text: "None is set.", className: "quiet" })
@@ -81,5 +88,17 @@ export async function show(holder, [name = ""]) {
       ),
     ]),
     section("Servers", [shown(nodes)]),
+  );
+}
+
+function usageOf([usage]) {
+  return shown(
+    usage && {
+      "replicas counted": usage.replicas,
+      live: bytes(usage.live),
+      reclaimable: bytes(usage.reclaimable),
+      log: bytes(usage.log),
+      "reclamation lag": `${usage.lag_seconds} s`,
+    },
   );
 }
