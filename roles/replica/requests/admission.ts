@@ -87,6 +87,18 @@ export interface AdmissionHost {
   readonly traces?: Pick<RequestTraces, "isOn" | "failed"> | undefined;
 }
 
+/** A write on its way through admission, and the stages that it has passed. */
+interface PendingWrite {
+  partition: PartitionId;
+  readonly request: WriteRequest;
+  readonly call: WriteCall;
+  readonly rights: number;
+  /** It has been charged to the table's rate limits. */
+  isCharged: boolean;
+  /** The rows that it looks up have been fetched from the disk. */
+  isFetched: boolean;
+}
+
 /** For so long after a request for single keys the shard counts on more of them, ms. */
 const SHARED_MS = 200;
 
@@ -262,17 +274,21 @@ export class Admission {
   /**
    * Takes a checked write for a partition, or answers it.
    *
-   * @param waited It was throttled, and is checked again.
-   * @param isFetched The rows that it looks up were on the disk only, and it is checked again.
+   * @param isResumed It was admitted before, and comes back with the rows that its evaluation needed.
    */
   write(
     partition: PartitionId,
     request: WriteRequest,
     call: WriteCall,
     rights: number,
-    waited = false,
-    isFetched = false,
+    isResumed = false,
   ): void {
+    this.#advance({ partition, request, call, rights, isCharged: isResumed, isFetched: isResumed });
+  }
+
+  /** Runs all checks of a write. After any wait it comes here again, because everything may have changed meanwhile. */
+  #advance(write: PendingWrite): void {
+    const { partition, request, call, rights } = write;
     const refuse = refusable(call);
     const driver = this.find(partition, refuse, rights);
     if (driver === undefined) return;
@@ -294,7 +310,8 @@ export class Admission {
     if (!guard.ownsWrite(request.op)) {
       const heir = this.#heirOf(partition, refuse, now, (one) => one.ownsWrite(request.op));
       if (heir === undefined) return call.fail(Err.PARENT_PARTITION_MISUSED);
-      return this.write(heir, request, call, rights, waited, isFetched);
+      write.partition = heir;
+      return this.#advance(write);
     }
     if (guard.envs.isSlotted && hidesKey(request.op)) {
       return call.fail(Err.INVALID_ARGUMENT, HIDDEN_KEY);
@@ -304,23 +321,23 @@ export class Admission {
       const keys = keysOfWrite(request.op);
       const isFree = () => !keys.some((key) => locks.isLocked(key));
       if (!isFree()) {
-        const again = () => this.write(partition, request, call, rights, waited, isFetched);
-        return this.#lockWaits.add(driver, refuse, now.mono, isFree, again);
+        return this.#lockWaits.add(driver, refuse, now.mono, isFree, () => this.#advance(write));
       }
     }
-    if (!waited) {
+    if (!write.isCharged) {
+      write.isCharged = true;
       const verdict = guard.admitWrite(request.bytes, now.mono);
       if (verdict !== undefined) {
         this.#host.throttled?.("write", verdict.kind);
-        const again = () => this.write(partition, request, call, rights, true);
-        return this.#hold(verdict, refuse, now, partition, again);
+        return this.#hold(verdict, refuse, now, partition, () => this.#advance(write));
       }
     }
     if (this.#shedsWrite(driver, request, refuse, now.mono)) return;
-    const fetching = isFetched ? undefined : fetchForWrite(driver, request.op);
+    const fetching = write.isFetched ? undefined : fetchForWrite(driver, request.op);
     if (fetching !== undefined) {
+      write.isFetched = true;
       return void fetching.then(() => {
-        this.write(partition, request, call, rights, true, true);
+        this.#advance(write);
         this.#host.flush();
       });
     }

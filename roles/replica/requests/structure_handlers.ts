@@ -12,6 +12,7 @@ import type { Logger } from "../../../src/observe/logger.ts";
 import { RowsMissing } from "../../../src/replication/io.ts";
 import type { StructureOp, WantedRows } from "../../../src/replication/writes/write_op.ts";
 import type { Handler, IncomingCall, RpcServer } from "../../../src/rpc/contract.ts";
+import { withReply } from "../../../src/rpc/with_reply.ts";
 import { isHeadKey, isUserKey } from "../../../src/schema/key_format.ts";
 import type { RequestOf, ResponseOf } from "../../../src/schema/messages/rpc.ts";
 import {
@@ -353,16 +354,9 @@ class StructureDesk {
       const write = { token, op, ...head, bytes };
       const rights = structureRights(request);
       // The heads of its keys were fetched when it came.
-      this.#host.admission.write(partition, write, token, rights, waited, waited);
+      this.#host.admission.write(partition, write, token, rights, waited);
     };
-    const token: WriteCall = {
-      deadline: call.deadline,
-      peer: call.peer,
-      ...(call.who === undefined ? {} : { who: call.who }),
-      // For traces.
-      ...(call.rpc === undefined ? {} : { rpc: call.rpc }),
-      ...(call.readAt === undefined ? {} : { readAt: call.readAt }),
-      ...(call.trace === undefined ? {} : { trace: call.trace, traceId: call.traceId ?? "" }),
+    const token: WriteCall = withReply(call, {
       reply: (response) => {
         needed.release();
         call.reply(response);
@@ -377,7 +371,7 @@ class StructureDesk {
         needed.release();
         call.fail(code, detail);
       },
-    };
+    });
     submit(false);
   }
 
