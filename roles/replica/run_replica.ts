@@ -1,5 +1,7 @@
 // `pegasus replica`: from settings to a running replica server (replica/main_replica.ts).
 
+import { threadMemory } from "../../src/base/memory_budget.ts";
+import { trimUnderPressure } from "./control/malloc_trim.ts";
 import type { Settings } from "../../src/config/settings.ts";
 import { readDialMap } from "../server/dial_map.ts";
 import { replicaHandlers } from "./replica_paths.ts";
@@ -26,6 +28,8 @@ export function runReplica(brief: string, args: readonly string[]): Promise<numb
 async function assemble(process: ServerProcess): Promise<string> {
   const { settings, live, log, lifecycle, http, metrics: registry, security, audit } = process;
   const { book, certificates } = process;
+  // It runs until the process ends: recovery and shutdown need memory too.
+  trimUnderPressure(threadMemory.plan.limitBytes, log.logger("replica"));
   const { cacheBytes } = settings.engine;
   if (cacheBytes > CACHE_BYTES_MAX) {
     const text = "The cache of a replica has 4 GiB at most; engine-cache-bytes asks for more";

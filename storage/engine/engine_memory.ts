@@ -14,6 +14,8 @@ const CACHE_BYTES_MAX = 64 * MIB;
 const CACHE_BYTES_MIN = 64 * 1024;
 /** The first databases of a thread are sized as if it had at least so many. */
 const DATABASES_MIN = 8;
+/** Rows that are being read in the background may take this much, relative to the share of the block caches. */
+const FETCH_PART = 1 / 4;
 /** More flushes at a time would only queue for the background thread. */
 const FLUSHES_MAX = 4;
 
@@ -29,6 +31,8 @@ export interface EngineLease {
   wrote(bytes: number): void;
   /** Runs a flush that the database was asked for, and accounts for it. */
   flushing(flush: () => Promise<void>): Promise<void>;
+  /** Runs a background read of about so many bytes, as soon as those of all databases leave room for it. */
+  fetching<T>(bytes: number, read: () => Promise<T>): Promise<T>;
   /** The database is closed. */
   release(): void;
 }
@@ -57,6 +61,8 @@ export class EngineMemory {
   #flushes = 0;
   #flushingBytes = 0;
   #waiting: (() => void)[] = [];
+  #fetchingBytes = 0;
+  readonly #fetches: { readonly bytes: number; readonly start: () => void }[] = [];
 
   constructor(accounts: { memtables: MemoryAccount; block_cache: MemoryAccount }) {
     this.#memtables = accounts.memtables;
@@ -83,6 +89,7 @@ export class EngineMemory {
         this.#relieve();
       },
       flushing: (flush) => this.#flush(table, flush),
+      fetching: (bytes, read) => this.#fetch(bytes, read),
       release: () => {
         if (!this.#open.delete(table)) return;
         this.#caches.usedBytes -= cacheBytes;
@@ -98,6 +105,26 @@ export class EngineMemory {
     const unopened = Math.max(1, databases - this.#open.size);
     const fair = (limitBytes - usedBytes) / (unopened + Math.max(databases, DATABASES_MIN));
     return clamp(fair, CACHE_BYTES_MIN, CACHE_BYTES_MAX);
+  }
+
+  async #fetch<T>(bytes: number, read: () => Promise<T>): Promise<T> {
+    if (this.#fetches.length === 0 && this.#mayFetch(bytes)) this.#fetchingBytes += bytes;
+    else await new Promise<void>((start) => this.#fetches.push({ bytes, start }));
+    try {
+      return await read();
+    } finally {
+      this.#fetchingBytes -= bytes;
+      while (this.#fetches.length > 0 && this.#mayFetch(this.#fetches[0]!.bytes)) {
+        const next = this.#fetches.shift()!;
+        this.#fetchingBytes += next.bytes;
+        next.start();
+      }
+    }
+  }
+
+  #mayFetch(bytes: number): boolean {
+    const bytesMax = FETCH_PART * this.#caches.limitBytes;
+    return this.#fetchingBytes === 0 || this.#fetchingBytes + bytes <= bytesMax;
   }
 
   #admit(): Promise<void> | undefined {

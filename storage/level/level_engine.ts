@@ -185,6 +185,8 @@ class LevelEngine implements Engine {
   #addedBytes = 0;
   readonly #cachedRowBytesMax: number;
   #fillsCache = true;
+  /** The expected size of a fetched row: a decaying maximum, which starts high because nothing is known yet. */
+  #fetchedRowBytes = 256 * 1024;
 
   constructor(
     db: Db,
@@ -204,8 +206,10 @@ class LevelEngine implements Engine {
     this.#log = new LogWriteBack(dir);
     this.#moment = new LevelMoment<DbSnapshot>(db);
     this.#cold = new ColdReads(
-      (keys) =>
-        this.#native("Cannot fetch rows", () => db.getMany(keys, { fillCache: this.#fillsCache })),
+      (keys) => {
+        const read = () => this.#fetchRows(keys);
+        return memory?.fetching(keys.length * this.#fetchedRowBytes, read) ?? read();
+      },
       (key) => void this.#timed(key),
     );
   }
@@ -231,6 +235,15 @@ class LevelEngine implements Engine {
     } catch (error) {
       throw this.#check.failed("Cannot read a row", error);
     }
+  }
+
+  async #fetchRows(keys: Uint8Array[]): Promise<(Uint8Array | undefined)[]> {
+    const options = { fillCache: this.#fillsCache };
+    const rows = await this.#native("Cannot fetch rows", () => this.#db.getMany(keys, options));
+    const largest = Math.max(...rows.map((row) => row?.length ?? 0));
+    this.#fetchedRowBytes = Math.max(largest, Math.floor(0.75 * this.#fetchedRowBytes));
+    if (largest > this.#cachedRowBytesMax) this.#fillsCache = false;
+    return rows;
   }
 
   #lookUp(key: Uint8Array): Uint8Array | undefined {

@@ -1,5 +1,6 @@
 // One replica server with default settings in a memory cgroup goes through the workloads that need most memory.
 
+import { waitFor } from "../../../roles/onebox/processes.ts";
 import { type Cluster, openCluster } from "../../../src/client/mod.ts";
 import { makeStore } from "../../support/backup_store.ts";
 import { type TestCluster, withCluster } from "../../support/harness.ts";
@@ -117,10 +118,14 @@ export async function measureLimit(plan: LimitPlan): Promise<boolean> {
       await closedLoop(4, (i) => i < LARGE_ROWS, set);
       for (const [name, step] of Object.entries(STEPS)) {
         if (name !== "write" && !plan.steps.includes(name)) continue;
-        const result = await step({ cluster, client, plan });
+        let isOver = false;
+        const running = step({ cluster, client, plan }).finally(() => isOver = true);
+        const killed = waitFor(async () => isOver || kills() > 0, Infinity, 200).then(() =>
+          kills() > 0 ? Promise.reject(new Error(`${name}: a server was OOM-killed`)) : running
+        );
+        const result = await Promise.race([running, killed]);
         const peak = Math.max(...[...groups.values()].map((group) => group.takePeak()));
         console.log(`${name}: peak ${peak} of ${plan.mebibytes} MiB; ${result}`);
-        if (kills() > 0) break;
       }
       await client.close();
     });

@@ -82,3 +82,17 @@ Deno.test("engine memory: real databases stay within the share and keep their ro
   assert.deepEqual([memtables.usedBytes, caches.usedBytes], [0, 0]);
   Deno.removeSync(root, { recursive: true });
 });
+
+Deno.test("engine memory: background reads of large rows take turns", async () => {
+  const { memory } = setUp(MIB, 8 * MIB);
+  const leases = [memory.lease(2), memory.lease(2)];
+  let [running, most] = [0, 0];
+  const read = async () => {
+    most = Math.max(most, running += MIB);
+    await new Promise((resolve) => setTimeout(resolve, 1));
+    running -= MIB;
+  };
+  await Promise.all(Array.from({ length: 10 }, (_, i) => leases[i % 2]!.fetching(MIB, read)));
+  assert.equal(most, 2 * MIB);
+  assert.equal(await leases[0]!.fetching(100 * MIB, () => Promise.resolve(1)), 1);
+});
