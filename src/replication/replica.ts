@@ -63,7 +63,7 @@ import {
   tryCommit,
 } from "./primary.ts";
 import { onRejoin, onRejoinReply } from "./rejoin.ts";
-import { advanceAck, flushAck, onGroupCheck, onPrepare } from "./secondary.ts";
+import { advanceAck, flushAck, flushDelayedAck, onGroupCheck, onPrepare } from "./secondary.ts";
 import { PendingWrites } from "./writes/pending_writes.ts";
 import { noteLogged } from "./writes/write_times.ts";
 import { SessionWindow } from "./window/session_window.ts";
@@ -297,6 +297,7 @@ function dispatch(s: ReplicaState, event: ReplicaEvent): void {
       return condemn(s, `Log failed: ${event.reason}`);
     case "applied":
       onApplied(s, event.decree);
+      flushDelayedAck(s);
       tickLearner(s);
       startCut(s);
       continueSplit(s);
@@ -345,6 +346,7 @@ function dispatch(s: ReplicaState, event: ReplicaEvent): void {
       if (s.applied > s.durable || s.applying !== 0) s.checkpointAt = -Infinity;
       return maybeCheckpoint(s);
     case "tick":
+      flushDelayedAck(s);
       return onTick(s);
     case "close":
       s.closing = true;
@@ -462,6 +464,7 @@ function committedBefore({ ballot, committed, mutationBallot = 0 }: RecoveredSta
 
 const NOTHING_TO_SAY = {
   ackDue: false,
+  ackDelayedSince: undefined,
   ackLoggedUs: 0,
   ackDiskUs: 0,
   gapAsked: 0,

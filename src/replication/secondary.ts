@@ -24,6 +24,9 @@ import { append, head, isFollower, note, type ReplicaState, send, vouched } from
 
 /** Mutations held above the commit point before a primary is refused: far above any primary's own window. */
 const UNCOMMITTED_MAX = 4096;
+/** Bounds of the unapplied bytes from which a secondary slows its primary down; between them, its share of memory decides. */
+const BEHIND_BYTES_MIN = 512 * 1024;
+const BEHIND_BYTES_MAX = 8 * 1024 * 1024;
 
 /** A prepare (§6). */
 export function onPrepare(s: ReplicaState, message: PrepareMessage): void {
@@ -188,9 +191,27 @@ function vouchForEnd(s: ReplicaState): void {
   if (s.status === "secondary" && s.ackEnd >= s.reconcileEnd) vouched(s);
 }
 
+/**
+ * Whether a secondary whose engine has fallen behind delays its ack. Otherwise the primary would go on at the speed of the
+ * log, and unapplied mutations would fill the memory. The delay ends well before the primary would remove the member.
+ */
+function delaysAck(s: ReplicaState): boolean {
+  const isBehind = s.status === "secondary" && s.applying !== 0 &&
+    s.list.entryBytes > Math.max(BEHIND_BYTES_MIN, Math.min(BEHIND_BYTES_MAX, s.cacheShareBytes()));
+  s.ackDelayedSince = isBehind ? s.ackDelayedSince ?? s.now : undefined;
+  if (s.now - (s.ackDelayedSince ?? -Infinity) < s.settings.prepareTimeoutMs / 4) return true;
+  s.ackDelayedSince = undefined;
+  return false;
+}
+
+/** Sends an ack that was delayed, if its time has come. */
+export function flushDelayedAck(s: ReplicaState): void {
+  if (s.ackDelayedSince !== undefined) flushAck(s);
+}
+
 /** Sends the one ack that covers everything of this batch. */
 export function flushAck(s: ReplicaState): void {
-  if (!s.ackDue) return;
+  if (!s.ackDue || delaysAck(s)) return;
   s.ackDue = false;
   if (!isFollower(s) || s.primaryNode === "") return;
   advanceAck(s);

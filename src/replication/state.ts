@@ -312,6 +312,8 @@ export interface ReplicaState {
   /** As secondary or learner: everything up to here is logged under the current ballot. */
   ackEnd: Decree;
   ackDue: boolean;
+  /** Since when the ack waits for the engine, monotonic ms. */
+  ackDelayedSince: number | undefined;
   /** Of what the next acknowledgement covers: how long the log took at most, and the disk for it, microseconds. */
   ackLoggedUs: number;
   ackDiskUs: number;

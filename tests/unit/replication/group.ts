@@ -78,6 +78,8 @@ export class Group {
   /** Drops messages for which it returns true. */
   drop: (to: string, message: PeerMessage) => boolean = () => false;
   metaDown = false;
+  /** The member whose engine never finishes an apply. */
+  stalledEngine = "";
   /** Its log cannot be read any more. */
   isLogLost = false;
   /** Where the next copies of learners fail. */
@@ -162,6 +164,7 @@ export class Group {
         this.inbox.push({ to: effect.to, message: effect.message });
         return;
       case "apply":
+        if (name === this.stalledEngine) return;
         for (const mutation of effect.mutations) applyTo(member.rows, mutation);
         this.later(name, { kind: "applied", decree: effect.mutations.at(-1)!.decree });
         return;

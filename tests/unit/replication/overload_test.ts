@@ -60,3 +60,20 @@ Deno.test("WriteWindow follows what the group commits", () => {
   window.completed(2 * idle, 400);
   assert.deepEqual([window.bytes(600), window.bytes(2000)], [2 * idle, idle]);
 });
+
+Deno.test("A secondary whose engine is far behind slows the primary down, and stays a member", () => {
+  const group = new Group(["A", "B", "C"]);
+  group.form();
+  group.stalledEngine = "B";
+  const write = (key: string) => {
+    group.put("A", key, key, "v".repeat(500_000));
+    group.run();
+    return group.reply(key)?.error;
+  };
+  let count = 0;
+  while (count < 40 && write(`k${count}`) === Err.OK) count++;
+  assert.ok(count > 4 && count < 40, `${count} writes were acknowledged at once`);
+  group.pass(5000);
+  assert.equal(group.reply(`k${count}`)?.error, Err.OK);
+  assert.equal(group.config.secondaries.length, 2);
+});
