@@ -25,6 +25,7 @@ import { type HttpSide, startHttp } from "./http/main_http.ts";
 import { Lifecycle } from "./lifecycle.ts";
 import { LogFile } from "./log_file.ts";
 import { memoryLimit } from "./memory_limit.ts";
+import { watchMemoryPressure } from "./memory_pressure.ts";
 import { absolutePath } from "../process/paths.ts";
 import { runtimeEnvironment } from "../process/runtime_flags.ts";
 import { exposures, loadSecurity, looseMode } from "../process/security.ts";
@@ -93,13 +94,7 @@ export async function runServer(
   const lifecycle = new Lifecycle(logger, () => serverOf(role, live.settings).stopTimeoutMs);
   live.onChange(({ process: { logLevel } }) => log.setLevel(logLevel));
   const metrics = openMetrics();
-  const { bytes: limitBytes, source } = memoryLimit(settings.memory.limit);
-  threadMemory.configure({
-    limitBytes,
-    threads: 1,
-    kind: role === "replica" ? "control" : "network",
-  });
-  logger.info("Memory limit", { mebibytes: Math.floor(limitBytes / 2 ** 20), source });
+  openMemoryBudget(role, settings, logger);
   try {
     await checkSurroundings(role, settings, logger);
     const warnings = log.logger(SECURITY);
@@ -146,6 +141,17 @@ async function checkSurroundings(
   for (const address of [serverOf(role, settings).listen, settings.process.http]) {
     if (address !== "none") await awaitFreePort(address, logger);
   }
+}
+
+function openMemoryBudget(role: ServerRole, settings: Settings, logger: Logger): void {
+  const { bytes: limitBytes, source } = memoryLimit(settings.memory.limit);
+  threadMemory.configure({
+    limitBytes,
+    threads: 1,
+    kind: role === "replica" ? "control" : "network",
+  });
+  watchMemoryPressure();
+  logger.info("Memory limit", { mebibytes: Math.floor(limitBytes / 2 ** 20), source });
 }
 
 function warnOfExposure(

@@ -40,6 +40,11 @@ const PARTS = { storage: STORAGE_PARTS, network: NETWORK_PARTS, control: {} } as
 /** Any share holds a few of the largest writes, however small the limit is. */
 const SHARE_BYTES_MIN = 4 * MIB;
 
+/** Consumers that cannot give memory back. */
+const FIXED: ReadonlySet<string> = new Set<Consumer>(["block_cache", "row_cache"]);
+
+const TRAFFIC_BYTES = 4 * MIB;
+
 /** The share of one consumer in one thread. */
 export class MemoryAccount {
   limitBytes: number;
@@ -90,7 +95,11 @@ export function replicaCapacity(limitBytes: number, threads: number): number {
 export class MemoryBudget {
   /** The objects stay the same when the budget is configured again, so consumers may keep them. */
   readonly accounts: Readonly<Record<Consumer, MemoryAccount>>;
+  /** Called with the bytes of network traffic, every few megabytes. */
+  onTraffic: (bytes: number) => void = () => {};
   #plan = DEFAULT_PLAN;
+  #scale = 1;
+  #trafficBytes = 0;
 
   constructor(plan: MemoryPlan = DEFAULT_PLAN) {
     const entries = Object.keys(STORAGE_PARTS).map((name) => [name, new MemoryAccount(0)]);
@@ -107,13 +116,34 @@ export class MemoryBudget {
     return Object.keys(PARTS[this.#plan.kind]) as Consumer[];
   }
 
+  get scale(): number {
+    return this.#scale;
+  }
+
+  /** Multiplies the shares that can shrink by a factor of at most 1. */
+  rescale(scale: number): void {
+    if (scale === this.#scale) return;
+    this.#scale = scale;
+    this.configure(this.#plan);
+  }
+
+  /** The thread has received or sent so many bytes. A timer alone would notice a burst too late. */
+  transferred(bytes: number): void {
+    this.#trafficBytes += bytes;
+    if (this.#trafficBytes < TRAFFIC_BYTES) return;
+    const all = this.#trafficBytes;
+    this.#trafficBytes = 0;
+    this.onTraffic(all);
+  }
+
   configure(plan: MemoryPlan): void {
     this.#plan = plan;
     const parts: typeof NETWORK_PARTS = PARTS[plan.kind];
     const threadBytes = usableBytes(plan) / plan.threads;
     for (const [name, account] of Object.entries(this.accounts)) {
       const part = parts[name as Consumer] ?? 0;
-      account.limitBytes = Math.max(SHARE_BYTES_MIN, Math.floor(part * threadBytes));
+      const scale = FIXED.has(name) ? 1 : this.#scale;
+      account.limitBytes = Math.floor(scale * Math.max(SHARE_BYTES_MIN, part * threadBytes));
     }
   }
 }

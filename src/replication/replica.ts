@@ -296,12 +296,7 @@ function dispatch(s: ReplicaState, event: ReplicaEvent): void {
     case "appendFailed":
       return condemn(s, `Log failed: ${event.reason}`);
     case "applied":
-      onApplied(s, event.decree);
-      flushDelayedAck(s);
-      tickLearner(s);
-      startCut(s);
-      continueSplit(s);
-      return formMutations(s);
+      return afterApply(s, event.decree);
     case "applyFailed":
       return onEngineFailed(s, `Engine failed: ${event.reason}`);
     case "checkpointed":
@@ -346,7 +341,6 @@ function dispatch(s: ReplicaState, event: ReplicaEvent): void {
       if (s.applied > s.durable || s.applying !== 0) s.checkpointAt = -Infinity;
       return maybeCheckpoint(s);
     case "tick":
-      flushDelayedAck(s);
       return onTick(s);
     case "close":
       s.closing = true;
@@ -425,7 +419,17 @@ function onPeerReconnected(s: ReplicaState, node: NodeId): void {
   if (receiver !== undefined) resend(s, receiver);
 }
 
+function afterApply(s: ReplicaState, decree: Decree): void {
+  onApplied(s, decree);
+  flushDelayedAck(s);
+  tickLearner(s);
+  startCut(s);
+  continueSplit(s);
+  formMutations(s);
+}
+
 function onTick(s: ReplicaState): void {
+  flushDelayedAck(s);
   if (s.status === "primary") tickPrepares(s);
   if (s.status === "primary") tickTeacher(s);
   tickSplit(s);

@@ -6,7 +6,7 @@ import { everyBeat } from "../../../src/rpc/beat.ts";
 
 /** Below this part of the limit, keeping freed memory is cheaper than faulting it in again. */
 const TRIM_FROM_PART = 0.6;
-const CHECK_MS = 500;
+const CHECK_MS = 200;
 
 const SYMBOLS = {
   malloc_trim: { parameters: ["usize"], result: "i32", nonblocking: true },

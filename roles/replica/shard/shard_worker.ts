@@ -7,6 +7,7 @@ import { openMetrics } from "../../../src/observe/metrics.ts";
 import { diskFiles } from "../../../storage/disk/disk_files.ts";
 import { type Caller, serveThread } from "../../process/thread.ts";
 import { watchThread } from "../../server/http/process_metrics.ts";
+import { watchMemoryPressure } from "../../server/memory_pressure.ts";
 import { LeaseGate } from "../link/control_link.ts";
 import type { ControlProgram, ShardLink, ShardPlan } from "../link/shard_link.ts";
 import { beat } from "../link/shared_memory.ts";
@@ -38,6 +39,7 @@ interface Start {
 async function start({ plan, memory }: Start, control: Caller<ControlProgram>): Promise<ShardLink> {
   const registry = openMetrics();
   watchThread(registry);
+  watchMemoryPressure();
   const logger = loggerOf((level, message, details) => {
     try {
       control.tell("log", level, message, details);

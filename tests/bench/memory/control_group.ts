@@ -49,6 +49,11 @@ export class ControlGroup {
   /** Removes the group, whose processes must have ended. */
   close(): void {
     clearInterval(this.#timer);
-    Deno.removeSync(this.#dir);
+    try {
+      Deno.removeSync(this.#dir);
+    } catch (error) {
+      // The failure that left a process behind is more important than this one.
+      console.error(`Cannot remove ${this.#dir}: ${error}`);
+    }
   }
 }

@@ -1,0 +1,47 @@
+// Closes the loop between the memory budget and what the process really uses. The budget cannot count garbage, table
+// indexes or the allocator's slack, so each serving thread watches the resident size. Near the limit it shrinks the shares
+// that can shrink, and asks for garbage collection. Work always continues, because no share falls to zero.
+
+import { type MemoryBudget, threadMemory } from "../../src/base/memory_budget.ts";
+import { everyBeat } from "../../src/rpc/beat.ts";
+import { ExternalMemory, TOLD_AFTER_BYTES } from "../../storage/level/external_memory.ts";
+
+/** From a part of the limit on, the shares are multiplied by a factor. The first level that applies counts. */
+const LEVELS = [{ part: 0.85, scale: 0.1 }, { part: 0.72, scale: 0.4 }] as const;
+const CHECK_MS = 500;
+/** Under pressure, garbage is collected after so many bytes of network traffic, which is what produces most of it. */
+const COLLECT_BYTES = 12 * 1024 * 1024;
+
+/** What the watcher needs of the runtime. */
+export interface Runtime {
+  residentBytes(): number;
+  collectGarbage(): void;
+}
+
+const garbage = new ExternalMemory();
+const DENO: Runtime = {
+  residentBytes: () => Deno.memoryUsage().rss,
+  collectGarbage: () => garbage.abandon(TOLD_AFTER_BYTES),
+};
+
+/** Makes the function that checks the resident size. It takes the bytes of traffic since the last check. */
+export function pressureCheck(budget: MemoryBudget, runtime: Runtime): (bytes: number) => void {
+  let uncollectedBytes = 0;
+  return (bytes) => {
+    uncollectedBytes += bytes;
+    const part = runtime.residentBytes() / budget.plan.limitBytes;
+    const scale = LEVELS.find((level) => part >= level.part)?.scale ?? 1;
+    const hasRisen = scale < budget.scale;
+    budget.rescale(scale);
+    if (scale === 1 || (!hasRisen && uncollectedBytes < COLLECT_BYTES)) return;
+    uncollectedBytes = 0;
+    runtime.collectGarbage();
+  };
+}
+
+/** Starts the watch of this thread, which lasts as long as the thread. */
+export function watchMemoryPressure(): void {
+  const check = pressureCheck(threadMemory, DENO);
+  threadMemory.onTraffic = check;
+  everyBeat(CHECK_MS, () => check(0));
+}

@@ -1,0 +1,31 @@
+// The budget follows the resident size of the process.
+
+import assert from "node:assert/strict";
+import { pressureCheck } from "../../../../roles/server/memory_pressure.ts";
+import { MemoryBudget } from "../../../../src/base/memory_budget.ts";
+
+const MIB = 2 ** 20;
+
+Deno.test("memory pressure: shares shrink and garbage is collected near the limit", () => {
+  const budget = new MemoryBudget({ limitBytes: 1000 * MIB, threads: 1, kind: "storage" });
+  const { requests, block_cache: caches } = budget.accounts;
+  const [requestBytes, cacheBytes] = [requests.limitBytes, caches.limitBytes];
+  let [resident, collections] = [500 * MIB, 0];
+  budget.onTraffic = pressureCheck(budget, {
+    residentBytes: () => resident,
+    collectGarbage: () => collections++,
+  });
+  budget.transferred(100 * MIB);
+  assert.deepEqual([requests.limitBytes, collections], [requestBytes, 0]);
+  resident = 900 * MIB;
+  budget.transferred(4 * MIB);
+  assert.ok(requests.limitBytes > 0 && requests.limitBytes < requestBytes / 5);
+  assert.deepEqual([caches.limitBytes, collections], [cacheBytes, 1]);
+  budget.transferred(4 * MIB);
+  assert.equal(collections, 1);
+  budget.transferred(20 * MIB);
+  assert.equal(collections, 2);
+  resident = 500 * MIB;
+  budget.transferred(4 * MIB);
+  assert.equal(requests.limitBytes, requestBytes);
+});
