@@ -158,6 +158,11 @@ const dddDiagnose: Command = {
       [...texts, ...proposed].join("\n\n"),
     );
     context.note(lost.length === 0 ? "No partition is lost" : `${lost.length} partitions are lost`);
+    if (!args.has("assign") && lost.some(({ choice }) => choice !== "")) {
+      context.note(
+        'Start any server that may have a newer replica. If none will return, "ddd_diagnose -a" accepts the least loss.',
+      );
+    }
   },
 };
 

@@ -77,7 +77,10 @@ async function withServer(
     accept: acceptSecurity(security, book),
     audit: {
       ended: ({ who, rpc, error }) => audited.push(`${who.name} ${rpc.name} ${errorName(error)}`),
-      refused: (_peer, reason) => audited.push(reason),
+      refused(peer, reason) {
+        assert.notEqual(peer, "unknown:0", reason);
+        audited.push(reason);
+      },
     },
   });
   for (const rpc of [Ask, Change, Internal]) {
