@@ -6,6 +6,7 @@ import { fileURLToPath } from "node:url";
 import { type AnySetting, choice, text } from "../../src/config/field.ts";
 import { readFlags } from "../../src/config/flags.ts";
 import { flagLines } from "../../src/config/help.ts";
+import { YOUNG_GENERATION } from "../process/runtime_flags.ts";
 import { withCommit } from "./commit_mark.ts";
 
 /** What can be compiled for, by ELF machine. */
@@ -105,6 +106,8 @@ function compilerArgs(root: string, target: string, output: string): string[] {
     ...["compile", "--no-check", "--no-code-cache", "--no-prompt", "--frozen"],
     // Each role gives up what it does not need (roles/process/permissions.ts).
     "--allow-all",
+    // The runtime of a compiled program ignores DENO_V8_FLAGS, so the flag that matters most is built in.
+    `--v8-flags=${YOUNG_GENERATION}`,
     ...["--target", target, "--output", output],
     ...unusedIn(root, target).flatMap((path) => ["--exclude", path]),
     ...assetsIn(root, "roles").filter((path) => !path.startsWith("roles/build/"))

@@ -4,7 +4,7 @@
  * A young generation of 4 MiB at most: 3 to 19 MB less than with 8 while a server works, at rates that differ no more than
  * two runs do. With 1 MiB there are 0.97x to 0.99x the sets and 0.90x to 1.02x the gets.
  */
-const YOUNG_GENERATION = "--max-semi-space-size=4";
+export const YOUNG_GENERATION = "--max-semi-space-size=4";
 
 /**
  * Those of a meta server that may have a thousand replica servers: the whole heap is collected beside its work, and not in one

@@ -100,8 +100,7 @@ function headline(problems, worst, overview) {
 }
 
 function version(build) {
-  const text = build ? [build.version, build.commit].join(" ").trim() : "-";
-  return element("td", { text, className: "words" });
+  return build ? [build.version, build.commit].join(" ").trim() : "-";
 }
 
 /** Meta servers. */
