@@ -283,9 +283,12 @@ export class ChangeFeed implements AsyncIterable<Change> {
    * uses the name fails with POSITION_LOST, and `from` applies again. If the outcome is unknown,
    * call it again.
    */
-  async forget(): Promise<void> {
+  async forget(options?: { readonly signal?: AbortSignal | undefined }): Promise<void> {
+    checkOptions("forget", options, { signal: true });
     const { executor, state, name } = this.#source;
-    if (name !== "") await new NamedSubscription(executor, state, name).end();
+    if (name === "") return;
+    const end = () => new NamedSubscription(executor, state, name).end();
+    await abortable(toSignal(options?.signal), end, true);
   }
 }
 

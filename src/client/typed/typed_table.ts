@@ -389,7 +389,7 @@ export class TypedTable<Value, Sort = string, Hash = string> {
       async *[Symbol.asyncIterator]() {
         for await (const change of feed) yield decode(change);
       },
-      forget: () => feed.forget(),
+      forget: (options) => feed.forget(options),
     };
   }
 

@@ -157,5 +157,5 @@ export type TypedChange<Value, Sort = string, Hash = string> =
 export interface TypedChangeFeed<Value, Sort = string, Hash = string>
   extends AsyncIterable<TypedChange<Value, Sort, Hash>> {
   /** Ends the named subscription, so that the servers stop retaining its log. */
-  forget(): Promise<void>;
+  forget(options?: { readonly signal?: AbortSignal | undefined }): Promise<void>;
 }
