@@ -72,7 +72,7 @@ export function unusedIn(root: string, target: string): string[] {
   for (const { name } of Deno.readDirSync(`${engine}/prebuilds`)) {
     if (name !== PREBUILDS[target]) unused.push(`${engine}/prebuilds/${name}`);
   }
-  for (const tool of ["fast-check", "playwright-core"]) {
+  for (const tool of ["fast-check", "ioredis", "playwright-core"]) {
     try {
       unused.push(Deno.realPathSync(`${root}/node_modules/${tool}`));
     } catch (error) {

@@ -8,6 +8,7 @@ import { type Cluster, openCluster, StoreError, type Table } from "../../src/cli
 import { type TestCluster, withCluster } from "../support/harness.ts";
 import { withProxy } from "../support/proxy.ts";
 import { waitFor } from "../support/wait.ts";
+import { sharedCluster } from "../support/shared_cluster.ts";
 
 const WAIT_MS = 90_000;
 const KEYS = 60;
@@ -170,6 +171,8 @@ async function followed(cluster: TestCluster, story: (client: Cluster) => Promis
   }
 }
 
+const withShared = sharedCluster({ replicas: 1 });
+
 Deno.test("Who follows a table hears of each write once, while servers die and partitions become more", () =>
   withCluster(
     { settings: { "checkpoint-interval": "2s", "shards": 2 } },
@@ -189,7 +192,7 @@ Deno.test("Who follows a table hears of each write once, while servers die and p
   ));
 
 Deno.test("All rows and what changes meanwhile make the table, for one prefix and in full", () =>
-  withCluster({ replicas: 1 }, async (cluster) => {
+  withShared(async (cluster) => {
     await cluster.createTable("t", 4, 1);
     const client = openCluster({ meta: cluster.metas, timeoutMs: WAIT_MS });
     try {
@@ -218,7 +221,7 @@ Deno.test("All rows and what changes meanwhile make the table, for one prefix an
   }));
 
 Deno.test("A row that was there in the beginning has the version that its change had", () =>
-  withCluster({ replicas: 1 }, async (cluster) => {
+  withShared(async (cluster) => {
     await cluster.createTable("t", 2, 1);
     const client = openCluster({ meta: cluster.metas, timeoutMs: WAIT_MS });
     try {
@@ -281,7 +284,7 @@ async function eventsOf(url: string, count: number, headers: HeadersInit = {}): 
 }
 
 Deno.test("A proxy tells changes as events, and goes on behind the last one that was heard", () =>
-  withCluster({ replicas: 1 }, async (cluster) => {
+  withShared(async (cluster) => {
     await cluster.createTable("t", 4, 1);
     const client = openCluster({ meta: cluster.metas, timeoutMs: WAIT_MS });
     try {

@@ -2,7 +2,7 @@
 // sort-key order. Machines without such records get made-up ones of the same shape.
 
 import assert from "node:assert/strict";
-import { withCluster } from "../support/harness.ts";
+import { sharedCluster } from "../support/shared_cluster.ts";
 
 const MAIN = new URL("../../roles/main.ts", import.meta.url).pathname;
 const PERMISSIONS = ["read", "write", "net", "env", "sys", "ffi"].map((name) => `--allow-${name}`);
@@ -52,8 +52,10 @@ async function shell(meta: string, ...args: string[]) {
   return { code, out: decoder.decode(stdout), err: decoder.decode(stderr) };
 }
 
+const withShared = sharedCluster({});
+
 Deno.test("The shell imports, counts, scans and exports a real file", async () => {
-  await withCluster({}, async (cluster) => {
+  await withShared(async (cluster) => {
     const rows = records();
     const file = `${cluster.dir}/in.jsonl`;
     const copy = `${cluster.dir}/out.jsonl`;
@@ -86,7 +88,7 @@ Deno.test("The shell imports, counts, scans and exports a real file", async () =
 });
 
 Deno.test("The shell tells scripts by its exit code what happened", async () => {
-  await withCluster({}, async (cluster) => {
+  await withShared(async (cluster) => {
     const meta = cluster.metas.join(",");
     await cluster.createTable("temp", 4, 3);
     assert.equal((await shell(meta, "-e", "use temp; set h s v; get h s")).code, 0);

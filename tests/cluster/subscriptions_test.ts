@@ -10,6 +10,7 @@ import { backUp, makeStore, restore } from "../support/backup_store.ts";
 import { type TestCluster, withCluster } from "../support/harness.ts";
 import { withProxy } from "../support/proxy.ts";
 import { waitFor } from "../support/wait.ts";
+import { sharedCluster } from "../support/shared_cluster.ts";
 
 const WAIT_MS = 90_000;
 const NAME = "index";
@@ -65,6 +66,8 @@ async function leaderOf(cluster: TestCluster, { admin }: Cluster): Promise<strin
   const { partitions: [config] } = await admin.tableConfig("t");
   return ["r1", "r2", "r3"].find((name) => cluster.addressOf(name) === config!.primary)!;
 }
+
+const withShared = sharedCluster({ replicas: 1 });
 
 Deno.test("A subscription that begins again at an earlier position misses nothing when the primary dies", () =>
   withCluster({ replicas: 3, settings: { "group-check-interval": "200ms" } }, async (cluster) => {
@@ -140,7 +143,7 @@ Deno.test("After a bulk load a subscription has lost its place: the rows are in 
 });
 
 Deno.test("A table that is made anew knows no subscription: all rows come to a follower that asks for them", () =>
-  withCluster({ replicas: 1 }, async (cluster) => {
+  withShared(async (cluster) => {
     await cluster.createTable("t", 2, 1);
     await withClient(cluster.metas, async (client) => {
       await followTo(client.table("t"), "k0", "now", () => write(client.table("t"), 0, 1));
@@ -158,7 +161,7 @@ Deno.test("A table that is made anew knows no subscription: all rows come to a f
   }));
 
 Deno.test("Where a table gets its name back that another one had a subscription has lost its place", () =>
-  withCluster({ replicas: 1 }, async (cluster) => {
+  withShared(async (cluster) => {
     await cluster.createTable("t", 2, 1);
     await withClient(cluster.metas, async (client) => {
       const table = client.table("t");

@@ -13,6 +13,7 @@ import { TransactionPrepare, TransactionStage } from "../../src/schema/messages/
 import { backUp, makeStore, restore } from "../support/backup_store.ts";
 import { withCluster } from "../support/harness.ts";
 import { waitFor } from "../support/wait.ts";
+import { sharedCluster } from "../support/shared_cluster.ts";
 
 const MAIN = new URL("../../roles/main.ts", import.meta.url).pathname;
 const TABLES = ["a", "b", "c"];
@@ -82,6 +83,8 @@ class Bank {
   }
 }
 
+const withShared = sharedCluster({ replicas: 1 });
+
 Deno.test("Transfers between tables keep their sum through crashes, a split and clients that vanish", async () => {
   await withCluster({ replicas: 3 }, async (cluster) => {
     for (const table of TABLES) await cluster.createTable(table, 2, 3);
@@ -124,7 +127,7 @@ Deno.test("Transfers between tables keep their sum through crashes, a split and 
 });
 
 Deno.test("A transaction that cannot be is refused by name, and nothing is done", async () => {
-  await withCluster({ replicas: 1 }, async (cluster) => {
+  await withShared(async (cluster) => {
     for (const table of TABLES) await cluster.createTable(table, 2, 1);
     const client = openCluster({ meta: cluster.metas });
     const put = (table: string, hashKey: string, value = "1") => {
@@ -218,7 +221,7 @@ Deno.test("A backup of several tables has every transfer as a whole", async () =
 });
 
 Deno.test("A lock whose home knows nothing of it, or is gone, does not stay", async () => {
-  await withCluster({ replicas: 1 }, async (cluster) => {
+  await withShared(async (cluster) => {
     for (const table of ["home", "party"]) await cluster.createTable(table, 1, 1);
     const client = openCluster({ meta: cluster.metas, timeoutMs: 20_000 });
     const rpc = new TcpRpcClient({ identity: { cluster: "test", node: "", role: "client" } });

@@ -53,14 +53,17 @@ async function withFakeServer(
   });
 }
 
-function isGone(pid: number): boolean {
-  return !new Deno.Command("ps", { args: ["-p", String(pid)] }).outputSync().success;
+/** The state letter of a process, or "" if there is none. Minimal Linux images have no `ps`. */
+function stateOf(pid: number): string {
+  const script = Deno.build.os === "linux"
+    ? `sed 's/.*) //' /proc/${pid}/stat`
+    : `ps -o stat= -p ${pid}`;
+  const { stdout } = new Deno.Command("sh", { args: ["-c", script] }).outputSync();
+  return new TextDecoder().decode(stdout).trim().slice(0, 1);
 }
 
-function isDefunct(pid: number): boolean {
-  const { stdout } = new Deno.Command("ps", { args: ["-o", "stat=", "-p", `${pid}`] }).outputSync();
-  return new TextDecoder().decode(stdout).startsWith("Z");
-}
+const isGone = (pid: number) => stateOf(pid) === "";
+const isDefunct = (pid: number) => stateOf(pid) === "Z";
 
 /** From now on the state cannot be written: where it is written first, a directory is in the way. */
 function breakState(cluster: LocalCluster): void {
