@@ -142,21 +142,29 @@ function partitionOf({ tableId, partitionCount }: RouteMap, hashKey: Uint8Array)
   return partitionId(tableId, partitionIndexOf(hashKey, EMPTY, partitionCount));
 }
 
-/** What GET answers for a stored head. The row's own expiry has not come: the server has looked at it. */
-function stringReply(stored: Uint8Array): Reply {
+/**
+ * What GET answers for a stored head. The server has checked the row's expiry, which is in whole seconds.
+ *
+ * @param askedAt Unix ms before the row was read. By a later time the key may have been renewed.
+ */
+function stringReply(stored: Uint8Array, askedAt: number): Reply {
   const head = decodeHead(stored, 0);
   if (typeof head === "string") {
     return { kind: "error", text: `ERR the value cannot be read: ${head}` };
   }
-  if (head.expireMs !== 0 && head.expireMs <= Date.now()) return NIL;
+  if (head.expireMs !== 0 && head.expireMs <= askedAt) return NIL;
   return head.type === "string"
     ? { kind: "bytes", value: head.value }
     : { kind: "error", text: WRONG_TYPE };
 }
 
 /** The answers to so many gets of one key. */
-function getReplies(stored: Uint8Array | undefined, count: number): readonly Reply[] {
-  const reply = stored === undefined ? NIL : stringReply(stored);
+function getReplies(
+  stored: Uint8Array | undefined,
+  count: number,
+  askedAt: number,
+): readonly Reply[] {
+  const reply = stored === undefined ? NIL : stringReply(stored, askedAt);
   return count === 1 ? [reply] : Array<Reply>(count).fill(reply);
 }
 
@@ -336,8 +344,9 @@ export class ClusterKeyspace implements Keyspace, Slots {
       }, fail);
       return true;
     }
+    const askedAt = Date.now();
     const answer = (stored: Uint8Array | undefined) => {
-      const reply = stored === undefined ? NIL : stringReply(stored);
+      const reply = stored === undefined ? NIL : stringReply(stored, askedAt);
       asker.answered(kind === "get" ? reply : listReply(reply));
     };
     const own = this.#shard?.get(partitionOf(routes, hashKey), hashKey);
@@ -356,8 +365,9 @@ export class ClusterKeyspace implements Keyspace, Slots {
     const hashKey = hashKeyFor(key, routes.isSlotted);
     const partition = partitionOf(routes, hashKey);
     if (call.name !== "get") return shard.run(partition, hashKey, [call])?.[0];
+    const askedAt = Date.now();
     const stored = shard.get(partition, hashKey);
-    return stored === null ? NIL : stored && stringReply(stored);
+    return stored === null ? NIL : stored && stringReply(stored, askedAt);
   }
 
   #run(
@@ -397,17 +407,19 @@ export class ClusterKeyspace implements Keyspace, Slots {
     isSlotted: boolean,
   ): readonly Reply[] | undefined {
     const replies: Reply[] = [];
+    const askedAt = Date.now();
     for (const { args } of calls) {
       const stored = shard.get(partition, hashKeyFor(args[0]!, isSlotted));
       if (stored === undefined) return undefined;
-      replies.push(stored === null ? NIL : stringReply(stored));
+      replies.push(stored === null ? NIL : stringReply(stored, askedAt));
     }
     return replies;
   }
 
   /** A string is one row, and the gets of a turn travel together. */
   async #get(hashKey: Uint8Array, count: number): Promise<readonly Reply[]> {
-    return getReplies(await this.rows.get(hashKey, ""), count);
+    const askedAt = Date.now();
+    return getReplies(await this.rows.get(hashKey, ""), count, askedAt);
   }
 
   async waitFor(
@@ -440,8 +452,9 @@ export class ClusterKeyspace implements Keyspace, Slots {
     }
   }
 
-  async watch(key: Uint8Array): Promise<WatchedKey> {
-    return { key, seen: await this.rows.watchStructure(await this.#hashKeyOf(key)) };
+  async watch(key: Uint8Array, tracksAbsence = false): Promise<WatchedKey> {
+    const hashKey = await this.#hashKeyOf(key);
+    return { key, seen: await this.rows.watchStructure(hashKey, undefined, tracksAbsence) };
   }
 
   async scan(place: ScanPlace, count: number, withType: boolean): Promise<ScannedKeys> {

@@ -287,7 +287,7 @@ class StructureDesk {
   #versionAbsentKeys({ partition, keys }: ReadRequest, versions: number[], now: Now): void {
     const { core, absentKeys } = this.#host.admission.driverOf(partition)!;
     if (!core.readable || absentKeys === undefined) return;
-    const isPending = (key: Uint8Array) => core.isPending?.(key) === true;
+    const isPending = (key: Uint8Array) => core.isPending?.(key) !== false;
     for (const [i, key] of keys.entries()) {
       if (versions[i] !== 0 || !isHeadKey(key)) continue;
       versions[i] = absentKeys.versionOf(key, now.wall, isPending);

@@ -34,6 +34,7 @@ import { type KeyTransfer, transferKey } from "../../structures/keys.ts";
 import { decodeReply, type Reply } from "../../structures/reply.ts";
 import type { CallSpec, TableState } from "../calls/call.ts";
 import { headKey, versionFrom, type WatchedKey } from "../calls/structures.ts";
+import { notCommitted } from "./scope.ts";
 import type { TablePart } from "./steps.ts";
 import { HASTY_MAX, type Transactor } from "./transactor.ts";
 
@@ -402,7 +403,12 @@ export class ApartCommands {
       keys: [headKey(hashKey), ...others.map((sortKey) => encodeKey(hashKey, sortKey))],
       commands: [{ name, args: [...args] }],
     };
-    const said = await this.#transactor.ask(table, READ, request, hashKey, deadline);
+    const said = await this.#transactor.ask(table, READ, request, hashKey, deadline).catch(
+      (error) => {
+        // All reads precede the commit, so nothing has been written.
+        throw notCommitted(error);
+      },
+    );
     const answer = answerOf(said);
     const { rules, nowMs } = answer.found;
     this.#facts.set(table, { rules, nowMs, at: this.#transactor.now() });

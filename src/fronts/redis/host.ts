@@ -160,8 +160,12 @@ export interface Keyspace {
    * @throws {StoreError} If changes were missed, or may not be told
    */
   changes(): AsyncIterable<Uint8Array | "live" | "late">;
-  /** What a key is now, to be compared later. */
-  watch(key: Uint8Array): Promise<WatchedKey>;
+  /**
+   * What a key is now, to be compared later.
+   *
+   * @param tracksAbsence An absent key counts as changed once it has been created, even if it is deleted again.
+   */
+  watch(key: Uint8Array, tracksAbsence?: boolean): Promise<WatchedKey>;
   /**
    * The next keys of a partition, at most `count`.
    *

@@ -66,7 +66,7 @@ async function inOrder(client: Client, commands: readonly DataCommand[]): Promis
 
 /** Whether a key is still what WATCH saw. */
 async function isSame({ keyspace }: Client, { key, seen }: WatchedKey): Promise<boolean> {
-  const now = (await keyspace.watch(key)).seen;
+  const now = (await keyspace.watch(key, seen !== undefined)).seen;
   return now === undefined || seen === undefined ? now === seen : equalBytes(now, seen);
 }
 
@@ -215,7 +215,9 @@ export const TRANSACTION_COMMANDS: readonly OwnCommand[] = [
       if (client.watched.length + fresh.length > WATCHED_MAX) return TOO_MANY;
       // They are parts of what was read from the client.
       const names = fresh.map((key) => new Uint8Array(key));
-      client.watched.push(...await Promise.all(names.map((key) => client.keyspace.watch(key))));
+      client.watched.push(
+        ...await Promise.all(names.map((key) => client.keyspace.watch(key, true))),
+      );
       return OK;
     },
   },
