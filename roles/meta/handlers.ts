@@ -14,6 +14,7 @@ import { type RemoteCommands, runRemote } from "../server/remote_commands.ts";
 import { formatPartition } from "../../src/base/ids.ts";
 import type { MetaCore } from "../../src/meta/meta.ts";
 import type { MetaDriver } from "./meta_driver.ts";
+import { type DrainHost, drainThenDrop } from "./transaction_drain.ts";
 
 /** A part of an export has about a megabyte: to send it is a step of a few ms. */
 const PIECES_PER_PART = 10;
@@ -25,6 +26,7 @@ export function registerHandlers(
   driver: MetaDriver,
   about: { readonly version: string; readonly startedAt: number; readonly httpPort: number },
   commands: () => RemoteCommands,
+  host: Omit<DrainHost, "core">,
 ): void {
   server.judge = judgeOf(driver.core);
   for (const name of Object.keys(META_REQUESTS) as MetaRequestName[]) {
@@ -33,7 +35,12 @@ export function registerHandlers(
     const crowd = name === "beacon" ? "signs" : "requests";
     server.handle(
       rpc,
-      (body, call) => driver.request({ name, body } as MetaRequest, call),
+      (body, call) => {
+        const request = { name, body } as MetaRequest;
+        if (request.name !== "dropTable") return driver.request(request, call);
+        const drop = () => driver.request(request, call);
+        void drainThenDrop({ ...host, core: driver.core }, request.body.name, call, drop);
+      },
       crowd,
     );
   }

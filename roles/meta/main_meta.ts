@@ -122,7 +122,8 @@ export async function startMeta(options: MetaServerOptions): Promise<RunningMeta
   const { version = "", httpPort = 0, commands = () => ({}) } = options;
   const fleet = fleetOf(options, address, driver, client);
   const allCommands = () => ({ ...commands(), ...fleet.commands });
-  registerHandlers(server, driver, { version, startedAt, httpPort }, allCommands);
+  const about = { version, startedAt, httpPort };
+  registerHandlers(server, driver, about, allCommands, { client, clock, logger });
   const ask = askOf(driver);
   const metas = () => [...new Set([address, ...options.metas ?? []])];
   const pause = (ms: number) => new Promise<void>((resolve) => setTimeout(resolve, ms));

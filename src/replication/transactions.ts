@@ -1,5 +1,5 @@
 // When a partition may begin to take part in a transaction over several hash keys. Invariant: it does so only when every member
-// knows locks, for any of them may lead next. docs/develop/transactions.md.
+// knows locks, for any of them may lead next. docs/internals/transactions.md.
 
 import { Err } from "../base/errors.ts";
 import { groupCheck } from "./group_check.ts";

@@ -1,6 +1,6 @@
 // Locked hash keys and open transactions of a partition, as its primary sees them. They stand in rows of the replica's own, which
 // mutations write, and are read anew when a replica begins to lead. Invariant: a lock hides its rows from linearizable reads from
-// the mutation that made it until the one that settled it is applied. docs/develop/transactions.md.
+// the mutation that made it until the one that settled it is applied. docs/internals/transactions.md.
 
 import { compareBytes, concatBytes, equalBytes, toHex } from "../../src/base/bytes.ts";
 import { type PhysicalOp, RowsMissing } from "../../src/replication/io.ts";
@@ -17,7 +17,7 @@ import {
 import { metaKey, type RowSource } from "./apply.ts";
 
 /** Row of what is open: `openTransactions`. */
-const OPEN_KEY = metaKey("locks");
+export const OPEN_KEY: Uint8Array = metaKey("locks");
 /** In front of a hash key: the row of what its rows become. */
 const LOCKED = metaKey("lock ");
 
@@ -32,8 +32,13 @@ export function lockedKey(hashKey: Uint8Array): Uint8Array {
 
 /** Whether a row of a replica's own is of a transaction: such rows belong to the partition, and are in its images. */
 export function isLockRow(key: Uint8Array): boolean {
-  return compareBytes(key, OPEN_KEY) === 0 ||
-    (key.length > LOCKED.length && equalBytes(key.subarray(0, LOCKED.length), LOCKED));
+  return compareBytes(key, OPEN_KEY) === 0 || hashKeyOfLockRow(key) !== undefined;
+}
+
+/** The reverse of {@link lockedKey}; `undefined` for any other row. */
+export function hashKeyOfLockRow(key: Uint8Array): Uint8Array | undefined {
+  const isLock = key.length > LOCKED.length && equalBytes(key.subarray(0, LOCKED.length), LOCKED);
+  return isLock ? key.subarray(LOCKED.length) : undefined;
 }
 
 /** A locked hash key. */
@@ -58,6 +63,8 @@ export interface OpenRecord {
   readonly sinceUs: number;
   /** All parties have settled: it goes with the next step that is written. */
   isOver: boolean;
+  /** It is kept only for parties in a dropped table, which may be recalled. Nothing waits for it. */
+  isParked?: boolean;
 }
 
 /** Raw keys between two bounds, both inclusive. An empty upper bound means that there is none. */
@@ -72,6 +79,8 @@ export class Locks {
   isIdle = false;
   /** There was a transaction in this reign. */
   wasUsed = false;
+  /** The table is about to be dropped, so no transaction over several partitions may start here. */
+  isDraining = false;
   readonly #source: RowSource;
   #isKnown = false;
   readonly #held = new Map<string, Lock>();
@@ -90,6 +99,7 @@ export class Locks {
   /** A reign begins: what is remembered may be another's. */
   forget(): void {
     this.#isKnown = this.isIdle = this.wasUsed = false;
+    this.isDraining = false;
   }
 
   /** What is open; the rows of earlier reigns are applied before this one asks. @throws {Error} If a row cannot be read */
@@ -145,7 +155,7 @@ export class Locks {
   /** Whether no transaction is open here. */
   get isSettled(): boolean {
     if (!this.tryLoad()) return true;
-    return this.#held.size === 0 && this.#records.size === 0;
+    return this.#held.size === 0 && this.#records.values().every(({ isParked }) => isParked);
   }
 
   get isFull(): boolean {
@@ -197,6 +207,7 @@ export class Locks {
 
   /** Whether a reservation refuses a new lock. A transaction that already has a lock here may finish. */
   isReserved(hashKey: Uint8Array, name: TransactionName): boolean {
+    if (this.isDraining) return true;
     if (!this.#reserved.values().some((range) => overlaps(hashKey, range))) return false;
     return !this.#held.values().some((lock) => lock.name.mark === name.mark);
   }
@@ -262,7 +273,8 @@ export class Locks {
     const record = this.#records.get(textOf(name));
     if (record === undefined) return false;
     record.isOver = true;
-    return this.#held.size === 0 && this.#records.values().every(({ isOver }) => isOver);
+    return this.#held.size === 0 &&
+      this.#records.values().every((one) => one.isOver || one.isParked);
   }
 
   close(name: TransactionName): void {

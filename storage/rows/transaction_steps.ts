@@ -1,5 +1,5 @@
 // What the steps of a transaction do to the rows of one partition. Invariants: a step with another result than "done" changes
-// nothing; a lock holds absolute values, so settling it reads nothing and cannot fail. docs/develop/transactions.md.
+// nothing; a lock holds absolute values, so settling it reads nothing and cannot fail. docs/internals/transactions.md.
 
 import { EMPTY, latin, utf8 } from "../../src/base/bytes.ts";
 import { Err } from "../../src/base/errors.ts";
@@ -101,6 +101,7 @@ function lock(
 function commit({ parts, parties, name }: Of<"commit">, locks: Locks, rows: StepRows): Translation {
   const lockedAt = parts.findIndex(({ hashKey }) => locks.of(hashKey) !== undefined);
   if (lockedAt >= 0) return answer("locked", lockedAt);
+  if (parties.length > 0 && locks.isDraining) return answer("locked");
   if (parties.length > 0 && locks.isFull) return answer("full");
   const plans: Plan[] = [];
   for (const [i, part] of parts.entries()) {

@@ -1,5 +1,5 @@
 // Rows of one hash key for a read of one moment, and whether a mutation has touched the hash key since an earlier answer. Only what
-// certainly did not change counts as the same. docs/develop/transactions.md, "Why serializable".
+// certainly did not change counts as the same. docs/internals/transactions.md, "Snapshot reads".
 
 import type { Clock } from "../../../src/base/clock.ts";
 import { EMPTY, equalBytes } from "../../../src/base/bytes.ts";

@@ -1,6 +1,6 @@
 // Brings open transactions to their end: the primary of the home tells all parties, and the primary of a party asks the home about
 // a lock that is a second old. Invariants: a lock becomes rows only after the home's log has the commit; a record goes only when
-// every party has settled, or its table is gone. docs/develop/transactions.md.
+// every party has settled, or its table is removed for good. docs/internals/transactions.md.
 
 import type { Clock } from "../../../src/base/clock.ts";
 import { EMPTY } from "../../../src/base/bytes.ts";
@@ -11,8 +11,10 @@ import type { TransactionStep } from "../../../src/replication/writes/write_op.t
 import type { RpcClient } from "../../../src/rpc/contract.ts";
 import { decode } from "../../../src/schema/codec/codec.ts";
 import { encodeKey } from "../../../src/schema/key_format.ts";
+import type { RequestOf, ResponseOf } from "../../../src/schema/messages/rpc.ts";
 import {
   TransactionAsk,
+  type TransactionDrain,
   TransactionSettle,
   TransactionVote,
 } from "../../../src/schema/messages/transaction_rpc.ts";
@@ -23,7 +25,7 @@ import {
   transactionResult,
   type TransactionVoter,
 } from "../../../src/schema/messages/transaction_records.ts";
-import type { Lock, OpenRecord } from "../../../storage/rows/locks.ts";
+import type { Lock, Locks, OpenRecord } from "../../../storage/rows/locks.ts";
 import type { RemoteCommands } from "../../server/remote_commands.ts";
 import type { ReplicaDriver } from "../driver/replica_driver.ts";
 import type { WriteCall } from "../driver/write_calls.ts";
@@ -35,6 +37,10 @@ const PATIENCE_MS = 1000;
 /** After a failure, as when the other partition changes its primary, ms. */
 const AGAIN_MS = 200;
 const CALL_MS = 2000;
+/** How often a record checks whether its dropped table has been recalled or removed, ms. */
+const PARKED_MS = 10_000;
+/** How long a drained partition refuses new transactions, which is time for the drop to take effect, ms. */
+const DRAINED_MS = 5000;
 /** What a step costs beside its rows, bytes. */
 const STEP_BYTES = 64;
 
@@ -65,6 +71,10 @@ export class OpenTransactions {
   readonly #due = new WeakMap<object, number>();
   /** Partitions without a primary. */
   readonly #waitsFor = new WeakMap<Lock, string>();
+  /** Until when each partition refuses new transactions, monotonic ms. */
+  readonly #draining = new Map<Locks, number>();
+  /** Each responds to a drain request if it is time to. */
+  readonly #drains = new Set<() => void>();
   #isClosed = false;
 
   constructor(host: TransactionHost) {
@@ -92,6 +102,38 @@ export class OpenTransactions {
     for (const driver of this.#host.drivers.values()) {
       if (driver.locks?.isQuiet === false && driver.core.readable) this.#look(driver);
     }
+    for (const check of this.#drains) check();
+    for (const [locks, until] of this.#draining) {
+      if (this.#host.clock.now().mono < until) continue;
+      locks.isDraining = false;
+      this.#draining.delete(locks);
+    }
+  }
+
+  /** Refuses new transactions in the partitions of a table that is about to be dropped, and waits for the open ones. */
+  drain(
+    { partitions, waitMs }: RequestOf<typeof TransactionDrain>,
+    respond: (response: ResponseOf<typeof TransactionDrain>) => void,
+  ): void {
+    const { clock, drivers } = this.#host;
+    const until = clock.now().mono + waitMs;
+    const led = partitions.flatMap((partition) => {
+      const driver = drivers.get(partition);
+      const locks = driver?.core.readable === true ? driver.locks : undefined;
+      if (locks === undefined) return [];
+      locks.isDraining = true;
+      this.#draining.set(locks, until + DRAINED_MS);
+      return [{ core: driver!.core, locks }];
+    });
+    const check = () => {
+      const known = led.filter(({ core, locks }) => core.readable && locks.isDraining);
+      const open = known.filter(({ locks }) => !locks.isSettled).length;
+      if (open > 0 && clock.now().mono < until) return;
+      this.#drains.delete(check);
+      respond({ drained: known.length - open, open });
+    };
+    this.#drains.add(check);
+    check();
   }
 
   close(): void {
@@ -122,7 +164,7 @@ export class OpenTransactions {
   }
 
   /** Does something about a lock or record if it is due. */
-  #when(what: object, act: () => Promise<unknown>): void {
+  #when(what: OpenRecord | Lock | Locks, act: () => Promise<unknown>): void {
     const { clock, logger } = this.#host;
     const now = clock.now().mono;
     const due = this.#due.get(what);
@@ -133,7 +175,10 @@ export class OpenTransactions {
     act().catch((error) => {
       pauseMs = AGAIN_MS;
       if (!this.#isClosed) logger.debug("A transaction stays open", { error: String(error) });
-    }).finally(() => this.#due.set(what, clock.now().mono + pauseMs));
+    }).finally(() => {
+      const isParked = "isParked" in what && what.isParked === true;
+      this.#due.set(what, clock.now().mono + (isParked ? PARKED_MS : pauseMs));
+    });
   }
 
   /** A transaction was committed: its parties hear of it at once. */
@@ -152,21 +197,29 @@ export class OpenTransactions {
       const ends = await Promise.allSettled(parties.map((party) => this.#tell(party, name)));
       const failed = ends.find((end) => end.status === "rejected");
       if (failed !== undefined) throw failed.reason;
-      if (!driver.locks!.over(name)) return;
+      // After a recall, the party's lock asks for this record.
+      record.isParked = ends.some((end) => end.status === "fulfilled" && !end.value);
+      if (record.isParked || !driver.locks!.over(name)) return;
     }
     await this.#take(driver, { kind: "close", name });
   }
 
-  /** Has a party settle a committed transaction. @throws {StoreError} If it is not known that it has */
-  async #tell(party: TransactionParty, name: TransactionName): Promise<void> {
+  /**
+   * Has a party settle a committed transaction.
+   *
+   * @returns False if it cannot because its table is dropped and may be recalled.
+   * @throws {StoreError} If it is not known that it has
+   */
+  async #tell(party: TransactionParty, name: TransactionName): Promise<boolean> {
     const route = await this.#routes.find(party);
-    if (route === undefined) return;
+    if (typeof route === "string") return route === "removed";
     const { hashKey } = party;
     const { partition, primary } = route;
     const request = { partition, hashKey, name, isCommitted: true };
     await this.#at(party, primary, () => this.settle(request), async () => {
       await this.#host.client.call(primary, TransactionSettle, request, CALL_MS);
     });
+    return true;
   }
 
   /** As the home: the client of a staged transaction is silent, so the locks of the parties tell whether it was committed. */
@@ -189,7 +242,7 @@ export class OpenTransactions {
   /** Whether a party has its lock. One whose table is gone has none. @throws {StoreError} If that is not known */
   async #askFor(voter: TransactionVoter, name: TransactionName, user: string): Promise<boolean> {
     const route = await this.#routes.find(voter);
-    if (route === undefined) return false;
+    if (typeof route === "string") return false;
     const { partition, primary } = route;
     const request = { partition, name, voter, user };
     return await this.#at(voter, primary, () => this.vote(request), async () => {
@@ -206,7 +259,7 @@ export class OpenTransactions {
     });
     this.#noteWait(lock);
     let isCommitted = false;
-    if (route !== undefined) {
+    if (typeof route !== "string") {
       const { partition, primary } = route;
       const request = { partition, name, user };
       isCommitted = await this.#at(name, primary, () => this.ask(request), async () => {

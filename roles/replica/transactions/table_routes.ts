@@ -13,11 +13,12 @@ import type { RpcClient } from "../../../src/rpc/contract.ts";
 import { partitionIndexOf } from "../../../src/schema/key_format.ts";
 import { ListTables } from "../../../src/schema/messages/meta_rpc.ts";
 import type { TransactionParty } from "../../../src/schema/messages/transaction_records.ts";
-import type { TableInfo } from "../../../src/schema/types.ts";
 
 /** A question to meta has so long, ms. */
 const ASK_MS = 2000;
 const SILENT = () => {};
+
+type Gone = "dropped" | "removed";
 
 /** A partition that no server leads. */
 export class WithoutPrimary extends StoreError {
@@ -37,10 +38,14 @@ export class TableRoutes {
     this.#meta = new MetaClient(client, metas, clock, SILENT);
   }
 
-  /** Who serves a hash key now; `undefined`: its table is gone. @throws {StoreError} If that is not known */
-  async find({ table, hashKey }: TransactionParty): Promise<Route | undefined> {
+  /**
+   * Who serves a hash key now. A "dropped" table may be recalled, and a "removed" one is gone for good.
+   *
+   * @throws {StoreError} If that is not known
+   */
+  async find({ table, hashKey }: TransactionParty): Promise<Route | Gone> {
     const known = this.#tables.get(table) ?? await this.#open(table);
-    if (known === undefined) return undefined;
+    if (typeof known === "string") return known;
     const map = await known.load(this.#clock.now().mono + ASK_MS).catch((error) => {
       // It may have another name by now.
       this.#tables.delete(table);
@@ -65,11 +70,12 @@ export class TableRoutes {
     }
   }
 
-  async #open(table: TableId): Promise<Resolver | undefined> {
+  async #open(table: TableId): Promise<Resolver | Gone> {
     const how = { timeoutMs: ASK_MS, isRead: true };
     const { tables } = await this.#meta.call(ListTables, { status: undefined }, how);
     const found = tables.find(({ tableId }) => tableId === table);
-    if (isGone(table, found, tables)) return undefined;
+    if (found?.status === "dropped" || found?.status === "dropping") return "dropped";
+    if (found === undefined && tables.some(({ tableId }) => tableId > table)) return "removed";
     if (found?.status !== "available") {
       throw new StoreError(Err.INVALID_STATE, "The table is not available");
     }
@@ -81,13 +87,4 @@ export class TableRoutes {
   close(): void {
     this.#meta.close();
   }
-}
-
-function isGone(
-  table: TableId,
-  found: TableInfo | undefined,
-  all: readonly TableInfo[],
-): boolean {
-  if (found !== undefined) return found.status === "dropped" || found.status === "dropping";
-  return all.some(({ tableId }) => tableId > table);
 }

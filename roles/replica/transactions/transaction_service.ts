@@ -1,5 +1,5 @@
 // The part of a shard in transactions over several hash keys: requests become steps in the logs of its partitions, and open
-// transactions are brought to their end. docs/develop/transactions.md.
+// transactions are brought to their end. docs/internals/transactions.md.
 
 import type { Clock } from "../../../src/base/clock.ts";
 import { Err, StoreError } from "../../../src/base/errors.ts";
@@ -11,6 +11,7 @@ import {
   TransactionAsk,
   TransactionCommit,
   TransactionConfirm,
+  TransactionDrain,
   TransactionPrepare,
   TransactionRead,
   TransactionRelease,
@@ -101,6 +102,9 @@ export function registerTransactions(server: RpcServer, host: TransactionDeskHos
   });
   server.handle(TransactionAsk, (request, call) => {
     answer(call, open.ask(request), (isCommitted) => ({ isCommitted }));
+  });
+  server.handle(TransactionDrain, (request, call) => {
+    open.drain(request, (response) => call.reply(response));
   });
   server.handle(TransactionRead, (request, call) => readMoment(host, request, call));
 }

@@ -267,6 +267,10 @@ const drop: Command = {
   changes: true,
   group: "tables",
   brief: "Drop a table; recall brings it back while its data is kept",
+  details: [
+    "Open transactions finish first. If a partition is unavailable, the table is dropped without",
+    "waiting, and a transaction that was open in that partition may be applied only in part.",
+  ],
   examples: ["drop users", "drop users -r 3600 --yes"],
   result: { expires_at: "int" },
   positionals: [NAME],

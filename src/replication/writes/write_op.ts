@@ -110,7 +110,7 @@ export type WriteOp =
   }
   | { readonly kind: "transaction"; readonly step: TransactionStep };
 
-/** What a partition does for a transaction over several hash keys (docs/develop/transactions.md). */
+/** What a partition does for a transaction over several hash keys (docs/internals/transactions.md). */
 export type TransactionStep =
   | {
     readonly kind: "lock";

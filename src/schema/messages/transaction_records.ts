@@ -1,5 +1,5 @@
 // What a transaction over several hash keys is made of: the same records travel in requests and stand in rows of a replica's
-// own. docs/develop/transactions.md.
+// own. docs/internals/transactions.md.
 
 import {
   bytes,

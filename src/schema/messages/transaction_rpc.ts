@@ -1,5 +1,5 @@
 // Transactions over several hash keys: what clients ask the partitions, and what servers tell each other about open ones.
-// docs/develop/transactions.md. Added after version 1.
+// docs/internals/transactions.md. Added after version 1.
 
 import { DATA_RIGHTS } from "../access.ts";
 import { bool, bytes, list, optional, str, struct, u32, u53, withDefault } from "../codec/field.ts";
@@ -130,6 +130,19 @@ export const TransactionVote = defineRpc({
     user: str,
   },
   response: { isLocked: bool },
+});
+
+/**
+ * The meta leader is about to drop a table. The primaries refuse new transactions for a few seconds, and respond when the open
+ * ones have finished or `waitMs` has passed.
+ */
+export const TransactionDrain = defineRpc({
+  code: 118,
+  name: "transaction_drain",
+  access: "server",
+  request: { partitions: list(u53, LIST_MAX), waitMs: u53 },
+  /** How many of the partitions have no open transaction, and how many still have one. The others are not led by this server. */
+  response: { drained: u53, open: u53 },
 });
 
 /** Rows of a hash key, and whether a mutation has touched it since an earlier answer. */

@@ -1,6 +1,6 @@
 // Commands on keys that live in several partitions, as the client that evaluates them sees those: rows that it has read, and
 // what the commands change. Invariants: rows that were not read are asked for, and what came of the commands without them
-// counts for nothing; a change of a key that was read names the version that was read. docs/develop/transactions.md, "Redis".
+// counts for nothing; a change of a key that was read names the version that was read. docs/internals/transactions.md, "Redis".
 
 import { compareBytes, latin } from "../../base/bytes.ts";
 import { Prng } from "../../base/prng.ts";

@@ -1,0 +1,56 @@
+// Lets a table's transactions finish before it is dropped. A dropped table neither answers for the transactions that it
+// coordinates nor applies those that it takes part in, so an open one would end up partial in the other tables, or in this one
+// after a recall. docs/internals/transactions.md, "Dropped tables".
+
+import { Err } from "../../src/base/errors.ts";
+import type { IncomingCall } from "../../src/rpc/contract.ts";
+import { TransactionDrain } from "../../src/schema/messages/transaction_rpc.ts";
+import { CoreView, leadersOf } from "./cluster_view.ts";
+import type { TaskHost } from "./leader_tasks.ts";
+
+/** Long enough for the servers to settle a transaction whose client has gone. */
+const WAIT_MS_MAX = 2000;
+/** Part of the wait that is left for the response. */
+const RESPONSE_SHARE = 0.25;
+
+/** What draining needs of the meta server. */
+export type DrainHost = Pick<TaskHost, "core" | "client" | "clock" | "logger">;
+
+/**
+ * Runs `drop` once the table has no open transaction, or refuses the call. A table with an unavailable partition is dropped
+ * regardless, because its transactions may never finish.
+ */
+export async function drainThenDrop(
+  { core, client, clock, logger }: DrainHost,
+  name: string,
+  call: IncomingCall<never>,
+  drop: () => void,
+): Promise<void> {
+  const table = core.role === "leading" ? core.reign?.cluster.byName(name)?.info : undefined;
+  if (table?.status !== "available") return drop();
+  const view = new CoreView(core);
+  const partitionCount = view.partitions(table.tableId).length;
+  const timeoutMs = Math.max(1, Math.min(WAIT_MS_MAX, (call.deadline - clock.now().mono) / 2));
+  const waitMs = Math.floor(timeoutMs * (1 - RESPONSE_SHARE));
+  const responses = await Promise.allSettled(
+    Array.from(
+      leadersOf(view, table.tableId),
+      ([address, partitions]) =>
+        client.call(address, TransactionDrain, { partitions, waitMs }, timeoutMs),
+    ),
+  );
+  const found = responses.flatMap((one) => one.status === "fulfilled" ? [one.value] : []);
+  const open = found.reduce((sum, one) => sum + one.open, 0);
+  const drained = found.reduce((sum, one) => sum + one.drained, 0);
+  const unknown = partitionCount - open - drained;
+  if (clock.now().mono > call.deadline) {
+    return call.fail(Err.BUSY, "The table was not dropped in time");
+  }
+  if (unknown > 0) {
+    logger.warn("Dropping a table whose transactions may be open", { table: name, unknown, open });
+  } else if (open > 0) {
+    const text = `Table "${name}" has transactions that wait for another table`;
+    return call.fail(Err.BUSY, `${text}; "remote_command transactions" lists them`);
+  }
+  drop();
+}
