@@ -206,6 +206,8 @@ class BackupReader {
           decree: 0,
           decreeUs: 0,
           untilUs: 0,
+          ends: [],
+          outcomes: undefined,
           createdAt: 0,
           hashKeys: [],
           ttl: "keep",

@@ -74,6 +74,21 @@ export interface ArchiveSection {
   readonly afterUs?: number;
   /** Nothing was before it but what the partition had of which it is a half (replication.md, §18). Absent = not known. */
   readonly isFirst?: boolean;
+  /** Whether it has steps of transactions over several partitions. Absent (ed72639b and earlier) = it may. */
+  readonly hasTransactions?: boolean;
+}
+
+/** How a restore of one table to a time keeps transactions whole (storage/objects/transaction_cut.ts). */
+export interface RestoreCut {
+  /** The partitions whose logs end before the requested time, with the last timestamp that is included, in microseconds. */
+  readonly ends: readonly { readonly index: number; readonly untilUs: number }[];
+  /** The transactions whose open locks become rows, and those whose open locks are discarded. */
+  readonly committed: readonly string[];
+  readonly aborted: readonly string[];
+  /** Earlier transactions were not examined, in Unix ms. */
+  readonly checkedFrom: number;
+  /** The archive did not show enough to keep every transaction whole. */
+  readonly isUncertain: boolean;
 }
 
 /** Partitions of one table in which everything was archived that was committed when a bundle was made. */

@@ -14,6 +14,7 @@ import type { Mutation } from "../../src/schema/mutation.ts";
 import { type ListedObject, type ObjectStore, StoreProblem } from "./object_store.ts";
 import { readRecord, recordText, sha256Hex } from "./record_text.ts";
 import { mutationFrame, mutationsIn } from "./tail_format.ts";
+import { hasTransactionStep } from "./transaction_history.ts";
 
 const MAGIC = utf8("PEGASUS1");
 const END_BYTES = 4 + MAGIC.length;
@@ -28,8 +29,17 @@ export function archiveFolder(wall: number): string {
 
 /** Name of a bundle. @param wall When it is made, Unix ms. */
 export function bundleName(wall: number, node: string, shard: number): string {
-  const time = String(Math.floor(wall)).padStart(13, "0");
-  return `${archiveFolder(wall)}${time}-${node.replaceAll(/[^\w.-]/g, "_")}-${shard}`;
+  return `${bundlePrefix(wall)}-${node.replaceAll(/[^\w.-]/g, "_")}-${shard}`;
+}
+
+/** The start of the names of bundles that are written at a time. Later bundles sort after it. @param wall Unix ms. */
+export function bundlePrefix(wall: number): string {
+  return `${archiveFolder(wall)}${String(Math.floor(wall)).padStart(13, "0")}`;
+}
+
+/** When a bundle was written, in Unix ms. */
+export function bundleTime(name: string): number {
+  return parseInt(name.slice(name.lastIndexOf("/") + 1)) || 0;
 }
 
 /** What a section tells beside its mutations. */
@@ -66,6 +76,7 @@ export class BundleWriter {
       offset: this.#bytes,
       bytes: body.length,
       sha256: sha256Hex(body),
+      hasTransactions: mutations.some(hasTransactionStep),
       ...about,
     });
     this.#parts.push(body);

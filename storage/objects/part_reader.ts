@@ -23,6 +23,7 @@ import { levelTableEntry, manifestOf, tableFileName } from "../level/level_manif
 import { applyOps, readApplied, readAppliedTimestamp } from "../rows/apply.ts";
 import type { ArchiveReader, ArchiveStart } from "./archive_reader.ts";
 import { type ObjectStore, StoreProblem } from "./object_store.ts";
+import { type LockOutcomes, OpenLocks } from "./open_locks.ts";
 import { readRecord, sha256Hex } from "./record_text.ts";
 import { mutationsIn } from "./tail_format.ts";
 
@@ -41,6 +42,10 @@ export interface PartOrder {
   readonly decreeUs?: number;
   /** No mutation after this time, microseconds; absent or 0 = whatever its time. */
   readonly untilUs?: number;
+  /** See `restore_partition`. @default none */
+  readonly ends?: readonly { index: number; untilUs: number; decree: Decree }[];
+  /** @default open locks are discarded */
+  readonly outcomes?: LockOutcomes | undefined;
   /** Has what was written after the part; absent = nothing of it is wanted. */
   readonly archive?: ArchiveReader;
   /** When the table was made, Unix seconds; absent or 0 = not known. */
@@ -122,6 +127,8 @@ class RebuiltPart {
   readonly timestampUs: number;
   /** Up to when it has everything that it should, Unix ms; Infinity = up to the wanted moment, 0 = not known. */
   readonly wholeUntil: number;
+  /** Open locks whose outcome is not known. */
+  readonly undecided: number;
   readonly #engine: Engine;
   readonly #ranges: readonly KeyRange[];
 
@@ -130,7 +137,9 @@ class RebuiltPart {
     engine: Engine,
     ranges: readonly KeyRange[],
     wholeUntil: number,
+    undecided: number,
   ) {
+    this.undecided = undecided;
     this.part = part;
     this.wholeUntil = wholeUntil;
     this.decree = readApplied(engine);
@@ -181,8 +190,9 @@ export async function rebuildPart(order: PartOrder): Promise<RebuiltPart> {
   const engine = await (openTables?.(part, store) ?? openInDir(order, part, ranges));
   try {
     signal?.throwIfAborted();
-    const wholeUntil = await bringForward(engine, part, order);
-    return new RebuiltPart(part, engine, ranges, wholeUntil);
+    const locks = order.outcomes && new OpenLocks(engine, order.outcomes);
+    const wholeUntil = await bringForward(engine, part, order, locks);
+    return new RebuiltPart(part, engine, ranges, wholeUntil, locks?.undecided ?? 0);
   } catch (error) {
     await engine.close();
     throw error;
@@ -311,8 +321,11 @@ async function bringForward(
   engine: Engine,
   part: BackupPart,
   order: PartOrder,
+  locks: OpenLocks | undefined,
 ): Promise<number> {
-  const { ref, store, untilUs = 0, decreeUs = 0, archive } = order;
+  const { ref, store, untilUs = 0, decreeUs = 0, archive, ends = [] } = order;
+  const endOf = (partition: string) =>
+    ends.find(({ index }) => index === indexOf(parsePartition(partition)!))?.untilUs ?? untilUs;
   const end = order.decree ?? 0;
   const has = readApplied(engine);
   const refuse = (text: string) => {
@@ -322,7 +335,7 @@ async function bringForward(
   if (end !== 0 && end < part.tablesDecree) refuse(`begins at ${part.tablesDecree}, after ${end}`);
   const applier = new Applier(engine, { decree: has, timestampUs: readAppliedTimestamp(engine) }, {
     end,
-    untilUs,
+    untilUs: end === 0 ? endOf(part.partition) : untilUs,
   });
   if (part.tail !== undefined && has < part.decree) {
     const { object, sha256 } = part.tail;
@@ -348,18 +361,48 @@ async function bringForward(
       `and the archive have another mutation ${end} than there was then: some were lost since`,
     );
   }
+  if (archive !== undefined && end !== 0) await addChildren(engine, part, order, archive, applier);
   if (archive === undefined || untilUs === 0) return Infinity;
+  await locks?.settle(untilUs);
   // What another partition has since a split is rows of this part as well.
   const halves = await archive.halves(startOf(part, order), part.count);
   wholeUntil = Math.min(wholeUntil, halves.wholeUntil);
   const stands = { decree: applier.decree, timestampUs: applier.timestampUs };
   for (const half of halves.starts) {
     const from = { decree: half.from - 1, timestampUs: half.afterUs };
-    const other = new Applier(engine, from, { end: 0, untilUs, stands });
+    const other = new Applier(engine, from, { end: 0, untilUs: endOf(half.partition), stands });
     wholeUntil = Math.min(wholeUntil, await follow(archive, half, other, order));
     await other.flush();
+    await locks?.settle(untilUs);
   }
   return wholeUntil * 1000 >= untilUs ? Infinity : wholeUntil;
+}
+
+/** Applies the logs of the partitions that were split from a part between its backup and a restore point. */
+async function addChildren(
+  engine: Engine,
+  part: BackupPart,
+  order: PartOrder,
+  archive: ArchiveReader,
+  { decree, timestampUs }: LogPosition,
+): Promise<void> {
+  const { ends = [] } = order;
+  if (ends.length === 0) return;
+  const untilUs = Math.max(...ends.map((end) => end.untilUs));
+  const { starts } = await archive.halves({ ...startOf(part, order), untilUs }, part.count);
+  // Parents have lower indexes than their children, and must be applied first.
+  for (const end of ends.toSorted((a, b) => a.index - b.index)) {
+    const start = starts.find(({ partition }) => indexOf(parsePartition(partition)!) === end.index);
+    const text =
+      `The archive lacks mutations of partition ${end.index}, which was split from ${part.partition}`;
+    if (start === undefined) throw new StoreProblem("wrong", text);
+    const from = { decree: start.from - 1, timestampUs: start.afterUs };
+    const stands = { decree, timestampUs };
+    const child = new Applier(engine, from, { end: end.decree, untilUs: 0, stands });
+    await follow(archive, { ...start, untilUs: end.untilUs, to: end.decree }, child, order);
+    await child.flush();
+    if (!child.isThere) throw new StoreProblem("wrong", text);
+  }
 }
 
 /** Where the archive goes on from a part. @param at Some of it was applied */

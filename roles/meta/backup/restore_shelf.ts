@@ -8,6 +8,11 @@ import {
   type BackupPoint,
 } from "../../../src/schema/backup_records.ts";
 import { entryOf, type ShelfEntry } from "../../../src/meta/backup/restore_plan.ts";
+import {
+  type ExactRestore,
+  findCut,
+  type FoundCut,
+} from "../../../storage/objects/archived_transactions.ts";
 import { archiveFolder } from "../../../storage/objects/log_bundle.ts";
 import { type ObjectStore, StoreProblem } from "../../../storage/objects/object_store.ts";
 import { readRecord, recordText, sha256Hex } from "../../../storage/objects/record_text.ts";
@@ -85,6 +90,11 @@ export class RestoreShelf {
     const store = await this.#open(name, cluster);
     for await (const _ of store.list("log/", archiveFolder(since))) return true;
     return false;
+  }
+
+  /** Where the logs of a table must end so that its transactions are whole. @throws {StoreProblem} */
+  async cut(name: string, cluster: string, restore: ExactRestore): Promise<FoundCut> {
+    return await findCut(await this.#open(name, cluster), restore);
   }
 
   /** Nothing is removed from the store until the pin goes. @throws {StoreProblem} If it cannot be written */

@@ -25,7 +25,7 @@ import {
   sightingsOf,
 } from "../../../src/meta/backup/restore_plan.ts";
 import type { MetaCore } from "../../../src/meta/meta.ts";
-import type { BackupPoint } from "../../../src/schema/backup_records.ts";
+import type { BackupPoint, RestoreCut } from "../../../src/schema/backup_records.ts";
 import { ArchiveNow } from "../../../src/schema/messages/backup_rpc.ts";
 import { ARCHIVE_ENV } from "../../../src/schema/table_envs.ts";
 import type { TableInfo } from "../../../src/schema/types.ts";
@@ -51,6 +51,8 @@ export interface FoundSource {
   readonly request: RestoreRequest;
   /** The table; `undefined` = the one that has the name in the source. */
   readonly known: Known | undefined;
+  /** Of a restore to an exact time. */
+  readonly cut?: RestoreCut;
 }
 
 type ReadPoint = StoredPoint & { readonly record: BackupPoint };
@@ -77,9 +79,18 @@ export class RestoreSources {
     const shelf = await this.#options.shelf.entries(store, cluster);
     const isOfMoment = asked.exact || (untilMs > 0 && asked.backup === 0);
     if (table === "" || name !== "" || !isOfMoment) {
-      return await this.#reach({ request: asked, cluster, shelf, points: [] }, {
-        point: name === "" ? undefined : await this.#named(asked, cluster),
-      });
+      const point = name === "" ? undefined : await this.#named(asked, cluster);
+      // A named point is stored at once, before the archive has reached it.
+      const { clock, core } = this.#options;
+      if (
+        point !== undefined && cluster === core.cluster && clock.now().wall - point.at < ABOUT_MS
+      ) {
+        await this.#archiveNow(
+          { store, untilMs: point.at },
+          archivedTable(point.record, table, store)!,
+        );
+      }
+      return await this.#reach({ request: asked, cluster, shelf, points: [] }, { point });
     }
     // Nothing is there of the future.
     const now = Math.floor(this.#options.clock.now().wall);
@@ -97,8 +108,41 @@ export class RestoreSources {
         `Table "${table}" was not archived in the store "${store}": only the moments of backups are there`,
       );
     }
-    await this.#archiveNow(request, known);
-    return await this.#reach({ ...search, request: { ...request, exact: true } }, { known });
+    const isFlushed = await this.#archiveNow(request, known);
+    const found = await this.#reach({ ...search, request: { ...request, exact: true } }, { known });
+    const readsRows = request.work === "restore" || request.work === "read";
+    return readsRows ? { ...found, cut: await this.#cut(found, cluster, known, isFlushed) } : found;
+  }
+
+  /** Where the table's logs end. That also depends on the tables with which it shares transactions. */
+  async #cut(
+    { request, source: { manifest } }: FoundSource,
+    cluster: string,
+    known: Known,
+    isFlushed: boolean,
+  ): Promise<RestoreCut> {
+    const { core, shelf } = this.#options;
+    const { store, untilMs } = request;
+    const table = manifest.tables.find((one) => isSame(one, known))!;
+    const flushed = new Set([known.id]);
+    for (;;) {
+      const { cut, tables, isBehind } = await shelf.cut(store, cluster, {
+        table,
+        untilMs,
+        backupMs: manifest.cutAt,
+      });
+      const others = [...tables.difference(flushed)].flatMap((id) => {
+        const info = cluster === core.cluster
+          ? core.reign?.cluster.tables.get(id)?.info
+          : undefined;
+        return info?.envs.get(ARCHIVE_ENV) === store ? [{ id, createdAt: info.createdAt }] : [];
+      });
+      // An archive that may still grow would give the servers, or the restore of another table, more than was examined here.
+      if (others.length === 0) return isBehind && !isFlushed ? { ...cut, isUncertain: true } : cut;
+      for (const { id } of others) flushed.add(id);
+      const ends = await Promise.all(others.map((other) => this.#archiveNow(request, other)));
+      isFlushed &&= !ends.includes(false);
+    }
   }
 
   /** The newest backup from which the moment can be reached. */
@@ -225,11 +269,14 @@ export class RestoreSources {
     return next === undefined || archivedTable(next.record, known, store) === undefined;
   }
 
-  /** Servers store what they have. What they do not confirm in time the archive itself tells. */
-  async #archiveNow({ untilMs: wall, store }: RestoreRequest, known: Known): Promise<void> {
+  /** Asks the servers to archive what they have. @returns False if one did not confirm in time, so more may arrive later. */
+  async #archiveNow(
+    { untilMs: wall, store }: Pick<RestoreRequest, "untilMs" | "store">,
+    known: Known,
+  ): Promise<boolean> {
     const { clock, core: { cluster } } = this.#options;
     const info = this.#infoOf(cluster, known);
-    if (info?.envs.get(ARCHIVE_ENV) !== store) return;
+    if (info?.envs.get(ARCHIVE_ENV) !== store) return true;
     const { mono } = clock.now();
     // The primary of a dropped table has stored its end long ago.
     const isOld = info.droppedAt > 0 && clock.now().wall - info.droppedAt * 1000 > ARCHIVE_MS;
@@ -243,8 +290,8 @@ export class RestoreSources {
           for (const partition of stored) whole.add(partition);
         }),
       );
-      const isOver = isOld || clock.now().mono - mono > ARCHIVE_MS;
-      if (isOver || this.#left(known, whole).length === 0) return;
+      if (isOld || this.#left(known, whole).length === 0) return true;
+      if (clock.now().mono - mono > ARCHIVE_MS) return false;
       // A server may not have heard yet that it leads, or that the table is archived.
       await this.#options.pause(AGAIN_MS);
     }

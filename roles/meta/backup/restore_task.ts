@@ -10,6 +10,7 @@ import {
   cancel,
   infoOf,
   infoOfRecord,
+  lockOutcomesOf,
   newRun,
   onAnswer,
   onDone,
@@ -27,6 +28,7 @@ import {
   type RestoreRequest,
   type RestoreSource,
   tablesOf,
+  withCut,
 } from "../../../src/meta/backup/restore_plan.ts";
 import {
   accessText,
@@ -334,7 +336,7 @@ export class RestoreTask implements LeaderTask {
     const found = await this.#sources.find(asked, cluster);
     // The search may take seconds, in which no status lists the restore: its operator would take it for not begun.
     if (hasLeft?.()) throw new StoreError(Err.CANCELLED, "The restore was not begun");
-    const { request, shelf, object, source, point, known } = found;
+    const { request, shelf, object, source, point, known, cut } = found;
     const { wall, mono } = clock.now();
     const restore = this.#last = Math.max(Math.floor(wall), this.#last + 1);
     const from = { object, point, idAbove: idAboveOf(shelf) };
@@ -350,7 +352,8 @@ export class RestoreTask implements LeaderTask {
     }, known);
     if (typeof planned === "string") refuse(planned);
     const by = starterOf(who);
-    const record = { ...this.#withAccess(planned, source), ...by && { by } };
+    const plan = cut === undefined ? planned : withCut(planned, cut);
+    const record = { ...this.#withAccess(plan, source), ...by && { by } };
     const run = newRun(record, source, mono, false);
     if (request.dryRun) return infoOf(run, mono);
     if (record.work === "restore") {
@@ -516,6 +519,8 @@ export class RestoreTask implements LeaderTask {
       work,
       metas: [...metas()],
       createdAt: run.tables[0]?.createdAt ?? 0,
+      ends: part.ends,
+      outcomes: lockOutcomesOf(run),
     };
     const isHeard = () => step !== "cancel" && this.#isKnown && this.#runs.has(restore);
     client.call(node, RestorePartition, order, ANSWER_MS).then((answer) => {

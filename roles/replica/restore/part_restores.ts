@@ -60,6 +60,7 @@ class PartRestore implements Job {
     bytesAll: 0,
     bytesDone: 0,
     lacksSince: 0,
+    undecided: 0,
     found: new RowBlock(),
   };
   /** While it runs. */

@@ -37,6 +37,7 @@ export interface PartProgress {
   readonly bytesDone: number;
   /** As in `restore_partition`. */
   readonly lacksSince: number;
+  readonly undecided: number;
 }
 
 /** What the work uses. */
@@ -79,6 +80,7 @@ class PartWork {
   #bytesAll = 0;
   #bytesDone = 0;
   #lacksSince = 0;
+  #undecided = 0;
 
   constructor(order: PartOrder, tools: PartTools) {
     this.#order = order;
@@ -151,6 +153,8 @@ class PartWork {
       decreeUs,
       untilUs,
       createdAt,
+      ends: this.#order.ends,
+      outcomes: this.#order.outcomes,
       ...(goesOn ? { archive } : {}),
       signal,
       ...(openTables === undefined ? {} : { openTables }),
@@ -165,6 +169,7 @@ class PartWork {
       pause: (bytes) => this.#wait(bytes),
     });
     if (part.wholeUntil < Infinity) this.#lacksSince = Math.max(1, Math.floor(part.wholeUntil));
+    this.#undecided = part.undecided;
     const found = new RowBlock();
     try {
       const blocks = part.rows(secondsSince2016(wall() - shiftMs));
@@ -235,6 +240,7 @@ class PartWork {
       bytesAll: this.#bytesAll,
       bytesDone: this.#bytesDone,
       lacksSince: this.#lacksSince,
+      undecided: this.#undecided,
     });
   }
 

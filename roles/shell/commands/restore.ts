@@ -16,6 +16,9 @@ const POLL_MS = 300;
 /** What a restore tells of itself begins so while something holds it up. */
 const WAITS = "waits: ";
 
+const PARTIAL_TRANSACTIONS =
+  "Warning: transactions over several partitions that were in progress at that time may be restored only in part.";
+
 const TABLE: Flag = {
   name: "old_app_name",
   short: "a",
@@ -243,7 +246,8 @@ function textOf(info: RestoreInfo): string {
       }; ${detail}`;
     }
     case "done": {
-      const cut = info.cut === "all" ? "" : ", one moment for each partition only";
+      const cut = info.cut === "all" ? "" : ", by the clock of each partition";
+      const partial = info.partialTransactions ? `\n  ${PARTIAL_TRANSACTIONS}` : "";
       const former = info.former === ""
         ? ""
         : `; the table that had the name is "${info.former}" now`;
@@ -255,7 +259,7 @@ function textOf(info: RestoreInfo): string {
         : `; MISSING: partition ${listNames(skipped)}, ${detail}`;
       const done = work === "restore" ? `has ${counted(rows, "row")}` : "is whole";
       const access = info.access === "" ? "" : `\n  Rights: ${info.access}`;
-      return `${what} ${done}, ${moment}${cut}${end}${former}${missing}${access}`;
+      return `${what} ${done}, ${moment}${cut}${end}${former}${missing}${partial}${access}`;
     }
     default:
       return `Restore ${restore} of ${what} ${state}: ${detail}`;
@@ -404,6 +408,7 @@ const backupGet: Command = {
     );
     context.isMissing = rows.length === 0;
     context.note(`As of ${timeOf(info.lacksSince || info.at)}`);
+    if (info.partialTransactions) context.note(PARTIAL_TRANSACTIONS);
     context.answerTable(
       ["hash_key", "sort_key", "value", "expires_at"],
       rows.map(({ hashKey, sortKey, value, expireTs = 0 }) => {

@@ -9,9 +9,17 @@ import { Err } from "../../base/errors.ts";
 import type { BackupTable } from "../../schema/backup_records.ts";
 import type { RestorePartition } from "../../schema/messages/backup_rpc.ts";
 import type { RestoreInfo } from "../../schema/messages/restore_rpc.ts";
-import type { ResponseOf } from "../../schema/messages/rpc.ts";
+import type { RequestOf, ResponseOf } from "../../schema/messages/rpc.ts";
+import { parseTableEnvs } from "../../schema/table_envs.ts";
+import { EXPIRE_TS_MAX, nextSecondSince2016 } from "../../schema/value_format.ts";
 import { fromHex } from "../../base/bytes.ts";
-import { mayHold, type RestoreRecord, type RestoreSource, tablesOf } from "./restore_plan.ts";
+import {
+  mayHold,
+  partOf,
+  type RestoreRecord,
+  type RestoreSource,
+  tablesOf,
+} from "./restore_plan.ts";
 
 /** A partition of the backup on its way. */
 export interface RestorePart {
@@ -23,6 +31,8 @@ export interface RestorePart {
   readonly decree: number;
   /** Of that mutation, microseconds; 0 = not known. */
   readonly decreeUs: number;
+  /** See `restore_partition`. */
+  readonly ends: RequestOf<typeof RestorePartition>["ends"];
   /** Bytes, as far as the manifest tells. */
   readonly data: number;
   state: "waiting" | "working" | "done" | "skipped";
@@ -112,7 +122,10 @@ export function newRun(
   const hashKeys = record.hashKeys.map((hex) => fromHex(hex)!);
   const done = new Set(record.done);
   const skipped = new Set(record.skipped);
-  const parts = tables.flatMap((table) =>
+  const exactEnds = (record.transactions?.ends ?? []).map((end) => ({ ...end, decree: 0 }));
+  // A restore point has the partition count of its own time, and the parts have that of the backup.
+  const bases = tables.map((table) => source!.manifest.tables.find(({ id }) => id === table.id)!);
+  const parts = bases.flatMap((table) =>
     table.parts.filter(({ index }) => mayHold(table, index, hashKeys)).map((ref): RestorePart => {
       const name = `${table.id}.${ref.index}`;
       const { object, sha256, data = 0 } = ref;
@@ -121,8 +134,12 @@ export function newRun(
       const progress = { rows: 0, bytesAll: 2 * data, bytesDone: state === "done" ? 2 * data : 0 };
       const cuts = source?.point?.tables.find(({ id }) => id === table.id)?.cuts;
       const cut = cuts?.find(({ index }) => index === ref.index);
+      const children = (cuts ?? [])
+        .filter((one) => one !== cut && partOf(table, one.index) === ref)
+        .map(({ index, decree, timestampUs }) => ({ index, decree, untilUs: timestampUs }));
       return {
         name,
+        ends: cuts === undefined ? exactEnds : children,
         object,
         sha256,
         decree: cut?.decree ?? 0,
@@ -287,6 +304,19 @@ function giveUp(
   Object.assign(part, { state: "waiting", node: "", isAsking: false, rows: 0, bytesDone: 0 });
 }
 
+/** What servers do with the locks that are open at the end of a log. */
+export function lockOutcomesOf(
+  { record: { transactions, at }, tables: [table] }: RestoreRun,
+): RequestOf<typeof RestorePartition>["outcomes"] {
+  if (transactions === undefined || table === undefined) return undefined;
+  const ttl = parseTableEnvs(new Map(Object.entries(table.envs))).defaultTtlSeconds;
+  return {
+    committed: [...transactions.committed],
+    aborted: [...transactions.aborted],
+    defaultExpireTs: ttl === 0 ? 0 : Math.min(nextSecondSince2016(at) + ttl, EXPIRE_TS_MAX),
+  };
+}
+
 /** A server has answered. */
 export function onAnswer(
   run: RestoreRun,
@@ -303,13 +333,20 @@ export function onAnswer(
   Object.assign(part, { rows, bytesAll: all, bytesDone });
   if (answer.state === "working") return;
   const { record } = run;
+  // An earlier server would leave out what was written to the new partitions since the split.
+  const isTooOld = answer.undecided === undefined && part.decree !== 0 && part.ends.length > 0;
+  if (answer.state === "finished" && isTooOld) {
+    return fail(run, `Upgrade ${node} first: it cannot reach a restore point after a split`);
+  }
   if (answer.state === "finished") {
     part.state = "done";
-    const { lacksSince = 0 } = record;
+    const { lacksSince = 0, transactions } = record;
+    const isUncertain = transactions !== undefined && answer.undecided !== 0;
     const lacks = [lacksSince, answer.lacksSince].filter((since) => since > 0);
     return change(run, {
       done: [...record.done, part.name],
       rows: record.rows + rows,
+      ...(isUncertain ? { transactions: { ...transactions, isUncertain } } : {}),
       ...(lacks.length === 0 ? {} : { lacksSince: Math.min(...lacks) }),
     });
   }
@@ -415,6 +452,16 @@ function lacksSince({ lacksSince: told = Infinity, base = 0, at }: RestoreRecord
   return since < at ? since : 0;
 }
 
+/** Whether the restored rows may include only a part of a transaction. */
+function hasPartialTransactions(record: RestoreRecord): boolean {
+  const { transactions, cut, skipped, work } = record;
+  if (work !== "restore" && work !== "read") return false;
+  if (skipped.length > 0) return true;
+  if (transactions === undefined) return cut !== "all";
+  const end = lacksSince(record);
+  return transactions.isUncertain || (end > 0 && end < transactions.checkedFrom);
+}
+
 /** The same of one that an earlier leader has ended. */
 export function infoOfRecord(record: RestoreRecord): RestoreInfo {
   const { restore, work, store, backup, at, cut, target, partitionCount, state, detail } = record;
@@ -442,5 +489,6 @@ export function infoOfRecord(record: RestoreRecord): RestoreInfo {
     former: record.replace && state === "done" ? record.former : "",
     skipped: [...record.skipped],
     lacksSince: lacksSince(record),
+    partialTransactions: hasPartialTransactions(record),
   };
 }

@@ -16,6 +16,7 @@ import type {
   BackupPoint,
   BackupTable,
   PointTable,
+  RestoreCut,
 } from "../../schema/backup_records.ts";
 import { encodeKey, partitionIndexOfKey } from "../../schema/key_format.ts";
 import type { StartRestore } from "../../schema/messages/restore_rpc.ts";
@@ -48,6 +49,8 @@ export interface RestoreRecord {
   readonly base?: number;
   /** As some server has said: see `restore_partition`. Absent = nothing is lacking. */
   readonly lacksSince?: number;
+  /** Of a restore to an exact time. Absent (ed72639b and earlier) = transactions were not examined. */
+  readonly transactions?: RestoreCut;
   readonly shiftMs: number;
   /** Names in the backup. */
   readonly tables: readonly string[];
@@ -176,6 +179,20 @@ export function lastMoment({ gaps }: BackupPoint, table: Known): number {
   return gaps?.findLast((gap) => gap.until === 0 && gap.table === table.id)?.from ?? Infinity;
 }
 
+/** The part of a backup that has the rows of a partition: its own, or that of its nearest ancestor if it was split off later. */
+export function partOf(
+  { parts, partitionCount }: Pick<BackupTable, "parts" | "partitionCount">,
+  index: number,
+): BackupTable["parts"][number] | undefined {
+  let count = partitionCount;
+  while (count <= index) count *= 2;
+  for (; count >= partitionCount; count /= 2) {
+    const part = parts.find((one) => one.index === index % count);
+    if (part !== undefined) return part;
+  }
+  return undefined;
+}
+
 /** Why a point cannot be reached from a backup; `undefined` if it can. */
 export function pointProblem(
   then: PointTable,
@@ -184,9 +201,10 @@ export function pointProblem(
   const { cuts } = then;
   const base = manifest.tables.find((table) => isSame(table, then));
   const isBefore = base !== undefined && cuts.every(({ index, decree }) => {
-    const part = base.parts.find((ref) => ref.index === index);
-    return part !== undefined && part.decree <= decree;
-  });
+    const part = partOf(base, index);
+    // A partition that was split off later is restored from its ancestor's part.
+    return part !== undefined && (part.index !== index || part.decree <= decree);
+  }) && base.parts.every(({ index }) => cuts.some((cut) => cut.index === index));
   if (isBefore) return undefined;
   return `Backup ${manifest.backup} has not every partition of the table as it was then`;
 }
@@ -321,6 +339,13 @@ export function planRestore(
     rows: 0,
     endedAt: 0,
   };
+}
+
+/** A restore to an exact time with its cut. The time that it reports is the earliest at which one of its logs ends. */
+export function withCut(record: RestoreRecord, transactions: RestoreCut): RestoreRecord {
+  const ends = transactions.ends.map(({ untilUs }) => Math.floor(untilUs / 1000));
+  const at = Math.min(record.at, ...ends);
+  return { ...record, transactions, at, shiftMs: record.shiftMs + record.at - at };
 }
 
 /** Tables as they were at the moment of the restore. @param names In the backup or at the point; none = all */

@@ -2,7 +2,17 @@
 // Every request may be repeated: a server that has done what it asks for answers with the result. What names partitions goes to
 // the shard that has them (`shardAddress`): another one says that they are not there. docs/operate/backup-restore.md.
 
-import { bytes, choice, list, str, struct, u32, u53, withDefault } from "../codec/field.ts";
+import {
+  bytes,
+  choice,
+  list,
+  optional,
+  str,
+  struct,
+  u32,
+  u53,
+  withDefault,
+} from "../codec/field.ts";
 import { rowBlock } from "../codec/row_block.ts";
 import { defineRpc } from "./rpc.ts";
 
@@ -151,6 +161,13 @@ export const RestorePartition = defineRpc({
     createdAt: withDefault(u53, 0),
     /** Timestamp of the mutation `decree`, microseconds: another history has another one there; 0 = not known. */
     decreeUs: withDefault(u53, 0),
+    /**
+     * Partitions whose logs end at another time than `untilUs`. With `decree`, these are the partitions that were split from the
+     * part, and each must be restored up to its own decree.
+     */
+    ends: withDefault(list(struct({ index: u32, untilUs: u53, decree: u53 }), 65_536), []),
+    /** What becomes of the locks that are open at the end of the log (storage/objects/open_locks.ts). */
+    outcomes: optional(struct({ committed: list(str), aborted: list(str), defaultExpireTs: u32 })),
   },
   response: {
     state: choice("working", "finished", "failed"),
@@ -162,5 +179,7 @@ export const RestorePartition = defineRpc({
     found: rowBlock,
     /** With `untilUs`: of later writes the archive may lack some, Unix milliseconds; 0 = it has all up to then. */
     lacksSince: withDefault(u53, 0),
+    /** Open locks that `outcomes` does not decide. Absent: the server is too old to know `ends` and `outcomes`. */
+    undecided: optional(u32),
   },
 });

@@ -51,6 +51,8 @@ export const restoreInfo = struct({
   access: withDefault(str, ""),
   /** The archive tells nothing of what was written after this moment, Unix milliseconds; 0 = it has all up to `at`. */
   lacksSince: withDefault(u53, 0),
+  /** The restored rows may include only a part of a transaction over several partitions. It is final when the restore is done. */
+  partialTransactions: withDefault(bool, false),
 });
 export type RestoreInfo = Of<typeof restoreInfo>;
 

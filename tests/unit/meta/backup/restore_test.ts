@@ -27,10 +27,12 @@ import {
   idAboveOf,
   mayHold,
   planRestore,
+  pointProblem,
   restoredEnvs,
   type RestoreRecord,
   type RestoreRequest,
   type ShelfEntry,
+  withCut,
 } from "../../../../src/meta/backup/restore_plan.ts";
 
 const PARTS = 5;
@@ -397,4 +399,50 @@ Deno.test("What the archive lacks of a part is told with the restore, also by th
   // The backup itself has everything up to its cut.
   assert.equal(infoOfRecord({ ...world.stored!, lacksSince: 1 }).lacksSince, MANIFEST.cutAt);
   assert.equal(infoOfRecord(new World({}, 9).play()).lacksSince, 0);
+});
+
+/** A run whose first part has been reported as finished. */
+function afterFirstPart(record, source, answer) {
+  const run = newRun({ ...record, phase: "writing" }, source, 0, false);
+  const [part] = run.parts;
+  Object.assign(part, { state: "working", node: "a" });
+  const progress = { rows: 0, bytesAll: 0, bytesDone: 0, lacksSince: 0 };
+  onAnswer(run, part, "a", { state: "finished", ...progress, ...answer }, { mono: 0 });
+  return run.record;
+}
+
+Deno.test("A restore reports when it cannot guarantee whole transactions", () => {
+  const plain = new World({}, 9).stored;
+  const isPartial = (record) => infoOfRecord(record).partialTransactions;
+  assert.equal(isPartial(plain), false);
+  assert.equal(isPartial({ ...plain, cut: "partition" }), true);
+
+  const ends = [{ index: 1, untilUs: 8_990_500 }];
+  const cut = { ends, committed: [], aborted: [], checkedFrom: 5000, isUncertain: false };
+  const exact = withCut({ ...plain, cut: "partition", at: 9000 }, cut);
+  assert.equal(exact.at, 8990);
+  const after = (answer) => isPartial(afterFirstPart(exact, { manifest: MANIFEST }, answer));
+  assert.equal(after({ undecided: 0 }), false);
+  assert.equal(after({ undecided: 0, lacksSince: 6000 }), false);
+  assert.equal(after({ undecided: 0, lacksSince: 4000 }), true, "it ends before what was examined");
+  assert.equal(after({ undecided: 1 }), true);
+  assert.equal(after({}), true, "an earlier server ignores the cut");
+});
+
+Deno.test("A restore point after a split assigns the new partitions to their ancestors' parts", () => {
+  const cuts = Array.from({ length: 4 * PARTS }, (_, index) => {
+    return { index, decree: 20, timestampUs: 7, count: 4 * PARTS };
+  });
+  const then = { ...table(3, "orders"), partitionCount: 4 * PARTS, cuts };
+  assert.equal(pointProblem(then, MANIFEST), undefined);
+  const source = { manifest: MANIFEST, point: { tables: [then] } };
+  const record = new World({}, 9).stored;
+  const { parts } = newRun(record, source, 0, false);
+  assert.deepEqual(parts[1].ends.map(({ index }) => index), [6, 11, 16]);
+  assert.equal(afterFirstPart(record, source, { undecided: 0 }).state, "working");
+  assert.equal(
+    afterFirstPart(record, source, {}).state,
+    "failed",
+    "an earlier server ignores them",
+  );
 });

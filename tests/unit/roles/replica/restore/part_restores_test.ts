@@ -35,7 +35,7 @@ Deno.test("A server rebuilds parts for the leader that asks, answers repeated or
       const order: Order = {
         ...{ restore: 1, store: "here", cluster: "east", object, sha256, target: "", decree: 0 },
         ...{ untilUs: 0, hashKeys: [], ttl: "keep", shiftMs: 0, work: "rows", metas: [] },
-        ...{ step: "start", createdAt: 0, decreeUs: 0, ...change },
+        ...{ step: "start", createdAt: 0, decreeUs: 0, ends: [], ...change },
       };
       return cluster.client.call(cluster.addresses[0]!, RestorePartition, order, 5000);
     };
