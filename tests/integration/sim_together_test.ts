@@ -22,6 +22,22 @@ Deno.test("sim: each row is where its program was told that it is", async () => 
   assert.fail(`Not reached: ${[...missing]}`);
 });
 
+Deno.test("sim: transactions show no impossible state beside expiry, scans and restores", async () => {
+  const missing = new Set([
+    "bank.exact.restored",
+    "isolation.move",
+    "isolation.scan",
+    "isolation.snapshot",
+  ]);
+  for (let number = 1; missing.size > 0; number++) {
+    assert.ok(number <= SEEDS_MAX, `Not reached: ${[...missing]}`);
+    const seed = `together-${number}`;
+    const { failure, coverage } = await runTogether({ seed, transactionsOnly: true });
+    assert.equal(failure, undefined, `seed ${seed}: ${failure}`);
+    for (const name of missing) if (coverage.get(name) > 0) missing.delete(name);
+  }
+});
+
 Deno.test("sim: equal seeds of everything at once give equal runs", async () => {
   const [first, second] = [
     await runTogether({ seed: "twice" }),

@@ -135,6 +135,9 @@ export class WholeReplica implements Required<ReplicaMachine>, WatchedReplica {
   timestampOf(decree: number) {
     return this.core.timestampOf(decree);
   }
+  isPending(key: Uint8Array) {
+    return this.core.isPending(key);
+  }
 
   learnerSignature(node: NodeId): number {
     return this.core.learnerSignature(node);

@@ -1,19 +1,22 @@
 // Transfers between accounts in two tables, while everything else goes on. The sum is the same in every read of one moment; each
-// acknowledged transfer counts once, and a plain read after it sees it.
+// acknowledged transfer counts once, and a plain read after it sees it. The sum is also the same in every restore.
 
-import { fromUtf8 } from "../../../src/base/bytes.ts";
+import { fromUtf8, utf8 } from "../../../src/base/bytes.ts";
 import { StoreError } from "../../../src/base/errors.ts";
 import type { Prng } from "../../../src/base/prng.ts";
 import type { Cluster } from "../../../src/client/cluster.ts";
 import { between } from "../chance.ts";
+import type { RestoreOptions } from "../../../src/client/restores.ts";
 import { type Env, Violation } from "../env.ts";
+import { ISOLATION_TABLES } from "./isolation.ts";
+import { STORE } from "./sides.ts";
 import { openProgram } from "./users.ts";
 
 const BANK_TABLES: readonly string[] = ["bank1", "bank2"];
 /** One of them has it for a while. */
 const AWAY = "bank_away";
 /** No operator touches them. */
-export const BANK_NAMES: readonly string[] = [...BANK_TABLES, AWAY];
+export const BANK_NAMES: readonly string[] = [...BANK_TABLES, AWAY, ...ISOLATION_TABLES];
 
 const TIMEOUT_MS = 4000;
 /** A name that is given up earlier could be free while a late `create_table` for it still counts. */
@@ -23,6 +26,8 @@ const ACCOUNTS = 6;
 const FIRST = 100;
 /** It is looked so often whether a table was split, every 100 ms. */
 const SPLIT_LOOKS = 50;
+/** Restores to exact times after the faults have ended. */
+const LATE_RESTORES = 4;
 
 const accounts = Array.from({ length: ACCOUNTS }, (_, i) => {
   return { table: BANK_TABLES[i % BANK_TABLES.length]!, hashKey: `account ${i}` };
@@ -42,8 +47,13 @@ export class Bank {
   #unknown = 0;
   #names = 0;
   #isOver = false;
+  readonly #isArchived: boolean;
+  /** When transfers were acknowledged, in Unix ms. */
+  readonly #transferTimes: number[] = [];
 
-  constructor(env: Env) {
+  /** @param isArchived Whether the tables have an archive, and can be restored to any time. */
+  constructor(env: Env, isArchived: boolean) {
+    this.#isArchived = isArchived;
     this.#env = env;
     this.#draw = env.chance.stream("clerks");
     this.#client = this.#open();
@@ -52,9 +62,11 @@ export class Bank {
   /** Makes tables and accounts. */
   async open(): Promise<void> {
     const { replicaCount } = this.#env.swarm;
+    // The policy would enable the archive only after the first mutations have left the log.
+    const envs = this.#isArchived ? { "backup.archive": STORE } : {};
     for (const table of BANK_TABLES) {
       await this.#until(() =>
-        this.#client.admin.createTable(table, { partitionCount: 2, replicaCount })
+        this.#client.admin.createTable(table, { partitionCount: 2, replicaCount, envs })
       );
     }
     const row = (sortKey: string, value: number) => ({ put: sortKey, value: String(value) });
@@ -64,6 +76,10 @@ export class Bank {
         return { ...one, checks, changes: [row("balance", FIRST), row("moves", 0)] };
       }))
     );
+    if (this.#isArchived) {
+      await this.#backUp();
+      this.#later(() => this.#restoreRecent(), 6000);
+    }
     for (let i = 0; i < CLERKS; i++) this.#later(() => this.#serve(`clerk ${i}`, this.#open()));
     this.#later(() => this.#audit());
     if (this.#draw.chance(0.6)) this.#later(() => this.#split(), 8000);
@@ -80,6 +96,85 @@ export class Bank {
       await this.#bringBack();
       this.#check(await this.#read(this.#client));
     });
+    if (!this.#isArchived || this.#done === 0) return;
+    await Promise.all(Array.from({ length: LATE_RESTORES }, () => {
+      // A transfer is most likely to be open just before one ends.
+      const untilMs = this.#draw.pick(this.#transferTimes) - this.#draw.below(8);
+      return this.#judgeRestore("exact", { exact: true, untilMs });
+    }));
+  }
+
+  async #backUp(): Promise<void> {
+    const { backups } = this.#client.admin;
+    await this.#until(async () => {
+      const backup = await backups.start({ store: STORE, tables: [...BANK_TABLES] });
+      while (!/done|failed|cancelled/.test((await backups.status(backup)).info.state)) {
+        await this.#pause(300);
+      }
+    });
+  }
+
+  /** While faults go on: to a recent time, or to a new restore point. */
+  async #restoreRecent(): Promise<void> {
+    this.running++;
+    if (this.#draw.chance(0.5)) {
+      await this.#judgeRestore("exact", {
+        exact: true,
+        untilMs: Date.now() - this.#draw.below(3000),
+      });
+    } else {
+      const point = `bank-${++this.#names}`;
+      const made = await this.#client.admin.backups.restorePoint(point, STORE).catch(() => {});
+      if (made !== undefined) await this.#judgeRestore("point", { point });
+    }
+    this.running--;
+    this.#later(() => this.#restoreRecent(), 6000);
+  }
+
+  /** Reads the accounts of both tables from the archive. Their sum is right unless a restore warns that it may not be. */
+  async #judgeRestore(kind: string, when: Partial<RestoreOptions>): Promise<void> {
+    const { coverage } = this.#env;
+    const ends = await Promise.all(BANK_TABLES.map((table) => this.#restore(table, when)));
+    if (ends.some((end) => end?.info.state !== "done")) return coverage.hit(`bank.${kind}.failed`);
+    if (ends.some((end) => end!.info.partialTransactions)) {
+      return coverage.hit(`bank.${kind}.warned`);
+    }
+    const balances = ends.flatMap((end) => end!.found)
+      .filter(({ sortKey }) => fromUtf8(sortKey) === "balance");
+    const sum = balances.reduce((all, { value }) => all + numberOf(value), 0);
+    coverage.hit(`bank.${kind}.restored`);
+    const infos = ends.map((end) => end!.info);
+    if (kind === "exact" && infos.some(({ at }) => at < when.untilMs!)) {
+      coverage.hit("bank.exact.shortened");
+    }
+    if (kind === "point" && infos.some(({ parts, partitionCount }) => parts < partitionCount)) {
+      coverage.hit("bank.point.afterSplit");
+    }
+    if (sum !== ACCOUNTS * FIRST) {
+      this.#fail("A restore has part of a transfer", { sum, when, infos });
+    }
+  }
+
+  async #restore(table: string, when: Partial<RestoreOptions>) {
+    const { restores } = this.#client.admin;
+    const hashKeys = accounts.filter((one) => one.table === table).map((one) => utf8(one.hashKey));
+    try {
+      const { restore } = await restores.start({
+        store: STORE,
+        work: "read",
+        table,
+        hashKeys,
+        ...when,
+      });
+      for (;;) {
+        const status = await restores.status(restore);
+        if (status?.info.state !== "working") return status;
+        await this.#pause(200);
+      }
+    } catch (error) {
+      if (!(error instanceof StoreError)) this.#env.fatal ??= error;
+      return undefined;
+    }
   }
 
   #open(): Cluster {
@@ -131,6 +226,7 @@ export class Bank {
         }
       });
       this.#done++;
+      this.#transferTimes.push(Date.now());
       coverage.hit("bank.done");
       for (const { table, hashKey } of vanishes ? [] : [from, ...to]) {
         const seen = await client.table(table).get(hashKey, clerk);

@@ -16,7 +16,7 @@ import {
 import { fromUtf8 } from "../../../src/base/bytes.ts";
 import type { RegionDriver } from "../../../roles/meta/regions/region_driver.ts";
 import type { ReplicaDriver } from "../../../roles/replica/driver/replica_driver.ts";
-import { Chance } from "../chance.ts";
+import { between, Chance } from "../chance.ts";
 import type { Coverage } from "../coverage.ts";
 import { type Env, type ServerParts, WALL_START } from "../env.ts";
 import { Faults } from "../faults.ts";
@@ -207,6 +207,39 @@ export class SimCluster {
       }
     }
     return undefined;
+  }
+
+  /** Sets each server's wall clock ahead or back, by up to `msMax`. */
+  skewClocks(msMax: number): void {
+    const draw = this.env.chance.stream("skew");
+    for (const { clock } of this.machines) clock.step(between(draw, -msMax, msMax));
+  }
+
+  /** Asks the primaries to sweep every row of a table, as a sweeper may at any time. They decide which rows go. */
+  sweep(table: string): void {
+    const { tableId = 0, partitionCount = 0 } = this.tables.find(({ name }) => name === table) ??
+      {};
+    for (let index = 0; index < partitionCount; index++) {
+      const driver = this.#leading(tableId, index);
+      if (driver === undefined) continue;
+      const iterator = driver.store.engine.range({ gte: USER_KEYS_START, lt: USER_KEYS_END });
+      // The server may end meanwhile, and then its engine never responds.
+      void iterator.next(1_000_000).then((rows) => {
+        void iterator.close();
+        const server = [...this.#servers.values()].find(({ inbox }) =>
+          inbox.drivers.get(driver.partition) === driver
+        );
+        if (server === undefined || this.#leading(tableId, index) !== driver) return;
+        const op = {
+          kind: "sweep",
+          keys: rows.map(([key]) => key),
+          nowSeconds: 2 ** 32 - 1,
+        } as const;
+        const token = { reply: () => {}, fail: () => {} };
+        const write = { token, op, session: 0, sequence: 0, answeredBelow: 0, bytes: 64 };
+        this.env.scheduler.as(server.clock, () => server.inbox.admission.propose(driver, write));
+      }, () => {});
+    }
   }
 
   /** The rows of a table as their primaries have them; `undefined` = a partition is not served. */

@@ -42,6 +42,17 @@ const SOME: readonly string[] = [
 /** The same for commands that came later. */
 const LATER: readonly string[] = ["drain", "load", "limitLives", "rules", "recall"];
 
+/** One archived cluster in which only transactions run, beside the faults. Their bugs show after far fewer seeds in it. */
+export const TRANSACTIONS_ONLY: Plan = {
+  clusters: 1,
+  peers: false,
+  busyMs: 15_000,
+  without: new Set(),
+  line: undefined,
+  archives: true,
+  splitters: [],
+};
+
 /** @param draw Not shared. */
 export function drawPlan(draw: Prng): Plan {
   const clusters = draw.chance(0.5) ? 1 : 2;

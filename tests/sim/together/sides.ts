@@ -14,11 +14,12 @@ import type { StoreChange } from "../../../src/meta/state/io.ts";
 import { loggerOf, SILENT } from "../../../src/observe/logger.ts";
 import type { RpcClient } from "../../../src/rpc/contract.ts";
 import { STORE_FINE } from "../../../src/schema/messages/backup_admin_rpc.ts";
-import { RemoteCommand } from "../../../src/schema/messages/meta_rpc.ts";
+import { DropTable, RemoteCommand } from "../../../src/schema/messages/meta_rpc.ts";
 import { ArchiveReader } from "../../../storage/objects/archive_reader.ts";
 import type { ObjectStore } from "../../../storage/objects/object_store.ts";
 import { LeaderTasks } from "../../../roles/meta/leader_tasks.ts";
 import { tasksOf } from "../../../roles/meta/tasks.ts";
+import { drainThenDrop } from "../../../roles/meta/transaction_drain.ts";
 import { PeerMetas } from "../../../roles/meta/regions/peer_metas.ts";
 import type { RegionDriver } from "../../../roles/meta/regions/region_driver.ts";
 import { RegionTask } from "../../../roles/meta/regions/region_task.ts";
@@ -88,6 +89,10 @@ export function openMetaSide(meta: MetaParts, around: Surroundings): RegionDrive
   const peers = new PeerMetas(peersOf(client), clock);
   const tasks = tasksOf(host, { backups: { stores, settings }, peers });
   new LeaderTasks(host, tasks).serve(server);
+  server.handle(DropTable, (body, call) => {
+    const drop = () => request({ name: "dropTable", body }, call);
+    void drainThenDrop(host, body.name, call, drop);
+  });
   return tasks.find((task) => task instanceof RegionTask)!.driver;
 }
 

@@ -35,22 +35,26 @@ export interface Write {
   outcome: "waits" | "done" | "notDone" | "unknown";
 }
 
-/** Opens a cluster for a program of its own. */
+/** Opens a cluster for a program of its own. @param delayMs How long each request takes to leave. */
 export function openProgram(
   env: Env,
   name: string,
   timeoutMs: number,
   log: ClientLog = () => {},
+  delayMs?: () => number,
 ): Cluster {
   const process = {};
   const rpc = new SimRpc(process, name, env.network, env.scheduler);
   env.network.attach(name, rpc);
   const clock = new NodeClock(() => env.scheduler.now, 1000, WALL_START);
-  return new Cluster(
-    reusing(rpcClientOf(rpc)),
-    { meta: env.metas, timeoutMs, log },
-    wholeMs(clock),
-  );
+  const client = rpcClientOf(rpc);
+  if (delayMs !== undefined) {
+    const start = client.start.bind(client);
+    client.start = (...call) => {
+      env.scheduler.after(delayMs(), "slow client", undefined, () => start(...call));
+    };
+  }
+  return new Cluster(reusing(client), { meta: env.metas, timeoutMs, log }, wholeMs(clock));
 }
 
 /** Keys of rows that are written again before they end begin with it. */

@@ -15,10 +15,11 @@ import { drawSwarm } from "../swarm.ts";
 import { Trace } from "../trace.ts";
 import { SimCluster } from "./cluster.ts";
 import { Bank, BANK_NAMES } from "./bank.ts";
+import { Isolation } from "./isolation.ts";
 import { Ledger } from "./ledger.ts";
 import { Operator } from "./operator.ts";
 import { FollowerProgram } from "./followers.ts";
-import { drawPlan, type Plan } from "./plan.ts";
+import { drawPlan, type Plan, TRANSACTIONS_ONLY } from "./plan.ts";
 import { ReaderProgram } from "./readers.ts";
 import { REDIS_TABLE, RedisPrograms } from "./redis_programs.ts";
 import { FORCED, SHARED } from "./shared.ts";
@@ -29,6 +30,8 @@ import { User } from "./users.ts";
 export interface TogetherOptions {
   readonly seed: string;
   readonly onTrace?: Trace["onEntry"];
+  /** See {@link TRANSACTIONS_ONLY}. */
+  readonly transactionsOnly?: boolean;
 }
 
 /** What a run reached. */
@@ -42,6 +45,7 @@ export interface TogetherResult {
 }
 
 const END_MS = 60_000;
+const SKEW_MS = 150;
 /** Backups that disturb each other's cuts pause for half a minute, some times, and a command whose answer is lost waits a minute. */
 const COMMANDS_MS = 240_000;
 
@@ -61,8 +65,9 @@ class World {
   #bank: Bank | undefined;
   /** The same. */
   #redis: RedisPrograms | undefined;
+  #isolation: Isolation | undefined;
 
-  constructor({ seed, onTrace }: TogetherOptions, readonly scheduler: Scheduler) {
+  constructor({ seed, onTrace, transactionsOnly }: TogetherOptions, readonly scheduler: Scheduler) {
     const chance = new Chance(seed);
     const { network: rates } = drawSwarm(chance);
     const { trace, coverage } = this;
@@ -74,7 +79,9 @@ class World {
       (name) => coverage.hit(name),
     );
     const around = { seed, scheduler, network, coverage, trace };
-    const plan = this.#plan = drawPlan(chance.stream("plan"));
+    const plan = this.#plan = transactionsOnly
+      ? TRANSACTIONS_ONLY
+      : drawPlan(chance.stream("plan"));
     const names = ["west", "east", "north"].slice(0, plan.clusters);
     this.clusters = names.map((name, i) => new SimCluster(i + 1, name, around));
     this.#operators = this.clusters.map((cluster) => {
@@ -92,20 +99,28 @@ class World {
       await this.#settled("sharing", operator.share(), COMMANDS_MS);
     }
     const [{ env }] = this.clusters as [SimCluster];
-    if (this.#plan.line === undefined && env.chance.stream("bank").chance(0.5)) {
-      this.#bank = new Bank(env);
+    const isOnly = this.#plan === TRANSACTIONS_ONLY;
+    const isSkewed = isOnly && env.chance.stream("has skew").chance(0.3);
+    if (isSkewed) clusters[0]!.skewClocks(SKEW_MS);
+    if (isOnly || (this.#plan.line === undefined && env.chance.stream("bank").chance(0.5))) {
+      this.#bank = new Bank(env, this.#plan.archives);
       await this.#settled("bank", this.#bank.open(), COMMANDS_MS);
+      if (isOnly || env.chance.stream("has isolation").chance(0.5)) {
+        this.#isolation = new Isolation(clusters[0]!);
+        await this.#settled("isolation", this.#isolation.open(), COMMANDS_MS);
+      }
     }
-    if (this.#plan.line === undefined && env.chance.stream("has redis").chance(0.4)) {
+    if (!isOnly && this.#plan.line === undefined && env.chance.stream("has redis").chance(0.4)) {
       this.#redis = new RedisPrograms(env);
       await this.#settled("redis", this.#redis.open(), COMMANDS_MS);
     }
     // Until then nothing was to go wrong: a table is shared when every server has answered, and all accounts are opened at one
     // moment, for which servers that fail twice a second may leave no time.
     for (const { env } of clusters) env.quietUntil = 0;
-    this.#employ();
+    if (!isOnly) this.#employ();
     this.#redis?.start();
-    for (const operator of this.#operators) operator.begin();
+    this.#isolation?.start(!isSkewed);
+    if (!isOnly) { for (const operator of this.#operators) operator.begin(); }
     const until = scheduler.now + this.#plan.busyMs;
     while (scheduler.now < until) await this.#next();
     for (const operator of this.#operators) operator.stop();
@@ -116,6 +131,7 @@ class World {
     for (const reader of this.#readers) reader.stop();
     for (const follower of this.#followers) follower.settle();
     this.#bank?.stop();
+    const isolationEnds = this.#isolation?.stop();
     const redisEnds = this.#redis?.stop();
     // Its end may come after that of the run.
     redisEnds?.catch(() => {});
@@ -130,9 +146,11 @@ class World {
     await this.#until("programs", () => this.#users.find(({ running }) => running > 0)?.id);
     await this.#until("readers", () => this.#readers.find(({ isBusy }) => isBusy)?.id);
     await this.#until("servers again", firstOf((cluster) => cluster.unserved));
+    if (isolationEnds !== undefined) await this.#settled("isolation", isolationEnds);
     if (this.#bank !== undefined) {
-      await this.#until("clerks", () => this.#bank!.running > 0 ? this.#bank!.running : undefined);
-      await this.#settled("balances", this.#bank.judge());
+      const clerks = () => this.#bank!.running > 0 ? this.#bank!.running : undefined;
+      await this.#until("clerks", clerks, COMMANDS_MS);
+      await this.#settled("balances", this.#bank.judge(), COMMANDS_MS);
       await this.#until("locks", () => this.clusters[0]!.openTransaction(BANK_NAMES));
     }
     if (this.#redis !== undefined) {
