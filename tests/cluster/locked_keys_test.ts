@@ -1,5 +1,5 @@
 // What other features do with hash keys that an open transaction has locked, on real servers: each request begins between prepare
-// and commit, and its answer is as if it had come after the transaction. docs/develop/transactions.md, "With other features".
+// and commit, and its answer is as if it had come after the transaction. docs/develop/transactions.md, "Other features".
 
 import assert from "node:assert/strict";
 import { fromUtf8 } from "../../src/base/bytes.ts";

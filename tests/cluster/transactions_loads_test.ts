@@ -1,5 +1,5 @@
 // Transactions over two tables go on while one of them takes in a set, and is then replaced by its backup: each is whole in every read of
-// one moment, and none stays open. docs/develop/transactions.md, "With other features".
+// one moment, and none stays open. docs/develop/transactions.md, "Other features".
 
 import assert from "node:assert/strict";
 import { fromUtf8 } from "../../src/base/bytes.ts";

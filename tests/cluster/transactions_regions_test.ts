@@ -1,5 +1,5 @@
 // A transaction over tables of which one is copied to another cluster: that one hears of each change once, and never of a lock. A
-// table that several clusters write, or another one, takes part in none. docs/develop/transactions.md, "With other features".
+// table that several clusters write, or another one, takes part in none. docs/develop/transactions.md, "Other features".
 
 import assert from "node:assert/strict";
 import { waitFor } from "../../roles/onebox/processes.ts";

@@ -1,5 +1,5 @@
 // Transactions over several partitions while servers are upgraded from the release before, which knows no locks, and after a way
-// back to it with locks on the disks. Rules: docs/develop/transactions.md, "With other features".
+// back to it with locks on the disks. Rules: docs/develop/transactions.md, "Other features".
 
 import assert from "node:assert/strict";
 import { fromUtf8 } from "../../src/base/bytes.ts";
