@@ -204,7 +204,7 @@ export class Counts {
 
   /** An answer is an error. */
   failed(text: string): void {
-    const code = /^[A-Z]{1,20}/.exec(text)?.[0] ?? "ERR";
+    const code = /^[A-Z][A-Z_]{0,19}/.exec(text)?.[0] ?? "ERR";
     this.#metrics?.failed(code);
     this.errors++;
     const isNew = !this.errorCodes.has(code) && this.errorCodes.size >= ERRORS_MAX;

@@ -14,8 +14,13 @@ export class Gateway implements AsyncDisposable {
 
   private constructor(servers: SecuredCluster) {
     this.#servers = servers;
-    const auth = { user: "admin", password: "admin password" };
-    this.cluster = openCluster({ meta: [servers.addresses.meta], auth, timeoutMs: 60_000 });
+    this.cluster = this.open("admin");
+  }
+
+  /** The client library, as a user. */
+  open(user: string): Cluster {
+    const auth = { user, password: `${user} password` };
+    return openCluster({ meta: [this.#servers.addresses.meta], auth, timeoutMs: 60_000 });
   }
 
   /** "first" has four partitions and "second" has one. Only users who were granted something may use them. */

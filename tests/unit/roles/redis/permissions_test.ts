@@ -20,6 +20,11 @@ async function mset(gateway: Gateway): Promise<void> {
     assertEquals(reply, "+OK");
     assertEquals(new Set(seen.map(([value]) => value && fromUtf8(value))).size, 1);
   }
+  // After a conflict, and with a busy hash key, a transaction takes two rounds.
+  await using blind = gateway.open("blind");
+  await blind.write(keys.map((hashKey, i) => {
+    return { table: "first", hashKey, changes: [{ put: "", value: "v" }], busy: i === 0 };
+  }));
   const transaction = [];
   for (const line of ["MULTI", "SET ma x", "SET mb y", "EXEC"]) {
     transaction.push(await writer.say(line));
