@@ -23,8 +23,9 @@ Several roles can share one file.
 | List of paths | Separated by commas. Write \`\\,\` for a comma inside a path. |
 
 A setting marked _cluster_ must have the same value on all servers of a cluster. A setting marked
-_mutable_ can be changed on a running server with [\`/updateConfig\`](http.md#updateconfig). All other
-settings take effect at the next start. Per-table options are listed in
+_mutable_ can be changed on running servers with [\`server_config\`](shell.md#server_config), which stores the
+value in the cluster and overrides all three sources, or until the next restart with
+[\`/updateConfig\`](http.md#updateconfig). All other settings take effect at the next start. Per-table options are listed in
 [Table settings](table-settings.md).`;
 
 /** The text of the page. */
