@@ -3,6 +3,7 @@
 // open is answered and the connection stays, because clients repeat what a lost connection leaves open.
 
 import { utf8 } from "../../base/bytes.ts";
+import { threadMemory } from "../../base/memory_budget.ts";
 import { OutBuffer } from "../../base/out_buffer.ts";
 import { FrameStream, type StreamOwner } from "../../rpc/frame_stream.ts";
 import type { RpcContext } from "../../rpc/options.ts";
@@ -15,6 +16,9 @@ import type { Host } from "./host.ts";
 /** Commands that wait, and their bytes; then reading stops. */
 const WAITING_MAX = 10_000;
 const WAITING_BYTES_MAX = 16 * 1024 * 1024;
+/** Where memory is short, one connection has this part of the share of requests. */
+const WAITING_PART = 1 / 16;
+const { requests } = threadMemory.accounts;
 /** Commands that are done together: as many as answers of the size of late would fill so many bytes. */
 const TOGETHER_MIN = 2;
 const TOGETHER_FIRST = 4;
@@ -81,7 +85,7 @@ export class RedisConnection implements StreamOwner {
     this.#waitingBytes += bytes;
     this.client.host.counts.bytesIn += bytes;
     const isFull = this.#waiting.length >= WAITING_MAX ||
-      this.#waitingBytes >= WAITING_BYTES_MAX;
+      this.#waitingBytes >= Math.min(WAITING_BYTES_MAX, WAITING_PART * requests.limitBytes);
     // What a stranger may send next depends on whether this lets him in.
     if (isFull || this.#parser.isStranger) this.#hold();
   }
