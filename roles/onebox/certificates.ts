@@ -1,70 +1,53 @@
-// Certificates for a cluster on one machine, for trying TLS out and for tests: an authority, one
-// certificate for all servers, one per user. Made with the openssl program. For real clusters
-// docs/SECURITY.md shows the same steps with an authority that is kept elsewhere.
+// Certificates for a cluster on one machine, for trying out TLS and for tests: a CA, one certificate for all servers, and
+// one for each user. `pegasus init` and `pegasus cert` issue the certificates of real clusters.
 
-/** Files of one certificate. */
+import type { KeyPair, Subject } from "../setup/x509.ts";
+
+/** The paths of one certificate and its key. */
 export interface CertificateFiles {
   readonly cert: string;
   readonly key: string;
 }
 
-/** Days until they have to be made again. */
-const DAYS = 3650;
-const SERVER_NAMES = "DNS:localhost,IP:127.0.0.1,IP:::1";
+const VALID_DAYS = 3650;
+const LOOPBACK_HOSTS = ["localhost", "127.0.0.1", "::1"];
 
-async function openssl(args: readonly string[]): Promise<void> {
-  const command = new Deno.Command("openssl", { args: [...args], stdout: "null", stderr: "piped" });
-  let output: Deno.CommandOutput;
-  try {
-    output = await command.output();
-  } catch (cause) {
-    throw new Error("Cannot make certificates: the program openssl is needed", { cause });
-  }
-  if (output.success) return;
-  const reason = new TextDecoder().decode(output.stderr).trim();
-  throw new Error(`Cannot make certificates: openssl ${args[0]} says: ${reason}`);
+async function issueTo(
+  path: string,
+  subject: Subject,
+  issuer?: KeyPair,
+): Promise<CertificateFiles> {
+  // Most onebox commands need no certificate, and the library is slow to load.
+  const { issue } = await import("../setup/x509.ts");
+  const { cert, key } = await issue(subject, issuer);
+  Deno.writeTextFileSync(`${path}.key`, key, { mode: 0o600 });
+  Deno.writeTextFileSync(`${path}.pem`, cert);
+  return { cert: `${path}.pem`, key: `${path}.key` };
 }
 
-async function makeKey(path: string): Promise<void> {
-  await openssl(["ecparam", "-name", "prime256v1", "-genkey", "-noout", "-out", path]);
-  // A program that reads the key is the server.
-  Deno.chmodSync(path, 0o600);
-}
-
-/** Makes an authority in `dir`. @returns Path of its certificate, `--tls-ca` of everybody. */
+/** Creates a CA in `dir` and returns the path of its certificate, which is the `--tls-ca` of servers and clients. */
 export async function makeAuthority(dir: string): Promise<string> {
   Deno.mkdirSync(dir, { recursive: true, mode: 0o700 });
-  await makeKey(`${dir}/ca.key`);
-  const subject = ["-subj", "/CN=pegasus test authority"];
-  const files = ["-key", `${dir}/ca.key`, "-out", `${dir}/ca.pem`];
-  await openssl(["req", "-x509", "-new", "-days", `${DAYS}`, ...subject, ...files]);
-  return `${dir}/ca.pem`;
+  const subject = { commonName: "pegasus test authority", kind: "ca", days: VALID_DAYS } as const;
+  return (await issueTo(`${dir}/ca`, subject)).cert;
 }
 
 /**
- * Makes a certificate signed by the authority in `dir`.
+ * Issues a certificate that the CA in `dir` signs.
  *
- * @param name Common name: of a user, or that of the setting `tls-server-name`.
- * @param isServer Whether it is for the loopback addresses of this machine.
- * @param days Until it ends; below 0 it has ended.
+ * @param name The common name: a user, or the value of the setting `tls-server-name`.
+ * @param isServer Whether it is valid for the loopback addresses.
+ * @param days Until it expires. With a negative number it has already expired.
  */
-export async function makeCertificate(
+export function makeCertificate(
   dir: string,
   name: string,
   isServer: boolean,
-  days: number = DAYS,
+  days: number = VALID_DAYS,
 ): Promise<CertificateFiles> {
-  const [cert, key, request, extensions] = ["pem", "key", "csr", "ext"]
-    .map((suffix) => `${dir}/${name}.${suffix}`) as [string, string, string, string];
-  await makeKey(key);
-  await openssl(["req", "-new", "-key", key, "-subj", `/CN=${name}`, "-out", request]);
-  const names = isServer ? `subjectAltName=${SERVER_NAMES}\n` : "";
-  const usage = `extendedKeyUsage=clientAuth${isServer ? ",serverAuth" : ""}\n`;
-  Deno.writeTextFileSync(extensions, `${names}${usage}`);
-  const authority = ["-CA", `${dir}/ca.pem`, "-CAkey", `${dir}/ca.key`, "-CAcreateserial"];
-  const files = ["-in", request, "-extfile", extensions, "-out", cert];
-  await openssl(["x509", "-req", "-days", `${days}`, ...authority, ...files]);
-  Deno.removeSync(request);
-  Deno.removeSync(extensions);
-  return { cert, key };
+  const read = (suffix: string) => Deno.readTextFileSync(`${dir}/ca.${suffix}`);
+  const subject: Subject = isServer
+    ? { commonName: name, kind: "server", hosts: LOOPBACK_HOSTS, days }
+    : { commonName: name, kind: "user", days };
+  return issueTo(`${dir}/${name}`, subject, { cert: read("pem"), key: read("key") });
 }

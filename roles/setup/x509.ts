@@ -15,7 +15,7 @@ export interface KeyPair {
 export interface Subject {
   readonly commonName: string;
   readonly kind: "ca" | "server" | "user";
-  /** The DNS names and IPv4 addresses of a server. */
+  /** The DNS names and IP addresses of a server. */
   readonly hosts?: readonly string[];
   readonly days: number;
 }
@@ -55,8 +55,9 @@ export async function issue(subject: Subject, issuer?: KeyPair): Promise<KeyPair
     new pki.AttributeTypeAndValue({ type: OID.commonName, value }),
   );
   certificate.issuer = (parent ?? certificate).subject;
-  certificate.notBefore = timeOf(Date.now() - BACKDATE_MS);
-  certificate.notAfter = timeOf(Date.now() + subject.days * DAY_MS);
+  const expiresAt = Date.now() + subject.days * DAY_MS;
+  certificate.notBefore = timeOf(Math.min(Date.now(), expiresAt) - BACKDATE_MS);
+  certificate.notAfter = timeOf(expiresAt);
   await certificate.subjectPublicKeyInfo.importKey(keys.publicKey);
   const keyId = async (of: pki.Certificate) =>
     new asn1.OctetString({ valueHex: await of.getKeyHash() });
@@ -90,7 +91,7 @@ function usageOf({ kind, hosts = [] }: Subject): pki.Extension[] {
   if (hosts.length === 0) return [...common, usage];
   const names = hosts.map((host) => {
     if (isIP(host) === 0) return new pki.GeneralName({ type: 2, value: host });
-    const valueHex = Uint8Array.from(host.split("."), Number);
+    const valueHex = addressBytes(host);
     return new pki.GeneralName({ type: 7, value: new asn1.OctetString({ valueHex }) });
   });
   return [
@@ -98,6 +99,15 @@ function usageOf({ kind, hosts = [] }: Subject): pki.Extension[] {
     usage,
     extension(OID.subjectAltName, new pki.GeneralNames({ names }).toSchema()),
   ];
+}
+
+function addressBytes(address: string): Uint8Array<ArrayBuffer> {
+  if (isIP(address) === 4) return Uint8Array.from(address.split("."), Number);
+  // A URL writes every IPv6 address as hexadecimal groups, with at most one "::".
+  const halves = new URL(`http://[${address}]`).hostname.slice(1, -1).split("::");
+  const [head = [], tail = []] = halves.map((half) => half === "" ? [] : half.split(":"));
+  const groups = [...head, ...Array<string>(8 - head.length - tail.length).fill("0"), ...tail];
+  return new Uint8Array(Buffer.from(groups.map((group) => group.padStart(4, "0")).join(""), "hex"));
 }
 
 function extension(

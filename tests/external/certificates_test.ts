@@ -11,6 +11,7 @@ import { shardAddresses } from "../../src/schema/shard_address.ts";
 import { revoke } from "../support/revocation_list.ts";
 import { type TestCluster, withCluster } from "../support/harness.ts";
 import { waitFor } from "../support/wait.ts";
+import { needs } from "../support/requirements.ts";
 
 const SECRET = "8f1d0a4be20c47d1a97b";
 
@@ -94,86 +95,94 @@ async function allRenewed(listeners: readonly string[], ca: string, before: stri
   await waitFor("every listener shows the new certificate", isRenewed, { intervalMs: 200 });
 }
 
-Deno.test("a cluster of plain TCP gets TLS server by server while clients write", async () => {
-  await withFiles(
-    async ({ ca, settings: { "tls-cert": cert, "tls-key": key, "tls-ca": authority } }) => {
-      const either = { ca, cert: "", key: "", isOptional: true };
-      const dial = clientDialSecurity(undefined, either);
-      await withCluster({ replicas: 3, dial }, async (cluster) => {
-        const names = ["m1", "r1", "r2", "r3"];
-        const file = `${cluster.dir}/pegasus.toml`;
-        const before = Deno.readTextFileSync(file);
-        const restartAll = async (settings: Record<string, unknown>) => {
-          const lines = Object.entries(settings).map(([name, value]) => `${name} = "${value}"\n`);
-          Deno.writeTextFileSync(file, before + lines.join(""));
-          for (const name of names) {
-            await cluster.stop(name);
-            await cluster.start(name);
-            await cluster.waitForTable("t", 3);
-          }
-        };
-        await cluster.createTable("t", 4, 3);
-        const write = async (tls: { ca: string } | undefined, during: () => Promise<void>) => {
-          const options = { meta: cluster.metas, timeoutMs: 30_000 };
-          await using client = openCluster(tls === undefined ? options : { ...options, tls });
-          let [isOver, written] = [false, 0];
-          const writing = (async () => {
-            for (; !isOver; written++) await client.table("t").set(`h${written % 100}`, "s", "v");
-          })();
-          await during();
-          isOver = true;
-          await writing;
-          assert.ok(written > 0);
-        };
-        const files = { "tls-cert": cert, "tls-key": key, "tls-ca": authority };
-        await write(undefined, () => restartAll({ ...files, "tls-mode": "optional" }));
-        await write({ ca }, () => restartAll(files));
-        await using plain = openCluster({ meta: cluster.metas, timeoutMs: 1000 });
-        await assert.rejects(plain.table("t").get("h1", "s"));
-      });
-    },
-  );
-});
+Deno.test(
+  "a cluster of plain TCP gets TLS server by server while clients write",
+  needs("openssl"),
+  async () => {
+    await withFiles(
+      async ({ ca, settings: { "tls-cert": cert, "tls-key": key, "tls-ca": authority } }) => {
+        const either = { ca, cert: "", key: "", isOptional: true };
+        const dial = clientDialSecurity(undefined, either);
+        await withCluster({ replicas: 3, dial }, async (cluster) => {
+          const names = ["m1", "r1", "r2", "r3"];
+          const file = `${cluster.dir}/pegasus.toml`;
+          const before = Deno.readTextFileSync(file);
+          const restartAll = async (settings: Record<string, unknown>) => {
+            const lines = Object.entries(settings).map(([name, value]) => `${name} = "${value}"\n`);
+            Deno.writeTextFileSync(file, before + lines.join(""));
+            for (const name of names) {
+              await cluster.stop(name);
+              await cluster.start(name);
+              await cluster.waitForTable("t", 3);
+            }
+          };
+          await cluster.createTable("t", 4, 3);
+          const write = async (tls: { ca: string } | undefined, during: () => Promise<void>) => {
+            const options = { meta: cluster.metas, timeoutMs: 30_000 };
+            await using client = openCluster(tls === undefined ? options : { ...options, tls });
+            let [isOver, written] = [false, 0];
+            const writing = (async () => {
+              for (; !isOver; written++) await client.table("t").set(`h${written % 100}`, "s", "v");
+            })();
+            await during();
+            isOver = true;
+            await writing;
+            assert.ok(written > 0);
+          };
+          const files = { "tls-cert": cert, "tls-key": key, "tls-ca": authority };
+          await write(undefined, () => restartAll({ ...files, "tls-mode": "optional" }));
+          await write({ ca }, () => restartAll(files));
+          await using plain = openCluster({ meta: cluster.metas, timeoutMs: 1000 });
+          await assert.rejects(plain.table("t").get("h1", "s"));
+        });
+      },
+    );
+  },
+);
 
-Deno.test("a cluster takes renewed certificates and lists while clients write", async () => {
-  await withFiles(async ({ ca, own, settings, make, revoke }) => {
-    const auth = { user: CLUSTER_USER, password: SECRET };
-    const dial = clientDialSecurity(auth, { ca, cert: "", key: "" });
-    await withCluster({ replicas: 3, settings, dial }, async (cluster) => {
-      await using root = openCluster({ meta: cluster.metas, tls: { ca }, auth });
-      await root.admin.createTable("t", { partitionCount: 4 });
-      const open = async (name: string) => {
-        const [cert, key] = Object.values(await make(name)).map((path) =>
-          Deno.readTextFileSync(path)
-        );
-        const tls = { ca, cert: cert!, key: key! };
-        return openCluster({ meta: cluster.metas, timeoutMs: 20_000, tls });
-      };
-      await using ada = await open("ada");
-      await using eve = await open("eve");
-      let [isOver, written] = [false, 0];
-      const writing = (async () => {
-        for (; !isOver; written++) await ada.table("t").set(`h${written % 100}`, "s", "v");
-      })();
-      await eve.table("t").set("eve", "s", "v");
-      const listeners = await listenersOf(cluster, root);
-      assert.equal(listeners.length, 1 + 3 * 2 + 3);
-      const before = await shownAt(listeners[0]!, ca);
-      install(await make("next"), own);
-      await allRenewed(listeners, ca, before);
-      await revoke("eve");
-      const isOut = () =>
-        eve.table("t").get("eve", "s", { timeoutMs: 2000 })
-          .then(() => false, (error: StoreError) => error.code === Err.UNAUTHENTICATED);
-      await waitFor("a revoked user is out", isOut, { intervalMs: 200 });
-      const then = written;
-      await waitFor("others go on", () => written > then);
-      isOver = true;
-      await writing;
-      // One that starts now meets the others' new certificates.
-      await cluster.stop("r1");
-      await cluster.start("r1");
-      await ada.table("t").set("after", "s", "v");
+Deno.test(
+  "a cluster takes renewed certificates and lists while clients write",
+  needs("openssl"),
+  async () => {
+    await withFiles(async ({ ca, own, settings, make, revoke }) => {
+      const auth = { user: CLUSTER_USER, password: SECRET };
+      const dial = clientDialSecurity(auth, { ca, cert: "", key: "" });
+      await withCluster({ replicas: 3, settings, dial }, async (cluster) => {
+        await using root = openCluster({ meta: cluster.metas, tls: { ca }, auth });
+        await root.admin.createTable("t", { partitionCount: 4 });
+        const open = async (name: string) => {
+          const [cert, key] = Object.values(await make(name)).map((path) =>
+            Deno.readTextFileSync(path)
+          );
+          const tls = { ca, cert: cert!, key: key! };
+          return openCluster({ meta: cluster.metas, timeoutMs: 20_000, tls });
+        };
+        await using ada = await open("ada");
+        await using eve = await open("eve");
+        let [isOver, written] = [false, 0];
+        const writing = (async () => {
+          for (; !isOver; written++) await ada.table("t").set(`h${written % 100}`, "s", "v");
+        })();
+        await eve.table("t").set("eve", "s", "v");
+        const listeners = await listenersOf(cluster, root);
+        assert.equal(listeners.length, 1 + 3 * 2 + 3);
+        const before = await shownAt(listeners[0]!, ca);
+        install(await make("next"), own);
+        await allRenewed(listeners, ca, before);
+        await revoke("eve");
+        const isOut = () =>
+          eve.table("t").get("eve", "s", { timeoutMs: 2000 })
+            .then(() => false, (error: StoreError) => error.code === Err.UNAUTHENTICATED);
+        await waitFor("a revoked user is out", isOut, { intervalMs: 200 });
+        const then = written;
+        await waitFor("others go on", () => written > then);
+        isOver = true;
+        await writing;
+        // One that starts now meets the others' new certificates.
+        await cluster.stop("r1");
+        await cluster.start("r1");
+        await ada.table("t").set("after", "s", "v");
+      });
     });
-  });
-});
+  },
+);
