@@ -1,7 +1,7 @@
 // Certificates for a cluster on one machine, for trying out TLS and for tests: a CA, one certificate for all servers, and
 // one for each user. `pegasus init` and `pegasus cert` issue the certificates of real clusters.
 
-import type { KeyPair, Subject } from "../setup/x509.ts";
+import type { KeyPair, Subject } from "../process/x509.ts";
 
 /** The paths of one certificate and its key. */
 export interface CertificateFiles {
@@ -18,7 +18,7 @@ async function issueTo(
   issuer?: KeyPair,
 ): Promise<CertificateFiles> {
   // Most onebox commands need no certificate, and the library is slow to load.
-  const { issue } = await import("../setup/x509.ts");
+  const { issue } = await import("../process/x509.ts");
   const { cert, key } = await issue(subject, issuer);
   Deno.writeTextFileSync(`${path}.key`, key, { mode: 0o600 });
   Deno.writeTextFileSync(`${path}.pem`, cert);

@@ -5,7 +5,7 @@ import { randomBytes } from "node:crypto";
 import { existsSync } from "node:fs";
 import { dirname, join, resolve } from "node:path";
 import { path } from "../../src/config/field.ts";
-import { issue, type KeyPair, type Subject } from "./x509.ts";
+import { issue, type KeyPair, type Subject } from "../process/x509.ts";
 
 /** The flag that names the directory. */
 export const DIR_FLAG = path({

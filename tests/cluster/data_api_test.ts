@@ -7,12 +7,11 @@ import { Err, StoreError } from "../../src/base/errors.ts";
 import { Prng } from "../../src/base/prng.ts";
 import { type Cluster, openCluster, type Table } from "../../src/client/mod.ts";
 import { decodeKey } from "../../src/schema/key_format.ts";
-import { waitFor } from "../../roles/onebox/processes.ts";
 import { DataModel, REFUSED } from "../unit/roles/replica/requests/data_model.ts";
 import { type TestCluster, withCluster } from "../support/harness.ts";
 import { areLevel, askServers, rowsOf, SERVERS } from "../support/stored_rows.ts";
+import { waitFor } from "../support/wait.ts";
 
-const WAIT_MS = 60_000;
 const HASH_KEYS = ["a", "b", "c", "d", "e", "\xff"].map(utf8);
 const SORT_KEYS = ["", "1", "2", "3", "\xff\xff"].map(utf8);
 const VALUES = ["", "5", "-7", "text"].map(utf8);
@@ -85,7 +84,7 @@ async function keepsOrder(cluster: TestCluster, client: Cluster): Promise<void> 
     await Promise.all(Array.from({ length: 150 }, (_, i) => table.set(`${i}`, "s", "v")));
     return performance.now() - startedAt > 30;
   };
-  assert(await waitFor(limited, WAIT_MS), "The limit reaches the primaries");
+  await waitFor("The limit reaches the primaries", limited);
   const writes = [];
   for (let i = 0; i < 500; i++) {
     for (const hashKey of ["a", "b"]) writes.push(table.set(hashKey, "s", `${i}`));
@@ -137,23 +136,23 @@ Deno.test("Expired rows leave the disk of every replica, and the others stay", a
         await table.set("default", "s", "v");
         return await table.ttl("default", "s") !== -1;
       };
-      assert(await waitFor(isKnown, WAIT_MS), "default_ttl reaches the primary");
+      await waitFor("default_ttl reaches the primary", isKnown);
       for (let i = 0; i < 40; i++) {
         const rows = (prefix: string) =>
           Array.from({ length: 10 }, (_, n) => ({ sortKey: `${prefix}${n}`, value: "v" }));
         await table.multiSet(`h${i}`, rows("mortal"), { ttl: 1 });
         await table.multiSet(`h${i}`, rows("living"), { ttl: 100_000 });
       }
-      assert(await waitFor(async () => !(await table.exist("h39", "mortal9")), WAIT_MS));
+      await waitFor(async () => !(await table.exist("h39", "mortal9")));
       const swept = async () => {
         const counters = (await askServers(cluster, client, "sweeper")).map((text) =>
           JSON.parse(text)
         );
         return counters.reduce((sum, { deleted }) => sum + deleted, 0) >= 400;
       };
-      assert(await waitFor(swept, WAIT_MS), "Every expired row is swept");
+      await waitFor("Every expired row is swept", swept);
       const isLevel = () => areLevel(cluster, client);
-      assert(await waitFor(isLevel, WAIT_MS), "Every replica has applied everything");
+      await waitFor("Every replica has applied everything", isLevel);
     } finally {
       await client.close();
     }
@@ -187,7 +186,7 @@ Deno.test("Followers answer what is fresh enough, and leave the rest to the prim
       const isThere = async () => await table.get("h", "s", fresh) !== undefined;
       // They are asked in turn.
       const isOnBoth = async () => await isThere() && await isThere();
-      assert(await waitFor(isOnBoth, WAIT_MS), "Both followers show the row");
+      await waitFor("Both followers show the row", isOnBoth);
       refused = 0;
       for (let i = 0; i < 50; i++) assert.equal(await isThere(), true);
       assert.equal(refused, 0, "Followers are fresh enough for 5 s");
@@ -196,7 +195,7 @@ Deno.test("Followers answer what is fresh enough, and leave the rest to the prim
         assert.equal(fromUtf8(found!), "v", "The primary answers instead");
         return refused > 0;
       };
-      assert(await waitFor(isRefused, WAIT_MS), "No follower of an idle group is fresh for 1 ms");
+      await waitFor("No follower of an idle group is fresh for 1 ms", isRefused);
       // The primary stands still: followers answer hedged reads.
       const { partitions } = await client.admin.tableConfig("t");
       const primary = SERVERS.find((name) => cluster.addressOf(name) === partitions[0]!.primary)!;

@@ -2,10 +2,10 @@
 // moment and once, also while servers are killed.
 
 import assert from "node:assert/strict";
-import { waitFor } from "../../roles/onebox/processes.ts";
 import { RawClient } from "../unit/fronts/redis/raw_client.ts";
 import { withCluster } from "../support/harness.ts";
 import { Front } from "../support/redis_front.ts";
+import { waitFor } from "../support/wait.ts";
 
 const TYPES = new Map([["redis.types", "all"]]);
 const WAIT_MS = 60_000;
@@ -219,7 +219,7 @@ class Traffic {
     const { done } = this;
     const goal = Object.values(done).map((one) => one + count);
     const isThere = () => Object.values(done).every((one, i) => one >= goal[i]!);
-    const isDone = waitFor(() => Promise.resolve(isThere()), WAIT_MS);
+    const isDone = waitFor(() => `only ${JSON.stringify(done)}`, isThere);
     assert.ok(await Promise.race([isDone, this.all]), `only ${JSON.stringify(done)}`);
   }
 

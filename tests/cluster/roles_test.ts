@@ -2,12 +2,12 @@
 // was started again.
 
 import assert from "node:assert/strict";
-import { waitFor } from "../../roles/onebox/processes.ts";
 import { type Cluster, openCluster, type StoreError } from "../../src/client/mod.ts";
 import { Err } from "../../src/base/errors.ts";
 import { clientDialSecurity } from "../../src/rpc/identity/security.ts";
 import { CLUSTER_USER } from "../../src/schema/access.ts";
 import { type TestCluster, withCluster } from "../support/harness.ts";
+import { waitFor } from "../support/wait.ts";
 
 const SECRET = "8f1d0a4be20c47d1a97b";
 const PASSWORD = "correct horse";
@@ -18,7 +18,7 @@ async function becomes(expected: number, operation: () => Promise<unknown>): Pro
     last = await operation().then(() => Err.OK as number, (error: StoreError) => error.code);
     return last === expected;
   };
-  assert.ok(await waitFor(isSo, 30_000, 50), `expected error ${expected}, the last one is ${last}`);
+  await waitFor(() => `expected error ${expected}, the last one is ${last}`, isSo);
 }
 
 /** Status of an administrators' path of a replica server. */
@@ -65,10 +65,10 @@ async function story(cluster: TestCluster): Promise<void> {
   assert.equal(await settingsOver(root, "ada"), 403);
   await users.createRole("operators", { admin: true });
   await users.grantRole("operators", "ada");
-  assert.ok(await waitFor(async () => await settingsOver(root, "ada") === 200, 30_000, 50));
+  await waitFor(async () => await settingsOver(root, "ada") === 200);
   await becomes(Err.OK, () => ada.admin.users.list());
   await users.revokeRole("operators", "ada");
-  assert.ok(await waitFor(async () => await settingsOver(root, "ada") === 403, 30_000, 50));
+  await waitFor(async () => await settingsOver(root, "ada") === 403);
   await becomes(Err.ACL_DENY, () => ada.admin.users.list());
   await cluster.stop("m1");
   await cluster.start("m1");

@@ -2,8 +2,8 @@
 // Addresses and directories of the page are replaced by those of the test.
 
 import assert from "node:assert/strict";
-import { waitFor } from "../../roles/onebox/processes.ts";
 import { blocksOf, inTerminal, type Terminal } from "../support/terminal.ts";
+import { waitFor } from "../support/wait.ts";
 
 const WAIT_MS = 90_000;
 const HEALTHY = /available +orders +8 +3 .* 8$/m;
@@ -29,11 +29,11 @@ function linesOf(
 
 async function until(terminal: Terminal, line: string, expected: RegExp): Promise<void> {
   let said = "";
-  const holds = await waitFor(
+  await waitFor(
+    () => `${line}\n${said}`,
     async () => expected.test(said = await terminal.paste(`${line} || true`)),
-    WAIT_MS,
+    { timeoutMs: WAIT_MS },
   );
-  assert.ok(holds, `${line}\n${said}`);
 }
 
 Deno.test("runbook: a server, a disk and a table are lost, and come back", async () => {

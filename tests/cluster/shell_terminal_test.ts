@@ -2,7 +2,7 @@
 // keeps. No cluster is asked: no server listens at the address.
 
 import assert from "node:assert/strict";
-import { waitFor } from "../../roles/onebox/processes.ts";
+import { waitFor } from "../support/wait.ts";
 
 const MAIN = new URL("../../roles/main.ts", import.meta.url).pathname;
 const SHELL = `${Deno.execPath()} run --quiet --no-prompt -A ${MAIN} shell --meta=127.0.0.1:1`;
@@ -42,8 +42,7 @@ class Conversation {
   /** Waits until a text is shown behind what was shown when it was last called. */
   async sees(text: string): Promise<void> {
     const has = () => this.said.indexOf(text, this.#seen) >= 0;
-    await waitFor(has, DEADLINE_MS);
-    assert.ok(has(), `"${text}" is not in ${JSON.stringify(this.said.slice(this.#seen))}`);
+    await waitFor(() => `"${text}" is not in ${JSON.stringify(this.said.slice(this.#seen))}`, has);
     this.#seen = this.said.indexOf(text, this.#seen) + text.length;
   }
 

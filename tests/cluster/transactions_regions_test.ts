@@ -2,11 +2,11 @@
 // table that several clusters write, or another one, takes part in none. docs/develop/transactions.md, "Other features".
 
 import assert from "node:assert/strict";
-import { waitFor } from "../../roles/onebox/processes.ts";
 import { fromUtf8 } from "../../src/base/bytes.ts";
 import { type Cluster, Err, openCluster, StoreError, type Table } from "../../src/client/mod.ts";
 import { withCluster } from "../support/harness.ts";
 import { withProxy } from "../support/proxy.ts";
+import { waitFor } from "../support/wait.ts";
 
 const WAIT_MS = 60_000;
 const ROUNDS = 20;
@@ -48,7 +48,7 @@ async function story(west: Cluster, east: Cluster, metas: readonly string[]): Pr
   const copy = east.table("copied");
   await west.table("copied").set("begin", "s", "");
   const isThere = async () => await copy.get("begin", "s") !== undefined;
-  assert.ok(await waitFor(() => isThere().catch(() => false), WAIT_MS), "east follows");
+  await waitFor("east follows", () => isThere().catch(() => false));
   const following = Promise.withResolvers<void>();
   const heard = follow(copy, following.resolve);
   await following.promise;
@@ -90,7 +90,7 @@ async function switchUnderLoad(west: Cluster, proxy: string): Promise<void> {
   })();
   const commits = async () => {
     const until = counts.done + 5;
-    const waiting = waitFor(() => Promise.resolve(counts.done >= until), WAIT_MS);
+    const waiting = waitFor(() => counts.done >= until);
     assert.ok(await Promise.race([waiting, counting]));
   };
   try {
@@ -98,7 +98,7 @@ async function switchUnderLoad(west: Cluster, proxy: string): Promise<void> {
     const isSwitched = (table: string) =>
       west.admin.regions.switchTo(table, "east").then(() => true, () => false);
     // A switch is refused until the other cluster has caught up.
-    for (const table of tables) assert.ok(await waitFor(() => isSwitched(table), WAIT_MS));
+    for (const table of tables) await waitFor(() => isSwitched(table));
     await commits();
   } finally {
     isOver = true;

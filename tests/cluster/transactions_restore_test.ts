@@ -3,11 +3,10 @@
 import assert from "node:assert/strict";
 import { fromUtf8 } from "../../src/base/bytes.ts";
 import { openCluster, StoreError } from "../../src/client/mod.ts";
-import { waitFor } from "../../roles/onebox/processes.ts";
 import { backUp, makeStore, restore } from "../support/backup_store.ts";
 import { withCluster } from "../support/harness.ts";
+import { waitFor } from "../support/wait.ts";
 
-const WAIT_MS = 60_000;
 const TABLES = ["left", "right"];
 const CLERKS = 6;
 
@@ -34,7 +33,7 @@ async function underTransfers(client, work) {
     }
   });
   try {
-    assert.ok(await waitFor(() => Promise.resolve(acknowledged.length >= 50), WAIT_MS));
+    await waitFor(() => Promise.resolve(acknowledged.length >= 50));
     await work();
   } finally {
     isOver = true;
@@ -81,12 +80,12 @@ Deno.test("Restores, drops and recalls keep transactions whole", async (t) => {
         async () => {
           await admin.splitTable("right", "start", 4);
           const isSplit = async () => (await admin.tableConfig("right")).partitionCount === 4;
-          assert.ok(await waitFor(isSplit, WAIT_MS));
+          await waitFor(isSplit);
           await underTransfers(client, () => {});
           const expected = await sumOf(client, "right");
           const isMade = () =>
             admin.backups.restorePoint("split", "here").then(() => true, () => false);
-          assert.ok(await waitFor(isMade, WAIT_MS));
+          await waitFor(isMade);
           await underTransfers(client, () => {});
           assert.deepEqual(await restoredSums({ point: "split" }), [-expected, expected]);
         },

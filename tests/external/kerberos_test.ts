@@ -2,13 +2,13 @@
 // key tables, and a program whose tickets end while it writes.
 
 import assert from "node:assert/strict";
-import { waitFor } from "../../roles/onebox/processes.ts";
 import { Err, openCluster, StoreError } from "../../src/client/mod.ts";
 import { clientDialSecurity } from "../../src/rpc/identity/security.ts";
 import { CLUSTER_USER } from "../../src/schema/access.ts";
 import { KeyCentre, REALM } from "../support/key_centre.ts";
 import { type TestCluster, withCluster } from "../support/harness.ts";
 import { needs } from "../support/requirements.ts";
+import { waitFor } from "../support/wait.ts";
 
 const SECRET = "8f1d0a4be20c47d1a97b";
 const SERVICE = "pegasus/db.test";
@@ -62,7 +62,9 @@ async function checkRenewal(cluster: TestCluster, keytab: string): Promise<void>
     }
     return { key: `counter${i}`, sent };
   });
-  const ended = await waitFor(async () => cameBack() > 4, 120_000, 200);
+  const ended = await waitFor(() => cameBack() > 4, { timeoutMs: 120_000, intervalMs: 200 }).catch(
+    () => false,
+  );
   isOver = true;
   const results = await Promise.all(counts);
   assert.ok(ended, `${cameBack()} connections in all: they do not end with their tickets`);

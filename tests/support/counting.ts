@@ -1,7 +1,7 @@
 // Clients that count in rows while something happens to the cluster: at the end no count may be off.
 
 import assert from "node:assert/strict";
-import { waitFor } from "../../roles/onebox/processes.ts";
+import { waitFor } from "./wait.ts";
 
 /** Patience of tests with real processes, ms. */
 export const WAIT_MS = 60_000;
@@ -32,7 +32,10 @@ export class Writer {
 export async function writeOn(writers: readonly Writer[]): Promise<void> {
   const before = writers.map(({ total }) => total);
   const isDone = () => writers.every(({ total }, i) => total > before[i]! + 100);
-  await Promise.race([waitFor(isDone, WAIT_MS), ...writers.map(({ ended }) => ended)]);
+  await Promise.race([
+    waitFor(() => `writes: ${writers.map(({ total }) => total)}`, isDone),
+    ...writers.map(({ ended }) => ended),
+  ]);
   assert.ok(isDone(), `A writer cannot write: ${writers.map(({ total }) => total)}`);
 }
 

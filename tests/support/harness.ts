@@ -4,11 +4,12 @@
 
 import { existsSync } from "node:fs";
 import { LocalCluster } from "../../roles/onebox/local_cluster.ts";
-import { pathsOf, waitFor } from "../../roles/onebox/processes.ts";
+import { pathsOf } from "../../roles/onebox/processes.ts";
 import type { DialSecurity } from "../../src/rpc/identity/security.ts";
 import { Probe } from "../../roles/onebox/probe.ts";
 import { planServers } from "../../roles/onebox/state.ts";
 import { SmallDisk } from "./small_disk.ts";
+import { waitFor } from "./wait.ts";
 
 /** What kind of cluster. */
 export interface ClusterOptions {
@@ -151,8 +152,7 @@ export class TestCluster {
   /** Waits until meta sees exactly `count` replica servers alive. @throws {Error} After a minute. */
   async waitForExactly(count: number): Promise<void> {
     const isSo = async () => (await this.#probe.look()).nodesAlive === count;
-    if (await waitFor(isSo, WAIT_MS)) return;
-    throw new Error(`Meta does not see exactly ${count} replica servers`);
+    await waitFor(`meta sees exactly ${count} replica servers`, isSo);
   }
 
   /** Creates a table and waits until it serves with all members. */

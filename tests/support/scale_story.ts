@@ -4,8 +4,8 @@
 
 import { fromUtf8, utf8 } from "../../src/base/bytes.ts";
 import { type Cluster, openCluster } from "../../src/client/mod.ts";
-import { waitFor } from "../../roles/onebox/processes.ts";
 import { type TestCluster, withCluster } from "./harness.ts";
+import { waitFor } from "./wait.ts";
 
 /** How large it is. */
 export interface Scale {
@@ -165,7 +165,7 @@ async function grow(cluster: TestCluster, client: Cluster, { servers, added }: S
     const { running, moving } = await client.admin.balance("status");
     return !running && moving === 0;
   };
-  if (!(await waitFor(isDone, WAIT_MS, 200))) throw new Error("Balancing does not end");
+  await waitFor("balancing finishes", isDone, { timeoutMs: WAIT_MS, intervalMs: 200 });
   const seconds = Math.round((performance.now() - startedAt) / 100) / 10;
   const { started: moves } = await client.admin.balance("status");
   return { seconds, moves, counts: await countsOf(client) };
@@ -180,7 +180,7 @@ async function empty(client: Cluster, node: string) {
     const { running, moving } = await client.admin.balance("status");
     return !running && moving === 0;
   };
-  if (!(await waitFor(isEmpty, WAIT_MS, 200))) throw new Error("Draining does not end");
+  await waitFor("draining finishes", isEmpty, { timeoutMs: WAIT_MS, intervalMs: 200 });
   const seconds = Math.round((performance.now() - startedAt) / 100) / 10;
   return { seconds, counts: await countsOf(client) };
 }

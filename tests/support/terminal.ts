@@ -3,8 +3,8 @@
 
 import assert from "node:assert/strict";
 import { existsSync } from "node:fs";
-import { waitFor } from "../../roles/onebox/processes.ts";
 import { readState } from "../../roles/onebox/state.ts";
+import { waitFor } from "./wait.ts";
 
 export const ROOT = new URL("../..", import.meta.url).pathname.replace(/\/$/, "");
 
@@ -50,10 +50,10 @@ export class Terminal {
     const said = () => Deno.readTextFileSync(output);
     let isOver = false;
     child.status.then(() => isOver = true);
-    await waitFor(() => {
+    await waitFor(() => `the server is ready: ${said()}`, () => {
       address = existsSync(output) ? /^pegasus \w+ ready at (.*)$/m.exec(said())?.[1] : undefined;
       return address !== undefined || isOver;
-    }, 60_000);
+    });
     assert.ok(address, `${line}\n${said()}`);
     return address;
   }

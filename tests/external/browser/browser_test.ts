@@ -1,9 +1,9 @@
 // The browser of the tests itself: what it writes down goes with it, however it ends.
 
 import assert from "node:assert/strict";
-import { waitFor } from "../../../roles/onebox/processes.ts";
 import { PICTURES, withBrowser } from "../../support/browser.ts";
 import { needs } from "../../support/requirements.ts";
+import { waitFor } from "../../support/wait.ts";
 
 /** The processes of the browser whose files are in a folder, itself first. */
 function processesIn(folder: string): number[] {
@@ -32,7 +32,7 @@ Deno.test(
         [...Deno.readDirSync(folder)].map(({ name }) => `${folder}/${name}`)
           .filter((path) => path !== PICTURES);
       // The library removes its own a moment later.
-      await waitFor(() => processesIn(folder).length === 0 && left().length === 0, 60_000);
+      await waitFor(() => processesIn(folder).length === 0 && left().length === 0);
       assert.deepEqual(left(), []);
     } finally {
       if (before === undefined) Deno.env.delete("TMPDIR");

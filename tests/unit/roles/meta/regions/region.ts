@@ -30,7 +30,7 @@ import { NO_MARK } from "../../../../../src/schema/types.ts";
 import { type RunningMeta, startMeta } from "../../../../../roles/meta/main_meta.ts";
 import type { Peers } from "../../../../../roles/meta/regions/peer_metas.ts";
 import { MemoryFiles } from "../../../../sim/memory_files.ts";
-import { waitFor } from "../../../../../roles/onebox/processes.ts";
+import { waitFor } from "../../../../support/wait.ts";
 
 /** Variables of tables: the last one is for the clients of a cluster alone. */
 const ENVS = [
@@ -122,7 +122,7 @@ export class Region {
     const create = () =>
       this.ask(CreateTable, { ...table, envs: new Map(ENVS) })
         .then(() => true, () => false);
-    if (!await waitFor(create, WAIT_MS)) throw new Error(`Table "${name}" is not made`);
+    await waitFor(`table "${name}" is created`, create);
   }
 
   /** What meta has stored of a table. */

@@ -11,8 +11,8 @@ import { Get, Put } from "../../../../../src/schema/messages/client_rpc.ts";
 import { encodeKey } from "../../../../../src/schema/key_format.ts";
 import type { Engine } from "../../../../../storage/engine/engine.ts";
 import { openLevelEngine } from "../../../../../storage/level/level_engine.ts";
-import { waitFor } from "../../../../../roles/onebox/processes.ts";
 import { LeadShard, WRITE_HEAD } from "../shard_fixture.ts";
+import { waitFor } from "../../../../support/wait.ts";
 
 const RATE = 1_000_000;
 
@@ -71,7 +71,7 @@ class Story {
       this.scrubber.tick();
       const { bytes } = this.scrubber.counters;
       // Reads are real: each gets a moment.
-      await waitFor(() => this.scrubber.counters.bytes > bytes, 4, 1);
+      await waitFor(() => this.scrubber.counters.bytes > bytes, { timeoutMs: 4 }).catch(() => {});
     }
   }
 

@@ -3,7 +3,7 @@
 import { Buffer } from "node:buffer";
 import { createPrivateKey, X509Certificate } from "node:crypto";
 import { isIP } from "node:net";
-import { asn1, pki } from "../process/pki.ts";
+import { asn1, pki } from "./pki.ts";
 
 /** A certificate and its private key, both as PEM text. */
 export interface KeyPair {
