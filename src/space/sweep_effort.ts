@@ -1,7 +1,10 @@
-// How hard a shard sweeps. A backlog that shrinks, as after one mass expiry, is worked off gently. A backlog that grows means
-// that clients write faster than the sweeper deletes, so it takes a larger share of the thread until it keeps up.
+// How hard a shard sweeps. Disk usage grows only while clients write faster than the sweeper deletes, so only then does the
+// sweeper take a larger share of the thread. Any other backlog, as after a burst or a mass expiry, is worked off gently.
 
-const EFFORT_MAX = 8;
+const EFFORT_MAX = 32;
+const STEPS_MAX = 8;
+/** Rows of a step at a low effort. */
+const STEP_ROWS = 512;
 /** Rows that are due for less than this are on time. */
 const LAG_SECONDS_MIN = 2;
 
@@ -11,8 +14,28 @@ export interface Backlog {
   readonly lagSeconds: number;
 }
 
-/** The effort for the next second: the number of concurrent steps, and the factor for their size. */
-export function nextEffort(effort: number, before: Backlog, now: Backlog): number {
-  if (now.lagSeconds < LAG_SECONDS_MIN) return Math.max(1, effort - 1);
-  return now.bytes >= before.bytes ? Math.min(EFFORT_MAX, 2 * effort) : effort;
+/** What was written to and deleted from partitions with TTLs or collections during one interval, by {@link weightOf}. */
+export interface Flow {
+  written: number;
+  deleted: number;
+}
+
+/** The weight of a row: small ones cost CPU time, and large ones disk space. */
+export function weightOf(bytes: number): number {
+  return 1024 + bytes;
+}
+
+/** The effort for the next second, from 1 up. */
+export function nextEffort(effort: number, before: Backlog, now: Backlog, flow: Flow): number {
+  if (now.lagSeconds < LAG_SECONDS_MIN || flow.deleted > 1.5 * flow.written) {
+    return Math.max(1, Math.floor(effort / 1.5));
+  }
+  const isLosing = now.bytes >= before.bytes && flow.deleted < flow.written;
+  return isLosing ? Math.min(EFFORT_MAX, Math.ceil(effort * 1.25)) : effort;
+}
+
+/** How many steps run at a time, and the rows of each. */
+export function stepsOf(effort: number): { readonly count: number; readonly rows: number } {
+  const count = Math.min(STEPS_MAX, effort);
+  return { count, rows: Math.round(STEP_ROWS * effort / count) };
 }

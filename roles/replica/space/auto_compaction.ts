@@ -3,11 +3,18 @@
 // docs/internals/storage.md, "Reclamation".
 
 import type { Clock } from "../../../src/base/clock.ts";
+import type { PartitionId } from "../../../src/base/ids.ts";
 import { keyBytes, type ReplicaSpace } from "./replica_space.ts";
+
+/** A compaction writes its output before it deletes its input: the replica's files at most, and never more than this. */
+const WORKING_BYTES_MAX = 128 * 1024 * 1024;
+const WORKING_BYTES_MIN = 8 * 1024 * 1024;
 
 /** What the compactions of a shard work with. */
 export interface AutoCompactionOptions {
   readonly clock: Clock;
+  /** Free space on the disk of a replica. @default Unlimited */
+  readonly freeBytes?: ((partition: PartitionId) => number) | undefined;
   readonly compacted: () => void;
   readonly failed: (space: ReplicaSpace, error: unknown) => void;
 }
@@ -27,6 +34,10 @@ export class AutoCompaction {
   /** Queues a replica if it may have a span worth compacting. */
   consider(space: ReplicaSpace, mono: number): void {
     if (this.#isClosed || this.#waiting.has(space) || !space.deleted.isWorthPlanning(mono)) return;
+    // A database that runs out of space in a compaction refuses writes until it is reopened.
+    const { partition, bytes } = space.driver;
+    const needed = Math.min(WORKING_BYTES_MAX, WORKING_BYTES_MIN + bytes);
+    if ((this.#options.freeBytes?.(partition) ?? Infinity) < needed) return;
     this.#waiting.set(space, mono);
     this.#running ??= this.#run().finally(() => this.#running = undefined);
   }

@@ -15,7 +15,7 @@ import {
   type QueueMemory,
 } from "../../../src/space/expiry_queue.ts";
 import { ExpiryRanges } from "../../../src/space/expiry_ranges.ts";
-import type { Backlog } from "../../../src/space/sweep_effort.ts";
+import { type Backlog, type Flow, weightOf } from "../../../src/space/sweep_effort.ts";
 import type { Engine } from "../../../storage/engine/engine.ts";
 import { type PackedOps, PLACE } from "../../../storage/engine/packed_ops.ts";
 import type { ReplicaDriver } from "../driver/replica_driver.ts";
@@ -38,6 +38,8 @@ export const HELD_BACK_SECONDS = 60;
 
 /** Deleted rows whose size is looked up per second; the others count with the average. */
 const LOOKUPS_PER_SECOND = 32;
+/** A primary that stays inactive this long, as that of a dropped table does, stops tracking expiry. */
+const INACTIVE_SECONDS = 30;
 /** Beyond this, orphans are left to range scans. */
 const ORPHAN_SCANS_MAX = 4096;
 /** Partitions with collections are surveyed this often, for orphans that arrived after their head was deleted. */
@@ -68,6 +70,8 @@ export class ReplicaSpace {
   readonly #clock: Clock;
   readonly #sweeps: boolean;
   #removesOrphans = false;
+  readonly #flow: Flow = { written: 0, deleted: 0 };
+  #ledAt = 0;
   #surveyAt = Infinity;
   /** Notes of the last batch, which the engine may not have yet. */
   #pending: { decree: number; rows: ExpiringRow[]; orphans: Orphans[] } | undefined;
@@ -99,9 +103,11 @@ export class ReplicaSpace {
     const { core, guard } = this.driver;
     this.#lookups = LOOKUPS_PER_SECOND;
     this.notePending(now);
+    if (core.status === "primary") this.#ledAt = now;
     // A primary is inactive for a moment whenever its group changes, and misses no batch meanwhile.
-    const isLeading = this.#sweeps &&
-      (core.status === "primary" || (this.isLeading && core.status === "inactive"));
+    const isPaused = this.isLeading && core.status === "inactive" &&
+      now - this.#ledAt < INACTIVE_SECONDS;
+    const isLeading = this.#sweeps && (core.status === "primary" || isPaused);
     const removesOrphans = isLeading && guard.envs.hasCollections && guard.writesGoTo.length === 0;
     const isSame = isLeading === this.isLeading && removesOrphans === this.#removesOrphans;
     if (isSame && !(removesOrphans && this.hasMembers && now >= this.#surveyAt)) return;
@@ -139,6 +145,15 @@ export class ReplicaSpace {
       bytes: bytes + this.queue.dueBytes(now) + Math.round(orphanRows * this.#deletedRowBytes),
       lagSeconds: Math.max(lagSeconds, now - since),
     };
+  }
+
+  /** Adds what a primary with TTLs or collections has applied since the last call. */
+  takeFlow(total: Flow): void {
+    if (this.isLeading && !this.isPermanent) {
+      total.written += this.#flow.written;
+      total.deleted += this.#flow.deleted;
+    }
+    this.#flow.written = this.#flow.deleted = 0;
   }
 
   /** Frees the memory that only a primary needs. */
@@ -181,6 +196,8 @@ export class ReplicaSpace {
         const at = length === REMOVED ? 0 : getU32(body, places[n + 2]!);
         const isMarked = !this.hasMembers && body[keyAt + 2 + hashKeyLength] === 0xff;
         this.hasTtl ||= at > 0;
+        if (length === REMOVED) this.#flow.deleted += weightOf(this.#deletedRowBytes);
+        else this.#flow.written += weightOf(keyLength + length);
         if (length !== REMOVED && !isMarked && (at === 0 || !this.isLeading)) continue;
         const key = body.subarray(keyAt, keyAt + keyLength);
         this.hasMembers ||= isMarked && isMember(key);

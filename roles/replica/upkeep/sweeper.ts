@@ -12,13 +12,14 @@ import { decode } from "../../../src/schema/codec/codec.ts";
 import { multiRemoveResult } from "../../../src/schema/messages/client_rpc.ts";
 import { secondsSince2016 } from "../../../src/schema/value_format.ts";
 import type { QueueMemory } from "../../../src/space/expiry_queue.ts";
-import { type Backlog, nextEffort } from "../../../src/space/sweep_effort.ts";
+import { type Backlog, nextEffort, stepsOf } from "../../../src/space/sweep_effort.ts";
+import { diskSpaceOf } from "../../../storage/disk/disk_space.ts";
 import type { RecentTombstone } from "../../../storage/rows/versions.ts";
 import type { RemoteCommands } from "../../server/remote_commands.ts";
 import type { ReplicaDriver } from "../driver/replica_driver.ts";
 import type { WriteCall } from "../driver/write_calls.ts";
 import type { ShardHost, ShardService } from "../service.ts";
-import { AutoCompaction } from "../space/auto_compaction.ts";
+import { AutoCompaction, type AutoCompactionOptions } from "../space/auto_compaction.ts";
 import { ReplicaSpace, ROW_OVERHEAD_BYTES } from "../space/replica_space.ts";
 import {
   checkQueue,
@@ -38,8 +39,6 @@ import {
 
 /** Memory for the expiry queues of a shard: about 55,000 keys of 20 bytes. */
 const QUEUE_BYTES = 8 * 1024 * 1024;
-/** Rows of a step at the lowest effort; it reads about as many KiB at most. */
-const STEP_ROWS = 512;
 /** A survey runs this many times faster than `sweep-rows-per-second`. */
 const SURVEY_SPEED = 10;
 /** Rows that a write did not delete, because it failed or they were locked, are checked again after this time. */
@@ -66,7 +65,14 @@ export interface Reclaimable {
 
 /** Starts the one of a shard. */
 export function startSweeper(host: ShardHost): ShardService {
-  return new Sweeper(walkIn(host, host.settings.expiry.sweepRowsPerSecond));
+  const { disks } = host;
+  const freeBytes = (partition: PartitionId) => {
+    const dir = disks.dirOf(partition);
+    const space = dir === undefined ? undefined : diskSpaceOf(dir);
+    // A total of 0 means that nothing is known.
+    return space?.totalBytes ? space.freeBytes : Infinity;
+  };
+  return new Sweeper({ ...walkIn(host, host.settings.expiry.sweepRowsPerSecond), freeBytes });
 }
 
 /** See the file comment. */
@@ -95,6 +101,7 @@ export class Sweeper implements ShardService {
   readonly #active = new Set<ReplicaSpace>();
   /** After an error: until when, monotonic ms. */
   readonly #paused = new WeakMap<ReplicaSpace, number>();
+  readonly #warned = new WeakSet<ReplicaSpace>();
   readonly #steps = new Set<Promise<void>>();
   /** Ends the wait for a write, with its deadline in monotonic ms. */
   readonly #writes = new Map<() => void, number>();
@@ -104,12 +111,16 @@ export class Sweeper implements ShardService {
   #turns = 0;
   #isClosed = false;
 
-  constructor(options: WalkOptions, queueBytes = QUEUE_BYTES) {
+  constructor(
+    options: WalkOptions & Pick<AutoCompactionOptions, "freeBytes">,
+    queueBytes = QUEUE_BYTES,
+  ) {
     const { rowsPerSecond, clock } = this.#options = options;
     this.#memory = rowsPerSecond === 0 ? undefined : { bytes: 0, bytesMax: queueBytes };
     this.#budget = new RowBudget(rowsPerSecond, clock.now().mono);
     this.#compaction = new AutoCompaction({
       clock,
+      freeBytes: options.freeBytes,
       compacted: () => this.counters.compactions++,
       failed: (space, error) => this.#failed("Cannot compact deleted rows", space, error),
     });
@@ -191,10 +202,12 @@ export class Sweeper implements ShardService {
       if (!drivers.has(partition)) this.spaceOf(partition);
     }
     const backlog = { bytes: 0, lagSeconds: 0 };
+    const flow = { written: 0, deleted: 0 };
     for (const partition of drivers.keys()) {
       const space = this.spaceOf(partition);
       if (space === undefined) continue;
       space.refresh(now);
+      space.takeFlow(flow);
       if ((this.#paused.get(space) ?? 0) > mono) continue;
       this.#compaction.consider(space, mono);
       if (this.#memory === undefined || !hasWork(space, now)) continue;
@@ -203,7 +216,7 @@ export class Sweeper implements ShardService {
       if (lagSeconds > 0) backlog.bytes += bytes;
       backlog.lagSeconds = Math.max(backlog.lagSeconds, lagSeconds);
     }
-    this.#effort = nextEffort(this.#effort, this.#backlog, backlog);
+    this.#effort = nextEffort(this.#effort, this.#backlog, backlog, flow);
     this.#backlog = backlog;
   }
 
@@ -211,7 +224,7 @@ export class Sweeper implements ShardService {
     if (this.#isClosed || this.#active.size === 0 || !this.#options.mayWrite()) return;
     const now = this.#now();
     for (const space of [...this.#active]) {
-      if (this.#steps.size >= this.#effort) return;
+      if (this.#steps.size >= stepsOf(this.#effort).count) return;
       const { core, engine } = space.driver;
       const isReady = engine === space.engine && (!space.isLeading || core.readable);
       space.notePending(now);
@@ -239,7 +252,7 @@ export class Sweeper implements ShardService {
       now: () => this.#now(),
       heardUntil: () => this.heldBack(space.driver),
     });
-    const rows = STEP_ROWS * this.#effort;
+    const { rows } = stepsOf(this.#effort);
     const sources = [
       () => space.queue.nextAt <= now ? checkQueue(stepOf(rows)) : undefined,
       () => space.orphans.length > 0 ? scanOrphans(stepOf(rows)) : undefined,
@@ -264,9 +277,9 @@ export class Sweeper implements ShardService {
     const order = ranges.begin(now, allowed > 0);
     if (order === undefined) return undefined;
     const cost = { urgent: 0, survey: 1 / SURVEY_SPEED, background: 1 }[order.kind];
-    const rows = cost === 0
-      ? 2 * STEP_ROWS * this.#effort
-      : Math.min(allowed / cost, 2 * STEP_ROWS);
+    // A scan reads a row more cheaply than a lookup does, and deletes only some.
+    const rowsMax = 2 * stepsOf(this.#effort).rows;
+    const rows = cost === 0 ? rowsMax : Math.min(allowed / cost, rowsMax);
     const wasKnown = ranges.isKnown;
     return scanRange(stepOf(Math.ceil(rows)), order).then((found) => {
       for (const [, stored] of found.examined) this.#budget.spend(stored, cost);
@@ -317,7 +330,11 @@ export class Sweeper implements ShardService {
       const token: Pick<WriteCall, "reply" | "fail"> = {
         reply: ({ result }) =>
           end(result && decode(multiRemoveResult, result, "multiRemoveResult").count),
-        fail: () => end(),
+        fail: () => {
+          // Otherwise a partition that takes no writes would be scanned over and over at full speed.
+          this.#pause(space, RETRY_SECONDS * 1000);
+          end();
+        },
       };
       this.#writes.set(end, clock.now().mono + WALK_ANSWER_MS);
       const bytes = rows.reduce((sum, { key }) => sum + key.length + KEY_OVERHEAD_BYTES, 0);
@@ -328,11 +345,16 @@ export class Sweeper implements ShardService {
   #failed(message: string, space: ReplicaSpace, error: unknown): void {
     // An engine that was closed or replaced meanwhile is no fault.
     if (space.driver.engine !== space.engine) return;
-    const { logger, clock } = this.#options;
+    const { logger } = this.#options;
     const details = { partition: formatPartition(space.driver.partition), error: String(error) };
-    if (this.#paused.has(space)) logger.debug(message, details);
+    if (this.#warned.has(space)) logger.debug(message, details);
     else logger.warn(message, details);
-    this.#paused.set(space, clock.now().mono + ERROR_PAUSE_MS);
+    this.#warned.add(space);
+    this.#pause(space, ERROR_PAUSE_MS);
+  }
+
+  #pause(space: ReplicaSpace, ms: number): void {
+    this.#paused.set(space, this.#options.clock.now().mono + ms);
     this.#active.delete(space);
   }
 }

@@ -263,3 +263,21 @@ Deno.test("Compaction drops deleted rows of a memtable that was flushed straight
     assert(await size() < 5000);
     assert.deepEqual(await stored(engine), ["n0000"]);
   }));
+
+Deno.test("A partition that refuses writes is not scanned at full speed", async () => {
+  const engine = new MemoryEngine();
+  await store(engine, names("a", 9000), 1, 10);
+  const shard = await LeadShard.start({ sweepRowsPerSecond: 1000, engine });
+  const [driver] = shard.inbox.drivers.values();
+  const deliver = driver!.deliver.bind(driver);
+  driver!.deliver = (event) =>
+    event.kind === "write"
+      ? (event.request.token as WriteCall).fail(Err.INVALID_STATE)
+      : deliver(event);
+  await seconds(shard, 10, 100);
+  const { examined } = shard.sweeper.counters;
+  assert(examined > 0 && examined < 3000, `${examined} rows`);
+  driver!.deliver = deliver;
+  await until(shard, "the sweep", () => shard.sweeper.counters.deleted === 9000);
+  await shard.close();
+});
