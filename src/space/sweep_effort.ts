@@ -1,5 +1,5 @@
-// How hard a shard sweeps. Disk usage grows only while clients write faster than the sweeper deletes, so only then does the
-// sweeper take a larger share of the thread. Any other backlog, as after a burst or a mass expiry, is worked off gently.
+// How hard a shard sweeps. Behind a backlog it aims to delete about twice as fast as clients write, so the backlog shrinks
+// without starving them. With few writes, as after a mass expiry, it runs one small step at a time.
 
 const EFFORT_MAX = 32;
 const STEPS_MAX = 8;
@@ -7,6 +7,8 @@ const STEPS_MAX = 8;
 const STEP_ROWS = 512;
 /** Rows that are due for less than this are on time. */
 const LAG_SECONDS_MIN = 2;
+/** Up to this lag, it is enough that the backlog shrinks. */
+const LAG_SECONDS_MAX = 10;
 
 /** Expired bytes, and for how long urgent work has waited. */
 export interface Backlog {
@@ -27,10 +29,11 @@ export function weightOf(bytes: number): number {
 
 /** The effort for the next second, from 1 up. */
 export function nextEffort(effort: number, before: Backlog, now: Backlog, flow: Flow): number {
-  if (now.lagSeconds < LAG_SECONDS_MIN || flow.deleted > 1.5 * flow.written) {
+  if (now.lagSeconds < LAG_SECONDS_MIN || flow.deleted > 3 * flow.written) {
     return Math.max(1, Math.floor(effort / 1.5));
   }
-  const isLosing = now.bytes >= before.bytes && flow.deleted < flow.written;
+  const isStuck = now.bytes >= before.bytes || now.lagSeconds > LAG_SECONDS_MAX;
+  const isLosing = isStuck && flow.deleted < 1.5 * flow.written;
   return isLosing ? Math.min(EFFORT_MAX, Math.ceil(effort * 1.25)) : effort;
 }
 
