@@ -91,6 +91,8 @@ export function keysOfWrite(op: WriteOp): readonly Uint8Array[] {
     case "checkAndMutate":
       return [op.checkKey];
     case "structure":
+      // A lock on a watched key may hold a committed change that its version does not show yet.
+      return op.watched.length === 0 ? op.keys : [...op.keys, ...op.watched.map(({ key }) => key)];
     case "adopt":
       return op.keys;
     case "merge":

@@ -4,6 +4,7 @@ import assert from "node:assert/strict";
 import { utf8 } from "../../../../src/base/bytes.ts";
 import { Err } from "../../../../src/base/errors.ts";
 import type { Cluster } from "../../../../src/client/cluster.ts";
+import { hashKeyFor } from "../../../../src/structures/heads.ts";
 import {
   beside,
   failure,
@@ -208,6 +209,22 @@ Deno.test("Transactions are retried while a table is split, and each is applied 
       writers.map((i) => ({ table: "a", hashKey: `x${i}`, sortKeys: ["n"] })),
     );
     assert.equal(rows.reduce((sum, [value]) => sum + numberOf(value), 0), done);
+  }));
+
+Deno.test("EXEC sees a committed transaction on a key that it only watches", () =>
+  withSimulatedCluster(async ({ client, other, intercept }) => {
+    const [watched, written] = [utf8("{t}watched"), utf8("{t}written")];
+    const hashKey = hashKeyFor(watched, false);
+    await other.table("a").set(hashKey, "", "old");
+    const seen = await other.table("a").watchStructure(hashKey);
+    // Without the confirmation, the locks stay for a second after the transaction has returned.
+    intercept(({ name }) => name === "transaction_confirm" ? "lost" : undefined);
+    const changes = [{ put: "", value: "new" }];
+    await client.write(["a", "b"].map((table) => ({ table, hashKey, changes })));
+    const calls = [{ name: "set", args: [written, utf8("v")] }];
+    const replies = await other.table("a")
+      .structure(hashKeyFor(written, false), calls, [{ key: watched, seen }]);
+    assert.equal(replies, undefined);
   }));
 
 Deno.test("A busy Redis key can be copied under its own name to another table", () =>
