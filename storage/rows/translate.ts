@@ -6,11 +6,12 @@
 import { ByteSlab } from "../../src/base/byte_slab.ts";
 import { compareBytes, EMPTY, equalBytes, utf8 } from "../../src/base/bytes.ts";
 import { Err } from "../../src/base/errors.ts";
-import type {
-  PendingView,
-  PhysicalOp,
-  Translation,
-  WriteTranslator,
+import {
+  type PendingView,
+  type PhysicalOp,
+  RowsMissing,
+  type Translation,
+  type WriteTranslator,
 } from "../../src/replication/io.ts";
 import type { PutRow, StructureOp, WriteOp } from "../../src/replication/writes/write_op.ts";
 import {
@@ -343,8 +344,15 @@ export class StorageTranslator implements WriteTranslator {
     const { keys, commands, watched, want, mustFetch } = op;
     if (keys.length === 0 || !keys.every(isUserKey)) return INVALID;
     const { ops, pending, timestampUs } = scope;
+    const first = ops.length;
+    // A script may use keys that it does not declare, and no one has waited for their locks.
+    let hasReadLocked = false;
+    const isLocked = (key: Uint8Array) => !this.locks.isIdle && this.locks.isLocked(key);
     const rows: SceneRows = {
-      stored: (key) => this.#stored(key, scope),
+      stored: (key) => {
+        hasReadLocked ||= isLocked(key);
+        return this.#stored(key, scope);
+      },
       storedNow: (key) => this.#index.find(ops, key)?.value,
       isCold: (key) =>
         this.#engine.isCold?.(key) === true && this.#index.find(ops, key) === undefined &&
@@ -390,6 +398,11 @@ export class StorageTranslator implements WriteTranslator {
     }
     try {
       const answers = encodeAnswers(scene.run(commands));
+      if (
+        !this.locks.isIdle && (hasReadLocked || ops.slice(first).some(({ key }) => isLocked(key)))
+      ) {
+        throw new RowsMissing("A transaction has locked a key that the command does not declare");
+      }
       return { error: Err.OK, ...answers, bytes: scene.changedBytes, isLong: scene.isLong };
     } catch (error) {
       if (!(error instanceof TooMuchWork)) throw error;

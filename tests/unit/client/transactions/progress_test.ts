@@ -227,6 +227,16 @@ Deno.test("EXEC sees a committed transaction on a key that it only watches", () 
     assert.equal(replies, undefined);
   }));
 
+Deno.test("A script loses no update of a locked key that it does not declare", () =>
+  withSimulatedCluster(async ({ client, other, intercept }) => {
+    const [declared, hashKey] = ["{t}declared", "{t}n"].map((key) => hashKeyFor(utf8(key), false));
+    intercept(({ name }) => name === "transaction_confirm" ? "lost" : undefined);
+    await client.write(["a", "b"].map((table) => ({ table, hashKey, changes: [{ incr: "" }] })));
+    const args = ["return redis.pcall('incr', '{t}n')", "1", "{t}declared"].map(utf8);
+    await other.table("a").structure(declared, [{ name: "eval", args }]);
+    assert.equal(text(await other.table("a").get(hashKey, "")), "2");
+  }));
+
 Deno.test("A busy Redis key can be copied under its own name to another table", () =>
   withSimulatedCluster(async ({ client, other }) => {
     const key = utf8("hot");
