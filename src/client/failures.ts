@@ -24,6 +24,15 @@ export function withCurrentStack<E>(error: E): E {
   return error;
 }
 
+/** Appends the current frames to the stack of a StoreError, whose own frames may point into the application's callback. */
+export function withAppendedStack<E>(error: E): E {
+  if (!(error instanceof StoreError)) return error;
+  const here = { stack: "" };
+  Error.captureStackTrace(here, withAppendedStack);
+  error.stack += here.stack.replace(/^.*/, "");
+  return error;
+}
+
 /**
  * A rejection whose stack names the functions that await it. Resolve the call's promise with it.
  *

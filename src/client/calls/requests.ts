@@ -6,6 +6,7 @@ import { Err, StoreError } from "../../base/errors.ts";
 import { CHECK_TYPES, LIST_MAX } from "../../schema/messages/client_rpc.ts";
 import type { Filter } from "../../schema/types.ts";
 import { sizeProblem, WRITE_BYTES_MAX } from "../../schema/messages/write_size.ts";
+import { withCurrentStack } from "../failures.ts";
 import type { Target } from "./call.ts";
 import type { KeySlab } from "./key_slab.ts";
 import type { Check, Data, KeyFilter, MultiGetRange, Mutate, ReadOptions } from "../options.ts";
@@ -38,7 +39,8 @@ export function rejecting<T>(start: () => Promise<T>): Promise<T> {
   try {
     return start();
   } catch (error) {
-    return Promise.reject(error);
+    // The frames of the argument checks would push the caller out of the stack.
+    return Promise.reject(withCurrentStack(error));
   }
 }
 

@@ -2,7 +2,7 @@
 // is in flight, and after such an error none is sent.
 
 import { Err, StoreError } from "../../base/errors.ts";
-import { withCurrentStack } from "../failures.ts";
+import { withAppendedStack, withCurrentStack } from "../failures.ts";
 import { checkOptions, type NamesOf } from "../option_names.ts";
 import { toTimeoutMs } from "../options.ts";
 
@@ -81,7 +81,9 @@ export class Scope {
       // A step that cannot be sent before the deadline reports CANCELLED, which would tell the caller not to retry.
       const isLate = error instanceof StoreError && error.code === Err.CANCELLED &&
         this.#clock.now() >= this.deadline;
-      throw isLate ? new NotCommitted(Err.TIMEOUT, error.detail, { cause: error }) : error;
+      throw isLate
+        ? new NotCommitted(Err.TIMEOUT, error.detail, { cause: error })
+        : withAppendedStack(error);
     } finally {
       signal?.removeEventListener("abort", abort);
     }
