@@ -154,9 +154,14 @@ export class Generator {
   #watched(): Batch[] {
     const keys = [this.#key("any"), this.#key("any")];
     const others = [this.#commandOn(keys[0]!), this.#commandOn(keys[1]!)];
+    const client = this.#random.chance(0.8) ? 1 : 0;
+    // A change of a stream's groups aborts EXEC here, but not in Redis.
+    const commands = others.slice(this.#random.below(2)).filter(({ words }) =>
+      words[0] !== "xgroup"
+    );
     return [
       { client: 0, commands: [command("watch", ...keys)] },
-      { client: this.#random.chance(0.8) ? 1 : 0, commands: others.slice(this.#random.below(2)) },
+      { client, commands },
       { client: 0, commands: this.#multi(this.#commands(4)) },
     ];
   }

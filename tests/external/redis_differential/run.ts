@@ -191,7 +191,7 @@ class PathRun implements Disposable {
     if (first !== undefined) {
       const named = keys.filter((key) => first.includes(show({ words: [key] })));
       const earlier = this.#history.filter(({ words }) => named.some((key) => words.includes(key)));
-      this.options.log(`${this.path}: a difference in step ${this.#step}`);
+      this.options.log(`${this.path}: step ${this.#step} differs: ${first}`);
       this.#differences.push(
         `Seed ${this.options.seed}, path ${this.path}, step ${this.#step}: ${first}\n` +
           `  The last commands on these keys:\n    ${
