@@ -97,6 +97,15 @@ export class WholeReplica implements Required<ReplicaMachine>, WatchedReplica {
   get takesIn() {
     return this.core.takesIn;
   }
+  get heldBytes() {
+    return this.core.heldBytes;
+  }
+  get queuedSince() {
+    return this.core.queuedSince;
+  }
+  get preparedSince() {
+    return this.core.preparedSince;
+  }
   get settled() {
     return this.core.settled;
   }
