@@ -88,7 +88,7 @@ Deno.test("a backup of a duplicated table becomes a table of its own, in both cl
       await waitForSuccess("the copy is written", () => copy.set("h", "s", "v").then(() => true));
       const dups = await client.admin.regions.status("copy");
       assert.deepEqual(dups, [], "it is shipped nowhere");
-      await assert.rejects(here(copy, position), /POSITION_LOST/);
+      await assert.rejects(here(copy, position), { codeName: "POSITION_LOST" });
     }
     await write(west.table(TABLE), "later");
     await waitForSuccess("east follows", () => follows(west));
@@ -115,7 +115,7 @@ Deno.test("a partition that begins with nothing gets its rows back from the clus
     await waitForSuccess("all rows are back", async () => await table.fullScan().count() === rows);
     await waitForSuccess("east follows", () => follows(west));
     assert.deepEqual(await differingRows(table, east.table(TABLE)), []);
-    await assert.rejects(here(table, position), /POSITION_LOST/);
+    await assert.rejects(here(table, position), { codeName: "POSITION_LOST" });
   }));
 
 /** What `ddd_diagnose --assign` does: partitions without a primary get the server that has most. */

@@ -129,7 +129,7 @@ Deno.test("EmbeddedCoordinator covers concurrent groups with one fsync of each c
 Deno.test("EmbeddedCoordinator is used by one process and one campaign at a time", async () => {
   const files = new MemoryFiles();
   const store = await open(files);
-  await assert.rejects(open(files), /locked/);
+  await assert.rejects(open(files), { kind: "exists" });
   const events: LeadershipEvent[] = [];
   const first = await elected(store, events);
   const second = await elected(store);

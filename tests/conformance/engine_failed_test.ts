@@ -35,14 +35,14 @@ Deno.test("WriteBehindEngine is read on after a failed batch, and promises nothi
   const range = engine.range({});
   const held = engine.apply([put("d", "1")]);
   assert.ok(held !== undefined, "It waits for room");
-  await assert.rejects(range.next(1), /is damaged/);
+  await assert.rejects(range.next(1), { kind: "corruption" });
   await range.close();
   await held;
   // What is committed is read, whatever becomes of the database.
   assert.equal(engine.apply([put("b", "2")]), undefined);
   assert.deepEqual([engine.failure?.kind, engine.damage], ["corruption", "A table is damaged"]);
-  await assert.rejects(engine.write([put("a", "2")]), /is damaged/);
-  await assert.rejects(engine.flush(), /is damaged/);
+  await assert.rejects(engine.write([put("a", "2")]), { kind: "corruption" });
+  await assert.rejects(engine.flush(), { kind: "corruption" });
   assert.deepEqual(await keysOf(engine, {}), ["a", "b", "d", "e"]);
   assert.deepEqual(await keysOf(engine, { reverse: true, gt: utf8("a"), lte: utf8("d") }), [
     ...["d", "b"],

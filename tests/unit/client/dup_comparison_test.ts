@@ -161,7 +161,7 @@ Deno.test("compare() that failed asks for nothing more", async () => {
     if (part.index === 0) throw new StoreError(Err.ACL_DENY, "Not you");
     return await fake.ask(part);
   };
-  await assert.rejects(new Comparison(ask, status, {}).run(), /Not you/);
+  await assert.rejects(new Comparison(ask, status, {}).run(), { codeName: "ACL_DENY" });
   // What was on its way: one part of each partition that is compared at the same time.
   await new Promise((resolve) => setTimeout(resolve, 100));
   assert.ok(fake.looks <= 7, `${fake.looks} parts were compared in vain`);

@@ -150,5 +150,5 @@ Deno.test("A program that does not know INGEST cannot apply it", () => {
   const { decree } = group.core("A").ingested;
   const mutation = newest(group.member("B").log, decree)!;
   assert.deepEqual(ingestIn(mutation.body), { load: LOAD, replace: false });
-  assert.throws(() => applyOps([mutation], decree - 1), /cannot be decoded/);
+  assert.throws(() => applyOps([mutation], decree - 1), { kind: "corruption" });
 });

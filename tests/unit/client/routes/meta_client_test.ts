@@ -53,7 +53,7 @@ Deno.test("a refusal that answers the question is not waited out", async () => {
   const answers = new Set([Err.BUSY_DROPPING]);
   await assert.rejects(
     meta.call(ListTables, {} as never, { ...options, answers }),
-    /BUSY_DROPPING/,
+    { codeName: "BUSY_DROPPING" },
   );
   assert.equal(asked, 1);
   await meta.call(ListTables, {} as never, options);
@@ -75,7 +75,7 @@ Deno.test("what an operator forbids is refused at once, and a frozen cluster is 
   await assert.rejects(ask(), { message: `STATE_FREEZED: ${detail}` });
   assert.equal(asked, 1);
   detail = `${CLUSTER_FROZEN}: 1 of 3 known replica servers are alive`;
-  await assert.rejects(ask(), /1 of 3 known/);
+  await assert.rejects(ask(), { codeName: "STATE_FREEZED" });
   assert.equal(asked, 4);
 });
 

@@ -86,7 +86,11 @@ Deno.test("A proxy asks for what has changed, and answers with what is known whi
     assert.equal((await proxy.routes(ask)).partitions.length, 4);
     assert.equal((await proxy.routes({ ...ask, indices: [2] })).partitions.length, 1);
     fake.fault = () => ({ before: Err.APP_NOT_EXIST });
-    await assert.rejects(proxy.routes(ask), /APP_NOT_EXIST/, "a refusal is an answer");
+    await assert.rejects(
+      proxy.routes(ask),
+      { codeName: "APP_NOT_EXIST" },
+      "a refusal is an answer",
+    );
   } finally {
     proxy.close();
   }

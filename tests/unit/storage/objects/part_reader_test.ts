@@ -241,7 +241,7 @@ Deno.test("A folder that was left in the middle is gone on with, one of another 
     const body = store.objects.get(last)!;
     store.objects.delete(last);
     const order = { store, ref, dir: `${dir}/part` };
-    await assert.rejects(rowsOf(order), /does not exist/);
+    await assert.rejects(rowsOf(order), { kind: "absent" });
     store.objects.set(last, body);
     store.read.length = 0;
     assert.deepEqual(sorted((await rowsOf(order)).rows), sorted(modelAt(WRITES)));

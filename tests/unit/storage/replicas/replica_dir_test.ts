@@ -174,7 +174,7 @@ Deno.test("ReplicaDir tells an unreadable manifest from a newer one", async () =
     assert.throws(open, isLayoutError("unreadable"));
   }
   files.overwrite(path, encodeChecked({ ...MANIFEST, partition: "1.4" }));
-  assert.throws(open, /belongs to partition 1.4/);
+  assert.throws(open, { kind: "unreadable" });
   files.overwrite(path, encodeChecked({ ...MANIFEST, partition: "1.3", ballot: -1 }));
   assert.throws(open, isLayoutError("unreadable"));
   files.overwrite(path, encodeChecked({ layout: 3 }));

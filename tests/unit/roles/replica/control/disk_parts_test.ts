@@ -203,7 +203,9 @@ Deno.test("DiskMoves close a replica that learns as soon as it has heard that it
 Deno.test("DiskMoves take what is idle at once, refuse primaries, and give up in time", () => {
   const idle = moving("inactive", 1);
   assert.match(idle.starter.start(["1.3", "b"]), /moves to b/);
-  assert.throws(() => moving("primary", 1).starter.start(["1.3", "b"]), /primary here/);
+  assert.throws(() => moving("primary", 1).starter.start(["1.3", "b"]), {
+    codeName: "INVALID_STATE",
+  });
   const late = moving("secondary", 1);
   late.starter.start(["1.3", "b"]);
   now += 61_000;

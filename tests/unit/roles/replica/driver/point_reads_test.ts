@@ -118,7 +118,7 @@ Deno.test("readPoints fails when its database is closed in the middle", async ()
   const engine = new WriteBehindEngine(await openLevelEngine(dir));
   await engine.write(Array.from({ length: COUNT }, (_, i) => put(i, "v")));
   const list = read(engine, {});
-  const failed = assert.rejects(list.done as Promise<boolean>, /closed|not open/i);
+  const failed = assert.rejects(list.done as Promise<boolean>, { kind: "closed" });
   while (list.rows.length === 0) await new Promise((resolve) => setImmediate(resolve));
   await engine.close();
   await failed;

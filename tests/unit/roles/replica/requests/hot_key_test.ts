@@ -106,7 +106,7 @@ Deno.test("HotKeys takes keys out of requests, keeps results, and is idle withou
   const { state, hashKey } = ask("query");
   assert.deepEqual([state, fromUtf8(hashKey!)], ["finished", "h"]);
   assert.equal(hotKeys.isIdle, true, "a result costs nothing");
-  assert.throws(() => ask("start"), /stop it before/);
+  assert.throws(() => ask("start"), { codeName: "BUSY" });
   assert.equal(ask("stop").state, "stopped");
   assert.equal(ask("start", "write").state, "coarse");
 });

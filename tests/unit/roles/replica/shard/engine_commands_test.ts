@@ -42,6 +42,6 @@ Deno.test("estimate-rows tells a line for each replica, and why it cannot", asyn
     [{ partition: "1.0", rows: 1, exact: true }, { partition: "1.1", rows: 0, exact: true }],
   );
   const busy = engineCommands(() => [{ ...one, engine: undefined }], systemClock);
-  await assert.rejects(runRemote(busy, "estimate-rows", []), /TRY_AGAIN: The engine of 1.0/);
+  await assert.rejects(runRemote(busy, "estimate-rows", []), { codeName: "TRY_AGAIN" });
   assert.equal(await runRemote(commands, "data-version", []), "1.0 1\n1.1 1");
 });
