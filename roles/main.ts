@@ -21,13 +21,13 @@ interface Role {
 /** Runs a role. @returns The exit code, or `undefined` if the process goes on until a signal. */
 type Run = (args: string[]) => Promise<number | undefined>;
 
-const REPLICA_BRIEF = "Run a replica server: it stores partitions and serves their rows";
+const REPLICA_BRIEF = "Run a replica server, which stores partitions and serves reads and writes";
 
-const REDIS_BRIEF = "Serve Redis clients from tables of a cluster";
+const REDIS_BRIEF = "Run a Redis gateway, which serves Redis clients from a cluster's tables";
 
-const META_BRIEF = "Run a meta server: it owns tables and membership";
+const META_BRIEF = "Run a meta server, which manages tables and membership";
 
-const PROXY_BRIEF = "Run a proxy: one address for clients of several clusters";
+const PROXY_BRIEF = "Run a proxy, which routes clients across several clusters";
 
 const ROLES: Readonly<Record<string, Role>> = {
   meta: {
@@ -59,11 +59,11 @@ const ROLES: Readonly<Record<string, Role>> = {
     },
   },
   shell: {
-    brief: "Talk to a cluster",
+    brief: "Read and write data, and administer a cluster",
     load: async () => (await import("./shell/main_shell.ts")).runShell,
   },
   onebox: {
-    brief: "Run a whole cluster on this machine",
+    brief: "Run a complete cluster on this machine",
     load: async () => (await import("./onebox/main_onebox.ts")).runOnebox,
   },
   init: {
@@ -75,19 +75,19 @@ const ROLES: Readonly<Record<string, Role>> = {
     load: async () => (await import("./setup/cert.ts")).runCert,
   },
   backup: {
-    brief: "Read a store of backups without a cluster",
+    brief: "Read a backup repository without a cluster",
     load: async () => (await import("./offline/backup_tool.ts")).runBackup,
   },
   bench: {
-    brief: "Load a cluster and measure it",
+    brief: "Measure the throughput and latency of a cluster",
     load: async () => (await import("./bench/main_bench.ts")).runBench,
   },
   bulk: {
-    brief: "Make finished tables of files of rows, for a bulk load",
+    brief: "Build a bulk-load dataset from JSON Lines, CSV or Parquet files",
     load: async () => (await import("./bulk/main_bulk.ts")).runBulk,
   },
   health: {
-    brief: "Ask a server whether it does its work",
+    brief: "Check whether a server is ready",
     load: async () => (await import("./server/health.ts")).runHealth,
   },
   completion: {
@@ -139,7 +139,7 @@ export async function main(
 }
 
 const BUILT_IN: Readonly<Record<string, string>> = {
-  help: "Print this text, or the flags of a command",
+  help: "Print this help, or the flags of a command",
   version: "Print the version and the commit",
 };
 

@@ -33,73 +33,97 @@ export const FLAGS = {
   meta: META,
   workload: text({ default: "mixed", doc: `One of ${Object.keys(WORKLOADS).join(", ")}` }),
   table: text({ default: "temp", doc: "Table to use; created if it does not exist" }),
-  partitions: int({ default: 8, min: 1, max: 1024, doc: "Partitions of a table that is created" }),
-  records: int({ default: 100_000, min: 1, max: 1e9, doc: "Records of the data set" }),
+  partitions: int({
+    default: 8,
+    min: 1,
+    max: 1024,
+    doc: "Partition count, if the table is created",
+  }),
+  records: int({ default: 100_000, min: 1, max: 1e9, doc: "Number of records in the data set" }),
   operations: int({
     default: 100_000,
     min: 1,
     max: 1e9,
-    doc: "Operations to measure; to fill, one for each record unless this says otherwise",
+    doc: "Number of operations to measure; for fill, the default is one per record",
   }),
-  concurrency: int({ default: 32, min: 1, max: 100_000, doc: "Operations outstanding" }),
-  valueSize: int({ default: 100, min: 1, max: 900_000, doc: "Bytes of a value" }),
+  concurrency: int({ default: 32, min: 1, max: 100_000, doc: "Number of outstanding operations" }),
+  valueSize: int({ default: 100, min: 1, max: 900_000, doc: "Value size in bytes" }),
   distribution: choice(["workload", ...DISTRIBUTIONS], {
     default: "workload",
-    doc: "Which records are touched; workload = as the workload says",
+    doc: "Key distribution; workload uses the workload's own",
   }),
-  rate: int({ default: 0, min: 0, max: 1e7, doc: "Operations per second to start; 0 = no pause" }),
+  rate: int({
+    default: 0,
+    min: 0,
+    max: 1e7,
+    doc: "Target rate in operations per second; 0 means unlimited",
+  }),
   warmUp: int({
     default: -1,
     min: -1,
     max: 1e9,
     doc:
-      `Operations before measuring; -1 = as many, and as long, as are measured, ${WARM_UP_MAX} at most; none to fill`,
+      `Number of warm-up operations; -1 matches the measured count and duration, up to ${WARM_UP_MAX} operations, and skips the warm-up for fill`,
   }),
   durationMs: duration({
     default: "0ms",
     min: "0ms",
     max: "24h",
-    doc: "Measure each store for so long at most, in all its turns; 0ms = no limit",
+    doc: "Time limit for measuring each database, over all rounds; 0ms means no limit",
   }),
   stores: path({
     default: ".onebox/stores.toml",
-    doc: "File of the cluster's stores: neighbours makes the set of a bulk load there",
+    doc: "The cluster's repository file; neighbours builds its bulk-load dataset in a repository",
   }),
-  seed: text({ default: "1", doc: "Seed of all chance" }),
-  skipLoad: bool({ default: false, doc: "The records are there already" }),
-  settle: bool({ default: true, doc: "After the load, compact the table before measuring" }),
+  seed: text({ default: "1", doc: "Random seed" }),
+  skipLoad: bool({ default: false, doc: "Skip the load phase, because the records already exist" }),
+  settle: bool({ default: true, doc: "Compact the table between loading and measuring" }),
   against: choice(["none", "redis", "kvrocks", "etcd", "mongodb", "pegasus"], {
     default: "none",
-    doc: "Run the same on this store in turns, and print the ratio; pegasus = another table",
+    doc: "Also measure this database in alternating rounds, and print the ratio; pegasus means " +
+      "another table",
   }),
   againstSetup: choice(["auto", "single", "replicated"], {
     default: "auto",
-    doc:
-      "One server, or three with synced logs; auto = one of kvrocks, and of Redis if nothing is written",
+    doc: "Whether the other database runs as one server or as three with synced logs; auto " +
+      "uses one for kvrocks and for read-only workloads on Redis",
   }),
   againstAddress: text({
     default: "",
-    doc:
-      "host:port of a server of it that runs, several with commas; empty = start one, or this cluster",
+    doc: "Comma-separated host:port addresses of the other database; if empty, it is started " +
+      "(for pegasus, this cluster is used)",
   }),
-  againstTable: text({ default: "", doc: "To pegasus: its table; empty = the same name" }),
-  againstRecords: int({ default: 0, min: 0, max: 1e9, doc: "Records of it; 0 = as many" }),
+  againstTable: text({
+    default: "",
+    doc: "Table for --against pegasus; if empty, the same as --table",
+  }),
+  againstRecords: int({
+    default: 0,
+    min: 0,
+    max: 1e9,
+    doc: "Number of records in the other database; 0 means the same as --records",
+  }),
   againstConnections: choice(["shared", "each"], {
     default: "shared",
-    doc:
-      "To Redis and kvrocks: all reads pipelined over one, or one for each operation outstanding",
+    doc: "Connections to Redis and kvrocks; shared pipelines all reads over one, and each " +
+      "opens one per outstanding operation",
   }),
   memory: int({
     default: 0,
     min: 0,
     max: 1e7,
-    doc:
-      "MiB for each server of both stores on this machine, page cache included (as root); 0 = no limit",
+    doc: "Memory limit in MiB for each local server of both databases, including page cache; " +
+      "requires root; 0 means no limit",
   }),
-  rounds: int({ default: 4, min: 1, max: 1000, doc: "Turns of each store with --against" }),
+  rounds: int({
+    default: 4,
+    min: 1,
+    max: 1000,
+    doc: "Number of rounds per database with --against",
+  }),
   json: bool({ default: false, doc: "Print the result as one JSON object" }),
   out: path({ default: "", doc: "Also write the result as JSON to this file" }),
-  compare: text({ default: "", doc: "Two result files A,B: print B beside A and end" }),
+  compare: text({ default: "", doc: "Compare two result files, given as A,B, and exit" }),
 } as const satisfies Record<string, AnySetting>;
 
 /** What a user asked for. */
@@ -201,7 +225,9 @@ export function readBenchFlags(args: readonly string[]): BenchRequest {
 export function benchHelp(): string {
   const flags = Object.entries<AnySetting>(FLAGS).map(([name, field]) => {
     const shown = field.format(field.default);
-    return `  --${keyOf(name, field).padEnd(16)} ${field.doc}${shown === "" ? "" : ` [${shown}]`}`;
+    const values = field.kind === "choice" ? ` (one of ${field.bounds})` : "";
+    const note = shown === "" ? "" : ` [${shown}]`;
+    return `  --${keyOf(name, field).padEnd(19)} ${field.doc}${values}${note}`;
   });
   const workloads = Object.entries(WORKLOADS).map(([name, { brief }]) =>
     `  ${name.padEnd(10)} ${brief}`
@@ -212,7 +238,7 @@ export function benchHelp(): string {
     "Usage: pegasus bench [flags]",
     "       pegasus bench neighbours [works] [--meta, --table, --partitions, --records, --stores]",
     "",
-    "With neighbours: what a few gets and sets wait for while one user does something large.",
+    "The neighbours mode measures get and set latency while another client runs a heavy operation.",
     "",
     "Flags:",
     ...flags,

@@ -3,7 +3,7 @@
 import { hostPorts } from "../../src/config/field.ts";
 
 /** Where a cluster is. */
-export const META = hostPorts({ default: ["127.0.0.1:34601"], doc: "Meta servers" });
+export const META = hostPorts({ default: ["127.0.0.1:34601"], doc: "Meta server addresses" });
 
 /** Which table, and where. */
 export interface TablePlace {

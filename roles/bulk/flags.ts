@@ -13,47 +13,70 @@ const TTL_MAX = 2 ** 31 - 1;
 
 /** The flags of `pegasus bulk`. */
 export const FLAGS = {
-  input: text({ default: "", doc: "Folder or file with rows; more may follow: --input A B C" }),
-  output: text({ default: "", doc: "Folder for the set; nothing may be there" }),
+  input: text({
+    default: "",
+    doc: "Input file or directory; several may be given, as in --input A B C",
+  }),
+  output: text({
+    default: "",
+    doc: "Output directory for the dataset; it must be empty or not exist",
+  }),
   stores: path({
     default: "",
-    doc: "File of the stores, as servers have it with --backup-stores: then --input and --output " +
-      "are STORE/FOLDER, and files of this machine begin with / or .",
+    doc: "Repository file, as in the servers' --backup-stores; with it, --input and --output " +
+      "are STORE/FOLDER, and local paths must begin with / or .",
   }),
   work: path({
     default: "",
-    doc: "Folder for what lies between if the set goes to a store; empty = a temporary one",
+    doc: "Directory for intermediate files when the output is in a repository; if empty, a " +
+      "temporary one is used",
   }),
-  partitions: int({ default: 0, min: 0, max: PARTITIONS_MAX, doc: "Of the table; required" }),
-  table: text({ default: "", doc: "Name of the table, for people who find the set" }),
+  partitions: int({
+    default: 0,
+    min: 0,
+    max: PARTITIONS_MAX,
+    doc: "Partition count of the table; required",
+  }),
+  table: text({ default: "", doc: "Table name to record in the dataset, for information only" }),
   format: choice(["found", ...READ_FORMATS], {
     default: "found",
-    doc: "How the files are written",
+    doc: "Input format; found detects it automatically",
   }),
   columns: text({
     default: "",
-    doc: "What the files call their fields: user_id=hash_key,features=value",
+    doc: "Mapping of input columns to fields, as in user_id=hash_key,features=value",
   }),
-  "ignore-columns": text({ default: "", doc: "Columns to leave out, with commas between" }),
-  key: text({ default: "", doc: "Column of hash keys: each other cell is a row" }),
+  "ignore-columns": text({ default: "", doc: "Comma-separated columns to ignore" }),
+  key: text({ default: "", doc: "Column that holds the hash key; every other cell becomes a row" }),
   separator: text({
     default: "",
-    doc: "The character between the fields of CSV; found if not told",
+    doc: "CSV field separator; detected if not given",
   }),
-  encoding: text({ default: "", doc: "What text is saved in, such as windows-1252; found if UTF" }),
+  encoding: text({
+    default: "",
+    doc: "Text encoding, such as windows-1252; UTF encodings are detected",
+  }),
   ttl: int({
     default: 0,
     min: 0,
     max: TTL_MAX,
-    doc: "Life of rows that tell none, s; 0 = for ever",
+    doc: "TTL in seconds for rows that have none; 0 means no expiry",
   }),
   duplicates: choice(["refuse", "newest"], {
     default: "refuse",
-    doc: 'Rows with the same key: newest keeps the largest of a column "version"',
+    doc: 'Handling of duplicate keys; newest keeps the row with the largest "version" column',
   }),
-  unfinished: bool({ default: false, doc: "Take files of a job that has not written _SUCCESS" }),
-  workers: int({ default: 0, min: 0, max: 256, doc: "Threads; 0 = one for each core" }),
-  memory: bytes({ default: "2GiB", min: "256MiB", max: "4TiB", doc: "What all threads may hold" }),
+  unfinished: bool({
+    default: false,
+    doc: "Accept the output of a job that has not written _SUCCESS",
+  }),
+  workers: int({ default: 0, min: 0, max: 256, doc: "Number of threads; 0 means one per core" }),
+  memory: bytes({
+    default: "2GiB",
+    min: "256MiB",
+    max: "4TiB",
+    doc: "Memory limit for all threads together",
+  }),
 } as const;
 
 /** What to make, but for the files. */
@@ -157,13 +180,13 @@ function readOptions(
 /** The text of --help. */
 export function bulkHelp(): string {
   return [
-    "Makes finished tables of files of rows, for a bulk load (docs/develop/bulk-load.md).",
+    "Builds a bulk-load dataset from JSON Lines, CSV or Parquet files (docs/develop/bulk-load.md).",
     "",
     "Usage: pegasus bulk make --input DIR --output DIR --partitions N [flags]",
     "       pegasus bulk make --stores FILE --input STORE/FOLDER --output STORE/bulk/NAME ...",
-    "       pegasus bulk check DIR        proves a set, row by row",
+    "       pegasus bulk check DIR        verify every row of a dataset",
     "",
-    "Rows have the columns hash_key, sort_key (may be absent), value, and perhaps ttl or expires_at.",
+    "Input columns: hash_key, value, and optionally sort_key and either ttl or expires_at.",
     "",
     ...flagLines([...Object.entries<AnySetting>(FLAGS)]),
   ].join("\n");

@@ -22,30 +22,31 @@ import { writeRow } from "../rows/write_rows.ts";
 
 /** The flags of `pegasus backup`. */
 export const FLAGS = {
-  stores: path({ default: "", doc: "File of the stores, as servers have it with --backup-stores" }),
-  store: text({ default: "", doc: "Name of the store in it; also -b" }),
+  stores: path({ default: "", doc: "Repository file, as in the servers' --backup-stores" }),
+  store: text({ default: "", doc: "Repository name; also -b" }),
   cluster: text({
     default: PROCESS.fields.cluster.default,
     doc: "Cluster that made the backups; also -c",
   }),
-  table: text({ default: "", doc: "Only this table, by its name in the backup; also -a" }),
+  table: text({ default: "", doc: "Limit to one table, by its name in the backup; also -a" }),
   backup: text({
     default: "",
     pattern: /^\d*$/,
     expected: "a number as ls prints it",
-    doc: "The backup, by its number; without it the newest one; also -t",
+    doc: "Backup number; the default is the newest backup; also -t",
   }),
   level: choice(["files", "bytes", "rows"], {
     default: "bytes",
-    doc: "Of verify: all objects are there; are what was stored; make a database with whole rows",
+    doc: "Verification level; files checks that every object exists, bytes that checksums " +
+      "match, and rows rebuilds each partition and checks every row",
   }),
   format: choice(["jsonl", "parquet"], {
     default: "jsonl",
-    doc: "Of export: lines that import reads, or files for analysis; also -f",
+    doc: "Export format; jsonl can be imported again, and parquet suits analytics; also -f",
   }),
   work: path({
     default: "",
-    doc: "Folder for databases while they are read; empty = a temporary one",
+    doc: "Directory for partitions while they are read; if empty, a temporary one is used",
   }),
 } as const;
 
@@ -59,15 +60,15 @@ const SHORT: Readonly<Record<string, string>> = {
 
 function helpText(): string {
   return [
-    "Reads a store of backups without a cluster; it changes nothing there",
+    "Reads a backup repository without a cluster; the repository is never modified",
     "",
     "Usage: pegasus backup <command> --stores FILE -b STORE [flags]",
     "",
     "Commands:",
-    "  ls               Backups, newest first",
-    "  verify           Prove that a backup can be restored",
+    "  ls               List the backups, newest first",
+    "  verify           Check that a backup can be restored",
     "  get <hash key>   Print the rows of a hash key, as JSON",
-    "  export <dir>     Write the rows of a backup into files",
+    "  export <dir>     Write the rows of a backup to files",
     "",
     "Flags:",
     ...flagLines(Object.entries<AnySetting>(FLAGS)),

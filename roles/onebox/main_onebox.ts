@@ -28,27 +28,31 @@ interface Command {
 }
 
 export const COMMANDS: Readonly<Record<string, Command>> = {
-  start: { brief: "Start and stay; Ctrl-C stops all (default)", argument: "", run: start },
-  stop: { brief: "Stop all servers; the data stays", argument: "", run: alone("stop", stop) },
-  status: { brief: "Servers, and what meta says of them", argument: "", run: status },
-  list: { brief: "Servers, their addresses and processes", argument: "", run: list },
+  start: {
+    brief: "Start the cluster in the foreground; Ctrl-C stops it (default)",
+    argument: "",
+    run: start,
+  },
+  stop: { brief: "Stop all servers and keep the data", argument: "", run: alone("stop", stop) },
+  status: { brief: "Show the servers and the cluster's health", argument: "", run: status },
+  list: { brief: "List the servers with their addresses and processes", argument: "", run: list },
   kill: {
-    brief: "Kill a server as a crash would: 2 or r2, m1",
+    brief: "Kill a server with SIGKILL; name it as 2, r2 or m1",
     argument: "<n>",
     run: alone("kill", kill),
   },
   "stop-one": {
-    brief: "Stop a server as for maintenance",
+    brief: "Stop one server gracefully",
     argument: "<n>",
     run: alone("stop-one", stopOne),
   },
   "start-one": {
-    brief: "Start a server that does not run",
+    brief: "Start a stopped server",
     argument: "<n>",
     run: startOne,
   },
   recover: {
-    brief: "Rebuild meta's lost store from the replica servers",
+    brief: "Rebuild lost metadata from the replica servers",
     argument: "",
     run: alone("recover", recover),
   },
@@ -101,7 +105,7 @@ function oneboxHelp(): string {
     `  ${`${name} ${argument}`.padEnd(20)} ${brief}`
   );
   return [
-    "Runs a whole cluster on this machine",
+    "Runs a complete cluster on this machine",
     "",
     "Usage: pegasus onebox [command] [flags]",
     "",

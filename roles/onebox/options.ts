@@ -7,36 +7,46 @@ import { absolutePath, realPath } from "../process/paths.ts";
 
 /** Flags of all commands. */
 export const FLAGS = {
-  dir: path({ default: ".onebox", doc: "Where everything is" }),
+  dir: path({ default: ".onebox", doc: "Directory for data and logs" }),
   cluster: PROCESS.fields.cluster,
-  replicas: int({ default: 3, min: 1, max: 20, doc: "Replica servers" }),
-  metas: int({ default: 1, min: 1, max: 5, doc: "Meta servers; several need --coordinator" }),
+  replicas: int({ default: 3, min: 1, max: 20, doc: "Number of replica servers" }),
+  metas: int({
+    default: 1,
+    min: 1,
+    max: 5,
+    doc: "Number of meta servers; more than one requires --coordinator",
+  }),
   coordinator: COORDINATOR,
   "port-base": int({
     default: 34601,
     min: 0,
     max: 65_000,
-    doc:
-      "Port of the first meta server; replica servers from 200 above, HTTP of each 300 above it; 0 = free ports",
+    doc: "Port of the first meta server; replica servers start 200 above it, and each server's " +
+      "HTTP port is 300 above its own; 0 picks free ports",
   }),
   config: path({ default: "", doc: "TOML file with settings for all servers" }),
   auth: bool({
     default: false,
-    doc: "Callers must prove who they are; makes a secret and the user admin in DIR/security",
+    doc: "Require authentication; creates a cluster secret and the user admin in DIR/security",
   }),
-  tls: bool({ default: false, doc: "Encrypt connections; makes certificates in DIR/security" }),
+  tls: bool({ default: false, doc: "Enable TLS; creates certificates in DIR/security" }),
   thrift: bool({
     default: true,
-    doc: "Serve clients of Apache Pegasus too; counts more than the file of --config",
+    doc: "Also serve Apache Pegasus clients; overrides the --config file",
   }),
   redis: hostPort({
     default: "",
     optional: true,
-    doc: "Serve Redis clients too, at this address, from the table redis (docs/develop/redis.md)",
+    doc: "Also serve Redis clients at this address, from the table redis (docs/develop/redis.md)",
   }),
-  shards: int({ default: 0, min: 0, max: 64, doc: "Threads of each replica server that serve" }),
+  shards: int({
+    default: 0,
+    min: 0,
+    max: 64,
+    doc: "Number of shards (threads) per replica server; 0 means automatic",
+  }),
   detach: bool({ default: false, doc: "Start in the background" }),
-  json: bool({ default: false, doc: "Print data as JSON" }),
+  json: bool({ default: false, doc: "Print output as JSON" }),
 } as const;
 
 /** Values of the flags. */

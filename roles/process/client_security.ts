@@ -13,14 +13,15 @@ import { readTls } from "./tls_files.ts";
 
 /** Flags by their names in options. */
 export const SECURITY_FLAGS = {
-  user: text({ default: "", doc: "User to log in as; also the variable PEGASUS_USER" }),
+  user: text({ default: "", doc: "User to log in as; defaults to PEGASUS_USER" }),
   passwordFile: path({
     default: "",
-    doc: "File with the password; else the variable PEGASUS_PASSWORD, else the terminal asks",
+    doc: "File that contains the password; without it, PEGASUS_PASSWORD is used or the " +
+      "password is prompted for",
   }),
   clusterSecretFile: path({
     default: "",
-    doc: "File with the cluster's secret: log in as an operator who may do everything",
+    doc: "File that contains the cluster secret; logs in with full permissions",
   }),
   kerberos: text({
     default: "",
@@ -28,12 +29,12 @@ export const SECURITY_FLAGS = {
   }),
   keytab: path({
     default: "",
-    doc: "Key table to fetch the ticket with; else the tickets of kinit",
+    doc: "Keytab for obtaining the ticket; without it, the tickets from kinit are used",
   }),
-  principal: text({ default: "", doc: "Whose ticket, if there are those of several" }),
-  tlsCa: path({ default: "", doc: "PEM file with the authority of the servers: connect by TLS" }),
-  tlsCert: path({ default: "", doc: "PEM file with a certificate that says who you are" }),
-  tlsKey: path({ default: "", doc: "PEM file with the key of the certificate" }),
+  principal: text({ default: "", doc: "Kerberos principal to use if there are several" }),
+  tlsCa: path({ default: "", doc: "PEM file with the servers' CA certificate; enables TLS" }),
+  tlsCert: path({ default: "", doc: "PEM file with the client certificate" }),
+  tlsKey: path({ default: "", doc: "PEM file with the client certificate's private key" }),
 } as const satisfies Record<string, AnySetting>;
 
 /** Values of {@link SECURITY_FLAGS}. */

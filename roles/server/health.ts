@@ -12,25 +12,25 @@ import { readText } from "../process/saved_text.ts";
 
 /** The flags of `pegasus health`. */
 export const FLAGS = {
-  "tls-ca": text({ default: "", doc: "PEM file with the authority of an https server" }),
+  "tls-ca": text({ default: "", doc: "PEM file with the CA certificate of an HTTPS server" }),
   http: text({
     default: "127.0.0.1:34900",
     pattern: /^(https?:\/\/)?(\[[^\]]+\]|[^:/]+):\d{1,5}$/,
     expected: "HOST:PORT, or that behind http:// or https://",
-    doc: "Address of the server's --http; with --tls-ca it is https",
+    doc: "The server's --http address; HTTPS is used with --tls-ca",
   }),
-  live: bool({ default: false, doc: "Ask only whether the process is alive (/healthz)" }),
+  live: bool({ default: false, doc: "Check only that the process is alive (/healthz)" }),
   timeout: duration({
     default: "2s",
     min: "10ms",
     max: "1m",
-    doc: "No answer for so long is a no",
+    doc: "Timeout after which the check fails",
   }),
 } as const;
 
 function healthHelp(): string {
   return [
-    "Asks a server whether it does its work; exit code 0: yes, 1: no, 2: wrong usage",
+    "Checks whether a server is ready. Exit code: 0 if it is, 1 if not, 2 for a usage error.",
     "",
     "Usage: pegasus health [flags]",
     "",

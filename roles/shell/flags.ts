@@ -14,32 +14,32 @@ const DEFAULT_META = "127.0.0.1:34601";
 /** Text of --help. */
 export const USAGE = `Usage: pegasus shell [options]
 
-  --meta <host:port,...>  Meta servers, or a name of the clusters file (default: ${DEFAULT_META})
-  --cluster <name>        Refuse servers of a cluster of another name
-  --table <name>          Table to start with
-  -e, --execute <text>    Run these commands, separated by ";", and leave; may be repeated
-  --clusters <file>       Clusters by name, for cc and copy_data: lines "NAME HOST:PORT,HOST:PORT",
-                          and behind them a login of their own: "user=NAME password-file=PATH"
+  --meta <host:port,...>  Meta servers, or a name from the clusters file (default: ${DEFAULT_META})
+  --cluster <name>        Expected cluster name; servers of other clusters are rejected
+  --table <name>          Table to select at startup
+  -e, --execute <text>    Run these commands, separated by ";", and exit; may be repeated
+  --clusters <file>       Named clusters for cc and copy_data, one "NAME HOST:PORT,HOST:PORT" per line,
+                          optionally followed by credentials: "user=NAME password-file=PATH"
                           (default: $PEGASUS_CLUSTERS, or ~/.pegasus_clusters)
   --user <name>           User to log in as (default: $PEGASUS_USER)
-  --password-file <file>  Its password; otherwise $PEGASUS_PASSWORD, or the terminal asks
-  --cluster-secret-file <file>  Log in as an operator who may do everything
+  --password-file <file>  File that contains the password (default: $PEGASUS_PASSWORD, or a prompt)
+  --cluster-secret-file <file>  Log in with the cluster secret, which grants full permissions
   --kerberos <service>    Log in with a Kerberos ticket for this service, as in pegasus/HOST
-  --keytab <file>         Key table to fetch the ticket with (default: the tickets of kinit)
-  --principal <name>      Whose ticket, if there are those of several
-  --tls-ca <file>         Authority of the servers: connect by TLS
-  --tls-cert <file>       Certificate that says who you are
-  --tls-key <file>        Its key
+  --keytab <file>         Keytab for obtaining the ticket (default: the tickets from kinit)
+  --principal <name>      Kerberos principal to use if there are several
+  --tls-ca <file>         CA certificate of the servers; enables TLS
+  --tls-cert <file>       Client certificate
+  --tls-key <file>        Private key of the client certificate
   --json                  Print results as JSON, one value per command
-  -y, --yes               Do not ask before something is destroyed; scripts need it
-  --timeout <ms>          Time for one operation (default: 5000)
-  --keep-going            Go on after a failed command of -e or a script, except use and cc
-  --stop-at-missing       End a script also where get, exist or ttl finds no row
-  -h, --help              Print this text
+  -y, --yes               Skip the confirmation of destructive commands; scripts need this to run them
+  --timeout <ms>          Timeout for each operation (default: 5000)
+  --keep-going            Continue after a failed command in -e or a script, except use and cc
+  --stop-at-missing       Also stop a script when get, exist or ttl finds no row
+  -h, --help              Print this help
 
-Each connection option is also a variable: --meta is PEGASUS_META, --tls-ca is PEGASUS_TLS_CA.
-Without -e commands come from standard input: a prompt on a terminal, a script in UTF-8 otherwise.
-The command help lists the others; "help WORD" finds those for a task, as in -e "help disk".`;
+Each connection option has an environment variable, such as PEGASUS_META or PEGASUS_TLS_CA.
+Without -e, commands are read from standard input: interactively on a terminal, or as a UTF-8 script.
+The help command lists all commands, and "help WORD" searches them, as in -e "help disk".`;
 
 /** What was asked for. */
 export interface Flags {

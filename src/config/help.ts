@@ -15,8 +15,9 @@ export function roleHelp(role: ServerRole, brief: string): string {
   }
   lines.push(
     "",
-    "Each flag is also a key of the settings file and a variable (--log-level is PEGASUS_LOG_LEVEL).",
-    "Flags override variables, and variables override the file. Exit code 2: an invalid setting.",
+    "Each flag is also a settings file key and an environment variable (--log-level is PEGASUS_LOG_LEVEL).",
+    "Flags override variables, and variables override the file. An invalid setting exits " +
+      "with code 2.",
   );
   return lines.join("\n");
 }
@@ -25,7 +26,7 @@ const HELP: AnySetting = {
   ...CONFIG_FLAG,
   kind: "bool",
   default: "",
-  doc: "Show this text",
+  doc: "Print this help",
 };
 
 /** One aligned line per flag, for the help of any command. */
