@@ -1,4 +1,4 @@
-# Alarms of a pegasus cluster for Prometheus. What each means and what to do: docs/operate/alerts.md, "Alerts".
+# Prometheus alerting rules for a pegasus cluster. docs/operate/alerts.md explains each alert and how to respond.
 # One Prometheus may watch several clusters: every rule is evaluated per job, so give each cluster a job of its own.
 # page: an operator must act now. ticket: an operator must act soon.
 
@@ -12,7 +12,7 @@ groups:
           unless on (job) pegasus_lease_remaining_seconds > 0
         for: 30s
         labels: { severity: page }
-        annotations: { summary: "No replica server has a lease: every request fails" }
+        annotations: { summary: "No replica server has a lease, so all requests fail" }
       - alert: PegasusPartitionsUnreadable
         expr: sum by (job, table) (pegasus_meta_partitions{health="unreadable"}) > 0
         for: 30s
@@ -25,26 +25,26 @@ groups:
         for: 30s
         labels: { severity: page }
         annotations: {
-          summary: "{{ $value }} partitions of table {{ $labels.table }} take no writes",
+          summary: "{{ $value }} partitions of table {{ $labels.table }} cannot accept writes",
         }
       - alert: PegasusPartitionsDegraded
         expr: sum by (job, table) (pegasus_meta_partitions{health="degraded"}) > 0
         for: 15m
         labels: { severity: ticket }
         annotations: {
-          summary: "{{ $value }} partitions of table {{ $labels.table }} lack a member",
+          summary: "{{ $value }} partitions of table {{ $labels.table }} are under-replicated",
         }
       - alert: PegasusNotAvailable
         expr: pegasus_availability_ratio{window="minute"} < 1
         for: 2m
         labels: { severity: page }
-        annotations: { summary: "Only {{ $value }} of the probes of the last minute succeeded" }
+        annotations: { summary: "The probe success ratio over the last minute is {{ $value }}" }
       - alert: PegasusServerDead
         expr: max by (job) (pegasus_meta_nodes{state="dead"}) > 0
         for: 1m
         labels: { severity: ticket }
         annotations: { summary: "{{ $value }} replica servers are dead" }
-      # increase() makes a little more than 3 of 3.
+      # increase() extrapolates, so three events yield slightly more than 3.
       - alert: PegasusServerFlaps
         expr: sum by (job) (increase(pegasus_meta_events_total{event="nodeDead"}[15m])) > 3.5
         labels: { severity: ticket }
@@ -56,7 +56,7 @@ groups:
           or absent(last_over_time(pegasus_meta_role{role="leading"}[1d]))
         for: 30s
         labels: { severity: page }
-        annotations: { summary: "No meta server leads" }
+        annotations: { summary: "There is no meta leader" }
       - alert: PegasusMetaServerDead
         expr: max by (job) (pegasus_meta_servers{state="dead"}) > 0
         for: 1m
@@ -65,8 +65,8 @@ groups:
       - alert: PegasusStoreRefuses
         expr: sum by (job) (increase(pegasus_meta_events_total{event="storeRefused"}[15m])) > 0
         labels: { severity: ticket }
-        annotations: { summary: "The store of meta does not accept changes" }
-      # Of the node exporter, on the machines of ZooKeeper.
+        annotations: { summary: "The metadata store is rejecting writes" }
+      # Uses node exporter metrics from the ZooKeeper hosts.
       - alert: PegasusStoreDiskNearlyFull
         expr: >-
           node_filesystem_avail_bytes{mountpoint=~"/|/var|/var/lib|/var/lib/zookeeper.*"}
@@ -74,101 +74,105 @@ groups:
         for: 10m
         labels: { severity: ticket }
         annotations: {
-          summary: "Less than a tenth of {{ $labels.mountpoint }} of {{ $labels.instance }} is free: ZooKeeper ends when it is full",
+          summary: "{{ $labels.mountpoint }} on {{ $labels.instance }} has less than 10% free space; ZooKeeper exits when its disk is full",
         }
       - alert: PegasusNoContact
         expr: pegasus_meta_contact{state="connected"} == 0
         for: 30s
         labels: { severity: ticket }
         annotations: {
-          summary: "{{ $labels.instance }} has no contact with meta and serves nothing",
+          summary: "{{ $labels.instance }} cannot reach the meta leader and is not serving",
         }
       - alert: PegasusLeaseShort
         expr: pegasus_lease_remaining_seconds < 2
         for: 1m
         labels: { severity: ticket }
-        annotations: { summary: "The lease of {{ $labels.instance }} ends in {{ $value }} s" }
+        annotations: { summary: "The lease of {{ $labels.instance }} expires in {{ $value }} s" }
       - alert: PegasusForeignServer
         expr: sum by (job) (increase(pegasus_meta_events_total{event=~"foreignServer|oldStore"}[1h])) > 0
         labels: { severity: ticket }
         annotations: {
-          summary: "Meta turned servers away that hold data of another store, or know more than its own",
+          summary: "The meta leader rejected servers whose data belongs to another metadata store or is newer than its own",
         }
       - alert: PegasusDiskFull
         expr: pegasus_disks_full > 0
         labels: { severity: page }
         annotations: {
-          summary: "{{ $labels.instance }} refuses writes: no room on a disk, or for open files",
+          summary: "{{ $labels.instance }} is rejecting writes because it is out of disk space or file descriptors",
         }
       - alert: PegasusDiskNearlyFull
         expr: pegasus_disk_free_bytes / pegasus_disk_total_bytes < 0.1
         for: 10m
         labels: { severity: ticket }
         annotations: {
-          summary: "Less than a tenth of disk {{ $labels.disk }} of {{ $labels.instance }} is free",
+          summary: "Disk {{ $labels.disk }} on {{ $labels.instance }} has less than 10% free space",
         }
       - alert: PegasusReclamationBehind
         expr: pegasus_reclaim_lag_seconds > 600
         for: 10m
         labels: { severity: ticket }
         annotations: {
-          summary: "{{ $labels.instance }} frees the space of table {{ $labels.table }} too slowly",
+          summary: "{{ $labels.instance }} is reclaiming the disk space of table {{ $labels.table }} too slowly",
         }
       - alert: PegasusDiskBad
         expr: pegasus_disk_state{state="bad"} > 0
         labels: { severity: ticket }
-        annotations: { summary: "{{ $labels.instance }} goes on without disk {{ $labels.disk }}" }
+        annotations: {
+          summary: "{{ $labels.instance }} is running without failed disk {{ $labels.disk }}",
+        }
       - alert: PegasusLogFailed
         expr: pegasus_log_failed > 0
         labels: { severity: page }
-        annotations: { summary: "{{ $labels.instance }} lost its shared log" }
+        annotations: { summary: "The shared log of {{ $labels.instance }} has failed" }
       - alert: PegasusReplicaCondemned
         expr: increase(pegasus_replica_events_total{event="condemned"}[15m]) > 0
         labels: { severity: ticket }
-        annotations: { summary: "{{ $labels.instance }} gave {{ $value }} replicas up as damaged" }
+        annotations: { summary: "{{ $labels.instance }} quarantined {{ $value }} corrupt replicas" }
       - alert: PegasusLastCopyDamaged
         expr: pegasus_engine_damaged > 0
         labels: { severity: page }
         annotations: {
-          summary: "{{ $labels.instance }} has damaged data and no server to learn it from",
+          summary: "{{ $labels.instance }} has corrupt data and no other replica to repair it from",
         }
       - alert: PegasusCertificateEnds
         expr: pegasus_certificate_expiration_timestamp_seconds - time() < 30 * 24 * 60 * 60
         labels: { severity: ticket }
         annotations: {
-          summary: "The {{ $labels.setting }} of {{ $labels.instance }} ends in {{ $value | humanizeDuration }}",
+          summary: "The {{ $labels.setting }} of {{ $labels.instance }} expires in {{ $value | humanizeDuration }}",
         }
       - alert: PegasusRevocationListOld
         expr: 0 < pegasus_revocation_list_next_update_timestamp_seconds < time()
         for: 10m
         labels: { severity: ticket }
         annotations: {
-          summary: "{{ $labels.instance }} has an old list of revoked certificates in tls-crl",
+          summary: "{{ $labels.instance }} has an outdated certificate revocation list in tls-crl",
         }
       - alert: PegasusCureStuck
         expr: sum by (job) (increase(pegasus_meta_events_total{event=~"noCandidate|cureGivenUp"}[15m])) > 0
         for: 1m
         labels: { severity: ticket }
-        annotations: { summary: "Meta does not get partitions healthy" }
+        annotations: { summary: "The meta leader cannot repair some partitions" }
       - alert: PegasusSlowLog
         expr: histogram_quantile(0.99, sum by (job, instance, le) (rate(pegasus_log_sync_seconds_bucket[5m]))) > 0.25
         for: 5m
         labels: { severity: ticket }
-        annotations: { summary: "{{ $labels.instance }} syncs its log in {{ $value }} s (p99)" }
-      # A pause is one late turn, however long: it is lost in any percentile. Starts may take long.
+        annotations: {
+          summary: "The P99 log sync latency of {{ $labels.instance }} is {{ $value }} s",
+        }
+      # A stall is a single sample, however long it lasts, so no percentile shows it. Stalls during startup are ignored.
       - alert: PegasusStandsStill
         expr: >-
           increase(pegasus_event_loop_delay_seconds_count[5m])
           - ignoring(le) increase(pegasus_event_loop_delay_seconds_bucket{le="2.5"}[5m]) > 0
           and time() - process_start_time_seconds > 360
         labels: { severity: ticket }
-        annotations: { summary: "{{ $labels.instance }} did nothing for more than 2.5 s" }
+        annotations: { summary: "{{ $labels.instance }} stalled for more than 2.5 s" }
       - alert: PegasusOverloaded
         expr: sum by (job, instance) (rate(pegasus_request_errors_total{error=~"BUSY|CAPACITY_EXCEEDED"}[5m])) > 1
         for: 5m
         labels: { severity: ticket }
         annotations: {
-          summary: "{{ $labels.instance }} refuses {{ $value }} requests/s: queues are full",
+          summary: "{{ $labels.instance }} is rejecting {{ $value }} requests/s because its queues are full",
         }
       - alert: PegasusMemoryHigh
         expr: process_resident_memory_bytes / pegasus_memory_limit_bytes > 0.95
@@ -182,7 +186,7 @@ groups:
         for: 5m
         labels: { severity: ticket }
         annotations: {
-          summary: "{{ $labels.instance }} refuses {{ $value }} requests/s for lack of memory",
+          summary: "{{ $labels.instance }} is rejecting {{ $value }} requests/s because it is low on memory",
         }
       - alert: PegasusBackupOld
         expr: pegasus_backup_age_seconds > 3 * pegasus_backup_interval_seconds
@@ -196,38 +200,38 @@ groups:
         for: 2m
         labels: { severity: ticket }
         annotations: {
-          summary: "Table {{ $labels.table }} is {{ $value }} s behind in {{ $labels.cluster }}",
+          summary: "Replication of table {{ $labels.table }} to {{ $labels.cluster }} lags by {{ $value }} s",
         }
       - alert: PegasusDupLogFills
         expr: max by (job, table, cluster) (pegasus_dup_log_kept_ratio) > 0.5
         labels: { severity: page }
         annotations: {
-          summary: "Half of the log that may be kept of table {{ $labels.table }} waits for {{ $labels.cluster }}",
+          summary: "The log of table {{ $labels.table }} retained for {{ $labels.cluster }} exceeds half of its limit",
         }
       - alert: PegasusDupRefused
         expr: sum by (job, table, cluster) (pegasus_dup_state{state="refused"}) > 0
         for: 2m
         labels: { severity: ticket }
         annotations: {
-          summary: "{{ $labels.cluster }} does not take rows of table {{ $labels.table }}",
+          summary: "{{ $labels.cluster }} is rejecting replicated rows of table {{ $labels.table }}",
         }
       # The one rule that compares clusters.
       - alert: PegasusTwoMasters
         expr: sum by (table) (pegasus_dup_master) > 1
         for: 1m
         labels: { severity: page }
-        annotations: { summary: "Two clusters take writes of table {{ $labels.table }}" }
+        annotations: { summary: "Two clusters accept writes for table {{ $labels.table }}" }
       - alert: PegasusDupConflicts
         expr: sum by (job) (rate(pegasus_dup_merged_total{winner="local"}[10m])) > 1
         for: 15m
         labels: { severity: ticket }
         annotations: {
-          summary: "Two clusters write the same rows: {{ $value }} writes/s lose against newer ones",
+          summary: "Two clusters are writing the same rows; {{ $value }} writes/s are superseded by newer ones",
         }
       - alert: PegasusSubscriberAway
         expr: max by (job, table, name) (pegasus_feed_lag_seconds) > 60 * 60
         for: 5m
         labels: { severity: ticket }
         annotations: {
-          summary: "Subscription {{ $labels.name }} of table {{ $labels.table }} is {{ $value | humanizeDuration }} behind: its log is kept up to a bound",
+          summary: "Subscription {{ $labels.name }} of table {{ $labels.table }} is {{ $value | humanizeDuration }} behind; its log is retained only up to a limit",
         }

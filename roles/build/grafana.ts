@@ -23,8 +23,8 @@ const percentile = (share: number, metric: string, by: string, more = "") =>
 const TABLE = ', table=~"$table"';
 
 const ROWS: readonly (readonly [title: string, panels: readonly Panel[]])[] = [
-  ["Is it well?", [
-    ["Partitions that are not healthy", "short", [
+  ["Health", [
+    ["Unhealthy partitions", "short", [
       [
         `sum by (table, health) (pegasus_meta_partitions{${OF}, health!="healthy"}) > 0`,
         "{{table}} {{health}}",
@@ -33,7 +33,7 @@ const ROWS: readonly (readonly [title: string, panels: readonly Panel[]])[] = [
     ["Servers", "short", [[`max by (state) (pegasus_meta_nodes{${OF}})`, "{{state}}"]]],
     ["Successful probes", "percentunit", [
       [`min by (window) (pegasus_availability_ratio{${OF}})`, "last {{window}}"],
-    ], "No probes are made"],
+    ], "No probes"],
     [
       "Errors",
       "reqps",
@@ -42,25 +42,25 @@ const ROWS: readonly (readonly [title: string, panels: readonly Panel[]])[] = [
     ],
   ]],
   ["Requests", [
-    ["Rate by operation", "reqps", [
+    ["Request rate by operation", "reqps", [
       [rate("pegasus_operation_seconds_count", "operation", TABLE), "{{operation}}"],
     ]],
-    ["Rate by table", "reqps", [
+    ["Request rate by table", "reqps", [
       [rate("pegasus_operation_seconds_count", "table", TABLE), "{{table}}"],
     ]],
-    ["P99 by operation", "s", [
+    ["P99 latency by operation", "s", [
       [percentile(0.99, "pegasus_operation_seconds", "operation", TABLE), "{{operation}}"],
     ]],
-    ["P99 by table", "s", [
+    ["P99 latency by table", "s", [
       [percentile(0.99, "pegasus_operation_seconds", "table", TABLE), "{{table}}"],
     ]],
     ["Bytes in and out", "Bps", [
       [rate("pegasus_operation_request_bytes_total", "table", TABLE), "{{table}} in"],
       [rate("pegasus_operation_response_bytes_total", "table", TABLE), "{{table}} out"],
     ]],
-    ["Requests above a limit of their table", "reqps", [
+    ["Throttled requests", "reqps", [
       [rate("pegasus_throttled_requests_total", "kind, verdict"), "{{kind}} {{verdict}}"],
-    ], "No requests above a limit"],
+    ], "No throttled requests"],
     ["Redis commands", "reqps", [
       [rate("pegasus_redis_commands_total", "command"), "{{command}}"],
     ], "No Redis commands"],
@@ -70,49 +70,49 @@ const ROWS: readonly (readonly [title: string, panels: readonly Panel[]])[] = [
     ]], "No hot partitions"],
   ]],
   ["Servers", [
-    ["Sync of the shared log, P99", "s", [
+    ["Shared log sync latency, P99", "s", [
       [percentile(0.99, "pegasus_log_sync_seconds", "instance"), "{{instance}}"],
     ]],
     ["Event loop delay, P99", "s", [
       [percentile(0.99, "pegasus_event_loop_delay_seconds", "instance"), "{{instance}}"],
     ]],
-    ["Free room on disks", "percentunit", [
+    ["Free disk space", "percentunit", [
       [`pegasus_disk_free_bytes{${OF}} / pegasus_disk_total_bytes{${OF}}`, "{{instance}} {{disk}}"],
     ]],
-    ["Size of tables", "bytes", [
+    ["Table size", "bytes", [
       [`sum by (table) (pegasus_engine_bytes{${OF}})`, "{{table}}"],
       [`sum by (table) (pegasus_reclaimable_bytes{${OF}})`, "{{table}} reclaimable"],
       [`sum by (table) (pegasus_log_private_bytes{${OF}})`, "{{table}} log"],
     ]],
     ["Memory", "bytes", [[`process_resident_memory_bytes{${OF}}`, "{{instance}}"]]],
-    ["Processor", "short", [
+    ["CPU usage", "short", [
       [`rate(process_cpu_seconds_total{${OF}}[${RATE}])`, "{{instance}}"],
     ]],
     ["Connections", "short", [[`sum by (instance) (pegasus_connections{${OF}})`, "{{instance}}"]]],
-    ["Left of the lease", "s", [[`pegasus_lease_remaining_seconds{${OF}}`, "{{instance}}"]]],
+    ["Remaining lease time", "s", [[`pegasus_lease_remaining_seconds{${OF}}`, "{{instance}}"]]],
   ]],
   ["Memory and overload", [
-    ["Resident memory as a part of the limit", "percentunit", [
+    ["Resident memory relative to the limit", "percentunit", [
       [`process_resident_memory_bytes{${OF}} / pegasus_memory_limit_bytes{${OF}}`, "{{instance}}"],
     ]],
-    ["Use of the memory budget, fullest server", "percentunit", [[
+    ["Memory budget usage, highest server", "percentunit", [[
       `max by (consumer) (pegasus_memory_used_bytes{${OF}} / pegasus_memory_budget_bytes{${OF}})`,
       "{{consumer}}",
     ]]],
     ["Shed requests", "reqps", [[rate("pegasus_shed_requests_total", "reason"), "{{reason}}"]]],
     ["Log to replay after a crash", "bytes", [[`pegasus_replay_log_bytes{${OF}}`, "{{instance}}"]]],
   ]],
-  ["Copies and backups", [
-    ["Behind in other clusters", "s", [
+  ["Replication and backups", [
+    ["Cross-region replication lag", "s", [
       [`max by (table, cluster) (pegasus_dup_lag_seconds{${OF}})`, "{{table}} in {{cluster}}"],
-    ], "No tables of several clusters"],
+    ], "No duplicated tables"],
     ["Age of the newest backup", "s", [
       [`max by (policy) (pegasus_backup_age_seconds{${OF}})`, "{{policy}}"],
     ], "No backup policies"],
-    ["Behind in archives", "s", [
+    ["Log archive lag", "s", [
       [`max by (table) (pegasus_archive_lag_seconds{${OF}})`, "{{table}}"],
     ], "No archived tables"],
-    ["Subscriptions behind", "s", [
+    ["Change feed lag", "s", [
       [`max by (table, name) (pegasus_feed_lag_seconds{${OF}})`, "{{table}} {{name}}"],
     ], "No named subscriptions"],
   ]],

@@ -19,7 +19,7 @@ interface Row {
 }
 
 const TABLE = {
-  OK: { code: 0, advice: "none", meaning: "Done" },
+  OK: { code: 0, advice: "none", meaning: "Success" },
 
   // Data requests that were refused before anything happened.
   INVALID_STATE: {
@@ -35,13 +35,13 @@ const TABLE = {
   NOT_ENOUGH_MEMBER: {
     code: 3,
     advice: "backoff",
-    meaning: "Too few live replicas to accept a write",
+    meaning: "There are too few live replicas to accept a write",
   },
-  BUSY: { code: 4, advice: "backoff", meaning: "A queue or rate limit is full" },
+  BUSY: { code: 4, advice: "backoff", meaning: "A queue is full or a rate limit is reached" },
   CAPACITY_EXCEEDED: {
     code: 5,
     advice: "backoff",
-    meaning: "Too many writes of the partition are in flight",
+    meaning: "The partition has too many writes in flight",
   },
   SPLITTING: { code: 6, advice: "backoff", meaning: "Reserved: the partition is being split" },
   PARENT_PARTITION_MISUSED: {
@@ -49,7 +49,7 @@ const TABLE = {
     advice: "refreshRoute",
     meaning: "The key belongs to another partition",
   },
-  INVALID_ARGUMENT: { code: 8, advice: "never", meaning: "The request breaks a documented rule" },
+  INVALID_ARGUMENT: { code: 8, advice: "never", meaning: "The request has an invalid argument" },
   INVALID_DATA: {
     code: 9,
     advice: "never",
@@ -58,64 +58,75 @@ const TABLE = {
   OPERATION_DISABLED: {
     code: 10,
     advice: "never",
-    meaning: "The operation is switched off for this table",
+    meaning: "The operation is disabled for this table",
   },
-  ACL_DENY: { code: 11, advice: "never", meaning: "The user may not do this" },
+  ACL_DENY: {
+    code: 11,
+    advice: "never",
+    meaning: "The user does not have permission for this operation",
+  },
   HANDLER_NOT_FOUND: {
     code: 12,
     advice: "never",
-    meaning: "The server does not know this request",
+    meaning: "The server does not support this request",
   },
-  DISK_INSUFFICIENT: { code: 13, advice: "backoff", meaning: "A replica has no room to write" },
+  DISK_INSUFFICIENT: {
+    code: 13,
+    advice: "backoff",
+    meaning: "A replica has too little disk space to accept writes",
+  },
   DISK_IO_ERROR: {
     code: 14,
     advice: "refreshRoute",
     meaning:
-      "Data of the partition is damaged: its last copy takes no writes, a scan may lack rows",
+      "The partition's data is corrupt: its last replica rejects writes, and a scan may miss rows",
   },
   SESSION_EXPIRED: {
     code: 15,
     advice: "unknownOutcome",
-    meaning: "The partition no longer remembers this client session",
+    meaning: "The client session has expired in this partition",
   },
   SCAN_CONTEXT_LOST: {
     code: 16,
     advice: "never",
-    meaning: "The scan's server-side context is gone; open it again after the last row",
+    meaning: "The scan's server-side context was lost; restart the scan after the last row",
   },
 
   UNAUTHENTICATED: {
     code: 17,
     advice: "backoff",
-    meaning:
-      "The server does not accept the credentials of the caller; it may hear of a new user soon",
+    meaning: "The server rejected the credentials; a new user may not have reached it yet",
   },
   OUT_OF_ORDER: {
     code: 18,
     advice: "backoff",
-    meaning: "An earlier write of the same client to the hash key has not arrived yet",
+    meaning: "An earlier write from the same client to this hash key has not arrived yet",
   },
   WRONG_CLUSTER: {
     code: 19,
     advice: "refreshRoute",
-    meaning: "Another cluster takes the writes of this table; the detail names it",
+    meaning: "Another cluster accepts the writes for this table; the error detail names it",
   },
 
   // Outcomes that cannot be known.
-  TIMEOUT: { code: 20, advice: "unknownOutcome", meaning: "No answer within the deadline" },
+  TIMEOUT: {
+    code: 20,
+    advice: "unknownOutcome",
+    meaning: "No response arrived before the deadline",
+  },
   CONNECTION_LOST: {
     code: 21,
     advice: "unknownOutcome",
-    meaning: "The connection broke before the answer",
+    meaning: "The connection was lost before the response arrived",
   },
   OUTCOME_UNKNOWN: {
     code: 22,
     advice: "unknownOutcome",
-    meaning: "The write was handed to replication and its fate is not known",
+    meaning: "The write was submitted for replication, and its outcome is unknown",
   },
 
   // Requests that certainly never left.
-  CONNECT_FAILED: { code: 25, advice: "refreshRoute", meaning: "No connection to the server" },
+  CONNECT_FAILED: { code: 25, advice: "refreshRoute", meaning: "Could not connect to the server" },
   CLOSED: { code: 26, advice: "never", meaning: "The client or server is closed" },
   CANCELLED: {
     code: 27,
@@ -127,18 +138,18 @@ const TABLE = {
   POSITION_LOST: {
     code: 28,
     advice: "never",
-    meaning: "What changed behind this position is not kept any more: begin with all rows",
+    meaning: "The changes after this position are no longer retained; start again with all rows",
   },
 
   CONFLICT: {
     code: 29,
     advice: "backoff",
-    meaning: "Another transaction or write has changed what this one depends on",
+    meaning: "Another transaction or write changed data that this one depends on",
   },
 
   // Meta.
   APP_NOT_EXIST: { code: 30, advice: "never", meaning: "No such table" },
-  APP_EXIST: { code: 31, advice: "never", meaning: "A table of this name exists" },
+  APP_EXIST: { code: 31, advice: "never", meaning: "A table with this name already exists" },
   BUSY_CREATING: { code: 32, advice: "backoff", meaning: "The table is being created" },
   BUSY_DROPPING: { code: 33, advice: "backoff", meaning: "The table is being dropped" },
   FORWARD_TO_OTHERS: {
@@ -155,32 +166,40 @@ const TABLE = {
   STATE_FREEZED: {
     code: 37,
     advice: "backoff",
-    meaning: "The meta function level forbids this now",
+    meaning: "The current function level does not allow this operation",
   },
   INVALID_VERSION: {
     code: 38,
     advice: "refreshRoute",
-    meaning: "The ballot of the request is not the next one",
+    meaning: "The request's ballot is not the next ballot",
   },
   STORE_FAILED: {
     code: 39,
     advice: "backoff",
-    meaning: "The coordination store did not accept the change",
+    meaning: "The metadata store rejected the change",
   },
 
   // Between replicas.
-  VERSION_OUTDATED: { code: 50, advice: "refreshRoute", meaning: "The sender's ballot is old" },
-  TRY_AGAIN: { code: 51, advice: "backoff", meaning: "Not ready for this message yet" },
+  VERSION_OUTDATED: {
+    code: 50,
+    advice: "refreshRoute",
+    meaning: "The sender's ballot is outdated",
+  },
+  TRY_AGAIN: {
+    code: 51,
+    advice: "backoff",
+    meaning: "The receiver is not ready for this message yet",
+  },
   INACTIVE_STATE: {
     code: 52,
     advice: "backoff",
-    meaning: "The replica is between two configurations",
+    meaning: "The replica is being reconfigured",
   },
-  GAP: { code: 53, advice: "backoff", meaning: "An earlier prepare is missing" },
+  GAP: { code: 53, advice: "backoff", meaning: "An earlier prepare message is missing" },
   WRONG_SIGNATURE: {
     code: 54,
     advice: "never",
-    meaning: "The learner's signature is not the current one",
+    meaning: "The learner's signature is outdated",
   },
   INCONSISTENT_STATE: {
     code: 55,
@@ -190,25 +209,29 @@ const TABLE = {
   LEARN_SOURCE_LOST: {
     code: 56,
     advice: "backoff",
-    meaning: "The image or log being copied is no longer held",
+    meaning: "The snapshot or log being transferred is no longer available",
   },
 
   // Transport and protocol.
   PROTOCOL_ERROR: {
     code: 60,
     advice: "unknownOutcome",
-    meaning: "The peer sent bytes that are not our protocol",
+    meaning: "The peer sent data that violates the protocol",
   },
   PROTOCOL_VERSION: {
     code: 61,
     advice: "never",
-    meaning: "The peer speaks another protocol version or belongs to another cluster",
+    meaning: "The peer uses another protocol version or belongs to another cluster",
   },
-  FRAME_TOO_LARGE: { code: 62, advice: "never", meaning: "The message exceeds the frame limit" },
+  FRAME_TOO_LARGE: {
+    code: 62,
+    advice: "never",
+    meaning: "The message exceeds the maximum frame size",
+  },
   INTERNAL: {
     code: 63,
     advice: "unknownOutcome",
-    meaning: "A bug or broken environment; see the server's log",
+    meaning: "An internal error occurred, caused by a bug or the environment; see the server's log",
   },
 } as const satisfies Record<string, Row>;
 

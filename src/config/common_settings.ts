@@ -13,53 +13,53 @@ export const PROCESS = group("Process", EVERY, {
     expected: "1 to 64 letters, digits, dots, dashes or underscores",
     clusterWide: true,
     notFor: "proxy",
-    doc: "Name of the cluster; servers and clients of another cluster are refused",
+    doc: "Cluster name; servers and clients of other clusters are rejected",
   }),
   logLevel: choice(["debug", "info", "warn", "error"], {
     default: "info",
     reload: true,
-    doc: "Least important lines that are logged",
+    doc: "Minimum severity of logged messages",
   }),
   logFormat: choice(["text", "json"], {
     default: "text",
-    doc: "Form of log lines and of the line that tells the address on stdout",
+    doc: "Format of log lines and of the startup line that reports the address on stdout",
   }),
   logFile: path({
     default: "",
-    doc: "File the log is appended to instead of stderr; empty = stderr",
+    doc: "File to append the log to; if empty, the log goes to stderr",
   }),
   logFileBytesMax: bytes({
     default: "64MiB",
     min: "1KiB",
     max: "1TiB",
-    doc:
-      "A log file that has reached this size is put aside as FILE.1, the one before as FILE.2, ...",
+    doc: "Size at which the log file is rotated to FILE.1, FILE.2 and so on",
   }),
   logFilesMax: int({
     default: 10,
     min: 0,
     max: 1000,
-    doc: "Log files put aside that are kept; the oldest is removed",
+    doc: "Number of rotated log files to keep; the oldest is deleted first",
   }),
   http: text({
     default: "127.0.0.1:0",
     pattern: /^(none|(\[[0-9a-fA-F:.]+\]|[^\s:,[\]]+):\d{1,5})$/,
     expected: "HOST:PORT or none",
-    doc:
-      "Address of health, metrics and settings over HTTP (docs/reference/http.md); port 0 takes a free port, " +
-      "which meta and the log tell",
+    doc: "HTTP address for health checks, metrics and settings (docs/reference/http.md); port " +
+      "0 picks a free port, which is logged and reported to the meta server",
   }),
   adminTokenFile: path({
     default: "",
-    doc: "File with the token that allows changes and profiles over HTTP; empty = read-only",
+    doc: "File that contains the token for changes and profiling over HTTP; if empty, those " +
+      "endpoints are disabled",
   }),
   thrift: bool({
     default: false,
-    doc: "Serve clients of Apache Pegasus too, on the same port (docs/develop/pegasus-clients.md)",
+    doc: "Also serve Apache Pegasus clients on the same port (docs/develop/pegasus-clients.md)",
   }),
   dialMap: path({
     default: "",
-    doc: "JSON file with addresses to dial instead of those of servers, for tests with proxies",
+    doc: "JSON file that maps server addresses to the addresses to connect to instead, for " +
+      "tests with proxies",
   }),
 });
 
@@ -67,23 +67,23 @@ export const PROCESS = group("Process", EVERY, {
 export const BACKUP = group("Backup", BOTH, {
   stores: path({
     default: "",
-    doc:
-      "TOML file that names the stores of backups, the same on all servers (docs/operate/backup-restore.md); " +
-      "empty = there are none",
+    doc: "TOML file that defines the backup repositories (docs/operate/backup-restore.md); it " +
+      "must be the same on all servers. If empty, there are no repositories",
   }),
 }, "backup");
 
 /** How servers reach other clusters that have tables of this one (docs/internals/duplication.md). */
-export const PEERS = group("Other clusters", BOTH, {
+export const PEERS = group("Peer clusters", BOTH, {
   dir: path({
     default: "",
-    doc:
-      "Directory with what other clusters ask for: NAME.password for the user that this cluster " +
-      "comes as, NAME.pem with the authority of their servers; empty = they ask for nothing",
+    doc: "Directory with credentials for peer clusters: NAME.password holds the password that " +
+      "this cluster logs in with, and NAME.pem holds the peer's CA certificate. If empty, " +
+      "no credentials are used",
   }),
   plain: bool({
     default: false,
-    doc: "Connect without TLS to clusters without a NAME.pem, also beyond this machine",
+    doc: "Allow connections without TLS to peer clusters that have no NAME.pem, even on other " +
+      "machines",
   }),
 }, "peer");
 
@@ -94,8 +94,8 @@ export function stopTimeout(byDefault: string, then: string) {
     min: "1s",
     max: "1h",
     reload: true,
-    doc: "A stop in order that takes longer is broken off with exit code 1" + then +
-      "; a supervisor that kills what does not stop must wait longer",
+    doc: "Timeout for a graceful shutdown, after which the server exits with code 1" + then +
+      ". A supervisor's kill timeout must be longer",
   });
 }
 
@@ -106,23 +106,23 @@ export const DETECTOR = group("Failure detection", BOTH, {
     min: "10ms",
     max: "1m",
     clusterWide: true,
-    doc: "A replica server shows a sign of life this often",
+    doc: "Interval between a replica server's heartbeats",
   }),
   leaseMs: duration({
     default: "5s",
     min: "50ms",
     max: "5m",
     clusterWide: true,
-    doc:
-      "How long a replica server may serve after its last acknowledged beacon was sent; meta admits " +
-      "none whose lease is not below its own grace",
+    doc: "How long a replica server may serve after sending its last acknowledged heartbeat; " +
+      "the meta server rejects servers whose lease is not shorter than its grace period",
   }),
   graceMs: duration({
     default: "6s",
     min: "60ms",
     max: "6m",
     clusterWide: true,
-    doc: "Meta declares a server dead after so long without a beacon; longer than the lease",
+    doc: "Time without a heartbeat after which the meta server declares a server dead; must be " +
+      "longer than the lease",
   }),
 });
 
@@ -133,68 +133,69 @@ export const RPC = group("Network", EVERY, {
     min: "64KiB",
     max: "256MiB",
     clusterWide: true,
-    doc: "Largest message accepted or sent",
+    doc: "Maximum size of a message, sent or received",
   }),
   inflightMax: int({
     default: 10_000,
     min: 1,
     max: 1_000_000,
-    doc: "Unanswered calls of one connection; more are answered BUSY",
+    doc: "Maximum number of outstanding requests per connection; further requests get BUSY",
   }),
   inflightBytesMax: bytesOrAuto({
     min: "16MiB",
     max: "64GiB",
-    doc: "Bytes of requests in progress, over all connections; further requests get BUSY. " +
-      "auto is a share of memory-limit",
+    doc: "Maximum total size of the requests in progress on all connections; further requests " +
+      "get BUSY. auto is a share of memory-limit",
   }),
   sendBufferBytesMax: bytes({
     default: "16MiB",
     min: "64KiB",
     max: "1GiB",
-    doc: "Bytes waiting in a connection before its reader is paused",
+    doc: "Amount of unsent data on a connection above which reading from it is paused",
   }),
   connectTimeoutMs: duration({
     default: "2s",
     min: "10ms",
     max: "1m",
-    doc: "Time to connect",
+    doc: "Timeout for establishing a connection",
   }),
   frameTimeoutMs: duration({
     default: "10s",
     min: "10ms",
     max: "10m",
-    doc: "Time in which a message that has begun must be complete",
+    doc: "Timeout for receiving the rest of a partly received message",
   }),
   keepAliveMs: duration({
     default: "10s",
     min: "100ms",
     max: "10m",
-    doc: "A silent connection is probed after so long and dropped after twice as long",
+    doc: "Idle time after which a connection is probed; it is closed after twice this time " +
+      "without traffic",
   }),
   answerProbeMs: duration({
     default: "1s",
     min: "50ms",
     max: "10m",
-    doc:
-      "A silent connection that owes an answer is probed after a quarter of it, left for another " +
-      "one on which the server answers after half of it, and dropped after three times as long",
+    doc: "Time scale for detecting an unresponsive connection while a response is outstanding: " +
+      "it is probed after a quarter of this time, replaced by a responsive connection after " +
+      "half of it, and closed after three times this time",
   }),
   reconnectMinMs: duration({
     default: "20ms",
     min: "1ms",
     max: "1m",
-    doc: "First pause before connecting again; it doubles",
+    doc: "Initial reconnect delay; it doubles with each attempt",
   }),
   reconnectMaxMs: duration({
     default: "300ms",
     min: "1ms",
     max: "10m",
-    doc: "Longest pause before connecting again",
+    doc: "Maximum reconnect delay",
   }),
   connectionsMax: int({
     default: 10_000,
     min: 1,
     max: 1_000_000,
-    doc: "Connections accepted; more are refused",
+    doc: "Maximum number of incoming connections; further ones are refused",
   }),
 }, "rpc");

@@ -27,8 +27,8 @@ export const MEMORY = group("Memory", EVERY, {
   limit: bytesOrAuto({
     min: "128MiB",
     max: "64TiB",
-    doc: "Memory that the process may use; caches and buffers are sized from it. auto is the " +
-      "limit of the cgroup, or half of the machine's memory if there is none",
+    doc: "Memory limit of the process, from which caches and buffers are sized; auto uses the " +
+      "cgroup limit, or half of the machine's memory if there is none",
   }),
 }, "memory");
 
@@ -38,7 +38,7 @@ export const OVERLOAD = group("Overload", ["replica"], {
     default: "1s",
     min: "0",
     max: "1h",
-    doc: "New requests get BUSY while those ahead of them have waited longer than this, or " +
-      "than a third of the request's timeout; 0 turns this off",
+    doc: "Maximum queueing delay; new requests get BUSY while queued ones have waited longer " +
+      "than this, or longer than a third of the request's timeout. 0 disables the check",
   }),
 });

@@ -9,39 +9,40 @@ export const COORDINATOR = text({
   default: "embedded",
   pattern: /^(embedded|zookeeper:\/\/[^/\s]+:\d+(\/[^/\s]+)+)$/,
   expected: '"embedded" or zookeeper://HOST:PORT,HOST:PORT/ROOT',
-  doc:
-    "Where meta keeps its state: in its data-dir, or in ZooKeeper, which several meta servers need",
+  doc: "Metadata store: embedded in data-dir, or ZooKeeper, which is required for more than " +
+    "one meta server",
 });
 
 /** Addresses and directories. */
 export const META_SERVER = group("Meta server", ["meta"], {
   listen: hostPort({
     default: "127.0.0.1:34601",
-    doc: "Address to listen on; port 0 takes a free port, which the first line on stdout tells",
+    doc: "Address to listen on; port 0 picks a free port, which is reported in the first line " +
+      "on stdout",
   }),
   advertise: hostPort({
     default: "",
     optional: true,
-    doc: "Address others reach this server at, and its name; empty = listen, port 0 = the port " +
-      "listened on",
+    doc: "Address that other servers and clients use for this server, and its name; defaults " +
+      "to listen, and port 0 means the listening port",
   }),
   dataDir: path({
     default: "data/meta",
-    doc: "Directory of the state of this server; one process only",
+    doc: "Directory for this server's state; it cannot be shared between processes",
   }),
   coordinator: COORDINATOR,
   zookeeperSessionMs: duration({
     default: "4s",
     min: "1s",
     max: "5m",
-    doc:
-      "A meta leader that ZooKeeper does not hear is replaced within this time; at most lease less " +
-      "beacon-interval, or replica servers may stop serving until there is a new one",
+    doc: "ZooKeeper session timeout, within which an unreachable meta leader is replaced; keep " +
+      "it at or below lease minus beacon-interval, or replica servers may stop serving " +
+      "until there is a new leader",
   }),
   zookeeperAuthFile: path({
     default: "",
-    doc:
-      "File with USER:PASSWORD for ZooKeeper's digest authentication. Only that user can access the nodes that meta creates",
+    doc: "File with USER:PASSWORD for ZooKeeper's digest authentication; only that user can " +
+      "access the nodes that the meta server creates",
   }),
   zookeeperTlsCa: path({
     default: "",
@@ -51,7 +52,10 @@ export const META_SERVER = group("Meta server", ["meta"], {
     default: "",
     doc: "PEM file with the client certificate for ZooKeeper",
   }),
-  zookeeperTlsKey: path({ default: "", doc: "PEM file with the key of that certificate" }),
+  zookeeperTlsKey: path({
+    default: "",
+    doc: "PEM file with the private key of the ZooKeeper client certificate",
+  }),
   stopTimeoutMs: stopTimeout("15s", ""),
 });
 
@@ -61,19 +65,19 @@ export const BACKUP_RUNS = group("Backup runs", ["meta"], {
     default: 2,
     min: 1,
     max: 64,
-    doc: "Partitions that a replica server copies for backups at the same time",
+    doc: "Number of partitions that each replica server backs up concurrently",
   }),
   stallMs: duration({
     default: "2m",
     min: "1s",
     max: "1h",
-    doc: "A server that makes no progress with its copy for so long is replaced by another one",
+    doc: "Time without progress after which a partition's backup is reassigned to another server",
   }),
   runMaxMs: duration({
     default: "1d",
     min: "1m",
     max: "30d",
-    doc: "A backup that takes longer fails",
+    doc: "Timeout for a whole backup",
   }),
 }, "backup");
 
@@ -84,8 +88,8 @@ export const RESTORE_POINTS = group("Restore points", ["meta"], {
     min: "0",
     max: "1d",
     reload: true,
-    doc: "While archived tables are written to, meta makes a restore point this often; 0 = only " +
-      "those that restore_point makes",
+    doc: "Interval between automatic restore points while archived tables receive writes; with " +
+      "0, only the restore_point command creates them",
   }),
 });
 
@@ -95,104 +99,106 @@ export const PLACEMENT = group("Placement", ["meta"], {
     default: "500ms",
     min: "10ms",
     max: "1m",
-    doc: "Meta looks for dead servers this often",
+    doc: "Interval between checks for dead servers",
   }),
   fastFailover: bool({
     default: true,
-    doc: "A server, or meta's leader, whose process has provably ended is replaced at once " +
-      "(docs/internals/meta.md); off = when it has been silent for long enough",
+    doc: "Fail over immediately when the process of a replica server or the meta leader has " +
+      "provably exited (docs/internals/meta.md); if off, failover waits for the timeout",
   }),
   cureIntervalMs: duration({
     default: "1s",
     min: "10ms",
     max: "10m",
     reload: true,
-    doc: "Meta looks this often for partitions that need another step towards health",
+    doc: "Interval between checks for partitions that need repair",
   }),
   replicaAssignDelayMs: duration({
     default: "30s",
     min: "0",
     max: "10d",
     reload: true,
-    doc: "A lost secondary is expected back for so long before another server gets its place",
+    doc: "Time to wait for a lost secondary to return before it is replaced on another server",
   }),
   proposalGiveUpMs: duration({
     default: "10s",
     min: "100ms",
     max: "1d",
     reload: true,
-    doc: "A proposal that brought nothing for so long makes another server preferred",
+    doc: "Time after which a reconfiguration proposal that has had no effect is abandoned in " +
+      "favor of another server",
   }),
   addSecondaryMax: int({
     default: 20,
     min: 0,
     max: 10_000,
     reload: true,
-    doc:
-      "Replicas one server may be receiving at the same time; 0 = none for now, but for partitions " +
-      "that have lost all other copies",
+    doc: "Maximum number of replicas that one server receives concurrently; 0 pauses " +
+      "re-replication, except for partitions that have only one replica left",
   }),
   alivePercentMin: int({
     default: 50,
     min: 0,
     max: 100,
     reload: true,
-    doc: "Percent of the known servers that must be alive; fewer freeze the cluster",
+    doc: "Minimum percentage of known servers that must be alive; below it, the cluster freezes",
   }),
   partitionCountMax: int({
     default: 1024,
     min: 1,
     max: 65_535,
     reload: true,
-    doc: "Most partitions a table may be created with",
+    doc: "Maximum partition count of a new table",
   }),
   dropReserveMs: duration({
     default: "7d",
     min: "0",
     max: "3650d",
     reload: true,
-    doc: "The data of a dropped table is kept for so long, unless the drop says otherwise",
+    doc: "Retention time for the data of a dropped table, unless the drop command specifies one",
   }),
   storeBatch: int({
     default: 100,
     min: 1,
     max: 1000,
-    doc: "Partitions written to the coordination store in one group while a table is made",
+    doc: "Number of partitions written to the metadata store per batch when a table is created",
   }),
   unstableRestarts: int({
     default: 5,
     min: 0,
     max: 1000,
     reload: true,
-    doc: "A server restarted so often in a row is unstable and gets nothing new; 0 = never",
+    doc: "Number of consecutive restarts after which a server is considered unstable and gets " +
+      "no new replicas; 0 disables the check",
   }),
   unstableWindowMs: duration({
     default: "10m",
     min: "1s",
     max: "1d",
     reload: true,
-    doc:
-      "Restarts closer together than this are in a row; a server that ran so long is stable again",
+    doc: "Maximum time between restarts that count as consecutive; a server that has run this " +
+      "long is stable again",
   }),
   garbageDelayMs: duration({
     default: "10m",
     min: "0",
     max: "365d",
     reload: true,
-    doc:
-      "A partition must have been whole for so long before other servers' replicas of it are garbage",
+    doc: "How long a partition must be fully replicated before its leftover replicas on other " +
+      "servers are garbage-collected",
   }),
   allowList: text({
     default: "",
     pattern: /^([^\s,]+:\d+(,[^\s,]+:\d+)*)?$/,
     expected: "HOST:PORT,HOST:PORT or nothing",
     reload: true,
-    doc:
-      "Replica servers that may join; empty = all. One that has joined stays until meta restarts",
+    doc: "Replica servers that may join; if empty, all may. A server that has already joined " +
+      "stays until the meta server restarts",
   }),
   functionLevel: choice(["stopped", "blind", "freezed", "steady", "lively"], {
     default: "steady",
-    doc: "What a new meta leader may do by itself: see docs/internals/meta.md",
+    doc: "Initial function level of a meta leader, which limits what it changes automatically " +
+      "(docs/operate/scaling.md)",
   }),
 });
 
@@ -203,55 +209,54 @@ export const COLLECTOR = group("Load and availability", ["meta"], {
     min: "100ms",
     max: "10m",
     reload: true,
-    doc: "The leader asks the replica servers for their load this often",
+    doc: "Interval at which the meta leader collects load statistics from replica servers",
   }),
   hotspotScore: int({
     default: 3,
     min: 1,
     max: 1000,
     reload: true,
-    doc: "Standard deviations above the other partitions of its table at which a partition is hot",
+    doc: "Number of standard deviations by which a partition's request rate must exceed that " +
+      "of the table's other partitions to be hot",
   }),
   hotspotRateMin: int({
     default: 100,
     min: 1,
     max: 1_000_000_000,
     reload: true,
-    doc: "A partition with fewer requests per second is not hot, whatever the others have",
+    doc: "Minimum number of requests per second for a partition to be hot",
   }),
   hotspotLooks: int({
     default: 3,
     min: 1,
     max: 1000,
     reload: true,
-    doc: "A partition is hot after it stood out in so many looks in a row",
+    doc: "Number of consecutive load samples in which a partition must stand out to be hot",
   }),
   hotkeyAuto: bool({
     default: false,
     reload: true,
-    doc: "Search for the hot key of a partition as soon as it is hot",
+    doc: "Start hot key detection automatically when a partition becomes hot",
   }),
   probeTable: text({
     default: "__stat",
     pattern: /^[0-9A-Za-z._:-]{1,128}$/,
     expected: "the name of a table",
     reload: true,
-    doc:
-      "Table whose partitions are written and read to measure availability; nothing happens while " +
-      "it does not exist",
+    doc: "Table that availability probes write and read; no probes run unless it exists",
   }),
   probeIntervalMs: duration({
     default: "3s",
     min: "100ms",
     max: "10m",
     reload: true,
-    doc: "Every partition of the probe table is tried this often",
+    doc: "Interval between probes of each partition of the probe table",
   }),
   probeTimeoutMs: duration({
     default: "1s",
     min: "10ms",
     max: "1m",
     reload: true,
-    doc: "A probe that takes longer has failed",
+    doc: "Timeout for an availability probe",
   }),
 });

@@ -8,29 +8,31 @@ import { group } from "./group.ts";
 export const PROXY_SERVER = group("Proxy", ["proxy"], {
   listen: hostPort({
     default: "127.0.0.1:34701",
-    doc:
-      "Address to listen on, which clients name instead of meta servers; port 0 takes a free port",
+    doc: "Address to listen on, which clients use in place of the meta server addresses; port " +
+      "0 picks a free port",
   }),
   advertise: hostPort({
     default: "",
     optional: true,
-    doc: "Address clients reach this proxy at; empty = listen, port 0 = the port listened on",
+    doc: "Address that clients use for this proxy; defaults to listen, and port 0 means the " +
+      "listening port",
   }),
   clusters: named({
     fits: (metas) => metas.length > 0 && metas.every(isHostPort),
     expected: "NAME=HOST:PORT,HOST:PORT such as west=w1:34601,w2:34601",
-    doc: "The clusters and their meta servers; one flag for each, or all in one",
+    doc:
+      "Clusters and their meta servers; repeat the flag for each cluster, or list them all in one",
   }),
   pin: named({
     fits: (clusters) => clusters.length === 1 && clusters[0] !== "",
     expected: "TABLE=CLUSTER such as orders=west",
     reload: true,
-    doc: "Tables that are taken from this cluster, whatever the clusters say",
+    doc: "Tables to route to a fixed cluster, regardless of what the clusters report",
   }),
   secrets: named({
     fits: (paths) => paths.length === 1 && paths[0] !== "",
     expected: "CLUSTER=PATH such as west=/etc/pegasus/west.secret",
-    doc: "Files with the secrets of clusters that have another one than cluster-secret-file names",
+    doc: "Secret files for clusters whose secret differs from the one in cluster-secret-file",
   }),
   stopTimeoutMs: stopTimeout("15s", ""),
 });

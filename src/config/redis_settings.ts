@@ -5,37 +5,37 @@ import { bool, choice, duration, hostPort, hostPorts, names, text } from "./fiel
 import { group } from "./group.ts";
 
 /** The front as a process of its own. */
-export const REDIS_FRONT = group("Redis front", ["redis"], {
+export const REDIS_FRONT = group("Redis gateway", ["redis"], {
   listen: hostPort({
     default: "127.0.0.1:6379",
-    doc: "Address that Redis clients connect to; port 0 takes a free port",
+    doc: "Address to listen on for Redis clients; port 0 picks a free port",
   }),
   advertise: hostPort({
     default: "",
     optional: true,
-    doc: "Address that answers to cluster clients name, behind a port mapping; empty = listen",
+    doc: "Address announced to Redis Cluster clients, for use behind a port mapping; defaults " +
+      "to listen",
   }),
   meta: hostPorts({
     default: ["127.0.0.1:34601"],
-    doc: "Addresses of meta servers; one is enough to find the others",
+    doc: "Meta server addresses; one is enough to discover the others",
   }),
   redisCluster: bool({
     default: false,
-    doc:
-      "INFO says that this is a cluster, which some cluster clients want to read; this front is all " +
-      "of it",
+    doc: "Report cluster mode in INFO, which some Redis Cluster clients require; this gateway " +
+      "serves all slots",
   }),
   stopTimeoutMs: stopTimeout("30s", ""),
 });
 
 /** The front in replica servers. */
-export const REDIS_LISTENER = group("Redis clients of replica servers", ["replica"], {
+export const REDIS_LISTENER = group("Embedded Redis gateway", ["replica"], {
   redisListen: hostPort({
     default: "",
     optional: true,
-    doc:
-      "Serve Redis clients too, at this address; the next ports, one for each shard, are those that " +
-      "cluster clients are sent to; port 0 takes free ones; empty = no",
+    doc: "Address at which this server also serves Redis clients; Redis Cluster clients are " +
+      "redirected to the following ports, one per shard. Port 0 picks free ports, and an " +
+      "empty value disables the gateway",
   }),
 });
 
@@ -43,33 +43,32 @@ export const REDIS_LISTENER = group("Redis clients of replica servers", ["replic
 export const REDIS_CLIENTS = group("Redis clients", ["redis", "replica"], {
   redisTables: names({
     default: ["temp"],
-    doc: "Tables by database number: SELECT 0 is the first one",
+    doc: "Tables in the order of their Redis database numbers; SELECT 0 selects the first",
   }),
   redisTimeoutMs: duration({
     default: "5s",
     min: "10ms",
     max: "10m",
-    doc: "Deadline of a command, retries included; then a write is answered UNKNOWN",
+    doc: "Timeout for a command, including retries; a write that times out returns UNKNOWN",
   }),
   redisMulti: choice(["strict", "ordered"], {
     default: "strict",
-    doc:
-      "Between MULTI and EXEC, more than can be done at one moment: strict = refused; ordered = the " +
-      "commands are done one by one, and others may see some of them",
+    doc: "Handling of a MULTI transaction that cannot run atomically: strict rejects it, and " +
+      "ordered runs its commands one by one, so other clients may see a part of it",
   }),
   redisDefaultUser: text({
     default: "default",
     pattern: /^\S{1,64}$/,
     expected: "the name of a user",
-    doc: "User that AUTH with a password alone means",
+    doc: "User for AUTH commands that give only a password",
   }),
   redisPlainPasswords: bool({
     default: false,
-    doc: "Take passwords over connections that are not encrypted, also from other machines",
+    doc: "Accept passwords over unencrypted connections, even from other machines",
   }),
   redisTestMode: bool({
     default: false,
-    doc:
-      "Answer OK to every CONFIG SET, also of settings that are not here: for public test suites",
+    doc: "Return OK for every CONFIG SET, even for unsupported parameters; intended for " +
+      "third-party test suites",
   }),
 });

@@ -21,18 +21,19 @@ import { bytesOrAuto } from "./memory_settings.ts";
 export const REPLICA_SERVER = group("Replica server", ["replica"], {
   listen: hostPort({
     default: "127.0.0.1:34801",
-    doc: "Address to listen on; port 0 takes a free port",
+    doc: "Address to listen on; port 0 picks a free port",
   }),
   advertise: hostPort({
     default: "",
     optional: true,
-    doc: "Address others reach this server at, and its name in the cluster: keep it across " +
-      "restarts; empty = listen, port 0 = the port listened on",
+    doc: "Address that other servers and clients use for this server, and its name in the " +
+      "cluster; keep it the same across restarts. Defaults to listen, and port 0 means the " +
+      "listening port",
   }),
   labels: labels({
     names: ["zone", "rack", "host"],
-    doc: "Where this server is; replicas of a partition are kept apart. Without host it is the " +
-      "host of the address",
+    doc: "Location of this server, used to spread a partition's replicas across failure " +
+      "domains; host defaults to the host in the server's address",
   }),
   meta: hostPorts({
     default: ["127.0.0.1:34601"],
@@ -40,76 +41,78 @@ export const REPLICA_SERVER = group("Replica server", ["replica"], {
   }),
   dataDir: directories({
     default: "data/replica",
-    doc: "Directory of tables and private logs; several, one per disk, with commas between",
+    doc: "Directory for table data and private logs; separate several with commas, one per disk",
   }),
   dataDirReserveBytes: bytes({
     default: "512MiB",
     min: "0B",
     max: "64TiB",
-    doc: "A directory with less free space, or less than a tenth of its disk, whichever is " +
-      "smaller, gets no new replicas",
+    doc: "Free space below which a data directory gets no new replicas; capped at 10% of the " +
+      "disk size",
   }),
   writeStopFreeBytes: bytes({
     default: "256MiB",
     min: "0B",
     max: "64TiB",
-    doc: "Writes are refused while the disk of data or log has less free space, or less than a " +
-      "twentieth of its size, whichever is smaller; reads go on",
+    doc: "Free space on a data or log disk below which writes are rejected; capped at 5% of " +
+      "the disk size. Reads are still served",
   }),
   logDir: path({
     default: "",
-    doc: "Directory of the shared logs, best on a disk of its own; empty = below the " +
-      "first data-dir",
+    doc: "Directory for the shared logs, preferably on a dedicated disk; if empty, they are in " +
+      "the first data-dir",
   }),
   shards: int({
     default: 0,
     min: 0,
     max: 64,
-    doc:
-      "Threads that serve partitions, each with its own port, log and databases; may change from one " +
-      "start to the next; 0 = one per 4 cores, at most 8",
+    doc: "Number of threads that serve partitions, each with its own port, log and databases; " +
+      "it may change between restarts. 0 means one per 4 cores, at most 8",
   }),
   shardPort: int({
     default: 0,
     min: 0,
     max: 65_535,
-    doc:
-      "Port of the second shard, the next ones follow; the first has that of listen; 0 = free ports",
+    doc: "Port of the second shard; further shards use the following ports, and the first uses " +
+      "the listen port. 0 picks free ports",
   }),
-  stopTimeoutMs: stopTimeout("1m", "; the next start then applies what the logs hold"),
+  stopTimeoutMs: stopTimeout("1m", "; the next start then replays the logs"),
 });
 
 /** The worker half of failure detection and config sync. */
-export const CONTACT = group("Contact with meta", ["replica"], {
+export const CONTACT = group("Meta server connection", ["replica"], {
   beaconTimeoutMs: duration({
     default: "700ms",
     min: "10ms",
     max: "1m",
-    doc: "A beacon unanswered for so long has failed; the next meta server is asked",
+    doc: "Timeout for a heartbeat, after which the next meta server is tried",
   }),
   leaseSafetyMs: duration({
     default: "250ms",
     min: "1ms",
     max: "1m",
-    doc: "End of the lease that is never used, for clocks that run at different rates",
+    doc: "Safety margin at the end of the lease that is never used, to allow for clock drift",
   }),
   configSyncIntervalMs: duration({
     default: "10s",
     min: "50ms",
     max: "10m",
-    doc: "What is stored is compared with meta's view this often",
+    doc: "Interval between configuration syncs, which compare the stored replicas with the " +
+      "meta server's view",
   }),
   absentCloseMs: duration({
     default: "10m",
     min: "1s",
     max: "7d",
-    doc: "An inactive replica that meta does not list is closed after so long; its data stays",
+    doc: "Time after which an inactive replica that the meta server does not list is closed; " +
+      "its data is kept",
   }),
   handOverMs: duration({
     default: "5s",
     min: "0",
     max: "10s",
-    doc: "A stopping server waits so long for others to lead its partitions; 0 = it just stops",
+    doc: "Time that a stopping server waits for other servers to take over its primaries; 0 " +
+      "disables the handover",
   }),
 });
 
@@ -119,128 +122,131 @@ export const REPLICATION = group("Replication", ["replica"], {
     default: 64,
     min: 1,
     max: 10_000,
-    doc: "Mutations of one partition between their number and their commit",
+    doc: "Maximum number of uncommitted mutations per partition",
   }),
   inflightBytesMax: bytes({
     default: "2MiB",
     min: "1KiB",
     max: "1GiB",
-    doc: "Bytes of one partition's mutations on their way; while there are more, writes wait",
+    doc: "Maximum size of the in-flight mutations per partition; above it, writes wait",
   }),
   mutationBytesMax: bytes({
     default: "1MiB",
     min: "1KiB",
     max: "8MiB",
-    doc: "Size at which writes gathered for one mutation are sent",
+    doc: "Size at which a batch of writes is sent as one mutation",
   }),
   queuedWritesMax: int({
     default: 10_000,
     min: 1,
     max: 1_000_000,
     reload: true,
-    doc: "Writes waiting in one partition; more are answered BUSY",
+    doc: "Maximum number of queued writes per partition; further writes get BUSY",
   }),
   cacheMutationsMax: int({
     default: 2000,
     min: 1,
     max: 1_000_000,
     reload: true,
-    doc: "Committed mutations kept in memory for learners",
+    doc: "Maximum number of committed mutations cached in memory for learners",
   }),
   cacheBytesMax: bytes({
     default: "4MiB",
     min: "64KiB",
     max: "1GiB",
     reload: true,
-    doc:
-      "Bytes of committed mutations kept in memory for learners, per partition; a quarter unless one of them lags",
+    doc: "Maximum size of the committed mutations cached in memory for learners, per " +
+      "partition; at most a quarter is used unless a learner lags",
   }),
   prepareTimeoutMs: duration({
     default: "3s",
     min: "20ms",
     max: "1m",
     reload: true,
-    doc: "A secondary that has not acknowledged for so long is removed",
+    doc: "Time after which a secondary that has not acknowledged a mutation is removed",
   }),
   learnerPrepareTimeoutMs: duration({
     default: "5s",
     min: "20ms",
     max: "10m",
     reload: true,
-    doc: "The same for a learner",
+    doc: "Time after which a learner that has not acknowledged a mutation is removed",
   }),
   prepareResendMs: duration({
     default: "500ms",
     min: "5ms",
     max: "1m",
     reload: true,
-    doc: "A member that is silent for so long is asked what it lacks of what it was sent",
+    doc: "Time without a response after which the primary asks a member which mutations it is " +
+      "missing",
   }),
   groupCheckIntervalMs: duration({
     default: "10s",
     min: "20ms",
     max: "10m",
     reload: true,
-    doc: "A primary tells its group the configuration this often",
+    doc: "Interval at which a primary sends the configuration to its replica group",
   }),
   idleCommitMs: duration({
     default: "1s",
     min: "10ms",
     max: "1m",
-    doc: "Secondaries hear of the last commit after so long without writes",
+    doc: "Time without writes after which secondaries are notified of the last commit",
   }),
   reconfigureResendMs: duration({
     default: "1s",
     min: "10ms",
     max: "1m",
-    doc: "An unanswered request to meta for a new configuration is sent again after so long",
+    doc: "Retry interval for a reconfiguration request that the meta server has not responded to",
   }),
   learnRetryMs: duration({
     default: "1s",
     min: "10ms",
     max: "1m",
-    doc: "A learner tries again after so long",
+    doc: "Retry interval for a learner",
   }),
   checkpointIntervalMs: duration({
     default: "1m",
     min: "100ms",
     max: "1d",
     reload: true,
-    doc: "Applied writes are made durable in the engine at least this often",
+    doc: "Maximum interval between checkpoints, which make applied writes durable in the " +
+      "storage engine",
   }),
   checkpointDecrees: int({
     default: 100_000,
     min: 1,
     reload: true,
-    doc: "Mutations after which a checkpoint is taken before its time",
+    doc: "Number of mutations that triggers an early checkpoint",
   }),
   splitPauseMs: duration({
     default: "500ms",
     min: "10ms",
     max: "1m",
     reload: true,
-    doc: "For so long at most a partition holds writes back while it becomes two",
+    doc: "Maximum time for which a partition pauses writes during a split",
   }),
   minReplicaCount: int({
     default: 0,
     min: 0,
     max: 5,
     clusterWide: true,
-    doc: "Fewest live members to accept a write; 0 = more than half of the table's replicas",
+    doc: "Minimum number of live members needed to accept a write; 0 means a majority of the " +
+      "table's replica count",
   }),
   sessionsMax: int({
     default: 10_000,
     min: 1,
     max: 1_000_000,
     clusterWide: true,
-    doc: "Client sessions one partition remembers for exactly-once writes",
+    doc: "Maximum number of client sessions that each partition keeps for exactly-once writes",
   }),
   sessionResultsMax: int({
     default: 32_768,
     min: 1,
     max: 1_000_000,
     clusterWide: true,
-    doc: "Results one partition remembers for exactly-once writes",
+    doc: "Maximum number of write results that each partition keeps for exactly-once writes",
   }),
 });
 
@@ -248,50 +254,52 @@ export const REPLICATION = group("Replication", ["replica"], {
 export const LOGS = group("Write-ahead logs", ["replica"], {
   fsync: choice(["group", "none"], {
     default: "group",
-    doc: "group: a write is acknowledged when it survives power loss; none: for comparison only",
+    doc: "Log sync mode; group acknowledges a write only once it would survive a power loss, " +
+      "and none skips the sync and is only for benchmark comparisons",
   }),
   sharedLogSegmentBytes: bytes({
     default: "64MiB",
     min: "64KiB",
     max: "1GiB",
-    doc: "Size at which a new file of the shared log is begun",
+    doc: "Size of a shared log segment",
   }),
   privateLogSegmentBytes: bytes({
     default: "32MiB",
     min: "64KiB",
     max: "1GiB",
-    doc: "Size at which a new file of a replica's private log is begun",
+    doc: "Size of a private log segment",
   }),
   replayLogBytesMax: bytesOrAuto({
     min: "1MiB",
     max: "1TiB",
-    doc: "Log that a restart may have to replay, over all replicas; beyond it, those that have " +
-      "logged most take a checkpoint. auto depends on memory-limit and is at most 1 GiB per shard",
+    doc: "Maximum amount of log to replay at a restart, over all replicas; above it, the " +
+      "replicas that have logged the most take a checkpoint. auto depends on memory-limit " +
+      "and is at most 1 GiB per shard",
   }),
   privateLogSyncIntervalMs: duration({
     default: "1s",
     min: "10ms",
     max: "1m",
-    doc:
-      "Private logs are synced this often if a file of the shared log can go then, or 64 KiB wait",
+    doc: "Interval between private log syncs; a log is synced only if that frees a shared log " +
+      "segment or 64 KiB are pending",
   }),
   privateLogReserveBytes: bytes({
     default: "64MiB",
     min: "0B",
     max: "64GiB",
-    doc: "Private log kept for learners beyond what recovery needs, per replica",
+    doc: "Amount of private log that each replica retains for learners, beyond what recovery needs",
   }),
   logRetentionBytes: bytes({
     default: "2GiB",
     min: "0B",
     max: "1TiB",
-    doc: "Limit on the private log reserves of all replicas of the server together",
+    doc: "Limit on the total private log that all replicas of the server retain for learners",
   }),
   logRetentionMs: duration({
     default: "1d",
     min: "1s",
     max: "3650d",
-    doc: "Age after which private log is no longer kept as a reserve",
+    doc: "Maximum age of the private log that is retained for learners",
   }),
 });
 
@@ -300,91 +308,94 @@ export const ENGINE = group("Storage engine", ["replica"], {
   writeBufferBytes: bytesOrAuto({
     min: "64KiB",
     max: "1GiB",
-    doc: "Size of the memtable of one replica; auto is 4 to 32 MiB, depending on memory-limit. " +
-      "The largest memtables are flushed early when their sum exceeds the memory budget",
+    doc: "Memtable size per replica; auto is 4 to 32 MiB, depending on memory-limit. The " +
+      "largest memtables are flushed early when their sum exceeds the memory budget",
   }),
   cacheBytes: bytesOrAuto({
     min: "64KiB",
     max: "64GiB",
-    doc: "Size of the block cache of one replica, at most 4 GiB; auto divides a share of " +
-      "memory-limit among the replicas",
+    doc: "Block cache size per replica, at most 4 GiB; auto divides a share of memory-limit " +
+      "among the replicas",
   }),
   tableBytes: bytes({
     default: "4MiB",
     min: "1MiB",
     max: "1GiB",
-    doc: "Size of a table file; those that are there keep theirs until they are compacted",
+    doc: "Size of an SST file; existing files keep their size until they are compacted",
   }),
   openFilesMax: int({
     default: 1024,
     min: 16,
     max: 100_000,
-    doc: "Table files kept open, per replica; reads of others open them each time",
+    doc: "Maximum number of open SST files per replica; other files are reopened for each read",
   }),
   compression: bool({ default: true, doc: "Compress blocks with Snappy" }),
 }, "engine");
 
 /** Replica directories that were moved aside. */
-export const ASIDE = group("Directories moved aside", ["replica"], {
+export const ASIDE = group("Removed and quarantined replicas", ["replica"], {
   garbageKeepMs: duration({
     default: "1d",
     min: "0",
     max: "3650d",
     reload: true,
-    doc: "The directory of a replica that is not needed any more is kept for so long",
+    doc: "Retention time for the directory of a replica that is no longer needed",
   }),
   garbageKeepBytes: bytes({
     default: "16GiB",
     min: "0B",
     max: "1024TiB",
     reload: true,
-    doc:
-      "Limit on such directories together; the oldest are deleted early, but not in their first hour",
+    doc: "Limit on the total size of the directories of replicas that are no longer needed; " +
+      "the oldest are deleted early, but not in their first hour",
   }),
   damagedKeepMs: duration({
     default: "7d",
     min: "0",
     max: "3650d",
     reload: true,
-    doc: "The directory of a damaged replica is kept for so long",
+    doc: "Retention time for the directory of a corrupt replica",
   }),
 });
 
 /** The search for damaged data. */
-export const SCRUB = group("Search for damage", ["replica"], {
+export const SCRUB = group("Scrubbing", ["replica"], {
   bytesPerSecond: bytes({
     default: "8MiB",
     min: "0B",
     max: "64GiB",
-    doc: "Tables are read so fast, over all replicas of the server; 0B = never",
+    doc: "Rate at which the scrubber reads SST files to detect corruption, per server; 0B " +
+      "disables scrubbing",
   }),
   intervalMs: duration({
     default: "1d",
     min: "100ms",
     max: "365d",
-    doc: "From the start of one pass over all tables to the start of the next",
+    doc: "Interval between the starts of two scrub passes",
   }),
 }, "scrub");
 
 /** What backups may use of a replica server (docs/operate/backup-restore.md). */
-export const BACKUP_SOURCE = group("Copies for backups", ["replica"], {
+export const BACKUP_SOURCE = group("Backup uploads", ["replica"], {
   backupBytesPerSecond: bytes({
     default: "64MiB",
     min: "64KiB",
     max: "64GiB",
-    doc: "Tables are read and stored so fast for backups, over all replicas of the server",
+    doc: "Rate limit for reading and uploading backup data, per server",
   }),
   backupLogBytesMax: bytes({
     default: "1GiB",
     min: "1MiB",
     max: "1TiB",
-    doc: "Private log kept for backups and the archive, per replica; beyond it they begin anew",
+    doc: "Maximum private log that each replica retains for backups and the log archive; above " +
+      "it, they start over",
   }),
   archiveIntervalMs: duration({
     default: "10s",
     min: "100ms",
     max: "1h",
-    doc: "Writes to tables with the variable backup.archive are in their store after so long",
+    doc: "Interval at which the writes to tables with the backup.archive variable are uploaded " +
+      "to their repository",
   }),
 });
 
@@ -394,15 +405,15 @@ export const DUPLICATION = group("Duplication", ["replica"], {
     default: "4GiB",
     min: "1MiB",
     max: "1TiB",
-    doc:
-      "Private log kept for another cluster that does not take it, per replica; beyond it rows " +
-      "are compared instead",
+    doc: "Maximum private log that each replica retains for a peer cluster that has not " +
+      "received it; above it, the clusters resynchronize by comparing rows",
   }),
   dupBytesPerSecond: bytes({
     default: "0B",
     min: "0B",
     max: "64GiB",
-    doc: "Sent to other clusters so fast at most, compressed, by the whole server; 0 = as it comes",
+    doc: "Rate limit for data sent to peer clusters, after compression, per server; 0 means " +
+      "unlimited",
   }),
 });
 
@@ -412,8 +423,8 @@ export const EXPIRY = group("Expired rows", ["replica"], {
     default: 1000,
     min: 0,
     max: 1_000_000,
-    doc:
-      "Rows checked for expiry in the background, over all partitions led, one of several KiB as several; 0 = never",
+    doc: "Rate at which the background sweep checks rows for expiry, over all primaries of the " +
+      "server; a row of several KiB counts as several rows. 0 disables the sweep",
   }),
 });
 
@@ -423,38 +434,37 @@ export const SPLITS = group("Splits", ["replica"], {
     default: 20_000,
     min: 0,
     max: 10_000_000,
-    doc:
-      "Rows looked at while a partition that became two removes those of the other half, over all replicas, one of several KiB as several; 0 = never",
+    doc: "Rate at which rows are scanned after a split to delete those of the other half, per " +
+      "server; a row of several KiB counts as several rows. 0 disables the cleanup",
   }),
 });
 
 /** Rules of tables for their rows. */
-export const ROW_RULES = group("Rules for rows", ["replica"], {
+export const ROW_RULES = group("Compaction rules", ["replica"], {
   ruleRowsPerSecond: int({
     default: 10_000,
     min: 0,
     max: 10_000_000,
-    doc:
-      "Rows that compactions read for the rules of their tables, over all partitions led, one of several KiB as several; 0 = no rules run",
+    doc: "Rate at which rows are scanned for compaction rules, over all primaries of the " +
+      "server; a row of several KiB counts as several rows. 0 disables the rules",
   }),
 });
 
 /** What requests waited for (docs/operate/tracing.md). */
-export const TRACES = group("Traces of requests", ["replica"], {
+export const TRACES = group("Request tracing", ["replica"], {
   slowRequestMs: duration({
     default: "100ms",
     min: "0",
     max: "1h",
     reload: true,
-    doc:
-      "Requests that take so long are kept with what they waited for (slow_requests in the shell), " +
-      "unless their table has a replica.slow_query_threshold; 0 = none are",
+    doc: "Latency from which a request is traced as slow (see slow_requests in the shell), " +
+      "unless its table sets replica.slow_query_threshold; 0 disables this threshold",
   }),
   traceOneIn: int({
     default: 0,
     min: 0,
     max: 1_000_000_000,
     reload: true,
-    doc: "Of so many other requests one is kept as well; 0 = none is",
+    doc: "Also trace one in N requests that are not slow; 0 disables sampling",
   }),
 });

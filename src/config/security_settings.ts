@@ -9,77 +9,74 @@ import { EVERY, group, type ServerRole } from "./group.ts";
 export const SECURITY = group("Security", EVERY, {
   auth: choice(["off", "optional", "required"], {
     default: "off",
-    doc: "Whether callers must prove who they are; optional = checked but not demanded, for the " +
-      "time of switching it on",
+    doc: "Whether clients must authenticate; optional checks credentials but does not require " +
+      "them, for use while authentication is rolled out",
   }),
   clusterSecretFile: path({
     default: "",
-    doc:
-      "File with the secret by which servers of the cluster know each other; 16 characters or more",
+    doc: "File that contains the secret with which the cluster's servers authenticate each " +
+      "other; at least 16 characters",
   }),
   tlsCert: path({
     default: "",
-    doc: "PEM file with the certificate of this server; with it every connection is TLS, HTTP too",
+    doc: "PEM file with this server's certificate; enables TLS for all connections, including HTTP",
   }),
-  tlsKey: path({ default: "", doc: "PEM file with the key of the certificate" }),
+  tlsKey: path({ default: "", doc: "PEM file with the certificate's private key" }),
   tlsCa: path({
     default: "",
-    doc:
-      "PEM file with the authority that signed the certificates of servers and users, or several",
+    doc: "PEM file with one or more CA certificates for verifying servers and users",
   }),
   tlsCrl: path({
     default: "",
-    doc:
-      "PEM file with the authorities' lists of revoked certificates; callers with these are refused",
+    doc: "PEM file with certificate revocation lists (CRLs); clients with a revoked " +
+      "certificate are rejected",
   }),
   tlsMode: choice(["required", "optional"], {
     default: "required",
-    doc:
-      "With certificates: whether every connection is TLS; optional = plain ones are taken, too, " +
-      "for the time of switching it on",
+    doc: "Whether TLS is mandatory once certificates are configured; optional also accepts " +
+      "plaintext connections, for use while TLS is rolled out",
   }),
   tlsServerName: text({
     default: "pegasus-server",
     pattern: /^[0-9A-Za-z_.@-]{1,64}$/,
     expected: "1 to 64 letters, digits, dots, dashes, underscores or @",
     clusterWide: true,
-    doc: "Common name of the certificates of servers; any other name is that of a user",
+    doc: "Common name (CN) of server certificates; any other name identifies a user",
   }),
   kerberosKeytab: path({
     default: "",
-    doc: "Key table of the cluster's Kerberos service; with it callers may come with tickets",
+    doc: "Keytab of the cluster's Kerberos service; enables Kerberos authentication",
   }),
   kerberosService: text({
     default: "pegasus",
     pattern: /^[0-9A-Za-z_.-]{1,64}$/,
     expected: "1 to 64 letters, digits, dots, dashes or underscores",
     clusterWide: true,
-    doc: "First part of the service's principal, SERVICE/HOST",
+    doc: "Service part of the principal SERVICE/HOST",
   }),
   kerberosHost: text({
     default: "",
     pattern: /^[0-9A-Za-z_.-]{0,255}$/,
     expected: "a name without a realm",
     clusterWide: true,
-    doc: "Second part of the service's principal, one name for the whole cluster; empty = any " +
-      "that the key table has",
+    doc: "Host part of the principal SERVICE/HOST, the same for the whole cluster; if empty, " +
+      "any host in the keytab is accepted",
   }),
   kerberosRealms: text({
     default: "",
     pattern: /^(?:[^\s,@/\\]+(?:\s*,\s*[^\s,@/\\]+)*)?$/,
     expected: "names of realms with commas between",
     clusterWide: true,
-    doc: "Realms whose principals are users of this cluster, with commas between",
+    doc: "Comma-separated realms whose principals are users of this cluster",
   }),
   kerberosMap: path({
     default: "",
-    doc: "File with lines PRINCIPAL@REALM = USER for principals that are no user by their name",
+    doc: "File of PRINCIPAL@REALM = USER lines, for principals whose name is not their user name",
   }),
   auditFile: path({
     default: "",
-    doc:
-      "File to which changes of the cluster and refused callers are appended, one JSON object a " +
-      "line; empty = they go to the log",
+    doc: "Audit log file, which records cluster changes and rejected clients as one JSON " +
+      "object per line; if empty, they go to the server log",
   }),
 });
 

@@ -7,30 +7,30 @@ export const MEMORY = {
   limitBytes: gauge({
     name: "pegasus_memory_limit_bytes",
     together: "max",
-    doc: "Memory that the process may use: memory-limit, or what was detected",
+    doc: "Memory limit of the process, configured with memory-limit or detected",
   }),
   budgetBytes: gauge({
     name: "pegasus_memory_budget_bytes",
     labels: ["consumer"],
-    doc: "Share of the memory limit that a consumer may use",
+    doc: "Memory budget of each consumer",
   }),
   usedBytes: gauge({
     name: "pegasus_memory_used_bytes",
     labels: ["consumer"],
-    doc: "Memory that a consumer uses; for caches, the size that they were granted",
+    doc: "Memory used by each consumer; for caches, the size allocated to them",
   }),
   forcedFlushes: counter({
     name: "pegasus_memory_forced_flushes_total",
-    doc: "Memtables that were flushed early to stay within the budget",
+    doc: "Memtables flushed early to stay within the memory budget",
   }),
   replayBytes: gauge({
     name: "pegasus_replay_log_bytes",
-    doc: "Log written since the last checkpoints, which a restart after a crash has to replay",
+    doc: "Bytes of log written since the last checkpoints, which must be replayed after a crash",
   }),
   shed: counter({
     name: "pegasus_shed_requests_total",
     labels: ["reason"],
-    doc: "Requests that were not executed because of overload, by reason: queue_delay, " +
-      "deadline, request_memory or response_memory",
+    doc: "Requests shed because of overload, by reason: queue_delay, deadline, request_memory " +
+      "or response_memory",
   }),
 };

@@ -27,50 +27,52 @@ const REQUESTS = {
   operationSeconds: histogram({
     name: "pegasus_operation_seconds",
     labels: ["operation", "table"],
-    doc: "Time from reading a data operation off the socket to its answer",
+    doc: "Latency of data operations, from reading the request off the socket to sending the " +
+      "response",
   }),
   operationRequestBytes: counter({
     name: "pegasus_operation_request_bytes_total",
     labels: ["operation", "table"],
-    doc: "Bytes of the requests of data operations",
+    doc: "Request bytes of data operations",
   }),
   operationResponseBytes: counter({
     name: "pegasus_operation_response_bytes_total",
     labels: ["operation", "table"],
-    doc: "Bytes of the answers to data operations",
+    doc: "Response bytes of data operations",
   }),
   capacityUnits: counter({
     name: "pegasus_capacity_units_total",
     labels: ["kind", "table"],
-    doc:
-      "Units of 4 KiB that answered reads returned and answered writes carried, at least one each",
+    doc: "Capacity units (4 KiB) returned by completed reads and carried by completed writes; " +
+      "each request counts at least one",
   }),
   rpcSeconds: histogram({
     name: "pegasus_rpc_seconds",
     labels: ["rpc"],
-    doc: "Time from reading any other request off the socket to its answer",
+    doc: "Latency of all other requests, from reading the request off the socket to sending " +
+      "the response",
   }),
   errors: counter({
     name: "pegasus_request_errors_total",
     labels: ["rpc", "error"],
-    doc: "Requests answered with an error, by the error's name; TIMEOUT: not answered in time",
+    doc: "Failed requests, by error name; TIMEOUT counts requests that got no response in time",
   }),
   throttled: counter({
     name: "pegasus_throttled_requests_total",
     labels: ["kind", "verdict"],
-    doc: "Reads and writes above a limit of their table: made to wait (delay) or refused (reject)",
+    doc: "Reads and writes that exceeded a table's rate limit, by verdict: delay or reject",
   }),
   throttledWaiting: gauge({
     name: "pegasus_throttled_waiting_requests",
-    doc: "Requests that wait now because of a limit of their table",
+    doc: "Requests currently delayed by a table's rate limit",
   }),
   abnormalReads: counter({
     name: "pegasus_abnormal_reads_total",
-    doc: "Reads that took longer or returned more than their table's marks; the log has samples",
+    doc: "Reads that exceeded their table's latency or size thresholds; samples are logged",
   }),
   connections: gauge({
     name: "pegasus_connections",
-    doc: "Connections accepted that stand now",
+    doc: "Open incoming connections",
   }),
 };
 
@@ -79,42 +81,44 @@ const REPLICATION = {
   replicas: gauge({
     name: "pegasus_replicas",
     labels: ["status"],
-    doc: "Replicas stored here by status",
+    doc: "Replicas on this server, by status",
   }),
   uncommittedDecrees: gauge({
     name: "pegasus_replica_uncommitted_decrees",
     labels: ["table"],
-    doc: "Prepared and not known committed: the sum over the replicas of a table",
+    doc:
+      "Mutations that are prepared but not known to be committed, summed over a table's replicas",
   }),
   unappliedDecrees: gauge({
     name: "pegasus_replica_unapplied_decrees",
     labels: ["table"],
-    doc: "Committed and not yet in the engine: the sum over the replicas of a table",
+    doc: "Mutations that are committed but not yet applied to the storage engine, summed over " +
+      "a table's replicas",
   }),
   undurableDecrees: gauge({
     name: "pegasus_replica_undurable_decrees",
     labels: ["table"],
-    doc: "In the engine and only durable through the logs: the sum over the replicas of a table",
+    doc: "Mutations that are applied but durable only in the logs, summed over a table's replicas",
   }),
   events: counter({
     name: "pegasus_replica_events_total",
     labels: ["event"],
-    doc:
-      "What happened inside replicas, by name; among others ballot, reconcile, learn (it began), " +
-      "learned, gap, reconfigure (a member was removed), condemned (the replica is damaged)",
+    doc: "Replica events, by name, including ballot, reconcile, learn (catch-up started), " +
+      "learned, gap, reconfigure (a member was removed) and condemned (the replica is " +
+      "corrupt)",
   }),
   learnBytes: counter({
     name: "pegasus_replica_learn_bytes_total",
-    doc: "Bytes of images and logs received from primaries",
+    doc: "Bytes of snapshots and logs received from primaries during catch-up",
   }),
   applySeconds: histogram({
     name: "pegasus_replica_apply_seconds",
-    doc: "Time to write one batch of committed rows into the database",
+    doc: "Time to apply one batch of committed rows to the storage engine",
   }),
   applyRows: histogram({
     name: "pegasus_replica_apply_rows",
     bounds: COUNTS,
-    doc: "Rows in one such batch",
+    doc: "Rows per batch applied to the storage engine",
   }),
 };
 
@@ -122,35 +126,36 @@ const REPLICATION = {
 const LOG = {
   syncSeconds: histogram({
     name: "pegasus_log_sync_seconds",
-    doc: "Time to write and sync one group of records of the shared log",
+    doc: "Time to write and sync one group commit of the shared log",
   }),
   groupRecords: histogram({
     name: "pegasus_log_group_records",
     bounds: COUNTS,
-    doc: "Records in one group: how many prepares share a sync",
+    doc: "Records per group commit, that is, the number of prepares that share a sync",
   }),
   groupBytes: histogram({
     name: "pegasus_log_group_bytes",
     bounds: BYTES,
-    doc: "Bytes of one group",
+    doc: "Bytes per group commit",
   }),
   sharedBytes: gauge({
     name: "pegasus_log_shared_bytes",
-    doc: "Bytes of all segments of the shared log",
+    doc: "Total size of the shared log's segments",
   }),
   failed: gauge({
     name: "pegasus_log_failed",
-    doc: "1 after a write or sync of the shared log failed: the shard is lost until a restart",
+    doc: "1 if a write or sync of the shared log has failed; the shard is unavailable until a " +
+      "restart",
   }),
   disksFull: gauge({
     name: "pegasus_disks_full",
     together: "max",
-    doc: "Directories of data and logs without room for writes, on the disk or for an open file: " +
-      "writes are refused until there is some",
+    doc: "Data and log directories that are out of disk space or file descriptors; writes are " +
+      "rejected until some are freed",
   }),
   waiting: gauge({
     name: "pegasus_log_waiting_records",
-    doc: "Records appended and not yet durable",
+    doc: "Log records that are appended but not yet durable",
   }),
 };
 
@@ -159,22 +164,22 @@ const ENGINE = {
   bytes: gauge({
     name: "pegasus_engine_bytes",
     labels: ["table"],
-    doc: "Approximate bytes of the engines, as of their last checkpoints",
+    doc: "Approximate size of the storage engines at their last checkpoints",
   }),
   liveBytes: gauge({
     name: "pegasus_live_bytes",
     labels: ["table"],
-    doc: "Bytes of table files that are not known to be reclaimable",
+    doc: "Bytes in SST files that are not known to be reclaimable",
   }),
   reclaimableBytes: gauge({
     name: "pegasus_reclaimable_bytes",
     labels: ["table"],
-    doc: "Estimated bytes of expired and deleted rows in table files",
+    doc: "Estimated bytes of expired and deleted rows in SST files",
   }),
   privateLogBytes: gauge({
     name: "pegasus_log_private_bytes",
     labels: ["table"],
-    doc: "Bytes of the private logs of replicas",
+    doc: "Size of the replicas' private logs",
   }),
   reclaimLagSeconds: gauge({
     name: "pegasus_reclaim_lag_seconds",
@@ -184,15 +189,15 @@ const ENGINE = {
   }),
   scrubbedBytes: counter({
     name: "pegasus_scrub_bytes_total",
-    doc: "Bytes of tables read in the search for damage",
+    doc: "Bytes of SST files that the scrubber has checked for corruption",
   }),
   scrubPasses: counter({
     name: "pegasus_scrub_passes_total",
-    doc: "Passes over all tables in the search for damage",
+    doc: "Scrub passes over all SST files",
   }),
   damaged: gauge({
     name: "pegasus_engine_damaged",
-    doc: "Replicas known to be damaged that serve on, because they are the last copy",
+    doc: "Corrupt replicas that keep serving because they are their partition's last replica",
   }),
   mmapEnabled: gauge({
     name: "pegasus_engine_mmap_enabled",
@@ -201,23 +206,23 @@ const ENGINE = {
   }),
   sweepExamined: counter({
     name: "pegasus_sweep_examined_rows_total",
-    doc: "Rows looked at in the search for expired ones",
+    doc: "Rows checked by the expiry sweep",
   }),
   sweepDeleted: counter({
     name: "pegasus_sweep_deleted_rows_total",
-    doc: "Expired rows deleted on the primaries here",
+    doc: "Expired rows deleted by this server's primaries",
   }),
   ruleExamined: counter({
     name: "pegasus_rule_examined_rows_total",
-    doc: "Rows that compactions looked at for the rules of their tables",
+    doc: "Rows checked against compaction rules",
   }),
   ruleDeleted: counter({
     name: "pegasus_rule_deleted_rows_total",
-    doc: "Rows deleted by rules, on the primaries here",
+    doc: "Rows deleted by compaction rules on this server's primaries",
   }),
   ruleChanged: counter({
     name: "pegasus_rule_changed_rows_total",
-    doc: "Rows given another end by rules, on the primaries here",
+    doc: "Rows whose TTL was changed by compaction rules on this server's primaries",
   }),
 };
 
@@ -227,12 +232,13 @@ const ARCHIVE = {
     name: "pegasus_archive_lag_seconds",
     labels: ["table"],
     together: "max",
-    doc: "For how long committed writes have been missing in the archive, on the primaries here",
+    doc: "Age of the oldest committed write that is not yet in the log archive, on this " +
+      "server's primaries",
   }),
-  bytes: counter({ name: "pegasus_archive_bytes_total", doc: "Bytes written to archives" }),
+  bytes: counter({ name: "pegasus_archive_bytes_total", doc: "Bytes written to log archives" }),
   failures: counter({
     name: "pegasus_archive_failures_total",
-    doc: "Times that a store did not take what was to be archived",
+    doc: "Failed uploads of archive data to a backup repository",
   }),
 };
 
@@ -240,23 +246,22 @@ const ARCHIVE = {
 const FEEDS = {
   subscribers: gauge({
     name: "pegasus_feed_subscribers",
-    doc: "Requests for changes that wait for some",
+    doc: "Change feed requests that are waiting for changes",
   }),
   lagSeconds: gauge({
     name: "pegasus_feed_lag_seconds",
     labels: ["table", "name"],
     together: "max",
-    doc:
-      "Age of the oldest write that a named subscription has not taken; an idle one is up to 10 s " +
-      "behind",
+    doc: "Age of the oldest write that a named subscription has not consumed; an idle " +
+      "subscription shows up to 10 s",
   }),
   changes: counter({
     name: "pegasus_feed_matches_total",
-    doc: "Changes told, each as often as a follower heard of it",
+    doc: "Changes delivered, counted once per consumer",
   }),
   logReadBytes: counter({
     name: "pegasus_feed_log_read_bytes_total",
-    doc: "Log read from disk for those who are behind",
+    doc: "Bytes of log read from disk for lagging consumers",
   }),
 };
 
@@ -266,89 +271,90 @@ const DUPLICATION = {
     name: "pegasus_dup_lag_seconds",
     labels: ["table", "cluster"],
     together: "max",
-    doc:
-      "Age of the oldest committed write that the other cluster has not confirmed; grows while " +
-      "nothing answers",
+    doc: "Replication lag: the age of the oldest committed write that the peer cluster has not " +
+      "acknowledged; it grows while the peer is unreachable",
   }),
   lagBytes: gauge({
     name: "pegasus_dup_lag_bytes",
     labels: ["table", "cluster"],
-    doc: "Bytes of rows that are read and not confirmed",
+    doc: "Bytes of rows that have been read for duplication but not yet acknowledged",
   }),
   logKeptBytes: gauge({
     name: "pegasus_dup_log_kept_bytes",
     labels: ["table", "cluster"],
-    doc: "Private log of the primaries here that is kept for another cluster",
+    doc: "Bytes of private log that this server's primaries retain for a peer cluster",
   }),
   logKeptRatio: gauge({
     name: "pegasus_dup_log_kept_ratio",
     labels: ["table", "cluster"],
     together: "max",
-    doc:
-      "Its share of what may be kept, of the replica with the most; at 1 rows are compared instead",
+    doc: "Log retained for a peer cluster as a fraction of the limit, for the replica that " +
+      "retains the most; at 1, the clusters resynchronize by comparing rows",
   }),
   state: gauge({
     name: "pegasus_dup_state",
     labels: ["table", "cluster", "state"],
-    doc: "Partitions led here whose stream is in this state",
+    doc: "Primaries on this server, by the state of their duplication stream",
   }),
   differingRows: gauge({
     name: "pegasus_dup_differing_rows",
     labels: ["table", "cluster"],
-    doc: "Rows that differed in the comparison that runs, or was the last",
+    doc: "Rows that differed in the current or most recent comparison",
   }),
   roundTripSeconds: gauge({
     name: "pegasus_dup_round_trip_seconds",
     labels: ["cluster"],
     together: "max",
-    doc: "Time until another cluster had taken the last batch",
+    doc: "Time that the peer cluster took to acknowledge the last batch",
   }),
   tombstones: gauge({
     name: "pegasus_dup_tombstones",
-    doc: "Deletes that are remembered until no other cluster can send anything older",
+    doc: "Tombstones kept until no peer cluster can send an older write",
   }),
   takenRows: counter({
     name: "pegasus_dup_taken_rows_total",
-    doc: "Rows that clusters of Apache Pegasus sent, copied ones included",
+    doc: "Rows received from Apache Pegasus clusters, including copied rows",
     labels: ["table", "cluster"],
   }),
   takenLagSeconds: gauge({
     name: "pegasus_dup_taken_lag_seconds",
-    doc: "Age of the newest write in the last message of a cluster of Apache Pegasus when it came",
+    doc: "Age on arrival of the newest write in the last message from an Apache Pegasus cluster",
     labels: ["table", "cluster"],
   }),
   refusedWrites: counter({
     name: "pegasus_dup_refused_total",
-    doc: "Messages of clusters of Apache Pegasus that were refused, and will come again",
+    doc: "Messages from Apache Pegasus clusters that were rejected and will be resent",
     labels: ["table", "cluster"],
   }),
   asideWrites: counter({
     name: "pegasus_dup_aside_total",
-    doc: "Writes of clusters of Apache Pegasus that can never be taken and were put aside",
+    doc: "Writes from Apache Pegasus clusters that can never be applied and were quarantined",
     labels: ["table", "cluster"],
   }),
-  shippedRows: counter({ name: "pegasus_dup_rows_total", doc: "Rows shipped to other clusters" }),
+  shippedRows: counter({ name: "pegasus_dup_rows_total", doc: "Rows sent to peer clusters" }),
   shippedBytes: counter({
     name: "pegasus_dup_shipped_bytes_total",
     labels: ["state"],
-    doc: "Bytes shipped to other clusters, raw and as they were sent (packed)",
+    doc: "Bytes sent to peer clusters, before (raw) and after (packed) compression",
   }),
   retries: counter({
     name: "pegasus_dup_retries_total",
-    doc: "Messages to other clusters that had no answer, or were refused",
+    doc: "Messages to peer clusters that got no response or were rejected",
   }),
   skipped: counter({
     name: "pegasus_dup_skipped_total",
-    doc: "Rows left out because another cluster refused them, with fail mode skip",
+    doc: "Rows skipped because a peer cluster rejected them, in fail mode skip",
   }),
   breaks: counter({
     name: "pegasus_dup_breaks_total",
-    doc: "Times that a stream lacked log, and compared rows instead",
+    doc: "Times that a duplication stream lacked the log it needed and resynchronized by " +
+      "comparing rows",
   }),
   conflicts: counter({
     name: "pegasus_dup_merged_total",
     labels: ["winner"],
-    doc: "Rows that came from other clusters: remote = they were newer, local = what is here was",
+    doc: "Rows received from peer clusters, by winner: remote if the received row was newer, " +
+      "local if the stored row was",
   }),
 };
 
@@ -357,17 +363,19 @@ const DISK = {
   totalBytes: gauge({
     name: "pegasus_disk_total_bytes",
     labels: ["disk"],
-    doc: "Size of the disk of a data directory, by the directory's tag; log: the disk of log-dir",
+    doc: "Size of a data directory's disk, by the directory's tag; the tag log denotes the " +
+      "disk of log-dir",
   }),
   freeBytes: gauge({
     name: "pegasus_disk_free_bytes",
     labels: ["disk"],
-    doc: "What is free of it",
+    doc: "Free space on a data or log directory's disk",
   }),
   state: gauge({
     name: "pegasus_disk_state",
     labels: ["disk", "state"],
-    doc: "1 for the state that holds: good, low (no room for new replicas), bad (not used)",
+    doc: "1 for the disk's current state: good, low (too little space for new replicas) or bad " +
+      "(not in use)",
   }),
 };
 
@@ -375,12 +383,14 @@ const DISK = {
 const LEASE = {
   remainingSeconds: gauge({
     name: "pegasus_lease_remaining_seconds",
-    doc: "How long this server may go on serving without another beacon; 0 = it must not serve",
+    doc: "Remaining time for which this server may serve without another heartbeat; at 0 it " +
+      "must not serve",
   }),
   contact: gauge({
     name: "pegasus_meta_contact",
     labels: ["state"],
-    doc: "1 for the state that holds: disconnected, connecting, connected",
+    doc: "1 for the current state of the meta server connection: disconnected, connecting or " +
+      "connected",
   }),
 };
 
@@ -389,80 +399,80 @@ const META = {
   role: gauge({
     name: "pegasus_meta_role",
     labels: ["role"],
-    doc: "1 for the role of this meta server: standby, loading, leading",
+    doc: "1 for this meta server's current role: standby, loading or leading",
   }),
   nodes: gauge({
     name: "pegasus_meta_nodes",
     labels: ["state"],
-    doc: "Replica servers the leader knows, alive and dead",
+    doc: "Replica servers known to the meta leader, by state: alive or dead",
   }),
   servers: gauge({
     name: "pegasus_meta_servers",
     labels: ["state"],
-    doc: "Meta servers of the cluster, alive and dead, as reported by the leader",
+    doc: "Meta servers as reported by the leader, by state: alive or dead",
   }),
   partitions: gauge({
     name: "pegasus_meta_partitions",
     labels: ["table", "health"],
-    doc: "Partitions by health: healthy, degraded (writable, a member is missing), unwritable " +
-      "(not more than half of the members, with more than two wanted), unreadable (no primary)",
+    doc: "Partitions by health: healthy, degraded (writable, but a member is missing), " +
+      "unwritable (at most half of the members are left, and the replica count is above " +
+      "two) or unreadable (no primary)",
   }),
   dupMaster: gauge({
     name: "pegasus_dup_master",
     labels: ["table"],
     doc:
-      "Of a table that lives in several clusters, one of which takes its writes: 1 = this one, as " +
-      "far as it has heard",
+      "For a duplicated table with a single master: 1 if this cluster considers itself the master",
   }),
   availability: gauge({
     name: "pegasus_availability_ratio",
     labels: ["window"],
-    doc:
-      "Share of the probes that wrote and read their row, in the last minute, hour and day; absent " +
-      "without the probe table (docs/operate/monitoring.md)",
+    doc: "Fraction of write-and-read probes that succeeded in the last minute, hour and day; " +
+      "absent without the probe table (docs/operate/monitoring.md)",
   }),
   probes: counter({
     name: "pegasus_probes_total",
     labels: ["result"],
-    doc: "Probes of a partition of the probe table: ok, failed",
+    doc: "Availability probes, by result: ok or failed",
   }),
   hotPartitions: gauge({
     name: "pegasus_hot_partitions",
     labels: ["table", "kind"],
-    doc: "Partitions that are asked for much more than the others of their table",
+    doc: "Hot partitions, which receive far more requests than the others of their table",
   }),
   backupAge: gauge({
     name: "pegasus_backup_age_seconds",
     labels: ["policy"],
-    doc:
-      "Since the moment that the newest good backup of a policy holds, or since the policy began",
+    doc: "Age of the data in a policy's newest successful backup, or the time since the policy " +
+      "started if that is shorter",
   }),
   backupInterval: gauge({
     name: "pegasus_backup_interval_seconds",
     labels: ["policy"],
-    doc: "How often the policy makes a backup",
+    doc: "Configured interval of the backup policy",
   }),
   backupsRunning: gauge({
     name: "pegasus_backups_running",
-    doc: "Backups that are being made",
+    doc: "Backups in progress",
   }),
   backups: counter({
     name: "pegasus_backups_total",
     labels: ["policy", "result"],
-    doc:
-      "Backups that ended, by result: done, failed, cancelled, and damaged for what its policy verified; policy is empty if an operator began it",
+    doc: "Finished backups, by result: done, failed, cancelled, or damaged if the policy's " +
+      "verification found corruption; the policy label is empty for manual backups",
   }),
   pendingActions: gauge({
     name: "pegasus_meta_pending_actions",
-    doc: "Partitions that are on their way to another configuration",
+    doc: "Partitions with a reconfiguration in progress",
   }),
   events: counter({
     name: "pegasus_meta_events_total",
     labels: ["event"],
-    doc:
-      "What happened in meta, by name; among others nodeDead, nodeLeft (it ended and had said so), " +
-      "config (one was stored), cureGivenUp, noCandidate (no server can lead a partition), " +
-      "foreignServer (it holds data of another store), oldStore (it knows more than meta's store)",
+    doc: "Meta server events, by name, including nodeDead, nodeLeft (a server shut down " +
+      "gracefully), config (a configuration was stored), cureGivenUp, noCandidate (no " +
+      "server can become a partition's primary), foreignServer (a server holds data from " +
+      "another metadata store) and oldStore (a server has newer state than the metadata " +
+      "store)",
   }),
 };
 
@@ -471,29 +481,29 @@ const PROCESS = {
   info: gauge({
     name: "pegasus_build_info",
     labels: ["version", "role", "cluster", "deno", "commit"],
-    doc: "Always 1; the labels say what runs",
+    doc: "Always 1; the labels identify the build, role and cluster",
   }),
   startTime: gauge({
     name: "process_start_time_seconds",
-    doc: "Unix time of the start of the process",
+    doc: "Start time of the process, in Unix seconds",
   }),
   certificateEnd: gauge({
     name: "pegasus_certificate_expiration_timestamp_seconds",
     labels: ["setting"],
-    doc: "Unix time at which a certificate ends, by the setting that names it: tls-cert, tls-ca",
+    doc: "Expiry time of a certificate in Unix seconds, by setting: tls-cert or tls-ca",
   }),
   revocationsDue: gauge({
     name: "pegasus_revocation_list_next_update_timestamp_seconds",
-    doc:
-      "Unix time by which a list in tls-crl should be replaced by a newer one; 0 = there is none",
+    doc: "Time at which a revocation list in tls-crl is due for an update, in Unix seconds; 0 " +
+      "if there is none",
   }),
   cpuSeconds: counter({
     name: "process_cpu_seconds_total",
-    doc: "Processor time used by the process",
+    doc: "CPU time used by the process",
   }),
   residentBytes: gauge({
     name: "process_resident_memory_bytes",
-    doc: "Resident memory",
+    doc: "Resident memory of the process",
   }),
   heapUsedBytes: gauge({
     name: "pegasus_heap_used_bytes",
@@ -505,19 +515,19 @@ const PROCESS = {
   }),
   externalBytes: gauge({
     name: "pegasus_external_memory_bytes",
-    doc: "Buffers outside the JavaScript heap",
+    doc: "Bytes of buffers outside the JavaScript heap",
   }),
   loopDelaySeconds: histogram({
     name: "pegasus_event_loop_delay_seconds",
     bounds: DELAYS,
-    doc: "How late a timer fires: for so long nothing else was done",
+    doc: "Event loop delay, measured as how late a timer fires",
   }),
   longestTurnSeconds: gauge({
     name: "pegasus_longest_turn_seconds",
     labels: ["work"],
     together: "max",
     doc:
-      "Longest time for which work of a kind held a thread without a pause, in the last minute; all else waited",
+      "Longest time for which each kind of work blocked a thread's event loop in the last minute",
   }),
 };
 
@@ -525,16 +535,16 @@ const PROCESS = {
 const LOADS = {
   bytes: counter({
     name: "pegasus_bulk_load_bytes_total",
-    doc: "Bytes of sets copied from stores",
+    doc: "Bytes of bulk-load datasets downloaded from repositories",
   }),
   rows: counter({
     name: "pegasus_bulk_load_rows_total",
-    doc: "Rows of sets taken in by the replicas here",
+    doc: "Rows of bulk-load datasets ingested by this server's replicas",
   }),
   holdSeconds: histogram({
     name: "pegasus_bulk_load_hold_seconds",
-    doc:
-      "Time in which a replica exchanged its database for one with the rows of a set; writes waited",
+    doc: "Time for which a replica paused writes to switch to the database that contains the " +
+      "bulk-loaded rows",
   }),
 };
 
@@ -543,16 +553,16 @@ const REDIS = {
   commands: counter({
     name: "pegasus_redis_commands_total",
     labels: ["command"],
-    doc: "Commands of Redis clients, by name",
+    doc: "Redis commands, by name",
   }),
   errors: counter({
     name: "pegasus_redis_errors_total",
     labels: ["error"],
-    doc: "Answers to them that are errors, by their first word",
+    doc: "Redis error replies, by error prefix",
   }),
   seconds: histogram({
     name: "pegasus_redis_seconds",
-    doc: "Time from the beginning of commands that came together to the answers of all of them",
+    doc: "Latency of a batch of pipelined Redis commands, from its start to its last reply",
   }),
 };
 

@@ -12,31 +12,36 @@ function routes<const Declared extends Routes>(declared: Declared): {
 
 /** Paths of every server. */
 export const COMMON_ROUTES = routes({
-  "/": { access: "everybody", brief: "This list; a browser gets the dashboard where there is one" },
-  "/healthz": { access: "everybody", brief: "200 while the process is alive" },
+  "/": {
+    access: "everybody",
+    brief: "List of endpoints; on a server with a dashboard, a browser gets the dashboard",
+  },
+  "/healthz": {
+    access: "everybody",
+    brief: "Liveness check: returns 200 while the process is alive",
+  },
   "/readyz": {
     access: "everybody",
-    brief:
-      "200 if the server is ready, otherwise 503 with the reason. A replica server is ready when it " +
-      "has a lease, working disks, and has caught up since its start. A meta server is ready " +
-      "when it leads or knows the leader",
+    brief: "Readiness check: returns 200, or 503 with the reason. A replica server is ready when " +
+      "it has a lease and working disks and has caught up since it started. A meta server " +
+      "is ready when it is the leader or knows the leader",
   },
-  "/version": { access: "user", brief: "Versions, role, cluster, and when the process started" },
+  "/version": { access: "user", brief: "Versions, role, cluster name and process start time" },
   "/recentStartTime": {
     access: "user",
-    brief: "When the process started, Unix milliseconds and UTC",
+    brief: "Process start time, in Unix milliseconds and in UTC",
   },
   "/config": {
     access: "admin",
-    brief: "One setting, or all of them: value, default, allowed values, whether it is mutable",
+    brief: "One setting or all settings, with value, default, allowed values and mutability",
     args: {
-      name: { doc: "name of the setting, as in docs/reference/configuration.md; all if left out" },
+      name: { doc: "setting name, as in docs/reference/configuration.md; all settings if omitted" },
     },
   },
   "/configs": { access: "admin", brief: "All settings" },
   "/updateConfig": {
     access: "token",
-    brief: "Changes one mutable setting until the next start",
+    brief: "Changes one mutable setting until the next restart",
     anyArgs: "exactly one NAME=VALUE",
   },
   "/metrics": {
@@ -45,23 +50,22 @@ export const COMMON_ROUTES = routes({
   },
   "/pprof/cmdline": {
     access: "token",
-    brief: "The command line of the process, a word on each line",
+    brief: "Command line of the process, one argument per line",
   },
   "/pprof/heap": {
     access: "token",
-    brief:
-      "Snapshot of the JavaScript heap for the memory panel of Chrome; the server stands still " +
-      "while it is taken, and it contains user data",
+    brief: "JavaScript heap snapshot for Chrome's Memory panel; the server is paused while it is " +
+      "taken, and it contains user data",
   },
   "/pprof/profile": {
     access: "token",
-    brief: "Profile of the processor for the performance panel of Chrome (.cpuprofile)",
-    args: { seconds: { doc: "how long to watch, 1 to 300; 10 if left out" } },
+    brief: "CPU profile for Chrome's Performance panel (.cpuprofile)",
+    args: { seconds: { doc: "profiling duration, 1 to 300; the default is 10" } },
   },
 });
 
-const DETAIL = { doc: "also with details; the value does not matter" };
-const TABLE = { doc: "name of the table", required: true };
+const DETAIL = { doc: "include details; the value is ignored" };
+const TABLE = { doc: "table name", required: true };
 
 /** Above everything that the shell can do, too. */
 export const API_PATH = "/api/v1";
@@ -70,76 +74,81 @@ export const API_PATH = "/api/v1";
 export const META_ROUTES = routes({
   [API_PATH]: {
     access: "everybody",
-    brief:
-      "Below it is what the shell can do, as docs/reference/admin-api.md tells; this is the list",
+    brief: "Lists the operations of the admin API, which offers the shell's commands over HTTP " +
+      "(docs/reference/admin-api.md)",
   },
   "/meta/cluster": {
     access: "user",
-    brief: "The cluster: meta servers, leader, function level, counts",
+    brief: "Cluster summary: meta servers, leader, function level and counts",
   },
   "/meta/nodes": {
     access: "user",
-    brief: "Replica servers and how many are alive",
+    brief: "Replica servers, and the number that are alive",
     args: { detail: DETAIL },
   },
   "/meta/apps": {
     access: "user",
-    brief: "Tables; with detail also their health",
+    brief: "Tables; detail adds their health",
     args: { detail: DETAIL },
   },
   "/meta/app": {
     access: "user",
-    brief: "One table; with detail its partitions and where they are",
+    brief: "One table; detail adds its partitions and their locations",
     args: { name: TABLE, detail: DETAIL },
   },
-  "/meta/app_envs": { access: "user", brief: "Variables of a table", args: { name: TABLE } },
-  "/meta/balance": { access: "user", brief: "What the balancer does, and would move next" },
+  "/meta/app_envs": {
+    access: "user",
+    brief: "Table variables of one table",
+    args: { name: TABLE },
+  },
+  "/meta/balance": { access: "user", brief: "Balancer status and its next planned moves" },
   "/meta/load": {
     access: "user",
     brief: "Requests, capacity units (4 KiB) and bytes per second by table, and latencies",
-    args: { name: { doc: "one table, with its partitions" } },
+    args: { name: { doc: "report only this table, with its partitions" } },
   },
   "/meta/hotspots": {
     access: "user",
-    brief: "Partitions that are asked for much more than the others of their table",
+    brief: "Hot partitions, which receive far more requests than the others of their table",
   },
   "/meta/slow_requests": {
     access: "user",
-    brief: "The latest slow requests of all servers, and what they waited for",
+    brief: "Most recent slow requests of all servers, with a breakdown of their latency",
     args: {
-      table: { doc: "only of this table" },
-      count: { doc: "at most so many, 1 to 1000; 100 if left out" },
-      min_ms: { doc: "only those that took so long" },
-      all: { doc: "also those that were kept and not slow; the value does not matter" },
+      table: { doc: "report only this table" },
+      count: { doc: "maximum number of requests, 1 to 1000; the default is 100" },
+      min_ms: { doc: "minimum latency in milliseconds" },
+      all: { doc: "include traced requests that were not slow; the value is ignored" },
     },
   },
   "/meta/availability": {
     access: "user",
-    brief: "Share of the probes of the last minute, hour and day that succeeded; null = none",
+    brief: "Fraction of probes that succeeded in the last minute, hour and day; null if there " +
+      "were none",
   },
   "/meta/backup_policy": {
     access: "admin",
-    brief: "Policies of backups, and how they go",
-    args: { name: { doc: "names, with commas between them; all if left out" } },
+    brief: "Backup policies and their status",
+    args: { name: { doc: "comma-separated policy names; all policies if omitted" } },
   },
   "/meta/app/start_compaction": {
     access: "token",
-    brief: "Lets every server rewrite a table's files to give back the space of deleted rows",
+    brief: "Compacts a table on every server to reclaim the space of deleted rows",
     args: { app_name: TABLE },
   },
   "/envs/list": {
     access: "user",
-    brief: "Variables that tables may have, and their allowed values",
+    brief: "Supported table variables and their allowed values",
   },
 });
 
-const FILE = "Part of the dashboard";
+const FILE = "Static file of the dashboard";
 
 /** The dashboard of meta servers and what it is made of. */
 export const DASHBOARD_ROUTES = routes({
   "/dashboard": {
     access: "everybody",
-    brief: "The cluster in a browser (HTML): what is wrong, servers, tables, partitions, changes",
+    brief: "Web dashboard (HTML): problems, servers, tables, partitions and recent changes",
   },
   "/dashboard/dashboard.css": { access: "everybody", brief: FILE },
   "/dashboard/dashboard.js": { access: "everybody", brief: FILE },
@@ -149,14 +158,15 @@ export const DASHBOARD_ROUTES = routes({
   "/dashboard/uplot.css": { access: "everybody", brief: FILE },
   "/meta/overview": {
     access: "user",
-    brief:
-      "Everything the dashboard shows: problems in words, servers, tables with partitions and " +
-      "rates, recent changes, history of rates",
+    brief: "Data for the dashboard: problems, servers, tables with their partitions and rates, " +
+      "recent changes and rate history",
     args: {
-      table: { doc: "history of this table instead of all together" },
-      minutes: { doc: "how long a history, up to 1440; 10 if left out" },
-      tables: { doc: "so many tables at most: those that need a look, then the largest" },
-      find: { doc: "tables with this in their names" },
+      table: { doc: "return the history of this table instead of the cluster total" },
+      minutes: { doc: "length of the history, up to 1440; the default is 10" },
+      tables: {
+        doc: "maximum number of tables; those that need attention come first, then the largest",
+      },
+      find: { doc: "return only tables whose name contains this text" },
     },
   },
 });
@@ -165,13 +175,17 @@ export const DASHBOARD_ROUTES = routes({
 export const PROXY_ROUTES = routes({
   "/proxy/tables": {
     access: "user",
-    brief: "Every table, the cluster that its clients are sent to, and why there is none",
+    brief: "Every table with the cluster that its clients are routed to, or the reason why it is " +
+      "not routed",
   },
-  "/proxy/clusters": { access: "user", brief: "The clusters, and why one does not answer" },
+  "/proxy/clusters": {
+    access: "user",
+    brief: "Clusters, with the error for each one that is unreachable",
+  },
   "/tables": {
     access: "user",
-    brief:
-      "/tables/NAME/changes below it tells what is written to a table (docs/develop/change-data-capture.md)",
+    brief: "Change feeds: /tables/NAME/changes returns the writes to a table " +
+      "(docs/develop/change-data-capture.md)",
   },
 });
 
@@ -179,16 +193,16 @@ export const PROXY_ROUTES = routes({
 export const REPLICA_ROUTES = routes({
   "/replica/replicas": {
     access: "user",
-    brief: "Replicas stored here: status, ballot, decrees, bytes",
+    brief: "Replicas on this server, with status, ballot, decrees and size",
   },
   "/replica/manual_compaction": {
     access: "admin",
-    brief: "Replicas of a table that were asked to compact, by state",
-    args: { app_id: { doc: "id of the table", required: true } },
+    brief: "Manual compaction status of a table's replicas, by state",
+    args: { app_id: { doc: "table ID", required: true } },
   },
   "/replica/data_version": {
     access: "admin",
-    brief: "Version of the stored values, by partition",
-    args: { app_id: { doc: "id of the table", required: true } },
+    brief: "Data format version of each partition",
+    args: { app_id: { doc: "table ID", required: true } },
   },
 });
