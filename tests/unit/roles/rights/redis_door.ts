@@ -22,9 +22,9 @@ const GOLDEN = new URL("../../structures/golden/", import.meta.url);
 const LINES: readonly string[] = [
   ...["scan 0", "keys *", "randomkey", "dbsize", "flushdb", "flushall"],
   ...["object encoding k", "memory usage k", "xread count 2 streams k 0"],
-  ...["blpop k 0.01", "brpop k 0.01", "bzpopmin k 0.01", "bzpopmax k 0.01"],
-  ...["blmove k k left left 0.01", "brpoplpush k k 0.01"],
-  ...["blmpop 0.01 1 k left", "bzmpop 0.01 1 k min"],
+  ...["blpop k 0.3", "brpop k 0.3", "bzpopmin k 0.3", "bzpopmax k 0.3"],
+  ...["blmove k k left left 0.3", "brpoplpush k k 0.3"],
+  ...["blmpop 0.3 1 k left", "bzmpop 0.3 1 k min"],
   ...["subscribe news", "psubscribe news", "publish news text"],
   ...["pexpire k 1000", "delex k", "delifeq k v", "cas k v w", "cad k v"],
   ...["georadiusbymember_ro k Palermo 200 km", "georadiusbymember k Palermo 200 km store k"],
@@ -69,7 +69,8 @@ export function asRequest(
   // A message is an entry of a stream, and all channels are the first table's.
   const isMessage = name === "publish" || name.endsWith("subscribe");
   const commands = [{ name: name === "publish" ? "xadd" : name, args }];
-  const partition = PARTITIONS[isMessage ? REDIS_TABLES[0]! : table];
+  // FLUSHALL needs the permission on every table, and the first one grants the fewest.
+  const partition = PARTITIONS[isMessage || name === "flushall" ? REDIS_TABLES[0]! : table];
   const request = { partition, keys: [], commands, watched: [] };
   return { rpc: access === "read" ? StructureRead : Structure, request };
 }
