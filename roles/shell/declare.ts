@@ -107,8 +107,8 @@ export interface Command {
 const TABLE_FLAG: Flag = {
   name: "table",
   type: "table",
-  brief: "Table to work on",
-  default: "the one chosen with use",
+  brief: "Table to use",
+  default: "the table selected with use",
 };
 
 /** Flag of commands that ask before they run. */
@@ -116,7 +116,7 @@ const YES_FLAG: Flag = {
   name: "yes",
   short: "y",
   type: "bool",
-  brief: "Do not ask for confirmation; scripts need it",
+  brief: "Skip the confirmation prompt; required in scripts",
 };
 
 /** Flags of every command; the runner obeys them (runner.ts). */
@@ -128,12 +128,12 @@ const WATCH_FLAG: Flag = {
   name: "watch",
   short: "w",
   type: "int",
-  brief: "Run again every so many seconds, until Ctrl-C",
+  brief: "Repeat the command at this interval, in seconds, until Ctrl-C",
 };
 const ZSTD_FLAG: Flag = {
   name: "zstd",
   type: "bool",
-  brief: "Values are compressed as the original's Java client does it: unpack or pack them",
+  brief: "Compress and decompress values with zstd, as the Apache Pegasus Java client does",
 };
 /** Groups in which a command that changes nothing can be watched. */
 const WATCHED: readonly Command["group"][] = ["cluster", "tables", "stats", "data"];

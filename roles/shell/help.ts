@@ -5,15 +5,15 @@ import { type Command, commonFlags, type Flag, GROUPS, ownFlags } from "./declar
 
 /** The heading of each group of commands. */
 export const GROUP_TITLES: Readonly<Record<(typeof GROUPS)[number], string>> = {
-  session: "The shell",
+  session: "Shell session",
   cluster: "Cluster and servers",
   tables: "Tables",
-  regions: "Tables in several clusters",
-  users: "Users and rights",
-  stats: "Load, sizes and diagnosis",
-  data: "Data (of the table chosen with use)",
-  bulk: "Many rows at once",
-  offline: "Files of a stopped server, and formats",
+  regions: "Cross-region replication",
+  users: "Users and permissions",
+  stats: "Statistics and diagnostics",
+  data: "Data (in the table selected with use)",
+  bulk: "Bulk operations",
+  offline: "Offline tools and storage formats",
 };
 
 /** `set <hash_key> <sort_key> <value> [ttl]` */
@@ -90,7 +90,7 @@ export function commandHelp(command: Command): string {
   const lines = [usageLine(command), "", ...opening(command)];
   if (positionals.length > 0) lines.push("", "Arguments:", ...columns(positionals, all));
   if (flags.length > 0) lines.push("", "Options:", ...columns(flags, all));
-  lines.push("", "Options of all commands:", ...columns(common, all));
+  lines.push("", "Common options:", ...columns(common, all));
   const { examples = [] } = command;
   if (examples.length > 0) lines.push("", "Examples:", ...examples.map((line) => `  ${line}`));
   return lines.join("\n");
@@ -103,7 +103,7 @@ export function commandList(commands: readonly Command[], line: string | undefin
     ...(line === undefined ? [] : [`Perhaps you mean: ${line}`, ""]),
     ...commands.map(({ name, brief }) => `${name.padEnd(width)}  ${brief}`),
     "",
-    'Say "help COMMAND" for arguments and options.',
+    'Type "help COMMAND" for arguments and options.',
   ].join("\n");
 }
 
@@ -118,8 +118,8 @@ export function overview(commands: readonly Command[]): string {
     ].join("\n")
   );
   const hints = [
-    'Bytes are typed as "\\x00\\xff" or text, in quotes if they contain blanks; ";" separates commands.',
-    'Say "help COMMAND" for arguments and options, and "help WORD" for what has to do with it: help disk.',
+    'Enter bytes as text or as "\\x00\\xff", in quotes if they contain spaces; ";" separates commands.',
+    'Type "help COMMAND" for arguments and options, or "help WORD" to search by topic, as in help disk.',
   ];
   return [...sections, hints.join("\n")].join("\n\n");
 }

@@ -97,7 +97,7 @@ Deno.test("Ctrl-C at a password leaves a prompt that shows and remembers what is
     await terminal.sees("pegasus> ");
     await terminal.type("help timeout\r");
     await terminal.sees("help timeout");
-    await terminal.sees("Set or print the time one operation may take");
+    await terminal.sees("Set or print the operation timeout");
     await terminal.sees("pegasus> ");
     await terminal.type("\x04");
     assert.equal(await terminal.ends(), 0);
@@ -112,7 +112,7 @@ Deno.test("Prompts that run at the same time keep each other's history", async (
     for (const each of [one, two]) await each.sees("pegasus> ");
     for (const [each, line] of [[one, "help set"], [two, "help get"]] as const) {
       await each.type(`${line}\r`);
-      await each.sees("Options of all commands");
+      await each.sees("Common options");
       await each.sees("pegasus> ");
     }
     await one.type("exit\r");
@@ -143,7 +143,7 @@ Deno.test("Long output waits for a key, and what is typed then is no command", a
     await terminal.type("pager off\r");
     await terminal.sees("off");
     await terminal.type("help\r");
-    await terminal.sees('Say "help COMMAND"');
+    await terminal.sees('Type "help COMMAND"');
     await terminal.type("import lo\t");
     await terminal.sees("import long\\ name.txt ");
     await terminal.type("\x03\x04");

@@ -13,10 +13,10 @@ const BYTES: Schema = { $ref: "#/components/schemas/Bytes" };
 const TAGS: Readonly<Record<string, string>> = {
   cluster: "Cluster and servers",
   tables: "Tables",
-  users: "Users and rights",
-  stats: "What happens",
+  users: "Users and permissions",
+  stats: "Statistics and diagnostics",
   data: "Rows",
-  bulk: "Many rows",
+  bulk: "Bulk operations",
 };
 
 /** At the prompt it may also be an address. */

@@ -47,12 +47,12 @@ import { USER_COMMANDS } from "./users.ts";
 const help: Command = {
   name: "help",
   group: "session",
-  brief: "List the commands, describe one, or find those for a task",
+  brief: "List the commands, describe one, or search them by topic",
   examples: ["help set", "help disk", "help why was it slow"],
   positionals: [{
     name: "command",
     type: "command",
-    brief: "The command, or words of what is to be done",
+    brief: "A command name, or words to search for",
     rest: true,
     optional: true,
   }],

@@ -13,10 +13,10 @@ export const STORE: Flag = {
   name: "backup_provider_type",
   short: "b",
   type: "text",
-  brief: "Name of the store; backup_stores lists them",
-  default: "the only one there is",
+  brief: "Backup repository, as listed by backup_stores",
+  default: "the only repository",
 };
-const BACKUP: Positional = { name: "backup", type: "text", brief: "Number of the backup" };
+const BACKUP: Positional = { name: "backup", type: "text", brief: "Backup ID" };
 /** Pause between two looks at a backup, ms. */
 const POLL_MS = 500;
 
@@ -57,17 +57,27 @@ const backupApp: Command = {
   changes: true,
   isLong: true,
   group: "tables",
-  brief: "Back up tables into a store",
+  brief: "Back up tables to a backup repository",
   details: [
-    "Only what the store does not have yet is copied. All tables are of one moment, unless the result",
-    'says that each partition has its own (cut "partition"). Ctrl-C ends the waiting, not the backup.',
+    "Backups are incremental: only data that the repository lacks is uploaded. All tables share",
+    "one consistent snapshot, unless the result reports a separate snapshot per partition (cut",
+    '"partition"). Ctrl-C stops waiting but does not cancel the backup.',
   ],
   examples: ["backup_app users", "backup_app '*' -b east --no_wait"],
-  positionals: [{ name: "table", type: "table", brief: "Tables, or * for all", rest: true }],
+  positionals: [{
+    name: "table",
+    type: "table",
+    brief: "Tables to back up, or * for all",
+    rest: true,
+  }],
   flags: [
     STORE,
-    { name: "no_wait", type: "bool", brief: "Only begin it, and print its number" },
-    { name: "consistent", type: "bool", brief: "Rather fail than have more than one moment" },
+    { name: "no_wait", type: "bool", brief: "Start the backup and print its ID without waiting" },
+    {
+      name: "consistent",
+      type: "bool",
+      brief: "Fail if a single consistent snapshot cannot be taken",
+    },
   ],
   async run(context, args) {
     const names = args.all("table").map(({ text }) => text);
@@ -130,13 +140,13 @@ export function backupRows(backups: readonly BackupInfo[]): { head: string[]; ro
 const lsBackup: Command = {
   name: "ls_backup",
   group: "tables",
-  brief: "List the backups of a store, newest first",
+  brief: "List the backups in a repository, newest first",
   examples: ["ls_backup", "ls_backup -b east -a users --all"],
   positionals: [],
   flags: [
     STORE,
     { name: "app_name", short: "a", type: "table", brief: "Only backups of this table" },
-    { name: "all", type: "bool", brief: "Also those that run, or have failed" },
+    { name: "all", type: "bool", brief: "Include running and failed backups" },
   ],
   async run(context, args) {
     const table = args.text("app_name") ?? "";
@@ -155,7 +165,7 @@ const lsBackup: Command = {
 const backupStores: Command = {
   name: "backup_stores",
   group: "tables",
-  brief: "List the stores that backups can go to",
+  brief: "List the backup repositories",
   positionals: [],
   flags: [],
   result: ["text"],
@@ -169,16 +179,16 @@ const backupStores: Command = {
 const queryBackupStatus: Command = {
   name: "query_backup_status",
   group: "tables",
-  brief: "Tell how far a backup is, or how it ended",
+  brief: "Show the progress or result of a backup",
   examples: ["query_backup_status 1797818400123 -d"],
   positionals: [BACKUP],
   flags: [
-    { name: "detailed", short: "d", type: "bool", brief: "Also tell of each partition" },
+    { name: "detailed", short: "d", type: "bool", brief: "Also show each partition" },
     {
       name: "app_name",
       short: "a",
       type: "table",
-      brief: "Its only table; needed by those who administer no other",
+      brief: "The backup's only table; required if you administer only that table",
     },
   ],
   async run(context, args) {
@@ -215,7 +225,7 @@ const cancelBackup: Command = {
   name: "cancel_backup",
   changes: true,
   group: "tables",
-  brief: "End a backup that is being made, without a result",
+  brief: "Cancel a running backup",
   examples: ["cancel_backup 1797818400123"],
   positionals: [BACKUP],
   flags: [],
@@ -230,9 +240,10 @@ const removeBackup: Command = {
   name: "remove_backup",
   changes: true,
   group: "tables",
-  brief: "Remove a backup from a store",
+  brief: "Delete a backup from a repository",
   details: [
-    "Others stay whole. What none of them needs gives its room back one to three days later.",
+    "Other backups remain complete. Data that no backup references is deleted one to three days",
+    "later.",
   ],
   examples: ["remove_backup 1797818400123 -b local"],
   positionals: [BACKUP],
@@ -249,9 +260,10 @@ const restorePoint: Command = {
   name: "restore_point",
   changes: true,
   group: "tables",
-  brief: "Remember one moment of all tables, to which archived ones can be restored",
+  brief:
+    "Create a named restore point across all tables, for point-in-time recovery of archived tables",
   examples: ["restore_point before-release -b east"],
-  positionals: [{ name: "name", type: "text", brief: "What to call it" }],
+  positionals: [{ name: "name", type: "text", brief: "Name of the restore point" }],
   flags: [STORE],
   async run(context, args) {
     const name = args.needText("name");

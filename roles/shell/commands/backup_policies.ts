@@ -14,27 +14,35 @@ const INTERVAL: Flag = {
   name: "backup_interval_seconds",
   short: "i",
   type: "int",
-  brief: "Seconds from one backup to the next, at least 300",
+  brief: "Interval between backups in seconds, at least 300",
 };
 const START: Flag = {
   name: "start_time",
   short: "s",
   type: "text",
-  brief: "Time of day, HH:MM, in the zone of the meta servers",
+  brief: "Time of day as HH:MM, in the time zone of the meta servers",
 };
 const KEEP: readonly Flag[] = [
-  { name: "keep_daily", type: "int", brief: "Keep the newest one of each of so many days" },
-  { name: "keep_monthly", type: "int", brief: "Keep the newest one of each of so many months" },
+  {
+    name: "keep_daily",
+    type: "int",
+    brief: "Number of days for which the newest backup of each day is kept",
+  },
+  {
+    name: "keep_monthly",
+    type: "int",
+    brief: "Number of months for which the newest backup of each month is kept",
+  },
   {
     name: "archive",
     type: "text",
-    brief: "Let every moment of so long be restorable, such as 7d or 12h; 0 = no archive",
+    brief: "Point-in-time recovery window, such as 7d or 12h; 0 disables the log archive",
   },
   {
     name: "verify",
     type: "text",
     choices: ["no", "files", "bytes", "rows"],
-    brief: "Prove that each backup can be restored, as verify_backup does",
+    brief: "Verify that each backup can be restored, as verify_backup does",
   },
 ];
 
@@ -100,10 +108,10 @@ const addPolicy: Command = {
   name: "add_backup_policy",
   changes: true,
   group: "tables",
-  brief: "Let backups be made regularly",
+  brief: "Create a backup policy, which runs backups on a schedule",
   details: [
-    "Without --backup_interval_seconds and --start_time every night at 2:00; without",
-    "--backup_history_cnt the newest 14 are kept, with 0 all of them.",
+    "Without --backup_interval_seconds and --start_time, a backup runs every night at 2:00. By",
+    "default the newest 14 backups are kept; if --backup_history_cnt is 0, all are kept.",
   ],
   examples: [
     "add_backup_policy -p nightly -b east -a '*' --archive 7d",
@@ -113,10 +121,10 @@ const addPolicy: Command = {
   flags: [
     POLICY,
     STORE,
-    { name: "app_ids", short: "a", type: "text", brief: "Tables by name or number; * = all" },
+    { name: "app_ids", short: "a", type: "text", brief: "Table names or IDs, or * for all" },
     INTERVAL,
     START,
-    { name: "backup_history_cnt", short: "c", type: "int", brief: "How many to keep" },
+    { name: "backup_history_cnt", short: "c", type: "int", brief: "Number of backups to keep" },
     ...KEEP,
   ],
   async run(context, args) {
@@ -132,18 +140,18 @@ const modifyPolicy: Command = {
   name: "modify_backup_policy",
   changes: true,
   group: "tables",
-  brief: "Change a policy of backups",
+  brief: "Change a backup policy",
   examples: ["modify_backup_policy -p often -a logs -r users -s 03:00 --keep_monthly 12"],
   positionals: [],
   flags: [
     POLICY,
-    { ...STORE, default: "as it is" },
-    { name: "add_app", short: "a", type: "text", brief: "Tables that join, by name or number" },
-    { name: "remove_app", short: "r", type: "text", brief: "Tables that leave" },
+    { ...STORE, default: "unchanged" },
+    { name: "add_app", short: "a", type: "text", brief: "Tables to add, by name or ID" },
+    { name: "remove_app", short: "r", type: "text", brief: "Tables to remove" },
     INTERVAL,
     START,
-    { name: "backup_history_cnt", short: "c", type: "int", brief: "How many to keep" },
-    { name: "backup_history_count", type: "int", brief: "As --backup_history_cnt" },
+    { name: "backup_history_cnt", short: "c", type: "int", brief: "Number of backups to keep" },
+    { name: "backup_history_count", type: "int", brief: "Same as --backup_history_cnt" },
     ...KEEP,
   ],
   async run(context, args) {
@@ -214,7 +222,7 @@ function keepsText({ keepCount, keepDaily, keepMonthly }: BackupPolicy): string 
 const lsPolicies: Command = {
   name: "ls_backup_policy",
   group: "tables",
-  brief: "List the policies of backups, and whether they do their work",
+  brief: "List the backup policies and their status",
   examples: ["ls_backup_policy"],
   positionals: [],
   flags: [],
@@ -272,19 +280,25 @@ function lackingLines({ unsaved, verified: { backup, problem } }: PolicyState): 
 const queryPolicy: Command = {
   name: "query_backup_policy",
   group: "tables",
-  brief: "Describe policies of backups and their newest backups",
+  brief: "Describe backup policies and their latest backups",
   details: [
-    "The exit status is 1 if the newest good backup is older than two intervals, if a table has had no",
-    "backup for so long, or if the newest backup was verified and cannot be restored.",
-    'See docs/operate/point-in-time-recovery.md, "The log archive":',
-    "With an archive it tells from when to when each table can be restored (restore_app --time);",
-    "between two such stretches nothing can.",
+    "The exit status is 1 if the latest successful backup is older than two intervals, if a table",
+    "has had no backup for that long, or if the latest backup failed verification.",
+    "For a policy with a log archive, the result lists the time ranges to which each table can be",
+    "restored (restore_app --time). Times between two ranges cannot be restored.",
+    'See docs/operate/point-in-time-recovery.md, "The log archive".',
   ],
   examples: ["query_backup_policy -p nightly", "query_backup_policy -p nightly,often -b 3"],
   positionals: [],
   flags: [
-    { name: "policy_name", short: "p", type: "text", brief: "Names, with commas between them" },
-    { name: "backup_info_cnt", short: "b", type: "int", brief: "How many backups", default: "5" },
+    { name: "policy_name", short: "p", type: "text", brief: "Comma-separated policy names" },
+    {
+      name: "backup_info_cnt",
+      short: "b",
+      type: "int",
+      brief: "Number of backups to show",
+      default: "5",
+    },
   ],
   async run(context, args) {
     const names = needFlag(args, POLICY).split(",");
@@ -320,7 +334,7 @@ export const BACKUP_POLICY_COMMANDS: readonly Command[] = [
   lsPolicies,
   queryPolicy,
   modifyPolicy,
-  simple("disable", "Make no backups by a policy for now"),
-  simple("enable", "Make backups by a policy again, from its next time on"),
-  simple("remove", "Remove a policy; its backups stay"),
+  simple("disable", "Disable a backup policy"),
+  simple("enable", "Enable a backup policy, starting at its next scheduled time"),
+  simple("remove", "Remove a backup policy; its backups are kept"),
 ];

@@ -8,7 +8,7 @@ import { askAll, targetsOf } from "./targets.ts";
 const NAME: Positional = {
   name: "name",
   type: "text",
-  brief: "The name by which backups refer to it",
+  brief: "Name of the repository",
 };
 
 /** Runs a maintenance command on meta's leader. */

@@ -25,7 +25,7 @@ const SHOWN_MAX = 30;
 const NO_WAIT: Flag = {
   name: "no_wait",
   type: "bool",
-  brief: "Do not wait for the end",
+  brief: "Return without waiting for completion",
 };
 
 /** The original's names of moves. */
@@ -44,11 +44,12 @@ const balance: Command = {
   isLong: true,
   changes: true,
   group: "cluster",
-  brief: "Move replicas until all servers carry equal shares",
+  brief: "Move replicas to rebalance the cluster",
   details: [
-    "Prints the plan, starts it and waits for the end. About ten moves run at a time; the next begin",
-    "only while every partition is healthy. For continuous balancing: set_meta_level lively. With",
-    "--gpid, --type, --from and --to it is one move of that partition instead.",
+    "Prints the plan, starts it and waits for completion. About ten moves run at a time, and",
+    "further moves start only while every partition is healthy. For continuous rebalancing, run",
+    "set_meta_level lively.",
+    "With --gpid, --type, --from and --to, the command makes a single move instead.",
   ],
   examples: [
     "balance --dry_run",
@@ -57,22 +58,22 @@ const balance: Command = {
   positionals: [],
   flags: [
     { name: "dry_run", type: "bool", brief: "Only print the plan" },
-    { name: "stop", type: "bool", brief: "End a run" },
-    { name: "gpid", short: "g", type: "text", brief: "Partition of one move, as in 1.3" },
+    { name: "stop", type: "bool", brief: "Stop the current rebalancing run" },
+    { name: "gpid", short: "g", type: "text", brief: "Partition for a single move, such as 1.3" },
     {
       name: "type",
       short: "p",
       type: "text",
-      brief: "Pass the leadership to a member, or copy a primary or a secondary",
+      brief: "Transfer the primary role to a member, or copy a primary or a secondary",
       choices: Object.keys(MOVE_KINDS),
     },
     {
       name: "from",
       short: "f",
       type: "node",
-      brief: "Server that the replica, or the lead, leaves",
+      brief: "Source server",
     },
-    { name: "to", short: "t", type: "node", brief: "Server that gets it" },
+    { name: "to", short: "t", type: "node", brief: "Destination server" },
     NO_WAIT,
   ],
   async run(context, args) {
@@ -227,16 +228,18 @@ const drain: Command = {
   isLong: true,
   changes: true,
   group: "cluster",
-  brief: "Move everything away from a replica server, as for maintenance, and give it nothing new",
+  brief:
+    "Move all replicas off a server for maintenance or decommissioning, and assign it no new ones",
   details: [
-    "Lasts until undrain, across restarts. Leaderships leave first, then replicas; then the other",
-    "servers get equal shares. may_stop tells how far it is, after Ctrl-C or --no_wait too.",
+    "The server stays drained until undrain, even across restarts. Primary roles move first, then",
+    "replicas, and then the other servers are rebalanced. may_stop shows the progress, also after",
+    "Ctrl-C or --no_wait.",
   ],
   examples: ["drain 10.0.0.1:34801"],
   positionals: [{
     name: "node",
     type: "node",
-    brief: "host:port of the server, as nodes prints it",
+    brief: "Server address (host:port), as listed by nodes",
   }],
   flags: [NO_WAIT],
   async run(context, args) {
@@ -333,9 +336,9 @@ const undrain: Command = {
   name: "undrain",
   changes: true,
   group: "cluster",
-  brief: "Let a drained replica server take replicas again",
+  brief: "Allow a drained server to receive replicas again",
   examples: ["undrain 10.0.0.1:34801"],
-  positionals: [{ name: "node", type: "node", brief: "host:port of the server" }],
+  positionals: [{ name: "node", type: "node", brief: "Server address (host:port)" }],
   flags: [],
   async run(context, args) {
     const node = args.needText("node");
@@ -348,14 +351,14 @@ const forgetNode: Command = {
   name: "forget_node",
   changes: true,
   group: "cluster",
-  brief: "Take a server off the list that is gone for good",
+  brief: "Remove a decommissioned server from the cluster",
   details: [
-    "Only one that is dead and no member of any partition: drain it, stop its process, then forget",
-    "it. A process that starts again under its name is a new server.",
-    "A dead meta server is forgotten in the same way.",
+    "The server must be dead and must not be a member of any partition: drain it, stop its",
+    "process, and then run this command. A process that later starts under the same name is",
+    "treated as a new server. A dead meta server is removed in the same way.",
   ],
   examples: ["forget_node 10.0.0.4:34801"],
-  positionals: [{ name: "node", type: "node", brief: "host:port of the server" }],
+  positionals: [{ name: "node", type: "node", brief: "Server address (host:port)" }],
   flags: [],
   async run(context, args) {
     const node = args.needText("node");

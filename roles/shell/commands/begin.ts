@@ -110,10 +110,11 @@ const begin: Command = {
   name: "begin",
   group: "session",
   brief:
-    "Gather get, set, del and incr of any tables until commit stores all of them at one moment",
+    "Start a transaction: get, set, del and incr on any tables take effect atomically at commit",
   details: [
-    "Others see nothing before. If a row that was read has changed, commit does nothing: CONFLICT.",
-    "begin; get ada balance; incr ada balance -10; incr bob balance 10; commit",
+    "Other clients see no writes before the commit. If a row that the transaction read has",
+    "changed, commit fails with CONFLICT and writes nothing. For example:",
+    "  begin; get ada balance; incr ada balance -10; incr bob balance 10; commit",
   ],
   positionals: [],
   flags: [],
@@ -130,7 +131,7 @@ const commit: Command = {
   name: "commit",
   group: "session",
   changes: true,
-  brief: "Store what was gathered since begin, at one moment or not at all",
+  brief: "Commit the open transaction atomically",
   positionals: [],
   flags: [],
   async run(context) {
@@ -144,7 +145,7 @@ const commit: Command = {
 const rollback: Command = {
   name: "rollback",
   group: "session",
-  brief: "Forget what was gathered since begin",
+  brief: "Discard the open transaction",
   positionals: [],
   flags: [],
   run(context) {

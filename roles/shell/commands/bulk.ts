@@ -18,16 +18,16 @@ export const FORMAT: Flag = {
   name: "format",
   short: "f",
   type: "text",
-  brief: "How the file is written",
+  brief: "File format",
   choices: FORMATS,
-  default: "as the name ends, else jsonl",
+  default: "from the file extension, otherwise jsonl",
 };
 
 /** For {@link writeRows}. */
 export const TEXT: Flag = {
   name: "text",
   type: "bool",
-  brief: "Parquet: columns of text instead of bytes; a row that is no text ends it",
+  brief: "Parquet: write text columns instead of binary ones; fails at a row that is not text",
 };
 
 const exportCommand: Command = {
@@ -35,14 +35,15 @@ const exportCommand: Command = {
   hasValues: true,
   isLong: true,
   group: "bulk",
-  brief: "Write all rows of the table into a file",
+  brief: "Export all rows of the table to a file",
   details: [
-    "Rows written meanwhile may or may not be in it. They grow in FILE.*.part, which replaces the file",
-    "when it is whole. In CSV what a spreadsheet would take for a formula stands in the columns for",
-    "bytes. If FILE is a folder or ends with /, Parquet has a file for each partition there.",
-    "See docs/develop/import-export.md:",
-    "expires_at is the moment of a row's end, in Unix seconds, and ttl what was left of its life.",
-    "Parquet is for analysis: one file, or DIR/TABLE/partition=N/part-00000.parquet.",
+    "An export is not a snapshot: rows written while it runs may or may not be included. The",
+    "output goes to FILE.*.part, which replaces FILE once it is complete. expires_at is a row's",
+    "expiry time in Unix seconds, and ttl is its remaining TTL.",
+    "In CSV, text that a spreadsheet would treat as a formula is written to the base64 columns.",
+    "Parquet is meant for analytics. If FILE is a directory or ends with /, each partition is",
+    "written to its own file, DIR/TABLE/partition=N/part-00000.parquet.",
+    "See docs/develop/import-export.md.",
   ],
   examples: [
     "export rows.jsonl",
@@ -54,13 +55,13 @@ const exportCommand: Command = {
   positionals: [{
     name: "file",
     type: "file",
-    brief: "The file; it is replaced. - is standard output",
+    brief: "Output file, which is overwritten; - for standard output",
     isResult: true,
   }],
   flags: [FORMAT, TEXT, {
     name: "parallel",
     type: "int",
-    brief: "Partitions read at the same time",
+    brief: "Number of partitions to read in parallel",
     default: "4",
   }],
   needsTable: true,

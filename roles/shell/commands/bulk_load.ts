@@ -11,30 +11,30 @@ type Action = typeof ACTIONS[number];
 /** Pause between two looks with --wait, ms. */
 const POLL_MS = 300;
 
-const TABLE = { name: "table", type: "table", brief: "The table", optional: true } as const;
+const TABLE = { name: "table", type: "table", brief: "Name of the table", optional: true } as const;
 const SET = {
   name: "set",
   type: "text",
   brief:
-    "With start: STORE/NAME of the set, which is the folder bulk/NAME of a store of --backup-stores",
+    "With start: the dataset as STORE/NAME, which is the directory bulk/NAME in backup repository STORE",
   optional: true,
 } as const;
 const TABLE_NAME: Flag = {
   name: "app_name",
   short: "a",
   type: "table",
-  brief: "The table, as the argument",
+  brief: "The table, as an alternative to the argument",
 };
 const REPLACE: Flag = {
   name: "replace",
   type: "bool",
-  brief: "With start: the table has the rows of the set then, and no others",
+  brief: "With start: replace all rows of the table with those of the dataset",
 };
 const WAIT: Flag = {
   name: "wait",
   short: "w",
   type: "bool",
-  brief: "With start: until it is over",
+  brief: "With start: wait for completion",
 };
 
 const bulkLoad: Command = {
@@ -42,17 +42,19 @@ const bulkLoad: Command = {
   changes: true,
   isLong: true,
   group: "tables",
-  brief: "Take a set of ready tables into a table while it is read and written",
+  brief: "Ingest a bulk-load dataset into a table, which stays online",
   details: [
-    "See docs/develop/bulk-load.md:",
-    "The servers fetch and check the set first; nothing changes before all have everything. Then each",
-    "partition takes its rows in at one moment. pause and cancel act until then.",
-    "A set is made of JSON Lines, CSV or Parquet by the program itself, outside this shell:",
+    "The servers first download and verify the dataset, and nothing changes until all of them have",
+    "finished. Each partition then ingests its rows atomically. pause and cancel work until that",
+    "point.",
+    "Build a dataset from JSON Lines, CSV or Parquet outside the shell:",
     "  pegasus bulk make --input rows.jsonl --partitions 8 --output .onebox/backup/bulk/monday",
-    "(deno task bulk make ... in a source tree). Servers load from their stores (--backup-stores) only:",
-    'STORE/NAME is the folder bulk/NAME of a store. A onebox has the store "local", the folder backup',
-    "of its directory, so this set is local/monday. The number of partitions is that of the table: app",
-    "TABLE tells it.",
+    "In a source tree, use deno task bulk make. The partition count must equal the table's, which",
+    "app TABLE shows.",
+    "Servers load only from their backup repositories (--backup-stores): STORE/NAME is the",
+    'directory bulk/NAME in repository STORE. A onebox has the repository "local" in its backup',
+    "directory, so the dataset above is local/monday.",
+    "See docs/develop/bulk-load.md.",
   ],
   examples: [
     "bulk_load start users local/monday --wait  # in a onebox",
@@ -60,7 +62,7 @@ const bulkLoad: Command = {
     "bulk_load query users",
   ],
   positionals: [
-    { name: "action", type: "text", brief: "What to do", choices: ACTIONS },
+    { name: "action", type: "text", brief: "Action to perform", choices: ACTIONS },
     TABLE,
     SET,
   ],
@@ -70,12 +72,16 @@ const bulkLoad: Command = {
 
 /** Names of the original. */
 const NAMES: readonly (readonly [name: string, action: Action, brief: string])[] = [
-  ["start_bulk_load", "start", "Take a set into a table: bulk_load start"],
-  ["query_bulk_load_status", "query", "How far a load is: bulk_load query"],
-  ["pause_bulk_load", "pause", "Copy no more for now: bulk_load pause"],
-  ["restart_bulk_load", "restart", "Go on with a load: bulk_load restart"],
-  ["cancel_bulk_load", "cancel", "End a load that has changed nothing yet: bulk_load cancel"],
-  ["clear_bulk_load", "query", "Nothing: the result stays until the next load"],
+  ["start_bulk_load", "start", "Start a bulk load; same as bulk_load start"],
+  ["query_bulk_load_status", "query", "Show the progress of a bulk load; same as bulk_load query"],
+  ["pause_bulk_load", "pause", "Pause a bulk load; same as bulk_load pause"],
+  ["restart_bulk_load", "restart", "Resume a paused bulk load; same as bulk_load restart"],
+  [
+    "cancel_bulk_load",
+    "cancel",
+    "Cancel a bulk load that has not changed the table yet; same as bulk_load cancel",
+  ],
+  ["clear_bulk_load", "query", "Has no effect; the result is kept until the next bulk load"],
 ];
 
 const PLACE = "the set is one word, STORE/NAME, as pegasus bulk make tells it";

@@ -31,11 +31,11 @@ const changes: Command = {
   hasValues: true,
   isLong: true,
   group: "data",
-  brief: "Print what is written to the table, until Ctrl-C",
+  brief: "Stream the table's change feed (change data capture) until Ctrl-C",
   details: [
-    "See docs/develop/change-data-capture.md:",
-    "It ends with the position behind the last change; --from goes on there, also after days, as long",
-    "as the servers keep the log.",
+    "On exit, the command prints the position after the last change. --from resumes at that",
+    "position, even days later, as long as the servers retain the log.",
+    "See docs/develop/change-data-capture.md.",
   ],
   examples: [
     "changes -x user:",
@@ -46,19 +46,18 @@ const changes: Command = {
     {
       name: "from",
       type: "text",
-      brief: "Where to begin: now, rows (all there are, then what changes), or a position",
+      brief: "Starting point: now, rows (existing rows, then changes), or a position",
       default: "now",
     },
-    { name: "prefix", short: "x", type: "bytes", brief: "Only hash keys that begin so" },
+    { name: "prefix", short: "x", type: "bytes", brief: "Only hash keys with this prefix" },
     { name: "hash_key", short: "k", type: "bytes", brief: "Only this hash key" },
     {
       name: "name",
       type: "text",
-      brief:
-        "Name of a subscription: the servers remember where it was, and keep the log behind it",
+      brief: "Subscription name: the servers store its position and retain the log from there on",
     },
-    { name: "forget", type: "bool", brief: "End the subscription of this name" },
-    { name: "old", type: "bool", brief: "Also print the value before, if the table keeps it" },
+    { name: "forget", type: "bool", brief: "Delete the named subscription" },
+    { name: "old", type: "bool", brief: "Also print the previous value, if the table records it" },
     {
       name: "max_count",
       short: "n",

@@ -12,19 +12,19 @@ import { jsonBytes } from "../../rows/json_values.ts";
 import { HASH_KEY, row, TTL_FLAG, ttlOf } from "./data.ts";
 
 const CHECK_FLAGS: readonly Flag[] = [
-  { name: "check_sort_key", short: "c", type: "bytes", brief: "Sort key of the checked row" },
+  { name: "check_sort_key", short: "c", type: "bytes", brief: "Sort key of the row to check" },
   {
     name: "check_type",
     short: "t",
     type: "text",
-    brief: "What must hold",
+    brief: "Condition to check",
     choices: CHECK_TYPES,
   },
   {
     name: "check_operand",
     short: "o",
     type: "bytes",
-    brief: "What to compare with",
+    brief: "Operand of the comparison",
     default: "''",
   },
   { name: "return_check_value", short: "r", type: "bool", brief: "Print the checked row's value" },
@@ -62,7 +62,7 @@ const checkAndSet: Command = {
   ...row,
   name: "check_and_set",
   changes: true,
-  brief: "Store a row if a check on a row of the same hash key holds",
+  brief: "Write a row if a condition on a row with the same hash key is met (compare-and-swap)",
   examples: ['check_and_set user:1 -c name -t bytes_equal -o Ada -v "Ada L."'],
   result: { passed: "bool", check_value: "bytes?" },
   positionals: [HASH_KEY],
@@ -72,10 +72,10 @@ const checkAndSet: Command = {
       name: "set_sort_key",
       short: "s",
       type: "bytes",
-      brief: "Row to store",
+      brief: "Sort key of the row to write",
       default: "the checked row",
     },
-    { name: "set_value", short: "v", type: "bytes", brief: "Value to store" },
+    { name: "set_value", short: "v", type: "bytes", brief: "Value to write" },
     { ...TTL_FLAG, short: "l" },
   ],
   async run(context, args) {
@@ -148,10 +148,10 @@ const checkAndMutate: Command = {
   ...row,
   name: "check_and_mutate",
   changes: true,
-  brief: "Store and remove rows if a check on a row of the same hash key holds",
+  brief: "Write and delete rows if a condition on a row with the same hash key is met",
   details: [
-    "Mutations follow the options, in order: put SORT_KEY VALUE, or del SORT_KEY. Without any, the",
-    "prompt asks for them line by line, each with a life of its own if it has one.",
+    "List the mutations after the options, in order: put SORT_KEY VALUE, or del SORT_KEY. If none",
+    "are given, the shell prompts for them one per line, and each can have its own TTL.",
   ],
   examples: ["check_and_mutate cart:7 -c state -t bytes_equal -o open put state closed del lock"],
   result: { passed: "bool", check_value: "bytes?" },
@@ -162,7 +162,11 @@ const checkAndMutate: Command = {
     rest: true,
     optional: true,
   }],
-  flags: [...CHECK_FLAGS, { ...TTL_FLAG, short: "l", brief: "Life of the rows put, in seconds" }],
+  flags: [...CHECK_FLAGS, {
+    ...TTL_FLAG,
+    short: "l",
+    brief: "TTL of the written rows, in seconds",
+  }],
   async run(context, args) {
     const hashKey = args.needBytes("hash_key");
     const check = checkOf(args);

@@ -63,8 +63,7 @@ async function balanceOf(context: Context): Promise<[string, Json][]> {
 const getMetaLevel: Command = {
   name: "get_meta_level",
   group: "cluster",
-  brief:
-    "Print how much the meta server may do by itself now, and why it is less than what was set",
+  brief: "Print the meta server's effective function level, and why it is lower than the level set",
   result: "text",
   positionals: [],
   flags: [],
@@ -80,15 +79,15 @@ const setMetaLevel: Command = {
   name: "set_meta_level",
   changes: true,
   group: "cluster",
-  brief: "Set how much the meta server may do by itself",
+  brief: "Set the function level, which limits what the meta server changes automatically",
   details: [
-    "blind: configurations stay as they are, even when servers die",
-    "freezed: dead primaries are taken out, nothing is repaired",
+    "blind: partition configurations never change, even when servers fail",
+    "freezed: dead primaries are removed, but nothing is repaired",
     "steady: unhealthy partitions are repaired (the normal level)",
-    "lively: replicas are also moved to balance the servers",
+    "lively: replicas are also moved to rebalance the servers",
   ],
   examples: ["set_meta_level lively"],
-  positionals: [{ name: "level", type: "text", brief: "The level", choices: LEVELS }],
+  positionals: [{ name: "level", type: "text", brief: "Function level", choices: LEVELS }],
   flags: [],
   async run(context, args) {
     const level = args.needText("level") as FunctionLevel;
@@ -101,7 +100,7 @@ const propose: Command = {
   name: "propose",
   changes: true,
   group: "cluster",
-  brief: "Ask for one change of a partition's configuration",
+  brief: "Propose a single change to a partition's configuration",
   examples: [
     "propose 1.3 ADD_SECONDARY 10.0.0.3:34801",
     "propose 1.3 DOWNGRADE_TO_INACTIVE 10.0.0.2:34801 -f",
@@ -109,37 +108,49 @@ const propose: Command = {
     "propose 1.3 ASSIGN_PRIMARY 10.0.0.3:34801 --empty --yes",
   ],
   positionals: [
-    { name: "partition", type: "text", brief: "The partition, as in 1.3", optional: true },
-    { name: "change", type: "text", brief: "What to change", choices: CHANGES, optional: true },
-    { name: "server", type: "node", brief: "The server the change is about", optional: true },
+    { name: "partition", type: "text", brief: "Partition, such as 1.3", optional: true },
+    { name: "change", type: "text", brief: "Type of change", choices: CHANGES, optional: true },
+    { name: "server", type: "node", brief: "Server that the change applies to", optional: true },
   ],
   flags: [
-    { name: "gpid", short: "g", type: "text", brief: "The partition, as the argument" },
+    {
+      name: "gpid",
+      short: "g",
+      type: "text",
+      brief: "The partition, as an alternative to the argument",
+    },
     {
       name: "type",
       short: "p",
       type: "text",
-      brief: "The change, as the argument",
+      brief: "The change, as an alternative to the argument",
       choices: CHANGES,
     },
-    { name: "node", short: "n", type: "node", brief: "The server, as the argument" },
+    {
+      name: "node",
+      short: "n",
+      type: "node",
+      brief: "The server, as an alternative to the argument",
+    },
     {
       name: "target",
       short: "t",
       type: "node",
-      brief: "The server that carries it out",
+      brief: "Server that executes the change",
       default: "the current primary",
     },
     {
       name: "force",
       short: "f",
       type: "bool",
-      brief: "Replace what is pending; with ASSIGN_PRIMARY, drop members that cannot lead",
+      brief:
+        "Replace pending proposals; with ASSIGN_PRIMARY, drop members that cannot become primary",
     },
     {
       name: "empty",
       type: "bool",
-      brief: "With ASSIGN_PRIMARY: give the partition's rows up, when no copy is left",
+      brief:
+        "With ASSIGN_PRIMARY: recreate the partition empty when no replica is left; its rows are lost",
     },
   ],
   confirm(args) {
@@ -167,10 +178,10 @@ const metaLevel: Command = {
   name: "meta_level",
   changes: true,
   group: "cluster",
-  brief: "Print or set the level: get_meta_level and set_meta_level in one",
+  brief: "Print or set the function level; combines get_meta_level and set_meta_level",
   examples: ["meta_level", "meta_level steady"],
   positionals: [
-    { name: "level", type: "text", brief: "The level", choices: LEVELS, optional: true },
+    { name: "level", type: "text", brief: "Function level", choices: LEVELS, optional: true },
   ],
   flags: [],
   run: (context, args) => (args.has("level") ? setMetaLevel : getMetaLevel).run(context, args),

@@ -26,16 +26,17 @@ const manualCompact: Command = {
   isLong: true,
   changes: true,
   group: "tables",
-  brief: "Rewrite a table's files on every server to give back the space of deleted rows",
+  brief: "Compact a table on every server to reclaim the space of deleted rows",
   details: [
-    "Each shard compacts one replica after the other; Ctrl-C stops the waiting, not the work. A server",
-    'that does not answer has a line with the state "no answer"; the exit status is 1.',
+    "Each shard compacts one replica at a time. Ctrl-C stops waiting but does not cancel the",
+    'compaction. A server that does not respond is listed with the state "no answer", and the exit',
+    "status is 1.",
   ],
   examples: ["manual_compact users", "manual_compact users --query"],
-  positionals: [{ name: "table", type: "table", brief: "The table" }],
+  positionals: [{ name: "table", type: "table", brief: "Name of the table" }],
   flags: [
-    { name: "query", short: "q", type: "bool", brief: "Only print how far it is" },
-    { name: "no_wait", type: "bool", brief: "Do not wait for the end" },
+    { name: "query", short: "q", type: "bool", brief: "Only print the progress" },
+    { name: "no_wait", type: "bool", brief: "Return without waiting for completion" },
   ],
   async run(context, args) {
     const name = args.needText("table");
@@ -101,13 +102,18 @@ const manualCompaction: Command = {
   name: "manual_compaction",
   changes: true,
   group: "tables",
-  brief: "manual_compact in two steps: start, query",
+  brief: "Run manual_compact in two steps: start and query",
   examples: ["manual_compaction start -a users", "manual_compaction query -a users"],
   positionals: [
-    { name: "action", type: "text", brief: "What to do", choices: ["start", "query"] },
-    { name: "table", type: "table", brief: "The table", optional: true },
+    { name: "action", type: "text", brief: "Action to perform", choices: ["start", "query"] },
+    { name: "table", type: "table", brief: "Name of the table", optional: true },
   ],
-  flags: [{ name: "app_name", short: "a", type: "table", brief: "The table, as the argument" }],
+  flags: [{
+    name: "app_name",
+    short: "a",
+    type: "table",
+    brief: "The table, as an alternative to the argument",
+  }],
   run(context, args) {
     const given = new Args();
     const text = eitherText(args, "table", "app_name");

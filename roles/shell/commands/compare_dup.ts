@@ -11,7 +11,7 @@ import { UsageProblem } from "../words.ts";
 export const DUP: Positional = {
   name: "dup_id",
   type: "text",
-  brief: "Its number, as query_dup shows it, or the other cluster",
+  brief: "Duplication ID, as shown by query_dup, or the name of the remote cluster",
   shownBy: "query_dup",
 };
 
@@ -38,28 +38,29 @@ export const COMPARE_DUP: Command = {
   changes: true,
   isLong: true,
   group: "regions",
-  brief: "Look for rows of a table that another cluster has not, or has otherwise",
+  brief: "Find rows of a duplicated table that are missing or different in a remote cluster",
   details: [
-    "The servers of both clusters compare while clients go on; only what differs is sent. --repair",
-    "writes such rows again as they are here, and deletes there what is not here, so that all clusters",
-    "have them alike. Two kinds of rows stay:",
-    "- newer ones there, if several clusters take writes: give the command in each of them",
-    "- what a third cluster wrote last and never sent here: it brings that when it is back. If it is",
-    "lost for ever, these are the last copies: bring them here yourself, or give them up with",
-    "--drop_unseen.",
+    "The servers of both clusters compare the table while it stays online, and transfer only the",
+    "differences. --repair rewrites differing rows with their local values and deletes remote rows",
+    "that do not exist locally, so that all clusters converge. Two kinds of rows are not repaired:",
+    "- Rows that are newer in the remote cluster, if several clusters accept writes. Run the",
+    "  command in each of them.",
+    "- Rows last written by a third cluster that has not sent them here. It sends them when it",
+    "  recovers. If it is permanently lost, these are the only copies: copy them here yourself,",
+    "  or discard them with --drop_unseen.",
   ],
   examples: ["compare_dup orders 1", "compare_dup orders 1 --repair"],
   positionals: [
-    { name: "table", type: "table", brief: "The table" },
+    { name: "table", type: "table", brief: "Name of the table" },
     DUP,
   ],
   result: [{ hash_key: "bytes", sort_key: "bytes", there: "text", unseen: "bool", mended: "bool" }],
   flags: [
-    { name: "repair", type: "bool", brief: "Mend what differs" },
+    { name: "repair", type: "bool", brief: "Repair the differences" },
     {
       name: "drop_unseen",
       type: "bool",
-      brief: "With --repair: also replace or delete there what never was here",
+      brief: "With --repair: also overwrite or delete remote rows that this cluster never received",
     },
   ],
   run: async (context, args) => {

@@ -10,27 +10,27 @@ import { jsonBytes } from "../../rows/json_values.ts";
 export const HASH_KEY: Positional = {
   name: "hash_key",
   type: "bytes",
-  brief: "Hash key: rows with the same one are stored together",
+  brief: "Hash key; rows with the same hash key are stored together",
 };
 /** The second key of a row. */
 export const SORT_KEY: Positional = {
   name: "sort_key",
   type: "bytes",
-  brief: "Sort key: names the row inside its hash key; may be empty: ''",
+  brief: "Sort key, which identifies the row within its hash key; '' for an empty one",
 };
 const VALUE: Positional = { name: "value", type: "bytes", brief: "Value" };
 const SORT_KEYS: Positional = { ...SORT_KEY, name: "sort_keys", rest: true };
 const TTL: Positional = {
   name: "ttl",
   type: "int",
-  brief: "Life in seconds; 0 = for ever",
+  brief: "TTL in seconds; 0 means no expiry",
   optional: true,
 };
 /** Life of what is stored. */
 export const TTL_FLAG: Flag = {
   name: "ttl",
   type: "int",
-  brief: "Life in seconds; 0 = for ever",
+  brief: "TTL in seconds; 0 means no expiry",
   default: "0",
 };
 
@@ -59,8 +59,11 @@ const set: Command = {
   name: "set",
   hasValues: true,
   changes: true,
-  brief: "Store a row",
-  examples: ["set user:1 name Ada", "set user:1 \"a note\" '\\x00\\xff' 3600  # lives for an hour"],
+  brief: "Write a row",
+  examples: [
+    "set user:1 name Ada",
+    "set user:1 \"a note\" '\\x00\\xff' 3600  # expires in an hour",
+  ],
   result: "text",
   positionals: [HASH_KEY, SORT_KEY, VALUE, TTL],
   flags: [],
@@ -83,7 +86,7 @@ const get: Command = {
   examples: ["get user:1 name", "get user:1 photo --raw -o photo.png"],
   result: "bytes?",
   positionals: [HASH_KEY, SORT_KEY],
-  flags: [{ name: "raw", type: "bool", brief: "Print the bytes as they are, without a line end" }],
+  flags: [{ name: "raw", type: "bool", brief: "Print the raw bytes, without a trailing newline" }],
   async run(context, args) {
     const isRaw = args.has("raw");
     if (isRaw && context.json) throw new UsageProblem("Choose one of --raw and --json");
@@ -101,7 +104,7 @@ const del: Command = {
   ...row,
   name: "del",
   changes: true,
-  brief: "Remove a row, whether it exists or not",
+  brief: "Delete a row; succeeds even if the row does not exist",
   examples: ["del user:1 name"],
   result: "text",
   positionals: [HASH_KEY, SORT_KEY],
@@ -115,7 +118,7 @@ const del: Command = {
 const exist: Command = {
   ...row,
   name: "exist",
-  brief: "Say whether a row exists",
+  brief: "Check whether a row exists",
   examples: ["exist user:1 name"],
   result: "bool",
   positionals: [HASH_KEY, SORT_KEY],
@@ -131,7 +134,7 @@ const exist: Command = {
 const ttl: Command = {
   ...row,
   name: "ttl",
-  brief: "Print the remaining life of a row in seconds, Infinite, or Not found",
+  brief: "Print the remaining TTL of a row in seconds, Infinite, or Not found",
   examples: ["ttl user:1 name"],
   positionals: [HASH_KEY, SORT_KEY],
   flags: [],
@@ -191,18 +194,18 @@ const incr: Command = {
   ...row,
   name: "incr",
   changes: true,
-  brief: "Add to a number stored as text and print the sum",
+  brief: "Increment an integer that is stored as text, and print the new value",
   examples: ["incr user:1 visits", "incr user:1 visits -5"],
   positionals: [HASH_KEY, SORT_KEY, {
     name: "increment",
     type: "text",
-    brief: "What to add, may be negative",
+    brief: "Amount to add; may be negative",
     optional: true,
   }],
   flags: [{
     name: "ttl",
     type: "int",
-    brief: "Life in seconds; 0 keeps the row's, -1 makes it endless",
+    brief: "TTL in seconds; 0 keeps the current TTL and -1 removes it",
     default: "0",
   }],
   async run(context, args) {
@@ -218,7 +221,7 @@ const multiSet: Command = {
   name: "multi_set",
   hasValues: true,
   changes: true,
-  brief: "Store several rows of a hash key, all or none",
+  brief: "Write several rows of a hash key atomically",
   examples: ["multi_set user:1 name Ada mail ada@example.org"],
   positionals: [HASH_KEY, {
     name: "sort_keys_and_values",
@@ -243,7 +246,7 @@ const multiGet: Command = {
   ...row,
   name: "multi_get",
   hasValues: true,
-  brief: "Print rows of a hash key by sort keys; without sort keys all of them",
+  brief: "Print the rows of a hash key that have the given sort keys, or all of its rows",
   examples: ["multi_get user:1 name mail", "multi_get user:1"],
   positionals: [HASH_KEY, { ...SORT_KEYS, optional: true }],
   flags: [],
@@ -265,7 +268,7 @@ const multiDel: Command = {
   ...row,
   name: "multi_del",
   changes: true,
-  brief: "Remove several rows of a hash key, all or none",
+  brief: "Delete several rows of a hash key atomically",
   examples: ["multi_del user:1 name mail"],
   positionals: [HASH_KEY, SORT_KEYS],
   flags: [],

@@ -33,15 +33,16 @@ const DETAILED: Flag = {
   name: "detailed",
   short: "d",
   type: "bool",
-  brief: "As always",
+  brief: "Has no effect; the output is always detailed",
 };
 
 const diskCapacity: Command = {
   name: "disk_capacity",
   group: "cluster",
-  brief: "List the data directories of the servers: state, room, replicas",
+  brief: "List each server's data directories with their state, free space and replica count",
   details: [
-    "good: takes new replicas; low: too little room; bad: not used, its replicas are elsewhere.",
+    "A good directory accepts new replicas. A low one has too little free space. A bad one is out",
+    "of use, and its replicas are on other disks or servers.",
   ],
   result: [{
     node: "text",
@@ -90,7 +91,7 @@ function diskCells(context: Context, disk: DiskInfo): Json[] {
 const diskReplica: Command = {
   name: "disk_replica",
   group: "cluster",
-  brief: "List in which data directory every replica is",
+  brief: "List the data directory of each replica",
   examples: ["disk_replica -n 127.0.0.1:34801 --table temp"],
   result: [{ node: "text", disk: "text", partition: "text", status: "text", bytes: "int" }],
   positionals: [],
@@ -136,10 +137,10 @@ const diskMigrate: Command = {
   isLong: true,
   changes: true,
   group: "cluster",
-  brief: "Move a replica to another data directory of its server",
+  brief: "Move a replica to another data directory on the same server",
   details: [
-    "The replica leaves its group, is copied, comes back and learns what it missed: the partition is",
-    "one member short meanwhile. A primary does not move; pass the leadership on first, for example",
+    "The replica leaves its group, is copied, rejoins and catches up, so the partition is one",
+    "member short during the move. A primary cannot be moved: transfer its role first, for example",
     "with propose GPID DOWNGRADE_TO_SECONDARY NODE.",
   ],
   examples: [
@@ -147,20 +148,35 @@ const diskMigrate: Command = {
     "disk_migrate -g 1.3 -n 127.0.0.1:34801 -t data2",
   ],
   positionals: [
-    { name: "partition", type: "text", brief: "The partition, as in 1.3", optional: true },
-    { name: "server", type: "node", brief: "host:port of the server", optional: true },
+    { name: "partition", type: "text", brief: "Partition, such as 1.3", optional: true },
+    { name: "server", type: "node", brief: "Server address (host:port)", optional: true },
     {
       name: "disk",
       type: "text",
-      brief: "The disk it shall be on, as disk_capacity names it",
+      brief: "Destination disk, as listed by disk_capacity",
       optional: true,
     },
   ],
   flags: [
-    { name: "gpid", short: "g", type: "text", brief: "As the argument" },
-    { name: "node", short: "n", type: "node", brief: "As the argument" },
-    { name: "from", short: "f", type: "text", brief: "Refuse if it is on another disk than this" },
-    { name: "to", short: "t", type: "text", brief: "As the argument" },
+    {
+      name: "gpid",
+      short: "g",
+      type: "text",
+      brief: "The partition, as an alternative to the argument",
+    },
+    {
+      name: "node",
+      short: "n",
+      type: "node",
+      brief: "The server, as an alternative to the argument",
+    },
+    { name: "from", short: "f", type: "text", brief: "Fail unless the replica is on this disk" },
+    {
+      name: "to",
+      short: "t",
+      type: "text",
+      brief: "The destination disk, as an alternative to the argument",
+    },
   ],
   async run(context, args) {
     const gpid = eitherText(args, "partition", "gpid");
@@ -226,10 +242,10 @@ const diskBalance: Command = {
   isLong: true,
   changes: true,
   group: "cluster",
-  brief: "Move replicas between the data directories of a server until all hold equally many",
-  details: ["One replica at a time, as disk_migrate does it; secondaries only."],
+  brief: "Move replicas between a server's data directories until their replica counts are even",
+  details: ["Moves one replica at a time, as disk_migrate does. Only secondaries are moved."],
   examples: ["disk_balance 127.0.0.1:34801 --dry_run"],
-  positionals: [{ name: "node", type: "node", brief: "host:port of the server" }],
+  positionals: [{ name: "node", type: "node", brief: "Server address (host:port)" }],
   flags: [{ name: "dry_run", type: "bool", brief: "Only print the moves" }],
   async run(context, args) {
     const node = args.needText("node");
@@ -285,24 +301,35 @@ const addDisk: Command = {
   name: "add_disk",
   changes: true,
   group: "cluster",
-  brief: "Let a running server use more data directories",
+  brief: "Add data directories to a running server",
   details: [
-    "All are used, or none. A tag names the disk; without one it is data1, data2, ... by its place.",
-    'See docs/operate/disks.md, "Disks":',
-    "Each is checked as at a start, and must be empty. New replicas go there at once, disk_balance",
-    "moves others. Put the printed data-dir into the settings of the server, or the next start does",
-    "without the directories.",
+    "Either all directories are added or none. Each is checked as at startup and must be empty. A",
+    "tag names the disk; the default is data1, data2, ... by position.",
+    "New replicas use the directories immediately, and disk_balance moves existing ones. Add the",
+    "printed data-dir to the server's configuration, or the server will not use the directories",
+    "after a restart.",
+    'See docs/operate/disks.md, "Disks".',
   ],
   examples: [
     "add_disk 127.0.0.1:34801 ssd3:/mnt/ssd3,ssd4:/mnt/ssd4  # ssd3 and ssd4 are tags",
   ],
   positionals: [
-    { name: "server", type: "node", brief: "host:port of the server", optional: true },
-    { name: "disks", type: "text", brief: "[TAG:]PATH, several with commas", optional: true },
+    { name: "server", type: "node", brief: "Server address (host:port)", optional: true },
+    { name: "disks", type: "text", brief: "Comma-separated list of [TAG:]PATH", optional: true },
   ],
   flags: [
-    { name: "node", short: "n", type: "node", brief: "As the argument" },
-    { name: "disk", short: "d", type: "text", brief: "As the argument" },
+    {
+      name: "node",
+      short: "n",
+      type: "node",
+      brief: "The server, as an alternative to the argument",
+    },
+    {
+      name: "disk",
+      short: "d",
+      type: "text",
+      brief: "The directories, as an alternative to the argument",
+    },
   ],
   async run(context, args) {
     const node = eitherText(args, "server", "node");

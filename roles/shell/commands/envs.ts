@@ -57,7 +57,7 @@ export async function changeEnvs(
 const getAppEnvs: Command = {
   ...envCommand,
   name: "get_app_envs",
-  brief: "Print the table's environment variables",
+  brief: "Print the table variables (per-table settings)",
   examples: ["get_app_envs --table users"],
   positionals: [],
   flags: [],
@@ -70,12 +70,12 @@ const setAppEnvs: Command = {
   ...envCommand,
   name: "set_app_envs",
   changes: true,
-  brief: "Set environment variables of the table",
+  brief: "Set table variables (per-table settings)",
   examples: [
     "set_app_envs default_ttl 86400",
     "set_app_envs replica.write_throttling 1000*delay*100 --table users",
   ],
-  details: ["JSON needs no quotes around it."],
+  details: ["JSON values do not need to be quoted."],
   positionals: [{
     name: "keys_and_values",
     type: "env",
@@ -96,9 +96,9 @@ const delAppEnvs: Command = {
   ...envCommand,
   name: "del_app_envs",
   changes: true,
-  brief: "Remove environment variables of the table",
+  brief: "Remove table variables",
   examples: ["del_app_envs default_ttl"],
-  positionals: [{ name: "keys", type: "env", brief: "Their keys", rest: true }],
+  positionals: [{ name: "keys", type: "env", brief: "Names of the variables", rest: true }],
   flags: [],
   async run(context, args) {
     const keys = args.all("keys").map((word) => word.text);
@@ -114,12 +114,22 @@ const clearAppEnvs: Command = {
   ...envCommand,
   name: "clear_app_envs",
   changes: true,
-  brief: "Remove all environment variables of the table but its rights, or those under a prefix",
+  brief: "Remove all table variables except permissions, or those with a prefix",
   examples: ["clear_app_envs -p replica", "clear_app_envs -a --yes"],
   positionals: [],
   flags: [
-    { name: "all", short: "a", type: "bool", brief: "All but the lists of who may use the table" },
-    { name: "prefix", short: "p", type: "text", brief: "Those that begin with PREFIX." },
+    {
+      name: "all",
+      short: "a",
+      type: "bool",
+      brief: "Remove all variables except the access control lists",
+    },
+    {
+      name: "prefix",
+      short: "p",
+      type: "text",
+      brief: "Remove the variables that start with PREFIX.",
+    },
   ],
   confirm(args, context) {
     const prefix = args.text("prefix");
@@ -138,23 +148,24 @@ const tableEnv: Command = {
   ...envCommand,
   name: "table_env",
   changes: true,
-  brief: "The variables of the table in one command: list, set, delete, clear",
+  brief: "List, set, delete or clear table variables",
   examples: [
     "table_env set default_ttl 86400",
     "table_env delete default_ttl",
-    "table_env clear replica  # all that begin with replica.",
+    "table_env clear replica  # all that start with replica.",
   ],
   positionals: [
     {
       name: "action",
       type: "text",
-      brief: "What to do",
+      brief: "Action to perform",
       choices: ["list", "set", "delete", "clear"],
     },
     {
       name: "words",
       type: "env",
-      brief: "set: key value ...; delete: keys; clear: a prefix, or nothing for all but the rights",
+      brief:
+        "set: key value ...; delete: keys; clear: a prefix, or nothing for all except permissions",
       rest: true,
       optional: true,
     },

@@ -39,7 +39,8 @@ const HABITS: readonly (readonly [phrases: string, ...lines: string[]])[] = [
   ["hmget", "multi_get $hash_key $sort_keys..."],
   // What is read or written together has a hash key in common.
   ["mget", "multi_get HASH_KEY $sort_keys..."],
-  ["mset|txn|multi|begin|transaction", "multi_set HASH_KEY $sort_keys_and_values..."],
+  ["mset", "multi_set HASH_KEY $sort_keys_and_values..."],
+  ["txn|multi|begin|transaction", "begin"],
   ["hgetall|hvals", "multi_get $hash_key"],
   ["hdel", "del $hash_key $sort_key", "multi_del $hash_key $sort_keys..."],
   ["hexists", "exist $hash_key $sort_key"],

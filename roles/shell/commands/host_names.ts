@@ -8,7 +8,7 @@ export const RESOLVE: Flag = {
   name: "resolve_ip",
   short: "r",
   type: "bool",
-  brief: "Host names instead of IP addresses, where they are known",
+  brief: "Show host names instead of IP addresses, where known",
 };
 
 /** What to show for "host:port": without -r, or where no name is known, itself. */

@@ -104,11 +104,12 @@ function lackOf(stopped: readonly HeldPartition[]): string {
 const mayStop: Command = {
   name: "may_stop",
   group: "cluster",
-  brief: "Say whether a replica server can be stopped now, and what its drain waits for",
+  brief: "Check whether a replica server is safe to stop, and what its drain is waiting for",
   details: [
-    "Exit status 0: every partition goes on without it; 1: some would take no more writes, or it is the",
-    "last copy. For minutes, stop it and start it again: it catches up. For longer, drain it first, so",
-    "that nothing lacks a copy.",
+    "The exit status is 0 if every partition stays available without the server, and 1 if a",
+    "partition would stop accepting writes or lose its last replica.",
+    "For an outage of a few minutes, stop and restart the server; it catches up. For a longer one,",
+    "drain it first so that no partition is under-replicated.",
   ],
   examples: ["may_stop 10.0.0.1:34801", "may_stop 10.0.0.1:34801 --watch 2"],
   result: {
@@ -123,7 +124,7 @@ const mayStop: Command = {
   positionals: [{
     name: "node",
     type: "node",
-    brief: "host:port of the server, as nodes prints it",
+    brief: "Server address (host:port), as listed by nodes",
   }],
   flags: [],
   async run(context, args) {

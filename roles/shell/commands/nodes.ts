@@ -75,7 +75,8 @@ export const NODES_COMMAND: Command = {
   name: "nodes",
   aliases: ["node_stat"],
   group: "cluster",
-  brief: "List the replica servers; with -d, -u, -q what they carry, use and do",
+  brief:
+    "List the replica servers; with -d, -u or -q, also their replicas, resource usage or traffic",
   details: [
     "Rates are per second; RCU and WCU are capacity units of 4 KiB.",
   ],
@@ -83,9 +84,19 @@ export const NODES_COMMAND: Command = {
   result: [{ address: "text", status: "text" }],
   positionals: [],
   flags: [
-    { name: "detailed", short: "d", type: "bool", brief: "Also replicas, disks and beacons" },
-    { name: "resource_usage", short: "u", type: "bool", brief: "Also memory, data and disks" },
-    { name: "qps", short: "q", type: "bool", brief: "Also processor, rates and latencies" },
+    {
+      name: "detailed",
+      short: "d",
+      type: "bool",
+      brief: "Also show replicas, disks and heartbeats",
+    },
+    {
+      name: "resource_usage",
+      short: "u",
+      type: "bool",
+      brief: "Also show memory, data size and disks",
+    },
+    { name: "qps", short: "q", type: "bool", brief: "Also show CPU, request rates and latencies" },
     {
       name: "status",
       short: "s",

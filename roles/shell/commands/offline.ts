@@ -23,7 +23,7 @@ const group = "offline";
 const DIR: Positional = {
   name: "dir",
   type: "file",
-  brief: "Directory of a replica (.../replicas/1.3), or of its engine (.../data.N)",
+  brief: "Replica directory (.../replicas/1.3) or its engine directory (.../data.N)",
 };
 
 /** A stored value for people. */
@@ -42,10 +42,10 @@ function storedValue(context: Context, stored: Uint8Array): { value: Json; text:
 const localInfo: Command = {
   group,
   name: "local_info",
-  brief: "List the replicas in a data directory and what their manifests say",
-  details: ["The server may run. Sizes are those of the files."],
+  brief: "List the replicas in a data directory, with their manifests",
+  details: ["The server may be running. Sizes are file sizes."],
   examples: ["local_info data/replica"],
-  positionals: [{ name: "dir", type: "file", brief: "A data directory, or one of a replica" }],
+  positionals: [{ name: "dir", type: "file", brief: "A data directory or a replica directory" }],
   flags: [],
   async run(context, args) {
     const { replicasIn } = await import("../../offline/offline.ts");
@@ -71,7 +71,7 @@ const localInfo: Command = {
 const localGet: Command = {
   group,
   name: "local_get",
-  brief: "Read a row from the engine of a stopped server",
+  brief: "Read a row from the storage engine of a stopped server",
   examples: ["local_get data/replica/replicas/1.3 user:1 name  # from this replica"],
   positionals: [DIR, HASH_KEY, SORT_KEY],
   flags: [],
@@ -97,7 +97,7 @@ const localScan: Command = {
   group,
   name: "local_scan",
   isLong: true,
-  brief: "Print the rows in the engine of a stopped server, expired ones too",
+  brief: "Print the rows in the storage engine of a stopped server, including expired rows",
   examples: ["local_scan data/replica/replicas/1.3 -n 10"],
   positionals: [DIR],
   flags: [MAX_COUNT, NO_VALUE],
@@ -129,8 +129,8 @@ const localScan: Command = {
 const sstDump: Command = {
   group,
   name: "sst_dump",
-  brief: "Describe the table files in the engine of a stopped server",
-  details: ["What LevelDB tells: files and sizes by level, and the key range of every table."],
+  brief: "Describe the SST files in the storage engine of a stopped server",
+  details: ["Prints LevelDB's file counts and sizes per level, and the key range of each file."],
   examples: ["sst_dump data/replica/replicas/1.3"],
   positionals: [DIR],
   flags: [],
@@ -148,8 +148,8 @@ const mlogDump: Command = {
   isLong: true,
   brief: "Print the records of a log: mutations and ballots",
   details: [
-    "The directory of a replica stands for its private log. The server may run. Damage is printed",
-    "whatever partition is asked for, and the exit status is 1.",
+    "Given a replica directory, the command reads its private log. The server may be running.",
+    "Corruption is reported regardless of the partition filter, and the exit status is then 1.",
   ],
   examples: [
     "mlog_dump data/replica/shared.0 -p 1.3  # from a shared log",
@@ -158,11 +158,11 @@ const mlogDump: Command = {
   positionals: [{
     name: "path",
     type: "file",
-    brief: "A segment (log.0000000001), a directory of segments, or the directory of a replica",
+    brief: "A segment (log.0000000001), a directory of segments, or a replica directory",
   }],
   flags: [
-    { name: "partition", short: "p", type: "text", brief: "Only this partition, as in 1.3" },
-    { name: "detailed", short: "d", type: "bool", brief: "Also keys and values" },
+    { name: "partition", short: "p", type: "text", brief: "Only this partition, such as 1.3" },
+    { name: "detailed", short: "d", type: "bool", brief: "Also print keys and values" },
     MAX_COUNT,
   ],
   async run(context, args) {
@@ -262,7 +262,7 @@ const keyToHex: Command = {
   group,
   name: "key_to_hex",
   aliases: ["rdb_key_str2hex"],
-  brief: "Print the stored form of a row's key in hexadecimal",
+  brief: "Encode a row's key in its stored form, as hexadecimal",
   examples: ["key_to_hex user:1 name"],
   positionals: [HASH_KEY, SORT_KEY],
   flags: [],
@@ -276,9 +276,9 @@ const hexToKey: Command = {
   group,
   name: "hex_to_key",
   aliases: ["rdb_key_hex2str"],
-  brief: "Print the row whose key is stored as these hexadecimal digits",
+  brief: "Decode a stored key from hexadecimal into its hash key and sort key",
   examples: ["hex_to_key 0006757365723a316e616d65"],
-  positionals: [{ name: "hex", type: "text", brief: "The stored key" }],
+  positionals: [{ name: "hex", type: "text", brief: "Stored key in hexadecimal" }],
   flags: [],
   run(context, args) {
     const key = decodeKey(hexOf(args.needText("hex")));
@@ -294,9 +294,13 @@ const hexToValue: Command = {
   group,
   name: "hex_to_value",
   aliases: ["rdb_value_hex2str"],
-  brief: "Print the value and expiry that are stored as these hexadecimal digits",
+  brief: "Decode a stored value from hexadecimal into its value and expiry time",
   examples: ["hex_to_value 000000000000000000000000416461"],
-  positionals: [{ name: "hex", type: "text", brief: "The stored value, header included" }],
+  positionals: [{
+    name: "hex",
+    type: "text",
+    brief: "Stored value in hexadecimal, including its header",
+  }],
   flags: [],
   run(context, args) {
     const stored = hexOf(args.needText("hex"));

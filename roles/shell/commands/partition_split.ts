@@ -11,31 +11,31 @@ type Action = typeof ACTIONS[number];
 /** Pause between two looks with --wait, ms. */
 const POLL_MS = 500;
 
-const TABLE = { name: "table", type: "table", brief: "The table", optional: true } as const;
+const TABLE = { name: "table", type: "table", brief: "Name of the table", optional: true } as const;
 const TABLE_NAME: Flag = {
   name: "table_name",
   short: "a",
   type: "table",
-  brief: "The table, as the argument",
+  brief: "The table, as an alternative to the argument",
 };
 const COUNT: Flag = {
   name: "partition_count",
   short: "p",
   type: "int",
-  brief: "With start: twice the present count; with cancel: the count before",
+  brief: "With start: twice the current count; with cancel: the count before the split",
 };
 const PARENT: Flag = {
   name: "parent",
   short: "i",
   type: "int",
-  brief: "With pause and restart: only this partition, by its index; the split stops before it",
+  brief: "With pause and restart: only the partition with this index; the split stops before it",
   default: "all",
 };
 const WAIT: Flag = {
   name: "wait",
   short: "w",
   type: "bool",
-  brief: "With start: wait until it is done",
+  brief: "With start: wait for completion",
 };
 
 const partitionSplit: Command = {
@@ -43,29 +43,32 @@ const partitionSplit: Command = {
   changes: true,
   isLong: true,
   group: "tables",
-  brief: "Double the partitions of a table while it is read and written",
+  brief: "Double the partition count of a table, which stays online",
   details: [
-    'See docs/operate/scaling.md, "Splitting partitions":',
-    "One partition after the other becomes two, without copying a row; clients go on. It cannot be",
-    "taken back once the first one is done. query tells how far it is and what the next partition waits",
-    "for.",
+    "Partitions are split one at a time, without copying rows, while clients keep working. A split",
+    "cannot be cancelled once the first partition has been split. query shows the progress and",
+    "what the next partition is waiting for.",
+    'See docs/operate/scaling.md, "Splitting partitions".',
   ],
   examples: [
     "partition_split start users",
     "partition_split query users",
     "partition_split pause users -i 3",
   ],
-  positionals: [{ name: "action", type: "text", brief: "What to do", choices: ACTIONS }, TABLE],
+  positionals: [
+    { name: "action", type: "text", brief: "Action to perform", choices: ACTIONS },
+    TABLE,
+  ],
   flags: [TABLE_NAME, COUNT, PARENT, WAIT],
   run: (context, args) => split(context, args, args.needText("action") as Action),
 };
 
 const BRIEFS: Readonly<Record<Action, string>> = {
-  start: "Double the partitions of a table: partition_split start",
-  query: "How far a split is: partition_split query",
-  pause: "Split no further partition: partition_split pause",
-  restart: "Go on with a split: partition_split restart",
-  cancel: "Take a split back that has done nothing yet: partition_split cancel",
+  start: "Double the partition count of a table; same as partition_split start",
+  query: "Show the progress of a split; same as partition_split query",
+  pause: "Pause a split before the next partition; same as partition_split pause",
+  restart: "Resume a paused split; same as partition_split restart",
+  cancel: "Cancel a split that has not split any partition yet; same as partition_split cancel",
 };
 const FLAGS: Readonly<Record<Action, readonly Flag[]>> = {
   start: [COUNT, WAIT],

@@ -38,9 +38,13 @@ const TIME_FILTERS: readonly Flag[] = [
   {
     name: "older_than",
     type: "text",
-    brief: "Only rows last written so long ago, as in 12h or 30d",
+    brief: "Only rows last written at least this long ago, such as 12h or 30d",
   },
-  { name: "ends_within", type: "text", brief: "Only rows whose life ends so soon, as in 10m" },
+  {
+    name: "ends_within",
+    type: "text",
+    brief: "Only rows that expire within this time, such as 10m",
+  },
 ];
 
 /** What {@link TIME_FILTERS} ask of the servers, and which rows they let pass. @throws {UsageProblem} */
@@ -126,12 +130,10 @@ const multiGetRange: Command = {
   name: "multi_get_range",
   hasValues: true,
   group: "data",
-  brief: "Print a range of the rows of a hash key, in one request",
-  details: [
-    "The server's limits hold: 3000 rows and 8 MiB; hash_scan has none.",
-  ],
+  brief: "Print a sort key range of a hash key, in one request",
+  details: ["The server returns at most 3000 rows and 8 MiB. hash_scan has no such limit."],
   examples: [
-    "multi_get_range user:1 a m  # from a up to m, without m",
+    "multi_get_range user:1 a m  # from a up to, but not including, m",
     "multi_get_range log:1 '' '' -n 10 -r  # the last ten",
   ],
   result: [{ hash_key: "bytes", sort_key: "bytes", value: "bytes" }],
@@ -140,7 +142,12 @@ const multiGetRange: Command = {
     ...RANGE_FLAGS,
     MAX_COUNT,
     NO_VALUE,
-    { name: "reverse", short: "r", type: "bool", brief: "Count the limit from the stop side" },
+    {
+      name: "reverse",
+      short: "r",
+      type: "bool",
+      brief: "Apply the limit from the end of the range",
+    },
   ],
   needsTable: true,
   async run(context, args) {
@@ -197,14 +204,14 @@ const multiDelRange: Command = {
   isLong: true,
   changes: true,
   group: "data",
-  brief: "Remove a range of the rows of a hash key, 100 at a time (not atomic)",
+  brief: "Delete a sort key range of a hash key, 100 rows at a time (not atomic)",
   examples: ["multi_del_range log:1 '' 2026-01-01"],
   positionals: [HASH_KEY, START, STOP],
   flags: [...RANGE_FLAGS, {
     name: "silent",
     short: "i",
     type: "bool",
-    brief: "Do not print the progress",
+    brief: "Do not print progress",
   }],
   needsTable: true,
   confirm: (args, context) =>
@@ -231,10 +238,10 @@ const hashScan: Command = {
   isLong: true,
   aliases: ["scan"],
   group: "data",
-  brief: "Print a range of the rows of a hash key, however many there are",
+  brief: "Scan a sort key range of a hash key, with no size limit",
   examples: [
     "hash_scan user:1",
-    "hash_scan user:1 '' '' -s prefix -y addr  # sort keys that begin with addr",
+    "hash_scan user:1 '' '' -s prefix -y addr  # sort keys that start with addr",
   ],
   result: [{ hash_key: "bytes", sort_key: "bytes", value: "bytes" }],
   positionals: [HASH_KEY, START, STOP],
@@ -251,7 +258,7 @@ const fullScan: Command = {
   hasValues: true,
   isLong: true,
   group: "data",
-  brief: "Print all rows of the table, in no overall order",
+  brief: "Scan all rows of the table, in no global order",
   examples: [
     "full_scan -n 10 -d",
     "full_scan -h prefix -x user: -v anywhere -z example.org -o found.txt",

@@ -24,30 +24,31 @@ const POLL_MS = 500;
 /** For so long another cluster is asked whether it ships, ms. */
 const ASK_MS = 5000;
 
-const TABLE: Positional = { name: "table", type: "table", brief: "The table" };
-const CLUSTER: Positional = { name: "cluster", type: "text", brief: "The other cluster" };
+const TABLE: Positional = { name: "table", type: "table", brief: "Name of the table" };
+const CLUSTER: Positional = { name: "cluster", type: "text", brief: "Remote cluster" };
 
 const addCluster: Command = {
   name: "add_cluster",
   changes: true,
   group: "regions",
-  brief: "Make another cluster known, or give this one its id; without arguments list them",
+  brief: "Register a remote cluster or set this cluster's ID; without arguments, list the clusters",
   details: [
-    "An id from 1 to 127 stands for a cluster for ever, in all of them: rows carry it.",
-    "Given again, the meta servers of a cluster are replaced.",
+    "A cluster ID (1 to 127) is stored in rows, so it is permanent and must be the same in all",
+    "clusters. Registering a cluster again replaces its meta server addresses.",
   ],
   examples: ["add_cluster west 1 --self", "add_cluster east 2 -m e1:34601,e2:34601"],
   positionals: [
     { name: "name", type: "text", brief: "Name of the cluster", optional: true },
-    { name: "id", type: "int", brief: "Its id", optional: true },
+    { name: "id", type: "int", brief: "Cluster ID", optional: true },
   ],
   flags: [
-    { name: "self", type: "bool", brief: "It is this cluster" },
+    { name: "self", type: "bool", brief: "Register this cluster itself" },
     {
       name: "meta",
       short: "m",
       type: "text",
-      brief: "Its meta servers, host:port with commas between; with --self as others reach them",
+      brief:
+        "Comma-separated meta server addresses (host:port); with --self, as other clusters reach them",
     },
   ],
   async run(context, args) {
@@ -74,45 +75,58 @@ const addDup: Command = {
   changes: true,
   isLong: true,
   group: "regions",
-  brief: "Let a table live in another cluster, too: it is made there, copied, and follows",
-  details: [
-    "Clients go on meanwhile. Repeating it is harmless.",
-  ],
+  brief:
+    "Duplicate a table to a remote cluster: create it there, copy its rows and replicate writes",
+  details: ["The table stays online. The command is safe to retry."],
   examples: ["add_dup orders east", "add_dup orders east -p 64 -w"],
   positionals: [TABLE, CLUSTER],
   flags: [
-    { name: "sst", short: "s", type: "bool", brief: "As always: rows that are there are copied" },
+    {
+      name: "sst",
+      short: "s",
+      type: "bool",
+      brief: "Has no effect; existing rows are copied by default",
+    },
     {
       name: "remote_app_name",
       short: "a",
       type: "text",
-      brief: "Its name there",
-      default: "the same",
+      brief: "Table name in the remote cluster",
+      default: "the same name",
     },
     {
       name: "remote_replica_count",
       short: "r",
       type: "int",
-      brief: "Replicas there",
-      default: "as here",
+      brief: "Replica count in the remote cluster",
+      default: "the local count",
     },
     {
       name: "remote_partition_count",
       short: "p",
       type: "int",
-      brief: "Partitions there",
-      default: "as here",
+      brief: "Partition count in the remote cluster",
+      default: "the local count",
     },
-    { name: "peer", type: "bool", brief: "Both clusters take writes" },
-    { name: "no_copy", type: "bool", brief: "The other cluster has the rows already" },
+    { name: "peer", type: "bool", brief: "Accept writes in both clusters (active-active)" },
+    {
+      name: "no_copy",
+      type: "bool",
+      brief: "Skip the initial copy because the remote cluster already has the rows",
+    },
     {
       name: "thrift",
       type: "text",
       brief:
-        "The other cluster is one of Apache Pegasus. in: take what its add_dup ships. both: ship there, too",
+        "The remote cluster runs Apache Pegasus. in: accept the writes that its add_dup sends. both: also send writes to it",
       choices: ["in", "both"],
     },
-    { name: "wait", short: "w", type: "bool", brief: "Until the other cluster has everything" },
+    {
+      name: "wait",
+      short: "w",
+      type: "bool",
+      brief: "Wait until the remote cluster has caught up",
+    },
   ],
   async run(context, args) {
     const table = args.needText("table");
@@ -277,10 +291,10 @@ function lineOf(status: DupStatusOfTable): Json[] {
 const queryDup: Command = {
   name: "query_dup",
   group: "regions",
-  brief: "Show where a table lives, and how far the other clusters are behind",
+  brief: "Show a table's duplications and their replication lag",
   examples: ["query_dup orders", "query_dup orders -d"],
   positionals: [TABLE],
-  flags: [{ name: "detail", short: "d", type: "bool", brief: "Also each partition" }],
+  flags: [{ name: "detail", short: "d", type: "bool", brief: "Also show each partition" }],
   async run(context, args) {
     const table = args.needText("table");
     const dups = await context.admin.regions.status(table);
@@ -378,7 +392,7 @@ const MATCH: Flag = {
   name: "match_type",
   short: "m",
   type: "text",
-  brief: "How the pattern is looked for in names",
+  brief: "How the pattern is matched against names",
   choices: ["anywhere", "prefix", "postfix", "exact", "all"],
   default: "all",
 };
@@ -386,24 +400,29 @@ const MATCH: Flag = {
 const dups: Command = {
   name: "dups",
   group: "regions",
-  brief: "List the tables that live in other clusters, too",
+  brief: "List the tables that are duplicated to other clusters",
   examples: ["dups", "dups -a orders -m prefix"],
   positionals: [],
   flags: [
-    { name: "app_name_pattern", short: "a", type: "text", brief: "Only tables with this name" },
+    {
+      name: "app_name_pattern",
+      short: "a",
+      type: "text",
+      brief: "Only tables whose name matches this pattern",
+    },
     MATCH,
-    { name: "list_partitions", short: "p", type: "bool", brief: "Also each partition" },
+    { name: "list_partitions", short: "p", type: "bool", brief: "Also show each partition" },
     {
       name: "progress_gap",
       short: "g",
       type: "int",
-      brief: "Only those with a partition that is so many decrees behind",
+      brief: "Only duplications with a partition that lags by at least this many decrees",
     },
     {
       name: "show_unfinishing_only",
       short: "u",
       type: "bool",
-      brief: "Only those that are behind",
+      brief: "Only duplications that are lagging",
     },
   ],
   async run(context, args) {
@@ -458,10 +477,15 @@ function change(
 }
 
 const removeDup: Command = {
-  ...change("remove_dup", "End a duplication; the other cluster keeps its copy", () => "remove"),
+  ...change(
+    "remove_dup",
+    "Remove a duplication; the remote cluster keeps its table",
+    () => "remove",
+  ),
   details: [
-    "The copy takes no writes until switch_dup --force is given there. It tells what has not",
-    "arrived there, and whether a cluster of Apache Pegasus still ships its writes here.",
+    "The remote table rejects writes until you run switch_dup --force in its cluster. The result",
+    "reports what has not been replicated, and whether an Apache Pegasus cluster still sends its",
+    "writes here.",
   ],
   examples: ["remove_dup orders 1"],
   async run(context, args) {
@@ -520,8 +544,7 @@ const FAIL_MODE: Positional = {
   name: "fail_mode",
   type: "text",
   brief:
-    "slow: for ever. skip: ten times in a minute, then they are left out and counted. Of what comes from a " +
-    "cluster of Apache Pegasus: what can never be taken is put aside in a file",
+    "slow: retry forever. skip: retry ten times in a minute, then skip and count the rows; writes from Apache Pegasus that can never be applied are saved to a file",
   choices: ["slow", "skip"],
 };
 
@@ -530,16 +553,21 @@ const switchDup: Command = {
   changes: true,
   isLong: true,
   group: "regions",
-  brief: "Let another cluster take the writes of a table",
+  brief: "Switch a table's writes to another cluster (switchover or forced failover)",
   details: [
-    "See docs/operate/cross-region-replication.md:",
-    "No client can write for about a second, and nothing is lost. Clients behind a proxy follow by",
-    "themselves. If the cluster that takes them is lost: --force, in the cluster that shall take them.",
-    "What was not shipped yet is merged when the other one is back.",
+    "Writes pause for about a second, and none are lost. Clients that use a proxy follow",
+    "automatically.",
+    "If the master cluster is lost, run the command with --force in the cluster that is to take",
+    "over. Writes that had not been replicated are merged when the old master returns.",
+    "See docs/operate/cross-region-replication.md.",
   ],
   examples: ["switch_dup orders east", "switch_dup orders east --force --yes"],
-  positionals: [TABLE, { ...CLUSTER, brief: "Who shall take them" }],
-  flags: [{ name: "force", type: "bool", brief: "The cluster that takes them does not answer" }],
+  positionals: [TABLE, { ...CLUSTER, brief: "Cluster that is to accept the writes" }],
+  flags: [{
+    name: "force",
+    type: "bool",
+    brief: "Fail over although the current master does not respond",
+  }],
   confirm: (args) =>
     args.has("force")
       ? "Writes that were not shipped yet are missing until the other cluster is back. Go on?"
@@ -558,19 +586,19 @@ export const REGION_COMMANDS: readonly Command[] = [
   addDup,
   queryDup,
   dups,
-  change("pause_dup", "Ship nothing for a while; the log is kept up to its bound", () => "pause", {
+  change("pause_dup", "Pause a duplication; the log is retained up to its limit", () => "pause", {
     examples: [
       "pause_dup orders 1",
-      "pause_dup orders east  # the other cluster instead of dup_id",
+      "pause_dup orders east  # by remote cluster instead of dup_id",
     ],
   }),
-  change("start_dup", "Go on with a duplication that was paused", () => "start", {
+  change("start_dup", "Resume a paused duplication", () => "start", {
     examples: ["start_dup orders 1"],
   }),
   removeDup,
   change(
     "set_dup_fail_mode",
-    "What becomes of rows that the other cluster refuses",
+    "Set how a duplication handles rows that the remote cluster rejects",
     (args) => args.needText("fail_mode") as "slow" | "skip",
     { positionals: [TABLE, DUP, FAIL_MODE], examples: ["set_dup_fail_mode orders 1 skip"] },
   ),

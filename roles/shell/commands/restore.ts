@@ -23,14 +23,14 @@ const TABLE: Flag = {
   name: "old_app_name",
   short: "a",
   type: "text",
-  brief: "The table, by its name in the backup",
+  brief: "Name of the table in the backup",
 };
 const NUMBER: Flag = {
   name: "timestamp",
   short: "t",
   type: "int",
-  brief: "The backup, by its number",
-  default: "the newest one",
+  brief: "Backup ID",
+  default: "the latest backup",
 };
 /** What a backup is looked for by, but its number. */
 const BACKUP_FLAGS: readonly Flag[] = [
@@ -38,30 +38,32 @@ const BACKUP_FLAGS: readonly Flag[] = [
   {
     name: "time",
     type: "text",
-    brief: "The last common moment before: 2026-12-21 22:15, in the time zone here, or ISO 8601",
+    brief:
+      "Restore the last consistent snapshot before this time: 2026-12-21 22:15 (local time) or ISO 8601",
   },
   {
     name: "exact",
     type: "bool",
-    brief: "With --time: exactly then by the clock of each server; for tables that are archived",
+    brief:
+      "With --time: restore to exactly that time by each server's clock; requires a log archive",
   },
   {
     name: "point",
     type: "text",
-    brief: "The moment of a restore point; for tables that are archived",
+    brief: "Restore to this restore point; requires a log archive",
   },
   {
     name: "old_cluster_name",
     short: "c",
     type: "text",
-    brief: "Cluster that made the backup",
+    brief: "Cluster that created the backup",
     default: "this cluster",
   },
 ];
 const NO_WAIT: Flag = {
   name: "no_wait",
   type: "bool",
-  brief: "Only begin; query_restore_status tells how far it is",
+  brief: "Start the restore without waiting; query_restore_status shows the progress",
 };
 
 const restoreApp: Command = {
@@ -70,27 +72,28 @@ const restoreApp: Command = {
   changes: true,
   isLong: true,
   group: "tables",
-  brief: "Make a table out of a backup",
+  brief: "Restore a table from a backup, or to a point in time",
   details: [
-    "If an object is damaged no table appears, and the answer names it. It goes on without the shell.",
-    'See docs/operate/backup-restore.md, "Restoring":',
-    "The table appears when it is whole. Rows that have ended since the backup stay away, unless --ttl",
-    "says otherwise. With --replace the new table gets the name of one that exists, which stays as",
+    "The table appears only when it is complete. If a backup object is corrupt, no table is",
+    "created and the error names the object. The restore continues if the shell exits.",
+    "Rows that have expired since the backup are omitted, unless --ttl specifies otherwise. With",
+    "--replace, the restored table takes the name of an existing table, which is kept as",
     "NAME__TIME.",
+    'See docs/operate/backup-restore.md, "Restoring".',
   ],
   examples: [
     "restore_app orders -b local -n orders_old",
     'restore_app orders -b local --time "2026-12-21 22:15" --replace',
-    "restore_app '*' -b local  # all tables of the newest backup",
+    "restore_app '*' -b local  # all tables of the latest backup",
   ],
   positionals: [{
     name: "table",
     type: "text",
-    brief: "The table, by its name in the backup; * = all of them",
+    brief: "Name of the table in the backup, or * for all",
     optional: true,
   }],
   flags: [
-    { ...TABLE, brief: "The table, as in the original" },
+    { ...TABLE, brief: "The table, as an alternative to the argument (Apache Pegasus syntax)" },
     {
       name: "new_app_name",
       short: "n",
@@ -103,48 +106,58 @@ const restoreApp: Command = {
     {
       name: "partition_count",
       type: "int",
-      brief: "Partitions of the new table",
+      brief: "Partition count of the new table",
       default: "as in the backup",
     },
-    { name: "replica_count", type: "int", brief: "Its replicas", default: "as in the backup" },
+    {
+      name: "replica_count",
+      type: "int",
+      brief: "Replica count of the new table",
+      default: "as in the backup",
+    },
     {
       name: "hash_keys",
       type: "file",
-      brief: "Only rows of the hash keys in this file, one a line",
-      content: { name: "hash_keys", brief: "Only rows of these hash keys, one a line" },
+      brief: "Restore only the hash keys listed in this file, one per line",
+      content: { name: "hash_keys", brief: "Restore only these hash keys, one per line" },
     },
     {
       name: "ttl",
       type: "text",
       choices: ["keep", "shift", "none"],
-      brief: "When rows end: at their moment, later by the age of the backup, or never",
+      brief: "Expiry times: keep them, shift them by the age of the backup, or remove them",
       default: "keep",
     },
-    { name: "replace", type: "bool", brief: "Take the name from the table that has it" },
+    { name: "replace", type: "bool", brief: "Take over the name from an existing table" },
     {
       name: "skip_bad_partition",
       short: "s",
       type: "bool",
-      brief: "Leave out partitions that are damaged; the answer names them",
+      brief: "Skip corrupt partitions and list them in the result",
     },
     {
       name: "dry_run",
       type: "bool",
-      brief: "Only say what would be done, and look for all objects",
+      brief: "Only print the plan and check that all objects exist",
     },
     NO_WAIT,
-    { name: "old_policy_name", short: "p", type: "text", brief: "As in the original; not needed" },
+    {
+      name: "old_policy_name",
+      short: "p",
+      type: "text",
+      brief: "Not needed; accepted for compatibility with Apache Pegasus",
+    },
     {
       name: "old_app_id",
       short: "i",
       type: "int",
-      brief: "The table's number then, if the name went from one table to another around --time",
+      brief: "Table ID at that time, if the name passed from one table to another around --time",
     },
     {
       name: "restore_path",
       short: "r",
       type: "text",
-      brief: "As in the original; here the servers' file of stores names the place",
+      brief: "Apache Pegasus option; here the repository's configuration determines the path",
     },
   ],
   async run(context, args) {
@@ -307,15 +320,24 @@ async function hashKeysOf(context: Context, path: string | undefined): Promise<U
   return keys.map((key) => new TextEncoder().encode(key));
 }
 
-const ID = { name: "restore", type: "int", brief: "Its number, as restore_app told" } as const;
+const ID = {
+  name: "restore",
+  type: "int",
+  brief: "Restore ID, as printed by restore_app",
+} as const;
 
 const queryRestoreStatus: Command = {
   name: "query_restore_status",
   group: "tables",
-  brief: "Say how far a restore is, or how all of the last week went",
+  brief: "Show the progress of a restore, or all restores of the last week",
   examples: ["query_restore_status", "query_restore_status 1797818400123"],
   positionals: [{ ...ID, optional: true }],
-  flags: [{ name: "detailed", short: "d", type: "bool", brief: "As always" }],
+  flags: [{
+    name: "detailed",
+    short: "d",
+    type: "bool",
+    brief: "Has no effect; the output is always detailed",
+  }],
   async run(context, args) {
     const id = args.int("restore");
     const all = await context.admin.restores.list();
@@ -331,7 +353,7 @@ const cancelRestore: Command = {
   name: "cancel_restore",
   changes: true,
   group: "tables",
-  brief: "End a restore; the table that it was making goes",
+  brief: "Cancel a restore and delete its incomplete table",
   examples: ["cancel_restore 1797818400123"],
   positionals: [ID],
   flags: [],
@@ -345,25 +367,26 @@ const verifyBackup: Command = {
   name: "verify_backup",
   isLong: true,
   group: "tables",
-  brief: "Prove that a backup can be restored, without making a table",
+  brief: "Verify that a backup can be restored, without creating a table",
   details: [
-    "files: every object is there. bytes: every object is read, and is what was stored. rows: every",
-    "partition is rebuilt on a server, and every row read. The exit status is 1 if it is not whole.",
+    "Level files checks that every object exists. Level bytes reads every object and checks that",
+    "it is intact. Level rows rebuilds every partition on a server and reads every row. The exit",
+    "status is 1 if the backup is incomplete or corrupt.",
   ],
   examples: ["verify_backup -b local", "verify_backup 1797818400123 -b local --level rows"],
   positionals: [{
     name: "backup",
     type: "int",
-    brief: "The backup, by its number; without it the newest one",
+    brief: "Backup ID; defaults to the latest backup",
     optional: true,
   }],
   flags: [
-    { ...TABLE, default: "all tables of the backup" },
+    { ...TABLE, default: "all tables in the backup" },
     {
       name: "level",
       type: "text",
       choices: ["files", "bytes", "rows"],
-      brief: "How thoroughly",
+      brief: "Verification level",
       default: "bytes",
     },
     ...BACKUP_FLAGS,
@@ -384,12 +407,15 @@ const backupGet: Command = {
   name: "backup_get",
   isLong: true,
   group: "tables",
-  brief: "Print the rows of a hash key as a backup has them",
-  details: ["Only the tables that may hold the key are read from the store; nothing is changed."],
+  brief: "Print the rows of a hash key from a backup",
+  details: [
+    "Only the SST files that may contain the key are read from the repository. Nothing is",
+    "modified.",
+  ],
   examples: ["backup_get -b local -a orders user:1", "backup_get -b local -a orders user:1 name"],
   positionals: [
-    { name: "hash_key", type: "bytes", brief: "The hash key" },
-    { name: "sort_key", type: "bytes", brief: "Only this row", optional: true },
+    { name: "hash_key", type: "bytes", brief: "Hash key" },
+    { name: "sort_key", type: "bytes", brief: "Only the row with this sort key", optional: true },
   ],
   flags: [TABLE, NUMBER, ...BACKUP_FLAGS],
   async run(context, args) {

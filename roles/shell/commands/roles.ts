@@ -11,14 +11,15 @@ const createRole: Command = {
   name: "create_role",
   changes: true,
   group: "users",
-  brief: "Make a role: rights are given to role:NAME, for all who have it",
+  brief: "Create a role; permissions granted to role:NAME apply to all its members",
   details: [
-    'See docs/operate/security/authorization.md, "Permissions":',
-    "Then grant role:readers read orders, and grant_role readers ada.",
+    "Then grant permissions to the role and assign it to users, for example with grant",
+    "role:readers read orders and grant_role readers ada.",
+    'See docs/operate/security/authorization.md, "Permissions".',
   ],
   examples: ["create_role readers", "create_role operators --admin"],
   positionals: [ROLE],
-  flags: [{ name: "admin", type: "bool", brief: "Its users may do everything" }],
+  flags: [{ name: "admin", type: "bool", brief: "Make the role's members cluster administrators" }],
   async run(context, args) {
     const role = args.needText("role");
     await context.admin.users.createRole(role, { admin: args.has("admin") });
@@ -31,7 +32,7 @@ const dropRole: Command = {
   name: "drop_role",
   changes: true,
   group: "users",
-  brief: "Remove a role that has no rights on tables any more, also from its users",
+  brief: "Delete a role that has no table permissions left, and remove it from its members",
   examples: ["drop_role readers"],
   positionals: [ROLE],
   flags: [],
@@ -47,11 +48,12 @@ const grantRole: Command = {
   name: "grant_role",
   changes: true,
   group: "users",
-  brief: "Give a user a role, or a right that is on no table: a store, a cluster, names of tables",
+  brief: "Grant a user a role, or a permission on a repository, a cluster or table names",
   details: [
-    'See docs/operate/security/authorization.md, "Stores, clusters and names":',
-    "A role has to be made first, a right has not: store:NAME to load from that store, cluster:NAME to",
-    "duplicate and copy tables to that cluster, name:NAME to rename a table to it. NAME may end in *.",
+    "A role must be created first, but these permissions need not be: store:NAME allows loads from",
+    "that repository, cluster:NAME allows duplicating and copying tables to that cluster, and",
+    "name:NAME allows renaming a table to that name. NAME may end in *.",
+    'See docs/operate/security/authorization.md, "Stores, clusters and names".',
   ],
   examples: [
     "grant_role readers ada",
@@ -71,7 +73,7 @@ const revokeRole: Command = {
   name: "revoke_role",
   changes: true,
   group: "users",
-  brief: "Take back what grant_role gave; what the user was granted on tables stays",
+  brief: "Revoke what grant_role granted; the user's own table permissions are kept",
   examples: ["revoke_role readers ada"],
   positionals: [ROLE, USER],
   flags: [],
@@ -85,7 +87,7 @@ const revokeRole: Command = {
 const listRoles: Command = {
   name: "list_roles",
   group: "users",
-  brief: "List the roles, who has them, and what tables allow them",
+  brief: "List the roles with their members and table permissions",
   positionals: [],
   flags: [],
   async run(context) {

@@ -18,14 +18,14 @@ import { UsageProblem } from "../words.ts";
 export const START: Positional = {
   name: "start",
   type: "bytes",
-  brief: "First sort key; '' = from the beginning",
+  brief: "Start sort key; '' starts at the first row",
   optional: true,
 };
 /** Last sort key of a range. */
 export const STOP: Positional = {
   name: "stop",
   type: "bytes",
-  brief: "Last sort key; '' = to the end",
+  brief: "Stop sort key; '' continues to the last row",
   optional: true,
 };
 const FILTER_TYPES = ["anywhere", "prefix", "postfix", "exact"] as const;
@@ -37,7 +37,7 @@ function filterFlags(what: string, shorts: string): readonly Flag[] {
       name: `${what}_filter_type`,
       short: shorts[0]!,
       type: "text",
-      brief: `How the pattern is looked for in ${what.replace("_", " ")}s`,
+      brief: `How the pattern is matched against ${what.replace("_", " ")}s`,
       choices: FILTER_TYPES,
       default: "anywhere",
     },
@@ -45,7 +45,7 @@ function filterFlags(what: string, shorts: string): readonly Flag[] {
       name: `${what}_filter_pattern`,
       short: shorts[1]!,
       type: "bytes",
-      brief: "Only rows with this in it",
+      brief: "Only rows that match this pattern",
     },
   ];
 }
@@ -59,7 +59,7 @@ export const RANGE_FLAGS: readonly Flag[] = [
     name: "start_inclusive",
     short: "a",
     type: "text",
-    brief: "Whether the first one belongs to the range",
+    brief: "Whether the range includes the start key",
     choices: BOOLEANS,
     default: "true",
   },
@@ -67,7 +67,7 @@ export const RANGE_FLAGS: readonly Flag[] = [
     name: "stop_inclusive",
     short: "b",
     type: "text",
-    brief: "Whether the last one belongs to the range",
+    brief: "Whether the range includes the stop key",
     choices: BOOLEANS,
     default: "false",
   },
@@ -92,7 +92,7 @@ const TIMEOUT: Flag = {
   name: "timeout",
   short: "t",
   type: "int",
-  brief: "Milliseconds to wait for a partition that does not answer",
+  brief: "Timeout for an unresponsive partition, in milliseconds",
   default: "30000",
 };
 /** Flags of what is printed of a scan. */
@@ -100,7 +100,7 @@ export const PRINT_FLAGS: readonly Flag[] = [
   ...VALUE_FILTER,
   MAX_COUNT,
   NO_VALUE,
-  { name: "detailed", short: "d", type: "bool", brief: "Also print the life left, in seconds" },
+  { name: "detailed", short: "d", type: "bool", brief: "Also print the remaining TTL in seconds" },
   TIMEOUT,
 ];
 
@@ -127,7 +127,7 @@ export const WALK_FLAGS: readonly Flag[] = [
     name: "max_batch_count",
     short: "b",
     type: "int",
-    brief: "Rows read at once, 1 to 1000",
+    brief: "Rows per batch, 1 to 1000",
     default: "500",
   },
 ];

@@ -14,7 +14,7 @@ const HEAD = ["address", "role", "version", "commit", "started", "shards", "http
 const serverInfo: Command = {
   name: "server_info",
   group: "cluster",
-  brief: "Print the version, commit and start time of every server, or of some",
+  brief: "Print the version, commit and start time of all or selected servers",
   examples: ["server_info -t meta-server"],
   result: [{
     address: "text",
@@ -122,15 +122,21 @@ const remoteCommand: Command = {
   name: "remote_command",
   changes: true,
   group: "cluster",
-  brief: "Run a maintenance command on servers and print what each answers",
+  brief: "Run a maintenance command on servers and print each response",
   examples: [
-    "remote_command -t replica-server help  # which commands there are",
+    "remote_command -t replica-server help  # list the available commands",
     "remote_command -l 10.0.0.1:34801 kill-partition 1.3  # close one replica of one server",
     "remote_command checkpoint 2  # make all replicas of table 2 durable now",
   ],
   positionals: [
-    { name: "command", type: "text", brief: "The command; help lists them" },
-    { name: "arguments", type: "text", brief: "Its arguments", rest: true, optional: true },
+    { name: "command", type: "text", brief: "Command to run; help lists them" },
+    {
+      name: "arguments",
+      type: "text",
+      brief: "Arguments of the command",
+      rest: true,
+      optional: true,
+    },
   ],
   flags: TARGET_FLAGS,
   async run(context, args) {
@@ -145,9 +151,10 @@ const flushLog: Command = {
   name: "flush_log",
   changes: true,
   group: "cluster",
-  brief: "Make the private logs of replica servers durable now",
+  brief: "Sync the private logs of replica servers to disk now",
   details: [
-    "They are every second anyway; acknowledged writes are durable in the shared log already.",
+    "Private logs are synced every second anyway, and acknowledged writes are already durable in",
+    "the shared log.",
   ],
   examples: ["flush_log", "flush_log -l 10.0.0.1:34801"],
   positionals: [],
@@ -164,11 +171,12 @@ const serverConfig: Command = {
   name: "server_config",
   changes: true,
   group: "cluster",
-  brief: "Print settings of running servers, or change one",
+  brief: "Print or change the settings of running servers",
   details: [
-    "A setting that only a start takes is refused, with the list of those that can be changed.",
-    "A change is stored in the cluster and overrides flags, variables and files until it is reset.",
-    "With -l it applies only to those servers, until they restart.",
+    "A setting that requires a restart is rejected, and the error lists the settings that can be",
+    "changed at runtime. A change is stored in the cluster and overrides flags, environment",
+    "variables and files until it is reset. With -l, it applies only to those servers, until they",
+    "restart.",
   ],
   examples: [
     "server_config -t meta-server  # all settings of meta servers",

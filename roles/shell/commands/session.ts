@@ -22,7 +22,7 @@ const exit: Command = {
   name: "exit",
   aliases: ["quit"],
   group: "session",
-  brief: "Leave the shell",
+  brief: "Exit the shell",
   positionals: [],
   flags: [],
   run(context) {
@@ -34,7 +34,7 @@ const exit: Command = {
 const use: Command = {
   name: "use",
   group: "session",
-  brief: "Choose the table of the data commands, or print the chosen one",
+  brief: "Select the table for data commands, or print the selected table",
   examples: ["use users"],
   positionals: [{ name: "table", type: "table", brief: "Name of the table", optional: true }],
   flags: [],
@@ -53,17 +53,18 @@ const use: Command = {
 const cc: Command = {
   name: "cc",
   group: "session",
-  brief: "Talk to another cluster, or list the clusters known by name",
+  brief: "Connect to another cluster, or list the named clusters",
   details: [
-    "Names come from add_cluster, and from ~/.pegasus_clusters (or --clusters FILE), whose lines are",
-    "NAME HOST:PORT,HOST:PORT, and behind that user=ada password-file=PATH if the login differs there.",
-    "A cluster that does not answer is not changed to.",
+    "Names come from add_cluster and from ~/.pegasus_clusters (or --clusters FILE). Each line of",
+    "that file is NAME HOST:PORT,HOST:PORT, followed by user=ada password-file=PATH if the cluster",
+    "needs different credentials. If the cluster does not respond, the shell stays with the",
+    "current one.",
   ],
   examples: ["cc", "cc east", "cc 10.0.0.1:34601,10.0.0.2:34601  # by its meta servers"],
   positionals: [{
     name: "cluster",
     type: "cluster",
-    brief: "A name, or host:port of its meta servers with commas between",
+    brief: "Cluster name, or comma-separated meta server addresses (host:port)",
     optional: true,
   }],
   flags: [],
@@ -93,9 +94,9 @@ const cc: Command = {
 const timeout: Command = {
   name: "timeout",
   group: "session",
-  brief: "Set or print the time one operation may take",
+  brief: "Set or print the operation timeout",
   examples: ["timeout 10000"],
-  positionals: [{ name: "ms", type: "int", brief: "Milliseconds", optional: true }],
+  positionals: [{ name: "ms", type: "int", brief: "Timeout in milliseconds", optional: true }],
   flags: [],
   run(context, args) {
     const ms = args.int("ms");
@@ -110,7 +111,7 @@ const timeout: Command = {
 const escapeAll: Command = {
   name: "escape_all",
   group: "session",
-  brief: "Choose or print whether all bytes outside ASCII are shown as \\xHH",
+  brief: "Set or print whether all non-ASCII bytes are shown as \\xHH",
   examples: ["escape_all true"],
   positionals: [{
     name: "value",
@@ -129,10 +130,11 @@ const escapeAll: Command = {
 const pager: Command = {
   name: "pager",
   group: "session",
-  brief: "Choose or print whether long output waits at the prompt, a screen at a time",
+  brief: "Set or print whether long output is paged at the prompt",
   details: [
-    "Space shows the next screen, Enter the next line, / searches, G shows all, q ends the command.",
-    "It is off if $PEGASUS_PAGER is off or $PAGER is cat; scripts, pipes and --json never wait.",
+    "Space shows the next screen, Enter shows the next line, / searches, G shows the rest, and q",
+    "stops the command. Paging is off if $PEGASUS_PAGER is off or $PAGER is cat. Output of",
+    "scripts, pipes and --json is never paged.",
   ],
   examples: ["pager off"],
   positionals: [{
@@ -153,7 +155,7 @@ const pager: Command = {
 const hash: Command = {
   name: "hash",
   group: "data",
-  brief: "Print on which servers the table keeps a key, and its hash",
+  brief: "Print the hash of a key and the servers that store it",
   examples: ["hash user:1 name", "hash user:1 '' --table users"],
   result: {
     key_hash: "text",
@@ -163,7 +165,7 @@ const hash: Command = {
     secondaries: "text",
   },
   positionals: [HASH_KEY, SORT_KEY],
-  flags: [{ name: "table", type: "table", brief: "Table to look at" }],
+  flags: [{ name: "table", type: "table", brief: "Table to use" }],
   async run(context, args) {
     const [hashKey, sortKey] = [args.needBytes("hash_key"), args.needBytes("sort_key")];
     const hashed = hashKey.length > 0 ? placingPart(hashKey) : sortKey;

@@ -25,7 +25,7 @@ const shards: Command = {
   name: "shards",
   group: "cluster",
   brief:
-    "Describe the threads of a replica server: partitions, data, log, memory, requests since its start",
+    "Describe a replica server's shards (threads): partitions, data, log, memory and request totals",
   examples: ["shards 10.0.0.1:34801"],
   result: [{
     shard: "int",
@@ -40,7 +40,7 @@ const shards: Command = {
     errors: "int?",
     state: "text",
   }],
-  positionals: [{ name: "node", type: "node", brief: "host:port of the server" }],
+  positionals: [{ name: "node", type: "node", brief: "Server address (host:port)" }],
   flags: [],
   async run(context, args) {
     const name = args.needText("node");

@@ -42,7 +42,7 @@ export const INTERVAL: Flag = {
   name: "sample_interval_ms",
   short: "i",
   type: "int",
-  brief: "How long the rates are measured, 100 to 60000 ms",
+  brief: "Sampling interval, 100 to 60000 ms",
   default: "1000",
 };
 
@@ -78,16 +78,26 @@ const appStat: Command = {
   aliases: ["table_stat", "partition_stat"],
   group: "stats",
   brief:
-    "Print requests, capacity units and latencies per second by table, or of one table by partition",
+    "Print request rates, capacity units and latencies per table, or per partition of one table",
   details: [
-    "Columns in which nothing happened are left out. RCU and WCU are capacity units of 4 KiB per",
-    "second. Latencies are those of the interval, measured by the servers; sizes are of all replicas",
-    "together, as of their last checkpoints.",
+    "Columns without activity are omitted. RCU and WCU are capacity units of 4 KiB, per second.",
+    "Latencies are measured by the servers during the sampling interval. Sizes are summed over all",
+    "replicas, as of their last checkpoints.",
   ],
   examples: ["app_stat", "app_stat users -q -i 5000"],
-  positionals: [{ name: "table", type: "table", brief: "Its partitions", optional: true }],
+  positionals: [{
+    name: "table",
+    type: "table",
+    brief: "Show the partitions of this table",
+    optional: true,
+  }],
   flags: [
-    { name: "app_name", short: "a", type: "table", brief: "The table, as the argument" },
+    {
+      name: "app_name",
+      short: "a",
+      type: "table",
+      brief: "The table, as an alternative to the argument",
+    },
     { name: "only_qps", short: "q", type: "bool", brief: "Only requests and latencies" },
     { name: "only_usage", short: "u", type: "bool", brief: "Only capacity units and sizes" },
     INTERVAL,
@@ -242,9 +252,10 @@ export function serverCells({ pairs }: NodeLoad): Json[] {
 const serverStat: Command = {
   name: "server_stat",
   group: "stats",
-  brief: "Print memory, processor, replicas, rates and latencies of every server, or of some",
+  brief: "Print memory, CPU, replicas, request rates and latencies of all or selected servers",
   details: [
-    "read_p99_ms and write_p99_ms name a slow server, app_stat the table, hotspots the partition.",
+    "Use read_p99_ms and write_p99_ms to identify a slow server, app_stat to identify the table,",
+    "and hotspots to identify the partition.",
   ],
   examples: ["server_stat -t replica-server --watch 2"],
   positionals: [],
@@ -275,8 +286,8 @@ const serverStat: Command = {
 const appDisk: Command = {
   name: "app_disk",
   group: "stats",
-  brief: "Print how much disk a table takes",
-  details: ["Sizes are those of the engines, as of the last checkpoints; logs are not counted."],
+  brief: "Print the size of a table on disk",
+  details: ["Sizes are those of the storage engines at their last checkpoints, and exclude logs."],
   examples: ["app_disk users -d"],
   positionals: [{ name: "name", type: "table", brief: "Name of the table" }],
   flags: [
@@ -325,7 +336,7 @@ const appDisk: Command = {
 const dataVersion: Command = {
   name: "data_version",
   group: "stats",
-  brief: "Print in which version the rows of a table are stored, by server",
+  brief: "Print the data format version of a table on each server",
   examples: ["data_version users"],
   positionals: [{ name: "name", type: "table", brief: "Name of the table" }],
   flags: [],

@@ -13,7 +13,7 @@ import { counted, formatTime, type Json, renderPairs, rowObjects } from "../rend
 import { namesOf, RESOLVE } from "./host_names.ts";
 
 const NAME: Positional = { name: "name", type: "table", brief: "Name of the table" };
-const DETAILED: Flag = { name: "detailed", short: "d", type: "bool", brief: "Print more" };
+const DETAILED: Flag = { name: "detailed", short: "d", type: "bool", brief: "Print more detail" };
 const STATUSES = ["all", "available", "creating", "dropping", "dropped", "recalling"];
 
 const MATCHES = ["all", "exact", "anywhere", "prefix", "postfix"];
@@ -60,17 +60,22 @@ const ls: Command = {
       name: "status",
       short: "s",
       type: "text",
-      brief: "Only tables of this status",
+      brief: "Only tables with this status",
       choices: STATUSES,
       default: "available",
     },
-    { name: "all", short: "a", type: "bool", brief: "Tables of every status" },
-    { name: "pattern", short: "p", type: "text", brief: "Only tables with this in their names" },
+    { name: "all", short: "a", type: "bool", brief: "Include tables of every status" },
+    {
+      name: "pattern",
+      short: "p",
+      type: "text",
+      brief: "Only tables whose name matches this pattern",
+    },
     {
       name: "match_type",
       short: "m",
       type: "text",
-      brief: "How names are compared with the pattern",
+      brief: "How the pattern is matched against names",
       choices: MATCHES,
       default: "anywhere",
     },
@@ -118,7 +123,7 @@ const ls: Command = {
 const app: Command = {
   name: "app",
   group: "tables",
-  brief: "Describe a table; with -d every partition",
+  brief: "Describe a table; with -d, also each partition",
   examples: ["app users -d"],
   result: {
     app_name: "text",
@@ -178,7 +183,7 @@ const app: Command = {
 const tablePartitions: Command = {
   name: "table_partitions",
   group: "tables",
-  brief: "Describe every partition of a table: app -d",
+  brief: "Describe each partition of a table; same as app -d",
   examples: ["table_partitions users"],
   positionals: [NAME],
   flags: [RESOLVE],
@@ -206,28 +211,41 @@ const create: Command = {
   name: "create",
   changes: true,
   group: "tables",
-  brief: "Create a table and wait until it can be used",
+  brief: "Create a table and wait until it is ready",
   details: [
-    "A table that exists with the same options is fine without -f; it may have more variables.",
+    "Without -f, the command succeeds if the table already exists with the same options, even if",
+    "it has additional variables.",
   ],
   examples: ["create users", "create events -p 32 -r 3 -e default_ttl=86400"],
   result: { app_name: "text", app_id: "int" },
   positionals: [{ ...NAME, type: "text" }],
   flags: [
-    { name: "partition_count", short: "p", type: "int", brief: "Partitions", default: "8" },
-    { name: "replica_count", short: "r", type: "int", brief: "Copies of each", default: "3" },
+    {
+      name: "partition_count",
+      short: "p",
+      type: "int",
+      brief: "Number of partitions",
+      default: "8",
+    },
+    {
+      name: "replica_count",
+      short: "r",
+      type: "int",
+      brief: "Number of replicas per partition",
+      default: "3",
+    },
     {
       name: "envs",
       short: "e",
       type: "text",
-      brief: "Table environment variables: key=value,key=value",
+      brief: "Table variables, as key=value,key=value",
     },
     { name: "fail_if_exist", short: "f", type: "bool", brief: "Fail if the table exists" },
     {
       name: "atomic_idempotent",
       short: "i",
       type: "bool",
-      brief: "Atomic operations are idempotent, as always",
+      brief: "Has no effect; atomic operations are always idempotent",
     },
   ],
   async run(context, args) {
@@ -266,7 +284,7 @@ const drop: Command = {
   name: "drop",
   changes: true,
   group: "tables",
-  brief: "Drop a table; recall brings it back while its data is kept",
+  brief: "Drop a table; recall can recover it while its data is retained",
   details: [
     "Open transactions finish first. If a partition is unavailable, the table is dropped without",
     "waiting, and a transaction that was open in that partition may be applied only in part.",
@@ -279,7 +297,7 @@ const drop: Command = {
     name: "reserve_seconds",
     short: "r",
     type: "int",
-    brief: "How long the data is kept",
+    brief: "Retention period of the data, in seconds",
     default: "the cluster's setting",
   }],
   async run(context, args) {
@@ -293,12 +311,12 @@ const recall: Command = {
   name: "recall",
   changes: true,
   group: "tables",
-  brief: "Bring a dropped table back and wait until it can be used",
+  brief: "Recover a dropped table and wait until it is ready",
   examples: ["recall 3", "recall 3 users_of_yesterday"],
   result: { app_name: "text", app_id: "int" },
   positionals: [
-    { name: "app_id", type: "int", brief: "Its number, see ls -s dropped" },
-    { name: "new_name", type: "text", brief: "Another name", optional: true },
+    { name: "app_id", type: "int", brief: "Table ID, as listed by ls -s dropped" },
+    { name: "new_name", type: "text", brief: "New name for the table", optional: true },
   ],
   flags: [],
   async run(context, args) {
@@ -315,7 +333,7 @@ const rename: Command = {
   name: "rename",
   changes: true,
   group: "tables",
-  brief: "Give a table another name",
+  brief: "Rename a table",
   examples: ["rename users people"],
   result: "text",
   positionals: [{ ...NAME, name: "old_name" }, { ...NAME, name: "new_name", type: "text" }],
@@ -332,7 +350,7 @@ const rename: Command = {
 const getReplicaCount: Command = {
   name: "get_replica_count",
   group: "tables",
-  brief: "Print how many copies of each partition a table wants",
+  brief: "Print a table's configured number of replicas per partition",
   examples: ["get_replica_count users"],
   result: "int",
   positionals: [NAME],
@@ -348,10 +366,14 @@ const setReplicaCount: Command = {
   name: "set_replica_count",
   changes: true,
   group: "tables",
-  brief: "Change how many copies of each partition there are",
+  brief: "Change a table's number of replicas per partition",
   examples: ["set_replica_count users 2 --yes"],
   result: { previous: "int" },
-  positionals: [NAME, { name: "replica_count", type: "int", brief: "Copies of each partition" }],
+  positionals: [NAME, {
+    name: "replica_count",
+    type: "int",
+    brief: "Number of replicas per partition",
+  }],
   flags: [],
   confirm: (args) =>
     `Change table "${args.needText("name")}" to ${
@@ -402,7 +424,10 @@ export const TABLE_COMMANDS: readonly Command[] = [
   rename,
   getReplicaCount,
   setReplicaCount,
-  idempotent("get", "Print that atomic operations of a table are idempotent: they always are"),
-  idempotent("enable", "Nothing: atomic operations are always idempotent"),
-  idempotent("disable", "Always refused: atomic operations are idempotent"),
+  idempotent(
+    "get",
+    "Print whether a table's atomic operations are idempotent, which they always are",
+  ),
+  idempotent("enable", "Has no effect; atomic operations are always idempotent"),
+  idempotent("disable", "Always fails, because atomic operations are always idempotent"),
 ];

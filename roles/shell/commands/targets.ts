@@ -13,7 +13,7 @@ export const TARGET_FLAGS: readonly Flag[] = [
     name: "type",
     short: "t",
     type: "text",
-    brief: "Only servers of this kind",
+    brief: "Only servers of this type",
     choices: ["all", "meta-server", "replica-server"],
     default: "all",
   },
@@ -21,7 +21,7 @@ export const TARGET_FLAGS: readonly Flag[] = [
     name: "list",
     short: "l",
     type: "node",
-    brief: "Only these, host:port with commas between",
+    brief: "Only these servers, as comma-separated host:port addresses",
   },
   RESOLVE,
 ];

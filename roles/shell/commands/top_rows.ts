@@ -83,10 +83,10 @@ const topRows: Command = {
   name: "top_rows",
   isLong: true,
   group: "bulk",
-  brief: "Print the largest rows of the table, the oldest, or those that end soonest",
+  brief: "Print the largest rows of the table, the oldest, or those that expire soonest",
   details: [
-    "Reads the whole table, or what passes the filters. The age counts from the last write. Ctrl-C",
-    "prints what was found so far.",
+    "Scans the whole table, or the rows that match the filters. A row's age is measured from its",
+    "last write. Ctrl-C prints the results so far.",
   ],
   examples: [
     "top_rows largest",
@@ -96,7 +96,7 @@ const topRows: Command = {
   positionals: [{
     name: "order",
     type: "text",
-    brief: "What puts a row first",
+    brief: "Ranking criterion",
     choices: Object.keys(ORDERS),
   }],
   flags: [
@@ -105,7 +105,7 @@ const topRows: Command = {
       name: "max_count",
       short: "n",
       type: "int",
-      brief: `How many are printed, 1 to ${TOP_MAX}`,
+      brief: `Number of rows to print, 1 to ${TOP_MAX}`,
       default: String(USUAL),
     },
   ],

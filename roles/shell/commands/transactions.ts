@@ -67,7 +67,7 @@ const transact: Command = {
   group: "data",
   hasValues: true,
   changes: true,
-  brief: "Change rows of several hash keys and tables at one moment, if all checks hold",
+  brief: "Change rows across hash keys and tables in one transaction, if all checks pass",
   details: ["Each change is a quoted line:", ...FORMS.map((form) => `  ${form}`)],
   examples: [
     'transact "incr accounts ada balance -10" "incr accounts bob balance 10"',
@@ -88,10 +88,10 @@ const getTogether: Command = {
   name: "get_together",
   group: "data",
   hasValues: true,
-  brief: "Print values of several hash keys and tables as of one moment",
+  brief: "Read rows across hash keys and tables from one consistent snapshot",
   details: ["Each row is a quoted line: TABLE HASH_KEY SORT_KEY"],
   examples: ['get_together "accounts ada balance" "accounts bob balance"'],
-  positionals: [{ name: "rows", type: "text", brief: "Rows", rest: true }],
+  positionals: [{ name: "rows", type: "text", brief: "Rows to read", rest: true }],
   flags: [],
   async run(context, args) {
     const rows = args.all("rows").map(({ text: line }): TransactionRows => {

@@ -16,8 +16,11 @@ export const USER: Positional = { name: "user", type: "text", brief: "Name of th
 const PASSWORD_FILE: Flag = {
   name: "password_file",
   type: "file",
-  brief: "File with the password; otherwise the terminal asks for it",
-  content: { name: "password", brief: "8 characters or more; none for a certificate or ticket" },
+  brief: "File that contains the password; without it, the shell prompts for one",
+  content: {
+    name: "password",
+    brief: "At least 8 characters; omit it for certificate or Kerberos authentication",
+  },
 };
 /** Said after every change. */
 export const SOON = "Servers know it within a few seconds";
@@ -42,17 +45,17 @@ const createUser: Command = {
   name: "create_user",
   changes: true,
   group: "users",
-  brief: "Make a user who logs in with a password, a certificate or a Kerberos ticket",
+  brief: "Create a user who authenticates with a password, a certificate or a Kerberos ticket",
   examples: ["create_user ada", "create_user ops --admin --password_file secret.txt"],
   result: "text",
   positionals: [USER],
   flags: [
-    { name: "admin", type: "bool", brief: "The user may do everything" },
+    { name: "admin", type: "bool", brief: "Make the user a cluster administrator" },
     PASSWORD_FILE,
     {
       name: "no_password",
       type: "bool",
-      brief: "Only a certificate or ticket of this name logs in",
+      brief: "Allow authentication only with a certificate or Kerberos ticket for this name",
     },
   ],
   async run(context, args) {
@@ -73,7 +76,7 @@ const setPassword: Command = {
   name: "set_password",
   changes: true,
   group: "users",
-  brief: "Change the password of a user; connections that came with the old one end",
+  brief: "Change a user's password and close the connections that used the old one",
   examples: ["set_password ada"],
   result: "text",
   positionals: [USER],
@@ -92,7 +95,7 @@ const dropUser: Command = {
   name: "drop_user",
   changes: true,
   group: "users",
-  brief: "Remove a user who has no rights on tables any more",
+  brief: "Delete a user who has no table permissions left",
   examples: ["drop_user ada"],
   result: "text",
   positionals: [USER],
@@ -108,7 +111,7 @@ const dropUser: Command = {
 const listUsers: Command = {
   name: "list_users",
   group: "users",
-  brief: "List the users, and what tables allow them",
+  brief: "List the users and their table permissions",
   result: [{ user: "text", admin: "bool", password: "bool", create_time: "text", roles: ["text"] }],
   positionals: [],
   flags: [],
@@ -151,12 +154,12 @@ function namesOfBits(bits = 0): RightName[] {
 const RIGHTS: Positional = {
   name: "rights",
   type: "text",
-  brief: "read, write, admin, duplicate; several with commas between",
+  brief: "Comma-separated permissions: read, write, admin, duplicate",
 };
 const TABLE: Positional = {
   name: "table",
   type: "table",
-  brief: "The table; without one admin means the whole cluster",
+  brief: "Name of the table; without it, admin applies to the whole cluster",
   optional: true,
 };
 
@@ -172,14 +175,14 @@ const grant: Command = {
   name: "grant",
   changes: true,
   group: "users",
-  brief: "Allow a user or a role to read, write or administer a table",
+  brief: "Grant a user or role permission to read, write or administer a table",
   details: [
-    "Rights are read, write, admin, and duplicate for the user that another cluster comes as; several",
-    "with commas between.",
-    'See docs/operate/security/authorization.md, "Permissions":',
-    "A table without a granted right to read or write is open to every user; the first grant closes it",
-    "to the others. Conditional writes and incr need read and write. With duplicate another cluster may",
-    "ship its table into this one, rows with their versions.",
+    "The permissions are read, write, admin and duplicate; separate several with commas. A table",
+    "on which no read or write permission has been granted is open to every user, and the first",
+    "grant closes it to all others. Conditional writes and incr require both read and write.",
+    "duplicate is for the user that a remote cluster authenticates as. It allows that cluster to",
+    "replicate rows, with their versions, into this table.",
+    'See docs/operate/security/authorization.md, "Permissions".',
   ],
   examples: ["grant ada write users", "grant role:readers read users"],
   result: "text",
@@ -206,8 +209,8 @@ const revoke: Command = {
   name: "revoke",
   changes: true,
   group: "users",
-  brief: "Take back what grant allowed",
-  details: ["A table stays closed when the last right on it is taken back."],
+  brief: "Revoke permissions that were given with grant",
+  details: ["A table stays closed to other users after its last permission is revoked."],
   examples: ["revoke ada write users"],
   result: "text",
   positionals: [USER_OR_ROLE, RIGHTS, TABLE],

@@ -71,14 +71,14 @@ async function splitAndRename(desk: Desk): Promise<void> {
 async function emptyServer(desk: Desk, node: string): Promise<void> {
   const { page, client } = desk;
   await open(desk, `server/${node}`);
-  await page.getByText("It can be stopped now").waitFor();
-  await fill(desk, "Take out for maintenance…", {});
+  await page.getByText("Safe to stop: all partitions").waitFor();
+  await fill(desk, "Drain…", {});
   const replicas = async () =>
     (await client.admin.listNodes()).find((one) => one.node === node)!.replicas;
   await waitFor("the server is empty", async () => await replicas() === 0);
   await open(desk, `server/${node}`);
-  await page.getByRole("button", { name: "Take back" }).click();
-  await page.getByText("It is being emptied").waitFor({ state: "detached" });
+  await page.getByRole("button", { name: "Undrain" }).click();
+  await page.getByText("The server is draining").waitFor({ state: "detached" });
   await waitFor("the server has replicas again", async () => {
     await client.admin.balance("start");
     return await replicas() > 0;
@@ -90,7 +90,7 @@ async function allowUser(desk: Desk): Promise<void> {
   await open(desk, "users");
   await fill(desk, "New user…", { user: "ada", password: "ada password" });
   await page.getByRole("cell", { name: "ada", exact: true }).waitFor();
-  await fill(desk, "Allow…", { rights: "read", table: "diary" });
+  await fill(desk, "Grant…", { rights: "read", table: "diary" });
   await page.getByText("diary: read").waitFor();
   const { tables } = await client.admin.listTables("available");
   const { envs } = tables.find(({ name }) => name === "diary")!;

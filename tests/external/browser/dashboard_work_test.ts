@@ -52,7 +52,7 @@ async function makeTable({ page, picture }: Driven): Promise<void> {
 
 async function makeRow({ page, picture }: Driven): Promise<void> {
   await page.getByRole("link", { name: "Data" }).click();
-  await page.getByText("There is no such row.").waitFor();
+  await page.getByText("No rows found.").waitFor();
   await page.getByRole("button", { name: "New row…" }).click();
   const row = dialog(page);
   await row.getByLabel("Hash key").fill(MARKUP);
@@ -88,7 +88,7 @@ async function checkConflict({ page }: Driven, change: () => Promise<void>): Pro
   await value.fill('{"note": "mine"}');
   await change();
   await press(page, "Save");
-  await page.getByText("This row has been changed meanwhile").waitFor();
+  await page.getByText("This row has changed since you opened it").waitFor();
   await press(page, "Close");
 }
 
@@ -98,7 +98,7 @@ async function removeRow({ page }: Driven): Promise<void> {
   await press(page, "Cancel");
   await press(page, "Delete…");
   await press(page, "Delete");
-  await page.getByText("There is no such row.").waitFor();
+  await page.getByText("No rows found.").waitFor();
 }
 
 async function dropTable({ page, picture }: Driven): Promise<void> {
@@ -108,7 +108,7 @@ async function dropTable({ page, picture }: Driven): Promise<void> {
   await picture("work_question.png");
   await press(page, "Cancel");
   await page.getByRole("button", { name: "Drop…" }).click();
-  await press(page, "Yes, do it");
+  await press(page, "Confirm");
   await page.getByText("Healthy: 3 servers alive, no tables yet").waitFor();
 }
 

@@ -20,16 +20,16 @@ Deno.test(
       await withBrowser(async (open) => {
         const { page, problems, picture } = await open();
         await page.goto(`http://${http}/dashboard#slow`);
-        await page.getByLabel("Also requests that were kept").check();
+        await page.getByLabel("Include sampled requests").check();
         const request = page.getByRole("row").filter({ hasText: "onerror" }).first();
         await request.click();
         await page.getByText(/^for the (disk|log|answer) of /).first().waitFor();
-        await page.getByText(/kept by /).waitFor();
+        await page.getByText(/recorded by /).waitFor();
         await picture("slow_requests.png");
         await page.locator(".slow-choice").getByLabel("Table").selectOption("t");
-        await page.getByLabel("Took at least").fill("86400000");
+        await page.getByLabel("Minimum latency").fill("86400000");
         await page.keyboard.press("Tab");
-        await page.getByText("No slow requests are known").waitFor();
+        await page.getByText("No slow requests recorded").waitFor();
         assert.deepEqual(problems, []);
       });
     });

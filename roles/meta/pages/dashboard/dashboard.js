@@ -33,7 +33,7 @@ const PAGES = {
   users: { name: "Users", load: () => import("./pages/users.js") },
   slow: { name: "Slow requests", load: () => import("./pages/slow.js") },
   tasks: { name: "Tasks", load: () => import("./pages/tasks.js") },
-  operations: { name: "Everything", load: () => import("./pages/operations.js") },
+  operations: { name: "All commands", load: () => import("./pages/operations.js") },
   table: { load: () => import("./pages/table.js") },
   server: { load: () => import("./pages/server.js") },
 };
@@ -62,7 +62,7 @@ async function ask() {
     await logIn();
     return await ask();
   }
-  if (!response.ok) throw new Error(answer.error ?? `The answer is ${response.status}`);
+  if (!response.ok) throw new Error(answer.error ?? `HTTP status ${response.status}`);
   return answer;
 }
 
@@ -93,11 +93,11 @@ async function step() {
   } catch (error) {
     if (own !== questions) return;
     const reason = error instanceof TypeError || error.name === "TimeoutError"
-      ? "The meta server does not answer"
+      ? "The meta server is not responding"
       : error.message;
     const since = answeredAt === 0
       ? ""
-      : `; what is below is from ${new Date(answeredAt).toLocaleTimeString()}`;
+      : `; the data below is from ${new Date(answeredAt).toLocaleTimeString()}`;
     freshness.className = "stale";
     freshness.textContent = "Not up to date";
     showVerdict([{ level: "critical", text: reason + since }]);

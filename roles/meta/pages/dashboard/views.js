@@ -13,7 +13,7 @@ const LEVELS = {
 
 const HEALTH = {
   healthy: { sign: "", word: "healthy" },
-  degraded: { sign: "▲", word: "a member is missing" },
+  degraded: { sign: "▲", word: "under-replicated" },
   unwritable: { sign: "!", word: "too few members, no writes" },
   unreadable: { sign: "✖", word: "no primary, no reads or writes" },
 };
@@ -77,7 +77,7 @@ export function showVerdict(problems, overview) {
 }
 
 function headline(problems, worst, overview) {
-  if (overview === undefined) return "✖ The state of the cluster is not known";
+  if (overview === undefined) return "✖ The cluster state is unknown";
   if (overview.nodes.length === 0) return "● No replica server has joined yet";
   if (worst === undefined) {
     const { nodes, totals: { partitions } } = overview;
@@ -125,7 +125,7 @@ export function showMetas({ metas, at }) {
 
 /** Replica servers. */
 export function showServers({ nodes }) {
-  const headings = ["server", "state", "primaries", "secondaries", "learning"];
+  const headings = ["server", "state", "primaries", "secondaries", "learners"];
   headings.push("data", "log", "disk used", "memory", "CPU", "errors/s", "version");
   const rows = nodes.map((node) => {
     const { alive, numbers } = node;
@@ -150,7 +150,7 @@ export function showServers({ nodes }) {
       ];
     const secondaries = node.replicas - node.primaries;
     const counts = [node.primaries, secondaries, node.learners].map(String);
-    const name = link(node.node, `#server/${node.node}`, "Disks, threads, replicas, settings");
+    const name = link(node.node, `#server/${node.node}`, "Disks, shards, replicas and settings");
     return {
       cells: [name, state, ...counts, ...told, version(node.build)],
       className: alive ? "" : "dead",
@@ -160,7 +160,7 @@ export function showServers({ nodes }) {
 }
 
 function nothing(text, alive) {
-  const title = alive ? "It has not told its numbers yet" : "It is dead";
+  const title = alive ? "The server has not reported statistics yet" : "The server is dead";
   return element("td", { text, className: "quiet", title });
 }
 
@@ -220,7 +220,7 @@ export function showTables({ tables, totals }) {
     const about = link(
       name,
       `#table/${encodeURIComponent(name)}`,
-      "What it is, and what can be done",
+      "Table details and actions",
     );
     return { cells: [about, health, ...numbers, ...units, bytes(size)] };
   });
@@ -231,8 +231,8 @@ export function showTables({ tables, totals }) {
 export function showPartitions({ tables, totals, nodes, hotspots }) {
   const hot = new Set(hotspots.map(({ gpid }) => gpid));
   const legend = [
-    ...["P primary", "S secondary", "L learning", "† member on a dead server"],
-    "◆ asked for much more than the others",
+    ...["P primary", "S secondary", "L learner", "† member on a dead server"],
+    "◆ hot partition",
     ...Object.values(HEALTH).filter(({ sign }) => sign !== "")
       .map(({ sign, word }) => `${sign} ${word}`),
   ];
@@ -257,7 +257,7 @@ export function showPartitions({ tables, totals, nodes, hotspots }) {
     return parts;
   });
   const more = totals.tables - drawn;
-  const note = totals.tables === 0 ? "No tables yet" : `${counted(more, "more table")}, not drawn`;
+  const note = totals.tables === 0 ? "No tables yet" : `${counted(more, "more table")} not shown`;
   const last = more > 0 || totals.tables === 0
     ? [element("p", { text: note, className: "quiet" })]
     : [];
@@ -298,15 +298,15 @@ function roleCell(partition, node, alive) {
     return element("td", { text: `S${dead}`, className: health, title });
   }
   if (partition.learners.includes(node)) {
-    return element("td", { text: "L", className: "learner", title: `${id}: learning on ${node}` });
+    return element("td", { text: "L", className: "learner", title: `${id}: learner on ${node}` });
   }
   return element("td", { text: "·", className: "none" });
 }
 
 const MOVES = {
-  movePrimary: "leadership moves",
-  copyPrimary: "primary is copied",
-  copySecondary: "secondary is copied",
+  movePrimary: "transfer primary role",
+  copyPrimary: "copy primary",
+  copySecondary: "copy secondary",
 };
 
 /** The same one all the time: it keeps the focus. */
@@ -320,12 +320,12 @@ export function showBalance({ balance, level }) {
     : running
     ? "Running. "
     : level === "lively"
-    ? "Always on. "
+    ? "Continuous rebalancing is on. "
     : "";
   const plan = waitsFor !== ""
-    ? `Nothing can move: ${waitsFor}.`
+    ? `Rebalancing is blocked: ${waitsFor}.`
     : next.length === 0
-    ? "Servers carry equal shares."
+    ? "The servers are balanced."
     : `${counted(next.length, "move")} in the next round.`;
   const isIdle = waitsFor === "" && next.length > 0 && !running && level !== "lively";
   find("#balance p").textContent = `${now}${plan} `;
@@ -335,18 +335,18 @@ export function showBalance({ balance, level }) {
   }));
   const holder = find("#balance .scroll");
   if (rows.length === 0) replace(holder);
-  else replace(holder, tableOf(["partition", "what", "from", "to"], rows));
+  else replace(holder, tableOf(["partition", "action", "from", "to"], rows));
 }
 
 const CHANGE_WORDS = {
   ASSIGN_PRIMARY: "became the first primary",
   UPGRADE_TO_PRIMARY: "became primary",
-  PRIMARY_FORCE_UPDATE_BALLOT: "took a new ballot",
-  ADD_SECONDARY: "is to become secondary",
-  ADD_SECONDARY_FOR_LB: "is to become secondary, for balance",
+  PRIMARY_FORCE_UPDATE_BALLOT: "advanced the ballot",
+  ADD_SECONDARY: "is being added as a secondary",
+  ADD_SECONDARY_FOR_LB: "is being added as a secondary for rebalancing",
   UPGRADE_TO_SECONDARY: "became secondary",
   DOWNGRADE_TO_SECONDARY: "stepped down to secondary",
-  DOWNGRADE_TO_INACTIVE: "is no member any more",
+  DOWNGRADE_TO_INACTIVE: "is no longer a member",
   REMOVE: "was removed",
   DROP_PARTITION: "was dropped with its table",
 };
@@ -358,8 +358,11 @@ export function showChanges({ changes }) {
     const cells = [new Date(at).toLocaleTimeString([], { hour12: false }), text, subject];
     return { cells, className: bad ? "warning" : "" };
   });
-  const none = element("p", { text: "None since this meta server leads.", className: "quiet" });
-  const shown = rows.length === 0 ? none : tableOf(["time", "what", "where"], rows);
+  const none = element("p", {
+    text: "No changes since this meta server became leader.",
+    className: "quiet",
+  });
+  const shown = rows.length === 0 ? none : tableOf(["time", "event", "subject"], rows);
   replace(find("#changes .scroll"), shown);
 }
 
@@ -390,9 +393,13 @@ function changeWords(event, details) {
     case "nodeRestarted":
       return { subject: node, text: "Server restarted", bad: true };
     case "leading":
-      return { subject: "meta", text: "This meta server leads", bad: false };
+      return { subject: "meta", text: "This meta server became leader", bad: false };
     case "noCandidate":
-      return { subject: String(details.partition ?? ""), text: "No server can lead it", bad: true };
+      return {
+        subject: String(details.partition ?? ""),
+        text: "No replica can become primary",
+        bad: true,
+      };
   }
   const rest = Object.entries(details).map(([key, value]) => `${key} ${value}`).join(", ");
   return { subject: event, text: rest, bad: false };

@@ -23,6 +23,8 @@ Deno.test("What other shells call it leads to a line with the typed words in the
       ["HGETALL user:1", "multi_get user:1"],
       ["HGETALL", "multi_get HASH_KEY"],
       ["HSET u a 1 b 2", "multi_set u a 1 b 2"],
+      ["MULTI", "begin"],
+      ["txn", "begin"],
       ["delete a --rev 5", "del a ''"],
       ["del a --prefix", "clear_data -h prefix -x a"],
       ["get --prefix a", "rows --hash_key_prefix a"],

@@ -11,7 +11,9 @@ const REPEATS_MAX = 3;
 /** Why something was not done. */
 export class Refusal extends Error {
   constructor({ code, message, outcome, question }, status) {
-    super(outcome === "unknown" ? `${message} (it may have been done all the same)` : message);
+    super(
+      outcome === "unknown" ? `${message} (the operation may still have taken effect)` : message,
+    );
     this.code = code;
     this.question = question;
     this.status = status;
@@ -51,7 +53,7 @@ export async function fetchJson(path, { method = "GET", body, headers = {}, sign
   if (response.type === "opaqueredirect") {
     // Another meta server leads now: this one sends the page to its dashboard.
     location.reload();
-    throw new Error("Another meta server leads now");
+    throw new Error("Another meta server is now the leader");
   }
   return { response, answer: await response.json() };
 }
@@ -105,7 +107,7 @@ function askWho(reason) {
     };
     const dialog = openDialog("Log in", [
       element("form", { on: { submit: send } }, [
-        labelled("User", user, "Empty: the admin token of the server goes below"),
+        labelled("User", user, "Leave empty to log in with the server's admin token"),
         labelled("Password", password),
         problem,
         element("div", { className: "buttons" }, [
@@ -136,7 +138,7 @@ export function openDialog(title, children, className = "") {
 }
 
 /** Asks a person. Resolves with whether he agrees; what destroys something is never the answer to Enter. */
-export function agree(question, verb = "Yes, do it") {
+export function agree(question, verb = "Confirm") {
   return new Promise((resolve) => {
     const dialog = openDialog("Are you sure?", [
       element("p", { text: question, className: "question" }),
@@ -162,7 +164,7 @@ async function ask(path, options) {
       return await fetchJson(path, options);
     } catch (error) {
       if (!(error instanceof TypeError) || repeats >= REPEATS_MAX) {
-        throw error instanceof TypeError ? new Error("The meta server does not answer") : error;
+        throw error instanceof TypeError ? new Error("The meta server is not responding") : error;
       }
       await new Promise((resolve) => setTimeout(resolve, POLL_MS));
     }

@@ -72,8 +72,8 @@ export async function show(holder, [chosen = ""]) {
             ]
             : []),
           one.state === "running"
-            ? actionButton("End it…", "cancel_backup", { backup: one.backup }, {
-              question: "End this backup without a result?",
+            ? actionButton("Cancel…", "cancel_backup", { backup: one.backup }, {
+              question: "Cancel this backup?",
               done: again,
             }, "danger")
             : actionButton("Remove…", "remove_backup", { ...preset, backup: one.backup }, {
@@ -86,23 +86,23 @@ export async function show(holder, [chosen = ""]) {
   holder.replaceChildren(
     element("h2", { text: "Backups", className: "title" }),
     element("div", { className: "tools" }, [
-      labelled("Store", choose),
+      labelled("Repository", choose),
       formButton("Back up…", "backup_app", { preset, done: again }),
-      formButton("Make them regularly…", "add_backup_policy", {
+      formButton("New backup policy…", "add_backup_policy", {
         preset: { policy_name: "nightly", app_ids: "*", ...preset },
         done: again,
       }),
-      formButton("Restore as of a moment…", "restore_app", {
+      formButton("Point-in-time restore…", "restore_app", {
         preset: { table: "", time: "", new_app_name: "", ...preset },
         done: again,
       }),
     ]),
-    section("In this store", [
+    section("Backups in this repository", [
       rows.length === 0
-        ? element("p", { text: "There is no backup yet.", className: "quiet" })
-        : tableOf(["when", "state", "tables", "size", ""], rows),
+        ? element("p", { text: "No backups yet.", className: "quiet" })
+        : tableOf(["time", "state", "tables", "size", ""], rows),
     ]),
-    section("Made regularly", [shown(policies.result)]),
-    section("Restores of the last week", [shown(restores.result)]),
+    section("Backup policies", [shown(policies.result)]),
+    section("Restores in the last week", [shown(restores.result)]),
   );
 }

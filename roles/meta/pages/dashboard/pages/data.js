@@ -29,13 +29,13 @@ export const title = "Data";
 /** Of each value in the list. */
 const SHOWN_BYTES = 200;
 
-const life = (ttl) => ttl < 0 ? "for ever" : duration(ttl);
+const life = (ttl) => ttl < 0 ? "no expiry" : duration(ttl);
 
 /** Shows the rows of the table that the address names: #data/TABLE?key=...&from=...&to=...&prefix=... */
 export async function show(holder, [name = ""], query) {
   const tables = (await run("ls")).result.map((one) => one.app_name);
   if (tables.length === 0) {
-    holder.append(element("p", { text: "There is no table yet." }));
+    holder.append(element("p", { text: "No tables yet." }));
     return;
   }
   const table = tables.includes(name)
@@ -87,12 +87,12 @@ export async function show(holder, [name = ""], query) {
         max_count: Number(count.value),
         value_bytes: SHOWN_BYTES,
         after: marks[page],
-      }, { progress: () => status.textContent = "Looking for rows" });
+      }, { progress: () => status.textContent = "Scanning" });
       marks[page + 1] = result.next;
       rows = result.rows;
       draw();
       status.textContent = rows.length === 0
-        ? "There is no such row."
+        ? "No rows found."
         : `${counted(rows.length, "row")}${page > 0 || result.next ? `, page ${page + 1}` : ""}`;
     } catch (error) {
       status.textContent = error.message;
@@ -102,7 +102,7 @@ export async function show(holder, [name = ""], query) {
   }
 
   function draw() {
-    const heads = ["hash key", "sort key", "value", "size", "lives"];
+    const heads = ["hash key", "sort key", "value", "size", "TTL"];
     list.replaceChildren(tableOf(
       heads,
       rows.map((row) => {
@@ -158,8 +158,8 @@ export async function show(holder, [name = ""], query) {
     labelled("Hash key", fields.key),
     labelled("Sort keys from", fields.from),
     labelled("up to", fields.to),
-    labelled("Hash keys that begin with", fields.prefix),
-    element("button", { text: "Look", className: "main", attributes: { type: "submit" } }),
+    labelled("Hash key prefix", fields.prefix),
+    element("button", { text: "Search", className: "main", attributes: { type: "submit" } }),
   ]);
   const tools = element("div", { className: "tools" }, [
     labelled("Values as", form),
@@ -204,15 +204,15 @@ async function tellPlace(holder, table, { hash_key: key, sort_key: sort }) {
   const { app_id: id, partition_index: index, primary, secondaries } = result;
   const server = link(primary, `#server/${primary}`);
   server.addEventListener("click", () => holder.closest("dialog").close());
-  const others = secondaries === "" ? "" : `, copies on ${secondaries.replaceAll(",", ", ")}`;
-  holder.replaceChildren(`Partition ${id}.${index}, led by `, server, others);
+  const others = secondaries === "" ? "" : `, secondaries on ${secondaries.replaceAll(",", ", ")}`;
+  holder.replaceChildren(`Partition ${id}.${index}, primary on `, server, others);
 }
 
 async function openRow(table, listed, changed) {
   const row = listed && await rowNow(table, listed);
   const isNew = listed === undefined;
   if (!isNew && row === undefined) {
-    await agree("This row does not exist any more.", "All right");
+    await agree("This row no longer exists.", "OK");
     return changed();
   }
   const key = (value) => {
@@ -230,7 +230,9 @@ async function openRow(table, listed, changed) {
   value.value = put;
   let current = form.value;
   const typed = () => typedValue(withLineEnds(value.value, put), current);
-  const ttl = element("input", { attributes: { type: "number", min: 0, placeholder: "for ever" } });
+  const ttl = element("input", {
+    attributes: { type: "number", min: 0, placeholder: "no expiry" },
+  });
   ttl.value = isNew || row.ttl < 0 ? "" : row.ttl;
   const problem = element("p", { className: "problem", attributes: { role: "alert" } });
   form.addEventListener("change", () => {
@@ -264,8 +266,8 @@ async function openRow(table, listed, changed) {
         return changed();
       }
       problem.textContent = isNew
-        ? "There is a row with these keys already."
-        : "This row has been changed meanwhile: close it and open it again.";
+        ? "A row with these keys already exists."
+        : "This row has changed since you opened it. Close it and open it again.";
     } catch (error) {
       problem.textContent = error.message;
     }
@@ -283,7 +285,7 @@ async function openRow(table, listed, changed) {
   };
   const place = element("p", { className: "quiet" });
   if (!isNew) void tellPlace(place, table, row);
-  const dialog = openDialog(isNew ? `New row of ${table}` : `Row of ${table}`, [
+  const dialog = openDialog(isNew ? `New row in ${table}` : `Row in ${table}`, [
     element("form", { on: { submit: save } }, [
       element("div", { className: "pair" }, [
         labelled("Hash key", hashKey),
@@ -291,11 +293,11 @@ async function openRow(table, listed, changed) {
       ]),
       labelled("Value", value),
       element("div", { className: "pair" }, [
-        labelled("Shown as", form),
+        labelled("Format", form),
         labelled(
-          "Seconds to live",
+          "TTL in seconds",
           ttl,
-          isNew ? "" : `${bytes(row.bytes)}, lives ${life(row.ttl)}`,
+          isNew ? "" : `${bytes(row.bytes)}, TTL: ${life(row.ttl)}`,
         ),
       ]),
       place,

@@ -78,7 +78,7 @@ export function duration(seconds) {
 }
 
 /** Columns of words; the others are numbers. */
-const WORDS = new Set(["state", "health", "where", "what"]);
+const WORDS = new Set(["state", "health", "subject", "event", "action", "details"]);
 
 /** A phone's browser takes seconds for some thousand rows. */
 const DRAWN_MAX = 200;
@@ -154,7 +154,7 @@ const NUMBER = /^-?\d+(\.\d+)?$/;
 /** Whatever an operation answers: a table for a list of objects, names and values for one, text else. */
 export function shown(result) {
   if (result === null || result === undefined) {
-    return element("p", { text: "Nothing", className: "quiet" });
+    return element("p", { text: "No result", className: "quiet" });
   }
   if (Array.isArray(result)) {
     if (result.length === 0) return element("p", { text: "None", className: "quiet" });

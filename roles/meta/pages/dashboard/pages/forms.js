@@ -19,10 +19,10 @@ const NAMES = {
 
 /** Names that the original gave, in words of today. */
 const WORDS = {
-  app_id: "number of the table",
+  app_id: "table ID",
   app_ids: "tables",
   app_name: "table",
-  backup_provider_type: "store",
+  backup_provider_type: "repository",
   gpid: "partition",
   policy_name: "name",
   new_app_name: "name of the new table",
@@ -123,7 +123,7 @@ export async function openForm(operation, { preset = {}, title, done, isReady = 
       }
       const notes = answer.notes.map((text) => element("p", { text }));
       const head = element("p", {
-        text: answer.ok ? "✔ Done" : "The answer is no",
+        text: answer.ok ? "✔ Done" : "Not found, or condition not met",
         className: answer.ok ? "good-text" : "warning-text",
       });
       status.replaceChildren(head, shown(answer.result), ...notes);
@@ -181,7 +181,7 @@ export function actionButton(
     } catch (error) {
       if (error.status === 0) return;
       openDialog(
-        "Not done",
+        "Error",
         [element("p", { text: error.message, className: "problem" })],
         "small",
       );

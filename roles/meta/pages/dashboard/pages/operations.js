@@ -4,7 +4,7 @@ import { describe } from "./api.js";
 import { button, element, labelled, section } from "./dom.js";
 import { openForm } from "./forms.js";
 
-export const title = "Everything";
+export const title = "All commands";
 
 export async function show(holder, [wanted = ""], query) {
   const { paths, tags } = await describe();
@@ -39,13 +39,13 @@ export async function show(holder, [wanted = ""], query) {
       ];
     }));
     if (list.childElementCount === 0) {
-      list.append(element("p", { text: "Nothing has these words." }));
+      list.append(element("p", { text: "No matching commands." }));
     }
   };
   search.addEventListener("input", draw);
   holder.replaceChildren(
-    element("h2", { text: "Everything that can be done", className: "title" }),
-    element("div", { className: "tools" }, [labelled("Find", search)]),
+    element("h2", { text: "All commands", className: "title" }),
+    element("div", { className: "tools" }, [labelled("Search", search)]),
     list,
   );
   draw();

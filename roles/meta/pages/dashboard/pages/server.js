@@ -16,13 +16,13 @@ async function part(operation, args, draw) {
 }
 
 function stopText({ may_stop: may, alive, draining, would_stop: would = [], drain }) {
-  if (!alive) return ["✖ It is dead.", "critical-text"];
-  const state = draining ? `It is being emptied${drain ? `: ${drain}` : ""}. ` : "";
-  if (may) return [`✔ ${state}It can be stopped now: everything goes on without it.`, "good-text"];
+  if (!alive) return ["✖ The server is dead.", "critical-text"];
+  const state = draining ? `The server is draining${drain ? `: ${drain}` : ""}. ` : "";
+  if (may) return [`✔ ${state}Safe to stop: all partitions stay available.`, "good-text"];
   const left = namesText(
     would.map((one) => typeof one === "string" ? one : Object.values(one).join(" ")),
   );
-  return [`▲ ${state}Do not stop it now: ${left} would not be served.`, "warning-text"];
+  return [`▲ ${state}Not safe to stop: ${left} would become unavailable.`, "warning-text"];
 }
 
 export async function show(holder, [address = ""]) {
@@ -77,18 +77,18 @@ export async function show(holder, [address = ""]) {
   ]);
   const [state, disks, shards, replicas, log, settings] = parts;
   const tools = element("div", { className: "tools" }, [
-    formButton("Take out for maintenance…", "drain", {
+    formButton("Drain…", "drain", {
       preset: { node, no_wait: true },
       done: again,
     }),
-    actionButton("Take back", "undrain", { node }, { done: again }),
+    actionButton("Undrain", "undrain", { node }, { done: again }),
     formButton("Add a disk…", "add_disk", { preset: { server: node }, done: again }),
     formButton("Balance disks…", "disk_balance", { preset: { node } }),
     formButton("Change a setting…", "server_config", {
       preset: { list: node, words: ["NAME", "set", "VALUE"] },
     }),
     actionButton("Forget…", "forget_node", { node }, {
-      question: `Take ${node} off the list for good?`,
+      question: `Permanently remove ${node} from the cluster?`,
       done: () => location.hash = "",
     }, "danger"),
   ]);
@@ -97,7 +97,7 @@ export async function show(holder, [address = ""]) {
     state,
     tools,
     section("Disks", [disks]),
-    section("Threads and their logs", [shards]),
+    section("Shards (threads)", [shards]),
     section("Replicas", [replicas]),
     section("Log", [log]),
     section("Settings", [settings]),
@@ -112,9 +112,9 @@ function logOf([{ output, error }]) {
   const lines = output.split("\n");
   const text = element("pre", { text: output, className: "log", attributes: { tabindex: 0 } });
   const word = element("input", {
-    attributes: { type: "search", "aria-label": "Only lines with" },
+    attributes: { type: "search", "aria-label": "Filter log lines" },
   });
-  word.placeholder = "only lines with ...";
+  word.placeholder = "Filter log lines";
   word.addEventListener("input", () => {
     text.textContent = lines.filter((line) => line.includes(word.value)).join("\n");
   });

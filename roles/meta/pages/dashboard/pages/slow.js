@@ -7,7 +7,7 @@ export const title = "Slow requests";
 
 const ASK_EVERY_MS = 5000;
 const CAUSES_SHOWN = 5;
-const HEADINGS = ["time", "took", "operation", "partition", "key", "reason"];
+const HEADINGS = ["time", "latency", "operation", "partition", "key", "reason"];
 
 function shownMs(ms) {
   if (ms < 9.95) return `${Math.round(ms * 10) / 10} ms`;
@@ -35,22 +35,23 @@ function bar(part, className = "bar") {
 function causesOf({ causes, requests, missed, silent }) {
   const most = Math.max(...causes.map(({ ms }) => ms));
   const items = causes.slice(0, CAUSES_SHOWN).map(({ cause, count, ms }) => {
-    const text = `${count} of ${requests.length} waited for ${cause}: ${shownMs(ms)} in all`;
+    const text = `${count} of ${requests.length} waited for ${cause}: ${shownMs(ms)} in total`;
     return element("li", {}, [bar(ms / most), element("span", { text })]);
   });
   if (requests.length === 0) {
-    const rule = "Servers keep those that take 100 ms, or what their setting slow-request says.";
+    const rule =
+      "Servers record requests that reach the slow-request threshold (100 ms by default).";
     items.push(
-      element("li", { text: "No slow requests are known" }),
+      element("li", { text: "No slow requests recorded" }),
       element("li", { text: rule, className: "quiet" }),
     );
   }
   if (missed > 0) {
-    const text = `${missed} more were too many in their second, and only counted`;
+    const text = `${missed} more exceeded the per-second trace limit and were only counted`;
     items.push(element("li", { text, className: "quiet" }));
   }
   for (const [node, reason] of Object.entries(silent)) {
-    const text = `▲ ${node} does not tell: ${reason}`;
+    const text = `▲ ${node} did not respond: ${reason}`;
     items.push(element("li", { text, className: "warning-text" }));
   }
   return element("ol", { className: "causes" }, items);
@@ -69,7 +70,7 @@ function stagesOf({ ms, stages, client, user, rows, node, trace }) {
     ...(client === "" ? [] : [`from ${client}`]),
     ...(user === "" ? [] : [`user ${user}`]),
     ...(rows > 1 ? [counted(rows, "row")] : []),
-    `kept by ${node}`,
+    `recorded by ${node}`,
     ...(trace === "" ? [] : [`trace ${trace}`]),
   ].join(", ");
   const all = [...lines, element("p", { text: about, className: "quiet" })];
@@ -162,14 +163,14 @@ export async function show(holder, _words, query) {
     });
   }
   holder.replaceChildren(
-    element("h2", { text: "Why was it slow?", className: "title" }),
+    element("h2", { text: "Slow requests", className: "title" }),
     element("div", { className: "slow-choice" }, [
       labelled("Table", table),
-      labelled("Took at least, ms", least),
-      labelled("Also requests that were kept and not slow", all),
+      labelled("Minimum latency (ms)", least),
+      labelled("Include sampled requests that were not slow", all),
     ]),
-    section("What most of them waited for", [causes]),
-    section("Requests, newest first: a click shows everything that one waited for", [requests]),
+    section("Top causes", [causes]),
+    section("Requests, newest first (click one to see its stages)", [requests]),
   );
   await look();
   return () => clearTimeout(timer);

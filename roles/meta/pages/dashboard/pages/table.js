@@ -15,19 +15,19 @@ export async function show(holder, [name = ""]) {
   const { partitions, nodes, ...facts } = about.result;
   const gone = () => location.hash = "";
   const tools = element("div", { className: "tools" }, [
-    link("Look at its rows", `#data/${encodeURIComponent(name)}`),
+    link("Browse rows", `#data/${encodeURIComponent(name)}`),
     formButton("Split…", "partition_split", { preset: { table: name, action: "start" } }),
     formButton("Back up…", "backup_app", { preset: { table: [name] } }),
     formButton("Copy rows…", "copy_data", {
       preset: { table: name, target: "", target_cluster: "" },
     }),
-    formButton("Copies…", "set_replica_count", {
+    formButton("Replica count…", "set_replica_count", {
       preset: { name, replica_count: facts.max_replica_count },
       done: again,
     }),
     formButton("Rename…", "rename", { preset: { old_name: name }, done: gone }),
-    formButton("Allow…", "grant", { preset: { table: name, rights: "read" } }),
-    formButton("Forbid…", "revoke", { preset: { table: name, rights: "read" } }),
+    formButton("Grant…", "grant", { preset: { table: name, rights: "read" } }),
+    formButton("Revoke…", "revoke", { preset: { table: name, rights: "read" } }),
     formButton("Compact…", "manual_compact", { preset: { table: name } }),
     link("Slow requests", `#slow?${new URLSearchParams({ table: name })}`),
     actionButton("Drop…", "drop", { name }, { done: gone }, "danger"),
@@ -58,25 +58,25 @@ export async function show(holder, [name = ""]) {
   holder.replaceChildren(
     element("h2", { text: `Table ${name}`, className: "title" }),
     tools,
-    section("What it is", [shown({
-      number: facts.app_id,
+    section("Summary", [shown({
+      ID: facts.app_id,
       partitions: facts.partition_count,
-      "copies of each": facts.max_replica_count,
-      "with all copies": facts.fully_healthy_partition_count,
-      "with fewer copies": facts.unhealthy_partition_count,
-      "without writes": facts.write_unhealthy_partition_count,
-      "without reads": facts.read_unhealthy_partition_count,
+      "replicas per partition": facts.max_replica_count,
+      "healthy partitions": facts.fully_healthy_partition_count,
+      "unhealthy partitions": facts.unhealthy_partition_count,
+      "unwritable partitions": facts.write_unhealthy_partition_count,
+      "unreadable partitions": facts.read_unhealthy_partition_count,
     })]),
     section("Disk space", [space]),
     section("Variables", [
       variables.length === 0
-        ? element("p", { text: "None is set.", className: "quiet" })
+        ? element("p", { text: "No variables are set.", className: "quiet" })
         : tableOf(["variable", "value", ""], variables),
       button("Set a variable…", change),
     ]),
     section("Partitions", [
       tableOf(
-        ["partition", "copies", "led by", "others"],
+        ["partition", "replicas", "primary", "secondaries"],
         partitions.map((one) => ({
           cells: [
             one.gpid,

@@ -21,7 +21,7 @@ export async function show(holder) {
       const { state, progress, error } = task;
       const since = duration((Date.now() - task.started_at) / 1000);
       const end = async () => {
-        if (!await agree(`End "${task.operation}" early?`, "End it")) return;
+        if (!await agree(`Stop the task "${task.operation}"?`, "Stop task")) return;
         await fetchJson(`/api/v1/tasks/${task.id}`, { method: "DELETE" });
         await look();
       };
@@ -32,22 +32,22 @@ export async function show(holder) {
         `${since} ago`,
         task.user || "-",
         element("td", { text: what, className: "words" }),
-        state === "running" ? button("End…", end) : "",
+        state === "running" ? button("Stop…", end) : "",
       ];
       return { cells, className: state === "failed" ? "warning" : "" };
     });
     const none = element("p", {
-      text: "Nothing that takes long was asked for.",
+      text: "No background tasks.",
       className: "quiet",
     });
     list.replaceChildren(
-      rows.length === 0 ? none : tableOf(["task", "state", "begun", "by", "what", ""], rows),
+      rows.length === 0 ? none : tableOf(["task", "state", "started", "user", "details", ""], rows),
     );
     timer = setTimeout(() => void look().catch(() => {}), LOOK_MS);
   };
   holder.replaceChildren(
     element("h2", { text: "Tasks", className: "title" }),
-    section("Of the last hour", [list]),
+    section("Last hour", [list]),
   );
   await look();
   return () => clearTimeout(timer);

@@ -14,7 +14,7 @@ function rightsText(rights) {
 }
 
 function mayText(admin) {
-  return admin ? "✔ everything" : "what is granted";
+  return admin ? "✔ administrator" : "as granted";
 }
 
 export async function show(holder) {
@@ -34,8 +34,8 @@ export async function show(holder) {
       own.join(", ") || "-",
       buttonCell([
         ...(password ? [opens("Password…", "set_password", { user })] : []),
-        opens("Allow…", "grant", { user, rights: "read" }),
-        opens("Forbid…", "revoke", { user, rights: "read" }),
+        opens("Grant…", "grant", { user, rights: "read" }),
+        opens("Revoke…", "revoke", { user, rights: "read" }),
         actionButton("Remove…", "drop_user", { user }, { done: again }, "danger"),
       ]),
     ],
@@ -52,7 +52,7 @@ export async function show(holder) {
           })
         ),
         buttonCell([
-          opens("Give to…", "grant_role", { role: name }),
+          opens("Assign…", "grant_role", { role: name }),
           actionButton("Remove…", "drop_role", { role: name }, { done: again }, "danger"),
         ]),
       ],
@@ -60,19 +60,19 @@ export async function show(holder) {
   });
   const none = (text) => element("p", { text, className: "quiet" });
   holder.replaceChildren(
-    element("h2", { text: "Users and rights", className: "title" }),
+    element("h2", { text: "Users and permissions", className: "title" }),
     element("div", { className: "tools" }, [
       formButton("New user…", "create_user", { done: again }),
       formButton("New role…", "create_role", { done: again }),
     ]),
     section("Users", [
       userRows.length === 0
-        ? none("There are none. Whether servers ask for them is their setting auth.")
-        : tableOf(["user", "may", "on tables", "roles", ""], userRows),
+        ? none("No users. The auth setting controls whether servers require authentication.")
+        : tableOf(["user", "access", "table permissions", "roles", ""], userRows),
     ]),
     section("Roles", [
       roleRows.length === 0
-        ? none("There are none.")
+        ? none("No roles.")
         : tableOf([...Object.keys(roles.result[0]), ""], roleRows),
     ]),
   );

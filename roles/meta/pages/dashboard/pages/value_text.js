@@ -49,7 +49,7 @@ export function typedKey(text) {
   const pieces = text.matchAll(/\\x([\da-f]{2})|\\\\|\\|[^\\]+/gi);
   for (const [piece, hex] of pieces) {
     if (hex !== undefined) bytes.push(parseInt(hex, 16));
-    else if (piece === "\\") throw new Error("A backslash is typed as \\\\, a byte as \\x0f");
+    else if (piece === "\\") throw new Error("Type a backslash as \\\\ and a byte as \\x0f");
     else bytes.push(...new TextEncoder().encode(piece === "\\\\" ? "\\" : piece));
   }
   return fromBytes(Uint8Array.from(bytes));
@@ -91,7 +91,7 @@ export function valueText(value, form) {
 
 /** A value from what stands in a field. Throws if it is not in the form. */
 export function typedValue(text, form) {
-  if (form === "json" && parsed(text) === undefined) throw new Error("This is no JSON");
+  if (form === "json" && parsed(text) === undefined) throw new Error("The value is not valid JSON");
   if (form !== "hex") return text;
   const digits = text.replace(/\s/g, "");
   if (!/^([\da-f]{2})*$/i.test(digits)) {
