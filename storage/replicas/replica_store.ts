@@ -9,6 +9,7 @@ import type { Ballot, Decree, PartitionId } from "../../src/base/ids.ts";
 import type { AppendRecord, RecoveredState } from "../../src/replication/io.ts";
 import type { LogHold } from "../../src/schema/log_hold.ts";
 import type { LogBase } from "../../src/schema/log_position.ts";
+import type { TableEnvs } from "../../src/schema/table_envs.ts";
 import type { TableInfo } from "../../src/schema/types.ts";
 import type { Engine } from "../engine/engine.ts";
 import type { LogRecord } from "../log/log.ts";
@@ -19,6 +20,11 @@ import type { GivenUp, KeptLog } from "./kept_log.ts";
 export interface ReserveLimits {
   readonly from: Decree;
   readonly bytesMax: number;
+}
+
+/** Makes a store retain as much log as the table setting `changes.keep` specifies. */
+export function keepChanges(store: Pick<ReplicaStore, "keepLog">, { changes }: TableEnvs): void {
+  store.keepLog("changes", changes.bytes === 0 ? Infinity : 1, changes.bytes);
 }
 
 /** One open replica on disk. */

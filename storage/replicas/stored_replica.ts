@@ -7,6 +7,7 @@ import type { Ballot, Decree, PartitionId } from "../../src/base/ids.ts";
 import type { AppendRecord } from "../../src/replication/io.ts";
 import type { LogHold } from "../../src/schema/log_hold.ts";
 import { LOG_BEGIN, type LogBase } from "../../src/schema/log_position.ts";
+import { parseTableEnvs } from "../../src/schema/table_envs.ts";
 import type { TableInfo } from "../../src/schema/types.ts";
 import { readAppliedTimestamp, sessionsOp } from "../rows/apply.ts";
 import { type Engine, META_KEY_PREFIX } from "../engine/engine.ts";
@@ -21,7 +22,12 @@ import type { GenerationSource, ReplicaDir } from "./replica_dir.ts";
 import type { ReplicaPlaces } from "./replica_places.ts";
 import { describeTable, imageBallotOf, tableOfManifest } from "./stored_info.ts";
 import type { WindowLimits } from "./streamed_replay.ts";
-import type { ReplicaStore, ReserveLimits, StagedGeneration } from "./replica_store.ts";
+import {
+  keepChanges,
+  type ReplicaStore,
+  type ReserveLimits,
+  type StagedGeneration,
+} from "./replica_store.ts";
 
 /**
  * What must be in the directory of an engine. "new": nothing yet, so that one is made; "stored": a database, and without it
@@ -96,6 +102,16 @@ export const DOUBTED = "doubted";
 /** A checkpoint ends a log segment of this size, so that retention can delete it although no more is written. */
 const SEAL_BYTES = 1024 * 1024;
 
+/** Moves saved holds to their current positions. Only a checkpoint adds or removes one, because the core tracks that. */
+function advanceHolds(saved: readonly LogHold[], current: readonly LogHold[]): LogHold[] {
+  return saved.map((hold) =>
+    current.find(({ name, id, from }) =>
+      name === hold.name && id === hold.id && from > hold.from
+    ) ??
+      hold
+  );
+}
+
 /** What a checkpoint makes durable. */
 interface CheckpointOf {
   readonly decree: Decree;
@@ -149,6 +165,8 @@ export class StoredReplica implements ReplicaStore {
     this.#older = this.#olderLog();
     this.#generation = dir.manifest.generation;
     this.#table = tableOfManifest(dir.manifest);
+    // Log may be deleted before meta describes the table again.
+    keepChanges(this, parseTableEnvs(this.#table.envs));
     this.#imageBallot = imageBallotOf(dir.manifest.info);
     this.#mutationBallot = mutationBallot;
     this.#count = dir.manifest.ownCount ?? 0;
@@ -228,15 +246,18 @@ export class StoredReplica implements ReplicaStore {
   trimLog(ballot: Ballot, holdsNow: () => readonly LogHold[]): Promise<void> {
     const log = this.#log;
     const trimmed = this.#cleanup.then(async () => {
-      // The record of the newest ballot may be in a segment that goes: the manifest must have it.
+      // The segments that go may have the newest ballot and the saved positions of holds, so the manifest is updated first.
       await this.#serially(async () => {
-        const newest = Math.max(ballot, this.#ballot);
-        if (this.#log !== log || newest <= this.#dir.manifest.ballot) return;
-        await this.#dir.update({ ballot: newest });
+        const { ballot: before, holds: held = [] } = this.#dir.manifest;
+        const newest = Math.max(ballot, this.#ballot, before);
+        const holds = advanceHolds(held, holdsNow());
+        const isSaved = newest === before && holds.every((hold, i) => hold === held[i]);
+        if (this.#log === log && !isSaved) await this.#dir.update({ ballot: newest, holds });
       });
-      const { durable, ballot: saved } = this.#dir.manifest;
+      const { durable, ballot: saved, holds = [] } = this.#dir.manifest;
       const isSame = this.#log === log && this.#dir.manifest.generation === this.#generation;
-      if (isSame && this.#ballot <= saved) await this.#collect(log, durable, holdsNow);
+      if (!isSame || this.#ballot > saved) return;
+      await this.#collect(log, durable, () => [...holds, ...holdsNow()]);
     });
     this.#cleanup = trimmed.catch(() => {
       // The caller knows of it.

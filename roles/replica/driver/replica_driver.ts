@@ -30,7 +30,11 @@ import type { PackedOps } from "../../../storage/engine/packed_ops.ts";
 import type { InstalledImage } from "../../../storage/rows/image.ts";
 import type { StorageTranslator } from "../../../storage/rows/translate.ts";
 import { PartitionGuard } from "./partition_guard.ts";
-import type { ReplicaStore, StagedGeneration } from "../../../storage/replicas/replica_store.ts";
+import {
+  keepChanges,
+  type ReplicaStore,
+  type StagedGeneration,
+} from "../../../storage/replicas/replica_store.ts";
 import { ScanContexts } from "./scans.ts";
 import {
   answer,
@@ -198,7 +202,7 @@ export class ReplicaDriver {
     const now = this.#host.clock.now().mono;
     const isSplitting = table.splitTo !== 0;
     this.guard.configure(table.partitionCount, envs, now, table.name, isSplitting);
-    this.store.keepLog("changes", envs.changes.bytes === 0 ? Infinity : 1, envs.changes.bytes);
+    keepChanges(this.store, envs);
     // Only the primary translates, so all replicas agree whatever they know.
     this.#translator?.describe(envs);
   }

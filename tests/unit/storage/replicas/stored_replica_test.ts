@@ -426,3 +426,44 @@ Deno.test("StoredReplica trims its reserve by size and age, but no log that is h
   assert(store.logBytes <= 3000 && store.logBytes > 1000, `${store.logBytes}`);
   assert(await trim(61, 0) <= 56);
 });
+
+/** A store with a large reserve and 60 durable mutations, and a function that restarts it. */
+async function idleStore(holds: LogHold[], table = tableInfo()) {
+  const engine = new MemoryEngine();
+  engine.close = () => Promise.resolve();
+  const stores = new StoredReplicas({
+    ...optionsOf(emptyDisk()),
+    privateReserveBytes: 1e9,
+    openEngine: () => Promise.resolve(engine),
+  }, () => 0);
+  const { store } = await stores.create(partitionId(1, 0), undefined);
+  store.describe(table);
+  await fillLog(store);
+  await store.checkpoint({ decree: 60, ballot: 1, sessions: new Uint8Array(0), holds });
+  const restart = async () => {
+    await store.close();
+    return (await stores.reopen(partitionId(1, 0)))!;
+  };
+  return { store, restart };
+}
+
+Deno.test("StoredReplica saves the positions of holds before it trims the log behind them", async () => {
+  const hold = { name: "feed/search", from: 2, bytesMax: 1e9, id: 7 };
+  const { store, restart } = await idleStore([hold]);
+  store.limitReserve({ from: 0, bytesMax: 0 });
+  // The consumer has caught up. The replica is idle, so no checkpoint has saved that.
+  await store.trimLog(1, () => [{ ...hold, from: 50 }]);
+  const { store: again, recovered } = await restart();
+  assert(again.firstDecree > 2 && again.firstDecree < 50, `${again.firstDecree}`);
+  assert.deepEqual(recovered.holds!.map(({ from }) => from), [50]);
+  await again.close();
+});
+
+Deno.test("StoredReplica keeps the log of changes.keep after a restart, before meta has described the table", async () => {
+  const table = tableInfo({ revision: 2, envs: new Map([["changes.keep", "1G"]]) });
+  const { store } = await (await idleStore([], table)).restart();
+  store.limitReserve({ from: 0, bytesMax: 0 });
+  await store.trimLog(1, () => []);
+  assert.equal(store.firstDecree, 1);
+  await store.close();
+});
