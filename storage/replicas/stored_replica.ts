@@ -254,10 +254,9 @@ export class StoredReplica implements ReplicaStore {
         const isSaved = newest === before && holds.every((hold, i) => hold === held[i]);
         if (this.#log === log && !isSaved) await this.#dir.update({ ballot: newest, holds });
       });
-      const { durable, ballot: saved, holds = [] } = this.#dir.manifest;
+      const { durable, ballot: saved } = this.#dir.manifest;
       const isSame = this.#log === log && this.#dir.manifest.generation === this.#generation;
-      if (!isSame || this.#ballot > saved) return;
-      await this.#collect(log, durable, () => [...holds, ...holdsNow()]);
+      if (isSame && this.#ballot <= saved) await this.#collect(log, durable, holdsNow);
     });
     this.#cleanup = trimmed.catch(() => {
       // The caller knows of it.
@@ -342,7 +341,7 @@ export class StoredReplica implements ReplicaStore {
         durable: at.decree,
         syncedSequence: log.syncedSequence,
         savedSequence,
-        ...(at.holds === undefined ? {} : { holds: at.holds }),
+        ...(at.holds === undefined ? {} : { holds: advanceHolds(at.holds, holdsNow()) }),
         ...(at.whole === true ? this.#whole() : {}),
         ...this.#described(),
       });
@@ -361,7 +360,9 @@ export class StoredReplica implements ReplicaStore {
     const older = this.#older;
     for (let step = 0, isLast = false; !isLast; step++) {
       // Anew for each step: files go slowly, and a follower that comes meanwhile is told that the log is held for it.
-      const all = this.isScarce ? [] : [...this.#wanted.values(), ...holdsNow()];
+      // A restart continues from the saved positions, so those are kept too.
+      const { holds: saved = [] } = this.#dir.manifest;
+      const all = this.isScarce ? [] : [...this.#wanted.values(), ...saved, ...holdsNow()];
       const behind = all.filter((one) => one.from - 1 <= durable && one.bytesMax > 0)
         .sort((a, b) => a.from - b.from);
       const next = behind[step];

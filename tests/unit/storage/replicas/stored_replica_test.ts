@@ -467,3 +467,16 @@ Deno.test("StoredReplica keeps the log of changes.keep after a restart, before m
   assert.equal(store.firstDecree, 1);
   await store.close();
 });
+
+Deno.test("StoredReplica keeps the log at the saved position of a hold that moves during a checkpoint", async () => {
+  const hold = { name: "feed/search", from: 2, bytesMax: 1e9, id: 7 };
+  const { store, restart } = await idleStore([hold]);
+  store.limitReserve({ from: 0, bytesMax: 0 });
+  let from = 10;
+  const at = { decree: 60, ballot: 1, sessions: new Uint8Array(0), holds: [hold] };
+  await store.checkpoint(at, () => [{ ...hold, from: from += 10 }]);
+  const { store: again, recovered } = await restart();
+  const saved = recovered.holds![0]!.from;
+  assert(again.firstDecree > 2 && again.firstDecree < saved, `${again.firstDecree}, ${saved}`);
+  await again.close();
+});
