@@ -101,6 +101,7 @@ function perform(scene: Scene, name: Uint8Array, steps: readonly Step[]): Reply 
   key.checkLength(length);
   const value = new Uint8Array(length);
   value.set(old);
+  let isChanged = length > old.length;
   const items = steps.map((step): Reply => {
     const before = read(value, step);
     if (step.kind === "GET") return integer(before);
@@ -109,9 +110,10 @@ function perform(scene: Scene, name: Uint8Array, steps: readonly Step[]): Reply 
     const after = fitted(step.kind === "SET" ? given : before + step.value, step);
     if (after === undefined) return NIL;
     write(value, step, after);
+    isChanged ||= after !== before;
     return integer(step.kind === "SET" ? before : after);
   });
-  if (writes.length > 0) {
+  if (isChanged) {
     key.put({ type: "string", value, expireMs: head?.expireMs ?? key.newExpiry() });
   }
   return array(items);

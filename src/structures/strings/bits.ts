@@ -36,6 +36,8 @@ function setBit(scene: Scene, [name, offset, bit]: Args): Reply {
   const head = key.string();
   const old = head?.value ?? EMPTY;
   const byte = Math.floor(at / 8);
+  // A write would abort the transactions that watch the key.
+  if (byte < old.length && bitAt(old, at) === wanted) return integer(wanted);
   const length = Math.max(old.length, byte + 1);
   key.checkLength(length);
   const value = new Uint8Array(length);

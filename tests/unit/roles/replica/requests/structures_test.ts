@@ -285,7 +285,7 @@ Deno.test("structures: what a request writes is bounded, also if it asks with fe
   const long = "x".repeat(900_000);
   await write(shard, `set a ${long}`);
   // Nothing is done then, and the front sends one after the other.
-  const bits = Array.from({ length: 6 }, (_, i) => `setbit a ${i} 1`);
+  const bits = Array.from({ length: 6 }, (_, i) => `setbit a ${8 * i} 1`);
   const request = { ...HEAD, ...asked(...bits), watched: [] };
   assert.equal((await shard.ask(Structure, request)).error, Err.INVALID_DATA);
   assert.deepEqual(await read(shard, "getrange a 0 0"), ["$1\r\nx"]);
