@@ -159,6 +159,8 @@ interface Try {
   readonly tries: number;
   /** Requests for rows. */
   reads: number;
+  /** Shared by all tries. It is turned off if the rows that were read ahead may have exceeded a limit. */
+  readonly readAhead: { isOn: boolean };
   /** The keys are locked for these commands: what they read does not wait for that. */
   readonly isHeld: boolean;
   readonly elsewhere: Elsewhere | undefined;
@@ -166,6 +168,12 @@ interface Try {
 
 function isWrite({ calls }: Try): boolean {
   return calls.some(({ name }) => COMMANDS.get(name)?.access === "write");
+}
+
+/** Whether a read may have failed because of its size, here or at the server. */
+function mayBeLimit(error: unknown): boolean {
+  return error instanceof BeyondTransaction || error instanceof Refusal ||
+    (error instanceof StoreError && error.code === Err.INVALID_DATA);
 }
 
 /** What commands answer, and what they change. */
@@ -241,10 +249,11 @@ export class ApartCommands {
           deadline,
           elsewhere,
           reads: 0,
+          readAhead: { isOn: true },
         };
         let touched: readonly ApartKey[] = [];
         for (let tries = 1;; tries++) {
-          const rows = new ApartRows();
+          const rows = new ApartRows(same.readAhead.isOn);
           // What reads nothing meets no other conflicts than those that the transactor sits out.
           const isHeld = tries > HASTY_MAX && touched.some(({ version }) => version !== undefined);
           const own = { ...same, rows, tries, isHeld };
@@ -345,7 +354,13 @@ export class ApartCommands {
         ? scene.run(calls)
         : scene.run(calls, this.#transferring(elsewhere));
       if (replies === undefined) {
-        if (!await this.#read(own, this.#withHeads(own, scene.wanted))) return CONFLICT;
+        const isSame = await this.#read(own, this.#withHeads(own, scene.wanted)).catch((error) => {
+          if (!rows.hasReadAhead || !mayBeLimit(error)) throw error;
+          // Only the rows that the commands need count toward the limits, so they start again with those.
+          own.readAhead.isOn = false;
+          return false;
+        });
+        if (!isSame) return CONFLICT;
         continue;
       }
       return { replies, changed: scene.changed };

@@ -21,6 +21,7 @@ import {
 import { evaluate } from "../command_table.ts";
 import { generationOf, headExpiryMs, isGroupRow } from "../heads.ts";
 import type { Reply } from "../reply.ts";
+import { elementsAhead, rangeCountAhead } from "./read_ahead.ts";
 import type { FoundRows, WantedRows } from "./stored_rows.ts";
 
 /** Of all rows that are read: they are held in memory. */
@@ -54,8 +55,14 @@ class RowsLacking extends Error {
 
 type WantedRange = WantedRows["ranges"][number];
 
-function rangeName({ from, to, isReverse, count }: WantedRange): string {
-  return `${isReverse} ${count} ${from.length} ${latin(from)}${latin(to)}`;
+/** The first rows of a range. If they are fewer than the `count` that was requested, there are no more. */
+interface ReadRange {
+  readonly count: number;
+  readonly rows: readonly Row[];
+}
+
+function rangeName({ from, to, isReverse }: WantedRange): string {
+  return `${isReverse} ${from.length} ${latin(from)}${latin(to)}`;
 }
 
 /** A row as commands have changed it. */
@@ -74,7 +81,7 @@ export class ApartKey {
   readonly others: Map<string, { readonly sortKey: Uint8Array; readonly version: number }> =
     new Map();
   readonly #single = new Map<string, StoredRow | undefined>();
-  readonly #ranges = new Map<string, readonly Row[]>();
+  readonly #ranges = new Map<string, ReadRange>();
 
   constructor(hashKey: Uint8Array) {
     this.hashKey = hashKey;
@@ -114,7 +121,7 @@ export class ApartKey {
     }
     for (const [i, range] of ranges.entries()) {
       const rows = found.ranges[i]!;
-      this.#ranges.set(rangeName(range), rows);
+      this.#ranges.set(rangeName(range), { count: range.count, rows });
       for (const { sortKey, value } of rows) bytes += ROW_COST + sortKey.length + value.length;
     }
     return bytes;
@@ -126,7 +133,8 @@ export class ApartKey {
     return row === undefined && !this.#single.has(name) ? null : row;
   }
 
-  range(wanted: WantedRange): readonly Row[] | undefined {
+  /** What was read of a range, whatever count is wanted now. */
+  range(wanted: WantedRange): ReadRange | undefined {
     return this.#ranges.get(rangeName(wanted));
   }
 }
@@ -137,6 +145,18 @@ export class ApartRows {
   #bytes = 0;
   /** Of all evaluations. */
   steps = 0;
+  /** Whether rows were requested that the commands may not need (read_ahead.ts). */
+  hasReadAhead = false;
+  readonly #mayReadAhead: boolean;
+
+  constructor(mayReadAhead = true) {
+    this.#mayReadAhead = mayReadAhead;
+  }
+
+  /** Notes the wish to read ahead. @returns Whether that is allowed. */
+  readAhead(): boolean {
+    return this.hasReadAhead = this.#mayReadAhead;
+  }
 
   get keys(): readonly ApartKey[] {
     return [...this.#keys.values()];
@@ -264,7 +284,7 @@ export class ApartScene implements Scene {
   view(hashKey: Uint8Array): KeyView {
     const key = this.#rows.key(hashKey);
     let view = this.#views.get(key);
-    if (view === undefined) this.#views.set(key, view = new ApartView(key, this));
+    if (view === undefined) this.#views.set(key, view = new ApartView(key, this, this.#rows));
     return view;
   }
 
@@ -320,9 +340,13 @@ class ApartView implements KeyView {
   readonly changes = new Map<string, ChangedRow>();
   readonly #key: ApartKey;
   readonly #scene: ApartScene;
+  readonly #rows: ApartRows;
+  /** Names of the single rows that this evaluation has requested. */
+  readonly #requested = new Set<string>();
 
-  constructor(key: ApartKey, scene: ApartScene) {
+  constructor(key: ApartKey, scene: ApartScene, rows: ApartRows) {
     this.#key = key;
+    this.#rows = rows;
     this.#scene = scene;
   }
 
@@ -333,8 +357,20 @@ class ApartView implements KeyView {
     if (this.#scene.isNew(sortKey)) return undefined;
     const row = this.#key.single(name);
     if (row !== null) return row;
-    this.#scene.want(this.#key).single.push(new Uint8Array(sortKey));
+    if (this.#requested.has(name)) return undefined;
+    this.#request(sortKey);
+    const ahead = elementsAhead(sortKey, (other) => this.#key.single(latin(other)) !== null);
+    if (ahead.length > 0 && this.#rows.readAhead()) {
+      for (const other of ahead) this.#request(other);
+    }
     return undefined;
+  }
+
+  #request(sortKey: Uint8Array): void {
+    const name = latin(sortKey);
+    if (this.#requested.has(name) || this.#key.single(name) !== null) return;
+    this.#requested.add(name);
+    this.#scene.want(this.#key).single.push(new Uint8Array(sortKey));
   }
 
   range(from: Uint8Array, to: Uint8Array, isReverse: boolean, most: number): readonly Row[] {
@@ -355,8 +391,12 @@ class ApartView implements KeyView {
   #stored(from: Uint8Array, to: Uint8Array, isReverse: boolean, count: number): readonly Row[] {
     if (this.#scene.isNew(from)) return [];
     const wanted = { from: new Uint8Array(from), to: new Uint8Array(to), isReverse, count };
-    const rows = this.#key.range(wanted);
-    if (rows !== undefined) return rows;
+    const known = this.#key.range(wanted);
+    if (known !== undefined && (known.count >= count || known.rows.length < known.count)) {
+      return known.rows.slice(0, count);
+    }
+    const more = rangeCountAhead(count, known?.count ?? 0);
+    if (more > count && this.#rows.readAhead()) wanted.count = more;
     this.#scene.want(this.#key).ranges.push(wanted);
     throw new RowsLacking();
   }

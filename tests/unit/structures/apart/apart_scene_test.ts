@@ -14,10 +14,14 @@ import { randomCommand } from "../random_commands.ts";
 let generation = 1n << 63n;
 
 /** Reads what the commands need, and stores what they change. */
-function runApart(stored: MapScene, calls: readonly CommandCall[]): readonly Reply[] {
+function runApart(
+  stored: MapScene,
+  calls: readonly CommandCall[],
+  roundsMax = 100,
+): readonly Reply[] {
   const rows = new ApartRows();
   for (let rounds = 0;; rounds++) {
-    assert.ok(rounds < 100, "the commands ask for rows again and again");
+    assert.ok(rounds < roundsMax, "the commands ask for rows again and again");
     const { rules, nowMs } = stored;
     const nextGeneration = () => ++generation;
     const scene = new ApartScene(rows, { rules, nowMs, seed: "s", nextGeneration });
@@ -128,4 +132,35 @@ Deno.test("apart: what is more than a transaction is refused by name", () => {
   // Only what is left of the changes counts.
   runApart(scene, [["set", "a", large], ["set", "a", large], ["set", "b", "1"]].map(callOf));
   assert.equal(scene.rows.size, 2);
+});
+
+Deno.test("apart: a script that pops one member at a time needs few rounds of reads", () => {
+  const numbers = Array.from({ length: 150 }, (_, i) => String(i));
+  const pops = [
+    "redis.call('lpop', 'list')",
+    "redis.call('rpop', 'list')",
+    "redis.call('lmove', 'list', 'other', 'left', 'right')",
+    "redis.call('zpopmin', 'zset')[1]",
+    "redis.call('zpopmax', 'zset')[1]",
+  ];
+  for (const pop of pops) {
+    const [here, there] = [new MapScene(), new MapScene()];
+    for (const scene of [here, there]) {
+      scene.run(callOf(["rpush", "list", ...numbers]));
+      scene.run(callOf(["zadd", "zset", ...numbers.flatMap((number) => [number, number])]));
+    }
+    const script = `local all = {}
+      while true do
+        local one = ${pop}
+        if not one then return all end
+        all[#all + 1] = one
+      end`;
+    const call = callOf(["eval", script, "3", "list", "zset", "other"]);
+    const [popped] = runApart(there, [call], 15);
+    assert.equal(popped.items.length, numbers.length, pop);
+    assert.deepEqual(plain([popped]), plain([here.run(call)]), pop);
+    for (const name of ["list", "zset", "other"]) {
+      assert.deepEqual(plain(contentOf(there, name)), plain(contentOf(here, name)), pop);
+    }
+  }
 });
