@@ -47,7 +47,7 @@ import {
 } from "../../../storage/rows/structure_scene.ts";
 import { fetchCold } from "../driver/cold_rows.ts";
 import type { WriteCall } from "../driver/write_calls.ts";
-import { type Admission, type Readable, type ReadNeeds, refusable, userOf } from "./admission.ts";
+import { type Admission, type ReadNeeds, refusable, type Served, userOf } from "./admission.ts";
 import { RangeQueue } from "./range_queue.ts";
 import type { RequestTraces } from "./request_traces.ts";
 
@@ -176,6 +176,8 @@ class RowsNeeded {
   readonly draw: Draw = {};
   /** When a read was first looked up, monotonic ms; -1 = not yet. */
   startedAt = -1;
+  /** Heads of keys that a read does not declare and has found locked. It waits for them as for its declared keys. */
+  readonly undeclared: Uint8Array[] = [];
   /** Single rows that have to be fetched, and those that were: a command waits for each of them once. */
   readonly #cold = new Map<string, Uint8Array>();
   readonly #fetched = new Set<string>();
@@ -253,7 +255,11 @@ class StructureDesk {
     const again = () => this.read(request, call, needed, true);
     const plain = refusable(call);
     const next = waited ? undefined : again;
-    const replica = this.#host.admission.reader(request, plain, READ_NEEDS, now, next, again);
+    const { admission } = this.#host;
+    const head = needed.undeclared.length === 0
+      ? request
+      : { ...request, keys: [...request.keys, ...needed.undeclared] };
+    const replica = admission.reader(head, plain, READ_NEEDS, now, next, again);
     // It was refused, or waits without holding anything.
     if (replica === undefined) return needed.release();
     if (needed.startedAt < 0) {
@@ -262,9 +268,10 @@ class StructureDesk {
       if (fetching !== undefined) return void fetching.then(again);
     }
     try {
-      const answer = evaluateRead(request, replica, now, needed);
+      const { engine, guard } = replica;
+      const driver = request.stale ? HIDES_NOTHING : admission.driverOf(request.partition)!;
+      const answer = evaluateRead(request, { engine, guard, driver }, now, needed);
       if (request.tracksAbsence) this.#versionAbsentKeys(request, answer.versions, now);
-      const { guard } = replica;
       guard.readBytes.charge(answer.replies.length);
       call.reply(answer);
       const { clock, traces } = this.#host;
@@ -273,6 +280,10 @@ class StructureDesk {
         traces.read(plain, request, slowReadMs, needed.startedAt, clock.now().mono, 1);
       }
     } catch (error) {
+      if (error instanceof KeyHidden) {
+        needed.undeclared.push(error.key);
+        return again();
+      }
       if (error instanceof RowsMissing) return this.#load(request.partition, plain, needed, again);
       if (error instanceof TooMuchWork) call.fail(Err.INVALID_DATA, error.message);
       else {
@@ -422,17 +433,37 @@ function lives(stored: Uint8Array | undefined, wallMs: number): boolean {
 
 const generation = { newest: 0n };
 
+/** Stale reads do not wait for locks. */
+const HIDES_NOTHING: Served["driver"] = { hidesRow: () => false };
+
+/** A script or SORT has come to a key that it does not declare, and that linearizable reads have to wait for. */
+class KeyHidden extends RowsMissing {
+  /** The raw key of its head. */
+  readonly key: Uint8Array;
+
+  constructor(key: Uint8Array) {
+    super();
+    this.key = new Uint8Array(key);
+  }
+}
+
 /** Rows for commands that only read. */
 class ReadRows implements SceneRows {
   readonly memory: SceneRows["memory"];
   readonly #engine: Engine;
+  readonly #driver: Served["driver"];
+  readonly #wallMs: number;
 
-  constructor(engine: Engine) {
+  constructor({ engine, driver }: Served, wallMs: number) {
     this.#engine = engine;
+    this.#driver = driver;
+    this.#wallMs = wallMs;
     this.memory = engine.kept;
   }
 
   stored(key: Uint8Array): Uint8Array | undefined {
+    // Commands read the head of a key before its members.
+    if (isHeadKey(key) && this.#driver.hidesRow(key, this.#wallMs)) throw new KeyHidden(key);
     return this.#engine.get(key);
   }
 
@@ -461,16 +492,16 @@ class ReadRows implements SceneRows {
 /** The rows of some keys, as commands see them at a moment. */
 function sceneOf(
   keys: readonly Uint8Array[],
-  { engine, guard }: Pick<Readable, "engine" | "guard">,
+  replica: Served,
   now: Now,
   evaluate: Evaluate,
   { want, mustFetch, draw }: Pick<StructureOp, "want" | "mustFetch" | "draw">,
 ): StructureScene {
   return new StructureScene({
     evaluate,
-    rows: new ReadRows(engine),
-    rules: guard.envs,
-    isWhole: guard.isWhole,
+    rows: new ReadRows(replica, now.wall),
+    rules: replica.guard.envs,
+    isWhole: replica.guard.isWhole,
     timestampUs: Math.floor(now.wall * 1000),
     keys,
     want,
@@ -482,14 +513,14 @@ function sceneOf(
 
 /**
  * Replies to commands that only read, and when they are no longer true by themselves, seconds since 2016; `undefined`: they
- * need rows that are not in memory.
+ * need rows that are not in memory, or have to wait for a lock.
  *
  * @throws {EngineError}
  */
 export function repliesAtOnce(
   keys: readonly Uint8Array[],
   commands: readonly CommandCall[],
-  replica: Pick<Readable, "engine" | "guard">,
+  replica: Served,
   now: Now,
   evaluate: Evaluate,
 ): { readonly replies: readonly Reply[]; readonly endsAt: number } | undefined {
@@ -505,7 +536,7 @@ export function repliesAtOnce(
 
 function evaluateRead(
   { keys, commands }: ReadRequest,
-  replica: Readable,
+  replica: Served,
   now: Now,
   needed: RowsNeeded,
 ): ResponseOf<typeof StructureRead> {

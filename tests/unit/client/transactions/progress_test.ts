@@ -237,6 +237,40 @@ Deno.test("A script loses no update of a locked key that it does not declare", (
     assert.equal(text(await other.table("a").get(hashKey, "")), "2");
   }));
 
+const redisCall = (name: string, ...args: string[]) => ({ name, args: args.map(utf8) });
+
+Deno.test("SORT_RO sees a committed transaction on a key that a pattern names", () =>
+  withSimulatedCluster(async ({ client, other, intercept }) => {
+    const envs = { "redis.types": "all" };
+    await other.admin.createTable("one", { partitionCount: 1, replicaCount: 2, envs });
+    const one = other.table("one");
+    await one.structure(utf8("ids"), [redisCall("rpush", "ids", "1")]);
+    intercept(({ name }) => name === "transaction_confirm" ? "lost" : undefined);
+    const changes = [{ put: "", value: "new" }];
+    await client.write(["one", "b"].map((table) => ({ table, hashKey: "name 1", changes })));
+    const [sorted] = await one.structure(utf8("ids"), [
+      redisCall("sort_ro", "ids", "get", "name *"),
+    ]);
+    assert.equal(sorted.items[0].kind, "bytes");
+    assert.equal(text(sorted.items[0].value), "new");
+  }));
+
+Deno.test("A script across partitions is not refused because of rows that were read ahead", () =>
+  withSimulatedCluster(async ({ client, other }) => {
+    const envs = { "redis.types": "all" };
+    await other.admin.createTable("lists", { partitionCount: 2, replicaCount: 2, envs });
+    const push = (...values: string[]) =>
+      other.table("lists").structure(utf8("from"), [redisCall("rpush", "from", ...values)]);
+    await push(...Array.from({ length: 20 }, () => "small"));
+    // Together they exceed the size of a response.
+    for (let i = 0; i < 9; i++) await push("x".repeat(1_000_000));
+    const script = `for i = 1, 20 do redis.call('lmove', KEYS[1], KEYS[2], 'left', 'right') end
+      return redis.call('llen', KEYS[2])`;
+    const replies = await client.table("lists")
+      .structuresApart([redisCall("eval", script, "2", "from", "to")]);
+    assert.deepEqual(replies, [{ kind: "integer", value: 20n }]);
+  }));
+
 Deno.test("A busy Redis key can be copied under its own name to another table", () =>
   withSimulatedCluster(async ({ client, other }) => {
     const key = utf8("hot");

@@ -1,8 +1,10 @@
 // Isolation of reads on one primary: around expiry, for keys that do not exist, and for scans beside transactions.
 
 import assert from "node:assert/strict";
+import { DirectReads } from "../../../../../roles/replica/requests/direct_reads.ts";
 import { EMPTY, fromUtf8, utf8 } from "../../../../../src/base/bytes.ts";
 import { Err } from "../../../../../src/base/errors.ts";
+import { TRUSTED } from "../../../../../src/schema/access.ts";
 import { decode } from "../../../../../src/schema/codec/codec.ts";
 import { encodeKey } from "../../../../../src/schema/key_format.ts";
 import { Get, GetScanner, Incr, Put, Scan } from "../../../../../src/schema/messages/client_rpc.ts";
@@ -13,6 +15,7 @@ import {
   WRITTEN_AT,
 } from "../../../../../src/schema/messages/transaction_records.ts";
 import { foundRowsIn, storedRowsCall } from "../../../../../src/structures/apart/stored_rows.ts";
+import { hashKeyFor } from "../../../../../src/structures/heads.ts";
 import { decodeReply } from "../../../../../src/structures/reply.ts";
 import { WriteBehindEngine } from "../../../../../storage/engine/write_behind.ts";
 import { MemoryEngine } from "../../../../sim/memory_engine.ts";
@@ -139,6 +142,66 @@ test("A read of an expired key waits for a lock that is still being replicated",
   await step(shard, settle("lease", 1));
   await shard.settle(() => read.error !== undefined);
   assert.equal(replyOf(read.response.replies), ":1");
+});
+
+const LIST = hashKeyFor(utf8("{t}list"));
+
+/** A read that declares the key `{t}list` only. */
+function listRead(...words) {
+  const [name, ...args] = words;
+  const commands = [{ name, args: args.map(utf8) }];
+  return { ...READ, keys: [encodeKey(LIST, EMPTY)], commands };
+}
+
+test("A read-only script waits for the lock of a key that it does not declare", async (shard) => {
+  const read = listRead("eval_ro", "return redis.pcall('get', '{t}other')", "1", "{t}list");
+  const hashKey = hashKeyFor(utf8("{t}other"));
+  const locking = lock("", 1);
+  await step(shard, { ...locking, part: { ...locking.part, hashKey } });
+
+  const direct = new DirectReads(shard.inbox);
+  const atOnce = () => direct.run(TRUSTED, shard.partition, LIST, read.commands);
+  const waiting = shard.call(StructureRead, read);
+  assert.equal(waiting.error, undefined);
+  assert.equal(atOnce(), undefined);
+  assert.equal(shard.call(StructureRead, { ...read, stale: true }).error, Err.OK);
+
+  await step(shard, { ...settle("", 1), hashKey });
+  await shard.settle(() => waiting.error !== undefined);
+  assert.equal(replyOf(waiting.response.replies), "$2\r\nt1");
+  assert.equal(fromUtf8(atOnce()[0].value), "t1");
+});
+
+test("A script waits for the renewal of an expired key that it does not declare", async (shard) => {
+  const write = (line) => ({ ...request(line), keys: [encodeKey(LIST, EMPTY)] });
+  await shard.must(Structure, write("set {t}lease me px 250"));
+  shard.call(Structure, write("pexpire {t}lease 60000"));
+  shard.endBatch();
+  shard.pass(250);
+  const script = "return redis.call('exists', '{t}lease')";
+  const read = shard.call(StructureRead, listRead("eval_ro", script, "1", "{t}list"));
+  await shard.settle(() => read.error !== undefined);
+  assert.equal(replyOf(read.response.replies), ":1");
+});
+
+test("SETBIT and BITFIELD keep the version of a key unless they change it", async (shard) => {
+  const changes = async (line) => {
+    const before = await versionOf(shard, "bits");
+    await shard.must(Structure, request(line));
+    return await versionOf(shard, "bits") !== before;
+  };
+  const expected = [
+    ["setbit bits 0 0", true],
+    ["setbit bits 0 0", false],
+    ["setbit bits 7 1", true],
+    ["setbit bits 7 1", false],
+    ["setbit bits 8 0", true],
+    ["bitfield bits set u8 0 1 incrby i8 8 0", false],
+    ["bitfield bits overflow fail incrby u8 0 255", false],
+    ["bitfield bits set u8 16 0", true],
+    ["bitfield bits set u8 0 2 set u8 0 1", true],
+  ];
+  for (const [line, isChange] of expected) assert.equal(await changes(line), isChange, line);
 });
 
 test("Versions follow the expiry of a key to the millisecond", async (shard) => {
