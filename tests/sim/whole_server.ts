@@ -36,7 +36,9 @@ import { RunningServices, type ShardHost } from "../../roles/replica/service.ts"
 import { ShardInbox } from "../../roles/replica/shard/shard_inbox.ts";
 import { startCompactions } from "../../roles/replica/upkeep/compaction.ts";
 import { startForeignRows } from "../../roles/replica/upkeep/foreign_rows.ts";
-import { startSweeper, Sweeper } from "../../roles/replica/upkeep/sweeper.ts";
+import { startLogRetention } from "../../roles/replica/space/log_retention.ts";
+import { walkIn } from "../../roles/replica/upkeep/row_walk.ts";
+import { Sweeper } from "../../roles/replica/upkeep/sweeper.ts";
 import { between, heavyTail } from "./chance.ts";
 import { type Env, type ServerExtension, Violation, WALL_START } from "./env.ts";
 import { HashedEngine } from "./hashed_engine.ts";
@@ -469,14 +471,25 @@ export class WholeProcess implements SimProcess, WholeHome {
   /** Those of roles/replica/services.ts that every run has. */
   #startServices(inbox: ShardInbox, around: object): RunningServices {
     const { drivers, admission, tables } = inbox;
+    const { extend, swarm: { disk }, chance } = this.#env;
+    const draw = chance.stream(`space ${this.id} ${this.#incarnation}`);
     const settings = {
       ...SETTINGS,
-      expiry: { sweepRowsPerSecond: this.#env.extend === undefined ? 0 : 1000 },
+      logs: {
+        ...SETTINGS.logs,
+        privateLogSegmentBytes: disk.privateSegmentBytes,
+        logRetentionBytes: draw.pick([0, 20_000, 1e9]),
+        logRetentionMs: draw.pick([3000, 1e9]),
+      },
       splits: { splitRemoveRowsPerSecond: 1000 },
     };
     const requestConfigSync = () => inbox.requestConfigSync();
     const own = { settings, shardCount: 1, drivers, admission, tables, requestConfigSync };
+    // With little or no memory for its queue, the sweeper has to find expired rows by range scans.
+    const startSweeper = (host: ShardHost) =>
+      new Sweeper(walkIn(host, extend === undefined ? 0 : 1000), draw.pick([0, 500, 1e6]));
     const all = [startSweeper, startCompactions, startForeignRows, startFeeds, startCuts];
+    if (extend !== undefined) all.push(startLogRetention);
     return new RunningServices(all, { ...around, ...own } as ShardHost);
   }
 

@@ -63,7 +63,9 @@ export function startLogRetention(host: Host): ShardService {
           driver.core.hasLearners ? NO_LIMITS : { from, bytesMax },
         );
         const isIdle = driver.core.durable === committed && one.changedAt < now;
-        const isDue = excess >= EXCESS_BYTES_MIN && isIdle &&
+        const isDue =
+          excess >= Math.min(EXCESS_BYTES_MIN, host.settings.logs.privateLogSegmentBytes) &&
+          isIdle &&
           now - one.trimmedAt >= Math.min(TRIM_PAUSE_MS, logRetentionMs);
         if (isDue && trims++ < TRIMS_MAX) trim(host, driver, one, now);
       }
