@@ -7,12 +7,16 @@ import { Err, StoreError } from "../../src/base/errors.ts";
 import { declaredSettings } from "../../src/config/settings.ts";
 import type { StoredNode } from "../../src/coordination/coordinator.ts";
 import type { Logger } from "../../src/observe/logger.ts";
-import { checkStoredStores, type StoredStores } from "../process/backup_stores.ts";
+import { checkStoredStore, type StoredStores } from "../process/stored_repositories.ts";
 import type { RemoteCommands } from "../server/remote_commands.ts";
 import type { ConfigUpdate } from "../server/stored_config.ts";
 import { type LeaderTask, refuse, type TaskReign } from "./leader_tasks.ts";
 
 const CHECK_MS = 500;
+/** Far below the size limit of a ZooKeeper node, above which a write would cost the leader its connection. */
+const CONFIG_BYTES_MAX = 32 * 1024;
+/** Settings that control access. A restart must always bring back the operator's value. */
+const NEVER_STORED: readonly string[] = ["allow-list"];
 
 type Role = "meta" | "replica";
 type Values = Readonly<Record<string, string>>;
@@ -39,6 +43,8 @@ export interface ConfigTaskOptions {
   readonly remote: (address: string, command: string, words: readonly string[]) => Promise<string>;
   /** The leader has a `backup-stores` file, so stored repositories would have no effect. */
   readonly hasStoresFile: boolean;
+  /** The value of `backup-root`. */
+  readonly backupRoot: string;
   readonly logger: Pick<Logger, "warn">;
 }
 
@@ -121,6 +127,9 @@ export class ConfigTask implements LeaderTask {
     if (value !== undefined && field?.reload !== true) {
       refuse(`"${name}" is not a setting that a running ${role} server can change`);
     }
+    if (value !== undefined && NEVER_STORED.includes(name)) {
+      refuse(`"${name}" controls access, so only a flag, variable or file sets it permanently`);
+    }
     return this.#update((config) => ({ ...config, [role]: replaced(config[role], name, value) }));
   }
 
@@ -136,7 +145,8 @@ export class ConfigTask implements LeaderTask {
           'The servers read their repositories from the file of "backup-stores": add it there, which needs no restart',
         );
       }
-      await checkStoredStores({ [name]: entry }).catch((error: Error) => refuse(error.message));
+      await checkStoredStore(name, entry, this.#options.backupRoot)
+        .catch((error: Error) => refuse(error.message));
     }
     return await this.#update((config) => {
       if (pairs.length === 0 && !Object.hasOwn(config.stores, name)) {
@@ -160,6 +170,9 @@ export class ConfigTask implements LeaderTask {
       const reign = this.#needReign();
       const config = change(this.#config);
       const [path, value, version] = [this.root, utf8(JSON.stringify(config)), this.#version];
+      if (value.length > CONFIG_BYTES_MAX) {
+        refuse(`The stored configuration would exceed its limit of ${CONFIG_BYTES_MAX} bytes`);
+      }
       const [stored] = await reign.write([
         version < 0 ? { op: "create", path, value } : { op: "set", path, value, version },
       ]);

@@ -53,6 +53,8 @@ export interface MetaServerOptions {
   readonly commands?: () => RemoteCommands;
   /** The setting `backup-stores` is given. @default false */
   readonly hasStoresFile?: boolean;
+  /** The setting `backup-root`. @default no directory is permitted */
+  readonly backupRoot?: string;
   /** What the leader does beside its core. */
   readonly tasks?: TaskSettings;
   readonly logger: Logger;
@@ -174,6 +176,7 @@ function fleetOf(
   const roster = rosterOf(coordinator, driver, logger);
   const config = new ConfigTask({
     hasStoresFile,
+    backupRoot: options.backupRoot ?? "",
     logger,
     targets: () => configTargets(driver.core, self, infoOf),
     remote: async (other, command, words) =>

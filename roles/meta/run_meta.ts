@@ -100,6 +100,7 @@ async function assemble(process: ServerProcess): Promise<string> {
     httpPort: http?.port ?? 0,
     version: VERSION,
     hasStoresFile: settings.backup.stores !== "",
+    backupRoot: settings.backup.root,
     tasks: taskSettings(process, peers),
     logger: log.logger("meta"),
     audit,

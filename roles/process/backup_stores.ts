@@ -4,7 +4,6 @@
 import type { ObjectStore } from "../../storage/objects/object_store.ts";
 import type { StoreUse } from "../../storage/objects/stores.ts";
 import { existsSync } from "node:fs";
-import { normalize } from "node:path";
 import { readText } from "./saved_text.ts";
 
 /** Sets for bulk loads stand in this folder of a store, beside those of clusters: nothing binds them to one. */
@@ -48,41 +47,6 @@ export async function openStore(
 /** The name of a server's copy of the repositories that are stored in the cluster. It does not exist before the first one. */
 export const STORED_STORES_FILE = "stored-repositories.toml";
 
-/** A stored repository may name only files in here, or an administrator could have any file of a server sent to any host. */
-const SECRETS_DIR = "/etc/pegasus/backup/";
-const LIST_KEYS: readonly string[] = ["key-file", "datanodes"];
-
-/** Repositories by name, each with the keys and values of an entry in the file. */
-export type StoredStores = Readonly<Record<string, Readonly<Record<string, string>>>>;
-
 function unlessUnwritten(file: string): string {
   return file.endsWith(`/${STORED_STORES_FILE}`) && !existsSync(file) ? "" : file;
-}
-
-/** Stored repositories in the format of the operator's file. */
-export function storesText(stores: StoredStores): string {
-  return Object.entries(stores).flatMap(([name, entry]) => [
-    `[${JSON.stringify(name)}]\n`,
-    ...Object.entries(entry).map(([key, value]) =>
-      `${key} = ${JSON.stringify(LIST_KEYS.includes(key) ? value.split(",") : value)}\n`
-    ),
-  ]).join("");
-}
-
-/** @throws {Error} If the repositories are invalid, or name a file that they may not. */
-export async function checkStoredStores(stores: StoredStores): Promise<void> {
-  const { Stores } = await import("../../storage/objects/stores.ts");
-  new Stores("the command", () => storesText(stores));
-  const odd = Object.values(stores).flatMap(Object.keys).find((key) => !/^[a-z-]+$/.test(key));
-  if (odd !== undefined) throw new Error(`Unknown key ${JSON.stringify(odd)}`);
-  for (const [key, value] of Object.values(stores).flatMap(Object.entries)) {
-    if (
-      key.endsWith("-file") &&
-      value.split(",").some((path: string) =>
-        normalize(path) !== path || !path.startsWith(SECRETS_DIR)
-      )
-    ) {
-      throw new Error(`"${key}" must name a file in ${SECRETS_DIR}`);
-    }
-  }
 }

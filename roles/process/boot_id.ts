@@ -3,6 +3,8 @@
 // this module before it gives up any permission.
 
 function read(): string {
+  // Reading without the permission would prompt on a terminal.
+  if (Deno.permissions.querySync({ name: "read" }).state !== "granted") return "";
   try {
     return Deno.readTextFileSync("/proc/sys/kernel/random/boot_id").trim();
   } catch {

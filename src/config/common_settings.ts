@@ -68,7 +68,12 @@ export const BACKUP = group("Backup", BOTH, {
   stores: path({
     default: "",
     doc: "TOML file that defines the backup repositories (docs/operate/backup-restore.md); it " +
-      "must be the same on all servers. If empty, there are no repositories",
+      "must be the same on all servers. If empty, those of add_backup_store are used",
+  }),
+  root: path({
+    default: "/mnt/pegasus-backup",
+    doc: "The only directory, with its subdirectories, that add_backup_store may name; it " +
+      "does not restrict the backup-stores file",
   }),
 }, "backup");
 

@@ -8,7 +8,10 @@ import { withCluster } from "../support/harness.ts";
 import { waitFor } from "../support/wait.ts";
 
 Deno.test("Settings and backup repositories survive restarts, and so do partitions without fsync", async () => {
-  await withCluster({ replicas: 1, settings: { fsync: "none" } }, async (cluster) => {
+  const root = Deno.makeTempDirSync({ prefix: "pegasus-backups-" });
+  using _ = { [Symbol.dispose]: () => Deno.removeSync(root, { recursive: true }) };
+  const settings = { fsync: "none", "backup-root": root };
+  await withCluster({ replicas: 1, settings }, async (cluster) => {
     const shell = async (commands: string, expected = 0) => {
       let text = "";
       const keep = (part: string | Uint8Array) => void (text += part);
@@ -31,12 +34,12 @@ Deno.test("Settings and backup repositories survive restarts, and so do partitio
       );
     await cluster.createTable("t", 1, 1);
     await client.table("t").set("PRIVATE-KEY", "s", "PRIVATE-VALUE");
-    Deno.mkdirSync(`${cluster.dir}/backups`);
-    Deno.writeTextFileSync(`${cluster.dir}/backups/pegasus-store`, "");
+    Deno.writeTextFileSync(`${root}/pegasus-store`, "");
     await shell(
-      `add_backup_store here file://${cluster.dir}/backups; server_config log-level set info`,
+      `add_backup_store here file://${root}; server_config log-level set info`,
     );
     await shell("add_backup_store bad ftp://host", 1);
+    await shell(`add_backup_store bad file://${cluster.dir}`, 1);
     for (const file of ["/etc/hostname", "/etc/pegasus/backup/../cluster.secret"]) {
       await shell(`add_backup_store bad webhdfs://127.0.0.1:1/b token-file=${file}`, 1);
     }

@@ -2,6 +2,7 @@
 // said to be one.
 
 import assert from "node:assert/strict";
+import { defaultSettings } from "../../../../../src/config/load.ts";
 import type { ArchiveHole } from "../../../../../src/schema/backup_records.ts";
 import { loggerOf } from "../../../../../src/observe/logger.ts";
 import { archivedIn } from "../../../../../src/schema/log_hold.ts";
@@ -67,7 +68,7 @@ function withArchive(
     });
     cluster.options = { logger };
     cluster.settings = {
-      backup: { stores },
+      backup: { ...defaultSettings().backup, stores },
       backupSource: {
         backupBytesPerSecond: 2 ** 30,
         backupLogBytesMax: logBytesMax,

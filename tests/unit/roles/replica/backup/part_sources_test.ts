@@ -100,7 +100,7 @@ function withStory(story: (story: Story) => Promise<void>): Promise<void> {
     const stores = `${cluster.dir}/stores.toml`;
     Deno.writeTextFileSync(stores, `[here]\nurl = "file://${own.storeDir}"\n`);
     cluster.settings = {
-      backup: { stores },
+      backup: { ...defaultSettings().backup, stores },
       backupSource: {
         backupBytesPerSecond: 2 ** 30,
         backupLogBytesMax: LOG_BYTES_MAX,
