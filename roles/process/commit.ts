@@ -16,6 +16,10 @@ function read(path: string): string | undefined {
 /** In a linked work tree .git is a file, and the branches are in the main repository. */
 function commitOfCheckout(): string | undefined {
   const linked = /^gitdir: (\/.*)$/.exec(read("../../.git") ?? "")?.[1];
+  // The main repository may be outside a narrow --allow-read, where reading would prompt on a terminal.
+  if (linked !== undefined && Deno.permissions.querySync({ name: "read" }).state !== "granted") {
+    return undefined;
+  }
   const own = linked === undefined ? "../../.git" : pathToFileURL(linked).href;
   const git = `${own}/${read(`${own}/commondir`) ?? "."}`;
   const head = read(`${own}/HEAD`);

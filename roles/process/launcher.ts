@@ -4,11 +4,14 @@
 
 import { isServerRole, runtimeEnvironment } from "./runtime_flags.ts";
 
+const NEEDED = ["env", "read", "ffi"] as const;
 const LIBC = { execve: { parameters: ["buffer", "buffer", "buffer"], result: "i32" } } as const;
 
 /** Does not return if the process is replaced. Call it before the role opens anything. */
 export function relaunchAs(role: string): void {
   if (!isServerRole(role)) return;
+  // Using a missing permission would prompt on a terminal, and the server would wait for the response.
+  if (NEEDED.some((name) => Deno.permissions.querySync({ name }).state !== "granted")) return;
   try {
     const current = Deno.env.toObject();
     const missing = runtimeEnvironment(role, current);

@@ -28,10 +28,11 @@ const addBackupStore: Command = {
   details: [
     "The repository is stored in the cluster, and every server checks that it can read there. Options are the",
     "keys of a backup-stores file. Files with secrets must be in /etc/pegasus/backup on every server.",
+    "A directory must be backup-root or below it. A service must be listed in /etc/pegasus/backup/endpoints.",
     "Servers that have a backup-stores file use only that file.",
   ],
   examples: [
-    "add_backup_store nfs file:///mnt/backup",
+    "add_backup_store nfs file:///mnt/pegasus-backup",
     "add_backup_store east s3://backups endpoint=https://s3.example credentials-file=/etc/pegasus/backup/east",
   ],
   positionals: [
