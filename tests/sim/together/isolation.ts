@@ -5,6 +5,7 @@ import { fromUtf8 } from "../../../src/base/bytes.ts";
 import { StoreError } from "../../../src/base/errors.ts";
 import type { Prng } from "../../../src/base/prng.ts";
 import type { Cluster } from "../../../src/client/cluster.ts";
+import { secondsSince2016 } from "../../../src/schema/value_format.ts";
 import { between } from "../chance.ts";
 import { Violation } from "../env.ts";
 import { FrontClient, frontOf } from "../redis/front_client.ts";
@@ -190,10 +191,15 @@ export class Isolation {
       return { table: ROWS, hashKey };
     });
     const [lease, successor] = keys;
-    const startedAt = Date.now();
-    const written = await attempt(this.#fast.table(ROWS).set(lease.hashKey, "", "old", { ttl: 1 }));
-    if (written === FAILED) return;
-    const at = Math.ceil(startedAt / 1000 + 1) * 1000;
+    // An absolute expiry time, because a simulated client's clock differs from those of the servers.
+    const at = Math.ceil(Date.now() / 1000 + 0.4) * 1000;
+    const row = {
+      hashKey: lease.hashKey,
+      sortKey: "",
+      value: "old",
+      expireTs: secondsSince2016(at),
+    };
+    if (await attempt(this.#fast.table(ROWS).batchSet([row])) === FAILED) return;
     await this.#pause(at - Date.now() - SLOW_MS / 2);
     const reads = Array.from({ length: BURST }, async () => {
       const found = await attempt(this.#slow.read(keys.map((key) => ({ ...key, sortKeys: [""] }))));
