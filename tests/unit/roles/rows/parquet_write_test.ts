@@ -40,7 +40,7 @@ Deno.test("a row group ends by rows or bytes, is compressed, and has no late enc
       assert.deepEqual(others, [], column!.path_in_schema.join("."));
     }
   }
-  const large = Array.from({ length: 5 }, (_, i) => rowOf(i, 16 * 1024 * 1024));
+  const large = Array.from({ length: 5 }, (_, i) => rowOf(i, 4 * 1024 * 1024));
   const sizes = parquetMetadata(await write(large)).row_groups.map(({ num_rows }) => num_rows);
   assert.deepEqual(sizes, [2n, 2n, 1n]);
 });
