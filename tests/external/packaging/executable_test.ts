@@ -41,7 +41,9 @@ Deno.test("A server sets the runtime flags of its role itself", async () => {
       assert.equal(JSON.parse(line).ready, "meta");
       break;
     }
-    const variables = Deno.readTextFileSync(`/proc/${child.pid}/environ`).split("\0");
+    // Deno itself reads /proc only with all permissions.
+    const environ = new Deno.Command("cat", { args: [`/proc/${child.pid}/environ`] }).outputSync();
+    const variables = new TextDecoder().decode(environ.stdout).split("\0");
     for (const pair of Object.entries(runtimeEnvironment("meta", {}))) {
       assert(variables.includes(pair.join("=")), pair[0]);
     }
