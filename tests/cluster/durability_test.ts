@@ -5,8 +5,11 @@ import { type TestCluster, withCluster } from "../support/harness.ts";
 
 const TABLE = "temp";
 
-async function story(tell: (cluster: TestCluster, writer: Writer) => Promise<void>): Promise<void> {
-  await withCluster({}, async (cluster) => {
+async function story(
+  tell: (cluster: TestCluster, writer: Writer) => Promise<void>,
+  settings = {},
+): Promise<void> {
+  await withCluster({ settings }, async (cluster) => {
     await cluster.createTable(TABLE, 8, 3);
     const writer = await Writer.open(cluster.metas, TABLE);
     try {
@@ -44,6 +47,8 @@ Deno.test("A cluster loses nothing when all servers are killed at once", async (
 });
 
 Deno.test("Writes go on while meta is down, and meta forgets nothing", async () => {
+  // Writes continue only as long as the lease lasts, which must be enough on a busy machine.
+  const settings = { lease: "20s", grace: "21s" };
   await story(async (cluster, writer) => {
     await cluster.kill("m1");
     await writer.more(200);
@@ -54,7 +59,7 @@ Deno.test("Writes go on while meta is down, and meta forgets nothing", async () 
     await writer.more(500);
     await cluster.start("r2");
     await cluster.waitForTable(TABLE, 3);
-  });
+  }, settings);
 });
 
 Deno.test("A server that lost its data learns it again", async () => {

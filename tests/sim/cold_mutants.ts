@@ -21,7 +21,7 @@ export const COLD_MUTANTS: readonly Mutant[] = [
   {
     name: "M205 members that are on the disk count as missing",
     file: "storage/rows/structure_scene.ts",
-    test: "tests/unit/roles/replica/requests/structures_test.ts",
+    test: "tests/integration/structures_test.ts",
     edits: [[
       "if (this.#lacking > 0) throw new RowsMissing();",
       "if (this.#lacking < 0) throw new RowsMissing();",

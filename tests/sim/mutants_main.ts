@@ -31,6 +31,7 @@ const COPIED = [
   "tests/support",
   "tests/sim",
   "tests/unit",
+  "tests/integration",
   "tests/conformance",
   "deno.json",
   "deno.lock",

@@ -1,7 +1,7 @@
 // The files of `deno task compile` and `deno task package`, used with nothing but that file: from an empty
 // directory, with no Deno, no Node.js and no packages in reach. The runtime it is made of comes from
 // DENORT_BIN, from the program that DENORT_STUB names, which prints the path of one for Deno 2.4.2, or from Deno's
-// download host; where none of them gives one, the test says so and checks that the task does too.
+// download host.
 
 import assert from "node:assert/strict";
 
@@ -97,12 +97,7 @@ Deno.test("the compiled executable runs every role with nothing beside it", asyn
   const places = makePlaces();
   const { deno, env } = await compiler();
   const compiled = await build(places.build, "compile", deno, env);
-  if (compiled.code !== 0) {
-    assert.match(compiled.err, /There is no runtime stub for/);
-    console.warn("NOT TESTED: no runtime stub is in reach, so nothing could be compiled");
-    Deno.removeSync(places.dir, { recursive: true });
-    return;
-  }
+  assert.equal(compiled.code, 0, compiled.err);
   // The onebox looks at its processes with this one.
   await tryOut(places, ["cat"]);
 });

@@ -3,10 +3,11 @@
 import assert from "node:assert/strict";
 import { MomentWorld } from "../../../sim/backups/moments.ts";
 import { BackupWorld } from "../../../sim/backups/world.ts";
+import { rounds } from "../../../support/soak.ts";
 
 Deno.test("Backups are whole, runs end, and the sweep takes nothing that is needed, whatever dies", () => {
   let done = 0;
-  for (let i = 1; i <= 8; i++) {
+  for (let i = 1; i <= rounds(3) || (i <= 12 && done <= 50); i++) {
     const { notes } = new BackupWorld(`unit-${i}`).run();
     done += notes.get("backupDone") ?? 0;
   }

@@ -1,11 +1,11 @@
 // Operations over HTTP: who may ask, what is asked back, what is done once, and what long work answers.
 
 import assert from "node:assert/strict";
-import { PutUser } from "../../../../../src/schema/messages/access_rpc.ts";
-import { makeVerifier } from "../../../../../src/rpc/identity/scram.ts";
-import { SecuredCluster } from "../../secured_cluster.ts";
-import { basic, TOKEN, withApi } from "./served_api.ts";
-import { waitFor } from "../../../../support/wait.ts";
+import { PutUser } from "../../src/schema/messages/access_rpc.ts";
+import { makeVerifier } from "../../src/rpc/identity/scram.ts";
+import { SecuredCluster } from "../unit/roles/secured_cluster.ts";
+import { basic, TOKEN, withApi } from "../unit/roles/meta/admin/served_api.ts";
+import { waitFor } from "../support/wait.ts";
 
 const admin = basic("admin");
 const row = { table: "open", hash_key: "h", sort_key: "s" };

@@ -1,14 +1,14 @@
 // An index of places under writers that cross each other and die half-way.
 
 import assert from "node:assert/strict";
-import { compareBytes, equalBytes, fromUtf8, utf8 } from "../../../../src/base/bytes.ts";
-import { Prng } from "../../../../src/base/prng.ts";
-import { Err, StoreError } from "../../../../src/base/errors.ts";
-import { indexKeyOf, positionIn } from "../../../../src/client/geo/geo_rows.ts";
-import { metersBetween } from "../../../../src/client/geo/cells.ts";
-import { GeoTable } from "../../../../src/client/geo/mod.ts";
-import type { GeoStorage, Position } from "../../../../src/client/geo/mod.ts";
-import { decodeKey, encodeKey } from "../../../../src/schema/key_format.ts";
+import { compareBytes, equalBytes, fromUtf8, utf8 } from "../../src/base/bytes.ts";
+import { Prng } from "../../src/base/prng.ts";
+import { Err, StoreError } from "../../src/base/errors.ts";
+import { indexKeyOf, positionIn } from "../../src/client/geo/geo_rows.ts";
+import { metersBetween } from "../../src/client/geo/cells.ts";
+import { GeoTable } from "../../src/client/geo/mod.ts";
+import type { GeoStorage, Position } from "../../src/client/geo/mod.ts";
+import { decodeKey, encodeKey } from "../../src/schema/key_format.ts";
 
 /** Unix ms at which all begins. */
 const START = 1_767_225_600_000;

@@ -1,17 +1,24 @@
 // Partitions rebuilt from a store, with the real engine, against a model of the rows.
 
 import assert from "node:assert/strict";
-import { fromUtf8, utf8 } from "../../../../src/base/bytes.ts";
-import { tableObject } from "../../../../src/schema/backup_records.ts";
-import { decodeKey, encodeKey, partitionIndexOfKey } from "../../../../src/schema/key_format.ts";
-import type { Mutation } from "../../../../src/schema/mutation.ts";
-import { CHILD_DECREE_GAP } from "../../../../src/schema/partition_config.ts";
-import { ArchiveReader } from "../../../../storage/objects/archive_reader.ts";
-import { bundleName, BundleWriter } from "../../../../storage/objects/log_bundle.ts";
-import { StoreProblem } from "../../../../storage/objects/object_store.ts";
-import { type PartOrder, rebuildPart } from "../../../../storage/objects/part_reader.ts";
-import { sha256Hex } from "../../../../storage/objects/record_text.ts";
-import { type Change, FIRST_US, isIn, MapStore, mutationOf, storePart } from "./part_fixture.ts";
+import { fromUtf8, utf8 } from "../../src/base/bytes.ts";
+import { tableObject } from "../../src/schema/backup_records.ts";
+import { decodeKey, encodeKey, partitionIndexOfKey } from "../../src/schema/key_format.ts";
+import type { Mutation } from "../../src/schema/mutation.ts";
+import { CHILD_DECREE_GAP } from "../../src/schema/partition_config.ts";
+import { ArchiveReader } from "../../storage/objects/archive_reader.ts";
+import { bundleName, BundleWriter } from "../../storage/objects/log_bundle.ts";
+import { StoreProblem } from "../../storage/objects/object_store.ts";
+import { type PartOrder, rebuildPart } from "../../storage/objects/part_reader.ts";
+import { sha256Hex } from "../../storage/objects/record_text.ts";
+import {
+  type Change,
+  FIRST_US,
+  isIn,
+  MapStore,
+  mutationOf,
+  storePart,
+} from "../unit/storage/objects/part_fixture.ts";
 
 const HASH_KEYS = 300;
 const WRITES = 4000;

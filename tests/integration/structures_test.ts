@@ -3,33 +3,33 @@
 
 import assert from "node:assert/strict";
 import fc from "fast-check";
-import { EMPTY, fromUtf8, utf8 } from "../../../../../src/base/bytes.ts";
-import { Err } from "../../../../../src/base/errors.ts";
+import { EMPTY, fromUtf8, utf8 } from "../../src/base/bytes.ts";
+import { Err } from "../../src/base/errors.ts";
 import {
   encodeKey,
   partitionIndexOf,
   USER_KEYS_END,
   USER_KEYS_START,
-} from "../../../../../src/schema/key_format.ts";
-import { OpenSession, Put } from "../../../../../src/schema/messages/client_rpc.ts";
-import { SlowRequests } from "../../../../../src/schema/messages/load_rpc.ts";
-import { Rank } from "../../../../../src/schema/access.ts";
+} from "../../src/schema/key_format.ts";
+import { OpenSession, Put } from "../../src/schema/messages/client_rpc.ts";
+import { SlowRequests } from "../../src/schema/messages/load_rpc.ts";
+import { Rank } from "../../src/schema/access.ts";
 import {
   Structure,
   StructureRead,
   StructureWait,
-} from "../../../../../src/schema/messages/structure_rpc.ts";
-import { hashKeyFor, memberKey } from "../../../../../src/structures/heads.ts";
-import { decodeReply, type Reply } from "../../../../../src/structures/reply.ts";
-import type { EngineIterator, RangeOptions } from "../../../../../storage/engine/engine.ts";
-import { WriteBehindEngine } from "../../../../../storage/engine/write_behind.ts";
-import { MemoryEngine } from "../../../../sim/memory_engine.ts";
-import { MapScene } from "../../../structures/map_scene.ts";
-import { randomCommand } from "../../../structures/random_commands.ts";
-import { respOf, wordsOf } from "../../../structures/resp.ts";
-import { slowQuery } from "../../../../../roles/cluster/slow_requests.ts";
-import type { TraceSettings } from "../../../../../roles/replica/link/shard_link.ts";
-import { LeadShard, NO_TRACES, WRITE_HEAD } from "../shard_fixture.ts";
+} from "../../src/schema/messages/structure_rpc.ts";
+import { hashKeyFor, memberKey } from "../../src/structures/heads.ts";
+import { decodeReply, type Reply } from "../../src/structures/reply.ts";
+import type { EngineIterator, RangeOptions } from "../../storage/engine/engine.ts";
+import { WriteBehindEngine } from "../../storage/engine/write_behind.ts";
+import { MemoryEngine } from "../sim/memory_engine.ts";
+import { MapScene } from "../unit/structures/map_scene.ts";
+import { randomCommand } from "../unit/structures/random_commands.ts";
+import { respOf, wordsOf } from "../unit/structures/resp.ts";
+import { slowQuery } from "../../roles/cluster/slow_requests.ts";
+import type { TraceSettings } from "../../roles/replica/link/shard_link.ts";
+import { LeadShard, NO_TRACES, WRITE_HEAD } from "../unit/roles/replica/shard_fixture.ts";
 
 const HEAD = { ...WRITE_HEAD, mayPublish: false, scripts: [] };
 const READ = { stale: false, stalenessMaxMs: 0 };

@@ -2,34 +2,21 @@
 // docs/internals/replication.md, "The older log" (§11.9).
 
 import assert from "node:assert/strict";
-import { Err, StoreError } from "../../../../../src/base/errors.ts";
-import { SILENT } from "../../../../../src/observe/logger.ts";
-import type { RpcClient } from "../../../../../src/rpc/contract.ts";
-import { LOG_BEGIN, type LogPosition } from "../../../../../src/schema/log_position.ts";
-import {
-  decodeMutation,
-  encodeMutation,
-  type Mutation,
-} from "../../../../../src/schema/mutation.ts";
-import { makeDirDurable } from "../../../../../storage/disk/durable_dir.ts";
-import { OlderLog } from "../../../../../storage/log/older_log.ts";
-import { FetchQueue } from "../../../../../roles/replica/copies/fetch_queue.ts";
-import { OlderLogs } from "../../../../../roles/replica/copies/older_logs.ts";
-import type { ReplicaDriver } from "../../../../../roles/replica/driver/replica_driver.ts";
-import { MemoryFiles } from "../../../../sim/memory_files.ts";
-import {
-  missingPlaces,
-  oldestPosition,
-  readChanges,
-} from "../../../../../roles/replica/copies/changes.ts";
-import {
-  heldAs,
-  holdLog,
-  reachesBack,
-  releaseLog,
-} from "../../../../../roles/replica/copies/log_holds.ts";
-import { type Cluster, P, withCluster } from "../group_fixture.ts";
-import { waitFor } from "../../../../support/wait.ts";
+import { Err, StoreError } from "../../src/base/errors.ts";
+import { SILENT } from "../../src/observe/logger.ts";
+import type { RpcClient } from "../../src/rpc/contract.ts";
+import { LOG_BEGIN, type LogPosition } from "../../src/schema/log_position.ts";
+import { decodeMutation, encodeMutation, type Mutation } from "../../src/schema/mutation.ts";
+import { makeDirDurable } from "../../storage/disk/durable_dir.ts";
+import { OlderLog } from "../../storage/log/older_log.ts";
+import { FetchQueue } from "../../roles/replica/copies/fetch_queue.ts";
+import { OlderLogs } from "../../roles/replica/copies/older_logs.ts";
+import type { ReplicaDriver } from "../../roles/replica/driver/replica_driver.ts";
+import { MemoryFiles } from "../sim/memory_files.ts";
+import { missingPlaces, oldestPosition, readChanges } from "../../roles/replica/copies/changes.ts";
+import { heldAs, holdLog, reachesBack, releaseLog } from "../../roles/replica/copies/log_holds.ts";
+import { type Cluster, P, withCluster } from "../unit/roles/replica/group_fixture.ts";
+import { waitFor } from "../support/wait.ts";
 
 const LIMITS = { bytesMax: 50_000, mutationsMax: 100 };
 

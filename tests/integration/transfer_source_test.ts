@@ -1,14 +1,14 @@
 // The images a server gives to learners: their number is bounded, and places come free.
 
 import assert from "node:assert/strict";
-import type { ReplicaDriver } from "../../../../../roles/replica/driver/replica_driver.ts";
-import { TransferSource } from "../../../../../roles/replica/copies/transfer_source.ts";
-import { Err } from "../../../../../src/base/errors.ts";
-import { SILENT } from "../../../../../src/observe/logger.ts";
-import type { IncomingCall } from "../../../../../src/rpc/contract.ts";
-import type { LearnFetch } from "../../../../../src/schema/messages/replica_rpc.ts";
-import type { ResponseOf } from "../../../../../src/schema/messages/rpc.ts";
-import { engineOf } from "../reads_fixture.ts";
+import type { ReplicaDriver } from "../../roles/replica/driver/replica_driver.ts";
+import { TransferSource } from "../../roles/replica/copies/transfer_source.ts";
+import { Err } from "../../src/base/errors.ts";
+import { SILENT } from "../../src/observe/logger.ts";
+import type { IncomingCall } from "../../src/rpc/contract.ts";
+import type { LearnFetch } from "../../src/schema/messages/replica_rpc.ts";
+import type { ResponseOf } from "../../src/schema/messages/rpc.ts";
+import { engineOf } from "../unit/roles/replica/reads_fixture.ts";
 
 type Chunk = ResponseOf<typeof LearnFetch>;
 
