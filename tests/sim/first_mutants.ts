@@ -68,7 +68,7 @@ export const FIRST_MUTANTS: readonly Mutant[] = [
   {
     name: "M219 what was read counts as confirmed",
     file: "src/duplication/stream.ts",
-    test: "tests/unit/duplication/stream_test.ts",
+    test: "tests/integration/duplication_stream_test.ts",
     regions: true,
     edits: [["this.#confirmed = sent.upTo;", "this.#confirmed = this.#next.upTo;"]],
   },

@@ -172,7 +172,7 @@ export const REGION_MUTANTS: readonly Mutant[] = [
   {
     name: "M113 what a partition had shipped and lost counts as deleted",
     file: "storage/rows/versions.ts",
-    test: "tests/unit/duplication/stream_test.ts",
+    test: "tests/integration/duplication_stream_test.ts",
     edits: [["walk, walks: 0, seenUs: 0, ownCount };", "walk, ownCount };"]],
   },
   {

@@ -1,9 +1,9 @@
 // Some seeds of the simulated weeks; `deno task sim --world backups` runs as many as one likes.
 
 import assert from "node:assert/strict";
-import { MomentWorld } from "../../../sim/backups/moments.ts";
-import { BackupWorld } from "../../../sim/backups/world.ts";
-import { rounds } from "../../../support/soak.ts";
+import { MomentWorld } from "../sim/backups/moments.ts";
+import { BackupWorld } from "../sim/backups/world.ts";
+import { rounds } from "../support/soak.ts";
 
 Deno.test("Backups are whole, runs end, and the sweep takes nothing that is needed, whatever dies", () => {
   let done = 0;
