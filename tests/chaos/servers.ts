@@ -7,6 +7,7 @@ import { pathsOf, signal } from "../../roles/onebox/processes.ts";
 import { planServers } from "../../roles/onebox/state.ts";
 import { TcpRpcClient } from "../../src/rpc/rpc_client.ts";
 import { Network } from "./network.ts";
+import { reserveAddress } from "../support/ports.ts";
 
 /** What runs. */
 export interface ServersOptions {
@@ -44,7 +45,9 @@ export abstract class ProxiedServers {
       envOf: (name) => this.envOf(name),
       flagsOf: (name) => this.flagsOf(name),
     });
-    this.local.plan(withPorts(planServers(metas, replicas, 0)));
+    // Proxies must know the addresses before the servers start.
+    const servers = planServers(metas, replicas, 0);
+    this.local.plan(servers.map((server) => ({ ...server, address: reserveAddress() })));
     const named = (wanted: string) =>
       this.local.state.servers.filter(({ role }) => role === wanted).map(({ name }) => name);
     this.metas = named("meta");
@@ -129,30 +132,5 @@ export abstract class ProxiedServers {
   #signal(name: string, what: Deno.Signal): void {
     if (signal(this.local.entry(name).pid, this.dataDirOf(name), what)) return;
     throw new Error(`"${name}" had ended by itself`);
-  }
-}
-
-/**
- * Proxies must know the addresses before the servers start. The ports are held until all are chosen, and lie where
- * the kernel takes none for connections: while a server is down, no other program may get its port.
- */
-function withPorts(servers: ReturnType<typeof planServers>): ReturnType<typeof planServers> {
-  const held = servers.map(() => holdPort());
-  const planned = servers.map((server, i) => ({
-    ...server,
-    address: `127.0.0.1:${held[i]!.addr.port}`,
-  }));
-  for (const listener of held) listener.close();
-  return planned;
-}
-
-function holdPort(): Deno.TcpListener {
-  for (;;) {
-    const port = 20_000 + Math.floor(Math.random() * 12_000);
-    try {
-      return Deno.listen({ hostname: "127.0.0.1", port });
-    } catch (error) {
-      if (!(error instanceof Deno.errors.AddrInUse)) throw error;
-    }
   }
 }

@@ -1,4 +1,4 @@
-// A real cluster for a test: processes on kernel-chosen ports, everything in a temporary directory, failure
+// A real cluster for a test: processes on reserved ports, everything in a temporary directory, failure
 // detection fast enough for tests and slow enough for a busy machine. Built on the onebox, so that what
 // people run is what is tested. A failed test keeps the directory with the servers' logs and names it.
 
@@ -10,6 +10,7 @@ import { Probe } from "../../roles/onebox/probe.ts";
 import { planServers } from "../../roles/onebox/state.ts";
 import { SmallDisk } from "./small_disk.ts";
 import { waitFor } from "./wait.ts";
+import { reserveAddress } from "./ports.ts";
 
 /** What kind of cluster. */
 export interface ClusterOptions {
@@ -196,7 +197,11 @@ export async function withCluster(
         ? Array.from({ length: disks - 1 }, (_, i) => `${dir}/${name}/disk${i + 2}`)
         : [],
   });
-  local.plan(planServers(options.metas ?? 1, options.replicas ?? 3, 0), options.coordinator);
+  const servers = planServers(options.metas ?? 1, options.replicas ?? 3, 0);
+  local.plan(
+    servers.map((server) => ({ ...server, address: reserveAddress() })),
+    options.coordinator,
+  );
   let cluster: TestCluster | undefined;
   const smallDisks = new Map<string, SmallDisk>();
   try {

@@ -3,6 +3,7 @@
 
 import assert from "node:assert/strict";
 import { TEST_SETTINGS } from "./harness.ts";
+import { reserveAddress } from "./ports.ts";
 
 /** Directory of this version. */
 export const ROOT = decodeURIComponent(new URL("../../", import.meta.url).pathname).replace(
@@ -46,7 +47,7 @@ async function checkOut(commit: string, dir: string): Promise<void> {
 
 /** A server that is stopped and started again by another version, at the same address. */
 export class Server {
-  address = "127.0.0.1:0";
+  address = reserveAddress();
   /** Where its data is; it may be moved while the server is stopped. */
   dataDir: string;
   #process: Deno.ChildProcess | undefined;
