@@ -182,7 +182,7 @@ Deno.test("A transaction that cannot be is refused by name, and nothing is done"
       assert.equal(typed, 'OK\n"5"\nNot found\n');
       assert.match(
         await shell("transact 'check a x s not_exist' 'del a x s'"),
-        { codeName: "CONFLICT" },
+        /CONFLICT/,
       );
     } finally {
       await client.close();
