@@ -31,7 +31,11 @@ async function sameNumbersAgain(store: TestZooKeeper): Promise<void> {
   assert.ok(await second.has("elected"));
   const value = new Uint8Array(1);
   const late = first.coordinator.multi([{ op: "create", path: "/x", value }], 1);
-  await assert.rejects(late, (error: CoordinatorError) => error.kind === "notLeader");
+  // The outcome is unknown if the session ends while the write is in flight. The create below shows that it was not applied.
+  await assert.rejects(
+    late,
+    ({ kind }: CoordinatorError) => ["notLeader", "unknown"].includes(kind),
+  );
   assert.ok(await first.has("lost"), "Two lead");
   assert.deepEqual(await second.coordinator.multi([{ op: "create", path: "/x", value }], 1), [0]);
   await Promise.all([first.coordinator.close(), second.coordinator.close()]);
