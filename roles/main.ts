@@ -64,15 +64,15 @@ const ROLES: Readonly<Record<string, Role>> = {
   },
   onebox: {
     brief: "Run a complete cluster on this machine",
-    load: async () => (await import("./onebox/main_onebox.ts")).runOnebox,
+    load: async () => (await import("./tools/onebox/main_onebox.ts")).runOnebox,
   },
   init: {
     brief: "Write certificates, settings and systemd units for a secure cluster",
-    load: async () => (await import("./setup/init.ts")).runInit,
+    load: async () => (await import("./tools/setup/init.ts")).runInit,
   },
   cert: {
     brief: "List, issue and renew certificates",
-    load: async () => (await import("./setup/cert.ts")).runCert,
+    load: async () => (await import("./tools/setup/cert.ts")).runCert,
   },
   backup: {
     brief: "Read a backup repository without a cluster",
@@ -80,11 +80,11 @@ const ROLES: Readonly<Record<string, Role>> = {
   },
   bench: {
     brief: "Measure the throughput and latency of a cluster",
-    load: async () => (await import("./bench/main_bench.ts")).runBench,
+    load: async () => (await import("./tools/bench/main_bench.ts")).runBench,
   },
   bulk: {
     brief: "Build a bulk-load dataset from JSON Lines, CSV or Parquet files",
-    load: async () => (await import("./bulk/main_bulk.ts")).runBulk,
+    load: async () => (await import("./tools/bulk/main_bulk.ts")).runBulk,
   },
   health: {
     brief: "Check whether a server is ready",

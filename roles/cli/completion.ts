@@ -4,14 +4,14 @@ import { type AnySetting, keyOf } from "../../src/config/field.ts";
 import type { ServerRole } from "../../src/config/group.ts";
 import { CONFIG_FLAG } from "../../src/config/load.ts";
 import { declaredSettings } from "../../src/config/settings.ts";
-import { FLAGS as BENCH_FLAGS } from "../bench/flags.ts";
-import { FLAGS as BULK_FLAGS } from "../bulk/flags.ts";
+import { FLAGS as BENCH_FLAGS } from "../tools/bench/flags.ts";
+import { FLAGS as BULK_FLAGS } from "../tools/bulk/flags.ts";
 import { FLAGS as BACKUP_FLAGS } from "../offline/backup_tool.ts";
-import { COMMANDS as ONEBOX_COMMANDS } from "../onebox/main_onebox.ts";
-import { FLAGS as ONEBOX_FLAGS } from "../onebox/options.ts";
+import { COMMANDS as ONEBOX_COMMANDS } from "../tools/onebox/main_onebox.ts";
+import { FLAGS as ONEBOX_FLAGS } from "../tools/onebox/options.ts";
 import { FLAGS as HEALTH_FLAGS } from "../server/health.ts";
-import { ACTIONS as CERT_COMMANDS, FLAGS as CERT_FLAGS } from "../setup/cert.ts";
-import { FLAGS as INIT_FLAGS } from "../setup/init.ts";
+import { ACTIONS as CERT_COMMANDS, FLAGS as CERT_FLAGS } from "../tools/setup/cert.ts";
+import { FLAGS as INIT_FLAGS } from "../tools/setup/init.ts";
 import { BOOLEAN_FLAGS, VALUE_FLAGS } from "../shell/flags.ts";
 
 /** A command of the executable: its name and its one-line description. */

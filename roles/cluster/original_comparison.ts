@@ -4,10 +4,7 @@
 import { compareBytes, EMPTY, equalBytes } from "../../src/base/bytes.ts";
 import type { Table } from "../../src/client/mod.ts";
 import { haveCommon } from "../../src/duplication/heard.ts";
-import type {
-  OriginalCluster,
-  OriginalRow,
-} from "../../src/fronts/thrift/clusters/original_cluster.ts";
+import type { OriginalCluster, OriginalRow } from "../../src/thrift/clusters/original_cluster.ts";
 import { decodeKey, encodeKey, partitionIndexOfKey } from "../../src/schema/key_format.ts";
 import { secondsSince2016 } from "../../src/schema/value_format.ts";
 import { batchesOf, type OnWait, patiently, pause } from "./original_copy.ts";

@@ -9,7 +9,7 @@ import type {
   OriginalCluster,
   OriginalRow,
   RowBatch,
-} from "../../src/fronts/thrift/clusters/original_cluster.ts";
+} from "../../src/thrift/clusters/original_cluster.ts";
 
 /** What is copied, and how. */
 export interface CopyOptions {

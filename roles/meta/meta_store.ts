@@ -8,7 +8,7 @@ import type { ZkSecurity, ZkTls } from "../../src/coordination/zookeeper_client.
 import { tlsProblem } from "../../src/rpc/identity/certificates.ts";
 import type { LogCallback } from "../../src/observe/logger.ts";
 import type { Lives } from "../../src/rpc/life_watch.ts";
-import { diskFiles } from "../../storage/disk/disk_files.ts";
+import { diskFiles } from "../../storage/fs/disk_files.ts";
 import { fileProblem } from "../process/file_problem.ts";
 import { absolutePath } from "../process/paths.ts";
 import { readText } from "../process/saved_text.ts";

@@ -2,7 +2,7 @@
 // docs/ARCHITECTURE.md, "Work of meta's leader".
 
 import { systemClock } from "../../src/base/clock.ts";
-import { BACKUP_DEFAULTS } from "../../src/meta/backup/io.ts";
+import { BACKUP_DEFAULTS } from "../../src/backup/io.ts";
 import { openStore, storeNames } from "../process/backup_stores.ts";
 import type { PeerClusters } from "../server/peer_clusters.ts";
 import type { ServerProcess } from "../server/server_process.ts";

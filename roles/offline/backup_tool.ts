@@ -6,7 +6,7 @@ import { type AnySetting, choice, path, text } from "../../src/config/field.ts";
 import { readFlags } from "../../src/config/flags.ts";
 import { flagLines } from "../../src/config/help.ts";
 import { PROCESS } from "../../src/config/common_settings.ts";
-import { chooseBackup, entryOf, mayHold } from "../../src/meta/backup/restore_plan.ts";
+import { chooseBackup, entryOf, mayHold } from "../../src/backup/restore_plan.ts";
 import type { BackupManifest, BackupTable } from "../../src/schema/backup_records.ts";
 import { decodeKey } from "../../src/schema/key_format.ts";
 import { EPOCH_2016_SECONDS, secondsSince2016 } from "../../src/schema/value_format.ts";
@@ -16,7 +16,7 @@ import { type PartRow, rebuildPart } from "../../storage/objects/part_reader.ts"
 import { readRecord } from "../../storage/objects/record_text.ts";
 import { openStore } from "../process/backup_stores.ts";
 import { absolutePath } from "../process/paths.ts";
-import { doPart, type PartOrder } from "../replica/restore/part_work.ts";
+import { doPart, type PartOrder } from "../replica/services/restore/part_work.ts";
 import { ParquetFolder } from "../rows/parquet_folder.ts";
 import { writeRow } from "../rows/write_rows.ts";
 

@@ -8,14 +8,14 @@ import { USER_KEYS_END, USER_KEYS_START } from "../../src/schema/key_format.ts";
 import { ingestIn } from "../../src/schema/ingest_body.ts";
 import { decodeMutation } from "../../src/schema/mutation.ts";
 import { readBody } from "../../src/schema/mutation_body.ts";
-import { diskFiles } from "../../storage/disk/disk_files.ts";
+import { diskFiles } from "../../storage/fs/disk_files.ts";
 import { type Engine, EngineError } from "../../storage/engine/engine.ts";
 import { LateEngine } from "../../storage/engine/late_engine.ts";
-import { describeLevel, openLevelEngine } from "../../storage/level/level_engine.ts";
-import { RecordKind } from "../../storage/log/log.ts";
-import { decodeBallot, RECONCILE_END_NONE } from "../../storage/log/log_format.ts";
-import { readSegment } from "../../storage/log/log_reader.ts";
-import { listSegments, segmentPath } from "../../storage/log/log_segments.ts";
+import { describeLevel, openLevelEngine } from "../../storage/leveldb/level_engine.ts";
+import { RecordKind } from "../../storage/wal/log.ts";
+import { decodeBallot, RECONCILE_END_NONE } from "../../storage/wal/log_format.ts";
+import { readSegment } from "../../storage/wal/log_reader.ts";
+import { listSegments, segmentPath } from "../../storage/wal/log_segments.ts";
 import {
   lacksEngine,
   listAside,

@@ -11,11 +11,11 @@ import {
 } from "../../src/schema/value_format.ts";
 import type { TableRow } from "../../src/client/mod.ts";
 import { readApplied } from "../../storage/rows/apply.ts";
-import { diskFiles } from "../../storage/disk/disk_files.ts";
+import { diskFiles } from "../../storage/fs/disk_files.ts";
 import type { BatchOp, EngineIterator, Entry } from "../../storage/engine/engine.ts";
 import { OverlaidIterator } from "../../storage/engine/late_ranges.ts";
-import { LevelRescue } from "../../storage/level/level_rescue.ts";
-import { listSegments, readSegmentHead, segmentPath } from "../../storage/log/log_segments.ts";
+import { LevelRescue } from "../../storage/leveldb/level_rescue.ts";
+import { listSegments, readSegmentHead, segmentPath } from "../../storage/wal/log_segments.ts";
 import { asideLogDir } from "../../storage/replicas/log_copy.ts";
 import { findRemains, type Remains } from "./remains.ts";
 import { type LoggedRecord, recordsOf } from "./offline.ts";

@@ -4,8 +4,8 @@
 
 import type { PartitionId } from "../../src/base/ids.ts";
 import { type DataDir, DataDirs } from "../../storage/replicas/data_dir.ts";
-import { diskFiles } from "../../storage/disk/disk_files.ts";
-import { openLevelEngine } from "../../storage/level/level_engine.ts";
+import { diskFiles } from "../../storage/fs/disk_files.ts";
+import { openLevelEngine } from "../../storage/leveldb/level_engine.ts";
 import { type NodeRecord, readRecord } from "../../storage/replicas/node_record.ts";
 import { absolutePath } from "../process/paths.ts";
 import { type RestoreOutcome, restoreReplicas } from "../../storage/replicas/replica_restore.ts";

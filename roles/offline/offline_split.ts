@@ -19,10 +19,10 @@ import {
   USER_KEYS_START,
 } from "../../src/schema/key_format.ts";
 import { appliedOp, formatOp, readApplied, sessionsOp } from "../../storage/rows/apply.ts";
-import { diskFiles } from "../../storage/disk/disk_files.ts";
+import { diskFiles } from "../../storage/fs/disk_files.ts";
 import type { BatchOp, Engine } from "../../storage/engine/engine.ts";
-import { openLevelEngine } from "../../storage/level/level_engine.ts";
-import { listSegments, segmentPath } from "../../storage/log/log_segments.ts";
+import { openLevelEngine } from "../../storage/leveldb/level_engine.ts";
+import { listSegments, segmentPath } from "../../storage/wal/log_segments.ts";
 import {
   listReplicas,
   type Manifest,

@@ -3,7 +3,7 @@
 
 import { indexOf } from "../../src/base/ids.ts";
 import { ownsKey } from "../../src/replication/writes/ownership.ts";
-import { diskFiles } from "../../storage/disk/disk_files.ts";
+import { diskFiles } from "../../storage/fs/disk_files.ts";
 import {
   engineNumber,
   enginePath,

@@ -6,7 +6,7 @@
 import { createHmac } from "node:crypto";
 import { toHex } from "../../src/base/bytes.ts";
 import { type Cluster, Err, StoreError } from "../../src/client/mod.ts";
-import type { Account, Keyspace, ListedUser } from "../../src/fronts/redis/host.ts";
+import type { Account, Keyspace, ListedUser } from "../../src/redis/gateway/host.ts";
 import { LoginThrottle } from "../../src/rpc/identity/login_throttle.ts";
 import { type Prover, randomPlain } from "../../src/rpc/identity/scram.ts";
 import { mayUse, Rank, Right, roleKey, tableRights } from "../../src/schema/access.ts";

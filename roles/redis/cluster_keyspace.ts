@@ -5,8 +5,8 @@ import { EMPTY, equalBytes, toHex } from "../../src/base/bytes.ts";
 import { type PartitionId, partitionId } from "../../src/base/ids.ts";
 import { RecentMap } from "../../src/base/recent_map.ts";
 import { type Cluster, Err, StoreError, type Table, type TableRow } from "../../src/client/mod.ts";
-import { isHidden } from "../../src/fronts/redis/kept/hidden_keys.ts";
-import type { ScanPlace } from "../../src/fronts/redis/cursors.ts";
+import { isHidden } from "../../src/redis/gateway/kept/hidden_keys.ts";
+import type { ScanPlace } from "../../src/redis/gateway/cursors.ts";
 import type {
   Asker,
   FoundKey,
@@ -17,7 +17,7 @@ import type {
   Slots,
   TableSize,
   WatchedKey,
-} from "../../src/fronts/redis/host.ts";
+} from "../../src/redis/gateway/host.ts";
 import { versionFrom } from "../../src/client/calls/structures.ts";
 // Loaded up front, so that no command waits for the import.
 import "../../src/client/redis_modules.ts";
@@ -26,12 +26,12 @@ import { partitionIndexOf } from "../../src/schema/key_format.ts";
 import { slotRanges, SLOTS } from "../../src/schema/key_slots.ts";
 import { TRANSACTION_KEYS_MAX } from "../../src/schema/messages/transaction_records.ts";
 import { EPOCH_2016_SECONDS } from "../../src/schema/value_format.ts";
-import { type CommandCall, Refusal, WRONG_TYPE } from "../../src/structures/command.ts";
-import { COMMANDS, keysNamedBy } from "../../src/structures/command_table.ts";
-import { isEventRow } from "../../src/structures/events/event_format.ts";
-import { decodeHead, encodeHead, hashKeyFor, keyFrom } from "../../src/structures/heads.ts";
-import type { KeyTransfer } from "../../src/structures/keys.ts";
-import { NIL, OK, type Reply } from "../../src/structures/reply.ts";
+import { type CommandCall, Refusal, WRONG_TYPE } from "../../src/redis/evaluator/command.ts";
+import { COMMANDS, keysNamedBy } from "../../src/redis/evaluator/command_table.ts";
+import { isEventRow } from "../../src/redis/evaluator/events/event_format.ts";
+import { decodeHead, encodeHead, hashKeyFor, keyFrom } from "../../src/redis/evaluator/heads.ts";
+import type { KeyTransfer } from "../../src/redis/evaluator/keys.ts";
+import { NIL, OK, type Reply } from "../../src/redis/evaluator/reply.ts";
 import { BEHIND_MEMBERS, slotHeads } from "./slot_keys.ts";
 import { TableNotifications } from "./table_notifications.ts";
 

@@ -3,13 +3,13 @@
 
 import { randomBytes } from "node:crypto";
 import nodeProcess from "node:process";
-import { Arrivals } from "../../src/fronts/redis/arrivals.ts";
-import { type CommandMetrics, Counts } from "../../src/fronts/redis/counts.ts";
-import { Cursors } from "../../src/fronts/redis/cursors.ts";
-import { Monitors } from "../../src/fronts/redis/monitors.ts";
-import { Pause } from "../../src/fronts/redis/pause.ts";
-import { Refusals } from "../../src/fronts/redis/refusals.ts";
-import type { Account, Host } from "../../src/fronts/redis/host.ts";
+import { Arrivals } from "../../src/redis/gateway/arrivals.ts";
+import { type CommandMetrics, Counts } from "../../src/redis/gateway/counts.ts";
+import { Cursors } from "../../src/redis/gateway/cursors.ts";
+import { Monitors } from "../../src/redis/gateway/monitors.ts";
+import { Pause } from "../../src/redis/gateway/pause.ts";
+import { Refusals } from "../../src/redis/gateway/refusals.ts";
+import type { Account, Host } from "../../src/redis/gateway/host.ts";
 import type { Metrics } from "../../src/observe/metrics.ts";
 import { VERSION } from "../process/version.ts";
 import { Accounts, type ClusterAccount, type Opened } from "./accounts.ts";

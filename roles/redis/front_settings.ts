@@ -2,7 +2,7 @@
 // load their code. docs/develop/redis.md.
 
 import type { Settings } from "../../src/config/settings.ts";
-import type { Host } from "../../src/fronts/redis/host.ts";
+import type { Host } from "../../src/redis/gateway/host.ts";
 import type { SecurityOptions } from "../../src/rpc/identity/security.ts";
 import { isLoopback } from "../process/security.ts";
 

@@ -4,7 +4,7 @@
 import { systemClock } from "../../src/base/clock.ts";
 import { Cluster } from "../../src/client/cluster.ts";
 import { PROCESS } from "../../src/config/common_settings.ts";
-import { RedisPort } from "../../src/fronts/redis/listener.ts";
+import { RedisPort } from "../../src/redis/gateway/listener.ts";
 import { callbackOf } from "../../src/observe/logger.ts";
 import { clientDialSecurity } from "../../src/rpc/identity/security.ts";
 import { rpcContext } from "../../src/rpc/options.ts";

@@ -1,21 +1,21 @@
 // The keyspace notifications of a table: its flags are a table variable, and its events come from the change feed. Redis commands
-// record the names of their events in rows (src/structures/events). The events of other writes, such as a plain SET, a write by
+// record the names of their events in rows (src/redis/evaluator/events). The events of other writes, such as a plain SET, a write by
 // another protocol or the removal of an expired key, follow from the old and the new head.
 
 import { latin, utf8 } from "../../src/base/bytes.ts";
 import { type Change, type Cluster, Err, StoreError, type Table } from "../../src/client/mod.ts";
-import type { KeyEvent, Keyspace, Notifications } from "../../src/fronts/redis/host.ts";
-import { isHidden } from "../../src/fronts/redis/kept/hidden_keys.ts";
+import type { KeyEvent, Keyspace, Notifications } from "../../src/redis/gateway/host.ts";
+import { isHidden } from "../../src/redis/gateway/kept/hidden_keys.ts";
 import { KEYSPACE_EVENTS_ENV, parseTableEnvs } from "../../src/schema/table_envs.ts";
-import { foundRowsIn, storedRowsCall } from "../../src/structures/apart/stored_rows.ts";
-import { decodeEvents, isEventRow } from "../../src/structures/events/event_format.ts";
+import { foundRowsIn, storedRowsCall } from "../../src/redis/evaluator/apart/stored_rows.ts";
+import { decodeEvents, isEventRow } from "../../src/redis/evaluator/events/event_format.ts";
 import {
   decodeHead,
   hashKeyFor,
   type Head,
   keyFrom,
   STAGING_EXPIRE_MS,
-} from "../../src/structures/heads.ts";
+} from "../../src/redis/evaluator/heads.ts";
 
 type RowChange = Extract<Change, { readonly hashKey: Uint8Array }>;
 

@@ -23,7 +23,7 @@ import { Propose } from "../../src/schema/messages/meta_rpc.ts";
 import type { ReplicaReport } from "../../src/schema/types.ts";
 import { keepAsideLogs } from "../../storage/replicas/aside_log.ts";
 import { type DataDir, DataDirs } from "../../storage/replicas/data_dir.ts";
-import { diskFiles } from "../../storage/disk/disk_files.ts";
+import { diskFiles } from "../../storage/fs/disk_files.ts";
 import { OTHER_DIRS } from "../../storage/replicas/new_dir.ts";
 import { removeForeignSharedLogs } from "../../storage/replicas/recover_shard.ts";
 import type { AuditSink } from "../server/audit.ts";
@@ -43,7 +43,7 @@ import type {
   TraceSettings,
 } from "./link/shard_link.ts";
 import type { RunningServices } from "./service.ts";
-import { type AskMeta, leaderless } from "./upkeep/leaderless.ts";
+import { type AskMeta, leaderless } from "./services/maintenance/leaderless.ts";
 import { NodeDriver } from "./control/node_driver.ts";
 import { Shard, TICK_MS } from "./shard/shard.ts";
 import type { ShardInbox } from "./shard/shard_inbox.ts";

@@ -2,10 +2,10 @@
 // addresses of the servers that its answers name. docs/develop/pegasus-clients.md.
 
 import { lookup } from "node:dns/promises";
-import { httpFronts } from "../../src/fronts/http_redirect.ts";
-import { AddressBook } from "../../src/fronts/thrift/addresses.ts";
-import { thriftFronts } from "../../src/fronts/thrift/fronts.ts";
-import type { Answerer } from "../../src/fronts/thrift/message.ts";
+import { httpFronts } from "../../src/thrift/http_redirect.ts";
+import { AddressBook } from "../../src/thrift/addresses.ts";
+import { thriftFronts } from "../../src/thrift/fronts.ts";
+import type { Answerer } from "../../src/thrift/message.ts";
 import type { Logger } from "../../src/observe/logger.ts";
 import { everyBeat } from "../../src/rpc/beat.ts";
 import type { Front } from "../../src/rpc/serving/door.ts";

@@ -1,4 +1,4 @@
-// The one door to the disk, as an interface: storage/disk/disk_files.ts opens it on a real machine,
+// The one door to the disk, as an interface: storage/fs/disk_files.ts opens it on a real machine,
 // tests/sim/memory_files.ts models lost unsynced writes, torn tails, failing fsyncs and full disks.
 // Paths are absolute. Every method may throw a FilesError.
 

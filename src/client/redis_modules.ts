@@ -1,7 +1,7 @@
 // Importing this file loads the client's Redis code. Applications do so on first use (redis_loader.ts). The Redis gateway
 // imports it up front, so that no command waits for it.
 
-import { SentTexts } from "../structures/scripts/texts.ts";
+import { SentTexts } from "../redis/evaluator/scripts/texts.ts";
 import * as structures from "./calls/structures.ts";
 import { redisSupport } from "./redis_support.ts";
 import { ApartCommands } from "./transactions/apart_commands.ts";

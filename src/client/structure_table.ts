@@ -3,7 +3,7 @@
 
 import { EMPTY } from "../base/bytes.ts";
 import { partitionIndexOf } from "../schema/key_format.ts";
-import type { SentTexts } from "../structures/scripts/texts.ts";
+import type { SentTexts } from "../redis/evaluator/scripts/texts.ts";
 import type { CallSpec, Target } from "./calls/call.ts";
 import * as requests from "./calls/requests.ts";
 import type * as structures from "./calls/structures.ts";
@@ -34,7 +34,7 @@ export abstract class StructureTable {
 
   /**
    * Where which keys are, if that is known for certain; else {@link loadRoutes} asks. The hash key of a Redis key depends on
-   * it (src/structures/heads.ts).
+   * it (src/redis/evaluator/heads.ts).
    * @internal
    */
   abstract get routes(): RouteMap | undefined;
@@ -48,9 +48,9 @@ export abstract class StructureTable {
 
   /**
    * Redis' commands on a key, in order, all in one write or at one moment. Their names and replies are Redis'
-   * (src/structures/command_table.ts).
+   * (src/redis/evaluator/command_table.ts).
    *
-   * @param hashKey Of the key (src/structures/heads.ts).
+   * @param hashKey Of the key (src/redis/evaluator/heads.ts).
    * @param watched Keys that must be as {@link watchStructure} saw them.
    * @param mayPublish Scripts may publish: the caller sends what the replies of kind "sending" have.
    * @returns One reply each; `undefined`: one of the watched keys has changed, and nothing was done.

@@ -13,7 +13,7 @@ import * as specs from "./calls/call_specs.ts";
 import { Call, type CallSpec, type TableState, type Target } from "./calls/call.ts";
 import type { Executor } from "./calls/execute.ts";
 import type { GetMessages } from "./calls/gets.ts";
-import type { KeyTransfer } from "../structures/keys.ts";
+import type { KeyTransfer } from "../redis/evaluator/keys.ts";
 import type { CommandCall, Reply, WatchedKey } from "./calls/structures.ts";
 import { isKept, stepsOf } from "./calls/tracing.ts";
 import { invalidArgument } from "./failures.ts";

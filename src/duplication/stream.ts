@@ -1,6 +1,6 @@
 // What one partition sends to one partition of another cluster, as a state machine: asks where the other one stands, ships
 // what was committed behind that, and compares rows where the log does not help. `step` takes one event and pushes effects;
-// at most one message is on its way, and one read. A driver performs them: roles/replica/duplication/shipper.ts, and the
+// at most one message is on its way, and one read. A driver performs them: roles/replica/services/duplication/shipper.ts, and the
 // simulator. docs/internals/duplication.md, "A stream" and "Comparing".
 
 import { latin } from "../base/bytes.ts";

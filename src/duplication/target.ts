@@ -1,5 +1,5 @@
 // What a partition does when another cluster compares rows with it: which ones it wants, and which of its own were deleted
-// there. Pure: the receiver (roles/replica/duplication/dup_receiver.ts) reads the rows and writes what follows.
+// there. Pure: the receiver (roles/replica/services/duplication/dup_receiver.ts) reads the rows and writes what follows.
 // docs/internals/duplication.md, "Comparing".
 
 import { equalBytes, latin } from "../base/bytes.ts";

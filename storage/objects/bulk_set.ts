@@ -1,6 +1,6 @@
 // A set: rows as finished tables, in a folder or a store, for a bulk load. Invariants: without `set.json` there is no set;
 // what is read here names only files of the set, and its tables are in order and do not overlap, as far as they say.
-// Whether the tables are what they say, their reader proves (storage/level). docs/internals/storage.md, "Sets".
+// Whether the tables are what they say, their reader proves (storage/leveldb). docs/internals/storage.md, "Sets".
 
 import { compareBytes, fromHex } from "../../src/base/bytes.ts";
 import {

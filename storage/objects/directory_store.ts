@@ -1,7 +1,7 @@
 // Objects as files of a directory that all servers see. An object is written under `new~/`, synced, renamed and its
 // folder synced. Waits never hold the thread: the directory may be a network's. docs/operate/backup-restore.md, "Backup repositories".
 
-import { parentOf } from "../disk/durable_dir.ts";
+import { parentOf } from "../fs/durable_dir.ts";
 import { walkNames } from "./name_walk.ts";
 import {
   checkName,

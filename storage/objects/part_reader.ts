@@ -16,10 +16,10 @@ import { encodeKey, nextKey, USER_KEYS_END } from "../../src/schema/key_format.t
 import type { LogPosition } from "../../src/schema/log_position.ts";
 import type { Mutation } from "../../src/schema/mutation.ts";
 import { expireTsOf, isExpired, timestampUsOf, userDataOf } from "../../src/schema/value_format.ts";
-import { diskFiles } from "../disk/disk_files.ts";
+import { diskFiles } from "../fs/disk_files.ts";
 import { type Engine, type Entry, META_KEY_PREFIX } from "../engine/engine.ts";
-import { openLevelEngine } from "../level/level_engine.ts";
-import { levelTableEntry, manifestOf, tableFileName } from "../level/level_manifest.ts";
+import { openLevelEngine } from "../leveldb/level_engine.ts";
+import { levelTableEntry, manifestOf, tableFileName } from "../leveldb/level_manifest.ts";
 import { applyOps, readApplied, readAppliedTimestamp } from "../rows/apply.ts";
 import type { ArchiveReader, ArchiveStart } from "./archive_reader.ts";
 import { type ObjectStore, StoreProblem } from "./object_store.ts";

@@ -6,11 +6,11 @@
 import type { Files } from "../../src/base/files.ts";
 import { formatPartition, type PartitionId } from "../../src/base/ids.ts";
 import type { StoragePlan } from "./data_dir.ts";
-import type { LogRecord } from "../log/log.ts";
-import { makeDirDurable } from "../disk/durable_dir.ts";
+import type { LogRecord } from "../wal/log.ts";
+import { makeDirDurable } from "../fs/durable_dir.ts";
 import { listSharedLogs } from "./log_dir.ts";
-import { SegmentKind } from "../log/log_format.ts";
-import { readLog } from "../log/log_segments.ts";
+import { SegmentKind } from "../wal/log_format.ts";
+import { readLog } from "../wal/log_segments.ts";
 import { asideLogDir, LogCopy } from "./log_copy.ts";
 import { listAside, listReplicas, replicasDir, sharedLogDir } from "./replica_dir.ts";
 

@@ -16,7 +16,7 @@ import {
 } from "../../src/base/ids.ts";
 import { holdsOfChild } from "../../src/schema/log_hold.ts";
 import { CHILD_DECREE_GAP } from "../../src/schema/partition_config.ts";
-import { makeDirDurable } from "../disk/durable_dir.ts";
+import { makeDirDurable } from "../fs/durable_dir.ts";
 import type { Engine } from "../engine/engine.ts";
 import {
   appliedOp,

@@ -9,7 +9,7 @@ import { fromUtf8 } from "../../src/base/bytes.ts";
 import { type Files, FilesError } from "../../src/base/files.ts";
 import type { PartitionId } from "../../src/base/ids.ts";
 import { NO_MARK, type StoreMark } from "../../src/schema/types.ts";
-import { makeDirDurable } from "../disk/durable_dir.ts";
+import { makeDirDurable } from "../fs/durable_dir.ts";
 import { type KeptLog, listKept } from "./kept_log.ts";
 import { findLogs, hasLogs, lockLogDir, type LogPlace, markLogDir } from "./log_dir.ts";
 import {

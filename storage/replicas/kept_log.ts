@@ -9,9 +9,9 @@ import { type Files, isNoFile } from "../../src/base/files.ts";
 import { formatPartition, type PartitionId, tableOf } from "../../src/base/ids.ts";
 import { readTable, tableValue } from "../../src/schema/table_record.ts";
 import { type ReplicaReport, replicaReport, type TableInfo } from "../../src/schema/types.ts";
-import { makeDirDurable } from "../disk/durable_dir.ts";
-import type { LogRecord } from "../log/log.ts";
-import { listSegments, readOldSegment, segmentPath } from "../log/log_segments.ts";
+import { makeDirDurable } from "../fs/durable_dir.ts";
+import type { LogRecord } from "../wal/log.ts";
+import { listSegments, readOldSegment, segmentPath } from "../wal/log_segments.ts";
 import { asideLogDir, LogCopy } from "./log_copy.ts";
 import { encodeChecked, LayoutError, listAside, readChecked, replicasDir } from "./replica_dir.ts";
 

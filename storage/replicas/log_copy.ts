@@ -2,11 +2,11 @@
 // and on stable storage. docs/internals/storage.md, "Moved aside".
 
 import type { Files } from "../../src/base/files.ts";
-import { makeDirDurable, parentOf } from "../disk/durable_dir.ts";
-import { BlockBuffer } from "../log/block_buffer.ts";
-import type { LogRecord } from "../log/log.ts";
-import { SegmentKind } from "../log/log_format.ts";
-import { createSegment, type OpenSegment } from "../log/log_segments.ts";
+import { makeDirDurable, parentOf } from "../fs/durable_dir.ts";
+import { BlockBuffer } from "../wal/block_buffer.ts";
+import type { LogRecord } from "../wal/log.ts";
+import { SegmentKind } from "../wal/log_format.ts";
+import { createSegment, type OpenSegment } from "../wal/log_segments.ts";
 
 /** Bytes that wait in memory for one replica. */
 const WRITE_AT_BYTES = 1024 * 1024;

@@ -5,7 +5,7 @@
 // directories. docs/internals/storage.md, "Directories".
 
 import { type Files, FilesError } from "../../src/base/files.ts";
-import { makeDirDurable } from "../disk/durable_dir.ts";
+import { makeDirDurable } from "../fs/durable_dir.ts";
 
 const PREFIX = "owner.";
 

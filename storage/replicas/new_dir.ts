@@ -3,8 +3,8 @@
 // docs/internals/storage.md, "Several directories".
 
 import { type Files, FilesError } from "../../src/base/files.ts";
-import { type DiskSpace, diskSpaceOf, isLow } from "../disk/disk_space.ts";
-import { makeDirDurable } from "../disk/durable_dir.ts";
+import { type DiskSpace, diskSpaceOf, isLow } from "../fs/disk_space.ts";
+import { makeDirDurable } from "../fs/durable_dir.ts";
 import { randomId, type RecordedDir } from "./node_record.ts";
 
 /** What a new directory is held against. */

@@ -6,7 +6,7 @@
 import { toHex } from "../../src/base/bytes.ts";
 import { type Files, isNoSpace } from "../../src/base/files.ts";
 import { NO_MARK, type StoreMark } from "../../src/schema/types.ts";
-import { parentOf } from "../disk/durable_dir.ts";
+import { parentOf } from "../fs/durable_dir.ts";
 import { encodeChecked, LayoutError, readChecked } from "./replica_dir.ts";
 
 /** What a directory's `node` file says. */

@@ -7,7 +7,7 @@ import type { Decree } from "../../src/base/ids.ts";
 import { fromHex } from "../../src/base/bytes.ts";
 import { timestampUsOf } from "../../src/schema/value_format.ts";
 import type { BatchOp, Engine } from "../engine/engine.ts";
-import { type TableRun, TAG_BYTES } from "../level/table_run.ts";
+import { type TableRun, TAG_BYTES } from "../leveldb/table_run.ts";
 import { appliedOp, ensureFormat, sessionsOp } from "../rows/apply.ts";
 import { encodeRoleRow, readAhead, readRoleRow, ROLE_KEY, type RoleRow } from "../rows/dup_rows.ts";
 import { encodeChecked, isPart, readChecked, type ReplicaDir } from "./replica_dir.ts";

@@ -10,11 +10,11 @@ import type { StoragePlan } from "./data_dir.ts";
 import { dropKept, type KeptLog, listKept } from "./kept_log.ts";
 import { asideLogDir } from "./log_copy.ts";
 import { listSharedLogs, unmarkLogDir } from "./log_dir.ts";
-import { SegmentKind, type TableEntry } from "../log/log_format.ts";
-import type { LogVisitor } from "../log/log_reader.ts";
-import { listSegments, readLog, readSegmentHead, segmentPath } from "../log/log_segments.ts";
-import type { LogDamage, LogRecord, PrivateLog, SharedLog } from "../log/log.ts";
-import { openPrivateLog } from "../log/private_log.ts";
+import { SegmentKind, type TableEntry } from "../wal/log_format.ts";
+import type { LogVisitor } from "../wal/log_reader.ts";
+import { listSegments, readLog, readSegmentHead, segmentPath } from "../wal/log_segments.ts";
+import type { LogDamage, LogRecord, PrivateLog, SharedLog } from "../wal/log.ts";
+import { openPrivateLog } from "../wal/private_log.ts";
 import { type BodyAllowance, type ReplayResult, ReplicaReplay } from "./replay.ts";
 import {
   LayoutError,
@@ -24,7 +24,7 @@ import {
   savedLogOf,
   sharedLogDir,
 } from "./replica_dir.ts";
-import { type GroupObserver, openSharedLog } from "../log/shared_log.ts";
+import { type GroupObserver, openSharedLog } from "../wal/shared_log.ts";
 
 export interface RecoverShardOptions {
   readonly files: Files;

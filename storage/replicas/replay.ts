@@ -5,8 +5,8 @@
 
 import type { Ballot, Decree, PartitionId } from "../../src/base/ids.ts";
 import { decodeMutation, type Mutation } from "../../src/schema/mutation.ts";
-import { decodeBallot } from "../log/log_format.ts";
-import { type LogDamage, type LogRecord, RecordKind } from "../log/log.ts";
+import { decodeBallot } from "../wal/log_format.ts";
+import { type LogDamage, type LogRecord, RecordKind } from "../wal/log.ts";
 
 /** What the manifest says. */
 export interface ReplayStart {

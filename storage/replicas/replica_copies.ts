@@ -6,10 +6,10 @@ import type { Files } from "../../src/base/files.ts";
 import { type Ballot, type Decree, formatPartition, type PartitionId } from "../../src/base/ids.ts";
 import { sharedLogsOf } from "./aside_log.ts";
 import type { StoragePlan } from "./data_dir.ts";
-import type { LogRecord } from "../log/log.ts";
-import { SegmentKind } from "../log/log_format.ts";
-import { readLog } from "../log/log_segments.ts";
-import { openPrivateLog } from "../log/private_log.ts";
+import type { LogRecord } from "../wal/log.ts";
+import { SegmentKind } from "../wal/log_format.ts";
+import { readLog } from "../wal/log_segments.ts";
+import { openPrivateLog } from "../wal/private_log.ts";
 import { asideLogDir } from "./log_copy.ts";
 import { type ReplayResult, ReplicaReplay } from "./replay.ts";
 import {

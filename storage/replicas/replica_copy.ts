@@ -4,7 +4,7 @@
 
 import type { FileHandle, Files } from "../../src/base/files.ts";
 import type { PartitionId } from "../../src/base/ids.ts";
-import { makeDirDurable } from "../disk/durable_dir.ts";
+import { makeDirDurable } from "../fs/durable_dir.ts";
 import { isPart, ReplicaDir, replicasDir } from "./replica_dir.ts";
 
 /** Bytes read and written at a time, between two turns of the event loop. */

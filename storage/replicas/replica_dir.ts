@@ -16,8 +16,8 @@ import {
 } from "../../src/base/ids.ts";
 import { type LogHold, withArchived } from "../../src/schema/log_hold.ts";
 import type { LogBase } from "../../src/schema/log_position.ts";
-import { makeDirDurable } from "../disk/durable_dir.ts";
-import type { SavedLog } from "../log/old_segments.ts";
+import { makeDirDurable } from "../fs/durable_dir.ts";
+import type { SavedLog } from "../wal/old_segments.ts";
 
 /** Version of the layout of a data directory and of the files in this file's care. */
 const LAYOUT_VERSION = 1;

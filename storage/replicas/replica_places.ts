@@ -7,7 +7,7 @@ import { type Files, FilesError } from "../../src/base/files.ts";
 import { formatPartition, type PartitionId } from "../../src/base/ids.ts";
 import type { DataDir } from "./data_dir.ts";
 import { replicasDir } from "./replica_dir.ts";
-import { type DiskSpace, diskSpaceOf, isLow } from "../disk/disk_space.ts";
+import { type DiskSpace, diskSpaceOf, isLow } from "../fs/disk_space.ts";
 
 /** What a set is made from. */
 export interface ReplicaPlacesOptions {

@@ -9,8 +9,8 @@ import { encodeMutation } from "../../src/schema/mutation.ts";
 import { readApplied, readSessions } from "../rows/apply.ts";
 import type { StoragePlan } from "./data_dir.ts";
 import type { Engine } from "../engine/engine.ts";
-import { RecordKind } from "../log/log.ts";
-import { openPrivateLog } from "../log/private_log.ts";
+import { RecordKind } from "../wal/log.ts";
+import { openPrivateLog } from "../wal/private_log.ts";
 import {
   engineIn,
   engineNumber,

@@ -12,8 +12,8 @@ import type { LogBase } from "../../src/schema/log_position.ts";
 import type { TableEnvs } from "../../src/schema/table_envs.ts";
 import type { TableInfo } from "../../src/schema/types.ts";
 import type { Engine } from "../engine/engine.ts";
-import type { LogRecord } from "../log/log.ts";
-import type { OlderLog } from "../log/older_log.ts";
+import type { LogRecord } from "../wal/log.ts";
+import type { OlderLog } from "../wal/older_log.ts";
 import type { GivenUp, KeptLog } from "./kept_log.ts";
 
 /** Segments are not kept as a reserve if they end before `from`, or do not fit into `bytesMax`. */

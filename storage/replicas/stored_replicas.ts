@@ -15,8 +15,8 @@ import {
   readSessions,
 } from "../rows/apply.ts";
 import { type Engine, EngineError, isShortOfRoom } from "../engine/engine.ts";
-import type { PrivateLog } from "../log/log.ts";
-import { openPrivateLog } from "../log/private_log.ts";
+import type { PrivateLog } from "../wal/log.ts";
+import { openPrivateLog } from "../wal/private_log.ts";
 import { dropKept, type GivenUp, keepLogs, type KeptLog } from "./kept_log.ts";
 import {
   bearChild,

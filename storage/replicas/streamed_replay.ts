@@ -6,7 +6,7 @@ import { SessionWindow } from "../../src/replication/window/session_window.ts";
 import { ingestIn } from "../../src/schema/ingest_body.ts";
 import { decodeMutation, type Mutation } from "../../src/schema/mutation.ts";
 import { type Engine, EngineError } from "../engine/engine.ts";
-import type { PrivateLog } from "../log/log.ts";
+import type { PrivateLog } from "../wal/log.ts";
 import { applyOps } from "../rows/apply.ts";
 import { lacksBody } from "./replay.ts";
 

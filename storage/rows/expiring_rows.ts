@@ -9,7 +9,7 @@ import {
   isExpired,
   userDataOf,
 } from "../../src/schema/value_format.ts";
-import { headExpiryMs } from "../../src/structures/heads.ts";
+import { headExpiryMs } from "../../src/redis/evaluator/heads.ts";
 
 /** A live row with a TTL that a write depends on. */
 interface Dependency {

@@ -1,4 +1,4 @@
-// Rows as commands on data structures see them (src/structures/command.ts): the newest version of each, whether it is in the
+// Rows as commands on data structures see them (src/redis/evaluator/command.ts): the newest version of each, whether it is in the
 // database, in a mutation on its way, or pushed by a command before. Ranges come from memory (kept_ranges.ts); what is not
 // there is asked for, and the command is evaluated again when it is. Invariant: a command is evaluated in one turn.
 
@@ -30,9 +30,9 @@ import {
   type StoredRow,
   type StructureRules,
   TOGETHER_MAX,
-} from "../../src/structures/command.ts";
-import { generationOf } from "../../src/structures/heads.ts";
-import { encodeReply, type Reply } from "../../src/structures/reply.ts";
+} from "../../src/redis/evaluator/command.ts";
+import { generationOf } from "../../src/redis/evaluator/heads.ts";
+import { encodeReply, type Reply } from "../../src/redis/evaluator/reply.ts";
 import type { RowMemory } from "../engine/engine.ts";
 import { expiryMsOf } from "./expiring_rows.ts";
 

@@ -36,9 +36,9 @@ import {
   timestampUsOf,
   userDataOf,
 } from "../../src/schema/value_format.ts";
-import type { Evaluate, StructureRules } from "../../src/structures/command.ts";
-import { decodeHead, generationOf, isLeftOver } from "../../src/structures/heads.ts";
-import { encodeReply, NIL_ARRAY } from "../../src/structures/reply.ts";
+import type { Evaluate, StructureRules } from "../../src/redis/evaluator/command.ts";
+import { decodeHead, generationOf, isLeftOver } from "../../src/redis/evaluator/heads.ts";
+import { encodeReply, NIL_ARRAY } from "../../src/redis/evaluator/reply.ts";
 import { AbsentKeys } from "./absent_keys.ts";
 import { RULES_KEY } from "./apply.ts";
 import { checkCondition, isInt64, parseInt64 } from "./conditions.ts";

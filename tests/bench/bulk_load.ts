@@ -3,9 +3,9 @@
 // Run: deno run -A tests/bench/bulk_load.ts [rows] [rows for import] [bytes of a value]
 
 import { openCluster, type Table } from "../../src/client/mod.ts";
-import { LatencyHistogram } from "../../roles/bench/latency_histogram.ts";
-import { startRedis } from "../../roles/bench/peers/redis_servers.ts";
-import { RespClient } from "../../roles/bench/peers/resp_client.ts";
+import { LatencyHistogram } from "../../roles/tools/bench/latency_histogram.ts";
+import { startRedis } from "../../roles/tools/bench/peers/redis_servers.ts";
+import { RespClient } from "../../roles/tools/bench/peers/resp_client.ts";
 import { MARK } from "../../storage/objects/directory_store.ts";
 import { withCluster } from "../support/harness.ts";
 

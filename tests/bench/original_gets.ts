@@ -7,7 +7,7 @@ import { once } from "node:events";
 import { connect } from "node:net";
 import { concatBytes, EMPTY, utf8 } from "../../src/base/bytes.ts";
 import { partitionId } from "../../src/base/ids.ts";
-import { ThriftReader } from "../../src/fronts/thrift/binary.ts";
+import { ThriftReader } from "../../src/thrift/binary.ts";
 import { TcpRpcClient } from "../../src/rpc/rpc_client.ts";
 import { encodeKey } from "../../src/schema/key_format.ts";
 import { Get } from "../../src/schema/messages/client_rpc.ts";

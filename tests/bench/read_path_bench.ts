@@ -9,7 +9,7 @@ import { decode, encode } from "../../src/schema/codec/codec.ts";
 import { encodeKey } from "../../src/schema/key_format.ts";
 import { RowBlock, rowBlock } from "../../src/schema/codec/row_block.ts";
 import { encodeValue } from "../../src/schema/value_format.ts";
-import { openLevelEngine } from "../../storage/level/level_engine.ts";
+import { openLevelEngine } from "../../storage/leveldb/level_engine.ts";
 
 const ROWS = 20_000;
 const BATCH = 500;

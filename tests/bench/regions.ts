@@ -1,8 +1,8 @@
 // deno task bench:regions: two regions on this machine and a line between them that takes its time; what docs/operate/cross-region-replication.md says
 // of copies and switches, in numbers. docs/reference/benchmarks.md, "Two regions".
 
-import { EndSignals, Stopped } from "../../roles/bench/end_signals.ts";
-import { describeMachine } from "../../roles/bench/report.ts";
+import { EndSignals, Stopped } from "../../roles/tools/bench/end_signals.ts";
+import { describeMachine } from "../../roles/tools/bench/report.ts";
 import { flagsOrExit, namesOf, type Usage } from "../support/flags.ts";
 import { type Figure, MEASURES } from "./regions/measures.ts";
 import { withRegions } from "./regions/two_regions.ts";

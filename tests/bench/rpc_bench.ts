@@ -4,7 +4,7 @@
 // Run: deno run -A tests/bench/rpc_bench.ts [seconds] [plain|auth|tls]
 //   auth: a password is proven in the handshake; tls: that, over TLS (needs openssl).
 
-import { makeAuthority, makeCertificate } from "../../roles/onebox/certificates.ts";
+import { makeAuthority, makeCertificate } from "../../roles/tools/onebox/certificates.ts";
 import { AccessBook } from "../../src/rpc/identity/access_book.ts";
 import { TcpRpcClient } from "../../src/rpc/rpc_client.ts";
 import { TcpRpcServer } from "../../src/rpc/rpc_server.ts";

@@ -1,11 +1,11 @@
 // What a server does for clients of Apache Pegasus beyond what it does for ours: requests decoded and answers encoded,
-// by src/fronts/thrift and by our own codec. docs/reference/benchmarks.md, "Clients of Apache Pegasus".
+// by src/thrift and by our own codec. docs/reference/benchmarks.md, "Clients of Apache Pegasus".
 // Run: deno bench --allow-read --allow-env --allow-ffi tests/bench/thrift_bench.ts
 
 import { OutBuffer } from "../../src/base/out_buffer.ts";
-import { ThriftReader, ThriftWriter } from "../../src/fronts/thrift/binary.ts";
-import { DATA_MESSAGES } from "../../src/fronts/thrift/data.ts";
-import type { Message } from "../../src/fronts/thrift/message.ts";
+import { ThriftReader, ThriftWriter } from "../../src/thrift/binary.ts";
+import { DATA_MESSAGES } from "../../src/thrift/data.ts";
+import type { Message } from "../../src/thrift/message.ts";
 import { decode, encodeShared } from "../../src/schema/codec/codec.ts";
 import { RowBlock } from "../../src/schema/codec/row_block.ts";
 import type { AnyRpc } from "../../src/schema/messages/rpc.ts";

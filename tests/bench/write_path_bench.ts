@@ -8,10 +8,10 @@ import { encodedOf, PrepareList } from "../../src/replication/window/prepare_lis
 import { ReplicaCore } from "../../src/replication/replica.ts";
 import { encodeBody } from "../../src/schema/mutation_body.ts";
 import { encodeValue } from "../../src/schema/value_format.ts";
-import { BlockBuffer } from "../../storage/log/block_buffer.ts";
+import { BlockBuffer } from "../../storage/wal/block_buffer.ts";
 import type { BatchOp } from "../../storage/engine/engine.ts";
-import { openLevelEngine } from "../../storage/level/level_engine.ts";
-import { RecordKind } from "../../storage/log/log.ts";
+import { openLevelEngine } from "../../storage/leveldb/level_engine.ts";
+import { RecordKind } from "../../storage/wal/log.ts";
 import { PackedOps } from "../../storage/engine/packed_ops.ts";
 import { RowLayer } from "../../storage/engine/row_layer.ts";
 import { StorageTranslator } from "../../storage/rows/translate.ts";

@@ -2,13 +2,13 @@
 // addresses and dial what a dial map tells, several meta servers share a real ZooKeeper behind a proxy each, and
 // replica servers have small disks where root may mount them. Page: tests/chaos/README.md.
 
-import { Probe } from "../../roles/onebox/probe.ts";
-import { waitFor } from "../../roles/onebox/processes.ts";
+import { Probe } from "../../roles/tools/onebox/probe.ts";
+import { waitFor } from "../../roles/tools/onebox/processes.ts";
 import { Cluster, StoreError } from "../../src/client/mod.ts";
 import type { PartitionConfig } from "../../src/client/mod.ts";
 import { TcpRpcClient } from "../../src/rpc/rpc_client.ts";
 import { QueryConfig } from "../../src/schema/messages/meta_rpc.ts";
-import { diskFiles } from "../../storage/disk/disk_files.ts";
+import { diskFiles } from "../../storage/fs/disk_files.ts";
 import { listAside } from "../../storage/replicas/replica_dir.ts";
 import { FakeClock } from "../support/fake_clock.ts";
 import { SmallDisk, smallDiskMissing } from "../support/small_disk.ts";

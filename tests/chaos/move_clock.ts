@@ -2,7 +2,7 @@
 // would see as stale reads, and no row may go before its time.
 
 import type { Prng } from "../../src/base/prng.ts";
-import { waitFor } from "../../roles/onebox/processes.ts";
+import { waitFor } from "../../roles/tools/onebox/processes.ts";
 import { FakeClock } from "../support/fake_clock.ts";
 import { SORT, type Workload } from "./workload.ts";
 

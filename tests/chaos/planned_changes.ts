@@ -2,7 +2,7 @@
 
 import type { Prng } from "../../src/base/prng.ts";
 import { type Cluster, StoreError } from "../../src/client/mod.ts";
-import { waitFor } from "../../roles/onebox/processes.ts";
+import { waitFor } from "../../roles/tools/onebox/processes.ts";
 import { ACCOUNT_TABLES, type ChaosCluster, TABLE } from "./cluster.ts";
 
 const MOVES = 20;

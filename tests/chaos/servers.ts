@@ -2,9 +2,9 @@
 // network.ts: what chaos and the hand-over tests have in common. Invariant: signals go only to processes that were
 // started here and that still own their data directory.
 
-import { LocalCluster } from "../../roles/onebox/local_cluster.ts";
-import { pathsOf, signal } from "../../roles/onebox/processes.ts";
-import { planServers } from "../../roles/onebox/state.ts";
+import { LocalCluster } from "../../roles/tools/onebox/local_cluster.ts";
+import { pathsOf, signal } from "../../roles/tools/onebox/processes.ts";
+import { planServers } from "../../roles/tools/onebox/state.ts";
 import { TcpRpcClient } from "../../src/rpc/rpc_client.ts";
 import { Network } from "./network.ts";
 import { reserveAddress } from "../support/ports.ts";

@@ -3,7 +3,7 @@
 // of them, whichever it looks at first, its timers or its socket. Page: tests/chaos/README.md.
 
 import assert from "node:assert/strict";
-import { waitFor } from "../../roles/onebox/processes.ts";
+import { waitFor } from "../../roles/tools/onebox/processes.ts";
 import { fromUtf8, utf8 } from "../../src/base/bytes.ts";
 import { Err, errorName } from "../../src/base/errors.ts";
 import { TcpRpcClient } from "../../src/rpc/rpc_client.ts";

@@ -9,7 +9,7 @@ import { StoreError } from "../../src/base/errors.ts";
 import type { PartitionConfig, Table } from "../../src/client/mod.ts";
 import { Get } from "../../src/schema/messages/client_rpc.ts";
 import { encodeKey, partitionIndexOf } from "../../src/schema/key_format.ts";
-import { waitFor } from "../../roles/onebox/processes.ts";
+import { waitFor } from "../../roles/tools/onebox/processes.ts";
 import { checkLinearizable } from "../sim/linearizability.ts";
 import { MEMBERS, PARTITIONS } from "./cluster.ts";
 import type { RunningCluster } from "./suites.ts";

@@ -1,7 +1,7 @@
 // A process that is given a limit of memory has it, and is where it was afterwards.
 
 import assert from "node:assert/strict";
-import { MemoryLimits } from "../../roles/bench/memory_limit.ts";
+import { MemoryLimits } from "../../roles/tools/bench/memory_limit.ts";
 import { needs } from "../support/requirements.ts";
 
 const BYTES = 64 * 1024 * 1024;

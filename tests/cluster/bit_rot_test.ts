@@ -5,7 +5,7 @@ import assert from "node:assert/strict";
 import { fromUtf8 } from "../../src/base/bytes.ts";
 import { formatPartition } from "../../src/base/ids.ts";
 import { type Cluster, openCluster } from "../../src/client/mod.ts";
-import { pathsOf } from "../../roles/onebox/processes.ts";
+import { pathsOf } from "../../roles/tools/onebox/processes.ts";
 import { type TestCluster, withCluster } from "../support/harness.ts";
 import { waitFor } from "../support/wait.ts";
 

@@ -6,7 +6,7 @@ import { EMPTY, utf8 } from "../../src/base/bytes.ts";
 import { Err, openCluster, type StoreError } from "../../src/client/mod.ts";
 import { encodeKey } from "../../src/schema/key_format.ts";
 import { OriginalTable } from "../support/original_client.ts";
-import { RawClient } from "../unit/fronts/redis/raw_client.ts";
+import { RawClient } from "../unit/redis/gateway/raw_client.ts";
 import { withCluster } from "../support/harness.ts";
 import { Front } from "../support/redis_front.ts";
 import { waitFor } from "../support/wait.ts";

@@ -11,7 +11,7 @@ import { dupEnv, type DupRecord, type DupRole, ROLE_ENV } from "../../src/schema
 import { DupStatus, type StreamStatus } from "../../src/schema/messages/dup_rpc.ts";
 import { ListTables } from "../../src/schema/messages/meta_rpc.ts";
 import { ChangeDups, Clusters } from "../../src/schema/messages/regions_rpc.ts";
-import { RawClient } from "../unit/fronts/redis/raw_client.ts";
+import { RawClient } from "../unit/redis/gateway/raw_client.ts";
 import { differingRows } from "../support/differing_rows.ts";
 import { type TestCluster, withCluster } from "../support/harness.ts";
 import { Front } from "../support/redis_front.ts";

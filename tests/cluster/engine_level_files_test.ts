@@ -2,7 +2,7 @@
 
 import assert from "node:assert/strict";
 import { fromUtf8, utf8 } from "../../src/base/bytes.ts";
-import { openLevelEngine } from "../../storage/level/level_engine.ts";
+import { openLevelEngine } from "../../storage/leveldb/level_engine.ts";
 import { SmallDisk, smallDiskMissing } from "../support/small_disk.ts";
 import { needs } from "../support/requirements.ts";
 

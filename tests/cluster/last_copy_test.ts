@@ -6,7 +6,7 @@ import { fromUtf8 } from "../../src/base/bytes.ts";
 import { formatPartition } from "../../src/base/ids.ts";
 import { openCluster } from "../../src/client/mod.ts";
 import { ReplicaRescue } from "../../roles/offline/offline_rescue.ts";
-import { pathsOf } from "../../roles/onebox/processes.ts";
+import { pathsOf } from "../../roles/tools/onebox/processes.ts";
 import { withCluster } from "../support/harness.ts";
 import { waitFor } from "../support/wait.ts";
 

@@ -5,7 +5,7 @@ import assert from "node:assert/strict";
 import { fromUtf8 } from "../../src/base/bytes.ts";
 import { type Cluster, openCluster, type RowWritten, type Table } from "../../src/client/mod.ts";
 import { TcpRpcClient } from "../../src/rpc/rpc_client.ts";
-import { RawClient } from "../unit/fronts/redis/raw_client.ts";
+import { RawClient } from "../unit/redis/gateway/raw_client.ts";
 import { type TestCluster, withCluster } from "../support/harness.ts";
 import { partOf, put, SlowTransaction } from "../support/slow_transaction.ts";
 import { waitFor } from "../support/wait.ts";

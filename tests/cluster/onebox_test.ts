@@ -2,10 +2,10 @@
 // them works on it at a time, and an interrupted start leaves nothing behind.
 
 import assert from "node:assert/strict";
-import { readState } from "../../roles/onebox/state.ts";
+import { readState } from "../../roles/tools/onebox/state.ts";
 import { fromUtf8 } from "../../src/base/bytes.ts";
 import { openCluster } from "../../src/client/mod.ts";
-import { RawClient } from "../unit/fronts/redis/raw_client.ts";
+import { RawClient } from "../unit/redis/gateway/raw_client.ts";
 import { waitFor } from "../support/wait.ts";
 
 const MAIN = new URL("../../roles/main.ts", import.meta.url).pathname;

@@ -2,11 +2,11 @@
 // and standby meta servers that name their leader.
 
 import assert from "node:assert/strict";
-import { unpacked } from "../../src/fronts/thrift/addresses.ts";
-import { type Kind, list, type Of, struct, text } from "../../src/fronts/thrift/fields.ts";
+import { unpacked } from "../../src/thrift/addresses.ts";
+import { type Kind, list, type Of, struct, text } from "../../src/thrift/fields.ts";
 import { makeSet } from "../support/bulk_set.ts";
 import { OriginalClient } from "../support/original_client.ts";
-import { SHAPES } from "../unit/fronts/thrift/admin_shapes.ts";
+import { SHAPES } from "../unit/thrift/admin_shapes.ts";
 import { TestZooKeeper } from "../support/zookeeper.ts";
 import { makeStore } from "../support/backup_store.ts";
 import { withCluster } from "../support/harness.ts";

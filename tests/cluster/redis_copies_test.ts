@@ -2,7 +2,7 @@
 
 import assert from "node:assert/strict";
 import { openCluster } from "../../src/client/mod.ts";
-import { RawClient } from "../unit/fronts/redis/raw_client.ts";
+import { RawClient } from "../unit/redis/gateway/raw_client.ts";
 import { withCluster } from "../support/harness.ts";
 import { Front } from "../support/redis_front.ts";
 import { waitFor } from "../support/wait.ts";

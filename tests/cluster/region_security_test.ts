@@ -2,7 +2,7 @@
 // leaks nothing, and what is renewed needs no restart. docs/operate/cross-region-replication.md, "Authentication".
 
 import assert from "node:assert/strict";
-import { makeAuthority, makeCertificate } from "../../roles/onebox/certificates.ts";
+import { makeAuthority, makeCertificate } from "../../roles/tools/onebox/certificates.ts";
 import { type Cluster, openCluster, type StoreError, type Table } from "../../src/client/mod.ts";
 import { clientDialSecurity } from "../../src/rpc/identity/security.ts";
 import { CLUSTER_USER } from "../../src/schema/access.ts";

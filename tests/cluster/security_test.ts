@@ -2,7 +2,7 @@
 // at replica servers, what a stranger who plays a server gets, and what is written down about it.
 
 import assert from "node:assert/strict";
-import { makeAuthority, makeCertificate } from "../../roles/onebox/certificates.ts";
+import { makeAuthority, makeCertificate } from "../../roles/tools/onebox/certificates.ts";
 import { Err, openCluster, StoreError } from "../../src/client/mod.ts";
 import { TcpRpcClient } from "../../src/rpc/rpc_client.ts";
 import { clientDialSecurity } from "../../src/rpc/identity/security.ts";

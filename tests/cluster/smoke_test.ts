@@ -4,8 +4,8 @@
 import assert from "node:assert/strict";
 import { fromUtf8 } from "../../src/base/bytes.ts";
 import { openCluster, type Table } from "../../src/client/mod.ts";
-import { isRunning, pathsOf } from "../../roles/onebox/processes.ts";
-import { readState } from "../../roles/onebox/state.ts";
+import { isRunning, pathsOf } from "../../roles/tools/onebox/processes.ts";
+import { readState } from "../../roles/tools/onebox/state.ts";
 import { withCluster } from "../support/harness.ts";
 import { waitFor } from "../support/wait.ts";
 

@@ -7,7 +7,7 @@ import { FilesError } from "../../src/base/files.ts";
 import { Prng } from "../../src/base/prng.ts";
 import type { LeadershipEvent } from "../../src/coordination/coordinator.ts";
 import { EmbeddedCoordinator } from "../../src/coordination/embedded.ts";
-import { diskFiles } from "../../storage/disk/disk_files.ts";
+import { diskFiles } from "../../storage/fs/disk_files.ts";
 import { MemoryFiles } from "../sim/memory_files.ts";
 import { coordinatorSuite, create, elected, set } from "./coordinator_suite.ts";
 

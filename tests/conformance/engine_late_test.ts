@@ -5,7 +5,7 @@ import assert from "node:assert/strict";
 import { fromUtf8, utf8 } from "../../src/base/bytes.ts";
 import { type BatchOp, EngineError } from "../../storage/engine/engine.ts";
 import { LateEngine } from "../../storage/engine/late_engine.ts";
-import { openLevelEngine } from "../../storage/level/level_engine.ts";
+import { openLevelEngine } from "../../storage/leveldb/level_engine.ts";
 import { appliedOp, ensureFormat, FORMAT_KEY, readApplied } from "../../storage/rows/apply.ts";
 import { MemoryEngine } from "../sim/memory_engine.ts";
 import { engineSuite } from "./engine_suite.ts";

@@ -4,7 +4,7 @@ import assert from "node:assert/strict";
 import { equalBytes, utf8 } from "../../src/base/bytes.ts";
 import { type BatchOp, EngineError } from "../../storage/engine/engine.ts";
 import { WriteBehindEngine } from "../../storage/engine/write_behind.ts";
-import { openLevelEngine } from "../../storage/level/level_engine.ts";
+import { openLevelEngine } from "../../storage/leveldb/level_engine.ts";
 import { engineSuite } from "./engine_suite.ts";
 
 const ROOT = Deno.makeTempDirSync({ prefix: "pegasus_level_" });

@@ -6,7 +6,7 @@ import assert from "node:assert/strict";
 import fc from "fast-check";
 import { fromUtf8, utf8 } from "../../src/base/bytes.ts";
 import { type BatchOp, EngineError, type Entry } from "../../storage/engine/engine.ts";
-import { openLevelEngine } from "../../storage/level/level_engine.ts";
+import { openLevelEngine } from "../../storage/leveldb/level_engine.ts";
 import {
   batchMsOf,
   WriteBehindEngine,

@@ -6,8 +6,8 @@ import assert from "node:assert/strict";
 import { fromUtf8, utf8 } from "../../src/base/bytes.ts";
 import { FilesError } from "../../src/base/files.ts";
 import { Prng } from "../../src/base/prng.ts";
-import { diskFiles } from "../../storage/disk/disk_files.ts";
-import { makeDirDurable } from "../../storage/disk/durable_dir.ts";
+import { diskFiles } from "../../storage/fs/disk_files.ts";
+import { makeDirDurable } from "../../storage/fs/durable_dir.ts";
 import { MemoryFiles } from "../sim/memory_files.ts";
 import { filesSuite } from "./files_suite.ts";
 
@@ -79,7 +79,7 @@ Deno.test({
   name: "diskFiles tell a broken sector from other reasons not to read a file",
   ignore: Deno.build.os !== "linux",
   async fn() {
-    const module = new URL("../../storage/disk/disk_files.ts", import.meta.url).href;
+    const module = new URL("../../storage/fs/disk_files.ts", import.meta.url).href;
     // The first page of a process is never mapped: reading it is an I/O error as well, for who may do everything.
     const script = `import { diskFiles } from "${module}";
       const kindOf = (read) => { try { read(); } catch (error) { return error.kind; } };
@@ -98,7 +98,7 @@ Deno.test({
 Deno.test("diskFiles locks a directory for the life of a process", async () => {
   const root = Deno.makeTempDirSync();
   const script = `${root}/hold.ts`;
-  const module = new URL("../../storage/disk/disk_files.ts", import.meta.url).href;
+  const module = new URL("../../storage/fs/disk_files.ts", import.meta.url).href;
   Deno.writeTextFileSync(
     script,
     `import { diskFiles } from "${module}";

@@ -3,8 +3,8 @@
 
 import assert from "node:assert/strict";
 import { EngineError } from "../../storage/engine/engine.ts";
-import { diskFiles } from "../../storage/disk/disk_files.ts";
-import { openLevelEngine } from "../../storage/level/level_engine.ts";
+import { diskFiles } from "../../storage/fs/disk_files.ts";
+import { openLevelEngine } from "../../storage/leveldb/level_engine.ts";
 import { FilesError } from "../../src/base/files.ts";
 
 const SHELL = "/bin/sh";

@@ -3,7 +3,7 @@
 import assert from "node:assert/strict";
 import type { AddressInfo } from "node:net";
 import tls from "node:tls";
-import { makeAuthority, makeCertificate } from "../../roles/onebox/certificates.ts";
+import { makeAuthority, makeCertificate } from "../../roles/tools/onebox/certificates.ts";
 import { readRevocations } from "../../roles/process/revocations.ts";
 import { Err, type StoreError } from "../../src/base/errors.ts";
 import { AccessBook } from "../../src/rpc/identity/access_book.ts";

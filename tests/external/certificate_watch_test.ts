@@ -1,7 +1,7 @@
 // Files of certificates that change under a running server: what is taken, what is not, and what is said about it.
 
 import assert from "node:assert/strict";
-import { makeAuthority, makeCertificate } from "../../roles/onebox/certificates.ts";
+import { makeAuthority, makeCertificate } from "../../roles/tools/onebox/certificates.ts";
 import type { TlsFiles } from "../../roles/process/tls_files.ts";
 import { CertificateWatch } from "../../roles/server/certificate_watch.ts";
 import { loggerOf } from "../../src/observe/logger.ts";

@@ -2,7 +2,7 @@
 // a proxy. Operations come from their declarations, so that a new one is tried by itself; who may do what is said in rule.ts.
 
 import assert from "node:assert/strict";
-import { makeAuthority, makeCertificate } from "../../roles/onebox/certificates.ts";
+import { makeAuthority, makeCertificate } from "../../roles/tools/onebox/certificates.ts";
 import { ClusterBehind } from "../../roles/proxy/cluster_behind.ts";
 import { Proxy, serveProxy } from "../../roles/proxy/main_proxy.ts";
 import { callAudit } from "../../roles/server/audit.ts";
@@ -22,7 +22,7 @@ import { ControlMeta } from "../../src/schema/messages/meta_rpc.ts";
 import { RPC_BY_CODE } from "../../src/schema/messages/registry.ts";
 import type { Rpc } from "../../src/schema/messages/rpc.ts";
 import { KeyCentre, REALM } from "../support/key_centre.ts";
-import { RawClient } from "../unit/fronts/redis/raw_client.ts";
+import { RawClient } from "../unit/redis/gateway/raw_client.ts";
 import { basic, type ServedApi, withApi } from "../unit/roles/meta/admin/served_api.ts";
 import { key } from "../unit/roles/replica/reads_fixture.ts";
 import {

@@ -2,7 +2,7 @@
 // panels of docs/deploy/grafana.json ask. Only places of the file are replaced.
 
 import assert from "node:assert/strict";
-import { makeAuthority, makeCertificate } from "../../roles/onebox/certificates.ts";
+import { makeAuthority, makeCertificate } from "../../roles/tools/onebox/certificates.ts";
 import { openCluster } from "../../src/client/mod.ts";
 import { clientDialSecurity } from "../../src/rpc/identity/security.ts";
 import { CLUSTER_USER } from "../../src/schema/access.ts";

@@ -4,7 +4,7 @@ import { assertEquals } from "@std/assert";
 import { needs } from "../support/requirements.ts";
 import { freePort } from "../support/terminal.ts";
 import { waitFor } from "../support/wait.ts";
-import { RawClient } from "../unit/fronts/redis/raw_client.ts";
+import { RawClient } from "../unit/redis/gateway/raw_client.ts";
 import { Gateway } from "../unit/roles/redis/gateway.ts";
 
 async function startRedis() {

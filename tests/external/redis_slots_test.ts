@@ -2,11 +2,11 @@
 // the new one by themselves when it is killed.
 
 import assert from "node:assert/strict";
-import { makeAuthority, makeCertificate } from "../../roles/onebox/certificates.ts";
+import { makeAuthority, makeCertificate } from "../../roles/tools/onebox/certificates.ts";
 import { openCluster } from "../../src/client/mod.ts";
 import { clientDialSecurity } from "../../src/rpc/identity/security.ts";
 import { CLUSTER_USER } from "../../src/schema/access.ts";
-import { RawClient } from "../unit/fronts/redis/raw_client.ts";
+import { RawClient } from "../unit/redis/gateway/raw_client.ts";
 import { makeStore } from "../support/backup_store.ts";
 import { type TestCluster, withCluster } from "../support/harness.ts";
 import { outputOf } from "../support/npm_program.ts";

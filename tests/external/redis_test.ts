@@ -2,7 +2,7 @@
 // that is killed while they count.
 
 import assert from "node:assert/strict";
-import { RawClient } from "../unit/fronts/redis/raw_client.ts";
+import { RawClient } from "../unit/redis/gateway/raw_client.ts";
 import { openCluster } from "../../src/client/mod.ts";
 import { withCluster } from "../support/harness.ts";
 import { outputOf } from "../support/npm_program.ts";

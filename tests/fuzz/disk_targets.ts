@@ -18,7 +18,7 @@ import { decodeKey, encodeKey, partitionIndexOfKey } from "../../src/schema/key_
 import { decodeMutation } from "../../src/schema/mutation.ts";
 import { encodeBody, readBody } from "../../src/schema/mutation_body.ts";
 import { decodeValue, encodeValue, isExpired } from "../../src/schema/value_format.ts";
-import { LogFormatError } from "../../storage/log/log_format.ts";
+import { LogFormatError } from "../../storage/wal/log_format.ts";
 import {
   BLOCK_HEAD_BYTES,
   checkBlock,
@@ -28,8 +28,8 @@ import {
   sealBlock,
   SegmentKind,
   viewOf,
-} from "../../storage/log/log_format.ts";
-import { readSegment } from "../../storage/log/log_reader.ts";
+} from "../../storage/wal/log_format.ts";
+import { readSegment } from "../../storage/wal/log_reader.ts";
 import {
   encodeChecked,
   LayoutError,
@@ -37,7 +37,7 @@ import {
   ReplicaDir,
 } from "../../storage/replicas/replica_dir.ts";
 import { MemoryFiles } from "../sim/memory_files.ts";
-import { ballotRecord, mutationRecord, PARTITION } from "../unit/storage/log/log_fixture.ts";
+import { ballotRecord, mutationRecord, PARTITION } from "../unit/storage/wal/log_fixture.ts";
 import { sampleMutation } from "./samples.ts";
 import { type FuzzTarget, kindOf, must, refusing } from "./target.ts";
 

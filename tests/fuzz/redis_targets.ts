@@ -2,7 +2,7 @@
 
 import { fromUtf8, utf8 } from "../../src/base/bytes.ts";
 import type { Prng } from "../../src/base/prng.ts";
-import { CommandParser } from "../../src/fronts/redis/command_parser.ts";
+import { CommandParser } from "../../src/redis/gateway/command_parser.ts";
 import type { FuzzTarget } from "./target.ts";
 import { must } from "./target.ts";
 

@@ -2,7 +2,7 @@
 
 import { fromUtf8, utf8 } from "../../src/base/bytes.ts";
 import { loadSettings } from "../../src/config/load.ts";
-import { redirectHttp } from "../../src/fronts/http_redirect.ts";
+import { redirectHttp } from "../../src/thrift/http_redirect.ts";
 import { parseAddress } from "../../src/rpc/tcp_transport.ts";
 import { userNameProblem } from "../../src/schema/access.ts";
 import { readPrincipalMap, userOfPrincipal } from "../../src/schema/principal_map.ts";
@@ -11,7 +11,7 @@ import { readDialMap } from "../../roles/server/dial_map.ts";
 import { HttpLogin } from "../../roles/server/http/login.ts";
 import { Router } from "../../roles/server/http/route.ts";
 import { COMMON_ROUTES, META_ROUTES } from "../../roles/server/http/routes.ts";
-import { parseState } from "../../roles/onebox/state.ts";
+import { parseState } from "../../roles/tools/onebox/state.ts";
 import { needCommand } from "../../roles/shell/commands/all.ts";
 import { readAddresses, readClusters } from "../../roles/shell/connections.ts";
 import { parseArgs } from "../../roles/shell/declare.ts";

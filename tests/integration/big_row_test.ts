@@ -12,7 +12,7 @@ import {
 } from "../../src/schema/messages/client_rpc.ts";
 import { decodeKey, encodeKey, nextHashKey } from "../../src/schema/key_format.ts";
 import type { Row } from "../../src/schema/codec/row_block.ts";
-import { openLevelEngine } from "../../storage/level/level_engine.ts";
+import { openLevelEngine } from "../../storage/leveldb/level_engine.ts";
 import { RANGES_RUNNING_MAX } from "../../roles/replica/requests/range_queue.ts";
 import { multiGet, scanRequest } from "../unit/roles/replica/reads_fixture.ts";
 import { LeadShard, WRITE_HEAD } from "../unit/roles/replica/shard_fixture.ts";

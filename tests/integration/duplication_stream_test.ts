@@ -2,7 +2,7 @@
 // clusters.
 
 import assert from "node:assert/strict";
-import { isAdopting } from "../../roles/replica/duplication/adopter.ts";
+import { isAdopting } from "../../roles/replica/services/duplication/adopter.ts";
 import { Prng } from "../../src/base/prng.ts";
 import { connect, type Faults, Now, Side } from "../unit/duplication/two_clusters.ts";
 import { rounds } from "../support/soak.ts";

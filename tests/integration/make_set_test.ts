@@ -7,13 +7,13 @@ import { fromUtf8, toHex, utf8 } from "../../src/base/bytes.ts";
 import { encodeKey, partitionIndexOf } from "../../src/schema/key_format.ts";
 import { decodeValue, EPOCH_2016_SECONDS } from "../../src/schema/value_format.ts";
 import { inputFiles } from "../../roles/rows/input_files.ts";
-import { makeSet, type SetPlan } from "../../roles/bulk/make_set.ts";
-import { checkSet } from "../../roles/bulk/check_set.ts";
+import { makeSet, type SetPlan } from "../../roles/tools/bulk/make_set.ts";
+import { checkSet } from "../../roles/tools/bulk/check_set.ts";
 import { ParquetFolder } from "../../roles/rows/parquet_folder.ts";
-import { diskFiles } from "../../storage/disk/disk_files.ts";
-import { joinAnyTables } from "../../storage/level/joined_tables.ts";
-import { openLevelEngine } from "../../storage/level/level_engine.ts";
-import { inspectSlowly } from "../../storage/level/table_run.ts";
+import { diskFiles } from "../../storage/fs/disk_files.ts";
+import { joinAnyTables } from "../../storage/leveldb/joined_tables.ts";
+import { openLevelEngine } from "../../storage/leveldb/level_engine.ts";
+import { inspectSlowly } from "../../storage/leveldb/table_run.ts";
 
 async function inFolder(work: (dir: string) => Promise<void>): Promise<void> {
   const dir = await Deno.makeTempDir();

@@ -7,11 +7,11 @@ import {
   type PartJob,
   PartProblem,
   PartThreads,
-} from "../../roles/replica/parts/part_fetch.ts";
+} from "../../roles/replica/services/bulk_load/part_fetch.ts";
 import { BytePace } from "../../src/base/byte_pace.ts";
 import { partitionIndexOfKey } from "../../src/schema/key_format.ts";
-import { inspectSlowly } from "../../storage/level/table_run.ts";
-import { openLevelEngine } from "../../storage/level/level_engine.ts";
+import { inspectSlowly } from "../../storage/leveldb/table_run.ts";
+import { openLevelEngine } from "../../storage/leveldb/level_engine.ts";
 import { DirectoryStore, MARK } from "../../storage/objects/directory_store.ts";
 import { SET_FILE } from "../../storage/objects/bulk_set.ts";
 import { sha256Hex } from "../../storage/objects/record_text.ts";

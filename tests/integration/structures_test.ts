@@ -19,14 +19,14 @@ import {
   StructureRead,
   StructureWait,
 } from "../../src/schema/messages/structure_rpc.ts";
-import { hashKeyFor, memberKey } from "../../src/structures/heads.ts";
-import { decodeReply, type Reply } from "../../src/structures/reply.ts";
+import { hashKeyFor, memberKey } from "../../src/redis/evaluator/heads.ts";
+import { decodeReply, type Reply } from "../../src/redis/evaluator/reply.ts";
 import type { EngineIterator, RangeOptions } from "../../storage/engine/engine.ts";
 import { WriteBehindEngine } from "../../storage/engine/write_behind.ts";
 import { MemoryEngine } from "../sim/memory_engine.ts";
-import { MapScene } from "../unit/structures/map_scene.ts";
-import { randomCommand } from "../unit/structures/random_commands.ts";
-import { respOf, wordsOf } from "../unit/structures/resp.ts";
+import { MapScene } from "../unit/redis/evaluator/map_scene.ts";
+import { randomCommand } from "../unit/redis/evaluator/random_commands.ts";
+import { respOf, wordsOf } from "../unit/redis/evaluator/resp.ts";
 import { slowQuery } from "../../roles/cluster/slow_requests.ts";
 import type { TraceSettings } from "../../roles/replica/link/shard_link.ts";
 import { LeadShard, NO_TRACES, WRITE_HEAD } from "../unit/roles/replica/shard_fixture.ts";

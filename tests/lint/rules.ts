@@ -12,24 +12,25 @@ const FUNCTION_LINES_MAX = 70;
 
 /** Rooms of features. An engineer who changes the servers' other files need not know them (docs/ARCHITECTURE.md, "Seams"). */
 const FEATURE_ROOMS: readonly string[] = [
-  "roles/bulk/",
+  "roles/tools/bulk/",
   "roles/meta/backup/",
   "roles/meta/loads/",
   "roles/meta/regions/",
   "roles/proxy/",
   "roles/redis/",
-  "roles/replica/backup/",
-  "roles/replica/duplication/",
-  "roles/replica/feeds/",
-  "roles/replica/front/",
-  "roles/replica/parts/",
-  "roles/replica/restore/",
+  "roles/replica/services/backup/",
+  "roles/replica/services/duplication/",
+  "roles/replica/services/feeds/",
+  "roles/replica/services/gateways/",
+  "roles/replica/services/bulk_load/",
+  "roles/replica/services/restore/",
   "src/duplication/",
-  "src/fronts/",
-  "src/meta/backup/",
+  "src/redis/gateway/",
+  "src/thrift/",
+  "src/backup/",
   "src/meta/loads/",
   "src/meta/regions/",
-  "src/structures/",
+  "src/redis/evaluator/",
   "storage/objects/",
 ];
 const SERVERS: readonly string[] = ["roles/meta/", "roles/replica/"];
@@ -39,7 +40,8 @@ const NAMING_FEATURES: Readonly<Record<string, string>> = {
   "roles/replica/run_replica.ts": "refuses passwords in the clear before anything is opened",
   "roles/replica/requests/direct_reads.ts": "reads for Redis clients",
   "roles/replica/requests/structure_handlers.ts": "requests of Redis clients",
-  "roles/replica/space/orphan_members.ts": "members of Redis' collections go when these have ended",
+  "roles/replica/services/space/orphan_members.ts":
+    "members of Redis' collections go when these have ended",
   "roles/meta/tasks.ts": "the list of what meta's leader does beside its core",
 };
 
@@ -52,17 +54,19 @@ const FLOORS: readonly (readonly [string, number])[] = [
   ["src/replication/", 2],
   ["src/meta/", 2],
   ["src/duplication/", 2],
-  ["src/structures/", 2],
+  ["src/redis/evaluator/", 2],
   ["src/space/", 2],
+  ["src/backup/", 2.5], // a pure core that builds on the state of the meta core
   ["src/rpc/", 3],
   ["src/coordination/", 3],
   ["storage/", 3],
   ["src/client/", 4],
-  ["src/fronts/", 4],
+  ["src/redis/gateway/", 4],
+  ["src/thrift/", 4],
   ["roles/", 5],
   ["tests/", 6],
 ];
-const PURE_FLOOR_MAX = 2;
+const PURE_FLOOR_MAX = 2.5;
 
 // What a file of the pure floors may use all the same, each with its reason.
 const PURE_EXCEPTIONS: Readonly<Record<string, readonly string[]>> = {

@@ -2,7 +2,7 @@
 // shown a sample that breaks it: a rule that cannot fail guards nothing.
 
 import assert from "node:assert/strict";
-import { generatedPages } from "../../roles/build/docs.ts";
+import { generatedPages } from "../../roles/tools/build/docs.ts";
 import {
   checkAnchors,
   checkCircles,
@@ -64,11 +64,11 @@ Deno.test("house rules: no circle of files or rooms", () => {
 
 Deno.test("house rules: servers name their features in lists", () => {
   assertNone(checkFeatures(PRODUCT));
-  const text = 'import "../feeds/feed_desk.ts";';
+  const text = 'import "../services/feeds/feed_desk.ts";';
   const check = (path: string, text: string) => checkFeatures([{ path, text }]).join();
   assert.match(check("roles/replica/shard/a.ts", text), /a feature: name it in the list/);
   assert.match(check("roles/replica/services.ts", ""), /take it off NAMING_FEATURES/);
-  assert.equal(check("roles/replica/backup/a.ts", text), "");
+  assert.equal(check("roles/replica/services/backup/a.ts", text), "");
 });
 
 Deno.test("house rules: fields are named where the compiler checks them", () => {

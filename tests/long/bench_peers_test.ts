@@ -2,21 +2,31 @@
 // not installed is not tried, and the test says so.
 
 import assert from "node:assert/strict";
-import { compare } from "../../roles/bench/compare.ts";
-import { readBenchFlags, turnsOf, warmUpOf } from "../../roles/bench/flags.ts";
-import { startEtcd } from "../../roles/bench/peers/etcd_servers.ts";
-import { EtcdTarget } from "../../roles/bench/peers/etcd_target.ts";
-import { BsonWriter, type Document, readDocument, Uuid } from "../../roles/bench/peers/bson.ts";
-import { MongoClient, MongoError } from "../../roles/bench/peers/mongo_client.ts";
-import { startMongo } from "../../roles/bench/peers/mongo_servers.ts";
-import { MongoTarget } from "../../roles/bench/peers/mongo_target.ts";
-import { PeerGroup } from "../../roles/bench/peers/processes.ts";
-import { startKvrocks } from "../../roles/bench/peers/kvrocks_server.ts";
-import { startRedis } from "../../roles/bench/peers/redis_servers.ts";
-import { RedisTarget } from "../../roles/bench/peers/redis_target.ts";
-import { ReplyParser, RespClient } from "../../roles/bench/peers/resp_client.ts";
-import { ratiosOf, renderAgainst, renderReport, type Report } from "../../roles/bench/report.ts";
-import type { Target } from "../../roles/bench/workload.ts";
+import { compare } from "../../roles/tools/bench/compare.ts";
+import { readBenchFlags, turnsOf, warmUpOf } from "../../roles/tools/bench/flags.ts";
+import { startEtcd } from "../../roles/tools/bench/peers/etcd_servers.ts";
+import { EtcdTarget } from "../../roles/tools/bench/peers/etcd_target.ts";
+import {
+  BsonWriter,
+  type Document,
+  readDocument,
+  Uuid,
+} from "../../roles/tools/bench/peers/bson.ts";
+import { MongoClient, MongoError } from "../../roles/tools/bench/peers/mongo_client.ts";
+import { startMongo } from "../../roles/tools/bench/peers/mongo_servers.ts";
+import { MongoTarget } from "../../roles/tools/bench/peers/mongo_target.ts";
+import { PeerGroup } from "../../roles/tools/bench/peers/processes.ts";
+import { startKvrocks } from "../../roles/tools/bench/peers/kvrocks_server.ts";
+import { startRedis } from "../../roles/tools/bench/peers/redis_servers.ts";
+import { RedisTarget } from "../../roles/tools/bench/peers/redis_target.ts";
+import { ReplyParser, RespClient } from "../../roles/tools/bench/peers/resp_client.ts";
+import {
+  ratiosOf,
+  renderAgainst,
+  renderReport,
+  type Report,
+} from "../../roles/tools/bench/report.ts";
+import type { Target } from "../../roles/tools/bench/workload.ts";
 import { needs } from "../support/requirements.ts";
 
 Deno.test("ReplyParser reads every kind of reply, however the stream is cut", () => {

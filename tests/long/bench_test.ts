@@ -3,7 +3,7 @@
 
 import assert from "node:assert/strict";
 import { type Cluster, openCluster } from "../../src/client/mod.ts";
-import { FIRST_WORKS, WORKS } from "../../roles/bench/large_works.ts";
+import { FIRST_WORKS, WORKS } from "../../roles/tools/bench/large_works.ts";
 import { makeStore } from "../support/backup_store.ts";
 import { withCluster } from "../support/harness.ts";
 

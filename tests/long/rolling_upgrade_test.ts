@@ -2,7 +2,7 @@
 // a Redis gateway, all with TLS, are replaced by rolling_restart.sh while clients write through each entrance.
 
 import assert from "node:assert/strict";
-import { makeAuthority, makeCertificate } from "../../roles/onebox/certificates.ts";
+import { makeAuthority, makeCertificate } from "../../roles/tools/onebox/certificates.ts";
 import { COMMIT } from "../../roles/process/commit.ts";
 import { fromUtf8, utf8 } from "../../src/base/bytes.ts";
 import { openCluster } from "../../src/client/mod.ts";

@@ -68,8 +68,8 @@ export const CORE_MUTANTS: readonly Mutant[] = [
   },
   {
     name: "M194 a half deletes the rows that it gave away, in other clusters, too",
-    file: "roles/replica/duplication/adopter.ts",
-    test: "tests/unit/roles/replica/duplication/adopter_test.ts",
+    file: "roles/replica/services/duplication/adopter.ts",
+    test: "tests/unit/roles/replica/services/duplication/adopter_test.ts",
     edits: [["!guard.ownsKey(key) || ", ""]],
   },
   {
@@ -83,8 +83,8 @@ export const CORE_MUTANTS: readonly Mutant[] = [
   },
   {
     name: "M196 what one half has shipped counts for the other one",
-    file: "roles/replica/duplication/shipper.ts",
-    test: "tests/unit/roles/replica/duplication/shipper_test.ts",
+    file: "roles/replica/services/duplication/shipper.ts",
+    test: "tests/unit/roles/replica/services/duplication/shipper_test.ts",
     edits: [["from.count > source.count;", "from.count < 0;"]],
   },
   {
@@ -98,13 +98,13 @@ export const CORE_MUTANTS: readonly Mutant[] = [
   },
   {
     name: "M176 a switch passes over a partition that has heard of a later one",
-    file: "roles/replica/duplication/role_keeper.ts",
-    test: "tests/unit/roles/replica/duplication/role_keeper_test.ts",
+    file: "roles/replica/services/duplication/role_keeper.ts",
+    test: "tests/unit/roles/replica/services/duplication/role_keeper_test.ts",
     edits: [['isSame ? "" : `It has', '!isSame || isSame ? "" : `It has']],
   },
   {
     name: "M177 the backup before the window of an archive goes",
-    file: "src/meta/backup/archive_window.ts",
+    file: "src/backup/archive_window.ts",
     backups: true,
     edits: [["newest.slice(0, before + 1);", "newest.slice(0, Math.max(1, before));"]],
   },
@@ -122,13 +122,13 @@ export const CORE_MUTANTS: readonly Mutant[] = [
   },
   {
     name: "M180 a restore means the table that has the name now",
-    file: "src/meta/backup/names.ts",
+    file: "src/backup/names.ts",
     together: true,
     edits: [["if (now !== undefined && now.at <= wall) return", "if (now !== undefined) return"]],
   },
   {
     name: "M181 a policy stays with a table that gave its name away",
-    file: "src/meta/backup/policy_tables.ts",
+    file: "src/backup/policy_tables.ts",
     together: true,
     edits: [["s.view.tableNamed(name)?.tableId ?? id;", "id;"]],
   },
@@ -140,7 +140,7 @@ export const CORE_MUTANTS: readonly Mutant[] = [
   },
   {
     name: "M183 a backup is made of any later moment",
-    file: "src/meta/backup/restore_plan.ts",
+    file: "src/backup/restore_plan.ts",
     together: true,
     edits: [[
       "untilMs === 0 || momentOf(entry) <= untilMs);",
@@ -158,8 +158,8 @@ export const CORE_MUTANTS: readonly Mutant[] = [
   },
   {
     name: "M185 a restored table gets its name while a lost server writes into it",
-    file: "src/meta/backup/restore.ts",
-    test: "tests/unit/meta/backup/restore_test.ts",
+    file: "src/backup/restore.ts",
+    test: "tests/unit/backup/restore_test.ts",
     edits: [["view.mono < run.quietAt) return undefined;", "view.mono < 0) return undefined;"]],
   },
   {

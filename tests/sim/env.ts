@@ -11,7 +11,7 @@ import type { RpcClient, RpcServer } from "../../src/rpc/contract.ts";
 import type { ClusterRecord } from "../../src/schema/dup_records.ts";
 import type { LeaseGate } from "../../roles/replica/link/control_link.ts";
 import type { ShardInbox } from "../../roles/replica/shard/shard_inbox.ts";
-import type { Sweeper } from "../../roles/replica/upkeep/sweeper.ts";
+import type { Sweeper } from "../../roles/replica/services/maintenance/sweeper.ts";
 import type { Chance } from "./chance.ts";
 import type { Coverage } from "./coverage.ts";
 import type { Network } from "./network.ts";

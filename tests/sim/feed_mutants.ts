@@ -46,14 +46,14 @@ export const FEED_MUTANTS: readonly Mutant[] = [
   },
   {
     name: "M134 who follows an ended subscription moves the next one",
-    file: "roles/replica/feeds/subscriptions.ts",
-    test: "tests/unit/roles/replica/feeds/subscriptions_test.ts",
+    file: "roles/replica/services/feeds/subscriptions.ts",
+    test: "tests/unit/roles/replica/services/feeds/subscriptions_test.ts",
     edits: [["known.id !== id;", "known.id !== known.id;"]],
   },
   {
     name: "M135 changes are told to those who may not read any more",
-    file: "roles/replica/feeds/feed_desk.ts",
-    test: "tests/unit/roles/replica/feeds/subscriptions_test.ts",
+    file: "roles/replica/services/feeds/feed_desk.ts",
+    test: "tests/unit/roles/replica/services/feeds/subscriptions_test.ts",
     edits: [[
       "    if (refusal === undefined) call.reply({ places: reached });",
       "    if (reached.length > 0) call.reply({ places: reached });",

@@ -18,8 +18,8 @@ export const FIRST_MUTANTS: readonly Mutant[] = [
   },
   {
     name: "M212 the log tells the first version of a mutation",
-    file: "storage/log/private_log_index.ts",
-    test: "tests/unit/storage/log/private_log_test.ts",
+    file: "storage/wal/private_log_index.ts",
+    test: "tests/unit/storage/wal/private_log_test.ts",
     edits: [[
       "held === undefined || ballot >= held.ballot || isDropped(decree, held, ballots)",
       "held === undefined",
@@ -27,8 +27,8 @@ export const FIRST_MUTANTS: readonly Mutant[] = [
   },
   {
     name: "M213 what is written while the log is synced counts as synced",
-    file: "storage/log/private_log.ts",
-    test: "tests/unit/storage/log/private_log_test.ts",
+    file: "storage/wal/private_log.ts",
+    test: "tests/unit/storage/wal/private_log_test.ts",
     edits: [[
       "Math.max(this.#syncedSequence, sequence);",
       "Math.max(this.#syncedSequence, this.#writtenSequence);",
@@ -81,8 +81,8 @@ export const FIRST_MUTANTS: readonly Mutant[] = [
   },
   {
     name: "M221 bundles of a later history go on with the archive",
-    file: "src/meta/backup/points/coverage.ts",
-    test: "tests/unit/meta/backup/coverage_test.ts",
+    file: "src/backup/points/coverage.ts",
+    test: "tests/unit/backup/coverage_test.ts",
     backups: true,
     edits: [[
       '  if (history === "later") line.isForked = true;\n  return history === "same";',
@@ -91,7 +91,7 @@ export const FIRST_MUTANTS: readonly Mutant[] = [
   },
   {
     name: "M222 bundles from before a table was known are not read again",
-    file: "src/meta/backup/points/follow.ts",
+    file: "src/backup/points/follow.ts",
     backups: true,
     edits: [
       ["  f.readUntil = Math.min(f.readUntil, startedAt);\n", ""],
@@ -100,7 +100,7 @@ export const FIRST_MUTANTS: readonly Mutant[] = [
   },
   {
     name: "M223 a backup goes while a restore reads it",
-    file: "src/meta/backup/removal.ts",
+    file: "src/backup/removal.ts",
     backups: true,
     edits: [[
       "(record as BackupPin).until <= s.now.wall",
@@ -109,8 +109,8 @@ export const FIRST_MUTANTS: readonly Mutant[] = [
   },
   {
     name: "M224 an answer to an earlier attempt counts for a backup",
-    file: "src/meta/backup/runs/copies.ts",
-    test: "tests/unit/meta/backup/sources_test.ts",
+    file: "src/backup/runs/copies.ts",
+    test: "tests/unit/backup/sources_test.ts",
     backups: true,
     edits: [[
       "    part.attempt === attempt && part.node === node && part.state === state;",
@@ -186,14 +186,14 @@ export const FIRST_MUTANTS: readonly Mutant[] = [
   },
   {
     name: "M245 a policy keeps one backup less than it says",
-    file: "src/meta/backup/retention.ts",
-    test: "tests/unit/meta/backup/retention_test.ts",
+    file: "src/backup/retention.ts",
+    test: "tests/unit/backup/retention_test.ts",
     edits: [["if (slots.size > keepCount) break;", "if (slots.size >= keepCount) break;"]],
   },
   {
     name: "M246 a new leader takes a part that is finished for one that waits for its cut",
-    file: "src/meta/backup/runs/prepare.ts",
-    test: "tests/unit/meta/backup/requests_test.ts",
+    file: "src/backup/runs/prepare.ts",
+    test: "tests/unit/backup/requests_test.ts",
     edits: [['state: "copied", mayBeOver: true }', 'state: "copied" }']],
   },
   {
@@ -204,8 +204,8 @@ export const FIRST_MUTANTS: readonly Mutant[] = [
   },
   {
     name: "M248 the last of the entries that are looked at ends a walk over them",
-    file: "src/structures/streams/pending.ts",
-    test: "tests/unit/structures/groups_test.ts",
+    file: "src/redis/evaluator/streams/pending.ts",
+    test: "tests/unit/redis/evaluator/groups_test.ts",
     edits: [["NAME_MAX, attempts + 1);", "NAME_MAX, attempts);"]],
   },
   {

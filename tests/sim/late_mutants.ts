@@ -90,7 +90,7 @@ export const LATE_MUTANTS: readonly Mutant[] = [
   },
   {
     name: "M162 one life of a replica decides for the shared log of all",
-    file: "storage/log/shared_log.ts",
+    file: "storage/wal/shared_log.ts",
     edits: [[
       "    for (const { partition, generation, sequence } of this.list()) {\n      if (covered(",
       "    const lives = new Map(this.list().map((life) => [life.partition, life]));\n" +

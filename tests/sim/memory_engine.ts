@@ -1,4 +1,4 @@
-// The storage engine as a sorted array in memory: the twin of storage/level/level_engine.ts for tests and for the
+// The storage engine as a sorted array in memory: the twin of storage/leveldb/level_engine.ts for tests and for the
 // simulator. Both pass tests/conformance/engine_suite.ts. It knows what a power loss would leave behind
 // (the content of the last flush), and hooks let a simulator delay or fail its operations.
 

@@ -1,4 +1,4 @@
-// A disk that forgets: the twin of storage/disk/disk_files.ts for tests and the simulator. Every file
+// A disk that forgets: the twin of storage/fs/disk_files.ts for tests and the simulator. Every file
 // has durable bytes and a list of unsynced operations, every directory has durable entries and a
 // list of unsynced changes. A process crash keeps all that was written; a power loss keeps a random
 // part of what was not synced. Invariant: what sync() or syncDir() has confirmed survives both. The

@@ -131,12 +131,12 @@ export const MUTANTS: readonly Mutant[] = [
   },
   {
     name: "M16 acknowledged before the log is synced",
-    file: "storage/log/shared_log.ts",
+    file: "storage/wal/shared_log.ts",
     edits: [["      await this.#sync.sync(segment.file, bytes);\n", ""]],
   },
   {
     name: "M17 damage inside a log is taken for its end",
-    file: "storage/log/log_reader.ts",
+    file: "storage/wal/log_reader.ts",
     edits: [["    if (last && !proven) return offset;", "    if (last) return offset;"]],
   },
   {

@@ -30,7 +30,7 @@ export const REGION_MUTANTS: readonly Mutant[] = [
   },
   {
     name: "M96 a stream goes on behind a hole in its log",
-    file: "roles/replica/duplication/stream_link.ts",
+    file: "roles/replica/services/duplication/stream_link.ts",
     regions: true,
     edits: [[
       '      case "gone":\n        return {\n          kind: "lost",\n',
@@ -48,7 +48,7 @@ export const REGION_MUTANTS: readonly Mutant[] = [
   },
   {
     name: "M100 the position of a stream is written before its rows",
-    file: "roles/replica/duplication/dup_receiver.ts",
+    file: "roles/replica/services/duplication/dup_receiver.ts",
     regions: true,
     edits: [[
       "const result = await this.#merge(driver, op);",
@@ -65,7 +65,7 @@ export const REGION_MUTANTS: readonly Mutant[] = [
       "  // deno-lint-ignore no-explicit-any\n  const committed = (core as any).report().maxPrepared;\n",
     ]],
     also: {
-      file: "roles/replica/duplication/stream_link.ts",
+      file: "roles/replica/services/duplication/stream_link.ts",
       edits: [[
         'this.#take({ kind: "committed", decree: this.#options.driver.core.committed });',
         'this.#take({ kind: "committed", decree: this.#options.driver.core.report().maxPrepared });',
@@ -94,7 +94,7 @@ export const REGION_MUTANTS: readonly Mutant[] = [
     regions: true,
     edits: [["if (versionUs > scope.timestampUs || !isUserKey(key)) continue;", ""]],
     also: {
-      file: "roles/replica/duplication/forgetter.ts",
+      file: "roles/replica/services/duplication/forgetter.ts",
       edits: [["one.versionUs <= wall * 1000 && ", ""]],
     },
   },
@@ -201,11 +201,11 @@ export const REGION_MUTANTS: readonly Mutant[] = [
   },
   {
     name: "M117 a stream does not hear that its partition was split",
-    file: "roles/replica/duplication/shipper.ts",
+    file: "roles/replica/services/duplication/shipper.ts",
     regions: true,
     edits: [["now.ownCount !== ownCount || ", ""]],
     also: {
-      file: "roles/replica/duplication/stream_link.ts",
+      file: "roles/replica/services/duplication/stream_link.ts",
       edits: [[
         "if (driver.guard.count !== ownCount) throw new StoreError(Err.INVALID_STATE);",
         "void ownCount;",
@@ -267,13 +267,13 @@ export const REGION_MUTANTS: readonly Mutant[] = [
   {
     name: "M126 deletes go while rows are compared",
     file: "src/duplication/stream.ts",
-    test: "tests/unit/roles/replica/duplication/shipper_test.ts",
+    test: "tests/unit/roles/replica/services/duplication/shipper_test.ts",
     edits: [["this.#walk.isRunning ? 0 : reachedUs", "reachedUs"]],
   },
   {
     name: "M127 a new partition takes log that it never had for lost, and forgets deletes",
-    file: "roles/replica/duplication/shipper.ts",
-    test: "tests/unit/roles/replica/duplication/shipper_test.ts",
+    file: "roles/replica/services/duplication/shipper.ts",
+    test: "tests/unit/roles/replica/services/duplication/shipper_test.ts",
     edits: [['dup.begin === "log" && committed < CHILD_DECREE_GAP', 'dup.begin === "log"']],
   },
   {

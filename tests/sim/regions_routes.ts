@@ -1,5 +1,5 @@
 // The table of another simulated cluster, as streams reach it: its meta servers tell the routes, which are asked for again after a
-// failure. As roles/replica/duplication/peer_table.ts, whose timers are the runtime's.
+// failure. As roles/replica/services/duplication/peer_table.ts, whose timers are the runtime's.
 
 import { adviceOf, Err, StoreError } from "../../src/base/errors.ts";
 import type { NodeId, PartitionId } from "../../src/base/ids.ts";
@@ -7,7 +7,10 @@ import { type RouteMap, updateRoutes } from "../../src/client/routes/route_map.t
 import type { Place } from "../../src/duplication/heard.ts";
 import { QueryConfig } from "../../src/schema/messages/meta_rpc.ts";
 import type { Rpc } from "../../src/schema/messages/rpc.ts";
-import { KnownPlaces, type PeerPartitions } from "../../roles/replica/duplication/peer_table.ts";
+import {
+  KnownPlaces,
+  type PeerPartitions,
+} from "../../roles/replica/services/duplication/peer_table.ts";
 import type { ServerParts } from "./env.ts";
 import { callLeader } from "./regions_metas.ts";
 

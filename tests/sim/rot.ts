@@ -9,7 +9,7 @@ import {
   findBlock,
   SegmentKind,
   viewOf,
-} from "../../storage/log/log_format.ts";
+} from "../../storage/wal/log_format.ts";
 import type { MemoryFiles } from "./memory_files.ts";
 
 /**

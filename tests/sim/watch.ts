@@ -25,7 +25,7 @@ import type { Prng } from "../../src/base/prng.ts";
 import type { WriteOp } from "../../src/replication/writes/write_op.ts";
 import { decodeMutation } from "../../src/schema/mutation.ts";
 import type { PartitionConfig } from "../../src/schema/types.ts";
-import type { LogRecord } from "../../storage/log/log.ts";
+import type { LogRecord } from "../../storage/wal/log.ts";
 import type { AnsweredWrite } from "./cuts.ts";
 import { Violation } from "./env.ts";
 import { checkConfigStep, membersOf } from "./watch_config.ts";

@@ -4,7 +4,7 @@
 import type { NodeId } from "../../src/base/ids.ts";
 import type { RecoveredState } from "../../src/replication/io.ts";
 import { decodeMutation, type Mutation } from "../../src/schema/mutation.ts";
-import { type LogRecord, RecordKind } from "../../storage/log/log.ts";
+import { type LogRecord, RecordKind } from "../../storage/wal/log.ts";
 import { Violation } from "./env.ts";
 import { bytesHash } from "./model_rows.ts";
 
@@ -13,7 +13,7 @@ export function payloadId(mutation: Mutation): string {
   return `${mutation.timestampUs}/${mutation.body.length}/${bytesHash(mutation.body)}`;
 }
 
-/** Reads the payload of a ballot record (storage/log/log.ts), independently of the production decoder. */
+/** Reads the payload of a ballot record (storage/wal/log.ts), independently of the production decoder. */
 function readBallotPayload(bytes: Uint8Array): { ballot: number; reconcileEnd: number } {
   const view = new DataView(bytes.buffer, bytes.byteOffset, bytes.byteLength);
   return {

@@ -4,10 +4,10 @@
 import type { Files } from "../../src/base/files.ts";
 import { parsePartition, type PartitionId } from "../../src/base/ids.ts";
 import { decodeMutation } from "../../src/schema/mutation.ts";
-import { type LogRecord, RecordKind } from "../../storage/log/log.ts";
-import { decodeBallot } from "../../storage/log/log_format.ts";
-import { readSegment } from "../../storage/log/log_reader.ts";
-import { listSegments, segmentPath } from "../../storage/log/log_segments.ts";
+import { type LogRecord, RecordKind } from "../../storage/wal/log.ts";
+import { decodeBallot } from "../../storage/wal/log_format.ts";
+import { readSegment } from "../../storage/wal/log_reader.ts";
+import { listSegments, segmentPath } from "../../storage/wal/log_segments.ts";
 import { logPath, readManifest } from "../../storage/replicas/replica_dir.ts";
 import type { ReplicaStore } from "../../storage/replicas/replica_store.ts";
 import { Violation } from "./env.ts";

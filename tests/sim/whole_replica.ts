@@ -14,7 +14,7 @@ import type {
 } from "../../src/replication/io.ts";
 import type { ReplicaCore } from "../../src/replication/replica.ts";
 import type { TableInfo } from "../../src/schema/types.ts";
-import type { LogRecord, SharedLog } from "../../storage/log/log.ts";
+import type { LogRecord, SharedLog } from "../../storage/wal/log.ts";
 import type { GivenUp, KeptLog } from "../../storage/replicas/kept_log.ts";
 import { isLockRow } from "../../storage/rows/locks.ts";
 import type { StoredReplicas } from "../../storage/replicas/stored_replicas.ts";

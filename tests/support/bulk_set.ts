@@ -5,8 +5,8 @@ import { crc32 } from "../../src/base/crc.ts";
 import { encodeKey, partitionIndexOf } from "../../src/schema/key_format.ts";
 import { encodeValue } from "../../src/schema/value_format.ts";
 import type { BatchOp } from "../../storage/engine/engine.ts";
-import { writeRun } from "../../storage/level/run_writer.ts";
-import { inspectSlowly } from "../../storage/level/table_run.ts";
+import { writeRun } from "../../storage/leveldb/run_writer.ts";
+import { inspectSlowly } from "../../storage/leveldb/table_run.ts";
 import { bulkPartText, bulkSetText, partFile, SET_FILE } from "../../storage/objects/bulk_set.ts";
 
 /** A row: hash key, sort key, value. */

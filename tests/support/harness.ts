@@ -3,11 +3,11 @@
 // people run is what is tested. A failed test keeps the directory with the servers' logs and names it.
 
 import { existsSync } from "node:fs";
-import { LocalCluster } from "../../roles/onebox/local_cluster.ts";
-import { pathsOf } from "../../roles/onebox/processes.ts";
+import { LocalCluster } from "../../roles/tools/onebox/local_cluster.ts";
+import { pathsOf } from "../../roles/tools/onebox/processes.ts";
 import type { DialSecurity } from "../../src/rpc/identity/security.ts";
-import { Probe } from "../../roles/onebox/probe.ts";
-import { planServers } from "../../roles/onebox/state.ts";
+import { Probe } from "../../roles/tools/onebox/probe.ts";
+import { planServers } from "../../roles/tools/onebox/state.ts";
 import { SmallDisk } from "./small_disk.ts";
 import { waitFor } from "./wait.ts";
 import { reserveAddress } from "./ports.ts";

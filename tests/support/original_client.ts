@@ -6,7 +6,7 @@ import { once } from "node:events";
 import { connect, type Socket } from "node:net";
 import { concatBytes, EMPTY, utf8 } from "../../src/base/bytes.ts";
 import { OutBuffer } from "../../src/base/out_buffer.ts";
-import { ThriftReader, ThriftWriter, Type } from "../../src/fronts/thrift/binary.ts";
+import { ThriftReader, ThriftWriter, Type } from "../../src/thrift/binary.ts";
 import {
   address,
   bool,
@@ -19,7 +19,7 @@ import {
   optional,
   struct,
   text,
-} from "../../src/fronts/thrift/fields.ts";
+} from "../../src/thrift/fields.ts";
 import { partitionIndexOf } from "../../src/schema/key_format.ts";
 import { HEADER_BYTES, rdsnFrame, rdsnHeader, requestContext } from "./rdsn_bytes.ts";
 

@@ -4,7 +4,7 @@
 
 import assert from "node:assert/strict";
 import { EMPTY, utf8 } from "../../src/base/bytes.ts";
-import { Type } from "../../src/fronts/thrift/binary.ts";
+import { Type } from "../../src/thrift/binary.ts";
 import {
   bool,
   errorName,
@@ -16,7 +16,7 @@ import {
   optional,
   struct,
   text,
-} from "../../src/fronts/thrift/fields.ts";
+} from "../../src/thrift/fields.ts";
 import { encodeKey, partitionIndexOf } from "../../src/schema/key_format.ts";
 import { type Answer, blob, OriginalTable, requestKind, written } from "./original_client.ts";
 

@@ -1,6 +1,6 @@
 // A proxy as a process of its own, for tests with several clusters.
 
-import { readyAddress } from "../../roles/onebox/local_cluster.ts";
+import { readyAddress } from "../../roles/tools/onebox/local_cluster.ts";
 
 const MAIN = new URL("../../roles/main.ts", import.meta.url).pathname;
 /** Allows changes of settings over HTTP. */

@@ -1,4 +1,4 @@
-// Lists of revoked certificates, made with the openssl program, for the authority of roles/onebox/certificates.ts.
+// Lists of revoked certificates, made with the openssl program, for the authority of roles/tools/onebox/certificates.ts.
 
 async function openssl(dir: string, ...args: string[]): Promise<void> {
   const { success, stderr } = await new Deno.Command("openssl", { args, cwd: dir }).output();

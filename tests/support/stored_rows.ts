@@ -4,7 +4,7 @@
 import { toHex } from "../../src/base/bytes.ts";
 import type { Cluster } from "../../src/client/mod.ts";
 import { USER_KEYS_END, USER_KEYS_START } from "../../src/schema/key_format.ts";
-import { openLevelEngine } from "../../storage/level/level_engine.ts";
+import { openLevelEngine } from "../../storage/leveldb/level_engine.ts";
 import type { TestCluster } from "./harness.ts";
 
 /** Servers of a cluster of three. */

@@ -3,7 +3,7 @@
 
 import assert from "node:assert/strict";
 import { existsSync } from "node:fs";
-import { readState } from "../../roles/onebox/state.ts";
+import { readState } from "../../roles/tools/onebox/state.ts";
 import { waitFor } from "./wait.ts";
 
 export const ROOT = new URL("../..", import.meta.url).pathname.replace(/\/$/, "");

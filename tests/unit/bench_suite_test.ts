@@ -16,8 +16,8 @@ import {
 } from "../bench/suite/lines.ts";
 import { between, parseSample, quantileOf, shareAbove, sumOf } from "../bench/suite/samples.ts";
 import { figureTable, workloadTable } from "../bench/suite/table.ts";
-import type { Report } from "../../roles/bench/report.ts";
-import { readBenchFlags } from "../../roles/bench/flags.ts";
+import type { Report } from "../../roles/tools/bench/report.ts";
+import { readBenchFlags } from "../../roles/tools/bench/flags.ts";
 
 Deno.test("An aim counts as it stands, then at the machine's pace, and ratios know no pace", () => {
   const verdict = (...args: Parameters<typeof judge>) => judge(...args).verdict;

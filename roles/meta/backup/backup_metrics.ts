@@ -1,9 +1,9 @@
 // What meta's leader tells to /metrics about backups. Events are counted when they happen, ages are looked at at each
 // asks. Alarms on them: docs/operate/alerts.md, "Alerts".
 
-import type { BackupCore } from "../../../src/meta/backup/backup.ts";
-import type { BackupNote } from "../../../src/meta/backup/io.ts";
-import { newestOf } from "../../../src/meta/backup/policies.ts";
+import type { BackupCore } from "../../../src/backup/backup.ts";
+import type { BackupNote } from "../../../src/backup/io.ts";
+import { newestOf } from "../../../src/backup/policies.ts";
 import type { Metrics } from "../../../src/observe/metrics.ts";
 
 const RESULTS: Partial<Record<BackupNote, string>> = {

@@ -3,7 +3,7 @@
 import type { Now } from "../../../src/base/clock.ts";
 import { Err, StoreError } from "../../../src/base/errors.ts";
 import type { StoredNode } from "../../../src/coordination/coordinator.ts";
-import { BackupCore } from "../../../src/meta/backup/backup.ts";
+import { BackupCore } from "../../../src/backup/backup.ts";
 import {
   BACKUP_REQUESTS,
   BACKUP_ROOT,
@@ -12,7 +12,7 @@ import {
   type BackupNote,
   type BackupRequest,
   type BackupSettings,
-} from "../../../src/meta/backup/io.ts";
+} from "../../../src/backup/io.ts";
 import type { LogLevel } from "../../../src/observe/logger.ts";
 import type { AnyRpc } from "../../../src/schema/messages/rpc.ts";
 import { CoreView } from "../cluster_view.ts";

@@ -7,7 +7,7 @@ import {
   type BackupPin,
   type BackupPoint,
 } from "../../../src/schema/backup_records.ts";
-import { entryOf, type ShelfEntry } from "../../../src/meta/backup/restore_plan.ts";
+import { entryOf, type ShelfEntry } from "../../../src/backup/restore_plan.ts";
 import {
   type ExactRestore,
   findCut,

@@ -1,5 +1,5 @@
 // What a restore is made of: the table that is meant, its backup, and what the archive has behind it. Before a user gets "as
-// of now", servers are asked to archive what they have. src/meta/backup/restore_plan.ts and names.ts decide.
+// of now", servers are asked to archive what they have. src/backup/restore_plan.ts and names.ts decide.
 // docs/operate/point-in-time-recovery.md, "Choosing the restore time".
 
 import type { PartitionId } from "../../../src/base/ids.ts";
@@ -11,7 +11,7 @@ import {
   type Known,
   type Sighting,
   tableAt,
-} from "../../../src/meta/backup/names.ts";
+} from "../../../src/backup/names.ts";
 import {
   archivedTable,
   chooseBackups,
@@ -23,7 +23,7 @@ import {
   type RestoreSource,
   type ShelfEntry,
   sightingsOf,
-} from "../../../src/meta/backup/restore_plan.ts";
+} from "../../../src/backup/restore_plan.ts";
 import type { MetaCore } from "../../../src/meta/meta.ts";
 import type { BackupPoint, RestoreCut } from "../../../src/schema/backup_records.ts";
 import { ArchiveNow } from "../../../src/schema/messages/backup_rpc.ts";

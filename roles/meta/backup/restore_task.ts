@@ -1,4 +1,4 @@
-// Performs restores: src/meta/backup/restore.ts says what, here it is done, with meta's own core
+// Performs restores: src/backup/restore.ts says what, here it is done, with meta's own core
 // for tables, with replica servers for rows. Invariants: a restore is stored before anything is made; what an earlier leader
 // has begun goes on here; while rows are restored the store is told not to remove what they are read from.
 // docs/internals/backup-format.md, "Restoring".
@@ -19,7 +19,7 @@ import {
   type RestoreAction,
   type RestoreRun,
   type RestoreView,
-} from "../../../src/meta/backup/restore.ts";
+} from "../../../src/backup/restore.ts";
 import {
   idAboveOf,
   isHidden,
@@ -29,14 +29,14 @@ import {
   type RestoreSource,
   tablesOf,
   withCut,
-} from "../../../src/meta/backup/restore_plan.ts";
+} from "../../../src/backup/restore_plan.ts";
 import {
   accessText,
   finalEnvs,
   formerEnvs,
   rightsChange,
   unfinishedEnvs,
-} from "../../../src/meta/backup/restore_rights.ts";
+} from "../../../src/backup/restore_rights.ts";
 import { isDrained } from "../../../src/meta/servers/drain.ts";
 import type { MetaBody, MetaRequestName, OwnOrder } from "../../../src/meta/state/io.ts";
 import { type Hold, notWhile } from "../../../src/meta/state/reserved.ts";

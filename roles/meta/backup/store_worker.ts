@@ -2,7 +2,7 @@
 // their hash, and are checked when they come back.
 
 import { errorName, StoreError } from "../../../src/base/errors.ts";
-import type { ListedName, ObjectOp, ObjectResults, Trouble } from "../../../src/meta/backup/io.ts";
+import type { ListedName, ObjectOp, ObjectResults, Trouble } from "../../../src/backup/io.ts";
 import { readBundleIndex } from "../../../storage/objects/log_bundle.ts";
 import { type ObjectStore, StoreProblem } from "../../../storage/objects/object_store.ts";
 import { claimStore } from "../../../storage/objects/store_owner.ts";

@@ -5,7 +5,7 @@
 import { formatPartition, type NodeId, type PartitionId, tableOf } from "../../../src/base/ids.ts";
 import { ListTables, QueryConfig } from "../../../src/schema/messages/meta_rpc.ts";
 import type { ReplicaReport } from "../../../src/schema/types.ts";
-import type { AskMeta } from "../upkeep/leaderless.ts";
+import type { AskMeta } from "../services/maintenance/leaderless.ts";
 
 const POLL_MS = 1000;
 const EXAMPLES_MAX = 3;

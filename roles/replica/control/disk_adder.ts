@@ -7,7 +7,7 @@ import { FilesError } from "../../../src/base/files.ts";
 import { listedPath } from "../../../src/config/field.ts";
 import { REPLICA_SERVER } from "../../../src/config/replica_settings.ts";
 import type { Logger } from "../../../src/observe/logger.ts";
-import { deviceOf } from "../../../storage/disk/disk_space.ts";
+import { deviceOf } from "../../../storage/fs/disk_space.ts";
 import type { DataDir, DataDirs } from "../../../storage/replicas/data_dir.ts";
 import type { NewDirOptions } from "../../../storage/replicas/new_dir.ts";
 import { type RemoteCommandSpec, wrong } from "../../server/remote_commands.ts";

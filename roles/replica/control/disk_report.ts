@@ -4,7 +4,7 @@ import { type Files, FilesError } from "../../../src/base/files.ts";
 import type { DiskInfo, ReplicaReport } from "../../../src/schema/types.ts";
 import type { BadDir, DataDir, StoragePlan } from "../../../storage/replicas/data_dir.ts";
 import { type AsideDir, listAside } from "../../../storage/replicas/replica_dir.ts";
-import { deviceOf, type DiskSpace, diskSpaceOf, isLow } from "../../../storage/disk/disk_space.ts";
+import { deviceOf, type DiskSpace, diskSpaceOf, isLow } from "../../../storage/fs/disk_space.ts";
 
 /** What is known of the directories of a server. */
 export interface DiskSources {

@@ -50,7 +50,7 @@ import type { Logger } from "../../../src/observe/logger.ts";
 import { longTurns } from "../../../src/observe/long_turns.ts";
 import type { PeerMessage } from "../../../src/schema/messages/replica_rpc.ts";
 import type { Mutation } from "../../../src/schema/mutation.ts";
-import type { LogRecord } from "../../../storage/log/log.ts";
+import type { LogRecord } from "../../../storage/wal/log.ts";
 
 /** Effects that leave the replica: towards the network, the shared log and meta. */
 export interface ReplicaDriverHost {

@@ -21,10 +21,16 @@ import {
   secondsSince2016,
   userDataOf,
 } from "../../../src/schema/value_format.ts";
-import type { CommandCall } from "../../../src/structures/command.ts";
-import { evaluate } from "../../../src/structures/command_table.ts";
-import { decodeHead, memberKey } from "../../../src/structures/heads.ts";
-import { bytes, decodeReply, encodeReply, NIL, type Reply } from "../../../src/structures/reply.ts";
+import type { CommandCall } from "../../../src/redis/evaluator/command.ts";
+import { evaluate } from "../../../src/redis/evaluator/command_table.ts";
+import { decodeHead, memberKey } from "../../../src/redis/evaluator/heads.ts";
+import {
+  bytes,
+  decodeReply,
+  encodeReply,
+  NIL,
+  type Reply,
+} from "../../../src/redis/evaluator/reply.ts";
 import type { Engine } from "../../../storage/engine/engine.ts";
 import type { Admission } from "./admission.ts";
 import { repliesAtOnce } from "./structure_handlers.ts";

@@ -33,10 +33,10 @@ import {
   timestampUsOf,
   userDataOf,
 } from "../../../src/schema/value_format.ts";
-import type { CommandCall, Evaluate } from "../../../src/structures/command.ts";
-import { decodeHead } from "../../../src/structures/heads.ts";
-import type { Reply } from "../../../src/structures/reply.ts";
-import { KeptTexts } from "../../../src/structures/scripts/texts.ts";
+import type { CommandCall, Evaluate } from "../../../src/redis/evaluator/command.ts";
+import { decodeHead } from "../../../src/redis/evaluator/heads.ts";
+import type { Reply } from "../../../src/redis/evaluator/reply.ts";
+import { KeptTexts } from "../../../src/redis/evaluator/scripts/texts.ts";
 import type { Engine } from "../../../storage/engine/engine.ts";
 import {
   type Draw,
@@ -83,13 +83,13 @@ const WAIT_MS_MAX = 10_000;
 /** So long before its deadline a request is answered, ms. */
 const ANSWER_MS = 500;
 
-type Commands = typeof import("../../../src/structures/command_table.ts");
+type Commands = typeof import("../../../src/redis/evaluator/command_table.ts");
 
 let known: Commands | undefined;
 
 /** The commands come with the first request: an idle server is 4 MB smaller without them. */
 export async function loadCommands(): Promise<Commands> {
-  return known = await import("../../../src/structures/command_table.ts");
+  return known = await import("../../../src/redis/evaluator/command_table.ts");
 }
 
 /** Registers the handlers. */

@@ -9,9 +9,9 @@ import type { Metrics } from "../../../src/observe/metrics.ts";
 import type { NoteName } from "../../../src/replication/io.ts";
 import type { ContactState } from "../../../src/replication/node/node_io.ts";
 import type { DiskInfo, ReplicaStatus } from "../../../src/schema/types.ts";
-import type { GroupObserver } from "../../../storage/log/shared_log.ts";
+import type { GroupObserver } from "../../../storage/wal/shared_log.ts";
 import type { LeaseGate } from "../link/control_link.ts";
-import type { DiskSpace } from "../../../storage/disk/disk_space.ts";
+import type { DiskSpace } from "../../../storage/fs/disk_space.ts";
 import type { ShardView } from "../link/shard_link.ts";
 
 const STATUSES: readonly ReplicaStatus[] = ["inactive", "error", "primary", "secondary", "learner"];

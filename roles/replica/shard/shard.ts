@@ -21,18 +21,18 @@ import { TlsBook } from "../../../src/rpc/identity/tls_book.ts";
 import { shardAddress } from "../../../src/schema/shard_address.ts";
 import { COMMIT } from "../../process/commit.ts";
 import { ServerInfo } from "../../../src/schema/messages/client_rpc.ts";
-import { freezeLevel, linkTables } from "../../../storage/level/frozen_tables.ts";
-import { joinAnyTables } from "../../../storage/level/joined_tables.ts";
-import { openLevelEngine } from "../../../storage/level/level_engine.ts";
-import type { SharedLog } from "../../../storage/log/log.ts";
+import { freezeLevel, linkTables } from "../../../storage/leveldb/frozen_tables.ts";
+import { joinAnyTables } from "../../../storage/leveldb/joined_tables.ts";
+import { openLevelEngine } from "../../../storage/leveldb/level_engine.ts";
+import type { SharedLog } from "../../../storage/wal/log.ts";
 import { type RecoveredReplica, recoverShard } from "../../../storage/replicas/recover_shard.ts";
 import { EngineError } from "../../../storage/engine/engine.ts";
 import { EngineMemory } from "../../../storage/engine/engine_memory.ts";
 import { LateEngine } from "../../../storage/engine/late_engine.ts";
 import { batchMsOf, WriteBehindEngine } from "../../../storage/engine/write_behind.ts";
 import { GenerationSource, sharedLogDir } from "../../../storage/replicas/replica_dir.ts";
-import { diskSpaceOf, isLow } from "../../../storage/disk/disk_space.ts";
-import { atEndOfTurn, turnsAreFast } from "../../../storage/disk/event_loop.ts";
+import { diskSpaceOf, isLow } from "../../../storage/fs/disk_space.ts";
+import { atEndOfTurn, turnsAreFast } from "../../../storage/fs/event_loop.ts";
 import { openKerberos } from "../../process/kerberos.ts";
 import { type AuditSink, callAudit } from "../../server/audit.ts";
 import { memoryLimit } from "../../server/memory_limit.ts";
@@ -44,7 +44,7 @@ import { RunningServices, type ShardDisks, type ShardHost } from "../service.ts"
 import { SERVICES } from "../services.ts";
 import { longTurns } from "../../../src/observe/long_turns.ts";
 import { RequestTraces } from "../requests/request_traces.ts";
-import { DiskRoom } from "../upkeep/disk_room.ts";
+import { DiskRoom } from "../services/maintenance/disk_room.ts";
 import { ReplicaPlaces } from "../../../storage/replicas/replica_places.ts";
 import { StoredReplicas } from "../../../storage/replicas/stored_replicas.ts";
 import { registerLoad } from "./load_handlers.ts";
@@ -88,7 +88,7 @@ const REST_MS = 10;
 /** Engines opened at the same time. */
 const OPENING_MAX = 4;
 /**
- * A disk that syncs within this on average is synced on the event loop (storage/log/group_sync.ts). With both cores busy
+ * A disk that syncs within this on average is synced on the event loop (storage/wal/group_sync.ts). With both cores busy
  * 5.0-5.7 k set/s against 4.1-4.8 k in the background, and P50 0.9-1.1 against 1.1-1.3 ms at 1 outstanding.
  */
 const INLINE_SYNC_MS_MAX = 2;

@@ -32,11 +32,11 @@ import {
 } from "../../../src/schema/messages/meta_rpc.ts";
 import { PEER_RPC, type PeerMessage } from "../../../src/schema/messages/replica_rpc.ts";
 import type { PartitionConfig, TableInfo } from "../../../src/schema/types.ts";
-import type { LogRecord, SharedLog } from "../../../storage/log/log.ts";
+import type { LogRecord, SharedLog } from "../../../storage/wal/log.ts";
 import { StorageTranslator } from "../../../storage/rows/translate.ts";
 import { Admission } from "../requests/admission.ts";
 import type { LeaseGate, ShardCommand, ShardReport } from "../link/control_link.ts";
-import { type DiskRoom, RoomTeller } from "../upkeep/disk_room.ts";
+import { type DiskRoom, RoomTeller } from "../services/maintenance/disk_room.ts";
 import { DurableQueue } from "./durable_queue.ts";
 import { NodeBook } from "./node_book.ts";
 import { ShardChildren } from "./children.ts";

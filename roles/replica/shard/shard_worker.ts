@@ -4,7 +4,7 @@
 import { systemClock } from "../../../src/base/clock.ts";
 import { loggerOf } from "../../../src/observe/logger.ts";
 import { openMetrics } from "../../../src/observe/metrics.ts";
-import { diskFiles } from "../../../storage/disk/disk_files.ts";
+import { diskFiles } from "../../../storage/fs/disk_files.ts";
 import { type Caller, serveThread } from "../../process/thread.ts";
 import { watchThread } from "../../server/http/process_metrics.ts";
 import { watchMemoryPressure } from "../../server/memory_pressure.ts";

@@ -7,7 +7,7 @@ import { type CopiedTable, Copying, type CopyNote } from "../../../src/duplicati
 import {
   OriginalCluster,
   type OriginalTableInfo,
-} from "../../../src/fronts/thrift/clusters/original_cluster.ts";
+} from "../../../src/thrift/clusters/original_cluster.ts";
 import { type ClusterRecord, DUP_PREFIX } from "../../../src/schema/dup_records.ts";
 import { decodeKey } from "../../../src/schema/key_format.ts";
 import { envProblem } from "../../../src/schema/table_envs.ts";

@@ -2,7 +2,7 @@
 
 import type { DupStatusOfTable, UserThere } from "../../../src/client/mod.ts";
 import { listNames } from "../../../src/base/name_list.ts";
-import { OriginalCluster } from "../../../src/fronts/thrift/clusters/original_cluster.ts";
+import { OriginalCluster } from "../../../src/thrift/clusters/original_cluster.ts";
 import { decisionOf } from "../../../src/meta/regions/handover.ts";
 import type { Context } from "../context.ts";
 import type { Args, Command, Flag, Positional } from "../declare.ts";

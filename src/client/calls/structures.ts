@@ -8,11 +8,11 @@ import { encodeKey, HASH_KEY_BYTES_MAX, slotOfHashKey } from "../../schema/key_f
 import type { RequestOf, ResponseOf } from "../../schema/messages/rpc.ts";
 import { Structure, StructureRead, StructureWait } from "../../schema/messages/structure_rpc.ts";
 import { STRUCTURE_BYTES_MAX, structureBytes } from "../../schema/messages/write_size.ts";
-import type { CommandCall } from "../../structures/command.ts";
-import { commandOf, keysNamedBy } from "../../structures/command_table.ts";
-import { hashKeyFor } from "../../structures/heads.ts";
-import { decodeReply, type Reply } from "../../structures/reply.ts";
-import type { RequestForm } from "../../structures/scripts/texts.ts";
+import type { CommandCall } from "../../redis/evaluator/command.ts";
+import { commandOf, keysNamedBy } from "../../redis/evaluator/command_table.ts";
+import { hashKeyFor } from "../../redis/evaluator/heads.ts";
+import { decodeReply, type Reply } from "../../redis/evaluator/reply.ts";
+import type { RequestForm } from "../../redis/evaluator/scripts/texts.ts";
 import type { CallSpec } from "./call.ts";
 
 export type { CommandCall, Reply };

@@ -20,18 +20,18 @@ import {
   BeyondTransaction,
   type ChangedRow,
   checkKeys,
-} from "../../structures/apart/apart_scene.ts";
+} from "../../redis/evaluator/apart/apart_scene.ts";
 import {
   type FoundRows,
   foundRowsIn,
   storedRowsCall,
   type WantedRows,
-} from "../../structures/apart/stored_rows.ts";
-import { type CommandCall, Refusal, type StructureRules } from "../../structures/command.ts";
-import { COMMANDS, keysNamedBy } from "../../structures/command_table.ts";
-import { hashKeyFor } from "../../structures/heads.ts";
-import { type KeyTransfer, transferKey } from "../../structures/keys.ts";
-import { decodeReply, type Reply } from "../../structures/reply.ts";
+} from "../../redis/evaluator/apart/stored_rows.ts";
+import { type CommandCall, Refusal, type StructureRules } from "../../redis/evaluator/command.ts";
+import { COMMANDS, keysNamedBy } from "../../redis/evaluator/command_table.ts";
+import { hashKeyFor } from "../../redis/evaluator/heads.ts";
+import { type KeyTransfer, transferKey } from "../../redis/evaluator/keys.ts";
+import { decodeReply, type Reply } from "../../redis/evaluator/reply.ts";
 import type { CallSpec, TableState } from "../calls/call.ts";
 import { headKey, versionFrom, type WatchedKey } from "../calls/structures.ts";
 import { notCommitted } from "./scope.ts";

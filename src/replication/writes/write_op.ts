@@ -42,7 +42,7 @@ export interface StructureOp {
   readonly keys: readonly Uint8Array[];
   readonly commands: readonly { readonly name: string; readonly args: readonly Uint8Array[] }[];
   readonly watched: readonly { readonly key: Uint8Array; readonly version: number }[];
-  /** An `Evaluate` of src/structures/command.ts, for the translator. */
+  /** An `Evaluate` of src/redis/evaluator/command.ts, for the translator. */
   readonly evaluate: (scene: never, call: never) => unknown;
   /** Hears which rows of one hash key have to be read first. */
   readonly want: (rows: WantedRows) => void;

@@ -1,5 +1,5 @@
 // Commands on data structures (docs/internals/redis-format.md), which the primary evaluates. Their names and arguments are Redis';
-// answers are replies of src/structures/reply.ts, an array with one for each command. Added after version 1.
+// answers are replies of src/redis/evaluator/reply.ts, an array with one for each command. Added after version 1.
 
 import { fromUtf8 } from "../../base/bytes.ts";
 import { DATA_RIGHTS } from "../access.ts";
@@ -53,9 +53,9 @@ export const Structure = defineRpc({
     /** `version` as {@link StructureRead} gave it. */
     watched: list(struct({ key: bytes, version: u53 }), LIST_MAX),
     ...writeTail,
-    /** Scripts may publish: the client sends what their answers begin with (`sending` of src/structures/reply.ts). */
+    /** Scripts may publish: the client sends what their answers begin with (`sending` of src/redis/evaluator/reply.ts). */
     mayPublish: withDefault(bool, false),
-    /** What commands name in place of texts (src/structures/scripts/texts.ts). */
+    /** What commands name in place of texts (src/redis/evaluator/scripts/texts.ts). */
     scripts: withDefault(list(struct({ name: str, text: bytes }), LIST_MAX), []),
   },
   response: writeResponse,

@@ -11,7 +11,7 @@ export const WRITE_BYTES_MAX: number = 1024 * 1024;
 
 /**
  * Largest sum of keys and arguments of commands on data structures, bytes: a transaction. What they write is bounded by itself
- * (src/structures/command.ts), and no row is larger than another write's.
+ * (src/redis/evaluator/command.ts), and no row is larger than another write's.
  */
 export const STRUCTURE_BYTES_MAX: number = 16 * WRITE_BYTES_MAX;
 

@@ -1,9 +1,9 @@
 // One replica server with more data than memory, beside a kvrocks with the same data and limit.
 
-import { MemoryLimits } from "../../../roles/bench/memory_limit.ts";
-import { PegasusTarget } from "../../../roles/bench/pegasus_target.ts";
-import { startKvrocks } from "../../../roles/bench/peers/kvrocks_server.ts";
-import { RedisTarget } from "../../../roles/bench/peers/redis_target.ts";
+import { MemoryLimits } from "../../../roles/tools/bench/memory_limit.ts";
+import { PegasusTarget } from "../../../roles/tools/bench/pegasus_target.ts";
+import { startKvrocks } from "../../../roles/tools/bench/peers/kvrocks_server.ts";
+import { RedisTarget } from "../../../roles/tools/bench/peers/redis_target.ts";
 import { openCluster } from "../../../src/client/mod.ts";
 import { makeStore } from "../../support/backup_store.ts";
 import { type TestCluster, withCluster } from "../../support/harness.ts";

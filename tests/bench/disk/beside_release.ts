@@ -1,10 +1,10 @@
 // Work that reads a whole table from the disk, by this version and by the last release with the same data and limit, and what
 // it leaves in memory of a small table that is read all the time.
 
-import { MemoryLimits } from "../../../roles/bench/memory_limit.ts";
-import { PegasusTarget } from "../../../roles/bench/pegasus_target.ts";
-import { load } from "../../../roles/bench/runner.ts";
-import { waitFor } from "../../../roles/onebox/processes.ts";
+import { MemoryLimits } from "../../../roles/tools/bench/memory_limit.ts";
+import { PegasusTarget } from "../../../roles/tools/bench/pegasus_target.ts";
+import { load } from "../../../roles/tools/bench/runner.ts";
+import { waitFor } from "../../../roles/tools/onebox/processes.ts";
 import { RUNTIME_ENV } from "../../../roles/process/runtime_flags.ts";
 import { equalBytes } from "../../../src/base/bytes.ts";
 import { type Cluster, openCluster } from "../../../src/client/mod.ts";

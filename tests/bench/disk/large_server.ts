@@ -1,11 +1,11 @@
 // One replica server with tens of gigabytes: how long it takes to start, what it holds, and what reads, steady writes and a
 // split are like. One set is loaded into twenty tables, because single writes would take hours.
 
-import { MemoryLimits } from "../../../roles/bench/memory_limit.ts";
-import { PegasusTarget } from "../../../roles/bench/pegasus_target.ts";
-import { Records } from "../../../roles/bench/row_layout.ts";
-import type { Target } from "../../../roles/bench/workload.ts";
-import { waitFor } from "../../../roles/onebox/processes.ts";
+import { MemoryLimits } from "../../../roles/tools/bench/memory_limit.ts";
+import { PegasusTarget } from "../../../roles/tools/bench/pegasus_target.ts";
+import { Records } from "../../../roles/tools/bench/row_layout.ts";
+import type { Target } from "../../../roles/tools/bench/workload.ts";
+import { waitFor } from "../../../roles/tools/onebox/processes.ts";
 import { type Cluster, openCluster } from "../../../src/client/mod.ts";
 import { makeStore } from "../../support/backup_store.ts";
 import { type TestCluster, withCluster } from "../../support/harness.ts";

@@ -1,7 +1,7 @@
 // Reads and writes of rows that are on the disk, by this store and by kvrocks with the same limit of memory.
 
-import { load, Runner, type RunResult } from "../../../roles/bench/runner.ts";
-import { type Target, WORKLOADS } from "../../../roles/bench/workload.ts";
+import { load, Runner, type RunResult } from "../../../roles/tools/bench/runner.ts";
+import { type Target, WORKLOADS } from "../../../roles/tools/bench/workload.ts";
 import { type Aim, atLeast, atMost } from "../suite/aims.ts";
 import { type DiskPlan, ms, recordsOf, type Tell } from "./plan.ts";
 

@@ -1,7 +1,7 @@
 // Steady writes for a long time: whether compactions keep up with them, or the disk fills and waits grow.
 
-import { readLevelTable, readVersion } from "../../../storage/level/level_manifest.ts";
-import type { Target } from "../../../roles/bench/workload.ts";
+import { readLevelTable, readVersion } from "../../../storage/leveldb/level_manifest.ts";
+import type { Target } from "../../../roles/tools/bench/workload.ts";
 import { randomRows } from "./loads.ts";
 import { ms } from "./plan.ts";
 

@@ -2,7 +2,7 @@
 // and how much of that were lookups in LevelDB, which wait for the disk if their row is not in memory. Wall time: a turn
 // also is long because others had the processor.
 
-import { ClassicLevel } from "../../../storage/level/addon/level_library.ts";
+import { ClassicLevel } from "../../../storage/leveldb/addon/level_library.ts";
 
 const PAUSE_MS = 1;
 /** Shorter ones are not worth a line. */

@@ -1,8 +1,8 @@
 // What operators do with a table that is larger than memory, and what readers get meanwhile.
 
-import { WORKS } from "../../../roles/bench/large_works.ts";
-import type { Target } from "../../../roles/bench/workload.ts";
-import { waitFor } from "../../../roles/onebox/processes.ts";
+import { WORKS } from "../../../roles/tools/bench/large_works.ts";
+import type { Target } from "../../../roles/tools/bench/workload.ts";
+import { waitFor } from "../../../roles/tools/onebox/processes.ts";
 import type { Cluster } from "../../../src/client/mod.ts";
 import { atLeast } from "../suite/aims.ts";
 import { lineOf, randomRows } from "./loads.ts";

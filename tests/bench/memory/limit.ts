@@ -1,6 +1,6 @@
 // One replica server with default settings in a memory cgroup goes through the workloads that need most memory.
 
-import { waitFor } from "../../../roles/onebox/processes.ts";
+import { waitFor } from "../../../roles/tools/onebox/processes.ts";
 import { type Cluster, openCluster } from "../../../src/client/mod.ts";
 import { makeStore } from "../../support/backup_store.ts";
 import { type TestCluster, withCluster } from "../../support/harness.ts";

@@ -1,11 +1,11 @@
 // Two clusters as processes on this machine, and a line between them that takes its time (far_line.ts). Servers of one dial
 // proxies to reach the other; clients reach both at once, as those of each region do.
 
-import { unlessStopped } from "../../../roles/bench/end_signals.ts";
-import { LocalCluster } from "../../../roles/onebox/local_cluster.ts";
-import { Probe } from "../../../roles/onebox/probe.ts";
-import { waitFor } from "../../../roles/onebox/processes.ts";
-import { planServers } from "../../../roles/onebox/state.ts";
+import { unlessStopped } from "../../../roles/tools/bench/end_signals.ts";
+import { LocalCluster } from "../../../roles/tools/onebox/local_cluster.ts";
+import { Probe } from "../../../roles/tools/onebox/probe.ts";
+import { waitFor } from "../../../roles/tools/onebox/processes.ts";
+import { planServers } from "../../../roles/tools/onebox/state.ts";
 import { type Cluster, openCluster, StoreError } from "../../../src/client/mod.ts";
 import { parseSample, type Sample } from "../suite/samples.ts";
 import type { FromLine, ToLine } from "./far_line.ts";

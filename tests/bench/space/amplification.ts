@@ -1,8 +1,8 @@
 // One server and one kvrocks each take the same rows in scattered order, then as many random overwrites. Bytes written (as the
 // kernel counts them, less writes that were cancelled) and bytes on disk are divided by the bytes of keys and values.
 
-import { startKvrocks } from "../../../roles/bench/peers/kvrocks_server.ts";
-import { RespClient } from "../../../roles/bench/peers/resp_client.ts";
+import { startKvrocks } from "../../../roles/tools/bench/peers/kvrocks_server.ts";
+import { RespClient } from "../../../roles/tools/bench/peers/resp_client.ts";
 import { Prng } from "../../../src/base/prng.ts";
 import { openCluster } from "../../../src/client/mod.ts";
 import { withCluster } from "../../support/harness.ts";

@@ -1,7 +1,7 @@
 // Writers put rows with a TTL as fast as the servers take them. The engines on disk are compared with the bytes of keys and
 // values that were acknowledged within the last TTL.
 
-import { RespClient } from "../../../roles/bench/peers/resp_client.ts";
+import { RespClient } from "../../../roles/tools/bench/peers/resp_client.ts";
 import { openCluster, type Table } from "../../../src/client/mod.ts";
 import { withCluster } from "../../support/harness.ts";
 import { Front } from "../../support/redis_front.ts";

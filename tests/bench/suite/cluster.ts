@@ -1,10 +1,10 @@
 // A onebox of the suite's own, started, loaded and stopped by the commands its users type.
 
 import { openCluster } from "../../../src/client/mod.ts";
-import { Probe } from "../../../roles/onebox/probe.ts";
-import { pathsOf, waitFor } from "../../../roles/onebox/processes.ts";
-import { readState } from "../../../roles/onebox/state.ts";
-import type { Report } from "../../../roles/bench/report.ts";
+import { Probe } from "../../../roles/tools/onebox/probe.ts";
+import { pathsOf, waitFor } from "../../../roles/tools/onebox/processes.ts";
+import { readState } from "../../../roles/tools/onebox/state.ts";
+import type { Report } from "../../../roles/tools/bench/report.ts";
 import type { Line } from "./lines.ts";
 import { type Buckets, parseSample, type Sample, sumOf } from "./samples.ts";
 

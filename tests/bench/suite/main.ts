@@ -1,9 +1,9 @@
 // deno task bench:suite: every number of docs/reference/benchmarks.md that has an aim, in one run beside its peers, with the
 // verdict. Page: docs/reference/benchmarks.md, "Other workloads".
 
-import { EndSignals, type Stopped } from "../../../roles/bench/end_signals.ts";
-import { startRedis } from "../../../roles/bench/peers/redis_servers.ts";
-import { describeMachine } from "../../../roles/bench/report.ts";
+import { EndSignals, type Stopped } from "../../../roles/tools/bench/end_signals.ts";
+import { startRedis } from "../../../roles/tools/bench/peers/redis_servers.ts";
+import { describeMachine } from "../../../roles/tools/bench/report.ts";
 import { exitUsage, flagsOrExit, namesOf, type Usage } from "../../support/flags.ts";
 import { type Judged, type Pace, PACE_GETS, paceOf } from "./aims.ts";
 import { CHAPTERS, type Extent } from "./chapters.ts";

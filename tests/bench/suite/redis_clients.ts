@@ -1,9 +1,9 @@
 // What Redis clients get of a cluster, by a front in a process of its own and by those in the servers, beside a Redis that the
 // same programs ask in the same minute.
 
-import { freePorts } from "../../../roles/bench/peers/processes.ts";
-import { type PeerSetup, startRedis } from "../../../roles/bench/peers/redis_servers.ts";
-import { RespClient } from "../../../roles/bench/peers/resp_client.ts";
+import { freePorts } from "../../../roles/tools/bench/peers/processes.ts";
+import { type PeerSetup, startRedis } from "../../../roles/tools/bench/peers/redis_servers.ts";
+import { RespClient } from "../../../roles/tools/bench/peers/resp_client.ts";
 import { utf8 } from "../../../src/base/bytes.ts";
 import { slotOf } from "../../../src/schema/key_slots.ts";
 import { SuiteCluster } from "./cluster.ts";

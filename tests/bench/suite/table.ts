@@ -1,6 +1,6 @@
 // The results of a suite as Markdown, in the shape of docs/reference/benchmarks.md. Pure.
 
-import type { Report } from "../../../roles/bench/report.ts";
+import type { Report } from "../../../roles/tools/bench/report.ts";
 import { type Judged, wordsOf } from "./aims.ts";
 
 /** A workload that was measured, with its peer if it had one. */

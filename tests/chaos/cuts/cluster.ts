@@ -1,15 +1,15 @@
 // A cluster whose servers have hosts of their own: meta servers over a real ZooKeeper, and replica servers. The
 // application and the driver's own questions come from the client's host. Page: tests/chaos/README.md.
 
-import { LocalCluster } from "../../../roles/onebox/local_cluster.ts";
-import { Probe } from "../../../roles/onebox/probe.ts";
+import { LocalCluster } from "../../../roles/tools/onebox/local_cluster.ts";
+import { Probe } from "../../../roles/tools/onebox/probe.ts";
 import { type Cluster, openCluster, type PartitionConfig } from "../../../src/client/mod.ts";
 import { TcpRpcClient } from "../../../src/rpc/rpc_client.ts";
 import { TestZooKeeper } from "../../support/zookeeper.ts";
 import { MEMBERS, PARTITIONS, quarantinedIn, TABLE } from "../cluster.ts";
 import { Hosts } from "./hosts.ts";
 import type { CutTiming } from "./timing.ts";
-import { pathsOf } from "../../../roles/onebox/processes.ts";
+import { pathsOf } from "../../../roles/tools/onebox/processes.ts";
 
 /** ZooKeeper's host. */
 export const STORE = "zk";

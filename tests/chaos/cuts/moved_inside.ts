@@ -1,8 +1,8 @@
 // A server is lost with its machine and comes back under its name with another address, as a pod of Kubernetes does.
 // Runs in namespaces (sandbox.ts) and prints how long the others needed to find it. docs/operate/deploy-kubernetes.md, "Kubernetes".
 
-import { LocalCluster } from "../../../roles/onebox/local_cluster.ts";
-import { Probe } from "../../../roles/onebox/probe.ts";
+import { LocalCluster } from "../../../roles/tools/onebox/local_cluster.ts";
+import { Probe } from "../../../roles/tools/onebox/probe.ts";
 import { openCluster } from "../../../src/client/mod.ts";
 import { Hosts } from "./hosts.ts";
 

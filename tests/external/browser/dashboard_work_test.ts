@@ -3,7 +3,7 @@
 
 import assert from "node:assert/strict";
 import type { Page } from "playwright-core";
-import { pathsOf } from "../../../roles/onebox/processes.ts";
+import { pathsOf } from "../../../roles/tools/onebox/processes.ts";
 import { openCluster } from "../../../src/client/mod.ts";
 import { clientDialSecurity } from "../../../src/rpc/identity/security.ts";
 import { CLUSTER_USER } from "../../../src/schema/access.ts";

@@ -3,7 +3,7 @@
 // by a TypeScript compiler that sees nothing but the package's own types.
 
 import assert from "node:assert/strict";
-import { buildPackage } from "../../../roles/build/npm.ts";
+import { buildPackage } from "../../../roles/tools/build/npm.ts";
 import { withCluster } from "../../support/harness.ts";
 
 const ROOT = new URL("../../..", import.meta.url).pathname.replace(/\/$/, "");

@@ -2,7 +2,7 @@
 // project, and on Deno with none. Nothing is sent: what is tried is whether it is there.
 
 import assert from "node:assert/strict";
-import { buildPackage } from "../../../roles/build/npm.ts";
+import { buildPackage } from "../../../roles/tools/build/npm.ts";
 
 const ROOT = new URL("../../..", import.meta.url).pathname.replace(/\/$/, "");
 const QUIET = ["--silent", "--no-audit", "--no-fund"];

@@ -2,7 +2,7 @@
 // acknowledged row is lost by it. docs/internals/meta.md, "Embedded store".
 
 import assert from "node:assert/strict";
-import { pathsOf } from "../../../roles/onebox/processes.ts";
+import { pathsOf } from "../../../roles/tools/onebox/processes.ts";
 import { type Cluster, openCluster } from "../../../src/client/mod.ts";
 import { copyTree, TestZooKeeper } from "../../support/zookeeper.ts";
 import { type TestCluster, withCluster } from "../../support/harness.ts";

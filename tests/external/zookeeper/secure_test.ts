@@ -1,8 +1,8 @@
 // Meta's link to Debian's ZooKeeper, with the configuration, the command and the certificates of `pegasus init`.
 
 import assert from "node:assert/strict";
-import { ClusterDirectory } from "../../../roles/setup/cluster_directory.ts";
-import { runInit } from "../../../roles/setup/init.ts";
+import { ClusterDirectory } from "../../../roles/tools/setup/cluster_directory.ts";
+import { runInit } from "../../../roles/tools/setup/init.ts";
 import { ZooKeeperCoordinator } from "../../../src/coordination/zookeeper.ts";
 import { ZkClient, type ZkSecurity } from "../../../src/coordination/zookeeper_client.ts";
 import { needs } from "../../support/requirements.ts";

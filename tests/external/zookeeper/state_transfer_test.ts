@@ -3,7 +3,7 @@
 
 import assert from "node:assert/strict";
 import { openCluster } from "../../../src/client/mod.ts";
-import { pathsOf } from "../../../roles/onebox/processes.ts";
+import { pathsOf } from "../../../roles/tools/onebox/processes.ts";
 import { decodeState, encodeState } from "../../../roles/meta/state_file.ts";
 import { TestZooKeeper } from "../../support/zookeeper.ts";
 import { type TestCluster, withCluster } from "../../support/harness.ts";

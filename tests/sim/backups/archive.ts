@@ -14,8 +14,8 @@ import {
   entryOf,
   lastWriteOf,
   pointProblem,
-} from "../../../src/meta/backup/restore_plan.ts";
-import { nameOf } from "../../../src/meta/backup/points/follow.ts";
+} from "../../../src/backup/restore_plan.ts";
+import { nameOf } from "../../../src/backup/points/follow.ts";
 import { between } from "../chance.ts";
 import { Violation } from "./checks.ts";
 import type { SimObjects } from "./objects.ts";

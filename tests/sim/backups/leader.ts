@@ -4,7 +4,7 @@
 import { Err } from "../../../src/base/errors.ts";
 import type { Prng } from "../../../src/base/prng.ts";
 import { NO_NODE } from "../../../src/base/ids.ts";
-import { BackupCore } from "../../../src/meta/backup/backup.ts";
+import { BackupCore } from "../../../src/backup/backup.ts";
 import type { ClusterView } from "../../../src/meta/cluster_view.ts";
 import type {
   BackupBody,
@@ -13,7 +13,7 @@ import type {
   BackupRequest,
   BackupRequestName,
   BackupSettings,
-} from "../../../src/meta/backup/io.ts";
+} from "../../../src/backup/io.ts";
 import type { StoreChange, StoredValue } from "../../../src/meta/state/io.ts";
 import { STORE_FINE } from "../../../src/schema/messages/backup_admin_rpc.ts";
 import { RemoteCommand } from "../../../src/schema/messages/meta_rpc.ts";

@@ -9,7 +9,7 @@ import {
   chooseBackup,
   entryOf,
   type ShelfEntry,
-} from "../../../src/meta/backup/restore_plan.ts";
+} from "../../../src/backup/restore_plan.ts";
 import { SILENT } from "../../../src/observe/logger.ts";
 import { ownsKey } from "../../../src/replication/writes/ownership.ts";
 import type { BackupManifest, BackupPart } from "../../../src/schema/backup_records.ts";
@@ -21,8 +21,8 @@ import { encodeBody } from "../../../src/schema/mutation_body.ts";
 import { CHILD_DECREE_GAP } from "../../../src/schema/partition_config.ts";
 import { ARCHIVE_ENV } from "../../../src/schema/table_envs.ts";
 import { encodeValue } from "../../../src/schema/value_format.ts";
-import { Archiver } from "../../../roles/replica/backup/archiver.ts";
-import type { UploadThread } from "../../../roles/replica/backup/uploads.ts";
+import { Archiver } from "../../../roles/replica/services/backup/archiver.ts";
+import type { UploadThread } from "../../../roles/replica/services/backup/uploads.ts";
 import type { ReplicaDriver } from "../../../roles/replica/driver/replica_driver.ts";
 import { ArchiveReader } from "../../../storage/objects/archive_reader.ts";
 import { StoreProblem } from "../../../storage/objects/object_store.ts";

@@ -4,7 +4,7 @@
 export const BACKUP_MUTANTS = [
   {
     name: "M77 a manifest is written before the last part",
-    file: "src/meta/backup/runs/run.ts",
+    file: "src/backup/runs/run.ts",
     backups: true,
     edits: [[
       'if (parts.every(({ state }) => state === "finished")) seal(s, run);',
@@ -12,7 +12,7 @@ export const BACKUP_MUTANTS = [
     ]],
     // It would say so.
     also: {
-      file: "src/meta/backup/runs/manifest.ts",
+      file: "src/backup/runs/manifest.ts",
       edits: [[
         "  if (ref === undefined) throw",
         '  ref ??= { object: "parts/soon", sha256: "", bytes: 0 };\n  if (ref === undefined) throw',
@@ -21,13 +21,13 @@ export const BACKUP_MUTANTS = [
   },
   {
     name: "M78 a cut is accepted without all confirmations",
-    file: "src/meta/backup/runs/cut.ts",
+    file: "src/backup/runs/cut.ts",
     backups: true,
     edits: [["held.has(id) && lasted.has(id)", "held.has(id)"]],
   },
   {
     name: "M79 the sweep trusts one listing",
-    file: "src/meta/backup/sweep.ts",
+    file: "src/backup/sweep.ts",
     backups: true,
     edits: [
       ["before.has(object.name) && isOld(object)", "before.size >= 0 && object.bytes > 0"],
@@ -36,7 +36,7 @@ export const BACKUP_MUTANTS = [
   },
   {
     name: "M80 another cut keeps decrees of the last one",
-    file: "src/meta/backup/runs/run.ts",
+    file: "src/backup/runs/run.ts",
     backups: true,
     edits: [[
       'if (part.state === "copied" && !part.mayBeOver) part.decree = NOT_CUT;',
@@ -45,7 +45,7 @@ export const BACKUP_MUTANTS = [
   },
   {
     name: "M81 the sweep asks the newest backup only",
-    file: "src/meta/backup/sweep.ts",
+    file: "src/backup/sweep.ts",
     backups: true,
     edits: [[
       "readManifests(s, own, unread, done);\n      }), failed), failed);",
@@ -54,7 +54,7 @@ export const BACKUP_MUTANTS = [
   },
   {
     name: "M82 a source is asked before that is stored",
-    file: "src/meta/backup/runs/run.ts",
+    file: "src/backup/runs/run.ts",
     backups: true,
     edits: [["if (chosen.length === 0) return false;", "if (chosen.length >= 0) return false;"]],
   },

@@ -2,7 +2,7 @@
 // after the caller gave up, and lists late what is new. Its clock is its own.
 
 import type { Prng } from "../../../src/base/prng.ts";
-import type { ListedName, ObjectOp, Trouble } from "../../../src/meta/backup/io.ts";
+import type { ListedName, ObjectOp, Trouble } from "../../../src/backup/io.ts";
 import { between, heavyTail } from "../chance.ts";
 import type { Timeline } from "./timeline.ts";
 

@@ -3,7 +3,7 @@
 
 import type { Prng } from "../../../src/base/prng.ts";
 import { NO_NODE, type NodeId, type PartitionId, partitionId } from "../../../src/base/ids.ts";
-import type { ObjectOp, Trouble } from "../../../src/meta/backup/io.ts";
+import type { ObjectOp, Trouble } from "../../../src/backup/io.ts";
 import type { BackupPart } from "../../../src/schema/backup_records.ts";
 import type {
   BackupPartition,

@@ -3,8 +3,8 @@
 
 import { Err } from "../../../src/base/errors.ts";
 import type { Prng } from "../../../src/base/prng.ts";
-import { BACKUP_DEFAULTS, type BackupAnswer } from "../../../src/meta/backup/io.ts";
-import { backupsOf } from "../../../src/meta/backup/shelf.ts";
+import { BACKUP_DEFAULTS, type BackupAnswer } from "../../../src/backup/io.ts";
+import { backupsOf } from "../../../src/backup/shelf.ts";
 import { between, Chance, integerBetween } from "../chance.ts";
 import { checkMoment, Needs, uselessOf, Violation } from "./checks.ts";
 import { SimArchive } from "./archive.ts";

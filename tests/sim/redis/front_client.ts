@@ -2,9 +2,9 @@
 
 import { fromUtf8, utf8 } from "../../../src/base/bytes.ts";
 import { OutBuffer } from "../../../src/base/out_buffer.ts";
-import { Client, type ClientList } from "../../../src/fronts/redis/client.ts";
-import { Conversation } from "../../../src/fronts/redis/conversation.ts";
-import type { Host } from "../../../src/fronts/redis/host.ts";
+import { Client, type ClientList } from "../../../src/redis/gateway/client.ts";
+import { Conversation } from "../../../src/redis/gateway/conversation.ts";
+import type { Host } from "../../../src/redis/gateway/host.ts";
 import type { Outcome } from "./jobs_judge.ts";
 import type { Cluster } from "../../../src/client/cluster.ts";
 import { openMetrics } from "../../../src/observe/metrics.ts";

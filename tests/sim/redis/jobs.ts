@@ -2,7 +2,7 @@
 // messages, all through fronts for Redis clients. The same programs run in the simulator and beside real servers.
 
 import type { Prng } from "../../../src/base/prng.ts";
-import type { Host } from "../../../src/fronts/redis/host.ts";
+import type { Host } from "../../../src/redis/gateway/host.ts";
 import { FrontClient } from "./front_client.ts";
 import {
   type Job,
@@ -15,7 +15,7 @@ import {
 /** In the order in which workers want them. They live together. */
 const LISTS: readonly string[] = ["high {jobs}", "low {jobs}"];
 const CHANNEL = "jobs";
-/** A job for each list that is named. The text is so long that servers keep it (src/structures/scripts/texts.ts). */
+/** A job for each list that is named. The text is so long that servers keep it (src/redis/evaluator/scripts/texts.ts). */
 const PUT = `-- ${"jobs ".repeat(50)}\n` +
   "for i, job in ipairs(ARGV) do\n" +
   "  redis.call('RPUSH', KEYS[i], job)\n" +

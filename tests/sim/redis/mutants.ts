@@ -6,7 +6,7 @@ import type { Mutant } from "../mutant.ts";
 export const REDIS_MUTANTS: readonly Mutant[] = [
   {
     name: "M230 a client that waits for several lists takes from the last one",
-    file: "src/fronts/redis/commands/blocking.ts",
+    file: "src/redis/gateway/commands/blocking.ts",
     together: true,
     edits: [[
       "const from = areOne ? open : [open.find(isFull)!];",
@@ -25,7 +25,7 @@ export const REDIS_MUTANTS: readonly Mutant[] = [
   },
   {
     name: "M232 what a consumer has is noted for its group alone",
-    file: "src/structures/streams/groups.ts",
+    file: "src/redis/evaluator/streams/groups.ts",
     together: true,
     edits: [[
       '    this.key.putMember(this.#life, "owned", concatBytes([ownerOf(consumer), name]), EMPTY);\n',

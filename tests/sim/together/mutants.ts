@@ -18,8 +18,8 @@ export const TOGETHER_MUTANTS: readonly Mutant[] = [
   },
   {
     name: "M191 the archive counts what its store did not take",
-    file: "roles/replica/backup/archiver.ts",
-    test: "tests/unit/roles/replica/backup/archiver_test.ts",
+    file: "roles/replica/services/backup/archiver.ts",
+    test: "tests/unit/roles/replica/services/backup/archiver_test.ts",
     edits: [[
       "      this.#failed((error as Error).message);\n      return NOTHING;",
       "      this.#failed((error as Error).message);",
@@ -27,13 +27,13 @@ export const TOGETHER_MUTANTS: readonly Mutant[] = [
   },
   {
     name: "M206 a partition that has lost its leader is at its end",
-    file: "roles/replica/backup/archiver.ts",
-    test: "tests/unit/roles/replica/backup/archive_end_test.ts",
+    file: "roles/replica/services/backup/archiver.ts",
+    test: "tests/unit/roles/replica/services/backup/archive_end_test.ts",
     edits: [["ended.has(partition) === isOver", "this.#left.has(partition) === isOver"]],
   },
   {
     name: "M200 a question about a transaction does not give it up",
-    file: "roles/replica/transactions/open_transactions.ts",
+    file: "roles/replica/services/txn/open_transactions.ts",
     together: true,
     edits: [[
       'const { state } = await this.#take(driver, { kind: "giveUp", name }, head);',
@@ -42,7 +42,7 @@ export const TOGETHER_MUTANTS: readonly Mutant[] = [
   },
   {
     name: "M201 a partition answers for locks that are its other half's",
-    file: "roles/replica/transactions/open_transactions.ts",
+    file: "roles/replica/services/txn/open_transactions.ts",
     together: true,
     edits: [[
       "    if (!owns(driver, hashKey)) throw new StoreError(Err.PARENT_PARTITION_MISUSED);\n",
@@ -64,25 +64,25 @@ export const TOGETHER_MUTANTS: readonly Mutant[] = [
   },
   {
     name: "M203 a record goes although a party has not settled",
-    file: "roles/replica/transactions/open_transactions.ts",
+    file: "roles/replica/services/txn/open_transactions.ts",
     together: true,
     edits: [["    if (failed !== undefined) throw failed.reason;\n", ""]],
   },
   {
     name: "M250 a staged transaction is committed although a party has refused it",
-    file: "roles/replica/transactions/open_transactions.ts",
+    file: "roles/replica/services/txn/open_transactions.ts",
     together: true,
     edits: [['vote.status === "fulfilled" && !vote.value', "false"]],
   },
   {
     name: "M251 a party's vote leaves the place of its prepare free",
-    file: "roles/replica/transactions/open_transactions.ts",
+    file: "roles/replica/services/txn/open_transactions.ts",
     together: true,
     edits: [['this.#take(driver, step, head)).state !== "done"', "head.sequence) < 0"]],
   },
   {
     name: "M252 a party votes for a prepare that its window has forgotten",
-    file: "roles/replica/transactions/open_transactions.ts",
+    file: "roles/replica/services/txn/open_transactions.ts",
     together: true,
     edits: [[
       "      // No prepare is taken at this place any more.\n",
@@ -168,7 +168,7 @@ export const TOGETHER_MUTANTS: readonly Mutant[] = [
   },
   {
     name: "M278 WATCH overlooks a key that was created and deleted",
-    file: "src/fronts/redis/commands/transactions.ts",
+    file: "src/redis/gateway/commands/transactions.ts",
     together: true,
     transactions: true,
     edits: [["client.keyspace.watch(key, true)", "client.keyspace.watch(key)"]],

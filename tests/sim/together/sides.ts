@@ -9,7 +9,7 @@ import {
   CoordinatorError,
   type StoredNode,
 } from "../../../src/coordination/coordinator.ts";
-import { BACKUP_DEFAULTS } from "../../../src/meta/backup/io.ts";
+import { BACKUP_DEFAULTS } from "../../../src/backup/io.ts";
 import type { StoreChange } from "../../../src/meta/state/io.ts";
 import { loggerOf, SILENT } from "../../../src/observe/logger.ts";
 import type { RpcClient } from "../../../src/rpc/contract.ts";
@@ -24,17 +24,17 @@ import { PeerMetas } from "../../../roles/meta/regions/peer_metas.ts";
 import type { RegionDriver } from "../../../roles/meta/regions/region_driver.ts";
 import { RegionTask } from "../../../roles/meta/regions/region_task.ts";
 import { askOf } from "../../../roles/meta/watch/meta_ask.ts";
-import { Archiver } from "../../../roles/replica/backup/archiver.ts";
-import { PartSources } from "../../../roles/replica/backup/part_sources.ts";
-import { Uploads, type UploadThread } from "../../../roles/replica/backup/uploads.ts";
-import { Duplication } from "../../../roles/replica/duplication/duplication.ts";
-import { PeerTable } from "../../../roles/replica/duplication/peer_table.ts";
-import { PartRestores } from "../../../roles/replica/restore/part_restores.ts";
-import { doPart } from "../../../roles/replica/restore/part_work.ts";
-import type { RestoreProgram } from "../../../roles/replica/restore/restore_worker.ts";
-import { OpenTransactions } from "../../../roles/replica/transactions/open_transactions.ts";
-import { registerTransactions } from "../../../roles/replica/transactions/transaction_service.ts";
-import { PartOrders } from "../../../roles/replica/parts/part_orders.ts";
+import { Archiver } from "../../../roles/replica/services/backup/archiver.ts";
+import { PartSources } from "../../../roles/replica/services/backup/part_sources.ts";
+import { Uploads, type UploadThread } from "../../../roles/replica/services/backup/uploads.ts";
+import { Duplication } from "../../../roles/replica/services/duplication/duplication.ts";
+import { PeerTable } from "../../../roles/replica/services/duplication/peer_table.ts";
+import { PartRestores } from "../../../roles/replica/services/restore/part_restores.ts";
+import { doPart } from "../../../roles/replica/services/restore/part_work.ts";
+import type { RestoreProgram } from "../../../roles/replica/services/restore/restore_worker.ts";
+import { OpenTransactions } from "../../../roles/replica/services/txn/open_transactions.ts";
+import { registerTransactions } from "../../../roles/replica/services/txn/transaction_service.ts";
+import { PartOrders } from "../../../roles/replica/services/bulk_load/part_orders.ts";
 import type { PeerClusters } from "../../../roles/server/peer_clusters.ts";
 import type { MetaParts, ServerExtension, ServerParts } from "../env.ts";
 import type { Coverage } from "../coverage.ts";

@@ -8,8 +8,11 @@ import type { BackupPart } from "../../../src/schema/backup_records.ts";
 import { tableObject } from "../../../src/schema/backup_records.ts";
 import { fetchObject } from "../../../storage/objects/part_reader.ts";
 import { readApplied, readAppliedTimestamp } from "../../../storage/rows/apply.ts";
-import type { FrozenPart, FrozenTable } from "../../../roles/replica/backup/part_folder.ts";
-import type { OwnFolder } from "../../../roles/replica/backup/part_source.ts";
+import type {
+  FrozenPart,
+  FrozenTable,
+} from "../../../roles/replica/services/backup/part_folder.ts";
+import type { OwnFolder } from "../../../roles/replica/services/backup/part_source.ts";
 import { MemoryEngine } from "../memory_engine.ts";
 import type { Scheduler } from "../scheduler.ts";
 import type { WholeDisk } from "../whole_disk.ts";

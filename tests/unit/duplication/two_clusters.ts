@@ -6,8 +6,8 @@ import {
   Adopter,
   type AdopterHost,
   isAdopting,
-} from "../../../roles/replica/duplication/adopter.ts";
-import { mergeOf } from "../../../roles/replica/duplication/dup_receiver.ts";
+} from "../../../roles/replica/services/duplication/adopter.ts";
+import { mergeOf } from "../../../roles/replica/services/duplication/dup_receiver.ts";
 import { EMPTY, toHex, utf8 } from "../../../src/base/bytes.ts";
 import { Err } from "../../../src/base/errors.ts";
 import type { Prng } from "../../../src/base/prng.ts";

@@ -6,7 +6,7 @@ import { Err } from "../../../src/base/errors.ts";
 import { encodeKey, partitionIndexOf } from "../../../src/schema/key_format.ts";
 import { EMPTY, utf8 } from "../../../src/base/bytes.ts";
 import type { PeerMessage } from "../../../src/schema/messages/replica_rpc.ts";
-import { mergeOf } from "../../../roles/replica/duplication/dup_receiver.ts";
+import { mergeOf } from "../../../roles/replica/services/duplication/dup_receiver.ts";
 import { formed, type Group } from "./group.ts";
 
 const COUNT = 2;

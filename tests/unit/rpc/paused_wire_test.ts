@@ -5,7 +5,7 @@ import assert from "node:assert/strict";
 import { FRONT_LIMITS } from "../../../roles/server/http/front.ts";
 import { Router } from "../../../roles/server/http/route.ts";
 import { serveHttp } from "../../../roles/server/http/server.ts";
-import { makeAuthority, makeCertificate } from "../../../roles/onebox/certificates.ts";
+import { makeAuthority, makeCertificate } from "../../../roles/tools/onebox/certificates.ts";
 import { SILENT } from "../../../src/observe/logger.ts";
 import { TlsBook } from "../../../src/rpc/identity/tls_book.ts";
 import { listenCheaply } from "../../../src/rpc/serving/deno_sockets.ts";

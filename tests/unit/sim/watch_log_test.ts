@@ -2,7 +2,7 @@
 
 import { assertThrows } from "@std/assert";
 import { NEW_REPLICA, type RecoveredState } from "../../../src/replication/io.ts";
-import { RecordKind } from "../../../storage/log/log.ts";
+import { RecordKind } from "../../../storage/wal/log.ts";
 import { Violation } from "../../sim/env.ts";
 import { HeldLog } from "../../sim/watch_log.ts";
 

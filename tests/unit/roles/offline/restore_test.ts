@@ -2,13 +2,13 @@
 
 import assert from "node:assert/strict";
 import { partitionId } from "../../../../src/base/ids.ts";
-import { diskFiles } from "../../../../storage/disk/disk_files.ts";
-import { openLevelEngine } from "../../../../storage/level/level_engine.ts";
-import { openPrivateLog } from "../../../../storage/log/private_log.ts";
+import { diskFiles } from "../../../../storage/fs/disk_files.ts";
+import { openLevelEngine } from "../../../../storage/leveldb/level_engine.ts";
+import { openPrivateLog } from "../../../../storage/wal/private_log.ts";
 import { DataDirs } from "../../../../storage/replicas/data_dir.ts";
 import { listReplicas, ReplicaDir } from "../../../../storage/replicas/replica_dir.ts";
 import { ensureFormat } from "../../../../storage/rows/apply.ts";
-import { mutationRecord } from "../../storage/log/log_fixture.ts";
+import { mutationRecord } from "../../storage/wal/log_fixture.ts";
 import { FakeCluster } from "../../client/fake_cluster.ts";
 import { runOn } from "../shell/fake_shell.ts";
 

@@ -11,7 +11,7 @@ import {
   looseMode,
 } from "../../../../roles/process/security.ts";
 import { certificateEnds, endingSoon, readTls } from "../../../../roles/process/tls_files.ts";
-import { makeAuthority, makeCertificate } from "../../../../roles/onebox/certificates.ts";
+import { makeAuthority, makeCertificate } from "../../../../roles/tools/onebox/certificates.ts";
 import { tlsProblem } from "../../../../src/rpc/identity/certificates.ts";
 import { Err } from "../../../../src/base/errors.ts";
 import { defaultSettings, loadSettings } from "../../../../src/config/load.ts";

@@ -4,7 +4,7 @@ import assert from "node:assert/strict";
 import { type Cluster, openCluster } from "../../../../src/client/mod.ts";
 import type { RightName } from "../../../../src/schema/access.ts";
 import { waitFor } from "../../../support/wait.ts";
-import { RawClient } from "../../fronts/redis/raw_client.ts";
+import { RawClient } from "../../redis/gateway/raw_client.ts";
 import { SecuredCluster } from "../secured_cluster.ts";
 
 export class Gateway implements AsyncDisposable {

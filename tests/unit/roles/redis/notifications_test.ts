@@ -3,7 +3,7 @@
 import { assert, assertEquals, assertMatch } from "@std/assert";
 import { KEYSPACE_EVENTS_ENV } from "../../../../src/schema/table_envs.ts";
 import { waitFor } from "../../../support/wait.ts";
-import type { RawClient } from "../../fronts/redis/raw_client.ts";
+import type { RawClient } from "../../redis/gateway/raw_client.ts";
 import { Gateway } from "./gateway.ts";
 
 /** The channel and the message of the next notifications. */

@@ -25,7 +25,7 @@ import {
   type PartitionConfig,
   type TableInfo,
 } from "../../../../src/schema/types.ts";
-import { diskFiles } from "../../../../storage/disk/disk_files.ts";
+import { diskFiles } from "../../../../storage/fs/disk_files.ts";
 import {
   type ReplicaOptions,
   type RunningReplica,

@@ -9,7 +9,7 @@ import { formatPartition } from "../../../../src/base/ids.ts";
 import { defaultSettings } from "../../../../src/config/load.ts";
 import { Get, Incr, incrResult, OpenSession } from "../../../../src/schema/messages/client_rpc.ts";
 import { decode } from "../../../../src/schema/codec/codec.ts";
-import { diskFiles } from "../../../../storage/disk/disk_files.ts";
+import { diskFiles } from "../../../../storage/fs/disk_files.ts";
 import { waitFor } from "../../../support/wait.ts";
 
 Deno.test("Replica servers form a group, replicate, and fail over without losing a write", () =>

@@ -8,8 +8,8 @@ import {
   type ShardService,
   shareOf,
 } from "../../../../roles/replica/service.ts";
-import { Scrubber } from "../../../../roles/replica/upkeep/scrubber.ts";
-import { Sweeper } from "../../../../roles/replica/upkeep/sweeper.ts";
+import { Scrubber } from "../../../../roles/replica/services/maintenance/scrubber.ts";
+import { Sweeper } from "../../../../roles/replica/services/maintenance/sweeper.ts";
 import { withCluster } from "./group_fixture.ts";
 
 const NO_HOST = {} as ShardHost;

@@ -13,14 +13,14 @@ import type { AnyRpc, RequestOf, ResponseOf } from "../../../../src/schema/messa
 import type { PartitionConfig, TableInfo } from "../../../../src/schema/types.ts";
 import { secondsSince2016 } from "../../../../src/schema/value_format.ts";
 import type { Engine } from "../../../../storage/engine/engine.ts";
-import type { SharedLog } from "../../../../storage/log/log.ts";
+import type { SharedLog } from "../../../../storage/wal/log.ts";
 import { LeaseGate, type ShardReport } from "../../../../roles/replica/link/control_link.ts";
 import { RequestTraces } from "../../../../roles/replica/requests/request_traces.ts";
 import type { TraceSettings } from "../../../../roles/replica/link/shard_link.ts";
 import { ShardInbox } from "../../../../roles/replica/shard/shard_inbox.ts";
-import { walkIn } from "../../../../roles/replica/upkeep/row_walk.ts";
-import { RulePasses } from "../../../../roles/replica/upkeep/rule_passes.ts";
-import { Sweeper } from "../../../../roles/replica/upkeep/sweeper.ts";
+import { walkIn } from "../../../../roles/replica/services/maintenance/row_walk.ts";
+import { RulePasses } from "../../../../roles/replica/services/maintenance/rule_passes.ts";
+import { Sweeper } from "../../../../roles/replica/services/maintenance/sweeper.ts";
 import { MemoryEngine } from "../../../sim/memory_engine.ts";
 import { FakeStore, NO_CHILDREN } from "./fake_store.ts";
 

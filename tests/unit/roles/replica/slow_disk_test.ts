@@ -7,7 +7,7 @@ import { reasonOf } from "../../../../src/observe/trace/stage.ts";
 import { openMetrics } from "../../../../src/observe/metrics.ts";
 import { SlowRequests } from "../../../../src/schema/messages/load_rpc.ts";
 import { slowQuery } from "../../../../roles/cluster/slow_requests.ts";
-import { diskFiles } from "../../../../storage/disk/disk_files.ts";
+import { diskFiles } from "../../../../storage/fs/disk_files.ts";
 import { Cluster } from "./group_fixture.ts";
 
 const SYNC_MS = 300;

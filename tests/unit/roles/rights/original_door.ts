@@ -3,14 +3,14 @@
 import assert from "node:assert/strict";
 import { EMPTY, utf8 } from "../../../../src/base/bytes.ts";
 import { indexOf, tableOf } from "../../../../src/base/ids.ts";
-import { META_MESSAGES } from "../../../../src/fronts/thrift/admin/messages.ts";
-import { SERVER_MESSAGES } from "../../../../src/fronts/thrift/admin/servers.ts";
-import { ThriftReader } from "../../../../src/fronts/thrift/binary.ts";
-import { DUPLICATE } from "../../../../src/fronts/thrift/clusters/duplicate.ts";
-import { DATA_MESSAGES } from "../../../../src/fronts/thrift/data.ts";
-import { i32, type Kind, list, struct, text } from "../../../../src/fronts/thrift/fields.ts";
-import { type Message, Refused } from "../../../../src/fronts/thrift/message.ts";
-import { ROUTING_MESSAGES } from "../../../../src/fronts/thrift/routing.ts";
+import { META_MESSAGES } from "../../../../src/thrift/admin/messages.ts";
+import { SERVER_MESSAGES } from "../../../../src/thrift/admin/servers.ts";
+import { ThriftReader } from "../../../../src/thrift/binary.ts";
+import { DUPLICATE } from "../../../../src/thrift/clusters/duplicate.ts";
+import { DATA_MESSAGES } from "../../../../src/thrift/data.ts";
+import { i32, type Kind, list, struct, text } from "../../../../src/thrift/fields.ts";
+import { type Message, Refused } from "../../../../src/thrift/message.ts";
+import { ROUTING_MESSAGES } from "../../../../src/thrift/routing.ts";
 import { openContext } from "../../../../src/rpc/identity/gssapi.ts";
 import { NegotiationStatus as Status } from "../../../../src/rpc/identity/negotiation.ts";
 import {
@@ -22,7 +22,7 @@ import {
   written,
 } from "../../../support/original_client.ts";
 import { DUPLICATE_REQUEST, DUPLICATE_RESPONSE } from "../../../support/original_sender.ts";
-import { SHAPES } from "../../fronts/thrift/admin_shapes.ts";
+import { SHAPES } from "../../thrift/admin_shapes.ts";
 import { key } from "../replica/reads_fixture.ts";
 import { PARTITIONS } from "../secured_cluster.ts";
 import type { Table } from "./rule.ts";

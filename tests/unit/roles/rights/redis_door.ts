@@ -2,13 +2,13 @@
 // what it takes by its declaration.
 
 import assert from "node:assert/strict";
-import { WORDS } from "../../../../src/fronts/redis/commands/catalogue.ts";
+import { WORDS } from "../../../../src/redis/gateway/commands/catalogue.ts";
 import type { AnyRpc } from "../../../../src/schema/messages/rpc.ts";
 import { Structure, StructureRead } from "../../../../src/schema/messages/structure_rpc.ts";
-import { COMMANDS } from "../../../../src/structures/command_table.ts";
-import { RawClient } from "../../fronts/redis/raw_client.ts";
-import type { GoldenLine } from "../../structures/record_golden.ts";
-import { wordsOf } from "../../structures/resp.ts";
+import { COMMANDS } from "../../../../src/redis/evaluator/command_table.ts";
+import { RawClient } from "../../redis/gateway/raw_client.ts";
+import type { GoldenLine } from "../../redis/evaluator/record_golden.ts";
+import { wordsOf } from "../../redis/evaluator/resp.ts";
 import { PARTITIONS } from "../secured_cluster.ts";
 import type { Table } from "./rule.ts";
 import { waitFor } from "../../../support/wait.ts";

@@ -1,7 +1,7 @@
 // The answers of `pegasus health` to servers that are fine, not ready, silent and missing.
 
 import assert from "node:assert/strict";
-import { makeAuthority, makeCertificate } from "../../../../roles/onebox/certificates.ts";
+import { makeAuthority, makeCertificate } from "../../../../roles/tools/onebox/certificates.ts";
 import { askHealth } from "../../../../roles/server/health.ts";
 
 Deno.test("askHealth() tells what the server says", async () => {

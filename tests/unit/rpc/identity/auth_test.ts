@@ -2,7 +2,7 @@
 // happens to a user who was let in when the users change.
 
 import assert from "node:assert/strict";
-import { makeAuthority, makeCertificate } from "../../../../roles/onebox/certificates.ts";
+import { makeAuthority, makeCertificate } from "../../../../roles/tools/onebox/certificates.ts";
 import { concatBytes } from "../../../../src/base/bytes.ts";
 import { Err, errorName, type StoreError } from "../../../../src/base/errors.ts";
 import { FrameKind } from "../../../../src/rpc/frame.ts";

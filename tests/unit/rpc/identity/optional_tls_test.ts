@@ -1,7 +1,7 @@
 // TLS while it is being switched on: one port takes both, and a client that dials finds out what a server speaks.
 
 import assert from "node:assert/strict";
-import { makeAuthority, makeCertificate } from "../../../../roles/onebox/certificates.ts";
+import { makeAuthority, makeCertificate } from "../../../../roles/tools/onebox/certificates.ts";
 import type { TlsMaterial } from "../../../../src/rpc/identity/certificates.ts";
 import { TlsBook } from "../../../../src/rpc/identity/tls_book.ts";
 import { ExactWire } from "../../../../src/rpc/exact_wire.ts";

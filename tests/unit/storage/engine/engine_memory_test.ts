@@ -3,7 +3,7 @@
 import assert from "node:assert/strict";
 import { MemoryAccount, MemoryBudget } from "../../../../src/base/memory_budget.ts";
 import { EngineMemory } from "../../../../storage/engine/engine_memory.ts";
-import { openLevelEngine } from "../../../../storage/level/level_engine.ts";
+import { openLevelEngine } from "../../../../storage/leveldb/level_engine.ts";
 
 const MIB = 2 ** 20;
 

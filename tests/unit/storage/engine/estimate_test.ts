@@ -6,7 +6,7 @@ import { encodeKey, USER_KEYS_END, USER_KEYS_START } from "../../../../src/schem
 import { encodeValue } from "../../../../src/schema/value_format.ts";
 import type { Engine } from "../../../../storage/engine/engine.ts";
 import { estimateRows } from "../../../../storage/engine/estimate.ts";
-import { openLevelEngine } from "../../../../storage/level/level_engine.ts";
+import { openLevelEngine } from "../../../../storage/leveldb/level_engine.ts";
 
 const ALL = { start: USER_KEYS_START, end: USER_KEYS_END };
 const NOW = 1000;

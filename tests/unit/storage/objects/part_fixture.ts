@@ -8,13 +8,13 @@ import type { Mutation } from "../../../../src/schema/mutation.ts";
 import { type BodyOp, encodeBody } from "../../../../src/schema/mutation_body.ts";
 import { encodeValue } from "../../../../src/schema/value_format.ts";
 import type { Engine } from "../../../../storage/engine/engine.ts";
-import { freezeLevel } from "../../../../storage/level/frozen_tables.ts";
-import { openLevelEngine } from "../../../../storage/level/level_engine.ts";
+import { freezeLevel } from "../../../../storage/leveldb/frozen_tables.ts";
+import { openLevelEngine } from "../../../../storage/leveldb/level_engine.ts";
 import {
   readLevelTable,
   readVersion,
   tableFileName,
-} from "../../../../storage/level/level_manifest.ts";
+} from "../../../../storage/leveldb/level_manifest.ts";
 import {
   type ListedObject,
   type ObjectStore,

@@ -2,7 +2,11 @@
 
 import { assertEquals, assertMatch, assertThrows } from "@std/assert";
 import { utf8 } from "../../../../src/base/bytes.ts";
-import { removeEmptyStore, storeFlags, takeOverStore } from "../../../../roles/onebox/own_store.ts";
+import {
+  removeEmptyStore,
+  storeFlags,
+  takeOverStore,
+} from "../../../../roles/tools/onebox/own_store.ts";
 import { openStore } from "../../../../roles/process/backup_stores.ts";
 import { MARK } from "../../../../storage/objects/directory_store.ts";
 import { StoreProblem } from "../../../../storage/objects/object_store.ts";

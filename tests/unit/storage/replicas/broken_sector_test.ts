@@ -6,7 +6,7 @@ import type { PartitionId } from "../../../../src/base/ids.ts";
 import { recoverShard } from "../../../../storage/replicas/recover_shard.ts";
 import { ReplicaDir } from "../../../../storage/replicas/replica_dir.ts";
 import { MemoryFiles } from "../../../sim/memory_files.ts";
-import { mutationRecord, PARTITION } from "../log/log_fixture.ts";
+import { mutationRecord, PARTITION } from "../wal/log_fixture.ts";
 
 const LOG = "/data/shared.0/log.000000000";
 /** Written to its private log as well; only to the shared log; only at the beginning, then idle. */

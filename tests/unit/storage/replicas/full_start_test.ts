@@ -6,13 +6,13 @@ import { decodeMutation } from "../../../../src/schema/mutation.ts";
 import { EngineError, isEngineFull } from "../../../../storage/engine/engine.ts";
 import { recoverShard } from "../../../../storage/replicas/recover_shard.ts";
 import { GenerationSource, ReplicaDir } from "../../../../storage/replicas/replica_dir.ts";
-import { openSharedLog } from "../../../../storage/log/shared_log.ts";
+import { openSharedLog } from "../../../../storage/wal/shared_log.ts";
 import { ReplicaPlaces } from "../../../../storage/replicas/replica_places.ts";
 import { StoredReplicas } from "../../../../storage/replicas/stored_replicas.ts";
 import { reportOf } from "../../../../storage/replicas/stored_info.ts";
 import { MemoryEngine } from "../../../sim/memory_engine.ts";
 import { MemoryFiles } from "../../../sim/memory_files.ts";
-import { mutationRecord, PARTITION } from "../log/log_fixture.ts";
+import { mutationRecord, PARTITION } from "../wal/log_fixture.ts";
 
 /** A replica that a crash left with three records in the shared log, and none in its own. */
 async function crashed(): Promise<MemoryFiles> {

@@ -5,14 +5,14 @@ import assert from "node:assert/strict";
 import { FilesError } from "../../../../src/base/files.ts";
 import { Prng } from "../../../../src/base/prng.ts";
 import type { ReplicaReport } from "../../../../src/schema/types.ts";
-import { openPrivateLog } from "../../../../storage/log/private_log.ts";
+import { openPrivateLog } from "../../../../storage/wal/private_log.ts";
 import { DataDirs } from "../../../../storage/replicas/data_dir.ts";
 import { dropKept, keepLogs, listKept } from "../../../../storage/replicas/kept_log.ts";
 import { recoverShard } from "../../../../storage/replicas/recover_shard.ts";
 import { listAside, listReplicas, ReplicaDir } from "../../../../storage/replicas/replica_dir.ts";
 import { MemoryFiles } from "../../../sim/memory_files.ts";
 import { tableInfo } from "../../../support/table_info.ts";
-import { mutationRecord, PARTITION } from "../log/log_fixture.ts";
+import { mutationRecord, PARTITION } from "../wal/log_fixture.ts";
 
 const DIRS = [{ tag: "a", path: "/a" }, { tag: "b", path: "/b" }];
 const REPORT: ReplicaReport = {

@@ -6,10 +6,10 @@ import assert from "node:assert/strict";
 import { FilesError } from "../../../../src/base/files.ts";
 import { Prng } from "../../../../src/base/prng.ts";
 import { recoverShard } from "../../../../storage/replicas/recover_shard.ts";
-import { diskFiles } from "../../../../storage/disk/disk_files.ts";
+import { diskFiles } from "../../../../storage/fs/disk_files.ts";
 import { ReplicaDir } from "../../../../storage/replicas/replica_dir.ts";
 import { MemoryFiles } from "../../../sim/memory_files.ts";
-import { mutationRecord, PARTITION } from "../log/log_fixture.ts";
+import { mutationRecord, PARTITION } from "../wal/log_fixture.ts";
 
 import {
   check,

@@ -5,8 +5,8 @@ import assert from "node:assert/strict";
 import { type Files, FilesError } from "../../../../src/base/files.ts";
 import type { Prng } from "../../../../src/base/prng.ts";
 import { decodeMutation, type Mutation } from "../../../../src/schema/mutation.ts";
-import { type LogRecord, type PrivateLog, RecordKind } from "../../../../storage/log/log.ts";
-import { decodeBallot } from "../../../../storage/log/log_format.ts";
+import { type LogRecord, type PrivateLog, RecordKind } from "../../../../storage/wal/log.ts";
+import { decodeBallot } from "../../../../storage/wal/log_format.ts";
 import {
   type RecoveredShard,
   recoverShard,
@@ -15,7 +15,7 @@ import {
 import type { StoragePlan } from "../../../../storage/replicas/data_dir.ts";
 import { ReplicaDir } from "../../../../storage/replicas/replica_dir.ts";
 import type { MemoryFiles } from "../../../sim/memory_files.ts";
-import { ballotRecord, mutationRecord, PARTITION } from "../log/log_fixture.ts";
+import { ballotRecord, mutationRecord, PARTITION } from "../wal/log_fixture.ts";
 
 function versions(mutations: readonly Mutation[]): string {
   return mutations.map(({ decree, ballot }) => `${decree}@${ballot}`).join(" ");

@@ -4,10 +4,10 @@
 
 import assert from "node:assert/strict";
 import type { Mutation } from "../../../../src/schema/mutation.ts";
-import type { LogRecord } from "../../../../storage/log/log.ts";
-import { RECONCILE_END_NONE } from "../../../../storage/log/log_format.ts";
+import type { LogRecord } from "../../../../storage/wal/log.ts";
+import { RECONCILE_END_NONE } from "../../../../storage/wal/log_format.ts";
 import { ReplicaReplay } from "../../../../storage/replicas/replay.ts";
-import { ballotRecord, mutationRecord, PARTITION } from "../log/log_fixture.ts";
+import { ballotRecord, mutationRecord, PARTITION } from "../wal/log_fixture.ts";
 
 const START = { partition: PARTITION, generation: 1, ballot: 1, durable: 0, syncedSequence: 0 };
 const NO_LOG = { previousSequence: 0, previousDecree: 0, damage: [] };

@@ -11,7 +11,7 @@ import { appliedOp, sessionsOp } from "../../../../storage/rows/apply.ts";
 import { keepAsideLogs } from "../../../../storage/replicas/aside_log.ts";
 import { DataDirs } from "../../../../storage/replicas/data_dir.ts";
 import { keepLogs } from "../../../../storage/replicas/kept_log.ts";
-import { openPrivateLog } from "../../../../storage/log/private_log.ts";
+import { openPrivateLog } from "../../../../storage/wal/private_log.ts";
 import {
   recoverShard,
   removeForeignSharedLogs,
@@ -20,7 +20,7 @@ import { listAside, listReplicas, ReplicaDir } from "../../../../storage/replica
 import { MemoryEngine } from "../../../sim/memory_engine.ts";
 import { MemoryFiles } from "../../../sim/memory_files.ts";
 import { tableInfo } from "../../../support/table_info.ts";
-import { mutationRecord, PARTITION } from "../log/log_fixture.ts";
+import { mutationRecord, PARTITION } from "../wal/log_fixture.ts";
 
 const [A, B] = ["a", "b"].map((tag) => ({ tag, path: `/${tag}` })) as [DataDir, DataDir];
 type DataDir = { readonly tag: string; readonly path: string };

@@ -14,7 +14,7 @@ import type { ReplicaStore } from "../../../../storage/replicas/replica_store.ts
 import { GenerationSource } from "../../../../storage/replicas/replica_dir.ts";
 import { ReplicaPlaces } from "../../../../storage/replicas/replica_places.ts";
 import { isUnusable, StoredReplicas } from "../../../../storage/replicas/stored_replicas.ts";
-import { openPrivateLog } from "../../../../storage/log/private_log.ts";
+import { openPrivateLog } from "../../../../storage/wal/private_log.ts";
 import { EngineError } from "../../../../storage/engine/engine.ts";
 import { ReplicaReplay } from "../../../../storage/replicas/replay.ts";
 import { ReplicaDir } from "../../../../storage/replicas/replica_dir.ts";

@@ -17,7 +17,7 @@ import {
   ImageImport,
   rowsChecksum,
 } from "../../../../storage/rows/image.ts";
-import { openLevelEngine } from "../../../../storage/level/level_engine.ts";
+import { openLevelEngine } from "../../../../storage/leveldb/level_engine.ts";
 import { MemoryEngine } from "../../../sim/memory_engine.ts";
 
 const key = (i: number) => encodeKey(utf8("h"), utf8(String(i).padStart(5, "0")));

@@ -2,7 +2,7 @@
 
 import assert from "node:assert/strict";
 import { countExpired, findSet } from "../../../../../roles/meta/loads/find_set.ts";
-import { RowEnds } from "../../../../../roles/bulk/row_ends.ts";
+import { RowEnds } from "../../../../../roles/tools/bulk/row_ends.ts";
 import { DirectoryStore, MARK } from "../../../../../storage/objects/directory_store.ts";
 import { expiredRows } from "../../../../../storage/objects/bulk_set.ts";
 import { makeSet } from "../../../../support/bulk_set.ts";

@@ -2,7 +2,7 @@
 
 import assert from "node:assert/strict";
 import { CatchUp } from "../../../../../roles/replica/control/catch_up.ts";
-import type { AskMeta } from "../../../../../roles/replica/upkeep/leaderless.ts";
+import type { AskMeta } from "../../../../../roles/replica/services/maintenance/leaderless.ts";
 import { partitionId } from "../../../../../src/base/ids.ts";
 import type { ReplicaStatus } from "../../../../../src/schema/types.ts";
 

@@ -12,7 +12,7 @@ import type { Mutation } from "../../../../../src/schema/mutation.ts";
 import { encodeBody } from "../../../../../src/schema/mutation_body.ts";
 import type { ReplicaReport } from "../../../../../src/schema/types.ts";
 import type { InstalledImage } from "../../../../../storage/rows/image.ts";
-import type { LogRecord } from "../../../../../storage/log/log.ts";
+import type { LogRecord } from "../../../../../storage/wal/log.ts";
 import {
   type Fate,
   type Pull,

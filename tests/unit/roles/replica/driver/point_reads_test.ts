@@ -7,7 +7,7 @@ import { fromUtf8, utf8 } from "../../../../../src/base/bytes.ts";
 import { Prng } from "../../../../../src/base/prng.ts";
 import { encodeValue } from "../../../../../src/schema/value_format.ts";
 import type { BatchOp, Engine } from "../../../../../storage/engine/engine.ts";
-import { openLevelEngine } from "../../../../../storage/level/level_engine.ts";
+import { openLevelEngine } from "../../../../../storage/leveldb/level_engine.ts";
 import { WriteBehindEngine } from "../../../../../storage/engine/write_behind.ts";
 import { MemoryEngine } from "../../../../sim/memory_engine.ts";
 

@@ -13,7 +13,7 @@ import { ScanBound } from "../../../../../roles/replica/shard/scan_bound.ts";
 import { MemoryAccount } from "../../../../../src/base/memory_budget.ts";
 import { encodeValue } from "../../../../../src/schema/value_format.ts";
 import { EngineError } from "../../../../../storage/engine/engine.ts";
-import { openLevelEngine } from "../../../../../storage/level/level_engine.ts";
+import { openLevelEngine } from "../../../../../storage/leveldb/level_engine.ts";
 import { engineOf, key, ok, rawTexts, scanRequest, scopeOf } from "../reads_fixture.ts";
 
 const filter = (type: Filter["type"], pattern: string): Filter => ({

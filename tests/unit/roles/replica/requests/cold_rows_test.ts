@@ -14,9 +14,9 @@ import { Get, Gets, Incr, Put } from "../../../../../src/schema/messages/client_
 import { encodeKey } from "../../../../../src/schema/key_format.ts";
 import { Structure, StructureRead } from "../../../../../src/schema/messages/structure_rpc.ts";
 import { MemoryEngine } from "../../../../sim/memory_engine.ts";
-import { hashKeyFor } from "../../../../../src/structures/heads.ts";
-import { decodeReply } from "../../../../../src/structures/reply.ts";
-import { respOf } from "../../../structures/resp.ts";
+import { hashKeyFor } from "../../../../../src/redis/evaluator/heads.ts";
+import { decodeReply } from "../../../../../src/redis/evaluator/reply.ts";
+import { respOf } from "../../../redis/evaluator/resp.ts";
 import { key } from "../reads_fixture.ts";
 import { LeadShard, WRITE_HEAD } from "../shard_fixture.ts";
 

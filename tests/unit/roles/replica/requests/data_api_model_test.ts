@@ -10,7 +10,7 @@ import { decode } from "../../../../../src/schema/codec/codec.ts";
 import { encodeKey } from "../../../../../src/schema/key_format.ts";
 import type { Filter } from "../../../../../src/schema/types.ts";
 import type { Row } from "../../../../../src/schema/codec/row_block.ts";
-import { openLevelEngine } from "../../../../../storage/level/level_engine.ts";
+import { openLevelEngine } from "../../../../../storage/leveldb/level_engine.ts";
 import { DataModel, matches, type ModelRow, REFUSED } from "./data_model.ts";
 import { FF, type Operation, operation } from "./data_operations.ts";
 import { LeadShard, WRITE_HEAD } from "../shard_fixture.ts";

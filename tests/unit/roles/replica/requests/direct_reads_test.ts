@@ -14,11 +14,11 @@ import {
   Put,
 } from "../../../../../src/schema/messages/client_rpc.ts";
 import { Structure, StructureRead } from "../../../../../src/schema/messages/structure_rpc.ts";
-import { encodeHead, hashKeyFor } from "../../../../../src/structures/heads.ts";
-import { decodeReply } from "../../../../../src/structures/reply.ts";
+import { encodeHead, hashKeyFor } from "../../../../../src/redis/evaluator/heads.ts";
+import { decodeReply } from "../../../../../src/redis/evaluator/reply.ts";
 import { WriteBehindEngine } from "../../../../../storage/engine/write_behind.ts";
 import { MemoryEngine } from "../../../../sim/memory_engine.ts";
-import { respOf, wordsOf } from "../../../structures/resp.ts";
+import { respOf, wordsOf } from "../../../redis/evaluator/resp.ts";
 import { LeadShard, WRITE_HEAD } from "../shard_fixture.ts";
 
 const ENVS = { "redis.types": "all", "redis.slots": "true" };

@@ -13,7 +13,7 @@ import {
   expireResult,
   Put,
 } from "../../../../../src/schema/messages/client_rpc.ts";
-import { encodeHead } from "../../../../../src/structures/heads.ts";
+import { encodeHead } from "../../../../../src/redis/evaluator/heads.ts";
 import { LeadShard, WRITE_HEAD } from "../shard_fixture.ts";
 
 const key = encodeKey(utf8("h"), utf8("s"));

@@ -5,7 +5,7 @@ import { systemClock } from "../../../../../src/base/clock.ts";
 import { partitionId } from "../../../../../src/base/ids.ts";
 import { SILENT } from "../../../../../src/observe/logger.ts";
 import { emptyConfig } from "../../../../../src/schema/partition_config.ts";
-import { diskFiles } from "../../../../../storage/disk/disk_files.ts";
+import { diskFiles } from "../../../../../storage/fs/disk_files.ts";
 import { LeaseGate } from "../../../../../roles/replica/link/control_link.ts";
 import { Shard } from "../../../../../roles/replica/shard/shard.ts";
 import { tableInfo } from "../../../../support/table_info.ts";

@@ -13,7 +13,7 @@ import { encodeKey } from "../../../../../src/schema/key_format.ts";
 import { GroupCheck, LearnFetch, Prepare } from "../../../../../src/schema/messages/replica_rpc.ts";
 import type { AnyRpc, RequestOf, ResponseOf } from "../../../../../src/schema/messages/rpc.ts";
 import type { PartitionConfig } from "../../../../../src/schema/types.ts";
-import type { LogRecord, SharedLog } from "../../../../../storage/log/log.ts";
+import type { LogRecord, SharedLog } from "../../../../../storage/wal/log.ts";
 import { LeaseGate, type ShardReport } from "../../../../../roles/replica/link/control_link.ts";
 import { ShardInbox } from "../../../../../roles/replica/shard/shard_inbox.ts";
 import { FakeStore, NO_CHILDREN } from "../fake_store.ts";

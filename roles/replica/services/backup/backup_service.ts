@@ -1,0 +1,57 @@
+// What a shard does for backups, put together: copies of its partitions, and the archive of what is written to them. Both use
+// one thread. docs/internals/backup-format.md.
+
+import { type ShardHost, type ShardService, shareOf } from "../../service.ts";
+import { Archiver } from "./archiver.ts";
+import { PartSources } from "./part_sources.ts";
+import { uploadThread } from "./uploads.ts";
+
+/** See the file comment. */
+export function startBackups(host: ShardHost): ShardService {
+  const { clock, logger, node, server, drivers, tables, lease, disks, shard, shardCount } = host;
+  const { settings: { process: { cluster }, backup: { stores }, backupSource }, pause } = host;
+  const bytesPerSecond = shareOf(backupSource.backupBytesPerSecond, host);
+  const uploads = uploadThread({ stores, cluster, bytesPerSecond });
+  const archiver = new Archiver({
+    clock,
+    logger,
+    node,
+    shard,
+    drivers,
+    uploads,
+    intervalMs: backupSource.archiveIntervalMs,
+    logBytesMax: backupSource.backupLogBytesMax,
+    tableOf: (partition) => tables.of(partition),
+    isLeased: () => lease.held,
+  });
+  const copies = new PartSources({
+    clock,
+    logger,
+    uploads,
+    pause,
+    driver: (partition) => drivers.get(partition),
+    dataDirOf: (partition) => disks.dirOf(partition),
+    dataDirs: () => disks.paths(),
+    isOurs: (partition) => partition % shardCount === shard,
+    isLow: (path) => disks.isLow(path),
+  });
+  copies.register(server);
+  archiver.register(server);
+  return {
+    tick() {
+      copies.tick();
+      archiver.tick();
+    },
+    collect({ archive }) {
+      const { bytes, failures, lagSeconds } = archiver.view;
+      archive.lagSeconds.clear();
+      for (const [table, seconds] of lagSeconds) archive.lagSeconds.child(table).set(seconds);
+      archive.bytes.child().value = bytes;
+      archive.failures.child().value = failures;
+    },
+    async close() {
+      // Their thread ends with the copies.
+      await Promise.all([archiver.close(), copies.close()]);
+    },
+  };
+}

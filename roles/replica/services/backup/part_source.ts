@@ -1,0 +1,390 @@
+// One partition that this server copies for a backup: one attempt, from the freeze to the part. Invariants: what it stores
+// is committed; tables and tail meet without a gap; whatever a store does costs the attempt and nothing else. Rules:
+// docs/internals/backup-format.md, "The source of a partition".
+
+import { type Decree, formatPartition } from "../../../../src/base/ids.ts";
+import { BACKUP_VERSION, type BackupPart } from "../../../../src/schema/backup_records.ts";
+import type { BackupPartition } from "../../../../src/schema/messages/backup_rpc.ts";
+import type { RequestOf, ResponseOf } from "../../../../src/schema/messages/rpc.ts";
+import { ingestIn } from "../../../../src/schema/ingest_body.ts";
+import { decodeMutation } from "../../../../src/schema/mutation.ts";
+import { EngineError } from "../../../../storage/engine/engine.ts";
+import { mutationFrame } from "../../../../storage/objects/tail_format.ts";
+import type { ReplicaDriver } from "../../driver/replica_driver.ts";
+import type { Job } from "../../orders.ts";
+import { type FolderName, type FrozenPart, PartFolder } from "./part_folder.ts";
+import type { DamagedTable, Job as Upload, StoredTable, UploadThread } from "./uploads.ts";
+
+export type Order = RequestOf<typeof BackupPartition>;
+export type Report = ResponseOf<typeof BackupPartition>;
+
+/** What a source needs of its shard. */
+export interface SourceHost {
+  /** The open replica of a partition. */
+  readonly driver: (partition: number) => ReplicaDriver | undefined;
+  readonly uploads: UploadThread;
+  /** Resolves after `ms`. */
+  readonly pause: (ms: number) => Promise<void>;
+  /** What is kept of a partition meanwhile. @default a folder on disk */
+  readonly openFolder?: (name: FolderName) => OwnFolder;
+}
+
+/** See {@link PartFolder}. */
+export type OwnFolder = Pick<PartFolder, keyof PartFolder>;
+
+/** Pause between two looks at a replica, ms. */
+const LOOK_MS = 20;
+/** A checkpoint that takes longer will not come. */
+const CHECKPOINT_MS = 60_000;
+/** Written since the freeze, so many bytes make another one worth its while. */
+const REFREEZE_BYTES = 64 * 1024 * 1024;
+/** A tail is one object, and once in memory. */
+const TAIL_BYTES_MAX = 256 * 1024 * 1024;
+const READ_BYTES = 256 * 1024;
+const READ_MUTATIONS = 1000;
+
+/** Why an attempt fails, in words for people. */
+class Problem extends Error {}
+
+/** A copy that meta does not ask about is over, ms. */
+const COPY_IDLE_MS = 10 * 60_000;
+/** One that waits for its cut, or has its part, is kept for so long, ms. */
+const REST_IDLE_MS = 24 * 3_600_000;
+
+/** See the file comment. */
+export class PartSource implements Job {
+  readonly attempt: number;
+  readonly name: FolderName;
+  readonly #order: Order;
+  readonly #host: SourceHost;
+  readonly #folder: OwnFolder;
+  readonly #who: string;
+  readonly #before: Promise<void>;
+  #frozen: FrozenPart | undefined;
+  /** Content names by number. */
+  readonly #names = new Map<number, string>();
+  #state: Report["state"] = "working";
+  #detail = "";
+  #progress = { bytesAll: 0, bytesDone: 0, bytesNew: 0 };
+  /** What is under way; never rejects. */
+  #working: Promise<void> | undefined;
+  #cancel: () => void = () => {};
+  #isOver = false;
+  /** Of the replica's log when its tables were linked. */
+  #logBytes = 0;
+
+  /** @param before Nothing of an earlier attempt runs any more */
+  constructor(host: SourceHost, name: FolderName, order: Order, before = Promise.resolve()) {
+    this.#host = host;
+    this.#order = order;
+    this.name = name;
+    this.#before = before;
+    this.attempt = order.attempt;
+    this.#folder = host.openFolder?.(name) ?? new PartFolder(name);
+    this.#who = `backup ${order.backup}`;
+    const frozen = this.#folder.load();
+    if (frozen?.attempt === order.attempt && frozen.store === order.store) this.#resume(frozen);
+  }
+
+  /** Goes on where an earlier process was. */
+  #resume(frozen: FrozenPart): void {
+    this.#frozen = frozen;
+    const { tables, ref } = frozen;
+    const stored = this.#folder.storedNames();
+    for (const { number, file, bytes } of tables) {
+      const name = stored.get(file);
+      if (name === undefined) continue;
+      this.#names.set(number, name);
+      this.#progress.bytesDone += bytes;
+    }
+    this.#progress.bytesDone += frozen.tailBytes ?? 0;
+    this.#progress.bytesAll = sumOf(tables) + (frozen.tailBytes ?? 0);
+    if (this.#names.size === tables.length) this.#state = ref === undefined ? "copied" : "finished";
+  }
+
+  /** It has copied, or ended: no news is asked for before the cut. */
+  get isResting(): boolean {
+    return this.#state !== "working";
+  }
+
+  get idleMs(): number {
+    return this.isResting ? REST_IDLE_MS : COPY_IDLE_MS;
+  }
+
+  /** Takes an order of this attempt. */
+  take(order: Order): Report {
+    if (this.#isOfOtherCut(order)) {
+      const detail =
+        `It was finished for mutation ${this.#frozen?.decree}, not for ${order.decree}`;
+      return { ...this.report, state: "failed", detail, object: "", sha256: "", bytes: 0 };
+    }
+    if (this.#working === undefined && this.#state !== "failed") {
+      const isLate = this.#state === "copied" && this.#isLongAgo();
+      if (order.step === "finish") this.#finish(order);
+      else if (isLate || this.#state === "working") this.#begin(() => this.#copy(order, isLate));
+    }
+    return this.report;
+  }
+
+  /** Its part cannot be led to another decree: that needs another attempt. */
+  #isOfOtherCut({ step, decree }: Order): boolean {
+    return this.#state === "finished" && step === "finish" && decree !== this.#frozen?.decree;
+  }
+
+  get report(): Report {
+    const { ref, tablesDecree = 0 } = this.#frozen ?? {};
+    const made = this.#state === "finished" && ref !== undefined
+      ? ref
+      : { object: "", sha256: "", bytes: 0 };
+    return {
+      state: this.#state,
+      detail: this.#detail,
+      tablesDecree,
+      ...this.#progress,
+      ...made,
+    };
+  }
+
+  /** Keeps the log: also a replica that was opened anew is told. */
+  keepLog(): void {
+    const isDone = this.#state === "failed" || this.#state === "finished";
+    if (isDone) this.#store?.keepLog(this.#who, Infinity);
+    else if (this.#frozen) this.#store?.keepLog(this.#who, this.#frozen.tablesDecree + 1);
+  }
+
+  async stop(isWanted: boolean): Promise<void> {
+    this.#isOver = true;
+    this.#cancel();
+    if (!isWanted) this.#store?.keepLog(this.#who, Infinity);
+    await this.#working;
+    if (!isWanted) this.#folder.remove();
+  }
+
+  /** The attempt ends without a part. */
+  fail(reason: string): void {
+    this.#state = "failed";
+    this.#detail = reason;
+    this.#cancel();
+    this.keepLog();
+    if (this.#working === undefined) this.#folder.clear();
+  }
+
+  get #store() {
+    return this.#host.driver(this.#order.partition)?.store;
+  }
+
+  #begin(work: () => Promise<void>): void {
+    this.#state = "working";
+    this.#working = this.#before.then(work).catch((error) => {
+      if (this.#isOver || this.#state === "failed") return;
+      if (error instanceof EngineError && error.kind === "corruption") this.#damaged(error.message);
+      this.fail(error instanceof Error ? error.message : String(error));
+    }).finally(() => {
+      this.#working = undefined;
+      if (this.#state === "failed") this.#folder.clear();
+    });
+  }
+
+  /** The member that is copied. @throws {Problem} It is none any more. */
+  #member(): ReplicaDriver {
+    if (this.#isOver || this.#state === "failed") throw new Problem("It was given up");
+    const driver = this.#host.driver(this.#order.partition);
+    if (driver === undefined || !driver.isMember || driver.engine === undefined) {
+      throw new Problem("This server has no member of the partition");
+    }
+    return driver;
+  }
+
+  /** @param isLate What was linked before is too old. */
+  async #copy({ previous }: Order, isLate: boolean): Promise<void> {
+    if (this.#frozen === undefined || isLate) await this.#freeze();
+    const { tables, store } = this.#frozen!;
+    const stored = [...this.#folder.storedNames().values()];
+    const known = this.#folder.knownNames();
+    this.#names.clear();
+    this.#progress = { ...this.#progress, bytesDone: 0, bytesAll: sumOf(tables) };
+    const byNumber = new Map(tables.map((table) => [table.number, table]));
+    const files = tables.map(({ number, bytes, file }) => {
+      return { number, bytes, path: this.#folder.tablePath(number), known: known.get(file) ?? "" };
+    });
+    await this.#run({ kind: "tables", store, previous, stored, tables: files }, (table) => {
+      this.#names.set(table.number, table.name);
+      this.#progress.bytesDone += table.bytes;
+      if (table.isNew) this.#progress.bytesNew += table.bytes;
+      this.#folder.stored(byNumber.get(table.number)!, table.name);
+    });
+    this.#folder.remember(new Map(tables.map((t) => [t.file, this.#names.get(t.number)!])));
+    this.#state = "copied";
+    this.#detail = "";
+  }
+
+  async #freeze(): Promise<void> {
+    const driver = this.#member();
+    const { store, core } = driver;
+    const { generation, enginePath } = store;
+    store.keepLog(this.#who, core.applied + 1);
+    this.#logBytes = store.logBytes;
+    await this.#checkpoint(core.applied);
+    await store.engine.makeFiles?.();
+    const frozen = await this.#folder.freeze(enginePath, generation, this.#order);
+    const now = this.#member().store;
+    if (now !== store || now.enginePath !== enginePath) {
+      throw new Problem("The replica was replaced while it was copied");
+    }
+    this.#frozen = frozen;
+    this.keepLog();
+  }
+
+  /** What is applied now shall be in tables, by the replica's own way there. */
+  async #checkpoint(wanted: Decree): Promise<void> {
+    for (let waitedMs = 0; this.#member().core.durable < wanted; waitedMs += LOOK_MS) {
+      if (waitedMs > CHECKPOINT_MS) throw new Problem("The replica takes no checkpoint");
+      if (waitedMs % 1000 === 0) this.#member().deliver({ kind: "checkpointDue" });
+      this.#detail = "waits for a checkpoint";
+      await this.#host.pause(LOOK_MS);
+    }
+    this.#detail = "";
+  }
+
+  /** Much was written since the freeze: the cut would need a long tail. */
+  #isLongAgo(): boolean {
+    return this.#hasTakenIn() || (this.#store?.logBytes ?? 0) - this.#logBytes > REFREEZE_BYTES;
+  }
+
+  /** Tables from outside are in no log: what was linked before them cannot be led up to the cut (replication.md, §20). */
+  #hasTakenIn(last = Infinity): boolean {
+    const { decree = 0 } = this.#host.driver(this.#order.partition)?.core.ingested ?? {};
+    return decree > (this.#frozen?.tablesDecree ?? Infinity) && decree <= last;
+  }
+
+  /** Runs a job in the thread. */
+  async #run(job: Upload, onStored: (table: StoredTable) => void = () => {}) {
+    const abort = new AbortController();
+    this.#cancel = () => abort.abort();
+    const progress = (table: StoredTable) => {
+      try {
+        onStored(table);
+      } catch (error) {
+        this.fail(String(error));
+      }
+    };
+    try {
+      return await this.#host.uploads.program.run(job, { signal: abort.signal, progress });
+    } catch (error) {
+      const { name, number, message } = error as DamagedTable;
+      if (name === "DamagedTable") this.#damagedTable(number, message);
+      throw error;
+    }
+  }
+
+  /** A table that was merged into others meanwhile is none of the replica's any more. */
+  #damagedTable(number: number, reason: string): void {
+    const driver = this.#host.driver(this.#order.partition);
+    const name = this.#folder.tablePath(number).slice(this.#folder.path.length);
+    if (driver?.engine?.tableFiles?.().some((path) => path.endsWith(name)) === true) {
+      this.#damaged(reason);
+    }
+  }
+
+  #damaged(reason: string): void {
+    this.#host.driver(this.#order.partition)?.deliver({ kind: "damaged", reason });
+  }
+
+  // ---- the end --------------------------------------------------------------------------------------------------------
+
+  #finish(order: Order): void {
+    if (this.#state === "finished") return;
+    // A start may have come in between.
+    const isCopied = this.#state === "copied";
+    this.#begin(async () => {
+      if (!isCopied) {
+        if (this.#frozen === undefined) throw new Problem("This server knows nothing of the copy");
+        await this.#copy(order, false);
+        this.#state = "working";
+      }
+      await this.#complete(order);
+    });
+  }
+
+  async #complete({ decree, count, backup, partition, attempt }: Order): Promise<void> {
+    const { tablesDecree, store, tables, lastSequence, nextFile } = this.#frozen!;
+    if (decree < tablesDecree) {
+      throw new Problem(`Its tables hold ${tablesDecree}, more than the cut at ${decree}`);
+    }
+    while (Math.min(this.#member().core.committed, this.#member().core.applied) < decree) {
+      this.#detail = `waits for mutation ${decree}`;
+      await this.#host.pause(LOOK_MS);
+    }
+    this.#detail = "";
+    if (this.#hasTakenIn(decree)) throw new Problem("Tables were taken in since it was copied");
+    const name = `${backup}/${formatPartition(partition)}.${attempt}`;
+    const { timestampUs, bytes: tailBytes } = decree === tablesDecree
+      ? { timestampUs: this.#frozen!.timestampUs, bytes: 0 }
+      : await this.#writeTail(tablesDecree + 1, decree);
+    const part: BackupPart = {
+      version: BACKUP_VERSION,
+      requires: [],
+      partition: formatPartition(partition),
+      count: count || this.#member().guard.count,
+      engine: "leveldb",
+      lastSequence,
+      nextFile,
+      tablesDecree,
+      decree,
+      timestampUs,
+      files: tables.map(({ level, number, bytes, smallest, largest }) => {
+        return { level, number, bytes, name: this.#names.get(number)!, smallest, largest };
+      }),
+    };
+    const tail = decree === tablesDecree
+      ? undefined
+      : { object: `tails/${name}`, path: this.#folder.tailPath, bytes: tailBytes };
+    const ref = await this.#run({ kind: "part", store, object: `parts/${name}`, part, tail });
+    const { bytesAll, bytesDone, bytesNew } = this.#progress;
+    this.#progress = {
+      bytesAll: bytesAll + tailBytes,
+      bytesDone: bytesDone + tailBytes,
+      bytesNew: bytesNew + tailBytes,
+    };
+    this.#frozen = { ...this.#frozen!, ref: ref!, decree, tailBytes };
+    this.#folder.clear();
+    await this.#folder.save(this.#frozen);
+    this.#state = "finished";
+    this.keepLog();
+  }
+
+  /** @returns Timestamp of the last mutation, and what the tail takes. */
+  async #writeTail(first: Decree, last: Decree): Promise<{ timestampUs: number; bytes: number }> {
+    using file = await this.#folder.openTail();
+    let timestampUs = 0;
+    let bytes = 0;
+    for (let next = first; next <= last;) {
+      const to = Math.min(last, next + READ_MUTATIONS - 1);
+      const found = await this.#member().store.readMutations(next, to, READ_BYTES);
+      if (found === undefined || found.length === 0) {
+        throw new Problem(`The log does not reach back to mutation ${next} any more`);
+      }
+      for (const encoded of found) {
+        const mutation = decodeMutation(encoded)!;
+        // Its rows are in no log (replication.md, "Tables from outside").
+        if (ingestIn(mutation.body) !== undefined) {
+          throw new Problem("It took in tables from outside after its own were copied");
+        }
+        timestampUs = mutation.timestampUs;
+        // From every writer, under every ballot: the same bytes.
+        const frame = mutationFrame({ ...mutation, ballot: 0, lastCommitted: 0 });
+        for (let at = 0; at < frame.length;) at += await file.write(frame.subarray(at));
+        bytes += frame.length;
+      }
+      next += found.length;
+      if (bytes > TAIL_BYTES_MAX) {
+        throw new Problem("Too much was written since its tables were copied");
+      }
+    }
+    return { timestampUs, bytes };
+  }
+}
+
+function sumOf(tables: readonly { readonly bytes: number }[]): number {
+  return tables.reduce((sum, { bytes }) => sum + bytes, 0);
+}

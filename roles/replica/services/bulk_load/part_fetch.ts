@@ -1,0 +1,307 @@
+// Brings one part of a set to this server and proves it: hash of the set, hash of the part, checksum of each table, then
+// every row. Invariant: what comes out may be taken in as it is; whatever is wrong is told with the name of its file.
+// docs/develop/bulk-load.md, "Loading".
+
+import { crc32 } from "../../../../src/base/crc.ts";
+import { ownsKey } from "../../../../src/replication/writes/ownership.ts";
+import type { BulkPart, BulkTable } from "../../../../src/schema/bulk_records.ts";
+import { diskFiles } from "../../../../storage/fs/disk_files.ts";
+import { diskSpaceOf } from "../../../../storage/fs/disk_space.ts";
+import { readVersion } from "../../../../storage/leveldb/level_manifest.ts";
+import { inspectSlowly, RunProblem, type TableRun } from "../../../../storage/leveldb/table_run.ts";
+import {
+  partFile,
+  readBulkPart,
+  readBulkSet,
+  SET_FILE,
+} from "../../../../storage/objects/bulk_set.ts";
+import { type ObjectStore, StoreProblem } from "../../../../storage/objects/object_store.ts";
+import { sha256Hex } from "../../../../storage/objects/record_text.ts";
+import type { BytePace } from "../../../../src/base/byte_pace.ts";
+import { type CallContext, endsWith, Thread } from "../../../process/thread.ts";
+
+/** What is fetched, and for which replica. */
+export interface PartJob {
+  readonly store: string;
+  readonly folder: string;
+  readonly sha256: string;
+  /** Of the partition, and how many the table has. */
+  readonly index: number;
+  readonly count: number;
+  /** Directory for the tables; files of an earlier attempt are used again. */
+  readonly to: string;
+  /** Database that the part will lie over; "" = it replaces all rows. */
+  readonly engine: string;
+  /** So much of the disk stays free. */
+  readonly reserveBytes: number;
+}
+
+/** How far it is, in bytes. */
+export interface PartProgress {
+  readonly done: number;
+  readonly all: number;
+  /** What came from the store since the last time. */
+  readonly fresh: number;
+}
+
+/** What fetches a part: a thread, or a stand-in of a test. @throws {PartProblem} */
+export type FetchPart = (job: PartJob, context: CallContext<PartProgress>) => Promise<TableRun>;
+
+/** What the thread does. */
+export interface PartProgram {
+  readonly fetch: FetchPart;
+}
+
+/** What the thread is started with. */
+export interface PartPlan {
+  /** Value of the setting `backup-stores`. */
+  readonly stores: string;
+  readonly bytesPerSecond: number;
+}
+
+/** An idle thread is ended after so long. */
+const THREAD_IDLE_MS = 60_000;
+
+/**
+ * Fetches the parts that are fetched at the same time in threads of their own. They are used again: to start one held the
+ * event loop up for 37 to 230 ms on a busy machine.
+ */
+export class PartThreads {
+  readonly #plan: PartPlan;
+  readonly #all: Thread<PartProgram>[] = [];
+  readonly #free: Thread<PartProgram>[] = [];
+
+  constructor(plan: PartPlan) {
+    this.#plan = plan;
+  }
+
+  readonly fetch: FetchPart = async (job, context) => {
+    const thread = this.#free.pop() ?? this.#open();
+    try {
+      return await thread.program.fetch(job, context);
+    } finally {
+      this.#free.push(thread);
+    }
+  };
+
+  async close(): Promise<void> {
+    await Promise.all(this.#all.map((thread) => thread.close()));
+  }
+
+  #open(): Thread<PartProgram> {
+    const thread = new Thread<PartProgram>({
+      open: () =>
+        new Worker(new URL("./part_worker.ts", import.meta.url), { type: "module", name: "parts" }),
+      name: "parts",
+      plan: () => this.#plan,
+      givesWay: true,
+      idleMs: THREAD_IDLE_MS,
+    });
+    this.#all.push(thread);
+    return thread;
+  }
+}
+
+/** The part cannot be taken in, however often one tries. */
+export class PartProblem extends Error {
+  override readonly name = "PartProblem";
+}
+
+/** What is read of a store. */
+type Reads = Pick<ObjectStore, "get">;
+
+/** More is here. @param fresh Of that, from the store just now */
+type OnMore = (bytes: number, fresh: number) => void;
+
+const PIECE_BYTES = 1024 * 1024;
+/** A table whose bytes are wrong is fetched again, so often in all. */
+const TRIES = 3;
+/**
+ * The database may write so many rows until the part is taken in, and the part still counts as newer. A set that is made
+ * five minutes after another one is above that.
+ */
+const SPARE_SEQUENCES = 2 ** 28;
+
+/** @throws {PartProblem | StoreProblem | FilesError} */
+export async function fetchPart(
+  job: PartJob,
+  from: Reads,
+  pace: BytePace,
+  { signal, progress }: CallContext<PartProgress>,
+): Promise<TableRun> {
+  const store: Reads = { get: (name, range) => endsWith(signal, from.get(name, range)) };
+  const { part, parts } = await readPart(job, store);
+  const { freeBytes, totalBytes } = diskSpaceOf(job.to);
+  // Twice: it may have to be made anew.
+  if (totalBytes > 0 && freeBytes < 2 * part.bytes + job.reserveBytes) {
+    throw new PartProblem(`The disk has no room for ${part.bytes} bytes of tables`);
+  }
+  let done = 0;
+  const more: OnMore = (bytes, fresh) => {
+    progress({ done: done += bytes, all: part.bytes, fresh });
+  };
+  for (const table of part.tables) {
+    await fetchTable(job, store, partFile(part.index, table.name), table, pace, more);
+  }
+  const names = part.tables.map(({ name }) => name);
+  for (const name of diskFiles.list(job.to)) {
+    if (!names.includes(name)) diskFiles.remove(`${job.to}/${name}`);
+  }
+  const run = await inspect(job.to, names, part.index, parts, signal);
+  if (run.rows !== part.rows) {
+    throw new PartProblem(`Part ${part.index} has ${run.rows} rows, and says ${part.rows}`);
+  }
+  return await made(job, run, parts, signal);
+}
+
+/** The part that has the rows of a partition, and perhaps those of others: a set may have fewer parts. */
+async function readPart(
+  job: PartJob,
+  store: Reads,
+): Promise<{ readonly part: BulkPart; readonly parts: number }> {
+  const read = (name: string) =>
+    store.get(`${job.folder}/${name}`).catch((error) => {
+      throw final(error);
+    });
+  const text = await read(SET_FILE);
+  if (sha256Hex(text) !== job.sha256) {
+    throw new PartProblem(`"${job.folder}/${SET_FILE}" is not what it was when the load began`);
+  }
+  try {
+    const set = await readBulkSet(() => Promise.resolve(text));
+    const parts = set.parts.length;
+    if (job.count % parts !== 0) {
+      throw new PartProblem(
+        `The set has ${parts} parts, the table ${job.count} partitions`,
+      );
+    }
+    return { part: await readBulkPart(read, set, job.index % parts), parts };
+  } catch (error) {
+    throw final(error);
+  }
+}
+
+/** What a store says of wrong content does not change. */
+function final(error: unknown): unknown {
+  const isWrong = error instanceof StoreProblem &&
+    (error.kind === "wrong" || error.kind === "absent");
+  return isWrong ? new PartProblem(error.message, { cause: error }) : error;
+}
+
+async function fetchTable(
+  job: PartJob,
+  store: Reads,
+  file: string,
+  table: BulkTable,
+  pace: BytePace,
+  more: OnMore,
+): Promise<void> {
+  const path = `${job.to}/${table.name}`;
+  if (diskFiles.exists(path) && checksumOf(path) === `${table.bytes} ${table.crc32}`) {
+    return more(table.bytes, 0);
+  }
+  const name = `${job.folder}/${file}`;
+  for (let tries = 1;; tries++) {
+    const sum = await copy(store, name, table.bytes, path, pace, more).catch((error) => {
+      throw final(error);
+    });
+    if (sum === `${table.bytes} ${table.crc32}`) return;
+    if (tries === TRIES) throw new PartProblem(`"${name}" has a wrong checksum in the store`);
+    more(-table.bytes, 0);
+  }
+}
+
+/** @returns Bytes and checksum of what came. */
+async function copy(
+  store: Reads,
+  name: string,
+  bytes: number,
+  path: string,
+  pace: BytePace,
+  more: OnMore,
+): Promise<string> {
+  diskFiles.remove(path);
+  const file = diskFiles.open(path, "create");
+  let at = 0;
+  let crc = 0;
+  try {
+    while (at < bytes) {
+      const length = Math.min(PIECE_BYTES, bytes - at);
+      const waitMs = pace.take(length, performance.now());
+      if (waitMs > 0) await new Promise((resolve) => setTimeout(resolve, waitMs));
+      const piece = await store.get(name, { offset: at, length });
+      if (piece.length === 0) break;
+      file.write(piece, at);
+      crc = crc32(piece, crc);
+      at += piece.length;
+      more(piece.length, piece.length);
+    }
+    await file.sync();
+  } finally {
+    file.close();
+  }
+  return `${at} ${crc}`;
+}
+
+function checksumOf(path: string): string {
+  const file = diskFiles.open(path, "read");
+  try {
+    const piece = new Uint8Array(PIECE_BYTES);
+    let at = 0;
+    let crc = 0;
+    for (let read = file.read(piece, 0); read > 0; read = file.read(piece, at)) {
+      crc = crc32(piece.subarray(0, read), crc);
+      at += read;
+    }
+    return `${at} ${crc}`;
+  } finally {
+    file.close();
+  }
+}
+
+async function inspect(
+  to: string,
+  names: readonly string[],
+  index: number,
+  count: number,
+  signal: AbortSignal,
+): Promise<TableRun> {
+  const owns = (key: Uint8Array) => ownsKey(key, index, count);
+  try {
+    return await inspectSlowly(to, names, owns, () => signal.throwIfAborted());
+  } catch (error) {
+    if (!(error instanceof RunProblem)) throw error;
+    throw new PartProblem(`Part ${index}: ${error.message}`, { cause: error });
+  }
+}
+
+/**
+ * Tables that may be taken in as they are. An older set is made anew above what the database has written, or a get and a
+ * range would not agree; a part that has rows of other partitions, too, without those.
+ */
+async function made(
+  job: PartJob,
+  run: TableRun,
+  parts: number,
+  signal: AbortSignal,
+): Promise<TableRun> {
+  const { to, engine, index, count } = job;
+  if (run.rows === 0) return run;
+  const written = engine === "" ? 0 : readVersion(engine).lastSequence + SPARE_SEQUENCES;
+  if (run.firstSequence > written && parts === count) return run;
+  const renewed = `${to}/renewed`;
+  diskFiles.makeDir(renewed);
+  const sequence = Math.max(written, run.firstSequence - 1);
+  const keeps = (key: Uint8Array): boolean => {
+    signal.throwIfAborted();
+    return ownsKey(key, index, count);
+  };
+  // Rarely needed: LevelDB is loaded only then.
+  const { renewRun } = await import("../../../../storage/leveldb/run_writer.ts");
+  signal.throwIfAborted();
+  const names = await renewRun(to, run, renewed, sequence, keeps);
+  for (const { name } of run.tables) diskFiles.remove(`${to}/${name}`);
+  for (const name of names) diskFiles.rename(`${renewed}/${name}`, `${to}/${name}`);
+  diskFiles.remove(renewed);
+  return await inspect(to, names, index, count, signal);
+}

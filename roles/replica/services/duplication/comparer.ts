@@ -1,0 +1,107 @@
+// Compares rows of partitions led here with those of another cluster on request, and writes again what differs.
+// Invariants: looking changes nothing; a look, and a write, is small, whatever is asked for. docs/internals/duplication.md, "Looking".
+
+import { equalBytes } from "../../../../src/base/bytes.ts";
+import type { Clock } from "../../../../src/base/clock.ts";
+import { Err, StoreError } from "../../../../src/base/errors.ts";
+import type { PartitionId } from "../../../../src/base/ids.ts";
+import type { WriteRequest } from "../../../../src/replication/io.ts";
+import type { RpcServer } from "../../../../src/rpc/contract.ts";
+import { CompareRows, type DifferingRow } from "../../../../src/schema/messages/dup_rpc.ts";
+import type { RequestOf, ResponseOf } from "../../../../src/schema/messages/rpc.ts";
+import type { ReplicaDriver } from "../../driver/replica_driver.ts";
+import { written } from "./adopter.ts";
+import { answerWith } from "./dup_receiver.ts";
+import type { StreamLink } from "./stream_link.ts";
+
+/** What it needs of its shard. */
+export interface CompareHost {
+  readonly clock: Clock;
+  readonly drivers: ReadonlyMap<PartitionId, ReplicaDriver>;
+  readonly leads: (driver: ReplicaDriver) => boolean;
+  readonly propose: (driver: ReplicaDriver, request: WriteRequest) => void;
+  /** The streams of a partition for a duplication; none while nothing is shipped. */
+  readonly linksOf: (partition: PartitionId, dup: number) => readonly StreamLink[];
+}
+
+type Request = RequestOf<typeof CompareRows>;
+type Answer = ResponseOf<typeof CompareRows>;
+
+/** A look answers after so long, ms, or with so many rows. */
+const SLICE_MS = 1000;
+const FOUND_MAX = 1000;
+/** Of rows that are written again in one mutation. */
+const WRITE_BYTES = 1024 * 1024;
+const ROW_BYTES = 64;
+
+/** See the file comment. One per shard. */
+export class Comparer {
+  readonly #host: CompareHost;
+
+  constructor(host: CompareHost) {
+    this.#host = host;
+  }
+
+  register(server: RpcServer): void {
+    server.handle(CompareRows, (request, call) => {
+      const driver = this.#host.drivers.get(request.partition);
+      if (driver === undefined || !this.#host.leads(driver)) return call.fail(Err.INVALID_STATE);
+      answerWith(
+        call,
+        request.renew.length > 0 ? this.#renew(driver, request) : this.#look(request),
+      );
+    });
+  }
+
+  async #look({ partition, dup, after, until: end }: Request): Promise<Answer> {
+    const { clock, linksOf } = this.#host;
+    const { mono } = clock.now();
+    const differing: DifferingRow[] = [];
+    for (let rows = 0, until = after, count = 0;;) {
+      const [first, ...others] = linksOf(partition, dup);
+      if (first === undefined) {
+        throw new StoreError(Err.INVALID_STATE, "Nothing is shipped now: see query_dup");
+      }
+      // What has been looked at was of another number of keys.
+      if (count !== 0 && first.ownCount !== count) return { until, rows, differing, count };
+      count = first.ownCount;
+      const piece = await first.look(until, end);
+      const pieces = [piece];
+      for (const link of others) {
+        // Another one may need several steps for the same keys.
+        let at = until;
+        do {
+          const next = await link.look(at, piece.until);
+          pieces.push(next);
+          at = next.until;
+        } while (!equalBytes(at, piece.until));
+      }
+      until = piece.until;
+      for (const one of pieces) {
+        rows += one.rows;
+        differing.push(...one.differing);
+      }
+      const isOver = equalBytes(until, end) || differing.length >= FOUND_MAX;
+      if (isOver || clock.now().mono - mono > SLICE_MS) return { until, rows, differing, count };
+    }
+  }
+
+  async #renew(driver: ReplicaDriver, { after, renew }: Request): Promise<Answer> {
+    const { propose } = this.#host;
+    let rows: Request["renew"] = [];
+    let bytes = 0;
+    // What was given away since it was looked at is another partition's, which is compared anew.
+    for (const row of renew.filter(({ key }) => driver.guard.ownsKey(key))) {
+      const size = row.key.length + (driver.engine?.get(row.key)?.length ?? 0) + ROW_BYTES;
+      if (rows.length > 0 && bytes + size > WRITE_BYTES) {
+        await written(propose, driver, { kind: "renew", rows }, bytes);
+        rows = [];
+        bytes = 0;
+      }
+      rows.push(row);
+      bytes += size;
+    }
+    if (rows.length > 0) await written(propose, driver, { kind: "renew", rows }, bytes);
+    return { until: after, rows: renew.length, differing: [], count: driver.guard.count };
+  }
+}

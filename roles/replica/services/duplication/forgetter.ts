@@ -1,0 +1,103 @@
+// Removes tombstones as soon as no cluster can send anything older: those that were written lately are remembered, so that no
+// search is needed for them. What is more than that, or was written under another primary, the sweeper finds; what it has to
+// leave is remembered here too, so that others are asked how late it is there. Invariant: the translator looks at each of
+// them again. docs/internals/duplication.md, "Which version wins".
+
+import type { PartitionId } from "../../../../src/base/ids.ts";
+import { type Heard, heardUntil } from "../../../../src/duplication/heard.ts";
+import { secondsSince2016 } from "../../../../src/schema/value_format.ts";
+import type { RecentTombstone } from "../../../../storage/rows/versions.ts";
+import type { ReplicaDriver } from "../../driver/replica_driver.ts";
+import { KEY_OVERHEAD_BYTES, type WalkOptions } from "../maintenance/row_walk.ts";
+
+/** What it needs of its shard. */
+export type ForgetOptions =
+  & Pick<WalkOptions, "clock" | "drivers" | "mayWrite" | "submit">
+  & {
+    /** What is known of the other clusters of a table; `undefined` = there are none, or nothing is known yet. */
+    readonly heard: (driver: ReplicaDriver) => readonly Heard[] | undefined;
+  };
+
+/** Remembered by a shard: some 64 bytes and the key each. */
+const REMEMBERED_MAX = 100_000;
+/** In one write. */
+const ROWS_MAX = 1000;
+
+/** See the file comment. One per shard. */
+export class Forgetter {
+  readonly #options: ForgetOptions;
+  readonly #recent = new Map<PartitionId, RecentTombstone[]>();
+  #count = 0;
+
+  constructor(options: ForgetOptions) {
+    this.#options = options;
+  }
+
+  /** How many wait. */
+  get waiting(): number {
+    return this.#count;
+  }
+
+  /** Whether tombstones of a partition wait for others, and not for the own clock. */
+  waitsFor(partition: PartitionId): boolean {
+    const first = this.#recent.get(partition)?.[0];
+    return first !== undefined && first.versionUs <= this.#options.clock.now().wall * 1000;
+  }
+
+  /** Versions of a partition were found that have to wait: they are remembered if no others are. */
+  found(partition: PartitionId, rows: RecentTombstone[]): void {
+    if ((this.#recent.get(partition)?.length ?? 0) > 0) return;
+    const waiting = rows.slice(0, Math.max(0, REMEMBERED_MAX - this.#count))
+      .sort((a, b) => a.versionUs - b.versionUs);
+    this.#count += waiting.length;
+    this.#recent.set(partition, waiting);
+  }
+
+  /** Time passes. */
+  tick(): void {
+    const { drivers } = this.#options;
+    for (const [partition, waiting] of this.#recent) {
+      if (drivers.get(partition)?.core.status === "primary") continue;
+      this.#count -= waiting.length;
+      this.#recent.delete(partition);
+    }
+    for (const driver of drivers.values()) {
+      this.#remember(driver);
+      this.#forget(driver);
+    }
+  }
+
+  #remember({ versions, partition }: ReplicaDriver): void {
+    if (versions === undefined || versions.recent.length === 0) return;
+    const fresh = versions.recent.slice(0, Math.max(0, REMEMBERED_MAX - this.#count));
+    versions.recent = [];
+    this.#count += fresh.length;
+    const waiting = this.#recent.get(partition);
+    if (waiting === undefined) this.#recent.set(partition, fresh);
+    else for (const one of fresh) waiting.push(one);
+  }
+
+  #forget(driver: ReplicaDriver): void {
+    const waiting = this.#recent.get(driver.partition);
+    if (waiting === undefined || waiting.length === 0 || !this.#options.mayWrite()) return;
+    const others = this.#options.heard(driver);
+    if (others === undefined) return;
+    const { wall } = this.#options.clock.now();
+    const rows: RecentTombstone[] = [];
+    let bytes = 0;
+    // They were written in order: behind the first one that has to wait there is hardly one that has not.
+    for (const one of waiting) {
+      const isOver = one.versionUs <= wall * 1000 && one.versionUs <= heardUntil(one.key, others);
+      if (!isOver || rows.length === ROWS_MAX) break;
+      rows.push(one);
+      bytes += one.key.length + KEY_OVERHEAD_BYTES;
+    }
+    if (rows.length === 0) return;
+    waiting.splice(0, rows.length);
+    this.#count -= rows.length;
+    // What is refused the sweeper finds.
+    const token = { reply: () => {}, fail: () => {} };
+    const op = { kind: "forget" as const, rows, nowSeconds: secondsSince2016(wall) };
+    this.#options.submit(driver, { token, op, session: 0, sequence: 0, answeredBelow: 0, bytes });
+  }
+}

@@ -1,0 +1,175 @@
+// A partition of a cluster of Apache Pegasus as the target of a stream. That cluster takes writes in any order and tells no
+// position, so the position is kept here: in memory, and by the log that is held behind it. Invariant: a position is only
+// moved on when everything before it was taken. docs/internals/duplication.md, "Clusters of Apache Pegasus".
+
+import { EMPTY } from "../../../../src/base/bytes.ts";
+import { Err, StoreError } from "../../../../src/base/errors.ts";
+import type { Clock } from "../../../../src/base/clock.ts";
+import type { PartitionId } from "../../../../src/base/ids.ts";
+import type { Place } from "../../../../src/duplication/heard.ts";
+import type { StoredRow } from "../../../../src/duplication/walk.ts";
+import { OriginalCluster } from "../../../../src/thrift/clusters/original_cluster.ts";
+import type { ClusterRecord } from "../../../../src/schema/dup_records.ts";
+import {
+  DupAsk,
+  DupCompare,
+  type DupPosition,
+  DupShip,
+  type TargetRecord,
+} from "../../../../src/schema/messages/dup_rpc.ts";
+import type { RequestOf, ResponseOf, Rpc } from "../../../../src/schema/messages/rpc.ts";
+import { clusterIdOf } from "../../../../src/schema/value_format.ts";
+import type { PeerClusters } from "../../../server/peer_clusters.ts";
+import type { PeerPartitions } from "./peer_table.ts";
+import { unpackRows } from "./row_packing.ts";
+
+/** Where the table is. */
+export interface OriginalTableOptions {
+  readonly peers: Pick<PeerClusters, "problemWith">;
+  readonly clock: Clock;
+  /** Id of the own cluster. */
+  readonly self: number;
+  readonly cluster: ClusterRecord;
+  /** Its name there. */
+  readonly table: string;
+}
+
+/** A table of such a cluster, for all partitions that ship to it. */
+export class OriginalTable implements PeerPartitions {
+  readonly #options: OriginalTableOptions;
+  readonly #cluster: OriginalCluster;
+  places: readonly Place[] | undefined;
+
+  constructor(options: OriginalTableOptions) {
+    this.#options = options;
+    const { peers, cluster: { name, metas } } = options;
+    this.#cluster = new OriginalCluster(metas, (address) => {
+      const problem = peers.problemWith(name, address);
+      if (problem !== "") throw new StoreError(Err.UNAUTHENTICATED, problem);
+    });
+  }
+
+  async look(): Promise<void> {
+    const count = await this.#cluster.partitionCount(this.#options.table);
+    if (this.places?.length === count) return;
+    this.places = Array.from({ length: count }, (_, index) => ({ index, count }));
+  }
+
+  call(): Promise<never> {
+    return Promise.reject(new StoreError(Err.HANDLER_NOT_FOUND));
+  }
+
+  /** The target of one stream. */
+  target(): PeerPartitions {
+    return new OriginalTarget(this);
+  }
+
+  /** @throws {StoreError} Some rows may have been taken then */
+  async ship(index: number, rows: readonly StoredRow[]): Promise<void> {
+    const { self, cluster, table } = this.#options;
+    // It refuses its own versions, and has them.
+    const others = rows.filter(({ value }) => clusterIdOf(value) !== cluster.id);
+    await this.#cluster.ship(table, index, others, self);
+  }
+
+  close(): Promise<void> {
+    return this.#cluster.close();
+  }
+}
+
+const NOWHERE = { decree: 0, timestampUs: 0 };
+
+class OriginalTarget implements PeerPartitions {
+  readonly #table: OriginalTable;
+  #position: DupPosition = NOWHERE;
+  #isKnown = false;
+  #isComparing = false;
+  #walk = 0;
+  #compared: Uint8Array = EMPTY;
+
+  constructor(table: OriginalTable) {
+    this.#table = table;
+  }
+
+  get places(): readonly Place[] | undefined {
+    return this.#table.places;
+  }
+
+  look(): Promise<void> {
+    return this.#table.look();
+  }
+
+  async call<Q, A>(
+    index: number,
+    rpc: Rpc<Q, A>,
+    request: (partition: PartitionId) => Q,
+  ): Promise<A> {
+    const asked: unknown = request(0);
+    return await this.#answer(index, rpc.code, asked) as A;
+  }
+
+  #answer(index: number, code: number, request: unknown): Promise<unknown> | unknown {
+    switch (code) {
+      case DupAsk.code:
+        return this.#ask(request as RequestOf<typeof DupAsk>);
+      case DupShip.code:
+        return this.#ship(index, request as RequestOf<typeof DupShip>);
+      case DupCompare.code:
+        return this.#compare(index, request as RequestOf<typeof DupCompare>);
+      default:
+        throw new StoreError(Err.HANDLER_NOT_FOUND);
+    }
+  }
+
+  #ask({ begin, at }: RequestOf<typeof DupAsk>): ResponseOf<typeof DupAsk> {
+    if (begin !== "no") {
+      this.#isKnown = true;
+      this.#position = at;
+      this.#isComparing = begin === "rows";
+      this.#compared = EMPTY;
+      if (this.#isComparing) this.#walk++;
+    }
+    return { target: this.#state };
+  }
+
+  async #ship(
+    index: number,
+    request: RequestOf<typeof DupShip>,
+  ): Promise<ResponseOf<typeof DupShip>> {
+    const { decree, timestampUs } = this.#position;
+    const { after, upTo } = request;
+    if (after.decree !== decree || after.timestampUs !== timestampUs) {
+      return { state: "elsewhere", lost: 0, target: this.#state };
+    }
+    await this.#table.ship(index, unpackRows(request)!);
+    this.#position = upTo;
+    return { state: "taken", lost: 0, target: this.#state };
+  }
+
+  /** It cannot be asked for versions: it is sent all rows, and keeps what is newer. */
+  async #compare(
+    index: number,
+    request: RequestOf<typeof DupCompare>,
+  ): Promise<ResponseOf<typeof DupCompare>> {
+    if (request.step === "rows") {
+      await this.#table.ship(index, unpackRows(request)!);
+      this.#compared = request.until;
+      this.#isComparing = request.until.length > 0;
+    }
+    const nothing = { isEqual: false, wanted: [], dropped: 0, others: [] };
+    return { ...nothing, hasNone: true, target: this.#state };
+  }
+
+  get #state(): TargetRecord {
+    return {
+      position: this.#position,
+      isKnown: this.#isKnown,
+      isComparing: this.#isComparing,
+      walk: this.#walk,
+      compared: this.#compared,
+      isQuiet: false,
+      wantsTime: false,
+      sinceUs: 0,
+    };
+  }
+}

@@ -1,0 +1,153 @@
+// Who may write a table that lives in several clusters, as the log of each partition led here has it: it follows what meta
+// says, in the table's variables or by a message. Invariant: a larger term is never replaced by a smaller one, whichever cluster told
+// last. docs/internals/duplication.md, "Where state lives".
+
+import { Err, errorName } from "../../../../src/base/errors.ts";
+import { formatPartition, type PartitionId } from "../../../../src/base/ids.ts";
+import type { Logger } from "../../../../src/observe/logger.ts";
+import type { WriteRequest } from "../../../../src/replication/io.ts";
+import type { RpcServer } from "../../../../src/rpc/contract.ts";
+import { type DupRole, isLater, ROLE_ENV, tableDups } from "../../../../src/schema/dup_records.ts";
+import { TakeRole } from "../../../../src/schema/messages/dup_rpc.ts";
+import type { ResponseOf } from "../../../../src/schema/messages/rpc.ts";
+import type { TableInfo } from "../../../../src/schema/types.ts";
+import { readRole } from "../../../../storage/rows/dup_rows.ts";
+import type { ReplicaDriver } from "../../driver/replica_driver.ts";
+import type { WriteCall } from "../../driver/write_calls.ts";
+
+/** What it needs of its shard. */
+export interface RoleHost {
+  readonly logger: Logger;
+  readonly drivers: ReadonlyMap<PartitionId, ReplicaDriver>;
+  readonly tableOf: (partition: PartitionId) => TableInfo | undefined;
+  readonly leads: (driver: ReplicaDriver) => boolean;
+  readonly propose: (driver: ReplicaDriver, request: WriteRequest) => void;
+  readonly after: (ms: number, run: () => void) => void;
+}
+
+/** What is known of a partition led here. */
+interface Kept {
+  readonly driver: ReplicaDriver;
+  readonly ballot: number;
+  /** Of which its role row was compared with the variables. */
+  info: TableInfo | undefined;
+  /** Up to here its log has the role, at the latest. */
+  decree: number;
+  isBusy: boolean;
+}
+
+type Taken = ResponseOf<typeof TakeRole>["taken"][number];
+
+const ROLE_BYTES = 256;
+
+/** See the file comment. One per shard. */
+export class RoleKeeper {
+  readonly #host: RoleHost;
+  readonly #kept = new Map<PartitionId, Kept>();
+
+  constructor(host: RoleHost) {
+    this.#host = host;
+  }
+
+  register(server: RpcServer): void {
+    server.handle(TakeRole, ({ partitions, role: text, waitMs }, call) => {
+      const { role } = tableDups(new Map([[ROLE_ENV, text]]));
+      if (role === undefined) return call.fail(Err.INVALID_ARGUMENT, "That is no role");
+      const taken = new Map<PartitionId, Taken>();
+      let isAnswered = false;
+      const answer = () => {
+        if (isAnswered) return;
+        isAnswered = true;
+        const late = { term: 0, decree: 0, count: 0, problem: "It has not written the role yet" };
+        call.reply({
+          taken: partitions.map((partition) => taken.get(partition) ?? { partition, ...late }),
+        });
+      };
+      for (const partition of partitions) {
+        this.#take(partition, role, (decree, problem) => {
+          const term = problem === "" ? role.term : 0;
+          const count = this.#host.drivers.get(partition)?.guard.count ?? 0;
+          taken.set(partition, { partition, term, decree, problem, count });
+          if (taken.size === partitions.length) answer();
+        });
+      }
+      if (partitions.length === 0) answer();
+      else this.#host.after(waitMs, answer);
+    });
+  }
+
+  /** Up to here the log of a partition has its role, at the latest; 0 = it is not led here. */
+  decreeOf(partition: PartitionId): number {
+    return this.#kept.get(partition)?.decree ?? 0;
+  }
+
+  /** Time passes. A table that never lived in another cluster is read once in a reign. */
+  tick(): void {
+    const { drivers, leads, tableOf } = this.#host;
+    for (const [partition, { driver }] of this.#kept) {
+      if (drivers.get(partition) !== driver || !leads(driver)) this.#kept.delete(partition);
+    }
+    for (const driver of drivers.values()) {
+      const info = tableOf(driver.partition);
+      if (info === undefined || driver.core.status !== "primary" || !leads(driver)) continue;
+      const kept = this.#keptOf(driver);
+      if (kept.info === info || kept.isBusy || driver.engine === undefined) continue;
+      const { role } = tableDups(info.envs);
+      // Variables that have none may be older than what the log has.
+      const isDue = role !== undefined && isLater(role, readRole(driver.engine));
+      if (isDue) this.#propose(kept, role, () => {});
+      else kept.info = info;
+    }
+  }
+
+  #keptOf(driver: ReplicaDriver): Kept {
+    const { partition, core: { ballot, committed } } = driver;
+    let kept = this.#kept.get(partition);
+    if (kept === undefined || kept.ballot !== ballot || kept.driver !== driver) {
+      kept = { driver, ballot, info: undefined, decree: committed, isBusy: false };
+      this.#kept.set(partition, kept);
+    }
+    return kept;
+  }
+
+  #take(
+    partition: PartitionId,
+    role: DupRole,
+    done: (decree: number, problem: string) => void,
+  ): void {
+    const driver = this.#host.drivers.get(partition);
+    if (driver?.engine === undefined || !this.#host.leads(driver)) {
+      return done(0, "It is not led here");
+    }
+    const kept = this.#keptOf(driver);
+    const stored = readRole(driver.engine);
+    if (isLater(role, stored)) return this.#propose(kept, role, done);
+    const isSame = stored !== undefined && stored.term === role.term;
+    done(kept.decree, isSame ? "" : `It has heard of term ${stored?.term}`);
+  }
+
+  #propose(
+    kept: Kept,
+    role: DupRole,
+    done: (decree: number, problem: string) => void,
+  ): void {
+    const { driver } = kept;
+    const partition = formatPartition(driver.partition);
+    kept.isBusy = true;
+    const token: Pick<WriteCall, "reply" | "fail"> = {
+      reply: ({ decree }) => {
+        kept.isBusy = false;
+        kept.decree = decree;
+        driver.guard.takeRole(role);
+        this.#host.logger.info("Partition has a role", { partition, decree, ...role });
+        done(decree, "");
+      },
+      fail: (code) => {
+        kept.isBusy = false;
+        done(0, errorName(code));
+      },
+    };
+    const request = { session: 0, sequence: 0, answeredBelow: 0, bytes: ROLE_BYTES };
+    this.#host.propose(driver, { token, op: { kind: "role", role }, ...request });
+  }
+}

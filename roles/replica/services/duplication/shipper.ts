@@ -1,0 +1,689 @@
+// The streams of a shard to other clusters: one from each partition led here to each partition there that has keys of it,
+// for every duplication in the variables of its table. Invariants: a partition ships only when a row of its own makes its
+// table versioned, so that no delete is missed; its log is held from before the first question on; whatever other clusters
+// do costs room for logs up to a bound, and nothing else. docs/internals/duplication.md.
+
+import type { BytePace } from "../../../../src/base/byte_pace.ts";
+import type { Clock } from "../../../../src/base/clock.ts";
+import { Err, errorName, StoreError } from "../../../../src/base/errors.ts";
+import { indexOf, type PartitionId, type TableId, tableOf } from "../../../../src/base/ids.ts";
+import {
+  haveCommon,
+  type Heard,
+  type Place,
+  sourcesFor,
+} from "../../../../src/duplication/heard.ts";
+import { hasHadOld } from "../../../../src/duplication/target.ts";
+import type { Logger } from "../../../../src/observe/logger.ts";
+import type { WriteRequest } from "../../../../src/replication/io.ts";
+import {
+  type ClusterRecord,
+  type DupRecord,
+  isFellow,
+  type TableDups,
+  tableDups,
+  takesWrites,
+} from "../../../../src/schema/dup_records.ts";
+import type {
+  DupPosition,
+  DupSource,
+  SeenUntil,
+  StreamStatus,
+} from "../../../../src/schema/messages/dup_rpc.ts";
+import type { TableInfo } from "../../../../src/schema/types.ts";
+import { readAppliedTimestamp } from "../../../../storage/rows/apply.ts";
+import { CHILD_DECREE_GAP } from "../../../../src/schema/partition_config.ts";
+import {
+  type FromRow,
+  readFrom,
+  readRole,
+  readRoleRow,
+} from "../../../../storage/rows/dup_rows.ts";
+import type { ReplicaDriver } from "../../driver/replica_driver.ts";
+import { written } from "./adopter.ts";
+import { type DupReceiver, type Fate, mergeOf } from "./dup_receiver.ts";
+import { heardSources } from "./heard_rows.ts";
+import { heldAs, holdLog, reachesBack, releaseLog } from "../../copies/log_holds.ts";
+import { positionOf } from "../../copies/changes.ts";
+import type { OriginalTable } from "./original_target.ts";
+import type { PeerPartitions } from "./peer_table.ts";
+import { type DupCounters, StreamLink } from "./stream_link.ts";
+
+/** What a shipper needs of its shard. */
+export interface ShipperOptions {
+  readonly clock: Clock;
+  readonly logger: Logger;
+  readonly drivers: ReadonlyMap<PartitionId, ReplicaDriver>;
+  readonly tableOf: (partition: PartitionId) => TableInfo | undefined;
+  /** A table of another cluster. @param self Name of the own cluster */
+  readonly openTable: (cluster: ClusterRecord, self: string, table: string) => PeerPartitions;
+  /** A table of a cluster of Apache Pegasus. @param self Id of the own cluster */
+  readonly openOriginal: (cluster: ClusterRecord, self: number, table: string) => OriginalTable;
+  readonly pause: (ms: number) => Promise<void>;
+  /** Of everything that is sent. */
+  readonly pace: BytePace;
+  /** Log kept for a cluster that does not take it. */
+  readonly logBytesMax: number;
+  /** Up to here the log of a partition has its role. */
+  readonly roleDecree: (partition: PartitionId) => number;
+  readonly fateOf: DupReceiver["fateOf"];
+  readonly counters: DupCounters;
+  readonly propose: (driver: ReplicaDriver, request: WriteRequest) => void;
+}
+
+/** A table of another cluster, for all partitions that ship to it. */
+interface Peer {
+  readonly table: PeerPartitions;
+  /** The same, if it is one of Apache Pegasus. */
+  readonly original?: OriginalTable;
+  askedAt: number;
+  /** Why it does not say how many partitions it has. */
+  problem: string;
+}
+
+/** The streams of one partition for one duplication; none while it is paused. */
+interface Shipment {
+  readonly driver: ReplicaDriver;
+  readonly dup: DupRecord;
+  readonly peer: Peer;
+  /** Partitions of the table there; none = they are not known yet. */
+  places: readonly Place[];
+  /** The partition's own count when the streams began: after a split they begin anew. */
+  ownCount: number;
+  /** Who took writes then, as the partition's log had it. */
+  masters: string;
+  links: StreamLink[];
+  /** When it began, Unix ms. */
+  readonly since: number;
+  /** Everything up to this mutation is there, at a target that does not tell; absent: it does, or that is not known yet. */
+  startsAt?: DupPosition;
+  isPlacing?: boolean;
+}
+
+/** A partition that is led here, of a table that lives in several clusters. */
+interface Shipping {
+  readonly shipments: Map<number, Shipment>;
+  /** Partitions of other clusters that were ever heard here; `undefined` = that has not been read yet. */
+  sources: readonly DupSource[] | undefined;
+  lookedAt: number;
+  isLooking: boolean;
+  /** When other clusters sent something for it last, by id, monotonic ms. */
+  readonly spokenAt: Map<number, number>;
+  readonly beganAt: number;
+}
+
+/** A stream as metrics tell of it. */
+export interface StreamSeries {
+  /** Names. */
+  readonly table: string;
+  readonly cluster: string;
+  readonly status: StreamStatus;
+  /** Log that is kept, as a share of what may be. */
+  readonly keptRatio: number;
+}
+
+/** Moves the time of a partition on. */
+function emptyWrite(): WriteRequest {
+  const token = { reply: () => {}, fail: () => {} };
+  return { token, op: { kind: "empty" }, session: 0, sequence: 0, answeredBelow: 0, bytes: 1 };
+}
+
+const NOWHERE: DupPosition = { decree: 0, timestampUs: 0 };
+/** Of a write that has hardly anything in it. */
+const WRITE_BYTES = 256;
+const HOLD = "dup/";
+/** Partition counts there, and sources that were heard, are looked at so often, ms. */
+const LOOK_MS = 1000;
+const ASK_MS = 10_000;
+/**
+ * A cluster of Apache Pegasus tells no time. What it repeats after a failure, and a row that was read there and is still to be
+ * stored, is hours younger than this.
+ */
+const REPEATS_US = 24 * 3600 * 1_000_000;
+/** A cluster that sends nothing for so long, not even a question, is away. */
+const AWAY_MS = 60_000;
+
+/** The mutation behind which a partition was split from another one, if that was since it ships. */
+function bornAt({ store }: ReplicaDriver, { createdAt }: DupRecord): number | undefined {
+  const { decree, timestampUs, isFirst = false } = store.base;
+  return isFirst && decree > 0 && timestampUs > createdAt * 1000 ? decree : undefined;
+}
+
+/** See the file comment. One per shard. */
+export class Shipper {
+  readonly #options: ShipperOptions;
+  readonly #partitions = new Map<PartitionId, Shipping>();
+  readonly #dups = new WeakMap<TableInfo, TableDups>();
+  /** As they were read last, by table: what is told again is no other duplication. */
+  readonly #records = new Map<TableId, TableDups["dups"]>();
+  readonly #peers = new Map<string, Peer>();
+  #clusters: readonly ClusterRecord[] = [];
+
+  constructor(options: ShipperOptions) {
+    this.#options = options;
+  }
+
+  /** This cluster and others, as meta knows them. */
+  learn(clusters: readonly ClusterRecord[]): void {
+    if (JSON.stringify(clusters) === JSON.stringify(this.#clusters)) return;
+    this.#clusters = clusters;
+    for (const { original } of this.#peers.values()) void original?.close();
+    this.#peers.clear();
+    for (const partition of [...this.#partitions.keys()]) this.#end(partition);
+  }
+
+  /** What the variables of a partition's table say. */
+  dupsOf(partition: PartitionId): TableDups | undefined {
+    const info = this.#options.tableOf(partition);
+    if (info === undefined) return undefined;
+    let dups = this.#dups.get(info);
+    if (dups === undefined) this.#dups.set(info, dups = this.#read(info));
+    return dups;
+  }
+
+  /** Meta describes a table with every config sync: the streams of what has not changed go on. */
+  #read({ tableId, envs }: TableInfo): TableDups {
+    const { role, origin, dups: read } = tableDups(envs);
+    const known = this.#records.get(tableId);
+    const dups = new Map([...read].map(([id, dup]) => {
+      const before = known?.get(id);
+      return [id, JSON.stringify(before) === JSON.stringify(dup) ? before! : dup];
+    }));
+    if (dups.size === 0) this.#records.delete(tableId);
+    else this.#records.set(tableId, dups);
+    return { role, origin, dups };
+  }
+
+  /** Time passes. */
+  tick(): void {
+    for (const partition of this.#partitions.keys()) {
+      if (!this.#options.drivers.has(partition)) this.#end(partition);
+    }
+    for (const driver of this.#options.drivers.values()) {
+      const dups = this.dupsOf(driver.partition);
+      if (dups === undefined) continue;
+      const { core, engine, partition } = driver;
+      const isLed = core.status === "primary" && core.readable && engine !== undefined;
+      const isShared = dups.dups.size > 0 || dups.role !== undefined;
+      if (!isLed || !isShared || readRole(engine) === undefined) this.#end(partition);
+      else this.#keep(driver, dups);
+      if (isLed) this.#release(driver, dups);
+    }
+  }
+
+  close(): void {
+    for (const { original } of this.#peers.values()) void original?.close();
+    for (const partition of [...this.#partitions.keys()]) this.#end(partition);
+  }
+
+  /** Nothing that was written in this cluster is on its way to another one, nor will be before a switch. */
+  isQuiet(partition: PartitionId, cluster: number): boolean {
+    const engine = this.#options.drivers.get(partition)?.engine;
+    const role = engine === undefined ? undefined : readRole(engine);
+    const shipping = this.#partitions.get(partition);
+    if (role === undefined || takesWrites(role) || shipping === undefined) return false;
+    for (const { dup, links, places } of shipping.shipments.values()) {
+      if (dup.cluster !== cluster) continue;
+      if (places.length === 0 || !links.every((link) => link.isThrough)) return false;
+    }
+    return true;
+  }
+
+  /** Whether deletes of a partition wait for a cluster. */
+  waitsFor(partition: PartitionId, cluster: number): boolean {
+    return this.#clustersOf(partition).has(cluster);
+  }
+
+  /** Whether the table of a partition takes writes of a cluster that speaks the protocol of Apache Pegasus. */
+  takesFrom(partition: PartitionId, cluster: number): boolean {
+    return this.#originalOf(partition, cluster) !== undefined;
+  }
+
+  /** Whether what can never be taken of such a cluster is left out. */
+  skipsOf(partition: PartitionId, cluster: number): boolean {
+    return this.#originalOf(partition, cluster)?.failMode === "skip";
+  }
+
+  #originalOf(partition: PartitionId, cluster: number): DupRecord | undefined {
+    const { dups = new Map<number, DupRecord>() } = this.dupsOf(partition) ?? {};
+    return [...dups.values()].find((dup) => dup.cluster === cluster && dup.thrift !== undefined);
+  }
+
+  /** Another cluster has sent something for a partition. */
+  spoke(partition: PartitionId, cluster: number): void {
+    this.#partitions.get(partition)?.spokenAt.set(cluster, this.#options.clock.now().mono);
+  }
+
+  #clustersOf(partition: PartitionId): Set<number> {
+    const { dups = new Map<number, DupRecord>() } = this.dupsOf(partition) ?? {};
+    return new Set([...dups.values()].map(({ cluster }) => cluster));
+  }
+
+  /** What is known of other clusters; `undefined` = the table lives here only, or nothing is known yet. */
+  heard(driver: ReplicaDriver): Heard[] | undefined {
+    const shipping = this.#partitions.get(driver.partition);
+    const { engine } = driver;
+    if (shipping === undefined || engine === undefined) return undefined;
+    const shipments = [...shipping.shipments.values()];
+    const role = readRole(engine);
+    const { role: told } = this.dupsOf(driver.partition)!;
+    // Its table has not been described since: there may be more clusters.
+    if (role !== undefined && (told?.term ?? 0) < role.term) return undefined;
+    // A table that lives here only, as the others have gone, waits for no cluster.
+    const others = this.#clustersOf(driver.partition);
+    // The next master, and one of several that is new, count before there is a duplication to them. One that was heard and has
+    // none has left.
+    const { self = 0, masters = [] } = role ?? {};
+    const mayCome = (master: number) =>
+      master !== self && (!masters.includes(self) || heardOf(shipping, master).length === 0);
+    if (others.size > 0) { for (const one of masters.filter(mayCome)) others.add(one); }
+    const { mono, wall } = this.#options.clock.now();
+    const place = { index: indexOf(driver.partition), count: driver.guard.count };
+    return [...others].map((cluster) => {
+      if (this.takesFrom(driver.partition, cluster)) {
+        const from = [{ index: 0, count: 1, seenUs: wall * 1000 - REPEATS_US }];
+        return { from, to: [], shippedUs: Infinity };
+      }
+      const { beganAt, spokenAt } = shipping;
+      const isAbsent = mono >= (spokenAt.get(cluster) ?? beganAt) + AWAY_MS;
+      const sources = heardOf(shipping, cluster);
+      // As `seenOf()`, which says for all keys together what may come back by a comparison with a third cluster.
+      const times = sourcesFor(place, sources)?.map((one) =>
+        this.#readHeard(driver, one)?.seenUs ?? 0
+      );
+      const from = times === undefined ? [] : [{ index: 0, count: 1, seenUs: Math.min(...times) }];
+      const to = shipments.filter(({ dup }) => dup.cluster === cluster)
+        .flatMap(({ links }) =>
+          links.map((link) => {
+            const { confirmed, state } = link.view;
+            // Who is there and compares rows may still send one that was deleted here.
+            const isBroken = isAbsent && confirmed !== undefined &&
+              !reachesBack(driver, confirmed.decree + 1);
+            // What a third cluster deleted another follower may not know, and by force it takes writes at any moment: only the
+            // time that it tells counts, if it tells any.
+            const isFellows = role !== undefined && isFellow(role, cluster);
+            // While rows are compared it may still have one whose delete was never shipped.
+            const has = state === "following" ? confirmed?.timestampUs ?? 0 : 0;
+            const isSilent = shipping.sources !== undefined && sources.length === 0;
+            const confirmedUs = !isFellows ? has : isSilent ? Infinity : 0;
+            return { ...link.target, confirmedUs, isQuiet: link.isQuiet, isBroken };
+          })
+        );
+      const shipped = [...shipping.shipments].filter(([, { dup }]) => dup.cluster === cluster)
+        .map(([id, shipment]) => shippedUs(id, shipment));
+      return { from, to, shippedUs: Math.min(...shipped) };
+    });
+  }
+
+  /**
+   * Until when everything that clients of other clusters wrote has been in a partition, as far as it has keys of one of
+   * theirs. With one master also of cluster 0: everything, or nothing.
+   *
+   * @throws {StoreError} If that is not known yet
+   */
+  seenOf(partition: PartitionId, other: Place): SeenUntil[] {
+    const shipping = this.#partitions.get(partition);
+    const driver = this.#options.drivers.get(partition);
+    const role = driver?.engine && readRole(driver.engine);
+    if (shipping?.sources === undefined || driver?.engine === undefined || role === undefined) {
+      throw new StoreError(Err.TRY_AGAIN, "It is not known yet what has come from other clusters");
+    }
+    const { engine, guard } = driver;
+    const place = { index: indexOf(partition), count: guard.count };
+    const rowsOf = (cluster: number) =>
+      sourcesFor(place, heardOf(shipping, cluster))
+        ?.filter((source) => haveCommon(source, other))
+        .map((source) => this.#readHeard(driver, source) ?? { seenUs: 0, walks: 0 });
+    const clusters = [...new Set(shipping.sources.map(({ cluster }) => cluster))];
+    const seen = clusters.flatMap((cluster) => {
+      const rows = rowsOf(cluster);
+      return rows === undefined
+        ? []
+        : [{ cluster, us: Math.min(...rows.map((row) => row.seenUs)) }];
+    });
+    const { self, masters } = role;
+    if (masters.length > 1) return seen;
+    const dups = [...this.dupsOf(partition)?.dups.values() ?? []];
+    const known = new Set([...dups.map(({ cluster }) => cluster), ...clusters, ...masters]);
+    known.delete(self);
+    const others = [...known].map((cluster) => ({
+      // A follower may have no duplication to its master.
+      begin: dups.find((dup) => dup.cluster === cluster)?.begin ?? "log",
+      heard: clusters.includes(cluster) ? rowsOf(cluster) : undefined,
+    }));
+    return [...seen, { cluster: 0, us: hasHadOld(others) ? readAppliedTimestamp(engine) : 0 }];
+  }
+
+  /** How far a source has been heard, as far as that is sure. */
+  #readHeard(driver: ReplicaDriver, source: DupSource): FromRow | undefined {
+    const from = readFrom(driver.engine!, source);
+    if (from === undefined) return undefined;
+    // It was split since the sources were looked at: what is heard of it now says nothing of its other half.
+    const isSplit = from.count > source.count;
+    if (!isSplit && !this.isUnsure(driver, from)) return from;
+    return { ...from, seenUs: 0, walks: 0 };
+  }
+
+  /**
+   * Whether a source may have passed over rows of the partition: an earlier version does not say by which count it chose them,
+   * and began to leave those of a child out before the partition was split.
+   */
+  isUnsure({ partition, core }: ReplicaDriver, { ownCount }: FromRow): boolean {
+    if (ownCount > 0) return false;
+    return core.committed >= CHILD_DECREE_GAP ||
+      (this.#options.tableOf(partition)?.splitTo ?? 0) > 0;
+  }
+
+  /** The streams of a partition for a duplication; none while nothing is shipped. */
+  linksOf(partition: PartitionId, dup: number): readonly StreamLink[] {
+    return this.#partitions.get(partition)?.shipments.get(dup)?.links ?? [];
+  }
+
+  /** How the streams of a table stand; 0 = of all. */
+  status(table = 0): StreamStatus[] {
+    const { wall } = this.#options.clock.now();
+    const all: StreamStatus[] = [];
+    for (const [partition, { shipments }] of this.#partitions) {
+      if (table !== 0 && tableOf(partition) !== table) continue;
+      const roleDecree = this.#options.roleDecree(partition);
+      for (const [dup, shipment] of shipments) {
+        const fate = this.#options.fateOf(shipment.driver, shipment.dup.cluster);
+        all.push({ ...statusOf(partition, dup, shipment, wall), roleDecree, ...fate });
+      }
+    }
+    return all;
+  }
+
+  /** The same for metrics, with names. */
+  get series(): StreamSeries[] {
+    const { tableOf: infoOf, logBytesMax } = this.#options;
+    return this.status().map((status) => {
+      const cluster =
+        this.#partitions.get(status.partition)!.shipments.get(status.dup)!.dup.cluster;
+      return {
+        table: infoOf(status.partition)?.name ?? "unknown",
+        cluster: this.#clusters.find(({ id }) => id === cluster)?.name ?? String(cluster),
+        status,
+        keptRatio: status.keptBytes / logBytesMax,
+      };
+    });
+  }
+
+  #keep(driver: ReplicaDriver, { dups }: TableDups): void {
+    const { partition } = driver;
+    let shipping = this.#partitions.get(partition);
+    if (shipping === undefined) {
+      const nothing = {
+        sources: undefined,
+        lookedAt: -Infinity,
+        isLooking: false,
+        spokenAt: new Map(),
+      };
+      const beganAt = this.#options.clock.now().mono;
+      this.#partitions.set(partition, shipping = { shipments: new Map(), beganAt, ...nothing });
+    }
+    this.#look(driver, shipping);
+    for (const [id, shipment] of shipping.shipments) {
+      const isSame = dups.get(id) === shipment.dup && shipment.driver === driver;
+      if (!isSame) endShipment(shipping, id, shipment);
+    }
+    for (const [id, dup] of dups) {
+      // Nothing is shipped there.
+      if (dup.thrift === "in") continue;
+      const shipment = shipping.shipments.get(id) ?? this.#begin(driver, id, dup);
+      if (shipment === undefined) continue;
+      shipping.shipments.set(id, shipment);
+      if (dup.state === "running") this.#goOn(id, shipment, shipping);
+    }
+  }
+
+  /** Looks which clusters this partition has heard. */
+  #look(driver: ReplicaDriver, shipping: Shipping): void {
+    const { mono } = this.#options.clock.now();
+    if (shipping.isLooking || mono - shipping.lookedAt < LOOK_MS) return;
+    shipping.isLooking = true;
+    shipping.lookedAt = mono;
+    heardSources(driver.engine!).then((heard) => {
+      shipping.sources = heard.map(({ source }) => source);
+    }).catch(() => {
+      // An engine that is being replaced; it is looked at again.
+    }).finally(() => shipping.isLooking = false);
+  }
+
+  #begin(driver: ReplicaDriver, id: number, dup: DupRecord): Shipment | undefined {
+    const cluster = this.#clusters.find((one) => one.id === dup.cluster);
+    const own = this.#clusters.find((one) => one.self);
+    if (cluster === undefined || own === undefined) return undefined;
+    // Held before anybody asks where the other side stands.
+    const { committed } = driver.core;
+    // Where the target does not tell how far it is, the mutation that it has is held, too, for its time.
+    const first = dup.thrift !== undefined
+      ? bornAt(driver, dup) ?? committed
+      // The log of a partition that is new since a split begins with it: nothing is lost before that.
+      : dup.begin === "log" && committed < CHILD_DECREE_GAP
+      ? 1
+      : committed + 1;
+    const from = heldAs(driver, HOLD + id)?.from ?? first;
+    holdLog(driver, { name: HOLD + id, from, bytesMax: this.#options.logBytesMax });
+    const key = `${cluster.id} ${dup.table}`;
+    let peer = this.#peers.get(key);
+    if (peer === undefined) {
+      const original = dup.thrift === undefined
+        ? undefined
+        : this.#options.openOriginal(cluster, own.id, dup.table);
+      const table = original ?? this.#options.openTable(cluster, own.name, dup.table);
+      const state = { askedAt: -Infinity, problem: "" };
+      this.#peers.set(key, peer = { table, ...original && { original }, ...state });
+    }
+    const { wall } = this.#options.clock.now();
+    const nothing = { places: [], ownCount: 0, masters: "", links: [] };
+    return { driver, dup, peer, ...nothing, since: wall };
+  }
+
+  #goOn(id: number, shipment: Shipment, shipping: Shipping): void {
+    const { driver, peer, links } = shipment;
+    this.#askFor(shipment);
+    const role = readRole(driver.engine!)!;
+    const now = {
+      places: peer.table.places ?? [],
+      ownCount: driver.guard.count,
+      // Who is to write next says anew what it has: it may have lost something that it had confirmed.
+      masters: `${role.masters} ${role.next ?? ""}`,
+    };
+    if (shipment.dup.thrift !== undefined && !this.#isPlaced(id, shipment)) return;
+    const { places, ownCount, masters } = shipment;
+    const isOther = now.ownCount !== ownCount || now.masters !== masters;
+    if (shipment.startsAt !== undefined && links.length > 0 && (now.places !== places || isOther)) {
+      // New streams begin behind what is held by now.
+      for (const link of links) link.close();
+      Object.assign(shipment, { links: [], startsAt: undefined });
+      return;
+    }
+    if (now.places !== places || isOther) {
+      Object.assign(shipment, now);
+      shipment.links = this.#connect(shipment, shipping, isOther ? [] : links);
+      for (const link of links) if (!shipment.links.includes(link)) link.close();
+    }
+    for (const link of shipment.links) link.tick();
+    const views = shipment.links.map((link) => link.view);
+    const confirmed = views.map((view) => view.confirmed?.decree);
+    if (confirmed.length === 0 || confirmed.includes(undefined)) return;
+    const isKept = shipment.dup.thrift === undefined;
+    // The next primary has to begin anew with rows that are being sent.
+    if (!isKept && views.some(({ state }) => state === "comparing")) return;
+    const behind = isKept ? 1 : 0;
+    const from = Math.min(...confirmed as number[]) + behind;
+    if (from > (heldAs(driver, HOLD + id)?.from ?? 0)) {
+      holdLog(driver, { name: HOLD + id, from, bytesMax: this.#options.logBytesMax });
+    }
+  }
+
+  /** Whether it is known up to where a target has everything that does not tell: up to the mutation that is held. */
+  #isPlaced(id: number, shipment: Shipment): boolean {
+    if (shipment.startsAt !== undefined) return true;
+    if (shipment.isPlacing === true) return false;
+    const { driver, dup } = shipment;
+    const { from } = heldAs(driver, HOLD + id) ?? { from: driver.core.committed };
+    // What it had before it was split from another partition is in no log of its own: all of its rows are sent.
+    if (from <= (bornAt(driver, dup) ?? -1)) {
+      shipment.startsAt = NOWHERE;
+      return true;
+    }
+    shipment.isPlacing = true;
+    // What is in no log any more shows when the stream reads on: then all rows are sent, too.
+    positionOf(driver, from).then((at) => shipment.startsAt = at ?? NOWHERE)
+      .catch(() => {}).finally(() => shipment.isPlacing = false);
+    return false;
+  }
+
+  /** Asks which partitions the table there has: at first, and now and then, for it may have been split. */
+  #askFor({ peer, places }: Shipment): void {
+    const { mono } = this.#options.clock.now();
+    if (mono - peer.askedAt < (places.length === 0 ? LOOK_MS : ASK_MS)) return;
+    peer.askedAt = mono;
+    peer.table.look().then(() => peer.problem = "", (error) => {
+      peer.problem = error instanceof StoreError
+        ? `${errorName(error.code)}: ${error.detail}`
+        : String(error);
+    });
+  }
+
+  /** @param known Streams that go on if their targets are as before. */
+  #connect(
+    { driver, dup, peer, places, startsAt }: Shipment,
+    shipping: Shipping,
+    known: readonly StreamLink[],
+  ): StreamLink[] {
+    const { partition, guard } = driver;
+    const { clock, pause, pace, counters } = this.#options;
+    const { role: { self, masters }, sinceUs } = readRoleRow(driver.engine!)!;
+    const isPeer = masters.length > 1 && masters.includes(dup.cluster);
+    // One may be added later.
+    const hasThird = () => this.#clustersOf(partition).size > 1;
+    const own = indexOf(partition);
+    const source = { cluster: self, table: tableOf(partition), index: own, count: guard.count };
+    const kept = { index: own, count: guard.count, decree: driver.core.splitDecree ?? 0 };
+    return places.filter((place) => haveCommon(place, source)).map(({ index, count }) => {
+      const same = known.find(({ target }) => target.index === index && target.count === count);
+      if (same !== undefined) return same;
+      const { begin, failMode } = dup;
+      const back = (): DupSource | undefined => {
+        const [heard] = heardOf(shipping, dup.cluster);
+        return heard && { ...heard, index, count };
+      };
+      const stream = {
+        self,
+        index,
+        count,
+        begin,
+        ...startsAt && { startsAt },
+        failMode,
+        sinceUs,
+        kept,
+        get isRepeating() {
+          return isPeer || hasThird();
+        },
+      };
+      return new StreamLink({
+        clock,
+        driver,
+        source,
+        peer: peer.original?.target() ?? peer.table,
+        to: dup.cluster,
+        isFirst: dup.isFirst === true,
+        stream,
+        heard: () => {
+          const heard = back();
+          return heard && this.#readHeard(driver, heard);
+        },
+        seen: () => this.seenOf(partition, { index, count }),
+        pause,
+        pace,
+        counters,
+        bringBack: async () => {
+          const heard = back();
+          if (shipping.isLooking) throw new StoreError(Err.TRY_AGAIN);
+          if (heard === undefined) return;
+          const op = mergeOf({ step: "again", source: heard });
+          await written(this.#options.propose, driver, op, WRITE_BYTES);
+        },
+        beat: () => this.#options.propose(driver, emptyWrite()),
+      });
+    });
+  }
+
+  /** Gives back the log of duplications that are no more. */
+  #release(driver: ReplicaDriver, { dups }: TableDups): void {
+    for (const { name } of driver.core.holds ?? []) {
+      if (name.startsWith(HOLD) && !dups.has(Number(name.slice(HOLD.length)))) {
+        releaseLog(driver, name);
+      }
+    }
+  }
+
+  #end(partition: PartitionId): void {
+    const shipping = this.#partitions.get(partition);
+    if (shipping === undefined) return;
+    this.#partitions.delete(partition);
+    for (const [id, shipment] of shipping.shipments) endShipment(shipping, id, shipment);
+  }
+}
+
+function endShipment({ shipments }: Shipping, id: number, { links }: Shipment): void {
+  for (const link of links) link.close();
+  shipments.delete(id);
+}
+
+/** See {@link Heard.shippedUs}: deletes are kept no longer than the log that has them. */
+function shippedUs(id: number, { driver, links }: Shipment): number {
+  const held = heldAs(driver, HOLD + id);
+  if (held === undefined || !reachesBack(driver, held.from)) return Infinity;
+  // While it is paused there are none.
+  return links.length === 0 ? 0 : Math.min(...links.map(({ view }) => view.reachedUs));
+}
+
+/** Partitions of another cluster's table that were heard: of the table that was made last. */
+function heardOf({ sources = [] }: Shipping, cluster: number): DupSource[] {
+  const all = sources.filter((source) => source.cluster === cluster);
+  const newest = Math.max(...all.map(({ table }) => table));
+  return all.filter(({ table }) => table === newest);
+}
+
+/** All streams of a shipment as one: the worst of each. */
+function statusOf(
+  partition: PartitionId,
+  dup: number,
+  { driver, dup: { state }, links, peer, since, places, ownCount }: Shipment,
+  wall: number,
+): Omit<StreamStatus, "roleDecree" | keyof Fate> {
+  const { core, store } = driver;
+  const views = links.map((link) => link.view);
+  const held = heldAs(driver, HOLD + dup)?.from ?? 1;
+  const most = (values: readonly number[]) => Math.max(0, ...values);
+  const sum = (values: readonly number[]) => values.reduce((a, b) => a + b, 0);
+  const worst = ORDER.find((state) => views.some((view) => view.state === state)) ?? "asking";
+  const confirmed = views.length === 0 ? held - 1 : Math.min(...views.map((one) => one.reached));
+  return {
+    partition,
+    dup,
+    state: state === "paused" ? "paused" : places.length === 0 ? "asking" : worst,
+    detail: views.find(({ detail }) => detail !== "")?.detail ?? peer.problem,
+    confirmed,
+    committed: core.committed,
+    lagMs: Math.round(
+      // Without an answer it is not known what is missing.
+      views.length === 0 ? Math.max(0, wall - since) : most(views.map((one) => one.lagMs)),
+    ),
+    lagBytes: sum(views.map((one) => one.lagBytes)),
+    keptBytes: held > core.committed ? 0 : store.logBytes,
+    roundTripMs: most(links.map((link) => link.roundTripMs)),
+    retries: sum(views.map((one) => one.retries)),
+    skipped: sum(views.map((one) => one.skipped)),
+    differing: sum(views.map((one) => one.differing)),
+    comparedAt: most(links.map((link) => link.comparedAt)),
+    count: ownCount,
+  };
+}
+
+/** The state that deserves most attention comes first. */
+const ORDER = ["refused", "asking", "comparing", "following"] as const;

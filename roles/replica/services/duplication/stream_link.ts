@@ -1,0 +1,521 @@
+// Runs one stream to another cluster: reads log and rows of a partition led here, and sends messages to the partition there.
+// Invariant: every read and every message ends in an event, whatever becomes of it. The core decides:
+// src/duplication/stream.ts.
+
+import type { BytePace } from "../../../../src/base/byte_pace.ts";
+import type { Clock } from "../../../../src/base/clock.ts";
+import { EMPTY } from "../../../../src/base/bytes.ts";
+import { Err, StoreError } from "../../../../src/base/errors.ts";
+import type { Place } from "../../../../src/duplication/heard.ts";
+import { differingRows } from "../../../../src/duplication/look.ts";
+import {
+  DupStream,
+  type StreamEffect,
+  type StreamEvent,
+  type StreamOptions,
+  type StreamView,
+  type TargetState,
+} from "../../../../src/duplication/stream.ts";
+import { hasLost, isAnother, seenBySource } from "../../../../src/duplication/target.ts";
+import {
+  type Range,
+  rowNumbers,
+  type StoredRow,
+  sumOf,
+  toRange,
+} from "../../../../src/duplication/walk.ts";
+import { isFellow } from "../../../../src/schema/dup_records.ts";
+import {
+  partitionIndexOfKey,
+  USER_KEYS_END,
+  USER_KEYS_START,
+} from "../../../../src/schema/key_format.ts";
+import {
+  type DifferingRow,
+  DupAsk,
+  DupCompare,
+  DupShip,
+  type DupSource,
+  LOOK,
+  type SeenUntil,
+  type TargetRecord,
+} from "../../../../src/schema/messages/dup_rpc.ts";
+import { secondsSince2016 } from "../../../../src/schema/value_format.ts";
+import { readApplied, readAppliedTimestamp } from "../../../../storage/rows/apply.ts";
+import {
+  type FromRow,
+  readRole,
+  readRoleRow,
+  readRoleSince,
+} from "../../../../storage/rows/dup_rows.ts";
+import { isUnlogged } from "../../../../storage/rows/versions.ts";
+import type { ReplicaDriver } from "../../driver/replica_driver.ts";
+import { readChanges } from "../../copies/changes.ts";
+import type { PeerPartitions } from "./peer_table.ts";
+import { packRows } from "./row_packing.ts";
+
+/** What a stream runs between. */
+export interface LinkOptions {
+  readonly clock: Clock;
+  readonly driver: ReplicaDriver;
+  readonly source: DupSource;
+  readonly peer: PeerPartitions;
+  /** Id of the other cluster. */
+  readonly to: number;
+  /** That one gets its first copy from here. */
+  readonly isFirst: boolean;
+  readonly stream: StreamOptions;
+  /** What has been heard here of the partition there, which is the source of another stream. */
+  readonly heard: () => FromRow | undefined;
+  /** What has been seen of other clusters. */
+  readonly seen: () => readonly SeenUntil[];
+  readonly pause: (ms: number) => Promise<void>;
+  /** Of what all streams send together. */
+  readonly pace: BytePace;
+  readonly counters: DupCounters;
+  /** The target shall compare all its rows with those here. @throws {StoreError} */
+  readonly bringBack: () => Promise<void>;
+  /** Writes an empty mutation, so that others hear how late it is here. */
+  readonly beat: () => void;
+}
+
+/** Sums of a shard since its start. */
+export interface DupCounters {
+  rows: number;
+  /** Of rows, as they are and as they were sent. */
+  rawBytes: number;
+  packedBytes: number;
+  retries: number;
+  skipped: number;
+  /** Streams whose log was lost: rows were compared instead. */
+  breaks: number;
+  /** Rows of other clusters that were newer than what was here, and that were not. */
+  won: number;
+  lost: number;
+}
+
+const LOG_READ = { bytesMax: 1024 * 1024, mutationsMax: 1000 };
+/** Comparing takes this part of the time at most, so that clients hardly notice. */
+const WALK_SHARE = 1 / 4;
+/** Rows that are looked at together: most ranges are equal, and cost a message each. */
+const LOOK_ROWS = 10_000;
+const LOOK_BYTES = 1024 * 1024;
+/** Of a message without rows. */
+const MESSAGE_BYTES = 200;
+const RETRY_MS = 200;
+const WAITS_FOR_LOAD =
+  "The comparison waits until the rows of a bulk load are in the log, or removed";
+/** Least time between two empty mutations. */
+const BEAT_MS = 5000;
+
+/** How long the message of an effect was on its way, ms; without the wait for room on the line. */
+interface Way {
+  ms?: number;
+}
+
+/** See the file comment. */
+export class StreamLink {
+  /** Its cluster writes nothing, and everything that it ever wrote is here. */
+  isQuiet = false;
+  roundTripMs = 0;
+  /** When the last comparison ended, Unix ms; 0 = none has. */
+  comparedAt = 0;
+  readonly #options: LinkOptions;
+  readonly #core: DupStream;
+  readonly #queue: StreamEvent[] = [];
+  /** What was committed when it began: what was written here before a change of role is below. */
+  readonly #first: number;
+  #isStepping = false;
+  #beatAt = 0;
+  #isClosed = false;
+  /** The target is another partition than that which was heard here. */
+  #isAnother = false;
+  /** The next range of the walk has rows of a load that no log has yet. */
+  #waitsForLoad = false;
+
+  constructor(options: LinkOptions) {
+    this.#options = options;
+    this.#core = new DupStream(options.stream);
+    this.#first = options.driver.core.committed;
+  }
+
+  get target(): Place {
+    const { index, count } = this.#options.stream;
+    return { index, count };
+  }
+
+  /** The source's own count: of the rows that are looked at. */
+  get ownCount(): number {
+    return this.#options.source.count;
+  }
+
+  get view(): StreamView {
+    const { clock, driver } = this.#options;
+    const view = this.#core.view(clock.now().wall, driver.core.committed);
+    return this.#waitsForLoad && view.detail === "" ? { ...view, detail: WAITS_FOR_LOAD } : view;
+  }
+
+  /** The cluster that wrote here last has nothing more to send. */
+  get isThrough(): boolean {
+    const { state, reached } = this.view;
+    return state === "following" && reached >= this.#first;
+  }
+
+  /** Time passes, and perhaps something was committed. */
+  tick(): void {
+    this.#take({ kind: "committed", decree: this.#options.driver.core.committed });
+  }
+
+  close(): void {
+    this.#isClosed = true;
+  }
+
+  /**
+   * Rows between two keys that the target has not like that, although nothing of them is on its way.
+   *
+   * @param end Empty = up to the last row. `until` says how far it came.
+   * @throws {StoreError}
+   */
+  async look(
+    after: Uint8Array,
+    end: Uint8Array,
+  ): Promise<{ until: Uint8Array; rows: number; differing: DifferingRow[] }> {
+    const { confirmed, state, detail } = this.view;
+    if (confirmed === undefined || state !== "following") {
+      const why = detail === "" ? "" : `: ${detail}`;
+      throw new StoreError(Err.INVALID_STATE, `The other cluster does not follow yet${why}`);
+    }
+    const range = await this.#readRows(after, end, LOOK_ROWS, LOOK_BYTES);
+    const question = { kind: "compare" as const, walk: LOOK, range, rows: [] };
+    const rest = { until: range.until, rows: range.living };
+    const { isEqual } = await this.#judged({ ...question, step: "sum" });
+    if (isEqual) return { ...rest, differing: [] };
+    const seen = await this.#judged({ ...question, step: "versions" });
+    const differing = differingRows(range, seen, {
+      self: this.#options.stream.self,
+      confirmedUs: confirmed.timestampUs,
+      seenUs: (cluster) => this.#seenUs(cluster),
+      find: (key) => this.#engine.get(key),
+    });
+    return { ...rest, differing };
+  }
+
+  /** What was written here or there, or before clusters had ids, has been here. */
+  #seenUs(cluster: number): number {
+    const { stream: { self }, to, seen } = this.#options;
+    if ([0, self, to].includes(cluster)) return Infinity;
+    return seen().find((one) => one.cluster === cluster)?.us ?? 0;
+  }
+
+  #take(event: StreamEvent): void {
+    this.#queue.push(event);
+    if (this.#isStepping) return;
+    this.#isStepping = true;
+    for (let next = this.#queue.shift(); next !== undefined; next = this.#queue.shift()) {
+      if (this.#isClosed) break;
+      const out: StreamEffect[] = [];
+      const { mono, wall } = this.#options.clock.now();
+      const before = this.#core.view(wall);
+      this.#core.step(next, mono, wall, out);
+      this.#count(before, this.#core.view(wall), wall);
+      for (const effect of out) void this.#perform(effect);
+    }
+    this.#isStepping = false;
+  }
+
+  #count(before: StreamView, after: StreamView, wall: number): void {
+    const { counters } = this.#options;
+    counters.retries += after.retries - before.retries;
+    counters.skipped += after.skipped - before.skipped;
+    counters.breaks += after.breaks - before.breaks;
+    if (after.walks > before.walks) this.comparedAt = Math.floor(wall);
+  }
+
+  async #perform(effect: StreamEffect): Promise<void> {
+    for (;;) {
+      const way: Way = {};
+      try {
+        const event = { ...await this.#eventOf(effect, way), ...way };
+        this.#take(event);
+        // Under load the next batch need not wait for the beat.
+        if (event.kind === "shipped") this.tick();
+        return;
+      } catch (error) {
+        const event = failureOf(effect, error);
+        if (event !== undefined) return this.#take({ ...event, ...way });
+        // The own engine is being replaced, or rows of a load are not in the log yet.
+        await this.#options.pause(RETRY_MS);
+        if (this.#isClosed) return;
+      }
+    }
+  }
+
+  #eventOf(effect: StreamEffect, way: Way): Promise<StreamEvent> | StreamEvent {
+    switch (effect.kind) {
+      case "read":
+        return this.#read(effect.after);
+      case "newest": {
+        const engine = this.#engine;
+        const position = {
+          decree: readApplied(engine),
+          timestampUs: readAppliedTimestamp(engine),
+        };
+        return { kind: "newest", position };
+      }
+      case "readRange":
+        return this.#readRange(effect);
+      case "ask":
+        return this.#ask("no", { decree: 0, timestampUs: 0 }, false);
+      case "begin":
+        return this.#ask(effect.isComparing ? "rows" : "log", effect.at, effect.isLost);
+      case "ship":
+        return this.#ship(effect, way);
+      case "compare":
+        return this.#compare(effect, way);
+    }
+  }
+
+  /** @throws {StoreError} While it is replaced */
+  get #engine() {
+    const { engine } = this.#options.driver;
+    if (engine === undefined) throw new StoreError(Err.INVALID_STATE);
+    return engine;
+  }
+
+  async #read(after: Extract<StreamEffect, { kind: "read" }>["after"]): Promise<StreamEvent> {
+    const { driver, pause } = this.#options;
+    let changes = await readChanges(driver, after, LOG_READ);
+    while (changes.kind === "coming" && !this.#isClosed) {
+      await pause(RETRY_MS);
+      changes = await readChanges(driver, after, LOG_READ);
+    }
+    switch (changes.kind) {
+      case "mutations":
+        return { kind: "mutations", mutations: changes.mutations };
+      case "coming":
+      case "ahead":
+        return { kind: "mutations", mutations: [] };
+      case "gone":
+        return {
+          kind: "lost",
+          after,
+          reason: "The log does not reach back so far",
+          isOther: false,
+        };
+      case "otherHistory":
+        return { kind: "lost", after, reason: "The partition has another history", isOther: true };
+    }
+  }
+
+  async #ask(
+    begin: "no" | "log" | "rows",
+    at: { decree: number; timestampUs: number },
+    isLost: boolean,
+  ): Promise<StreamEvent> {
+    const { peer, source, to } = this.#options;
+    // Before the target forgets how far it was: afterwards it is not known what was lost.
+    if (isLost) await this.#bringBack();
+    const ownCount = this.target.count;
+    const begins = { begin, at, isLost, sinceUs: readRoleSince(this.#engine) };
+    const way: Way = {};
+    const { target } = await this.#timed(
+      way,
+      () =>
+        peer.call(
+          this.target.index,
+          DupAsk,
+          (partition) => ({ partition, source, to, ...begins, ownCount }),
+        ),
+    );
+    this.roundTripMs = Math.round(way.ms!);
+    const { committed } = this.#options.driver.core;
+    return { kind: "stands", target: this.#heard(target), committed };
+  }
+
+  /** Of what was written and is lost here the target has some. */
+  async #bringBack(): Promise<void> {
+    const { bringBack, pause } = this.#options;
+    while (!this.#isClosed) {
+      try {
+        return await bringBack();
+      } catch {
+        await pause(RETRY_MS);
+      }
+    }
+  }
+
+  async #ship(effect: Extract<StreamEffect, { kind: "ship" }>, way: Way): Promise<StreamEvent> {
+    const { driver, peer, source, to } = this.#options;
+    const { after, upTo, rows } = effect;
+    const packed = packRows(rows);
+    const ownCount = this.target.count;
+    await this.#room(packed.rows.length);
+    // The target would take everything up to here for seen, also of the half that is another partition's since a split.
+    if (driver.guard.count !== source.count) throw new StoreError(Err.INVALID_STATE);
+    const { state, target } = await this.#timed(way, () =>
+      peer.call(
+        this.target.index,
+        DupShip,
+        (partition) => ({ partition, source, to, after, upTo, ...packed, ownCount }),
+      ));
+    this.roundTripMs = Math.round(way.ms!);
+    if (state === "taken") {
+      const { counters } = this.#options;
+      counters.rows += rows.length;
+      counters.rawBytes += packed.size;
+      counters.packedBytes += packed.rows.length;
+    }
+    return { kind: "shipped", state, target: this.#heard(target) };
+  }
+
+  async #compare(
+    effect: Extract<StreamEffect, { kind: "compare" }>,
+    way: Way,
+  ): Promise<StreamEvent> {
+    const { target, ...found } = await this.#judged(effect, way);
+    return { kind: "compared", ...found, target: this.#heard(target) };
+  }
+
+  async #judged(effect: Extract<StreamEffect, { kind: "compare" }>, way: Way = {}) {
+    const { peer, source, to } = this.#options;
+    const { walk, step, range, rows } = effect;
+    const { after, until, seen, nowSeconds } = range;
+    // A comparison that only looks is told of no deletes.
+    const count = walk === LOOK ? range.living : range.due;
+    const numbers = step === "rows" ? EMPTY : rowNumbers(range.rows, walk);
+    const question = {
+      walk,
+      step,
+      after,
+      until,
+      seen: [...seen],
+      nowSeconds,
+      count,
+      sum: sumOf(numbers.subarray(0, 8 * count)),
+      versions: step === "versions" ? numbers : EMPTY,
+      isComplete: rows === range.rows,
+      isOwn: false,
+      ownCount: this.target.count,
+      ...packRows(rows),
+    };
+    await this.#room(question.rows.length + question.versions.length);
+    return await this.#timed(way, () =>
+      peer.call(
+        this.target.index,
+        DupCompare,
+        (partition) => ({ partition, source, to, ...question }),
+      ));
+  }
+
+  #heard(target: TargetRecord): TargetState {
+    this.isQuiet = target.isQuiet;
+    const { mono } = this.#options.clock.now();
+    // Under load the next batch tells the time.
+    const isIdle = this.view.reached >= this.#options.driver.core.committed;
+    if (target.wantsTime && isIdle && mono >= this.#beatAt) {
+      this.#beatAt = mono + BEAT_MS;
+      this.#options.beat();
+    }
+    const heard = this.#options.heard();
+    this.#isAnother = isAnother(target.sinceUs, heard);
+    return { ...target, isNew: hasLost(target.sinceUs, heard) };
+  }
+
+  /** Waits until so many bytes may be sent. */
+  async #room(bytes: number): Promise<void> {
+    const { clock, pace, pause } = this.#options;
+    const ms = pace.take(bytes + MESSAGE_BYTES, clock.now().mono);
+    if (ms > 0) await pause(ms);
+  }
+
+  /** Notes how long a message is on its way, whatever becomes of it. */
+  async #timed<A>(way: Way, call: () => Promise<A>): Promise<A> {
+    const { clock } = this.#options;
+    const since = clock.now().mono;
+    try {
+      return await call();
+    } finally {
+      way.ms = clock.now().mono - since;
+    }
+  }
+
+  async #readRange(
+    { after, rowsMax, bytesMax }: Extract<StreamEffect, { kind: "readRange" }>,
+  ): Promise<StreamEvent> {
+    const own = readRoleRow(this.#engine);
+    const range = await this.#readRows(after, EMPTY, rowsMax, bytesMax);
+    // A forced switch removes such rows here, and a target that had got them would keep them.
+    this.#waitsForLoad = own !== undefined && range.origin === undefined &&
+      range.rows.some(({ value }) => isUnlogged(value, own));
+    if (this.#waitsForLoad) throw new StoreError(Err.TRY_AGAIN, WAITS_FOR_LOAD);
+    return { kind: "range", range };
+  }
+
+  /** Rows for the target among the next ones behind a key, or among all up to another one. */
+  async #readRows(
+    after: Uint8Array,
+    end: Uint8Array,
+    rowsMax: number,
+    bytesMax: number,
+  ): Promise<Range> {
+    const { driver, clock, to, isFirst, pause, source: { count: ownCount } } = this.#options;
+    const { index, count } = this.#options.stream;
+    const engine = this.#engine;
+    const since = clock.now().mono;
+    const role = readRole(engine);
+    if (role === undefined) throw new StoreError(Err.INVALID_STATE);
+    const known = this.#options.heard();
+    // What was heard of another partition says nothing of this one's rows.
+    const heard = known !== undefined && this.#isAnother ? { ...known, seenUs: 0 } : known;
+    // Who gave the first copy ends it: the next master may have got its rows too late to pass them on.
+    const origin = isFellow(role, to) && !isFirst ? role.self : undefined;
+    const ownUs = readAppliedTimestamp(engine);
+    const seen = seenBySource(role, ownUs, to, heard, this.#options.seen());
+    const nowSeconds = secondsSince2016(clock.now().wall);
+    const start = after.length === 0 ? { gte: USER_KEYS_START } : { gt: after };
+    const stop = end.length > 0 ? { lte: end } : { lt: USER_KEYS_END };
+    const iterator = engine.range({ ...start, ...stop });
+    const rows: StoredRow[] = [];
+    let until: Uint8Array = EMPTY;
+    try {
+      const entries = await iterator.next(rowsMax, bytesMax);
+      // Fewer than asked for: the end, or so many bytes.
+      if (entries.length > 0) until = new Uint8Array(entries.at(-1)![0]);
+      const isLast = entries.length === 0 || (await iterator.next(1)).length === 0;
+      if (isLast) until = end;
+      for (const [key, value] of entries) {
+        if (!driver.guard.ownsKey(key) || partitionIndexOfKey(key, count) !== index) continue;
+        rows.push({ key, value });
+      }
+    } finally {
+      await iterator.close();
+    }
+    // Half of the rows have become another partition's: the target would take them for deleted.
+    if (driver.guard.count !== ownCount) throw new StoreError(Err.INVALID_STATE);
+    await pause((clock.now().mono - since) * (1 / WALK_SHARE - 1));
+    return toRange(rows, { after, until, seen, nowSeconds, ...origin && { origin } });
+  }
+}
+
+/** What the core hears of a failure; `undefined` = nothing, for it is only tried again. */
+function failureOf(effect: StreamEffect, error: unknown): StreamEvent | undefined {
+  const detail = error instanceof StoreError ? error.detail : String(error);
+  switch (effect.kind) {
+    case "newest":
+    case "readRange":
+      return undefined;
+    case "read":
+      return {
+        kind: "lost",
+        after: effect.after,
+        reason: `The log cannot be read: ${detail}`,
+        isOther: false,
+      };
+    default:
+      return {
+        kind: "failed",
+        error: error instanceof StoreError ? error.code : Err.INTERNAL,
+        detail,
+      };
+  }
+}

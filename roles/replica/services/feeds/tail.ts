@@ -1,0 +1,136 @@
+// The end of one partition, and who waits there for changes. Each mutation is decoded once, when it can be read, and
+// looked up once for each hash key. Invariants: everybody who waits here has everything up to `place`; who gets an answer
+// waits no more.
+
+import type { LogPosition } from "../../../../src/schema/log_position.ts";
+import type { FeedFilter } from "../../../../src/schema/messages/changes_rpc.ts";
+import { decodeMutation } from "../../../../src/schema/mutation.ts";
+import type { ReplicaDriver } from "../../driver/replica_driver.ts";
+import { type FeedMutation, feedMutation } from "./feed_mutation.ts";
+import { FilterIndex } from "./filter_index.ts";
+import { Found } from "./found.ts";
+
+/** Who has so much to hear is told before more is looked at. */
+const TELL_BYTES = 1024 * 1024;
+/** Mutations kept decoded for those who come back for the next ones. */
+const RECENT_BYTES = 1024 * 1024;
+const RECENT_MUTATIONS = 1000;
+
+/** Those with one filter. */
+interface Group<Waiter> {
+  readonly filter: FeedFilter;
+  readonly waiters: Set<Waiter>;
+  found: Found | undefined;
+}
+
+/** See the file comment. */
+export class Tail<Waiter> {
+  readonly driver: ReplicaDriver;
+  readonly #answer: (waiters: readonly Waiter[]) => void;
+  readonly #groups = new FilterIndex<Group<Waiter>>((filter) => {
+    return { filter, waiters: new Set(), found: undefined };
+  });
+  readonly #waiting = new Map<Waiter, Group<Waiter>>();
+  #place: LogPosition;
+  /** Consecutive, up to `place`. */
+  #recent: FeedMutation[] = [];
+  #recentBytes = 0;
+
+  /** @param answer Called with who has news; it must take each of them out. */
+  constructor(
+    driver: ReplicaDriver,
+    place: LogPosition,
+    answer: (waiters: readonly Waiter[]) => void,
+  ) {
+    this.driver = driver;
+    this.#place = place;
+    this.#answer = answer;
+  }
+
+  get place(): LogPosition {
+    return this.#place;
+  }
+
+  get isIdle(): boolean {
+    return this.#waiting.size === 0;
+  }
+
+  /** Who waits here. */
+  get waiters(): Waiter[] {
+    return [...this.#waiting.keys()];
+  }
+
+  /** Waits from `place` on. */
+  enter(waiter: Waiter, filter: FeedFilter): void {
+    const group = this.#groups.groupOf(filter);
+    group.waiters.add(waiter);
+    this.#waiting.set(waiter, group);
+  }
+
+  /** @returns What was found for it. */
+  leave(waiter: Waiter): Found | undefined {
+    const group = this.#waiting.get(waiter);
+    if (group === undefined) return undefined;
+    this.#waiting.delete(waiter);
+    group.waiters.delete(waiter);
+    if (group.waiters.size === 0) this.#groups.drop(group.filter);
+    return group.found;
+  }
+
+  /** Takes in what can be read now. @returns False if memory has not all of it any more: this tail is over. */
+  advance(): boolean {
+    const { core } = this.driver;
+    const groups = new Set<Group<Waiter>>();
+    while (this.#place.decree < core.applied) {
+      const encoded = core.mutation?.(this.#place.decree + 1);
+      const mutation = encoded && feedMutation(decodeMutation(encoded)!);
+      if (mutation === undefined || mutation.isLoad) {
+        this.#tell(groups);
+        // No follower gets past what is in no log without hearing of it.
+        this.#answer(this.waiters);
+        if (mutation === undefined) return false;
+      }
+      for (const change of mutation.changes) {
+        this.#groups.match(change.hashKey, (group) => {
+          group.found ??= new Found();
+          group.found.addOne(mutation, change);
+          groups.add(group);
+        });
+      }
+      this.#keep(mutation);
+      this.#place = { decree: mutation.decree, timestampUs: mutation.timestampUs };
+      if (groups.values().some((group) => group.found!.bytes >= TELL_BYTES)) this.#tell(groups);
+    }
+    this.#tell(groups);
+    return true;
+  }
+
+  #tell(groups: Set<Group<Waiter>>): void {
+    if (groups.size === 0) return;
+    this.#answer([...groups].flatMap(({ waiters }) => [...waiters]));
+    for (const group of groups) group.found = undefined;
+    groups.clear();
+  }
+
+  #keep(mutation: FeedMutation): void {
+    this.#recent.push(mutation);
+    this.#recentBytes += mutation.bytes;
+    const isMuch = () => this.#recent.length > RECENT_MUTATIONS || this.#recentBytes > RECENT_BYTES;
+    if (!isMuch()) return;
+    // Half of them at once: one by one each would move all others.
+    const keep = this.#recent.splice(Math.ceil(this.#recent.length / 2));
+    this.#recent = keep;
+    this.#recentBytes = keep.reduce((sum, { bytes }) => sum + bytes, 0);
+  }
+
+  /** The mutations behind a position, if they are still here; none of them if it is `place`. */
+  behind({ decree, timestampUs }: LogPosition): readonly FeedMutation[] | undefined {
+    if (decree === this.#place.decree) {
+      return timestampUs === this.#place.timestampUs ? [] : undefined;
+    }
+    const first = this.#recent[0]?.decree ?? Infinity;
+    if (decree < first || decree > this.#place.decree) return undefined;
+    if (this.#recent[decree - first]!.timestampUs !== timestampUs) return undefined;
+    return this.#recent.slice(decree - first + 1);
+  }
+}

@@ -1,0 +1,184 @@
+// Removes replica directories that were moved aside - damaged ones and garbage - when they were kept long enough
+// for an operator to want them back. A few files at a time: a directory of many gigabytes must not stop what runs in
+// this thread. Invariants: only directories under a name that moving aside gives are touched; those of a partition
+// without a primary stay, for they may be the last copy.
+// docs/internals/storage.md, "Directories".
+
+import type { Files } from "../../../../src/base/files.ts";
+import type { PartitionId } from "../../../../src/base/ids.ts";
+import type { Logger } from "../../../../src/observe/logger.ts";
+import { type AsideDir, listAside } from "../../../../storage/replicas/replica_dir.ts";
+
+/** How long they are kept, ms, and how many bytes of garbage. */
+export interface AsideSettings {
+  readonly garbageKeepMs: number;
+  readonly garbageKeepBytes: number;
+  readonly damagedKeepMs: number;
+}
+
+/** What a cleaner works with. */
+export interface AsideCleanerOptions {
+  readonly files: Files;
+  /** Paths of the data directories in use. */
+  readonly dataDirs: () => readonly string[];
+  readonly settings: () => AsideSettings;
+  /** Unix ms. */
+  readonly wall: () => number;
+  readonly logger: Logger;
+  /** Those of some partitions that have no primary. @throws If meta cannot be asked */
+  readonly leaderless: (partitions: readonly PartitionId[]) => Promise<ReadonlySet<PartitionId>>;
+}
+
+/** Files removed at a time: about a millisecond. */
+const STEPS = 16;
+/** Files measured at a time. */
+const SIZE_STEPS = 128;
+const STEP_PAUSE_MS = 50;
+const CHECK_MS = 600_000;
+const FIRST_CHECK_MS = 60_000;
+/** Garbage stays this long whatever its size, so that an operator can undo a mistake. */
+const GARBAGE_MS_MIN = 3_600_000;
+
+/**
+ * Directories whose time is over, and the oldest garbage beyond its size limit. Others than damaged ones and garbage stay for
+ * ever, and so does everything of a partition that no other server has: its log is kept.
+ *
+ * @param sizes Bytes of garbage directories by path.
+ */
+export function expiredAside(
+  found: readonly AsideDir[],
+  { garbageKeepMs, garbageKeepBytes, damagedKeepMs }: AsideSettings,
+  wall: number,
+  sizes: ReadonlyMap<string, number> = new Map(),
+): AsideDir[] {
+  const needed = new Set(
+    found.filter(({ reason }) => reason === "kept").map(({ partition }) => partition),
+  );
+  let bytes = 0;
+  const excess = new Set(
+    found.filter(({ reason }) => reason === "gar").sort((a, b) => b.timestamp - a.timestamp)
+      .filter(({ path }) => (bytes += sizes.get(path) ?? 0) > garbageKeepBytes),
+  );
+  return found.filter((dir) => {
+    const { partition, reason, timestamp } = dir;
+    if (needed.has(partition)) return false;
+    if (excess.has(dir) && wall - timestamp * 1000 >= GARBAGE_MS_MIN) return true;
+    const isDamaged = reason === "err" || reason === "log";
+    const keepMs = reason === "gar" ? garbageKeepMs : isDamaged ? damagedKeepMs : Infinity;
+    return wall - timestamp * 1000 >= keepMs;
+  });
+}
+
+/** See the file comment. */
+export class AsideCleaner {
+  readonly #options: AsideCleanerOptions;
+  readonly #doomed: AsideDir[] = [];
+  /** Bytes of garbage directories, which do not change. */
+  #sizes = new Map<string, number>();
+  #removing: Iterator<void> | undefined;
+  #timer: ReturnType<typeof setTimeout> | undefined;
+  #isStopped = false;
+
+  constructor(options: AsideCleanerOptions) {
+    this.#options = options;
+  }
+
+  start(): void {
+    this.#later(FIRST_CHECK_MS);
+  }
+
+  stop(): void {
+    this.#isStopped = true;
+    clearTimeout(this.#timer);
+  }
+
+  #later(ms: number): void {
+    this.#timer = setTimeout(async () => {
+      const next = await this.step();
+      if (!this.#isStopped) this.#later(next);
+    }, ms);
+  }
+
+  /** Looks for directories, or removes some files of one. @returns Ms until the next step. */
+  async step(): Promise<number> {
+    if (this.#removing === undefined && this.#doomed.length === 0) await this.#look();
+    const dir = this.#doomed[0];
+    if (dir === undefined) return CHECK_MS;
+    const { files, logger } = this.#options;
+    try {
+      this.#removing ??= removal(files, dir.path);
+      for (let i = 0; i < STEPS; i++) {
+        if (this.#removing.next().done !== true) continue;
+        logger.info("Removed a directory that was moved aside", { path: dir.path });
+        this.#next();
+        break;
+      }
+    } catch (error) {
+      // The disk has its own watchers; the next look finds the directory again.
+      logger.warn("Cannot remove a directory that was moved aside", { error: String(error) });
+      this.#next();
+    }
+    return STEP_PAUSE_MS;
+  }
+
+  async #look(): Promise<void> {
+    const { files, dataDirs, settings, wall, logger, leaderless } = this.#options;
+    try {
+      // All together: what is kept of a replica may be on another disk.
+      const found = dataDirs().flatMap((path) => listAside(files, path));
+      const sizes = new Map<string, number>();
+      for (const { path, reason } of found) {
+        if (reason === "gar") sizes.set(path, this.#sizes.get(path) ?? await sizeOf(files, path));
+      }
+      this.#sizes = sizes;
+      const over = expiredAside(found, settings(), wall(), sizes);
+      if (over.length === 0) return;
+      const needed = await leaderless([...new Set(over.map(({ partition }) => partition))]);
+      this.#doomed.push(...over.filter(({ partition }) => !needed.has(partition)));
+    } catch (error) {
+      logger.warn("Cannot look for directories that were moved aside", { error: String(error) });
+    }
+  }
+
+  #next(): void {
+    this.#doomed.shift();
+    this.#removing = undefined;
+  }
+}
+
+/** Bytes of the engines and logs in a replica's directory. */
+async function sizeOf(files: Files, path: string): Promise<number> {
+  let [bytes, count] = [0, 0];
+  for (const name of files.list(path).filter((name) => /^(data|log|older)\.\d+$/.test(name))) {
+    for (const file of files.list(`${path}/${name}`)) {
+      try {
+        const handle = files.open(`${path}/${name}/${file}`, "read");
+        try {
+          bytes += handle.size();
+        } finally {
+          handle.close();
+        }
+      } catch {
+        // A file that cannot be read counts as empty; the age limit still removes it.
+      }
+      if (++count % SIZE_STEPS === 0) await new Promise((resolve) => setTimeout(resolve, 0));
+    }
+  }
+  return bytes;
+}
+
+/** Removes a replica's directory file by file: manifest, engines and logs are one level below. */
+function* removal(files: Files, path: string): Generator<void> {
+  for (const name of files.list(path)) {
+    const inner = `${path}/${name}`;
+    if (/^((data|log)\.\d+|shared)$/.test(name)) {
+      for (const file of files.list(inner)) {
+        files.remove(`${inner}/${file}`);
+        yield;
+      }
+    }
+    files.remove(inner);
+    yield;
+  }
+  files.remove(path);
+}

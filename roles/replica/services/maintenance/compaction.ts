@@ -1,0 +1,222 @@
+// Manual compaction: removes the expired rows of a replica and rewrites all of its table files. Invariants: one engine of the
+// shard at a time, so that reads of the others keep their disk; a replica that is closed or replaced meanwhile is skipped; a
+// table's compaction rules have run before its files are rewritten, so that every member frees the space of what they delete.
+
+import { Err, StoreError } from "../../../../src/base/errors.ts";
+import { formatPartition, type PartitionId, tableOf } from "../../../../src/base/ids.ts";
+import type { Logger } from "../../../../src/observe/logger.ts";
+import { USER_KEYS_END, USER_KEYS_START } from "../../../../src/schema/key_format.ts";
+import type { Engine } from "../../../../storage/engine/engine.ts";
+import { chosenReplicas, WHICH } from "../../chosen_replicas.ts";
+import type { ShardHost, ShardService } from "../../service.ts";
+import { untilSwept } from "../space/manual_sweep.ts";
+import { CompactionTimer, wallTime } from "./compaction_timer.ts";
+import { walkIn } from "./row_walk.ts";
+import { RulePasses, type RuleRequest } from "./rule_passes.ts";
+import { Sweeper } from "./sweeper.ts";
+
+/** What is compacted: open replicas by partition. */
+export interface Compactable {
+  readonly engine: Engine | undefined;
+  /** Updates the size that the replica reports. */
+  measure?(): void;
+}
+
+/** Removes expired rows before a replica is compacted. */
+interface Expiry {
+  /** The replica was queued. */
+  start(partition: PartitionId): void;
+  /** It is the replica's turn; resolves when its files may be rewritten. */
+  finish(partition: PartitionId): Promise<void>;
+}
+
+/** How far one replica is. */
+interface Job {
+  readonly partition: PartitionId;
+  state: "queued" | "running" | "finished" | "failed" | "skipped";
+  bytesBefore: number;
+  bytesAfter: number;
+  ms: number;
+  /** What it waits for; absent if the table has no rules. */
+  readonly rules: RuleRequest | undefined;
+  /** What they had done when it went on. */
+  standing: string | undefined;
+}
+
+/** Starts the compactions of a shard: operators ask for them, and variables of tables do. */
+export function startCompactions(host: ShardHost): ShardService {
+  const { clock, logger, drivers, tables, settings: { rowRules } } = host;
+  const rules = new RulePasses(walkIn(host, rowRules.ruleRowsPerSecond), {
+    timesTold: (table) => tables.timesTold(table),
+    ask: () => host.requestConfigSync(),
+  });
+  const compactor = new Compactor(drivers, logger, rules, expiryOf(host));
+  const timer = new CompactionTimer(wallTime(clock.now().wall));
+  const startDue = () => {
+    const { wall } = clock.now();
+    if (!timer.isLookDue(wall)) return;
+    const due = new Set(timer.due(tables.compactionRules(), wallTime(wall)));
+    if (due.size === 0) return;
+    const queued = compactor.start(
+      [...drivers.keys()].filter((partition) => due.has(tableOf(partition))),
+    );
+    logger.info("Compaction by table variable", { tables: [...due].join(), queued });
+  };
+  return {
+    commands: {
+      compact: {
+        args: WHICH,
+        brief: "Rewrite engines to give back space",
+        run: (words) => `${compactor.start(compactable(host, words))} replicas queued`,
+      },
+      compaction: {
+        brief: "How far every replica is that was asked to compact",
+        run: () => compactor.report(),
+      },
+    },
+    tick() {
+      rules.tick();
+      compactor.tick();
+      startDue();
+    },
+    collect({ engine }) {
+      engine.ruleExamined.child().value = rules.counters.examined;
+      engine.ruleDeleted.child().value = rules.counters.removed;
+      engine.ruleChanged.child().value = rules.counters.changed;
+    },
+    close: () => rules.close(),
+  };
+}
+
+function expiryOf(host: ShardHost): Expiry {
+  const sweeper = host.find(Sweeper);
+  return {
+    start: (partition) => sweeper.hurry(partition),
+    async finish(partition) {
+      const space = sweeper.spaceOf(partition);
+      if (space !== undefined && sweeper.isEnabled) await untilSwept(space, host);
+      space?.deleted.forget();
+    },
+  };
+}
+
+/** Chosen partitions. @throws {StoreError} If a table that was named must not be compacted */
+function compactable({ drivers, tables }: ShardHost, words: readonly string[]): PartitionId[] {
+  const all = chosenReplicas(drivers, words).map(({ partition }) => partition);
+  const forbidden = all.find((partition) => tables.forbidsCompaction(tableOf(partition)));
+  if (forbidden !== undefined && words.length > 0) {
+    const name = tables.of(forbidden)?.name;
+    throw new StoreError(
+      Err.OPERATION_DISABLED,
+      `Table "${name}" has manual_compact.disabled=true`,
+    );
+  }
+  return all.filter((partition) => !tables.forbidsCompaction(tableOf(partition)));
+}
+
+/** See the file comment. */
+export class Compactor {
+  readonly #replicas: ReadonlyMap<PartitionId, Compactable>;
+  readonly #logger: Logger;
+  readonly #rules: Pick<RulePasses, "request"> | undefined;
+  readonly #expiry: Expiry | undefined;
+  readonly #jobs = new Map<PartitionId, Job>();
+  #isRunning = false;
+
+  constructor(
+    replicas: ReadonlyMap<PartitionId, Compactable>,
+    logger: Logger,
+    rules?: Pick<RulePasses, "request">,
+    expiry?: Expiry,
+  ) {
+    this.#replicas = replicas;
+    this.#logger = logger;
+    this.#rules = rules;
+    this.#expiry = expiry;
+  }
+
+  /** Queues replicas, but for those that wait or run already. @returns How many */
+  start(partitions: Iterable<PartitionId>): number {
+    let queued = 0;
+    for (const partition of partitions) {
+      const state = this.#jobs.get(partition)?.state;
+      if (state === "queued" || state === "running") continue;
+      // At the end of the order again.
+      this.#jobs.delete(partition);
+      this.#jobs.set(partition, {
+        partition,
+        state: "queued",
+        bytesBefore: 0,
+        bytesAfter: 0,
+        ms: 0,
+        rules: this.#rules?.request(partition),
+        standing: undefined,
+      });
+      this.#expiry?.start(partition);
+      queued++;
+    }
+    this.tick();
+    return queued;
+  }
+
+  /** Goes on with what has waited for rules. Call it every 20 to 100 ms. */
+  tick(): void {
+    if (!this.#isRunning && this.#next() !== undefined) void this.#run();
+  }
+
+  /** One line per replica that was ever asked for since the start of the process. */
+  report(): string {
+    return [...this.#jobs.values()].map((job) => {
+      const { partition, state, bytesBefore, bytesAfter, ms } = job;
+      const sizes = `${bytesBefore} -> ${bytesAfter} bytes in ${ms} ms`;
+      const rules = job.standing ?? job.rules?.standing;
+      const details = [state === "finished" ? sizes : undefined, rules];
+      const text = details.filter((detail) => detail !== undefined).join("; ");
+      return `${formatPartition(partition)} ${state} ${text}`.trimEnd();
+    }).join("\n");
+  }
+
+  #next(): Job | undefined {
+    for (const job of this.#jobs.values()) {
+      if (job.state === "queued" && job.rules?.isSettled !== false) return job;
+    }
+    return undefined;
+  }
+
+  async #run(): Promise<void> {
+    this.#isRunning = true;
+    for (;;) {
+      const job = this.#next();
+      if (job === undefined) break;
+      await this.#compact(job);
+    }
+    this.#isRunning = false;
+  }
+
+  async #compact(job: Job): Promise<void> {
+    job.standing = job.rules?.standing;
+    const engine = this.#replicas.get(job.partition)?.engine;
+    if (engine === undefined) {
+      job.state = "skipped";
+      return;
+    }
+    job.state = "running";
+    const began = performance.now();
+    try {
+      // What is still in memory has no size on disk yet.
+      await engine.flush();
+      job.bytesBefore = await engine.approximateSize(USER_KEYS_START, USER_KEYS_END);
+      await this.#expiry?.finish(job.partition);
+      await engine.compact(USER_KEYS_START, USER_KEYS_END);
+      job.bytesAfter = await engine.approximateSize(USER_KEYS_START, USER_KEYS_END);
+      job.ms = Math.round(performance.now() - began);
+      job.state = "finished";
+      this.#replicas.get(job.partition)?.measure?.();
+    } catch (error) {
+      // Closed under our feet, or a failing disk, which the next write will tell its caller.
+      job.state = "failed";
+      const partition = formatPartition(job.partition);
+      this.#logger.warn("Compaction failed", { partition, error: String(error) });
+    }
+  }
+}

@@ -1,0 +1,172 @@
+// Removes the rows of the other half from replicas of partitions that became two: each replica for itself, in its own
+// engine, because reads do not show these rows any more. Invariants: nothing goes before meta has said that the other
+// half is whole elsewhere; the replica counts as clean only when no start can apply an old write to such a row again.
+// docs/internals/replication.md, "Split" (§18.5).
+
+import type { Clock } from "../../../../src/base/clock.ts";
+import { formatPartition, type PartitionId } from "../../../../src/base/ids.ts";
+import type { Logger } from "../../../../src/observe/logger.ts";
+import { USER_KEYS_END, USER_KEYS_START } from "../../../../src/schema/key_format.ts";
+import type { BatchOp, Engine } from "../../../../storage/engine/engine.ts";
+import { Pieces } from "../../driver/long_work.ts";
+import type { ReplicaDriver } from "../../driver/replica_driver.ts";
+import type { ShardCommand } from "../../link/control_link.ts";
+import type { ShardHost, ShardService } from "../../service.ts";
+import { RowBudget, rowsBehind, walkIn } from "./row_walk.ts";
+
+/** What the removal works with. */
+export interface ForeignRowsOptions {
+  /** Rows looked at per second, over all replicas of the shard; 0 = none ever. */
+  readonly rowsPerSecond: number;
+  readonly clock: Clock;
+  readonly logger: Logger;
+  readonly drivers: ReadonlyMap<PartitionId, ReplicaDriver>;
+}
+
+/** A walk over all rows of one replica. */
+interface Pass {
+  readonly engine: Engine;
+  /** Own count of the partition: after one more split other rows have to go. */
+  readonly count: number;
+  /** Rows after this key come next; `undefined` = from the beginning. */
+  after: Uint8Array | undefined;
+  isOver: boolean;
+  removed: number;
+  /** Removed since the last compaction, and from which key on. */
+  uncompacted: number;
+  compactFrom: Uint8Array;
+}
+
+/** Mutations on their way from which on a replica counts as busy. */
+const BUSY_MUTATIONS = 8;
+/** Removed rows worth rewriting their range. The database rewrites in one thread for all replicas: little at a time. */
+const COMPACT_ROWS = 5000;
+
+/** Starts the removal of a shard. */
+export function startForeignRows(host: ShardHost): ShardService {
+  const { splitRemoveRowsPerSecond } = host.settings.splits;
+  return new ForeignRows(walkIn(host, splitRemoveRowsPerSecond));
+}
+
+/** See the file comment. One per shard. */
+class ForeignRows implements ShardService {
+  readonly #options: ForeignRowsOptions;
+  readonly #passes = new Map<PartitionId, Pass | undefined>();
+  readonly #budget: RowBudget;
+  #step: Promise<void> | undefined;
+  #closed = false;
+
+  constructor(options: ForeignRowsOptions) {
+    this.#options = options;
+    this.#budget = new RowBudget(options.rowsPerSecond, options.clock.now().mono);
+  }
+
+  command(command: ShardCommand): void {
+    if (command.kind !== "spareHalf" || this.#passes.has(command.partition)) return;
+    this.#passes.set(command.partition, undefined);
+  }
+
+  /** Does what the rate allows, in the background. Call it every 20 to 100 ms. */
+  tick(): void {
+    const { rowsPerSecond, clock, logger } = this.#options;
+    if (rowsPerSecond === 0 || this.#closed) return;
+    this.#budget.earn(clock.now().mono);
+    const { rows } = this.#budget;
+    if (this.#step !== undefined || rows === 0) return;
+    const driver = this.#next();
+    if (driver === undefined) return;
+    this.#step = this.#take(driver, rows).catch((error) => {
+      // An engine that was closed or replaced meanwhile, or a full disk: meta says it again.
+      const partition = formatPartition(driver.partition);
+      logger.debug("Removal of the other half given up", { partition, error: String(error) });
+      this.#passes.delete(driver.partition);
+    }).finally(() => this.#step = undefined);
+  }
+
+  /** Begins nothing more; resolves when nothing runs. */
+  async close(): Promise<void> {
+    this.#closed = true;
+    await this.#step;
+  }
+
+  /** The replica in turn that is a member and not busy. */
+  #next(): ReplicaDriver | undefined {
+    for (const [partition, pass] of [...this.#passes]) {
+      const driver = this.#options.drivers.get(partition);
+      const isOurs = driver?.guard.hasForeignRows === true && driver.isMember &&
+        (pass === undefined || isSame(pass, driver));
+      this.#passes.delete(partition);
+      if (!isOurs) continue;
+      this.#passes.set(partition, pass);
+      const { maxPrepared, applied, durable } = driver.core.report();
+      // A start could apply earlier writes again.
+      const waits = durable < (driver.core.splitDecree ?? 0);
+      if (!waits && maxPrepared - applied < BUSY_MUTATIONS) return driver;
+    }
+    return undefined;
+  }
+
+  async #take(driver: ReplicaDriver, rows: number): Promise<void> {
+    const { partition, guard } = driver;
+    let pass = this.#passes.get(partition);
+    if (pass === undefined) {
+      pass = {
+        engine: driver.store.engine,
+        count: guard.count,
+        after: undefined,
+        isOver: false,
+        removed: 0,
+        uncompacted: 0,
+        compactFrom: USER_KEYS_START,
+      };
+      this.#passes.set(partition, pass);
+    }
+    if (pass.uncompacted >= COMPACT_ROWS) await this.#compact(pass);
+    else if (pass.isOver) await this.#finish(driver, pass);
+    else {
+      const entries = await rowsBehind(pass.engine, pass.after, rows);
+      const foreign: BatchOp[] = [];
+      const pieces = new Pieces(() => this.#options.clock.now().mono);
+      for (const [key, stored] of entries) {
+        const pause = pieces.pause();
+        if (pause !== undefined) await pause;
+        this.#budget.spend(stored);
+        if (!guard.ownsKey(key)) foreign.push({ type: "del", key });
+      }
+      // After one more split its rows are others.
+      if (!isSame(pass, driver)) return;
+      if (foreign.length > 0) await pass.engine.write(foreign);
+      pass.removed += foreign.length;
+      pass.uncompacted += foreign.length;
+      pass.isOver = entries.length === 0;
+      pass.after = entries.at(-1)?.[0] ?? pass.after;
+    }
+  }
+
+  async #compact(pass: Pass): Promise<void> {
+    const start = pass.compactFrom;
+    const end = pass.after ?? USER_KEYS_END;
+    pass.uncompacted = 0;
+    pass.compactFrom = end;
+    await pass.engine.compact(start, end);
+  }
+
+  async #finish(driver: ReplicaDriver, pass: Pass): Promise<void> {
+    await pass.engine.compact(pass.compactFrom, USER_KEYS_END);
+    await pass.engine.flush();
+    if (!isSame(pass, driver)) return;
+    await driver.foreignRowsGone();
+    this.#passes.delete(driver.partition);
+    const { removed } = pass;
+    const partition = formatPartition(driver.partition);
+    this.#options.logger.info("Rows of the other half are removed", { partition, removed });
+  }
+}
+
+/**
+ * Whether what a pass has seen still holds. Tables from outside are joined to the rows as they were when that began: what is
+ * removed meanwhile would be back in the new engine.
+ */
+function isSame({ engine, count }: Pass, { store, guard, core }: ReplicaDriver): boolean {
+  return store.engine === engine && guard.count === count && core.takesIn !== true;
+}

@@ -1,0 +1,105 @@
+// What walks over all rows of a partition have in common: a budget of rows per second for all partitions of a shard, and
+// steps in key order that hold up no request.
+
+import type { Clock } from "../../../../src/base/clock.ts";
+import type { PartitionId } from "../../../../src/base/ids.ts";
+import type { Logger } from "../../../../src/observe/logger.ts";
+import type { WriteRequest } from "../../../../src/replication/io.ts";
+import { USER_KEYS_END, USER_KEYS_START } from "../../../../src/schema/key_format.ts";
+import type { Engine, Entry } from "../../../../storage/engine/engine.ts";
+import type { ReplicaDriver } from "../../driver/replica_driver.ts";
+import { type ShardHost, shareOf } from "../../service.ts";
+
+/** What a walker is made from. */
+export interface WalkOptions {
+  /** Rows looked at per second, over all partitions of the shard, see {@link ROW_BYTES}; 0 = none ever. */
+  readonly rowsPerSecond: number;
+  readonly clock: Clock;
+  readonly logger: Logger;
+  readonly drivers: ReadonlyMap<PartitionId, ReplicaDriver>;
+  /** Whether writes may be proposed now: the lease holds, nothing stops. */
+  readonly mayWrite: () => boolean;
+  /** Hands a write to a replica, as a client's. */
+  readonly submit: (driver: ReplicaDriver, request: WriteRequest) => void;
+}
+
+/** What a walker finds in its shard. */
+type WalkHost = Pick<
+  ShardHost,
+  "clock" | "logger" | "drivers" | "lease" | "admission" | "shardCount"
+>;
+
+/** For a walker in a shard. @param rowsPerSecond Of the whole server */
+export function walkIn(host: WalkHost, rowsPerSecond: number): WalkOptions {
+  const { clock, logger, drivers, lease, admission } = host;
+  return {
+    rowsPerSecond: shareOf(rowsPerSecond, host),
+    clock,
+    logger,
+    drivers,
+    mayWrite: () => lease.held,
+    submit: (driver, request) => admission.propose(driver, request),
+  };
+}
+
+/** Fewest rows worth an iterator, which costs as much as 50 rows; most rows of one step. */
+const STEP_ROWS_MIN = 32;
+const STEP_ROWS_MAX = 5000;
+const STEP_BYTES_MAX = 1024 * 1024;
+/**
+ * A larger row counts as several. With 1000 rows of 10 KB per second a server read 10 MB/s and made 6 % fewer sets of that
+ * size (geometric mean of four runs beside each other).
+ */
+const ROW_BYTES = 1024;
+
+/** Bytes of rows in one write of a walker: a mutation among those of clients. */
+export const WALK_WRITE_BYTES = 64 * 1024;
+/** What a key costs beyond its bytes. */
+export const KEY_OVERHEAD_BYTES = 16;
+/** An answer that does not come: the replica was closed. */
+export const WALK_ANSWER_MS = 10_000;
+
+/** Rows that may be looked at, saved up for a second at most. */
+export class RowBudget {
+  readonly #rowsPerSecond: number;
+  #credit = 0;
+  #creditAt: number;
+
+  constructor(rowsPerSecond: number, mono: number) {
+    this.#rowsPerSecond = rowsPerSecond;
+    this.#creditAt = mono;
+  }
+
+  /** Time has passed. */
+  earn(mono: number): void {
+    const earned = Math.max(0, mono - this.#creditAt) * this.#rowsPerSecond / 1000;
+    this.#credit = Math.min(this.#rowsPerSecond, this.#credit + earned);
+    this.#creditAt = mono;
+  }
+
+  /** Rows the next step may look at; 0 = it is not worth one yet. */
+  get rows(): number {
+    const rows = Math.min(Math.floor(this.#credit), STEP_ROWS_MAX);
+    return rows < Math.min(STEP_ROWS_MIN, this.#rowsPerSecond) ? 0 : rows;
+  }
+
+  /** A row was looked at. @param share Of what a row costs. */
+  spend(stored: Uint8Array, share = 1): void {
+    this.#credit -= share * Math.max(1, Math.ceil(stored.length / ROW_BYTES));
+  }
+}
+
+/** The users' rows behind a key, or the first ones. @throws {EngineError} */
+export async function rowsBehind(
+  engine: Engine,
+  after: Uint8Array | undefined,
+  rows: number,
+): Promise<Entry[]> {
+  const start = after === undefined ? { gte: USER_KEYS_START } : { gt: after };
+  const iterator = engine.range({ ...start, lt: USER_KEYS_END });
+  try {
+    return await iterator.next(rows, Math.min(STEP_BYTES_MAX, rows * ROW_BYTES));
+  } finally {
+    await iterator.close();
+  }
+}

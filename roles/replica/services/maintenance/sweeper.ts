@@ -1,0 +1,379 @@
+// Gives back the space of expired and deleted rows. The primary proposes expired rows and orphaned members as `sweep` writes,
+// which every replica applies like any other, and every replica compacts where it has applied many deletes. What to look at
+// is decided in src/space; this service schedules the steps of a shard. Invariant: nothing here decides that a row goes. The
+// translator checks each row again when the write is formed, so a renewed or locked row stays.
+// docs/internals/storage.md, "Reclamation".
+
+import { latin } from "../../../../src/base/bytes.ts";
+import { formatPartition, type PartitionId } from "../../../../src/base/ids.ts";
+import type { Metrics } from "../../../../src/observe/metrics.ts";
+import type { WriteOp } from "../../../../src/replication/writes/write_op.ts";
+import { decode } from "../../../../src/schema/codec/codec.ts";
+import { multiRemoveResult } from "../../../../src/schema/messages/client_rpc.ts";
+import { secondsSince2016 } from "../../../../src/schema/value_format.ts";
+import type { QueueMemory } from "../../../../src/space/expiry_queue.ts";
+import { type Backlog, nextEffort, stepsOf } from "../../../../src/space/sweep_effort.ts";
+import { diskSpaceOf } from "../../../../storage/fs/disk_space.ts";
+import type { RecentTombstone } from "../../../../storage/rows/versions.ts";
+import type { RemoteCommands } from "../../../server/remote_commands.ts";
+import type { ReplicaDriver } from "../../driver/replica_driver.ts";
+import type { WriteCall } from "../../driver/write_calls.ts";
+import type { ShardHost, ShardService } from "../../service.ts";
+import { AutoCompaction, type AutoCompactionOptions } from "../space/auto_compaction.ts";
+import { ReplicaSpace, ROW_OVERHEAD_BYTES } from "../space/replica_space.ts";
+import {
+  checkQueue,
+  type Findings,
+  scanOrphans,
+  scanRange,
+  type Step,
+} from "../space/sweep_steps.ts";
+import {
+  KEY_OVERHEAD_BYTES,
+  RowBudget,
+  WALK_ANSWER_MS,
+  WALK_WRITE_BYTES,
+  walkIn,
+  type WalkOptions,
+} from "./row_walk.ts";
+
+/** Memory for the expiry queues of a shard: about 55,000 keys of 20 bytes. */
+const QUEUE_BYTES = 8 * 1024 * 1024;
+/** A survey runs this many times faster than `sweep-rows-per-second`. */
+const SURVEY_SPEED = 10;
+/** Rows that a write did not delete, because it failed or they were locked, are checked again after this time. */
+const RETRY_SECONDS = 2;
+/** A replica is left alone for this long after an error. */
+const ERROR_PAUSE_MS = 10_000;
+
+/** Since the start of the shard. */
+interface SweepCounters {
+  examined: number;
+  deleted: number;
+  /** Surveys of a whole replica. */
+  passes: number;
+  compactions: number;
+}
+
+/** What a replica could give back. */
+export interface Reclaimable {
+  readonly expiredBytes: number;
+  readonly deletedBytes: number;
+  /** For how long urgent sweeps or a compaction have waited. */
+  readonly lagSeconds: number;
+}
+
+/** Starts the one of a shard. */
+export function startSweeper(host: ShardHost): ShardService {
+  const { disks } = host;
+  const freeBytes = (partition: PartitionId) => {
+    const dir = disks.dirOf(partition);
+    const space = dir === undefined ? undefined : diskSpaceOf(dir);
+    // A total of 0 means that nothing is known.
+    return space?.totalBytes ? space.freeBytes : Infinity;
+  };
+  return new Sweeper({ ...walkIn(host, host.settings.expiry.sweepRowsPerSecond), freeBytes });
+}
+
+/** See the file comment. */
+export class Sweeper implements ShardService {
+  readonly commands: RemoteCommands = {
+    sweeper: {
+      brief: "Rows examined and deleted in the search for expired ones",
+      run: () => JSON.stringify(this.counters),
+    },
+  };
+  readonly counters: SweepCounters = { examined: 0, deleted: 0, passes: 0, compactions: 0 };
+  /**
+   * For tables that live in several clusters: until when a version must stay there, microseconds, by key. `undefined` = the
+   * table is of this cluster alone.
+   */
+  heldBack: (driver: ReplicaDriver) => ((key: Uint8Array) => number) | undefined = () => undefined;
+  /** Hears of versions that have ended and must stay for others. */
+  onHeldBack: (driver: ReplicaDriver, rows: RecentTombstone[]) => void = () => {};
+  readonly #options: WalkOptions;
+  /** `undefined` if expired rows are never deleted. */
+  readonly #memory: QueueMemory | undefined;
+  readonly #budget: RowBudget;
+  readonly #compaction: AutoCompaction;
+  readonly #spaces = new Map<PartitionId, ReplicaSpace>();
+  /** Replicas that may have work, in the order of their turns. */
+  readonly #active = new Set<ReplicaSpace>();
+  /** After an error: until when, monotonic ms. */
+  readonly #paused = new WeakMap<ReplicaSpace, number>();
+  readonly #warned = new WeakSet<ReplicaSpace>();
+  readonly #steps = new Set<Promise<void>>();
+  /** Ends the wait for a write, with its deadline in monotonic ms. */
+  readonly #writes = new Map<() => void, number>();
+  #effort = 1;
+  #backlog: Backlog = { bytes: 0, lagSeconds: 0 };
+  #refreshedAt = -1;
+  #turns = 0;
+  #isClosed = false;
+
+  constructor(
+    options: WalkOptions & Pick<AutoCompactionOptions, "freeBytes">,
+    queueBytes = QUEUE_BYTES,
+  ) {
+    const { rowsPerSecond, clock } = this.#options = options;
+    this.#memory = rowsPerSecond === 0 ? undefined : { bytes: 0, bytesMax: queueBytes };
+    this.#budget = new RowBudget(rowsPerSecond, clock.now().mono);
+    this.#compaction = new AutoCompaction({
+      clock,
+      freeBytes: options.freeBytes,
+      compacted: () => this.counters.compactions++,
+      failed: (space, error) => this.#failed("Cannot compact deleted rows", space, error),
+    });
+  }
+
+  /** Starts what is due, in the background. Call it every 20 to 100 ms. */
+  tick(): void {
+    if (this.#isClosed) return;
+    const { mono, wall } = this.#options.clock.now();
+    this.#budget.earn(mono);
+    for (const [giveUp, deadline] of this.#writes) if (deadline <= mono) giveUp();
+    const now = secondsSince2016(wall);
+    if (now !== this.#refreshedAt) this.#refresh(now, mono);
+    this.#startSteps();
+  }
+
+  /** What is known about a replica; `undefined` if it is not open. */
+  spaceOf(partition: PartitionId): ReplicaSpace | undefined {
+    const driver = this.#options.drivers.get(partition);
+    const known = this.#spaces.get(partition);
+    if (known?.driver === driver && known?.isCurrent !== false) return known;
+    known?.release();
+    this.#spaces.delete(partition);
+    if (driver?.engine === undefined) return undefined;
+    const space = new ReplicaSpace(driver, this.#options.clock, this.#memory);
+    this.#spaces.set(partition, space);
+    space.refresh(this.#now());
+    return space;
+  }
+
+  /** Has the primary scan all of its rows that may have expired, as fast as it can. */
+  hurry(partition: PartitionId): void {
+    const space = this.spaceOf(partition);
+    space?.refresh(this.#now());
+    if (space?.isLeading !== true) return;
+    space.ranges.force();
+    this.#active.add(space);
+  }
+
+  /** False if `sweep-rows-per-second` is 0. */
+  get isEnabled(): boolean {
+    return this.#memory !== undefined;
+  }
+
+  /** Estimates, from the sizes of rows before compression. Only a primary knows its expired bytes. */
+  reclaimable(partition: PartitionId): Reclaimable {
+    const space = this.spaceOf(partition);
+    if (space === undefined) return { expiredBytes: 0, deletedBytes: 0, lagSeconds: 0 };
+    const { bytes, lagSeconds } = space.backlog(this.#now());
+    const waited = this.#compaction.lagSeconds(space, this.#options.clock.now().mono);
+    return {
+      expiredBytes: bytes,
+      deletedBytes: space.deleted.bytes,
+      lagSeconds: Math.max(lagSeconds, waited),
+    };
+  }
+
+  collect({ engine }: Pick<Metrics, "engine">): void {
+    engine.sweepExamined.child().value = this.counters.examined;
+    engine.sweepDeleted.child().value = this.counters.deleted;
+  }
+
+  /** Begins nothing more; resolves when nothing runs. */
+  async close(): Promise<void> {
+    this.#isClosed = true;
+    for (const giveUp of this.#writes.keys()) giveUp();
+    await Promise.all([...this.#steps, this.#compaction.close()]);
+  }
+
+  #now(): number {
+    return secondsSince2016(this.#options.clock.now().wall);
+  }
+
+  /** Once a second, because expiry times are whole seconds. */
+  #refresh(now: number, mono: number): void {
+    const { drivers } = this.#options;
+    this.#refreshedAt = now;
+    for (const partition of this.#spaces.keys()) {
+      if (!drivers.has(partition)) this.spaceOf(partition);
+    }
+    const backlog = { bytes: 0, lagSeconds: 0 };
+    const flow = { written: 0, deleted: 0 };
+    for (const partition of drivers.keys()) {
+      const space = this.spaceOf(partition);
+      if (space === undefined) continue;
+      space.refresh(now);
+      space.takeFlow(flow);
+      if ((this.#paused.get(space) ?? 0) > mono) continue;
+      this.#compaction.consider(space, mono);
+      if (this.#memory === undefined || !hasWork(space, now)) continue;
+      this.#active.add(space);
+      const { bytes, lagSeconds } = space.backlog(now);
+      if (lagSeconds > 0) backlog.bytes += bytes;
+      backlog.lagSeconds = Math.max(backlog.lagSeconds, lagSeconds);
+    }
+    this.#effort = nextEffort(this.#effort, this.#backlog, backlog, flow);
+    this.#backlog = backlog;
+  }
+
+  #startSteps(): void {
+    if (this.#isClosed || this.#active.size === 0 || !this.#options.mayWrite()) return;
+    const now = this.#now();
+    for (const space of [...this.#active]) {
+      if (this.#steps.size >= stepsOf(this.#effort).count) return;
+      const { core, engine } = space.driver;
+      const isReady = engine === space.engine && (!space.isLeading || core.readable);
+      space.notePending(now);
+      if (!isReady || !hasWork(space, now)) {
+        this.#active.delete(space);
+        continue;
+      }
+      const finding = this.#find(space, now);
+      if (finding === undefined) continue;
+      this.#active.delete(space);
+      this.#active.add(space);
+      const step = this.#take(space, finding).then((goesOn) => {
+        this.#steps.delete(step);
+        if (goesOn) this.#startSteps();
+      });
+      this.#steps.add(step);
+    }
+  }
+
+  /** Starts the reading part of a step. The three sources take turns to come first, so that none starves. */
+  #find(space: ReplicaSpace, now: number): Promise<Findings> | undefined {
+    const stepOf = (rows: number): Step => ({
+      space,
+      size: { rows, bytes: rows * 1024 },
+      now: () => this.#now(),
+      heardUntil: () => this.heldBack(space.driver),
+    });
+    const { rows } = stepsOf(this.#effort);
+    const sources = [
+      () => space.queue.nextAt <= now ? checkQueue(stepOf(rows)) : undefined,
+      () => space.orphans.length > 0 ? scanOrphans(stepOf(rows)) : undefined,
+      () => this.#scan(space, now, stepOf),
+    ];
+    // Not in a fixed rotation, which could fall into step with that of the replicas.
+    const first = Math.floor((this.#turns++ * Math.SQRT2) % 1 * sources.length);
+    for (let i = 0; i < sources.length; i++) {
+      const finding = sources[(first + i) % sources.length]!();
+      if (finding !== undefined) return finding;
+    }
+    return undefined;
+  }
+
+  #scan(
+    space: ReplicaSpace,
+    now: number,
+    stepOf: (rows: number) => Step,
+  ): Promise<Findings> | undefined {
+    const { ranges } = space;
+    const allowed = this.#budget.rows;
+    const order = ranges.begin(now, allowed > 0);
+    if (order === undefined) return undefined;
+    const cost = { urgent: 0, survey: 1 / SURVEY_SPEED, background: 1 }[order.kind];
+    // A scan reads a row more cheaply than a lookup does, and deletes only some.
+    const rowsMax = 2 * stepsOf(this.#effort).rows;
+    const rows = cost === 0 ? rowsMax : Math.min(allowed / cost, rowsMax);
+    const wasKnown = ranges.isKnown;
+    return scanRange(stepOf(Math.ceil(rows)), order).then((found) => {
+      for (const [, stored] of found.examined) this.#budget.spend(stored, cost);
+      if (!wasKnown && ranges.isKnown) this.counters.passes++;
+      return found;
+    });
+  }
+
+  /** @returns Whether the next step may start at once. After one that found no row it waits for a tick. */
+  async #take(space: ReplicaSpace, finding: Promise<Findings>): Promise<boolean> {
+    try {
+      const { examined, sweep, forget, heldBack } = await finding;
+      this.counters.examined += examined.length;
+      if (!space.isCurrent || this.#isClosed) return false;
+      if (heldBack.length > 0) this.onHeldBack(space.driver, heldBack);
+      const writes = [
+        ...inWrites(sweep).map((rows) => this.#delete(space, "sweep", rows)),
+        ...inWrites(forget).map((rows) => this.#delete(space, "forget", rows)),
+      ];
+      // The next scan of this replica need not wait for the writes.
+      if (writes.length > 0) this.#startSteps();
+      await Promise.all(writes);
+      return examined.length > 0;
+    } catch (error) {
+      this.#failed("Cannot sweep expired rows", space, error);
+      return false;
+    }
+  }
+
+  /** Proposes one write. If it does not delete all of its rows, they are checked again later. */
+  #delete(space: ReplicaSpace, kind: "sweep" | "forget", rows: RecentTombstone[]): Promise<void> {
+    const { clock, submit } = this.#options;
+    const nowSeconds = this.#now();
+    const op: WriteOp = kind === "sweep"
+      ? { kind, keys: rows.map(({ key }) => key), nowSeconds }
+      : { kind, rows, nowSeconds };
+    return new Promise((resolve) => {
+      const end = (count = 0) => {
+        this.counters.deleted += count;
+        if (!this.#writes.delete(end)) return;
+        const now = this.#now();
+        for (const { key } of count < rows.length ? rows : []) {
+          const bytes = key.length + ROW_OVERHEAD_BYTES;
+          space.track({ key: latin(key), at: now + RETRY_SECONDS, bytes }, now);
+        }
+        resolve();
+      };
+      const token: Pick<WriteCall, "reply" | "fail"> = {
+        reply: ({ result }) =>
+          end(result && decode(multiRemoveResult, result, "multiRemoveResult").count),
+        fail: () => {
+          // Otherwise a partition that takes no writes would be scanned over and over at full speed.
+          this.#pause(space, RETRY_SECONDS * 1000);
+          end();
+        },
+      };
+      this.#writes.set(end, clock.now().mono + WALK_ANSWER_MS);
+      const bytes = rows.reduce((sum, { key }) => sum + key.length + KEY_OVERHEAD_BYTES, 0);
+      submit(space.driver, { token, op, session: 0, sequence: 0, answeredBelow: 0, bytes });
+    });
+  }
+
+  #failed(message: string, space: ReplicaSpace, error: unknown): void {
+    // An engine that was closed or replaced meanwhile is no fault.
+    if (space.driver.engine !== space.engine) return;
+    const { logger } = this.#options;
+    const details = { partition: formatPartition(space.driver.partition), error: String(error) };
+    if (this.#warned.has(space)) logger.debug(message, details);
+    else logger.warn(message, details);
+    this.#warned.add(space);
+    this.#pause(space, ERROR_PAUSE_MS);
+  }
+
+  #pause(space: ReplicaSpace, ms: number): void {
+    this.#paused.set(space, this.#options.clock.now().mono + ms);
+    this.#active.delete(space);
+  }
+}
+
+function hasWork({ queue, orphans, ranges }: ReplicaSpace, now: number): boolean {
+  return queue.nextAt <= now || orphans.length > 0 || ranges.hasWork(now);
+}
+
+/** Divides rows into writes of a size that does not hold up those of clients. */
+function inWrites(rows: readonly RecentTombstone[]): RecentTombstone[][] {
+  const writes: RecentTombstone[][] = [];
+  let bytes = Infinity;
+  for (const row of rows) {
+    if (bytes >= WALK_WRITE_BYTES) {
+      writes.push([]);
+      bytes = 0;
+    }
+    writes.at(-1)!.push(row);
+    bytes += row.key.length + KEY_OVERHEAD_BYTES;
+  }
+  return writes;
+}

@@ -1,0 +1,259 @@
+// What is done with one part of a backup: its rows go into a table, or it is proven that they could. Invariants: a row is
+// written as it stood, with its own end; an object that is missing or damaged ends the work, and is named; memory holds a
+// few tables and some batches of rows, the folder the tables once. docs/internals/backup-format.md, "Restoring".
+
+import type { BatchRow } from "../../../../src/client/mod.ts";
+import {
+  type BackupPart,
+  type ObjectRef,
+  tableObject,
+} from "../../../../src/schema/backup_records.ts";
+import { RowBlock } from "../../../../src/schema/codec/row_block.ts";
+import type { RestorePartition } from "../../../../src/schema/messages/backup_rpc.ts";
+import type { RequestOf } from "../../../../src/schema/messages/rpc.ts";
+import { decodeKey } from "../../../../src/schema/key_format.ts";
+import { EXPIRE_TS_MAX, secondsSince2016 } from "../../../../src/schema/value_format.ts";
+import { isTableDamage, tableCheck } from "../../../../storage/leveldb/level_tables.ts";
+import type { ArchiveReader } from "../../../../storage/objects/archive_reader.ts";
+import { type ObjectStore, StoreProblem } from "../../../../storage/objects/object_store.ts";
+import {
+  fetchObject,
+  forEachOf,
+  type OpenTables,
+  type PartRow,
+  readPart,
+  rebuildPart,
+} from "../../../../storage/objects/part_reader.ts";
+import { WriteWindow } from "./write_window.ts";
+
+/** What is asked for. */
+export type PartOrder = Omit<RequestOf<typeof RestorePartition>, "step" | "metas">;
+
+/** How far it is. */
+export interface PartProgress {
+  readonly rows: number;
+  /** Read from the store, and written; both count. */
+  readonly bytesAll: number;
+  readonly bytesDone: number;
+  /** As in `restore_partition`. */
+  readonly lacksSince: number;
+  readonly undecided: number;
+}
+
+/** What the work uses. */
+export interface PartTools {
+  readonly store: ObjectStore;
+  /** Of the same store: what was written after a backup. */
+  readonly archive: ArchiveReader;
+  /** A folder for nothing else; it may hold what an earlier attempt has left. */
+  readonly dir: string;
+  /** What the folder may take. */
+  readonly roomBytes: number;
+  /** Stores rows, however long that takes. @throws {StoreError} If it cannot be */
+  readonly write: (rows: readonly BatchRow[]) => Promise<void>;
+  /** Says how long to wait before so many bytes are read or written, ms. */
+  readonly pace: (bytes: number) => number;
+  readonly signal: AbortSignal;
+  readonly onProgress: (progress: PartProgress) => void;
+  /** Unix ms. */
+  readonly wall: () => number;
+  /** See PartOrder of part_reader.ts. */
+  readonly openTables?: OpenTables;
+}
+
+/** Objects that are looked at, or read, at a time. */
+const LOOKS = 8;
+const READS = 2;
+/** What a `read` answers at most; more is an error. */
+const FOUND_BYTES_MAX = 4 * 1024 * 1024;
+const PIECE_BYTES = 1024 * 1024;
+
+/** Does it. @returns Rows that were asked for. @throws {Error} With what is wrong, and where */
+export function doPart(order: PartOrder, tools: PartTools): Promise<RowBlock> {
+  return new PartWork(order, tools).run();
+}
+
+class PartWork {
+  readonly #order: PartOrder;
+  readonly #tools: PartTools;
+  #rows = 0;
+  #bytesAll = 0;
+  #bytesDone = 0;
+  #lacksSince = 0;
+  #undecided = 0;
+
+  constructor(order: PartOrder, tools: PartTools) {
+    this.#order = order;
+    this.#tools = tools;
+  }
+
+  async run(): Promise<RowBlock> {
+    const { work } = this.#order;
+    if (work === "files" || work === "bytes") {
+      const part = await readPart(this.#tools.store, this.#order);
+      await this.#look(part, work === "bytes");
+      return new RowBlock();
+    }
+    return await this.#rebuild();
+  }
+
+  /** Whether every object of the part is there, and if wanted, whether it is what it was. */
+  async #look(part: BackupPart, reads: boolean): Promise<void> {
+    const tables = part.files.map(({ name, bytes }) => {
+      return { object: tableObject(name), sha256: name, bytes, isTable: true };
+    });
+    const tail = part.tail === undefined ? [] : [{ ...part.tail, isTable: false }];
+    const refs = [...tables, ...tail];
+    const width = reads ? READS : LOOKS;
+    this.#bytesAll = refs.reduce((sum, { bytes }) => sum + bytes, 0);
+    await forEachOf(refs, width, async (ref) => {
+      this.#tools.signal.throwIfAborted();
+      await (reads ? this.#read(ref) : this.#find(ref));
+      this.#advance(ref.bytes, 0);
+    });
+  }
+
+  /** The last byte is there, so all are. */
+  async #find({ object, bytes }: ObjectRef): Promise<void> {
+    const { length } = await this.#tools.store.get(object, { offset: bytes - 1, length: 1 });
+    if (length !== 1) throw new StoreProblem("wrong", `"${object}" has not ${bytes} bytes`);
+  }
+
+  async #read({ object, sha256, bytes, isTable }: ObjectRef & { isTable: boolean }): Promise<void> {
+    await this.#wait(bytes);
+    const body = await fetchObject(this.#tools.store, object, sha256);
+    if (!isTable) return;
+    try {
+      const check = tableCheck(body.length, PIECE_BYTES);
+      let step = check.next();
+      while (!step.done) {
+        const { offset, length } = step.value;
+        step = check.next(body.subarray(offset, offset + length));
+      }
+    } catch (error) {
+      if (!isTableDamage(error)) throw error;
+      throw new StoreProblem(
+        "wrong",
+        `"${object}" was damaged when it was stored: ${error.message}`,
+      );
+    }
+  }
+
+  async #rebuild(): Promise<RowBlock> {
+    const { object, sha256, hashKeys, decree, decreeUs, untilUs, shiftMs, createdAt } = this.#order;
+    const { store, archive, dir, roomBytes, signal, wall, openTables } = this.#tools;
+    const goesOn = decree !== 0 || untilUs !== 0;
+    let fetched = 0;
+    const part = await rebuildPart({
+      store,
+      ref: { object, sha256 },
+      dir,
+      hashKeys,
+      decree,
+      decreeUs,
+      untilUs,
+      createdAt,
+      ends: this.#order.ends,
+      outcomes: this.#order.outcomes,
+      ...(goesOn ? { archive } : {}),
+      signal,
+      ...(openTables === undefined ? {} : { openTables }),
+      onBytes: (done, all) => {
+        if (all > roomBytes) {
+          throw new Error(`The part has ${all} bytes, and the disk has room for ${roomBytes}`);
+        }
+        this.#bytesAll = 2 * all;
+        this.#advance(done - fetched, 0);
+        fetched = done;
+      },
+      pause: (bytes) => this.#wait(bytes),
+    });
+    if (part.wholeUntil < Infinity) this.#lacksSince = Math.max(1, Math.floor(part.wholeUntil));
+    this.#undecided = part.undecided;
+    const found = new RowBlock();
+    try {
+      const blocks = part.rows(secondsSince2016(wall() - shiftMs));
+      if (this.#order.work === "restore") await this.#write(blocks);
+      else await this.#show(blocks, found);
+    } finally {
+      await part.close();
+    }
+    this.#advance(this.#bytesAll - this.#bytesDone, 0);
+    return found;
+  }
+
+  async #show(blocks: AsyncIterable<PartRow[]>, found: RowBlock): Promise<void> {
+    for await (const rows of blocks) {
+      this.#tools.signal.throwIfAborted();
+      if (this.#order.work === "read") {
+        for (const { key, value, expireTs } of rows) found.add(key, value, expireTs);
+        if (found.dataBytes > FOUND_BYTES_MAX) {
+          const text =
+            `There are more than ${FOUND_BYTES_MAX} bytes of rows: restore them into a table`;
+          throw new Error(text);
+        }
+      }
+      this.#advance(sizeOf(rows), rows.length);
+    }
+  }
+
+  async #write(blocks: AsyncIterable<PartRow[]>): Promise<void> {
+    const writing = new Set<Promise<void>>();
+    const window = new WriteWindow();
+    let pauseMs = 0;
+    let failure: { readonly error: unknown } | undefined;
+    for await (const rows of blocks) {
+      this.#tools.signal.throwIfAborted();
+      const bytes = sizeOf(rows);
+      await this.#wait(bytes);
+      const startedAt = performance.now();
+      const done = this.#tools.write(rows.map((row) => this.#rowOf(row))).then(
+        () => {
+          this.#advance(bytes, rows.length);
+          pauseMs = window.took(performance.now() - startedAt);
+        },
+        (error) => void (failure ??= { error }),
+      ).finally(() => writing.delete(done));
+      writing.add(done);
+      while (writing.size >= window.width) await Promise.race(writing);
+      if (pauseMs > 0) await pause(pauseMs);
+      if (failure !== undefined) break;
+    }
+    await Promise.all(writing);
+    if (failure !== undefined) throw failure.error;
+  }
+
+  #rowOf({ key, value, expireTs }: PartRow): BatchRow {
+    const { ttl, shiftMs } = this.#order;
+    const { hashKey, sortKey } = decodeKey(key)!;
+    if (expireTs === 0 || ttl === "none") return { hashKey, sortKey, value, expireTs: 0 };
+    const later = ttl === "shift" ? Math.round(shiftMs / 1000) : 0;
+    return { hashKey, sortKey, value, expireTs: Math.min(expireTs + later, EXPIRE_TS_MAX) };
+  }
+
+  #advance(bytes: number, rows: number): void {
+    this.#rows += rows;
+    this.#bytesDone = Math.min(this.#bytesAll, this.#bytesDone + bytes);
+    const { onProgress } = this.#tools;
+    onProgress({
+      rows: this.#rows,
+      bytesAll: this.#bytesAll,
+      bytesDone: this.#bytesDone,
+      lacksSince: this.#lacksSince,
+      undecided: this.#undecided,
+    });
+  }
+
+  async #wait(bytes: number): Promise<void> {
+    const ms = this.#tools.pace(bytes);
+    if (ms > 0) await pause(ms);
+  }
+}
+
+function pause(ms: number): Promise<void> {
+  return new Promise((resolve) => setTimeout(resolve, ms));
+}
+
+function sizeOf(rows: readonly PartRow[]): number {
+  return rows.reduce((sum, { key, value }) => sum + key.length + value.length, 0);
+}

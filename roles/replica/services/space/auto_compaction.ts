@@ -1,0 +1,83 @@
+// Compacts the key spans in which replicas have deleted many bytes. Every replica does this for itself, whatever its role.
+// Invariant: one compaction per shard at a time, because its databases share one background thread.
+// docs/internals/storage.md, "Reclamation".
+
+import type { Clock } from "../../../../src/base/clock.ts";
+import type { PartitionId } from "../../../../src/base/ids.ts";
+import { keyBytes, type ReplicaSpace } from "./replica_space.ts";
+
+/** A compaction writes its output before it deletes its input: the replica's files at most, and never more than this. */
+const WORKING_BYTES_MAX = 128 * 1024 * 1024;
+const WORKING_BYTES_MIN = 8 * 1024 * 1024;
+
+/** What the compactions of a shard work with. */
+export interface AutoCompactionOptions {
+  readonly clock: Clock;
+  /** Free space on the disk of a replica. @default Unlimited */
+  readonly freeBytes?: ((partition: PartitionId) => number) | undefined;
+  readonly compacted: () => void;
+  readonly failed: (space: ReplicaSpace, error: unknown) => void;
+}
+
+/** See the file comment. */
+export class AutoCompaction {
+  readonly #options: AutoCompactionOptions;
+  /** Replicas in the order of their turns, with the monotonic ms since which they have waited. */
+  readonly #waiting = new Map<ReplicaSpace, number>();
+  #running: Promise<void> | undefined;
+  #isClosed = false;
+
+  constructor(options: AutoCompactionOptions) {
+    this.#options = options;
+  }
+
+  /** Queues a replica if it may have a span worth compacting. */
+  consider(space: ReplicaSpace, mono: number): void {
+    if (this.#isClosed || this.#waiting.has(space) || !space.deleted.isWorthPlanning(mono)) return;
+    // A database that runs out of space in a compaction refuses writes until it is reopened.
+    const { partition, bytes } = space.driver;
+    const needed = Math.min(WORKING_BYTES_MAX, WORKING_BYTES_MIN + bytes);
+    if ((this.#options.freeBytes?.(partition) ?? Infinity) < needed) return;
+    this.#waiting.set(space, mono);
+    this.#running ??= this.#run().finally(() => this.#running = undefined);
+  }
+
+  /** For how long a replica has waited for its compaction to end. */
+  lagSeconds(space: ReplicaSpace, mono: number): number {
+    return (mono - (this.#waiting.get(space) ?? mono)) / 1000;
+  }
+
+  /** Starts nothing more; resolves when nothing runs. */
+  async close(): Promise<void> {
+    this.#isClosed = true;
+    await this.#running;
+  }
+
+  async #run(): Promise<void> {
+    for (const space of this.#waiting.keys()) {
+      if (this.#isClosed) return;
+      try {
+        if (space.driver.engine === space.engine) await this.#compact(space);
+      } catch (error) {
+        this.#options.failed(space, error);
+      }
+      this.#waiting.delete(space);
+    }
+  }
+
+  async #compact({ engine, deleted, driver }: ReplicaSpace): Promise<void> {
+    const { clock, compacted } = this.#options;
+    const outline = deleted.outline();
+    const keys = outline.map(({ key }) => keyBytes(key));
+    const gaps = await Promise.all(
+      keys.slice(1).map((key, i) => engine.approximateSize(keys[i]!, key)),
+    );
+    const span = deleted.plan(outline, gaps, clock.now().mono);
+    if (span === undefined) return;
+    const [start, end] = [keyBytes(span.start), keyBytes(span.end)];
+    await engine.compact(start, end);
+    deleted.compacted(span, await engine.approximateSize(start, end), clock.now().mono);
+    compacted();
+    if (!driver.closed) driver.measure();
+  }
+}

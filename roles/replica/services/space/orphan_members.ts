@@ -1,0 +1,136 @@
+// Orphans are the member rows of a Redis collection that was deleted, replaced, trimmed or has expired: those commands change
+// only the head row. This module tells which hash keys a batch leaves orphans in, and whether a given row is one. Both are
+// hints: the translator checks each row again. docs/internals/redis-format.md.
+
+import { EMPTY, equalBytes, latin } from "../../../../src/base/bytes.ts";
+import { decodeKey, encodeKey } from "../../../../src/schema/key_format.ts";
+import {
+  expireTsOf,
+  isExpired,
+  isTombstone,
+  userDataOf,
+} from "../../../../src/schema/value_format.ts";
+import {
+  decodeHead,
+  generationOf,
+  type Head,
+  isLeftOver,
+  type StringHead,
+} from "../../../../src/redis/evaluator/heads.ts";
+import type { BatchOp, Engine } from "../../../../storage/engine/engine.ts";
+
+/** A hash key that has orphans. */
+export interface Orphans {
+  /** The raw key of its head, one character per byte. */
+  readonly head: string;
+  /** About how many; 0 if that is not known. */
+  readonly rows: number;
+  /** Members that are still in use. */
+  readonly liveRows: number;
+}
+
+type Collection = Exclude<Head, StringHead>;
+
+/** What a batch does to one hash key. */
+interface Change {
+  readonly key: Uint8Array;
+  readonly heads: (Collection | undefined)[];
+  /** Member rows put, less those deleted. */
+  memberRows: number;
+  /** Its head was not read when the batch was formed, so it may not be in memory. */
+  isBlind: boolean;
+}
+
+/** Whether a raw key has the form of a member row. */
+export function isMember(key: Uint8Array): boolean {
+  const at = 2 + ((key[0]! << 8) | key[1]!);
+  return at > 2 && key[at] === 0xff && generationOf(key.subarray(at)) !== undefined;
+}
+
+/** The hash keys in which a batch leaves orphans. Call it before the engine has the batch. @throws {EngineError} */
+export function orphansOf(ops: Iterable<BatchOp>, engine: Engine): Orphans[] {
+  const changes = new Map<string, Change>();
+  for (const op of ops) {
+    const length = 2 + ((op.key[0]! << 8) | op.key[1]!);
+    const isHead = length > 2 && length === op.key.length;
+    if (!isHead && !isMember(op.key)) continue;
+    const key = op.key.subarray(0, length);
+    const name = latin(key);
+    let change = changes.get(name);
+    if (change === undefined) {
+      changes.set(name, change = { key, heads: [], memberRows: 0, isBlind: false });
+    }
+    const stored = op.type === "put" && !isTombstone(op.value) ? op.value : undefined;
+    if (!isHead) change.memberRows += stored === undefined ? -1 : 1;
+    else if (change.heads.push(collectionOf(stored)) === 1) {
+      change.isBlind = stored !== undefined && change.heads[0] === undefined;
+    }
+  }
+  const found: Orphans[] = [];
+  for (const [head, { key, heads, memberRows, isBlind }] of changes) {
+    if (heads.length === 0) continue;
+    const liveRows = rowsOf(heads.at(-1));
+    if (isBlind && engine.isCold?.(key) === true) {
+      found.push({ head, rows: 0, liveRows });
+      continue;
+    }
+    const all = [collectionOf(engine.get(key)), ...heads];
+    const rows = Math.max(0, rowsOf(all[0]) + memberRows - liveRows);
+    const losesGroups = heads.some((after, i) =>
+      groupsOf(all[i]).some((life) => !groupsOf(after).includes(life))
+    );
+    if (losesGroups || (rows > 0 && heads.some((after, i) => dropsMembers(all[i], after)))) {
+      found.push({ head, rows: Math.max(1, rows), liveRows });
+    }
+  }
+  return found;
+}
+
+function collectionOf(stored: Uint8Array | undefined): Collection | undefined {
+  if (stored === undefined) return undefined;
+  const head = decodeHead(userDataOf(stored), expireTsOf(stored));
+  return typeof head === "string" || head.type === "string" ? undefined : head;
+}
+
+function rowsOf(head: Collection | undefined): number {
+  if (head === undefined) return 0;
+  if (head.type === "list") return Number(head.next - head.first);
+  if (head.type === "stream") return head.length;
+  return head.type === "zset" ? 2 * head.members : head.members;
+}
+
+function groupsOf(head: Collection | undefined): bigint[] {
+  return head?.type === "stream" ? head.groups.map(({ life }) => life) : [];
+}
+
+function dropsMembers(before: Collection | undefined, after: Collection | undefined): boolean {
+  if (before === undefined) return false;
+  if (after?.generation !== before.generation) return true;
+  return before.type === "list" && after.type === "list" &&
+    (after.first > before.first || after.next < before.next);
+}
+
+/** Tells orphans from live members. It reads each head once if the rows come in key order. */
+export class OrphanCheck {
+  readonly #engine: Engine;
+  readonly #nowSeconds: number;
+  #hashKey: Uint8Array | undefined;
+  #head: Uint8Array | undefined;
+
+  constructor(engine: Engine, nowSeconds: number) {
+    this.#engine = engine;
+    this.#nowSeconds = nowSeconds;
+  }
+
+  /** @param key Of a member row. @throws {EngineError} */
+  isOrphan(key: Uint8Array): boolean {
+    const { hashKey, sortKey } = decodeKey(key)!;
+    if (this.#hashKey === undefined || !equalBytes(this.#hashKey, hashKey)) {
+      const stored = this.#engine.get(encodeKey(hashKey, EMPTY));
+      const isLive = stored !== undefined && !isExpired(stored, this.#nowSeconds);
+      this.#head = isLive ? userDataOf(stored) : undefined;
+      this.#hashKey = hashKey;
+    }
+    return isLeftOver(sortKey, this.#head);
+  }
+}

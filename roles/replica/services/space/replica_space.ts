@@ -1,0 +1,246 @@
+// What one replica knows about its reclaimable space. It observes every applied batch: all replicas note deletes, and the
+// primary also notes rows that expire and orphaned members. Nothing is stored; a survey rebuilds it after a restart or a
+// failover. Invariant: a row is noted only once the engine has it, so a scan or a lookup that follows the note finds the row.
+// docs/internals/storage.md, "Reclamation".
+
+import { getU32 } from "../../../../src/base/big_endian.ts";
+import { latin } from "../../../../src/base/bytes.ts";
+import type { Clock } from "../../../../src/base/clock.ts";
+import { REMOVED } from "../../../../src/schema/mutation_body.ts";
+import { isTombstone, secondsSince2016 } from "../../../../src/schema/value_format.ts";
+import { DeletedSpans } from "../../../../src/space/deleted_spans.ts";
+import {
+  type ExpiringRow,
+  ExpiryQueue,
+  type QueueMemory,
+} from "../../../../src/space/expiry_queue.ts";
+import { ExpiryRanges } from "../../../../src/space/expiry_ranges.ts";
+import { type Backlog, type Flow, weightOf } from "../../../../src/space/sweep_effort.ts";
+import type { Engine } from "../../../../storage/engine/engine.ts";
+import { type PackedOps, PLACE } from "../../../../storage/engine/packed_ops.ts";
+import type { ReplicaDriver } from "../../driver/replica_driver.ts";
+import { isMember, type Orphans, orphansOf } from "./orphan_members.ts";
+
+/** Keys of one hash key to scan for orphans. */
+export interface OrphanScan {
+  readonly head: string;
+  /** Where it continues. */
+  readonly start: string;
+  readonly rows: number;
+  /** Seconds since 2016. */
+  readonly since: number;
+}
+
+/** What a stored row or a tombstone takes beyond its key and value. */
+export const ROW_OVERHEAD_BYTES = 16;
+/** A version that another cluster may still need is checked again after this time. */
+export const HELD_BACK_SECONDS = 60;
+
+/** Deleted rows whose size is looked up per second; the others count with the average. */
+const LOOKUPS_PER_SECOND = 32;
+/** A primary that stays inactive this long, as that of a dropped table does, stops tracking expiry. */
+const INACTIVE_SECONDS = 30;
+/** Beyond this, orphans are left to range scans. */
+const ORPHAN_SCANS_MAX = 4096;
+/** Partitions with collections are surveyed this often, for orphans that arrived after their head was deleted. */
+const SURVEY_SECONDS = 24 * 3600;
+
+/** The bytes of a key that is kept as one character per byte. */
+export function keyBytes(key: string): Uint8Array {
+  const bytes = new Uint8Array(key.length);
+  for (let i = 0; i < key.length; i++) bytes[i] = key.charCodeAt(i);
+  return bytes;
+}
+
+/** See the file comment. It belongs to one engine of one replica. */
+export class ReplicaSpace {
+  readonly driver: ReplicaDriver;
+  readonly engine: Engine;
+  readonly deleted = new DeletedSpans();
+  readonly queue: ExpiryQueue;
+  readonly orphans: OrphanScan[] = [];
+  ranges = new ExpiryRanges(true);
+  /** Whether this replica tracks expiry, because it is the primary. */
+  isLeading = false;
+  /** Whether all rows have been read once since the engine was opened. */
+  isSurveyed = false;
+  /** Whether a row with a TTL, or a member of a collection, has been seen. */
+  hasTtl = false;
+  hasMembers = false;
+  readonly #clock: Clock;
+  readonly #sweeps: boolean;
+  #removesOrphans = false;
+  readonly #flow: Flow = { written: 0, deleted: 0 };
+  #ledAt = 0;
+  #surveyAt = Infinity;
+  /** Notes of the last batch, which the engine may not have yet. */
+  #pending: { decree: number; rows: ExpiringRow[]; orphans: Orphans[] } | undefined;
+  #lookups = LOOKUPS_PER_SECOND;
+  #deletedRowBytes = 128;
+
+  /** @param memory For the expiry queue; `undefined` if expired rows are never deleted. */
+  constructor(driver: ReplicaDriver, clock: Clock, memory: QueueMemory | undefined) {
+    this.driver = driver;
+    this.engine = driver.store.engine;
+    this.#clock = clock;
+    this.#sweeps = memory !== undefined;
+    this.queue = new ExpiryQueue(memory ?? { bytes: 0, bytesMax: 0 });
+    driver.onApply = (ops, decree) => this.#observe(ops, decree);
+  }
+
+  /** False once the replica is closed or has another engine. */
+  get isCurrent(): boolean {
+    return !this.driver.closed && this.driver.store.engine === this.engine;
+  }
+
+  /** Whether orphans are deleted here. In a duplicated table, only a cluster that takes writes does that. */
+  get removesOrphans(): boolean {
+    return this.#removesOrphans;
+  }
+
+  /** Follows changes of the replica's role and of its table. Call it once a second. */
+  refresh(now: number): void {
+    const { core, guard } = this.driver;
+    this.#lookups = LOOKUPS_PER_SECOND;
+    this.notePending(now);
+    if (core.status === "primary") this.#ledAt = now;
+    // A primary is inactive for a moment whenever its group changes, and misses no batch meanwhile.
+    const isPaused = this.isLeading && core.status === "inactive" &&
+      now - this.#ledAt < INACTIVE_SECONDS;
+    const isLeading = this.#sweeps && (core.status === "primary" || isPaused);
+    const removesOrphans = isLeading && guard.envs.hasCollections && guard.writesGoTo.length === 0;
+    const isSame = isLeading === this.isLeading && removesOrphans === this.#removesOrphans;
+    if (isSame && !(removesOrphans && this.hasMembers && now >= this.#surveyAt)) return;
+    this.isLeading = isLeading;
+    this.#removesOrphans = removesOrphans;
+    this.#surveyAt = now + SURVEY_SECONDS;
+    if (!isLeading) this.release();
+    this.ranges = new ExpiryRanges(!this.isSurveyed || (isLeading && !this.isPermanent));
+  }
+
+  /** Whether no row can expire or become an orphan. */
+  get isPermanent(): boolean {
+    return this.isSurveyed && !this.hasTtl && !this.hasMembers;
+  }
+
+  /** Has a row checked at its time: from the queue if that has space, else by a scan of its range. */
+  track(row: ExpiringRow, now: number): void {
+    if (!this.isLeading) return;
+    if (row.bytes === 0 || !this.queue.add(row, now)) this.ranges.add(row, now);
+  }
+
+  /** Notes the last batch if the engine has it by now. */
+  notePending(now: number): void {
+    if (this.#pending !== undefined && this.driver.core.applied >= this.#pending.decree) {
+      this.#note(now);
+    }
+  }
+
+  backlog(now: number): Backlog {
+    if (!this.isLeading) return { bytes: 0, lagSeconds: 0 };
+    const { bytes, lagSeconds } = this.ranges.backlog(now);
+    const orphanRows = this.orphans.reduce((sum, { rows }) => sum + rows, 0);
+    const since = Math.min(this.queue.nextAt, this.orphans[0]?.since ?? Infinity);
+    return {
+      bytes: bytes + this.queue.dueBytes(now) + Math.round(orphanRows * this.#deletedRowBytes),
+      lagSeconds: Math.max(lagSeconds, now - since),
+    };
+  }
+
+  /** Adds what a primary with TTLs or collections has applied since the last call. */
+  takeFlow(total: Flow): void {
+    if (this.isLeading && !this.isPermanent) {
+      total.written += this.#flow.written;
+      total.deleted += this.#flow.deleted;
+    }
+    this.#flow.written = this.#flow.deleted = 0;
+  }
+
+  /** Frees the memory that only a primary needs. */
+  release(): void {
+    this.isLeading = false;
+    this.queue.clear();
+    this.orphans.length = 0;
+    this.#pending = undefined;
+  }
+
+  #note(now: number): void {
+    const { rows, orphans } = this.#pending!;
+    this.#pending = undefined;
+    for (const row of rows) this.track(row, now);
+    for (const { head, rows, liveRows } of orphans) {
+      if (rows > 0 && 4 * rows >= liveRows && this.orphans.length < ORPHAN_SCANS_MAX) {
+        this.orphans.push({ head, start: head, rows: rows + liveRows, since: now });
+        continue;
+      }
+      this.ranges.add({ key: head, at: now, bytes: rows * this.#deletedRowBytes }, now);
+    }
+  }
+
+  #observe(ops: PackedOps, decree: number): void {
+    if (!this.isCurrent) return;
+    const { wall, mono } = this.#clock.now();
+    const now = secondsSince2016(wall);
+    // A replica has one apply outstanding at a time, so the engine has the batch before this one.
+    if (this.#pending !== undefined) this.#note(now);
+    const rows: ExpiringRow[] = [];
+    const { bodies, ends, places } = ops;
+    for (let i = 0, n = 0; i < bodies.length; i++) {
+      const body = bodies[i]!;
+      for (; n < ends[i]!; n += PLACE) {
+        const [keyAt, keyLength] = [places[n]!, places[n + 1]!];
+        const hashKeyLength = (body[keyAt]! << 8) | body[keyAt + 1]!;
+        // The replica's own rows.
+        if (hashKeyLength === 0xffff) continue;
+        const length = places[n + 3]!;
+        const at = length === REMOVED ? 0 : getU32(body, places[n + 2]!);
+        const isMarked = !this.hasMembers && body[keyAt + 2 + hashKeyLength] === 0xff;
+        this.hasTtl ||= at > 0;
+        if (length === REMOVED) this.#flow.deleted += weightOf(this.#deletedRowBytes);
+        else this.#flow.written += weightOf(keyLength + length);
+        if (length !== REMOVED && !isMarked && (at === 0 || !this.isLeading)) continue;
+        const key = body.subarray(keyAt, keyAt + keyLength);
+        this.hasMembers ||= isMarked && isMember(key);
+        if (length === REMOVED) this.#noteDelete(key, mono);
+        else if (at > 0 && this.isLeading) {
+          rows.push(expiringRow(key, body.subarray(places[n + 2]!, places[n + 2]! + length), now));
+        }
+      }
+    }
+    const orphans = this.#removesOrphans && this.hasMembers ? this.#orphansOf(ops) : [];
+    if (rows.length > 0 || orphans.length > 0) this.#pending = { decree, rows, orphans };
+  }
+
+  #noteDelete(key: Uint8Array, mono: number): void {
+    let bytes = this.#deletedRowBytes;
+    if (this.#lookups > 0 && this.engine.isCold?.(key) !== true) {
+      this.#lookups--;
+      try {
+        const stored = this.engine.get(key);
+        bytes = stored === undefined ? 0 : key.length + stored.length + ROW_OVERHEAD_BYTES;
+        this.#deletedRowBytes += (bytes - this.#deletedRowBytes) / 8;
+      } catch {
+        // The engine remembers corruption, and the driver reports it. Here the average will do.
+      }
+    }
+    this.deleted.add(key, bytes + key.length + ROW_OVERHEAD_BYTES, mono);
+  }
+
+  #orphansOf(ops: PackedOps): Orphans[] {
+    try {
+      return orphansOf(ops, this.engine);
+    } catch {
+      // A head is unreadable. The survey meets it too and reports the error.
+      this.#surveyAt = 0;
+      return [];
+    }
+  }
+}
+
+/** When to check a row that has an expiry time. */
+export function expiringRow(key: Uint8Array, stored: Uint8Array, now: number): ExpiringRow {
+  // Duplication removes recent tombstones by itself (forgetter.ts); a background scan finds those it leaves.
+  if (isTombstone(stored)) return { key: latin(key), at: now + HELD_BACK_SECONDS, bytes: 0 };
+  const bytes = key.length + stored.length + ROW_OVERHEAD_BYTES;
+  return { key: latin(key), at: Math.max(now, getU32(stored, 0)), bytes };
+}

@@ -1,0 +1,193 @@
+// The part of a shard in transactions over several hash keys: requests become steps in the logs of its partitions, and open
+// transactions are brought to their end. docs/internals/transactions.md.
+
+import type { Clock } from "../../../../src/base/clock.ts";
+import { Err, StoreError } from "../../../../src/base/errors.ts";
+import type { TransactionStep } from "../../../../src/replication/writes/write_op.ts";
+import type { IncomingCall, RpcServer } from "../../../../src/rpc/contract.ts";
+import { HASH_KEY_BYTES_MAX } from "../../../../src/schema/key_format.ts";
+import { CHECK_TYPES } from "../../../../src/schema/messages/client_rpc.ts";
+import {
+  TransactionAsk,
+  TransactionCommit,
+  TransactionConfirm,
+  TransactionDrain,
+  TransactionPrepare,
+  TransactionRead,
+  TransactionRelease,
+  transactionRights,
+  TransactionSettle,
+  TransactionStage,
+  TransactionVote,
+} from "../../../../src/schema/messages/transaction_rpc.ts";
+import { sizeProblem, transactionPartBytes } from "../../../../src/schema/messages/write_size.ts";
+import {
+  type TransactionPart,
+  type TransactionResult,
+  transactionResult,
+  WRITTEN_AT,
+} from "../../../../src/schema/messages/transaction_records.ts";
+import { decode, encode } from "../../../../src/schema/codec/codec.ts";
+import { EXPIRE_TS_MAX } from "../../../../src/schema/value_format.ts";
+import type { WriteCall } from "../../driver/write_calls.ts";
+import { type Admission, refusable, userOf } from "../../requests/admission.ts";
+import type { ShardHost, ShardService } from "../../service.ts";
+import { readMoment } from "./moment_reads.ts";
+import { OpenTransactions } from "./open_transactions.ts";
+
+/** Estimated bytes that a step costs beyond its keys and values. */
+const OVERHEAD_BYTES = 256;
+
+const SEVERAL_CLUSTERS =
+  "The table is written in several clusters: it takes part in no transaction over several hash keys";
+
+/** Starts the one of a shard. */
+export function startTransactions(host: ShardHost): ShardService {
+  const { server, settings: { replicaServer: { meta: metas } } } = host;
+  const open = new OpenTransactions({ ...host, metas });
+  registerTransactions(server, { ...host, open });
+  return open;
+}
+
+/** What the handlers need of their shard. */
+export interface TransactionDeskHost {
+  readonly clock: Clock;
+  readonly admission: Admission;
+  readonly open: OpenTransactions;
+}
+
+/** Registers the handlers. */
+export function registerTransactions(server: RpcServer, host: TransactionDeskHost): void {
+  const { admission, open } = host;
+  server.handle(TransactionPrepare, (request, call) => {
+    const { part, name } = request;
+    const step = { kind: "lock", part, name, user: userOf(call) } as const;
+    submit(admission, request, call, step, [part]);
+  });
+  server.handle(TransactionStage, (request, call) => {
+    const { part, name, place, voters } = request;
+    // The home asks for the prepare at this place: it must be at no other one.
+    const isPlaced = request.session === place.session && request.sequence === place.sequence;
+    if (!isPlaced) return call.reply({ decree: 0, result: GIVEN_UP });
+    const step = { kind: "lock", part, name, user: userOf(call), voters } as const;
+    submit(admission, request, call, step, [part]);
+  });
+  server.handle(TransactionConfirm, (request, call) => {
+    const driver = admission.find(request.partition, refusable(call), TransactionConfirm.rights);
+    if (driver === undefined) return;
+    answer(call, open.confirm(driver, { ...request, user: userOf(call) }), () => ({}));
+  });
+  server.handle(TransactionVote, (request, call) => {
+    answer(call, open.vote(request), (isLocked) => ({ isLocked }));
+  });
+  server.handle(TransactionCommit, (request, call) => {
+    const { parts, parties, name } = request;
+    const isNamed = request.session === name.session && request.sequence === name.sequence;
+    // Its locks name a commit that will not come: the session was forgotten meanwhile.
+    if (parties.length > 0 && !isNamed) return call.reply({ decree: 0, result: GIVEN_UP });
+    const step = { kind: "commit", parts, parties, name } as const;
+    const token = parties.length === 0 ? call : hearing(call, (result) => {
+      const driver = admission.driverOf(request.partition);
+      if (result.state === "done" && driver !== undefined) open.committed(driver, name);
+    });
+    submit(admission, request, token, step, parts);
+  });
+  server.handle(TransactionRelease, (request, call) => {
+    const driver = admission.find(request.partition, refusable(call), TransactionRelease.rights);
+    if (driver === undefined) return;
+    answer(call, open.settle({ ...request, isCommitted: false, user: userOf(call) }), () => ({}));
+  });
+  server.handle(TransactionSettle, (request, call) => {
+    answer(call, open.settle(request), () => ({}));
+  });
+  server.handle(TransactionAsk, (request, call) => {
+    answer(call, open.ask(request), (isCommitted) => ({ isCommitted }));
+  });
+  server.handle(TransactionDrain, (request, call) => {
+    open.drain(request, (response) => call.reply(response));
+  });
+  server.handle(TransactionRead, (request, call) => readMoment(host, request, call));
+}
+
+const GIVEN_UP = encode(transactionResult, {
+  state: "givenUp",
+  part: 0,
+  index: 0,
+  values: [],
+});
+
+function answer<T, A>(call: IncomingCall<A>, work: Promise<T>, reply: (found: T) => A): void {
+  work.then((found) => call.reply(reply(found)), (error) => {
+    if (error instanceof StoreError) call.fail(error.code, error.detail);
+    else call.fail(Err.INTERNAL);
+  });
+}
+
+interface WriteHead {
+  readonly partition: number;
+  readonly session: number;
+  readonly sequence: number;
+  readonly answeredBelow: number;
+  readonly follows: number;
+}
+
+/** Has a step of a client written, or says what is wrong with it. */
+function submit(
+  admission: Admission,
+  head: WriteHead,
+  call: WriteCall,
+  step: TransactionStep,
+  parts: readonly TransactionPart[],
+): void {
+  const problem = parts.map(partProblem).find((one) => one !== undefined);
+  if (problem !== undefined) return call.fail(Err.INVALID_ARGUMENT, problem);
+  const bytes = parts.reduce((sum, part) => sum + transactionPartBytes(part), 0);
+  const tooLong = sizeProblem(bytes);
+  if (tooLong !== undefined) return call.fail(Err.INVALID_DATA, tooLong);
+  const { partition, session, sequence, answeredBelow, follows } = head;
+  const isAlone = step.kind === "commit" && step.parties.length === 0;
+  const guard = admission.driverOf(partition)?.guard;
+  // If writes go to another cluster, or are being switched, the step gets the same retryable error as any other write.
+  if (!isAlone && guard?.isOneOfSeveral === true && guard.writesGoTo.length === 0) {
+    return call.fail(Err.OPERATION_DISABLED, SEVERAL_CLUSTERS);
+  }
+  const request = { session, sequence, answeredBelow, follows, user: userOf(call) };
+  const op = { kind: "transaction", step } as const;
+  const write = { token: call, op, ...request, bytes: bytes + OVERHEAD_BYTES };
+  admission.write(partition, write, call, transactionRights(parts));
+}
+
+function partProblem({ hashKey, checks, changes }: TransactionPart): string | undefined {
+  if (hashKey.length === 0) return "A transaction needs hash keys: rows without one have no lock";
+  if (hashKey.length > HASH_KEY_BYTES_MAX) {
+    return `A hash key is longer than ${HASH_KEY_BYTES_MAX} bytes`;
+  }
+  if (checks.some(({ type }) => type >= CHECK_TYPES.length && type !== WRITTEN_AT)) {
+    return "A check has an unknown type";
+  }
+  const isOdd = changes.some(({ kind, expireTs }) =>
+    expireTs > EXPIRE_TS_MAX || expireTs < (kind === "incr" ? -1 : 0)
+  );
+  return isOdd ? "A change has an expiry that cannot be" : undefined;
+}
+
+/** The same call, whose answer is heard here first. */
+function hearing(call: WriteCall, hear: (result: TransactionResult) => void): WriteCall {
+  return {
+    deadline: call.deadline,
+    peer: call.peer,
+    ...(call.remote === undefined ? {} : { remote: call.remote }),
+    ...(call.openedAt === undefined ? {} : { openedAt: call.openedAt }),
+    ...(call.who === undefined ? {} : { who: call.who }),
+    ...(call.rpc === undefined ? {} : { rpc: call.rpc }),
+    ...(call.readAt === undefined ? {} : { readAt: call.readAt }),
+    ...(call.trace === undefined ? {} : { trace: call.trace, traceId: call.traceId ?? "" }),
+    reply: (response) => {
+      call.reply(response);
+      if (response.result !== undefined) {
+        hear(decode(transactionResult, response.result, "transaction"));
+      }
+    },
+    fail: (code, detail) => call.fail(code, detail),
+  };
+}

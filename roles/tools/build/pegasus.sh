@@ -1,0 +1,33 @@
+#!/bin/sh
+# The `pegasus` command of the npm package. The package carries the server's sources but no runtime, so that programs that
+# only use the client library download none. The first run installs Deno and the locked dependencies into a cache directory,
+# which appears complete or not at all.
+set -eu
+self=$(readlink -f "$0")
+dist=${self%/*/*/*/*}/dist
+read -r key deno_version < "$dist/server.txt"
+dir=${PEGASUS_HOME:-${XDG_CACHE_HOME:-${HOME:?set HOME or PEGASUS_HOME}/.cache}/pegasus}/$key
+export DENO_NO_UPDATE_CHECK=1
+if [ ! -x "$dir/deno" ]; then
+  echo "pegasus: installing Deno $deno_version and the server's dependencies in $dir (first run only)" >&2
+  part=$dir.$$
+  trap 'rm -rf "$part"' EXIT
+  trap 'exit 130' INT TERM
+  mkdir -p "$part/app" "$part/runtime"
+  tar xzf "$dist/server.tar.gz" -C "$part/app"
+  npm install --prefix "$part/runtime" --global=false --ignore-scripts --no-audit --no-fund \
+    --loglevel=error "deno@$deno_version" > /dev/null
+  mv "$part"/runtime/node_modules/@deno/*/deno "$part/deno" || {
+    echo "pegasus: Deno has no build for this platform; servers need Linux with glibc" >&2
+    exit 1
+  }
+  chmod 755 "$part/deno"
+  registry=${NPM_CONFIG_REGISTRY:-$(npm config get registry)}
+  (cd "$part/app" && NPM_CONFIG_REGISTRY=$registry DENO_DIR=$part/cache "$part/deno" install --quiet --frozen) >&2
+  rm -rf "$part/runtime" "$part/cache/npm"
+  # If another first run has finished meanwhile, its directory stays.
+  mv -T "$part" "$dir" 2> /dev/null || [ -x "$dir/deno" ] || mv "$part" "$dir"
+  rm -rf "$part"
+fi
+export PEGASUS_PACKAGE="$self" DENO_DIR="$dir/cache"
+exec "$dir/deno" run --quiet --no-prompt --cached-only --allow-all "$dir/app/roles/main.ts" "$@"

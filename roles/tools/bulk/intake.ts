@@ -1,0 +1,146 @@
+// A file of rows on its way into a set: each row as the engine will store it, given to its partition. docs/develop/bulk-load.md
+
+import { HASH_KEY_BYTES_MAX, partitionIndexOf } from "../../../src/schema/key_format.ts";
+import { sizeProblem } from "../../../src/schema/messages/write_size.ts";
+import {
+  EPOCH_2016_SECONDS,
+  EXPIRE_TS_MAX,
+  nextSecondSince2016,
+} from "../../../src/schema/value_format.ts";
+import type { FileRecord, FileRow, PlacedFile } from "../../rows/fields.ts";
+import { placedFile } from "../../rows/placed_file.ts";
+import { openRows, type ReadOptions } from "../../rows/read_rows.ts";
+import { type RowEnd, RowEnds } from "./row_ends.ts";
+import { openSource } from "./places.ts";
+import { linesIn, type Share } from "./shares.ts";
+import type { SpillWriter } from "./spill.ts";
+
+/** A share with its number in the set's making. */
+export interface InputShare extends Share {
+  readonly number: number;
+}
+
+/** What is the same for all rows. */
+export interface RowPlan {
+  readonly partitions: number;
+  /** Life of rows that say nothing of it, in seconds; 0 = for ever. */
+  readonly ttl: number;
+  /** Unix microseconds; lives count from here. */
+  readonly madeAtUs: number;
+  readonly read: ReadOptions;
+}
+
+/** What was found in a file. */
+export interface TakenFile {
+  readonly rows: number;
+  readonly unit: "line" | "row";
+  readonly notes: readonly string[];
+  /** The first bad records; then the rest of the file was not read. */
+  readonly problems: readonly { readonly line: number; readonly problem: string }[];
+  readonly endless: number;
+  readonly ends: readonly RowEnd[];
+  /** Unix seconds; 0 = no row ends. */
+  readonly firstEnd: number;
+  readonly lastEnd: number;
+}
+
+/** So many bad records tell enough about a file. */
+const PROBLEMS_MAX = 10;
+/** Rows between two words about progress. */
+const REPORT_ROWS = 8192;
+
+/** Takes rows of files, with their ends. */
+export class Intake {
+  readonly #plan: RowPlan;
+  readonly #spill: SpillWriter;
+  readonly #now: number;
+
+  constructor(plan: RowPlan, spill: SpillWriter) {
+    this.#plan = plan;
+    this.#spill = spill;
+    this.#now = nextSecondSince2016(plan.madeAtUs / 1000);
+  }
+
+  /** @throws {Error} If the file cannot be read to its end */
+  async take(
+    input: InputShare,
+    onProgress: (bytes: number, rows: number) => void,
+  ): Promise<TakenFile> {
+    let position = 0;
+    const count = (bytes: Uint8Array) => {
+      position = Math.min(input.size, position + bytes.length);
+      return bytes;
+    };
+    const stored = input.from === undefined
+      ? placedFile(input.path, input.size)
+      : openSource(input);
+    const file: PlacedFile = {
+      size: input.size,
+      read: async (offset, length) => count(await stored.read(offset, length)),
+    };
+    // Nothing else waits for this thread: reading in turns of the event loop took as long again as the rows.
+    const chunks = async function* () {
+      for await (const chunk of linesIn(input)) yield count(chunk);
+    };
+    const { batches, notes, unit } = await openRows(
+      chunks(),
+      { ...this.#plan.read, share: input, folderColumns: input.columns },
+      file,
+    );
+    const problems: { line: number; problem: string }[] = [];
+    const bounds = { firstEnd: 0, lastEnd: 0 };
+    const ends = new RowEnds();
+    let rows = 0;
+    const take = (record: FileRecord) => {
+      let { problem } = record;
+      for (const row of record.rows) {
+        problem ||= this.#takeRow(row, input.number, record.line, ends, bounds);
+        if (++rows % REPORT_ROWS === 0) onProgress(position, REPORT_ROWS);
+      }
+      if (problem !== "") problems.push({ line: record.line, problem });
+    };
+    for await (const records of batches) {
+      records.forEach(take);
+      if (problems.length >= PROBLEMS_MAX) break;
+    }
+    problems.splice(PROBLEMS_MAX);
+    onProgress(input.size, rows % REPORT_ROWS);
+    // As an export that failed leaves it. Jobs write such files, too, and then it is no matter.
+    const isEmpty = rows === 0 && problems.length === 0 && input.count === 1;
+    const told = isEmpty ? [...notes, "It has no row"] : notes;
+    return { rows, unit, notes: told, problems, endless: ends.endless, ends: ends.list, ...bounds };
+  }
+
+  /** @returns What is wrong with it; "" = nothing */
+  #takeRow(
+    { hashKey, sortKey, value, ttl, expiresAt, version = 0 }: FileRow,
+    file: number,
+    row: number,
+    ends: RowEnds,
+    bounds: { firstEnd: number; lastEnd: number },
+  ): string {
+    if (hashKey.length > HASH_KEY_BYTES_MAX) {
+      return `The hash key has ${hashKey.length} bytes, at most ${HASH_KEY_BYTES_MAX} are possible`;
+    }
+    const problem = sizeProblem(hashKey.length + sortKey.length + value.length);
+    if (problem !== undefined) return problem;
+    const life = ttl > 0 ? ttl : this.#plan.ttl;
+    // What ended before 2016 has ended.
+    const expireTs = expiresAt > 0
+      ? Math.max(1, expiresAt - EPOCH_2016_SECONDS)
+      : life > 0
+      ? Math.min(EXPIRE_TS_MAX, this.#now + life)
+      : 0;
+    const end = expireTs === 0 ? 0 : expireTs + EPOCH_2016_SECONDS;
+    ends.add(end);
+    if (end > 0) {
+      bounds.firstEnd = bounds.firstEnd === 0 ? end : Math.min(bounds.firstEnd, end);
+      bounds.lastEnd = Math.max(bounds.lastEnd, end);
+    }
+    const partition = partitionIndexOf(hashKey, sortKey, this.#plan.partitions);
+    const timestampUs = this.#plan.madeAtUs;
+    const stored = { hashKey, sortKey, value, expireTs, timestampUs, file, row, version };
+    this.#spill.add(partition, stored);
+    return "";
+  }
+}

@@ -1,0 +1,65 @@
+// The store `local` of a onebox: the folder `backup` of its directory, which all its servers see. It outlives
+// `onebox clear`, and the next onebox in the directory takes it over. docs/operate/backup-restore.md, "Backup repositories".
+
+import { readToml } from "../../../src/config/load.ts";
+import { MARK } from "../../../storage/objects/directory_store.ts";
+import { OWNER } from "../../../storage/objects/store_owner.ts";
+import { readText } from "../../process/saved_text.ts";
+
+const HEAD =
+  `# Written at every start. For other stores name a file of your own with "backup-stores" in the
+# file of --config.
+`;
+
+/**
+ * Makes the store unless it is there.
+ *
+ * @param dir Absolute path of the onebox.
+ * @param config The file for all servers, or "": it may name other stores.
+ * @returns Flags of every server.
+ */
+export function storeFlags(dir: string, config: string): string[] {
+  if (config !== "" && namesStores(config)) return [];
+  const file = `${dir}/stores.toml`;
+  const folder = `${dir}/backup`;
+  Deno.mkdirSync(folder, { recursive: true });
+  Deno.openSync(`${folder}/${MARK}`, { write: true, create: true }).close();
+  Deno.writeTextFileSync(
+    `${file}.new`,
+    `${HEAD}[local]\nurl = ${JSON.stringify(`file://${folder}`)}\n`,
+  );
+  Deno.renameSync(`${file}.new`, file);
+  return [`--backup-stores=${file}`];
+}
+
+/** Lets the cluster that is about to be made go on with the backups of the one that was here. */
+export function takeOverStore(dir: string, cluster: string): void {
+  try {
+    Deno.removeSync(`${dir}/backup/${cluster}/${OWNER}`);
+  } catch (error) {
+    if (!(error instanceof Deno.errors.NotFound)) throw error;
+  }
+}
+
+/** Removes the store unless it holds something. @returns Its folder if it does, else "". */
+export function removeEmptyStore(dir: string): string {
+  const folder = `${dir}/backup`;
+  try {
+    Deno.removeSync(`${dir}/stores.toml`);
+    if ([...Deno.readDirSync(folder)].some(({ name }) => name !== MARK)) return folder;
+    Deno.removeSync(folder, { recursive: true });
+  } catch (error) {
+    // A version without backups made none.
+    if (!(error instanceof Deno.errors.NotFound)) throw error;
+  }
+  return "";
+}
+
+function namesStores(config: string): boolean {
+  try {
+    return "backup-stores" in readToml(readText(config));
+  } catch {
+    // The servers say what is wrong in it.
+    return false;
+  }
+}

@@ -1,0 +1,117 @@
+// `pegasus cert`: issues, lists and renews the certificates of a directory that `pegasus init` has written.
+
+import { X509Certificate } from "node:crypto";
+import { bool, int, type Values } from "../../../src/config/field.ts";
+import { suggestion } from "../../../src/config/suggest.ts";
+import { renderTable } from "../../shell/render.ts";
+import { CERTIFICATE_DAYS, ClusterDirectory, DIR_FLAG, type Plan } from "./cluster_directory.ts";
+import { runCommand, UsageError } from "./command_line.ts";
+
+/** The flags of `pegasus cert`. */
+export const FLAGS = {
+  dir: DIR_FLAG,
+  days: int({ default: CERTIFICATE_DAYS, min: 1, max: 3650, doc: "Validity of new certificates" }),
+  json: bool({ default: false, doc: "Print the list as JSON" }),
+} as const;
+
+type Action = (
+  dir: ClusterDirectory,
+  plan: Plan,
+  flags: Values<typeof FLAGS>,
+  names: readonly string[],
+) => Promise<void>;
+
+/** The subcommands of `pegasus cert`. */
+export const ACTIONS: Readonly<Record<string, Action>> = { list, renew, user };
+
+const USAGE = `Usage: pegasus cert list | renew [HOST...] | user NAME [flags]
+
+  list             Print every certificate with its expiry date
+  renew [HOST...]  Issue new keys and certificates into the bundles of these hosts, or of all
+  user NAME        Issue or renew the client certificate of a user`;
+
+/** Runs the command. @returns The exit code. */
+export function runCert(args: readonly string[]): Promise<number> {
+  return runCommand(USAGE, FLAGS, args, async (flags, [name = "", ...names]) => {
+    if (!Object.hasOwn(ACTIONS, name)) {
+      throw new UsageError(
+        name === "" ? USAGE : `Unknown command "${name}"${suggestion(name, Object.keys(ACTIONS))}`,
+      );
+    }
+    const dir = new ClusterDirectory(flags.dir);
+    const { plan } = dir;
+    if (plan === undefined) {
+      throw new UsageError(
+        `"${flags.dir}" was not written by "pegasus init"; name the directory with --dir`,
+      );
+    }
+    await ACTIONS[name]!(dir, plan, flags, names);
+  });
+}
+
+async function list(
+  dir: ClusterDirectory,
+  plan: Plan,
+  { json }: Values<typeof FLAGS>,
+): Promise<void> {
+  const users = dir.has("users") ? [...Deno.readDirSync(dir.path("users"))] : [];
+  const rows = [
+    "ca/ca.pem",
+    "ca/zookeeper-ca.pem",
+    ...plan.hosts.map((host) => `hosts/${host}/etc/server.pem`),
+    ...plan.coordinators.map((host) => `hosts/${host}/etc/zookeeper.pem`),
+    ...users.map(({ name }) => `users/${name}`).filter((name) => name.endsWith(".pem")).sort(),
+  ].map((file) => {
+    const { subject, validTo } = new X509Certificate(dir.read(file));
+    return {
+      file,
+      name: subject.replace("CN=", ""),
+      expires: new Date(validTo).toISOString().slice(0, 10),
+    };
+  });
+  console.log(
+    json ? JSON.stringify(rows) : renderTable(["file", "name", "expires"], rows.map(Object.values)),
+  );
+}
+
+async function renew(
+  dir: ClusterDirectory,
+  plan: Plan,
+  { days }: Values<typeof FLAGS>,
+  names: readonly string[],
+): Promise<void> {
+  const unknown = names.find((name) => !plan.hosts.includes(name));
+  if (unknown !== undefined) {
+    throw new UsageError(
+      `"${unknown}" is not a host of this cluster; "pegasus init ${unknown}" adds it`,
+    );
+  }
+  const hosts = names.length > 0 ? names : plan.hosts;
+  for (const host of hosts) await dir.issueForHost(plan, host, days);
+  console.log(
+    `Renewed the certificates of ${
+      hosts.join(", ")
+    }. Copy each bundle and run its install.sh, one host at a time.\n` +
+      'The servers reload their certificates by themselves; ZooKeeper needs "systemctl restart pegasus-zookeeper".',
+  );
+}
+
+async function user(
+  dir: ClusterDirectory,
+  _plan: Plan,
+  { days }: Values<typeof FLAGS>,
+  names: readonly string[],
+): Promise<void> {
+  const [name = ""] = names;
+  if (names.length !== 1 || !/^\w[\w.@-]{0,63}$/.test(name)) {
+    throw new UsageError(
+      "Expected one user name: up to 64 letters, digits, dots, dashes, underscores or @",
+    );
+  }
+  if (name === "pegasus-server") {
+    throw new UsageError(`"${name}" is reserved: it identifies servers`);
+  }
+  await dir.issue(`users/${name}`, { commonName: name, kind: "user", days });
+  const stem = dir.path(`users/${name}`);
+  console.log(`Wrote ${stem}.pem and ${stem}.key, for --tls-cert and --tls-key.`);
+}

@@ -1,0 +1,40 @@
+// The command line and the exit codes that `pegasus init` and `pegasus cert` share.
+
+import type { AnySetting, Values } from "../../../src/config/field.ts";
+import { readFlags } from "../../../src/config/flags.ts";
+import { flagLines } from "../../../src/config/help.ts";
+
+/** The command was called wrongly: exit code 2. */
+export class UsageError extends Error {
+  override readonly name = "UsageError";
+}
+
+/** Parses the flags and runs `act`. @returns The exit code. */
+export async function runCommand<Flags extends Readonly<Record<string, AnySetting>>>(
+  usage: string,
+  flags: Flags,
+  args: readonly string[],
+  act: (values: Values<Flags>, words: readonly string[]) => Promise<void>,
+): Promise<number> {
+  const fields = Object.entries<AnySetting>(flags);
+  const { given, words, help, problems } = readFlags(new Map(fields), args);
+  if (help) {
+    console.log([usage, "", ...flagLines(fields)].join("\n"));
+    return 0;
+  }
+  try {
+    if (problems.length > 0) throw new UsageError(problems.join("\n"));
+    const values = fields.map(([name, field]) => {
+      const text = given.get(name);
+      if (text === undefined) return [name, field.default];
+      const parsed = field.parse(text);
+      if (parsed.ok) return [name, parsed.value];
+      throw new UsageError(`Bad value of --${name}: got "${text}", expected ${parsed.expected}`);
+    });
+    await act(Object.fromEntries(values), words);
+    return 0;
+  } catch (error) {
+    console.error(error instanceof Error ? error.message : String(error));
+    return error instanceof UsageError ? 2 : 1;
+  }
+}

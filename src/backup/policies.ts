@@ -1,0 +1,350 @@
+// Policies: what operators ask about them, and the backups they make. Rules: docs/operate/backup-restore.md, "Policies and retention".
+
+import { Err } from "../base/errors.ts";
+import type { TableId } from "../base/ids.ts";
+import { listNames } from "../base/name_list.ts";
+import type { BackupInfo, BackupPolicy } from "../schema/messages/backup_admin_rpc.ts";
+import type { ClusterView } from "../meta/cluster_view.ts";
+import type { Token } from "../meta/state/io.ts";
+import {
+  type BackupReign,
+  type BackupState,
+  fail,
+  note,
+  persist,
+  type PolicyState,
+  reply,
+} from "./backup_state.ts";
+import type { Archiving } from "./archive_window.ts";
+import type { BackupAnswer, BackupBody, Trouble } from "./io.ts";
+import { policyPath, type PolicyRecord, policyValue } from "./records.ts";
+import { hasBackup, nameIn, tablesOf } from "./policy_tables.ts";
+import { restorable } from "./points/points.ts";
+import { archives, rivalOf, unarchive } from "./points/switches.ts";
+import { isDue, nextDue, slotAt } from "./schedule.ts";
+import { backupsOf, lookAt } from "./shelf.ts";
+import { checkStore, storeProblem } from "./store_check.ts";
+import { startRun } from "./runs/start.ts";
+
+/** Shortest interval, seconds. */
+const INTERVAL_MIN = 300;
+const DAY_MINUTES = 1440;
+const NAME = /^[0-9A-Za-z_][0-9A-Za-z_.-]{0,63}$/;
+
+/** What holds unless it is said otherwise: every night, two weeks. */
+const DEFAULTS = { intervalSeconds: 86_400, startMinute: 120, keepCount: 14 } as const;
+
+type Change = BackupBody<"changeBackupPolicy">;
+
+/** A rule that a request breaks. */
+class Refusal extends Error {
+  override readonly name = "Refusal";
+  readonly code: number;
+
+  constructor(code: number, detail: string) {
+    super(detail);
+    this.code = code;
+  }
+}
+
+/** Adds, changes or removes a policy. */
+export function onChangePolicy(s: BackupState, change: Change, token: Token): void {
+  if (change.store === undefined) return changePolicy(s, change, token);
+  checkStore(s, change.store, (problem) => {
+    if (problem !== "") return fail(s, token, Err.INVALID_ARGUMENT, problem);
+    changePolicy(s, change, token);
+  });
+}
+
+function changePolicy(s: BackupState, change: Change, token: Token): void {
+  const { policies } = s.reign!;
+  const known = policies.get(change.name);
+  let next: PolicyRecord;
+  try {
+    next = change.action === "add" ? added(s, change, known) : changed(s, change, known);
+  } catch (error) {
+    if (error instanceof Refusal) return fail(s, token, error.code, error.message);
+    throw error;
+  }
+  if (known?.busy === true) {
+    return fail(s, token, Err.BUSY, `Policy "${change.name}" is being changed; try again`);
+  }
+  const path = policyPath(next.name);
+  const left = known && unarchive(s, known.record, change.action === "remove" ? undefined : next);
+  const answer = () => {
+    left?.then();
+    note(s, "backupPolicy", { action: change.action, ...shown(s, next) });
+    reply<"changeBackupPolicy">(s, token, { policy: shown(s, next) });
+  };
+  const denied = ({ detail }: { readonly detail: string }) => {
+    if (known !== undefined) known.busy = false;
+    else policies.delete(next.name);
+    fail(s, token, Err.STORE_FAILED, `Nothing was changed, meta's store refuses it: ${detail}`);
+  };
+  const value = policyValue(next);
+  if (known === undefined) {
+    const state: PolicyState = { record: { ...next, enabled: false }, version: 0, busy: true };
+    policies.set(next.name, state);
+    return persist(s, [{ op: "create", path, value }], () => {
+      Object.assign(state, { record: next, busy: false });
+      answer();
+    }, denied);
+  }
+  known.busy = true;
+  const { version } = known;
+  if (change.action === "remove") {
+    return persist(s, [{ op: "delete", path, version }, ...left!.changes], () => {
+      policies.delete(next.name);
+      answer();
+    }, denied);
+  }
+  persist(s, [{ op: "set", path, value, version }, ...left!.changes], ([stored]) => {
+    Object.assign(known, { record: next, version: stored, busy: false });
+    answer();
+  }, denied);
+}
+
+function added(s: BackupState, change: Change, known: PolicyState | undefined): PolicyRecord {
+  const { name, store, tables } = change;
+  const invalid = (detail: string) => new Refusal(Err.INVALID_ARGUMENT, detail);
+  if (!NAME.test(name)) {
+    throw invalid(
+      `Policy name ${JSON.stringify(name)}: expected 1 to 64 letters, digits, "_", "." or "-"`,
+    );
+  }
+  if (known !== undefined) {
+    throw invalid(`Policy "${name}" exists; modify_backup_policy changes it`);
+  }
+  if (store === undefined) throw invalid("The store is missing: add_backup_policy -b STORE");
+  if (tables === undefined) throw invalid("Name the tables, or * for all");
+  const given = { ...withoutAbsent(change), archiveSeconds: change.archiveSeconds ?? 0 };
+  const archive = { archiveSeconds: 0, archiveEnd: 0 };
+  const none = { keepDaily: 0, keepMonthly: 0, ...archive, verify: "no" as const };
+  const start = { ...DEFAULTS, ...none, ...given, store, name };
+  return checked(s, { ...start, tables: idsOf(s.view, tables), enabled: true, slot: 0, since: 0 });
+}
+
+function changed(s: BackupState, change: Change, known: PolicyState | undefined): PolicyRecord {
+  const { name, action } = change;
+  if (known === undefined) {
+    const all = listNames([...s.reign!.policies.keys()].sort()) || "there is none";
+    throw new Refusal(Err.OBJECT_NOT_FOUND, `There is no policy "${name}": ${all}`);
+  }
+  const { record } = known;
+  if (action === "remove") return record;
+  if (action === "disable") return { ...record, enabled: false };
+  // What was missed meanwhile is not made up for.
+  if (action === "enable") return checked(s, { ...record, enabled: true });
+  const tables = change.tables === undefined
+    ? joined(s, record.tables, change)
+    : idsOf(s.view, change.tables);
+  const next = { ...record, ...withoutAbsent(change), ...archiving(s, change, record), tables };
+  const isRetimed = next.intervalSeconds !== record.intervalSeconds ||
+    next.startMinute !== record.startMinute;
+  return isRetimed
+    ? checked(s, next)
+    : { ...checked(s, next), slot: record.slot, since: record.since };
+}
+
+/** The numbers and the store that a change gives. */
+function withoutAbsent(change: Change): Partial<PolicyRecord> {
+  const { store, intervalSeconds, startMinute, keepCount, keepDaily, keepMonthly, verify } = change;
+  const given = { store, intervalSeconds, startMinute, keepCount, keepDaily, keepMonthly, verify };
+  return Object.fromEntries(Object.entries(given).filter(([, value]) => value !== undefined));
+}
+
+/** What is archived can be restored for as long as was promised, also when no more is. */
+function archiving(
+  { now }: BackupState,
+  { archiveSeconds }: Change,
+  before: Archiving,
+): Partial<Archiving> {
+  if (archiveSeconds === undefined) return {};
+  if (archiveSeconds > 0) return { archiveSeconds, archiveEnd: 0 };
+  return before.archiveSeconds === 0 || before.archiveEnd > 0
+    ? {}
+    : { archiveEnd: Math.floor(now.wall) };
+}
+
+function joined(
+  s: BackupState,
+  before: readonly TableId[],
+  { addTables, removeTables }: Change,
+): readonly TableId[] {
+  const { view } = s;
+  if (addTables.length + removeTables.length === 0) return before;
+  if (before.length === 0) {
+    throw new Refusal(Err.INVALID_ARGUMENT, "The policy is for all tables: none can join or leave");
+  }
+  // A table that does not exist any more is still known by its name.
+  const leaving = removeTables.map((name) =>
+    String(before.find((id) => nameIn(s, id) === name) ?? name)
+  );
+  const gone = new Set(idsOf(view, leaving, before));
+  const tables = [...new Set([...before, ...idsOf(view, addTables)])].filter((id) => !gone.has(id));
+  if (tables.length > 0) return tables;
+  throw new Refusal(Err.INVALID_ARGUMENT, "No table would be left; disable_backup_policy stops it");
+}
+
+/** Rules that hold for every policy. The present slot counts as served: the first backup is made at the next start. */
+function checked(s: BackupState, record: PolicyRecord): PolicyRecord {
+  const invalid = (detail: string) => new Refusal(Err.INVALID_ARGUMENT, detail);
+  const problem = storeProblem(s.view, record.store);
+  if (problem !== "") throw invalid(problem);
+  if (record.intervalSeconds < INTERVAL_MIN) {
+    throw invalid(`The interval is ${record.intervalSeconds} s, at least ${INTERVAL_MIN} s`);
+  }
+  const rival = rivalOf(s, record);
+  if (rival !== undefined) {
+    const { name, store } = rival;
+    throw invalid(
+      `Policy "${name}" archives some of the tables in "${store}"; a table has one archive`,
+    );
+  }
+  if (record.startMinute >= DAY_MINUTES) throw invalid("The start time is no time of day");
+  const slot = slotAt(record, s.now.wall, s.zoneMinutes);
+  return { ...record, slot, since: Math.floor(s.now.wall) };
+}
+
+/** Tables by name or number. @param others Numbers that are taken although there is no such table any more */
+export function idsOf(
+  view: ClusterView,
+  names: readonly string[],
+  others: readonly TableId[] = [],
+): TableId[] {
+  return [
+    ...new Set(names.map((name) => {
+      const id = view.tableNamed(name)?.tableId;
+      if (id !== undefined) return id;
+      const number = Number(name);
+      if (view.table(number) !== undefined || others.includes(number)) return number;
+      throw new Refusal(Err.OBJECT_NOT_FOUND, `There is no table "${name}"`);
+    })),
+  ];
+}
+
+/** Why tables were not found; `undefined` = it was something else. */
+export function refusalOf(error: unknown): { code: number; message: string } | undefined {
+  return error instanceof Refusal ? error : undefined;
+}
+
+function shown(
+  s: BackupState,
+  { slot: _, since: __, archiveEnd, ...record }: PolicyRecord,
+): BackupPolicy {
+  return {
+    ...record,
+    archiveSeconds: archiveEnd > 0 ? 0 : record.archiveSeconds,
+    tables: record.tables.map((id) => nameIn(s, id)),
+  };
+}
+
+/** Begins what is due. */
+export function tickPolicies(s: BackupState): void {
+  const { policies, runs } = s.reign!;
+  for (const policy of policies.values()) {
+    const { record, busy } = policy;
+    if (!record.enabled || busy || !isDue(record, s.now.wall, s.zoneMinutes)) continue;
+    // Never two of one policy: the next one is late.
+    if ([...runs.values()].some((run) => run.record.policy === record.name)) continue;
+    policy.busy = true;
+    const next = { ...record, slot: slotAt(record, s.now.wall, s.zoneMinutes) };
+    const path = policyPath(record.name);
+    const also = { op: "set", path, value: policyValue(next), version: policy.version } as const;
+    const tables = tablesOf(s.view, record);
+    const { store } = record;
+    startRun(s, { policy: record.name, store, tables, consistent: false, also }, (_, version) => {
+      Object.assign(policy, { record: next, version, busy: false });
+    }, () => policy.busy = false);
+  }
+}
+
+/** When the newest good backup of a policy was made, as far as meta remembers, Unix ms; 0 = never. */
+export function newestOf({ over, runs }: BackupReign, policy: string): number {
+  const good = [...over.values(), ...runs.values()]
+    .map(({ record }) => record)
+    .filter((record) => record.policy === policy && record.state === "done");
+  return Math.max(0, ...good.map(({ cutAt }) => cutAt));
+}
+
+type Told = BackupAnswer<"listBackupPolicies">["policies"][number];
+
+/** Policies and how they go. */
+export function onListPolicies(
+  s: BackupState,
+  { names, backups: count }: BackupBody<"listBackupPolicies">,
+  token: Token,
+): void {
+  const { policies } = s.reign!;
+  const missing = names.find((name) => !policies.has(name));
+  if (missing !== undefined) {
+    return fail(s, token, Err.OBJECT_NOT_FOUND, `There is no policy "${missing}"`);
+  }
+  const wanted = [...policies.values()].map(({ record }) => record)
+    .filter(({ name }) => names.length === 0 || names.includes(name))
+    .sort((a, b) => a.name < b.name ? -1 : 1);
+  const told: Told[] = [];
+  const next = (at: number) => {
+    const record = wanted[at];
+    if (record === undefined) return reply<"listBackupPolicies">(s, token, { policies: told });
+    const tell = (backups: BackupInfo[], moments: Told["moments"]) => {
+      told.push({ ...tellOf(s, record, backups), moments });
+      next(at + 1);
+    };
+    if (count === 0) return tell([], []);
+    const failed = ({ detail }: Trouble) => fail(s, token, Err.STORE_FAILED, detail);
+    lookAt(s, record.store, (shelf) => {
+      const own = backupsOf(shelf).map(({ info }) => info)
+        .filter(({ policy }) => policy === record.name);
+      momentsOf(s, record, (moments) => tell(own.slice(0, count), moments), failed);
+    }, failed);
+  };
+  next(0);
+}
+
+/** What of a policy's tables can be restored. */
+function momentsOf(
+  s: BackupState,
+  record: PolicyRecord,
+  done: (moments: Told["moments"]) => void,
+  failed: (trouble: Trouble) => void,
+): void {
+  const tables = [...s.view.tables].filter(({ tableId }) => archives(record, tableId));
+  if (tables.length === 0) return done([]);
+  restorable(s, record.store, tables.map(({ tableId }) => tableId), (spans) => {
+    done(tables.map(({ tableId, name: table }) => {
+      return { table, spans: [...spans.get(tableId) ?? []] };
+    }));
+  }, failed);
+}
+
+function tellOf(
+  s: BackupState,
+  record: PolicyRecord,
+  backups: BackupInfo[],
+): Omit<Told, "moments"> {
+  const newestAt = Math.max(newestOf(s.reign!, record.name), ...backups.map(({ cutAt }) => cutAt));
+  const nextAt = record.enabled ? Math.floor(nextDue(record, s.now.wall, s.zoneMinutes)) : 0;
+  const ageMs = s.now.wall - Math.max(newestAt, record.since);
+  const patienceMs = 2 * record.intervalSeconds * 1000;
+  const unsaved = tablesOf(s.view, record).filter((id) => {
+    const isListed = backups.some(({ tables }) => tables.some((table) => table.id === id));
+    return !isListed && !hasBackup(s, record.store, id);
+  });
+  const isForgotten = unsaved.some((id) => {
+    const madeAt = (s.view.table(id)?.createdAt ?? 0) * 1000;
+    return s.now.wall - Math.max(madeAt, record.since) > patienceMs;
+  });
+  const { backup = 0, problem = "" } = s.reign!.proofs.get(record.name) ?? {};
+  const isFine = ageMs <= patienceMs && !isForgotten && problem === "";
+  const healthy = !record.enabled || isFine;
+  return {
+    policy: shown(s, record),
+    nextAt,
+    newestAt,
+    healthy,
+    backups,
+    unsaved: unsaved.map((id) => nameIn(s, id)),
+    verified: { backup, problem },
+  };
+}

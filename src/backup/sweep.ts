@@ -1,0 +1,228 @@
+// Gives back what no backup of a store needs any more. Invariants: never while a backup is made there; an object goes when
+// two looks, a day apart by the store's own clock, found that no backup needs it, and another look at the backups finds none
+// that does; a listing is not believed if it lacks a backup that meta knows of; what cannot be read ends the sweep.
+// docs/internals/backup-format.md, "The sweep".
+
+import {
+  BACKUP_VERSION,
+  type BackupManifest,
+  type BackupPart,
+  type SweepList,
+} from "../schema/backup_records.ts";
+import { archiveLimit, findOldArchive } from "./archive_sweep.ts";
+import { atStore, type BackupState, type Shelf } from "./backup_state.ts";
+import type { ListedName, Trouble } from "./io.ts";
+import { beginRemoval, endRemoval, forget, REMOVAL_MS, unlessPinned } from "./removal.ts";
+import { listAll, lookAt } from "./shelf.ts";
+
+/** By the store's clock: an object, and the first look that found it useless, are at least so old. */
+const AGE_MS = 86_400_000;
+/** Objects that one sweep remembers, and removes in one request. */
+const LIST_MAX = 50_000;
+const REMOVE_MAX = 100;
+/** Parts that are read at the same time. */
+const READS_MAX = 8;
+/** Folders that are swept. */
+const FOLDERS = ["tables/", "parts/", "tails/"] as const;
+const LISTS = "sweep/";
+
+/** A sweep on its way. */
+interface Sweep {
+  readonly store: string;
+  /** Names of objects that a backup needs. */
+  readonly needed: Set<string>;
+  /** Manifests whose parts were looked at. */
+  readonly read: Set<string>;
+  /** Older bundles and restore points are of no use, by the store's clock, Unix ms. */
+  archiveBefore: number;
+  readonly failed: (trouble: Trouble) => void;
+}
+
+/** Sweeps a store. @param ended With how many objects are gone, or why none is */
+export function sweep(
+  s: BackupState,
+  store: string,
+  ended: (removed: number, problem: string) => void,
+): void {
+  const { unreadable, removals } = s.reign!;
+  if (unreadable !== "") return ended(0, unreadable);
+  if (removals.has(store)) return ended(0, "an earlier removal may still be on its way");
+  // Absent: nothing was ever written there.
+  const failed = ({ kind, detail }: Trouble) => ended(0, kind === "absent" ? "" : detail);
+  const own: Sweep = {
+    store,
+    needed: new Set(),
+    read: new Set(),
+    archiveBefore: Infinity,
+    failed,
+  };
+  collect(s, own, () =>
+    findUseless(s, own, (useless) =>
+      compare(s, own, useless, (twice) => {
+        if (twice.length === 0 && own.archiveBefore === 0) return ended(0, "");
+        // Backups may have come since, also from a leader that leads no more.
+        collect(s, own, () =>
+          findOldArchive(s, store, own.archiveBefore, (old) => {
+            const names = twice.filter((name) => !own.needed.has(name));
+            removeAll(s, own, [...names, ...old], (removed) => ended(removed, ""));
+          }, failed));
+      })));
+}
+
+/** A backup is to be made there: a sweep has to wait. */
+function isWanted(s: BackupState, store: string): boolean {
+  return [...s.reign!.runs.values()].some(({ record }) => record.store === store);
+}
+
+/** Adds to `needed` what the backups of the store need. */
+function collect(s: BackupState, own: Sweep, done: () => void): void {
+  const { store, failed } = own;
+  if (isWanted(s, store)) return failed({ kind: "busy", detail: "a backup is being made" });
+  unlessPinned(s, store, () =>
+    lookAt(s, store, (shelf) =>
+      checkKnown(s, own, shelf, () => {
+        const broken = [...shelf.backups.values()].find(({ problem }) => problem !== "");
+        if (broken !== undefined) {
+          return failed({ kind: "wrong", detail: `${broken.object}: ${broken.problem}` });
+        }
+        own.archiveBefore = Math.min(own.archiveBefore, archiveLimit(s, store, shelf));
+        const unread = [...shelf.backups.keys()].filter((name) => !own.read.has(name));
+        readManifests(s, own, unread, done);
+      }), failed), failed);
+}
+
+/** Every backup that meta knows of is listed, or certainly gone. */
+function checkKnown(s: BackupState, own: Sweep, shelf: Shelf, done: () => void): void {
+  const known = [...s.reign!.over.values()].map(({ record }) => record)
+    .filter(({ store, state }) => store === own.store && state === "done");
+  const missing = known.find(({ point }) => !shelf.backups.has(point));
+  if (missing === undefined) return done();
+  atStore(s, own.store, { op: "get", name: missing.point }, () => {
+    own.failed({ kind: "wrong", detail: `the listing lacks ${missing.point}` });
+  }, (trouble) => {
+    if (trouble.kind !== "absent") return own.failed(trouble);
+    forget(s, missing.backup, () => checkKnown(s, own, shelf, done));
+  });
+}
+
+function readManifests(
+  s: BackupState,
+  own: Sweep,
+  unread: readonly string[],
+  done: () => void,
+): void {
+  const [name, ...rest] = unread;
+  if (name === undefined) return done();
+  atStore(s, own.store, { op: "get", name }, (record) => {
+    const parts = (record as BackupManifest).tables.flatMap((table) => table.parts)
+      .map(({ object }) => object).filter((object) => !own.needed.has(object));
+    readParts(s, own, parts, () => {
+      own.read.add(name);
+      readManifests(s, own, rest, done);
+    });
+  }, own.failed);
+}
+
+function readParts(s: BackupState, own: Sweep, parts: readonly string[], done: () => void): void {
+  let [at, left, isOver] = [0, parts.length, false];
+  if (left === 0) return done();
+  const next = () => {
+    const name = parts[at++];
+    if (name === undefined || isOver) return;
+    atStore(s, own.store, { op: "get", name }, (record) => {
+      const { files, tail } = record as BackupPart;
+      own.needed.add(name);
+      if (tail !== undefined) own.needed.add(tail.object);
+      for (const file of files) own.needed.add(`tables/${file.name.slice(0, 2)}/${file.name}`);
+      if (--left === 0) done();
+      else next();
+    }, (trouble) => {
+      const isGone = trouble.kind === "absent";
+      const damage = { kind: "wrong", detail: `A backup is damaged, ${name} is missing` };
+      if (!isOver) own.failed(isGone ? damage : trouble);
+      isOver = true;
+    });
+  };
+  for (let i = 0; i < READS_MAX; i++) next();
+}
+
+/** What no backup needs now. */
+function findUseless(
+  s: BackupState,
+  own: Sweep,
+  done: (useless: readonly ListedName[]) => void,
+): void {
+  const useless: ListedName[] = [];
+  const next = (at: number) => {
+    const folder = FOLDERS[at];
+    if (folder === undefined) return done(useless);
+    listAll(s, own.store, folder, (listed) => {
+      for (const object of listed) {
+        if (useless.length < LIST_MAX && !own.needed.has(object.name)) useless.push(object);
+      }
+      next(at + 1);
+    }, own.failed);
+  };
+  next(0);
+}
+
+/** Remembers what is useless, and finds what was so a day ago. The store tells the time: it dates what is written. */
+function compare(
+  s: BackupState,
+  own: Sweep,
+  useless: readonly ListedName[],
+  done: (twice: readonly string[]) => void,
+): void {
+  const names = useless.map(({ name }) => name);
+  const { store, failed, archiveBefore } = own;
+  const record: SweepList = { version: BACKUP_VERSION, requires: [], names, archiveBefore };
+  const now = String(Math.floor(s.now.wall)).padStart(13, "0");
+  const list = `${LISTS}${now}.${s.reign!.epoch}`;
+  atStore(s, store, { op: "put", name: list, record }, () =>
+    listAll(s, store, LISTS, (lists) => {
+      const at = lists.find(({ name }) => name === list)?.modifiedAt;
+      if (at === undefined) {
+        return failed({ kind: "wrong", detail: "the listing lacks what was just written" });
+      }
+      const isOld = ({ modifiedAt }: ListedName) => modifiedAt <= at - AGE_MS;
+      // The newest of the old ones: what it lacks was needed or new then.
+      const old = lists.filter(isOld).toSorted((a, b) => b.modifiedAt - a.modifiedAt);
+      if (old[0] === undefined) {
+        own.archiveBefore = 0;
+        return done([]);
+      }
+      atStore(s, store, { op: "get", name: old[0].name }, (earlier) => {
+        const then = earlier as SweepList;
+        const before = new Set(then.names);
+        own.archiveBefore = Math.min(archiveBefore, then.archiveBefore ?? 0);
+        const twice = useless.filter((object) => before.has(object.name) && isOld(object));
+        const gone = old.slice(1).map(({ name }) => name);
+        atStore(s, store, { op: "remove", names: gone }, () => {
+          done(twice.map(({ name }) => name));
+        }, failed);
+      }, failed);
+    }, failed), failed);
+}
+
+/** Removes objects, until a backup is to be made. */
+function removeAll(
+  s: BackupState,
+  own: Sweep,
+  names: readonly string[],
+  done: (removed: number) => void,
+): void {
+  const { store } = own;
+  const next = (at: number) => {
+    const some = names.slice(at, at + REMOVE_MAX);
+    if (some.length === 0 || isWanted(s, store)) {
+      endRemoval(s, store);
+      return done(Math.min(at, names.length));
+    }
+    atStore(s, store, { op: "remove", names: some }, () => next(at + REMOVE_MAX), (trouble) => {
+      s.reign!.removals.set(store, s.now.mono + REMOVAL_MS);
+      own.failed(trouble);
+    });
+  };
+  if (names.length === 0) return done(0);
+  beginRemoval(s, store, () => next(0), own.failed);
+}

@@ -1,0 +1,91 @@
+// Rows of one key as they are stored: what a client asks for that evaluates commands on keys in several partitions by itself
+// (apart_scene.ts). Clients of Redis cannot send it: fronts and scripts know the names in command_table.ts only.
+
+import { decode, encode } from "../../../schema/codec/codec.ts";
+import {
+  bool,
+  bytes,
+  list,
+  type Of,
+  optional,
+  str,
+  struct,
+  u32,
+  u53,
+  withDefault,
+} from "../../../schema/codec/field.ts";
+import {
+  BYTES_PER_STEP,
+  type Command,
+  command,
+  type CommandCall,
+  ROWS_READ_MAX,
+  type Scene,
+  STEPS_PER_ROW,
+  type StructureRules,
+} from "../command.ts";
+import { headExpiryMs } from "../heads.ts";
+
+/** Rows of a key in the order in which they are asked for. */
+const wantedRows = struct({
+  single: list(bytes, ROWS_READ_MAX),
+  /** `from` inclusive, `to` exclusive. */
+  ranges: list(struct({ from: bytes, to: bytes, isReverse: bool, count: u32 }), ROWS_READ_MAX),
+});
+export type WantedRows = Of<typeof wantedRows>;
+
+const foundRows = struct({
+  /** Unix ms, as the server's clock has it. */
+  nowMs: u53,
+  rules: struct({
+    hasCollections: bool,
+    hasPlainExpiry: bool,
+    isSlotted: bool,
+    defaultTtlSeconds: u32,
+  }),
+  single: list(optional(struct({ value: bytes, expireTs: u32 })), ROWS_READ_MAX),
+  ranges: list(list(struct({ sortKey: bytes, value: bytes }), ROWS_READ_MAX), ROWS_READ_MAX),
+  /** It belongs to the rules, and was appended later. */
+  keyspaceEvents: withDefault(str, ""),
+});
+export type FoundRows = Omit<Of<typeof foundRows>, "keyspaceEvents"> & {
+  readonly rules: StructureRules;
+};
+
+function readRows(scene: Scene, [hashKey, wanted]: readonly Uint8Array[]) {
+  const { single, ranges } = decode(wantedRows, wanted!, "wanted rows");
+  const view = scene.view(hashKey!);
+  const { hasCollections, hasPlainExpiry, isSlotted, defaultTtlSeconds } = scene.rules;
+  const found = encode(foundRows, {
+    nowMs: scene.nowMs,
+    rules: { hasCollections, hasPlainExpiry, isSlotted, defaultTtlSeconds },
+    keyspaceEvents: scene.rules.keyspaceEvents ?? "",
+    single: single.map((sortKey) => {
+      const row = view.get(sortKey);
+      // The server decides whether a key has expired, so that the rows agree with the version that it reports.
+      const expiresAtMs = row && sortKey.length === 0 ? headExpiryMs(row.value, row.expireTs) : 0;
+      return expiresAtMs !== 0 && expiresAtMs <= scene.nowMs ? undefined : row;
+    }),
+    ranges: ranges.map(({ from, to, isReverse, count }) => {
+      const rows = view.range(from, to, isReverse, count);
+      scene.pay(rows.length * STEPS_PER_ROW);
+      return [...rows];
+    }),
+  });
+  scene.pay(found.length / BYTES_PER_STEP);
+  return { kind: "bytes", value: found } as const;
+}
+
+/** See the file comment. */
+export const STORED_ROWS: Command = command("generic", "stored rows", 3, "read", readRows);
+
+/** Asks for rows of a hash key. */
+export function storedRowsCall(hashKey: Uint8Array, wanted: WantedRows): CommandCall {
+  return { name: STORED_ROWS.name, args: [hashKey, encode(wantedRows, wanted)] };
+}
+
+/** What the server answers. Its byte strings may be views. */
+export function foundRowsIn(answer: Uint8Array): FoundRows {
+  const { keyspaceEvents, ...found } = decode(foundRows, answer, "stored rows");
+  return { ...found, rules: { ...found.rules, keyspaceEvents } };
+}

@@ -1,0 +1,207 @@
+// The shape of a data command: what a front must know to route it, and how it is evaluated on the primary. An evaluator
+// is pure: it reads rows through a view, pushes puts and deletes into it, and answers. Several commands of one request
+// see each other's changes; one that answers with an error has changed nothing.
+
+import { fromUtf8 } from "../../base/bytes.ts";
+import type { Reply } from "./reply.ts";
+
+/** A command as it was sent: its name in any case, and its arguments without it. */
+export interface CommandCall {
+  readonly name: string;
+  readonly args: readonly Uint8Array[];
+}
+
+/** Evaluates one call (command_table.ts). It is passed on as a value: servers load the table of commands when it is needed. */
+export type Evaluate = (scene: Scene, call: CommandCall) => Reply;
+
+/** A row of a key: its sort key, and what was stored there. */
+export interface Row {
+  readonly sortKey: Uint8Array;
+  readonly value: Uint8Array;
+}
+
+/** A row read by its key. */
+export interface StoredRow {
+  readonly value: Uint8Array;
+  /** Seconds since 2016; 0 = never. */
+  readonly expireTs: number;
+}
+
+/** The rows of one hash key, with everything in flight and the commands before. */
+export interface KeyView {
+  /** `undefined`: no such row, or its own end has come. */
+  get(sortKey: Uint8Array): StoredRow | undefined;
+  /**
+   * Rows from `from` up to `to` (exclusive), at most `count` of them, whose bytes it pays for. It may throw to have them
+   * read first: the command is then evaluated again, from its beginning.
+   *
+   * @param reverse From the upper end downwards.
+   * @param having Rows with another value are not needed, and may be left out.
+   */
+  range(
+    from: Uint8Array,
+    to: Uint8Array,
+    reverse: boolean,
+    count: number,
+    having?: Uint8Array,
+  ): readonly Row[];
+  /** @param expireTs Seconds since 2016; 0 = never, whatever the table's default. */
+  put(sortKey: Uint8Array, value: Uint8Array, expireTs: number): void;
+  remove(sortKey: Uint8Array): void;
+}
+
+/** What a table says about the structures in it. */
+export interface StructureRules {
+  /** Hashes, sets, sorted sets and lists may be made, not only strings. */
+  readonly hasCollections: boolean;
+  /** Strings with an expiry are stored plainly, with whole seconds. */
+  readonly hasPlainExpiry: boolean;
+  /** Keys are placed by Redis' slots. */
+  readonly isSlotted: boolean;
+  /** Seconds that a new key lives if the command says nothing; 0 = for ever. */
+  readonly defaultTtlSeconds: number;
+  /** The flags of keyspace notifications; absent or "" if they are off. */
+  readonly keyspaceEvents?: string | undefined;
+}
+
+/** What a command has besides its arguments. */
+export interface Scene {
+  readonly rules: StructureRules;
+  /** The table has one partition: all of its keys live together. */
+  readonly isWhole: boolean;
+  /** Who has asked sends what scripts publish. @default false */
+  readonly mayPublish?: boolean;
+  /** Unix milliseconds, the same for all commands of a request. */
+  readonly nowMs: number;
+  /** Rows of a hash key; the same object each time. */
+  view(hashKey: Uint8Array): KeyView;
+  /** A number that no other life of a collection in this partition has. */
+  nextGeneration(): bigint;
+  /** 0 to below 1. */
+  chance(): number;
+  /** Says that something takes long, in steps of a script: 100 ns each. What goes beyond the request's share ends it. */
+  pay(steps: number): void;
+  /** Does a part of a command; if it answers with an error, what it pushed into views is forgotten. */
+  attempt(work: () => Reply): Reply;
+}
+
+/** Rows that one command goes over. */
+const ROWS_MAX = 100_000;
+
+/** Refuses what would go over more. @param rows So many there are, or were found @throws {Refusal} */
+export function checkRows(rows: number): void {
+  if (rows <= ROWS_MAX) return;
+  throw new Refusal(`ERR the command would go over more than ${ROWS_MAX} members`);
+}
+
+/** So many are enough to find out that they are too many. */
+export const ROWS_READ_MAX = ROWS_MAX + 1;
+
+/** What the commands of one request may do together; docs/develop/redis-compatibility.md, "Limits". */
+export const TOGETHER_MAX = {
+  changedBytes: 4 * 1024 * 1024,
+  /** They have to fit into a frame. */
+  answerBytes: 8 * 1024 * 1024,
+  /** Long work, as of ten scripts: a second, in which no other client is served. */
+  steps: 10_000_000,
+} as const;
+
+/** What values cost that are read. */
+export const BYTES_PER_STEP = 128;
+/** What rows cost: a command may read those of many keys, or of one many times. */
+export const STEPS_PER_ROW = 4;
+
+/** Where the keys are among the arguments, as COMMAND says it: the name has number 0, -1 is the last argument. */
+export interface KeyPlaces {
+  readonly first: number;
+  readonly last: number;
+  readonly step: number;
+}
+
+/**
+ * How the answers for single keys become one, if the keys of a command are not together and it is sent key by key:
+ * integers are added up; arrays follow each other; OK if all of them say so; or it is refused.
+ */
+export type Joining = "sum" | "concat" | "ok" | "never";
+
+export type CommandGroup =
+  | "string"
+  | "generic"
+  | "hash"
+  | "set"
+  | "sorted_set"
+  | "list"
+  | "geo"
+  | "hyperloglog"
+  | "bitmap"
+  | "scripting"
+  | "stream";
+
+export interface Command {
+  /** Lower case. */
+  readonly name: string;
+  /** As COMMAND says it: arguments with the name; -n = at least n. */
+  readonly arity: number;
+  readonly access: "read" | "write";
+  /** What COMMAND adds to `readonly` or `write`. */
+  readonly flags: readonly ("denyoom" | "fast" | "movablekeys")[];
+  readonly keys: KeyPlaces;
+  /** Finds the keys of a command whose arguments say where they are. */
+  readonly findKeys?: ((args: readonly Uint8Array[]) => readonly Uint8Array[]) | undefined;
+  readonly group: CommandGroup;
+  readonly joining: Joining;
+  /**
+   * @param args Without the name; their number fits the arity.
+   * @throws {Refusal} What is answered instead; nothing is changed then.
+   */
+  readonly evaluate: (scene: Scene, args: readonly Uint8Array[]) => Reply;
+}
+
+/** Most commands have one key, the first argument. */
+export const FIRST_KEY: KeyPlaces = { first: 1, last: 1, step: 1 };
+/** Others have two, or nothing else. */
+export const TWO_KEYS: { readonly keys: KeyPlaces } = { keys: { first: 1, last: 2, step: 1 } };
+export const ALL_KEYS: { readonly keys: KeyPlaces } = { keys: { first: 1, last: -1, step: 1 } };
+
+/** What a table of commands says of one that has a single key, or is as others are. */
+export function command(
+  group: CommandGroup,
+  name: string,
+  arity: number,
+  kind: "read" | "read fast" | "write" | "write fast" | "write denyoom" | "write denyoom fast",
+  evaluate: Command["evaluate"],
+  more: Partial<Pick<Command, "keys" | "findKeys" | "joining">> = {},
+): Command {
+  const [access, ...flags] = kind.split(" ") as [Command["access"], ...Command["flags"]];
+  const movable = more.findKeys === undefined ? [] : ["movablekeys" as const];
+  const all = [...flags, ...movable];
+  return {
+    group,
+    name,
+    arity,
+    access,
+    flags: all,
+    keys: FIRST_KEY,
+    joining: "never",
+    evaluate,
+    ...more,
+  };
+}
+
+/** An argument as a word of the protocol: upper case, and "" for what is too long to be one. */
+export function wordOf(arg: Uint8Array | undefined): string {
+  if (arg === undefined || arg.length > WORD_BYTES_MAX) return "";
+  return fromUtf8(arg).toUpperCase();
+}
+
+const WORD_BYTES_MAX = 16;
+
+/** The text of an error reply, thrown by evaluators. */
+export class Refusal extends Error {
+  override readonly name = "Refusal";
+}
+
+export const SYNTAX_ERROR = "ERR syntax error";
+export const NOT_INTEGER = "ERR value is not an integer or out of range";
+export const NOT_FLOAT = "ERR value is not a valid float";
+export const WRONG_TYPE = "WRONGTYPE Operation against a key holding the wrong kind of value";

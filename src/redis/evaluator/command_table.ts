@@ -1,0 +1,159 @@
+// All data commands, once: fronts route by this table and answer COMMAND from it, servers evaluate by it. What is not
+// here is an unknown command.
+
+import { fromUtf8 } from "../../base/bytes.ts";
+import { ALGEBRA_COMMANDS } from "./algebra.ts";
+import { STORED_ROWS } from "./apart/stored_rows.ts";
+import { BIT_FIELD_COMMANDS } from "./strings/bit_fields.ts";
+import { BIT_COMMANDS } from "./strings/bits.ts";
+import { type Command, type CommandCall, Refusal, type Scene } from "./command.ts";
+import { DUMP_COMMANDS } from "./dump/dump.ts";
+import { eventsOf } from "./events/command_events.ts";
+import { EventRecorder, recordsEvents } from "./events/recorder.ts";
+import { RESTORE_ROWS } from "./dump/staged_restore.ts";
+import { functionCommands } from "./scripts/functions.ts";
+import { GEO_COMMANDS } from "./geo/geo.ts";
+import { HASH_COMMANDS } from "./hashes.ts";
+import { KEY_COMMANDS } from "./keys.ts";
+import { LIST_COMMANDS } from "./lists.ts";
+import type { Reply } from "./reply.ts";
+import { type Scriptable, scriptCommands } from "./scripts/scripts.ts";
+import { SET_COMMANDS } from "./sets.ts";
+import { SORTED_SET_COMMANDS } from "./sorted_sets.ts";
+import { SORT_COMMANDS } from "./sort.ts";
+import { STREAM_INFO } from "./streams/info.ts";
+import { PENDING_COMMANDS } from "./streams/pending.ts";
+import { STREAM_READS } from "./streams/reads.ts";
+import { STREAM_COMMANDS } from "./streams/streams.ts";
+import { COMMON_TEXT_COMMANDS } from "./strings/common_text.ts";
+import { HYPERLOGLOG_COMMANDS } from "./strings/hyperloglog.ts";
+import { STRING_COMMANDS } from "./strings/strings.ts";
+
+const SCRIPTABLE: Scriptable = {
+  evaluate,
+  find: (name) => COMMANDS.get(name),
+  keysOf: ({ name, args }) => keysNamedBy(COMMANDS.get(name)!, args),
+};
+
+/** By name, in lower case. */
+export const COMMANDS: ReadonlyMap<string, Command> = new Map(
+  [
+    STRING_COMMANDS,
+    KEY_COMMANDS,
+    HASH_COMMANDS,
+    SET_COMMANDS,
+    SORTED_SET_COMMANDS,
+    LIST_COMMANDS,
+    ALGEBRA_COMMANDS,
+    GEO_COMMANDS,
+    BIT_COMMANDS,
+    BIT_FIELD_COMMANDS,
+    COMMON_TEXT_COMMANDS,
+    HYPERLOGLOG_COMMANDS,
+    SORT_COMMANDS,
+    DUMP_COMMANDS,
+    STREAM_COMMANDS,
+    STREAM_READS,
+    PENDING_COMMANDS,
+    STREAM_INFO,
+    scriptCommands(SCRIPTABLE),
+    functionCommands(SCRIPTABLE),
+  ].flat().map((one) => [one.name, one]),
+);
+
+/** Commands that only gateways and the client library send. Redis clients and scripts cannot name them. */
+const INTERNAL: readonly Command[] = [STORED_ROWS, RESTORE_ROWS];
+
+/** The command that a call names, or the error it is answered with. */
+export function commandOf({ name, args }: CommandCall): Command | string {
+  const known = COMMANDS.get(name) ?? COMMANDS.get(name.toLowerCase()) ??
+    INTERNAL.find((one) => one.name === name);
+  if (known === undefined) return unknownCommand(name, args);
+  const { arity } = known;
+  const given = args.length + 1;
+  if (arity < 0 ? given >= -arity : given === arity) return known;
+  return `ERR wrong number of arguments for '${known.name}' command`;
+}
+
+const SHOWN_CHARS = 128;
+
+/** What Redis says to a name that it does not know. */
+export function unknownCommand(name: string, args: readonly Uint8Array[]): string {
+  let shown = "";
+  for (const arg of args) {
+    if (shown.length >= SHOWN_CHARS) break;
+    shown += `'${fromUtf8(arg.subarray(0, SHOWN_CHARS - shown.length))}' `;
+  }
+  const text = `ERR unknown command '${
+    name.slice(0, SHOWN_CHARS)
+  }', with args beginning with: ${shown}`;
+  // An error is one line.
+  return text.replace(/[\r\n]/g, " ");
+}
+
+/** The keys of a call of a command. */
+export function keysOf(
+  command: Pick<Command, "keys" | "findKeys">,
+  args: readonly Uint8Array[],
+): readonly Uint8Array[] {
+  if (command.findKeys !== undefined) return command.findKeys(args);
+  const { first, last, step } = command.keys;
+  const end = last < 0 ? args.length + last : last - 1;
+  const keys: Uint8Array[] = [];
+  for (let i = first - 1; i <= end; i += step) keys.push(args[i]!);
+  return keys;
+}
+
+/** The keys of a command; none if its arguments do not say where they are: the server says what is wrong with it. */
+export function keysNamedBy(
+  command: Pick<Command, "keys" | "findKeys">,
+  args: readonly Uint8Array[],
+): readonly Uint8Array[] {
+  if (command.findKeys === undefined && command.keys.first === 0) return [];
+  try {
+    return keysOf(command, args);
+  } catch (error) {
+    if (error instanceof Refusal) return [];
+    throw error;
+  }
+}
+
+/**
+ * Evaluates one call. With an error as the answer, what was pushed into views has to be forgotten.
+ *
+ * @throws What a view throws to have rows read first.
+ */
+export function evaluate(scene: Scene, call: CommandCall): Reply {
+  const command = commandOf(call);
+  if (typeof command === "string") return { kind: "error", text: command };
+  try {
+    const isRecorded = command.access === "write" && recordsEvents(scene.rules) &&
+      command.group !== "scripting";
+    if (!isRecorded) return command.evaluate(scene, call.args);
+    const recorder = new EventRecorder(scene);
+    const reply = command.evaluate(recorder, call.args);
+    recorder.finish((change) => eventsOf(command.name, call.args, change));
+    return reply;
+  } catch (error) {
+    if (error instanceof Refusal) return { kind: "error", text: error.message };
+    throw error;
+  }
+}
+
+/** What commands see where nothing is stored. */
+const NOTHING: Scene = {
+  rules: { hasCollections: true, hasPlainExpiry: false, isSlotted: false, defaultTtlSeconds: 0 },
+  isWhole: false,
+  nowMs: 0,
+  view: () => ({ get: () => undefined, range: () => [], put: () => {}, remove: () => {} }),
+  nextGeneration: () => 0n,
+  pay: () => {},
+  chance: () => 0,
+  attempt: (work) => work(),
+};
+
+/** The error that a call gets wherever there is nothing: its arguments are wrong. */
+export function argumentProblem(call: CommandCall): Reply | undefined {
+  const reply = evaluate(NOTHING, call);
+  return reply.kind === "error" ? reply : undefined;
+}

@@ -1,0 +1,159 @@
+// Reads the parts of what Redis dumps: lengths, numbers, strings. Whatever is not as it should be ends it with one error,
+// and what compressed strings become is bounded.
+
+import { utf8 } from "../../../base/bytes.ts";
+import { Refusal } from "../command.ts";
+
+const BAD_FORMAT = "ERR Bad data format";
+/** What all strings of a dump may have together: more cannot be written at once. */
+const EXPANDED_BYTES_MAX = 8 * 1024 * 1024;
+/** Elements that a write has room for: each takes 14 bytes at least. Those of a small payload may be millions. */
+const ELEMENTS_MAX = 300_000;
+
+/** @returns The same number. @throws {Refusal} If so many elements cannot be written at once */
+export function fewElements(count: number): number {
+  if (count <= ELEMENTS_MAX) return count;
+  throw new Refusal(`ERR the value has more than ${ELEMENTS_MAX} elements`);
+}
+
+/** In the first two bits of a length: it is none, but says how a string is stored. */
+const SPECIAL = 3;
+const INTEGER_BYTES = [1, 2, 4];
+const LZF = 3;
+
+/** See the file comment. */
+export class DumpReader {
+  at = 0;
+  readonly #bytes: Uint8Array;
+  readonly #view: DataView;
+  #expanded = 0;
+
+  constructor(bytes: Uint8Array) {
+    this.#bytes = bytes;
+    this.#view = new DataView(bytes.buffer, bytes.byteOffset, bytes.length);
+  }
+
+  get left(): number {
+    return this.#bytes.length - this.at;
+  }
+
+  fail(): never {
+    throw new Refusal(BAD_FORMAT);
+  }
+
+  /** @returns Where the skipped part begins. */
+  skip(count: number): number {
+    if (count > this.left) this.fail();
+    this.at += count;
+    return this.at - count;
+  }
+
+  /** A view. */
+  bytes(count: number): Uint8Array {
+    const from = this.skip(count);
+    return this.#bytes.subarray(from, from + count);
+  }
+
+  byte(): number {
+    return this.#view.getUint8(this.skip(1));
+  }
+
+  /** Without a sign, the last byte first. @param size Bytes, at most 6 */
+  uint(size: number): number {
+    let value = 0;
+    const from = this.skip(size);
+    for (let i = size - 1; i >= 0; i--) value = value * 0x100 + this.#bytes[from + i]!;
+    return value;
+  }
+
+  bigEndian(size: number): number {
+    let value = 0;
+    for (let i = 0; i < size; i++) value = value * 0x100 + this.byte();
+    return value;
+  }
+
+  /** With a sign, the last byte first. */
+  int(size: number): number | bigint {
+    if (size === 8) return this.#view.getBigInt64(this.skip(8), true);
+    const value = this.uint(size);
+    const span = 2 ** (8 * size);
+    return value < span / 2 ? value : value - span;
+  }
+
+  double(): number {
+    return this.#view.getFloat64(this.skip(8), true);
+  }
+
+  /** How many elements follow. */
+  count(): number {
+    const first = this.byte();
+    if (first >> 6 === SPECIAL) this.fail();
+    return this.#length(first);
+  }
+
+  /** A length that may have all 64 bits. */
+  bigCount(): bigint {
+    if (this.#bytes[this.at] !== 0x81) return BigInt(this.count());
+    return this.#view.getBigUint64(this.skip(9) + 1);
+  }
+
+  #length(first: number): number {
+    if (first < 0x40) return first;
+    if (first < 0x80) return ((first & 0x3f) << 8) | this.byte();
+    if (first === 0x80) return this.bigEndian(4);
+    if (first !== 0x81) this.fail();
+    const length = this.bigEndian(8);
+    return Number.isSafeInteger(length) ? length : this.fail();
+  }
+
+  string(): Uint8Array {
+    const first = this.byte();
+    if (first >> 6 !== SPECIAL) return this.bytes(this.#length(first));
+    const how = first & 0x3f;
+    if (how !== LZF) {
+      const size = INTEGER_BYTES[how];
+      return size === undefined ? this.fail() : utf8(String(this.int(size)));
+    }
+    const packed = this.count();
+    const length = this.count();
+    this.#expanded += length;
+    if (this.#expanded > EXPANDED_BYTES_MAX) {
+      throw new Refusal(`ERR the value has more than ${EXPANDED_BYTES_MAX} bytes`);
+    }
+    return expandLzf(this.bytes(packed), length) ?? this.fail();
+  }
+}
+
+/** From here on a byte says how much is copied, and from where; below, how many bytes follow as they are. */
+const COPY = 0x20;
+/** The length goes on in the next byte. */
+const LONG = 7;
+
+/**
+ * Undoes LZF: parts that are copied from before, and parts that stand there as they are.
+ *
+ * @returns `undefined`: the bytes do not become a text of this length.
+ */
+function expandLzf(packed: Uint8Array, length: number): Uint8Array | undefined {
+  const out = new Uint8Array(length);
+  let at = 0;
+  for (let i = 0; i < packed.length;) {
+    const control = packed[i++]!;
+    if (control < COPY) {
+      const end = i + control + 1;
+      if (end > packed.length || at + control + 1 > length) return undefined;
+      out.set(packed.subarray(i, end), at);
+      at += control + 1;
+      i = end;
+      continue;
+    }
+    let count = control >> 5;
+    if (count === LONG) count += packed[i++] ?? 0;
+    count += 2;
+    let from = at - ((control & 0x1f) << 8) - (packed[i++] ?? length) - 1;
+    if (from < 0 || at + count > length) return undefined;
+    // Byte by byte: what is copied may reach into itself.
+    while (count-- > 0) out[at++] = out[from++]!;
+  }
+  return at === length ? out : undefined;
+}

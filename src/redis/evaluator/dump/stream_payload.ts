@@ -1,0 +1,185 @@
+// Streams in Redis's dump format. The versions of Redis 5.0 to 7.2 are read, and that of Redis 7.0 is written. Entries are stored in
+// nodes: each is a listpack whose IDs are differences to the node's ID, and whose entries may omit the node's field names.
+
+import { compareBytes, concatBytes, latin } from "../../../base/bytes.ts";
+import { entryNameBytes, entryNameFrom } from "../heads.ts";
+import { nameOf } from "../streams/entries.ts";
+import { type Consumer, type Delivery, UNKNOWN } from "../streams/groups.ts";
+import type { PackedEntry } from "../streams/nodes.ts";
+import { type DumpReader, fewElements } from "./dump_reader.ts";
+import { lengthBytes, listpackBytes, stringBytes } from "./dump_writer.ts";
+import { readListpack } from "./packed_lists.ts";
+
+interface GroupContent {
+  readonly name: Uint8Array;
+  readonly last: bigint;
+  readonly read: number;
+  readonly consumers: readonly Omit<Consumer, "pending">[];
+  /** In ascending order of IDs. */
+  readonly pending: readonly (readonly [id: bigint, delivery: Delivery])[];
+}
+
+export interface StreamContent {
+  readonly type: "stream";
+  readonly entries: readonly PackedEntry[];
+  readonly last: bigint;
+  readonly deleted: bigint;
+  readonly added: bigint;
+  /** In ascending order of names. */
+  readonly groups: readonly GroupContent[];
+}
+
+/** The version of the stream format by the type byte of a payload. */
+export const STREAM_VERSIONS: ReadonlyMap<number, number> = new Map([[15, 1], [19, 2], [21, 3]]);
+
+/** The flags of an entry. */
+const DELETED = 1;
+const SAME_FIELDS = 2;
+const NODE_ENTRIES = 100;
+
+function readId(reader: DumpReader): bigint {
+  return nameOf(reader.bigCount(), reader.bigCount());
+}
+
+function readTime(reader: DumpReader): number {
+  return Math.max(0, Number(reader.int(8)));
+}
+
+/** Appends the entries of the next node that are not deleted. */
+function readNode(reader: DumpReader, entries: PackedEntry[]): void {
+  const key = reader.string();
+  if (key.length !== 16) reader.fail();
+  const base = entryNameFrom(key);
+  const items = readListpack(reader.string());
+  let at = 0;
+  const take = (count: number) =>
+    count < 0 || at + count > items.length ? reader.fail() : items.slice(at, at += count);
+  const integer = () => {
+    const text = latin(take(1)[0]!);
+    return /^-?\d{1,19}$/.test(text) ? BigInt(text) : reader.fail();
+  };
+  // The numbers of live and of deleted entries.
+  take(2);
+  const names = take(Number(integer()));
+  take(1);
+  while (at < items.length) {
+    const flags = Number(integer());
+    const ms = BigInt.asUintN(64, (base >> 64n) + integer());
+    const name = nameOf(ms, BigInt.asUintN(64, base + integer()));
+    const fields = (flags & SAME_FIELDS) === 0
+      ? take(2 * Number(integer()))
+      : take(names.length).flatMap((value, i) => [names[i]!, value]);
+    // The number of items of this entry, for reading backwards.
+    take(1);
+    if ((flags & DELETED) !== 0) continue;
+    if (name <= (entries.at(-1)?.name ?? 0n)) reader.fail();
+    fewElements(entries.push({ name, fields }));
+  }
+}
+
+function readGroup(reader: DumpReader, version: number): GroupContent {
+  const name = reader.string();
+  const last = readId(reader);
+  const read = version < 2 ? UNKNOWN : Number(BigInt.asIntN(64, reader.bigCount()));
+  const unowned = new Map<bigint, Omit<Delivery, "consumer">>();
+  for (let left = fewElements(reader.count()); left > 0; left--) {
+    const id = entryNameFrom(reader.bytes(16));
+    unowned.set(id, { atMs: readTime(reader), times: reader.count() });
+  }
+  const consumers = new Map<string, Omit<Consumer, "pending">>();
+  const pending: [bigint, Delivery][] = [];
+  for (let left = fewElements(reader.count()); left > 0; left--) {
+    const consumer = reader.string();
+    const seenMs = readTime(reader);
+    const activeMs = version < 3 ? seenMs : readTime(reader);
+    if (consumers.has(latin(consumer))) reader.fail();
+    consumers.set(latin(consumer), { name: consumer, seenMs, activeMs });
+    for (let owned = reader.count(); owned > 0; owned--) {
+      const id = entryNameFrom(reader.bytes(16));
+      pending.push([id, { ...unowned.get(id) ?? reader.fail(), consumer }]);
+      unowned.delete(id);
+    }
+  }
+  if (unowned.size > 0) reader.fail();
+  pending.sort(([a], [b]) => a < b ? -1 : 1);
+  return { name, last, read, consumers: [...consumers.values()], pending };
+}
+
+/** @throws {Refusal} If the data is not a valid stream */
+export function readStream(reader: DumpReader, version: number): StreamContent {
+  const entries: PackedEntry[] = [];
+  for (let left = reader.count(); left > 0; left--) readNode(reader, entries);
+  const length = reader.count();
+  const last = readId(reader);
+  if (length !== entries.length || last < (entries.at(-1)?.name ?? 0n)) reader.fail();
+  // The ID of the first entry.
+  if (version >= 2) readId(reader);
+  const deleted = version < 2 ? 0n : readId(reader);
+  const added = version < 2 ? BigInt(length) : reader.bigCount();
+  const groups = Array.from(
+    { length: fewElements(reader.count()) },
+    () => readGroup(reader, version),
+  )
+    .sort((a, b) => compareBytes(a.name, b.name) || reader.fail());
+  return { type: "stream", entries, last, deleted, added, groups };
+}
+
+function idBytes(id: bigint): Uint8Array {
+  return concatBytes([lengthBytes(id >> 64n), lengthBytes(BigInt.asUintN(64, id))]);
+}
+
+function timeBytes(ms: number): Uint8Array {
+  const bytes = new Uint8Array(8);
+  new DataView(bytes.buffer).setBigInt64(0, BigInt(ms), true);
+  return bytes;
+}
+
+function nodeParts(entries: readonly PackedEntry[]): Uint8Array[] {
+  const namesOf = ({ fields }: PackedEntry) => fields.filter((_, i) => i % 2 === 0);
+  const { name: base } = entries[0]!;
+  const names = namesOf(entries[0]!);
+  const items = entries.flatMap((entry) => {
+    const { name, fields } = entry;
+    const own = namesOf(entry);
+    const isSame = own.length === names.length &&
+      own.every((one, i) => compareBytes(one, names[i]!) === 0);
+    const body = isSame ? fields.filter((_, i) => i % 2 === 1) : [own.length, ...fields];
+    const offsets = [(name >> 64n) - (base >> 64n), name - base].map((n) => BigInt.asIntN(64, n));
+    return [isSame ? SAME_FIELDS : 0, ...offsets, ...body, body.length + 3];
+  });
+  const listpack = listpackBytes([entries.length, 0, names.length, ...names, 0, ...items]);
+  return [stringBytes(entryNameBytes(base)), stringBytes(listpack)];
+}
+
+function groupParts({ name, last, read, consumers, pending }: GroupContent): Uint8Array[] {
+  // The client loads this file on Node.js 20, which has no Map.groupBy.
+  const owned = new Map(consumers.map(({ name }) => [latin(name), [] as Uint8Array[]]));
+  for (const [id, { consumer }] of pending) owned.get(latin(consumer))?.push(entryNameBytes(id));
+  return [
+    ...[stringBytes(name), idBytes(last), lengthBytes(BigInt.asUintN(64, BigInt(read)))],
+    lengthBytes(pending.length),
+    ...pending.flatMap(([id, { atMs, times }]) => {
+      return [entryNameBytes(id), timeBytes(atMs), lengthBytes(times)];
+    }),
+    lengthBytes(consumers.length),
+    ...consumers.flatMap(({ name, seenMs }) => {
+      const ids = owned.get(latin(name))!;
+      return [stringBytes(name), timeBytes(seenMs), lengthBytes(ids.length), ...ids];
+    }),
+  ];
+}
+
+/** A stream in version 2 of the format, without the type byte. */
+export function streamParts(
+  { entries, last, deleted, added, groups }: StreamContent,
+): Uint8Array[] {
+  const nodes = Array.from(
+    { length: Math.ceil(entries.length / NODE_ENTRIES) },
+    (_, i) => entries.slice(i * NODE_ENTRIES, (i + 1) * NODE_ENTRIES),
+  );
+  return [
+    ...[lengthBytes(nodes.length), ...nodes.flatMap(nodeParts), lengthBytes(entries.length)],
+    ...[idBytes(last), idBytes(entries[0]?.name ?? 0n), idBytes(deleted), lengthBytes(added)],
+    ...[lengthBytes(groups.length), ...groups.flatMap(groupParts)],
+  ];
+}

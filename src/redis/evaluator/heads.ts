@@ -1,0 +1,427 @@
+// How a structure is kept in rows: its key is a hash key, the row with the empty sort key (the head) says what it is, and
+// its members are further rows that name this life of it, its generation. So a key ends, or becomes something else, with
+// one row. Invariant: members of another generation than the head's are nothing; the sweeper deletes them. Format and
+// vectors: docs/internals/redis-format.md.
+
+import { getBigU64, getU32, putBigU64, putU32 } from "../../base/big_endian.ts";
+import { ByteSlab } from "../../base/byte_slab.ts";
+import { EMPTY } from "../../base/bytes.ts";
+import { slottedHashKey, taggedHashKey, taggedName } from "../../schema/key_format.ts";
+import { EPOCH_2016_SECONDS, EXPIRE_TS_MAX } from "../../schema/value_format.ts";
+
+/** First byte of heads that are not a plain string, and of the sort keys of members. */
+const MARK = 0xff;
+const VERSION = 0;
+
+const STRING_HEAD_BYTES = 11;
+const COLLECTION_HEAD_BYTES = 23;
+const LIST_HEAD_BYTES = 35;
+const STREAM_HEAD_BYTES = 63;
+/** Mark, generation and kind, in front of every member's sort key. */
+const MEMBER_HEAD_BYTES = 10;
+
+/** Types with members that are counted, by the letter of their heads. */
+const COLLECTIONS = { 0x68: "hash", 0x74: "set", 0x7a: "zset" } as const;
+const STRING = 0x73;
+const LIST = 0x6c;
+/** A stream is a list of a later version: servers that know none refuse it, and let its members live. */
+const STREAM_VERSION = 1;
+/** A stream with groups: servers that know none refuse it, and let its rows live. */
+const GROUPED_VERSION = 2;
+/** In front of the name of a group: its life, and the length of the name. */
+const GROUP_BYTES = 10;
+/** Of all groups in a head: every new entry writes them again. */
+const GROUPS_BYTES_MAX = 32 * 1024;
+
+export type CollectionType = (typeof COLLECTIONS)[keyof typeof COLLECTIONS];
+const LETTERS: Readonly<Record<CollectionType, number>> = { hash: 0x68, set: 0x74, zset: 0x7a };
+
+interface Life {
+  /** Unix ms; 0 = never. */
+  readonly expireMs: number;
+}
+
+export interface StringHead extends Life {
+  readonly type: "string";
+  readonly value: Uint8Array;
+}
+
+export interface CollectionHead extends Life {
+  readonly type: CollectionType;
+  readonly generation: bigint;
+  readonly members: number;
+}
+
+/** Elements have the positions `first` up to `next`, exclusive. */
+export interface ListHead extends Life {
+  readonly type: "list";
+  readonly generation: bigint;
+  readonly first: bigint;
+  readonly next: bigint;
+}
+
+/** Names are numbers of 128 bits: milliseconds, and a number in them. */
+export interface StreamHead extends Life {
+  readonly type: "stream";
+  readonly generation: bigint;
+  readonly length: number;
+  /** The highest name that an entry ever had. */
+  readonly last: bigint;
+  /** The highest name of an entry that was deleted by it; 0 = none. */
+  readonly deleted: bigint;
+  /** Entries that were ever added. */
+  readonly added: bigint;
+  readonly groups: readonly GroupName[];
+}
+
+/** A group of consumers. Its rows name its life as those of a collection name theirs, so that it ends with its name. */
+export interface GroupName {
+  readonly name: Uint8Array;
+  readonly life: bigint;
+}
+
+export type Head = StringHead | CollectionHead | ListHead | StreamHead;
+
+/** The expiry time of a head while RESTORE stores its members (dump/staged_restore.ts). It has always passed. */
+export const STAGING_EXPIRE_MS = 1;
+
+/** Where the first element of a list is put: there is room on both sides. */
+export const LIST_MIDDLE = 2n ** 63n;
+
+/**
+ * Reads the row with the empty sort key.
+ *
+ * @param expireTs Of the row, seconds since 2016; 0 = never.
+ * @returns What is wrong, as text, if it is of a later version or broken.
+ */
+export function decodeHead(stored: Uint8Array, expireTs: number): Head | string {
+  const letter = stored[0] === MARK ? stored[1] : undefined;
+  const collection = COLLECTIONS[letter as keyof typeof COLLECTIONS];
+  if (letter !== STRING && letter !== LIST && collection === undefined) {
+    // Written by a program that knows no structures, or without need of a mark.
+    const expireMs = expireTs === 0 ? 0 : (expireTs + EPOCH_2016_SECONDS) * 1000;
+    return { type: "string", expireMs, value: stored };
+  }
+  if (letter === LIST && (stored[2] === STREAM_VERSION || stored[2] === GROUPED_VERSION)) {
+    return decodeStream(stored);
+  }
+  if (stored.length > 2 && stored[2] !== VERSION) {
+    return `its format is version ${stored[2]}, which a later version of the servers wrote`;
+  }
+  if (letter === STRING) {
+    if (stored.length < STRING_HEAD_BYTES) return "its first row is cut off";
+    const expireMs = Number(getBigU64(stored, 3));
+    return { type: "string", expireMs, value: stored.subarray(STRING_HEAD_BYTES) };
+  }
+  if (stored.length !== (letter === LIST ? LIST_HEAD_BYTES : COLLECTION_HEAD_BYTES)) {
+    return "its first row has another length than that of a structure";
+  }
+  // Most live for ever, and a number of 64 bits costs an allocation.
+  const lives = getU32(stored, 3) === 0 && getU32(stored, 7) === 0;
+  const expireMs = lives ? 0 : Number(getBigU64(stored, 3));
+  const generation = getBigU64(stored, 11);
+  if (collection !== undefined) {
+    return { type: collection, expireMs, generation, members: getU32(stored, 19) };
+  }
+  const [first, next] = [getBigU64(stored, 19), getBigU64(stored, 27)];
+  return { type: "list", expireMs, generation, first, next };
+}
+
+function decodeStream(stored: Uint8Array): StreamHead | string {
+  const groups = groupsIn(stored);
+  if (groups === undefined || (groups.length === 0) !== (stored[2] === STREAM_VERSION)) {
+    return "its first row has another length than a stream's";
+  }
+  return {
+    type: "stream",
+    expireMs: Number(getBigU64(stored, 3)),
+    generation: getBigU64(stored, 11),
+    length: getU32(stored, 19),
+    last: entryNameFrom(stored, 23),
+    deleted: entryNameFrom(stored, 39),
+    added: getBigU64(stored, 55),
+    groups,
+  };
+}
+
+/** The groups in the head of a stream; `undefined` if it is cut off. */
+function groupsIn(stored: Uint8Array): readonly GroupName[] | undefined {
+  const groups: GroupName[] = [];
+  let at = STREAM_HEAD_BYTES;
+  while (at + GROUP_BYTES <= stored.length) {
+    const end = at + GROUP_BYTES + ((stored[at + 8]! << 8) | stored[at + 9]!);
+    const name = stored.subarray(at + GROUP_BYTES, end);
+    groups.push({ name, life: getBigU64(stored, at) });
+    at = end;
+  }
+  return at === stored.length ? groups : undefined;
+}
+
+function groupsBytes(groups: readonly GroupName[]): number {
+  return groups.reduce((sum, { name }) => sum + GROUP_BYTES + name.length, 0);
+}
+
+/** Whether a stream can have these groups. */
+export function haveRoom(groups: readonly GroupName[]): boolean {
+  return groupsBytes(groups) <= GROUPS_BYTES_MAX;
+}
+
+function encodeStream(head: StreamHead): Uint8Array {
+  const { groups } = head;
+  const stored = marked(LIST, STREAM_HEAD_BYTES + groupsBytes(groups), head.expireMs);
+  stored[2] = groups.length === 0 ? STREAM_VERSION : GROUPED_VERSION;
+  putBigU64(stored, 11, head.generation);
+  putU32(stored, 19, head.length);
+  stored.set(entryNameBytes(head.last), 23);
+  stored.set(entryNameBytes(head.deleted), 39);
+  putBigU64(stored, 55, head.added);
+  let at = STREAM_HEAD_BYTES;
+  for (const { name, life } of groups) {
+    putBigU64(stored, at, life);
+    stored[at + 8] = name.length >> 8;
+    stored[at + 9] = name.length;
+    stored.set(name, at + GROUP_BYTES);
+    at += GROUP_BYTES + name.length;
+  }
+  return stored;
+}
+
+/** The name of an entry of a stream as 16 bytes that sort as it does. */
+export function entryNameBytes(name: bigint): Uint8Array {
+  const bytes = slab.take(16);
+  putBigU64(bytes, 0, name >> 64n);
+  putBigU64(bytes, 8, name);
+  return bytes;
+}
+
+export function entryNameFrom(bytes: Uint8Array, at = 0): bigint {
+  return (getBigU64(bytes, at) << 64n) | getBigU64(bytes, at + 8);
+}
+
+/** @param hasPlainExpiry Strings keep whole seconds only, and native readers see their value. */
+export function encodeHead(head: Head, hasPlainExpiry = false): Uint8Array {
+  const { expireMs } = head;
+  if (head.type === "string") {
+    const { value } = head;
+    if (value[0] !== MARK && (expireMs === 0 || hasPlainExpiry)) return value;
+    const stored = marked(STRING, STRING_HEAD_BYTES + value.length, expireMs);
+    stored.set(value, STRING_HEAD_BYTES);
+    return stored;
+  }
+  if (head.type === "stream") return encodeStream(head);
+  const isList = head.type === "list";
+  const stored = isList
+    ? marked(LIST, LIST_HEAD_BYTES, expireMs)
+    : marked(LETTERS[head.type], COLLECTION_HEAD_BYTES, expireMs);
+  putBigU64(stored, 11, head.generation);
+  if (isList) {
+    putBigU64(stored, 19, head.first);
+    putBigU64(stored, 27, head.next);
+  } else putU32(stored, 19, head.members);
+  return stored;
+}
+
+function marked(letter: number, length: number, expireMs: number): Uint8Array {
+  const stored = slab.take(length);
+  stored[0] = MARK;
+  stored[1] = letter;
+  stored[2] = VERSION;
+  if (expireMs !== 0) putBigU64(stored, 3, BigInt(expireMs));
+  return stored;
+}
+
+/**
+ * When a head expires, in Unix ms; 0 = never. It accepts any value, because native clients write rows with an empty sort key too.
+ *
+ * @param expireTs Of the row, seconds since 2016.
+ */
+export function headExpiryMs(value: Uint8Array, expireTs: number): number {
+  if (expireTs === 0) return 0;
+  if (value[0] === MARK && value.length >= STRING_HEAD_BYTES) {
+    const expireMs = getU32(value, 3) * 2 ** 32 + getU32(value, 7);
+    if (rowExpiryOf(expireMs) === expireTs) return expireMs;
+  }
+  return (expireTs + EPOCH_2016_SECONDS) * 1000;
+}
+
+/** The expiry of a head's row: the first whole second at which it is over; 0 = never. */
+export function rowExpiryOf(expireMs: number): number {
+  if (expireMs === 0) return 0;
+  const seconds = Math.ceil(expireMs / 1000) - EPOCH_2016_SECONDS;
+  return seconds >= EXPIRE_TS_MAX ? 0 : Math.max(1, seconds);
+}
+
+/** What a member row is for. */
+export type MemberKind =
+  | "field"
+  | "member"
+  | "score"
+  | "element"
+  | "entry"
+  | "group"
+  | "consumer"
+  | "pending"
+  | "owned";
+const KINDS: Readonly<Record<MemberKind, number>> = {
+  field: 0x66,
+  member: 0x6d,
+  score: 0x73,
+  element: 0x69,
+  entry: 0x65,
+  group: 0x67,
+  consumer: 0x63,
+  pending: 0x70,
+  owned: 0x6f,
+};
+
+/** Keys, and scores of members: a large command makes some ten thousand. */
+const slab = new ByteSlab();
+const number = new DataView(new ArrayBuffer(8));
+const numberBytes = new Uint8Array(number.buffer);
+
+/** The generation that was written last, and its bytes. */
+let lastGeneration = 0n;
+const generationBytes = new Uint8Array(8);
+
+/** The sort key of a member; with an empty rest the start of all of this kind. */
+export function memberKey(generation: bigint, kind: MemberKind, rest: Uint8Array): Uint8Array {
+  if (generation !== lastGeneration) {
+    lastGeneration = generation;
+    putBigU64(generationBytes, 0, generation);
+  }
+  const key = slab.take(MEMBER_HEAD_BYTES + rest.length);
+  key[0] = MARK;
+  key.set(generationBytes, 1);
+  key[9] = KINDS[kind];
+  key.set(rest, MEMBER_HEAD_BYTES);
+  return key;
+}
+
+/** Whether it is the row of a group of consumers, which is written with all that they get and acknowledge. */
+export function isGroupRow(sortKey: Uint8Array): boolean {
+  return sortKey.length === MEMBER_HEAD_BYTES && sortKey[0] === MARK && sortKey[9] === KINDS.group;
+}
+
+/** Whether a row is that of a consumer of a stream. */
+export function isConsumerRow(sortKey: Uint8Array): boolean {
+  return sortKey[0] === MARK && sortKey[9] === KINDS.consumer;
+}
+
+/** Where all members of a kind end. */
+export function kindEnd(generation: bigint, kind: MemberKind): Uint8Array {
+  const key = memberKey(generation, kind, EMPTY);
+  // Kinds are letters.
+  key[MEMBER_HEAD_BYTES - 1]!++;
+  return key;
+}
+
+/** What {@link memberKey} was given as the rest, as a view. */
+export function restOf(sortKey: Uint8Array): Uint8Array {
+  return sortKey.subarray(MEMBER_HEAD_BYTES);
+}
+
+/** The generation that a sort key names; `undefined` if it is none of a member. */
+export function generationOf(sortKey: Uint8Array): bigint | undefined {
+  if (sortKey.length < MEMBER_HEAD_BYTES || sortKey[0] !== MARK) return undefined;
+  return getBigU64(sortKey, 1);
+}
+
+/**
+ * Whether a member belongs to nothing any more: its key has ended, is something else, or is a list that was cut.
+ *
+ * @param head What is stored there; `undefined` = nothing that lives.
+ */
+export function isLeftOver(sortKey: Uint8Array, head: Uint8Array | undefined): boolean {
+  const generation = generationOf(sortKey);
+  if (generation === undefined) return false;
+  const found = head === undefined ? undefined : decodeHead(head, 0);
+  // Of a later version: this one does not know what belongs to it.
+  if (typeof found === "string") return false;
+  if (found === undefined || found.type === "string") return true;
+  if (found.generation !== generation) {
+    return found.type !== "stream" || found.groups.every(({ life }) => life !== generation);
+  }
+  if (found.type !== "list" || sortKey.length !== MEMBER_HEAD_BYTES + 8) return false;
+  const position = getBigU64(sortKey, MEMBER_HEAD_BYTES);
+  return position < found.first || position >= found.next;
+}
+
+/** A position as 8 bytes. */
+export function positionBytes(position: bigint): Uint8Array {
+  const bytes = slab.take(8);
+  putBigU64(bytes, 0, position);
+  return bytes;
+}
+
+/** A score as the value of a member's row. */
+export function scoreBytes(score: number): Uint8Array {
+  // 0 and -0 are one score.
+  number.setFloat64(0, score === 0 ? 0 : score);
+  const bytes = slab.take(8);
+  bytes.set(numberBytes);
+  return bytes;
+}
+
+export function scoreOf(bytes: Uint8Array): number {
+  // A view of its own costs more than eight bytes.
+  for (let i = 0; i < 8; i++) numberBytes[i] = bytes[i]!;
+  return number.getFloat64(0);
+}
+
+/** A score as 8 bytes that sort as numbers do. */
+export function sortableScore(score: number): Uint8Array {
+  return flipped(scoreBytes(score));
+}
+
+/** What names the row of a member by its score. */
+export function scoreIndex(score: number, member: Uint8Array): Uint8Array {
+  const index = slab.take(8 + member.length);
+  number.setFloat64(0, score === 0 ? 0 : score);
+  index.set(flipped(numberBytes));
+  index.set(member, 8);
+  return index;
+}
+
+/** What {@link sortableScore} was given, from the start of `bytes`. */
+export function sortedScore(bytes: Uint8Array): number {
+  const isPositive = bytes[0]! >= 0x80;
+  for (let i = 0; i < 8; i++) {
+    numberBytes[i] = bytes[i]! ^ (isPositive ? (i === 0 ? 0x80 : 0) : 0xff);
+  }
+  return number.getFloat64(0);
+}
+
+function flipped(score: Uint8Array): Uint8Array {
+  const isNegative = score[0]! >= 0x80;
+  for (let i = 0; i < 8; i++) score[i]! ^= isNegative ? 0xff : i === 0 ? 0x80 : 0;
+  return score;
+}
+
+const OPEN = 0x7b;
+const CLOSE = 0x7d;
+
+/**
+ * The hash key of a Redis key. The empty one has none of its own, and what begins with its stand-in makes room. Keys with the
+ * same text between the first "{" and the next "}" are together in one partition, as they are in one slot of Redis.
+ *
+ * @param isSlotted The table places keys by slots: all of a slot are together.
+ */
+export function hashKeyFor(key: Uint8Array, isSlotted = false): Uint8Array {
+  if (isSlotted) return slottedHashKey(key, slab);
+  const open = key.indexOf(OPEN);
+  if (open >= 0) {
+    const close = key.indexOf(CLOSE, open + 1);
+    if (close > open + 1) return taggedHashKey(key, open + 1, close);
+  }
+  if (key.length > 0 && key[0] !== MARK) return key;
+  const hashKey = new Uint8Array(key.length + 1);
+  hashKey[0] = MARK;
+  hashKey.set(key, 1);
+  return hashKey;
+}
+
+/** The Redis key of a hash key. */
+export function keyFrom(hashKey: Uint8Array): Uint8Array {
+  if (hashKey[0] !== MARK) return hashKey;
+  return taggedName(hashKey) ?? hashKey.subarray(1);
+}

@@ -1,0 +1,239 @@
+// Commands on keys of any type: whether they are there, when they end.
+
+import { equalBytes, fromUtf8 } from "../../base/bytes.ts";
+import {
+  ALL_KEYS,
+  checkRows,
+  type Command,
+  command,
+  Refusal,
+  type Scene,
+  SYNTAX_ERROR,
+  TWO_KEYS,
+  wordOf,
+} from "./command.ts";
+import { EventRecorder, recordsEvents } from "./events/recorder.ts";
+import { CLOCKS, momentOf } from "./expiry.ts";
+import { type Head, restOf } from "./heads.ts";
+import { int64Arg } from "./numbers.ts";
+import { integer, OK, type Reply } from "./reply.ts";
+import { NOT_ENABLED, StructureKey } from "./structure_key.ts";
+import { copyGroups } from "./streams/groups.ts";
+
+type Args = readonly Uint8Array[];
+
+function remove(scene: Scene, names: Args): Reply {
+  let count = 0;
+  for (const name of names) {
+    const key = new StructureKey(scene, name);
+    if (key.head() === undefined) continue;
+    key.remove();
+    count++;
+  }
+  return integer(count);
+}
+
+/** A key that is named twice counts twice. */
+function exists(scene: Scene, names: Args): Reply {
+  return integer(names.filter((name) => new StructureKey(scene, name).head() !== undefined).length);
+}
+
+function type(scene: Scene, [name]: Args): Reply {
+  return { kind: "simple", text: new StructureKey(scene, name!).head()?.type ?? "none" };
+}
+
+interface Conditions {
+  readonly nx: boolean;
+  readonly xx: boolean;
+  readonly gt: boolean;
+  readonly lt: boolean;
+}
+
+function conditionsOf(args: readonly Uint8Array[]): Conditions {
+  const found = { nx: false, xx: false, gt: false, lt: false };
+  for (const arg of args) {
+    const name = wordOf(arg).toLowerCase();
+    if (!Object.hasOwn(found, name)) {
+      throw new Refusal(`ERR Unsupported option ${fromUtf8(arg)}`);
+    }
+    found[name as keyof Conditions] = true;
+  }
+  if (found.nx && (found.xx || found.gt || found.lt)) {
+    throw new Refusal("ERR NX and XX, GT or LT options at the same time are not compatible");
+  }
+  if (found.gt && found.lt) {
+    throw new Refusal("ERR GT and LT options at the same time are not compatible");
+  }
+  return found;
+}
+
+function expire(name: string, clock: (typeof CLOCKS)[string]): Command["evaluate"] {
+  return (scene, [target, time, ...options]) => {
+    const value = int64Arg(time!);
+    const { nx, xx, gt, lt } = conditionsOf(options);
+    const end = momentOf(scene, clock, value, name);
+    const key = new StructureKey(scene, target!);
+    const head = key.head();
+    if (head === undefined) return integer(0);
+    const { expireMs } = head;
+    // A key without an end lives longer than any other.
+    const isRefused = (nx && expireMs !== 0) || (xx && expireMs === 0) ||
+      (gt && (expireMs === 0 || end <= expireMs)) || (lt && expireMs !== 0 && end >= expireMs);
+    if (isRefused) return integer(0);
+    if (end <= scene.nowMs) key.remove();
+    else key.put({ ...head, expireMs: end });
+    return integer(1);
+  };
+}
+
+/** What is left of a key's life, or when it ends. */
+function lifeOf(answer: (expireMs: number, nowMs: number) => number): Command["evaluate"] {
+  return (scene, [name]): Reply => {
+    const head = new StructureKey(scene, name!).head();
+    if (head === undefined) return integer(-2);
+    return integer(head.expireMs === 0 ? -1 : answer(head.expireMs, scene.nowMs));
+  };
+}
+
+function persist(scene: Scene, [name]: readonly Uint8Array[]): Reply {
+  const key = new StructureKey(scene, name!);
+  const head = key.head();
+  if (head === undefined || head.expireMs === 0) return integer(0);
+  key.put({ ...head, expireMs: 0 });
+  return integer(1);
+}
+
+/** Which rows members have. */
+const MEMBER_KINDS = {
+  string: [],
+  hash: ["field"],
+  set: ["member"],
+  zset: ["member", "score"],
+  list: ["element"],
+  stream: ["entry"],
+} as const;
+
+function sizeOf(head: Head): number {
+  if ("members" in head) return head.members;
+  if ("length" in head) return head.length;
+  return head.type === "list" ? Number(head.next - head.first) : 0;
+}
+
+/** Writes a key anew under another name: the name is a part of every row. */
+function copyTo(scene: Scene, from: StructureKey, head: Head, to: StructureKey): void {
+  if (head.type === "string") return to.put(head);
+  checkRows(sizeOf(head));
+  const generation = scene.nextGeneration();
+  for (const kind of MEMBER_KINDS[head.type]) {
+    for (const { sortKey, value } of from.members(head.generation, kind)) {
+      to.putMember(generation, kind, restOf(sortKey), value);
+    }
+  }
+  const groups = head.type === "stream" ? { groups: copyGroups(scene, from, head, to) } : {};
+  to.put({ ...head, generation, ...groups });
+}
+
+function rename(mayReplace: boolean): Command["evaluate"] {
+  return (scene, [from, to]) => {
+    const source = new StructureKey(scene, from!);
+    const head = source.head();
+    if (head === undefined) throw new Refusal("ERR no such key");
+    const target = new StructureKey(scene, to!);
+    if (!mayReplace && target.head() !== undefined) return integer(0);
+    if (!equalBytes(from!, to!)) {
+      copyTo(scene, source, head, target);
+      source.remove();
+    }
+    return mayReplace ? OK : integer(1);
+  };
+}
+
+function copy(scene: Scene, [from, to, ...options]: Args): Reply {
+  let replaces = false;
+  for (const [i, option] of options.entries()) {
+    const [word, database] = [wordOf(option), options[i + 1]];
+    if (word === "DB" && database !== undefined) {
+      int64Arg(database);
+      throw new Refusal("ERR a key is not copied to another table together with other commands");
+    }
+    if (word !== "REPLACE") throw new Refusal(SYNTAX_ERROR);
+    replaces = true;
+  }
+  if (equalBytes(from!, to!)) {
+    throw new Refusal("ERR source and destination objects are the same");
+  }
+  const source = new StructureKey(scene, from!);
+  const target = new StructureKey(scene, to!);
+  const head = source.head();
+  if (head === undefined || (!replaces && target.head() !== undefined)) return integer(0);
+  copyTo(scene, source, head, target);
+  return integer(1);
+}
+
+/** A key that goes to another table. */
+export interface KeyTransfer {
+  readonly from: Uint8Array;
+  readonly to: Uint8Array;
+  /** It takes the place of a key that is there. */
+  readonly replaces: boolean;
+  /** It goes from here. */
+  readonly removes: boolean;
+}
+
+/** MOVE, and COPY to another database. @param there The other table */
+export function transferKey(
+  here: Scene,
+  there: Scene,
+  transfer: KeyTransfer,
+): Reply {
+  const [source, target] = [here, there].map((scene) =>
+    recordsEvents(scene.rules) ? new EventRecorder(scene) : undefined
+  );
+  const reply = transferRows(source ?? here, target ?? there, transfer);
+  source?.finish(() => ["move_from"]);
+  target?.finish(() => [transfer.removes ? "move_to" : "copy_to"]);
+  return reply;
+}
+
+function transferRows(
+  here: Scene,
+  there: Scene,
+  { from, to, replaces, removes }: KeyTransfer,
+): Reply {
+  const source = new StructureKey(here, from);
+  const target = new StructureKey(there, to);
+  const head = source.head();
+  if (head === undefined || (!replaces && target.head() !== undefined)) return integer(0);
+  if (head.type !== "string" && !there.rules.hasCollections) throw new Refusal(NOT_ENABLED);
+  copyTo(there, source, head, target);
+  if (removes) source.remove();
+  return integer(1);
+}
+
+const SUMMED = { ...ALL_KEYS, joining: "sum" } as const;
+
+export const KEY_COMMANDS: readonly Command[] = [
+  command("generic", "del", -2, "write", remove, SUMMED),
+  command("generic", "unlink", -2, "write fast", remove, SUMMED),
+  command("generic", "exists", -2, "read fast", exists, SUMMED),
+  command("generic", "touch", -2, "read fast", exists, SUMMED),
+  command("generic", "rename", 3, "write", rename(true), TWO_KEYS),
+  command("generic", "renamenx", 3, "write fast", rename(false), TWO_KEYS),
+  command("generic", "copy", -3, "write denyoom", copy, TWO_KEYS),
+  command("generic", "type", 2, "read fast", type),
+  command("generic", "expire", -3, "write fast", expire("expire", CLOCKS.EX!)),
+  command("generic", "pexpire", -3, "write fast", expire("pexpire", CLOCKS.PX!)),
+  command("generic", "expireat", -3, "write fast", expire("expireat", CLOCKS.EXAT!)),
+  command("generic", "pexpireat", -3, "write fast", expire("pexpireat", CLOCKS.PXAT!)),
+  command(
+    "generic",
+    "ttl",
+    2,
+    "read fast",
+    lifeOf((end, now) => Math.floor((end - now + 500) / 1000)),
+  ),
+  command("generic", "pttl", 2, "read fast", lifeOf((end, now) => Math.floor(end - now))),
+  command("generic", "expiretime", 2, "read fast", lifeOf((end) => Math.floor((end + 500) / 1000))),
+  command("generic", "pexpiretime", 2, "read fast", lifeOf((end) => end)),
+  command("generic", "persist", 2, "write fast", persist),
+];

@@ -1,0 +1,373 @@
+// Commands on lists. Elements have positions without a gap, so both ends and every index are single rows; what changes in
+// the middle moves the shorter side.
+
+import { getBigU64 } from "../../base/big_endian.ts";
+import { equalBytes } from "../../base/bytes.ts";
+import {
+  checkRows,
+  type Command,
+  command,
+  Refusal,
+  type Scene,
+  SYNTAX_ERROR,
+  TWO_KEYS,
+  wordOf,
+} from "./command.ts";
+import { popsFirst } from "./first_pops.ts";
+import { type ListHead, positionBytes, restOf } from "./heads.ts";
+import { countArg, intArg } from "./numbers.ts";
+import { array, bytes, integer, NIL, NIL_ARRAY, OK, type Reply } from "./reply.ts";
+import { StructureKey } from "./structure_key.ts";
+
+type Args = readonly Uint8Array[];
+type End = "LEFT" | "RIGHT";
+
+const OUT_OF_RANGE = "ERR value is out of range, must be positive";
+
+/** So few elements are read one by one, more as a range; rows that are cut off beyond it are the sweeper's. */
+const SINGLES_MAX = 64;
+const REMOVED_MAX = 1000;
+/** So many are looked through first. */
+const FIRST_PAGE = 250;
+
+const lengthOf = ({ first, next }: ListHead) => Number(next - first);
+
+/** A list that is being read and changed. */
+class List {
+  readonly key: StructureKey;
+  head: ListHead;
+
+  constructor(key: StructureKey, head: ListHead) {
+    this.key = key;
+    this.head = head;
+  }
+
+  get length(): number {
+    return lengthOf(this.head);
+  }
+
+  /** Elements `from` up to `to`, exclusive. */
+  read(from: number, to: number): Uint8Array[] {
+    const { generation, first } = this.head;
+    if (to - from > SINGLES_MAX) {
+      checkRows(to - from);
+      const rows = this.key.members(generation, "element", this.#rangeOf(from, to));
+      return rows.map(({ value }) => value);
+    }
+    const elements = [];
+    for (let at = first + BigInt(from), end = first + BigInt(to); at < end; at++) {
+      elements.push(this.key.getMember(generation, "element", positionBytes(at))!);
+    }
+    return elements;
+  }
+
+  #rangeOf(from: number, to: number): { readonly from: Uint8Array; readonly to: Uint8Array } {
+    const { first } = this.head;
+    return { from: positionBytes(first + BigInt(from)), to: positionBytes(first + BigInt(to)) };
+  }
+
+  /** Places of the elements `from` up to `to`, exclusive, that equal one. */
+  #equalIn(from: number, to: number, element: Uint8Array): number[] {
+    if (to - from <= SINGLES_MAX) {
+      return this.read(from, to).flatMap((one, i) => equalBytes(one, element) ? [from + i] : []);
+    }
+    const { generation, first } = this.head;
+    const range = { ...this.#rangeOf(from, to), having: element };
+    return this.key.members(generation, "element", range)
+      .filter(({ value }) => equalBytes(value, element))
+      .map(({ sortKey }) => Number(getBigU64(restOf(sortKey), 0) - first));
+  }
+
+  /**
+   * Places of the elements that equal one, from an end on: no more is read than it takes to find so many.
+   *
+   * @param looked So many elements are compared.
+   */
+  placesOf(element: Uint8Array, end: End, count: number, looked = this.length): number[] {
+    const places: number[] = [];
+    for (let [at, page] = [0, FIRST_PAGE]; at < looked && places.length < count; page *= 4) {
+      const size = Math.min(page, looked - at);
+      checkRows(count === Infinity ? looked : at + size);
+      const from = end === "LEFT" ? at : this.length - at - size;
+      const equal = this.#equalIn(from, from + size, element);
+      if (end === "RIGHT") equal.reverse();
+      for (let i = 0; i < equal.length && places.length < count; i++) places.push(equal[i]!);
+      at += size;
+    }
+    return places;
+  }
+
+  /** Elements from `index` on get these values; they may lie before the first one, or behind the last one. */
+  write(index: number, elements: Args): void {
+    let position = this.head.first + BigInt(index);
+    for (const element of elements) {
+      this.key.putMember(this.head.generation, "element", positionBytes(position++), element);
+    }
+  }
+
+  /** The list begins and ends elsewhere from now on, counted from where it began. */
+  resize(from: number, to: number): void {
+    const { head, length } = this;
+    const rows = [[0, Math.min(from, length)], [Math.max(to, 0), length]] as const;
+    const isRest = to > from;
+    for (const [start, end] of rows) {
+      if (!isRest || end - start > REMOVED_MAX) continue;
+      for (let i = start; i < end; i++) {
+        this.key.removeMember(head.generation, "element", positionBytes(head.first + BigInt(i)));
+      }
+    }
+    const first = head.first + BigInt(from);
+    this.head = { ...head, first, next: head.first + BigInt(Math.max(from, to)) };
+    this.key.put(this.head);
+  }
+
+  /** Replaces the elements `from` up to `to`, exclusive, by others, and moves those on the shorter side of them. */
+  splice(from: number, to: number, elements: Args): void {
+    const { length } = this;
+    const grown = elements.length - (to - from);
+    if (from < length - to) {
+      const moved = grown === 0 ? [] : this.read(0, from);
+      this.write(-grown, [...moved, ...elements]);
+      this.resize(-grown, length);
+    } else {
+      const moved = grown === 0 ? [] : this.read(to, length);
+      this.write(from, [...elements, ...moved]);
+      this.resize(0, length + grown);
+    }
+  }
+}
+
+function listOf(scene: Scene, name: Uint8Array): List | undefined {
+  const key = new StructureKey(scene, name);
+  const head = key.list();
+  return head && new List(key, head);
+}
+
+function put(list: List, end: End, elements: Args): number {
+  const { length } = list;
+  if (end === "LEFT") {
+    list.write(-elements.length, elements.toReversed());
+    list.resize(-elements.length, length);
+  } else {
+    list.write(length, elements);
+    list.resize(0, length + elements.length);
+  }
+  return list.length;
+}
+
+/** Makes a key that is not there a list. @param expireMs When it ends, if not as new keys do */
+export function makeList(key: StructureKey, elements: Args, expireMs?: number): void {
+  const head = key.listToFill();
+  put(new List(key, { ...head, expireMs: expireMs ?? head.expireMs }), "RIGHT", elements);
+}
+
+function push(end: End, mayCreate: boolean): Command["evaluate"] {
+  return (scene, [name, ...elements]) => {
+    const key = new StructureKey(scene, name!);
+    const head = mayCreate ? key.listToFill() : key.list();
+    return integer(head === undefined ? 0 : put(new List(key, head), end, elements));
+  };
+}
+
+/** Takes elements off an end, the outermost first. */
+function take(list: List, end: End, count: number): Uint8Array[] {
+  const { length } = list;
+  const taken = Math.min(count, length);
+  const elements = end === "LEFT"
+    ? list.read(0, taken)
+    : list.read(length - taken, length).reverse();
+  if (taken === 0) return elements;
+  if (end === "LEFT") list.resize(taken, length);
+  else list.resize(0, length - taken);
+  return elements;
+}
+
+function pop(end: End): Command["evaluate"] {
+  return (scene, [name, count, ...rest]) => {
+    if (rest.length > 0) {
+      const word = end === "LEFT" ? "lpop" : "rpop";
+      throw new Refusal(`ERR wrong number of arguments for '${word}' command`);
+    }
+    const wanted = count === undefined ? 1 : countArg(count, 0, OUT_OF_RANGE);
+    const list = listOf(scene, name!);
+    if (list === undefined) return count === undefined ? NIL : NIL_ARRAY;
+    const elements = take(list, end, wanted);
+    return count === undefined ? bytes(elements[0]) : array(elements.map(bytes));
+  };
+}
+
+/** An index from the beginning; outside of the list if there is no such element. */
+function indexIn(list: List, index: number): number {
+  return index < 0 ? list.length + index : index;
+}
+
+function getAt(scene: Scene, [name, index]: Args): Reply {
+  const list = listOf(scene, name!);
+  const at = intArg(index!);
+  if (list === undefined) return NIL;
+  const place = indexIn(list, at);
+  return place < 0 || place >= list.length ? NIL : bytes(list.read(place, place + 1)[0]);
+}
+
+function setAt(scene: Scene, [name, index, element]: Args): Reply {
+  const list = listOf(scene, name!);
+  if (list === undefined) throw new Refusal("ERR no such key");
+  const place = indexIn(list, intArg(index!));
+  if (place < 0 || place >= list.length) throw new Refusal("ERR index out of range");
+  list.write(place, [element!]);
+  list.key.put(list.head);
+  return OK;
+}
+
+/** Both ends as a range without the last element. */
+function rangeIn(list: List, start: number, stop: number): [from: number, to: number] {
+  const from = Math.max(0, indexIn(list, start));
+  return [from, Math.max(from, Math.min(list.length, indexIn(list, stop) + 1))];
+}
+
+function getRange(scene: Scene, [name, start, stop]: Args): Reply {
+  const [first, last] = [intArg(start!), intArg(stop!)];
+  const list = listOf(scene, name!);
+  return array(list === undefined ? [] : list.read(...rangeIn(list, first, last)).map(bytes));
+}
+
+function trim(scene: Scene, [name, start, stop]: Args): Reply {
+  const [first, last] = [intArg(start!), intArg(stop!)];
+  const list = listOf(scene, name!);
+  if (list === undefined) return OK;
+  const [from, to] = rangeIn(list, first, last);
+  if (from >= to) list.key.remove();
+  else if (to - from < list.length) list.resize(from, to);
+  return OK;
+}
+
+/** Removes equal elements: so many from the beginning, from the end if negative, all if 0. */
+function remove(scene: Scene, [name, count, element]: Args): Reply {
+  const wanted = intArg(count!);
+  const list = listOf(scene, name!);
+  if (list === undefined) return integer(0);
+  const places = list.placesOf(
+    element!,
+    wanted < 0 ? "RIGHT" : "LEFT",
+    Math.abs(wanted) || Infinity,
+  );
+  if (places.length === 0) return integer(0);
+  if (wanted < 0) places.reverse();
+  const [from, to] = [places[0]!, places.at(-1)! + 1];
+  const removed = new Set(places);
+  list.splice(from, to, list.read(from, to).filter((_, i) => !removed.has(from + i)));
+  return integer(places.length);
+}
+
+function insert(scene: Scene, [name, where, pivot, element]: Args): Reply {
+  const word = wordOf(where);
+  if (word !== "BEFORE" && word !== "AFTER") throw new Refusal(SYNTAX_ERROR);
+  const list = listOf(scene, name!);
+  if (list === undefined) return integer(0);
+  const [found] = list.placesOf(pivot!, "LEFT", 1);
+  if (found === undefined) return integer(-1);
+  const at = word === "BEFORE" ? found : found + 1;
+  list.splice(at, at, [element!]);
+  return integer(list.length);
+}
+
+interface PositionOptions {
+  readonly rank: number;
+  readonly count: number | undefined;
+  readonly length: number;
+}
+
+function positionOptionsOf(args: Args): PositionOptions {
+  let [rank, length] = [1, 0];
+  let count: number | undefined;
+  for (let i = 0; i < args.length; i += 2) {
+    const [word, value] = [wordOf(args[i]), args[i + 1]];
+    if (value === undefined) throw new Refusal(SYNTAX_ERROR);
+    if (word === "RANK") {
+      rank = intArg(value);
+      if (rank === 0) throw new Refusal(RANK_ZERO);
+    } else if (word === "COUNT") count = countArg(value, 0, "ERR COUNT can't be negative");
+    else if (word === "MAXLEN") length = countArg(value, 0, "ERR MAXLEN can't be negative");
+    else throw new Refusal(SYNTAX_ERROR);
+  }
+  return { rank, count, length };
+}
+
+const RANK_ZERO =
+  "ERR RANK can't be zero: use 1 to start from the first match, 2 from the second ... " +
+  "or use negative to start from the end of the list";
+
+function positions(scene: Scene, [name, element, ...args]: Args): Reply {
+  const { rank, count, length } = positionOptionsOf(args);
+  const list = listOf(scene, name!);
+  if (list === undefined) return count === undefined ? NIL : array([]);
+  const looked = length === 0 ? list.length : Math.min(length, list.length);
+  const passed = Math.abs(rank) - 1;
+  const most = passed + (count === undefined ? 1 : count || Infinity);
+  const found = list.placesOf(element!, rank > 0 ? "LEFT" : "RIGHT", most, looked).slice(passed);
+  if (count === undefined) return found[0] === undefined ? NIL : integer(found[0]);
+  return array(found.map(integer));
+}
+
+function endOf(arg: Uint8Array | undefined): End {
+  const word = wordOf(arg);
+  if (word !== "LEFT" && word !== "RIGHT") throw new Refusal(SYNTAX_ERROR);
+  return word;
+}
+
+function moveElement(scene: Scene, from: Uint8Array, to: Uint8Array, ends: [End, End]): Reply {
+  const source = listOf(scene, from);
+  if (source === undefined) return NIL;
+  const target = new StructureKey(scene, to);
+  target.list();
+  const [element] = take(source, ends[0], 1);
+  put(new List(target, target.listToFill()), ends[1], [element!]);
+  return bytes(element);
+}
+
+function list(
+  name: string,
+  arity: number,
+  kind: Parameters<typeof command>[3],
+  evaluate: Command["evaluate"],
+): Command {
+  return command("list", name, arity, kind, evaluate);
+}
+
+export const LIST_COMMANDS: readonly Command[] = [
+  list("lpush", -3, "write denyoom fast", push("LEFT", true)),
+  list("rpush", -3, "write denyoom fast", push("RIGHT", true)),
+  list("lpushx", -3, "write denyoom fast", push("LEFT", false)),
+  list("rpushx", -3, "write denyoom fast", push("RIGHT", false)),
+  list("lpop", -2, "write fast", pop("LEFT")),
+  list("rpop", -2, "write fast", pop("RIGHT")),
+  list("lset", 4, "write denyoom", setAt),
+  list("ltrim", 4, "write", trim),
+  list("lrem", 4, "write", remove),
+  list("linsert", 5, "write denyoom", insert),
+  list("llen", 2, "read fast", (scene, [name]) => integer(listOf(scene, name!)?.length ?? 0)),
+  list("lindex", 3, "read", getAt),
+  list("lrange", 4, "read", getRange),
+  list("lpos", -3, "read", positions),
+  command(
+    "list",
+    "lmove",
+    5,
+    "write denyoom",
+    (scene, [from, to, ...ends]) =>
+      moveElement(scene, from!, to!, [endOf(ends[0]), endOf(ends[1])]),
+    TWO_KEYS,
+  ),
+  command(
+    "list",
+    "rpoplpush",
+    3,
+    "write denyoom",
+    (scene, [from, to]) => moveElement(scene, from!, to!, ["RIGHT", "LEFT"]),
+    TWO_KEYS,
+  ),
+  popsFirst("list", "lmpop", ["LEFT", "RIGHT"], (scene, name, end, count) => {
+    const list = listOf(scene, name);
+    return list && array(take(list, end, count).map(bytes));
+  }),
+];

@@ -1,0 +1,261 @@
+// What a command of a structure answers, apart from any protocol: a front writes it as RESP2 or RESP3 (what differs
+// there has a kind of its own here). On the way from the server it is a compact form: a byte for the kind, then a
+// length or a count as a varint, or 8 bytes of a number, then the bytes or the items.
+
+import { fromUtf8, utf8 } from "../../base/bytes.ts";
+
+/** One answer; `items` of a `map` and of `pairs` are flat: a, 1, b, 2. */
+export type Reply =
+  /** No value. RESP2: `$-1`, RESP3: `_`. */
+  | { readonly kind: "nil" }
+  /** No value where an array is expected. RESP2: `*-1`, RESP3: `_`. */
+  | { readonly kind: "nilArray" }
+  /** A word of the protocol, as `OK` or a type's name. */
+  | { readonly kind: "simple"; readonly text: string }
+  /** Begins with a code, as `ERR` or `WRONGTYPE`. Nothing was changed, unless a script says that it is done. */
+  | { readonly kind: "error"; readonly text: string; readonly isDone?: true }
+  /** Of 64 bits with a sign. */
+  | { readonly kind: "integer"; readonly value: number | bigint }
+  | { readonly kind: "bytes"; readonly value: Uint8Array }
+  /** RESP2: its text as bytes ({@link doubleText}). */
+  | { readonly kind: "double"; readonly value: number }
+  | { readonly kind: "array"; readonly items: readonly Reply[] }
+  /** RESP2: a flat array. */
+  | { readonly kind: "map"; readonly items: readonly Reply[] }
+  /** RESP2: an array. */
+  | { readonly kind: "set"; readonly items: readonly Reply[] }
+  /** RESP2: a flat array, RESP3: an array of arrays of two. */
+  | { readonly kind: "pairs"; readonly items: readonly Reply[] }
+  /** RESP2: an array of arrays of two, RESP3: a map. */
+  | { readonly kind: "entries"; readonly items: readonly Reply[] }
+  /** The answer of a script, and then channels and messages in turn: the front sends them, and gives the answer. */
+  | { readonly kind: "sending"; readonly items: readonly Reply[] };
+
+export const OK: Reply = { kind: "simple", text: "OK" };
+export const NIL: Reply = { kind: "nil" };
+export const NIL_ARRAY: Reply = { kind: "nilArray" };
+
+export function integer(value: number | bigint): Reply {
+  return { kind: "integer", value };
+}
+
+/** @param value Absent: nothing is there */
+export function bytes(value: Uint8Array | undefined): Reply {
+  return value === undefined ? NIL : { kind: "bytes", value };
+}
+
+export function array(items: readonly Reply[]): Reply {
+  return { kind: "array", items };
+}
+
+// Numbers of the wire; never used again for something else.
+const KINDS = [
+  "nil",
+  "nilArray",
+  "simple",
+  "error",
+  "integer",
+  "bytes",
+  "double",
+  "array",
+  "map",
+  "set",
+  "pairs",
+  "entries",
+  "sending",
+] as const;
+const NUMBERS = Object.fromEntries(KINDS.map((kind, i) => [kind, i])) as Record<
+  Reply["kind"],
+  number
+>;
+
+/** Arrays within arrays: scripts have eight, in the answers of a request, some of them with messages. */
+const DEPTH_MAX = 10;
+
+const INT64_END = 2 ** 63;
+
+/** A score or coordinate as text: the fewest digits that read back as the same number, written as Redis does since 7.2. */
+export function doubleText(value: number): string {
+  if (Number.isNaN(value)) return "nan";
+  if (!Number.isFinite(value)) return value > 0 ? "inf" : "-inf";
+  if (Number.isInteger(value) && Math.abs(value) < INT64_END) return String(BigInt(value));
+  const [mantissa, power] = value.toExponential().split("e") as [string, string];
+  const digits = mantissa.replace(/[-.]/g, "");
+  const exponent = Number(power);
+  // Of the last digit.
+  const last = exponent - digits.length + 1;
+  const sign = value < 0 ? "-" : "";
+  if (last >= 0 && exponent < digits.length + 7) return sign + digits + "0".repeat(last);
+  if (last >= 0 || (last <= -7 && Math.abs(exponent) >= 4)) return `${mantissa}e${power}`;
+  const padded = digits.padStart(1 - last, "0");
+  return `${sign}${padded.slice(0, last)}.${padded.slice(last)}`;
+}
+
+export function encodeReply(reply: Reply): Uint8Array {
+  const encoded = new Uint8Array(sizeOf(reply));
+  put(encoded, new DataView(encoded.buffer), 0, reply);
+  return encoded;
+}
+
+/** @returns `undefined` if the bytes are not one whole reply. Byte strings in it are views. */
+export function decodeReply(encoded: Uint8Array): Reply | undefined {
+  const reader = new Reader(encoded);
+  const reply = reader.next(0);
+  return reader.isAtEnd() ? reply : undefined;
+}
+
+function sizeOf(reply: Reply): number {
+  switch (reply.kind) {
+    case "nil":
+    case "nilArray":
+      return 1;
+    case "integer":
+    case "double":
+      return 9;
+    case "simple":
+    case "error": {
+      const { length } = utf8(reply.text);
+      return 1 + varintSize(length) + length;
+    }
+    case "bytes":
+      return 1 + varintSize(reply.value.length) + reply.value.length;
+    default: {
+      let size = 1 + varintSize(reply.items.length);
+      for (const item of reply.items) size += sizeOf(item);
+      return size;
+    }
+  }
+}
+
+/** @returns Where it ends. */
+function put(bytes: Uint8Array, view: DataView, at: number, reply: Reply): number {
+  bytes[at++] = NUMBERS[reply.kind];
+  switch (reply.kind) {
+    case "nil":
+    case "nilArray":
+      return at;
+    case "integer":
+      view.setBigInt64(at, BigInt(reply.value));
+      return at + 8;
+    case "double":
+      view.setFloat64(at, reply.value);
+      return at + 8;
+    case "simple":
+    case "error":
+      return putBytes(bytes, at, utf8(reply.text));
+    case "bytes":
+      return putBytes(bytes, at, reply.value);
+    default:
+      at = putVarint(bytes, at, reply.items.length);
+      for (const item of reply.items) at = put(bytes, view, at, item);
+      return at;
+  }
+}
+
+function putBytes(bytes: Uint8Array, at: number, value: Uint8Array): number {
+  at = putVarint(bytes, at, value.length);
+  bytes.set(value, at);
+  return at + value.length;
+}
+
+function varintSize(value: number): number {
+  let size = 1;
+  for (; value >= 0x80; value = Math.floor(value / 0x80)) size++;
+  return size;
+}
+
+function putVarint(bytes: Uint8Array, at: number, value: number): number {
+  for (; value >= 0x80; value = Math.floor(value / 0x80)) bytes[at++] = (value % 0x80) | 0x80;
+  bytes[at++] = value;
+  return at;
+}
+
+class Reader {
+  #at = 0;
+  #isWhole = true;
+  #numbers: DataView | undefined;
+
+  constructor(readonly bytes: Uint8Array) {}
+
+  get #view(): DataView {
+    const { buffer, byteOffset, length } = this.bytes;
+    return this.#numbers ??= new DataView(buffer, byteOffset, length);
+  }
+
+  isAtEnd(): boolean {
+    return this.#isWhole && this.#at === this.bytes.length;
+  }
+
+  next(depth: number): Reply {
+    const kind = KINDS[this.bytes[this.#at++] ?? KINDS.length];
+    switch (kind) {
+      case "nil":
+        return NIL;
+      case "nilArray":
+        return NIL_ARRAY;
+      case "integer": {
+        const at = this.#skip(8);
+        if (at < 0) return NIL;
+        const value = this.#view.getBigInt64(at);
+        const small = Number(value);
+        return { kind, value: Number.isSafeInteger(small) ? small : value };
+      }
+      case "double": {
+        const at = this.#skip(8);
+        return at < 0 ? NIL : { kind, value: this.#view.getFloat64(at) };
+      }
+      case "simple":
+      case "error":
+        return { kind, text: fromUtf8(this.#value()) };
+      case "bytes":
+        return { kind, value: this.#value() };
+      case undefined:
+        return this.#broken();
+      default:
+        return this.#items(kind, depth);
+    }
+  }
+
+  #items(kind: Extract<Reply, { items: unknown }>["kind"], depth: number): Reply {
+    const count = this.#varint();
+    // Every item has a byte at least, so that a false count costs nothing.
+    if (depth === DEPTH_MAX || count > this.bytes.length - this.#at) return this.#broken();
+    const items: Reply[] = [];
+    for (let i = 0; i < count && this.#isWhole; i++) items.push(this.next(depth + 1));
+    return { kind, items };
+  }
+
+  #broken(): Reply {
+    this.#isWhole = false;
+    return NIL;
+  }
+
+  #value(): Uint8Array {
+    const length = this.#varint();
+    const at = this.#skip(length);
+    return this.bytes.subarray(Math.max(at, 0), Math.max(at, 0) + length);
+  }
+
+  /** @returns Where the part begins; -1 if there is less. */
+  #skip(length: number): number {
+    const from = this.#at;
+    if (from + length > this.bytes.length) {
+      this.#isWhole = false;
+      return -1;
+    }
+    this.#at += length;
+    return from;
+  }
+
+  #varint(): number {
+    let value = 0;
+    for (let scale = 1; scale < 2 ** 49; scale *= 0x80) {
+      const byte = this.bytes[this.#at++];
+      if (byte === undefined) break;
+      value += (byte & 0x7f) * scale;
+      if (byte < 0x80) return value;
+    }
+    this.#isWhole = false;
+    return 0;
+  }
+}

@@ -1,0 +1,568 @@
+// EVAL: Lua scripts that run commands on keys which live together. A script is one command like any other: what it does is
+// done at one moment, and replicas get the rows that it wrote. Invariant: a script that fails has changed nothing, unless it
+// says so itself with `redis.error_reply`, as programs written for Redis expect. docs/develop/redis-compatibility.md, "Scripts".
+
+import { concatBytes, equalBytes, latin, utf8 } from "../../../base/bytes.ts";
+import { RecentMap } from "../../../base/recent_map.ts";
+import { sha1 } from "../../../base/sha1.ts";
+import {
+  type Command,
+  command,
+  type CommandCall,
+  type KeyView,
+  Refusal,
+  type Scene,
+} from "../command.ts";
+import { type Arguments, library, named } from "../lua/arguments.ts";
+import { BASICS, BITS, NUMBERS, TABLES } from "../lua/basics.ts";
+import { JSON_LIBRARY } from "../lua/json.ts";
+import { MSGPACK } from "../lua/msgpack.ts";
+import { readScript } from "../lua/parser.ts";
+import { STRINGS } from "../lua/strings.ts";
+import { STRUCT } from "../lua/struct.ts";
+import {
+  type Globals,
+  LuaError,
+  type LuaFunction,
+  LuaTable,
+  type LuaValue,
+  Run,
+  ScriptTooLong,
+  textOf,
+} from "../lua/values.ts";
+import { cursorReply, placeArgs, type PlaceNumbers } from "../members.ts";
+import { countArg, intArg } from "../numbers.ts";
+import { array, bytes, integer, type Reply } from "../reply.ts";
+import { readingOf } from "../streams/reads.ts";
+import { Listings } from "./listings.ts";
+import {
+  bytesOf,
+  commandArg,
+  oneLine,
+  replyOf,
+  resp3ValueOf,
+  TEXT_PER_STEP,
+  valueOf,
+} from "./script_values.ts";
+
+type Args = readonly Uint8Array[];
+
+/** The commands that a script may run. */
+export interface Scriptable {
+  readonly evaluate: (scene: Scene, call: CommandCall) => Reply;
+  /** By its name in lower case; `undefined`: there is none. */
+  readonly find: (name: string) => Pick<Command, "access" | "arity"> | undefined;
+  /** The keys that a call of a known command names. */
+  readonly keysOf: (call: CommandCall) => Args;
+}
+
+/** What a script may do: some 100 ms, in which its shard does nothing else. */
+const STEPS_MAX = 1_000_000;
+/** A command costs more than an addition. */
+const STEPS_PER_COMMAND = 20;
+/** Calls of functions within each other that a command needs, and more. */
+const CALLS_PER_COMMAND = 1000;
+/** Commands of a front: they are about connections, wait, or look at all keys of a table. */
+const OTHERS: ReadonlySet<string> = new Set(
+  ("eval eval_ro evalsha evalsha_ro script multi exec discard watch unwatch cluster " +
+    "blpop brpop brpoplpush blmove blmpop bzpopmin bzpopmax bzmpop wait " +
+    "randomkey dbsize flushdb flushall object memory " +
+    "pubsub subscribe psubscribe unsubscribe punsubscribe ssubscribe sunsubscribe " +
+    "fcall fcall_ro function monitor slowlog latency module role lastsave " +
+    "auth client hello quit reset select acl command config info").split(" "),
+);
+
+/** What commands cost is the script's. */
+class PaidScene implements Scene {
+  constructor(readonly scene: Scene, readonly run: Run) {}
+
+  get rules() {
+    return this.scene.rules;
+  }
+
+  get isWhole() {
+    return this.scene.isWhole;
+  }
+
+  get nowMs() {
+    return this.scene.nowMs;
+  }
+
+  view(hashKey: Uint8Array): KeyView {
+    return this.scene.view(hashKey);
+  }
+
+  nextGeneration(): bigint {
+    return this.scene.nextGeneration();
+  }
+
+  chance(): number {
+    return this.scene.chance();
+  }
+
+  pay(steps: number): void {
+    this.run.pay(steps);
+  }
+
+  attempt(work: () => Reply): Reply {
+    return this.scene.attempt(work);
+  }
+}
+
+/** Commands that a front answers by itself, and scripts ask for. */
+const ANSWERS = new Map<string, Pick<Command, "access" | "arity" | "evaluate">>([
+  ["time", {
+    access: "read",
+    arity: 1,
+    evaluate: ({ nowMs }) => {
+      const parts = [Math.floor(nowMs / 1000), Math.floor(nowMs % 1000) * 1000];
+      return array(parts.map((part) => bytes(utf8(String(part)))));
+    },
+  }],
+  ["ping", {
+    access: "read",
+    arity: -1,
+    evaluate: (_, [text]) => text === undefined ? { kind: "simple", text: "PONG" } : bytes(text),
+  }],
+  ["echo", { access: "read", arity: 2, evaluate: (_, [text]) => bytes(text) }],
+  // With the right number of arguments it does not come to this.
+  ["publish", { access: "write", arity: 3, evaluate: () => integer(0) }],
+  ["spublish", { access: "write", arity: 3, evaluate: () => integer(0) }],
+  // Their replies come from the gateway (listings.ts).
+  ["keys", { access: "read", arity: 2, evaluate: () => array([]) }],
+  ["scan", { access: "read", arity: -2, evaluate: () => array([]) }],
+]);
+
+/** Of a cursor as hexadecimal digits: scripts calculate with 53 bits. */
+const CURSOR_DIGITS = 13;
+
+/**
+ * Where scans of members go on, for this run and for the next ones. A place always has the same number: a script may begin
+ * again. On another server, or after many others, a scan begins with the first member.
+ */
+class ScriptPlaces implements PlaceNumbers {
+  readonly #places = new RecentMap<string, Uint8Array>(4 * 1024 * 1024);
+
+  numberOf(place: Uint8Array): string {
+    const cursor = String(parseInt(sha1(place).slice(0, CURSOR_DIGITS), 16) + 1);
+    this.#places.set(cursor, place.slice(), place.length);
+    return cursor;
+  }
+
+  placeBehind(cursor: string): Uint8Array | undefined {
+    return this.#places.get(cursor);
+  }
+}
+
+const places = new ScriptPlaces();
+
+/** Ends the text of a script whose commands are to be told with its answer; a server that does not know it sees a comment. */
+const TOLD = utf8("\n--told");
+/** What is told of them, at most. */
+const TOLD_BYTES_MAX = 64 * 1024;
+const told = new WeakMap<Uint8Array, Uint8Array>();
+
+/** The text of a script or library, so that the answer tells of the commands; the same object each time. */
+export function toldScript(text: Uint8Array): Uint8Array {
+  let other = told.get(text);
+  if (other === undefined) told.set(text, other = concatBytes([text, TOLD]));
+  return other;
+}
+
+function isTold(text: Uint8Array): boolean {
+  return text.length > TOLD.length && equalBytes(text.subarray(-TOLD.length), TOLD);
+}
+
+/** One EVAL. */
+export class ScriptRun extends Run {
+  readonly #scene: PaidScene;
+  readonly #commands: Scriptable;
+  readonly #mayWrite: boolean;
+  readonly #mayPublish: boolean;
+  readonly #listings: Listings;
+  /** Channels and messages in turn; those of SPUBLISH as one reply of the kind "pairs" each. */
+  readonly published: Reply[] = [];
+  /** Commands with their arguments, if they are to be told. */
+  readonly calls: Reply[] = [];
+  #toldBytes: number;
+
+  constructor(
+    globals: Globals,
+    scene: Scene,
+    commands: Scriptable,
+    mayWrite: boolean,
+    text: Uint8Array,
+    listings: Listings,
+  ) {
+    super(globals, STEPS_MAX);
+    this.#listings = listings;
+    this.#toldBytes = isTold(text) ? 0 : TOLD_BYTES_MAX;
+    this.#scene = new PaidScene(scene, this);
+    this.#commands = commands;
+    this.#mayWrite = mayWrite;
+    this.#mayPublish = scene.mayPublish === true;
+  }
+
+  override chance(): number {
+    return this.#scene.chance();
+  }
+
+  /** It is sent when the script is done: how many clients hear it is not known here. */
+  #publish(args: Args, isSharded: boolean): Reply {
+    // A front of an earlier version would not send it.
+    if (!this.#mayPublish) return failed("ERR This Redis command is not allowed from script");
+    if (!this.#mayWrite) {
+      return failed("ERR Write commands are not allowed from read-only scripts.");
+    }
+    const items = args.map(bytes);
+    this.published.push(...isSharded ? [{ kind: "pairs", items } as const] : items);
+    return integer(0);
+  }
+
+  #tell(words: Args): void {
+    if (this.#toldBytes >= TOLD_BYTES_MAX) return;
+    for (const { length } of words) this.#toldBytes += length;
+    if (this.#toldBytes < TOLD_BYTES_MAX) this.calls.push(array(words.map(bytes)));
+  }
+
+  #exists(key: Uint8Array): boolean {
+    this.pay(STEPS_PER_COMMAND);
+    const reply = this.#commands.evaluate(this.#scene, { name: "exists", args: [key] });
+    return reply.kind === "integer" && reply.value > 0;
+  }
+
+  /** A reply as the script sees it. */
+  toLua(reply: Reply): LuaValue {
+    return this.isResp3 ? resp3ValueOf(reply, this) : valueOf(reply, this);
+  }
+
+  /** Whether the script may run a command; `undefined` if there is none of that name. */
+  mayRun(name: string): boolean | undefined {
+    const command = ANSWERS.get(name) ?? this.#commands.find(name);
+    if (command === undefined) return OTHERS.has(name) ? true : undefined;
+    return this.#mayWrite || command.access === "read";
+  }
+
+  /** Runs a command. */
+  ask(words: readonly LuaValue[]): Reply {
+    if (words.length === 0) {
+      return failed("ERR Please specify at least one argument for this redis lib call");
+    }
+    this.pay(STEPS_PER_COMMAND);
+    for (const word of words) {
+      if (typeof word === "string") this.pay(word.length / TEXT_PER_STEP);
+    }
+    const given = words.map(commandArg);
+    if (!given.every((one) => one !== undefined)) {
+      return failed("ERR Lua redis lib command arguments must be strings or integers");
+    }
+    this.#tell(given);
+    const args = given.slice(1);
+    const name = String(words[0]).toLowerCase();
+    const scene = this.#scene;
+    if (OTHERS.has(name)) return failed("ERR This Redis command is not allowed from script");
+    if ((name === "publish" || name === "spublish") && args.length === 2) {
+      return this.#publish(args, name === "spublish");
+    }
+    const own = ANSWERS.get(name);
+    const command = own ?? this.#commands.find(name);
+    if (command === undefined) return failed("ERR Unknown Redis command called from script");
+    const { access, arity } = command;
+    if (arity < 0 ? words.length < -arity : words.length !== arity) {
+      return failed("ERR Wrong number of args calling Redis command from script");
+    }
+    if (access === "write" && !this.#mayWrite) {
+      return failed("ERR Write commands are not allowed from read-only scripts.");
+    }
+    if (name === "keys" || name === "scan") {
+      return this.#listings.replyTo(name, args, (key) => this.#exists(key));
+    }
+    if (own !== undefined) return own.evaluate(scene, args);
+    if (access === "write" && !this.#listings.isEmpty) {
+      this.#listings.wrote(this.#commands.keysOf({ name, args }));
+    }
+    if (isWaiting(name, args)) {
+      return failed(`ERR ${name} command is not allowed with BLOCK option from scripts`);
+    }
+    this.need(CALLS_PER_COMMAND);
+    const placed = placeArgs(name, args, places);
+    return scene.attempt(() =>
+      cursorReply(name, this.#commands.evaluate(scene, { name, args: placed }), places)
+    );
+  }
+}
+
+/** Whether a stream is read by a client that would wait for entries. */
+function isWaiting(name: string, args: Args): boolean {
+  if (name !== "xread" && name !== "xreadgroup") return false;
+  try {
+    return readingOf(args, name === "xreadgroup").block !== undefined;
+  } catch {
+    // The command says what is wrong.
+    return false;
+  }
+}
+
+/** What a script, or a part of one, gives. @param refusalOf What a client is told of its error */
+export function answerOf(
+  run: ScriptRun,
+  scene: Scene,
+  work: () => LuaValue,
+  refusalOf: (error: LuaError) => Refusal,
+): Reply {
+  try {
+    const reply = replyOf(work(), run);
+    const more = [...run.published, ...run.calls];
+    return more.length === 0 ? reply : { kind: "sending", items: [reply, ...more] };
+  } catch (error) {
+    if (error instanceof ScriptTooLong) {
+      throw new Refusal(`ERR the script was ended after ${STEPS_MAX} steps, and nothing is done`);
+    }
+    if (error instanceof LuaError) throw refusalOf(error);
+    // JavaScript's own limits, of calls within calls.
+    if (error instanceof RangeError) {
+      throw new Refusal(`ERR the script was ended, and nothing is done: ${error.message}`);
+    }
+    throw error;
+  } finally {
+    scene.pay(STEPS_MAX - run.stepsLeft);
+  }
+}
+
+function failed(text: string): Reply {
+  return { kind: "error", text };
+}
+
+function onlyText({ all }: Arguments): string | undefined {
+  return all.length === 1 && typeof all[0] === "string" ? all[0] : undefined;
+}
+
+/** Ends a script as a command that fails does. */
+function refuse(text: string): never {
+  throw new LuaError(LuaTable.of({ err: `ERR ${text}` }));
+}
+
+const noText = () => LuaTable.of({ err: "ERR wrong number or type of arguments" });
+
+/** The constants of the `redis` table that a library can also use while it is loaded. */
+export const LOAD_CONSTANTS: Readonly<Record<string, LuaValue>> = {
+  LOG_DEBUG: 0,
+  LOG_VERBOSE: 1,
+  LOG_NOTICE: 2,
+  LOG_WARNING: 3,
+  REDIS_VERSION: "7.2.0",
+  REDIS_VERSION_NUM: 0x70200,
+};
+
+/** The flags that a script or function may declare. */
+export const SCRIPT_FLAGS = /^(no-writes|allow-oom|allow-stale|no-cluster|allow-cross-slot-keys)$/;
+
+const REDIS = library({
+  acl_check_cmd: (args) => {
+    if (args.all.length === 0) {
+      refuse("Please specify at least one argument for this redis lib call");
+    }
+    return (args.run as ScriptRun).mayRun(args.text(0).toLowerCase()) ??
+      refuse("Invalid command passed to redis.acl_check_cmd()");
+  },
+  call: ({ run, all }) => {
+    const reply = (run as ScriptRun).ask(all);
+    if (reply.kind === "error") throw new LuaError(valueOf(reply, run));
+    return (run as ScriptRun).toLua(reply);
+  },
+  pcall: ({ run, all }) => (run as ScriptRun).toLua((run as ScriptRun).ask(all)),
+  error_reply: (args) => {
+    const text = onlyText(args);
+    if (text === undefined) return noText();
+    // The code of an error is its first word.
+    const own = text.startsWith("-") ? text.slice(1) : text;
+    return LuaTable.of({ err: own.includes(" ") ? own : `ERR ${own}` });
+  },
+  log: ({ all }) => {
+    if (all.length < 2) refuse("redis.log() requires two arguments or more.");
+    return [];
+  },
+  replicate_commands: () => true,
+  set_repl: ({ all }) => {
+    if (all.length !== 1) refuse("redis.set_repl() requires two arguments.");
+    return [];
+  },
+  setresp: (args) => {
+    if (args.all.length !== 1) refuse("redis.setresp() requires one argument.");
+    const version = args.run.numberOf(args.all[0]);
+    if (version !== 2 && version !== 3) refuse("RESP version must be 2 or 3.");
+    args.run.isResp3 = version === 3;
+    return [];
+  },
+  sha1hex: (args) => {
+    if (args.all.length !== 1) refuse("wrong number of arguments");
+    args.run.pay(args.text(0).length / TEXT_PER_STEP);
+    return sha1(bytesOf(args.text(0)));
+  },
+  status_reply: (args) => {
+    const text = onlyText(args);
+    return text === undefined ? noText() : LuaTable.of({ ok: text });
+  },
+}, {
+  ...LOAD_CONSTANTS,
+  REPL_NONE: 0,
+  REPL_AOF: 1,
+  REPL_SLAVE: 2,
+  REPL_REPLICA: 2,
+  REPL_ALL: 3,
+});
+
+/** `_G`: a read-only view of the globals of whichever script indexes it. */
+const GLOBALS = library({});
+GLOBALS.metatable = library({
+  __index: (args) => {
+    const [name, { run }] = [args.text(1), args];
+    return run.globals.get(name) ??
+      run.fail(`Script attempted to access nonexistent global variable '${name}'`);
+  },
+});
+
+/** Compiling a character takes about as long as this many steps. */
+const STEPS_PER_COMPILED_CHAR = 4;
+
+const LOAD_STRING = named("loadstring", (args) => {
+  args.run.pay(args.text(0).length * STEPS_PER_COMPILED_CHAR);
+  try {
+    return readScript(args.text(0));
+  } catch (error) {
+    if (error instanceof LuaError) return [undefined, error.value];
+    throw error;
+  }
+});
+
+export const LIBRARIES: readonly (readonly [string, LuaValue])[] = [
+  ...Object.entries(BASICS),
+  ["_G", GLOBALS],
+  ["loadstring", LOAD_STRING],
+  ["bit", BITS],
+  ["cjson", JSON_LIBRARY],
+  ["cmsgpack", MSGPACK],
+  ["math", NUMBERS],
+  ["redis", REDIS],
+  ["string", STRINGS],
+  ["struct", STRUCT],
+  ["table", TABLES],
+  ["_VERSION", "Lua 5.1"],
+];
+
+/** A script that was read. */
+interface Script {
+  readonly run: LuaFunction;
+  readonly sha: string;
+  /** It says of itself that it only reads. */
+  readonly isReading: boolean;
+}
+
+/** What a script takes for each byte of its text when it was read: 75 to 170, measured. */
+export const BYTES_PER_BYTE = 170;
+/** Scripts that were run lately, by their text. */
+const scripts = new RecentMap<string, Script>(128 * 1024 * 1024);
+
+/** The same by the object, where a server has kept it: to look for a text takes as long as a short script. */
+const byObject = new WeakMap<Uint8Array, Script>();
+
+function scriptOf(text: Uint8Array): Script {
+  let script = byObject.get(text);
+  if (script === undefined) byObject.set(text, script = readOrFind(text));
+  return script;
+}
+
+/** The flags of a script's first line, given without its "#!". @throws {Refusal} */
+function flagsIn(shebang: string): readonly string[] {
+  const [engine, ...options] = shebang.trimEnd().split(/\s+/);
+  if (engine !== "lua") {
+    throw new Refusal(`ERR Unexpected engine in script shebang: #!${oneLine(shebang)}`);
+  }
+  return options.flatMap((option) => {
+    if (!option.startsWith("flags=")) {
+      throw new Refusal(`ERR Unknown lua shebang option: ${oneLine(option)}`);
+    }
+    const flags = option.slice("flags=".length).split(",").filter((flag) => flag !== "");
+    const unknown = flags.find((flag) => !SCRIPT_FLAGS.test(flag));
+    if (unknown === undefined) return flags;
+    throw new Refusal(`ERR Unexpected flag in script shebang: ${oneLine(unknown)}`);
+  });
+}
+
+function readOrFind(text: Uint8Array): Script {
+  const name = latin(text);
+  let script = scripts.get(name);
+  if (script !== undefined) return script;
+  const head = /^#!([^\n]*)/.exec(name)?.[1];
+  const flags = head === undefined ? [] : flagsIn(head);
+  try {
+    // The first line goes, and is counted.
+    const run = readScript(head === undefined ? name : name.slice(head.length + 2));
+    const own = isTold(text) ? text.subarray(0, -TOLD.length) : text;
+    script = { run, sha: sha1(own), isReading: flags.includes("no-writes") };
+  } catch (error) {
+    if (!(error instanceof LuaError)) throw error;
+    throw new Refusal(`ERR Error compiling script (new function): ${oneLine(textOf(error.value))}`);
+  }
+  scripts.set(name, script, name.length * BYTES_PER_BYTE);
+  return script;
+}
+
+/** What is wrong with the text of a script. */
+export function scriptProblem(text: Uint8Array): Reply | undefined {
+  try {
+    scriptOf(text);
+    return undefined;
+  } catch (error) {
+    if (error instanceof Refusal) return { kind: "error", text: error.message };
+    throw error;
+  }
+}
+
+/** What a client is told of a script that failed. @param place Its name, and where that stands */
+export function problemOf({ value }: LuaError, place: string, { line }: ScriptRun): Refusal {
+  const own = value instanceof LuaTable ? value.get("err") : undefined;
+  const text = typeof own === "string" ? own : `ERR ${textOf(value)}`;
+  return new Refusal(`${oneLine(text)} script: ${place}:${line}.`);
+}
+
+const LIBRARY_NAMED: ReadonlyMap<string, LuaValue> = new Map(LIBRARIES);
+
+function globalsWith(keys: LuaTable, args: LuaTable): Globals {
+  const get = (name: string) =>
+    name === "KEYS" ? keys : name === "ARGV" ? args : LIBRARY_NAMED.get(name);
+  return { get, has: (name) => name === "KEYS" || name === "ARGV" || LIBRARY_NAMED.has(name) };
+}
+
+function evalScript(commands: Scriptable, mayWrite: boolean): Command["evaluate"] {
+  return (scene, [text, ...args]) => {
+    const keys = keysOfScript([text!, ...args]);
+    const script = scriptOf(text!);
+    const list = (values: Args) => LuaTable.from(values.map(latin));
+    const listings = new Listings(args.slice(1 + keys.length));
+    const globals = globalsWith(list(keys), list(listings.args));
+    const writes = mayWrite && !script.isReading;
+    const run = new ScriptRun(globals, scene, commands, writes, text!, listings);
+    const refusalOf = (error: LuaError) => problemOf(error, `${script.sha}, on @user_script`, run);
+    return answerOf(run, scene, () => run.call(script.run, [])[0], refusalOf);
+  };
+}
+
+/** Behind their number. @throws {Refusal} */
+function keysOfScript([, count, ...args]: Args): Args {
+  if (intArg(count!) < 0) throw new Refusal("ERR Number of keys can't be negative");
+  const keys = countArg(count!, 0, "ERR Number of keys can't be negative");
+  if (keys > args.length) {
+    throw new Refusal("ERR Number of keys can't be greater than number of args");
+  }
+  return args.slice(0, keys);
+}
+
+const PLACES = { keys: { first: 0, last: 0, step: 0 }, findKeys: keysOfScript } as const;
+
+export function scriptCommands(commands: Scriptable): readonly Command[] {
+  return [
+    command("scripting", "eval", -3, "write", evalScript(commands, true), PLACES),
+    command("scripting", "eval_ro", -3, "read", evalScript(commands, false), PLACES),
+  ];
+}

@@ -1,0 +1,313 @@
+// A group of consumers of a stream: how far it has read, and which consumer has which entry and has not acknowledged it.
+// Invariants: an entry is pending for one consumer at most; the counts in the rows of the group and of its consumers are those
+// of the rows of pending entries. docs/internals/redis-format.md.
+
+import { getBigU64, getU32, putBigU64, putU32 } from "../../../base/big_endian.ts";
+import { compareBytes, concatBytes, EMPTY, equalBytes, toHex } from "../../../base/bytes.ts";
+import { Refusal, type Scene } from "../command.ts";
+import {
+  entryNameBytes,
+  entryNameFrom,
+  type GroupName,
+  haveRoom,
+  restOf,
+  type StreamHead,
+} from "../heads.ts";
+import { behind, StructureKey } from "../structure_key.ts";
+import { NAME_MAX, rowName } from "./entries.ts";
+
+/** Rows name consumers, some of them twice. */
+const NAME_BYTES_MAX = 4096;
+/** Pending entries that go with their consumer: two rows each, all in one turn. */
+const DROPPED_MAX = 10_000;
+/** Entries that were read cannot be told from the names when some were deleted between them. */
+export const UNKNOWN = -1;
+
+/** An entry that a consumer has got. */
+export interface Delivery {
+  readonly consumer: Uint8Array;
+  /** Unix ms. */
+  readonly atMs: number;
+  readonly times: number;
+}
+
+export interface Consumer {
+  readonly name: Uint8Array;
+  /** When it asked last, Unix ms. */
+  readonly seenMs: number;
+  /** When it got or claimed something last; 0 = never. */
+  readonly activeMs: number;
+  readonly pending: number;
+}
+
+interface State {
+  /** The newest entry that a consumer was given. */
+  readonly last: bigint;
+  /** No newer entry was ever pending: most need not be looked for. */
+  readonly top: bigint;
+  /** Entries up to there since the first one ever; or {@link UNKNOWN}. */
+  readonly read: number;
+  readonly pending: number;
+  readonly consumers: number;
+}
+
+const NEW: State = { last: 0n, top: 0n, read: UNKNOWN, pending: 0, consumers: 0 };
+
+function encodeState({ last, top, read, pending, consumers }: State): Uint8Array {
+  const stored = new Uint8Array(48);
+  stored.set(entryNameBytes(last));
+  stored.set(entryNameBytes(top), 16);
+  putBigU64(stored, 32, BigInt(read));
+  putU32(stored, 40, pending);
+  putU32(stored, 44, consumers);
+  return stored;
+}
+
+function decodeState(stored: Uint8Array): State {
+  return {
+    last: entryNameFrom(stored),
+    top: entryNameFrom(stored, 16),
+    read: Number(BigInt.asIntN(64, getBigU64(stored, 32))),
+    pending: getU32(stored, 40),
+    consumers: getU32(stored, 44),
+  };
+}
+
+function encodeConsumer({ seenMs, activeMs, pending }: Consumer): Uint8Array {
+  const stored = new Uint8Array(20);
+  putBigU64(stored, 0, BigInt(seenMs));
+  putBigU64(stored, 8, BigInt(activeMs));
+  putU32(stored, 16, pending);
+  return stored;
+}
+
+function decodeConsumer(name: Uint8Array, stored: Uint8Array): Consumer {
+  const [seenMs, activeMs] = [0, 8].map((at) => Number(getBigU64(stored, at))) as [number, number];
+  return { name, seenMs, activeMs, pending: getU32(stored, 16) };
+}
+
+function encodeDelivery({ atMs, times, consumer }: Delivery): Uint8Array {
+  const stored = new Uint8Array(16 + consumer.length);
+  putBigU64(stored, 0, BigInt(atMs));
+  putBigU64(stored, 8, BigInt(times));
+  stored.set(consumer, 16);
+  return stored;
+}
+
+function decodeDelivery(stored: Uint8Array): Delivery {
+  const [atMs, times] = [0, 8].map((at) => Number(getBigU64(stored, at))) as [number, number];
+  return { atMs, times, consumer: stored.subarray(16) };
+}
+
+/** What begins the rows of a consumer's entries. */
+function ownerOf(consumer: Uint8Array): Uint8Array {
+  return concatBytes([new Uint8Array([consumer.length >> 8, consumer.length & 0xff]), consumer]);
+}
+
+function checkName(name: Uint8Array): void {
+  if (name.length <= NAME_BYTES_MAX) return;
+  throw new Refusal(`ERR the name of a group or consumer has at most ${NAME_BYTES_MAX} bytes`);
+}
+
+/** See the file comment. What is changed is stored by {@link save}, but for rows of pending entries. */
+export class Group {
+  readonly key: StructureKey;
+  readonly head: StreamHead;
+  readonly name: Uint8Array;
+  state: State;
+  readonly #life: bigint;
+  readonly #nowMs: number;
+  /** What is in its row. */
+  #stored: State | undefined;
+  /** Consumers that were changed. */
+  readonly #changed = new Map<string, Consumer>();
+
+  constructor(scene: Scene, key: StructureKey, head: StreamHead, { name, life }: GroupName) {
+    this.key = key;
+    this.head = head;
+    this.name = name;
+    this.#life = life;
+    this.#nowMs = scene.nowMs;
+    const stored = key.getMember(life, "group", EMPTY);
+    this.#stored = stored && decodeState(stored);
+    this.state = this.#stored ?? NEW;
+  }
+
+  /** @returns `undefined`: there is no such stream, or no such group of it */
+  static find(scene: Scene, stream: Uint8Array, name: Uint8Array): Group | undefined {
+    const key = new StructureKey(scene, stream);
+    const head = key.stream();
+    const found = head?.groups.find((one) => equalBytes(one.name, name));
+    return found && new Group(scene, key, head!, found);
+  }
+
+  /** All groups of a stream. */
+  static all(scene: Scene, key: StructureKey, head: StreamHead): readonly Group[] {
+    return head.groups.map((one) => new Group(scene, key, head, one));
+  }
+
+  /** Adds a group to a stream. @returns The stream with it. @throws {Refusal} */
+  static make(
+    scene: Scene,
+    key: StructureKey,
+    head: StreamHead,
+    name: Uint8Array,
+    from: Pick<State, "last" | "read">,
+  ): StreamHead {
+    checkName(name);
+    const made = { name, life: scene.nextGeneration() };
+    const groups = [...head.groups, made].sort((a, b) => compareBytes(a.name, b.name));
+    if (!haveRoom(groups)) {
+      throw new Refusal("ERR the names of a stream's groups have at most 32 KiB together");
+    }
+    const group = new Group(scene, key, head, made);
+    group.state = { ...NEW, ...from };
+    group.save();
+    return { ...head, groups };
+  }
+
+  save(): void {
+    for (const one of this.#changed.values()) {
+      this.key.putMember(this.#life, "consumer", one.name, encodeConsumer(one));
+    }
+    this.#changed.clear();
+    if (this.state === this.#stored) return;
+    this.key.putMember(this.#life, "group", EMPTY, encodeState(this.state));
+    this.#stored = this.state;
+  }
+
+  consumer(name: Uint8Array): Consumer | undefined {
+    const changed = this.#changed.get(toHex(name));
+    if (changed !== undefined) return changed;
+    const stored = this.key.getMember(this.#life, "consumer", name);
+    return stored && decodeConsumer(name, stored);
+  }
+
+  /** A consumer that asks now; it is made if there is none. @param isActive It gets or claims something */
+  see(name: Uint8Array, isActive: boolean): void {
+    const nowMs = this.#nowMs;
+    let known = this.consumer(name);
+    if (known === undefined) {
+      checkName(name);
+      known = { name, seenMs: nowMs, activeMs: 0, pending: 0 };
+      this.state = { ...this.state, consumers: this.state.consumers + 1 };
+    }
+    this.#change({ ...known, seenMs: nowMs, activeMs: isActive ? nowMs : known.activeMs });
+  }
+
+  /** Adds a consumer without pending entries, which does not exist yet. */
+  add(consumer: Omit<Consumer, "pending">): void {
+    checkName(consumer.name);
+    this.state = { ...this.state, consumers: this.state.consumers + 1 };
+    this.#change({ ...consumer, pending: 0 });
+  }
+
+  #change(consumer: Consumer): void {
+    this.#changed.set(toHex(consumer.name), consumer);
+  }
+
+  #count(consumer: Uint8Array, by: number): void {
+    const known = this.consumer(consumer);
+    if (known !== undefined) this.#change({ ...known, pending: known.pending + by });
+  }
+
+  /** By their names. */
+  consumers(): readonly Consumer[] {
+    return this.key.members(this.#life, "consumer")
+      .map(({ sortKey, value }) => decodeConsumer(restOf(sortKey), value));
+  }
+
+  /** Removes a consumer with everything that it has. @returns How much that was; `undefined`: there is none. @throws {Refusal} */
+  dismiss(name: Uint8Array): number | undefined {
+    const known = this.consumer(name);
+    if (known === undefined) return undefined;
+    if (known.pending > DROPPED_MAX) {
+      throw new Refusal(
+        `ERR the consumer has ${known.pending} pending entries: claim or acknowledge them until it has ` +
+          `${DROPPED_MAX} at most`,
+      );
+    }
+    for (const id of this.owned(name, 0n, NAME_MAX, Infinity)) this.acknowledge(id);
+    this.#changed.delete(toHex(name));
+    this.key.removeMember(this.#life, "consumer", name);
+    this.state = { ...this.state, consumers: this.state.consumers - 1 };
+    return known.pending;
+  }
+
+  delivery(id: bigint): Delivery | undefined {
+    const stored = this.key.getMember(this.#life, "pending", entryNameBytes(id));
+    return stored && decodeDelivery(stored);
+  }
+
+  /** Notes that a consumer, which there is, has an entry now, and no other one. */
+  deliver(id: bigint, delivery: Delivery): void {
+    const isNewest = id > this.state.top;
+    const before = isNewest ? undefined : this.delivery(id);
+    const isSame = before !== undefined && equalBytes(before.consumer, delivery.consumer);
+    if (before !== undefined && !isSame) this.acknowledge(id);
+    const name = entryNameBytes(id);
+    this.key.putMember(this.#life, "pending", name, encodeDelivery(delivery));
+    if (isSame) return;
+    const { consumer } = delivery;
+    this.key.putMember(this.#life, "owned", concatBytes([ownerOf(consumer), name]), EMPTY);
+    this.#count(consumer, 1);
+    const top = isNewest ? id : this.state.top;
+    this.state = { ...this.state, top, pending: this.state.pending + 1 };
+  }
+
+  /** An entry belongs to no consumer any more. @returns Whether it was pending */
+  acknowledge(id: bigint): boolean {
+    const before = this.delivery(id);
+    if (before === undefined) return false;
+    const name = entryNameBytes(id);
+    this.key.removeMember(this.#life, "pending", name);
+    this.key.removeMember(this.#life, "owned", concatBytes([ownerOf(before.consumer), name]));
+    this.#count(before.consumer, -1);
+    this.state = { ...this.state, pending: this.state.pending - 1 };
+    return true;
+  }
+
+  /** Pending entries between two names, both included. */
+  pending(
+    from: bigint,
+    to: bigint,
+    count: number,
+    reverse = false,
+  ): readonly (readonly [id: bigint, delivery: Delivery])[] {
+    const range = { from: entryNameBytes(from), to: behind(entryNameBytes(to)), count, reverse };
+    return this.key.members(this.#life, "pending", range)
+      .map((row) => [rowName(row), decodeDelivery(row.value)]);
+  }
+
+  /** Those of one consumer. */
+  owned(consumer: Uint8Array, from: bigint, to: bigint, count: number): readonly bigint[] {
+    const owner = ownerOf(consumer);
+    const range = {
+      from: concatBytes([owner, entryNameBytes(from)]),
+      to: behind(concatBytes([owner, entryNameBytes(to)])),
+      count,
+    };
+    return this.key.members(this.#life, "owned", range)
+      .map(({ sortKey }) => entryNameFrom(restOf(sortKey).subarray(owner.length)));
+  }
+}
+
+/** Writes the groups of a stream anew for a copy under another name. */
+export function copyGroups(
+  scene: Scene,
+  from: StructureKey,
+  { groups }: StreamHead,
+  to: StructureKey,
+): readonly GroupName[] {
+  return groups.map(({ name, life }) => {
+    const copy = { name, life: scene.nextGeneration() };
+    // Read by itself it is known to be as it was, with all that its consumers have, when the copy is stored.
+    from.getMember(life, "group", EMPTY);
+    for (const kind of ["group", "consumer", "pending", "owned"] as const) {
+      for (const { sortKey, value } of from.members(life, kind)) {
+        to.putMember(copy.life, kind, restOf(sortKey), value);
+      }
+    }
+    return copy;
+  });
+}

@@ -1,0 +1,288 @@
+// XGROUP and XINFO: groups of consumers are made and removed, and tell how far they are.
+
+import { equalBytes, fromUtf8, utf8 } from "../../../base/bytes.ts";
+import { type Command, command, Refusal, type Scene, SYNTAX_ERROR, wordOf } from "../command.ts";
+import type { StreamHead } from "../heads.ts";
+import { intArg } from "../numbers.ts";
+import { array, bytes, integer, NIL, OK, type Reply } from "../reply.ts";
+import { StructureKey } from "../structure_key.ts";
+import { endOfRange, entryReply, NAME_MAX, nameArg, nameText, rowName } from "./entries.ts";
+import { type Consumer, Group, UNKNOWN } from "./groups.ts";
+import { lagOf } from "./reads.ts";
+import { between } from "./streams.ts";
+
+type Args = readonly Uint8Array[];
+
+/** Entries that XINFO STREAM key FULL shows without COUNT. */
+const SHOWN = 10;
+const NODE_ENTRIES = 100;
+
+const NO_KEY =
+  "ERR The XGROUP subcommand requires the key to exist. Note that for CREATE you may want " +
+  "to use the MKSTREAM option to create an empty stream automatically.";
+
+/** A second word of a command. */
+interface Subcommand {
+  /** Arguments behind the word. */
+  readonly least: number;
+  readonly most: number;
+  /** @param word As it was sent. */
+  readonly run: (scene: Scene, args: Args, word: string) => Reply;
+}
+
+/** It has no arguments. */
+const HELP: Subcommand = { least: 0, most: 0, run: () => NIL };
+
+function bySubcommand(
+  name: string,
+  subcommands: Readonly<Record<string, Subcommand>>,
+): Command["evaluate"] {
+  return (scene, [word, ...args]) => {
+    const known = wordOf(word).toLowerCase();
+    if (known === "help" && args.length === 0) {
+      return array(Object.keys(subcommands).map((one) => bytes(utf8(one))));
+    }
+    const found = known === "help"
+      ? HELP
+      : Object.hasOwn(subcommands, known)
+      ? subcommands[known]
+      : undefined;
+    if (found === undefined) {
+      const text = fromUtf8(word!.subarray(0, 128));
+      throw new Refusal(`ERR unknown subcommand '${text}'. Try ${name.toUpperCase()} HELP.`);
+    }
+    if (args.length < found.least || args.length > found.most) {
+      throw new Refusal(`ERR wrong number of arguments for '${name}|${known}' command`);
+    }
+    return found.run(scene, args, fromUtf8(word!));
+  };
+}
+
+function noGroup(stream: Uint8Array, name: Uint8Array): Refusal {
+  const [key, group] = [fromUtf8(stream), fromUtf8(name)];
+  return new Refusal(`NOGROUP No such consumer group '${group}' for key name '${key}'`);
+}
+
+/** The options of CREATE and SETID. @throws {Refusal} */
+function optionsOf(word: string, args: Args): { readonly read: number; readonly makes: boolean } {
+  let [read, makes] = [UNKNOWN, false];
+  for (let i = 0; i < args.length; i++) {
+    const option = wordOf(args[i]);
+    if (option === "MKSTREAM" && word.toUpperCase() === "CREATE") makes = true;
+    else if (option === "ENTRIESREAD" && args[i + 1] !== undefined) {
+      read = intArg(args[++i]!);
+      if (read < UNKNOWN) throw new Refusal("ERR value for ENTRIESREAD must be positive or -1");
+    } else {
+      throw new Refusal(
+        `ERR unknown subcommand or wrong number of arguments for '${word}'. Try XGROUP HELP.`,
+      );
+    }
+  }
+  return { read, makes };
+}
+
+function placeOf(id: Uint8Array, head: StreamHead | undefined): bigint {
+  return wordOf(id) === "$" ? head?.last ?? 0n : nameArg(id);
+}
+
+function create(scene: Scene, [stream, name, id, ...options]: Args, word: string): Reply {
+  const { read, makes } = optionsOf(word, options);
+  const key = new StructureKey(scene, stream!);
+  const known = key.stream();
+  if (known === undefined && !makes) throw new Refusal(NO_KEY);
+  const last = placeOf(id!, known);
+  if (Group.find(scene, stream!, name!) !== undefined) {
+    throw new Refusal("BUSYGROUP Consumer Group name already exists");
+  }
+  key.put(Group.make(scene, key, known ?? key.streamToFill(), name!, { last, read }));
+  return OK;
+}
+
+/** A group that has to be there. @throws {Refusal} */
+function need(scene: Scene, stream: Uint8Array, name: Uint8Array, noKey = NO_KEY): Group {
+  if (new StructureKey(scene, stream).stream() === undefined) throw new Refusal(noKey);
+  const group = Group.find(scene, stream, name);
+  if (group === undefined) throw noGroup(stream, name);
+  return group;
+}
+
+function setPlace(scene: Scene, [stream, name, id, ...options]: Args, word: string): Reply {
+  const { read } = optionsOf(word, options);
+  const group = need(scene, stream!, name!);
+  const isEnd = ["-", "+"].includes(wordOf(id));
+  const last = isEnd ? endOfRange(id!, true) : placeOf(id!, group.head);
+  group.state = { ...group.state, last, read };
+  group.save();
+  return OK;
+}
+
+function destroy(scene: Scene, [stream, name]: Args): Reply {
+  const key = new StructureKey(scene, stream!);
+  const head = key.stream();
+  if (head === undefined) throw new Refusal(NO_KEY);
+  const groups = head.groups.filter((one) => !equalBytes(one.name, name!));
+  if (groups.length === head.groups.length) return integer(0);
+  // Its rows are nothing without it, and the sweeper removes them.
+  key.put({ ...head, groups });
+  return integer(1);
+}
+
+function createConsumer(scene: Scene, [stream, name, consumer]: Args): Reply {
+  const group = need(scene, stream!, name!);
+  if (group.consumer(consumer!) !== undefined) return integer(0);
+  group.see(consumer!, false);
+  group.save();
+  return integer(1);
+}
+
+function deleteConsumer(scene: Scene, [stream, name, consumer]: Args): Reply {
+  const group = need(scene, stream!, name!);
+  const pending = group.dismiss(consumer!);
+  group.save();
+  return integer(pending ?? 0);
+}
+
+type Facts = readonly (readonly [name: string, value: Reply])[];
+
+function mapOf(facts: Facts): Reply {
+  return { kind: "map", items: facts.flatMap(([fact, value]) => [bytes(utf8(fact)), value]) };
+}
+
+/** How many entries XINFO STREAM key FULL shows; `undefined`: it was not said so. */
+function shownOf([full, word, count, ...rest]: Args): number | undefined {
+  if (full === undefined) return undefined;
+  const isCounted = wordOf(word) === "COUNT" && count !== undefined;
+  if (wordOf(full) !== "FULL" || rest.length > 0 || (word !== undefined && !isCounted)) {
+    throw new Refusal(SYNTAX_ERROR);
+  }
+  const most = isCounted ? intArg(count) : SHOWN;
+  return most === 0 ? Infinity : most < 0 ? SHOWN : most;
+}
+
+function progressOf(group: Group): Facts {
+  const { last, read } = group.state;
+  const lag = lagOf(group);
+  return [
+    ["last-delivered-id", bytes(nameText(last))],
+    ["entries-read", read === UNKNOWN ? NIL : integer(read)],
+    ["lag", lag === undefined ? NIL : integer(lag)],
+  ];
+}
+
+const timeOf = ({ activeMs }: Consumer) => integer(activeMs === 0 ? -1 : activeMs);
+
+/** A group with its consumers and what is pending, so many entries of each. */
+function wholeGroup(group: Group, shown: number): Reply {
+  const { pending } = group.state;
+  const times = (id: bigint) => {
+    const { atMs, times } = group.delivery(id)!;
+    return [integer(atMs), integer(times)];
+  };
+  const entries = group.pending(0n, NAME_MAX, shown)
+    .map(([id, { consumer }]) => array([bytes(nameText(id)), bytes(consumer), ...times(id)]));
+  const consumers = group.consumers().map((one) => {
+    const owned = group.owned(one.name, 0n, NAME_MAX, shown)
+      .map((id) => array([bytes(nameText(id)), ...times(id)]));
+    return mapOf([
+      ["name", bytes(one.name)],
+      ["seen-time", integer(one.seenMs)],
+      ["active-time", timeOf(one)],
+      ["pel-count", integer(one.pending)],
+      ["pending", array(owned)],
+    ]);
+  });
+  return mapOf([
+    ["name", bytes(group.name)],
+    ...progressOf(group),
+    ["pel-count", integer(pending)],
+    ["pending", array(entries)],
+    ["consumers", array(consumers)],
+  ]);
+}
+
+const NOTHING = "ERR no such key";
+
+function aboutStream(scene: Scene, [name, ...rest]: Args): Reply {
+  const shown = shownOf(rest);
+  const key = new StructureKey(scene, name!);
+  const head = key.stream();
+  if (head === undefined) throw new Refusal(NOTHING);
+  const [first] = between(key, head, 0n, NAME_MAX, 1);
+  const [last] = between(key, head, 0n, NAME_MAX, 1, true);
+  const groups = () => Group.all(scene, key, head).map((group) => wholeGroup(group, shown!));
+  return mapOf([
+    ["length", integer(head.length)],
+    // Of the tree that a Redis has in place of rows, if its nodes are full.
+    ["radix-tree-keys", integer(Math.ceil(head.length / NODE_ENTRIES))],
+    ["radix-tree-nodes", integer(Math.ceil(head.length / NODE_ENTRIES) + 1)],
+    ["last-generated-id", bytes(nameText(head.last))],
+    ["max-deleted-entry-id", bytes(nameText(head.deleted))],
+    ["entries-added", integer(head.added)],
+    ["recorded-first-entry-id", bytes(nameText(first === undefined ? 0n : rowName(first)))],
+    ...(shown === undefined
+      ? [
+        ["groups", integer(head.groups.length)],
+        ["first-entry", first === undefined ? NIL : entryReply(first)],
+        ["last-entry", last === undefined ? NIL : entryReply(last)],
+      ] as const
+      : [
+        ["entries", array(between(key, head, 0n, NAME_MAX, shown).map(entryReply))],
+        ["groups", array(groups())],
+      ] as const),
+  ]);
+}
+
+function aboutGroups(scene: Scene, [name]: Args): Reply {
+  const key = new StructureKey(scene, name!);
+  const head = key.stream();
+  if (head === undefined) throw new Refusal(NOTHING);
+  return array(
+    Group.all(scene, key, head).map((group) =>
+      mapOf([
+        ["name", bytes(group.name)],
+        ["consumers", integer(group.state.consumers)],
+        ["pending", integer(group.state.pending)],
+        ...progressOf(group),
+      ])
+    ),
+  );
+}
+
+function aboutConsumers(scene: Scene, [stream, name]: Args): Reply {
+  const { nowMs } = scene;
+  return array(
+    need(scene, stream!, name!, NOTHING).consumers().map((one) =>
+      mapOf([
+        ["name", bytes(one.name)],
+        ["pending", integer(one.pending)],
+        ["idle", integer(nowMs - one.seenMs)],
+        ["inactive", integer(one.activeMs === 0 ? -1 : nowMs - one.activeMs)],
+      ])
+    ),
+  );
+}
+
+const xgroup = bySubcommand("xgroup", {
+  create: { least: 3, most: 6, run: create },
+  createconsumer: { least: 3, most: 3, run: createConsumer },
+  delconsumer: { least: 3, most: 3, run: deleteConsumer },
+  destroy: { least: 2, most: 2, run: destroy },
+  setid: { least: 3, most: 5, run: setPlace },
+});
+
+const xinfo = bySubcommand("xinfo", {
+  consumers: { least: 2, most: 2, run: aboutConsumers },
+  groups: { least: 1, most: 1, run: aboutGroups },
+  stream: { least: 1, most: 4, run: aboutStream },
+});
+
+/** The key stands behind the second word. */
+const SECOND = {
+  keys: { first: 0, last: 0, step: 0 },
+  findKeys: ([, name]: Args) => name ? [name] : [],
+};
+
+export const STREAM_INFO: readonly Command[] = [
+  command("stream", "xgroup", -2, "write", xgroup, SECOND),
+  command("stream", "xinfo", -2, "read", xinfo, SECOND),
+];

@@ -1,0 +1,223 @@
+// Commands on entries that consumers of a group have got and not acknowledged: XACK, XPENDING, XCLAIM and XAUTOCLAIM.
+
+import { fromUtf8, utf8 } from "../../../base/bytes.ts";
+import {
+  checkRows,
+  type Command,
+  command,
+  Refusal,
+  type Scene,
+  SYNTAX_ERROR,
+  TOGETHER_MAX,
+  wordOf,
+} from "../command.ts";
+import { entryNameBytes } from "../heads.ts";
+import { countArg, intArg } from "../numbers.ts";
+import { array, bytes, integer, NIL, NIL_ARRAY, type Reply } from "../reply.ts";
+import { endOfRange, NAME_MAX, nameArg, namedReply, nameText } from "./entries.ts";
+import { type Delivery, Group } from "./groups.ts";
+
+type Args = readonly Uint8Array[];
+
+/** Entries that one command claims. */
+const CLAIMED_MAX = 10_000;
+const CLAIMED_BYTES_MAX = TOGETHER_MAX.answerBytes / 2;
+const CLAIMED_DEFAULT = 100;
+/** Redis takes no more. */
+const COUNT_MAX = 2 ** 59;
+const TOO_FEW = "ERR COUNT must be > 0";
+/** For each that is wanted so many are looked at, and so many at most. */
+const ATTEMPTS = 10;
+const LOOKED_MAX = 2 * CLAIMED_MAX;
+/** Entries of one list; the next one begins behind them. */
+const LISTED_MAX = 10_000;
+
+function need(scene: Scene, stream: Uint8Array, name: Uint8Array): Group {
+  const group = Group.find(scene, stream, name);
+  if (group !== undefined) return group;
+  throw new Refusal(
+    `NOGROUP No such key '${fromUtf8(stream)}' or consumer group '${fromUtf8(name)}'`,
+  );
+}
+
+function acknowledge(scene: Scene, [stream, name, ...ids]: Args): Reply {
+  const group = Group.find(scene, stream!, name!);
+  if (group === undefined) return integer(0);
+  const count = ids.map((id) => nameArg(id)).filter((id) => group.acknowledge(id)).length;
+  if (count > 0) group.save();
+  return integer(count);
+}
+
+/** XPENDING without a range. */
+function summary(group: Group): Reply {
+  const { pending } = group.state;
+  if (pending === 0) return array([integer(0), NIL, NIL, NIL_ARRAY]);
+  const ends = [false, true].map((reverse) => group.pending(0n, NAME_MAX, 1, reverse)[0]![0]);
+  const consumers = group.consumers().filter((one) => one.pending > 0)
+    .map((one) => array([bytes(one.name), bytes(utf8(String(one.pending)))]));
+  return array([integer(pending), ...ends.map((id) => bytes(nameText(id))), array(consumers)]);
+}
+
+function listPending(scene: Scene, [stream, name, ...args]: Args): Reply {
+  if (args.length === 0) return summary(need(scene, stream!, name!));
+  if (args.length < 3 || args.length > 6) throw new Refusal(SYNTAX_ERROR);
+  const isIdle = wordOf(args[0]) === "IDLE";
+  const idleMs = isIdle ? intArg(args[1]!) : 0;
+  const [start, end, number, consumer] = isIdle ? args.slice(2) : args;
+  if (number === undefined) throw new Refusal(SYNTAX_ERROR);
+  const count = Math.min(LISTED_MAX, Math.max(0, intArg(number)));
+  const [from, to] = [endOfRange(start!, true), endOfRange(end!, false)];
+  const group = need(scene, stream!, name!);
+  const found: Reply[] = [];
+  // Some are left out, and then more are read.
+  const page = idleMs > 0 ? LISTED_MAX : count;
+  let looked = 0;
+  for (let next = from; found.length < count && next <= to;) {
+    const entries = consumer === undefined
+      ? group.pending(next, to, page)
+      : group.owned(consumer, next, to, page).map((id) => [id, group.delivery(id)!] as const);
+    for (const [id, { consumer, atMs, times }] of entries) {
+      const idle = scene.nowMs - atMs;
+      if (idle < idleMs || found.length === count) continue;
+      found.push(array([bytes(nameText(id)), bytes(consumer), integer(idle), integer(times)]));
+    }
+    if (entries.length < page) break;
+    checkRows(looked += entries.length);
+    next = entries.at(-1)![0] + 1n;
+  }
+  return array(found);
+}
+
+/** How entries are claimed. */
+interface Claim {
+  readonly consumer: Uint8Array;
+  readonly idleMs: number;
+  readonly atMs: number;
+  /** `undefined`: one more than before. */
+  readonly times: number | undefined;
+  /** Also what is pending for no consumer. */
+  readonly isForced: boolean;
+  /** The names of entries are the answer, and they are not counted as delivered once more. */
+  readonly isNameOnly: boolean;
+}
+
+/** What became of an entry: it is claimed, gone from the stream, or stays as it was. */
+type Claimed = { readonly reply: Reply; readonly bytes: number } | "gone" | "kept";
+
+function claimOne(scene: Scene, group: Group, id: bigint, claim: Claim): Claimed {
+  const { consumer, idleMs, atMs, isNameOnly } = claim;
+  const before: Delivery | undefined = group.delivery(id);
+  const fields = group.key.getMember(group.head.generation, "entry", entryNameBytes(id));
+  if (fields === undefined) {
+    if (before !== undefined) group.acknowledge(id);
+    return "gone";
+  }
+  if (before === undefined && !claim.isForced) return "kept";
+  if (before !== undefined && scene.nowMs - before.atMs < idleMs) return "kept";
+  group.see(consumer, true);
+  const times = claim.times ?? (before?.times ?? 1) + (isNameOnly ? 0 : 1);
+  group.deliver(id, { consumer, atMs, times });
+  return isNameOnly
+    ? { reply: bytes(nameText(id)), bytes: 0 }
+    : { reply: namedReply(id, fields), bytes: fields.length };
+}
+
+function idleArg(arg: Uint8Array, command: string): number {
+  return Math.max(0, intArg(arg, `ERR Invalid min-idle-time argument for ${command}`));
+}
+
+/** Names at the start of some arguments. @returns How many */
+function namesIn(args: Args): number {
+  let count = 0;
+  for (; count < args.length; count++) {
+    try {
+      nameArg(args[count]!);
+    } catch {
+      break;
+    }
+  }
+  return count;
+}
+
+function claim(scene: Scene, [stream, name, consumer, idle, ...args]: Args): Reply {
+  const group = need(scene, stream!, name!);
+  const idleMs = idleArg(idle!, "XCLAIM");
+  const { nowMs } = scene;
+  const count = namesIn(args);
+  let { atMs, times, isForced, isNameOnly }: Omit<Claim, "consumer" | "idleMs"> = {
+    atMs: nowMs,
+    times: undefined,
+    isForced: false,
+    isNameOnly: false,
+  };
+  let last = 0n;
+  for (let i = count; i < args.length; i++) {
+    const [word, value] = [wordOf(args[i]), args[i + 1]];
+    const number = () => intArg(value!, `ERR Invalid ${word} option argument for XCLAIM`);
+    if (word === "FORCE") isForced = true;
+    else if (word === "JUSTID") isNameOnly = true;
+    else {
+      if (value === undefined || !["IDLE", "TIME", "RETRYCOUNT", "LASTID"].includes(word)) {
+        throw new Refusal(`ERR Unrecognized XCLAIM option '${fromUtf8(args[i]!)}'`);
+      }
+      if (word === "IDLE") atMs = nowMs - number();
+      else if (word === "TIME") atMs = number();
+      else if (word === "RETRYCOUNT") times = number() < 0 ? undefined : number();
+      else last = nameArg(value);
+      i++;
+    }
+  }
+  // What cannot be is now.
+  if (atMs < 0 || atMs > nowMs) atMs = nowMs;
+  if (last > group.state.last) group.state = { ...group.state, last };
+  const how = { consumer: consumer!, idleMs, atMs, times, isForced, isNameOnly };
+  const claimed = args.slice(0, count).flatMap((id) => {
+    const found = claimOne(scene, group, nameArg(id), how);
+    return typeof found === "string" ? [] : [found.reply];
+  });
+  group.save();
+  return array(claimed);
+}
+
+function claimNext(scene: Scene, [stream, name, consumer, idle, start, ...args]: Args): Reply {
+  const idleMs = idleArg(idle!, "XAUTOCLAIM");
+  const from = endOfRange(start!, true);
+  let [count, isNameOnly] = [CLAIMED_DEFAULT, false];
+  for (let i = 0; i < args.length; i++) {
+    const [word, value] = [wordOf(args[i]), args[i + 1]];
+    if (word === "JUSTID") isNameOnly = true;
+    else if (word === "COUNT" && value !== undefined) {
+      const given = countArg(value, 1, TOO_FEW);
+      if (given > COUNT_MAX) throw new Refusal(TOO_FEW);
+      count = Math.min(CLAIMED_MAX, given);
+      i++;
+    } else throw new Refusal(SYNTAX_ERROR);
+  }
+  const group = need(scene, stream!, name!);
+  const atMs = scene.nowMs;
+  const how = { consumer: consumer!, idleMs, atMs, times: undefined, isForced: false, isNameOnly };
+  const attempts = Math.min(LOOKED_MAX, count * ATTEMPTS);
+  // The one behind them is where the next call goes on.
+  const looked = group.pending(from, NAME_MAX, attempts + 1);
+  const [claimed, gone]: [Reply[], Reply[]] = [[], []];
+  let [at, size] = [0, 0];
+  for (; at < looked.length && at < attempts; at++) {
+    if (claimed.length + gone.length === count || size >= CLAIMED_BYTES_MAX) break;
+    const id = looked[at]![0];
+    const found = claimOne(scene, group, id, how);
+    if (found === "gone") gone.push(bytes(nameText(id)));
+    else if (found !== "kept") {
+      claimed.push(found.reply);
+      size += found.bytes;
+    }
+  }
+  if (claimed.length + gone.length > 0) group.save();
+  return array([bytes(nameText(looked[at]?.[0] ?? 0n)), array(claimed), array(gone)]);
+}
+
+export const PENDING_COMMANDS: readonly Command[] = [
+  command("stream", "xack", -4, "write fast", acknowledge),
+  command("stream", "xpending", -3, "read", listPending),
+  command("stream", "xclaim", -6, "write fast", claim),
+  command("stream", "xautoclaim", -6, "write fast", claimNext),
+];

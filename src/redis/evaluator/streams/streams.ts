@@ -1,0 +1,340 @@
+// Commands on streams: entries that are added at the end, read in their order, and cut off at the start.
+
+import { EMPTY } from "../../../base/bytes.ts";
+import { RecentMap } from "../../../base/recent_map.ts";
+import {
+  checkRows,
+  type Command,
+  command,
+  Refusal,
+  type Row,
+  type Scene,
+  SYNTAX_ERROR,
+  wordOf,
+} from "../command.ts";
+import { entryNameBytes, type StreamHead } from "../heads.ts";
+import { countArg, intArg } from "../numbers.ts";
+import { array, bytes, integer, NIL, NIL_ARRAY, OK, type Reply } from "../reply.ts";
+import { StructureKey } from "../structure_key.ts";
+import { StreamNode } from "./nodes.ts";
+import {
+  decodeFields,
+  encodeFields,
+  endOfRange,
+  entryReply,
+  NAME_MAX,
+  nameArg,
+  nameText,
+  newName,
+  rowName,
+} from "./entries.ts";
+
+/** A stream that loses fewer entries keeps its life, and one that would keep more, or more bytes. */
+const REWRITTEN_MIN = 1000;
+const REWRITTEN_BYTES_MAX = 256 * 1024;
+
+type Args = readonly Uint8Array[];
+
+/** So many rows are read first, and then as many again, until they have so many bytes: a command may read 64 MiB. */
+const FIRST_PAGE = 16;
+const CUT_BYTES = 4 * 1024 * 1024;
+/** Entries that a cut takes at most which need not be exact. */
+const LOOSE_MAX = 10_000;
+
+/** What is cut off at the start of a stream. */
+interface Cut {
+  readonly by: "MAXLEN" | "MINID";
+  /** How many may stay, or the lowest name that stays. */
+  readonly limit: bigint;
+  readonly isExact: boolean;
+  /** Entries at most; `undefined`: it was not said. */
+  readonly most: number | undefined;
+}
+
+/** @returns The cut, and how many arguments it has; `undefined`: there is none. */
+function cutOf(args: Args): readonly [Cut, number] | undefined {
+  const by = wordOf(args[0]);
+  if (by !== "MAXLEN" && by !== "MINID") return undefined;
+  const sign = wordOf(args[1]);
+  let at = sign === "=" || sign === "~" ? 2 : 1;
+  const value = args[at++];
+  if (value === undefined) throw new Refusal(SYNTAX_ERROR);
+  const limit = by === "MINID"
+    ? nameArg(value)
+    : BigInt(countArg(value, 0, "ERR The MAXLEN argument must be >= 0."));
+  let most: number | undefined;
+  if (wordOf(args[at]) === "LIMIT" && args[at + 1] !== undefined) {
+    if (sign !== "~") {
+      throw new Refusal("ERR syntax error, LIMIT cannot be used without the special ~ option");
+    }
+    const given = countArg(args[at + 1]!, 0, "ERR The LIMIT argument must be >= 0.");
+    most = given === 0 ? Infinity : given;
+    at += 2;
+  }
+  return [{ by, limit, isExact: sign !== "~", most }, at];
+}
+
+/**
+ * The oldest entries, for a cut that need not be exact: whole nodes, as a Redis has them.
+ *
+ * @param most Entries that may go.
+ * @param limit The lowest name that stays.
+ */
+function oldestNodes(
+  key: StructureKey,
+  { generation, added }: StreamHead,
+  most: number,
+  limit: bigint,
+): readonly Row[] {
+  const rows: Row[] = [];
+  let node = new StreamNode();
+  let [bytes, from, whole] = [0, 0n, 0];
+  for (let page = FIRST_PAGE;; page = rows.length) {
+    const more = key.members(generation, "entry", { from: entryNameBytes(from), count: page });
+    for (const row of more) {
+      const entry = { name: rowName(row), fields: decodeFields(row.value) };
+      if (!node.add(entry)) {
+        const mayGo = rows.length <= most && rowName(rows.at(-1)!) < limit;
+        if (!mayGo && whole === 0) nodeSizes.set(generation, { size: rows.length, added }, 0);
+        if (mayGo) whole = rows.length;
+        if (!mayGo || bytes >= CUT_BYTES) return rows.slice(0, whole);
+        node = new StreamNode();
+        node.add(entry);
+      }
+      bytes += row.value.length;
+      rows.push(row);
+    }
+    if (more.length < page) {
+      // The newest node may still fill.
+      if (whole === 0) nodeSizes.set(generation, { size: rows.length, added }, 0);
+      return rows.slice(0, whole);
+    }
+    from = rowName(rows.at(-1)!) + 1n;
+  }
+}
+
+/**
+ * How many entries the oldest nodes of streams have, by generation, and how many had been added to the stream when that was found
+ * out: to cut fewer nothing has to be read.
+ */
+const nodeSizes = new RecentMap<bigint, { readonly size: number; readonly added: bigint }>(
+  4 * 1024 * 1024,
+);
+
+/**
+ * Writes the newest entries into a new life of the stream: the many others are not even read, and the sweeper finds them.
+ *
+ * @returns `undefined`: those that stay are too many for that
+ */
+function rewritten(
+  scene: Scene,
+  key: StructureKey,
+  head: StreamHead,
+  length: number,
+): StreamHead | undefined {
+  if (length > REWRITTEN_MIN) return undefined;
+  const range = { from: EMPTY, count: length, reverse: true };
+  const rows = key.members(head.generation, "entry", range);
+  if (rows.reduce((sum, { value }) => sum + value.length, 0) > REWRITTEN_BYTES_MAX) {
+    return undefined;
+  }
+  const generation = scene.nextGeneration();
+  for (const row of rows) {
+    key.putMember(generation, "entry", entryNameBytes(rowName(row)), row.value);
+  }
+  return { ...head, generation, length };
+}
+
+/** Removes entries at the start. @returns The stream without them */
+function cut(
+  scene: Scene,
+  key: StructureKey,
+  head: StreamHead,
+  { by, limit, isExact, most }: Cut,
+): StreamHead {
+  const { generation, length } = head;
+  const isAll = by === "MAXLEN" ? limit === 0n : limit > head.last;
+  // It has another life: nothing is read, however many they are.
+  if (isAll && length > 0 && length <= (most ?? Infinity)) {
+    return { ...head, generation: scene.nextGeneration(), length: 0 };
+  }
+  const excess = by === "MAXLEN" ? Math.max(0, length - Number(limit)) : length;
+  if (excess === 0) return head;
+  if (by === "MAXLEN" && excess >= REWRITTEN_MIN && excess <= (most ?? Infinity)) {
+    const shorter = rewritten(scene, key, head, length - excess);
+    if (shorter !== undefined) return shorter;
+  }
+  const rows = isExact
+    ? oldest(key, head, Math.min(excess, most ?? Infinity), by === "MINID" ? limit : undefined)
+    : loosely(key, head, Math.min(excess, most ?? LOOSE_MAX), by === "MINID" ? limit : undefined);
+  for (const row of rows) key.removeMember(generation, "entry", entryNameBytes(rowName(row)));
+  return { ...head, length: length - rows.length };
+}
+
+/** @param limit The lowest name that stays; absent: `count` says it. */
+function oldest(
+  key: StructureKey,
+  { generation }: StreamHead,
+  count: number,
+  limit?: bigint,
+): readonly Row[] {
+  if (limit === undefined) checkRows(count);
+  const to = limit === undefined ? {} : { to: entryNameBytes(limit) };
+  return key.members(generation, "entry", { ...to, count });
+}
+
+/** The same for a cut that need not be exact. */
+function loosely(
+  key: StructureKey,
+  head: StreamHead,
+  count: number,
+  limit?: bigint,
+): readonly Row[] {
+  const known = nodeSizes.get(head.generation);
+  // What was found out later is of another stream.
+  const size = known === undefined || known.added > head.added ? 1 : known.size;
+  const isShort = count < size ||
+    (limit !== undefined && oldest(key, head, size, limit).length < size);
+  if (isShort) return [];
+  nodeSizes.delete(head.generation);
+  return oldestNodes(key, head, count, limit ?? NAME_MAX + 1n);
+}
+
+function add(scene: Scene, [name, ...args]: Args): Reply {
+  let [at, makes] = [0, true];
+  let cutting: Cut | undefined;
+  for (;;) {
+    const found = cutOf(args.slice(at));
+    if (found !== undefined) {
+      if (cutting !== undefined) {
+        throw new Refusal(
+          "ERR syntax error, MAXLEN and MINID options at the same time are not compatible",
+        );
+      }
+      cutting = found[0];
+      at += found[1];
+    } else if (wordOf(args[at]) === "NOMKSTREAM") {
+      makes = false;
+      at++;
+    } else break;
+  }
+  const [id, ...fields] = args.slice(at);
+  if (id === undefined || fields.length === 0 || fields.length % 2 !== 0) {
+    throw new Refusal("ERR wrong number of arguments for 'xadd' command");
+  }
+  const key = new StructureKey(scene, name!);
+  if (!makes && key.stream() === undefined) return NIL;
+  const head = key.streamToFill();
+  const last = newName(id, scene.nowMs, head.last);
+  key.putMember(head.generation, "entry", entryNameBytes(last), encodeFields(fields));
+  const longer = { ...head, last, length: head.length + 1, added: head.added + 1n };
+  key.put(cutting === undefined ? longer : cut(scene, key, longer, cutting));
+  return bytes(nameText(last));
+}
+
+function trim(scene: Scene, [name, ...args]: Args): Reply {
+  const found = cutOf(args);
+  if (found === undefined || found[1] !== args.length) throw new Refusal(SYNTAX_ERROR);
+  const key = new StructureKey(scene, name!);
+  const head = key.stream();
+  if (head === undefined) return integer(0);
+  const shorter = cut(scene, key, head, found[0]);
+  if (shorter.length < head.length) key.put(shorter);
+  return integer(head.length - shorter.length);
+}
+
+function remove(scene: Scene, [name, ...ids]: Args): Reply {
+  const names = ids.map((id) => nameArg(id));
+  const key = new StructureKey(scene, name!);
+  const head = key.stream();
+  if (head === undefined) return integer(0);
+  let { length, deleted } = head;
+  for (const one of names) {
+    const place = entryNameBytes(one);
+    if (key.getMember(head.generation, "entry", place) === undefined) continue;
+    key.removeMember(head.generation, "entry", place);
+    length--;
+    if (one > deleted) deleted = one;
+  }
+  if (length < head.length) key.put({ ...head, length, deleted });
+  return integer(head.length - length);
+}
+
+/** Entries between two names, both included. */
+export function between(
+  key: StructureKey,
+  { generation, length }: StreamHead,
+  from: bigint,
+  to: bigint,
+  count = Infinity,
+  reverse = false,
+): readonly Row[] {
+  if (from > to) return [];
+  if (from === 0n && to === NAME_MAX) checkRows(Math.min(count, length));
+  const end = to === NAME_MAX ? {} : { to: entryNameBytes(to + 1n) };
+  return key.members(generation, "entry", { from: entryNameBytes(from), ...end, count, reverse });
+}
+
+function range(reverse: boolean): Command["evaluate"] {
+  return (scene, [name, one, other, word, count, ...rest]) => {
+    const [from, to] = reverse ? [other!, one!] : [one!, other!];
+    const [start, end] = [endOfRange(from, true), endOfRange(to, false)];
+    if ((word !== undefined && wordOf(word) !== "COUNT") || rest.length > 0) {
+      throw new Refusal(SYNTAX_ERROR);
+    }
+    if (word !== undefined && count === undefined) throw new Refusal(SYNTAX_ERROR);
+    const wanted = count === undefined ? Infinity : Math.max(0, intArg(count));
+    const key = new StructureKey(scene, name!);
+    const head = key.stream();
+    if (wanted === 0 && head !== undefined) return NIL_ARRAY;
+    const rows = head === undefined ? [] : between(key, head, start, end, wanted, reverse);
+    return array(rows.map(entryReply));
+  };
+}
+
+/** XSETID: what tools say that copy a stream entry by entry. */
+function setLast(scene: Scene, [name, id, ...args]: Args): Reply {
+  const last = nameArg(id!);
+  let [added, deleted] = [undefined, undefined] as [bigint | undefined, bigint | undefined];
+  for (let i = 0; i < args.length; i += 2) {
+    const [word, value] = [wordOf(args[i]), args[i + 1]];
+    if (word === "ENTRIESADDED" && value !== undefined) {
+      added = BigInt(countArg(value, 0, "ERR entries_added must be positive"));
+    } else if (word === "MAXDELETEDID" && value !== undefined) deleted = nameArg(value);
+    else throw new Refusal(SYNTAX_ERROR);
+  }
+  if ((added === undefined) !== (deleted === undefined)) throw new Refusal(SYNTAX_ERROR);
+  if (deleted !== undefined && last < deleted) {
+    throw new Refusal(
+      "ERR The ID specified in XSETID is smaller than the provided max_deleted_entry_id",
+    );
+  }
+  const key = new StructureKey(scene, name!);
+  const head = key.stream();
+  if (head === undefined) throw new Refusal("ERR no such key");
+  const [top] = between(key, head, 0n, NAME_MAX, 1, true);
+  if (top !== undefined && last < rowName(top)) {
+    throw new Refusal("ERR The ID specified in XSETID is smaller than the target stream top item");
+  }
+  if (added !== undefined && added < BigInt(head.length)) {
+    throw new Refusal(
+      "ERR The entries_added specified in XSETID is smaller than the target stream length",
+    );
+  }
+  key.put({ ...head, last, added: added ?? head.added, deleted: deleted || head.deleted });
+  return OK;
+}
+
+function length(scene: Scene, [name]: Args): Reply {
+  return integer(new StructureKey(scene, name!).stream()?.length ?? 0);
+}
+
+export const STREAM_COMMANDS: readonly Command[] = [
+  command("stream", "xadd", -5, "write denyoom fast", add),
+  command("stream", "xdel", -3, "write fast", remove),
+  command("stream", "xsetid", -3, "write denyoom fast", setLast),
+  command("stream", "xtrim", -4, "write", trim),
+  command("stream", "xlen", 2, "read fast", length),
+  command("stream", "xrange", -4, "read", range(false)),
+  command("stream", "xrevrange", -4, "read", range(true)),
+];

@@ -1,0 +1,309 @@
+// Commands on strings. A string is its key's head, one row; a counter is text.
+
+import { concatBytes, EMPTY, equalBytes, utf8 } from "../../../base/bytes.ts";
+import {
+  ALL_KEYS,
+  type Command,
+  command,
+  NOT_INTEGER,
+  Refusal,
+  type Scene,
+  SYNTAX_ERROR,
+  wordOf,
+} from "../command.ts";
+import { endArg, isClock } from "../expiry.ts";
+import { decimalSum, int64Arg, intArg, isInt64, readInt64 } from "../numbers.ts";
+import { array, bytes, integer, NIL, OK, type Reply } from "../reply.ts";
+import { held, StructureKey } from "../structure_key.ts";
+
+type Args = readonly Uint8Array[];
+
+/** What SET does beside setting. */
+interface SetOptions {
+  /** Unix ms; `undefined`: what a new key has. */
+  expireMs: number | undefined;
+  keepsTtl: boolean;
+  /** Answers with the value before. */
+  gets: boolean;
+  /** On which condition: that the key is missing, is there, or has this value. */
+  condition: "NX" | "XX" | Uint8Array | undefined;
+}
+
+function setOptionsOf(scene: Scene, args: Args): SetOptions {
+  const options: SetOptions = {
+    expireMs: undefined,
+    keepsTtl: false,
+    gets: false,
+    condition: undefined,
+  };
+  for (let i = 0; i < args.length; i++) {
+    const word = wordOf(args[i]);
+    const mayCondition = options.condition === undefined;
+    const mayExpire = options.expireMs === undefined && !options.keepsTtl;
+    if (word === "GET") options.gets = true;
+    else if (word === "KEEPTTL" && mayExpire) options.keepsTtl = true;
+    else if ((word === "NX" || word === "XX") && (mayCondition || options.condition === word)) {
+      options.condition = word;
+    } else if (word === "IFEQ" && mayCondition && i + 1 < args.length) {
+      options.condition = args[++i]!;
+    } else if (isClock(word) && mayExpire) options.expireMs = endArg(scene, word, args[++i], "set");
+    else throw new Refusal(SYNTAX_ERROR);
+  }
+  return options;
+}
+
+function set(scene: Scene, [name, value, ...rest]: Args): Reply {
+  const { condition, gets, keepsTtl, expireMs } = setOptionsOf(scene, rest);
+  const key = new StructureKey(scene, name!);
+  const mustRead = condition !== undefined || gets || keepsTtl;
+  const head = mustRead ? key.head() : undefined;
+  // Only these look at the value, and so need a string.
+  const before = gets || condition instanceof Uint8Array ? key.string()?.value : undefined;
+  const mayPass = condition === undefined ||
+    (condition === "NX" && head === undefined) || (condition === "XX" && head !== undefined) ||
+    (condition instanceof Uint8Array && before !== undefined && equalBytes(before, condition));
+  if (!mayPass) return gets ? bytes(before) : NIL;
+  const kept = keepsTtl ? head?.expireMs : undefined;
+  key.put({ type: "string", value: value!, expireMs: expireMs ?? kept ?? key.newExpiry() });
+  return gets ? bytes(before) : OK;
+}
+
+function setFor(name: string, unit: "EX" | "PX"): Command["evaluate"] {
+  return (scene, [target, time, value]) => {
+    const expireMs = endArg(scene, unit, time, name);
+    new StructureKey(scene, target!).put({ type: "string", value: value!, expireMs });
+    return OK;
+  };
+}
+
+function setNew(scene: Scene, [name, value]: Args): Reply {
+  const key = new StructureKey(scene, name!);
+  if (key.head() !== undefined) return integer(0);
+  key.put({ type: "string", value: value!, expireMs: key.newExpiry() });
+  return integer(1);
+}
+
+function getSet(scene: Scene, [name, value]: Args): Reply {
+  const key = new StructureKey(scene, name!);
+  const before = key.string()?.value;
+  key.put({ type: "string", value: value!, expireMs: key.newExpiry() });
+  return bytes(before);
+}
+
+function getAndDelete(scene: Scene, [name]: Args): Reply {
+  const key = new StructureKey(scene, name!);
+  const head = key.string();
+  if (head !== undefined) key.remove();
+  return bytes(head?.value);
+}
+
+function getAndExpire(scene: Scene, [name, option, time, ...rest]: Args): Reply {
+  const word = wordOf(option);
+  const isWhole = rest.length === 0 &&
+    (option === undefined || (isClock(word) && time !== undefined) ||
+      (word === "PERSIST" && time === undefined));
+  if (!isWhole) throw new Refusal(SYNTAX_ERROR);
+  const key = new StructureKey(scene, name!);
+  const head = key.string();
+  if (head === undefined) return bytes(undefined);
+  const expireMs = isClock(word) ? endArg(scene, word, time, "getex") : 0;
+  if (option !== undefined) key.put({ ...head, expireMs });
+  return bytes(head.value);
+}
+
+function valueOf(scene: Scene, name: Uint8Array): Uint8Array | undefined {
+  return new StructureKey(scene, name).string()?.value;
+}
+
+/** Other types than strings have no value. */
+function getAll(scene: Scene, names: Args): Reply {
+  return array(names.map((name) => {
+    const head = new StructureKey(scene, name).head();
+    return bytes(held(scene, head?.type === "string" ? head.value : undefined));
+  }));
+}
+
+function pairsOf(args: Args, name: string): [key: Uint8Array, value: Uint8Array][] {
+  if (args.length % 2 !== 0) {
+    throw new Refusal(`ERR wrong number of arguments for '${name}' command`);
+  }
+  return args.flatMap((key, i) => i % 2 === 0 ? [[key, args[i + 1]!]] : []);
+}
+
+function putAll(scene: Scene, pairs: readonly (readonly [Uint8Array, Uint8Array])[]): void {
+  for (const [name, value] of pairs) {
+    const key = new StructureKey(scene, name);
+    key.put({ type: "string", value, expireMs: key.newExpiry() });
+  }
+}
+
+function setAll(scene: Scene, args: Args): Reply {
+  putAll(scene, pairsOf(args, "mset"));
+  return OK;
+}
+
+function setAllNew(scene: Scene, args: Args): Reply {
+  const pairs = pairsOf(args, "msetnx");
+  const isTaken = pairs.some(([name]) => new StructureKey(scene, name).head() !== undefined);
+  if (!isTaken) putAll(scene, pairs);
+  return integer(isTaken ? 0 : 1);
+}
+
+function add(scene: Scene, name: Uint8Array, increment: bigint): Reply {
+  const key = new StructureKey(scene, name);
+  const head = key.string();
+  const old = head === undefined ? 0n : readInt64(head.value);
+  if (old === undefined) throw new Refusal(NOT_INTEGER);
+  const sum = old + increment;
+  if (!isInt64(sum)) throw new Refusal("ERR increment or decrement would overflow");
+  key.put({
+    type: "string",
+    value: utf8(String(sum)),
+    expireMs: head?.expireMs ?? key.newExpiry(),
+  });
+  return integer(sum);
+}
+
+function decrementBy(scene: Scene, [name, decrement]: Args): Reply {
+  const value = int64Arg(decrement!);
+  if (!isInt64(-value)) throw new Refusal("ERR decrement would overflow");
+  return add(scene, name!, -value);
+}
+
+function addDecimal(scene: Scene, [name, increment]: Args): Reply {
+  const key = new StructureKey(scene, name!);
+  const head = key.string();
+  const value = utf8(decimalSum(head?.value ?? utf8("0"), increment!));
+  key.put({ type: "string", value, expireMs: head?.expireMs ?? key.newExpiry() });
+  return bytes(value);
+}
+
+function append(scene: Scene, [name, more]: Args): Reply {
+  const key = new StructureKey(scene, name!);
+  const head = key.string();
+  const value = head === undefined ? more! : concatBytes([head.value, more!]);
+  key.put({ type: "string", value, expireMs: head?.expireMs ?? key.newExpiry() });
+  return integer(value.length);
+}
+
+/** Bytes `start` to `end`, both included, counted from the end if negative. */
+function getRange(scene: Scene, [name, start, end]: Args): Reply {
+  const [from, to] = [intArg(start!), intArg(end!)];
+  const value = valueOf(scene, name!) ?? EMPTY;
+  const { length } = value;
+  if (from < 0 && to < 0 && from > to) return bytes(EMPTY);
+  const first = from < 0 ? Math.max(0, length + from) : from;
+  const last = Math.min(length - 1, to < 0 ? Math.max(0, length + to) : to);
+  return bytes(first > last ? EMPTY : value.subarray(first, last + 1));
+}
+
+function setRange(scene: Scene, [name, offset, part]: Args): Reply {
+  const at = intArg(offset!);
+  if (at < 0) throw new Refusal("ERR offset is out of range");
+  const key = new StructureKey(scene, name!);
+  const head = key.string();
+  const old = head?.value ?? EMPTY;
+  if (part!.length === 0) return integer(old.length);
+  const length = Math.max(old.length, at + part!.length);
+  key.checkLength(length);
+  const value = new Uint8Array(length);
+  value.set(old);
+  value.set(part!, at);
+  key.put({ type: "string", value, expireMs: head?.expireMs ?? key.newExpiry() });
+  return integer(length);
+}
+
+/** Deletes a string that has, or has not, a value. @returns `undefined` if there is none */
+function deleteIf(
+  scene: Scene,
+  name: Uint8Array,
+  expected: Uint8Array,
+  mustEqual = true,
+): boolean | undefined {
+  const key = new StructureKey(scene, name);
+  const head = key.string();
+  if (head === undefined) return undefined;
+  const mayDelete = equalBytes(head.value, expected) === mustEqual;
+  if (mayDelete) key.remove();
+  return mayDelete;
+}
+
+function deleteOn(scene: Scene, [name, condition, value, ...rest]: Args): Reply {
+  const word = wordOf(condition);
+  if (condition === undefined) {
+    const key = new StructureKey(scene, name!);
+    const isThere = key.head() !== undefined;
+    if (isThere) key.remove();
+    return integer(isThere ? 1 : 0);
+  }
+  if (value === undefined || rest.length > 0 || (word !== "IFEQ" && word !== "IFNE")) {
+    throw new Refusal(SYNTAX_ERROR);
+  }
+  return integer(deleteIf(scene, name!, value, word === "IFEQ") === true ? 1 : 0);
+}
+
+function compareAndSet(scene: Scene, [name, expected, value, unit, time, ...rest]: Args): Reply {
+  const word = wordOf(unit);
+  const isWhole = rest.length === 0 && (unit === undefined || isClock(word));
+  if (!isWhole) throw new Refusal(SYNTAX_ERROR);
+  const key = new StructureKey(scene, name!);
+  const head = key.string();
+  const end = unit === undefined ? undefined : endArg(scene, word, time, "cas");
+  if (head === undefined) return integer(-1);
+  if (!equalBytes(head.value, expected!)) return integer(0);
+  key.put({ type: "string", value: value!, expireMs: end ?? key.newExpiry() });
+  return integer(1);
+}
+
+function compareAndDelete(scene: Scene, [name, expected]: Args): Reply {
+  const isDeleted = deleteIf(scene, name!, expected!);
+  return integer(isDeleted === undefined ? -1 : isDeleted ? 1 : 0);
+}
+
+const EVERY_SECOND = { first: 1, last: -1, step: 2 };
+
+export const STRING_COMMANDS: readonly Command[] = [
+  command("string", "get", 2, "read fast", (scene, [name]) => bytes(valueOf(scene, name!))),
+  command("string", "set", -3, "write denyoom", set),
+  command("string", "setnx", 3, "write denyoom fast", setNew),
+  command("string", "setex", 4, "write denyoom", setFor("setex", "EX")),
+  command("string", "psetex", 4, "write denyoom", setFor("psetex", "PX")),
+  command("string", "getset", 3, "write denyoom fast", getSet),
+  command("string", "getdel", 2, "write fast", getAndDelete),
+  command("string", "getex", -2, "write fast", getAndExpire),
+  command(
+    "string",
+    "strlen",
+    2,
+    "read fast",
+    (scene, [name]) => integer(valueOf(scene, name!)?.length ?? 0),
+  ),
+  command("string", "mget", -2, "read fast", getAll, { ...ALL_KEYS, joining: "concat" }),
+  command("string", "mset", -3, "write denyoom", setAll, { keys: EVERY_SECOND, joining: "ok" }),
+  command("string", "msetnx", -3, "write denyoom", setAllNew, { keys: EVERY_SECOND }),
+  command("string", "incr", 2, "write denyoom fast", (scene, [name]) => add(scene, name!, 1n)),
+  command("string", "decr", 2, "write denyoom fast", (scene, [name]) => add(scene, name!, -1n)),
+  command(
+    "string",
+    "incrby",
+    3,
+    "write denyoom fast",
+    (scene, [name, increment]) => add(scene, name!, int64Arg(increment!)),
+  ),
+  command("string", "decrby", 3, "write denyoom fast", decrementBy),
+  command("string", "incrbyfloat", 3, "write denyoom fast", addDecimal),
+  command("string", "append", 3, "write denyoom fast", append),
+  command("string", "getrange", 4, "read", getRange),
+  command("string", "substr", 4, "read", getRange),
+  command("string", "setrange", 4, "write denyoom", setRange),
+  command(
+    "string",
+    "delifeq",
+    3,
+    "write fast",
+    (scene, [name, value]) => integer(deleteIf(scene, name!, value!) === true ? 1 : 0),
+  ),
+  command("string", "delex", -2, "write fast", deleteOn),
+  command("string", "cas", -4, "write denyoom fast", compareAndSet),
+  command("string", "cad", 3, "write fast", compareAndDelete),
+];

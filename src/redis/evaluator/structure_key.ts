@@ -1,0 +1,262 @@
+// One key as commands see it: what it is now, and the ways to change it that keep head and members together. Invariant:
+// a head is written by every change of its structure, so a comparison of heads sees each of them.
+
+import { concatBytes, EMPTY } from "../../base/bytes.ts";
+import { WRITE_BYTES_MAX } from "../../schema/messages/write_size.ts";
+import {
+  BYTES_PER_STEP,
+  checkRows,
+  type KeyView,
+  Refusal,
+  type Row,
+  type Scene,
+  STEPS_PER_ROW,
+  WRONG_TYPE,
+} from "./command.ts";
+import {
+  type CollectionHead,
+  type CollectionType,
+  decodeHead,
+  encodeHead,
+  hashKeyFor,
+  type Head,
+  kindEnd,
+  LIST_MIDDLE,
+  type ListHead,
+  memberKey,
+  type MemberKind,
+  restOf,
+  rowExpiryOf,
+  type StreamHead,
+  type StringHead,
+} from "./heads.ts";
+
+/** What a row has beside its value and its key, which every tool that copies it sends twice. */
+const ROW_OVERHEAD_BYTES = 64;
+/** Of values that are held until all of an answer is there. */
+const HELD_BYTES_PER_STEP = 16;
+
+/** Pays for a value that becomes a part of an answer with others. */
+export function held(scene: Scene, value: Uint8Array | undefined): Uint8Array | undefined {
+  if (value !== undefined) scene.pay(value.length / HELD_BYTES_PER_STEP);
+  return value;
+}
+
+/** Members that are read first where their bytes are counted, and how many times as many then. */
+const FIRST_PAGE = 64;
+const PAGE_GROWTH = 8;
+
+/** The next name there can be. */
+export function behind(name: Uint8Array): Uint8Array {
+  return concatBytes([name, NOTHING]);
+}
+
+const NOTHING = new Uint8Array(1);
+
+export const NOT_ENABLED =
+  "ERR this table holds strings only: set its variable redis.types to all to have other types";
+
+/** See the file comment. */
+export class StructureKey {
+  readonly #scene: Scene;
+  readonly #view: KeyView;
+  readonly #keyBytes: number;
+  /** The member that was read or written last. */
+  readonly #last: { generation: bigint; kind: MemberKind; rest: Uint8Array; key: Uint8Array } = {
+    generation: -1n,
+    kind: "member",
+    rest: EMPTY,
+    key: EMPTY,
+  };
+
+  constructor(scene: Scene, key: Uint8Array) {
+    this.#scene = scene;
+    this.#keyBytes = key.length;
+    this.#view = scene.view(hashKeyFor(key, scene.rules.isSlotted));
+  }
+
+  /** Of its name. */
+  get nameBytes(): number {
+    return this.#keyBytes;
+  }
+
+  /** What the key holds now. @throws {Refusal} If that cannot be read */
+  head(): Head | undefined {
+    const row = this.#view.get(EMPTY);
+    if (row === undefined) return undefined;
+    this.#scene.pay(row.value.length / BYTES_PER_STEP);
+    const head = decodeHead(row.value, row.expireTs);
+    if (typeof head === "string") throw new Refusal(`ERR the value cannot be read: ${head}`);
+    return head.expireMs !== 0 && head.expireMs <= this.#scene.nowMs ? undefined : head;
+  }
+
+  /** @throws {Refusal} If it is of another type */
+  string(): StringHead | undefined {
+    const head = this.head();
+    if (head === undefined || head.type === "string") return head;
+    throw new Refusal(WRONG_TYPE);
+  }
+
+  /** @throws {Refusal} If it is of another type */
+  collection(type: CollectionType): CollectionHead | undefined {
+    const head = this.head();
+    if (head === undefined || head.type === type) return head as CollectionHead | undefined;
+    throw new Refusal(WRONG_TYPE);
+  }
+
+  /** @throws {Refusal} If it is of another type */
+  list(): ListHead | undefined {
+    const head = this.head();
+    if (head === undefined || head.type === "list") return head;
+    throw new Refusal(WRONG_TYPE);
+  }
+
+  /** @throws {Refusal} If it is of another type */
+  stream(): StreamHead | undefined {
+    const head = this.head();
+    if (head === undefined || head.type === "stream") return head;
+    throw new Refusal(WRONG_TYPE);
+  }
+
+  /** The stream, or an empty one that is not stored yet. */
+  streamToFill(): StreamHead {
+    const empty = { length: 0, last: 0n, deleted: 0n, added: 0n, groups: [] };
+    return this.stream() ?? { type: "stream", ...this.#newLife(), ...empty };
+  }
+
+  /** The collection, or an empty one that is not stored yet. */
+  collectionToFill(type: CollectionType): CollectionHead {
+    return this.collection(type) ?? { type, ...this.#newLife(), members: 0 };
+  }
+
+  /** The list, or an empty one that is not stored yet. */
+  listToFill(): ListHead {
+    return this.list() ??
+      { type: "list", ...this.#newLife(), first: LIST_MIDDLE, next: LIST_MIDDLE };
+  }
+
+  #newLife(): { readonly expireMs: number; readonly generation: bigint } {
+    if (!this.#scene.rules.hasCollections) throw new Refusal(NOT_ENABLED);
+    return { expireMs: this.newExpiry(), generation: this.#scene.nextGeneration() };
+  }
+
+  /** When a key ends that is made now, if the command does not say it. */
+  newExpiry(): number {
+    const { nowMs, rules: { defaultTtlSeconds } } = this.#scene;
+    return defaultTtlSeconds === 0 ? 0 : nowMs + defaultTtlSeconds * 1000;
+  }
+
+  /** Stores the head; an empty collection, or what is over, ends. A stream may be empty. */
+  put(head: Head): void {
+    const isEmpty = head.type === "list"
+      ? head.first === head.next
+      : "members" in head && head.members === 0;
+    if (isEmpty || (head.expireMs !== 0 && head.expireMs <= this.#scene.nowMs)) {
+      return this.remove();
+    }
+    if (head.type === "string") this.checkLength(head.value.length);
+    const stored = encodeHead(head, this.#scene.rules.hasPlainExpiry);
+    this.#scene.pay(stored.length / BYTES_PER_STEP);
+    this.#view.put(EMPTY, stored, rowExpiryOf(head.expireMs));
+  }
+
+  /** @throws {Refusal} If a string of this key cannot be so long: it is one row, and a write has no more */
+  checkLength(bytes: number): void {
+    const most = WRITE_BYTES_MAX - 2 * this.#keyBytes - ROW_OVERHEAD_BYTES;
+    if (bytes > most) throw new Refusal(`ERR string exceeds maximum allowed size (${most} bytes)`);
+  }
+
+  /** Ends the key, however large it is: the rows of its members belong to no key from now on. */
+  remove(): void {
+    this.#view.remove(EMPTY);
+  }
+
+  getMember(generation: bigint, kind: MemberKind, rest: Uint8Array): Uint8Array | undefined {
+    const value = this.#view.get(this.#memberKey(generation, kind, rest))?.value;
+    if (value !== undefined) this.#scene.pay(value.length / BYTES_PER_STEP);
+    return value;
+  }
+
+  /** @throws {Refusal} If it is larger than a write of other clients may be */
+  putMember(generation: bigint, kind: MemberKind, rest: Uint8Array, value: Uint8Array): void {
+    const most = WRITE_BYTES_MAX - this.#keyBytes;
+    if (rest.length + value.length > most) {
+      throw new Refusal(`ERR a member has more than ${most} bytes with its value`);
+    }
+    this.#scene.pay(value.length / BYTES_PER_STEP);
+    this.#view.put(this.#memberKey(generation, kind, rest), value, 0);
+  }
+
+  removeMember(generation: bigint, kind: MemberKind, rest: Uint8Array): void {
+    this.#view.remove(this.#memberKey(generation, kind, rest));
+  }
+
+  /** The same object again for who writes what he has just read. */
+  #memberKey(generation: bigint, kind: MemberKind, rest: Uint8Array): Uint8Array {
+    const last = this.#last;
+    if (rest !== last.rest || kind !== last.kind || generation !== last.generation) {
+      last.key = memberKey(last.generation = generation, last.kind = kind, last.rest = rest);
+    }
+    return last.key;
+  }
+
+  /** All members. @throws {Refusal} Before any is read, if they are more than a command goes over */
+  allMembers({ generation, members }: CollectionHead, kind: MemberKind): readonly Row[] {
+    checkRows(members);
+    return this.members(generation, kind);
+  }
+
+  /**
+   * Members from a place on, as far as they have not more than so many bytes; one, if there is one. Large ones are not all
+   * read to find out.
+   *
+   * @returns `goesOn`: there may be more.
+   */
+  membersWithin(
+    generation: bigint,
+    kind: MemberKind,
+    range: { readonly from: Uint8Array; readonly count: number },
+    bytesMax: number,
+  ): { readonly rows: readonly Row[]; readonly goesOn: boolean } {
+    const rows: Row[] = [];
+    let [bytes, from] = [0, range.from];
+    for (let page = FIRST_PAGE; rows.length < range.count; page *= PAGE_GROWTH) {
+      const count = Math.min(page, range.count - rows.length);
+      const more = this.members(generation, kind, { from, count });
+      for (const row of more) {
+        bytes += row.sortKey.length + row.value.length;
+        if (bytes > bytesMax && rows.length > 0) return { rows, goesOn: true };
+        rows.push(row);
+      }
+      if (more.length < count) return { rows, goesOn: false };
+      from = behind(restOf(more.at(-1)!.sortKey));
+    }
+    return { rows, goesOn: true };
+  }
+
+  /**
+   * Members of a kind, in the order of what names them.
+   *
+   * @param range `from` inclusive, `to` exclusive; absent = up to the end of the kind.
+   */
+  members(
+    generation: bigint,
+    kind: MemberKind,
+    range: {
+      readonly from?: Uint8Array | undefined;
+      readonly to?: Uint8Array | undefined;
+      readonly reverse?: boolean;
+      readonly count?: number;
+      /** See {@link KeyView.range}. */
+      readonly having?: Uint8Array;
+    } = {},
+  ): readonly Row[] {
+    const { from = EMPTY, to, reverse = false, count = Infinity, having } = range;
+    const start = memberKey(generation, kind, from);
+    const end = to === undefined ? kindEnd(generation, kind) : memberKey(generation, kind, to);
+    if (count <= 0) return [];
+    const rows = this.#view.range(start, end, reverse, count, having);
+    this.#scene.pay(rows.length * STEPS_PER_ROW);
+    return rows;
+  }
+}

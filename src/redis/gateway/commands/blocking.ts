@@ -1,0 +1,317 @@
+// Pops that wait until there is something: BLPOP and its like. Each looks whether a key has something, and takes it by the
+// command that does not wait; so an element is given to one client, once. docs/develop/redis-compatibility.md, "Blocking commands".
+
+import { fromUtf8, utf8 } from "../../../base/bytes.ts";
+import { StoreError } from "../../../base/errors.ts";
+import { argumentProblem, COMMANDS, keysOf } from "../../evaluator/command_table.ts";
+import { NIL_ARRAY, type Reply } from "../../evaluator/reply.ts";
+import type { Waiter } from "../arrivals.ts";
+import type { Client } from "../client.ts";
+import { refusal, SYNTAX_ERROR } from "../errors.ts";
+import type { Keyspace } from "../host.ts";
+import type { AtOnce, OwnCommand } from "./own_command.ts";
+import { areTogether, placingOf, runAnywhere } from "../wave.ts";
+
+/** A client that has left, and a server that has not told of a key, are noticed after so long, ms. */
+const LOOK_MS = 1500;
+
+/** Who is told again and again that something is there, and gets nothing, looks only so often, ms. */
+const PAUSE_MS = 50;
+const AT_ONCE_MS = 10;
+
+/** A user who may take from a table is asked about again after so long, ms (docs/SECURITY.md). */
+const SURE_MS = 1000;
+/** When that was found out. */
+const mayTakeAt = new WeakMap<Keyspace, number>();
+
+const BAD_TIMEOUT = refusal("ERR timeout is not a float or out of range");
+const UNBLOCKED = refusal("UNBLOCKED client unblocked via CLIENT UNBLOCK");
+const NEGATIVE_TIMEOUT = refusal("ERR timeout is negative");
+
+type Args = readonly Uint8Array[];
+
+/** What is waited for. */
+interface Wanted {
+  readonly size: "llen" | "zcard";
+  /** In the order in which they are served. */
+  readonly keys: Args;
+  /** Takes from the first of some keys that has something. */
+  readonly take: (keys: Args) => AtOnce;
+  readonly timeout: Uint8Array;
+}
+
+/** Ms; an error if it is none. 0 = for ever. */
+function timeoutOf(arg: Uint8Array): number | Reply {
+  const text = fromUtf8(arg);
+  const seconds = /^[-+]?(\d+\.?\d*|\.\d+)(e[-+]?\d+)?$/i.test(text) ? Number(text) : NaN;
+  if (Number.isNaN(seconds) || seconds * 1000 > Number.MAX_SAFE_INTEGER) return BAD_TIMEOUT;
+  return seconds < 0 ? NEGATIVE_TIMEOUT : Math.ceil(seconds * 1000);
+}
+
+function isNothing(reply: Reply | undefined): boolean {
+  return reply === undefined || reply.kind === "nil" || reply.kind === "nilArray" ||
+    (reply.kind === "array" && reply.items.length === 0);
+}
+
+/** How much there is in each key, at one moment if they live together. */
+async function sizesOf(
+  { keyspace }: Client,
+  { size, keys }: Wanted,
+  areOne: boolean,
+): Promise<readonly Reply[]> {
+  const calls = keys.map((key) => ({ name: size, args: [key] }));
+  if (areOne) return (await keyspace.run(keys[0]!, calls))!;
+  return await Promise.all(calls.map(async (call, i) => {
+    return (await keyspace.run(keys[i]!, [call]))![0]!;
+  }));
+}
+
+/**
+ * The keys that a client may take from, up to the first that has something for another one.
+ *
+ * @returns An error if the client has to hear of a key that is no list; nothing if nothing is there.
+ */
+function openKeys(
+  { keys }: Wanted,
+  sizes: readonly Reply[],
+  isFirst: (place: number) => boolean,
+  hasWaited: boolean,
+): Args | Reply {
+  const open: Uint8Array[] = [];
+  let hasSome = false;
+  for (const [i, key] of keys.entries()) {
+    const size = sizes[i]!;
+    if (size.kind !== "integer") {
+      // What a key became while a client waits for it is no mistake of the client.
+      if (hasWaited) continue;
+      if (!hasSome) return size;
+      break;
+    }
+    if (isFirst(i)) open.push(key);
+    // The client that has waited longer takes it and wakes this one, for which it comes before all later keys.
+    else if (size.value !== 0) break;
+    hasSome ||= isFirst(i) && size.value !== 0;
+  }
+  return hasSome ? open : [];
+}
+
+/** Takes without a look, if no other client comes first for any key; `undefined` = nothing was taken. */
+async function takeBlindly(
+  client: Client,
+  wanted: Wanted,
+  waiter: Waiter,
+): Promise<Reply | undefined> {
+  const { keyspace, host: { arrivals } } = client;
+  const isFirst = wanted.keys.every((_, place) => arrivals.isFirst(waiter, place));
+  if (!isFirst || client.isLeaving || !areTogether(wanted.keys, placingOf(keyspace))) {
+    return undefined;
+  }
+  const { shape, ...call } = wanted.take(wanted.keys);
+  const reply = await runAnywhere(keyspace, wanted.keys[0]!, call);
+  return reply.kind === "error" || isNothing(reply) ? undefined : shape?.(reply) ?? reply;
+}
+
+/**
+ * Until some work ends, a pop follows each write of this front that may fill a key. Both are then mostly one mutation, so the
+ * client has its element when the writer has its answer, as with Redis.
+ *
+ * @returns `undefined`: the work has ended, and nothing was taken.
+ */
+async function takeBehindWrites(
+  client: Client,
+  wanted: Wanted,
+  waiter: Waiter,
+  work: Promise<unknown>,
+): Promise<Reply | undefined> {
+  let isOver = false;
+  work.then(() => isOver = true, () => isOver = true);
+  while (!isOver && await waiter.expectsBefore(work)) {
+    const found = await takeBlindly(client, wanted, waiter).catch((error) => {
+      // The writer may be refused as well: that is no reason to stop waiting.
+      if (!(error instanceof StoreError) || error.outcome !== "not done") throw error;
+      return undefined;
+    });
+    if (found !== undefined) return found;
+  }
+  await work;
+  return undefined;
+}
+
+/**
+ * Takes from the first key that has something; `undefined` = nothing was there.
+ *
+ * @param isTold Something is there, or on its way: a look would come too early, or take as long as the pop.
+ */
+async function takeFirst(
+  client: Client,
+  wanted: Wanted,
+  waiter: Waiter,
+  hasWaited: boolean,
+  isTold: boolean,
+): Promise<Reply | undefined> {
+  const { keyspace, host: { arrivals } } = client;
+  const areOne = areTogether(wanted.keys, placingOf(keyspace));
+  const told = isTold ? await takeBlindly(client, wanted, waiter) : undefined;
+  if (told !== undefined) return told;
+  const look = sizesOf(client, wanted, areOne);
+  const written = await takeBehindWrites(client, wanted, waiter, look);
+  if (written !== undefined) return written;
+  const sizes = await look;
+  // What is taken for a client that has left would be lost.
+  if (client.isLeaving) return undefined;
+  const open = openKeys(wanted, sizes, (place) => arrivals.isFirst(waiter, place), hasWaited);
+  if ("kind" in open) return open;
+  if (open.length === 0) return undefined;
+  // Keys that live apart are each as of a moment of its own: only the one that had something is asked.
+  const isFull = (key: Uint8Array) => {
+    const size = sizes[wanted.keys.indexOf(key)]!;
+    return size.kind === "integer" && size.value !== 0;
+  };
+  const from = areOne ? open : [open.find(isFull)!];
+  const { shape, ...call } = wanted.take(from);
+  const reply = await runAnywhere(keyspace, from[0]!, call);
+  if (reply.kind === "error") return reply;
+  // Another client was quicker: all keys are looked at again.
+  return isNothing(reply) ? undefined : shape?.(reply) ?? reply;
+}
+
+/** A user who waits for something that only others may take would wait for ever. Settles only then. @throws {StoreError} */
+async function checkRight({ keyspace, host }: Client, key: Uint8Array): Promise<never> {
+  if (host.now() - (mayTakeAt.get(keyspace) ?? -Infinity) >= SURE_MS) {
+    // It takes nothing.
+    await keyspace.run(key, [{ name: "lpop", args: [key, utf8("0")] }]);
+    mayTakeAt.set(keyspace, host.now());
+  }
+  return await new Promise<never>(() => {});
+}
+
+async function waitFor(client: Client, wanted: Wanted): Promise<Reply> {
+  const timeoutMs = timeoutOf(wanted.timeout);
+  if (typeof timeoutMs !== "number") return timeoutMs;
+  const { host, keyspace: { table } } = client;
+  const until = timeoutMs === 0 ? Infinity : host.now() + timeoutMs;
+  const waiter = host.arrivals.enter(table, wanted.keys);
+  let end: Reply | undefined;
+  client.unblock = (how) => {
+    end = how === "error" ? UNBLOCKED : NIL_ARRAY;
+    waiter.wake();
+  };
+  try {
+    let isTold = false;
+    for (let hasWaited = false;; hasWaited = true) {
+      if (end !== undefined) return end;
+      const found = await takeFirst(client, wanted, waiter, hasWaited, isTold);
+      if (found !== undefined) return found;
+      const leftMs = until - host.now();
+      if (leftMs <= 0 || client.isLeaving || client.hasSaidAll) return NIL_ARRAY;
+      const ms = Math.min(LOOK_MS, leftMs);
+      // Who is not the first for a key is woken by the one before him.
+      const own = wanted.keys.filter((_, i) => host.arrivals.isFirst(waiter, i));
+      const startedAt = host.now();
+      isTold = false;
+      const told = own.map(async (key) => {
+        await client.keyspace.waitFor([key], ms);
+        isTold = host.now() - startedAt < ms;
+      });
+      const refused = hasWaited ? [] : [checkRight(client, wanted.keys[0]!)];
+      const sign = Promise.race([waiter.woken(ms), ...told, ...refused]);
+      const written = await takeBehindWrites(client, wanted, waiter, sign);
+      if (written !== undefined) return written;
+      // A key of another type is there all the time.
+      const isAtOnce = hasWaited && host.now() - startedAt < AT_ONCE_MS;
+      if (isAtOnce) await waiter.woken(Math.min(PAUSE_MS, leftMs));
+    }
+  } finally {
+    client.unblock = undefined;
+    host.arrivals.leave(waiter);
+  }
+}
+
+/** BLPOP and the like: keys, then the timeout; the answer begins with the key. */
+function popping(size: Wanted["size"], name: "lmpop" | "zmpop", end: string): OwnCommand["run"] {
+  const take = popFrom(name, end);
+  return (client, args) =>
+    waitFor(client, { size, keys: args.slice(0, -1), take, timeout: args.at(-1)! });
+}
+
+/** Takes from one list and puts into another. */
+function moving(name: string): OwnCommand["run"] {
+  return (client, args) => {
+    const call = { name, args: args.slice(0, -1) };
+    return argumentProblem(call) ?? waitFor(client, {
+      size: "llen",
+      keys: [args[0]!],
+      take: () => call,
+      timeout: args.at(-1)!,
+    });
+  };
+}
+
+/** BLMPOP and BZMPOP: the timeout, how many keys, these, and what to take. */
+function poppingSeveral(size: Wanted["size"], name: string): OwnCommand["run"] {
+  return (client, [timeout, count, ...rest]: Args) => {
+    const text = fromUtf8(count!);
+    const number = /^\d{1,7}$/.test(text) ? Number(text) : 0;
+    if (number === 0) return refusal("ERR numkeys should be greater than 0");
+    if (number >= rest.length) return SYNTAX_ERROR;
+    const [keys, what] = [rest.slice(0, number), rest.slice(number)];
+    const take = (some: Args) => ({ name, args: [utf8(String(some.length)), ...some, ...what] });
+    return argumentProblem(take(keys)) ?? waitFor(client, { size, keys, take, timeout: timeout! });
+  };
+}
+
+/** LMPOP or ZMPOP of one element. @param end Where it is taken from */
+function popFrom(name: "lmpop" | "zmpop", end: string): (keys: Args) => AtOnce {
+  return (keys) => ({
+    name,
+    args: [utf8(String(keys.length)), ...keys, utf8(end)],
+    shape: flat,
+  });
+}
+
+/** What pops do at once that wait for one of several keys, and then say how long. */
+function popAtOnce(name: "lmpop" | "zmpop", end: string): (args: Args) => AtOnce {
+  return (args) => popFrom(name, end)(args.slice(0, -1));
+}
+
+/** A key and what was taken from it, in one array. */
+function flat(reply: Reply): Reply {
+  if (!("items" in reply)) return reply;
+  const items = reply.items.flatMap((item) => "items" in item ? item.items : [item]);
+  return { kind: "array", items: items.flatMap((item) => "items" in item ? item.items : [item]) };
+}
+
+function blocking(
+  name: string,
+  arity: number,
+  run: OwnCommand["run"],
+  instead: (args: Args) => AtOnce,
+  /** Place of the last key; 0 = the arguments say where they are. */
+  last = -2,
+): OwnCommand {
+  const keys = last === 0 ? { first: 0, last: 0, step: 0 } : { first: 1, last, step: 1 };
+  const atOnce = (args: Args) => {
+    const timeout = timeoutOf(last === 0 ? args[0]! : args.at(-1)!);
+    return typeof timeout === "number" ? instead(args) : timeout;
+  };
+  const findKeys = (args: Args) => {
+    const { name, args: given } = instead(args);
+    return keysOf(COMMANDS.get(name)!, given);
+  };
+  const flags = ["write", "blocking", ...last === 0 ? ["movablekeys"] : []];
+  return { name, arity, flags, keys, findKeys, group: "generic", run, atOnce };
+}
+
+const butFirst = (name: string) => ([, ...args]: Args) => ({ name, args });
+const butLast = (name: string) => (args: Args) => ({ name, args: args.slice(0, -1) });
+
+export const BLOCKING_COMMANDS: readonly OwnCommand[] = [
+  blocking("blpop", -3, popping("llen", "lmpop", "LEFT"), popAtOnce("lmpop", "LEFT")),
+  blocking("brpop", -3, popping("llen", "lmpop", "RIGHT"), popAtOnce("lmpop", "RIGHT")),
+  blocking("bzpopmin", -3, popping("zcard", "zmpop", "MIN"), popAtOnce("zmpop", "MIN")),
+  blocking("bzpopmax", -3, popping("zcard", "zmpop", "MAX"), popAtOnce("zmpop", "MAX")),
+  blocking("blmove", 6, moving("lmove"), butLast("lmove"), 2),
+  blocking("brpoplpush", 4, moving("rpoplpush"), butLast("rpoplpush"), 2),
+  blocking("blmpop", -5, poppingSeveral("llen", "lmpop"), butFirst("lmpop"), 0),
+  blocking("bzmpop", -5, poppingSeveral("zcard", "zmpop"), butFirst("zmpop"), 0),
+];

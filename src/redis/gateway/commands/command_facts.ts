@@ -1,0 +1,174 @@
+// What COMMAND and ACL CAT tell of a command: clients route by its keys, and tools group by its categories.
+
+import type { Command, KeyPlaces } from "../../evaluator/command.ts";
+import { array, integer, type Reply } from "../../evaluator/reply.ts";
+import { type OwnCommand, textReply } from "./own_command.ts";
+
+/** See the file comment. */
+export interface CommandFacts {
+  readonly name: string;
+  readonly arity: number;
+  readonly flags: readonly string[];
+  readonly keys: KeyPlaces;
+  readonly group: string;
+}
+
+export const NO_KEYS: KeyPlaces = { first: 0, last: 0, step: 0 };
+
+export function factsOfOwn(
+  { name, arity, flags, keys = NO_KEYS, group }: OwnCommand,
+): CommandFacts {
+  return { name, arity, flags, keys, group };
+}
+
+export function factsOfData({ name, arity, access, flags, keys, group }: Command): CommandFacts {
+  const all = [access === "read" ? "readonly" : "write", ...flags];
+  return { name, arity, flags: all, keys, group: group.replace("_", "-") };
+}
+
+/** Categories that are not called as the group. */
+const CATEGORIES: Readonly<Record<string, readonly string[]>> = {
+  generic: ["keyspace"],
+  server: [],
+  "sorted-set": ["sortedset"],
+  transactions: ["transaction"],
+  cluster: [],
+};
+/** Commands that look at everything, or remove it. */
+const DANGEROUS = /^(keys|flushall|flushdb|restore|sort|sort_ro|info|role|lastsave)$/;
+
+/** The categories of a command, without the "@". */
+export function categoriesOf({ name, flags, group }: CommandFacts): string[] {
+  const isAdmin = flags.includes("admin");
+  return [
+    ...CATEGORIES[group] ?? [group],
+    ...flags.includes("write") ? ["write"] : flags.includes("readonly") ? ["read"] : [],
+    ...flags.includes("blocking") ? ["blocking"] : [],
+    ...isAdmin ? ["admin"] : [],
+    ...isAdmin || DANGEROUS.test(name) ? ["dangerous"] : [],
+    flags.includes("fast") ? "fast" : "slow",
+  ];
+}
+
+/** Second words about what is not the user's own, of commands that are not for administrators else. */
+const ADMIN_WORDS = /^client\|(kill|list|no-evict|pause|unblock|unpause)$/;
+/** And the other way round. */
+const PLAIN_WORDS = /^acl\|(cat|genpass|whoami)$/;
+
+/** The categories of a command with its second word. */
+export function categoriesWith(facts: CommandFacts, fullName: string): string[] {
+  const all = categoriesOf(facts);
+  if (PLAIN_WORDS.test(fullName)) return all.filter((one) => !/^(admin|dangerous)$/.test(one));
+  return ADMIN_WORDS.test(fullName) ? [...all, "admin", "dangerous"] : all;
+}
+
+/** What a cluster client does with a command that is about keys of several servers, or about none, and with their answers. */
+const SPREADING: readonly (readonly [tips: string, commands: string])[] = [
+  ["request_policy:all_shards,response_policy:special", "info"],
+  ["request_policy:special", "scan"],
+  ["request_policy:all_shards", "keys randomkey"],
+  ["request_policy:all_shards,response_policy:agg_min", "wait"],
+  ["request_policy:all_shards,response_policy:agg_sum", "dbsize"],
+  ["request_policy:all_shards,response_policy:all_succeeded", "flushall flushdb ping"],
+  ["request_policy:multi_shard", "mget"],
+  ["request_policy:multi_shard,response_policy:agg_min", "msetnx"],
+  ["request_policy:multi_shard,response_policy:agg_sum", "del exists touch unlink"],
+  ["request_policy:multi_shard,response_policy:all_succeeded", "mset"],
+];
+const TIPS: ReadonlyMap<string, readonly string[]> = new Map(
+  SPREADING.flatMap(([tips, names]) => names.split(" ").map((name) => [name, tips.split(",")])),
+);
+
+const word = (text: string): Reply => ({ kind: "simple", text });
+
+function map(entries: Readonly<Record<string, Reply>>): Reply {
+  const items = Object.entries(entries).flatMap(([name, value]) => [textReply(name), value]);
+  return { kind: "map", items };
+}
+
+/** Where keys are, and what is done to them: one element for all of them, or one for each place with a use of its own. */
+function keySpecs(facts: CommandFacts): Reply {
+  const { name, keys: { first, last, step } } = facts;
+  if (first === 0) return array([]);
+  const count = Math.min(USES.get(name)?.length ?? 1, last < 0 ? Infinity : last - first + 1);
+  return array(Array.from({ length: count }, (_, i) => {
+    const isLast = i === count - 1;
+    const spec = {
+      lastkey: integer(!isLast ? 0 : last < 0 ? last : last - first - i),
+      keystep: integer(step),
+      limit: integer(0),
+    };
+    return map({
+      flags: { kind: "set", items: keyUse(facts, i, false).map(word) },
+      begin_search: map({
+        type: textReply("index"),
+        spec: map({ index: integer(first + i) }),
+      }),
+      find_keys: map({ type: textReply("range"), spec: map(spec) }),
+    });
+  }));
+}
+
+/** An element of the answer to COMMAND. */
+export function infoOf(facts: CommandFacts): Reply {
+  const { name, arity, flags, keys: { first, last, step } } = facts;
+  return array([
+    textReply(name),
+    integer(arity),
+    { kind: "set", items: flags.map(word) },
+    ...[first, last, step].map(integer),
+    { kind: "set", items: categoriesOf(facts).map((category) => word(`@${category}`)) },
+    array((TIPS.get(name) ?? []).map(textReply)),
+    keySpecs(facts),
+    array([]),
+  ]);
+}
+
+/**
+ * What commands do to their keys, as COMMAND GETKEYSANDFLAGS names it: to the first, to the second, and the last of these to all
+ * others. Those that are not here read them, or change them in place.
+ */
+const KEY_USES: readonly (readonly [uses: string, commands: string])[] = [
+  ["RO access", "xreadgroup"],
+  ["RO", "hstrlen zcard hlen strlen watch xlen hexists exists type scard llen sismember touch"],
+  [
+    "RW access delete",
+    "zpopmax brpop lmpop bzpopmin spop getdel bzpopmax bzmpop blpop rpop blmpop zmpop lpop zpopmin",
+  ],
+  [
+    "RW access update",
+    "setbit hincrbyfloat incrbyfloat decr zincrby incr incrby hincrby getset decrby getex eval evalsha " +
+    "fcall cas bitfield",
+  ],
+  [
+    "RW delete",
+    "zremrangebyrank zremrangebyscore zrem srem zremrangebylex lrem xdel xtrim xautoclaim hdel ltrim",
+  ],
+  ["RW insert", "pfadd lpushx hsetnx append sadd rpush lpush rpushx linsert"],
+  ["RW access", "pfcount"],
+  ["OW update", "set psetex mset setex restore"],
+  ["OW insert", "setnx msetnx"],
+  ["RM delete", "unlink del"],
+  ["RW access delete", "delifeq delex cad"],
+  ["RW access delete,RW insert", "lmove brpoplpush rpoplpush blmove smove"],
+  ["RW access delete,OW insert", "renamenx"],
+  ["RW access delete,OW update", "rename"],
+  ["RW access insert,RO access", "pfmerge"],
+  ["RO access,OW update", "copy sort georadius georadiusbymember"],
+  [
+    "OW update,RO access",
+    "sunionstore zrangestore zinterstore zunionstore geosearchstore sdiffstore zdiffstore bitop",
+  ],
+  ["RW update,RO access", "sinterstore"],
+  ["not_key", "ssubscribe sunsubscribe spublish"],
+];
+const USES: ReadonlyMap<string, readonly string[]> = new Map(
+  KEY_USES.flatMap(([uses, names]) => names.split(" ").map((name) => [name, uses.split(",")])),
+);
+
+/** What a command does to one of its keys. @param tells It answers with what was there, as SET with GET */
+export function keyUse({ name, flags }: CommandFacts, index: number, tells: boolean): string[] {
+  if (name === "set" && tells) return ["RW", "access", "update"];
+  const uses = USES.get(name) ?? [flags.includes("write") ? "RW update" : "RO access"];
+  return uses[Math.min(index, uses.length - 1)]!.split(" ");
+}

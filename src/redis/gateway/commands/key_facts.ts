@@ -1,0 +1,132 @@
+// What tools ask about a single key beside its data, and about memory: OBJECT and MEMORY.
+
+import { integer, NIL, OK, type Reply } from "../../evaluator/reply.ts";
+import type { Client } from "../client.ts";
+import { refusal, SYNTAX_ERROR } from "../errors.ts";
+import { bySubcommand, integerOf, type OwnCommand, textReply, wordOf } from "./own_command.ts";
+
+/** The form that Redis gives to large ones of a type; every one is stored alike here. */
+const ENCODINGS: Readonly<Record<string, string>> = {
+  string: "raw",
+  hash: "hashtable",
+  set: "hashtable",
+  zset: "skiplist",
+  list: "quicklist",
+};
+
+const NOT_COUNTED = refusal(
+  "ERR An LFU maxmemory policy is not selected, access frequency not tracked.",
+);
+
+const SECOND_WORD = { first: 2, last: 2, step: 1 };
+
+async function encoding({ keyspace }: Client, [key]: readonly Uint8Array[]): Promise<Reply> {
+  const [type] = (await keyspace.run(key!, [{ name: "type", args: [key!] }]))!;
+  if (type?.kind !== "simple") return type ?? NIL;
+  const name = ENCODINGS[type.text];
+  return name === undefined ? NIL : textReply(name);
+}
+
+/** Values are never shared between keys. */
+async function references({ keyspace }: Client, [key]: readonly Uint8Array[]): Promise<Reply> {
+  const [exists] = (await keyspace.run(key!, [{ name: "exists", args: [key!] }]))!;
+  return exists?.kind === "integer" && exists.value === 0 ? NIL : exists ?? NIL;
+}
+
+/** How often a key is read is not counted, as in a Redis that throws out none for memory. */
+async function frequency(client: Client, args: readonly Uint8Array[]): Promise<Reply> {
+  const [exists] = (await client.keyspace.run(args[0]!, [{ name: "exists", args }]))!;
+  return exists?.kind === "integer" && exists.value !== 0 ? NOT_COUNTED : NIL;
+}
+
+/** Since its last write: reads leave no trace. */
+async function idleTime({ keyspace, host }: Client, [key]: readonly Uint8Array[]): Promise<Reply> {
+  const at = await keyspace.writtenAt(key!);
+  return at === undefined ? NIL : integer(Math.max(0, Math.floor((host.now() - at) / 1000)));
+}
+
+async function usage({ keyspace }: Client, args: readonly Uint8Array[]): Promise<Reply> {
+  const [key, word, samples] = args;
+  const isSampled = args.length === 3 && wordOf(word) === "samples";
+  if (args.length !== 1 && !isSampled) return SYNTAX_ERROR;
+  if (isSampled && integerOf(samples, 0, Number.MAX_SAFE_INTEGER) === undefined) {
+    return refusal("ERR value is not an integer or out of range");
+  }
+  const bytes = await keyspace.bytesOf(key!);
+  return bytes === undefined ? NIL : { kind: "integer", value: bytes };
+}
+
+/** Of the front's process: keys are on the disks of servers. */
+function memoryOf({ host }: Client): { readonly now: number; readonly peak: number } {
+  const { used_memory: now = 0, used_memory_peak: peak = now } = host.facts().memory ?? {};
+  return { now: Number(now), peak: Number(peak) };
+}
+
+/** What MEMORY STATS tells of a Redis, and a front does not have. */
+const NO_MEMORY =
+  ("startup.allocated replication.backlog clients.slaves clients.normal cluster.links aof.buffer " +
+    "lua.caches functions.caches overhead.total keys.bytes-per-key dataset.bytes " +
+    "allocator-fragmentation.bytes allocator-rss.bytes rss-overhead.bytes fragmentation.bytes")
+    .split(" ");
+/** What is taken of the system is all that is known: nothing lies between it and what is in use. */
+const NO_OVERHEAD =
+  "allocator-fragmentation.ratio allocator-rss.ratio rss-overhead.ratio fragmentation"
+    .split(" ");
+
+async function statistics(client: Client): Promise<Reply> {
+  const { now, peak } = memoryOf(client);
+  const double = (value: number): Reply => ({ kind: "double", value });
+  const figures: readonly (readonly [string, Reply])[] = [
+    ["peak.allocated", integer(peak)],
+    ...["total.allocated", "allocator.allocated", "allocator.active", "allocator.resident"]
+      .map((name) => [name, integer(now)] as const),
+    ...NO_MEMORY.map((name) => [name, integer(0)] as const),
+    ["keys.count", integer((await client.keyspace.size(0))?.keys ?? 0)],
+    ["dataset.percentage", double(0)],
+    ["peak.percentage", double(peak === 0 ? 100 : 100 * now / peak)],
+    ...NO_OVERHEAD.map((name) => [name, double(1)] as const),
+  ];
+  return { kind: "map", items: figures.flatMap(([name, value]) => [textReply(name), value]) };
+}
+
+function report(client: Client): Reply {
+  const { now, peak } = memoryOf(client);
+  const mib = (bytes: number) => `${Math.ceil(bytes / 1024 / 1024)} MiB`;
+  return textReply(
+    `This front has ${mib(now)} of memory, and had ${
+      mib(peak)
+    } at most. It keeps no keys: they are ` +
+      "on the disks of the cluster's servers, whose memory is in their metrics.",
+  );
+}
+
+export const KEY_FACTS: readonly OwnCommand[] = [
+  {
+    name: "object",
+    arity: -2,
+    flags: ["readonly"],
+    keys: SECOND_WORD,
+    group: "generic",
+    run: bySubcommand("object", {
+      encoding: { arity: 3, run: encoding },
+      freq: { arity: 3, run: frequency },
+      idletime: { arity: 3, run: idleTime },
+      refcount: { arity: 3, run: references },
+    }),
+  },
+  {
+    name: "memory",
+    arity: -2,
+    flags: ["readonly"],
+    keys: SECOND_WORD,
+    group: "server",
+    run: bySubcommand("memory", {
+      doctor: { arity: 2, run: report },
+      "malloc-stats": { arity: 2, run: report },
+      // The runtime gives memory back by itself.
+      purge: { arity: 2, run: () => OK },
+      stats: { arity: 2, run: statistics },
+      usage: { arity: -3, run: usage },
+    }),
+  },
+];

@@ -1,0 +1,135 @@
+// Commands that the front answers by itself: how they are declared, and how their options are read.
+
+import { fromUtf8 } from "../../../base/bytes.ts";
+import type { Command, CommandCall, KeyPlaces } from "../../evaluator/command.ts";
+import type { Reply } from "../../evaluator/reply.ts";
+import type { Client } from "../client.ts";
+import { unknownSubcommand, wrongArity } from "../errors.ts";
+import type { FrontReply } from "../reply_writer.ts";
+
+type Answer = FrontReply | Promise<FrontReply>;
+
+/** A data command in place of one that waits. */
+export interface AtOnce extends CommandCall {
+  /** Makes of its answer that of the other. */
+  readonly shape?: (reply: Reply) => Reply;
+}
+
+export interface OwnCommand {
+  /** Lower case. */
+  readonly name: string;
+  /** As COMMAND says it. */
+  readonly arity: number;
+  readonly flags: readonly string[];
+  readonly keys?: KeyPlaces;
+  /** Of one whose arguments say where its keys are. */
+  readonly findKeys?: Command["findKeys"] | undefined;
+  readonly group:
+    | "connection"
+    | "server"
+    | "generic"
+    | "transactions"
+    | "cluster"
+    | "scripting"
+    | "stream"
+    | "pubsub";
+  /** A client may send it before it has logged in. */
+  readonly isOpen?: boolean;
+  /**
+   * Between MULTI and EXEC: it is done at once, waits with the others, or is refused.
+   *
+   * @default "refused"
+   */
+  readonly inMulti?: "now" | "queued";
+  /** Why one that waits with the others may not, this time; `undefined`: it may. */
+  readonly problemInMulti?: (client: Client, args: readonly Uint8Array[]) => Reply | undefined;
+  /** What it is between MULTI and EXEC, where nothing waits; an error if its arguments are wrong. */
+  readonly atOnce?: (args: readonly Uint8Array[]) => AtOnce | Reply;
+  /** Settles when {@link asData} can tell; `undefined`: it can. Never rejects. */
+  readonly prepare?: (client: Client) => Promise<void> | undefined;
+  /** The data command that it is, so that it travels with others; an error, or `undefined`: it is none this time. */
+  readonly asData?: (
+    args: readonly Uint8Array[],
+    client: Client,
+  ) => CommandCall | Reply | undefined;
+  /** The data command that a message is, so that several in a row travel together; `undefined`: it is done by itself. */
+  readonly asMessage?: (client: Client, args: readonly Uint8Array[]) => AtOnce | undefined;
+  /** @param args Without the name; their number fits the arity. */
+  readonly run: (client: Client, args: readonly Uint8Array[]) => Answer;
+}
+
+/** Whether a number of arguments, without the name, fits. */
+export function fitsArity(arity: number, count: number): boolean {
+  return arity >= 0 ? count + 1 === arity : count + 1 >= -arity;
+}
+
+/** An argument as a word in lower case. */
+export function wordOf(arg: Uint8Array | undefined): string {
+  return arg === undefined ? "" : fromUtf8(arg).toLowerCase();
+}
+
+/** An argument as a whole number within bounds; `undefined` if it is none. */
+export function integerOf(
+  arg: Uint8Array | undefined,
+  min: number,
+  max: number,
+): number | undefined {
+  const text = arg === undefined ? "" : fromUtf8(arg);
+  if (!/^(0|-?[1-9]\d{0,15})$/.test(text)) return undefined;
+  const value = Number(text);
+  return value >= min && value <= max ? value : undefined;
+}
+
+export function textReply(text: string): Reply {
+  return { kind: "bytes", value: new TextEncoder().encode(text) };
+}
+
+export function mapReply(entries: Readonly<Record<string, Reply>>): Reply {
+  const items = Object.entries(entries).flatMap(([name, value]) => [textReply(name), value]);
+  return { kind: "map", items };
+}
+
+/** A word behind a command's name that says what to do. */
+export interface Subcommand {
+  /** Of the whole command. */
+  readonly arity: number;
+  /** @param args Behind the word. */
+  readonly run: (client: Client, args: readonly Uint8Array[]) => Answer;
+}
+
+function helpOf(name: string, subcommands: Readonly<Record<string, Subcommand>>): Reply {
+  const lines = Object.keys(subcommands).map((word) => `${name} ${word}`.toUpperCase());
+  return { kind: "array", items: lines.sort().map((text) => ({ kind: "simple", text })) };
+}
+
+/** By the names of their commands. */
+const declared = new Map<string, Readonly<Record<string, Subcommand>>>();
+
+/** A command with its second word, if that says what to do: `config|get`. */
+export function fullNameOf(name: string, second: Uint8Array | undefined): string {
+  const subcommands = declared.get(name);
+  if (subcommands === undefined) return name;
+  const word = wordOf(second);
+  return Object.hasOwn(subcommands, word) ? `${name}|${word}` : name;
+}
+
+/** The second words of a command that are known. */
+export function wordsBehind(name: string): readonly string[] {
+  return Object.keys(declared.get(name) ?? {});
+}
+
+/** Answers by the second word of a command. */
+export function bySubcommand(
+  name: string,
+  subcommands: Readonly<Record<string, Subcommand>>,
+): OwnCommand["run"] {
+  declared.set(name, subcommands);
+  return (client, args) => {
+    const word = wordOf(args[0]);
+    const found = Object.hasOwn(subcommands, word) ? subcommands[word] : undefined;
+    if (found === undefined && word === "help") return helpOf(name, subcommands);
+    if (found === undefined) return unknownSubcommand(name, args[0]!);
+    if (!fitsArity(found.arity, args.length)) return wrongArity(`${name}|${word}`);
+    return found.run(client, args.slice(1));
+  };
+}

@@ -1,0 +1,239 @@
+// XREAD and XREADGROUP: at once they are commands like others; with BLOCK they read again whenever one of their streams is
+// another than it was. All clients that wait with XREAD get every entry, and one consumer of each group does. docs/develop/redis-compatibility.md,
+// "Blocking commands".
+
+import { equalIfAny, fromUtf8, toHex, utf8 } from "../../../base/bytes.ts";
+import { type CommandCall, Refusal, WRONG_TYPE } from "../../evaluator/command.ts";
+import { NIL_ARRAY, type Reply } from "../../evaluator/reply.ts";
+import { isNew, type Reading, readingOf } from "../../evaluator/streams/reads.ts";
+import type { Waiter } from "../arrivals.ts";
+import type { Client } from "../client.ts";
+import { refusal } from "../errors.ts";
+import { areTogether, placingOf, runAnywhere } from "../wave.ts";
+import { apartFailure } from "../wide_commands.ts";
+import { integerOf, type OwnCommand } from "./own_command.ts";
+
+type Args = readonly Uint8Array[];
+
+/** A client that has left is noticed after so long, ms. */
+const LOOK_MS = 1500;
+/** Earlier servers do not look at what was seen, and say at once that something is there: they are asked so often, ms. */
+const PAUSE_MS = 50;
+const AT_ONCE_MS = 5;
+
+const UNBLOCKED = refusal("UNBLOCKED client unblocked via CLIENT UNBLOCK");
+const GONE = refusal("UNBLOCKED the stream key no longer exists");
+const LAST = "last-generated-id";
+
+/** What a command says, or the error that it is. */
+function readingFrom(args: Args, isGrouped = false): Reading | Reply {
+  try {
+    return readingOf(args, isGrouped);
+  } catch (error) {
+    if (error instanceof Refusal) return refusal(error.message);
+    throw error;
+  }
+}
+
+/** The name of the last entry, for "$". */
+async function lastOf({ keyspace }: Client, key: Uint8Array): Promise<Uint8Array> {
+  const [info] = (await keyspace.run(key, [{ name: "xinfo", args: [utf8("stream"), key] }]))!;
+  if (info?.kind !== "map") return utf8("0-0");
+  const at = info.items.findIndex((item) => item.kind === "bytes" && fromUtf8(item.value) === LAST);
+  const last = info.items[at + 1];
+  return last?.kind === "bytes" ? last.value : utf8("0-0");
+}
+
+/** Until when a client waits, Unix ms, or why it cannot. */
+function endOf({ block }: Reading, { host }: Client): number | Reply {
+  const ms = integerOf(block, 0, Number.MAX_SAFE_INTEGER);
+  if (ms === undefined) return refusal("ERR timeout is not an integer or out of range");
+  return ms === 0 ? Infinity : host.now() + ms;
+}
+
+/** The command that does not wait, for some of the streams. */
+function callFor({ count, keys, places, group }: Reading, some: readonly number[]): CommandCall {
+  const limit = Number.isFinite(count) ? [utf8("count"), utf8(String(count))] : [];
+  const members = group === undefined ? [] : [utf8("group"), group.name, group.consumer];
+  const silent = group?.isAcknowledged === true ? [utf8("noack")] : [];
+  const streams = [...some.map((i) => keys[i]!), ...some.map((i) => places[i]!)];
+  return {
+    name: group === undefined ? "xread" : "xreadgroup",
+    args: [...members, ...silent, ...limit, utf8("streams"), ...streams],
+  };
+}
+
+/** What is there at once: all streams as of one moment, as without BLOCK. */
+async function readAll({ keyspace }: Client, reading: Reading): Promise<Reply> {
+  const { keys, group } = reading;
+  const call = callFor(reading, [...keys.keys()]);
+  try {
+    return await runAnywhere(keyspace, keys[0]!, call);
+  } catch (error) {
+    if (areTogether(keys, placingOf(keyspace))) throw error;
+    return apartFailure(error, group !== undefined);
+  }
+}
+
+type Seen = Uint8Array | undefined;
+
+async function seenOf({ keyspace }: Client, keys: Args): Promise<Seen[]> {
+  return (await Promise.all(keys.map((key) => keyspace.watch(key)))).map(({ seen }) => seen);
+}
+
+/**
+ * Settles when one of some streams is another than it was seen, or after so long, ms.
+ *
+ * @returns What XREAD has read of them in that moment: the next command may trim it.
+ */
+async function changeOf(
+  { keyspace }: Client,
+  reading: Reading,
+  some: readonly number[],
+  seen: readonly Seen[],
+  ms: number,
+): Promise<readonly Reply[]> {
+  const keysOf = (places: readonly number[]) => places.map((i) => reading.keys[i]!);
+  const groups = areTogether(keysOf(some), placingOf(keyspace)) ? [some] : some.map((i) => [i]);
+  const replies = await Promise.race(groups.map((places) => {
+    const reads = reading.group === undefined ? places.map((i) => callFor(reading, [i])) : [];
+    return keyspace.waitFor(keysOf(places), ms, places.map((i) => seen[i]), reads);
+  }));
+  return replies ?? [];
+}
+
+/** What a look at a stream means for a client that has waited for it; `undefined`: it waits on. */
+type Judge = (reply: Reply, isGone: boolean) => Reply | undefined;
+
+/**
+ * Waits for entries. Of several streams a client that has waited gets those of the first that has some, as from a Redis, so
+ * the streams may live anywhere.
+ *
+ * @param waiter Of a consumer: each look is a write, so at this front only the one that has waited longest for a stream and
+ * group looks, and only if the stream is another than when it looked last. All clients of XREAD look.
+ */
+async function waitForEntries(
+  client: Client,
+  reading: Reading,
+  waiter: Waiter,
+  judge: Judge,
+): Promise<Reply> {
+  const { keys, group } = reading;
+  const { keyspace, host, host: { arrivals } } = client;
+  const until = endOf(reading, client);
+  if (typeof until !== "number") return until;
+  let end: Reply | undefined;
+  client.unblock = (how) => {
+    end = how === "error" ? UNBLOCKED : NIL_ARRAY;
+    waiter.wake();
+  };
+  const seen = await seenOf(client, keys);
+  // It makes the consumer, and finds mistakes.
+  const first = await readAll(client, reading);
+  if (first.kind !== "nilArray") return first;
+  for (;;) {
+    const left = until - host.now();
+    if (end !== undefined) return end;
+    if (left <= 0 || client.hasSaidAll) return NIL_ARRAY;
+    const own = [...keys.keys()].filter((i) => group === undefined || arrivals.isFirst(waiter, i));
+    const ownKeys = own.map((i) => keys[i]!);
+    const ms = Math.min(LOOK_MS, left);
+    const startedAt = host.now();
+    const told = await Promise.race([
+      waiter.woken(ms),
+      ...own.length === 0 ? [] : [changeOf(client, reading, own, seen, ms)],
+    ]);
+    const entries = told?.find(({ kind }) => kind === "entries");
+    if (entries !== undefined) return entries;
+    const now = await seenOf(client, ownKeys);
+    const changed = own.filter((i, at) => !equalIfAny(seen[i], now[at]));
+    const isInVain = told !== undefined && changed.length === 0;
+    if (isInVain && host.now() - startedAt < AT_ONCE_MS) await waiter.woken(PAUSE_MS);
+    for (const i of changed) {
+      // What it got now would wait for it in vain.
+      if (client.isLeaving) return NIL_ARRAY;
+      seen[i] = now[own.indexOf(i)];
+      const [reply] = (await keyspace.run(keys[i]!, [callFor(reading, [i])]))!;
+      const answer = judge(reply!, seen[i] === undefined);
+      if (answer !== undefined) return answer;
+    }
+    if (client.isLeaving) return NIL_ARRAY;
+  }
+}
+
+function isOtherType(reply: Reply): boolean {
+  return reply.kind === "error" && reply.text === WRONG_TYPE;
+}
+
+/** @param queue Its clients take turns at a stream; none: all look at once */
+async function waitIn(
+  client: Client,
+  reading: Reading,
+  queue: string | undefined,
+  judge: Judge,
+): Promise<Reply> {
+  const { arrivals } = client.host;
+  const waiter = arrivals.enter(queue ?? "", queue === undefined ? [] : reading.keys);
+  try {
+    return await waitForEntries(client, reading, waiter, judge);
+  } finally {
+    client.unblock = undefined;
+    arrivals.leave(waiter);
+  }
+}
+
+async function wait(client: Client, args: Args): Promise<Reply> {
+  const reading = readingFrom(args);
+  if ("kind" in reading) return reading;
+  const { keys } = reading;
+  const places = await Promise.all(
+    reading.places.map((one, i) => fromUtf8(one) === "$" ? lastOf(client, keys[i]!) : one),
+  );
+  return await waitIn(client, { ...reading, places }, undefined, (reply) => {
+    // What a key became while a client waits for it is no mistake of the client.
+    return reply.kind === "nilArray" || isOtherType(reply) ? undefined : reply;
+  });
+}
+
+async function waitAsConsumer(client: Client, args: Args): Promise<Reply> {
+  const reading = readingFrom(args, true);
+  if ("kind" in reading) return reading;
+  const queue = `${client.keyspace.table} ${toHex(reading.group!.name)}`;
+  return await waitIn(client, reading, queue, (reply, isGone) => {
+    if (isGone || isOtherType(reply)) return GONE;
+    return reply.kind === "nilArray" ? undefined : reply;
+  });
+}
+
+function reads(
+  name: "xread" | "xreadgroup",
+  arity: number,
+  access: "readonly" | "write",
+  run: OwnCommand["run"],
+): OwnCommand {
+  const isGrouped = name === "xreadgroup";
+  // Between MULTI and EXEC nothing waits.
+  const atOnce = (args: Args) => ({ name, args });
+  return {
+    name,
+    arity,
+    flags: [access, "blocking", "movablekeys"],
+    keys: { first: 0, last: 0, step: 0 },
+    findKeys: (args) => readingOf(args, isGrouped).keys,
+    group: "stream",
+    atOnce,
+    asData: (args) => {
+      const reading = readingFrom(args, isGrouped);
+      if ("kind" in reading) return reading;
+      // What a consumer has already is given at once, also if that is nothing.
+      const waits = reading.block !== undefined && (!isGrouped || reading.places.every(isNew));
+      return waits ? undefined : atOnce(args);
+    },
+    run,
+  };
+}
+
+export const STREAM_READS: readonly OwnCommand[] = [
+  reads("xread", -4, "readonly", wait),
+  reads("xreadgroup", -7, "write", waitAsConsumer),
+];

@@ -1,0 +1,235 @@
+// MULTI, EXEC and WATCH. Invariant: a transaction is done at one moment or not at all. One request does it if all keys live together,
+// else a transaction of the cluster; what is too much for that is refused before anything is done, unless the front was told to run
+// such commands one by one.
+// docs/develop/redis-compatibility.md, "Transactions".
+
+import { EMPTY, equalBytes } from "../../../base/bytes.ts";
+import { Err, errorMeaning, StoreError } from "../../../base/errors.ts";
+import { type Command, type CommandCall, TOGETHER_MAX } from "../../evaluator/command.ts";
+import { NIL_ARRAY, OK, type Reply } from "../../evaluator/reply.ts";
+import type { Client, QueuedCommand } from "../client.ts";
+import { failureReply, refusal } from "../errors.ts";
+import type { WatchedKey } from "../host.ts";
+import { sendPublished } from "../messages.ts";
+import type { OwnCommand } from "./own_command.ts";
+import { cursorReply } from "../../evaluator/members.ts";
+import { followerOf, trackerOf, trackScript } from "../tracking.ts";
+import { areTogether, keysIn, placingOf, waveOf } from "../wave.ts";
+import { apartFailure, isRefusedApart } from "../wide_commands.ts";
+
+/** EXEC names each of them in one request. */
+const WATCHED_MAX = 10_000;
+const TOO_MANY = refusal(`ERR more than ${WATCHED_MAX} keys are watched`);
+const ABORTED = refusal("EXECABORT Transaction discarded because of previous errors.");
+const NO_MULTI = (name: string) => refusal(`ERR ${name} without MULTI`);
+const MIB = 1024 * 1024;
+/** A server gives no reason for what it finds out while it writes. */
+const TOO_MUCH = refusal(
+  `ERR nothing is done: a transaction may write ${
+    TOGETHER_MAX.changedBytes / MIB
+  } MiB, answer with ` +
+    `${TOGETHER_MAX.answerBytes / MIB} MiB, and take about a second`,
+);
+
+type DataCommand = Extract<QueuedCommand, { readonly command: Command }>;
+
+function isData(queued: QueuedCommand): queued is DataCommand {
+  return "command" in queued;
+}
+
+/** All keys of commands and of WATCH. */
+function keysOfAll(
+  commands: readonly DataCommand[],
+  watched: readonly WatchedKey[],
+): Uint8Array[] {
+  const named = commands.flatMap(({ command, args }) => {
+    const keys = keysIn(command, args);
+    return "kind" in keys ? [] : [...keys];
+  });
+  return [...named, ...watched.map(({ key }) => key)];
+}
+
+/** Commands one by one, in their order for each key. */
+async function inOrder(client: Client, commands: readonly DataCommand[]): Promise<Reply[]> {
+  const replies: Reply[] = [];
+  let wave = waveOf(client);
+  for (const [i, { command, args }] of commands.entries()) {
+    const take = (reply: Reply) => replies[i] = reply;
+    if (wave.add(command, args, take)) continue;
+    await wave.run();
+    wave = waveOf(client);
+    wave.add(command, args, take);
+  }
+  await wave.run();
+  return replies;
+}
+
+/** Whether a key is still what WATCH saw. */
+async function isSame({ keyspace }: Client, { key, seen }: WatchedKey): Promise<boolean> {
+  const now = (await keyspace.watch(key, seen !== undefined)).seen;
+  return now === undefined || seen === undefined ? now === seen : equalBytes(now, seen);
+}
+
+/** Takes the answers to the commands of a transaction; none if it was not done. */
+type Ended = (replies: readonly Reply[]) => void | Promise<void>;
+
+/** Registers what a client with copies reads and writes. @param ends Gets what waits for the answers */
+async function follow(
+  client: Client,
+  commands: readonly DataCommand[],
+  ends: Ended[],
+): Promise<void> {
+  const { keyspace } = client;
+  const follower = followerOf(client);
+  if (follower === undefined) return;
+  const tracker = trackerOf(keyspace);
+  const scriptKeys: Uint8Array[] = [];
+  const fresh = commands.flatMap(({ command, args }, i) => {
+    const keys = keysIn(command, args);
+    if ("kind" in keys) return [];
+    if (command.access === "read") return tracker.reads(follower, keys);
+    if (command.group === "scripting") scriptKeys.push(...keys);
+    else {
+      const ended = tracker.writes(follower, command.name, keys);
+      ends.push((replies) => ended(replies[i]));
+    }
+    return [];
+  });
+  ends.push(await trackScript(follower, keyspace, scriptKeys));
+  follower.caching = undefined;
+  await Promise.all(fresh.map(async (key) => {
+    const [reply] = (await keyspace.run(key, [{ name: "pexpiretime", args: [key] }]))!;
+    tracker.ends(key, reply!);
+  }));
+}
+
+/** @returns `undefined`: something that was watched has changed. */
+async function perform(
+  client: Client,
+  commands: readonly DataCommand[],
+  watched: readonly WatchedKey[],
+): Promise<readonly Reply[] | Reply | undefined> {
+  const keys = keysOfAll(commands, watched);
+  if (keys.length === 0 && commands.length === 0) return [];
+  // A script may name none.
+  const [key = EMPTY] = keys;
+  const { keyspace, host: { multi } } = client;
+  if (commands.length > 0) {
+    const areOne = areTogether(keys, placingOf(keyspace));
+    const calls = commands.map(({ command: { name }, args }): CommandCall => ({ name, args }));
+    try {
+      const replies =
+        await (areOne ? keyspace.run(key, calls, watched) : keyspace.runApart(calls, watched));
+      return replies && await sendPublished(replies, client.account!.database(0)!);
+    } catch (error) {
+      if (areOne || !isRefusedApart(error)) throw error;
+      if (multi === "strict") return apartFailure(error, true);
+    }
+  }
+  for (const one of watched) if (!await isSame(client, one)) return undefined;
+  return await inOrder(client, commands);
+}
+
+async function exec(client: Client): Promise<Reply> {
+  const { transaction, watched } = client;
+  if (transaction === undefined) return NO_MULTI("EXEC");
+  client.endTransaction();
+  if (transaction.isBroken) return ABORTED;
+  const commands = transaction.commands.filter(isData);
+  let done: readonly Reply[] | Reply | undefined;
+  const ends: Ended[] = [];
+  try {
+    await follow(client, commands, ends);
+    done = await perform(client, commands, watched);
+  } catch (error) {
+    const isTooMuch = error instanceof StoreError && error.code === Err.INVALID_DATA &&
+      error.detail.includes(errorMeaning(Err.INVALID_DATA));
+    if (isTooMuch) return TOO_MUCH;
+    return failureReply(error, commands.some(({ command }) => command.access === "write"));
+  } finally {
+    for (const ended of ends) await ended(done === undefined || "kind" in done ? [] : done);
+  }
+  if (done === undefined) return NIL_ARRAY;
+  if ("kind" in done) return done;
+  const replies = done.values();
+  const items: Reply[] = [];
+  for (const queued of transaction.commands) {
+    if (!isData(queued)) items.push(await queued.answer());
+    else {
+      const { host: { cursors, arrivals, monitors }, keyspace: { table } } = client;
+      arrivals.done(table, queued.command.name, queued.args);
+      const given = monitors.answerOf(replies.next().value!, client);
+      const reply = cursorReply(queued.command.name, given, cursors);
+      items.push(queued.shape?.(reply) ?? reply);
+    }
+  }
+  return { kind: "array", items };
+}
+
+export const TRANSACTION_COMMANDS: readonly OwnCommand[] = [
+  {
+    name: "multi",
+    arity: 1,
+    flags: ["noscript", "loading", "stale", "fast"],
+    group: "transactions",
+    inMulti: "now",
+    run: (client) => {
+      if (client.transaction !== undefined) return refusal("ERR MULTI calls can not be nested");
+      client.transaction = { commands: [], bytes: 0, isBroken: false, isElsewhere: false };
+      return OK;
+    },
+  },
+  {
+    name: "exec",
+    arity: 1,
+    flags: ["noscript", "loading", "stale"],
+    group: "transactions",
+    inMulti: "now",
+    run: exec,
+  },
+  {
+    name: "discard",
+    arity: 1,
+    flags: ["noscript", "loading", "stale", "fast"],
+    group: "transactions",
+    inMulti: "now",
+    run: (client) => {
+      if (client.transaction === undefined) return NO_MULTI("DISCARD");
+      client.endTransaction();
+      return OK;
+    },
+  },
+  {
+    name: "watch",
+    arity: -2,
+    flags: ["noscript", "loading", "stale", "fast"],
+    keys: { first: 1, last: -1, step: 1 },
+    group: "transactions",
+    inMulti: "now",
+    run: async (client, keys) => {
+      if (client.transaction !== undefined) {
+        return refusal("ERR WATCH inside MULTI is not allowed");
+      }
+      const isNew = (key: Uint8Array) => !client.watched.some((one) => equalBytes(one.key, key));
+      const fresh = keys.length > WATCHED_MAX ? keys : keys.filter(isNew);
+      if (client.watched.length + fresh.length > WATCHED_MAX) return TOO_MANY;
+      // They are parts of what was read from the client.
+      const names = fresh.map((key) => new Uint8Array(key));
+      client.watched.push(
+        ...await Promise.all(names.map((key) => client.keyspace.watch(key, true))),
+      );
+      return OK;
+    },
+  },
+  {
+    name: "unwatch",
+    arity: 1,
+    flags: ["noscript", "loading", "stale", "fast"],
+    group: "transactions",
+    inMulti: "queued",
+    run: (client) => {
+      client.watched = [];
+      return OK;
+    },
+  },
+];

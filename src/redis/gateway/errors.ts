@@ -1,0 +1,99 @@
+// Refusals in the words that Redis clients know: they look at the first word, some of them at whole texts.
+// docs/develop/redis-compatibility.md, "Errors".
+
+import { adviceOf, Err, StoreError } from "../../base/errors.ts";
+import { fromUtf8 } from "../../base/bytes.ts";
+import { Refusal } from "../evaluator/command.ts";
+import type { Reply } from "../evaluator/reply.ts";
+
+/** Bytes of a word that an answer repeats. */
+const ECHO_BYTES = 128;
+
+/** An error reply; `text` begins with its code. */
+export function refusal(text: string): Reply {
+  return { kind: "error", text };
+}
+
+export const SYNTAX_ERROR = refusal("ERR syntax error");
+export const NO_INTEGER = refusal("ERR value is not an integer or out of range");
+export const NO_AUTH = refusal("NOAUTH Authentication required.");
+export const CROSS_SLOT = refusal(
+  "CROSSSLOT Keys in request don't hash to the same slot: give them the same {tag}",
+);
+
+export function wrongArity(name: string): Reply {
+  return refusal(`ERR wrong number of arguments for '${name}' command`);
+}
+
+/** @param name Of the command. */
+export function unknownSubcommand(name: string, word: Uint8Array): Reply {
+  const text = fromUtf8(word.subarray(0, ECHO_BYTES));
+  return refusal(`ERR unknown subcommand '${text}'. Try ${name.toUpperCase()} HELP.`);
+}
+
+const MAKE_TABLE = 'make it with "create NAME -e redis.types=all" in the shell of pegasus';
+
+const CODES: ReadonlyMap<number, string> = new Map<number, string>([
+  [Err.ACL_DENY, "NOPERM"],
+  [Err.UNAUTHENTICATED, "NOAUTH"],
+  [Err.DISK_INSUFFICIENT, "MISCONF"],
+  [Err.INVALID_STATE, "TRYAGAIN"],
+  [Err.OBJECT_NOT_FOUND, "TRYAGAIN"],
+  [Err.CONNECT_FAILED, "TRYAGAIN"],
+  // It was never sent: no server was found in time.
+  [Err.CANCELLED, "TRYAGAIN"],
+]);
+
+let report: (fault: unknown) => void = () => {};
+
+/** Has faults of this program written down; clients are only told that there was one. */
+export function reportFaults(to: (fault: unknown) => void): void {
+  report = to;
+}
+
+/**
+ * What a failed call of the cluster is for a client. A write whose outcome is open is answered, and the connection stays:
+ * clients send a command again whose connection ends, and would do it twice.
+ */
+export function failureReply(error: unknown, isWrite: boolean): Reply {
+  if (error instanceof Refusal) return refusal(error.message);
+  if (!(error instanceof StoreError)) {
+    report(error);
+    return refusal("ERR internal error; see the front's log");
+  }
+  const { code, detail } = error;
+  const known = CODES.get(code);
+  if (known !== undefined) return refusal(`${known} ${detail}`);
+  // Clients know the first sentence.
+  if (code === Err.WRONG_CLUSTER) {
+    return refusal(`READONLY You can't write against a read only replica. ${detail}`);
+  }
+  if (code === Err.APP_NOT_EXIST) return refusal(`ERR ${detail}: ${MAKE_TABLE}`);
+  switch (adviceOf(code)) {
+    case "backoff":
+    case "refreshRoute":
+      return refusal(`TRYAGAIN ${detail}`);
+    case "unknownOutcome":
+      if (isWrite) return refusal(`UNKNOWN the write may have been done: ${detail}`);
+      return refusal(code === Err.TIMEOUT ? `ERR timeout: ${detail}` : `ERR ${detail}`);
+    default:
+      return refusal(`ERR ${detail}`);
+  }
+}
+
+/** Whether it is of no use to try again: the user may not read any more, or there is nothing to read. */
+export function isFinal(error: unknown): boolean {
+  if (!(error instanceof StoreError)) return true;
+  const { code } = error;
+  return code === Err.UNAUTHENTICATED || code === Err.CLOSED || adviceOf(code) === "never";
+}
+
+/** The result of a request, or `undefined` if its table does not exist: `redis-tables` may name tables that are created later. */
+export async function unlessMissing<T>(request: Promise<T>): Promise<T | undefined> {
+  try {
+    return await request;
+  } catch (error) {
+    if (error instanceof StoreError && error.code === Err.APP_NOT_EXIST) return undefined;
+    throw error;
+  }
+}

@@ -1,0 +1,275 @@
+// What the protocol needs of what it stands in front of: users, tables and facts. Everything here may take time and
+// fail; nothing of it knows sockets or bytes of the protocol.
+
+import type { CommandCall } from "../evaluator/command.ts";
+import type { KeyTransfer } from "../evaluator/keys.ts";
+import type { Reply } from "../evaluator/reply.ts";
+import type { Arrivals } from "./arrivals.ts";
+import type { Counts } from "./counts.ts";
+import type { Cursors, ScanPlace } from "./cursors.ts";
+import type { Monitors } from "./monitors.ts";
+import type { UserRules } from "./kept/rules.ts";
+import type { Pause } from "./pause.ts";
+import type { Refusals } from "./refusals.ts";
+
+/** A key as a scan finds it. */
+export interface FoundKey {
+  readonly key: Uint8Array;
+  /** As TYPE says it; "" = it was not asked for. */
+  readonly type: string;
+}
+
+/** What a step of a scan gives. */
+export interface ScannedKeys {
+  readonly keys: readonly FoundKey[] | undefined;
+  /** The last key that was looked at, if more may follow. */
+  readonly next: Uint8Array | undefined;
+}
+
+/** Slots that follow each other, and the server that cluster clients ask for their keys. */
+export interface ServedSlots {
+  readonly first: number;
+  readonly last: number;
+  /** "host:port"; "" = this front finds them. */
+  readonly address: string;
+  /** False: no server answers for them at the moment. */
+  readonly isServed: boolean;
+}
+
+/** What cluster clients need to know of a table. */
+export interface Slots {
+  /** All keys of a slot live together, not only those with one tag. `undefined`: {@link open} finds it out. */
+  readonly isSlotted: boolean | undefined;
+  /** The table has one partition, so that all of its keys live together. @default false */
+  readonly isWhole?: boolean;
+  /** Never rejects: what is wrong shows with the commands. */
+  open(): Promise<void>;
+  /**
+   * "host:port" of who has the keys of a slot, where clients are sent there; `undefined` = they are served here. A promise
+   * while that is being found out; it never rejects.
+   *
+   * @default all keys are served
+   */
+  movedTo?(slot: number): string | undefined | Promise<string | undefined>;
+  /** All slots in their order. */
+  served(): Promise<readonly ServedSlots[]>;
+  /** Keys of a slot, at most `count`. */
+  keysIn(slot: number, count: number): Promise<readonly Uint8Array[]>;
+}
+
+/** Who asked for a single command. */
+export interface Asker {
+  answered(reply: Reply): void;
+  /** @param error A StoreError. */
+  failed(error: unknown): void;
+}
+
+/** The partitions of a moment: keys of one can be asked for in one request, whether they stay together or not. */
+export interface Parts {
+  /** The partition of a key. */
+  of(key: Uint8Array): number;
+  /**
+   * A command on keys of one partition.
+   *
+   * @throws {StoreError} PARENT_PARTITION_MISUSED: there are other partitions now, and nothing was done.
+   */
+  run(call: CommandCall): Promise<Reply>;
+}
+
+/** A keyspace notification. */
+export interface KeyEvent {
+  readonly key: Uint8Array;
+  /** As Redis names it, such as "set" or "expired". */
+  readonly event: string;
+}
+
+/** The keyspace notifications of a table. What its methods reject with is a StoreError. */
+export interface Notifications {
+  /** The table's `notify-keyspace-events`. */
+  flags(): Promise<string>;
+  /** Changes the flags, and settles when all partitions use the new ones. */
+  configure(flags: string): Promise<void>;
+  /** The events of all classes. "live" comes first, and then about once a second. Ends when the signal is aborted. */
+  events(signal: AbortSignal): AsyncIterable<KeyEvent | "live">;
+}
+
+/** A table of keys as one user may use it. What it rejects with is a StoreError. */
+export interface Keyspace {
+  /** Name of the table. */
+  readonly table: string;
+  /** @default keys with one tag live together, and this front finds all of them */
+  readonly slots?: Slots;
+  /** @default they are always off */
+  readonly notifications?: Notifications;
+  /** The partitions as they are now. @default each key is asked for by itself @throws {StoreError} */
+  parts?(): Promise<Parts>;
+  /**
+   * Commands in order and all at one moment. One reply each; what scripts publish is for the caller to send (messages.ts).
+   *
+   * @param key One of theirs; all others live where it does.
+   * @param watched What WATCH has seen of keys: if one is another now, nothing is done.
+   * @returns `undefined`: one of those watched has changed.
+   */
+  run(
+    key: Uint8Array,
+    calls: readonly CommandCall[],
+    watched?: readonly WatchedKey[],
+  ): Promise<readonly Reply[] | undefined>;
+  /**
+   * The same for keys that need not live together. It takes longer, and there are fewer keys and bytes.
+   *
+   * @throws {StoreError} INVALID_DATA: they are too much; OPERATION_DISABLED: the table cannot do it now
+   */
+  runApart(
+    calls: readonly CommandCall[],
+    watched?: readonly WatchedKey[],
+  ): Promise<readonly Reply[] | undefined>;
+  /** Copies or moves a key to another table, at one moment. @throws {StoreError} As {@link runApart} does */
+  transfer(other: Keyspace, transfer: KeyTransfer): Promise<Reply>;
+  /**
+   * The answer to a command that reads one key, if it can be had at once.
+   *
+   * @default it cannot
+   */
+  tell?(call: CommandCall): Reply | undefined;
+  /**
+   * A single command by a shorter way than {@link run}, if there is one. The asker may hear before this returns.
+   *
+   * @returns False: there is none, and nothing has happened.
+   * @default there is none
+   */
+  ask?(call: CommandCall, asker: Asker): boolean;
+  /**
+   * Settles when one of these keys, which live together, may be there, or after so long, ms; never with an error.
+   *
+   * @param seen What {@link watch} has seen of each: as long as a key is that, it does not count. Absent: a write that makes one
+   *   may be on its way, so that a pop finds it and a read does not.
+   * @param reads Of these keys, for the moment in which one changes.
+   * @returns Their replies, if they were read.
+   */
+  waitFor(
+    keys: readonly Uint8Array[],
+    ms: number,
+    seen?: readonly (Uint8Array | undefined)[],
+    reads?: readonly CommandCall[],
+  ): Promise<readonly Reply[] | void>;
+  /**
+   * Keys that change, whichever way, and "live" at least every second: what is read behind the first one, and changes then, is
+   * told. After "late" changes may be missing until the next one.
+   *
+   * @throws {StoreError} If changes were missed, or may not be told
+   */
+  changes(): AsyncIterable<Uint8Array | "live" | "late">;
+  /**
+   * What a key is now, to be compared later.
+   *
+   * @param tracksAbsence An absent key counts as changed once it has been created, even if it is deleted again.
+   */
+  watch(key: Uint8Array, tracksAbsence?: boolean): Promise<WatchedKey>;
+  /**
+   * The next keys of a partition, at most `count`.
+   *
+   * @returns `next` is absent at the end of the partition, `keys` if there is no such partition.
+   */
+  scan(place: ScanPlace, count: number, withType: boolean): Promise<ScannedKeys>;
+  /** Some key; `undefined`: there is none. */
+  randomKey(): Promise<Uint8Array | undefined>;
+  /** Keys of the whole table; of those that lived all the time none is missed. */
+  count(): Promise<number>;
+  /** What was counted last, if anything; what is old is counted anew, and waited for so long, ms. Never rejects. */
+  size(waitMs: number): Promise<TableSize | undefined>;
+  /** When a key was written last, Unix ms; `undefined` = there is none. */
+  writtenAt(key: Uint8Array): Promise<number | undefined>;
+  /** About how many bytes the rows of a key have; `undefined` = there is none. */
+  bytesOf(key: Uint8Array): Promise<number | undefined>;
+  /** Removes everything. */
+  clear(): Promise<void>;
+  /**
+   * Copies that every row has besides the one that answers, at least.
+   *
+   * @param enough No server has to be asked whether there are more.
+   */
+  replicas(enough: number): Promise<number>;
+}
+
+/** Keys of a table when they were counted. */
+export interface TableSize {
+  readonly keys: number;
+  /** Keys that end by themselves. */
+  readonly expires: number;
+  /** Of these, on average, ms. */
+  readonly ttlMs: number;
+  /** Unix ms. */
+  readonly at: number;
+}
+
+/** A key as WATCH saw it. */
+export interface WatchedKey {
+  readonly key: Uint8Array;
+  /** Its head with its time, whatever that is for who compares; `undefined` = there was none. */
+  readonly seen: Uint8Array | undefined;
+}
+
+/** A user of tables. */
+export interface Account {
+  readonly name: string;
+  /** Unlike the name, it differs from that of an earlier user who was dropped. */
+  readonly identity: () => string;
+  /** The tables of all databases, including those that a port for cluster clients does not offer. */
+  readonly keyspaces: readonly Keyspace[];
+  /** The table of a database number; `undefined` = there is none. */
+  database(index: number): Keyspace | undefined;
+  /**
+   * All users of the cluster, and what the table of a database allows them.
+   *
+   * @throws {StoreError} ACL_DENY: this one is no administrator.
+   */
+  users(database: number): Promise<readonly ListedUser[]>;
+  /**
+   * What ACL SETUSER lets this user do; `undefined`: there is no such user any more.
+   *
+   * @default all that the cluster allows
+   */
+  readonly limits?: () => UserRules | undefined;
+}
+
+/** A user as administrators see them. */
+export interface ListedUser {
+  readonly name: string;
+  readonly hasPassword: boolean;
+  readonly mayRead: boolean;
+  readonly mayWrite: boolean;
+}
+
+/** How a log-in ended. */
+export type LoginResult =
+  | { readonly account: Account }
+  /** What the client is told. */
+  | { readonly refusal: string };
+
+/** See the file comment. */
+export interface Host {
+  /** The user of clients that have not logged in; `undefined` = they have to. */
+  readonly anyone: Account | undefined;
+  /** @param user "" = the password of the user that old clients mean. */
+  login(user: string, password: string, remote: string): Promise<LoginResult>;
+  /** What stands in INFO beside what the protocol knows itself, by section. */
+  facts(): Readonly<Record<string, Readonly<Record<string, string | number>>>>;
+  /** "host:port" under which clients reach this front. */
+  readonly address: string;
+  readonly databases: number;
+  /** How EXEC treats keys that no single request can change. */
+  readonly multi: "strict" | "ordered";
+  /** INFO says that this is a cluster. */
+  readonly isCluster: boolean;
+  /** Accepts what public test suites need and no client does: CONFIG SET of anything. */
+  readonly isTestMode: boolean;
+  readonly cursors: Cursors;
+  readonly arrivals: Arrivals;
+  readonly counts: Counts;
+  readonly monitors: Monitors;
+  readonly pause: Pause;
+  readonly refusals: Refusals;
+  /** Unix ms. */
+  now(): number;
+}

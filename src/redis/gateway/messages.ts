@@ -1,0 +1,337 @@
+// Messages on their way to those who listen. They are entries of a stream in the first table, which a front reads while one of
+// its clients listens, for each user with their own rights. Invariant: a client that was told that it listens gets every later message,
+// in the order of all others, or loses his connection. docs/develop/redis-compatibility.md, "Pub/Sub".
+
+import { fromUtf8, latin, utf8 } from "../../base/bytes.ts";
+import { Err, StoreError } from "../../base/errors.ts";
+import type { CommandCall } from "../evaluator/command.ts";
+import type { Reply } from "../evaluator/reply.ts";
+import { nameArg, nameText } from "../evaluator/streams/entries.ts";
+import type { Client, Subscription, SubscriptionKind } from "./client.ts";
+import { failureReply, isFinal } from "./errors.ts";
+import { MESSAGES, SHARD_MESSAGES } from "./kept/hidden_keys.ts";
+import type { Keyspace } from "./host.ts";
+
+/** Entries that are read at a time, as many as would fill so many bytes with the size of late. */
+const PAGE = 100;
+const PAGE_BYTES = 4 * 1024 * 1024;
+/** Entries that stay, for fronts that are behind: so many bytes of the size of the newest, and never less than a page. */
+const KEPT_BYTES = 256 * 1024 * 1024;
+const KEPT_MAX = 10_000;
+const KEPT_MIN = 2 * PAGE;
+/** What an entry takes beside the message. */
+const ENTRY_BYTES = 100;
+/** Who has left is noticed after so long, ms. */
+const LOOK_MS = 1500;
+/** So often it is made certain that the stream does not end, ms: it may have been removed, and be new. */
+const LASTING_MS = 60_000;
+/** After a failure, and where servers answer at once although nothing has come. */
+const PAUSE_MS = 100;
+const AT_ONCE_MS = 5;
+/** Bytes that are handed on in one turn: sockets need the next one to take them. */
+const TURN_BYTES = 256 * 1024;
+
+const wait = (ms: number) => new Promise<void>((over) => setTimeout(over, ms));
+const text = (value: string): Reply => ({ kind: "bytes", value: utf8(value) });
+
+/** What writes a message. @param stream A hidden key */
+function publishing(stream: Uint8Array, channel: Uint8Array, message: Uint8Array): CommandCall {
+  const fitting = Math.floor(KEPT_BYTES / (channel.length + message.length + ENTRY_BYTES));
+  const kept = Math.max(KEPT_MIN, Math.min(KEPT_MAX, fitting));
+  // No message has to wait until thousands of others are gone.
+  const how = ["maxlen", "~", String(kept), "limit", "100", "*"].map(utf8);
+  return { name: "xadd", args: [stream, ...how, channel, message] };
+}
+
+/** What XINFO says of the stream. */
+interface Stream {
+  readonly last: bigint;
+  /** The oldest entry that is still there. */
+  readonly first: bigint;
+  /** Every entry that there ever was is there. */
+  readonly isWhole: boolean;
+}
+
+const NO_STREAM: Stream = { last: 0n, first: 0n, isWhole: true };
+
+function streamOf(info: Reply): Stream {
+  if (info.kind === "error" && info.text.startsWith("ERR no such key")) return NO_STREAM;
+  if (info.kind !== "map") throw new StoreError(Err.INVALID_DATA, "The messages cannot be read");
+  const fact = (name: string) => {
+    const at = info.items.findIndex((one) => one.kind === "bytes" && fromUtf8(one.value) === name);
+    return info.items[at + 1]!;
+  };
+  const entry = (name: string) => {
+    const found = fact(name);
+    return found.kind === "bytes" ? nameArg(found.value) : 0n;
+  };
+  const count = (name: string) => {
+    const found = fact(name);
+    return found.kind === "integer" ? Number(found.value) : -1;
+  };
+  return {
+    last: entry("last-generated-id"),
+    first: entry("recorded-first-entry-id"),
+    isWhole: count("length") === count("entries-added"),
+  };
+}
+
+/** Each user has tables of their own. */
+const all = {
+  channels: new WeakMap<Keyspace, Messages>(),
+  shardChannels: new WeakMap<Keyspace, Messages>(),
+};
+
+/** @param table The first one of the user: its channels are those of all databases. */
+export function messagesIn(
+  table: Keyspace,
+  kind: "channels" | "shardChannels" = "channels",
+): Messages {
+  let messages = all[kind].get(table);
+  if (messages === undefined) all[kind].set(table, messages = new Messages(table, kind));
+  return messages;
+}
+
+/**
+ * Sends what scripts have published, now that they are done.
+ *
+ * @param replies What a keyspace gave.
+ * @returns What clients get; of kind "sending" if a script tells what it has called (monitors.ts).
+ */
+export function sendPublished(
+  replies: readonly Reply[],
+  table: Keyspace,
+): readonly Reply[] | Promise<readonly Reply[]> {
+  if (!replies.some(({ kind }) => kind === "sending")) return replies;
+  return sendAll(replies, table);
+}
+
+async function sendAll(replies: readonly Reply[], table: Keyspace): Promise<readonly Reply[]> {
+  const answers: Reply[] = [];
+  for (const reply of replies) {
+    if (reply.kind !== "sending") answers.push(reply);
+    else {
+      const [answer, ...more] = reply.items;
+      const sharded = more.flatMap((one) => one.kind === "pairs" ? one.items : []);
+      const own = await publishAll(messagesIn(table), more) ??
+        await publishAll(messagesIn(table, "shardChannels"), sharded) ?? answer!;
+      const calls = more.filter(({ kind }) => kind === "array");
+      answers.push(calls.length === 0 ? own : { kind: "sending", items: [own, ...calls] });
+    }
+  }
+  return answers;
+}
+
+/** @param items Channels and messages in turn; replies of other kinds are skipped. @returns The error, if there is one */
+async function publishAll(messages: Messages, items: readonly Reply[]): Promise<Reply | undefined> {
+  const words = items.flatMap((word) => word.kind === "bytes" ? [word.value] : []);
+  if (words.length === 0) return undefined;
+  const sent = await messages.publish(words).catch((error) => failureReply(error, true));
+  return sent.kind === "error" ? notSent(sent.text) : undefined;
+}
+
+function notSent(why: string): Reply {
+  return {
+    kind: "error",
+    text: `UNKNOWN the script was done, but not all that it published: ${why}`,
+  };
+}
+
+/** The messages of one table for the clients of one user. */
+export class Messages {
+  readonly #keyspace: Keyspace;
+  readonly #kind: SubscriptionKind;
+  readonly #stream: Uint8Array;
+  readonly #clients = new Set<Client>();
+  /** Everything up to this entry was handed on; absent: it is not read. */
+  #position: bigint | undefined;
+  #count = PAGE;
+  #lastingUntil = -Infinity;
+  /** A client begins to listen. */
+  #starting: Promise<Stream> | undefined;
+  /** Clients that leave a channel when everything up to an entry was handed on. */
+  #leaving: { readonly behind: bigint; readonly go: () => void }[] = [];
+
+  /** @param kind Those of PUBLISH, or of SPUBLISH. */
+  constructor(keyspace: Keyspace, kind: "channels" | "shardChannels") {
+    this.#keyspace = keyspace;
+    this.#kind = kind;
+    this.#stream = kind === "channels" ? MESSAGES : SHARD_MESSAGES;
+  }
+
+  /** Who listens. */
+  get listeners(): readonly Client[] {
+    return [...this.#clients].filter((one) => this.#isListening(one));
+  }
+
+  #isListening({ isLeaving, subscriptions, account }: Client): boolean {
+    return !isLeaving && subscriptions.countOf(this.#kind) > 0 &&
+      account?.database(0) === this.#keyspace;
+  }
+
+  async #run(...calls: CommandCall[]): Promise<readonly Reply[]> {
+    return (await this.#keyspace.run(this.#stream, calls))!;
+  }
+
+  async #look(): Promise<Stream> {
+    const [info] = await this.#run({ name: "xinfo", args: [utf8("stream"), this.#stream] });
+    return streamOf(info!);
+  }
+
+  /** Whether a message can be written as it is: the stream does not end with its time, and no client begins to listen. */
+  get isReady(): boolean {
+    return this.#starting === undefined && performance.now() < this.#lastingUntil;
+  }
+
+  /** What writes a message. */
+  publishing(channel: Uint8Array, message: Uint8Array): CommandCall {
+    return publishing(this.#stream, channel, message);
+  }
+
+  /** Writes messages, each behind its channel. @returns An error, or the name of the first. @throws {StoreError} */
+  async publish(words: readonly Uint8Array[]): Promise<Reply> {
+    // Programs send a message as soon as they have said SUBSCRIBE, and hear it from a Redis.
+    await this.#starting?.catch(() => {});
+    // The table may end what is new after a time.
+    const persist = { name: "persist", args: [this.#stream] };
+    const calls: CommandCall[] = [];
+    for (let i = 0; i < words.length; i += 2) calls.push(this.publishing(words[i]!, words[i + 1]!));
+    const replies = await this.#run(...calls, persist);
+    this.#lastingUntil = performance.now() + LASTING_MS;
+    return replies.find(({ kind }) => kind === "error") ?? replies[0]!;
+  }
+
+  /**
+   * Behind which message a client hears everything that begins to listen now; while others do, as soon as it is asked.
+   *
+   * @throws {StoreError} If the user may not read them, too
+   */
+  start(): bigint | Promise<bigint> {
+    if (this.#position !== undefined) return this.#position;
+    this.#starting ??= this.#look().finally(() => this.#starting = undefined);
+    return this.#starting.then(({ last }) => this.#position ?? last);
+  }
+
+  /** From now on the client hears what it has subscribed to. @param after What {@link start} gave before. */
+  add(client: Client, after: bigint): void {
+    this.#clients.add(client);
+    if (this.#position !== undefined) return;
+    this.#position = after;
+    void this.#read();
+  }
+
+  /** Settles when everything was handed on that has been published by now, or cannot be soon. */
+  async catchUp(): Promise<void> {
+    if (this.#position === undefined) return;
+    let giveUp = () => {};
+    const over = new Promise<void>((go) => giveUp = go);
+    const timer = setTimeout(giveUp, LOOK_MS);
+    const isThrough = ({ last }: Stream) =>
+      new Promise<void>((go) => {
+        this.#leaving.push({ behind: last, go });
+        this.#letLeave();
+      });
+    await Promise.race([over, this.#look().then(isThrough, () => {})]);
+    clearTimeout(timer);
+  }
+
+  #letLeave(): void {
+    const isThrough = ({ behind }: { behind: bigint }) => (this.#position ?? behind) >= behind;
+    for (const one of this.#leaving) if (isThrough(one)) one.go();
+    this.#leaving = this.#leaving.filter((one) => !isThrough(one));
+  }
+
+  async #read(): Promise<void> {
+    for (let isAgain = false; this.#isWanted();) {
+      const startedAt = performance.now();
+      try {
+        const { seen } = await this.#keyspace.watch(this.#stream);
+        if (await this.#take()) continue;
+        await this.#keyspace.waitFor([this.#stream], LOOK_MS, [seen]);
+      } catch (error) {
+        // Messages wait while a server is away.
+        if (isFinal(error)) this.#hangUp();
+        else await wait(PAUSE_MS);
+      }
+      const isAtOnce = performance.now() - startedAt < AT_ONCE_MS;
+      if (isAtOnce && isAgain) await wait(PAUSE_MS);
+      isAgain = isAtOnce;
+    }
+    this.#position = undefined;
+    this.#letLeave();
+  }
+
+  #isWanted(): boolean {
+    for (const one of this.#clients) {
+      if (!this.#isListening(one)) this.#clients.delete(one);
+    }
+    return this.#clients.size > 0;
+  }
+
+  #hangUp(): void {
+    for (const client of this.listeners) client.hangUp();
+    this.#clients.clear();
+  }
+
+  /** Hands on what has come. @returns Whether there may be more. */
+  async #take(): Promise<boolean> {
+    const position = this.#position!;
+    const place = [utf8("streams"), this.#stream, nameText(position)];
+    const args = [utf8("count"), utf8(String(this.#count)), ...place];
+    const [reply] = await this.#run({ name: "xread", args });
+    if (reply?.kind === "nilArray") return false;
+    if (reply?.kind === "error" && this.#count > 1) {
+      // They are more than an answer may have.
+      this.#count = Math.ceil(this.#count / 10);
+      return true;
+    }
+    const entries = reply?.kind === "entries" ? reply.items[1] : undefined;
+    if (entries?.kind !== "array") throw new StoreError(Err.INVALID_DATA, "No messages");
+    // Only who is behind by a page can have missed what is gone: more entries than that stay.
+    if (entries.items.length === this.#count) {
+      const { first, isWhole } = await this.#look();
+      if (!isWhole && first > position) {
+        this.#hangUp();
+        return false;
+      }
+    }
+    const bytes = await this.#spread(entries.items);
+    this.#letLeave();
+    const fitting = Math.floor(PAGE_BYTES * entries.items.length / Math.max(1, bytes));
+    this.#count = Math.max(1, Math.min(PAGE, fitting));
+    return true;
+  }
+
+  /** @returns How many bytes the messages have. */
+  async #spread(entries: readonly Reply[]): Promise<number> {
+    let [all, bytes] = [0, 0];
+    for (const entry of entries) {
+      const [name, fields] = entry.kind === "array" ? entry.items : [];
+      if (name?.kind !== "bytes" || fields?.kind !== "array") continue;
+      const at = this.#position = nameArg(name.value);
+      const [channel, message] = fields.items;
+      if (channel?.kind !== "bytes" || message?.kind !== "bytes") continue;
+      const known = latin(channel.value);
+      for (const client of this.#clients) {
+        if (!this.#isListening(client)) continue;
+        const { subscriptions, tell } = client;
+        const isNew = (one: Subscription | undefined) => one !== undefined && at > one.after;
+        const isSharded = this.#kind === "shardChannels";
+        if (isNew(subscriptions[this.#kind].get(known))) {
+          tell([text(isSharded ? "smessage" : "message"), channel, message]);
+        }
+        const patterns = isSharded ? [] : subscriptions.patterns.values();
+        for (const one of patterns) {
+          if (!isNew(one) || !one.matches(channel.value)) continue;
+          tell([text("pmessage"), { kind: "bytes", value: one.name }, channel, message]);
+        }
+      }
+      all += message.value.length;
+      bytes += message.value.length;
+      if (bytes < TURN_BYTES) continue;
+      bytes = 0;
+      await wait(0);
+    }
+    return all;
+  }
+}

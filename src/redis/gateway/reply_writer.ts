@@ -1,0 +1,129 @@
+// Replies as RESP2 or RESP3, written behind what a connection sends next. Invariant: a reply is one whole value of the
+// protocol whatever is in it, so that a line break in a message moves no answer to another question.
+
+import { utf8 } from "../../base/bytes.ts";
+import type { OutBuffer } from "../../base/out_buffer.ts";
+import { doubleText, type Reply } from "../evaluator/reply.ts";
+
+/** Version of the protocol that a client speaks. */
+export type RespVersion = 2 | 3;
+
+/** What a front answers by itself can be text for people, too. */
+export type FrontReply = Reply | {
+  /** RESP2: its bytes. */
+  readonly kind: "verbatim";
+  readonly text: string;
+} | {
+  /** Not asked for. RESP2: an array. */
+  readonly kind: "push";
+  readonly items: readonly Reply[];
+} | {
+  /** What there is to say was said. */
+  readonly kind: "nothing";
+};
+
+/** Room for a type, the longest number and the end of a line. */
+const HEAD_BYTES = 24;
+const CR = 0x0d;
+const LF = 0x0a;
+const ZERO = 0x30;
+
+const NULL_2 = utf8("$-1\r\n");
+const NULL_ARRAY_2 = utf8("*-1\r\n");
+const NULL_3 = utf8("_\r\n");
+
+/** See the file comment. */
+export function writeReply(out: OutBuffer, reply: FrontReply, version: RespVersion): void {
+  switch (reply.kind) {
+    case "nil":
+      return raw(out, version === 2 ? NULL_2 : NULL_3);
+    case "nilArray":
+      return raw(out, version === 2 ? NULL_ARRAY_2 : NULL_3);
+    case "simple":
+      return line(out, "+", reply.text);
+    case "error":
+      return line(out, "-", reply.text);
+    case "integer":
+      return integer(out, reply.value);
+    case "bytes":
+      return bulk(out, reply.value);
+    case "double": {
+      const text = doubleText(reply.value);
+      return version === 2 ? bulk(out, utf8(text)) : line(out, ",", text);
+    }
+    case "verbatim": {
+      if (version === 2) return bulk(out, utf8(reply.text));
+      const bytes = utf8(`txt:${reply.text}`);
+      head(out, "=", bytes.length);
+      return ended(out, bytes);
+    }
+    case "nothing":
+      return;
+    case "push":
+      head(out, version === 3 ? ">" : "*", reply.items.length);
+      for (const item of reply.items) writeReply(out, item, version);
+      return;
+    default:
+      return items(out, reply, version);
+  }
+}
+
+function items(
+  out: OutBuffer,
+  { kind, items }: Extract<Reply, { readonly items: readonly Reply[] }>,
+  version: RespVersion,
+): void {
+  const isPaired = kind === (version === 3 ? "pairs" : "entries");
+  if (version === 3 && (kind === "map" || kind === "entries")) head(out, "%", items.length / 2);
+  else if (version === 3 && kind === "set") head(out, "~", items.length);
+  else head(out, "*", isPaired ? items.length / 2 : items.length);
+  for (let i = 0; i < items.length; i++) {
+    if (isPaired && i % 2 === 0) head(out, "*", 2);
+    writeReply(out, items[i]!, version);
+  }
+}
+
+function integer(out: OutBuffer, value: number | bigint): void {
+  if (typeof value === "number" && value >= 0) return head(out, ":", value);
+  line(out, ":", String(value));
+}
+
+/** A type and a count or length from 0. */
+function head(out: OutBuffer, type: string, value: number): void {
+  out.reserve(HEAD_BYTES);
+  const { bytes } = out;
+  let at = out.end;
+  bytes[at++] = type.charCodeAt(0);
+  if (value < 10) bytes[at++] = ZERO + value;
+  else {
+    const text = String(value);
+    for (let i = 0; i < text.length; i++) bytes[at++] = text.charCodeAt(i);
+  }
+  bytes[at++] = CR;
+  bytes[at++] = LF;
+  out.end = at;
+}
+
+function bulk(out: OutBuffer, value: Uint8Array): void {
+  head(out, "$", value.length);
+  ended(out, value);
+}
+
+function ended(out: OutBuffer, value: Uint8Array): void {
+  out.reserve(value.length + 2);
+  out.bytes.set(value, out.end);
+  out.end += value.length;
+  out.bytes[out.end++] = CR;
+  out.bytes[out.end++] = LF;
+}
+
+function raw(out: OutBuffer, value: Uint8Array): void {
+  out.reserve(value.length);
+  out.bytes.set(value, out.end);
+  out.end += value.length;
+}
+
+/** Text that must not end before its end. */
+function line(out: OutBuffer, type: string, text: string): void {
+  raw(out, utf8(`${type}${text.replace(/[\r\n]/g, " ")}\r\n`));
+}

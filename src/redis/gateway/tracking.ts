@@ -1,0 +1,434 @@
+// CLIENT TRACKING: clients keep copies of what they have read, and hear when it changes. The changes come from the feed of the
+// table, which has all writes, whichever server or protocol they came by; the end of a key that was read is known from its expiry.
+// Invariant: a copy that is not true any more is followed by a message to its client, or by the end of its connection. So a
+// key is registered before it is read, its message comes behind the answer, and while changes may be missing no copy lasts.
+// docs/develop/redis-compatibility.md, "Client-side caching".
+
+import { latin, utf8 } from "../../base/bytes.ts";
+import { Err, StoreError } from "../../base/errors.ts";
+import { array, bytes, NIL, type Reply } from "../evaluator/reply.ts";
+import type { Client } from "./client.ts";
+import { isFinal } from "./errors.ts";
+import type { Keyspace } from "./host.ts";
+
+/** Keys that are followed for all clients of a user; for one more the oldest is told as if it had changed. */
+const KEYS_MAX = 1_000_000;
+/** Ends of keys are noticed so exactly, ms. */
+const TICK_MS = 50;
+const PAUSE_MS = 100;
+/** A client waits so long to hear that its keys are followed. */
+const START_MS = 5000;
+const CHANNEL = "__redis__:invalidate";
+
+/** What a client wants to hear. */
+export interface TrackingMode {
+  /** All keys that begin so; `undefined`: keys that it has read. */
+  readonly prefixes: readonly Uint8Array[] | undefined;
+  /** Whether CLIENT CACHING chooses among the reads. */
+  readonly choice: "optin" | "optout" | undefined;
+  /** It knows what it writes by itself. */
+  readonly ignoresOwn: boolean;
+  /** Id of the client that hears it; 0 = itself. */
+  readonly redirect: number;
+}
+
+/** All keys that the client reads. */
+const READS: TrackingMode = {
+  prefixes: undefined,
+  choice: undefined,
+  ignoresOwn: false,
+  redirect: 0,
+};
+
+function tickNow(): number {
+  return Math.floor(Date.now() / TICK_MS);
+}
+
+function beginsWith(key: Uint8Array, prefix: Uint8Array): boolean {
+  return key.length >= prefix.length && prefix.every((byte, i) => key[i] === byte);
+}
+
+/** Whether the answer to a write says that it has changed its keys. That of a script does not. */
+function showsChange(name: string, reply: Reply): boolean {
+  if (/^(eval|fcall|getex)/.test(name)) return false;
+  if (reply.kind === "integer") return reply.value > 0;
+  if ("items" in reply) return reply.items.length > 0;
+  return reply.kind !== "error" && reply.kind !== "nil" && reply.kind !== "nilArray";
+}
+
+/** A client with copies. */
+export class Follower {
+  mode: TrackingMode = READS;
+  /** What CLIENT CACHING said of the next command. */
+  caching: "yes" | "no" | undefined;
+  /** The client that should hear it is gone. */
+  isBroken = false;
+  readonly #client: Client;
+  /** Keys whose answers are not written yet. */
+  readonly #unanswered = new Set<string>();
+  /** Of these, what has changed already. */
+  readonly #late = new Map<string, Uint8Array>();
+  /** All of these may have. */
+  #areAllLate = false;
+
+  constructor(client: Client) {
+    this.#client = client;
+  }
+
+  /** Its client has gone, or wants to hear something else, or nothing more. */
+  get isOver(): boolean {
+    return this.#client.isLeaving || followerOf(this.#client) !== this;
+  }
+
+  /** Whether it wants to hear of a key that it reads now. */
+  wants(key: Uint8Array): boolean {
+    const { choice, prefixes } = this.mode;
+    if (choice === "optin" && this.caching !== "yes") return false;
+    if (choice === "optout" && this.caching === "no") return false;
+    return prefixes === undefined || this.hearsAll(key);
+  }
+
+  /** Whether it wants to hear of a key that it has not read. */
+  hearsAll(key: Uint8Array): boolean {
+    return this.mode.prefixes?.some((prefix) => beginsWith(key, prefix)) === true;
+  }
+
+  reads(name: string): void {
+    this.#unanswered.add(name);
+  }
+
+  /** All answers so far are written. */
+  answered(): void {
+    if (this.#unanswered.size === 0) return;
+    this.#unanswered.clear();
+    if (this.#areAllLate) this.#send(NIL);
+    else for (const key of this.#late.values()) this.#send(array([bytes(key)]));
+    this.#late.clear();
+    this.#areAllLate = false;
+  }
+
+  /** The client hears behind its next answers that these copies may not be true any more. */
+  outdated(keys: readonly Uint8Array[]): void {
+    for (const key of keys) {
+      this.reads(latin(key));
+      this.changed(latin(key), key);
+    }
+  }
+
+  /** A key is another one than what was read. */
+  changed(name: string, key: Uint8Array): void {
+    if (this.#unanswered.has(name)) this.#late.set(name, key);
+    else this.#send(array([bytes(key)]));
+  }
+
+  /** None of the copies may be true any more. */
+  changedAll(): void {
+    this.#areAllLate = this.#unanswered.size > 0;
+    this.#send(NIL);
+  }
+
+  /** Its copies cannot be kept true any more. */
+  hangUp(): void {
+    this.#client.hangUp();
+  }
+
+  #send(keys: Reply): void {
+    const client = this.#client;
+    const { redirect } = this.mode;
+    if (this.isOver) return;
+    const target = redirect === 0 ? client : clientOf(client, redirect);
+    if (target === undefined) {
+      this.isBroken = true;
+      const id: Reply = { kind: "integer", value: redirect };
+      if (client.version === 3) client.tell([bytes(utf8("tracking-redir-broken")), id]);
+    } else if (target.version === 3) target.tell([bytes(utf8("invalidate")), keys]);
+    else if (target !== client && target.subscriptions.channels.has(CHANNEL)) {
+      target.tell([bytes(utf8("message")), bytes(utf8(CHANNEL)), keys]);
+    }
+  }
+}
+
+const followers = new WeakMap<Client, Follower>();
+
+/** `undefined`: the client keeps no copies. */
+export function followerOf(client: Client): Follower | undefined {
+  return client.isFollowing ? followers.get(client) : undefined;
+}
+
+/** From now on the client keeps copies. */
+export function follow(client: Client, follower: Follower): void {
+  followers.set(client, follower);
+  client.isFollowing = true;
+}
+
+/** Continues tracking as the client's new user, with an empty cache. It ends if that user may not read the table. */
+export async function retrack(client: Client): Promise<void> {
+  const before = followerOf(client);
+  if (before === undefined) return;
+  const follower = new Follower(client);
+  follower.mode = before.mode;
+  follow(client, follower);
+  follower.changedAll();
+  await trackerOf(client.keyspace).add(follower).catch((error) => {
+    // After any other failure the tracker keeps trying, and invalidates every read until then.
+    if (isFinal(error)) client.isFollowing = false;
+  });
+}
+
+/** The connection with a number. */
+export function clientOf({ others }: Client, id: number): Client | undefined {
+  for (const one of others.all()) if (one.id === id && !one.isLeaving) return one;
+  return undefined;
+}
+
+/** A key that clients have read. */
+interface Followed {
+  readonly key: Uint8Array;
+  readonly followers: Set<Follower>;
+  /** Unix ms; Infinity = it does not end by itself. */
+  endsAt: number;
+}
+
+/** What the clients of one user keep of one table. */
+class Tracker {
+  readonly #keyspace: Keyspace;
+  readonly #followers = new Set<Follower>();
+  /** Those that want to hear of keys that they have not read. */
+  readonly #broadcasts = new Set<Follower>();
+  /** The one that was read first is the first. */
+  readonly #keys = new Map<string, Followed>();
+  /** Names of keys by the tick in which they end. */
+  readonly #ends = new Map<number, string[]>();
+  /** Every change comes that is made from now on. */
+  #isLive = false;
+  #starting: Promise<void> | undefined;
+  #timer: ReturnType<typeof setInterval> | undefined;
+
+  constructor(keyspace: Keyspace) {
+    this.#keyspace = keyspace;
+  }
+
+  /** Tells a client from now on. @throws {StoreError} If changes cannot be followed now */
+  async add(follower: Follower): Promise<void> {
+    const starting = this.#add(follower);
+    if (this.#isLive) return;
+    let timer: ReturnType<typeof setTimeout> | undefined;
+    const late = new Promise<never>((_, fail) => {
+      const error = new StoreError(Err.NOT_ENOUGH_MEMBER, "changes cannot be followed now");
+      timer = setTimeout(() => fail(error), START_MS);
+    });
+    try {
+      await Promise.race([starting, late]);
+    } finally {
+      clearTimeout(timer);
+    }
+  }
+
+  #add(follower: Follower): Promise<void> {
+    this.#followers.add(follower);
+    if (follower.mode.prefixes !== undefined) this.#broadcasts.add(follower);
+    return this.#starting ??= new Promise((live, failed) => void this.#follow(live, failed));
+  }
+
+  /**
+   * A client reads keys now.
+   *
+   * @returns Those whose expiry is to be asked for before they are read, for {@link ends}.
+   */
+  reads(follower: Follower, keys: readonly Uint8Array[]): readonly Uint8Array[] {
+    const fresh: Uint8Array[] = [];
+    if (!this.#followers.has(follower)) {
+      // It uses another table than before.
+      this.#add(follower).catch(() => {});
+    }
+    for (const view of keys) {
+      if (!follower.wants(view)) continue;
+      const name = latin(view);
+      follower.reads(name);
+      let followed = this.#keys.get(name);
+      if (followed === undefined) {
+        followed = { key: new Uint8Array(view), followers: new Set(), endsAt: Infinity };
+        this.#keys.set(name, followed);
+        fresh.push(followed.key);
+      }
+      followed.followers.add(follower);
+      if (!this.#isLive) this.#changed(followed.key);
+    }
+    for (const { key } of this.#keys.values()) {
+      if (this.#keys.size <= KEYS_MAX) break;
+      this.#changed(key);
+    }
+    return fresh;
+  }
+
+  /** @param reply What PEXPIRETIME says of a key. */
+  ends(key: Uint8Array, reply: Reply): void {
+    const name = latin(key);
+    const followed = this.#keys.get(name);
+    if (followed === undefined) return;
+    // Its end is not known.
+    if (reply.kind !== "integer") return this.#changed(key);
+    if (reply.value < 0) return;
+    // Answers may overtake each other: a message too early does no harm.
+    followed.endsAt = Math.min(followed.endsAt, Number(reply.value));
+    const tick = Math.max(Math.ceil(followed.endsAt / TICK_MS), tickNow() + 1);
+    const others = this.#ends.get(tick);
+    if (others === undefined) this.#ends.set(tick, [name]);
+    else others.push(name);
+  }
+
+  /**
+   * A client begins a write. With NOLOOP it hears of it only if a key may be as before, or unknown to it.
+   *
+   * @returns Takes the answer; `undefined`: there is none.
+   */
+  writes(
+    follower: Follower,
+    name: string,
+    keys: readonly Uint8Array[],
+  ): (reply: Reply | undefined) => void {
+    if (!follower.mode.ignoresOwn) return () => this.wrote(follower, keys);
+    const own = this.#release(follower, keys);
+    return (reply) => {
+      if (reply === undefined || !showsChange(name, reply)) follower.outdated(own);
+    };
+  }
+
+  /** Those of some keys that a client has cached. */
+  cached(follower: Follower, keys: readonly Uint8Array[]): readonly Uint8Array[] {
+    return keys.filter((key) => this.#keys.get(latin(key))?.followers.has(follower) === true);
+  }
+
+  /** The feed tells a client nothing more of these keys. @returns Those of which it has copies */
+  #release(follower: Follower, keys: readonly Uint8Array[]): readonly Uint8Array[] {
+    return keys.filter((key) => this.#keys.get(latin(key))?.followers.delete(follower) === true)
+      .map((view) => new Uint8Array(view));
+  }
+
+  /** A client hears of its own write with the answer: it would read its old copy until the feed tells. */
+  wrote(follower: Follower, keys: readonly Uint8Array[]): void {
+    follower.outdated(this.#release(follower, keys));
+  }
+
+  /** All clients forget all copies. */
+  changedAll(): void {
+    this.#keys.clear();
+    this.#ends.clear();
+    for (const follower of this.#followers) follower.changedAll();
+  }
+
+  #changed(key: Uint8Array): void {
+    const name = latin(key);
+    const followers = this.#keys.get(name)?.followers;
+    this.#keys.delete(name);
+    for (const follower of followers ?? []) follower.changed(name, key);
+    for (const follower of this.#broadcasts) {
+      if (follower.hearsAll(key) && followers?.has(follower) !== true) follower.changed(name, key);
+    }
+  }
+
+  /** Changes may be missing. */
+  #lose(): void {
+    this.#isLive = false;
+    this.changedAll();
+  }
+
+  #isWanted(): boolean {
+    for (const follower of this.#followers) {
+      if (!follower.isOver) continue;
+      this.#followers.delete(follower);
+      this.#broadcasts.delete(follower);
+    }
+    return this.#followers.size > 0;
+  }
+
+  /** No client has copies: the next one begins anew. */
+  #stop(): void {
+    clearInterval(this.#timer);
+    this.#isLive = false;
+    this.#starting = undefined;
+    for (const all of [this.#followers, this.#broadcasts, this.#keys, this.#ends]) all.clear();
+  }
+
+  async #follow(live: () => void, failed: (error: unknown) => void): Promise<void> {
+    let tick = tickNow();
+    this.#timer = setInterval(() => {
+      for (const now = tickNow(); tick <= now; tick++) this.#end(tick);
+    }, TICK_MS);
+    for (let hasBegun = false;;) {
+      try {
+        for await (const event of this.#keyspace.changes()) {
+          if (event instanceof Uint8Array) this.#changed(event);
+          else if (event === "late" && this.#isLive) this.#lose();
+          else if (event === "live") {
+            hasBegun = this.#isLive = true;
+            live();
+          }
+          if (typeof event === "string" && !this.#isWanted()) return this.#stop();
+        }
+      } catch (error) {
+        if (this.#isLive) this.#lose();
+        // A table that was restored is followed anew.
+        const isOther = error instanceof StoreError && error.code === Err.POSITION_LOST;
+        if (!isOther && isFinal(error)) {
+          failed(error);
+          if (hasBegun) { for (const follower of this.#followers) follower.hangUp(); }
+          return this.#stop();
+        }
+      }
+      if (!this.#isWanted()) return this.#stop();
+      await new Promise((over) => setTimeout(over, PAUSE_MS));
+    }
+  }
+
+  /** Keys whose time has come. */
+  #end(tick: number): void {
+    const names = this.#ends.get(tick) ?? [];
+    this.#ends.delete(tick);
+    for (const name of names) {
+      const followed = this.#keys.get(name);
+      if (followed !== undefined && followed.endsAt <= tick * TICK_MS) this.#changed(followed.key);
+    }
+  }
+}
+
+/**
+ * Registers the keys that a script names as read, as Redis 7.0 does. Call it when the client's earlier commands are done.
+ *
+ * @returns To be called after the script: invalidates the keys that the client had cached and that the script has changed, so
+ *   that the client does not read its old copy until the change feed reports it. Neither function rejects.
+ */
+export async function trackScript(
+  follower: Follower,
+  keyspace: Keyspace,
+  keys: readonly Uint8Array[],
+): Promise<() => Promise<void>> {
+  const tracker = trackerOf(keyspace);
+  const cached = tracker.cached(follower, keys);
+  // A version that cannot be read equals no other, so the key is invalidated.
+  const versions = () =>
+    Promise.all(
+      cached.map((key) =>
+        keyspace.watch(key).then(({ seen }) => seen && latin(seen), () => Symbol("unknown"))
+      ),
+    );
+  const expiries = tracker.reads(follower, keys).map(async (key) => {
+    const replies = await keyspace.run(key, [{ name: "pexpiretime", args: [key] }])
+      .catch(() => undefined);
+    tracker.ends(key, replies?.[0] ?? NIL);
+  });
+  const [before] = await Promise.all([versions(), ...expiries]);
+  return async () => {
+    const after = await versions();
+    tracker.wrote(follower, cached.filter((_, i) => before[i] !== after[i]));
+  };
+}
+
+/** Each user has tables of his own. */
+const trackers = new WeakMap<Keyspace, Tracker>();
+
+export function trackerOf(keyspace: Keyspace): Tracker {
+  let tracker = trackers.get(keyspace);
+  if (tracker === undefined) trackers.set(keyspace, tracker = new Tracker(keyspace));
+  return tracker;
+}

@@ -1,0 +1,110 @@
+// An administrative message as a conversation with our servers: it asks them one thing after the other, and returns the
+// fields of the response. Tools want a response to every question, so errors are told there and never in the frame.
+
+import { assert } from "../../base/assert.ts";
+import { Err } from "../../base/errors.ts";
+import { SchemaError } from "../../schema/codec/field.ts";
+import { RemoteCommand } from "../../schema/messages/meta_rpc.ts";
+import type { Rpc } from "../../schema/messages/rpc.ts";
+import { metaError } from "../errors.ts";
+import type { StructKind } from "../fields.ts";
+import { type Answerer, type Message, Refused, type Step } from "../message.ts";
+
+/** Questions to our servers, one after the other, up to what they lead to. */
+export type Talk<T> = Generator<Step, T, unknown>;
+
+/** One question. @throws {Refused} If it is none that our own client could send */
+export function* ask<Q, A>(rpc: Rpc<Q, A>, request: Q): Talk<A> {
+  let checked: Q;
+  try {
+    checked = rpc.request.read(rpc.request.write(request), rpc.name);
+  } catch (error) {
+    if (!(error instanceof SchemaError)) throw error;
+    throw new Refused(Err.INVALID_ARGUMENT, error.message);
+  }
+  return (yield { rpc, request: checked }) as A;
+}
+
+/** Rows that a command prints for programs, those of all shards. */
+export function* rowsOf<T>(command: string): Talk<T[]> {
+  const { output } = yield* ask(RemoteCommand, { command, args: [] });
+  const lines = output.split("\n").filter((line) => line !== "");
+  return lines.map((line) => JSON.parse(line.slice(line.indexOf("{"))) as T);
+}
+
+/** The client that an answer names servers to; known after the first question. */
+export interface Listener {
+  by: Answerer;
+}
+
+/** Fields that every response has. */
+export interface WithError {
+  readonly err: string;
+}
+
+/** What is remembered of a request until it is answered. */
+interface Memo<R> {
+  readonly listener: Listener;
+  readonly talk: Talk<Omit<R, "err">>;
+  outcome: { readonly fields: Omit<R, "err"> } | { readonly refused: Refused } | undefined;
+}
+
+/**
+ * Declares a message.
+ *
+ * @param declared.first What `talk` asks for first, whatever the request says.
+ * @param declared.hint The field of the response that is for people: what went wrong, if anything did.
+ * @param declared.talk Throws {@link Refused} for what cannot be done.
+ */
+export function adminMessage<K, R extends WithError>(declared: {
+  readonly name: string;
+  readonly first: Rpc<unknown, unknown>;
+  readonly request: StructKind<K>;
+  readonly response: StructKind<R>;
+  readonly hint?: keyof R;
+  talk(request: K, listener: Listener): Talk<Omit<R, "err">>;
+}): Message {
+  const { name, first, request, response, hint, talk } = declared;
+  const writeError = (to: Parameters<Message["writeError"]>[0], code: number, detail: string) => {
+    const fields = { ...response.absent(), err: metaError(code) };
+    response.writeFields(to, hint === undefined ? fields : { ...fields, [hint]: detail });
+    return true;
+  };
+  return {
+    name,
+    rpc: first,
+    read(from, asked) {
+      const listener = {} as Listener;
+      const memo: Memo<R> = {
+        listener,
+        talk: talk(request.read(from), listener),
+        outcome: undefined,
+      };
+      asked.memo = memo;
+      const step = memo.talk.next();
+      assert(step.done !== true && step.value.rpc === first, "Begins with another question", {
+        name,
+      });
+      return step.value.request;
+    },
+    next(answer, asked, by) {
+      const memo = asked.memo as Memo<R>;
+      memo.listener.by = by;
+      try {
+        const step = memo.talk.next(answer);
+        if (step.done !== true) return step.value;
+        memo.outcome = { fields: step.value };
+      } catch (error) {
+        if (!(error instanceof Refused)) throw error;
+        memo.outcome = { refused: error };
+      }
+      return undefined;
+    },
+    write(to, _answer, asked) {
+      const outcome = (asked.memo as Memo<R>).outcome!;
+      if ("refused" in outcome) writeError(to, outcome.refused.code, outcome.refused.message);
+      else response.writeFields(to, { ...outcome.fields, err: "ERR_OK" } as R);
+    },
+    writeError,
+  };
+}

@@ -1,0 +1,212 @@
+// One connection to a server that speaks the protocol of Apache Pegasus, from the client's side: requests in the Java client's
+// framing, which every such server understands, and answers in any order. Invariant: a call ends, with an answer, at its
+// deadline or with the connection. docs/internals/clients.md, "Frames of Apache Pegasus".
+
+import { concatBytes, EMPTY, utf8 } from "../../base/bytes.ts";
+import { Err, StoreError } from "../../base/errors.ts";
+import { OutBuffer } from "../../base/out_buffer.ts";
+import { dial, type Wire } from "../../rpc/tcp_transport.ts";
+import { ThriftError, ThriftReader, ThriftWriter, Type } from "../binary.ts";
+import type { Kind } from "../fields.ts";
+
+const CALL = 0x8001_0001;
+const MAGIC = utf8("THFT");
+/** An answer above this is none. */
+const ANSWER_BYTES_MAX = 256 * 1024 * 1024;
+
+/** Which partition a request is for; zeros = it is for a meta server. */
+export interface Destination {
+  readonly tableId: number;
+  readonly index: number;
+  /** Of the hash key; of a scan over a partition its index. */
+  readonly hash: bigint;
+}
+
+export const META: Destination = { tableId: 0, index: 0, hash: 0n };
+
+/** How a message travels. */
+export interface Conversation<Q, A> {
+  readonly name: string;
+  readonly request: Kind<Q>;
+  readonly response: Kind<A>;
+}
+
+interface Waiting {
+  readonly response: Kind<unknown>;
+  readonly resolve: (response: unknown) => void;
+  readonly reject: (error: Error) => void;
+  readonly timer: ReturnType<typeof setTimeout>;
+}
+
+/** See the file comment. */
+export class OriginalLink {
+  readonly address: string;
+  isOpen = true;
+  readonly #wire: Wire;
+  readonly #waiting = new Map<number, Waiting>();
+  #held: Uint8Array = EMPTY;
+  #lastId = 0;
+
+  private constructor(address: string, wire: Wire) {
+    this.address = address;
+    this.#wire = wire;
+    wire.open({
+      onData: (chunk) => {
+        try {
+          this.#take(chunk);
+        } catch (error) {
+          if (!(error instanceof ThriftError)) throw error;
+          wire.destroy();
+          this.#end(`An answer cannot be read: ${error.message}`);
+        }
+      },
+      onClose: (reason) => this.#end(reason),
+    });
+  }
+
+  /** @throws {StoreError} */
+  static connect(address: string, timeoutMs: number): Promise<OriginalLink> {
+    return new Promise((resolve, reject) => {
+      const failed = (reason: string) => {
+        clearTimeout(timer);
+        reject(new StoreError(Err.CONNECT_FAILED, `${address}: ${reason}`));
+      };
+      const cancel = dial(address, (wire) => {
+        clearTimeout(timer);
+        resolve(new OriginalLink(address, wire));
+      }, failed);
+      const timer = setTimeout(() => {
+        cancel();
+        failed("no connection in time");
+      }, timeoutMs);
+    });
+  }
+
+  /** @throws {StoreError} With the name of the frame's error, if it has one */
+  call<Q, A>(
+    { name, request: kind, response }: Conversation<Q, A>,
+    to: Destination,
+    request: Q,
+    timeoutMs: number,
+  ): Promise<A> {
+    return new Promise((resolve, reject) => {
+      if (!this.isOpen) return reject(this.#lost("The connection has ended"));
+      const id = this.#lastId = (this.#lastId + 1) & 0x7fff_ffff;
+      const timer = setTimeout(() => {
+        this.#waiting.delete(id);
+        reject(new StoreError(Err.TIMEOUT, `${this.address} does not answer ${name}`));
+      }, timeoutMs);
+      this.#waiting.set(id, { response, resolve: resolve as Waiting["resolve"], reject, timer });
+      const bytes = frameOf(name, id, to, timeoutMs, (out) => {
+        out.field(kind.type, 1);
+        kind.write(out, request);
+        out.stop();
+      });
+      this.#wire.write(bytes, () => {});
+    });
+  }
+
+  close(): void {
+    this.#wire.end();
+    this.#end("The connection was closed");
+  }
+
+  #lost(reason: string): StoreError {
+    return new StoreError(Err.CONNECTION_LOST, `${this.address}: ${reason}`);
+  }
+
+  #end(reason: string): void {
+    this.isOpen = false;
+    for (const { reject, timer } of this.#waiting.values()) {
+      clearTimeout(timer);
+      reject(this.#lost(reason));
+    }
+    this.#waiting.clear();
+  }
+
+  #take(chunk: Uint8Array): void {
+    let held = this.#held.length === 0 ? chunk : concatBytes([this.#held, chunk]);
+    while (held.length >= 4) {
+      const length = new ThriftReader(held).i32();
+      if (length < 4 || length > ANSWER_BYTES_MAX) throw new ThriftError(`${length} bytes`);
+      if (held.length < length) break;
+      this.#answer(new ThriftReader(held, 4, length));
+      held = held.subarray(length);
+    }
+    this.#held = held;
+  }
+
+  #answer(from: ThriftReader): void {
+    const error = from.text();
+    from.i32();
+    const name = from.text();
+    const id = from.i32();
+    const waiting = this.#waiting.get(id);
+    // It came after its deadline.
+    if (waiting === undefined) return;
+    this.#waiting.delete(id);
+    clearTimeout(waiting.timer);
+    const { response, resolve, reject } = waiting;
+    if (error !== "ERR_OK") return reject(refusalOf(error, `${this.address} answers ${name}`));
+    if (from.field() < 0 || from.type !== response.type) {
+      return reject(refusalOf("ERR_INVALID_DATA", `${this.address} answers ${name} with nothing`));
+    }
+    resolve(response.read(from));
+  }
+}
+
+/** An error of the protocol as one of ours: what matters is whether asking again, and elsewhere, may help. */
+export function refusalOf(name: string, where: string): StoreError {
+  const detail = `${where}: ${name}`;
+  switch (name) {
+    case "ERR_ACL_DENY":
+      return new StoreError(Err.ACL_DENY, detail);
+    case "ERR_OBJECT_NOT_FOUND":
+    case "ERR_APP_NOT_EXIST":
+      return new StoreError(Err.APP_NOT_EXIST, detail);
+    case "ERR_HANDLER_NOT_FOUND":
+    case "ERR_NOT_IMPLEMENTED":
+      return new StoreError(Err.HANDLER_NOT_FOUND, detail);
+    default:
+      return new StoreError(Err.INVALID_STATE, detail);
+  }
+}
+
+/** A whole request, with the header of version 1. */
+function frameOf(
+  name: string,
+  id: number,
+  { tableId, index, hash }: Destination,
+  timeoutMs: number,
+  writeArgument: (to: ThriftWriter) => void,
+): Uint8Array {
+  const out = new OutBuffer();
+  const to = new ThriftWriter(out);
+  to.raw(MAGIC);
+  to.i32(1);
+  to.i32(0);
+  to.i32(0);
+  const metaAt = out.end;
+  to.i32Field(1, tableId);
+  to.i32Field(2, index);
+  to.i32Field(3, timeoutMs);
+  to.i64Field(4, hash);
+  to.boolField(5, false);
+  to.stop();
+  const bodyAt = out.end;
+  to.i32(CALL);
+  to.text(name);
+  to.i32(id);
+  writeArgument(to);
+  to.patch(metaAt - 8, bodyAt - metaAt);
+  to.patch(metaAt - 4, out.end - bodyAt);
+  return out.take();
+}
+
+/** Nothing but its bytes: declared as a struct, and none. */
+export const blob: Kind<Uint8Array> = {
+  type: Type.STRUCT,
+  absent: () => EMPTY,
+  read: (from) => from.blob(),
+  write: (to, value) => to.blob(value),
+};

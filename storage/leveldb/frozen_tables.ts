@@ -1,0 +1,126 @@
+// A copy of a LevelDB by hard links to its tables. Tables never change once they are named, and a manifest is a log of
+// small records, so a second database can be made of the same files without copying a row. Invariant: a copy is complete
+// when CURRENT is there, and it holds exactly what was in tables when `freezeLevel` began: flush before. The first database
+// may be written and compacted meanwhile. docs/internals/storage.md, "Copies by links".
+
+import { compareBytes, equalBytes, utf8 } from "../../src/base/bytes.ts";
+import type { Decree } from "../../src/base/ids.ts";
+import { diskFiles } from "../fs/disk_files.ts";
+import { EngineError } from "../engine/engine.ts";
+import { APPLIED_KEY, readApplied, readAppliedTimestamp } from "../rows/apply.ts";
+import {
+  type LevelVersion,
+  manifestOf,
+  readLevelTable,
+  readVersion,
+  tableFileName,
+} from "./level_manifest.ts";
+import { type Version, versionsInTable } from "./level_versions.ts";
+import { ROW_CHECKSUM_BYTES, RowCheck } from "./row_checksum.ts";
+
+/** Links made at a time: each takes 50 us in a thread, and the event loop turns in between. */
+const LINKS_AT_ONCE = 32;
+/** Tables may be compacted away between reading the manifest and linking; so often it is read again. */
+const LOOKS_MAX = 100;
+/** Where links are not possible, tables are copied: on another disk, or without support for links. */
+const NO_LINKS = new Set(["EXDEV", "EPERM", "EMLINK", "ENOTSUP", "ENOSYS"]);
+/** Behind a key in a manifest: LevelDB's sequence and type. */
+const TAG_BYTES = 8;
+
+/**
+ * Links the tables that a database has now into `to`, so that {@link freezeLevel} has little left to do. What is compacted
+ * away meanwhile stays there until the copy is opened.
+ */
+export async function linkTables(from: string, to: string): Promise<LevelVersion> {
+  const there = new Set(diskFiles.list(to));
+  for (let look = 0; look < LOOKS_MAX; look++) {
+    const version = readVersion(from);
+    const missing = [...version.tables.keys()].map(tableFileName).filter((name) =>
+      !there.has(name)
+    );
+    let isWhole = true;
+    for (let at = 0; at < missing.length; at += LINKS_AT_ONCE) {
+      const names = missing.slice(at, at + LINKS_AT_ONCE);
+      const linked = await Promise.all(names.map((name) => linkTable(from, to, name)));
+      names.forEach((name, i) => linked[i] ? there.add(name) : isWhole = false);
+    }
+    if (isWhole) return version;
+  }
+  throw new Error(`The tables of "${from}" change faster than they can be linked`);
+}
+
+/** Completes the copy of a database that holds everything in tables. When it resolves, the copy survives power loss. */
+export async function freezeLevel(from: string, to: string): Promise<void> {
+  await writeVersion(to, await linkTables(from, to));
+}
+
+/** Makes tables that are in `dir` a database. When it resolves, the database survives power loss. */
+export async function writeVersion(dir: string, version: LevelVersion): Promise<void> {
+  const { name, bytes } = manifestOf(version);
+  await diskFiles.writeFileAtomic(`${dir}/${name}`, bytes);
+  await diskFiles.writeFileAtomic(`${dir}/CURRENT`, utf8(`${name}\n`));
+  await diskFiles.syncDir(dir);
+}
+
+/** @returns False if the table is gone. */
+export async function linkTable(
+  from: string,
+  to: string,
+  name: string,
+  newName = name,
+): Promise<boolean> {
+  try {
+    await Deno.link(`${from}/${name}`, `${to}/${newName}`);
+    return true;
+  } catch (error) {
+    if (error instanceof Deno.errors.NotFound) return false;
+    const { code } = error as { readonly code?: string };
+    if (code === undefined || !NO_LINKS.has(code)) throw error;
+    return await copyTable(`${from}/${name}`, `${to}/${newName}`);
+  }
+}
+
+async function copyTable(from: string, to: string): Promise<boolean> {
+  try {
+    await Deno.copyFile(from, `${to}.part`);
+  } catch (error) {
+    if (error instanceof Deno.errors.NotFound) return false;
+    throw error;
+  }
+  const file = diskFiles.open(`${to}.part`, "write");
+  try {
+    await file.sync();
+  } finally {
+    file.close();
+  }
+  diskFiles.rename(`${to}.part`, to);
+  return true;
+}
+
+/**
+ * What the tables of a copy hold: the decree in them, and the timestamp of its mutation, 0 = not known.
+ *
+ * @throws {EngineError} `corruption`: it cannot be read.
+ */
+export function appliedIn(
+  dir: string,
+  { tables }: LevelVersion,
+): { readonly decree: Decree; readonly timestampUs: number } {
+  const damaged = (place: string) => {
+    throw new EngineError("corruption", `Cannot read the applied decree in "${dir}": ${place}`);
+  };
+  let newest: Version | undefined;
+  for (const entry of tables.values()) {
+    const { number, largest } = readLevelTable(entry);
+    // The replica's own rows are the last ones: few tables reach so far.
+    if (compareBytes(largest.subarray(0, -TAG_BYTES), APPLIED_KEY) < 0) continue;
+    const [found] = versionsInTable(`${dir}/${tableFileName(number)}`, APPLIED_KEY, damaged);
+    if (found === undefined || !equalBytes(found.key, APPLIED_KEY)) continue;
+    if (found.sequence > (newest?.sequence ?? -1)) newest = found;
+  }
+  const stored = newest?.stored;
+  // Numbers of 8 bytes each, and behind them a checksum in all but the oldest databases.
+  const check = new RowCheck((stored?.length ?? 0) % 8 === ROW_CHECKSUM_BYTES);
+  const source = { get: () => check.open(APPLIED_KEY, stored) };
+  return { decree: readApplied(source), timestampUs: readAppliedTimestamp(source) };
+}

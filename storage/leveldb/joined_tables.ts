@@ -1,0 +1,177 @@
+// A database and a run of tables from outside become one database: links to both, with a manifest of ours. Invariant:
+// reads by key, ranges and compactions agree, because the run is above everything older in both orders that LevelDB
+// has: by level, and by sequence. docs/internals/storage.md, "Tables from outside".
+
+import { compareBytes } from "../../src/base/bytes.ts";
+import { diskFiles } from "../fs/disk_files.ts";
+import type { Engine } from "../engine/engine.ts";
+import { linkTable, linkTables, writeVersion } from "./frozen_tables.ts";
+import {
+  type LevelTable,
+  levelTableEntry,
+  type LevelVersion,
+  readLevelTable,
+  readVersion,
+  tableFileName,
+} from "./level_manifest.ts";
+import { renewRun } from "./run_writer.ts";
+import { describeRun, inspectSlowly, type TableRun } from "./table_run.ts";
+
+/** LevelDB has the levels 0 to 6. Level 0 is for what it writes itself: 8 tables there slow writes down. */
+const LEVEL_MAX = 6;
+/** Bytes that level 1 holds before LevelDB moves some on; each next one holds ten times as many. */
+const LEVEL_BYTES = 10 * 1024 * 1024;
+const LINKS_AT_ONCE = 32;
+
+/** All rows, and the replica's own. */
+const ALL = [new Uint8Array([0x00]), new Uint8Array([0xff, 0xff, 0xff])] as const;
+
+/** A database that goes on. */
+export interface OldTables {
+  readonly path: string;
+  readonly engine: Pick<Engine, "flush" | "compact" | "isUnsealed">;
+}
+
+/**
+ * As {@link joinTables}, and makes what stands in the way possible first, which takes as long as it takes.
+ *
+ * @param old Holds everything in tables; `undefined` = the run is everything.
+ */
+export async function joinAnyTables(
+  old: OldTables | undefined,
+  part: { readonly dir: string; readonly run: TableRun },
+  to: string,
+): Promise<void> {
+  if (old?.engine.isUnsealed === true) {
+    throw new Error(
+      "Its rows have no checksums, as an older version wrote them: it must learn anew",
+    );
+  }
+  let { dir, run } = part;
+  for (let isFolded = false;;) {
+    const problem = await joinTables(old?.path, dir, run, to);
+    if (problem === undefined) return;
+    if (problem.kind === "deep") {
+      const { newest } = problem;
+      await old!.engine.compact(...(isFolded ? ALL : [newest, newest] as const));
+      await old!.engine.flush();
+      isFolded = true;
+    } else {
+      const renewed = `${part.dir}/renewed`;
+      diskFiles.remove(renewed);
+      diskFiles.makeDir(renewed);
+      const names = await renewRun(dir, run, renewed, problem.lastSequence);
+      [dir, run] = [renewed, await inspectSlowly(renewed, names, () => true)];
+    }
+  }
+}
+
+/** Why nothing was joined: the caller makes it possible, and tries again. */
+export type JoinProblem =
+  /** The run's sequences are not above those of the database: `renewRun`. */
+  | { readonly kind: "older"; readonly lastSequence: number }
+  /**
+   * The database has more sorted runs than there are levels below. Compacting one key of the newest merges all of level
+   * 0 into level 1, which takes a moment; if that is not enough, compact everything.
+   */
+  | { readonly kind: "deep"; readonly newest: Uint8Array };
+
+/** With more levels in use a database is merged before it takes tables in: until then some of level 0 will come. */
+const LEVELS_MAX = 3;
+/** Tables of one slice, and the pause behind it: LevelDB has one thread for all databases of a process. */
+const SLICE_TABLES = 16;
+const SLICE_PAUSE_MS = 100;
+
+/** Merges a database that has too many levels for {@link joinAnyTables} to be quick, slice by slice; it goes on. */
+export async function makeShallow({ path, engine }: OldTables): Promise<void> {
+  const tables = [...readVersion(path).tables.values()].map(readLevelTable);
+  const levels = Map.groupBy(tables.filter(({ level }) => level > 0), ({ level }) => level);
+  if (levels.size <= LEVELS_MAX) return;
+  const [largest] = [...levels.values()].sort((a, b) => b.length - a.length);
+  const starts = largest!.map(({ smallest }) => userKey(smallest))
+    .sort(compareBytes);
+  let from: Uint8Array = ALL[0];
+  for (let at = SLICE_TABLES; at < starts.length; at += SLICE_TABLES) {
+    await engine.compact(from, starts[at]!);
+    from = starts[at]!;
+    await new Promise((resolve) => setTimeout(resolve, SLICE_PAUSE_MS));
+  }
+  await engine.compact(from, ALL[1]);
+}
+
+/**
+ * Makes a database of tables that another one holds, and of a run that counts above all of them.
+ *
+ * @param from Flushed; it goes on. `undefined` = the run is everything.
+ * @param run Inspected (table_run.ts), in the directory `runDir`.
+ * @param to Empty, or with links of an earlier attempt. The database there survives power loss when this resolves.
+ * @returns Why there is none; `undefined` = there is.
+ */
+export async function joinTables(
+  from: string | undefined,
+  runDir: string,
+  run: TableRun,
+  to: string,
+): Promise<JoinProblem | undefined> {
+  const old: LevelVersion = from === undefined
+    ? { tables: new Map(), lastSequence: 0, nextFile: 2 }
+    : await linkTables(from, to);
+  const { lastSequence, nextFile } = old;
+  if (run.rows > 0 && run.firstSequence <= lastSequence) return { kind: "older", lastSequence };
+  const runs = [describeRun(run, nextFile), ...runsOf(old)];
+  const levels = levelsFor(runs.map(bytesOf));
+  if (levels === undefined) return { kind: "deep", newest: userKey(runs[1]![0]!.smallest) };
+  const tables = new Map<number, Uint8Array>();
+  runs.forEach((one, i) => {
+    const level = levels[i]!;
+    for (const table of one) tables.set(table.number, levelTableEntry({ ...table, level }));
+  });
+  for (let at = 0; at < run.tables.length; at += LINKS_AT_ONCE) {
+    const part = run.tables.slice(at, at + LINKS_AT_ONCE);
+    await Promise.all(part.map(async ({ name }, i) => {
+      const isThere = await linkTable(runDir, to, name, tableFileName(nextFile + at + i));
+      if (!isThere) throw new Error(`Table "${runDir}/${name}" is gone`);
+    }));
+  }
+  await writeVersion(to, {
+    tables,
+    lastSequence: Math.max(lastSequence, run.lastSequence),
+    nextFile: nextFile + run.tables.length,
+  });
+  return undefined;
+}
+
+/** A key without LevelDB's tag of 8 bytes. */
+function userKey(internal: Uint8Array): Uint8Array {
+  return internal.subarray(0, -8);
+}
+
+function bytesOf(run: readonly LevelTable[]): number {
+  return run.reduce((sum, { bytes }) => sum + bytes, 0);
+}
+
+/** The sorted runs of a database, newest first: each table of level 0, then each level. */
+function runsOf({ tables }: LevelVersion): LevelTable[][] {
+  const runs = new Map<number, LevelTable[]>();
+  for (const entry of tables.values()) {
+    const table = readLevelTable(entry);
+    // Of level 0 the table with the largest number counts first.
+    const place = table.level === 0 ? -table.number : table.level;
+    const run = runs.get(place);
+    if (run === undefined) runs.set(place, [table]);
+    else run.push(table);
+  }
+  return [...runs].sort(([a], [b]) => a - b).map(([, run]) => run);
+}
+
+/** A level for each run, deeper ones for older runs, each where its size fits if there is room below. */
+function levelsFor(sizes: readonly number[]): number[] | undefined {
+  if (sizes.length > LEVEL_MAX) return undefined;
+  let before = 0;
+  return sizes.map((bytes, i) => {
+    let fitting = 1;
+    while (fitting < LEVEL_MAX && bytes > LEVEL_BYTES * 10 ** (fitting - 1)) fitting++;
+    const below = sizes.length - 1 - i;
+    return before = Math.min(Math.max(before + 1, fitting), LEVEL_MAX - below);
+  });
+}

@@ -1,0 +1,574 @@
+// The storage engine over LevelDB. Reads are synchronous (400-500 k/s warm, an awaited get makes 25 k/s), and rows that
+// must come from the disk are fetched before (cold_reads.ts). Invariant: writes reach LevelDB in the order of their calls,
+// and `flush` returns only when LevelDB has proven that the memtable became a synced table: docs/internals/storage.md,
+// "Engine".
+
+import { compareBytes, EMPTY } from "../../src/base/bytes.ts";
+import { EmptySpans, type FirstKey } from "../../src/space/empty_spans.ts";
+import { FORMAT_KEY } from "../rows/apply.ts";
+import {
+  type BatchOp,
+  type Engine,
+  EngineError,
+  type EngineIterator,
+  type EngineSnapshot,
+  type Entry,
+  META_KEY_PREFIX,
+  type RangeOptions,
+} from "../engine/engine.ts";
+import type { EngineLease } from "../engine/engine_memory.ts";
+import { othersTurn } from "../fs/event_loop.ts";
+import { ColdReads } from "./cold_reads.ts";
+import { ExternalMemory } from "./external_memory.ts";
+import { type FilledBatch, KeptBatches, type NativeBatch } from "./level_batches.ts";
+import { closedError, engineError, openError } from "./level_errors.ts";
+import { forgetNotes, logFilesOf, manifestBytes, whyLogStayed, writeError } from "./level_files.ts";
+import { ClassicLevel } from "./addon/level_library.ts";
+import { LevelMoment } from "./level_moment.ts";
+import { findDamage } from "./level_tables.ts";
+import { LogWriteBack } from "./log_write_back.ts";
+import { RowCheck, RowSeal } from "./row_checksum.ts";
+
+type Db = ClassicLevel<Uint8Array, Uint8Array>;
+type DbIterator = ReturnType<typeof makeIterator>;
+type DbSnapshot = ReturnType<Db["snapshot"]>;
+
+/** Memory and layout of one LevelDB. */
+export interface LevelOptions {
+  /** Bytes of the memtable; up to two are held. @default 4 MiB */
+  readonly writeBufferBytes?: number;
+  /** Bytes of the cache of uncompressed blocks. @default 8 MiB */
+  readonly cacheBytes?: number;
+  /**
+   * Size of a table file. Larger ones are fewer to keep open, and make compactions come in larger bursts: with 8 MiB
+   * P99 of a set was 33 ms in a burst, with 4 MiB 12. LevelDB maps the first 1000 of a process. @default 4 MiB
+   */
+  readonly tableBytes?: number;
+  /** Table files kept open. A get from 1.2 GB took 30 us while half of its tables were not, 4 since. @default 1024 */
+  readonly openFilesMax?: number;
+  /** Compress blocks with Snappy. @default true */
+  readonly compression?: boolean;
+  /** What LevelDB notes of its tables, in a file that is begun anew when it is opened, may be so long. @default 16 MiB */
+  readonly manifestBytesMax?: number;
+  /** Its tables are those of an open database, or there are none yet: damage is not looked for. @default false */
+  readonly isInUse?: boolean | undefined;
+  /** Make the directory if it holds no database. @default true */
+  readonly createIfMissing?: boolean;
+  /** Its part of the memory budget, which replaces the two sizes above and is released on close. @default none */
+  readonly memory?: EngineLease;
+}
+
+/** What the addon takes 32 bits for: of 4 GiB it would cache nothing. */
+export const CACHE_BYTES_MAX = 2 ** 32 - 1;
+
+/** No user key and no meta key touches [LOWEST, LOWEST], so compacting it rewrites no table. */
+const LOWEST = new Uint8Array([0x00]);
+
+/** A key that never exists; deleting it asks LevelDB whether it still accepts writes. */
+const PROBE = new Uint8Array([...META_KEY_PREFIX, 0x00]);
+
+/** Bytes after which one native read returns; bounds what an iterator holds in memory. */
+const NATIVE_CHUNK_BYTES = 128 * 1024;
+
+/** Of one row of a native read, beside its bytes. */
+const ROOM_BYTES = 64;
+
+/**
+ * What closed iterators and batches that were given up hold until they are collected. Servers under scans of 100 rows
+ * took 395 to 528 MB without this and take 146 to 164 with it.
+ */
+const garbage = new ExternalMemory();
+const batches = new KeptBatches((bytes) => garbage.abandon(bytes));
+const seal = new RowSeal();
+
+const VIEWS = { keyEncoding: "view", valueEncoding: "view" } as const;
+
+/**
+ * Opens or creates the database in `dir`.
+ *
+ * @throws {EngineError} `locked` if another process or engine has it open, `corruption` if its files do not
+ * fit together, `noSpace` and `noFile` for want of room, `io` for anything else the file system refused.
+ */
+export async function openLevelEngine(dir: string, options: LevelOptions = {}): Promise<Engine> {
+  const { memory, manifestBytesMax = 16 * 1024 * 1024 } = options;
+  const db = await openDb(dir, options).catch((error) => {
+    memory?.release();
+    throw error;
+  });
+  try {
+    return new LevelEngine(db, dir, hasChecksums(db), manifestBytesMax, memory);
+  } catch (error) {
+    memory?.release();
+    await db.close();
+    throw engineError(`Cannot read the data version in "${dir}"`, error);
+  }
+}
+
+/**
+ * Whether the rows have checksums. The row of the data version tells: it has one itself, or is a single byte as
+ * servers wrote it that knew of none. A new database gets them.
+ */
+function hasChecksums(db: Db): boolean {
+  return db.getSync(FORMAT_KEY)?.length !== 1;
+}
+
+async function openDb(dir: string, options: LevelOptions): Promise<Db> {
+  const damage = options.isInUse === true ? undefined : await findDamage(dir);
+  if (damage !== undefined) {
+    throw new EngineError("corruption", `Cannot open the database in "${dir}": ${damage}`);
+  }
+  const sizes = options.memory ?? options;
+  const db: Db = new ClassicLevel<Uint8Array, Uint8Array>(dir, {
+    ...VIEWS,
+    writeBufferSize: sizes.writeBufferBytes ?? 4 * 1024 * 1024,
+    cacheSize: Math.min(sizes.cacheBytes ?? 8 * 1024 * 1024, CACHE_BYTES_MAX),
+    maxFileSize: options.tableBytes ?? 4 * 1024 * 1024,
+    maxOpenFiles: options.openFilesMax ?? 1024,
+    compression: options.compression ?? true,
+    createIfMissing: options.createIfMissing ?? true,
+  });
+  try {
+    await db.open();
+  } catch (error) {
+    throw openError(dir, error);
+  }
+  return db;
+}
+
+/**
+ * What LevelDB tells of its files: statistics by level, and the tables with their key ranges.
+ *
+ * @throws {EngineError} As {@link openLevelEngine}.
+ */
+export async function describeLevel(
+  dir: string,
+): Promise<{ readonly stats: string; readonly tables: string }> {
+  const db = await openDb(dir, { createIfMissing: false });
+  try {
+    return { stats: db.getProperty("leveldb.stats"), tables: db.getProperty("leveldb.sstables") };
+  } finally {
+    await db.close();
+  }
+}
+
+/** Rows that are copied into a batch in one turn: 0.4 ms. */
+const PIECE_ROWS = 500;
+
+/** What a row takes in a memtable besides its key and value: a skip list node, lengths, sequence and checksum. */
+const MEMTABLE_ROW_BYTES = 40;
+
+/**
+ * LevelDB's block cache has 16 shards, and each keeps its newest block however large it is. A database with rows above
+ * this part of the cache would exceed its size, so it stops filling the cache.
+ */
+const CACHED_ROW_PART = 1 / 16;
+const UNCACHED = { fillCache: false } as const;
+
+class LevelEngine implements Engine {
+  readonly #db: Db;
+  readonly #dir: string;
+  readonly #manifestBytesMax: number;
+  readonly #check: RowCheck;
+  readonly #moment: LevelMoment<DbSnapshot>;
+  readonly #cold: ColdReads;
+  readonly #log: LogWriteBack;
+  /** End of the chain of writes; never rejects. */
+  #tail: Promise<void> = Promise.resolve();
+  /** Writes in that chain. */
+  #writes = 0;
+  readonly #empty = new EmptySpans();
+  /** Operations that must end before the native database may be freed. */
+  readonly #running = new Set<Promise<unknown>>();
+  #closing: Promise<void> | undefined;
+  readonly #memory: EngineLease | undefined;
+  /** Memtable bytes of the rows that were added to batches since the last write. */
+  #addedBytes = 0;
+  readonly #cachedRowBytesMax: number;
+  #fillsCache = true;
+  /** The expected size of a fetched row: a decaying maximum, which starts high because nothing is known yet. */
+  #fetchedRowBytes = 256 * 1024;
+
+  constructor(
+    db: Db,
+    dir: string,
+    hasChecksums: boolean,
+    manifestBytesMax: number,
+    memory: EngineLease | undefined,
+  ) {
+    this.#memory = memory;
+    this.#cachedRowBytesMax = CACHED_ROW_PART * (memory?.cacheBytes ?? Infinity);
+    // It fails only on a closed database. LevelDB reports a failed flush with the next write.
+    memory?.attach(() => this.#flushMemtable().catch(() => {}));
+    this.#db = db;
+    this.#dir = dir;
+    this.#manifestBytesMax = manifestBytesMax;
+    this.#check = new RowCheck(hasChecksums);
+    this.#log = new LogWriteBack(dir);
+    this.#moment = new LevelMoment<DbSnapshot>(db);
+    this.#cold = new ColdReads(
+      (keys) => {
+        const read = () => this.#fetchRows(keys);
+        return memory?.fetching(keys.length * this.#fetchedRowBytes, read) ?? read();
+      },
+      (key) => void this.#timed(key),
+    );
+  }
+
+  get damage(): string | undefined {
+    return this.#check.damage;
+  }
+
+  get isUnsealed(): boolean {
+    return !this.#check.hasChecksums;
+  }
+
+  get isWordy(): boolean {
+    return manifestBytes(this.#dir) > this.#manifestBytesMax;
+  }
+
+  get(key: Uint8Array): Uint8Array | undefined {
+    try {
+      const fetched = this.#closing === undefined ? this.#cold.take(key) : undefined;
+      if (fetched !== undefined) return this.#check.open(key, fetched.stored);
+      const stored = this.#cold.isTimed() ? this.#timed(key) : this.#lookUp(key);
+      return this.#check.open(key, stored);
+    } catch (error) {
+      throw this.#check.failed("Cannot read a row", error);
+    }
+  }
+
+  async #fetchRows(keys: Uint8Array[]): Promise<(Uint8Array | undefined)[]> {
+    const options = { fillCache: this.#fillsCache };
+    const rows = await this.#native("Cannot fetch rows", () => this.#db.getMany(keys, options));
+    const largest = Math.max(...rows.map((row) => row?.length ?? 0));
+    this.#fetchedRowBytes = Math.max(largest, Math.floor(0.75 * this.#fetchedRowBytes));
+    if (largest > this.#cachedRowBytesMax) this.#fillsCache = false;
+    return rows;
+  }
+
+  #lookUp(key: Uint8Array): Uint8Array | undefined {
+    if (!this.#fillsCache) return this.#db.getSync(key, UNCACHED);
+    const stored = this.#db.getSync(key);
+    if (stored !== undefined && stored.length > this.#cachedRowBytesMax) this.#fillsCache = false;
+    return stored;
+  }
+
+  /** Of a row that was not fetched before. */
+  #timed(key: Uint8Array): Uint8Array | undefined {
+    const startedAt = performance.now();
+    const stored = this.#lookUp(key);
+    this.#cold.note(performance.now() - startedAt);
+    return stored;
+  }
+
+  isCold(): boolean {
+    return this.#cold.areLikely;
+  }
+
+  async fetch(keys: readonly Uint8Array[]): Promise<void> {
+    if (this.#closing !== undefined) return;
+    await this.#cold.fetch(keys);
+  }
+
+  write(ops: Iterable<BatchOp>): Promise<void> {
+    if (this.#closing !== undefined) return Promise.reject(closedError());
+    let written: Promise<void>;
+    try {
+      // A chained batch copies into native memory at once and makes 460 k rows/s where an array batch makes
+      // 330 k (rows of 100 B, batches of 100).
+      const batch = batches.fill(
+        this,
+        () => this.#newBatch(),
+        (native) => this.#addAll(native, ops),
+      );
+      // LevelDB's worker threads may overtake each other: one write at a time.
+      written = this.#tail.then(() => this.#write(batch));
+    } catch (error) {
+      return Promise.reject(engineError("Cannot write a batch", error));
+    }
+    return this.#queued(written);
+  }
+
+  /** Copies the rows in pieces: 100,000 at once take 75 ms. */
+  apply(ops: Iterable<BatchOp>): Promise<void> {
+    if (this.#closing !== undefined) return Promise.reject(closedError());
+    const before = this.#tail;
+    const write = async () => {
+      const kept = batches.fill(this, () => this.#newBatch(), () => 0);
+      const { native } = kept;
+      let bytes = 0;
+      let rows = 0;
+      for (const op of ops) {
+        if (++rows % PIECE_ROWS === 0) await othersTurn();
+        bytes += this.#add(native, op);
+      }
+      await before;
+      const grown = Math.max(kept.grown, bytes);
+      await this.#write({ native, grown });
+    };
+    const written = write();
+    return this.#queued(written);
+  }
+
+  /** Makes a write the end of the chain. */
+  #queued(written: Promise<void>): Promise<void> {
+    this.#writes++;
+    const done = () => void this.#writes--;
+    this.#tail = written.then(done, done);
+    return this.#track(written.catch((error) => {
+      throw writeError(this.#dir, error);
+    }));
+  }
+
+  async #write(batch: FilledBatch): Promise<void> {
+    const added = this.#addedBytes;
+    this.#addedBytes = 0;
+    try {
+      const admitted = this.#memory?.admit();
+      if (admitted !== undefined) await admitted;
+      await this.#moment.write(() => batches.write(this, batch));
+      this.#memory?.wrote(added);
+    } finally {
+      this.#cold.changed();
+    }
+  }
+
+  #newBatch(): NativeBatch {
+    return this.#db.batch() as unknown as NativeBatch;
+  }
+
+  /** @returns The bytes that the operations take in the batch at most. */
+  #addAll(batch: NativeBatch, ops: Iterable<BatchOp>): number {
+    let bytes = 0;
+    for (const op of ops) bytes += this.#add(batch, op);
+    return bytes;
+  }
+
+  /** @returns The same of one: the batch's memory doubles as it grows. */
+  #add(batch: NativeBatch, op: BatchOp): number {
+    const { key } = op;
+    const bytes = key.length + (op.type === "del" ? 0 : op.value.length);
+    this.#log.add(bytes);
+    this.#addedBytes += bytes + MEMTABLE_ROW_BYTES;
+    if (op.type === "del") {
+      this.#empty.deleting(key);
+      batch._del(key);
+      return 2 * key.length;
+    }
+    this.#empty.putting(key);
+    batch._put(key, this.#check.hasChecksums ? seal.close(key, op.value) : op.value);
+    return 2 * (key.length + op.value.length);
+  }
+
+  exclusive(take: () => void): void {
+    take();
+  }
+
+  range(options: RangeOptions): EngineIterator {
+    this.#assertOpen();
+    const { gte, lt } = options;
+    const open = (range: RangeOptions) =>
+      this.#moment.read((now) => newIterator(this.#db, range, this.#check, now));
+    if (gte === undefined || lt === undefined || options.reverse === true) return open(options);
+    if (options.gt !== undefined || options.lte !== undefined) return open(options);
+    const start = this.#empty.skip(gte);
+    if (start !== gte && compareBytes(start, lt) >= 0) return NO_ROWS;
+    const iterator = open(start === gte ? options : { ...options, gte: start });
+    if (this.#writes === 0) iterator.onFirstKey = this.#empty.probe(gte, lt);
+    return iterator;
+  }
+
+  snapshot(): EngineSnapshot {
+    this.#assertOpen();
+    return { get: (key) => this.get(key), close: this.#moment.hold() };
+  }
+
+  tick(now: number): Promise<unknown> | undefined {
+    this.#cold.tick();
+    this.#empty.tick(now);
+    return this.#closing === undefined ? this.#log.look(now) : undefined;
+  }
+
+  tableFiles(): string[] {
+    this.#assertOpen();
+    // One line per table: " 5:1234['first' @ 7 : 1 .. 'last' @ 9 : 1]", with line ends in keys written as codes.
+    const lines = this.#db.getProperty("leveldb.sstables").matchAll(/^ (\d+):\d+\[/gm);
+    return [...lines].map(([, number]) => `${this.#dir}/${number!.padStart(6, "0")}.ldb`);
+  }
+
+  async flush(): Promise<void> {
+    this.#assertOpen();
+    await this.#tail;
+    const before = logFilesOf(this.#dir);
+    // compactRange on a range without tables switches the memtable, waits until it is a table, syncs table,
+    // manifest and directory, and finds nothing to compact. It reports no errors, so both are proven apart:
+    // a log file leaves the directory only after the manifest names the table made of it, and after a failed
+    // background job LevelDB refuses every later write.
+    await (this.#memory?.flushing(() => this.#flushMemtable()) ?? this.#flushMemtable());
+    await this.write([{ type: "del", key: PROBE }]);
+    const after = logFilesOf(this.#dir);
+    const kept = before.find((name) => after.includes(name));
+    if (before.length === 0 || kept !== undefined) {
+      const what = `Cannot flush "${this.#dir}": log file "${kept ?? ""}" stayed`;
+      throw new EngineError(whyLogStayed(this.#dir), what);
+    }
+    forgetNotes(this.#dir);
+  }
+
+  #flushMemtable(): Promise<void> {
+    return this.#native("Cannot flush", () => this.#db.compactRange(LOWEST, LOWEST));
+  }
+
+  async compact(start: Uint8Array, end: Uint8Array): Promise<void> {
+    // compactRange never rewrites a file of the deepest level unless a file above overlaps it, and a memtable that overlaps
+    // nothing is flushed straight to such a level, with its deleted rows. So the memtable is flushed first, and the
+    // next one is made to span the range.
+    await (this.#memory?.flushing(() => this.#flushMemtable()) ?? this.#flushMemtable());
+    await this.#native("Cannot compact", () => this.#rewrite([start, end]));
+    await this.#native("Cannot compact", () => this.#db.compactRange(start, end));
+  }
+
+  /** Writes keys again as they are, present or absent, between two other writes. */
+  #rewrite(keys: Uint8Array[]): Promise<void> {
+    const written = this.#tail.then(async () => {
+      // If a block is corrupt, the compaction meets it too, and the next write reports it.
+      const values = await this.#db.getMany(keys).catch(() => undefined);
+      if (values === undefined) return;
+      const ops = keys.map((key, i): BatchOp => {
+        const value = values[i];
+        return value === undefined ? { type: "del", key } : { type: "put", key, value };
+      });
+      await this.#moment.write(() => this.#db.batch(ops));
+    });
+    this.#tail = written.catch(() => {});
+    return written;
+  }
+
+  approximateSize(start: Uint8Array, end: Uint8Array): Promise<number> {
+    return this.#native("Cannot estimate a size", () => this.#db.approximateSize(start, end));
+  }
+
+  close(): Promise<void> {
+    this.#closing ??= (async () => {
+      this.#moment.end();
+      await Promise.allSettled([this.#tail, ...this.#running]);
+      batches.drop(this);
+      try {
+        await this.#db.close();
+      } catch (error) {
+        throw engineError("Cannot close the database", error);
+      } finally {
+        this.#memory?.release();
+      }
+      await this.#log.write();
+    })();
+    return this.#closing;
+  }
+
+  #assertOpen(): void {
+    if (this.#closing !== undefined) throw closedError();
+  }
+
+  async #native<T>(what: string, run: () => Promise<T>): Promise<T> {
+    this.#assertOpen();
+    try {
+      return await this.#track(run());
+    } catch (error) {
+      throw engineError(what, error);
+    }
+  }
+
+  #track<T>(promise: Promise<T>): Promise<T> {
+    this.#running.add(promise);
+    const done = () => this.#running.delete(promise);
+    promise.then(done, done);
+    return promise;
+  }
+}
+
+const NO_ROWS: EngineIterator = { next: () => Promise.resolve([]), close: () => Promise.resolve() };
+
+class LevelIterator implements EngineIterator {
+  onFirstKey: FirstKey | undefined;
+  readonly #iterator: DbIterator;
+  readonly #check: RowCheck;
+  /** Bytes of the last native read and room for its rows: the addon keeps them until this is collected. */
+  #heldBytes = 0;
+
+  constructor(iterator: DbIterator, check: RowCheck) {
+    this.#iterator = iterator;
+    this.#check = check;
+  }
+
+  async next(count: number, bytesMax = Infinity): Promise<Entry[]> {
+    let entries: Entry[] = [];
+    let bytes = 0;
+    try {
+      // One native read ends early at NATIVE_CHUNK_BYTES; only an empty one means the end.
+      while (entries.length < count && bytes < bytesMax) {
+        const wanted = count - entries.length;
+        const part = await this.#iterator.nextv(wanted) as Entry[];
+        this.#firstKey(part[0]?.[0] ?? null);
+        if (part.length === 0) break;
+        const before = bytes;
+        for (let i = 0; i < part.length; i++) {
+          const [key, value] = part[i]!;
+          // Without values LevelDB yields undefined.
+          if (value === undefined) part[i] = [key, EMPTY];
+          else {
+            if (this.#check.hasChecksums) part[i] = [key, this.#check.open(key, value)!];
+            bytes += value.length;
+          }
+          bytes += key.length;
+        }
+        this.#heldBytes = bytes - before + wanted * ROOM_BYTES;
+        entries = entries.length === 0 ? part : [...entries, ...part];
+      }
+    } catch (error) {
+      const failure = this.#check.failed("Cannot read a range", error);
+      // A row that is damaged is found by the check. LevelDB goes past damaged blocks, and says so at the end only.
+      if (failure === error || failure.kind !== "corruption") throw failure;
+      throw new EngineError("skipped", failure.message, { cause: error });
+    }
+    return entries;
+  }
+
+  #firstKey(key: Uint8Array | null | undefined): void {
+    this.onFirstKey?.(key);
+    this.onFirstKey = undefined;
+  }
+
+  async close(): Promise<void> {
+    this.#firstKey(undefined);
+    await this.#iterator.close();
+    garbage.abandon(this.#heldBytes);
+    this.#heldBytes = 0;
+  }
+}
+
+function newIterator(
+  db: Db,
+  options: RangeOptions,
+  check: RowCheck,
+  snapshot: DbSnapshot,
+): LevelIterator {
+  try {
+    return new LevelIterator(makeIterator(db, options, snapshot), check);
+  } catch (error) {
+    throw engineError("Cannot open a range", error);
+  }
+}
+
+function makeIterator(db: Db, options: RangeOptions, snapshot: DbSnapshot) {
+  return db.iterator<Uint8Array, Uint8Array>({
+    ...VIEWS,
+    ...(options.gte === undefined ? {} : { gte: options.gte }),
+    ...(options.gt === undefined ? {} : { gt: options.gt }),
+    ...(options.lt === undefined ? {} : { lt: options.lt }),
+    ...(options.lte === undefined ? {} : { lte: options.lte }),
+    snapshot,
+    reverse: options.reverse ?? false,
+    values: options.values ?? true,
+    highWaterMarkBytes: NATIVE_CHUNK_BYTES,
+  });
+}

@@ -1,0 +1,87 @@
+// A partition's rows as a plain sorted list, for evaluators: what they push is there at once, or not at all.
+
+import { compareBytes } from "../../../../src/base/bytes.ts";
+import { Prng } from "../../../../src/base/prng.ts";
+import { EPOCH_2016_SECONDS } from "../../../../src/schema/value_format.ts";
+import { fromHex, toHex } from "../../../../src/base/bytes.ts";
+import type {
+  CommandCall,
+  KeyView,
+  Row,
+  Scene,
+  StoredRow,
+  StructureRules,
+} from "../../../../src/redis/evaluator/command.ts";
+import { evaluate } from "../../../../src/redis/evaluator/command_table.ts";
+import type { Reply } from "../../../../src/redis/evaluator/reply.ts";
+
+/** Rows by the hexadecimal text of their sort keys, which sorts as the bytes do. */
+type Rows = Map<string, StoredRow>;
+
+/** See the file comment. */
+export class MapScene implements Scene {
+  rules: StructureRules = {
+    hasCollections: true,
+    hasPlainExpiry: false,
+    isSlotted: false,
+    defaultTtlSeconds: 0,
+  };
+  isWhole = false;
+  mayPublish = true;
+  nowMs = 1_800_000_000_000;
+  /** By the hexadecimal text of the hash key. */
+  rows = new Map<string, Rows>();
+  #generations = 0n;
+  readonly #prng = new Prng(7);
+
+  view(hashKey: Uint8Array): KeyView {
+    const name = toHex(hashKey);
+    const rows = () => this.rows.get(name) ?? new Map<string, StoredRow>();
+    const nowSeconds = Math.floor(this.nowMs / 1000) - EPOCH_2016_SECONDS;
+    return {
+      get: (sortKey) => {
+        const row = rows().get(toHex(sortKey));
+        return row === undefined || (row.expireTs !== 0 && row.expireTs <= nowSeconds)
+          ? undefined
+          : row;
+      },
+      range: (from, to, reverse, count) => {
+        const all = [...rows()].map(([key, { value }]): Row => ({ sortKey: fromHex(key)!, value }))
+          .filter(({ sortKey }) =>
+            compareBytes(sortKey, from) >= 0 && compareBytes(sortKey, to) < 0
+          )
+          .sort((a, b) => compareBytes(a.sortKey, b.sortKey));
+        return (reverse ? all.reverse() : all).slice(0, count);
+      },
+      put: (sortKey, value, expireTs) => {
+        this.rows.set(name, new Map(rows()).set(toHex(sortKey), { value, expireTs }));
+      },
+      remove: (sortKey) => {
+        const left = new Map(rows());
+        left.delete(toHex(sortKey));
+        this.rows.set(name, left);
+      },
+    };
+  }
+
+  nextGeneration(): bigint {
+    return ++this.#generations;
+  }
+
+  chance(): number {
+    return this.#prng.float();
+  }
+
+  pay(_steps: number): void {}
+
+  run(call: CommandCall): Reply {
+    return this.attempt(() => evaluate(this, call));
+  }
+
+  attempt(work: () => Reply): Reply {
+    const before = new Map(this.rows);
+    const reply = work();
+    if (reply.kind === "error" && reply.isDone !== true) this.rows = before;
+    return reply;
+  }
+}

@@ -1,0 +1,29 @@
+// What a server answers to orders of a load before it copies anything.
+
+import assert from "node:assert/strict";
+import {
+  PartOrders,
+  type PartOrdersOptions,
+} from "../../../../../../roles/replica/services/bulk_load/part_orders.ts";
+import { partitionId } from "../../../../../../src/base/ids.ts";
+import type { TakePart } from "../../../../../../src/schema/messages/part_rpc.ts";
+import type { RequestOf, ResponseOf } from "../../../../../../src/schema/messages/rpc.ts";
+
+Deno.test("a set fits once the table's partitions are known, and is refused only then", () => {
+  const guard = { count: 0 };
+  const driver = () => ({ engine: {}, core: {}, guard });
+  const orders = new PartOrders({ driver } as unknown as PartOrdersOptions);
+  const partition = partitionId(1, 0);
+  const order = { load: 1, partition, step: "copy", parts: 2 } as unknown as RequestOf<
+    typeof TakePart
+  >;
+  const ask = (): ResponseOf<typeof TakePart> => {
+    let answer: ResponseOf<typeof TakePart> | undefined;
+    orders.take(order, { reply: (report) => void (answer = report), fail: assert.fail });
+    return answer!;
+  };
+  assert.equal(ask().state, "working");
+  guard.count = 4;
+  const { state, detail } = ask();
+  assert.deepEqual([state, detail], ["failed", "The table has 4 partitions, the set 2 parts"]);
+});

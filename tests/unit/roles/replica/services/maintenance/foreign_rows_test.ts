@@ -1,0 +1,59 @@
+// Rows of the other half leave an engine, and count as gone only if they are.
+
+import assert from "node:assert/strict";
+import { utf8 } from "../../../../../../src/base/bytes.ts";
+import { partitionId } from "../../../../../../src/base/ids.ts";
+import { SILENT } from "../../../../../../src/observe/logger.ts";
+import { encodeKey } from "../../../../../../src/schema/key_format.ts";
+import { startForeignRows } from "../../../../../../roles/replica/services/maintenance/foreign_rows.ts";
+import type { ShardHost } from "../../../../../../roles/replica/service.ts";
+import { MemoryEngine } from "../../../../../sim/memory_engine.ts";
+
+const PARTITION = partitionId(1, 0);
+const keyOf = (name: string) => encodeKey(utf8(name), utf8(""));
+
+Deno.test("Rows of the other half are not gone where tables from outside are being joined to them", async () => {
+  const engine = new MemoryEngine();
+  await engine.write(["own", "other"].map((name) => {
+    return { type: "put", key: keyOf(name), value: utf8("v") } as const;
+  }));
+  let mono = 0;
+  let isGone = false;
+  const guard = {
+    hasForeignRows: true,
+    count: 2,
+    ownsKey: (key: Uint8Array) => key.length === keyOf("own").length,
+  };
+  const core = { takesIn: true, report: () => ({ maxPrepared: 5, applied: 5, durable: 5 }) };
+  const driver = {
+    ...{ partition: PARTITION, isMember: true, guard, core, store: { engine } },
+    foreignRowsGone: () => {
+      isGone = true;
+      guard.hasForeignRows = false;
+      return Promise.resolve();
+    },
+  };
+  const removal = startForeignRows({
+    ...{ logger: SILENT, shardCount: 1, lease: { held: true }, admission: undefined },
+    clock: { now: () => ({ mono, wall: mono }) },
+    drivers: new Map([[PARTITION, driver]]),
+    settings: { splits: { splitRemoveRowsPerSecond: 1000 } },
+  } as unknown as ShardHost);
+  const pass = async () => {
+    // Meta says it again as long as it hears of such rows.
+    removal.command!({ kind: "spareHalf", partition: PARTITION });
+    for (let i = 0; i < 10; i++) {
+      mono += 100;
+      removal.tick!();
+      await new Promise((resolve) => setTimeout(resolve, 0));
+    }
+  };
+  await pass();
+  assert.equal(isGone, false, "the new engine would have them again");
+  core.takesIn = false;
+  await pass();
+  assert.equal(isGone, true);
+  assert.equal(engine.get(keyOf("other")), undefined);
+  assert.notEqual(engine.get(keyOf("own")), undefined);
+  await removal.close!();
+});

@@ -1,0 +1,111 @@
+// What a server asks and decides about open transactions while its partitions change.
+
+import assert from "node:assert/strict";
+import { utf8 } from "../../../../../../src/base/bytes.ts";
+import { Err, StoreError } from "../../../../../../src/base/errors.ts";
+import type { WriteRequest } from "../../../../../../src/replication/io.ts";
+import { decode, encode } from "../../../../../../src/schema/codec/codec.ts";
+import { transactionResult } from "../../../../../../src/schema/messages/transaction_records.ts";
+import { NOTHING_PENDING, StorageTranslator } from "../../../../../../storage/rows/translate.ts";
+import { MemoryEngine } from "../../../../../sim/memory_engine.ts";
+import {
+  OpenTransactions,
+  type TransactionHost,
+} from "../../../../../../roles/replica/services/txn/open_transactions.ts";
+
+Deno.test("A partition that is split while it asks writes nothing for the other half", async () => {
+  let isOwn = true;
+  const proposed: string[] = [];
+  const driver = { guard: { ownsKey: () => isOwn, ownsWrite: () => isOwn } };
+  const propose = (_driver: unknown, { op, token }: WriteRequest) => {
+    proposed.push(op.kind === "transaction" ? op.step.kind : op.kind);
+    isOwn = false;
+    const result = encode(transactionResult, { state: "givenUp", part: 0, index: 0, values: [] });
+    (token as { reply(answer: unknown): void }).reply({ result });
+  };
+  const open = new OpenTransactions({
+    admission: { driverOf: () => driver, propose },
+    clock: { now: () => ({ mono: 0, wall: 0 }) },
+    metas: ["127.0.0.1:1"],
+  } as unknown as TransactionHost);
+  const name = { table: 1, hashKey: utf8("h"), session: 1, sequence: 1, mark: 1 };
+  await assert.rejects(
+    open.ask({ partition: 65536, name, user: "" }),
+    (error) => error instanceof StoreError && error.code === Err.PARENT_PARTITION_MISUSED,
+  );
+  assert.deepEqual(proposed, ["find"]);
+  open.close();
+});
+
+/** The primary of partition 1.0, whose steps are applied at once, with a meta server that lists `tables`. */
+function coordinator(tables) {
+  const translator = new StorageTranslator(new MemoryEngine());
+  const { locks } = translator;
+  const now = { mono: 0, wall: 0 };
+  const guard = { ownsKey: () => true, ownsWrite: () => true };
+  const driver = { partition: 65536, locks, guard, core: { readable: true }, appliedUs: Infinity };
+  const translate = (op) => translator.translate(op, 1, NOTHING_PENDING, []);
+  const open = new OpenTransactions({
+    admission: {
+      driverOf: () => driver,
+      propose: (_, { op, token }) => token.reply(translate(op)),
+    },
+    drivers: new Map([[driver.partition, driver]]),
+    client: { start: (_to, _rpc, _request, _ms, done) => done(Err.OK, { tables }, "") },
+    logger: { debug: (_, details) => assert.fail(details.error) },
+    clock: { now: () => now },
+    metas: ["127.0.0.1:1"],
+  });
+  const name = { table: 1, hashKey: utf8("h"), session: 1, sequence: 1, mark: 1 };
+  const part = { hashKey: name.hashKey, checks: [], changes: [], reads: [] };
+  const step = (step) => {
+    const { result } = translate({ kind: "transaction", step: { name, ...step } });
+    return decode(transactionResult, result, "result").state;
+  };
+  return {
+    open,
+    locks,
+    step,
+    lock: () => step({ kind: "lock", part, user: "" }),
+    commit: (parties) => step({ kind: "commit", parts: [part], parties }),
+    async pass(ms) {
+      now.mono += ms;
+      open.tick();
+      await new Promise((resolve) => setTimeout(resolve, 0));
+    },
+  };
+}
+
+const PARTIES = [{ table: 2, hashKey: utf8("p") }];
+
+Deno.test("A commit record is kept for a dropped participant until its table is removed", async () => {
+  const tables = [{ tableId: 2, status: "dropped" }, { tableId: 3, status: "available" }];
+  const { open, locks, step, commit, pass } = coordinator(tables);
+  assert.equal(commit(PARTIES), "done");
+  for (let i = 0; i < 3; i++) await pass(60_000);
+  assert.equal(step({ kind: "find" }), "done");
+  assert.ok(locks.isSettled, "backups do not wait for it");
+  tables.shift();
+  await pass(60_000);
+  assert.equal(step({ kind: "find" }), "givenUp");
+  open.close();
+});
+
+Deno.test("A draining partition lets open transactions finish and refuses new ones for a while", async () => {
+  const { open, step, lock, commit, pass } = coordinator([]);
+  assert.equal(lock(), "done");
+  const responses = [];
+  const drain = (waitMs) =>
+    open.drain({ partitions: [65536, 65537], waitMs }, (one) => responses.push(one));
+  drain(100);
+  drain(500);
+  await pass(100);
+  assert.deepEqual(responses.splice(0), [{ drained: 0, open: 1 }]);
+  step({ kind: "settle", hashKey: utf8("h"), isCommitted: true });
+  await pass(100);
+  assert.deepEqual(responses, [{ drained: 1, open: 0 }]);
+  assert.deepEqual([lock(), commit(PARTIES), commit([])], ["locked", "locked", "done"]);
+  await pass(60_000);
+  assert.equal(lock(), "done", "the table was not dropped after all");
+  open.close();
+});
