@@ -9,6 +9,7 @@ import { roleHelp } from "../../src/config/help.ts";
 import { LiveSettings } from "../../src/config/live.ts";
 import { loadSettings } from "../../src/config/load.ts";
 import type { Settings } from "../../src/config/settings.ts";
+import { logBackgroundErrors } from "../../src/observe/background.ts";
 import { type Log, openLog, SECURITY } from "../../src/observe/log.ts";
 import type { MetricRegistry } from "../../src/observe/metric.ts";
 import { type METRICS, openMetrics } from "../../src/observe/metrics.ts";
@@ -252,6 +253,7 @@ function openProcessLog(settings: Settings, recentLines: string[]): Log {
   };
   const monotonicMs = () => performance.now();
   const log = openLog({ level: logLevel, format: logFormat, write, monotonicMs });
+  logBackgroundErrors(log.logger("background"), monotonicMs);
   return log;
 }
 

@@ -522,6 +522,11 @@ const PROCESS = {
     bounds: DELAYS,
     doc: "Event loop delay, measured as how late a timer fires",
   }),
+  backgroundErrors: counter({
+    name: "pegasus_background_errors_total",
+    labels: ["task"],
+    doc: "Unexpected errors in background tasks, by task; the log has the causes",
+  }),
   longestTurnSeconds: gauge({
     name: "pegasus_longest_turn_seconds",
     labels: ["work"],

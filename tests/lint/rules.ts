@@ -77,6 +77,7 @@ const PURE_EXCEPTIONS: Readonly<Record<string, readonly string[]>> = {
   "src/schema/codec/codec.ts": ["npm:msgpackr@2.1.3/pack"], // the encoding of messages
   "src/config/flags.ts": ["@std/cli/parse-args"], // roles only
   "src/config/load.ts": ["smol-toml"], // roles only
+  "src/observe/background.ts": ["Promise", "async", "await"], // drivers only
   "src/observe/log.ts": ["@logtape/logtape", "Date"], // roles only
   // The text of a scrape, asked for by roles only; recording is synchronous.
   "src/observe/metric.ts": ["@prometheus-io/client", "Promise", "async", "await"],

@@ -2,6 +2,7 @@
 // is told and ends the process, because the state is unknown and recovery starts from what is durable.
 
 import { systemClock } from "../../../src/base/clock.ts";
+import { logBackgroundErrors } from "../../../src/observe/background.ts";
 import { loggerOf } from "../../../src/observe/logger.ts";
 import { openMetrics } from "../../../src/observe/metrics.ts";
 import { diskFiles } from "../../../storage/fs/disk_files.ts";
@@ -49,6 +50,7 @@ async function start({ plan, memory }: Start, control: Caller<ControlProgram>): 
       control.tell("log", level, message, Object.fromEntries(texts));
     }
   });
+  logBackgroundErrors(logger, () => performance.now());
   return new Shard(plan, {
     files: diskFiles,
     clock: systemClock,

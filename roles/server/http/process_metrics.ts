@@ -4,6 +4,7 @@
 import nodeProcess from "node:process";
 import { threadMemory } from "../../../src/base/memory_budget.ts";
 import { shedCounts } from "../../../src/base/shed_counts.ts";
+import { backgroundErrors } from "../../../src/observe/background.ts";
 import { longTurns } from "../../../src/observe/long_turns.ts";
 import type { MetricRegistry } from "../../../src/observe/metric.ts";
 import type { METRICS, Metrics } from "../../../src/observe/metrics.ts";
@@ -55,6 +56,9 @@ export function watchThread(registry: MetricRegistry<typeof METRICS>): () => voi
     process.heapTotalBytes.child().set(heapTotal);
     process.externalBytes.child().set(external);
     collectMemory(registry.live.memory);
+    for (const [task, count] of backgroundErrors) {
+      process.backgroundErrors.child(task).value = count;
+    }
     process.longestTurnSeconds.clear();
     for (const [work, ms] of longTurns.recent(performance.now())) {
       process.longestTurnSeconds.child(work).set(ms / 1000);
