@@ -7,7 +7,7 @@ import type { GoldenLine } from "./record_golden.ts";
 import { MapScene } from "./map_scene.ts";
 import { respOf, wordsOf } from "./resp.ts";
 
-const FOLDER = new URL("../../structures/golden/", import.meta.url);
+const FOLDER = new URL("./golden/", import.meta.url);
 const q = JSON.stringify;
 const text = (bytes: Uint8Array) => new TextDecoder().decode(bytes);
 

@@ -4,7 +4,7 @@
 import { COMMANDS } from "../../../../src/redis/evaluator/command_table.ts";
 import { wordsOf } from "./resp.ts";
 
-const FOLDER = new URL("../../structures/golden/", import.meta.url);
+const FOLDER = new URL("./golden/", import.meta.url);
 
 /** A line and what Redis answered; the second reply is left out if it is the same. */
 export type GoldenLine = readonly [line: string, resp2: string, resp3?: string];

@@ -16,7 +16,7 @@ import { waitFor } from "../../../support/wait.ts";
 /** Databases of the tables. */
 export const REDIS_TABLES: readonly Table[] = ["closed", "open"];
 
-const GOLDEN = new URL("../../structures/golden/", import.meta.url);
+const GOLDEN = new URL("../../redis/evaluator/golden/", import.meta.url);
 
 /** Those of the front itself, and those whose recorded lines name no key. */
 const LINES: readonly string[] = [
