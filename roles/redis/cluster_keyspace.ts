@@ -18,9 +18,9 @@ import type {
   TableSize,
   WatchedKey,
 } from "../../src/redis/gateway/host.ts";
-import { versionFrom } from "../../src/client/calls/structures.ts";
+import { versionFrom } from "../../src/client/redis/structures.ts";
 // Loaded up front, so that no command waits for the import.
-import "../../src/client/redis_modules.ts";
+import "../../src/client/redis/modules.ts";
 import type { RouteMap } from "../../src/client/routes/route_map.ts";
 import { partitionIndexOf } from "../../src/schema/key_format.ts";
 import { slotRanges, SLOTS } from "../../src/schema/key_slots.ts";

@@ -14,7 +14,7 @@ import { Call, type CallSpec, type TableState, type Target } from "./calls/call.
 import type { Executor } from "./calls/execute.ts";
 import type { GetMessages } from "./calls/gets.ts";
 import type { KeyTransfer } from "../redis/evaluator/keys.ts";
-import type { CommandCall, Reply, WatchedKey } from "./calls/structures.ts";
+import type { CommandCall, Reply, WatchedKey } from "./redis/structures.ts";
 import { isKept, stepsOf } from "./calls/tracing.ts";
 import { invalidArgument } from "./failures.ts";
 import { LIST_OPTIONS, type ListOptions, listPage, type Page } from "./list.ts";
@@ -68,11 +68,11 @@ import {
 import type { FullScanOptions, ScanOptions } from "./scan_plan.ts";
 import { Scan } from "./scanner.ts";
 import { type ChangeFeed, type ChangesOptions, openFeed } from "./feed/changes.ts";
-import { withRedis } from "./redis_loader.ts";
-import type { RedisSupport } from "./redis_support.ts";
+import { withRedis } from "./redis/loader.ts";
+import type { RedisSupport } from "./redis/support.ts";
 import type { RouteMap } from "./routes/route_map.ts";
-import { StructureTable } from "./structure_table.ts";
-import type { ApartCommands } from "./transactions/apart_commands.ts";
+import { StructureTable } from "./redis/structure_table.ts";
+import type { ApartCommands } from "./redis/cross_partition.ts";
 import type { TransactionWriter } from "./transactions/steps.ts";
 import type { ZstdValues } from "./zstd_values.ts";
 

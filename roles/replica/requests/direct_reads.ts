@@ -7,7 +7,7 @@ import { type Clock, monoOf, type Now } from "../../../src/base/clock.ts";
 import { EMPTY } from "../../../src/base/bytes.ts";
 import { Err } from "../../../src/base/errors.ts";
 import type { PartitionId } from "../../../src/base/ids.ts";
-import { headsOf } from "../../../src/client/calls/structures.ts";
+import { headsOf } from "../../../src/client/redis/structures.ts";
 import type { CallObserver } from "../../../src/rpc/options.ts";
 import type { Principal } from "../../../src/schema/access.ts";
 import { encodeKey, HASH_KEY_BYTES_MAX } from "../../../src/schema/key_format.ts";

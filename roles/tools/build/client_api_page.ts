@@ -35,7 +35,7 @@ const CLASSES: readonly Declared[] = [
 
 /** Classes whose members also belong to the class that extends them. */
 const BASES: Readonly<Record<string, Declared>> = {
-  Table: ["StructureTable", "client/structure_table.ts"],
+  Table: ["StructureTable", "client/redis/structure_table.ts"],
 };
 
 const OPTIONS: readonly Declared[] = [

@@ -119,7 +119,7 @@ export const TOGETHER_MUTANTS: readonly Mutant[] = [
   },
   {
     name: "M271 all absent keys have the same version",
-    file: "src/client/transactions/apart_commands.ts",
+    file: "src/client/redis/cross_partition.ts",
     together: true,
     transactions: true,
     edits: [["tracksAbsence: true", "tracksAbsence: false"]],

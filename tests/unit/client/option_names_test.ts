@@ -6,7 +6,7 @@ import { Err, StoreError } from "../../../src/base/errors.ts";
 import { Admin } from "../../../src/client/admin.ts";
 import { Cluster } from "../../../src/client/cluster.ts";
 import { openCluster } from "../../../src/client/mod.ts";
-import { StructureTable } from "../../../src/client/structure_table.ts";
+import { StructureTable } from "../../../src/client/redis/structure_table.ts";
 import { Table } from "../../../src/client/table.ts";
 import { FakeCluster } from "./fake_cluster.ts";
 

@@ -13,7 +13,7 @@ import { commandOf, keysNamedBy } from "../../redis/evaluator/command_table.ts";
 import { hashKeyFor } from "../../redis/evaluator/heads.ts";
 import { decodeReply, type Reply } from "../../redis/evaluator/reply.ts";
 import type { RequestForm } from "../../redis/evaluator/scripts/texts.ts";
-import type { CallSpec } from "./call.ts";
+import type { CallSpec } from "../calls/call.ts";
 
 export type { CommandCall, Reply };
 

@@ -1,9 +1,9 @@
 // What `Table.structure` and its relatives need: the Redis command table and the Lua interpreter. This file names only
-// their types. The code arrives when redis_modules.ts is evaluated.
+// their types. The code arrives when modules.ts is evaluated.
 
-import type { SentTexts } from "../redis/evaluator/scripts/texts.ts";
-import type * as structures from "./calls/structures.ts";
-import type { ApartCommands } from "./transactions/apart_commands.ts";
+import type { SentTexts } from "../../redis/evaluator/scripts/texts.ts";
+import type * as structures from "./structures.ts";
+import type { ApartCommands } from "./cross_partition.ts";
 
 /** The client's Redis code. */
 export interface RedisSupport {

@@ -1,8 +1,8 @@
 // Loads the client's Redis and Lua code on first use, because most applications never need it and it is a third of the
 // library. Invariant: calls start in the order in which they were made, also while the code is loading.
 
-import { rejecting } from "./calls/requests.ts";
-import { type RedisSupport, redisSupport } from "./redis_support.ts";
+import { rejecting } from "../calls/requests.ts";
+import { type RedisSupport, redisSupport } from "./support.ts";
 
 /** Set while calls wait for the import. */
 let loading: Promise<RedisSupport> | undefined;
@@ -11,7 +11,7 @@ let loading: Promise<RedisSupport> | undefined;
 export function withRedis<T>(start: (support: RedisSupport) => Promise<T>): Promise<T> {
   const support = redisSupport.loaded;
   if (support !== undefined && loading === undefined) return rejecting(() => start(support));
-  loading ??= import("./redis_modules.ts").then((module) => module.REDIS_MODULES);
+  loading ??= import("./modules.ts").then((module) => module.REDIS_MODULES);
   return loading.then((support) => {
     loading = undefined;
     return start(support);

@@ -1,17 +1,17 @@
 // What a table does with data structures: Redis' commands on keys that live together, and waiting for a key. Fronts of
 // Redis' protocol are built on it. docs/internals/redis-format.md.
 
-import { EMPTY } from "../base/bytes.ts";
-import { partitionIndexOf } from "../schema/key_format.ts";
-import type { SentTexts } from "../redis/evaluator/scripts/texts.ts";
-import type { CallSpec, Target } from "./calls/call.ts";
-import * as requests from "./calls/requests.ts";
-import type * as structures from "./calls/structures.ts";
-import { checkOptions } from "./option_names.ts";
-import type { CallOptions, StaleHead } from "./options.ts";
-import { withRedis } from "./redis_loader.ts";
-import type { RedisSupport } from "./redis_support.ts";
-import type { RouteMap } from "./routes/route_map.ts";
+import { EMPTY } from "../../base/bytes.ts";
+import { partitionIndexOf } from "../../schema/key_format.ts";
+import type { SentTexts } from "../../redis/evaluator/scripts/texts.ts";
+import type { CallSpec, Target } from "../calls/call.ts";
+import * as requests from "../calls/requests.ts";
+import type * as structures from "./structures.ts";
+import { checkOptions } from "../option_names.ts";
+import type { CallOptions, StaleHead } from "../options.ts";
+import { withRedis } from "./loader.ts";
+import type { RedisSupport } from "./support.ts";
+import type { RouteMap } from "../routes/route_map.ts";
 
 /** See the file comment. */
 export abstract class StructureTable {

@@ -33,10 +33,10 @@ import { hashKeyFor } from "../../redis/evaluator/heads.ts";
 import { type KeyTransfer, transferKey } from "../../redis/evaluator/keys.ts";
 import { decodeReply, type Reply } from "../../redis/evaluator/reply.ts";
 import type { CallSpec, TableState } from "../calls/call.ts";
-import { headKey, versionFrom, type WatchedKey } from "../calls/structures.ts";
-import { notCommitted } from "./scope.ts";
-import type { TablePart } from "./steps.ts";
-import { HASTY_MAX, type Transactor } from "./transactor.ts";
+import { headKey, versionFrom, type WatchedKey } from "./structures.ts";
+import { notCommitted } from "../transactions/scope.ts";
+import type { TablePart } from "../transactions/steps.ts";
+import { HASTY_MAX, type Transactor } from "../transactions/transactor.ts";
 
 /** What a server has said of its table, and of the rights of the user, counts so long, ms (docs/SECURITY.md). */
 const FACTS_MS = 1000;
