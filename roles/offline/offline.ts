@@ -3,8 +3,7 @@
 // the server would not change as well; an engine that a server has open is refused. docs/internals/storage.md.
 
 import { formatPartition, indexOf, type PartitionId } from "../../src/base/ids.ts";
-import { ownsKey } from "../../src/replication/writes/ownership.ts";
-import { USER_KEYS_END, USER_KEYS_START } from "../../src/schema/key_format.ts";
+import { ownsKey, USER_KEYS_END, USER_KEYS_START } from "../../src/schema/key_format.ts";
 import { ingestIn } from "../../src/schema/ingest_body.ts";
 import { decodeMutation } from "../../src/schema/mutation.ts";
 import { readBody } from "../../src/schema/mutation_body.ts";

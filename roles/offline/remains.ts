@@ -2,7 +2,6 @@
 // does not say so any more. Part of offline_rescue.ts.
 
 import { indexOf } from "../../src/base/ids.ts";
-import { ownsKey } from "../../src/replication/writes/ownership.ts";
 import { diskFiles } from "../../storage/fs/disk_files.ts";
 import {
   engineNumber,
@@ -13,6 +12,7 @@ import {
   readManifest,
 } from "../../storage/replicas/replica_dir.ts";
 import { absolutePath } from "../process/paths.ts";
+import { ownsKey } from "../../src/schema/key_format.ts";
 
 /** See the file comment. */
 export interface Remains {

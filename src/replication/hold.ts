@@ -7,7 +7,9 @@ import type { Decree } from "../base/ids.ts";
 import type { ReplicaEvent } from "./io.ts";
 import { formMutations } from "./primary.ts";
 import type { ReplicaState } from "./state.ts";
-import { drainsUntil } from "./transactions.ts";
+
+/** Work that spans several writes gets this long to finish before writes are held, ms. */
+const DRAIN_MS = 20;
 
 type HoldEvent = Extract<ReplicaEvent, { kind: "hold" }>;
 type ReleaseEvent = Extract<ReplicaEvent, { kind: "release" }>;
@@ -25,7 +27,9 @@ function onHold(s: ReplicaState, { cut, holdMs, token }: HoldEvent): void {
   endHold(s, "Another cut begins");
   s.lastCut = cut;
   const until = s.now + holdMs;
-  s.hold = { cut, until, ballot: s.ballot, drainsUntil: drainsUntil(s), decree: 0, token };
+  const isQuiet = s.translator.isSettled !== false && s.translator.needsDrain !== true;
+  const drainsUntil = isQuiet ? 0 : s.now + DRAIN_MS;
+  s.hold = { cut, until, ballot: s.ballot, drainsUntil, decree: 0, token };
 }
 
 /** After every event: answers when everything formed is committed, and ends a hold whose time is over. */

@@ -10,7 +10,7 @@ import { prepareIngest } from "./primary.ts";
 import { minMembers, type ReplicaState } from "./state.ts";
 
 /** Meta asks for a load again before this is over, ms. */
-const LOCK_FREE_MS = 1000;
+const DRAIN_MS = 1000;
 
 /** The driver has a part ready, or has removed it. */
 export function onPartReady(s: ReplicaState, load: number): void {
@@ -32,7 +32,7 @@ export function onIngest(s: ReplicaState, ingest: Ingest): void {
   if (s.applied < Math.max(primary.readableFrom, primary.ingest)) return;
   if (sessions.ingested.load === ingest.load || s.part !== ingest.load || !isCalm(s)) return;
   if (s.translator.isSettled === false) {
-    primary.lockFreeUntil = s.now + LOCK_FREE_MS;
+    primary.drainsUntil = s.now + DRAIN_MS;
     return;
   }
   const late = [...primary.secondaries.keys()].filter((node) => {

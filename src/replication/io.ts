@@ -15,8 +15,7 @@ import type {
 import type { Ingest, Ingested } from "../schema/ingest_body.ts";
 import type { LogHold } from "../schema/log_hold.ts";
 import type { Mutation } from "../schema/mutation.ts";
-import type { PeerMessage } from "../schema/messages/replica_rpc.ts";
-import type { WriteOp } from "./writes/write_op.ts";
+import type { GroupCheckReplyMessage, PeerMessage } from "../schema/messages/replica_rpc.ts";
 
 /** What identifies a request to the driver; the core only hands it back. */
 export type Token = unknown;
@@ -61,10 +60,15 @@ export interface Timing {
   readonly isOn: boolean;
 }
 
+/** What a write asks for. The core passes it to the {@link WriteTranslator}, and uses its kind only in log messages. */
+export interface Operation {
+  readonly kind: string;
+}
+
 /** One client write, decoded and checked by the driver. */
-export interface WriteRequest {
+export interface WriteRequest<Op extends Operation = Operation> {
   readonly token: Token;
-  readonly op: WriteOp;
+  readonly op: Op;
   /** 0: no exactly-once. */
   readonly session: number;
   readonly sequence: number;
@@ -88,9 +92,9 @@ export interface QueueTimes {
   readonly deadline: number;
 }
 
-export type ReplicaEvent =
+export type ReplicaEvent<Op extends Operation = Operation> =
   /** A client write. Queued; `flush` turns the queue into mutations. */
-  | { readonly kind: "write"; readonly request: WriteRequest }
+  | { readonly kind: "write"; readonly request: WriteRequest<Op> }
   /** End of a batch of input: form mutations from queued writes, send merged acks. */
   | { readonly kind: "flush" }
   | { readonly kind: "message"; readonly message: PeerMessage }
@@ -457,17 +461,41 @@ export interface Translation {
   readonly isLong?: boolean;
 }
 
+/** The state of the replica group, as far as it decides whether an operation may start. */
+export interface GroupView {
+  /** A backup cut or an ingestion waits until the translator is settled. */
+  readonly isDraining: boolean;
+  /** Whether every secondary has announced a capability; `undefined` = some have yet to respond, and were asked. */
+  membersSupport(capability: Capability): boolean | undefined;
+}
+
+/** A flag with which a member announces, in its group check response, what its version supports. */
+export type Capability = Extract<keyof GroupCheckReplyMessage, `knows${string}`>;
+
+/** What the core needs to know about operations. None of it depends on rows. */
+export interface OpTraits<Op extends Operation = Operation> {
+  /** Whether it opens an exactly-once session, which its decree then identifies. */
+  opensSession(op: Op): boolean;
+  /** A number of 32 bits, never 0, that tells a retry from another operation with the same sequence (§16). */
+  fingerprint(op: Op): number;
+  /** Whether it belongs to partition `index` of `count`. Queued writes are checked again after a split. */
+  belongsTo(op: Op, index: number, count: number): boolean;
+  /** An outcome that replaces the translation, an error that refuses the write as not done, or `undefined` to proceed. */
+  precheck(op: Op, group: GroupView): Translation | ErrorCode | undefined;
+}
+
 /**
  * Turns a client's operation into physical puts and deletes, once, on the primary (§5 determinism). The engine
  * side lives in storage/rows/translate.ts. Must not be given time or chance but the arguments.
  */
-export interface WriteTranslator {
+export interface WriteTranslator<Op extends Operation = Operation> {
+  readonly traits: OpTraits<Op>;
   /** The replica begins to lead: what the translator remembers of rows may be out of date. */
   reign?(): void;
-  /** No transaction over several hash keys is open here. @default true */
+  /** No work that spans several writes is in progress. A backup cut and an ingestion wait for this. @default true */
   readonly isSettled?: boolean;
-  /** There was one in this reign. @default false */
-  readonly hadTransactions?: boolean;
+  /** There was such work in this reign, so a cut first lets it finish. @default false */
+  readonly needsDrain?: boolean;
   /**
    * Appends the operation's physical effects to `ops` (src/schema/mutation_body.ts). With an error other than OK
    * nothing may be appended. `op` kinds that return results encode them with their schema.
@@ -475,7 +503,7 @@ export interface WriteTranslator {
    * @throws {RowsMissing}
    * @throws If a row that the operation depends on cannot be read: the write is refused, as not done.
    */
-  translate(op: WriteOp, timestampUs: number, pending: PendingView, ops: PhysicalOp[]): Translation;
+  translate(op: Op, timestampUs: number, pending: PendingView, ops: PhysicalOp[]): Translation;
 }
 
 /** One physical operation: what replicas log and apply. `value` undefined = delete. */

@@ -15,7 +15,6 @@ import { failQueue, startApply } from "./execution.ts";
 import type { PhysicalOp, WriteRequest } from "./io.ts";
 import { withoutMember } from "./config_steps.ts";
 import { continueHandOver, outdated, reconfigure } from "./standing.ts";
-import { fingerprintOf } from "./writes/fingerprint.ts";
 import { encodedOf, type Entry, type PendingReply, reballoted } from "./window/prepare_list.ts";
 import { WriteWindow } from "../base/write_window.ts";
 import { PendingWrites } from "./writes/pending_writes.ts";
@@ -89,7 +88,7 @@ export function becomePrimary(s: ReplicaState, newReign: boolean): void {
     split: undefined,
     parts: new Map(),
     ingest: 0,
-    lockFreeUntil: 0,
+    drainsUntil: 0,
     window: new WriteWindow(WINDOW_MS, WINDOW_BYTES_MIN),
     isBackedUp: false,
   };
@@ -247,6 +246,7 @@ function isLate({ primary, now }: ReplicaState, { times }: WriteRequest): boolea
 function formOne(s: ReplicaState): boolean {
   const decree = s.list.maxPrepared + 1;
   const timestampUs = nextTimestamp(s);
+  const { traits } = s.translator;
   const pending = new PendingWrites(s);
   const ops: PhysicalOp[] = [];
   const sessions: SessionRecord[] = [];
@@ -257,7 +257,7 @@ function formOne(s: ReplicaState): boolean {
   const bytesMax = Math.min(s.settings.mutationBytesMax, s.primary!.window.bytes(s.now));
   while (s.queueHead < s.queue.length && !isLong) {
     const request = s.queue[s.queueHead]!;
-    const opens = request.op.kind === "openSession";
+    const opens = traits.opensSession(request.op);
     // The decree names the session, so a mutation opens at most one.
     if (opens && opened) break;
     if (bytes > 0 && bytes + request.bytes > bytesMax) break;
@@ -267,7 +267,7 @@ function formOne(s: ReplicaState): boolean {
       continue;
     }
     const { session, sequence, user = "" } = request;
-    const fingerprint = session === 0 ? 0 : fingerprintOf(request.op);
+    const fingerprint = session === 0 ? 0 : traits.fingerprint(request.op);
     if (session !== 0 && answeredFromWindow(s, request, fingerprint)) continue;
     const translation = translated(s, request, timestampUs, pending, ops);
     if (translation === undefined) continue;

@@ -12,7 +12,6 @@ import type { ReplicaEvent, WriteRequest } from "./io.ts";
 import { formMutations } from "./primary.ts";
 import { reconfigure } from "./standing.ts";
 import { note, type ReplicaState } from "./state.ts";
-import { ownsWrite } from "./writes/ownership.ts";
 
 /** Cuts of one ballot have names above ballot * this. */
 const CUTS_PER_BALLOT = 1 << 20;
@@ -218,8 +217,9 @@ export function learnCount(s: ReplicaState, count: number): void {
   s.splitRetryMs = 0;
   s.out.push({ kind: "count", count, isSplit: s.splitDecree > 0 });
   const index = indexOf(s.partition);
+  const { traits } = s.translator;
   // Who opens a session may mean one with the child.
   const isUnsure = ({ op }: WriteRequest) =>
-    op.kind === "openSession" || !ownsWrite(op, index, count);
+    traits.opensSession(op) || !traits.belongsTo(op, index, count);
   failQueue(s, Err.PARENT_PARTITION_MISUSED, isUnsure);
 }

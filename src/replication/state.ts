@@ -103,8 +103,8 @@ export interface PrimaryState {
   readonly parts: Map<NodeId, MemberWord>;
   /** Until this decree is applied no mutation is formed: tables are taken in there; 0 = nothing waits. */
   ingest: Decree;
-  /** Until then no transaction locks a hash key, for tables from outside wait for the open ones; monotonic ms. */
-  lockFreeUntil: number;
+  /** Until then the group counts as draining, because an ingestion waits for the translator to settle; monotonic ms. */
+  drainsUntil: number;
   readonly window: WriteWindow;
   /** Writes wait in the queue because the window is full. */
   isBackedUp: boolean;
@@ -146,7 +146,7 @@ export interface Hold {
   /** Monotonic ms. */
   readonly until: number;
   readonly ballot: Ballot;
-  /** Until then at least, and while a transaction is open here, writes go on (transactions.ts); 0 = they do not. */
+  /** Until then at least, and until the translator is settled, writes go on; 0 = they do not. */
   drainsUntil: number;
   /** Everything that was formed, once it is committed; 0 = not yet. */
   decree: Decree;

@@ -202,6 +202,13 @@ export function partitionIndexOfKey(
     : crc64Mod(raw, partitionCount, 2, end);
 }
 
+/** Whether a raw key belongs to partition `index` of `count`; 0 = the count is not known yet. */
+export function ownsKey(raw: Uint8Array, index: number, count: number): boolean {
+  if (count <= 1) return true;
+  const own = partitionIndexOfKey(raw, count);
+  return own === undefined || own === index;
+}
+
 const HASH_SEED = 0x811c9dc5;
 
 /** Hash of the hash key in front of a raw key that begins at a place: rows of one hash key have the same. */

@@ -22,7 +22,7 @@ export interface SessionRecord {
   readonly answeredBelow: number;
   readonly error: number;
   readonly result: Uint8Array | undefined;
-  /** What was asked for (src/replication/writes/fingerprint.ts); 0 = not known. */
+  /** What was asked for (storage/rows/fingerprint.ts); 0 = not known. */
   readonly fingerprint: number;
 }
 

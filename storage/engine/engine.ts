@@ -5,7 +5,6 @@
 import { ByteSlab } from "../../src/base/byte_slab.ts";
 import { isNoSpace } from "../../src/base/files.ts";
 import type { PhysicalOp } from "../../src/replication/io.ts";
-import type { WantedRows } from "../../src/replication/writes/write_op.ts";
 
 /** One operation of a batch. */
 export type BatchOp =
@@ -78,6 +77,16 @@ export interface KnownRows {
 export interface LoadedRows {
   readonly bytes: number;
   readonly release: () => void;
+}
+
+/** Rows between two raw keys of one hash key, from one end on. */
+export interface WantedRows {
+  /** Inclusive. */
+  readonly from: Uint8Array;
+  /** Exclusive. */
+  readonly to: Uint8Array;
+  readonly reverse: boolean;
+  readonly count: number;
 }
 
 /** Ranges in memory, as reads see them now. */

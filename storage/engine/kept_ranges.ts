@@ -8,7 +8,6 @@
 import { compareBytes, equalBytes } from "../../src/base/bytes.ts";
 import { hashOfGroup } from "../../src/schema/key_format.ts";
 import type { PhysicalOp } from "../../src/replication/io.ts";
-import type { WantedRows } from "../../src/replication/writes/write_op.ts";
 import { REMOVED } from "../../src/schema/mutation_body.ts";
 import type {
   BatchOp,
@@ -18,6 +17,7 @@ import type {
   LoadedRows,
   RangeOptions,
   RowMemory,
+  WantedRows,
 } from "./engine.ts";
 import { PackedOps, PLACE } from "./packed_ops.ts";
 import { RecentRows } from "./recent_rows.ts";

@@ -5,14 +5,13 @@
 
 import { compareBytes, fromHex, utf8 } from "../../src/base/bytes.ts";
 import { type Decree, indexOf, parsePartition } from "../../src/base/ids.ts";
-import { ownsKey } from "../../src/replication/writes/ownership.ts";
 import {
   type BackupPart,
   type BackupTableFile,
   type ObjectRef,
   tableObject,
 } from "../../src/schema/backup_records.ts";
-import { encodeKey, nextKey, USER_KEYS_END } from "../../src/schema/key_format.ts";
+import { encodeKey, nextKey, ownsKey, USER_KEYS_END } from "../../src/schema/key_format.ts";
 import type { LogPosition } from "../../src/schema/log_position.ts";
 import type { Mutation } from "../../src/schema/mutation.ts";
 import { expireTsOf, isExpired, timestampUsOf, userDataOf } from "../../src/schema/value_format.ts";

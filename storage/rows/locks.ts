@@ -3,9 +3,7 @@
 // the mutation that made it until the one that settled it is applied. docs/internals/transactions.md.
 
 import { compareBytes, concatBytes, equalBytes, toHex } from "../../src/base/bytes.ts";
-import { type PhysicalOp, RowsMissing } from "../../src/replication/io.ts";
-import { keysOfWrite } from "../../src/replication/writes/ownership.ts";
-import type { WriteOp } from "../../src/replication/writes/write_op.ts";
+import type { PhysicalOp } from "../../src/replication/io.ts";
 import { decode, encode } from "../../src/schema/codec/codec.ts";
 import { encodeKey, hashKeyOf, nextHashKey } from "../../src/schema/key_format.ts";
 import {
@@ -174,15 +172,6 @@ export class Locks {
   isLocked(key: Uint8Array): boolean {
     const hashKey = hashKeyOf(key);
     return hashKey !== undefined && this.of(hashKey) !== undefined;
-  }
-
-  /** @throws {RowsMissing} If a write has to wait for a transaction: it was not done, and is sent again. */
-  needFree(op: WriteOp): void {
-    // Who writes the table may change only when no transaction is open.
-    const isLocked = op.kind === "role"
-      ? this.#held.size > 0
-      : this.#held.size > 0 && keysOfWrite(op).some((key) => this.isLocked(key));
-    if (isLocked) throw new RowsMissing("A transaction has locked the hash key");
   }
 
   /**

@@ -6,7 +6,6 @@ import { ByteSlab } from "../../src/base/byte_slab.ts";
 import { compareBytes, concatBytes, EMPTY, equalBytes, latin } from "../../src/base/bytes.ts";
 import { Prng } from "../../src/base/prng.ts";
 import { RowsMissing } from "../../src/replication/io.ts";
-import type { WantedRows } from "../../src/replication/writes/write_op.ts";
 import { decodeKey, encodeKey, placingPart } from "../../src/schema/key_format.ts";
 import {
   EPOCH_2016_SECONDS,
@@ -33,7 +32,7 @@ import {
 } from "../../src/redis/evaluator/command.ts";
 import { generationOf } from "../../src/redis/evaluator/heads.ts";
 import { encodeReply, type Reply } from "../../src/redis/evaluator/reply.ts";
-import type { RowMemory } from "../engine/engine.ts";
+import type { RowMemory, WantedRows } from "../engine/engine.ts";
 import { expiryMsOf } from "./expiring_rows.ts";
 
 /** What each row costs a range that was changed before by the same request. */

@@ -2,9 +2,9 @@
 // nothing; a lock holds absolute values, so settling it reads nothing and cannot fail. docs/internals/transactions.md.
 
 import { EMPTY, latin, utf8 } from "../../src/base/bytes.ts";
-import { Err } from "../../src/base/errors.ts";
-import type { PhysicalOp, Translation } from "../../src/replication/io.ts";
-import type { TransactionStep } from "../../src/replication/writes/write_op.ts";
+import { Err, type ErrorCode } from "../../src/base/errors.ts";
+import type { GroupView, Translation } from "../../src/replication/io.ts";
+import type { TransactionStep } from "./write_op.ts";
 import { decode, encode } from "../../src/schema/codec/codec.ts";
 import { encodeKey } from "../../src/schema/key_format.ts";
 import { CHECK_TYPES } from "../../src/schema/messages/client_rpc.ts";
@@ -21,25 +21,49 @@ import {
 import { EXPIRE_TS_MAX } from "../../src/schema/value_format.ts";
 import { checkCondition, isInt64, parseInt64 } from "./conditions.ts";
 import { type Lock, lockedKey, type Locks } from "./locks.ts";
-
-/** The rows as one write sees and changes them. */
-export interface StepRows {
-  readonly timestampUs: number;
-  readonly ops: PhysicalOp[];
-  /** As the application sees it. */
-  live(key: Uint8Array): { readonly userData: Uint8Array; readonly expireTs: number } | undefined;
-  /** The newest stored bytes. */
-  stored(key: Uint8Array): Uint8Array | undefined;
-  /** Whether a row is unchanged, and has not expired, since a read reported this version. */
-  hasVersion(key: Uint8Array, version: number): boolean;
-  put(key: Uint8Array, userData: Uint8Array, expireTs: number): void;
-  remove(key: Uint8Array): void;
-}
+import type { WriteContext } from "./write_context.ts";
 
 type Of<Kind extends TransactionStep["kind"]> = Extract<TransactionStep, { kind: Kind }>;
 
+/**
+ * Decides whether a step may start, before it is evaluated. A partition joins a transaction only if every member supports
+ * it, because any of them may become the next primary.
+ */
+export function precheckStep(
+  step: TransactionStep,
+  group: GroupView,
+): Translation | ErrorCode | undefined {
+  // Its client then releases its other locks, which lets a backup or a bulk load proceed.
+  if (step.kind === "lock" && group.isDraining) return answer("locked");
+  const opens = step.kind === "lock" || (step.kind === "commit" && step.parties.length > 0);
+  if (!opens) return undefined;
+  const isStaged = step.kind === "lock" && step.voters !== undefined;
+  const isSupported = group.membersSupport(isStaged ? "knowsVotes" : "knowsLocks");
+  if (isSupported === undefined) return Err.TRY_AGAIN;
+  return isSupported ? undefined : Err.OPERATION_DISABLED;
+}
+
+/** Hash keys that must belong to the partition. */
+export function hashKeysOf(step: TransactionStep): readonly Uint8Array[] {
+  switch (step.kind) {
+    case "lock":
+      return [step.part.hashKey];
+    case "commit":
+      return step.parts.map(({ hashKey }) => hashKey);
+    case "settle":
+    case "vote":
+      return [step.hashKey];
+    case "find":
+    case "giveUp":
+    case "close":
+      return [step.name.hashKey];
+    case "shed":
+      return [];
+  }
+}
+
 /** Appends the effects of a step. */
-export function takeStep(step: TransactionStep, locks: Locks, rows: StepRows): Translation {
+export function takeStep(step: TransactionStep, locks: Locks, rows: WriteContext): Translation {
   switch (step.kind) {
     case "lock":
       return lock(step, locks, rows);
@@ -73,7 +97,7 @@ function answer(
 
 function valuesOf(
   { hashKey, reads }: TransactionPart,
-  rows: StepRows,
+  rows: WriteContext,
 ): TransactionResult["values"] {
   return reads.map((sortKey) => rows.live(encodeKey(hashKey, sortKey))?.userData);
 }
@@ -81,7 +105,7 @@ function valuesOf(
 function lock(
   { part, name, user, voters = [] }: Of<"lock">,
   locks: Locks,
-  rows: StepRows,
+  rows: WriteContext,
 ): Translation {
   const { hashKey } = part;
   const held = locks.of(hashKey);
@@ -98,7 +122,11 @@ function lock(
   return answer("done", 0, 0, values);
 }
 
-function commit({ parts, parties, name }: Of<"commit">, locks: Locks, rows: StepRows): Translation {
+function commit(
+  { parts, parties, name }: Of<"commit">,
+  locks: Locks,
+  rows: WriteContext,
+): Translation {
   const lockedAt = parts.findIndex(({ hashKey }) => locks.of(hashKey) !== undefined);
   if (lockedAt >= 0) return answer("locked", lockedAt);
   if (parties.length > 0 && locks.isDraining) return answer("locked");
@@ -127,7 +155,7 @@ function lockOf(hashKey: Uint8Array, name: TransactionName, locks: Locks): Lock 
 }
 
 /** A lock that is gone was settled before: the same request may come again. */
-function settle(step: Of<"settle">, locks: Locks, rows: StepRows): Translation {
+function settle(step: Of<"settle">, locks: Locks, rows: WriteContext): Translation {
   const { hashKey, name, isCommitted, user } = step;
   const held = lockOf(hashKey, name, locks);
   if (held === undefined) return answer("done");
@@ -144,7 +172,11 @@ function settle(step: Of<"settle">, locks: Locks, rows: StepRows): Translation {
   return { ...answer("done"), bytes: stored?.length ?? 0 };
 }
 
-function shed({ hashKeys }: Of<"shed">, locks: Locks, { ops, timestampUs }: StepRows): Translation {
+function shed(
+  { hashKeys }: Of<"shed">,
+  locks: Locks,
+  { ops, timestampUs }: WriteContext,
+): Translation {
   for (const hashKey of hashKeys) {
     const held = locks.of(hashKey);
     if (held === undefined) continue;
@@ -166,7 +198,7 @@ interface Refused {
   readonly index: number;
 }
 
-function planOf({ hashKey, checks, changes }: TransactionPart, rows: StepRows): Plan | Refused {
+function planOf({ hashKey, checks, changes }: TransactionPart, rows: WriteContext): Plan | Refused {
   for (const [index, { sortKey, type, operand }] of checks.entries()) {
     const key = encodeKey(hashKey, sortKey);
     if (type === WRITTEN_AT) {
@@ -200,7 +232,7 @@ function planOf({ hashKey, checks, changes }: TransactionPart, rows: StepRows): 
   return { rows: [...after.values()] };
 }
 
-function change(hashKey: Uint8Array, plan: Plan, rows: StepRows): void {
+function change(hashKey: Uint8Array, plan: Plan, rows: WriteContext): void {
   for (const { isRemoved, sortKey, value, expireTs } of plan.rows) {
     const key = encodeKey(hashKey, sortKey);
     if (isRemoved === 1) rows.remove(key);

@@ -7,14 +7,7 @@ import { Err } from "../../src/base/errors.ts";
 import { compareVersions, localVersionUs, type Seen, wins } from "../../src/duplication/merge.ts";
 import { hasAllOld } from "../../src/duplication/target.ts";
 import type { PhysicalOp, Translation } from "../../src/replication/io.ts";
-import type {
-  AdoptOp,
-  ForgetOp,
-  MergeOp,
-  RenewOp,
-  RoleOp,
-  TakeOp,
-} from "../../src/replication/writes/write_op.ts";
+import type { AdoptOp, ForgetOp, MergeOp, RenewOp, RoleOp, TakeOp } from "./write_op.ts";
 import { encode } from "../../src/schema/codec/codec.ts";
 import { choice, type Of, optional, struct, u32 } from "../../src/schema/codec/field.ts";
 import { beginsToLead, type DupRole, isLater, takesWrites } from "../../src/schema/dup_records.ts";

@@ -164,7 +164,7 @@ export const CORE_MUTANTS: readonly Mutant[] = [
   },
   {
     name: "M186 a row that was written again goes with the one that expired",
-    file: "storage/rows/translate.ts",
+    file: "storage/rows/evaluate.ts",
     together: true,
     edits: [[
       "if (isExpired(stored, now)) return role === undefined;",

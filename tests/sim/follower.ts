@@ -16,7 +16,6 @@ import type { Prng } from "../../src/base/prng.ts";
 import { type Ask, type Line, Lines } from "../../src/client/feed/lines.ts";
 import { decodePosition, encodePosition, type FeedPlace } from "../../src/client/feed/position.ts";
 import { type RouteMap, updateRoutes } from "../../src/client/routes/route_map.ts";
-import { ownsKey } from "../../src/replication/writes/ownership.ts";
 import { decode } from "../../src/schema/codec/codec.ts";
 import {
   changedRowsList,
@@ -30,6 +29,7 @@ import { keyBytes, keyText, rowHash } from "./model_rows.ts";
 import { SimRpc } from "./rpc.ts";
 import { SimSubscription } from "./sim_subscription.ts";
 import type { PartitionGhost } from "./watch_partition.ts";
+import { ownsKey } from "../../src/schema/key_format.ts";
 
 const ALL: FeedFilter = { kind: "all", key: new Uint8Array(0) };
 const PAUSE_MS = 60;

@@ -189,7 +189,7 @@ export const MUTANTS: readonly Mutant[] = [
   },
   {
     name: "M18 rows expire by the local clock",
-    file: "storage/rows/translate.ts",
+    file: "storage/rows/write_context.ts",
     edits: [["secondsSince2016(timestampUs / 1000)", "secondsSince2016(Date.now())"]],
   },
   {
@@ -402,7 +402,7 @@ export const MUTANTS: readonly Mutant[] = [
     file: "src/replication/split.ts",
     splits: true,
     edits: [[
-      "!ownsWrite(op, index, count);",
+      "!traits.belongsTo(op, index, count);",
       "index < 0;",
     ]],
   },

@@ -141,7 +141,7 @@ export const REGION_MUTANTS: readonly Mutant[] = [
     file: "storage/rows/translate.ts",
     regions: true,
     edits: [[
-      "if (role !== undefined && !takesWrites(role) && isClients(op)) return WRONG_CLUSTER;",
+      "if (role !== undefined && !takesWrites(role) && isUserWrite(op)) return WRONG_CLUSTER;",
       "",
     ]],
   },

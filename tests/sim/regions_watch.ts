@@ -7,7 +7,7 @@ import { indexOf, type PartitionId } from "../../src/base/ids.ts";
 import { commonDivisor } from "../../src/duplication/heard.ts";
 import { compareVersions, wins } from "../../src/duplication/merge.ts";
 import type { StoredRow } from "../../src/duplication/walk.ts";
-import type { WriteOp } from "../../src/replication/writes/write_op.ts";
+import type { WriteOp } from "../../storage/rows/write_op.ts";
 import { decode } from "../../src/schema/codec/codec.ts";
 import { type DupRole, isLater, takesWrites } from "../../src/schema/dup_records.ts";
 import { isUserKey, partitionIndexOfKey } from "../../src/schema/key_format.ts";

@@ -12,7 +12,6 @@ import {
   type TableId,
   tableOf,
 } from "../../src/base/ids.ts";
-import { ownsKey } from "../../src/replication/writes/ownership.ts";
 import { keyBytes } from "./model_rows.ts";
 import type {
   PhysicalOp,
@@ -22,7 +21,7 @@ import type {
   Translation,
 } from "../../src/replication/io.ts";
 import type { Prng } from "../../src/base/prng.ts";
-import type { WriteOp } from "../../src/replication/writes/write_op.ts";
+import type { WriteOp } from "../../storage/rows/write_op.ts";
 import { decodeMutation } from "../../src/schema/mutation.ts";
 import type { PartitionConfig } from "../../src/schema/types.ts";
 import type { LogRecord } from "../../storage/wal/log.ts";
@@ -34,6 +33,7 @@ import { type Committed, PartitionGhost } from "./watch_partition.ts";
 import { SplitWatch } from "./watch_split.ts";
 import type { WatchedReplica, WatchedServer } from "./watched.ts";
 import type { Machine } from "./machine.ts";
+import { ownsKey } from "../../src/schema/key_format.ts";
 
 /** What a server has just done. */
 export type Moment = "ballot" | "checkpoint" | "image" | "logGivenBack" | "subscribed";

@@ -5,8 +5,7 @@ import { equalBytes, fromUtf8 } from "../../src/base/bytes.ts";
 import { Err } from "../../src/base/errors.ts";
 import type { NodeId } from "../../src/base/ids.ts";
 import type { PhysicalOp, ReplicaEvent, Translation } from "../../src/replication/io.ts";
-import { ownsKey } from "../../src/replication/writes/ownership.ts";
-import type { WriteOp } from "../../src/replication/writes/write_op.ts";
+import type { WriteOp } from "../../storage/rows/write_op.ts";
 import { ingestIn } from "../../src/schema/ingest_body.ts";
 import type { Mutation } from "../../src/schema/mutation.ts";
 import { readBody } from "../../src/schema/mutation_body.ts";
@@ -21,6 +20,7 @@ import { takenIn } from "./taken_in.ts";
 import { bodyOps } from "./watched_translator.ts";
 import type { WatchedReplica } from "./watched.ts";
 import { payloadId } from "./watch_log.ts";
+import { ownsKey } from "../../src/schema/key_format.ts";
 
 interface Proposal {
   readonly mutation: Mutation;

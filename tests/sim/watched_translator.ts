@@ -7,7 +7,7 @@ import type {
   Translation,
   WriteTranslator,
 } from "../../src/replication/io.ts";
-import type { WriteOp } from "../../src/replication/writes/write_op.ts";
+import type { WriteOp } from "../../storage/rows/write_op.ts";
 import { ingestIn } from "../../src/schema/ingest_body.ts";
 import { readBody } from "../../src/schema/mutation_body.ts";
 
@@ -26,6 +26,10 @@ export class WatchedTranslator implements WriteTranslator {
     this.#onTranslated = onTranslated;
   }
 
+  get traits() {
+    return this.#inner.traits;
+  }
+
   reign(): void {
     this.#inner.reign?.();
   }
@@ -34,8 +38,8 @@ export class WatchedTranslator implements WriteTranslator {
     return this.#inner.isSettled !== false;
   }
 
-  get hadTransactions(): boolean {
-    return this.#inner.hadTransactions === true;
+  get needsDrain(): boolean {
+    return this.#inner.needsDrain === true;
   }
 
   translate(

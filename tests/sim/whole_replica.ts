@@ -4,7 +4,6 @@
 
 import type { Now } from "../../src/base/clock.ts";
 import { indexOf, type NodeId, type PartitionId } from "../../src/base/ids.ts";
-import { ownsKey } from "../../src/replication/writes/ownership.ts";
 import type { UnbornChild } from "../../storage/replicas/child_dir.ts";
 import type {
   RecoveredState,
@@ -28,6 +27,7 @@ import type { Env } from "./env.ts";
 import type { WatchedReplica, WatchedServer } from "./watched.ts";
 import type { WholeDisk } from "./whole_disk.ts";
 import type { HashedEngine } from "./hashed_engine.ts";
+import { ownsKey } from "../../src/schema/key_format.ts";
 
 /** What a replica needs of its server. */
 export interface WholeHome extends WatchedServer {

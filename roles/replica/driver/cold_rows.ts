@@ -3,9 +3,10 @@
 // once, so that rows which leave memory again at once do not hold it for ever. docs/internals/storage.md, "Reads beyond
 // memory".
 
-import type { WriteOp } from "../../../src/replication/writes/write_op.ts";
+import type { WriteOp } from "../../../storage/rows/write_op.ts";
 import type { Engine } from "../../../storage/engine/engine.ts";
 import type { ReplicaDriver } from "./replica_driver.ts";
+import { specOf } from "../../../storage/rows/ops.ts";
 
 /**
  * @param keys Of the rows that are looked up; not asked for while rows are in memory.
@@ -25,28 +26,5 @@ export function fetchForWrite(driver: ReplicaDriver, op: WriteOp): Promise<void>
   const { engine, guard, versions } = driver;
   if (engine === undefined) return undefined;
   const readsOld = versions?.isPlain === false || guard.envs.changes.keepsOld;
-  return fetchCold(engine, () => keysLookedUp(op, readsOld));
-}
-
-const NONE: readonly Uint8Array[] = [];
-
-/** @param readsOld The table keeps versions or values from before. */
-function keysLookedUp(op: WriteOp, readsOld: boolean): readonly Uint8Array[] {
-  switch (op.kind) {
-    case "incr":
-    case "expire":
-      return [op.key];
-    case "checkAndSet":
-      return readsOld ? [op.checkKey, op.row.key] : [op.checkKey];
-    case "checkAndMutate":
-      return readsOld ? [op.checkKey, ...op.mutations.map(({ key }) => key)] : [op.checkKey];
-    case "structure":
-      return op.keys;
-    case "put":
-      return readsOld ? op.rows.map(({ key }) => key) : NONE;
-    case "remove":
-      return readsOld ? op.keys : NONE;
-    default:
-      return NONE;
-  }
+  return fetchCold(engine, () => specOf(op).reads(op, readsOld));
 }

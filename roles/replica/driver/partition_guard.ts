@@ -6,7 +6,7 @@
 import { compareBytes, EMPTY } from "../../../src/base/bytes.ts";
 import { Err } from "../../../src/base/errors.ts";
 import { indexOf, type PartitionId } from "../../../src/base/ids.ts";
-import type { WriteOp } from "../../../src/replication/writes/write_op.ts";
+import type { WriteOp } from "../../../storage/rows/write_op.ts";
 import {
   CLOSED_TABLE,
   denial,
@@ -14,9 +14,14 @@ import {
   type Principal,
   type TableRights,
 } from "../../../src/schema/access.ts";
-import { ownsKey, ownsWrite } from "../../../src/replication/writes/ownership.ts";
+import { ownsWrite } from "../../../storage/rows/ops.ts";
 import { type DupRole, isLater, takesWrites } from "../../../src/schema/dup_records.ts";
-import { decodeKey, nextHashKey, partitionIndexOf } from "../../../src/schema/key_format.ts";
+import {
+  decodeKey,
+  nextHashKey,
+  ownsKey,
+  partitionIndexOf,
+} from "../../../src/schema/key_format.ts";
 import { NO_ENVS, type TableEnvs } from "../../../src/schema/table_envs.ts";
 import { READ_DEFAULTS, type ReadLimits } from "./reads.ts";
 import { RateThrottle, TokenBucket, type Verdict } from "./throttle.ts";

@@ -51,6 +51,7 @@ import { longTurns } from "../../../src/observe/long_turns.ts";
 import type { PeerMessage } from "../../../src/schema/messages/replica_rpc.ts";
 import type { Mutation } from "../../../src/schema/mutation.ts";
 import type { LogRecord } from "../../../storage/wal/log.ts";
+import type { WriteOp } from "../../../storage/rows/write_op.ts";
 
 /** Effects that leave the replica: towards the network, the shared log and meta. */
 export interface ReplicaDriverHost {
@@ -111,6 +112,8 @@ export interface Pull {
   cancelled: boolean;
 }
 
+type DriverEvent = ReplicaEvent<WriteOp>;
+
 /** The token of a cut is who hears of it. */
 export type CutToken = (
   answer: Extract<ReplicaEffect, { kind: "held" | "released" }>,
@@ -159,7 +162,7 @@ export class ReplicaDriver {
   /** Monotonic ms of the step whose effects are performed. */
   #stepAt = 0;
   /** A queued write that may hold the thread when it is evaluated. */
-  #heavy: WriteRequest | undefined;
+  #heavy: WriteRequest<WriteOp> | undefined;
   /** Applies in flight; two only while an apply of a replaced engine is still returning. */
   #applying = 0;
   #readable = true;
@@ -238,7 +241,7 @@ export class ReplicaDriver {
   }
 
   /** Takes one event. Events raised by its effects follow after it. */
-  deliver(event: ReplicaEvent): void {
+  deliver(event: DriverEvent): void {
     if (this.#closed) return;
     this.settled = false;
     if (event.kind === "write" && isHeavy(event.request)) this.#heavy = event.request;
@@ -527,7 +530,7 @@ export class ReplicaDriver {
     this.#onApplied({ kind: "applyFailed", reason: String(error) });
   }
 
-  #onApplied(event: ReplicaEvent): void {
+  #onApplied(event: DriverEvent): void {
     this.#applying--;
     this.deliver(event);
     if (this.#applying === 0) this.#takeQuiescent();
@@ -543,7 +546,7 @@ export class ReplicaDriver {
   async #checkpoint(effect: Extract<ReplicaEffect, { kind: "checkpoint" }>): Promise<void> {
     const { attempt } = effect;
     // 0: nothing has become durable.
-    let event: ReplicaEvent = { kind: "checkpointed", attempt, decree: 0 };
+    let event: DriverEvent = { kind: "checkpointed", attempt, decree: 0 };
     // A database whose flush fails refuses everything from then on.
     if (this.#flushRefused || this.#host.isFull(this)) return this.deliver(event);
     const savedBytes = this.replayBytes;

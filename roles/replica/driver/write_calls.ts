@@ -12,6 +12,7 @@ import type {
 } from "../../../src/replication/io.ts";
 import type { IncomingCall } from "../../../src/rpc/contract.ts";
 import type { PartitionGuard } from "./partition_guard.ts";
+import type { WriteOp } from "../../../storage/rows/write_op.ts";
 
 /** The token of a write is the call to answer. */
 export type WriteCall = IncomingCall<{ decree: number; result: Uint8Array | undefined }>;
@@ -52,12 +53,12 @@ export function answerAll(core: ReplicaMachine, now: Now): void {
 export const HEAVY_BYTES = 16 * 1024;
 
 /** Whether evaluating a write may take long: commands on data structures may touch any number of rows. */
-export function isHeavy({ op, bytes }: WriteRequest): boolean {
+export function isHeavy({ op, bytes }: WriteRequest<WriteOp>): boolean {
   return op.kind === "structure" || bytes > HEAVY_BYTES;
 }
 
 /** What a write is called: as it was asked for, or by its kind if the server has it of itself. */
-export function nameOf({ op, token }: WriteRequest, partition: PartitionId) {
+export function nameOf({ op, token }: WriteRequest<WriteOp>, partition: PartitionId) {
   const rpc = (token as Partial<WriteCall>).rpc?.name ?? op.kind;
   const about = () => {
     const name = op.kind === "structure" ? op.commands[0]?.name.toLowerCase() : undefined;

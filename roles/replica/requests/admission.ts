@@ -11,11 +11,11 @@ import { type PartitionId, partitionId, tableOf } from "../../../src/base/ids.ts
 import type { ShedReason } from "../../../src/base/shed_counts.ts";
 import type { ReplicaMachine, WriteRequest } from "../../../src/replication/io.ts";
 import type { IncomingCall } from "../../../src/rpc/contract.ts";
-import { keysOfWrite } from "../../../src/replication/writes/ownership.ts";
-import type { WriteOp } from "../../../src/replication/writes/write_op.ts";
+import { specOf } from "../../../storage/rows/ops.ts";
+import type { WriteOp } from "../../../storage/rows/write_op.ts";
 import type { Principal } from "../../../src/schema/access.ts";
 import { copyText } from "../../../src/schema/dup_records.ts";
-import { decodeKey, encodeKey, slotOfHashKey } from "../../../src/schema/key_format.ts";
+import { decodeKey, slotOfHashKey } from "../../../src/schema/key_format.ts";
 import type { LeaseGate } from "../link/control_link.ts";
 import { DelayLine } from "./delay_line.ts";
 import { LoadShedder, SHED_DETAILS } from "./load_shedder.ts";
@@ -90,7 +90,7 @@ export interface AdmissionHost {
 /** A write on its way through admission, and the stages that it has passed. */
 interface PendingWrite {
   partition: PartitionId;
-  readonly request: WriteRequest;
+  readonly request: WriteRequest<WriteOp>;
   readonly call: WriteCall;
   readonly rights: number;
   /** It has been charged to the table's rate limits. */
@@ -208,7 +208,7 @@ export class Admission {
   /** Whether a write was refused because of overload. Otherwise it is told how long it may wait in the queue. */
   #shedsWrite(
     { core, partition }: ReplicaDriver,
-    request: WriteRequest,
+    request: WriteRequest<WriteOp>,
     call: IncomingCall<never>,
     now: number,
   ): boolean {
@@ -278,7 +278,7 @@ export class Admission {
    */
   write(
     partition: PartitionId,
-    request: WriteRequest,
+    request: WriteRequest<WriteOp>,
     call: WriteCall,
     rights: number,
     isResumed = false,
@@ -313,13 +313,12 @@ export class Admission {
       write.partition = heir;
       return this.#advance(write);
     }
-    if (guard.envs.isSlotted && hidesKey(request.op)) {
+    if (guard.envs.isSlotted && specOf(request.op).creates(request.op).some(isHidden)) {
       return call.fail(Err.INVALID_ARGUMENT, HIDDEN_KEY);
     }
     if (driver.locks?.isIdle === false && driver.core.readable && driver.locks.tryLoad()) {
       const { locks } = driver;
-      const keys = keysOfWrite(request.op);
-      const isFree = () => !keys.some((key) => locks.isLocked(key));
+      const isFree = () => !specOf(request.op).isBlocked(request.op, locks);
       if (!isFree()) {
         return this.#lockWaits.add(driver, refuse, now.mono, isFree, () => this.#advance(write));
       }
@@ -347,7 +346,7 @@ export class Admission {
   }
 
   /** Hands over a write of the server's own, and turns it into a mutation at once. */
-  propose(driver: ReplicaDriver, request: WriteRequest): void {
+  propose(driver: ReplicaDriver, request: WriteRequest<WriteOp>): void {
     driver.deliver({ kind: "write", request });
     this.#host.touch(driver);
     this.#host.flush();
@@ -456,29 +455,7 @@ function shed(call: IncomingCall<never>, reason: ShedReason | undefined): boolea
 const HIDDEN_KEY =
   "Redis' clients would not find this key: the table places theirs by slots. Write it as one of them does";
 
-/** Whether a write makes what would be a string for Redis' clients, where they do not look for it. */
-function hidesKey(op: WriteOp): boolean {
-  switch (op.kind) {
-    case "put":
-      return op.rows.some(({ key }) => isHidden(key));
-    case "incr":
-      return isHidden(op.key);
-    case "checkAndSet":
-      return isHidden(op.row.key);
-    case "checkAndMutate":
-      return op.mutations.some((one) => !("remove" in one) && isHidden(one.key));
-    case "transaction": {
-      const { step } = op;
-      const parts = step.kind === "lock" ? [step.part] : step.kind === "commit" ? step.parts : [];
-      return parts.some(({ hashKey, changes }) =>
-        changes.some((one) => one.kind !== "remove" && isHidden(encodeKey(hashKey, one.sortKey)))
-      );
-    }
-    default:
-      return false;
-  }
-}
-
+/** Whether a row would be a string for Redis' clients, where they do not look for it. */
 function isHidden(key: Uint8Array): boolean {
   const { hashKey, sortKey } = decodeKey(key)!;
   return hashKey.length > 0 && sortKey.length === 0 && slotOfHashKey(hashKey) === undefined;

@@ -10,7 +10,7 @@ import { Err } from "../../../src/base/errors.ts";
 import type { PartitionId } from "../../../src/base/ids.ts";
 import type { Logger } from "../../../src/observe/logger.ts";
 import { RowsMissing } from "../../../src/replication/io.ts";
-import type { StructureOp, WantedRows } from "../../../src/replication/writes/write_op.ts";
+import type { StructureOp } from "../../../storage/rows/write_op.ts";
 import type { Handler, IncomingCall, RpcServer } from "../../../src/rpc/contract.ts";
 import { withReply } from "../../../src/rpc/with_reply.ts";
 import { isHeadKey, isUserKey } from "../../../src/schema/key_format.ts";
@@ -37,7 +37,7 @@ import type { CommandCall, Evaluate } from "../../../src/redis/evaluator/command
 import { decodeHead } from "../../../src/redis/evaluator/heads.ts";
 import type { Reply } from "../../../src/redis/evaluator/reply.ts";
 import { KeptTexts } from "../../../src/redis/evaluator/scripts/texts.ts";
-import type { Engine } from "../../../storage/engine/engine.ts";
+import type { Engine, WantedRows } from "../../../storage/engine/engine.ts";
 import {
   type Draw,
   encodeAnswers,

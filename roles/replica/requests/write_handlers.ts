@@ -6,7 +6,7 @@ import { ByteSlab } from "../../../src/base/byte_slab.ts";
 import { EMPTY } from "../../../src/base/bytes.ts";
 import { Err } from "../../../src/base/errors.ts";
 import type { WriteRequest } from "../../../src/replication/io.ts";
-import type { PutRow, WriteOp } from "../../../src/replication/writes/write_op.ts";
+import type { PutRow, WriteOp } from "../../../storage/rows/write_op.ts";
 import type { RpcServer } from "../../../src/rpc/contract.ts";
 import {
   BatchPut,
@@ -51,7 +51,7 @@ type WriteRpc<Q> = Rpc<Q, { readonly decree: number; readonly result: Uint8Array
 /** Takes a checked write for a partition, or answers it. */
 export type SubmitWrite = (
   partition: number,
-  request: WriteRequest,
+  request: WriteRequest<WriteOp>,
   call: WriteCall,
   rights: number,
 ) => void;

@@ -506,7 +506,13 @@ export class ShardInbox implements ReplicaDriverHost {
 
   #onProposal({ change, node, config, empty, table }: ConfigProposalMessage): void {
     const { partition } = config;
-    const event: ReplicaEvent = { kind: "proposal", change, node, config, count: table.splitTo };
+    const event: ReplicaEvent<never> = {
+      kind: "proposal",
+      change,
+      node,
+      config,
+      count: table.splitTo,
+    };
     const driver = this.#drivers.get(partition);
     // The member may be the last one that has the log (§11.9). Meta repeats the proposal.
     if (change === "REMOVE" && driver !== undefined && awaitsOlderLog(driver)) return;
@@ -543,7 +549,7 @@ export class ShardInbox implements ReplicaDriverHost {
   }
 
   /** Opens a stored replica or creates an empty one; the caller knows that this is allowed. */
-  #open(partition: PartitionId, event: ReplicaEvent): void {
+  #open(partition: PartitionId, event: ReplicaEvent<never>): void {
     const { shard, shardCount, sharedLog } = this.#options;
     if (this.#stopping || sharedLog.poisoned || partition % shardCount !== shard) return;
     this.replicas.open(partition, this.tables.of(partition), event);

@@ -57,7 +57,7 @@ interface Closed {
 
 /** A replica that is being opened. */
 interface Opening {
-  readonly events: ReplicaEvent[];
+  readonly events: ReplicaEvent<never>[];
   readonly done: Promise<void>;
   /** It is a child, and its group may be there already. */
   readonly isBirth?: boolean;
@@ -167,7 +167,7 @@ export class ShardReplicas {
   }
 
   /** Opens the stored replica, or creates an empty one; then hands it the event. */
-  open(partition: PartitionId, table: TableInfo | undefined, event: ReplicaEvent): void {
+  open(partition: PartitionId, table: TableInfo | undefined, event: ReplicaEvent<never>): void {
     // What is still being closed is asked for again soon.
     if (this.#stopping || this.#closing.has(partition)) return;
     const waiting = this.#opening.get(partition);
@@ -192,7 +192,7 @@ export class ShardReplicas {
   }
 
   /** Opens a child of a partition that became two; then hands it the event. */
-  bear(partition: PartitionId, isNewborn: boolean, event: ReplicaEvent): void {
+  bear(partition: PartitionId, isNewborn: boolean, event: ReplicaEvent<never>): void {
     if (this.#stopping || this.holds(partition)) return;
     const { stores, logger } = this.#options;
     const done = this.#inTurn(this.#turns, partition, () =>
@@ -229,14 +229,14 @@ export class ShardReplicas {
    *
    * @returns Whether one is.
    */
-  keepForChild(partition: PartitionId, event: ReplicaEvent): boolean {
+  keepForChild(partition: PartitionId, event: ReplicaEvent<never>): boolean {
     const waiting = this.#opening.get(partition);
     if (waiting?.isBirth !== true) return false;
     if (waiting.events.length < OPENING_EVENTS_MAX) waiting.events.push(event);
     return true;
   }
 
-  #onNotOpened(partition: PartitionId, error: unknown, event: ReplicaEvent): void {
+  #onNotOpened(partition: PartitionId, error: unknown, event: ReplicaEvent<never>): void {
     const { stores, logger, onChange } = this.#options;
     this.#opening.delete(partition);
     logger.error("Cannot open a replica", { ...nameOf(partition), error: String(error) });

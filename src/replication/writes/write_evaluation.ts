@@ -3,19 +3,41 @@
 // once" (§16).
 
 import { Err, type ErrorCode } from "../../base/errors.ts";
-import { type PhysicalOp, RowsMissing, type Translation, type WriteRequest } from "../io.ts";
+import {
+  type Capability,
+  type GroupView,
+  type PhysicalOp,
+  RowsMissing,
+  type Translation,
+  type WriteRequest,
+} from "../io.ts";
 import type { PendingWrites } from "./pending_writes.ts";
 import type { PendingReply } from "../window/prepare_list.ts";
 import { mayContinue } from "../../schema/access.ts";
-import { encode } from "../../schema/codec/codec.ts";
-import { transactionResult } from "../../schema/messages/transaction_records.ts";
 import { note, type ReplicaState } from "../state.ts";
-import { isLockedOut, stepRefusal } from "../transactions.ts";
+import { groupCheck } from "../group_check.ts";
 
-const LOCKED_OUT: Translation = {
-  error: Err.OK,
-  result: encode(transactionResult, { state: "locked", part: 0, index: 0, values: [] }),
-};
+/** See {@link GroupView}. */
+class Group implements GroupView {
+  constructor(readonly s: ReplicaState) {}
+
+  get isDraining(): boolean {
+    return this.s.hold !== undefined || this.s.now < this.s.primary!.drainsUntil;
+  }
+
+  membersSupport(capability: Capability): boolean | undefined {
+    const { primary, incarnations } = this.s;
+    let isKnown = true;
+    for (const node of primary!.secondaries.keys()) {
+      const said = primary!.parts.get(node);
+      if (said === undefined || said.incarnation !== incarnations.get(node)) {
+        isKnown = false;
+        groupCheck(this.s, node);
+      } else if (!said[capability]) return false;
+    }
+    return isKnown || undefined;
+  }
+}
 
 /** Says that a write was certainly not done. */
 export function refusal(request: WriteRequest, error: ErrorCode) {
@@ -35,15 +57,9 @@ export function translated(
   pending: PendingWrites,
   ops: PhysicalOp[],
 ): Translation | undefined {
-  if (request.op.kind === "transaction") {
-    const { step } = request.op;
-    if (isLockedOut(s, step)) return LOCKED_OUT;
-    const refused = stepRefusal(s, step);
-    if (refused !== undefined) {
-      s.out.push(refusal(request, refused));
-      return undefined;
-    }
-  }
+  const checked = s.translator.traits.precheck(request.op, new Group(s));
+  if (typeof checked === "number") return void s.out.push(refusal(request, checked));
+  if (checked !== undefined) return checked;
   const before = ops.length;
   try {
     const translation = s.translator.translate(request.op, timestampUs, pending, ops);
@@ -69,7 +85,7 @@ export function translated(
  * or a sequence that was another operation's, gets the answer for an unknown session. A write that has
  * overtaken the one it follows is refused (§16.7).
  *
- * @param fingerprint Of the operation (fingerprint.ts).
+ * @param fingerprint Of the operation.
  */
 export function answeredFromWindow(
   s: ReplicaState,

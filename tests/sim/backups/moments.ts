@@ -11,9 +11,8 @@ import {
   type ShelfEntry,
 } from "../../../src/backup/restore_plan.ts";
 import { SILENT } from "../../../src/observe/logger.ts";
-import { ownsKey } from "../../../src/replication/writes/ownership.ts";
 import type { BackupManifest, BackupPart } from "../../../src/schema/backup_records.ts";
-import { decodeKey, encodeKey } from "../../../src/schema/key_format.ts";
+import { decodeKey, encodeKey, ownsKey } from "../../../src/schema/key_format.ts";
 import { archivedIn, type LogHold, withHold } from "../../../src/schema/log_hold.ts";
 import { LOG_BEGIN, type LogBase } from "../../../src/schema/log_position.ts";
 import { encodeMutation, type Mutation } from "../../../src/schema/mutation.ts";

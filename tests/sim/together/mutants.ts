@@ -49,7 +49,7 @@ export const TOGETHER_MUTANTS: readonly Mutant[] = [
       "",
     ]],
     also: {
-      file: "src/replication/writes/ownership.ts",
+      file: "storage/rows/transaction_steps.ts",
       edits: [["      return [step.hashKey];", "      return [];"]],
     },
   },
@@ -112,10 +112,10 @@ export const TOGETHER_MUTANTS: readonly Mutant[] = [
   },
   {
     name: "M270 the sweeper removes rows of a locked hash key",
-    file: "storage/rows/translate.ts",
+    file: "storage/rows/evaluate.ts",
     together: true,
     transactions: true,
-    edits: [["if (this.locks.isLocked(key)) return false;", ""]],
+    edits: [["if (context.state.locks.isLocked(key)) return false;", ""]],
   },
   {
     name: "M271 all absent keys have the same version",
@@ -147,10 +147,10 @@ export const TOGETHER_MUTANTS: readonly Mutant[] = [
   },
   {
     name: "M275 a version check sees expiry only in whole seconds",
-    file: "storage/rows/translate.ts",
+    file: "storage/rows/write_context.ts",
     together: true,
     transactions: true,
-    edits: [["expiresAtMs * 1000 > scope.timestampUs", "!isExpired(stored, scope.nowSeconds)"]],
+    edits: [["expiresAtMs * 1000 > this.timestampUs", "!isExpired(stored, this.nowSeconds)"]],
   },
   {
     name: "M276 a restore discards the open locks of committed transactions",

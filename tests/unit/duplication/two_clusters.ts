@@ -29,7 +29,7 @@ import {
 } from "../../../src/duplication/target.ts";
 import { rowNumbers, type StoredRow, sumOf, toRange } from "../../../src/duplication/walk.ts";
 import type { PhysicalOp } from "../../../src/replication/io.ts";
-import type { MergeOp, WriteOp } from "../../../src/replication/writes/write_op.ts";
+import type { MergeOp, WriteOp } from "../../../storage/rows/write_op.ts";
 import { decode } from "../../../src/schema/codec/codec.ts";
 import { type DupRole, isFellow, takesWrites } from "../../../src/schema/dup_records.ts";
 import {

@@ -15,7 +15,7 @@ import {
   type ReplicaSettings,
 } from "../../../src/replication/io.ts";
 import { ReplicaCore } from "../../../src/replication/replica.ts";
-import type { WriteOp } from "../../../src/replication/writes/write_op.ts";
+import type { WriteOp } from "../../../storage/rows/write_op.ts";
 import type { ConfigChange, PartitionConfig } from "../../../src/schema/types.ts";
 import type { Mutation } from "../../../src/schema/mutation.ts";
 import type { PeerMessage } from "../../../src/schema/messages/replica_rpc.ts";

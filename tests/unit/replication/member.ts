@@ -11,9 +11,10 @@ import type {
   WriteTranslator,
 } from "../../../src/replication/io.ts";
 import type { ReplicaCore } from "../../../src/replication/replica.ts";
-import type { WriteOp } from "../../../src/replication/writes/write_op.ts";
+import type { WriteOp } from "../../../storage/rows/write_op.ts";
 import { decodeMutation, type Mutation } from "../../../src/schema/mutation.ts";
 import { readBody } from "../../../src/schema/mutation_body.ts";
+import { WRITE_TRAITS } from "../../../storage/rows/ops.ts";
 
 export type LogRecord = Extract<ReplicaEffect, { kind: "append" }>["record"];
 
@@ -47,7 +48,9 @@ export class Member implements WriteTranslator {
 
   /** Whether no transaction over several hash keys is open, and whether there was one. */
   isSettled = true;
-  hadTransactions = false;
+  needsDrain = false;
+
+  readonly traits = WRITE_TRAITS;
 
   constructor(readonly name: string) {}
 

@@ -187,7 +187,7 @@ Deno.test("A learner from before a split gets an image, also where the cache lea
 Deno.test("A backup that waits for open transactions lets no write pass the cut of a split", () => {
   const group = stuck();
   const { applied } = group.core("A");
-  Object.assign(group.member("A"), { isSettled: false, hadTransactions: true });
+  Object.assign(group.member("A"), { isSettled: false, needsDrain: true });
   group.step("A", { kind: "hold", cut: 1, holdMs: 300, token: 1 });
   put(group, "child", 1);
   group.run();

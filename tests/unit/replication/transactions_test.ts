@@ -3,7 +3,7 @@
 import assert from "node:assert/strict";
 import { utf8 } from "../../../src/base/bytes.ts";
 import { Err } from "../../../src/base/errors.ts";
-import type { TransactionStep, WriteOp } from "../../../src/replication/writes/write_op.ts";
+import type { TransactionStep, WriteOp } from "../../../storage/rows/write_op.ts";
 import { formed, type Group } from "./group.ts";
 
 const HOLD_MS = 300;
@@ -71,7 +71,7 @@ Deno.test("A transaction is staged only when every member has said that it knows
 Deno.test("Writes are held for a cut when no transaction is open, and none begins before", () => {
   const group = formed();
   const member = group.member("A");
-  Object.assign(member, { isSettled: false, hadTransactions: true });
+  Object.assign(member, { isSettled: false, needsDrain: true });
   group.step("A", { kind: "hold", cut: 1, holdMs: HOLD_MS, token: 1 });
   group.pass(50);
   assert.equal(answer(group), undefined, "a transaction is open");

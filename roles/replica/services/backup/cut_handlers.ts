@@ -14,7 +14,7 @@ type Held = ResponseOf<typeof HoldWrites>["held"][number];
 /** What cuts need of a shard. */
 export interface CutHost {
   /** @returns False if the partition has no open replica here. */
-  readonly deliver: (partition: PartitionId, event: ReplicaEvent) => boolean;
+  readonly deliver: (partition: PartitionId, event: ReplicaEvent<never>) => boolean;
   /** Partitions of its table, for one that has no own count. */
   readonly countOf: (partition: PartitionId) => number;
   /** Whether the lease is valid at this moment. */

@@ -3,7 +3,6 @@
 // docs/develop/bulk-load.md, "Loading".
 
 import { crc32 } from "../../../../src/base/crc.ts";
-import { ownsKey } from "../../../../src/replication/writes/ownership.ts";
 import type { BulkPart, BulkTable } from "../../../../src/schema/bulk_records.ts";
 import { diskFiles } from "../../../../storage/fs/disk_files.ts";
 import { diskSpaceOf } from "../../../../storage/fs/disk_space.ts";
@@ -19,6 +18,7 @@ import { type ObjectStore, StoreProblem } from "../../../../storage/objects/obje
 import { sha256Hex } from "../../../../storage/objects/record_text.ts";
 import type { BytePace } from "../../../../src/base/byte_pace.ts";
 import { type CallContext, endsWith, Thread } from "../../../process/thread.ts";
+import { ownsKey } from "../../../../src/schema/key_format.ts";
 
 /** What is fetched, and for which replica. */
 export interface PartJob {

@@ -8,7 +8,7 @@ import { StoreError } from "../../../../src/base/errors.ts";
 import { type Ballot, indexOf, type PartitionId } from "../../../../src/base/ids.ts";
 import { sourcesFor } from "../../../../src/duplication/heard.ts";
 import type { WriteRequest } from "../../../../src/replication/io.ts";
-import type { WriteOp } from "../../../../src/replication/writes/write_op.ts";
+import type { WriteOp } from "../../../../storage/rows/write_op.ts";
 import { takesWrites } from "../../../../src/schema/dup_records.ts";
 import { USER_KEYS_END, USER_KEYS_START } from "../../../../src/schema/key_format.ts";
 import { secondsSince2016 } from "../../../../src/schema/value_format.ts";
@@ -25,7 +25,7 @@ export interface AdopterHost {
   readonly clock: Clock;
   readonly drivers: ReadonlyMap<PartitionId, ReplicaDriver>;
   readonly leads: (driver: ReplicaDriver) => boolean;
-  readonly propose: (driver: ReplicaDriver, request: WriteRequest) => void;
+  readonly propose: (driver: ReplicaDriver, request: WriteRequest<WriteOp>) => void;
   readonly pause: (ms: number) => Promise<void>;
 }
 

@@ -13,13 +13,14 @@ import type { ReplicaDriver } from "../../driver/replica_driver.ts";
 import { written } from "./adopter.ts";
 import { answerWith } from "./dup_receiver.ts";
 import type { StreamLink } from "./stream_link.ts";
+import type { WriteOp } from "../../../../storage/rows/write_op.ts";
 
 /** What it needs of its shard. */
 export interface CompareHost {
   readonly clock: Clock;
   readonly drivers: ReadonlyMap<PartitionId, ReplicaDriver>;
   readonly leads: (driver: ReplicaDriver) => boolean;
-  readonly propose: (driver: ReplicaDriver, request: WriteRequest) => void;
+  readonly propose: (driver: ReplicaDriver, request: WriteRequest<WriteOp>) => void;
   /** The streams of a partition for a duplication; none while nothing is shipped. */
   readonly linksOf: (partition: PartitionId, dup: number) => readonly StreamLink[];
 }

@@ -10,7 +10,7 @@ import type { Place } from "../../../../src/duplication/heard.ts";
 import { isAnother, type Question, RangeJudge } from "../../../../src/duplication/target.ts";
 import type { StoredRow } from "../../../../src/duplication/walk.ts";
 import type { WriteRequest } from "../../../../src/replication/io.ts";
-import type { MergeOp } from "../../../../src/replication/writes/write_op.ts";
+import type { MergeOp, WriteOp } from "../../../../storage/rows/write_op.ts";
 import type { IncomingCall, RpcServer } from "../../../../src/rpc/contract.ts";
 import { decode } from "../../../../src/schema/codec/codec.ts";
 import { type DupRole, takesWrites } from "../../../../src/schema/dup_records.ts";
@@ -51,7 +51,7 @@ export interface ReceiverHost {
   ) => ReplicaDriver | undefined;
   /** It leads, and its lease is valid. */
   readonly leads: (driver: ReplicaDriver) => boolean;
-  readonly propose: (driver: ReplicaDriver, request: WriteRequest) => void;
+  readonly propose: (driver: ReplicaDriver, request: WriteRequest<WriteOp>) => void;
   /** Nothing that was written here is still on its way to a cluster, or will be before a switch. */
   readonly isQuiet: (partition: PartitionId, cluster: number) => boolean;
   /** Deletes of a partition wait until others say that nothing older will come. */

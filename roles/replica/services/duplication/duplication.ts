@@ -26,6 +26,7 @@ import { RoleKeeper } from "./role_keeper.ts";
 import type { DupCounters } from "./stream_link.ts";
 import { Shipper, type ShipperOptions, type StreamSeries } from "./shipper.ts";
 import { type TakenSeries, type TakerHost, WriteTaker } from "./write_taker.ts";
+import type { WriteOp } from "../../../../storage/rows/write_op.ts";
 
 /** What it needs of its shard. */
 export interface DuplicationOptions {
@@ -83,7 +84,7 @@ export class Duplication {
       ...options,
       tableOf: (partition: PartitionId) => tables.of(partition),
       leads: ({ core }: ReplicaDriver) => core.readable && lease.heldAt(clock.now()),
-      propose: (driver: ReplicaDriver, write: WriteRequest) => {
+      propose: (driver: ReplicaDriver, write: WriteRequest<WriteOp>) => {
         // Its rows were looked at, or sent, before the partition became two.
         if (driver.guard.ownsWrite(write.op)) return admission.propose(driver, write);
         (write.token as WriteCall).fail(Err.PARENT_PARTITION_MISUSED);

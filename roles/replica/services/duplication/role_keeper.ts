@@ -14,6 +14,7 @@ import type { TableInfo } from "../../../../src/schema/types.ts";
 import { readRole } from "../../../../storage/rows/dup_rows.ts";
 import type { ReplicaDriver } from "../../driver/replica_driver.ts";
 import type { WriteCall } from "../../driver/write_calls.ts";
+import type { WriteOp } from "../../../../storage/rows/write_op.ts";
 
 /** What it needs of its shard. */
 export interface RoleHost {
@@ -21,7 +22,7 @@ export interface RoleHost {
   readonly drivers: ReadonlyMap<PartitionId, ReplicaDriver>;
   readonly tableOf: (partition: PartitionId) => TableInfo | undefined;
   readonly leads: (driver: ReplicaDriver) => boolean;
-  readonly propose: (driver: ReplicaDriver, request: WriteRequest) => void;
+  readonly propose: (driver: ReplicaDriver, request: WriteRequest<WriteOp>) => void;
   readonly after: (ms: number, run: () => void) => void;
 }
 

@@ -48,6 +48,7 @@ import { positionOf } from "../../copies/changes.ts";
 import type { OriginalTable } from "./original_target.ts";
 import type { PeerPartitions } from "./peer_table.ts";
 import { type DupCounters, StreamLink } from "./stream_link.ts";
+import type { WriteOp } from "../../../../storage/rows/write_op.ts";
 
 /** What a shipper needs of its shard. */
 export interface ShipperOptions {
@@ -68,7 +69,7 @@ export interface ShipperOptions {
   readonly roleDecree: (partition: PartitionId) => number;
   readonly fateOf: DupReceiver["fateOf"];
   readonly counters: DupCounters;
-  readonly propose: (driver: ReplicaDriver, request: WriteRequest) => void;
+  readonly propose: (driver: ReplicaDriver, request: WriteRequest<WriteOp>) => void;
 }
 
 /** A table of another cluster, for all partitions that ship to it. */
@@ -123,7 +124,7 @@ export interface StreamSeries {
 }
 
 /** Moves the time of a partition on. */
-function emptyWrite(): WriteRequest {
+function emptyWrite(): WriteRequest<WriteOp> {
   const token = { reply: () => {}, fail: () => {} };
   return { token, op: { kind: "empty" }, session: 0, sequence: 0, answeredBelow: 0, bytes: 1 };
 }

@@ -37,6 +37,7 @@ import type { PeerPartitions } from "./peer_table.ts";
 import { checkedRows } from "./row_packing.ts";
 import { refusedOf } from "./set_aside.ts";
 import type { Json } from "../../../rows/json_values.ts";
+import type { WriteOp } from "../../../../storage/rows/write_op.ts";
 
 /** What the taker needs of its shard. */
 export interface TakerHost {
@@ -51,7 +52,7 @@ export interface TakerHost {
   ) => ReplicaDriver | undefined;
   /** It leads, and its lease is valid. */
   readonly leads: (driver: ReplicaDriver) => boolean;
-  readonly propose: (driver: ReplicaDriver, request: WriteRequest) => void;
+  readonly propose: (driver: ReplicaDriver, request: WriteRequest<WriteOp>) => void;
   /** Whether the table of a partition takes writes of a cluster that speaks the other protocol. */
   readonly takesFrom: (partition: PartitionId, cluster: number) => boolean;
   /** Whether what can never be taken of that cluster is put aside, so that the rest comes. */

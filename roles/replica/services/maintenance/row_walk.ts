@@ -9,6 +9,7 @@ import { USER_KEYS_END, USER_KEYS_START } from "../../../../src/schema/key_forma
 import type { Engine, Entry } from "../../../../storage/engine/engine.ts";
 import type { ReplicaDriver } from "../../driver/replica_driver.ts";
 import { type ShardHost, shareOf } from "../../service.ts";
+import type { WriteOp } from "../../../../storage/rows/write_op.ts";
 
 /** What a walker is made from. */
 export interface WalkOptions {
@@ -20,7 +21,7 @@ export interface WalkOptions {
   /** Whether writes may be proposed now: the lease holds, nothing stops. */
   readonly mayWrite: () => boolean;
   /** Hands a write to a replica, as a client's. */
-  readonly submit: (driver: ReplicaDriver, request: WriteRequest) => void;
+  readonly submit: (driver: ReplicaDriver, request: WriteRequest<WriteOp>) => void;
 }
 
 /** What a walker finds in its shard. */

@@ -12,7 +12,7 @@ import {
   type TableId,
   tableOf,
 } from "../../../../src/base/ids.ts";
-import type { Amendment } from "../../../../src/replication/writes/write_op.ts";
+import type { Amendment } from "../../../../storage/rows/write_op.ts";
 import { decode } from "../../../../src/schema/codec/codec.ts";
 import { type RulePass, rulePass } from "../../../../src/schema/rule_pass.ts";
 import { timestampUsOf } from "../../../../src/schema/value_format.ts";

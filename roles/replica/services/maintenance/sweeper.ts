@@ -7,7 +7,7 @@
 import { latin } from "../../../../src/base/bytes.ts";
 import { formatPartition, type PartitionId } from "../../../../src/base/ids.ts";
 import type { Metrics } from "../../../../src/observe/metrics.ts";
-import type { WriteOp } from "../../../../src/replication/writes/write_op.ts";
+import type { WriteOp } from "../../../../storage/rows/write_op.ts";
 import { decode } from "../../../../src/schema/codec/codec.ts";
 import { multiRemoveResult } from "../../../../src/schema/messages/client_rpc.ts";
 import { secondsSince2016 } from "../../../../src/schema/value_format.ts";

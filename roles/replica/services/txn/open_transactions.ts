@@ -7,7 +7,7 @@ import { EMPTY } from "../../../../src/base/bytes.ts";
 import { Err, StoreError } from "../../../../src/base/errors.ts";
 import { formatPartition, type PartitionId } from "../../../../src/base/ids.ts";
 import type { Logger } from "../../../../src/observe/logger.ts";
-import type { TransactionStep } from "../../../../src/replication/writes/write_op.ts";
+import type { TransactionStep } from "../../../../storage/rows/write_op.ts";
 import type { RpcClient } from "../../../../src/rpc/contract.ts";
 import { decode } from "../../../../src/schema/codec/codec.ts";
 import { encodeKey } from "../../../../src/schema/key_format.ts";

@@ -3,7 +3,7 @@
 
 import type { Clock } from "../../../../src/base/clock.ts";
 import { Err, StoreError } from "../../../../src/base/errors.ts";
-import type { TransactionStep } from "../../../../src/replication/writes/write_op.ts";
+import type { TransactionStep } from "../../../../storage/rows/write_op.ts";
 import type { IncomingCall, RpcServer } from "../../../../src/rpc/contract.ts";
 import { HASH_KEY_BYTES_MAX } from "../../../../src/schema/key_format.ts";
 import { CHECK_TYPES } from "../../../../src/schema/messages/client_rpc.ts";

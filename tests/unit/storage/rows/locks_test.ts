@@ -4,7 +4,7 @@ import assert from "node:assert/strict";
 import { Buffer } from "node:buffer";
 import { EMPTY, fromUtf8, utf8 } from "../../../../src/base/bytes.ts";
 import { type PhysicalOp, RowsMissing } from "../../../../src/replication/io.ts";
-import type { TransactionStep, WriteOp } from "../../../../src/replication/writes/write_op.ts";
+import type { TransactionStep, WriteOp } from "../../../../storage/rows/write_op.ts";
 import { decode } from "../../../../src/schema/codec/codec.ts";
 import { encodeKey } from "../../../../src/schema/key_format.ts";
 import {

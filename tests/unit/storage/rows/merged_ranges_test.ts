@@ -4,13 +4,13 @@ import assert from "node:assert/strict";
 import { compareBytes, EMPTY, fromUtf8, utf8 } from "../../../../src/base/bytes.ts";
 import { Prng } from "../../../../src/base/prng.ts";
 import { RowsMissing } from "../../../../src/replication/io.ts";
-import type { WantedRows } from "../../../../src/replication/writes/write_op.ts";
 import { encodeKey } from "../../../../src/schema/key_format.ts";
 import { encodeValue } from "../../../../src/schema/value_format.ts";
 import type { Evaluate } from "../../../../src/redis/evaluator/command.ts";
 import { evaluate } from "../../../../src/redis/evaluator/command_table.ts";
 import { encodeHead, memberKey } from "../../../../src/redis/evaluator/heads.ts";
 import { type SceneRows, StructureScene } from "../../../../storage/rows/structure_scene.ts";
+import type { WantedRows } from "../../../../storage/engine/engine.ts";
 
 const HASH_KEY = new Uint8Array([0x61]);
 const NAMES = 40;

@@ -5,7 +5,7 @@ import fc from "fast-check";
 import { fromUtf8, toHex, utf8 } from "../../../../src/base/bytes.ts";
 import { Err } from "../../../../src/base/errors.ts";
 import type { PhysicalOp, Translation } from "../../../../src/replication/io.ts";
-import type { WriteOp } from "../../../../src/replication/writes/write_op.ts";
+import type { WriteOp } from "../../../../storage/rows/write_op.ts";
 import {
   checkResult,
   incrResult,

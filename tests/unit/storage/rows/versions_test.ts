@@ -6,7 +6,7 @@ import { Err } from "../../../../src/base/errors.ts";
 import { wins } from "../../../../src/duplication/merge.ts";
 import { seenBySource } from "../../../../src/duplication/target.ts";
 import type { PhysicalOp, Translation } from "../../../../src/replication/io.ts";
-import type { MergeOp, WriteOp } from "../../../../src/replication/writes/write_op.ts";
+import type { MergeOp, WriteOp } from "../../../../storage/rows/write_op.ts";
 import { decode } from "../../../../src/schema/codec/codec.ts";
 import { type DupRole, isLater, takesWrites } from "../../../../src/schema/dup_records.ts";
 import { encodeKey } from "../../../../src/schema/key_format.ts";

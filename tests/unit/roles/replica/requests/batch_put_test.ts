@@ -3,7 +3,7 @@
 import assert from "node:assert/strict";
 import { utf8 } from "../../../../../src/base/bytes.ts";
 import { Err } from "../../../../../src/base/errors.ts";
-import { ownsWrite } from "../../../../../src/replication/writes/ownership.ts";
+import { ownsWrite } from "../../../../../storage/rows/ops.ts";
 import { BatchPut, Ttl } from "../../../../../src/schema/messages/client_rpc.ts";
 import { RowBlock } from "../../../../../src/schema/codec/row_block.ts";
 import { encodeKey, partitionIndexOfKey } from "../../../../../src/schema/key_format.ts";

@@ -3,8 +3,7 @@
 import assert from "node:assert/strict";
 import { EMPTY, utf8 } from "../../../../../src/base/bytes.ts";
 import { Err } from "../../../../../src/base/errors.ts";
-import { fingerprintOf } from "../../../../../src/replication/writes/fingerprint.ts";
-import { keysOfWrite, ownsWrite } from "../../../../../src/replication/writes/ownership.ts";
+import { fingerprintOf, ownsWrite, specOf } from "../../../../../storage/rows/ops.ts";
 import { decode } from "../../../../../src/schema/codec/codec.ts";
 import { encodeKey, partitionIndexOfKey } from "../../../../../src/schema/key_format.ts";
 import {
@@ -78,6 +77,6 @@ Deno.test("expire belongs to its key's partition, waits for locks, and has a fin
   const op = { kind: "expire", key, expireTs: 7 } as const;
   const owners = [0, 1, 2, 3].filter((index) => ownsWrite(op, index, 4));
   assert.deepEqual(owners, [partitionIndexOfKey(key, 4)]);
-  assert.deepEqual(keysOfWrite(op), [key]);
+  assert.deepEqual(specOf(op).keys(op), [key]);
   assert.notEqual(fingerprintOf(op), fingerprintOf({ ...op, expireTs: 8 }));
 });

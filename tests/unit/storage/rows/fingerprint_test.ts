@@ -3,8 +3,8 @@
 import assert from "node:assert/strict";
 import fc from "fast-check";
 import { toHex, utf8 } from "../../../../src/base/bytes.ts";
-import { fingerprintOf } from "../../../../src/replication/writes/fingerprint.ts";
-import type { WriteOp } from "../../../../src/replication/writes/write_op.ts";
+import type { WriteOp } from "../../../../storage/rows/write_op.ts";
+import { fingerprintOf } from "../../../../storage/rows/ops.ts";
 
 const key = utf8("k");
 const row = { key, value: utf8("v"), expireTs: 0 };

@@ -2,8 +2,8 @@
 
 import assert from "node:assert/strict";
 import { EMPTY, utf8 } from "../../../../src/base/bytes.ts";
-import { ownsWrite } from "../../../../src/replication/writes/ownership.ts";
-import type { WriteOp } from "../../../../src/replication/writes/write_op.ts";
+import { ownsWrite } from "../../../../storage/rows/ops.ts";
+import type { WriteOp } from "../../../../storage/rows/write_op.ts";
 import { encodeKey, partitionIndexOf } from "../../../../src/schema/key_format.ts";
 
 function keyOf(index: number): Uint8Array {

@@ -1,15 +1,17 @@
-// The logical writes a primary accepts, before translation into physical operations.
+// The logical writes a primary accepts, before translation into physical operations. Each kind has an entry in ops.ts.
 
-import type { DupRole } from "../../schema/dup_records.ts";
-import type { CheckType } from "../../schema/messages/client_rpc.ts";
-import type { DupPosition, DupSource, SeenUntil } from "../../schema/messages/dup_rpc.ts";
-import type { RulePass } from "../../schema/rule_pass.ts";
+import type { DupRole } from "../../src/schema/dup_records.ts";
+import type { CheckType } from "../../src/schema/messages/client_rpc.ts";
+import type { DupPosition, DupSource, SeenUntil } from "../../src/schema/messages/dup_rpc.ts";
+import type { RulePass } from "../../src/schema/rule_pass.ts";
 import type {
   TransactionName,
   TransactionPart,
   TransactionParty,
   TransactionVoter,
-} from "../../schema/messages/transaction_records.ts";
+} from "../../src/schema/messages/transaction_records.ts";
+import type { Evaluate } from "../../src/redis/evaluator/command.ts";
+import type { WantedRows } from "../engine/engine.ts";
 
 /** A key and its new value; `expireTs` in seconds since 2016, 0 = never. */
 export interface PutRow {
@@ -42,8 +44,8 @@ export interface StructureOp {
   readonly keys: readonly Uint8Array[];
   readonly commands: readonly { readonly name: string; readonly args: readonly Uint8Array[] }[];
   readonly watched: readonly { readonly key: Uint8Array; readonly version: number }[];
-  /** An `Evaluate` of src/redis/evaluator/command.ts, for the translator. */
-  readonly evaluate: (scene: never, call: never) => unknown;
+  /** Passed in because the server loads the Redis commands only when they are first used. */
+  readonly evaluate: Evaluate;
   /** Hears which rows of one hash key have to be read first. */
   readonly want: (rows: WantedRows) => void;
   /** Whether a row that is on the disk only is fetched first, so that the commands begin again. @default it is read at once */
@@ -52,16 +54,6 @@ export interface StructureOp {
   readonly draw: { seed?: string };
   /** The client sends what scripts publish. */
   readonly mayPublish: boolean;
-}
-
-/** Rows between two raw keys of one hash key, from one end on. */
-export interface WantedRows {
-  /** Inclusive. */
-  readonly from: Uint8Array;
-  /** Exclusive. */
-  readonly to: Uint8Array;
-  readonly reverse: boolean;
-  readonly count: number;
 }
 
 export type WriteOp =
@@ -109,6 +101,9 @@ export type WriteOp =
     readonly pass: RulePass;
   }
   | { readonly kind: "transaction"; readonly step: TransactionStep };
+
+/** The operation of one kind. */
+export type OpOf<Kind extends WriteOp["kind"]> = Extract<WriteOp, { kind: Kind }>;
 
 /** What a partition does for a transaction over several hash keys (docs/internals/transactions.md). */
 export type TransactionStep =
