@@ -3,6 +3,7 @@
 
 import { parsePartition, tableOf } from "../../src/base/ids.ts";
 import { Err, StoreError } from "../../src/base/errors.ts";
+import { SHARD_PREFIX } from "../../src/base/frozen_texts.ts";
 import type { Admin } from "../../src/client/mod.ts";
 import { type RemoteCommands, wrong } from "../server/remote_commands.ts";
 
@@ -47,7 +48,7 @@ export async function compactionsOf(
   const output = await admin.remoteCommand(node, "compaction", []);
   const states: ReplicaCompaction[] = [];
   for (const line of output.split("\n")) {
-    const [gpid = "", state = "", ...rest] = line.replace(/^shard \d+: /, "").split(" ");
+    const [gpid = "", state = "", ...rest] = line.replace(SHARD_PREFIX, "").split(" ");
     const partition = parsePartition(gpid);
     if (partition === undefined || tableOf(partition) !== tableId) continue;
     states.push({ node, gpid, state, detail: rest.join(" ") });

@@ -82,7 +82,7 @@ export async function writeTree(
   const top = nodes.find(({ path }) => path === CLUSTER_PATH);
   if (top === undefined) throw new Error(`The state has no "${CLUSTER_PATH}"`);
   const mismatch = clusterMismatch(top.value, cluster);
-  if (mismatch !== undefined) throw new Error(mismatch.replace("The store", "The state"));
+  if (mismatch !== undefined) throw new Error(mismatch);
   const epoch = await elect(coordinator);
   const old = await readTree(coordinator);
   const isStarted = old.some(({ path }) => path === CLUSTER_PATH);

@@ -6,6 +6,7 @@ import { Err, StoreError } from "../../src/base/errors.ts";
 import type { Logger } from "../../src/observe/logger.ts";
 import type { IncomingCall, RpcServer } from "../../src/rpc/contract.ts";
 import { indexOf } from "../../src/base/ids.ts";
+import { PROXY_REFUSAL } from "../../src/base/frozen_texts.ts";
 import { COMMIT } from "../process/commit.ts";
 import { ServerInfo } from "../../src/schema/messages/client_rpc.ts";
 import { ClusterInfo, CreateTable, QueryConfig } from "../../src/schema/messages/meta_rpc.ts";
@@ -199,7 +200,9 @@ export function serveProxy(server: RpcServer, proxy: Proxy, facts: ProxyFacts): 
   };
   const { address, version, startedAt, httpPort } = facts;
   const names = proxy.clusters.map(({ name, metas }) => `${name} at ${metas.join(",")}`);
-  const elsewhere = `A proxy only says where tables are; ask a cluster itself: ${names.join("; ")}`;
+  const elsewhere = `${PROXY_REFUSAL} only says where tables are; ask a cluster itself: ${
+    names.join("; ")
+  }`;
   for (const [code, rpc] of RPC_BY_CODE) {
     if (code < META_CODES) continue;
     // It touches nothing here. Administrators of a cluster are users here, and hear where to ask.

@@ -4,6 +4,7 @@
 
 import nodeProcess from "node:process";
 import { Err, StoreError } from "../../src/base/errors.ts";
+import { SERVER_FIELDS, UNKNOWN_COMMAND } from "../../src/base/frozen_texts.ts";
 import type { LiveSettings } from "../../src/config/live.ts";
 import { suggestion } from "../../src/config/suggest.ts";
 import { STORE_FINE } from "../../src/schema/messages/backup_admin_rpc.ts";
@@ -280,13 +281,13 @@ export async function runRemote(
 /** For a command that is not among `names`; says what may have been meant. */
 export function unknownCommand(name: string, names: readonly string[]): StoreError {
   const instead = Object.hasOwn(INSTEAD, name) ? INSTEAD[name] : undefined;
-  if (instead !== undefined) return wrong(`Unknown command "${name}"; instead: ${instead}`);
+  if (instead !== undefined) return wrong(`${UNKNOWN_COMMAND} "${name}"; instead: ${instead}`);
   const known = [...names, "help"].toSorted();
   const hint = suggestion(name, known) || `: expected one of ${known.join(", ")}`;
-  return wrong(`Unknown command "${name}"${hint}`);
+  return wrong(`${UNKNOWN_COMMAND} "${name}"${hint}`);
 }
 
 /** Processor time in the answer to `server-stat`, ms; NaN = it has none. */
 export function processorMsOf(stat: string): number {
-  return 1000 * Number(/processor ([\d.]+) s/.exec(stat)?.[1]);
+  return 1000 * Number(SERVER_FIELDS.cpuSeconds.exec(stat)?.[1]);
 }

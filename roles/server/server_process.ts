@@ -4,6 +4,7 @@
 //   {"ready":"replica","address":"127.0.0.1:34801"}     (--log-format json)
 
 import { threadMemory } from "../../src/base/memory_budget.ts";
+import { AssertionError } from "../../src/base/assert.ts";
 import type { ServerRole } from "../../src/config/group.ts";
 import { roleHelp } from "../../src/config/help.ts";
 import { LiveSettings } from "../../src/config/live.ts";
@@ -180,9 +181,10 @@ function clusterOf(role: ServerRole, { process, proxyServer }: Settings): string
   return role === "proxy" ? [...proxyServer.clusters.keys()].join(",") : process.cluster;
 }
 
-/** A directory in use or a taken port is no bug: its message says all there is. */
+/** Whether the message is enough, as for a port that is in use. A bug is logged with its stack. */
 function isExpected(error: unknown): error is Error {
-  return error instanceof Error && error.message.startsWith("Cannot ");
+  const bugs = [AssertionError, TypeError, RangeError, ReferenceError, SyntaxError];
+  return error instanceof Error && !bugs.some((kind) => error instanceof kind);
 }
 
 async function openHttp(

@@ -4,6 +4,8 @@
 
 import { fromUtf8 } from "../../src/base/bytes.ts";
 import { errorName } from "../../src/base/errors.ts";
+import { META_SERVERS } from "../../src/client/routes/meta_client.ts";
+import { TLS_MISMATCH } from "../../src/rpc/frame.ts";
 import { Err, StoreError } from "../../src/client/mod.ts";
 import { lookalikeHint } from "../../src/config/lookalikes.ts";
 import { suggestion } from "../../src/config/suggest.ts";
@@ -241,10 +243,11 @@ export class Runner {
   async #withHint(error: unknown, { command, args }: Call, context: Context): Promise<unknown> {
     // What has a cause was explained where that was known; it may be about another cluster.
     if (!(error instanceof StoreError) || error.cause instanceof StoreError) return error;
-    if (error.code === Err.CONNECT_FAILED && error.detail.includes("meta servers")) {
-      if (error.detail.includes("speaks TLS")) {
+    if (error.code === Err.CONNECT_FAILED && error.detail.includes(META_SERVERS)) {
+      if (error.detail.includes(TLS_MISMATCH)) {
         return new StoreError(error.code, `${error.detail}; --tls-ca FILE connects by TLS`);
       }
+      // The TLS library reports certificate errors as text only. This affects nothing but the hint.
       if (error.detail.includes("certificate")) return error;
       const hint = "; is a meta server running there? --meta or cc names another";
       return new StoreError(error.code, error.detail + hint);

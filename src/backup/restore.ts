@@ -13,6 +13,7 @@ import type { RequestOf, ResponseOf } from "../schema/messages/rpc.ts";
 import { parseTableEnvs } from "../schema/table_envs.ts";
 import { EXPIRE_TS_MAX, nextSecondSince2016 } from "../schema/value_format.ts";
 import { fromHex } from "../base/bytes.ts";
+import { RESTORE_BLOCKED } from "../base/frozen_texts.ts";
 import {
   mayHold,
   partOf,
@@ -410,7 +411,7 @@ export function onFailed(
 /** What it waits for, or does, in words. */
 function progressText({ record, parts, quietAt, trouble }: RestoreRun, mono: number): string {
   if (record.detail !== "") return record.detail;
-  if (trouble !== "" && record.phase !== "over") return `waits: ${trouble}`;
+  if (trouble !== "" && record.phase !== "over") return RESTORE_BLOCKED + trouble;
   const isThrough = parts.every(({ state }) => state === "done" || state === "skipped");
   switch (record.phase) {
     case "creating":

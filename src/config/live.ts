@@ -2,6 +2,7 @@
 // value gets in only through its declaration's check, together with all others (checkTogether), and only if
 // the declaration says that a running server takes it. Page: docs/reference/configuration.md.
 
+import { UNKNOWN_SETTING } from "../base/frozen_texts.ts";
 import type { ServerRole } from "./group.ts";
 import { checkTogether, type Declared, declaredSettings, type Settings } from "./settings.ts";
 import { suggestion } from "./suggest.ts";
@@ -114,7 +115,7 @@ export class LiveSettings {
 
   #unknown(name: string): string {
     const hint = suggestion(name, this.#declared.map(({ key }) => key));
-    return `Unknown setting "${name}"${
+    return `${UNKNOWN_SETTING} "${name}"${
       hint || "; server_config in the shell, or /configs, lists all"
     }`;
   }

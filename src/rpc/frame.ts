@@ -73,9 +73,7 @@ export class FrameParser extends Cutter {
       for (let i = 0; i < 4 && i < have; i++) {
         if (bytes[at + i] !== ((MAGIC >>> (8 * i)) & 0xff)) {
           // Alerts and handshakes of TLS begin with these.
-          const hint = i === 0 && (bytes[at] === 21 || bytes[at] === 22)
-            ? ": one end speaks TLS, the other does not"
-            : "";
+          const hint = i === 0 && (bytes[at] === 21 || bytes[at] === 22) ? `: ${TLS_MISMATCH}` : "";
           return this.break(
             `Not a frame: byte ${i} is ${bytes[at + i]}, expected the magic "PGS1"${hint}`,
           );
@@ -176,3 +174,6 @@ function putU32(bytes: Uint8Array, at: number, value: number): void {
   bytes[at + 2] = (value >>> 16) & 0xff;
   bytes[at + 3] = value >>> 24;
 }
+
+/** Part of the error when TLS bytes arrive on a plaintext connection. */
+export const TLS_MISMATCH = "one end speaks TLS, the other does not";

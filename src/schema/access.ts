@@ -65,9 +65,11 @@ export const USERS_MAX = 1000;
 export const USER_NAME = /^[0-9A-Za-z_][0-9A-Za-z_.@-]{0,63}$/;
 
 /** Why a name cannot be a user's; `undefined` if it can. */
-export function userNameProblem(name: string): string | undefined {
+export function userNameProblem(name: string, kind = "User"): string | undefined {
   if (USER_NAME.test(name)) return undefined;
-  return `User name ${JSON.stringify(name)}: expected 1 to 64 letters, digits, "_", ".", "-" or ` +
+  return `${kind} name ${
+    JSON.stringify(name)
+  }: expected 1 to 64 letters, digits, "_", ".", "-" or ` +
     `"@", the first a letter, a digit or "_"`;
 }
 

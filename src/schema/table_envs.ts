@@ -123,6 +123,11 @@ export function knownTableEnvs(): [name: string, allowed: string][] {
   return Object.entries(KNOWN).map(([name, { expected }]) => [name, expected]);
 }
 
+/** Whether the name is that of a table variable, here or in Apache Pegasus. */
+export function isEnvName(key: string): boolean {
+  return Object.hasOwn(KNOWN, key) || Object.hasOwn(NOT_HERE, key);
+}
+
 /** Why a variable cannot be set so; `undefined` if it can. */
 export function envProblem(key: string, value: string): string | undefined {
   const known = Object.hasOwn(KNOWN, key) ? KNOWN[key] : undefined;

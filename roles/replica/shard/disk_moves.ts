@@ -5,6 +5,7 @@
 import type { Clock } from "../../../src/base/clock.ts";
 import { Err, StoreError } from "../../../src/base/errors.ts";
 import { formatPartition, parsePartition, type PartitionId } from "../../../src/base/ids.ts";
+import { DISK_MOVE_BLOCKED } from "../../../src/base/frozen_texts.ts";
 import type { PeerMessage } from "../../../src/schema/messages/replica_rpc.ts";
 import { shardOf } from "../../../storage/replicas/recover_shard.ts";
 import type { RemoteCommands } from "../../server/remote_commands.ts";
@@ -81,7 +82,7 @@ export class DiskMoves implements ShardService {
       return `${name} moves to ${tag}`;
     }
     this.#waiting.set(partition, { tag, until: this.#clock.now().mono + WAIT_MS });
-    return `waits until ${name} has left its group, then moves it to ${tag}`;
+    return `${DISK_MOVE_BLOCKED} until ${name} has left its group, then moves it to ${tag}`;
   }
 
   /** Begins the moves of replicas that have heard that they are no members any more. */

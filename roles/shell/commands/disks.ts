@@ -2,6 +2,7 @@
 // of one server, and more of them. See docs/operate/disks.md, "Disks".
 
 import { formatPartition, parsePartition, tableOf } from "../../../src/base/ids.ts";
+import { DISK_MOVE_BLOCKED } from "../../../src/base/frozen_texts.ts";
 import { pause } from "../../../src/client/routes/meta_client.ts";
 import type { DiskInfo } from "../../../src/schema/types.ts";
 import type { Context } from "../context.ts";
@@ -213,9 +214,8 @@ async function migrate(
   const name = formatPartition(partition);
   const look = async () => (await replicasOf(context, node)).find((r) => r.partition === name);
   const before = await look();
-  const said = (await admin.remoteCommand(node, "disk-migrate", [name, to])).split("\n")
-    .map((line) => line.replace(/^shard \d+: /, "")).find((line) => line !== "") ?? "";
-  if (said.startsWith("waits")) {
+  const [response] = outputLines(await admin.remoteCommand(node, "disk-migrate", [name, to]));
+  if (response?.startsWith(DISK_MOVE_BLOCKED)) {
     await admin.propose(partition, "DOWNGRADE_TO_INACTIVE", { target: "", node });
   }
   let shown = "";

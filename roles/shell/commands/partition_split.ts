@@ -1,5 +1,6 @@
 // partition_split: more partitions for a table while it is used. docs/operate/scaling.md, "Splitting partitions".
 
+import { SPLIT_PROCEEDS } from "../../../src/base/frozen_texts.ts";
 import type { SplitState } from "../../../src/client/mod.ts";
 import { type Args, type Command, eitherText, type Flag } from "../declare.ts";
 import type { Context } from "../context.ts";
@@ -122,7 +123,7 @@ async function split(context: Context, args: Args, action: Action): Promise<void
 
 /** Why no partition is split now; "" = one is, which takes seconds. */
 function hindranceOf({ next, waitsFor, waitsMs }: SplitState): string {
-  const isUsual = /^(its primary \S+ to cut it|the store)$/.test(waitsFor) && waitsMs < 30_000;
+  const isUsual = SPLIT_PROCEEDS.pattern.test(waitsFor) && waitsMs < 30_000;
   return next === "" || isUsual ? "" : `${next} for ${waitsFor}`;
 }
 

@@ -2,6 +2,7 @@
 // they only ask, and show how far it is. docs/internals/backup-format.md, "Restoring".
 
 import { listNames } from "../../../src/base/name_list.ts";
+import { RESTORE_BLOCKED } from "../../../src/base/frozen_texts.ts";
 import type { RestoreInfo, RestoreOptions } from "../../../src/client/mod.ts";
 import type { Context } from "../context.ts";
 import { type Args, type Command, eitherText, type Flag } from "../declare.ts";
@@ -13,8 +14,6 @@ import { UsageProblem } from "../words.ts";
 
 /** Pause between two looks, ms. */
 const POLL_MS = 300;
-/** What a restore tells of itself begins so while something holds it up. */
-const WAITS = "waits: ";
 
 const PARTIAL_TRANSACTIONS =
   "Warning: transactions over several partitions that were in progress at that time may be restored only in part.";
@@ -232,7 +231,9 @@ async function waitFor(context: Context, begun: RestoreInfo): Promise<RestoreInf
       }
       info = status.info;
       progress.update(info.bytesDone, info.rows);
-      progress.waitsFor(info.detail.startsWith(WAITS) ? info.detail.slice(WAITS.length) : "");
+      progress.waitsFor(
+        info.detail.startsWith(RESTORE_BLOCKED) ? info.detail.slice(RESTORE_BLOCKED.length) : "",
+      );
     }
   } finally {
     progress.clear();

@@ -2,6 +2,7 @@
 
 import type { Context } from "../context.ts";
 import { utf8 } from "../../../src/base/bytes.ts";
+import { UNKNOWN_COMMAND, UNKNOWN_SETTING } from "../../../src/base/frozen_texts.ts";
 import { Args, type Command } from "../declare.ts";
 import { UsageProblem } from "../words.ts";
 import { counted, type Json } from "../render.ts";
@@ -143,7 +144,7 @@ const remoteCommand: Command = {
     const [[command, ...words], own] = kindFirst(args, ["command", "arguments"]);
     if (command === undefined) throw new UsageProblem("<command> is missing");
     const replies = await remote(context, await targetsOf(context, own), command, words);
-    answerReplies(context, known(own, replies, "Unknown command"));
+    answerReplies(context, known(own, replies, UNKNOWN_COMMAND));
   },
 };
 
@@ -259,7 +260,7 @@ async function askSetting(
     const mutable = found.mutable ? "can be changed" : "only at a start";
     return `${found.value} (default ${found.default}; ${found.allowed}; ${mutable})`;
   });
-  return known(args, replies, "Unknown setting");
+  return known(args, replies, UNKNOWN_SETTING);
 }
 
 /** See the file comment. */

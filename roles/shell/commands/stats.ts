@@ -1,6 +1,7 @@
 // Commands on load and sizes: rates of tables, partitions and servers, taken from two looks.
 
 import { formatPartition, indexOf, tableOf } from "../../../src/base/ids.ts";
+import { SERVER_FIELDS } from "../../../src/base/frozen_texts.ts";
 import {
   addRates,
   countsOf,
@@ -270,7 +271,7 @@ const serverStat: Command = {
     );
     const blank = SERVER_HEAD.slice(3, -1).map((): Json => null);
     const rows: Json[][] = metas.map(({ target, value, error }) => {
-      const memory = /memory (\d+ \w+)/.exec(value ?? "")?.[1] ?? null;
+      const memory = SERVER_FIELDS.memory.exec(value ?? "")?.[1] ?? null;
       return [target.shown, "meta", memory, ...blank, error];
     });
     for (const load of loads) {

@@ -1,6 +1,7 @@
 // Which servers a command asks, and how all of them are asked at once. A server that does not answer is a row of the
 // answer, not the end of it: such questions are asked when something is wrong.
 
+import { SHARD_PREFIX } from "../../../src/base/frozen_texts.ts";
 import { type NodeInfo, StoreError } from "../../../src/client/mod.ts";
 import { deadMetasOf } from "../../../src/schema/messages/meta_rpc.ts";
 import type { Context } from "../context.ts";
@@ -91,6 +92,6 @@ export function askAll<T>(
 
 /** Lines of a server's output; each of several shards marks its own. */
 export function outputLines(output: string): string[] {
-  return output.split("\n").map((line) => line.replace(/^shard \d+: /, ""))
+  return output.split("\n").map((line) => line.replace(SHARD_PREFIX, ""))
     .filter((line) => line !== "");
 }

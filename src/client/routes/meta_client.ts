@@ -4,9 +4,10 @@
 
 import type { Clock } from "../../base/clock.ts";
 import { adviceOf, Err, errorMeaning, isRetryable, StoreError } from "../../base/errors.ts";
+import { CLUSTER_FROZEN, PROXY_REFUSAL } from "../../base/frozen_texts.ts";
 import type { RpcClient } from "../../rpc/contract.ts";
 import { parseAddress } from "../../rpc/tcp_transport.ts";
-import { CLUSTER_FROZEN, QueryConfig } from "../../schema/messages/meta_rpc.ts";
+import { QueryConfig } from "../../schema/messages/meta_rpc.ts";
 import { NO_TABLE, type Rpc } from "../../schema/messages/rpc.ts";
 import { abortable } from "../abort.ts";
 import type { ClientLog } from "../options.ts";
@@ -201,7 +202,7 @@ export class MetaClient {
   #failure(name: string, last: Outcome<unknown> | undefined, options: MetaCallOptions): StoreError {
     const code = last?.code ?? Err.CANCELLED;
     // A proxy says what it does not do, and who does.
-    if (code === Err.HANDLER_NOT_FOUND && !last!.detail.startsWith("A proxy")) {
+    if (code === Err.HANDLER_NOT_FOUND && !last!.detail.startsWith(PROXY_REFUSAL)) {
       const text = `Meta server ${this.#leader} is of a version that does not know "${name}"`;
       return new StoreError(code, `${text}: upgrade it`);
     }
@@ -209,11 +210,14 @@ export class MetaClient {
     const metas = this.#addresses.join(", ");
     const isAnswer = adviceOf(code) === "never" || FINAL.has(code) ||
       code === Err.STORE_FAILED || (last !== undefined && isForbidden(last));
-    const where = isAnswer ? "" : ` (${name}, meta servers ${metas}, ${options.timeoutMs} ms)`;
+    const where = isAnswer ? "" : ` (${name}, ${META_SERVERS} ${metas}, ${options.timeoutMs} ms)`;
     const retryable = !isAnswer && isRetryable(code, options.isRead === true);
     return new StoreError(code, `${detail}${where}`, { retryable });
   }
 }
+
+/** Precedes the addresses in the detail of an error for which no meta server responded. */
+export const META_SERVERS = "meta servers";
 
 /** Whether the function level that an operator chose forbids it: it is not another one a moment later. */
 function isForbidden({ code, detail }: Pick<Outcome<unknown>, "code" | "detail">): boolean {

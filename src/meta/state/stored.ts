@@ -126,7 +126,7 @@ export function readIdentity({ value, version }: StoredValue): Identity {
 /** Why this store is not ours; `undefined` if it is. */
 export function clusterMismatch(value: Uint8Array, cluster: string): string | undefined {
   const { layout } = fromJson(value, "cluster", CLUSTER_KEYS);
-  if (layout !== LAYOUT) return `The store has layout ${layout}, this version knows ${LAYOUT}`;
+  if (layout !== LAYOUT) return `The metadata has layout ${layout}, this version knows ${LAYOUT}`;
   return ownerMismatch(value, cluster);
 }
 
@@ -134,7 +134,7 @@ export function clusterMismatch(value: Uint8Array, cluster: string): string | un
 export function ownerMismatch(value: Uint8Array, cluster: string): string | undefined {
   const { cluster: stored } = fromJson(value, "cluster", CLUSTER_KEYS);
   if (stored === cluster) return undefined;
-  return `The store belongs to cluster "${stored}", not to "${cluster}": correct --cluster, or give each ` +
+  return `The metadata belongs to cluster "${stored}", not to "${cluster}": correct --cluster, or give each ` +
     "cluster a root, or directory, of its own (--coordinator, --data-dir)";
 }
 

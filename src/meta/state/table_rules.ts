@@ -1,7 +1,7 @@
 // What a table may be called, and why one of its variables cannot be set, with the one that was perhaps meant.
 
 import { suggestion } from "../../config/suggest.ts";
-import { envProblem, knownTableEnvs } from "../../schema/table_envs.ts";
+import { envProblem, isEnvName, knownTableEnvs } from "../../schema/table_envs.ts";
 
 const NAME_PATTERN = /^[0-9A-Za-z._:-]{1,128}$/;
 
@@ -14,7 +14,7 @@ export function nameProblem(name: string): string | undefined {
 /** `undefined` if it can be set. */
 export function checkEnv(key: string, value: string): string | undefined {
   const problem = envProblem(key, value);
-  if (problem === undefined || !problem.startsWith("Unknown")) return problem;
+  if (problem === undefined || isEnvName(key)) return problem;
   const hint = suggestion(key, knownTableEnvs().map(([name]) => name));
   return hint === "" ? problem : `Unknown table variable "${key}"${hint}`;
 }

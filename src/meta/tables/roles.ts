@@ -38,7 +38,7 @@ export function onCreateRole(
   token: Token,
 ): void {
   const { roles } = reign.users;
-  const problem = userNameProblem(name)?.replace("User name", "Role name");
+  const problem = userNameProblem(name, "Role");
   if (problem !== undefined) return fail(s, token, Err.INVALID_ARGUMENT, problem);
   if (roles.has(name)) return fail(s, token, Err.INVALID_ARGUMENT, `Role "${name}" exists`);
   if (roles.size >= ROLES_MAX) return tooMany(s, token);

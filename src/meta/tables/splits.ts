@@ -3,6 +3,7 @@
 
 import { Err } from "../../base/errors.ts";
 import { formatPartition, NO_NODE, type NodeId, partitionId } from "../../base/ids.ts";
+import { SPLIT_PROCEEDS } from "../../base/frozen_texts.ts";
 import type { PartitionState, TableState } from "../state/cluster_state.ts";
 import { membersOf } from "../state/config_change.ts";
 import type { MetaAnswer, MetaBody, Token } from "../state/io.ts";
@@ -223,11 +224,11 @@ function waitsFor(
   if (missing > 0) return `${missing} more ${missing === 1 ? "member" : "members"}`;
   const leaving = members.find((node) => reign.detector.get(node)?.stats?.draining === true);
   if (leaving !== undefined) return `member ${leaving}, which is about to end`;
-  if (inFlight !== undefined) return "the store";
+  if (inFlight !== undefined) return SPLIT_PROCEEDS.storing;
   const old = members.find((node) => knowsNoSplits(reports.get(node)));
   if (old !== undefined) return `member ${old}, whose version knows no splits: upgrade it`;
   const problem = reports.get(primary)?.splitProblem ?? "";
   return problem === ""
-    ? `its primary ${primary} to cut it`
+    ? SPLIT_PROCEEDS.cutting(primary)
     : `its primary ${primary} to try again: ${problem}`;
 }

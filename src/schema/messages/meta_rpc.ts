@@ -363,11 +363,6 @@ export const ListNodes = defineRpc({
 
 export const functionLevel = choice("stopped", "blind", "freezed", "steady", "lively");
 export type FunctionLevel = Of<typeof functionLevel>;
-/**
- * Begins the detail of STATE_FREEZED while too few servers are alive, which may pass within a moment. Any other detail means
- * the level that an operator chose.
- */
-export const CLUSTER_FROZEN = "The cluster is frozen";
 
 export const ClusterInfo = defineRpc({
   code: 331,

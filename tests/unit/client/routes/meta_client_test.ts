@@ -2,14 +2,10 @@
 
 import assert from "node:assert/strict";
 import { Err } from "../../../../src/base/errors.ts";
+import { CLUSTER_FROZEN } from "../../../../src/base/frozen_texts.ts";
 import { MetaClient } from "../../../../src/client/routes/meta_client.ts";
 import type { CallDone, RpcClient } from "../../../../src/rpc/contract.ts";
-import {
-  CLUSTER_FROZEN,
-  ListTables,
-  QueryConfig,
-  RenameTable,
-} from "../../../../src/schema/messages/meta_rpc.ts";
+import { ListTables, QueryConfig, RenameTable } from "../../../../src/schema/messages/meta_rpc.ts";
 import { NO_TABLE } from "../../../../src/schema/messages/rpc.ts";
 
 Deno.test("an answer may take longer than finding the server that gives it", async () => {

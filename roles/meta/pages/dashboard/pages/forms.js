@@ -99,8 +99,8 @@ export async function openForm(operation, { preset = {}, title, done, isReady = 
   const { paths } = await describe();
   const post = paths[`/${operation}`].post;
   const schema = post.requestBody.content["application/json"].schema;
-  // Examples are for the prompt.
-  const rules = (post.description ?? "").split("\nIn the shell:")[0].replaceAll("\n", " ").trim();
+  // The indented block and its caption are shell examples.
+  const rules = (post.description ?? "").split(/\n.*\n\n {4}/)[0].replaceAll("\n", " ").trim();
   const { first, more, readers } = await fieldsOf(schema, preset);
   const status = element("div", { className: "outcome", attributes: { "aria-live": "polite" } });
   const submit = element("button", {
