@@ -1,22 +1,12 @@
-// What a running command sees: the cluster, the current table, and ways to answer. Invariant: with --json
-// every command writes exactly one line with one JSON value to standard output, whatever happens; messages
-// for people that are not part of the result go to standard error. With --output the result goes to a file.
+// What a running command sees: the cluster, the current table, and an output for its result and progress.
 
 import { type Admin, type Cluster, Err, StoreError, type Table } from "../../src/client/mod.ts";
 import type { Connections } from "./connections.ts";
 import { escapeBytes, quote, UsageProblem } from "./words.ts";
 import type { OpenTransaction } from "./open_transaction.ts";
-import type { ShellIo, TextSink, Written } from "./io.ts";
-import {
-  type Json,
-  Progress,
-  renderPairs,
-  renderTable,
-  renderWithin,
-  rowObjects,
-  visible,
-} from "./render.ts";
-import { jsonBytes, jsonText } from "../rows/json_values.ts";
+import type { CommandFiles } from "./io.ts";
+import { type Json, Progress, renderPairs, renderWithin, rowObjects, visible } from "./render.ts";
+import { jsonBytes } from "../rows/json_values.ts";
 
 /** What lasts from one command to the next. */
 export interface ShellState {
@@ -36,6 +26,22 @@ export interface ShellState {
   isLeaving: boolean;
 }
 
+/** Receives a command's result as values, and its notes and progress as events. The shell and the HTTP API implement it. */
+export interface Output {
+  /** Whether the reader wants the values; otherwise it wants their `text`. */
+  readonly json: boolean;
+  /** Absent if the result is not shown on a screen. */
+  readonly style?: { readonly columns: number; readonly useColour: boolean } | undefined;
+  value(value: Json, text: string): void;
+  bytes(bytes: Uint8Array): void;
+  /** One element of a result that is a list. Resolves when the reader can take more. */
+  item(value: Json, text: string, index: number): Promise<void> | void;
+  endItems(count: number): Promise<void> | void;
+  note(text: string): void;
+  /** The receiver of progress lines ("" clears), if any are shown while the command writes `file`. */
+  progress(file?: string): ((line: string) => void) | undefined;
+}
+
 /** Cells that say nothing. */
 const NOTHING: ReadonlySet<string> = new Set(["", "-", "0 B"]);
 
@@ -50,7 +56,8 @@ const LOOK_AGAIN_MS = 500;
 
 /** See the file comment. */
 export class Context {
-  readonly io: ShellIo;
+  readonly io: CommandFiles;
+  readonly output: Output;
   readonly state: ShellState;
   readonly connections: Connections;
   /** Aborted by Ctrl-C; long commands stop at the next row. */
@@ -68,20 +75,23 @@ export class Context {
   ask: (question: string) => Promise<string | undefined> = () => Promise.resolve(undefined);
   /** Asks for something that is not shown while it is typed; `undefined` = there is no user at the terminal. */
   askSecret: ((question: string) => Promise<string>) | undefined;
-  /** This command answers in JSON. */
-  json: boolean;
-  /** Where the result goes instead of standard output. */
-  sink: TextSink | undefined;
-  /** The runner gave up on the command: what it still says is of no interest. */
-  isAbandoned = false;
-  readonly #forFile: Written[] = [];
 
-  constructor(io: ShellIo, state: ShellState, connections: Connections, signal: AbortSignal) {
+  constructor(
+    io: CommandFiles,
+    output: Output,
+    state: ShellState,
+    connections: Connections,
+    signal: AbortSignal,
+  ) {
     this.io = io;
+    this.output = output;
     this.state = state;
     this.connections = connections;
     this.signal = signal;
-    this.json = state.json;
+  }
+
+  get json(): boolean {
+    return this.output.json;
   }
 
   get cluster(): Cluster {
@@ -109,15 +119,13 @@ export class Context {
   /** The result of the command: `text` for people, `value` with --json. */
   answer(value: Json, text: string): void {
     this.hasAnswered = true;
-    this.#out(this.json ? `${jsonText(value)}\n` : text === "" ? "" : `${text}\n`);
+    this.output.value(value, text);
   }
 
   /** A result that is written as it is, for the next program of a pipe. */
   answerBytes(bytes: Uint8Array): void {
     this.hasAnswered = true;
-    this.#out(bytes);
-    // A prompt would cover the last line.
-    if (this.sink === undefined && this.io.outIsTerminal === true) this.#out("\n");
+    this.output.bytes(bytes);
   }
 
   /** The result of a command that has written a file; if that is standard output, people read it beside. */
@@ -148,8 +156,8 @@ export class Context {
 
   /** Rows in columns, in colours where they are welcome. */
   renderTable(head: readonly string[], rows: readonly (readonly Json[])[]): string {
-    if (this.sink !== undefined) return renderTable(head, rows);
-    return renderWithin(this.io.columns?.() ?? Infinity, head, rows, this.io.useColour);
+    const { columns = Infinity, useColour = false } = this.output.style ?? {};
+    return renderWithin(columns, head, rows, useColour);
   }
 
   /** For people only: nothing with --json. */
@@ -159,34 +167,13 @@ export class Context {
 
   /** For people and with --json: what the result does not tell although it matters. */
   warn(text: string): void {
-    if (!this.isAbandoned) this.io.err(`${visible(text)}\n`);
+    this.output.note(visible(text));
   }
 
   /** A progress line on the terminal, unless the file that is written stands there. `total`: see {@link Progress}. */
   progress(total: number, file = ""): Progress {
-    const { errIsTerminal, outIsTerminal = false } = this.io;
-    const write = errIsTerminal && !(file === "-" && outIsTerminal)
-      ? (text: string) => this.isAbandoned ? undefined : this.io.err(text)
-      : undefined;
+    const write = this.output.progress(file);
     return new Progress(write, total, () => performance.now(), (text) => this.note(text));
-  }
-
-  /** Writes what was answered to the file of --output, if there is one. */
-  async finish(): Promise<void> {
-    for (const text of this.#forFile.splice(0)) await this.sink?.write(text);
-    await this.sink?.close();
-  }
-
-  /** The command failed: what it still says is of no interest, and the file of --output is as it was. */
-  async abandon(): Promise<void> {
-    this.isAbandoned = true;
-    await this.sink?.discard();
-  }
-
-  #out(text: Written): void {
-    if (this.isAbandoned) return;
-    if (this.sink === undefined) this.io.out(text);
-    else this.#forFile.push(text);
   }
 
   /** The promise, or a failure as soon as Ctrl-C is pressed: for questions that change nothing. */
@@ -259,9 +246,8 @@ class RowWriter {
   async row(row: ShownRow): Promise<void> {
     const name = `${this.#context.show(row.hashKey)} : ${this.#context.show(row.sortKey)}`;
     if (!this.#context.json) {
-      return await this.#line(
-        row.value === undefined ? name : `${name} => ${this.#context.show(row.value)}`,
-      );
+      const text = row.value === undefined ? name : `${name} => ${this.#context.show(row.value)}`;
+      return await this.item(null, text);
     }
     await this.item({
       hash_key: jsonBytes(row.hashKey),
@@ -272,8 +258,7 @@ class RowWriter {
 
   /** Any element. */
   async item(value: Json, text: string): Promise<void> {
-    if (!this.#context.json) return await this.#line(text);
-    await this.#write(`${this.count++ === 0 ? "[" : ","}${jsonText(value)}`);
+    await this.#context.output.item(value, text, this.count++);
   }
 
   /**
@@ -282,22 +267,9 @@ class RowWriter {
    * @param summary For people, unless rows are missing: an array of JSON cannot say so.
    */
   async end(summary?: string, complete = true): Promise<void> {
-    if (this.#context.json) await this.#write(this.count === 0 ? "[]\n" : "]\n");
+    await this.#context.output.endItems(this.count);
     if (summary === undefined) return;
     if (complete) this.#context.note(summary);
     else this.#context.warn(summary);
-  }
-
-  async #line(text: string): Promise<void> {
-    this.count++;
-    await this.#write(`${text}\n`);
-  }
-
-  async #write(text: string): Promise<void> {
-    const { sink, io, isAbandoned } = this.#context;
-    if (isAbandoned) return;
-    if (sink !== undefined) return await sink.write(text);
-    io.out(text);
-    await io.ready?.();
   }
 }

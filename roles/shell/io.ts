@@ -33,8 +33,22 @@ export interface ByteSource {
   readonly file?: PlacedFile;
 }
 
-/** See the file comment. */
-export interface ShellIo {
+/** What commands use of the machine. The HTTP API provides it from the request and the response. */
+export interface CommandFiles {
+  /** The name behind an IP address; `undefined` if it has none. Absent: names cannot be looked up. */
+  hostNameOf?(ip: string): Promise<string | undefined>;
+  /** Files of rows in a folder; `undefined`: the path is none. Absent: there are no folders. */
+  filesIn?(path: string, takesUnfinished: boolean): readonly FoundFile[] | undefined;
+  /** The password that is in a file. Absent: files are those of this process. */
+  passwordOf?(path: string): string;
+  /** @param path "-" = standard input */
+  openFile(path: string): Promise<ByteSource>;
+  /** @param path "-" = standard output */
+  createFile(path: string): Promise<TextSink>;
+}
+
+/** The terminal and the files. */
+export interface ShellIo extends CommandFiles {
   out(text: Written): void;
   err(text: string): void;
   /** Resolves when the reader reads on; absent: whatever is written has been taken. */
@@ -49,8 +63,6 @@ export interface ShellIo {
   ask?(question: string): Promise<string | undefined>;
   /** Asks for something that is not shown while it is typed; absent: there is no user at the terminal. */
   askSecret?(question: string): Promise<string>;
-  /** The name behind an IP address; `undefined` if it has none. Absent: names cannot be looked up. */
-  hostNameOf?(ip: string): Promise<string | undefined>;
   /** Calls `handler` for every Ctrl-C that no prompt takes. Absent: there is none. @returns Ends that. */
   onInterrupt?(handler: () => void): () => void;
   /** Everything on standard input. */
@@ -59,14 +71,6 @@ export interface ShellIo {
   pipedInput?(): AsyncIterable<Uint8Array>;
   /** The width of the terminal on standard output; absent or `undefined` if there is none. */
   columns?(): number | undefined;
-  /** Files of rows in a folder; `undefined`: the path is none. Absent: there are no folders. */
-  filesIn?(path: string, takesUnfinished: boolean): readonly FoundFile[] | undefined;
-  /** The password that is in a file. Absent: files are those of this process. */
-  passwordOf?(path: string): string;
-  /** @param path "-" = standard input */
-  openFile(path: string): Promise<ByteSource>;
-  /** @param path "-" = standard output */
-  createFile(path: string): Promise<TextSink>;
 }
 
 /** The process's streams and files. */

@@ -184,7 +184,7 @@ export class Progress {
   #causeAt = 0;
 
   /**
-   * @param write Where to draw; `undefined` draws nothing.
+   * @param write Receives each line, and "" to clear it; `undefined` draws nothing.
    * @param total What `done` will reach, in any unit; 0 = unknown.
    * @param tell Prints a line of its own.
    */
@@ -207,9 +207,7 @@ export class Progress {
     if (this.#total < 0 || now - this.#drawnAt < REDRAW_MS) return;
     this.#drawnAt = now;
     this.#isDrawn = true;
-    this.#write(
-      `\r\x1b[K${progressLine(done, this.#total, rows, (now - this.#startedAt) / 1000, noun)}`,
-    );
+    this.#write(progressLine(done, this.#total, rows, (now - this.#startedAt) / 1000, noun));
   }
 
   /** Tells what the command waits for, once for each cause that lasts. @param cause "" = nothing holds it up */
@@ -226,9 +224,14 @@ export class Progress {
 
   /** Removes the line. */
   clear(): void {
-    if (this.#isDrawn) this.#write("\r\x1b[K");
+    if (this.#isDrawn) this.#write("");
     this.#isDrawn = false;
   }
+}
+
+/** What a terminal needs to replace its current line. */
+export function progressText(line: string): string {
+  return `\r\x1b[K${line}`;
 }
 
 /** The text of a progress line after `seconds`. */

@@ -4,6 +4,7 @@
 
 import { fromUtf8 } from "../../src/base/bytes.ts";
 import { errorName } from "../../src/base/errors.ts";
+import { TerminalOutput } from "./terminal_output.ts";
 import { META_SERVERS } from "../../src/client/routes/meta_client.ts";
 import { TLS_MISMATCH } from "../../src/rpc/frame.ts";
 import { Err, StoreError } from "../../src/client/mod.ts";
@@ -178,7 +179,7 @@ export class Runner {
   async #confirm(call: Call, signal: AbortSignal): Promise<void> {
     const { command, args } = call;
     if (command.confirm === undefined || args.has("yes") || this.state.yes) return;
-    const question = await command.confirm(args, this.#contextOf(call, signal));
+    const question = await command.confirm(args, this.#contextOf(call, signal).context);
     if (question === undefined) return;
     const answer = await unlessAborted(this.ask(`${question} [y/N] `), signal, 0).catch(() => {
       this.#io.err("\n");
@@ -190,14 +191,18 @@ export class Runner {
     if (!/^\s*y(es)?\s*$/i.test(answer)) throw new Error("Nothing was done");
   }
 
-  #contextOf({ command, args }: Call, signal: AbortSignal, io = this.#io): Context {
-    const context = new Context(io, this.state, this.#connections, signal);
-    context.json ||= args.has("json");
+  #contextOf(
+    { command, args }: Call,
+    signal: AbortSignal,
+    io = this.#io,
+  ): { context: Context; output: TerminalOutput } {
+    const output = new TerminalOutput(io, this.state.json || args.has("json"));
+    const context = new Context(io, output, this.state, this.#connections, signal);
     context.ask = this.ask;
     context.askSecret = this.askSecret;
     context.compression = args.has("zstd") ? "zstd" : "none";
     context.tableOverride = command.needsTable === true ? args.text("table") : undefined;
-    return context;
+    return { context, output };
   }
 
   /** Runs a command once. What only reads may print more than a screen, and ends when the rest is not wanted. */
@@ -215,23 +220,23 @@ export class Runner {
 
   async #once(call: Call, signal: AbortSignal, io = this.#io): Promise<number> {
     const { command, args } = call;
-    const context = this.#contextOf(call, signal, io);
+    const { context, output } = this.#contextOf(call, signal, io);
     const file = args.text("output");
     try {
-      if (file !== undefined) context.sink = await this.#io.createFile(file);
+      if (file !== undefined) output.sink = await this.#io.createFile(file);
       const graceMs = command.isLong === true ? LONG_GRACE_MS : GRACE_MS;
       const left = new Promise<never>((_, reject) => this.#leave = () => reject(new Interrupted()));
       const running = Promise.resolve(runOf(command, this.state)(context, args));
       await unlessAborted(Promise.race([running, left]), signal, graceMs);
       if (!context.hasAnswered) context.answer(null, "");
-      await context.finish();
+      await output.finish();
       if (file !== undefined) this.#tellFile(context, file);
       return context.isNegative || context.isMissing ? STATUS_FAILED : STATUS_OK;
     } catch (error) {
       // It may have failed while it closed the file.
-      await context.abandon().catch(() => {});
+      await output.abandon().catch(() => {});
       // One value per command on standard output: rows that are already out there keep the place.
-      const hasAnswered = context.hasAnswered && context.sink === undefined;
+      const hasAnswered = context.hasAnswered && output.sink === undefined;
       const said = { json: context.json, hasAnswered };
       return this.#report(await this.#withHint(error, call, context), command, said, io);
     } finally {

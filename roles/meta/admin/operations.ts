@@ -8,7 +8,7 @@ import { suggestion } from "../../../src/config/suggest.ts";
 import { fromBase64, type Json, jsonBytes } from "../../rows/json_values.ts";
 import { COMMANDS } from "../../shell/commands/all.ts";
 import { Connections } from "../../shell/connections.ts";
-import { Context, type ShellState } from "../../shell/context.ts";
+import { Context, type Output, type ShellState } from "../../shell/context.ts";
 import {
   type Args,
   type Command,
@@ -18,7 +18,7 @@ import {
   ownFlags,
   type Positional,
 } from "../../shell/declare.ts";
-import type { ShellIo, Written } from "../../shell/io.ts";
+import type { CommandFiles } from "../../shell/io.ts";
 import { UsageProblem, type Word } from "../../shell/words.ts";
 import type { OpenOther } from "./other_clusters.ts";
 
@@ -187,7 +187,10 @@ export async function questionOf(
   options: RunOptions,
 ): Promise<string | undefined> {
   if (command.confirm === undefined || options.args.has("yes")) return undefined;
-  return await command.confirm(options.args, contextOf(command, options, new Result()));
+  return await command.confirm(
+    options.args,
+    contextOf(command, options, new Result(options.listener)),
+  );
 }
 
 /** Runs an operation. @throws What the command throws, or an error if its result is too large */
@@ -195,32 +198,61 @@ export async function runOperation(
   { command }: Operation,
   options: RunOptions,
 ): Promise<Outcome> {
-  const result = new Result();
+  const result = new Result(options.listener);
   const context = contextOf(command, options, result);
   await command.run(context, options.args);
-  return { result: result.value, isOk: !context.isNegative && !context.isMissing };
+  return { result: result.collected, isOk: !context.isNegative && !context.isMissing };
 }
 
-/** What a command writes: its one value of JSON, or a file. */
-class Result {
-  readonly #pieces: Uint8Array[] = [];
-  #bytes = 0;
-  /** It is a file, and no JSON. */
-  isFile = false;
+/** Collects a command's result, and passes its notes and progress to the listener. */
+class Result implements Output {
+  readonly json = true;
+  readonly #listener: Listener;
+  readonly #items: Json[] = [];
+  /** The content of the file that the command writes, if it writes one. */
+  file: Uint8Array[] | undefined;
+  #value: Json = null;
+  #size = 0;
 
-  get value(): Json {
-    const all = concatBytes(this.#pieces);
-    if (this.isFile) return jsonBytes(all);
-    return all.length === 0 ? null : JSON.parse(fromUtf8(all));
+  constructor(listener: Listener) {
+    this.#listener = listener;
   }
 
-  /** @throws {Error} If it becomes too large */
-  add(written: Written): void {
-    // The writer may use its memory again.
-    const piece = typeof written === "string" ? utf8(written) : written.slice();
-    this.#bytes += piece.length;
-    if (this.#bytes > RESULT_BYTES_MAX) throw new Error(TOO_LARGE);
-    this.#pieces.push(piece);
+  get collected(): Json {
+    return this.file === undefined ? this.#value : jsonBytes(concatBytes(this.file));
+  }
+
+  value(value: Json): void {
+    this.#reserve(utf8(JSON.stringify(value)).length);
+    this.#value = value;
+  }
+
+  bytes(bytes: Uint8Array): void {
+    this.#reserve(bytes.length);
+    // The writer may reuse its buffer.
+    (this.file ??= []).push(bytes.slice());
+  }
+
+  item(value: Json): void {
+    this.#reserve(utf8(JSON.stringify(value)).length + 1);
+    this.#items.push(value);
+  }
+
+  endItems(): void {
+    this.#value = this.#items;
+  }
+
+  note(text: string): void {
+    this.#listener.note(text);
+  }
+
+  progress(): (line: string) => void {
+    return (line) => this.#listener.progress(line);
+  }
+
+  #reserve(bytes: number): void {
+    this.#size += bytes;
+    if (this.#size > RESULT_BYTES_MAX) throw new Error(TOO_LARGE);
   }
 }
 
@@ -254,43 +286,29 @@ function contextOf(command: Command, options: RunOptions, result: Result): Conte
     stopAtMissing: false,
     isLeaving: false,
   };
-  const context = new Context(ioOf(options, result), state, new NamedClusters(options), signal);
+  const files = filesOf(options.content, result);
+  const context = new Context(files, result, state, new NamedClusters(options), signal);
   context.compression = args.has("zstd") ? "zstd" : "none";
   context.tableOverride = command.needsTable === true ? args.text("table") : undefined;
   return context;
 }
 
-const NO_FILES = "There are no files here";
-
-/** A terminal without a user; its errors are what people would read while they wait. */
-function ioOf({ content, listener }: RunOptions, result: Result): ShellIo {
+/** The request's content is the only file to read, and the result is the only file to write. */
+function filesOf(content: Uint8Array | undefined, result: Result): CommandFiles {
   const needContent = () => {
-    if (content === undefined) throw new Error(NO_FILES);
+    if (content === undefined) throw new Error("The HTTP API cannot read files on the server");
     return content;
   };
   return {
-    out: (text) => result.add(text),
-    err: (text) => {
-      // deno-lint-ignore no-control-regex
-      const plain = text.replace(/[\r\n]|\x1b\[K/g, "");
-      if (text.startsWith("\r")) listener.progress(plain);
-      else if (plain !== "") listener.note(plain);
-    },
-    inputIsTerminal: false,
-    // Commands draw their progress for people only.
-    errIsTerminal: true,
-    outIsTerminal: false,
-    useColour: false,
-    readInput: () => Promise.reject(new Error(NO_FILES)),
     passwordOf: () => fromUtf8(needContent()),
     async openFile() {
       const bytes = needContent();
       return { size: bytes.length, chunks: ReadableStream.from([bytes]) };
     },
     async createFile() {
-      result.isFile = true;
+      result.file = [];
       return {
-        write: async (text) => result.add(text),
+        write: async (text) => result.bytes(typeof text === "string" ? utf8(text) : text),
         close: async () => {},
         discard: async () => {},
       };

@@ -68,7 +68,7 @@ const exportCommand: Command = {
   async run(context, args) {
     const { table } = context;
     const { partitionCount } = await context.admin.tableConfig(table.name);
-    const total = context.io.errIsTerminal
+    const total = context.output.progress() !== undefined
       ? await context.unlessInterrupted(table.fullScan().count())
       : 0;
     const parallel = args.int("parallel") ?? 4;

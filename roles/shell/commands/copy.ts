@@ -309,7 +309,7 @@ async function forRows(
   work: (rows: readonly TableRow[]) => Promise<void>,
 ): Promise<number> {
   const passes = valueFilter(args);
-  const total = context.io.errIsTerminal
+  const total = context.output.progress() !== undefined
     ? await context.unlessInterrupted((await tableScan(context, args, { noValue: true })).count())
     : 0;
   const progress = context.progress(total);

@@ -137,7 +137,7 @@ function textOf(
     return [timeOf(at), shownMs(ms), operation, place, keyOf(context, request), reason];
   });
   const head = ["time", "took", "operation", "partition", "key", "reason"];
-  const lines = renderTable(head, rows, context.io.useColour && context.sink === undefined).split(
+  const lines = renderTable(head, rows, context.output.style?.useColour).split(
     "\n",
   );
   if (!args.has("stages")) return lines.join("\n");

@@ -1,7 +1,7 @@
 // The bulk role: makes sets of finished tables from files of rows, and proves them, without a cluster.
 
 import { withoutEcho } from "../../process/signals.ts";
-import { counted, Progress } from "../../shell/render.ts";
+import { counted, Progress, progressText } from "../../shell/render.ts";
 import { checkSet } from "./check_set.ts";
 import { bulkHelp, type MakeRequest, readMakeFlags } from "./flags.ts";
 import { howToLoad } from "./load_hint.ts";
@@ -33,7 +33,8 @@ export async function runBulk(args: readonly string[]): Promise<number> {
 
 /** Draws on a terminal only. @param total Of what its numbers count */
 function progressOf(total: number): Progress {
-  const draw = (text: string) => void Deno.stderr.writeSync(new TextEncoder().encode(text));
+  const draw = (line: string) =>
+    void Deno.stderr.writeSync(new TextEncoder().encode(progressText(line)));
   return new Progress(Deno.stderr.isTerminal() ? draw : undefined, total, () => performance.now());
 }
 

@@ -1,0 +1,80 @@
+// Renders what a command produces for the shell. Invariant: with --json every command writes exactly one line
+// with one JSON value to standard output, whatever happens, and messages that are not part of the result go to
+// standard error. With --output the result goes to a file.
+
+import { type Json, jsonText } from "../rows/json_values.ts";
+import type { Output } from "./context.ts";
+import type { ShellIo, TextSink, Written } from "./io.ts";
+import { progressText } from "./render.ts";
+
+/** The output of one command at the prompt or in a script. */
+export class TerminalOutput implements Output {
+  readonly json: boolean;
+  /** Receives the result instead of standard output. */
+  sink: TextSink | undefined;
+  readonly #io: ShellIo;
+  readonly #forFile: Written[] = [];
+  #isAbandoned = false;
+
+  constructor(io: ShellIo, json: boolean) {
+    this.#io = io;
+    this.json = json;
+  }
+
+  get style(): Output["style"] {
+    if (this.sink !== undefined) return undefined;
+    return { columns: this.#io.columns?.() ?? Infinity, useColour: this.#io.useColour };
+  }
+
+  value(value: Json, text: string): void {
+    this.#out(this.json ? `${jsonText(value)}\n` : text === "" ? "" : `${text}\n`);
+  }
+
+  bytes(bytes: Uint8Array): void {
+    this.#out(bytes);
+    // A prompt would cover the last line.
+    if (this.sink === undefined && this.#io.outIsTerminal === true) this.#out("\n");
+  }
+
+  item(value: Json, text: string, index: number): Promise<void> {
+    return this.#stream(this.json ? `${index === 0 ? "[" : ","}${jsonText(value)}` : `${text}\n`);
+  }
+
+  async endItems(count: number): Promise<void> {
+    if (this.json) await this.#stream(count === 0 ? "[]\n" : "]\n");
+  }
+
+  note(text: string): void {
+    if (!this.#isAbandoned) this.#io.err(`${text}\n`);
+  }
+
+  progress(file = ""): ((line: string) => void) | undefined {
+    if (!this.#io.errIsTerminal || (file === "-" && this.#io.outIsTerminal)) return undefined;
+    return (line) => this.#isAbandoned ? undefined : this.#io.err(progressText(line));
+  }
+
+  /** Writes the result to the file of --output, if there is one. */
+  async finish(): Promise<void> {
+    for (const text of this.#forFile.splice(0)) await this.sink?.write(text);
+    await this.sink?.close();
+  }
+
+  /** Drops all further output of a failed command, and leaves the file of --output unchanged. */
+  async abandon(): Promise<void> {
+    this.#isAbandoned = true;
+    await this.sink?.discard();
+  }
+
+  #out(text: Written): void {
+    if (this.#isAbandoned) return;
+    if (this.sink === undefined) this.#io.out(text);
+    else this.#forFile.push(text);
+  }
+
+  async #stream(text: string): Promise<void> {
+    if (this.#isAbandoned) return;
+    if (this.sink !== undefined) return await this.sink.write(text);
+    this.#io.out(text);
+    await this.#io.ready?.();
+  }
+}
