@@ -16,8 +16,6 @@ const START_MS = 600_000;
 /** Time to end after a signal: longer than it takes for itself (`stop-timeout`). */
 const STOP_MS = 70_000;
 const OUTPUT_TAIL_LINES = 15;
-/** A process has no command line while it executes another program, so one failed check does not prove that it exited. */
-const MISSES_UNTIL_EXITED = 10;
 const EMBEDDED = "embedded";
 
 /** How the servers of a cluster run. */
@@ -169,7 +167,7 @@ export class LocalCluster {
       ...this.#flagsOf(name),
     ];
     if (isGivenUp()) throw new Error(`"${name}" was not started: interrupted`);
-    const { pid, outputStart } = await launch(
+    const { pid, outputStart, hasExited } = await launch(
       paths,
       [entry.role, ...flags],
       { env: this.#envOf(name), through: this.#through(name) },
@@ -177,11 +175,9 @@ export class LocalCluster {
     );
     let address: string | undefined;
     let gone = false;
-    let misses = 0;
     await waitFor(() => {
+      gone = hasExited();
       address = readyAddress(outputFrom(paths, outputStart));
-      misses = address !== undefined || isRunning(pid, paths.dataDir) ? 0 : misses + 1;
-      gone = misses >= MISSES_UNTIL_EXITED;
       return address !== undefined || gone || isGivenUp();
     }, START_MS);
     if (address !== undefined) {

@@ -52,14 +52,25 @@ export function selfName(): string {
   return isNpx ? `npx -y deno@${Deno.version.deno} task` : "deno task";
 }
 
+/**
+ * Flags of `deno run` for a role that shares a machine with others. V8 rejects cached code that was compiled with other
+ * flags, so a meta server would replace the code of the replica servers at every start, and they would replace its code.
+ */
+export function cacheFlags(role: string): string[] {
+  return role === "meta" ? ["--no-code-cache"] : [];
+}
+
 /** The command that runs this same program in another role, from sources or compiled. */
-function selfCommand(): { command: string; args: string[] } {
+function selfCommand(role: string): { command: string; args: string[] } {
   const packaged = Deno.env.get(PACKAGE_VARIABLE);
   if (packaged !== undefined) return { command: packaged, args: [] };
   const command = Deno.execPath();
   if (Deno.build.standalone) return { command, args: [] };
   const main = fileURLToPath(new URL("../../main.ts", import.meta.url));
-  return { command, args: ["run", "--quiet", "--no-prompt", "--allow-all", main] };
+  return {
+    command,
+    args: ["run", "--quiet", "--no-prompt", "--allow-all", ...cacheFlags(role), main],
+  };
 }
 
 /** With the runtime's variables already set, the server does not have to start twice. */
@@ -76,7 +87,7 @@ function serverEnvironment(role: string): Record<string, string> {
  * begins with it, or `--config=` and a file in that directory.
  * @param how Variables of its environment, and what comes before its command.
  * @param record Takes the process id as soon as there is one, before the server begins. If it throws, there is none.
- * @returns Its process id, and the length of the output file before it started.
+ * @returns Its process id, the length of the output file before it started, and whether it has exited.
  * @throws {Error} If the process cannot be made, or what `record` throws.
  */
 export async function launch(
@@ -84,7 +95,7 @@ export async function launch(
   args: readonly string[],
   how: { readonly env?: Readonly<Record<string, string>>; readonly through?: readonly string[] },
   record: (pid: number) => void,
-): Promise<{ pid: number; outputStart: number }> {
+): Promise<{ pid: number; outputStart: number; hasExited: () => boolean }> {
   Deno.mkdirSync(paths.dataDir, { recursive: true });
   Deno.mkdirSync(paths.outputFile.replace(/\/[^/]*$/, ""), { recursive: true });
   const output = Deno.openSync(paths.outputFile, { append: true, create: true });
@@ -92,7 +103,7 @@ export async function launch(
   output.close();
   const descriptor = openSync(paths.outputFile, "a");
   try {
-    const self = selfCommand();
+    const self = selfCommand(args[0]!);
     const child = spawn("/bin/sh", [
       "-c",
       GATE,
@@ -126,7 +137,7 @@ export async function launch(
     const isServer = () => commandLine(pid)[2] !== GATE && isRunning(pid, paths.dataDir);
     await waitFor(() => hasExited || isServer(), APPEAR_MS, 5);
     child.unref();
-    return { pid, outputStart };
+    return { pid, outputStart, hasExited: () => hasExited };
   } finally {
     closeSync(descriptor);
   }
