@@ -3,9 +3,10 @@
 
 import assert from "node:assert/strict";
 import { existsSync } from "node:fs";
-import { freePort, inTerminal } from "../support/terminal.ts";
+import { inTerminal } from "../support/terminal.ts";
 import { Writer } from "../support/writer.ts";
 import { waitFor } from "../support/wait.ts";
+import { reservePort } from "../support/ports.ts";
 
 const ANSWER = /^OK, \S+ uses ssd2 \(\S+\/ssd2\), ssd3 \(\S+\/ssd3\)\n.*: data-dir = "(.*)"$/m;
 
@@ -17,7 +18,7 @@ interface Row {
 Deno.test("add_disk gives a server of two shards more disks under load", async () => {
   await inTerminal(async (terminal) => {
     const { dir } = terminal;
-    const [metaPort, ...ports] = [0, 1, 2].map(freePort);
+    const [metaPort, ...ports] = [0, 1, 2].map(reservePort);
     const start = async (first: string) => {
       const flags = `--data-dir ${dir}/meta --listen 127.0.0.1:${metaPort}`;
       const meta = await terminal.serve(`pegasus meta ${flags} --replica-assign-delay 1s`);

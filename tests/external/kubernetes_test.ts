@@ -3,9 +3,9 @@
 // etcd of conda-forge.
 
 import assert from "node:assert/strict";
-import { freePort } from "../support/terminal.ts";
 import { needs } from "../support/requirements.ts";
 import { waitFor } from "../support/wait.ts";
+import { reservePort } from "../support/ports.ts";
 
 const FOLDER = new URL("../../docs/deploy/kubernetes", import.meta.url).pathname;
 const PODS = 9;
@@ -31,7 +31,7 @@ class ControlPlane implements AsyncDisposable {
   }
 
   async start(): Promise<void> {
-    const [store, peers, api] = [freePort(), freePort(), freePort()];
+    const [store, peers, api] = [reservePort(), reservePort(), reservePort()];
     const local = "127.0.0.1";
     await this.run("openssl", "genrsa", "-out", "key", "2048");
     Deno.writeTextFileSync(`${this.#dir}/tokens`, 'token,admin,1,"system:masters"\n');

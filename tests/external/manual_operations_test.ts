@@ -3,9 +3,10 @@
 
 import assert from "node:assert/strict";
 import { TestZooKeeper } from "../support/zookeeper.ts";
-import { blocksOf, freePort, inTerminal, type Terminal } from "../support/terminal.ts";
+import { blocksOf, inTerminal, type Terminal } from "../support/terminal.ts";
 import { needs } from "../support/requirements.ts";
 import { waitFor } from "../support/wait.ts";
+import { reservePort } from "../support/ports.ts";
 
 const RECOVERY = "docs/operate/disaster-recovery.md";
 
@@ -73,7 +74,7 @@ Deno.test(
     const [labels] = blocksOf("docs/operate/scaling.md", "Racks, zones, hosts");
     const [move] = blocksOf(RECOVERY, "Moving the metadata store");
     await inTerminal(async (terminal) => {
-      const [metaPort, replicaPort] = [freePort(), freePort()];
+      const [metaPort, replicaPort] = [reservePort(), reservePort()];
       const metaAddress = `localhost:${metaPort}`;
       const names = { "34601": `${metaPort}`, "meta1.example.com": "localhost" };
       const prod = "--cluster prod";

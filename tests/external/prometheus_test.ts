@@ -7,9 +7,9 @@ import { openCluster } from "../../src/client/mod.ts";
 import { clientDialSecurity } from "../../src/rpc/identity/security.ts";
 import { CLUSTER_USER } from "../../src/schema/access.ts";
 import { withCluster } from "../support/harness.ts";
-import { freePort } from "../support/terminal.ts";
 import { needs } from "../support/requirements.ts";
 import { waitFor } from "../support/wait.ts";
+import { reservePort } from "../support/ports.ts";
 
 const SECRET = "5a0c9e1b7d3f48e2a6b1";
 const WORD = "a word for prometheus";
@@ -75,7 +75,7 @@ Deno.test(
       Deno.writeTextFileSync(`${dir}/alerts.yaml`, read("alerts.yaml"));
       Deno.writeTextFileSync(`${dir}/pegasus-ca.pem`, ca);
       Deno.writeTextFileSync(`${dir}/pegasus.password`, WORD);
-      const port = freePort();
+      const port = reservePort();
       const args = [`--config.file=${dir}/prometheus.yml`, `--storage.tsdb.path=${dir}/data`];
       const prometheus = new Deno.Command("prometheus", {
         args: [...args, `--web.listen-address=127.0.0.1:${port}`],

@@ -2,13 +2,13 @@
 
 import { assertEquals } from "@std/assert";
 import { needs } from "../support/requirements.ts";
-import { freePort } from "../support/terminal.ts";
 import { waitFor } from "../support/wait.ts";
 import { RawClient } from "../unit/redis/gateway/raw_client.ts";
 import { Gateway } from "../unit/roles/redis/gateway.ts";
+import { reservePort } from "../support/ports.ts";
 
 async function startRedis() {
-  const port = freePort();
+  const port = reservePort();
   // Payloads are validated in depth, so that a malformed one is refused.
   const flags = `--bind 127.0.0.1 --port ${port} --sanitize-dump-payload yes --save`.split(" ");
   const server = new Deno.Command("redis-server", { args: [...flags, ""], stdout: "null" }).spawn();

@@ -4,16 +4,10 @@
 
 import { tmpdir } from "node:os";
 import { findProgram } from "./requirements.ts";
+import { reservePort } from "./ports.ts";
 
 /** The realm of all tests. */
 export const REALM = "TEST.PEGASUS";
-
-function freePort(): number {
-  const listener = Deno.listen({ hostname: "127.0.0.1", port: 0 });
-  const { port } = listener.addr;
-  listener.close();
-  return port;
-}
 
 /** Held by the one centre of this process. */
 const TURN = `${tmpdir()}/key-centre-${Deno.pid}.lock`;
@@ -46,7 +40,7 @@ export class KeyCentre implements AsyncDisposable {
   private constructor(turn: Deno.FsFile) {
     this.#turn = turn;
     this.dir = Deno.makeTempDirSync({ prefix: "key-centre-" });
-    this.#port = freePort();
+    this.#port = reservePort();
     this.#env = {
       KRB5_CONFIG: `${this.dir}/krb5.conf`,
       KRB5_KDC_PROFILE: `${this.dir}/kdc.conf`,

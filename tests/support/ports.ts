@@ -9,13 +9,18 @@ const listen = (port: number) => Deno.listen({ hostname: "127.0.0.1", port });
 
 /** Returns an address that no other test process gets until this one exits. */
 export function reserveAddress(): string {
+  return `127.0.0.1:${reservePort()}`;
+}
+
+/** Returns a port that no other test process gets until this one exits. */
+export function reservePort(): number {
   for (;;) {
     const port = FIRST_PORT + 2 * Math.floor(Math.random() * PAIRS);
     try {
       // Listening on the next port tells other test processes that this one is taken.
       reservations.push(listen(port + 1));
       listen(port).close();
-      return `127.0.0.1:${port}`;
+      return port;
     } catch (error) {
       if (!(error instanceof Deno.errors.AddrInUse)) throw error;
     }

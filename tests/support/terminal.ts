@@ -5,6 +5,7 @@ import assert from "node:assert/strict";
 import { existsSync } from "node:fs";
 import { readState } from "../../roles/tools/onebox/state.ts";
 import { waitFor } from "./wait.ts";
+import { cacheFlags } from "../../roles/tools/onebox/processes.ts";
 
 export const ROOT = new URL("../..", import.meta.url).pathname.replace(/\/$/, "");
 
@@ -14,13 +15,14 @@ function wrapper(dir: string): string {
   return [
     "#!/bin/sh",
     `[ "$1" = task ] || exec ${Deno.execPath()} "$@"`,
-    "role=$2; shift 2",
+    "role=$2; flags=; shift 2",
     "case $role in",
     `  onebox) set -- "$@" --dir=${dir}/box; [ "$1" != start ] || set -- "$@" --port-base=0 ;;`,
-    "  meta | replica) ;;",
+    `  meta) flags="${cacheFlags("meta").join(" ")}" ;;`,
+    "  replica) ;;",
     `  *) case "$*" in *--meta*) ;; *) set -- --meta="$(${meta})" "$@" ;; esac ;;`,
     "esac",
-    `exec ${Deno.execPath()} run --quiet --no-prompt -A ${ROOT}/roles/main.ts "$role" "$@"`,
+    `exec ${Deno.execPath()} run --quiet --no-prompt $flags -A ${ROOT}/roles/main.ts "$role" "$@"`,
   ].join("\n");
 }
 
@@ -36,13 +38,16 @@ export class Terminal {
 
   readonly #servers: { readonly line: string; readonly child: Deno.ChildProcess }[] = [];
 
+  /** Each start has its own output file, so that an earlier "ready" line is not taken for its own. */
+  #started = 0;
+
   get #env(): Record<string, string> {
     return { PATH: `${this.dir}/bin:${Deno.env.get("PATH")}`, NO_COLOR: "1" };
   }
 
   /** Starts a server in the background, as it is written. @returns Its address, once it listens. */
   async serve(line: string): Promise<string> {
-    const output = `${this.dir}/server-${this.#servers.length}.out`;
+    const output = `${this.dir}/server-${this.#started++}.out`;
     const args = ["-c", `exec >${output} 2>&1; exec ${line}`];
     const child = new Deno.Command("bash", { args, cwd: this.dir, env: this.#env }).spawn();
     this.#servers.push({ line, child });
@@ -69,6 +74,11 @@ export class Terminal {
       }
       assert.equal((await child.status).code, 0, line);
     }
+  }
+
+  /** Stops the servers that are left after a failure, whose error is the one to report. */
+  async abandonServers(): Promise<void> {
+    for (const { child } of this.#servers.splice(0)) await child[Symbol.asyncDispose]();
   }
 
   /** Runs lines as they are pasted; the first that fails ends it. @returns What they printed. */
@@ -115,19 +125,6 @@ export class Terminal {
   }
 }
 
-/** A port that nothing listens on, below those that outgoing connections take. */
-export function freePort(): number {
-  for (;;) {
-    const port = 15_000 + Math.floor(15_000 * Math.random());
-    try {
-      Deno.listen({ hostname: "0.0.0.0", port }).close();
-      return port;
-    } catch (error) {
-      if (!(error instanceof Deno.errors.AddrInUse)) throw error;
-    }
-  }
-}
-
 /** The fenced pieces in one section of a page, of what a terminal runs or of another language. */
 export function blocksOf(page: string, section: string, language = "sh"): string[] {
   const text = Deno.readTextFileSync(`${ROOT}/${page}`).split(`## ${section}\n`)[1]!.split(
@@ -142,8 +139,9 @@ export async function inTerminal(story: (terminal: Terminal) => Promise<void>): 
   const terminal = new Terminal();
   try {
     await story(terminal);
-  } finally {
     await terminal.endServers();
+  } finally {
+    await terminal.abandonServers();
     await terminal.paste("deno task onebox stop || true");
   }
   Deno.removeSync(terminal.dir, { recursive: true });

@@ -3,6 +3,7 @@
 // (setpriv), so that a killed test run leaves no server behind.
 
 import { ZkClient, ZkError } from "../../src/coordination/zookeeper_client.ts";
+import { reservePort } from "./ports.ts";
 
 const JARS = ["zookeeper", "zookeeper-jute", "slf4j-nop"].map((name) =>
   `/usr/share/java/${name}.jar`
@@ -45,7 +46,7 @@ export class TestZooKeeper {
     const server = new TestZooKeeper(options);
     // Another program may take the port between our look and the server's start.
     for (let attempt = 1;; attempt++) {
-      server.#port = freePort();
+      server.#port = reservePort();
       try {
         await server.start();
         return server;
@@ -250,11 +251,4 @@ export class TestZooKeeper {
 export async function copyTree(from: string, to: string): Promise<void> {
   const { success } = await new Deno.Command("/bin/cp", { args: ["-a", from, to] }).output();
   if (!success) throw new Error(`Cannot copy "${from}" to "${to}"`);
-}
-
-function freePort(): number {
-  const listener = Deno.listen({ hostname: "127.0.0.1", port: 0 });
-  const { port } = listener.addr;
-  listener.close();
-  return port;
 }
