@@ -2,6 +2,7 @@
 // leader die; what is unchanged costs next to nothing; and each backup goes without harm to the others.
 
 import assert from "node:assert/strict";
+import { setTimeout as delay } from "node:timers/promises";
 import { type BackupInfo, type Cluster, openCluster, StoreError } from "../../src/client/mod.ts";
 import { makeStore } from "../support/backup_store.ts";
 import { type TestCluster, withCluster } from "../support/harness.ts";
@@ -52,6 +53,7 @@ function write(client: Cluster): () => Promise<number> {
     for (let i = 1;; i++) {
       await table.set(`late${i % 50}`, "n", `${i}`);
       if (isOver) return i;
+      await delay(10);
     }
   })();
   return () => {

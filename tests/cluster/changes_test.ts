@@ -3,6 +3,7 @@
 // is what the table has.
 
 import assert from "node:assert/strict";
+import { setTimeout as delay } from "node:timers/promises";
 import { fromUtf8 } from "../../src/base/bytes.ts";
 import { type Cluster, openCluster, StoreError, type Table } from "../../src/client/mod.ts";
 import { type TestCluster, withCluster } from "../support/harness.ts";
@@ -33,6 +34,7 @@ class Counters {
         const key = `k${i}`;
         await this.#table.set(key, "n", String(round));
         this.last.set(key, round);
+        await delay(15);
         if ((round + i) % 7 !== 0) continue;
         await this.#table.del(key, "n");
         this.last.set(key, -round);
@@ -157,6 +159,7 @@ async function followed(cluster: TestCluster, story: (client: Cluster) => Promis
     await follower.begun;
     const counters = new Counters(table);
     await story(client);
+    await waitFor(() => follower.starts > 5 && follower.changes > 1000);
     await counters.stop();
     await follower.end(counters.last);
     const rows = new Map<string, number>();
@@ -165,7 +168,6 @@ async function followed(cluster: TestCluster, story: (client: Cluster) => Promis
     }
     const built = [...follower.heard].filter(([, value]) => value > 0);
     assert.deepEqual(new Map(built.toSorted()), new Map([...rows].toSorted()));
-    assert(follower.starts > 5 && follower.changes > 1000, `${follower.changes} changes`);
   } finally {
     await client.close();
   }

@@ -2,6 +2,7 @@
 // long the other one is away. docs/internals/duplication.md.
 
 import assert from "node:assert/strict";
+import { setTimeout as delay } from "node:timers/promises";
 import { fromUtf8 } from "../../src/base/bytes.ts";
 import { systemClock } from "../../src/base/clock.ts";
 import { type Cluster, openCluster } from "../../src/client/mod.ts";
@@ -107,9 +108,9 @@ async function withTwo(story: (west: Side, east: Side) => Promise<void>): Promis
         await first.createTable(TABLE, 2, 2);
         await second.createTable(TABLE, 4, 2);
         for (const side of [west, east]) await side.know([west, east]);
-        for (let i = 0; i < 500; i++) {
-          await west.client.table(TABLE).set(`old${i % 50}`, `${i}`, `${i}`);
-        }
+        await west.client.table(TABLE).batchSet(Array.from({ length: 500 }, (_, i) => (
+          { hashKey: `old${i % 50}`, sortKey: `${i}`, value: `${i}` }
+        )));
         const dup = { table: TABLE, state: "running", failMode: "slow", createdAt: 0 } as const;
         const role = { term: 1, masters: [1] };
         await east.share({ ...role, self: 2 }, { ...dup, cluster: 1, begin: "log" });
@@ -132,7 +133,7 @@ async function waitForEqual(west: Side, east: Side): Promise<void> {
     told = `${differing.length} of ${ours.size} rows differ, as ${differing[0]}`;
     return differing.length === 0;
   };
-  await waitFor(areEqual).catch(async (cause) => {
+  await waitFor(areEqual, { intervalMs: 500 }).catch(async (cause) => {
     throw new Error(`${told}: ${JSON.stringify(await west.streams())}`, { cause });
   });
 }
@@ -147,6 +148,7 @@ Deno.test("Two clusters: a follower has what was there, and what is written whil
         if (i % 3 === 0) await orders.del(hashKey, sortKey);
         else if (i % 7 === 0) await orders.incr(hashKey, "count");
         else await orders.set(hashKey, sortKey, `${writer}/${i}`);
+        await delay(20);
       }
     };
     const writing = Promise.all([0, 1, 2, 3].map(write));
@@ -266,7 +268,7 @@ Deno.test("Two clusters: a paused stream goes on after a crash, leads move below
 
     let isOver = false;
     const writing = (async () => {
-      for (let i = 0; !isOver; i++) await orders.incr(`count${i % 20}`, "n");
+      for (let i = 0; !isOver; i++) await orders.incr(`count${i % 20}`, "n").then(() => delay(5));
     })();
     await moveLeads(west);
     await moveLeads(east);

@@ -4,6 +4,7 @@
 // meta's store is lost, and rebuilt from what the servers hold.
 
 import assert from "node:assert/strict";
+import { setTimeout as delay } from "node:timers/promises";
 import { existsSync } from "node:fs";
 import { fromUtf8 } from "../../src/base/bytes.ts";
 import { type Cluster, openCluster, StoreError, type Table } from "../../src/client/mod.ts";
@@ -40,6 +41,7 @@ class Writers {
       } catch (error) {
         this.errors.push(error);
       }
+      await delay(25);
     }
   }
 

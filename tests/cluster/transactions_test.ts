@@ -14,6 +14,7 @@ import { backUp, makeStore, restore } from "../support/backup_store.ts";
 import { withCluster } from "../support/harness.ts";
 import { waitFor } from "../support/wait.ts";
 import { sharedCluster } from "../support/shared_cluster.ts";
+import { Pace } from "../support/pace.ts";
 
 const MAIN = new URL("../../roles/main.ts", import.meta.url).pathname;
 const TABLES = ["a", "b", "c"];
@@ -48,6 +49,7 @@ async function openAccounts(client: Cluster): Promise<void> {
 class Bank {
   done = 0;
   unknown = 0;
+  readonly pace = new Pace(50);
   readonly errors: unknown[] = [];
   readonly #running: Promise<void>[];
   #isOver = false;
@@ -74,6 +76,7 @@ class Bank {
         else if (error.code === Err.CLOSED) return;
         else if (error.outcome === "unknown") this.unknown++;
       }
+      await this.pace.pause();
     }
   }
 
@@ -100,7 +103,10 @@ Deno.test("Transfers between tables keep their sum through crashes, a split and 
         const until = bank.done + count;
         await waitFor(
           () => `only ${bank.done} of ${until} transfers`,
-          () => Promise.resolve(bank.done >= until),
+          () => {
+            for (const { pace } of [bank, vanishing]) pace.hurry();
+            return bank.done >= until;
+          },
         );
         assert.equal(sumOf(await balances(client)), ACCOUNTS * FIRST);
       };
@@ -200,7 +206,8 @@ Deno.test("A backup of several tables has every transfer as a whole", async () =
       const bank = new Bank(client, 4);
       for (let round = 1; round <= 3; round++) {
         const before = bank.done;
-        const backup = await backUp(cluster, TABLES);
+        const fullSpeed = setInterval(() => bank.pace.hurry(), 50);
+        const backup = await backUp(cluster, TABLES).finally(() => clearInterval(fullSpeed));
         assert.ok(bank.done > before, "nothing was moved meanwhile");
         let sum = 0;
         for (const table of TABLES) {

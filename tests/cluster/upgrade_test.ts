@@ -38,7 +38,7 @@ class Counter {
       } catch {
         this.unknown++;
       }
-      await new Promise((resolve) => setTimeout(resolve, 2));
+      await new Promise((resolve) => setTimeout(resolve, 20));
     }
   }
 

@@ -2,6 +2,7 @@
 // writes notices, and who is revoked goes within seconds.
 
 import assert from "node:assert/strict";
+import { setTimeout as delay } from "node:timers/promises";
 import tls from "node:tls";
 import { makeAuthority, makeCertificate } from "../../roles/tools/onebox/certificates.ts";
 import { type Cluster, Err, openCluster, type StoreError } from "../../src/client/mod.ts";
@@ -122,7 +123,10 @@ Deno.test(
             await using client = openCluster(tls === undefined ? options : { ...options, tls });
             let [isOver, written] = [false, 0];
             const writing = (async () => {
-              for (; !isOver; written++) await client.table("t").set(`h${written % 100}`, "s", "v");
+              for (; !isOver; written++) {
+                await client.table("t").set(`h${written % 100}`, "s", "v");
+                await delay(10);
+              }
             })();
             await during();
             isOver = true;
@@ -161,7 +165,10 @@ Deno.test(
         await using eve = await open("eve");
         let [isOver, written] = [false, 0];
         const writing = (async () => {
-          for (; !isOver; written++) await ada.table("t").set(`h${written % 100}`, "s", "v");
+          for (; !isOver; written++) {
+            await ada.table("t").set(`h${written % 100}`, "s", "v");
+            await delay(10);
+          }
         })();
         await eve.table("t").set("eve", "s", "v");
         const listeners = await listenersOf(cluster, root);

@@ -2,6 +2,7 @@
 // key tables, and a program whose tickets end while it writes.
 
 import assert from "node:assert/strict";
+import { setTimeout as delay } from "node:timers/promises";
 import { Err, openCluster, StoreError } from "../../src/client/mod.ts";
 import { clientDialSecurity } from "../../src/rpc/identity/security.ts";
 import { CLUSTER_USER } from "../../src/schema/access.ts";
@@ -59,6 +60,7 @@ async function checkRenewal(cluster: TestCluster, keytab: string): Promise<void>
     while (!isOver) {
       await table.incr(`counter${i}`, "n", 1n);
       sent++;
+      await delay(20);
     }
     return { key: `counter${i}`, sent };
   });

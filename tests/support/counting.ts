@@ -2,6 +2,7 @@
 
 import assert from "node:assert/strict";
 import { waitFor } from "./wait.ts";
+import { Pace } from "./pace.ts";
 
 /** Patience of tests with real processes, ms. */
 export const WAIT_MS = 60_000;
@@ -9,6 +10,7 @@ export const WAIT_MS = 60_000;
 /** Counts in several rows until it is told to stop. */
 export class Writer {
   readonly counts = new Map<string, number>();
+  readonly pace = new Pace(25);
   isOver = false;
   readonly ended: Promise<void>;
 
@@ -18,6 +20,7 @@ export class Writer {
         const hashKey = `${name}-${i % 20}`;
         await write(hashKey);
         this.counts.set(hashKey, (this.counts.get(hashKey) ?? 0) + 1);
+        await this.pace.pause();
       }
     })();
     this.ended.catch(() => {});
@@ -31,7 +34,10 @@ export class Writer {
 /** Waits until each has written a hundred times more. @throws {Error} What one of them met */
 export async function writeOn(writers: readonly Writer[]): Promise<void> {
   const before = writers.map(({ total }) => total);
-  const isDone = () => writers.every(({ total }, i) => total > before[i]! + 100);
+  const isDone = () => {
+    for (const { pace } of writers) pace.hurry();
+    return writers.every(({ total }, i) => total > before[i]! + 100);
+  };
   await Promise.race([
     waitFor(() => `writes: ${writers.map(({ total }) => total)}`, isDone),
     ...writers.map(({ ended }) => ended),

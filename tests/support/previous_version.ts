@@ -4,6 +4,8 @@
 import assert from "node:assert/strict";
 import { TEST_SETTINGS } from "./harness.ts";
 import { reserveAddress } from "./ports.ts";
+import { cached } from "./run_cache.ts";
+import { cacheFlags } from "../../roles/tools/onebox/processes.ts";
 
 /** Directory of this version. */
 export const ROOT = decodeURIComponent(new URL("../../", import.meta.url).pathname).replace(
@@ -38,11 +40,13 @@ export function releasesMissing(): string | undefined {
 async function checkOut(commit: string, dir: string): Promise<void> {
   const { success, stdout } = await git(["archive", "--format=tar", commit]);
   assert.ok(success, "git archive");
-  Deno.mkdirSync(dir);
   Deno.writeFileSync(`${dir}/all.tar`, stdout);
   const tar = new Deno.Command("tar", { args: ["-xf", "all.tar"], cwd: dir });
   assert.ok((await tar.output()).success, "tar");
   Deno.symlinkSync(`${ROOT}/node_modules`, `${dir}/node_modules`);
+  // One process compiles the sources, rather than every server of the first cluster.
+  await new Deno.Command(Deno.execPath(), { args: ["cache", "--quiet", "roles/main.ts"], cwd: dir })
+    .output();
 }
 
 /** A server that is stopped and started again by another version, at the same address. */
@@ -83,7 +87,13 @@ export class Server {
     ];
     this.#process = new Deno.Command(Deno.execPath(), {
       args: [
-        ...["run", ...PERMISSIONS, `${program}/roles/main.ts`, this.#role],
+        ...[
+          "run",
+          ...PERMISSIONS,
+          ...cacheFlags(this.#role),
+          `${program}/roles/main.ts`,
+          this.#role,
+        ],
         ...[...common, ...own, ...flags],
       ],
       cwd: program,
@@ -156,9 +166,9 @@ export async function withPrevious(
     `${key} = ${JSON.stringify(value)}`
   );
   Deno.writeTextFileSync(`${dir}/pegasus.toml`, lines.join("\n") + "\n");
-  await checkOut(release, `${dir}/old`);
+  const old = await cached(release, (to) => checkOut(release, to));
   try {
-    await story(dir, `${dir}/old`);
+    await story(dir, old);
   } catch (cause) {
     throw new Error(`${(cause as Error).message}\nThe servers' logs are in ${dir}`, { cause });
   }

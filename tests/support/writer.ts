@@ -2,8 +2,10 @@
 // acknowledged write, and of the others only what was sent.
 
 import assert from "node:assert/strict";
+import { setTimeout as delay } from "node:timers/promises";
 import { fromUtf8 } from "../../src/base/bytes.ts";
 import { type Cluster, openCluster, StoreError, type Table } from "../../src/client/mod.ts";
+import { Pace } from "./pace.ts";
 
 /** One loop per worker, each over its own keys, in order. */
 export class Writer {
@@ -17,6 +19,7 @@ export class Writer {
   #running: Promise<void>[] = [];
   #stopping = false;
   #lastOk = 0;
+  readonly #pace = new Pace(60);
   acknowledgements = 0;
   unknown = 0;
   /** Longest time between two acknowledgements, ms. */
@@ -50,13 +53,17 @@ export class Writer {
     const end = performance.now() + 60_000;
     while (this.acknowledgements < goal) {
       assert(performance.now() < end, `Only ${this.acknowledgements} of ${goal} writes after 60 s`);
-      await new Promise((resolve) => setTimeout(resolve, 5));
+      this.#pace.hurry();
+      await delay(5);
     }
   }
 
   async #loop(worker: number): Promise<void> {
     for (let round = 1; !this.#stopping; round++) {
-      for (let k = 0; k < 10 && !this.#stopping; k++) await this.#write(`w${worker}-${k}`, round);
+      for (let k = 0; k < 10 && !this.#stopping; k++) {
+        await this.#write(`w${worker}-${k}`, round);
+        await this.#pace.pause();
+      }
     }
   }
 

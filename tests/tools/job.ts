@@ -2,6 +2,7 @@
 // its tests started is left. Those processes are recognized by an environment variable that they inherit.
 
 import { type Job, ROOT } from "./tiers.ts";
+import { CACHE_VARIABLE } from "../support/run_cache.ts";
 
 const PERMISSIONS = ["read", "write", "net", "env", "sys", "ffi", "run"]
   .map((name) => `--allow-${name}`);
@@ -25,9 +26,17 @@ export interface JobOptions {
   /** Flags for `deno test`. */
   readonly flags: readonly string[];
   readonly timeoutMs: number;
+  /** The directory for builds that jobs share. */
+  readonly cacheDir: string;
   /** Whether output goes to the terminal while the tests run. */
   readonly live: boolean;
   readonly signal: AbortSignal;
+}
+
+/** Saves each process a quarter of its start: Deno reads only the modules of its role. Packages are tested as users run them. */
+function fastStart(files: readonly string[]): Record<string, string> {
+  const isPackaging = files.some((file) => file.includes("/packaging/"));
+  return isPackaging ? {} : { DENO_UNSTABLE_LAZY_DYNAMIC_IMPORTS: "1" };
 }
 
 function readOrEmpty(path: string): string {
@@ -81,7 +90,7 @@ export async function runJob({ files }: Job, options: JobOptions): Promise<JobRe
   const child = new Deno.Command(Deno.execPath(), {
     args: ["test", ...flags, ...options.flags, ...files],
     cwd: ROOT,
-    env: { [mark]: "1" },
+    env: { [mark]: "1", [CACHE_VARIABLE]: options.cacheDir, ...fastStart(files) },
     stdin: "null",
     stdout: "piped",
     stderr: "piped",

@@ -109,12 +109,15 @@ async function main(): Promise<number> {
   const files = jobs.reduce((sum, job) => sum + job.files.length, 0);
   console.log(`Running ${files} test files in ${jobs.length} jobs, ${parallel} at a time`);
   const filter = flags.get("--filter");
+  const cacheDir = Deno.makeTempDirSync({ prefix: "pegasus-cache-" });
   const summary = await runAll(jobs, parallel, {
+    cacheDir,
     flags: filter === undefined ? [] : [`--filter=${filter}`],
     timeoutMs: 1000 * Number(flags.get("--timeout") ?? 600),
     live: jobs.length === 1,
     signal: interruption.signal,
   });
+  Deno.removeSync(cacheDir, { recursive: true });
   if (interruption.signal.aborted) return interruption.signal.reason;
   const times = flags.get("--times");
   if (times !== undefined) Deno.writeTextFileSync(times, summary.times());

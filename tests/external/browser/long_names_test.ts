@@ -16,8 +16,10 @@ Deno.test("dashboard: long names fit on a desk and on a phone", needs("chromium"
     await cluster.createTable(TABLE, PARTITIONS, 1);
     await withBrowser(async (open) => {
       for (const width of [1440, 390]) {
+        const { page, problems } = await open({ width });
         for (const place of [...PLACES, `server/${cluster.addressOf("r1")}`]) {
-          const { page, problems } = await open({ width });
+          // Going to another fragment alone would keep the previous page's state.
+          await page.goto("about:blank");
           await page.goto(`http://${address}/dashboard#${place}`);
           await page.locator('body[data-state="shown"]').waitFor();
           if (place === "") await page.getByRole("link", { name: TABLE }).waitFor();
@@ -33,8 +35,8 @@ Deno.test("dashboard: long names fit on a desk and on a phone", needs("chromium"
           }
           assert.deepEqual(await tooWide(page), [], `${width} px, "${place}"`);
           assert.deepEqual(problems, []);
-          await page.close();
         }
+        await page.close();
       }
     });
   });

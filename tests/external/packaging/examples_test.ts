@@ -3,8 +3,8 @@
 // by a TypeScript compiler that sees nothing but the package's own types.
 
 import assert from "node:assert/strict";
-import { buildPackage } from "../../../roles/tools/build/npm.ts";
 import { withCluster } from "../../support/harness.ts";
+import { npmPackage } from "../../support/npm_package.ts";
 
 const ROOT = new URL("../../..", import.meta.url).pathname.replace(/\/$/, "");
 const EXAMPLES = `${ROOT}/docs/examples`;
@@ -50,7 +50,7 @@ async function runAtTerminal(path: string, cwd: string, env: Record<string, stri
 
 /** An empty project with the package installed and the examples compiled. */
 async function nodeProject(dir: string): Promise<void> {
-  const archive = await buildPackage(ROOT, `${dir}/dist`);
+  const archive = await npmPackage();
   const write = (name: string, content: string) =>
     Deno.writeTextFileSync(`${dir}/${name}`, content);
   write("package.json", JSON.stringify({ private: true, type: "module" }));

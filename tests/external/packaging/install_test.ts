@@ -2,13 +2,13 @@
 // project, and on Deno with none. Nothing is sent: what is tried is whether it is there.
 
 import assert from "node:assert/strict";
-import { buildPackage } from "../../../roles/tools/build/npm.ts";
 
 const ROOT = new URL("../../..", import.meta.url).pathname.replace(/\/$/, "");
 const QUIET = ["--silent", "--no-audit", "--no-fund"];
 
 const PROGRAM = `import { openCluster } from "@pegasus/client";
 import { GeoTable } from "@pegasus/client/geo";
+import { npmPackage } from "../../support/npm_package.ts";
 
 console.log(typeof GeoTable);
 const cluster = openCluster({ meta: ["127.0.0.1:34601"] });
@@ -65,7 +65,7 @@ function project(dir: string, source: string): string {
 
 Deno.test("a new TypeScript project compiles with the package, and runs on Node.js", async () => {
   const dir = Deno.makeTempDirSync({ prefix: "pegasus-install-" });
-  const archive = await buildPackage(ROOT, `${dir}/dist`);
+  const archive = await npmPackage();
   const fresh = project(`${dir}/fresh`, PROGRAM);
   await run(fresh, "npm", "install", ...QUIET, archive, "typescript@5.9.3");
   Deno.writeTextFileSync(`${fresh}/common.cts`, COMMON_JS);
