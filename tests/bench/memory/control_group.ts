@@ -1,10 +1,48 @@
-// A memory cgroup that a server is started in, so that it detects the limit by itself. Needs root.
+// Cgroups that limit the memory and the CPU time of a server. They need root.
 
 import { existsSync } from "node:fs";
 
 const V1 = "/sys/fs/cgroup/memory";
 
-/** See the file comment. */
+const CPU_V1 = "/sys/fs/cgroup/cpu";
+const CPU_PERIOD_US = 20_000;
+
+function remove(dir: string): void {
+  try {
+    Deno.removeSync(dir);
+  } catch (error) {
+    // The failure that left a process behind is more important than this one.
+    console.error(`Cannot remove ${dir}: ${error}`);
+  }
+}
+
+/** Limits a running process, which is in a {@link ControlGroup}, to a percentage of one core. */
+export class CpuQuota {
+  readonly #dir: string | undefined;
+
+  constructor(pid: number, percent: number) {
+    const groups = Deno.readTextFileSync(`/proc/${pid}/cgroup`);
+    const quota = Math.round(CPU_PERIOD_US * percent / 100);
+    const own = /^\d+:(?:cpuacct,)?cpu(?:,cpuacct)?:(.*)$/m.exec(groups)?.[1];
+    if (own === undefined) {
+      const dir = `/sys/fs/cgroup${/^0::(.*)$/m.exec(groups)![1]}`;
+      Deno.writeTextFileSync(`${dir}/cpu.max`, `${quota} ${CPU_PERIOD_US}`);
+      return;
+    }
+    this.#dir = `${CPU_V1}${own}/pegasus-bench-${pid}`;
+    Deno.mkdirSync(this.#dir);
+    Deno.writeTextFileSync(`${this.#dir}/cpu.cfs_period_us`, String(CPU_PERIOD_US));
+    Deno.writeTextFileSync(`${this.#dir}/cpu.cfs_quota_us`, String(quota));
+    Deno.writeTextFileSync(`${this.#dir}/cgroup.procs`, String(pid));
+  }
+
+  /** Removes the group, whose process must have ended. */
+  close(): void {
+    if (this.#dir !== undefined) remove(this.#dir);
+  }
+}
+
+/** A memory cgroup that a server is started in, so that it detects the limit by itself. */
 export class ControlGroup {
   readonly #dir: string;
   readonly #isVersion1 = existsSync(`${V1}/memory.limit_in_bytes`);
@@ -49,11 +87,6 @@ export class ControlGroup {
   /** Removes the group, whose processes must have ended. */
   close(): void {
     clearInterval(this.#timer);
-    try {
-      Deno.removeSync(this.#dir);
-    } catch (error) {
-      // The failure that left a process behind is more important than this one.
-      console.error(`Cannot remove ${this.#dir}: ${error}`);
-    }
+    remove(this.#dir);
   }
 }

@@ -1,6 +1,6 @@
 // Closed-loop and open-loop load whose results are counted by error code.
 
-import { errorName, StoreError } from "../../../src/base/errors.ts";
+import { errorName } from "../../../src/base/errors.ts";
 
 /** The production defaults of what test clusters shorten. */
 export const DEFAULT_SETTINGS = {
@@ -26,8 +26,10 @@ export class Tally {
       this.ok++;
       this.#latencies.push(performance.now() - startedAt);
     } catch (error) {
-      if (!(error instanceof StoreError)) throw error;
-      const name = errorName(error.code);
+      // A released client library has its own class of errors.
+      const { code } = error as { code?: unknown };
+      if (typeof code !== "number") throw error;
+      const name = errorName(code);
       this.errors[name] = (this.errors[name] ?? 0) + 1;
     }
   }

@@ -4,7 +4,9 @@
 import { flagsOrExit, namesOf, type Usage } from "../../support/flags.ts";
 import { measureLimit, STEPS } from "./limit.ts";
 import { measureOverload } from "./overload.ts";
+import { WRITERS } from "./writers.ts";
 
+const CLIENTS = Object.keys(WRITERS);
 const PARTS = [...Object.keys(STEPS), "overload"];
 
 const USAGE: Usage = {
@@ -16,6 +18,8 @@ const USAGE: Usage = {
     "--partitions": { value: "N", help: "partitions of the wide table (256)" },
     "--megabytes": { value: "N", help: "data written to the wide table (600)" },
     "--factors": { value: "A,B", help: "multiples of the capacity that are offered (2,5,10)" },
+    "--clients": { value: "A,B", help: `who offers the load: ${CLIENTS.join(", ")} (all)` },
+    "--cpu": { value: "N", help: "percent of a core for each overloaded server (25)" },
     "--value-size": { value: "N", help: "bytes of a value in the overload part (10000)" },
     "--seconds": { value: "N", help: "duration of each load of the overload part (15)" },
   },
@@ -36,10 +40,12 @@ const hasSurvived = steps.length === 0 || await measureLimit({
   steps,
 });
 const isStable = !parts.includes("overload") ||
-  await measureOverload(
+  await measureOverload({
+    clients: given.flags.has("--clients") ? namesOf(USAGE, given, "--clients", CLIENTS) : CLIENTS,
     factors,
-    number("--seconds", 15),
-    number("--value-size", 10_000),
+    seconds: number("--seconds", 15),
+    valueBytes: number("--value-size", 10_000),
     mebibytes,
-  );
+    cpuPercent: number("--cpu", 25),
+  });
 Deno.exit(hasSurvived && isStable ? 0 : 1);
