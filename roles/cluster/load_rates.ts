@@ -1,12 +1,8 @@
 // What happened per second between two answers of replica_load, and how long requests took. Pure. Used by the collector of the
 // meta leader and by the shell. A shard that started anew in between has no rates.
 
+import { isWriteOperation } from "../../src/schema/messages/registry.ts";
 import { AMOUNTS, type LoadAnswer, type PackedLoad } from "./packed_load.ts";
-
-const WRITE_OPERATIONS: ReadonlySet<string> = new Set([
-  ...["put", "remove", "multi_put", "multi_remove", "incr", "check_and_set", "check_and_mutate"],
-  "expire",
-]);
 
 /** What happened per second. */
 export interface Rates {
@@ -17,11 +13,6 @@ export interface Rates {
   readBytes: number;
   writeBytes: number;
   errors: number;
-}
-
-/** Whether an operation writes. */
-export function isWriteOperation(operation: string): boolean {
-  return WRITE_OPERATIONS.has(operation);
 }
 
 /** Nothing yet. */
@@ -48,7 +39,7 @@ export function addRates(to: Rates, more: Rates): void {
 export function requestRate({ operations }: Rates, kind: "read" | "write"): number {
   let sum = 0;
   for (const [operation, rate] of operations) {
-    if (WRITE_OPERATIONS.has(operation) === (kind === "write")) sum += rate;
+    if (isWriteOperation(operation) === (kind === "write")) sum += rate;
   }
   return sum;
 }

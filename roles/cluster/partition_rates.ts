@@ -1,6 +1,7 @@
 // What happened per second in each partition, summed over all servers that answered for it: as numbers in arrays, because
 // there may be a million partitions.
 
+import { isWriteOperation } from "../../src/schema/messages/registry.ts";
 import {
   indexOf,
   type PartitionId,
@@ -8,13 +9,7 @@ import {
   type TableId,
   tableOf,
 } from "../../src/base/ids.ts";
-import {
-  isWriteOperation,
-  type LoadPair,
-  noRates,
-  type Rates,
-  secondsBetween,
-} from "./load_rates.ts";
+import { type LoadPair, noRates, type Rates, secondsBetween } from "./load_rates.ts";
 import { AMOUNTS } from "./packed_load.ts";
 
 /** A number for each partition of a table, by index; those that are missing at the end are 0. */

@@ -10,8 +10,7 @@ import type { Metrics } from "../../src/observe/metrics.ts";
 import { type ReadSums, unitsOf } from "../../src/observe/read_sums.ts";
 import type { CallObserver } from "../../src/rpc/options.ts";
 import * as clientRpc from "../../src/schema/messages/client_rpc.ts";
-import { Structure } from "../../src/schema/messages/structure_rpc.ts";
-import { rpcName } from "../../src/schema/messages/registry.ts";
+import { isWriteOperation, rpcName } from "../../src/schema/messages/registry.ts";
 import type { AnyRpc } from "../../src/schema/messages/rpc.ts";
 
 /** Name of a table that this server knows. */
@@ -24,20 +23,7 @@ const ANSWERED_MS = 600_000;
 /** Data operations, whose requests name a partition first, have the codes from here on. */
 const CODE_FIRST = 100;
 const SLOTS = 50;
-/** Operations that write rows; the others read them, but for those that are free. */
-const WRITES: ReadonlySet<number> = new Set(
-  [
-    clientRpc.Put,
-    clientRpc.Remove,
-    clientRpc.MultiPut,
-    clientRpc.MultiRemove,
-    clientRpc.Incr,
-    clientRpc.Expire,
-    clientRpc.CheckAndSet,
-    clientRpc.CheckAndMutate,
-    Structure,
-  ].map(({ code }) => code),
-);
+/** Operations that use no capacity units. */
 const FREE: ReadonlySet<number> = new Set([
   clientRpc.OpenSession.code,
   clientRpc.ClearScanner.code,
@@ -291,7 +277,7 @@ export class RequestMetrics implements CallObserver {
   #addOperation(rpc: AnyRpc, { tableId, counts }: Place): number {
     const name = this.#tableName(tableId);
     const labels = [rpc.name, name ?? UNKNOWN_TABLE] as const;
-    const isWrite = WRITES.has(rpc.code);
+    const isWrite = isWriteOperation(rpc.name);
     const units = FREE.has(rpc.code)
       ? undefined
       : this.#metrics.capacityUnits.child(isWrite ? "write" : "read", labels[1]);

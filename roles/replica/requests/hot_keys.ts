@@ -4,6 +4,7 @@
 
 import { Err, StoreError } from "../../../src/base/errors.ts";
 import type { PartitionId } from "../../../src/base/ids.ts";
+import { RowBlock } from "../../../src/schema/codec/row_block.ts";
 import * as clientRpc from "../../../src/schema/messages/client_rpc.ts";
 import { hashKeyOf } from "../../../src/schema/key_format.ts";
 import { DetectHotkey } from "../../../src/schema/messages/load_rpc.ts";
@@ -90,6 +91,7 @@ export class HotKeys implements KeyWatch {
     const { key, keys, hashKey, rows, sortKeys, mutations } = request as Keyed;
     if (key !== undefined) return seeRaw(search, key);
     if (keys !== undefined) return keys.forEach((raw) => seeRaw(search, raw));
+    if (rows instanceof RowBlock) return rows.toArray().forEach((row) => seeRaw(search, row.key));
     // A scan goes over whatever is there: it names no key.
     if (hashKey === undefined || SCANS.has(rpc.code)) return;
     const list = rows ?? sortKeys ?? mutations;
@@ -106,7 +108,7 @@ interface Keyed {
   readonly key?: Uint8Array;
   readonly keys?: readonly Uint8Array[];
   readonly hashKey?: Uint8Array;
-  readonly rows?: readonly unknown[];
+  readonly rows?: readonly unknown[] | RowBlock;
   readonly sortKeys?: readonly unknown[];
   readonly mutations?: readonly unknown[];
 }

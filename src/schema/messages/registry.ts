@@ -58,3 +58,13 @@ export const RPC_BY_CODE: ReadonlyMap<number, AnyRpc> = (() => {
 export function rpcName(code: number): string {
   return RPC_BY_CODE.get(code)?.name ?? `rpc_${code}`;
 }
+
+/** The codes from 101 to 119 are reserved for data operations that write, including the steps of transactions. */
+const WRITE_OPERATIONS: ReadonlySet<string> = new Set(
+  Array.from({ length: 19 }, (_, i) => rpcName(101 + i)),
+);
+
+/** Whether the data operation of this name counts as a write. */
+export function isWriteOperation(name: string): boolean {
+  return WRITE_OPERATIONS.has(name);
+}

@@ -7,6 +7,8 @@ import { partitionId } from "../../../../src/base/ids.ts";
 import { openMetrics } from "../../../../src/observe/metrics.ts";
 import { ReadSums } from "../../../../src/observe/read_sums.ts";
 import { Get, Put } from "../../../../src/schema/messages/client_rpc.ts";
+import { isWriteOperation, RPC_BY_CODE } from "../../../../src/schema/messages/registry.ts";
+import { Right } from "../../../../src/schema/access.ts";
 import { Beacon } from "../../../../src/schema/messages/meta_rpc.ts";
 
 function open(names: Record<number, string>) {
@@ -165,4 +167,14 @@ Deno.test("Reads that are counted together come to what they are one by one", as
   together.metrics.readTogether(Get, partition, sums, 0.5);
   assert.deepEqual(await together.lines("users"), await each.lines("users"));
   assert.deepEqual(together.metrics.countsOf(partition), each.metrics.countsOf(partition));
+});
+
+Deno.test("Every data operation that needs the write permission counts as a write", () => {
+  const operations = [...RPC_BY_CODE.values()]
+    .filter(({ name, rights }) => OPERATIONS.includes(name) && rights !== 0);
+  assert.ok(operations.some(({ name }) => name === "batch_put"));
+  for (const { name, rights } of operations) {
+    const isWrite = (rights & Right.WRITE) !== 0 && name !== "open_session";
+    assert.equal(isWriteOperation(name), isWrite, name);
+  }
 });
