@@ -1,6 +1,7 @@
 // Replays a log that does not fit in memory. The scan of the logs keeps only the headers of such mutations (replay.ts).
 // Their bodies are read again from the private log, which holds everything by then, and are applied one batch at a time.
 
+import { FilesError, isNoSpace } from "../../src/base/files.ts";
 import type { RecoveredState } from "../../src/replication/io.ts";
 import { SessionWindow } from "../../src/replication/window/session_window.ts";
 import { ingestIn } from "../../src/schema/ingest_body.ts";
@@ -22,7 +23,8 @@ export interface WindowLimits {
 /**
  * Yields the mutations in order and in batches, with their bodies.
  *
- * @throws {EngineError} `corruption` if the log no longer holds what the scan found in it.
+ * @throws {EngineError} `corruption` if the log no longer holds what the scan found in it, `io` if it cannot
+ *   be read. Either concerns this replica only.
  */
 export async function* withBodies(
   log: Pick<PrivateLog, "readMutations">,
@@ -47,7 +49,11 @@ async function readAgain(
   headers: readonly Mutation[],
 ): Promise<Mutation[]> {
   const [from, to] = [headers[0]!.decree, headers.at(-1)!.decree];
-  const payloads = await log.readMutations(from, to, BATCH_BYTES);
+  const payloads = await log.readMutations(from, to, BATCH_BYTES).catch((cause) => {
+    if (!(cause instanceof FilesError) || isNoSpace(cause)) throw cause;
+    const kind = cause.kind === "io" ? "io" : "corruption";
+    throw new EngineError(kind, `The private log cannot be read: ${cause.message}`, { cause });
+  });
   const read = (payloads ?? []).map((payload) => decodeMutation(payload));
   const isSame = (mutation: Mutation | undefined, i: number): mutation is Mutation =>
     mutation?.decree === headers[i]?.decree && mutation?.timestampUs === headers[i]?.timestampUs;

@@ -17,6 +17,7 @@ import { isUnusable, StoredReplicas } from "../../../../storage/replicas/stored_
 import { openPrivateLog } from "../../../../storage/wal/private_log.ts";
 import { EngineError } from "../../../../storage/engine/engine.ts";
 import { ReplicaReplay } from "../../../../storage/replicas/replay.ts";
+import { withBodies } from "../../../../storage/replicas/streamed_replay.ts";
 import { ReplicaDir } from "../../../../storage/replicas/replica_dir.ts";
 import { MemoryEngine } from "../../../sim/memory_engine.ts";
 import { MemoryFiles } from "../../../sim/memory_files.ts";
@@ -401,6 +402,23 @@ Deno.test("StoredReplicas replays a log that it does not keep in memory", async 
     window.load(recovered.sessions, recovered.applied);
     assert.deepEqual([window.has(1, 597), window.has(1, 598)], [true, false]);
     await again.close();
+  }
+});
+
+Deno.test("A log that cannot be read during replay is a failure of its replica", async () => {
+  const payload = encodeMutation({
+    ...{ ballot: 1, decree: 1, lastCommitted: 0, timestampUs: 1 },
+    body: encodeBody([], []),
+  });
+  const replay = new ReplicaReplay({ durable: 0, ballot: 1 } as never, { bytes: 0 });
+  replay.privateRecord({ kind: "mutation", decree: 1, sequence: 1, payload } as never);
+  const { mutations } = replay.result();
+  for (const [cause, kind] of [["io", "io"], ["damaged", "corruption"]] as const) {
+    const log = { readMutations: () => Promise.reject(new FilesError(cause, "No")) };
+    await assert.rejects(Array.fromAsync(withBodies(log, mutations)), {
+      name: "EngineError",
+      kind,
+    });
   }
 });
 
