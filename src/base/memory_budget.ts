@@ -22,6 +22,7 @@ const STORAGE_PARTS = {
   write_behind: 0.03,
   mutation_cache: 0.03,
   scans: 0.05,
+  feeds: 0.03,
   requests: 0.04,
   responses: 0.05,
 } as const;

@@ -1,4 +1,4 @@
-// Refuses a new table, a split or a higher replica count whose replicas would not fit in the memory of the servers. Each
+// Refuses a new, restored or recalled table, a split or a higher replica count whose replicas would not fit in the memory of the servers. Each
 // server reports in its beacons how many replicas its memory limit allows for (src/base/memory_budget.ts).
 
 import type { Reign } from "../state/meta_state.ts";

@@ -92,6 +92,8 @@ export function onRecallTable(
   if (isTaken(reign, name)) {
     return refuse(Err.INVALID_ARGUMENT, `Table "${name}" exists; recall under another name`);
   }
+  const unfit = capacityProblem(reign, table.info.partitionCount * table.info.maxReplicaCount);
+  if (unfit !== undefined) return refuse(Err.INVALID_ARGUMENT, unfit);
   const wait = whyNameWaits(s, reign, name, table) ?? whyRecallWaits(s, reign, name, table);
   if (wait !== undefined) return refuse(Err.BUSY, wait);
   // A user who was dropped meanwhile must not leave rights to the next user of that name.

@@ -6,6 +6,7 @@ import { EMPTY } from "../../../../src/base/bytes.ts";
 import type { Clock } from "../../../../src/base/clock.ts";
 import { Err } from "../../../../src/base/errors.ts";
 import { type PartitionId, type TableId, tableOf } from "../../../../src/base/ids.ts";
+import { threadMemory } from "../../../../src/base/memory_budget.ts";
 import type { Logger } from "../../../../src/observe/logger.ts";
 import type { Metrics } from "../../../../src/observe/metrics.ts";
 import type { IncomingCall, RpcServer } from "../../../../src/rpc/contract.ts";
@@ -68,6 +69,9 @@ const RIGHTS_MS = 500;
 /** An unused end of a partition is forgotten after so long. */
 const IDLE_MS = 10_000;
 
+/** Recent mutations, and the changes of responses that are being assembled. */
+const memory = threadMemory.accounts.feeds;
+
 /** A request on its way. */
 class Follower {
   /** By place. */
@@ -97,6 +101,7 @@ class Follower {
 
   /** Enough for one answer. */
   get isFull(): boolean {
+    if (this.bytes > 0 && memory.isExceeded) return true;
     return this.bytes >= this.bytesMax || this.looked >= LOOKED_BYTES_MAX;
   }
 }
@@ -154,6 +159,7 @@ export class FeedDesk implements ShardService {
         entry.isLeader === (driver.core.status === "primary");
       if (!entry.tail.isIdle) entry.usedAt = mono;
       if (!isHere || mono - entry.usedAt >= IDLE_MS) this.#forget(driver);
+      else if (memory.isExceeded) entry.tail.forget();
     }
   }
 
@@ -186,7 +192,7 @@ export class FeedDesk implements ShardService {
     this.#serve(follower).catch((error) => {
       this.#host.logger.warn("Cannot read the changes of a partition", { error: String(error) });
       call.fail(Err.INTERNAL, "The log cannot be read; see the server's log");
-    });
+    }).finally(() => memory.usedBytes -= follower.bytes);
   }
 
   /** Why a request is not answered, as rights are now. */
@@ -313,6 +319,7 @@ export class FeedDesk implements ShardService {
     if (looked === 0) return { ...state, behind };
     this.#changes += found.count;
     follower.bytes += found.bytes;
+    memory.usedBytes += found.bytes;
     for (let i = 0; i < looked; i++) follower.looked += own[i]!.bytes;
     const { decree, timestampUs } = own[looked - 1]!;
     return {
@@ -375,6 +382,7 @@ export class FeedDesk implements ShardService {
     const { tail, follow } = this.#tails.get(driver)!;
     this.#tails.delete(driver);
     driver.followers.delete(follow);
+    tail.forget();
     for (const follower of tail.waiters) this.#answer(follower);
   }
 

@@ -2,6 +2,7 @@
 // looked up once for each hash key. Invariants: everybody who waits here has everything up to `place`; who gets an answer
 // waits no more.
 
+import { threadMemory } from "../../../../src/base/memory_budget.ts";
 import type { LogPosition } from "../../../../src/schema/log_position.ts";
 import type { FeedFilter } from "../../../../src/schema/messages/changes_rpc.ts";
 import { decodeMutation } from "../../../../src/schema/mutation.ts";
@@ -15,6 +16,8 @@ const TELL_BYTES = 1024 * 1024;
 /** Mutations kept decoded for those who come back for the next ones. */
 const RECENT_BYTES = 1024 * 1024;
 const RECENT_MUTATIONS = 1000;
+
+const memory = threadMemory.accounts.feeds;
 
 /** Those with one filter. */
 interface Group<Waiter> {
@@ -115,12 +118,17 @@ export class Tail<Waiter> {
   #keep(mutation: FeedMutation): void {
     this.#recent.push(mutation);
     this.#recentBytes += mutation.bytes;
-    const isMuch = () => this.#recent.length > RECENT_MUTATIONS || this.#recentBytes > RECENT_BYTES;
-    if (!isMuch()) return;
+    memory.usedBytes += mutation.bytes;
     // Half of them at once: one by one each would move all others.
-    const keep = this.#recent.splice(Math.ceil(this.#recent.length / 2));
-    this.#recent = keep;
-    this.#recentBytes = keep.reduce((sum, { bytes }) => sum + bytes, 0);
+    const isMuch = this.#recent.length > RECENT_MUTATIONS || this.#recentBytes > RECENT_BYTES;
+    if (isMuch || memory.isExceeded) this.forget(Math.ceil(this.#recent.length / 2));
+  }
+
+  /** Releases the oldest recent mutations, all by default. Consumers that need them read the log instead. */
+  forget(count = Infinity): void {
+    const bytes = this.#recent.splice(0, count).reduce((sum, { bytes }) => sum + bytes, 0);
+    this.#recentBytes -= bytes;
+    memory.usedBytes -= bytes;
   }
 
   /** The mutations behind a position, if they are still here; none of them if it is `place`. */

@@ -582,5 +582,11 @@ Deno.test("Tables and replica counts that exceed the memory of the servers are r
   assert.equal(w.ask("setMaxReplicaCount", three)?.error, Err.INVALID_ARGUMENT);
   // A server of an earlier version reports nothing.
   report(0, 10, 100);
-  w.ok("createTable", more);
+  const { tableId } = w.ok("createTable", more);
+  w.ok("dropTable", { name: "more", reserveSeconds: 60, successIfNotExists: false });
+  report(100, 10, 100);
+  const recall = { tableId, newName: "" } as MetaBody<"recallTable">;
+  assert.equal(w.ask("recallTable", recall)?.error, Err.INVALID_ARGUMENT);
+  report(100, 11, 100);
+  w.ok("recallTable", recall);
 });

@@ -3,6 +3,7 @@
 
 import assert from "node:assert/strict";
 import { fromUtf8, utf8 } from "../../../../../../src/base/bytes.ts";
+import { threadMemory } from "../../../../../../src/base/memory_budget.ts";
 import { decode } from "../../../../../../src/schema/codec/codec.ts";
 import { decodeKey } from "../../../../../../src/schema/key_format.ts";
 import { LOG_BEGIN, type LogPosition } from "../../../../../../src/schema/log_position.ts";
@@ -161,3 +162,23 @@ Deno.test("A named subscription that has taken a part of a mutation stands befor
     await follow(0);
     assert.deepEqual(await ask("look", 0), after);
   }));
+
+Deno.test("Feeds keep recent mutations within their memory share, and lose no change by it", async () => {
+  const { feeds: memory } = threadMemory.accounts;
+  const { limitBytes, usedBytes } = memory;
+  memory.limitBytes = usedBytes + 10_000;
+  await withCluster(1, async (cluster) => {
+    await cluster.assign();
+    await cluster.put(0, "before", "x");
+    const { after } = await poll(cluster, 0, { at: "newest" });
+    await poll(cluster, 0, { after, waitMs: 1 });
+    const keys = Array.from({ length: 20 }, (_, i) => `k${i}`);
+    for (const key of keys) {
+      await cluster.put(0, key, "x".repeat(3000));
+      assert.ok(!memory.isExceeded);
+    }
+    assert.ok(memory.usedBytes > usedBytes);
+    assert.deepEqual(keysOf(await poll(cluster, 0, { after })), keys);
+  }).finally(() => memory.limitBytes = limitBytes);
+  assert.equal(memory.usedBytes, usedBytes);
+});
