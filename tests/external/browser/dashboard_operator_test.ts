@@ -72,6 +72,7 @@ async function emptyServer(desk: Desk, node: string): Promise<void> {
   const { page, client } = desk;
   await open(desk, `server/${node}`);
   await page.getByText("Safe to stop: all partitions").waitFor();
+  for (const name of ["memtables", "queue_delay"]) await page.getByRole("cell", { name }).waitFor();
   await fill(desk, "Drain…", {});
   const replicas = async () =>
     (await client.admin.listNodes()).find((one) => one.node === node)!.replicas;

@@ -35,6 +35,12 @@ export async function show(holder, [address = ""]) {
     String(disk.replicas),
     element("td", { text: disk.path, className: "words" }),
   ];
+  const metrics = (prefix, draw) =>
+    part(
+      "remote_command",
+      { command: "metrics", arguments: [prefix], list: node },
+      (result) => draw(seriesOf(result)),
+    );
   const parts = await Promise.all([
     part("may_stop", { node }, (result) => {
       const [text, className] = stopText(result);
@@ -72,10 +78,12 @@ export async function show(holder, [address = ""]) {
           })),
         ),
     ),
+    metrics("pegasus_memory_", memoryOf),
+    metrics("pegasus_shed_", shedOf),
     part("remote_command", { command: "log", arguments: ["200"], list: node }, logOf),
     part("server_config", { list: node, words: ["list"] }, settingsOf),
   ]);
-  const [state, disks, shards, replicas, log, settings] = parts;
+  const [state, disks, shards, replicas, memory, shed, log, settings] = parts;
   const tools = element("div", { className: "tools" }, [
     formButton("Drain…", "drain", {
       preset: { node, no_wait: true },
@@ -97,6 +105,8 @@ export async function show(holder, [address = ""]) {
     state,
     tools,
     section("Disks", [disks]),
+    section("Memory", [memory]),
+    section("Requests shed because of overload", [shed]),
     section("Shards (threads)", [shards]),
     section("Replicas", [replicas]),
     section("Log", [log]),
@@ -104,6 +114,45 @@ export async function show(holder, [address = ""]) {
   );
   // The end is what happened last.
   for (const text of holder.querySelectorAll(".log")) text.scrollTop = text.scrollHeight;
+}
+
+/** The values of metrics that have at most one label, by metric and label value. */
+function seriesOf([{ output, error }]) {
+  if (error) throw new Error(error);
+  if (!output) throw new Error("This server's version does not report these figures.");
+  const series = {};
+  for (
+    const [, name, label = "", value] of output.matchAll(/^(\w+)(?:\{\w+="(\w+)"\})? (\S+)$/gm)
+  ) {
+    (series[name] ??= {})[label] = Number(value);
+  }
+  return series;
+}
+
+function number(text, className = "") {
+  return element("td", { text, className: `number ${className}`.trim() });
+}
+
+function memoryOf(series) {
+  const used = series.pegasus_memory_used_bytes;
+  const rows = Object.entries(series.pegasus_memory_budget_bytes).map(([consumer, budget]) => {
+    const percent = `${Math.round(100 * used[consumer] / budget)} %`;
+    const share = used[consumer] > budget
+      ? number(`▲ ${percent}`, "warning-text")
+      : number(percent);
+    return { cells: [consumer, number(bytes(used[consumer])), number(bytes(budget)), share] };
+  });
+  const limit = bytes(series.pegasus_memory_limit_bytes[""]);
+  return element("div", {}, [
+    element("p", { text: `The memory limit is ${limit}.` }),
+    tableOf(["consumer", "used", "budget", "of budget"], rows),
+  ]);
+}
+
+function shedOf(series) {
+  const rows = Object.entries(series.pegasus_shed_requests_total)
+    .map(([reason, count]) => ({ cells: [reason, number(count.toLocaleString("en-US"))] }));
+  return tableOf(["reason", "since the start"], rows);
 }
 
 /** The latest lines, with a field that leaves only those with a word. */
