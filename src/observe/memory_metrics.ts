@@ -30,7 +30,7 @@ export const MEMORY = {
   shed: counter({
     name: "pegasus_shed_requests_total",
     labels: ["reason"],
-    doc: "Requests shed because of overload, by reason: queue_delay, deadline, request_memory " +
-      "or response_memory",
+    doc: "Requests shed because of overload, by reason: queue_delay, socket_backlog, deadline, " +
+      "request_memory or response_memory",
   }),
 };

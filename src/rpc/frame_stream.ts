@@ -103,6 +103,11 @@ export class FrameStream implements WireEvents, Sender {
     return this.#wire.remote;
   }
 
+  /** How long the socket has not been drained, ms. */
+  get backlogMs(): number {
+    return this.#wire.backlog?.ageMs ?? 0;
+  }
+
   get queuedBytes(): number {
     return this.out.end;
   }

@@ -7,15 +7,21 @@
 // and 86. What is left there are full collections of V8 and waits for a core.
 
 import { setImmediate } from "node:timers";
+import { type Backlog, TURNS_AFTER_READ } from "./backlog.ts";
 
 /** Bytes of a turn: 1 to 3 ms of work. */
 export const TURN_BYTES = 128 * 1024;
+
+/** Bytes of a turn for connections that catch up with a backlog. */
+const CATCH_UP_BYTES = 16 * TURN_BYTES;
 
 /** Smaller deliveries are not counted: a socket that has more fills what it delivers (16 KiB if it is encrypted). */
 const COUNTED_MIN = 16 * 1024;
 
 /** One that delivers. */
 export interface Source {
+  /** Absent: it is not estimated. */
+  readonly backlog?: Backlog | undefined;
   /** Delivers nothing until {@link Source.wake}. */
   rest(): void;
   wake(): void;
@@ -26,21 +32,34 @@ export class ReadBudget {
   readonly #endOfTurn: (work: () => void) => void;
   readonly #onTurnEnd = () => this.#turnEnds();
   readonly #turnBytes: number;
+  readonly #now: () => number;
   #spent = 0;
+  #turn = 0;
+  /** Number of turns that are still counted; 0 = no end of a turn is awaited. */
+  #turnsLeft = 0;
   #resting: Source[] = [];
 
   /** @param endOfTurn Runs work at the end of the turn of the event loop. */
-  constructor(endOfTurn: (work: () => void) => void, turnBytes = TURN_BYTES) {
+  constructor(
+    endOfTurn: (work: () => void) => void,
+    turnBytes = TURN_BYTES,
+    now = (): number => performance.now(),
+  ) {
+    this.#now = now;
     this.#turnBytes = turnBytes;
     this.#endOfTurn = endOfTurn;
   }
 
   /** A connection that does not rest has delivered. */
   spend(source: Source, bytes: number): void {
+    const { backlog } = source;
+    backlog?.read(bytes, this.#turn, this.#now);
     if (bytes < COUNTED_MIN) return;
-    if (this.#spent === 0) this.#endOfTurn(this.#onTurnEnd);
+    if (this.#turnsLeft === 0) this.#endOfTurn(this.#onTurnEnd);
+    this.#turnsLeft = TURNS_AFTER_READ;
     this.#spent += bytes;
-    if (this.#spent < this.#turnBytes) return;
+    if (this.#spent < (backlog?.isCatchingUp === true ? CATCH_UP_BYTES : this.#turnBytes)) return;
+    backlog?.stopped(this.#turn, this.#now);
     this.#resting.push(source);
     source.rest();
   }
@@ -49,6 +68,8 @@ export class ReadBudget {
     const resting = this.#resting;
     this.#spent = 0;
     this.#resting = [];
+    this.#turn++;
+    if (--this.#turnsLeft > 0) this.#endOfTurn(this.#onTurnEnd);
     for (const source of resting) source.wake();
   }
 }

@@ -7,6 +7,7 @@
 
 import net from "node:net";
 import tls from "node:tls";
+import { Backlog } from "./backlog.ts";
 import { peerReadBudget, readBudget, type Source } from "./read_budget.ts";
 import type { TlsMaterial } from "./identity/certificates.ts";
 import type { Certified } from "./identity/security.ts";
@@ -37,6 +38,8 @@ export interface Wire {
   readonly isEncrypted?: boolean;
   /** The name in the other end's certificate; absent = it showed none, or our authority did not sign it. */
   readonly certified?: Certified | undefined;
+  /** How long its input waits before it is read. Absent: not known. */
+  readonly backlog?: Pick<Backlog, "ageMs" | "waitedMs"> | undefined;
   /** Settles when the socket is gone for good. */
   readonly closed: Promise<void>;
   /** Starts delivering; called again, it goes on with another receiver. */
@@ -119,6 +122,8 @@ class TcpWire implements Wire, Source {
   readonly isEncrypted: boolean;
   readonly certified: Certified | undefined;
   readonly closed: Promise<void>;
+  /** Only of the connections of clients. */
+  backlog: Backlog | undefined;
   readonly #socket: net.Socket;
   #events: WireEvents | undefined;
   #reason = "The peer closed the connection";
@@ -155,6 +160,12 @@ class TcpWire implements Wire, Source {
     handleBelow(socket)?.readStop();
   }
 
+  /** Marks it as the accepting end. */
+  accepted(): this {
+    this.backlog = new Backlog(this.isEncrypted);
+    return this;
+  }
+
   open(events: WireEvents): void {
     const isOpen = this.#events !== undefined;
     this.#events = events;
@@ -177,6 +188,7 @@ class TcpWire implements Wire, Source {
 
   prefer(): void {
     this.#budget = peerReadBudget;
+    this.backlog = undefined;
   }
 
   pause(): void {
@@ -386,7 +398,7 @@ function createServer(
   security: ListenSecurity | undefined,
   accepted: (wire: Wire) => void,
 ): net.Server {
-  const plain = (socket: net.Socket) => accepted(new TcpWire(socket));
+  const plain = (socket: net.Socket) => accepted(new TcpWire(socket).accepted());
   if (security === undefined) return net.createServer({ noDelay: true }, plain);
   const encrypted = createTlsServer(host, security, accepted);
   if (security.book.material.isOptional !== true) return encrypted;
@@ -434,7 +446,7 @@ function createTlsServer(
   const server = tls.createServer(options, (socket) => {
     pending.delete(nameOf(socket));
     endWhenRevoked(socket, book);
-    accepted(new TcpWire(socket, certifiedBy(socket, book.material)));
+    accepted(new TcpWire(socket, certifiedBy(socket, book.material)).accepted());
   });
   const forget = book.onChange(() => server.setSecureContext?.(ownPem()));
   server.once("close", forget);

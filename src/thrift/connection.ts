@@ -99,6 +99,11 @@ export class ThriftConnection implements ServedConnection, StreamOwner, Asker<Ti
     return this.#stream.readAt;
   }
 
+  /** These clients may buffer without a bound. */
+  get waitedMs(): number {
+    return this.#stream.backlogMs;
+  }
+
   get runningCount(): number {
     return this.#dispatch.runningCount;
   }
@@ -131,7 +136,7 @@ export class ThriftConnection implements ServedConnection, StreamOwner, Asker<Ti
       memo: undefined,
     };
     const { message } = served;
-    const route = this.#dispatch.admit(message.rpc.code, ticket, size);
+    const route = this.#dispatch.admit(message.rpc.code, ticket, size, deadline - this.readAt);
     if (route === undefined) return;
     let request: unknown;
     try {

@@ -8,7 +8,6 @@
 import type { Clock, Now } from "../../../src/base/clock.ts";
 import { Err, TABLE_LIMIT_REACHED } from "../../../src/base/errors.ts";
 import { type PartitionId, partitionId, tableOf } from "../../../src/base/ids.ts";
-import type { ShedReason } from "../../../src/base/shed_counts.ts";
 import type { ReplicaMachine, WriteRequest } from "../../../src/replication/io.ts";
 import type { IncomingCall } from "../../../src/rpc/contract.ts";
 import { specOf } from "../../../storage/rows/ops.ts";
@@ -18,7 +17,7 @@ import { copyText } from "../../../src/schema/dup_records.ts";
 import { decodeKey, slotOfHashKey } from "../../../src/schema/key_format.ts";
 import type { LeaseGate } from "../link/control_link.ts";
 import { DelayLine } from "./delay_line.ts";
-import { LoadShedder, SHED_DETAILS } from "./load_shedder.ts";
+import { LoadShedder, type Reason, SHED_DETAILS } from "./load_shedder.ts";
 import { LockWaits } from "./lock_waits.ts";
 import type { RequestTraces } from "./request_traces.ts";
 import { StaleRoutes } from "./stale_routes.ts";
@@ -447,7 +446,7 @@ export class Admission {
 }
 
 /** Refuses a request if there is a reason. @returns Whether there is one. */
-function shed(call: IncomingCall<never>, reason: ShedReason | undefined): boolean {
+function shed(call: IncomingCall<never>, reason: Reason | undefined): boolean {
   if (reason !== undefined) call.fail(Err.BUSY, SHED_DETAILS[reason]);
   return reason !== undefined;
 }

@@ -14,8 +14,11 @@ const QUEUE_PART = 1 / 3;
 /** Slow replication counts as overload only while requests of so many bytes run; with fewer, the cause is a fault. */
 const BACKLOG_BYTES = 2 * 1024 * 1024;
 
+/** The reasons that a shard finds; the RPC layer finds the others. */
+export type Reason = Exclude<ShedReason, "socket_backlog">;
+
 /** The details of the BUSY responses. */
-export const SHED_DETAILS: Readonly<Record<ShedReason, string>> = {
+export const SHED_DETAILS: Readonly<Record<Reason, string>> = {
   queue_delay: "The server is overloaded: requests wait too long",
   deadline: "The request's deadline passed before it could start",
   request_memory: "The server is overloaded: its memory for requests is used up",
@@ -57,7 +60,7 @@ export class LoadShedder {
     { ownMs, sharedMs }: Delays,
     deadline: number,
     now: number,
-  ): ShedReason | undefined {
+  ): Reason | undefined {
     this.#demand(table, bytes, now);
     const { requests } = this.#accounts;
     const patienceMs = this.#patienceMs(deadline, now);
@@ -73,19 +76,19 @@ export class LoadShedder {
     sharedMs: number,
     deadline: number,
     now: number,
-  ): ShedReason | undefined {
+  ): Reason | undefined {
     this.#demand(table, 0, now);
     const isSlow = sharedMs > this.#patienceMs(deadline, now);
     return isSlow && this.#hasItsShare(table) ? count("queue_delay") : undefined;
   }
 
   /** Any read, at the time when it is about to produce its response. */
-  read(deadline: number, now: number): ShedReason | undefined {
+  read(deadline: number, now: number): Reason | undefined {
     return this.expired(deadline, now) ??
       (this.#accounts.responses.isOverrun ? count("response_memory") : undefined);
   }
 
-  expired(deadline: number, now: number): ShedReason | undefined {
+  expired(deadline: number, now: number): Reason | undefined {
     return now >= deadline ? count("deadline") : undefined;
   }
 
@@ -114,7 +117,7 @@ export class LoadShedder {
   }
 }
 
-function count(reason: ShedReason): ShedReason {
+function count(reason: Reason): Reason {
   shedCounts[reason]++;
   return reason;
 }

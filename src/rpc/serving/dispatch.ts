@@ -22,6 +22,10 @@ import type { Turns } from "./turns.ts";
 const requests = threadMemory.accounts.requests;
 /** Heartbeats and other small requests are admitted for longer when memory is short. */
 const SMALL_BYTES = 4096;
+/** Smaller requests cannot fill socket buffers, because a client has at most `inflightMax` outstanding. */
+const BACKLOG_BYTES_MIN = 1024;
+/** A request may spend this part of its timeout in socket buffers. */
+const BACKLOG_PART = 0.6;
 
 /** A registered handler. */
 export interface Route {
@@ -59,6 +63,8 @@ export interface Asker<T> {
   readonly who: Principal;
   /** Monotonic ms of the socket read that brought what is dispatched now. */
   readonly readAt: number;
+  /** An upper bound of how long that read's requests waited in socket buffers, ms. @default 0 */
+  readonly waitedMs?: number;
   /**
    * Sends a response.
    *
@@ -213,9 +219,10 @@ export class Dispatch<T> {
    * Whether a request may be decoded and started.
    *
    * @param bytes Its size.
+   * @param timeoutMs How long its client waits for it.
    * @returns Its handler; `undefined` if it was refused.
    */
-  admit(code: number, ticket: T, bytes: number): Route | undefined {
+  admit(code: number, ticket: T, bytes: number, timeoutMs = Infinity): Route | undefined {
     if (this.#server.isClosing) {
       return this.refuse(code, ticket, Err.CONNECT_FAILED, "The server is closing");
     }
@@ -230,6 +237,10 @@ export class Dispatch<T> {
     if (this.runningCount >= this.#context.settings.inflightMax) {
       const detail = "Too many requests of this connection are running";
       return this.refuse(code, ticket, Err.BUSY, detail);
+    }
+    if (bytes >= BACKLOG_BYTES_MIN && (this.asker.waitedMs ?? 0) > BACKLOG_PART * timeoutMs) {
+      shedCounts.socket_backlog++;
+      return this.refuse(code, ticket, Err.BUSY, "Requests arrive faster than they can be read");
     }
     if (!this.#hasMemoryFor(bytes)) {
       shedCounts.request_memory++;

@@ -117,6 +117,10 @@ export class ServerConnection implements ServedConnection, ConnectionOwner, Aske
     return this.#waitedSince < 0 ? this.#connection.readAt : this.#waitedSince;
   }
 
+  get waitedMs(): number {
+    return this.#wire.backlog?.waitedMs ?? 0;
+  }
+
   get runningCount(): number {
     return this.#dispatch.runningCount;
   }
@@ -156,7 +160,7 @@ export class ServerConnection implements ServedConnection, ConnectionOwner, Aske
       : this.#connection.readAt + frame.word;
     // The caller no longer waits: work and answer would be in vain.
     if (deadline <= now) return void shedCounts.deadline++;
-    const route = this.#dispatch.admit(code, id, body.length);
+    const route = this.#dispatch.admit(code, id, body.length, deadline - now);
     if (route === undefined) return;
     const { turns } = route;
     if (turns === undefined) return this.#begin(route, id, deadline, body, trace);

@@ -57,7 +57,7 @@ export const WRITERS: Readonly<Record<string, Writer>> = {
       const request = { key: encodeKey(utf8(key), EMPTY), value };
       const { frame } = await inTime(table.clientOf(partitionIndex).call("PUT", head, request));
       if (frame !== "ERR_OK") {
-        throw new StoreError(frame === "ERR_BUSY" ? Err.BUSY : Err.INTERNAL, frame);
+        throw new StoreError(frame === "ERR_CAPACITY_EXCEEDED" ? Err.BUSY : Err.INTERNAL, frame);
       }
     });
     await table.close().catch((error) => console.log(`thrift: ${error.message}`));
