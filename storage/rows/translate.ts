@@ -40,7 +40,7 @@ export class StorageTranslator implements WriteTranslator<WriteOp>, RowState {
    */
   defaultTtlSeconds: number;
   /** Whether the table has one partition, and stays so. */
-  isWhole: () => boolean = () => false;
+  readonly isWhole: () => boolean;
   /** Operations come with the values from before: the table's `changes.old_value`. */
   keepsOld = false;
   /** Of a table that lives in several clusters. */
@@ -60,9 +60,10 @@ export class StorageTranslator implements WriteTranslator<WriteOp>, RowState {
 
   constructor(
     readonly engine: RowSource,
-    options: { readonly defaultTtlSeconds?: number } = {},
+    options: Partial<Pick<RowState, "defaultTtlSeconds" | "isWhole">> = {},
   ) {
     this.locks = new Locks(engine);
+    this.isWhole = options.isWhole ?? (() => false);
     this.defaultTtlSeconds = options.defaultTtlSeconds ?? 0;
   }
 

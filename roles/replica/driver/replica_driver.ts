@@ -43,6 +43,7 @@ import {
   isHeavy,
   nameOf,
   refuse,
+  type WriteCall,
   type WriteTraces,
 } from "./write_calls.ts";
 import type { Clock } from "../../../src/base/clock.ts";
@@ -52,6 +53,8 @@ import type { PeerMessage } from "../../../src/schema/messages/replica_rpc.ts";
 import type { Mutation } from "../../../src/schema/mutation.ts";
 import type { LogRecord } from "../../../storage/wal/log.ts";
 import type { WriteOp } from "../../../storage/rows/write_op.ts";
+import type { Replica, WriteSession, Written } from "../replica.ts";
+import { Err, StoreError } from "../../../src/base/errors.ts";
 
 /** Effects that leave the replica: towards the network, the shared log and meta. */
 export interface ReplicaDriverHost {
@@ -61,6 +64,10 @@ export interface ReplicaDriverHost {
   noted(event: NoteName): void;
   /** Tables from outside were taken in; writes waited for so long. */
   tookIn(driver: ReplicaDriver, ms: number): void;
+  /** Whether the server holds its lease now. */
+  holdsLease(): boolean;
+  /** Turns the replica's queued writes into mutations now. */
+  flush(driver: ReplicaDriver): void;
   /** 32 random bits. */
   chance(): number;
   /** Appends to the shared log; `onDurable(token)` is called when it is durable. */
@@ -125,8 +132,10 @@ const HAD_NO_ROOM = "Its database had no room";
 /** Memory that recovery needs for each mutation even if it keeps only the header. */
 const REPLAYED_MUTATION_BYTES = 512;
 
+const NO_SESSION: WriteSession = { session: 0, sequence: 0, answeredBelow: 0 };
+
 /** See the file comment. */
-export class ReplicaDriver {
+export class ReplicaDriver implements Replica {
   readonly partition: PartitionId;
   readonly core: ReplicaMachine;
   readonly store: ReplicaStore;
@@ -152,8 +161,7 @@ export class ReplicaDriver {
   readonly locks: Locks | undefined;
   /** Called when something may have been committed or applied; they must not throw. */
   readonly followers = new Set<() => void>();
-  /** Sees each batch, and the decree that it reaches, just before the engine does. It must not throw. */
-  onApply: ((ops: PackedOps, decree: number) => void) | undefined;
+  readonly #batchListeners = new Set<(ops: PackedOps, decree: number) => void>();
   readonly #host: ReplicaDriverHost;
   readonly #translator: Pick<StorageTranslator, "describe"> | undefined;
   readonly #queue: ReplicaEvent[] = [];
@@ -174,6 +182,8 @@ export class ReplicaDriver {
   #quiescent: (() => void)[] = [];
   /** Events wait while a new generation is committed; see #install. */
   #paused = false;
+  /** Proposals that have no outcome yet. */
+  readonly #proposals = new Set<Pick<WriteCall, "fail">>();
   readonly #running = new Set<Promise<void>>();
 
   constructor(options: {
@@ -238,6 +248,40 @@ export class ReplicaDriver {
     const { appliedUs } = this;
     return this.locks?.hides(key, appliedUs) === true ||
       this.expiringRows?.blocks(key, wallMs, appliedUs) === true;
+  }
+
+  get isPrimary(): boolean {
+    return this.core.readable && this.#host.holdsLease();
+  }
+
+  propose(op: WriteOp, bytes: number, session: WriteSession = NO_SESSION): Promise<Written> {
+    return new Promise((resolve, reject) => {
+      const token: Pick<WriteCall, "reply" | "fail"> = {
+        reply: (written) => {
+          this.#proposals.delete(token);
+          resolve(written);
+        },
+        fail: (code, detail) => {
+          this.#proposals.delete(token);
+          reject(new StoreError(code, detail));
+        },
+      };
+      if (this.#closed) return token.fail(Err.INVALID_STATE);
+      if (!this.guard.ownsWrite(op)) return token.fail(Err.PARENT_PARTITION_MISUSED);
+      this.#proposals.add(token);
+      this.deliver({ kind: "write", request: { token, op, ...session, bytes } });
+      this.#host.flush(this);
+    });
+  }
+
+  onApplied(listener: () => void): () => void {
+    this.followers.add(listener);
+    return () => void this.followers.delete(listener);
+  }
+
+  onBatch(listener: (ops: PackedOps, decree: number) => void): () => void {
+    this.#batchListeners.add(listener);
+    return () => void this.#batchListeners.delete(listener);
   }
 
   /** Takes one event. Events raised by its effects follow after it. */
@@ -368,6 +412,7 @@ export class ReplicaDriver {
   async stop(inTurn = (close: () => Promise<void>): Promise<void> => close()): Promise<void> {
     this.#closed = true;
     this.#readable = false;
+    for (const proposal of this.#proposals) proposal.fail(Err.OUTCOME_UNKNOWN);
     if (this.#pull !== undefined) this.#pull.cancelled = true;
     this.store.engine.stopWaiting?.();
     while (this.#running.size > 0) await Promise.allSettled(this.#running);
@@ -472,7 +517,7 @@ export class ReplicaDriver {
     const since = isLarge ? this.#host.clock.now().mono : 0;
     try {
       const ops = applyOps(mutations, mutations[0]!.decree - 1);
-      this.onApply?.(ops, applied.decree);
+      for (const listener of this.#batchListeners) listener(ops, applied.decree);
       waiting = this.store.engine.apply(ops);
     } catch (error) {
       return this.deliver({ kind: "applyFailed", reason: String(error) });

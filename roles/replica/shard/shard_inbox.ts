@@ -251,7 +251,7 @@ export class ShardInbox implements ReplicaDriverHost {
       get kept() {
         return store.engine.kept;
       },
-    });
+    }, { isWhole: (): boolean => driver.guard.isWhole });
     const core = new ReplicaCore({
       partition: store.partition,
       self: node,
@@ -264,14 +264,13 @@ export class ShardInbox implements ReplicaDriverHost {
       cacheShareBytes: () => threadMemory.accounts.mutation_cache.limitBytes / this.#drivers.size,
       ...(this.traces === undefined ? {} : { timing: this.traces }),
     }, this.clock.now());
-    const driver = new ReplicaDriver({
+    const driver: ReplicaDriver = new ReplicaDriver({
       core: this.#hooks.machine(core, opened),
       store,
       host: this,
       translator,
       ...(partitionCount === undefined ? {} : { partitionCount }),
     });
-    translator.isWhole = () => driver.guard.isWhole;
     if (store.hasForeignRows && recovered.newborn !== true) {
       driver.guard.foundSplit(this.clock.now().mono);
     }
@@ -383,6 +382,15 @@ export class ShardInbox implements ReplicaDriverHost {
 
   send(to: NodeId, message: PeerMessage): void {
     sendPeer(this.#options.client, this.#book.address(to, message.body.partition), message);
+  }
+
+  holdsLease(): boolean {
+    return this.#options.lease.heldAt(this.clock.now());
+  }
+
+  flush(driver: ReplicaDriver): void {
+    this.#touched.touch(driver);
+    this.#touched.flush();
   }
 
   turnEnd(): Promise<void> {

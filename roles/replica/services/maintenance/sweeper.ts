@@ -142,7 +142,7 @@ export class Sweeper implements ShardService {
     const driver = this.#options.drivers.get(partition);
     const known = this.#spaces.get(partition);
     if (known?.driver === driver && known?.isCurrent !== false) return known;
-    known?.release();
+    known?.close();
     this.#spaces.delete(partition);
     if (driver?.engine === undefined) return undefined;
     const space = new ReplicaSpace(driver, this.#options.clock, this.#memory);

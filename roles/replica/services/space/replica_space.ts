@@ -75,6 +75,7 @@ export class ReplicaSpace {
   #surveyAt = Infinity;
   /** Notes of the last batch, which the engine may not have yet. */
   #pending: { decree: number; rows: ExpiringRow[]; orphans: Orphans[] } | undefined;
+  readonly #unsubscribe: () => void;
   #lookups = LOOKUPS_PER_SECOND;
   #deletedRowBytes = 128;
 
@@ -85,7 +86,13 @@ export class ReplicaSpace {
     this.#clock = clock;
     this.#sweeps = memory !== undefined;
     this.queue = new ExpiryQueue(memory ?? { bytes: 0, bytesMax: 0 });
-    driver.onApply = (ops, decree) => this.#observe(ops, decree);
+    this.#unsubscribe = driver.onBatch((ops, decree) => this.#observe(ops, decree));
+  }
+
+  /** Stops watching the replica's writes, and frees the queue. */
+  close(): void {
+    this.#unsubscribe();
+    this.release();
   }
 
   /** False once the replica is closed or has another engine. */

@@ -82,6 +82,8 @@ export class World implements ReplicaDriverHost {
     this.appended.push({ token, record });
   }
   send(): void {}
+  holdsLease = () => true;
+  flush = () => this.driver.deliver({ kind: "flush" });
   turnEnd(): Promise<void> {
     return turn();
   }
