@@ -4,7 +4,7 @@ import type { Settings } from "../../src/config/settings.ts";
 import type { Coordinator } from "../../src/coordination/coordinator.ts";
 import { EmbeddedCoordinator } from "../../src/coordination/embedded.ts";
 import { ZooKeeperCoordinator } from "../../src/coordination/zookeeper.ts";
-import type { ZkSecurity, ZkTls } from "../../src/coordination/zookeeper_client.ts";
+import type { ZkSecurity, ZkTls } from "../../src/coordination/zookeeper_connection.ts";
 import { tlsProblem } from "../../src/rpc/identity/certificates.ts";
 import type { LogCallback } from "../../src/observe/logger.ts";
 import type { Lives } from "../../src/rpc/life_watch.ts";

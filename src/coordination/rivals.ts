@@ -3,7 +3,8 @@
 // "Deaf leaders".
 
 import { fromUtf8, utf8 } from "../base/bytes.ts";
-import { type ZkClient, ZkError } from "./zookeeper_client.ts";
+import type { ZkClient } from "./zookeeper_client.ts";
+import { ZkError } from "./zookeeper_errors.ts";
 
 const RETRY_MS = 100;
 

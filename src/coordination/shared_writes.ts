@@ -4,7 +4,7 @@
 // fails by itself.
 
 import type { StoreOp } from "./coordinator.ts";
-import { ZkError } from "./zookeeper_client.ts";
+import { ZkError } from "./zookeeper_errors.ts";
 
 /** Changes of one packet: what follows from their answer is one step of the event loop. */
 const CHANGES_MAX = 200;

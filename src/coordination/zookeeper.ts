@@ -16,7 +16,8 @@ import {
 } from "./coordinator.ts";
 import type { Lives } from "./leader_watch.ts";
 import { parseZooKeeperAddress, type ZooKeeperAddress } from "./zookeeper_address.ts";
-import { ZkError, type ZkErrorCode, type ZkSecurity } from "./zookeeper_client.ts";
+import type { ZkSecurity } from "./zookeeper_connection.ts";
+import { ZkError, type ZkErrorCode } from "./zookeeper_errors.ts";
 import { ZooKeeperSession } from "./zookeeper_session.ts";
 
 /** Options of {@link ZooKeeperCoordinator}. */

@@ -11,7 +11,9 @@ import type { StoredNode, StoreOp } from "./coordinator.ts";
 import { LeaderWatch, type LeaderWatchOptions, promiseOf } from "./leader_watch.ts";
 import { Rivals } from "./rivals.ts";
 import { SharedWrites } from "./shared_writes.ts";
-import { ZkClient, ZkError, type ZkSecurity } from "./zookeeper_client.ts";
+import { ZkClient } from "./zookeeper_client.ts";
+import type { ZkSecurity } from "./zookeeper_connection.ts";
+import { ZkError } from "./zookeeper_errors.ts";
 
 /** A reign ends when the store was not heard for this part of the session's length. (docs/internals/meta.md, "Leadership") */
 const PROOF_PART = 2 / 3;

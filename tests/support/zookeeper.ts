@@ -2,7 +2,8 @@
 // temporary directory, short ticks, so that sessions of one second are allowed. It dies with the test process
 // (setpriv), so that a killed test run leaves no server behind.
 
-import { ZkClient, ZkError } from "../../src/coordination/zookeeper_client.ts";
+import { ZkClient } from "../../src/coordination/zookeeper_client.ts";
+import { ZkError } from "../../src/coordination/zookeeper_errors.ts";
 import { reservePort } from "./ports.ts";
 
 const JARS = ["zookeeper", "zookeeper-jute", "slf4j-nop"].map((name) =>

@@ -72,7 +72,8 @@ export function unusedIn(root: string, target: string): string[] {
   for (const { name } of Deno.readDirSync(`${engine}/prebuilds`)) {
     if (name !== PREBUILDS[target]) unused.push(`${engine}/prebuilds/${name}`);
   }
-  for (const tool of ["fast-check", "ioredis", "playwright-core"]) {
+  // The upgrade tests start earlier releases, which import node-zookeeper-client.
+  for (const tool of ["fast-check", "ioredis", "node-zookeeper-client", "playwright-core"]) {
     try {
       unused.push(Deno.realPathSync(`${root}/node_modules/${tool}`));
     } catch (error) {

@@ -11,6 +11,7 @@ import type {
 } from "../../../src/coordination/coordinator.ts";
 import { ZooKeeperCoordinator } from "../../../src/coordination/zookeeper.ts";
 import { ZkClient } from "../../../src/coordination/zookeeper_client.ts";
+import type { ZkOptions } from "../../../src/coordination/zookeeper_connection.ts";
 import { TestZooKeeper } from "../../support/zookeeper.ts";
 import { coordinatorSuite, create, elected, set } from "../../conformance/coordinator_suite.ts";
 import { needs } from "../../support/requirements.ts";
@@ -69,7 +70,7 @@ class Candidate {
   }
 }
 
-function rawClient(server: string): ZkClient {
+function rawClient(server: string, options: Partial<ZkOptions> = {}): ZkClient {
   const [host, port] = server.split(":");
   return new ZkClient({
     servers: [{ host: host!, port: Number(port) }],
@@ -77,6 +78,7 @@ function rawClient(server: string): ZkClient {
     onConnected: () => {},
     onDisconnected: () => {},
     onEnd: () => {},
+    ...options,
   });
 }
 
@@ -107,6 +109,7 @@ function register(shared: TestZooKeeper): void {
   registerWrites(shared);
   registerLimits(shared);
   registerLittle(shared);
+  registerReconnects(shared);
   registerDeadServer();
   registerFaults();
   registerRestarts();
@@ -293,6 +296,49 @@ function registerLimits(shared: TestZooKeeper): void {
     await leader.store.multi([fits], epoch);
     assert.deepEqual((await leader.store.get("/big"))?.value, fits.value);
     assert.equal(leader.events.length, 1);
+  });
+}
+
+function registerReconnects(shared: TestZooKeeper): void {
+  Deno.test("ZkClient authenticates before it sends the requests that waited for a connection", async () => {
+    const reread = Promise.withResolvers<unknown>();
+    const client: ZkClient = rawClient(shared.address, {
+      sessionMs: 20_000,
+      security: { credentials: "user:password" },
+      onDisconnected: () => reread.resolve(client.get("/private")),
+    });
+    try {
+      await client.create("/private", utf8("secret"), false);
+      assert.deepEqual([await client.isPublic("/private"), await client.isPublic("/")], [
+        false,
+        true,
+      ]);
+      client.redial();
+      assert.deepEqual(await reread.promise, {
+        path: "/private",
+        value: utf8("secret"),
+        version: 0,
+      });
+    } finally {
+      await client.end("done");
+    }
+  });
+
+  Deno.test("ZkClient keeps its ephemeral nodes over a reconnect, and wakes its watchers", async () => {
+    const client = rawClient(shared.address, { sessionMs: 20_000 });
+    try {
+      const path = await client.create("/ephemeral-", utf8(""), true);
+      let calls = 0;
+      assert(await client.exists(path, () => calls++));
+      client.redial();
+      await waitFor("the watcher after the reconnect", () => calls === 1);
+      assert(await client.exists(path, () => calls++));
+      await client.remove(path);
+      await waitFor("the watcher after the delete", () => calls === 2);
+    } finally {
+      await client.end("done");
+    }
+    await assert.rejects(client.get("/"), { code: "lost" });
   });
 }
 

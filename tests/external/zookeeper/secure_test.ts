@@ -4,7 +4,8 @@ import assert from "node:assert/strict";
 import { ClusterDirectory } from "../../../roles/tools/setup/cluster_directory.ts";
 import { runInit } from "../../../roles/tools/setup/init.ts";
 import { ZooKeeperCoordinator } from "../../../src/coordination/zookeeper.ts";
-import { ZkClient, type ZkSecurity } from "../../../src/coordination/zookeeper_client.ts";
+import { ZkClient } from "../../../src/coordination/zookeeper_client.ts";
+import type { ZkSecurity } from "../../../src/coordination/zookeeper_connection.ts";
 import { needs } from "../../support/requirements.ts";
 import { waitFor } from "../../support/wait.ts";
 

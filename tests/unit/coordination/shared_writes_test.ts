@@ -3,7 +3,7 @@
 import assert from "node:assert/strict";
 import type { StoreOp } from "../../../src/coordination/coordinator.ts";
 import { SharedWrites } from "../../../src/coordination/shared_writes.ts";
-import { ZkError, type ZkErrorCode } from "../../../src/coordination/zookeeper_client.ts";
+import { ZkError, type ZkErrorCode } from "../../../src/coordination/zookeeper_errors.ts";
 
 function set(name: string): StoreOp {
   return { op: "set", path: `/${name}`, value: new Uint8Array(0), version: -1 };

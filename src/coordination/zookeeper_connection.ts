@@ -1,0 +1,310 @@
+// The connection of one ZooKeeper session: it connects to one server after another, resumes the session there, and matches
+// responses to requests. Invariants: a session that has ended stays ended; every request settles, at the latest when the
+// session ends; a request is sent at most once, and only after the credentials; no response can throw into the event loop.
+// docs/internals/meta.md, "ZooKeeper".
+
+import { Buffer } from "node:buffer";
+import net from "node:net";
+import { nextTick } from "node:process";
+import tls from "node:tls";
+import { errorOf, ZkError } from "./zookeeper_errors.ts";
+import {
+  authRequest,
+  closeRequest,
+  handshakePacket,
+  type PacketRequest,
+  pingRequest,
+  readHandshake,
+  RESPONSE_HEAD,
+  type SessionTicket,
+  watchedPath,
+} from "./zookeeper_packets.ts";
+
+/** One server of the ensemble. */
+export interface ZkServer {
+  readonly host: string;
+  readonly port: number;
+}
+
+/** PEM texts; `cert` and `key` are "" without a client certificate. */
+export interface ZkTls {
+  readonly ca: string;
+  readonly cert: string;
+  readonly key: string;
+}
+
+/** How a session authenticates and encrypts. */
+export interface ZkSecurity {
+  /** USER:PASSWORD for digest authentication, which also makes new nodes private; "" = none. */
+  readonly credentials: string;
+  /** Called for each connection, so that renewed certificates need no restart. Absent: plaintext. */
+  readonly tls?: () => ZkTls;
+}
+
+/** What a session is opened with. */
+export interface ZkOptions {
+  readonly servers: readonly ZkServer[];
+  /** Asked of the store, which may give another one: see {@link ZkConnection.sessionMs}. */
+  readonly sessionMs: number;
+  readonly security?: ZkSecurity | undefined;
+  /** The connection stands, for the first time or again. */
+  readonly onConnected: () => void;
+  readonly onDisconnected: () => void;
+  /** An attempt to connect has failed; the next one follows by itself. */
+  readonly onDialFailed?: (server: string, reason: string) => void;
+  /** A request was answered. */
+  readonly onHeard?: () => void;
+  /** The session is over; every call fails from now on. Not called after `end`. */
+  readonly onEnd: (reason: string) => void;
+}
+
+interface Call {
+  readonly xid: number;
+  readonly request: PacketRequest<unknown>;
+  readonly resolve: (result: unknown) => void;
+  readonly reject: (error: ZkError) => void;
+}
+
+const NO_BYTES = Buffer.alloc(0);
+/** Request numbers that the protocol reserves. */
+const NOTIFICATION_XID = -1;
+const PING_XID = -2;
+const AUTH_XID = -4;
+const XID_MAX = 2 ** 31 - 1;
+/** Pauses between rounds over all servers while none can be reached. */
+const DIAL_PAUSE_MIN_MS = 50;
+const DIAL_PAUSE_MAX_MS = 1000;
+/** A server gets this part of a session's length, within bounds, to connect and confirm the session. */
+const HANDSHAKE_PART = 1 / 6;
+const HANDSHAKE_MIN_MS = 500;
+const HANDSHAKE_MAX_MS = 2000;
+const PING_PART = 1 / 3;
+/** A server gets so long to confirm the end of a session. */
+const CLOSE_MS = 1000;
+const CLOSED =
+  "The server closed the connection: it has no quorum, or it expects other TLS settings";
+
+/** See the file comment. */
+export class ZkConnection {
+  readonly #options: ZkOptions;
+  #ticket: SessionTicket;
+  /** The newest change that the session has seen. A server that is behind it refuses the connection. */
+  #zxid = 0n;
+  #xid = 0;
+  #socket: net.Socket | undefined;
+  /** The socket, once its server has confirmed the session. */
+  #confirmed: net.Socket | undefined;
+  /** Calls in the order of their requests: all of them have been sent if `#confirmed` is set, and otherwise none. */
+  readonly #calls = new Map<number, Call>();
+  readonly #watches = new Map<string, Set<() => void>>();
+  /** The next connection attempt, the end of a handshake, or the next ping. */
+  #timer: ReturnType<typeof setTimeout> | undefined;
+  #endReason: string | undefined;
+  /** Connection attempts since the last one that succeeded. */
+  #dials = 0;
+  #nextServer: number;
+
+  /** Begins to connect at once, and again whenever the connection breaks, until the session ends. */
+  constructor(options: ZkOptions) {
+    this.#options = options;
+    this.#ticket = { id: 0n, password: new Uint8Array(16), timeoutMs: options.sessionMs };
+    this.#nextServer = Math.floor(Math.random() * options.servers.length);
+    this.#dialLater();
+  }
+
+  /** The session timeout that ZooKeeper has granted, in ms. */
+  get sessionMs(): number {
+    return this.#ticket.timeoutMs;
+  }
+
+  /** Sends a request, as soon as there is a connection. @throws {ZkError} */
+  call<T>(request: PacketRequest<T>): Promise<T> {
+    if (this.#endReason !== undefined) return Promise.reject(new ZkError("lost", this.#endReason));
+    return new Promise<unknown>((resolve, reject) => {
+      const xid = this.#xid = this.#xid % XID_MAX + 1;
+      this.#calls.set(xid, { xid, request, resolve, reject });
+      this.#send(request, xid);
+    }) as Promise<T>;
+  }
+
+  /** Calls `onChange` once: at the next notification about a path, or after a reconnect, which discards the server's watches. */
+  watch(path: string, onChange: () => void): void {
+    this.#watches.set(path, (this.#watches.get(path) ?? new Set<() => void>()).add(onChange));
+  }
+
+  /** Drops the connection; the session continues with the next server that responds. */
+  redial(): void {
+    this.#socket?.destroy();
+  }
+
+  /**
+   * Ends the session. If it is connected, ZooKeeper deletes its ephemeral nodes at once.
+   *
+   * @returns When the connection is closed.
+   */
+  end(reason: string): Promise<void> {
+    const socket = this.#socket;
+    if (this.#endReason === undefined) {
+      this.#endReason = reason;
+      clearTimeout(this.#timer);
+      this.#rejectCalls(reason);
+      if (this.#confirmed === undefined) socket?.destroy();
+      else this.#send(closeRequest(), this.#xid % XID_MAX + 1);
+    }
+    if (socket === undefined) return Promise.resolve();
+    const timer = setTimeout(() => socket.destroy(), CLOSE_MS);
+    return new Promise((resolve) =>
+      socket.once("close", () => {
+        clearTimeout(timer);
+        resolve();
+      })
+    );
+  }
+
+  /** Requests of one iteration of the event loop leave together. */
+  #send(request: PacketRequest<unknown>, xid: number): void {
+    const socket = this.#confirmed;
+    if (socket === undefined) return;
+    if (socket.writableCorked === 0) {
+      socket.cork();
+      nextTick(() => socket.uncork());
+    }
+    socket.write(request.toBuffer(xid));
+  }
+
+  #after(ms: number, run: () => void): void {
+    clearTimeout(this.#timer);
+    this.#timer = setTimeout(run, ms);
+  }
+
+  #dialLater(): void {
+    const { servers } = this.#options;
+    const server = servers[this.#nextServer++ % servers.length]!;
+    const round = Math.floor(this.#dials++ / servers.length);
+    const pauseMs = Math.min(DIAL_PAUSE_MAX_MS, DIAL_PAUSE_MIN_MS * 2 ** Math.min(round, 10));
+    this.#after(round === 0 ? 0 : pauseMs * (0.5 + Math.random() / 2), () => this.#dial(server));
+  }
+
+  #dial(server: ZkServer): void {
+    const { security, sessionMs, onDialFailed } = this.#options;
+    const failed = (error: unknown): void => {
+      if (this.#confirmed !== undefined || this.#endReason !== undefined) return;
+      onDialFailed?.(`${server.host}:${server.port}`, textOf(error));
+    };
+    const isTls = security?.tls !== undefined;
+    let socket: net.Socket;
+    try {
+      socket = isTls ? connectTls(server, security.tls!()) : net.connect(server);
+    } catch (error) {
+      this.#dialLater();
+      return failed(error);
+    }
+    this.#socket = socket.setNoDelay();
+    socket.once(
+      isTls ? "secureConnect" : "connect",
+      () => socket.write(handshakePacket(this.#ticket, this.#zxid)),
+    );
+    let rest: Buffer = NO_BYTES;
+    socket.on("data", (chunk: Buffer) => {
+      try {
+        rest = this.#receive(socket, rest.length === 0 ? chunk : Buffer.concat([rest, chunk]));
+      } catch (error) {
+        const reason = `ZooKeeper sent an invalid response: ${textOf(error)}`;
+        failed(reason);
+        if (this.#confirmed !== undefined) this.#fail(reason);
+        socket.destroy();
+      }
+    });
+    socket.on("error", failed);
+    socket.once("end", () => failed(CLOSED));
+    socket.once("close", () => this.#onClosed());
+    // A server that is starting may accept the connection and never respond.
+    const limitMs = Math.min(HANDSHAKE_MAX_MS, sessionMs * HANDSHAKE_PART);
+    const leastMs = isTls ? HANDSHAKE_MAX_MS : HANDSHAKE_MIN_MS;
+    this.#after(Math.max(leastMs, limitMs), () => socket.destroy());
+  }
+
+  /** Handles the complete packets. @returns The beginning of the next one. */
+  #receive(socket: net.Socket, bytes: Buffer): Buffer {
+    while (bytes.length >= 4 && !socket.destroyed && this.#endReason === undefined) {
+      const end = 4 + bytes.readInt32BE(0);
+      if (end < RESPONSE_HEAD) throw new Error(`a packet of ${end} bytes`);
+      if (bytes.length < end) break;
+      const packet = bytes.subarray(0, end);
+      if (this.#confirmed === undefined) this.#onHandshake(socket, readHandshake(packet));
+      else this.#onResponse(packet);
+      bytes = bytes.subarray(end);
+    }
+    return bytes;
+  }
+
+  #onHandshake(socket: net.Socket, ticket: SessionTicket): void {
+    if (ticket.timeoutMs <= 0) return this.#fail("The ZooKeeper session has expired");
+    const { security, onConnected } = this.#options;
+    const isResumed = this.#ticket.id !== 0n;
+    [this.#ticket, this.#confirmed, this.#dials] = [ticket, socket, 0];
+    if (security?.credentials) this.#send(authRequest(security.credentials), AUTH_XID);
+    for (const { request, xid } of this.#calls.values()) this.#send(request, xid);
+    this.#pingLater();
+    if (isResumed) { for (const path of [...this.#watches.keys()]) this.#notify(path); }
+    onConnected();
+  }
+
+  #pingLater(): void {
+    this.#after(this.sessionMs * PING_PART, () => {
+      this.#send(pingRequest(), PING_XID);
+      this.#pingLater();
+    });
+  }
+
+  #onResponse(packet: Buffer): void {
+    const xid = packet.readInt32BE(4);
+    const error = packet.readInt32BE(RESPONSE_HEAD - 4);
+    if (xid === NOTIFICATION_XID) return this.#notify(watchedPath(packet));
+    if (xid === AUTH_XID && error !== 0) return this.#fail("ZooKeeper refused the credentials");
+    if (xid < 0) return;
+    const call = this.#calls.get(xid);
+    if (call === undefined) throw new Error(`there is no request ${xid}`);
+    this.#options.onHeard?.();
+    const zxid = packet.readBigInt64BE(8);
+    if (zxid > this.#zxid) this.#zxid = zxid;
+    if (error === 0) call.resolve(call.request.read(packet));
+    else call.reject(errorOf(error));
+    this.#calls.delete(xid);
+  }
+
+  #notify(path: string): void {
+    const watches = this.#watches.get(path) ?? [];
+    this.#watches.delete(path);
+    for (const onChange of watches) onChange();
+  }
+
+  #onClosed(): void {
+    const wasConnected = this.#confirmed !== undefined;
+    this.#socket = this.#confirmed = undefined;
+    if (this.#endReason !== undefined) return;
+    this.#dialLater();
+    if (!wasConnected) return;
+    this.#rejectCalls("The connection to ZooKeeper was lost");
+    this.#options.onDisconnected();
+  }
+
+  #rejectCalls(reason: string): void {
+    for (const { reject } of this.#calls.values()) reject(new ZkError("lost", reason));
+    this.#calls.clear();
+  }
+
+  #fail(reason: string): void {
+    if (this.#endReason !== undefined) return;
+    void this.end(reason);
+    this.#options.onEnd(reason);
+  }
+}
+
+function connectTls({ host, port }: ZkServer, { ca, cert, key }: ZkTls): net.Socket {
+  return tls.connect({ host, port, ca, ...cert === "" ? {} : { cert, key } });
+}
+
+function textOf(error: unknown): string {
+  return error instanceof Error ? error.message : String(error);
+}
