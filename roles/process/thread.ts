@@ -5,6 +5,7 @@
 
 import { getPriority, setPriority } from "node:os";
 import { StoreError } from "../../src/base/errors.ts";
+import { claimLibrary } from "../../storage/leveldb/addon/mapping.ts";
 import { addonLock, extractedForThread, shareAddonLock } from "./extraction.ts";
 
 /** Functions for another thread. Arguments, answers and progress are plain data. */
@@ -109,8 +110,17 @@ export class Thread<P extends Program<P>> implements Caller<P> {
       line.fail(fault);
       return fault;
     };
-    const load = () =>
+    const begin = {
+      kind: "begin" as const,
+      plan: plan(),
+      givesWay,
+      addonLock: addonLock(),
+      // Known when the thread is opened, which is before this is sent.
+      hasOwnLibrary: false,
+    };
+    const load = (hasOwnLibrary: boolean) =>
       new Promise<Worker>((resolve, reject) => {
+        begin.hasOwnLibrary = hasOwnLibrary;
         const loading = open();
         loading.onmessage = ({ data }: MessageEvent<FromThread>) => {
           if (data.kind === "loaded") resolve(loading);
@@ -122,12 +132,12 @@ export class Thread<P extends Program<P>> implements Caller<P> {
           reject(fail(event));
         };
       });
-    const worker = hasDatabases ? extractedForThread(load) : load();
+    const worker = hasDatabases ? extractedForThread(load) : load(false);
     const post = (message: ToThread) => {
       worker.then((loaded) => loaded.postMessage(message)).catch(fail);
     };
     const line = new Line(post, Promise.resolve(host));
-    post({ kind: "begin", plan: plan(), givesWay, addonLock: addonLock() });
+    post(begin);
     return { line, worker };
   }
 
@@ -180,6 +190,7 @@ export function serveThread<Plan, P extends Program<P>, Host extends Program<Hos
   scope.onmessage = ({ data }) => {
     if (data.kind !== "begin") return line.take(data);
     shareAddonLock(data.addonLock);
+    if (data.hasOwnLibrary) claimLibrary();
     if (data.givesWay) giveWay();
     plan.resolve(data.plan as Plan);
   };
@@ -231,6 +242,8 @@ type ToThread =
     readonly plan: unknown;
     readonly givesWay: boolean;
     readonly addonLock: Int32Array;
+    /** No other thread uses its copy of LevelDB. */
+    readonly hasOwnLibrary: boolean;
   }
   | Said;
 

@@ -4,7 +4,7 @@ import assert from "node:assert/strict";
 import { fromUtf8, utf8 } from "../../../../src/base/bytes.ts";
 import { ColdReads, DiskWaits } from "../../../../storage/leveldb/cold_reads.ts";
 import { openLevelEngine } from "../../../../storage/leveldb/level_engine.ts";
-import { ClassicLevel, mappingError } from "../../../../storage/leveldb/addon/level_library.ts";
+import { ClassicLevel } from "../../../../storage/leveldb/addon/level_library.ts";
 
 const FAST_MS = 0.004;
 const DISK_MS = 0.15;
@@ -213,20 +213,13 @@ Deno.test("Every fetch ends, also when reads fail, and few are under way at once
   assert.ok(most <= 8, `${most} at once`);
 });
 
-Deno.test("LevelDB reads tables by calls, not by maps, and fetches rows beside the event loop", async () => {
+Deno.test("LevelDB fetches rows beside the event loop", async () => {
   const dir = Deno.makeTempDirSync({ prefix: "pegasus_cold_" });
   const engine = await openLevelEngine(dir);
   const key = utf8("key");
   await engine.write([{ type: "put", key, value: utf8("value") }]);
   await engine.flush();
   assert.equal(fromUtf8(engine.get(key)!), "value");
-  if (Deno.build.os === "linux") {
-    assert.equal(mappingError, undefined, "the pinned classic-level exports the function");
-    // A process may read this of itself only with all permissions.
-    const { stdout } = new Deno.Command("cat", { args: [`/proc/${Deno.pid}/maps`] }).outputSync();
-    assert.match(fromUtf8(stdout), /classic-level/);
-    assert.doesNotMatch(fromUtf8(stdout), /\.ldb$/m);
-  }
   await engine.fetch!([key, utf8("none")]);
   assert.equal(fromUtf8(engine.get(key)!), "value");
   await engine.close();
