@@ -11,6 +11,7 @@ interface Plan {
   readonly seconds: number;
   readonly ttl: number;
   readonly replicas: number;
+  readonly writers: number;
   readonly workloads: readonly string[];
 }
 
@@ -23,7 +24,6 @@ interface Target {
 /** Writes batch number `n`. @returns Bytes of its keys and values. */
 type Workload = (target: Target, n: number) => Promise<number>;
 
-const WRITERS = 4;
 const SAMPLE_MS = 5000;
 const FIELDS = 20;
 const HASHES = 20;
@@ -98,7 +98,7 @@ async function run(name: string, target: Target, plan: Plan, engineBytes: () => 
   const seconds = () => (performance.now() - startedAt) / 1000;
   const bytesBySecond: number[] = [];
   let [batches, failed] = [0, 0];
-  const writers = Promise.all(Array.from({ length: WRITERS }, async () => {
+  const writers = Promise.all(Array.from({ length: plan.writers }, async () => {
     while (seconds() < plan.seconds) {
       const second = Math.floor(seconds());
       const bytes = await WORKLOADS[name]!(target, batches++).catch(async (error) => {

@@ -1,0 +1,119 @@
+// Reads one row behind many deleted or expired ones, and compares that with a table that never had them. The figure is the
+// server's CPU time per read, which depends little on other load, and includes the reclamation that runs meanwhile.
+
+import { openCluster, type Table } from "../../../src/client/mod.ts";
+import { withCluster } from "../../support/harness.ts";
+import { pause, SETTINGS, valueOf } from "./common.ts";
+
+const QUEUE = "queue";
+const LIVE_ROWS = 1000;
+const BATCH_ROWS = 1000;
+const VALUE_BYTES = 100;
+const READS = 50;
+const READING_MS_MAX = 1000;
+/** Seconds after the rows were deleted, or have expired. */
+const DELAYS = [0, 10, 45];
+
+const sortKeyOf = (i: number) => String(i).padStart(10, "0");
+
+/** Runs `write` for the numbers from `from` up to but excluding `to`, in batches. */
+async function inBatches(from: number, to: number, write: (batch: number[]) => Promise<unknown>) {
+  await Promise.all(Array.from({ length: 4 }, async () => {
+    while (from < to) {
+      await write(Array.from({ length: Math.min(BATCH_ROWS, to - from) }, () => from++));
+    }
+  }));
+}
+
+function fill(table: Table, from: number, to: number, ttl = () => 0): Promise<void> {
+  return inBatches(from, to, (batch) =>
+    table.batchSet(batch.map((i) => ({
+      hashKey: QUEUE,
+      sortKey: sortKeyOf(i),
+      value: valueOf(i, VALUE_BYTES),
+      ...ttl() > 0 ? { ttl: ttl() } : {},
+    }))));
+}
+
+/** Each read passes over the rows that are gone, or ends just before them. */
+function readsOf(table: Table, gone: number): Record<string, () => Promise<unknown>> {
+  const first = async (options: object) => {
+    for await (const row of table.scan(QUEUE, { ...options, batchSize: 1 })) return row;
+    throw new Error("The scan found no row");
+  };
+  const [start, stop] = [sortKeyOf(LIVE_ROWS), sortKeyOf(LIVE_ROWS + gone)];
+  return {
+    "head": () => table.multiGet(QUEUE, { start, countMax: 1 }),
+    "scan": () => first({ start }),
+    "reverse scan": () => table.multiGet(QUEUE, { stop, countMax: 1, reverse: true }),
+  };
+}
+
+/** Milliseconds of CPU time that the threads of a process have used. */
+function cpuMsOf(pid: number): number {
+  let nanoseconds = 0;
+  for (const { name } of Deno.readDirSync(`/proc/${pid}/task`)) {
+    nanoseconds += parseInt(Deno.readTextFileSync(`/proc/${pid}/task/${name}/schedstat`));
+  }
+  return nanoseconds / 1e6;
+}
+
+async function measure(table: Table, gone: number, pid: number): Promise<Record<string, number>> {
+  const results: Record<string, number> = {};
+  for (const [name, read] of Object.entries(readsOf(table, gone))) {
+    const [before, startedAt] = [cpuMsOf(pid), performance.now()];
+    let count = 0;
+    do await read(); while (++count < READS && performance.now() - startedAt < READING_MS_MAX);
+    results[`${name}, ms`] = Number(((cpuMsOf(pid) - before) / count).toFixed(2));
+  }
+  return results;
+}
+
+/** See the file comment. */
+export async function measureTombstones(gone: number): Promise<void> {
+  await withCluster({ replicas: 1, settings: SETTINGS }, async (cluster) => {
+    await using client = openCluster({ meta: cluster.metas, timeoutMs: 120_000 });
+    const pid = cluster.pidOf("r1");
+    const end = LIVE_ROWS + gone;
+    const results: object[] = [];
+    const create = async (name: string) => {
+      await cluster.createTable(name, 1, 1);
+      const table = client.table(name);
+      await fill(table, 0, LIVE_ROWS);
+      await fill(table, end, end + LIVE_ROWS);
+      return table;
+    };
+    const watch = async (rows: string, table: Table) => {
+      const startedAt = performance.now();
+      for (const delay of DELAYS) {
+        await pause(startedAt + 1000 * delay - performance.now());
+        results.push({ rows, "after s": delay, ...await measure(table, gone, pid) });
+        console.error(JSON.stringify(results.at(-1)));
+      }
+    };
+
+    const fresh = await create("fresh");
+    for (let warmUp = 0; warmUp < 3; warmUp++) await measure(fresh, gone, pid);
+    results.push({ rows: "none", ...await measure(fresh, gone, pid) });
+
+    const deleted = await create("deleted");
+    const startedAt = performance.now();
+    await fill(deleted, LIVE_ROWS, end);
+    const fillMs = performance.now() - startedAt;
+    await inBatches(LIVE_ROWS, end, (batch) => deleted.multiDel(QUEUE, batch.map(sortKeyOf)));
+    await watch("deleted", deleted);
+
+    // All of them expire in the same second, which is the worst case.
+    const expired = await create("expired");
+    const expiresAt = Date.now() + 2 * fillMs;
+    await fill(
+      expired,
+      LIVE_ROWS,
+      end,
+      () => Math.max(1, Math.ceil((expiresAt - Date.now()) / 1000)),
+    );
+    await pause(expiresAt + 2000 - Date.now());
+    await watch("expired", expired);
+    console.table(results);
+  });
+}
