@@ -323,6 +323,8 @@ const NOTE_TEXT: Readonly<Record<MetaNote, string>> = {
   storeUnknown: "Outcome of a write is unknown",
   storeRefused: "The store refuses a change",
   table: "Table changed",
+  expiredEarly:
+    "A dropped table can no longer be recalled, because a disk is nearly full and retention-bytes is exceeded",
   level: "Function level changed",
   balance: "Balancing",
   drain: "Drained servers changed",
@@ -360,6 +362,7 @@ const NOTE_LEVEL: Readonly<Record<MetaNote, LogLevel>> = {
   storeUnknown: "warn",
   storeRefused: "error",
   table: "info",
+  expiredEarly: "warn",
   level: "info",
   balance: "info",
   drain: "info",

@@ -244,9 +244,11 @@ function liveDecisions(live: ServerProcess["live"]): MetaSettings {
 }
 
 /** Settings as the core wants them. */
-function decisionsOf({ placement, detector }: Settings): MetaSettings {
+function decisionsOf(
+  { placement, detector, retention: { retentionBytes } }: Settings,
+): MetaSettings {
   const { dropReserveMs, ...rest } = placement;
   const { stepPartitions } = META_DEFAULTS;
   const dropReserveSeconds = Math.floor(dropReserveMs / 1000);
-  return { ...rest, ...detector, dropReserveSeconds, stepPartitions };
+  return { ...rest, ...detector, dropReserveSeconds, retentionBytes, stepPartitions };
 }

@@ -447,7 +447,7 @@ class ReplicaServer implements RunningReplica {
     this.#client!.call(this.control.leader, rpc, request, ASK_MS);
 
   leaderless(partitions: readonly PartitionId[]): Promise<Set<PartitionId>> {
-    return leaderless(this.ask, partitions);
+    return leaderless(this.ask, partitions, Date.now());
   }
 
   configure(replication: ReplicaSettings, traces: TraceSettings): void {

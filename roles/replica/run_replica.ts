@@ -9,7 +9,7 @@ import { REPLICA_ROUTES } from "../server/http/routes.ts";
 import { processCommands } from "../server/remote_commands.ts";
 import { diskFiles } from "../../storage/fs/disk_files.ts";
 import { CACHE_BYTES_MAX } from "../../storage/leveldb/level_engine.ts";
-import { AsideCleaner } from "./services/maintenance/aside_cleaner.ts";
+import { AsideCleaner, asideSettingsOf } from "./services/maintenance/aside_cleaner.ts";
 import { CatchUp } from "./control/catch_up.ts";
 import { startReplica } from "./main_replica.ts";
 import { CURRENT_BOOT } from "../process/boot_id.ts";
@@ -62,7 +62,7 @@ async function assemble(process: ServerProcess): Promise<string> {
   const cleaner = new AsideCleaner({
     files: diskFiles,
     dataDirs: () => replica.dataDirs(),
-    settings: () => live.settings.aside,
+    settings: () => asideSettingsOf(live.settings),
     wall: Date.now,
     logger: log.logger("replica"),
     leaderless: (partitions) => replica.leaderless(partitions),

@@ -5,6 +5,24 @@ import { bool, bytes, choice, duration, int, path, text } from "./field.ts";
 import { BOTH, EVERY, group } from "./group.ts";
 import { bytesOrAuto } from "./memory_settings.ts";
 
+/** Data that no table needs any more (docs/operate/disk-space.md, "Retention"). */
+export const RETENTION = group("Retention", BOTH, {
+  retentionMs: duration({
+    default: "1d",
+    min: "1s",
+    max: "3650d",
+    notFor: "meta",
+    doc: "Age limit for old log, and for the replicas of dropped tables after their recall period",
+  }),
+  retentionBytes: bytes({
+    default: "16GiB",
+    min: "0B",
+    max: "1024TiB",
+    doc: "Size limit per server for the same data. Dropped tables that can still be recalled " +
+      "are subject to it only on a nearly full disk",
+  }),
+});
+
 /** What every process has. */
 export const PROCESS = group("Process", EVERY, {
   cluster: text({

@@ -13,6 +13,7 @@ import {
   int,
   labels,
   path,
+  type Setting,
 } from "./field.ts";
 import { group } from "./group.ts";
 import { bytesOrAuto } from "./memory_settings.ts";
@@ -289,18 +290,6 @@ export const LOGS = group("Write-ahead logs", ["replica"], {
     max: "64GiB",
     doc: "Amount of private log that each replica retains for learners, beyond what recovery needs",
   }),
-  logRetentionBytes: bytes({
-    default: "2GiB",
-    min: "0B",
-    max: "1TiB",
-    doc: "Limit on the total private log that all replicas of the server retain for learners",
-  }),
-  logRetentionMs: duration({
-    default: "1d",
-    min: "1s",
-    max: "3650d",
-    doc: "Maximum age of the private log that is retained for learners",
-  }),
 });
 
 /** LevelDB, one per replica (docs/internals/storage.md). */
@@ -332,23 +321,30 @@ export const ENGINE = group("Storage engine", ["replica"], {
   compression: bool({ default: true, doc: "Compress blocks with Snappy" }),
 }, "engine");
 
+/** A setting whose default is "auto". */
+function orAuto(fixed: Setting<number>): Setting<number | "auto"> {
+  return {
+    ...fixed,
+    default: "auto",
+    bounds: `auto, or ${fixed.bounds}`,
+    parse(input) {
+      const parsed = input === "auto" ? { ok: true, value: "auto" } as const : fixed.parse(input);
+      return parsed.ok ? parsed : { ok: false, expected: `auto or ${parsed.expected}` };
+    },
+    format: (value) => value === "auto" ? value : fixed.format(value),
+  };
+}
+
 /** Replica directories that were moved aside. */
 export const ASIDE = group("Removed and quarantined replicas", ["replica"], {
-  garbageKeepMs: duration({
+  garbageKeepMs: orAuto(duration({
     default: "1d",
     min: "0",
     max: "3650d",
     reload: true,
-    doc: "Retention time for the directory of a replica that is no longer needed",
-  }),
-  garbageKeepBytes: bytes({
-    default: "16GiB",
-    min: "0B",
-    max: "1024TiB",
-    reload: true,
-    doc: "Limit on the total size of the directories of replicas that are no longer needed; " +
-      "the oldest are deleted early, but not in their first hour",
-  }),
+    doc: "Retention time for the directory of a replica that is no longer needed; auto is the " +
+      "value of retention",
+  })),
   damagedKeepMs: duration({
     default: "7d",
     min: "0",

@@ -4,7 +4,7 @@
 // interface of a core (ReplicaSettings, RpcSettings) are handed to it as they are.
 
 import { assert } from "../base/assert.ts";
-import { BACKUP, DETECTOR, PEERS, PROCESS, RPC } from "./common_settings.ts";
+import { BACKUP, DETECTOR, PEERS, PROCESS, RETENTION, RPC } from "./common_settings.ts";
 import { type AnySetting, keyOf, type Values } from "./field.ts";
 import type { Group, ServerRole } from "./group.ts";
 import { BACKUP_RUNS, COLLECTOR, META_SERVER, PLACEMENT, RESTORE_POINTS } from "./meta_settings.ts";
@@ -52,6 +52,7 @@ export const GROUPS = {
   splits: SPLITS,
   scrub: SCRUB,
   backupSource: BACKUP_SOURCE,
+  retention: RETENTION,
   aside: ASIDE,
   traces: TRACES,
   backup: BACKUP,

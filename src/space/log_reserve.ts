@@ -4,6 +4,9 @@
 
 import type { Decree } from "../base/ids.ts";
 
+/** The part of `retention-bytes` that log reserves may use. The rest is for the directories of removed replicas. */
+export const LOG_SHARE = 1 / 8;
+
 /** Ages are known to within this fraction of the retention time. */
 const MARKS = 32;
 

@@ -11,7 +11,7 @@ const SERVERS = ["r1", "r2", "r3"];
 const MIB = 1024 * 1024;
 /** Of 9 MiB. The last few MiB of rows go only after half a minute without deletes. */
 const BYTES_LEFT = { data: 5 * MIB, log: 1.5 * MIB };
-const SETTINGS = { "checkpoint-interval": "1s", "log-retention": "3s" };
+const SETTINGS = { "checkpoint-interval": "1s", "retention": "3s" };
 
 /** Bytes of a table's files on each server: `data` for the engines' table files, `log` for the private logs. */
 function bytesOf(cluster: TestCluster, tableId: number, kind: "data" | "log"): number[] {

@@ -475,11 +475,10 @@ export class WholeProcess implements SimProcess, WholeHome {
     const draw = chance.stream(`space ${this.id} ${this.#incarnation}`);
     const settings = {
       ...SETTINGS,
-      logs: {
-        ...SETTINGS.logs,
-        privateLogSegmentBytes: disk.privateSegmentBytes,
-        logRetentionBytes: draw.pick([0, 20_000, 1e9]),
-        logRetentionMs: draw.pick([3000, 1e9]),
+      logs: { ...SETTINGS.logs, privateLogSegmentBytes: disk.privateSegmentBytes },
+      retention: {
+        retentionBytes: draw.pick([0, 160_000, 1e10]),
+        retentionMs: draw.pick([3000, 1e9]),
       },
       splits: { splitRemoveRowsPerSecond: 1000 },
     };

@@ -12,6 +12,7 @@ import { isMember, membersOf } from "../state/config_change.ts";
 import { handOver } from "../partitions/cure.ts";
 import { hear } from "../recovery/doubt.ts";
 import { hearLeader } from "../tables/drops.ts";
+import { limitDropped } from "../tables/retention.ts";
 import type { MetaBody, Token } from "../state/io.ts";
 import { allows } from "../state/levels.ts";
 import { PartitionList } from "../state/partition_list.ts";
@@ -48,6 +49,7 @@ export function onConfigSync(
     return;
   }
 
+  limitDropped(s, reign, name, request.stats.disks, replicas);
   const configs: PartitionConfig[] = [];
   const garbage: PartitionId[] = [];
   const spareHalves: PartitionId[] = [];

@@ -263,6 +263,7 @@ export type MetaNote =
   | "storeUnknown"
   | "storeRefused"
   | "table"
+  | "expiredEarly"
   | "level"
   | "balance"
   | "drain"
@@ -312,6 +313,8 @@ export interface MetaSettings {
   readonly partitionCountMax: number;
   /** Default life of a dropped table's data, seconds. */
   readonly dropReserveSeconds: number;
+  /** Bytes of recallable dropped tables that a server with a nearly full disk keeps. */
+  readonly retentionBytes: number;
   /** Partition nodes written in one group while a table is made. */
   readonly storeBatch: number;
   /**
@@ -340,6 +343,7 @@ export const META_DEFAULTS: MetaSettings = {
   alivePercentMin: 50,
   partitionCountMax: 1024,
   dropReserveSeconds: 604_800,
+  retentionBytes: 16 * 2 ** 30,
   storeBatch: 100,
   stepPartitions: 1000,
 };

@@ -56,7 +56,8 @@ Deno.test("Settings of the cores equal the defaults the cores declare", () => {
   const dropReserveSeconds = dropReserveMs / 1000;
   const detector = { beaconIntervalMs, leaseMs, graceMs };
   const { stepPartitions: _, ...defaults } = META_DEFAULTS;
-  assert.deepEqual({ ...placement, ...detector, dropReserveSeconds }, defaults);
+  const { retentionBytes } = settings.retention;
+  assert.deepEqual({ ...placement, ...detector, dropReserveSeconds, retentionBytes }, defaults);
 });
 
 Deno.test("loadSettings() puts flags above the file and the file above defaults", () => {

@@ -6,6 +6,8 @@
 
 import type { Files } from "../../../../src/base/files.ts";
 import type { PartitionId } from "../../../../src/base/ids.ts";
+import type { Settings } from "../../../../src/config/settings.ts";
+import { LOG_SHARE } from "../../../../src/space/log_reserve.ts";
 import type { Logger } from "../../../../src/observe/logger.ts";
 import { type AsideDir, listAside } from "../../../../storage/replicas/replica_dir.ts";
 
@@ -14,6 +16,15 @@ export interface AsideSettings {
   readonly garbageKeepMs: number;
   readonly garbageKeepBytes: number;
   readonly damagedKeepMs: number;
+}
+
+/** The limits that follow from a server's settings. */
+export function asideSettingsOf({ aside, retention }: Settings): AsideSettings {
+  return {
+    garbageKeepMs: aside.garbageKeepMs === "auto" ? retention.retentionMs : aside.garbageKeepMs,
+    garbageKeepBytes: (1 - LOG_SHARE) * retention.retentionBytes,
+    damagedKeepMs: aside.damagedKeepMs,
+  };
 }
 
 /** What a cleaner works with. */

@@ -9,17 +9,21 @@ export type AskMeta = <Q, A>(rpc: Rpc<Q, A>, request: Q) => Promise<A>;
 
 /**
  * Those of some partitions that have no primary. One of a table that does not exist any more is not among them; one of a
- * dropped table is, for it may be recalled.
+ * dropped table is, as long as it can be recalled.
  *
+ * @param wall Unix ms.
  * @throws {RpcError} If meta does not answer.
  */
 export async function leaderless(
   ask: AskMeta,
   partitions: readonly PartitionId[],
+  wall: number,
 ): Promise<Set<PartitionId>> {
   const found = new Set<PartitionId>();
   const { tables } = await ask(ListTables, { status: undefined });
-  for (const { tableId, name, status } of tables) {
+  for (const { tableId, name, status, expiresAt } of tables) {
+    // Meta lists a dropped table forever.
+    if (status === "dropped" && expiresAt * 1000 <= wall) continue;
     const own = partitions.filter((partition) => tableOf(partition) === tableId);
     if (own.length === 0) continue;
     const led = new Set<PartitionId>();

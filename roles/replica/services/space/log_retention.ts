@@ -3,7 +3,7 @@
 // another cluster needs is never affected. docs/operate/disk-space.md, "Retention".
 
 import { type Decree, formatPartition } from "../../../../src/base/ids.ts";
-import { DecreeAges, fairShare } from "../../../../src/space/log_reserve.ts";
+import { DecreeAges, fairShare, LOG_SHARE } from "../../../../src/space/log_reserve.ts";
 import type { ReplicaDriver } from "../../driver/replica_driver.ts";
 import { type ShardHost, type ShardService, shareOf } from "../../service.ts";
 
@@ -40,10 +40,11 @@ export function startLogRetention(host: Host): ShardService {
       const now = host.clock.now().mono;
       if (now < checkAt) return;
       checkAt = now + CHECK_MS;
-      const { privateLogReserveBytes, logRetentionBytes, logRetentionMs } = host.settings.logs;
+      const { privateLogReserveBytes } = host.settings.logs;
+      const { retentionBytes, retentionMs } = host.settings.retention;
       const drivers = [...host.drivers.values()].filter(({ closed }) => !closed);
       const sizes = drivers.map(({ store }) => Math.min(store.logBytes, privateLogReserveBytes));
-      const bytesMax = fairShare(sizes, shareOf(logRetentionBytes, host));
+      const bytesMax = fairShare(sizes, shareOf(LOG_SHARE * retentionBytes, host));
       let trims = 0;
       for (const driver of drivers) {
         const { committed } = driver.core;
@@ -57,7 +58,7 @@ export function startLogRetention(host: Host): ShardService {
           };
         tracked.set(driver, one);
         if (committed !== one.committed) [one.committed, one.changedAt] = [committed, now];
-        const from = one.ages.firstRecent(committed, now, logRetentionMs);
+        const from = one.ages.firstRecent(committed, now, retentionMs);
         // A learner that finds the log gone after its snapshot has to start over.
         const excess = driver.store.limitReserve(
           driver.core.hasLearners ? NO_LIMITS : { from, bytesMax },
@@ -66,7 +67,7 @@ export function startLogRetention(host: Host): ShardService {
         const isDue =
           excess >= Math.min(EXCESS_BYTES_MIN, host.settings.logs.privateLogSegmentBytes) &&
           isIdle &&
-          now - one.trimmedAt >= Math.min(TRIM_PAUSE_MS, logRetentionMs);
+          now - one.trimmedAt >= Math.min(TRIM_PAUSE_MS, retentionMs);
         if (isDue && trims++ < TRIMS_MAX) trim(host, driver, one, now);
       }
     },

@@ -4,6 +4,7 @@ import assert from "node:assert/strict";
 import { utf8 } from "../../../../../../src/base/bytes.ts";
 import {
   AsideCleaner,
+  asideSettingsOf,
   expiredAside,
 } from "../../../../../../roles/replica/services/maintenance/aside_cleaner.ts";
 import {
@@ -14,6 +15,7 @@ import { partitionId } from "../../../../../../src/base/ids.ts";
 import { ListTables, type QueryConfig } from "../../../../../../src/schema/messages/meta_rpc.ts";
 import type { RequestOf } from "../../../../../../src/schema/messages/rpc.ts";
 import { emptyConfig } from "../../../../../../src/schema/partition_config.ts";
+import { defaultSettings } from "../../../../../../src/config/load.ts";
 import { tableInfo } from "../../../../../support/table_info.ts";
 import { listAside } from "../../../../../../storage/replicas/replica_dir.ts";
 import { MemoryFiles } from "../../../../../sim/memory_files.ts";
@@ -78,8 +80,13 @@ Deno.test("AsideCleaner keeps what may be the last copy, also while meta does no
   for (const index of [0, 1, 2]) await make(files, `1.${index}.err.1000`, 1);
   await make(files, "2.0.err.1000", 1);
   await make(files, "3.0.err.1000", 1);
+  await make(files, "4.0.gar.1000", 1);
   let isThere = false;
-  const tables = [tableInfo({ partitionCount: 3 }), tableInfo({ tableId: 2, status: "dropped" })];
+  const tables = [
+    tableInfo({ partitionCount: 3 }),
+    tableInfo({ tableId: 2, status: "dropped", expiresAt: 2001 }),
+    tableInfo({ tableId: 4, status: "dropped", expiresAt: 2000 }),
+  ];
   const ask = (rpc: unknown, request: unknown) => {
     if (!isThere) return Promise.reject(new Error("No answer"));
     if (rpc === ListTables) return Promise.resolve({ tables, health: [] });
@@ -96,14 +103,14 @@ Deno.test("AsideCleaner keeps what may be the last copy, also while meta does no
     settings: () => SETTINGS,
     wall: () => 1_000_000 + 8 * DAY_MS,
     logger: SILENT,
-    leaderless: (partitions) => leaderless(ask as AskMeta, partitions),
+    leaderless: (partitions) => leaderless(ask as AskMeta, partitions, 2_000_000),
   });
   const { length } = files.list("/d/replicas");
   while (await cleaner.step() < 1000);
   assert.equal(files.list("/d/replicas").length, length);
   isThere = true;
   while (await cleaner.step() < 1000);
-  // The third table does not exist any more.
+  // The third table does not exist any more, and the fourth can no longer be recalled.
   assert.deepEqual(files.list("/d/replicas"), ["1.1.err.1000", "2.0.err.1000"]);
 });
 
@@ -126,4 +133,12 @@ Deno.test("AsideCleaner removes the oldest garbage beyond the size limit, but no
   assert.deepEqual(await left(40), names);
   assert.deepEqual(await left(25), ["1.0.err.1000", "1.3.gar.3000", "1.4.gar.9000"]);
   assert.deepEqual(await left(0), ["1.0.err.1000", "1.4.gar.9000"]);
+});
+
+Deno.test("garbage-keep follows retention unless it is set", () => {
+  const settings = { ...defaultSettings(), retention: { retentionMs: 5000, retentionBytes: 800 } };
+  const limits = { garbageKeepMs: 5000, garbageKeepBytes: 700, damagedKeepMs: 7 * DAY_MS };
+  assert.deepEqual(asideSettingsOf(settings), limits);
+  const aside = { ...settings.aside, garbageKeepMs: 0 };
+  assert.deepEqual(asideSettingsOf({ ...settings, aside }), { ...limits, garbageKeepMs: 0 });
 });
