@@ -94,6 +94,7 @@ export class PartThreads {
         new Worker(new URL("./part_worker.ts", import.meta.url), { type: "module", name: "parts" }),
       name: "parts",
       plan: () => this.#plan,
+      hasDatabases: true,
       givesWay: true,
       idleMs: THREAD_IDLE_MS,
     });
@@ -296,7 +297,7 @@ async function made(
     signal.throwIfAborted();
     return ownsKey(key, index, count);
   };
-  // Rarely needed: LevelDB is loaded only then.
+  // Shards import this file too, and rarely need the writer.
   const { renewRun } = await import("../../../../storage/leveldb/run_writer.ts");
   signal.throwIfAborted();
   const names = await renewRun(to, run, renewed, sequence, keeps);
