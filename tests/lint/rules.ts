@@ -56,6 +56,7 @@ const FLOORS: readonly (readonly [string, number])[] = [
   ["src/duplication/", 2],
   ["src/redis/evaluator/", 2],
   ["src/space/", 2],
+  ["src/txn/", 2],
   ["src/backup/", 2.5], // a pure core that builds on the state of the meta core
   ["src/rpc/", 3],
   ["src/coordination/", 3],

@@ -119,11 +119,11 @@ export const FIRST_MUTANTS: readonly Mutant[] = [
   },
   {
     name: "M225 a lock without an answer counts as held",
-    file: "src/client/transactions/transactor.ts",
+    file: "src/txn/coordinator.ts",
     together: true,
     edits: [[
-      'return end.status === "fulfilled" && end.value.state === "done";',
-      'return end.status === "rejected" || end.value.state === "done";',
+      'return !(response instanceof Error) && response.state === "done";',
+      'return response instanceof Error || response.state === "done";',
     ]],
   },
   {

@@ -36,7 +36,8 @@ import type { CallSpec, TableState } from "../calls/call.ts";
 import { headKey, versionFrom, type WatchedKey } from "./structures.ts";
 import { notCommitted } from "../transactions/scope.ts";
 import type { TablePart } from "../transactions/steps.ts";
-import { HASTY_MAX, type Transactor } from "../transactions/transactor.ts";
+import type { Transactor } from "../transactions/transactor.ts";
+import { HASTY_MAX } from "../../txn/coordinator.ts";
 
 /** What a server has said of its table, and of the rights of the user, counts so long, ms (docs/SECURITY.md). */
 const FACTS_MS = 1000;

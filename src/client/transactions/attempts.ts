@@ -4,13 +4,14 @@
 
 import { Err, StoreError } from "../../base/errors.ts";
 import { TRANSACTION_KEYS_MAX } from "../../schema/messages/transaction_records.ts";
+import { HASTY_MAX } from "../../txn/coordinator.ts";
 import type { TableState } from "../calls/call.ts";
 import { checksOf, isUnchanged, type KeyReads, queryOf, ReadSet, withResults } from "./read_set.ts";
 import { notCommitted, type Scope } from "./scope.ts";
 import { forbidsLocks, Reader, readSnapshot } from "./snapshot.ts";
 import { emptyPart, nameOfKey, type TableKey, type TablePart } from "./steps.ts";
 import { type RawTransaction, type TransactionHome, Workspace } from "./workspace.ts";
-import { HASTY_MAX, type HeldLocks, type Outcome } from "./transactor.ts";
+import type { HeldLocks, Outcome } from "./transactor.ts";
 import { type KeyWrites, notInteger } from "./write_set.ts";
 
 type Callback<T> = (transaction: RawTransaction) => Promise<T> | T;

@@ -10,7 +10,8 @@ import { multiGetRequest } from "../calls/requests.ts";
 import type { SortKeyRow, StaleHead } from "../options.ts";
 import { notCommitted, type Scope } from "./scope.ts";
 import { emptyPart, READ, type StoredRow, type TableKey } from "./steps.ts";
-import { HASTY_MAX, type HeldLocks, type Transactor } from "./transactor.ts";
+import type { HeldLocks, Transactor } from "./transactor.ts";
+import { HASTY_MAX } from "../../txn/coordinator.ts";
 
 /** Attempts at a snapshot before its hash keys are locked. */
 const UNLOCKED_ATTEMPTS = 3;

@@ -1,19 +1,27 @@
-// Brings a transaction over several hash keys through its partitions. Invariants: the commit leaves only when every other hash key is
-// locked for it; a lock is released only if the commit has not left, and then it never does; without an answer to the commit the
-// outcome is unknown, and the servers settle the rest. docs/develop/transactions.md.
+// The driver of src/txn/coordinator.ts: it routes the parts of a transaction, and performs the actions of each attempt to commit
+// them. docs/internals/transactions.md.
 
 import { compareBytes, EMPTY, toHex, utf8 } from "../../base/bytes.ts";
 import { Err, StoreError } from "../../base/errors.ts";
 import {
   TRANSACTION_KEYS_MAX,
   type TransactionName,
-  type TransactionParty,
   type TransactionResult,
-  type TransactionVoter,
 } from "../../schema/messages/transaction_records.ts";
 import { transactionPartBytes, WRITE_BYTES_MAX } from "../../schema/messages/write_size.ts";
-import { tableOf } from "../../base/ids.ts";
+import { NO_NODE, tableOf } from "../../base/ids.ts";
 import { partitionIndexOf } from "../../schema/key_format.ts";
+import {
+  Commit,
+  type CommitAction,
+  type CommitEvent,
+  isInterrupted,
+  notDone,
+  type Notice,
+  type Outcome as CommitOutcome,
+  type Response,
+  stepCommit,
+} from "../../txn/coordinator.ts";
 import {
   Call,
   type CallSpec,
@@ -45,26 +53,17 @@ import {
 /** Pauses after a conflict, ms: they double, and each is drawn. */
 const PAUSE_MIN_MS = 2;
 const PAUSE_MAX_MS = 200;
-/** Locks that are not needed are released for so long, ms; then the servers do it. */
-const RELEASE_MS = 1000;
-/**
- * After so many conflicts a transaction keeps what it has locked for so long, ms, and tries the rest again, or one over many busy
- * hash keys would never find all of them free. Two that wait for each other both give up then.
- */
-export const HASTY_MAX = 3;
-const HOLD_MS = 300;
-/** A server of an earlier version is asked again for a commit in one round after so long, ms. */
-const SLOW_MS = 10_000;
+/** The timeout of a release or a confirmation, ms. After it, the servers resolve the lock. */
+const NOTICE_MS = 1000;
 /** Pause while the tables of a transaction are switched to another cluster one by one, ms. */
 const SWITCH_MS = 50;
 
 /** A hash key with its table, and where it is. */
 interface Placed extends TablePart {
+  readonly id: string;
   readonly map: RouteMap;
   readonly index: number;
 }
-
-type Place = { -readonly [K in keyof TransactionVoter]: TransactionVoter[K] };
 
 /** The locks that a transaction holds before its commit. */
 export interface HeldLocks {
@@ -80,50 +79,30 @@ export interface CommitHooks {
   readonly beforeSend?: (() => void) | undefined;
 }
 
-/** One try to store a transaction. */
-interface Trial extends CommitHooks {
-  /** Of its name. */
-  readonly mark: number;
-  /** Monotonic ms. */
-  readonly deadline: number;
-  readonly tries: number;
+/** The driver's state of one attempt. */
+interface Attempt extends CommitHooks {
+  readonly commit: Commit<Placed>;
   /** See {@link Transactor.commitHeld}. */
   readonly make?: (locks: HeldLocks) => Promise<readonly TablePart[] | undefined>;
+  /** Writes that have their slots, and wait at their gates. */
+  readonly reserved: Reserved[];
+  /** The server that was last asked to lock each hash key, by ID. */
+  readonly servers: Map<string, string>;
 }
 
-/** The participants of a commit in two rounds, which change while it locks them. */
-class Participants implements HeldLocks {
-  /** Those that are or may be locked, by {@link nameOfKey}. */
-  readonly locked = new Map<string, { readonly placed: Placed; readonly server?: string }>();
-
-  get all(): Placed[] {
-    return Array.from(this.locked.values(), ({ placed }) => placed);
-  }
-
-  serverOf(key: TableKey): string | undefined {
-    return this.locked.get(nameOfKey(key))?.server;
-  }
+interface Reserved {
+  readonly call: Call<object, unknown, TransactionResult>;
+  readonly response: Promise<Response>;
 }
 
-/** What became of a transaction; of "failed" and "invalid" the part that is to blame. */
-export type Outcome = Pick<TransactionResult, "state" | "index"> & {
-  readonly part?: TablePart;
-};
-
-/** A write that waits at its gate. */
-interface GatedCall {
-  readonly ready: Promise<unknown>;
-  send(): Promise<TransactionResult>;
-  cancel(): void;
-}
+/** The result of an attempt. */
+export type Outcome = CommitOutcome<TablePart>;
 
 /** See the file comment. */
 export class Transactor {
   readonly #executor: Executor;
-  /** Servers that know transactions: an earlier one could not tell the parties what became of one. */
-  readonly #able = new Set<string>();
-  /** Until then no transaction is committed in one round, monotonic ms. */
-  #slowUntil = -Infinity;
+  /** Servers that are known to support transactions. */
+  readonly #supporting = new Set<string>();
 
   constructor(executor: Executor) {
     this.#executor = executor;
@@ -154,17 +133,7 @@ export class Transactor {
     tries = 1,
     beforeSend?: () => void,
   ): Promise<Outcome> {
-    return this.#try(deadline, async (mark) => {
-      checkBounds(parts);
-      const placed = await this.#place(parts, deadline);
-      const [home, ...others] = placed;
-      const trial = { mark, deadline, tries, beforeSend };
-      const isOne = others.every(({ map, index }) => map === home!.map && index === home!.index);
-      if (isOne) return await this.#commitNear(placed, trial);
-      const isQuick = tries === 1 && !home!.isBusy && this.now() >= this.#slowUntil;
-      const outcome = isQuick ? await this.#commitAtOnce(placed, trial) : undefined;
-      return outcome ?? await this.#commitFar(home!, others, trial);
-    });
+    return this.#try(parts, deadline, tries, { beforeSend });
   }
 
   /**
@@ -176,7 +145,7 @@ export class Transactor {
    *   other hash keys too.
    * @throws {StoreError} Its `outcome` says what is certain; or what `make` or a hook throws
    */
-  commitHeld(
+  async commitHeld(
     home: TablePart,
     hashKeys: readonly TablePart[],
     make: (locks: HeldLocks) => Promise<readonly TablePart[] | undefined>,
@@ -184,15 +153,10 @@ export class Transactor {
     tries: number,
     hooks: CommitHooks = {},
   ): Promise<Outcome> {
-    return this.#try(deadline, async (mark) => {
-      if (hashKeys.length > 0) checkBounds(hashKeys);
-      // As a busy hash key, the home is sorted first.
-      const [first, ...others] = await this.#place(
-        [{ ...home, isBusy: true }, ...hashKeys],
-        deadline,
-      );
-      return await this.#commitFar(first!, others, { mark, deadline, tries, make, ...hooks });
-    });
+    if (hashKeys.length > 0) checkBounds(hashKeys);
+    // As a busy hash key, the home is sorted first.
+    const parts = [{ ...home, isBusy: true }, ...hashKeys];
+    return await this.#try(parts, deadline, tries, { make, ...hooks });
   }
 
   /** A home for {@link commitHeld} in the partition of a participant, so that the commit depends on no further partition. */
@@ -230,16 +194,138 @@ export class Transactor {
     }
   }
 
-  /** An attempt that a split, a switch of clusters or a lost session has interrupted counts as a conflict, which callers retry. */
-  async #try(deadline: number, attempt: (mark: number) => Promise<Outcome>): Promise<Outcome> {
+  /** Makes one attempt. An interrupted attempt counts as a conflict, which callers retry. */
+  async #try(
+    parts: readonly TablePart[],
+    deadline: number,
+    attempt: number,
+    hooks: CommitHooks & Pick<Attempt, "make">,
+  ): Promise<Outcome> {
+    const locksFirst = hooks.make !== undefined;
+    if (!locksFirst) checkBounds(parts);
     try {
-      return await attempt(1 + Math.floor(chance() * 0xffff_fffe));
+      const placed = await this.#place(parts, deadline);
+      const mark = 1 + Math.floor(chance() * 0xffff_fffe);
+      const commit = new Commit(placed, { mark, deadline, attempt, locksFirst });
+      // An earlier version could not tell the participants the outcome, so their locks would stay.
+      if (commit.protocol === "twoPhase") {
+        await this.requireSupport(keyOfPart(placed[0]!), deadline);
+      }
+      return await this.#drive({ ...hooks, commit, reserved: [], servers: new Map() });
     } catch (error) {
-      const isInterrupted = error instanceof LockUnconfirmed ||
-        (error instanceof StoreError && error.code === Err.PARENT_PARTITION_MISUSED);
-      if (!isInterrupted || this.now() >= deadline) throw error;
+      if (!isInterrupted(error) || this.now() >= deadline) throw error;
       return { state: "locked", index: 0 };
     }
+  }
+
+  async #drive(attempt: Attempt): Promise<Outcome> {
+    let event: CommitEvent<Placed> = { kind: "start" };
+    for (;;) {
+      const notices: Notice<Placed>[] = [];
+      const action: CommitAction<Placed> = stepCommit(attempt.commit, event, this.now(), notices);
+      for (const notice of notices) this.#notify(notice, attempt.commit.name);
+      if (action.kind === "finish" || action.kind === "fail") {
+        // This has no effect on writes that were sent, because they have ended.
+        for (const { call } of attempt.reserved) this.#executor.cancel(call);
+        if (action.kind === "fail") throw action.error;
+        return action.outcome;
+      }
+      event = await this.#perform(attempt, action).catch((error) => ({ kind: "error", error }));
+    }
+  }
+
+  async #perform(
+    attempt: Attempt,
+    action: Exclude<CommitAction<Placed>, { kind: "finish" | "fail" }>,
+  ): Promise<CommitEvent<Placed>> {
+    const { commit, reserved, servers } = attempt;
+    const { name, options: { deadline } } = commit;
+    switch (action.kind) {
+      case "reserveCommit": {
+        const first = action.parts[0]!;
+        const target = commit.protocol === "onePhase" ? pinnedTargetOf(first) : targetOf(first);
+        const parts = action.parts.map(({ part }) => part);
+        const request = { ...writeHead(), parts, parties: [], name };
+        return await this.#reserve(reserved, [
+          this.#call(first.table, COMMIT, request, target, "once", deadline),
+        ]);
+      }
+      case "reservePrepares":
+        return await this.#reserve(
+          reserved,
+          action.parts.map((one) => {
+            const request = { ...writeHead(), part: one.part, name, place: name, voters: [] };
+            return this.#call(one.table, STAGE, request, targetOf(one), "once", deadline);
+          }),
+        );
+      case "prepare": {
+        const responses = action.parts.map((one) => {
+          const request = { ...writeHead(), part: one.part, name };
+          const call = this.#call(one.table, PREPARE, request, targetOf(one), "once", deadline);
+          return this.#respond(call).finally(() => servers.set(one.id, call.address));
+        });
+        return { kind: "prepared", responses: await Promise.all(responses) };
+      }
+      case "wait":
+        await pause(1 + chance() * 10);
+        return { kind: "woke" };
+      case "build": {
+        const parts = await attempt.make!(locksOf(attempt));
+        if (parts === undefined) return { kind: "declined" };
+        if (parts.length > 0) checkBounds(parts);
+        return { kind: "built", parts: await this.#place(parts, deadline) };
+      }
+      case "approve":
+        if (await attempt.validate?.(locksOf(attempt)) === false) return { kind: "declined" };
+        attempt.beforeSend?.();
+        return { kind: "approved" };
+      case "send": {
+        const responses = reserved.map(({ call, response }, i) => {
+          Object.assign(call.request, action.fields[i]);
+          this.#executor.goOn(call);
+          return response;
+        });
+        return { kind: "responded", responses: await Promise.all(responses) };
+      }
+    }
+  }
+
+  /** Starts writes, and holds each back once it has its route and its slot. */
+  async #reserve<Q, A>(
+    reserved: Reserved[],
+    calls: readonly Call<Q, A, TransactionResult>[],
+  ): Promise<CommitEvent<Placed>> {
+    await Promise.all(calls.map((call) =>
+      new Promise<void>((resolve, reject) => {
+        call.gate = resolve;
+        const response = this.#respond(call);
+        reserved.push({ call: call as unknown as Reserved["call"], response });
+        // Before the gate, a write can only fail.
+        response.then(reject);
+      })
+    ));
+    const slots = calls.map(({ session, sequence }) => ({ session: session?.id ?? 0, sequence }));
+    return { kind: "reserved", slots };
+  }
+
+  #respond<Q, A>(call: Call<Q, A, TransactionResult>): Promise<Response> {
+    return this.#run(call).catch((error: Error) => error);
+  }
+
+  #notify({ kind, part: one }: Notice<Placed>, name: TransactionName): void {
+    const spec = kind === "release" ? RELEASE : CONFIRM;
+    const request = { partition: 0, hashKey: one.part.hashKey, name };
+    const call = this.#call(
+      one.table,
+      spec,
+      request,
+      targetOf(one),
+      "read",
+      this.now() + NOTICE_MS,
+    );
+    this.#executor.run(call).catch(() => {
+      // The servers resolve the lock by themselves.
+    });
   }
 
   /** Where the parts are, in the order in which all clients lock them. */
@@ -247,7 +333,8 @@ export class Transactor {
     const maps = await this.#routesOf([...new Set(parts.map(({ table }) => table))], deadline);
     return parts.map((one) => {
       const map = maps.get(one.table)!;
-      return { ...one, map, index: partitionIndexOf(one.part.hashKey, EMPTY, map.partitionCount) };
+      const index = partitionIndexOf(one.part.hashKey, EMPTY, map.partitionCount);
+      return { ...one, id: nameOfKey(keyOfPart(one)), map, index };
     }).sort((a, b) =>
       Number(b.isBusy ?? false) - Number(a.isBusy ?? false) ||
       a.map.tableId - b.map.tableId || compareBytes(a.part.hashKey, b.part.hashKey)
@@ -272,242 +359,23 @@ export class Transactor {
     }
   }
 
-  /** All parts are in one partition, so the commit is an ordinary write. */
-  async #commitNear(placed: readonly Placed[], trial: Trial): Promise<Outcome> {
-    const { table, part: { hashKey }, map: { moves, tableId, partitionCount }, index } = placed[0]!;
-    const name = { table: tableId, hashKey, session: 0, sequence: 0, mark: trial.mark };
-    const request = { ...writeHead(), parts: placed.map(({ part }) => part), parties: [], name };
-    const target = { hashKey, sortKey: EMPTY, pin: { moves, tableId, partitionCount, index } };
-    const call = this.#call(table, COMMIT, request, target, "once", trial.deadline);
-    const gated = this.#gated(call);
-    try {
-      await gated.ready;
-      trial.beforeSend?.();
-    } catch (error) {
-      gated.cancel();
-      throw error;
-    }
-    return outcomeOf(await gated.send(), placed);
-  }
-
-  /** Starts a write, and holds it back once it has its route and its sequence number. */
-  #gated<Q, A>(call: Call<Q, A, TransactionResult>): GatedCall {
-    const atGate = new Promise<void>((resolve) => call.gate = resolve);
-    const result = this.#run(call);
-    let isOver = false;
-    result.catch(() => isOver = true);
-    return {
-      ready: Promise.race([atGate, result]),
-      send: () => {
-        if (!isOver) this.#executor.goOn(call);
-        return result;
-      },
-      cancel: () => {
-        if (!isOver) this.#executor.cancel(call);
-      },
-    };
-  }
-
   /**
-   * In one round: all parts are locked at the same time, and the locks together are the commit.
+   * Checks that the primary of a hash key supports transactions. The cluster version normally says so. Without one, a server is
+   * asked once, because releases with and without transactions report no version.
    *
-   * @returns `undefined`: nothing was done, for a server of an earlier version has a part.
+   * @throws {StoreError} OPERATION_DISABLED if it does not; always "not done"
    */
-  async #commitAtOnce(
-    placed: readonly Placed[],
-    { mark, deadline, beforeSend }: Trial,
-  ): Promise<Outcome | undefined> {
-    const places = placed.map(({ map: { tableId: table }, part: { hashKey } }): Place => {
-      return { table, hashKey, session: 0, sequence: 0 };
-    });
-    const [home, ...voters] = places;
-    const name: TransactionName = Object.assign(home!, { mark });
-    const calls = placed.map((one, i) => {
-      const head = { ...writeHead(), part: one.part, name, place: places[i]! };
-      const request = { ...head, voters: i === 0 ? voters : [] };
-      return this.#call(one.table, STAGE, request, targetOf(one), "once", deadline);
-    });
-    const gated = calls.map((call) => this.#gated(call));
-    // None leaves before the places of all are known.
-    try {
-      await Promise.all(gated.map(({ ready }) => ready));
-      beforeSend?.();
-      calls.forEach(({ session, sequence }, i) => {
-        Object.assign(places[i]!, { session: session?.id ?? 0, sequence });
-      });
-    } catch (error) {
-      for (const one of gated) one.cancel();
-      throw error;
-    }
-    const ends = await Promise.allSettled(gated.map((one) => one.send()));
-    return this.#outcomeAtOnce(placed, name, ends);
-  }
-
-  /** @throws {StoreError} */
-  #outcomeAtOnce(
-    placed: readonly Placed[],
-    name: TransactionName,
-    ends: readonly PromiseSettledResult<TransactionResult>[],
-  ): Outcome | undefined {
-    if (ends.every(isDone)) {
-      this.#end(CONFIRM, placed[0]!, name);
-      return { state: "done", index: 0 };
-    }
-    const refused = ends.findIndex(isRefused);
-    // The servers find out whether all have their locks.
-    if (refused < 0) throw ends.find((end) => end.status === "rejected")!.reason;
-    this.#release(placed.filter((_, i) => mayBeLocked(ends[i]!)), name);
-    if (ends.some(isUnknownThere)) {
-      this.#slowUntil = this.now() + SLOW_MS;
-      return undefined;
-    }
-    const end = ends[refused]!;
-    if (end.status === "rejected") throw end.reason;
-    return { ...end.value, part: placed[refused]! };
-  }
-
-  async #commitFar(home: Placed, others: readonly Placed[], trial: Trial): Promise<Outcome> {
-    const { part, map: { tableId: table } } = home;
-    await this.#needAble(home, trial.deadline);
-    const name = { table, hashKey: part.hashKey, session: 0, sequence: 0, mark: trial.mark };
-    const parties: TransactionParty[] = [];
-    const request = { ...writeHead(), parts: [part], parties, name };
-    const call = this.#call(home.table, COMMIT, request, targetOf(home), "once", trial.deadline);
-    const gated = this.#gated(call);
-    await gated.ready;
-    name.session = call.session!.id;
-    name.sequence = call.sequence;
-    const participants = new Participants();
-    let isSent = false;
-    try {
-      const refusal = await this.#prepare(others, participants, name, trial);
-      if (refusal !== undefined) return refusal;
-      for (const { map, part } of participants.all) {
-        parties.push({ table: map.tableId, hashKey: part.hashKey });
-      }
-      trial.beforeSend?.();
-      isSent = true;
-    } finally {
-      if (!isSent) {
-        gated.cancel();
-        this.#release(participants.all, name);
-      }
-    }
-    try {
-      const result = await gated.send();
-      if (result.state !== "done") this.#release(participants.all, name);
-      return outcomeOf(result, [home]);
-    } catch (error) {
-      if ((error as StoreError).outcome === "not done") this.#release(participants.all, name);
-      throw error;
-    }
-  }
-
-  /** Locks all participants with their final parts. @returns Why the transaction cannot commit; `undefined` if it can */
-  async #prepare(
-    others: readonly Placed[],
-    participants: Participants,
-    name: TransactionName,
-    trial: Trial,
-  ): Promise<Outcome | undefined> {
-    const lock = (parts: readonly Placed[]) => this.#lockAll(parts, participants, name, trial);
-    if (trial.make === undefined) return await lock(others);
-    // The first lock precedes the others, so that only one of two transactions over the same hash keys gets any.
-    const refusal = await lock(others.slice(0, 1)) ?? await lock(others.slice(1));
-    if (refusal !== undefined) return refusal;
-    const parts = await trial.make(participants);
-    if (parts === undefined) return ABORTED;
-    if (parts.length > 0) checkBounds(parts);
-    const made = await this.#place(parts, trial.deadline);
-    const names = new Set(made.map((one) => nameOfKey(keyOfPart(one))));
-    for (const [key, { placed }] of participants.locked) {
-      if (names.has(key)) continue;
-      participants.locked.delete(key);
-      this.#release([placed], name);
-    }
-    const missing = made.filter((one) =>
-      one.part.checks.length + one.part.changes.length > 0 ||
-      participants.serverOf(keyOfPart(one)) === undefined
-    );
-    // A name that now belongs to another table or cluster would leave the first lock behind.
-    const isMoved = made.some((one) => {
-      const { map } = participants.locked.get(nameOfKey(keyOfPart(one)))?.placed ?? one;
-      return map.store !== one.map.store || map.tableId !== one.map.tableId;
-    });
-    if (isMoved) return ABORTED;
-    return await lock(missing) ??
-      (await trial.validate?.(participants) === false ? ABORTED : undefined);
-  }
-
-  /** A server of an earlier version could not tell the parties what became of a transaction. @throws {StoreError} */
-  async #needAble(
-    { table, part: { hashKey }, map, index }: Placed,
-    deadline: number,
-  ): Promise<void> {
-    const server = map.routes[index]!.primary;
-    if (this.#able.has(server)) return;
-    const request = {
-      partition: 0,
-      stale: false,
-      hashKey,
-      stalenessMaxMs: 0,
-      sortKeys: [],
-      since: 0,
-    };
+  async requireSupport({ table, hashKey }: TableKey, deadline: number): Promise<void> {
+    const { routes, partitionCount } = await loadRoutes(table, deadline);
+    const server = routes[partitionIndexOf(hashKey, EMPTY, partitionCount)]!.primary;
+    if (this.#supporting.has(server)) return;
+    const head = { partition: 0, stale: false, stalenessMaxMs: 0 };
+    const request = { ...head, hashKey, sortKeys: [], since: 0 };
     await this.ask(table, READ, request, hashKey, deadline).catch((error) => {
       // A user who may only write is refused, but only by a server that knows the request.
       if (!(error instanceof StoreError) || error.code !== Err.ACL_DENY) throw notDone(error);
     });
-    this.#able.add(server);
-  }
-
-  /** @returns Why one of them could not be locked; `undefined` if all are. @throws {StoreError} "not done" */
-  async #lockAll(
-    others: readonly Placed[],
-    participants: Participants,
-    name: TransactionName,
-    { tries, deadline }: Trial,
-  ): Promise<Outcome | undefined> {
-    const servers = new Map<Placed, string>();
-    const lock = (one: Placed) => {
-      const step = { ...writeHead(), part: one.part, name };
-      const call = this.#call(one.table, PREPARE, step, targetOf(one), "once", deadline);
-      return this.#run(call).finally(() => servers.set(one, call.address));
-    };
-    const locked = await Promise.allSettled(others.map(lock));
-    const until = tries > HASTY_MAX ? Math.min(this.now() + HOLD_MS, deadline) : 0;
-    while (locked.some(isTaken) && locked.every(mayGoOn) && this.now() < until) {
-      await pause(1 + chance() * 10);
-      await Promise.all(others.map(async (one, i) => {
-        if (isTaken(locked[i]!)) [locked[i]] = await Promise.allSettled([lock(one)]);
-      }));
-    }
-    others.forEach((placed, i) => {
-      if (!mayBeLocked(locked[i]!)) return;
-      participants.locked.set(nameOfKey(keyOfPart(placed)), {
-        placed,
-        server: servers.get(placed)!,
-      });
-    });
-    const failed = locked.findIndex((one) => !isDone(one));
-    if (failed < 0) return undefined;
-    const first = locked[failed]!;
-    if (first.status === "rejected") throw notDone(first.reason);
-    return { ...first.value, part: others[failed]! };
-  }
-
-  /** Others need not wait until the locks ask what became of the transaction. */
-  #release(parts: readonly Placed[], name: TransactionName): void {
-    for (const one of parts) this.#end(RELEASE, one, name);
-  }
-
-  #end(spec: typeof RELEASE, one: Placed, name: TransactionName): void {
-    const request = { partition: 0, hashKey: one.part.hashKey, name };
-    const deadline = this.now() + RELEASE_MS;
-    const call = this.#call(one.table, spec, request, targetOf(one), "read", deadline);
-    this.#executor.run(call).catch(() => {
-      // The servers find out by themselves.
-    });
+    if (server !== NO_NODE) this.#supporting.add(server);
   }
 
   /** Reads what the partition of a hash key has, as of one moment. @throws {StoreError} */
@@ -541,7 +409,8 @@ export class Transactor {
     const longest = Math.min(PAUSE_MAX_MS, PAUSE_MIN_MS * 2 ** Math.min(conflicts, 10));
     const ms = chance() * longest;
     if (this.now() + ms >= deadline) {
-      const text = "Other transactions and writes were quicker each time: nothing was done";
+      const text =
+        "Every attempt conflicted with another transaction or write, so nothing was written";
       throw new StoreError(Err.CONFLICT, text);
     }
     await pause(ms);
@@ -582,12 +451,19 @@ function targetOf({ part, map: { moves, tableId } }: Placed): Target {
   return { hashKey: part.hashKey, sortKey: EMPTY, within: { moves, tableId } };
 }
 
-function outcomeOf({ state, part, index }: TransactionResult, parts: readonly Placed[]): Outcome {
-  return { state, index, part: parts[part]! };
+/** The partition itself: after a split, the other parts may belong to another one. */
+function pinnedTargetOf({ part, map: { moves, tableId, partitionCount }, index }: Placed): Target {
+  return { hashKey: part.hashKey, sortKey: EMPTY, pin: { moves, tableId, partitionCount, index } };
 }
 
-/** The client has aborted the transaction before its commit. */
-const ABORTED: Outcome = { state: "failed", index: 0 };
+function locksOf({ commit, servers }: Attempt): HeldLocks {
+  return {
+    serverOf(key: TableKey): string | undefined {
+      const id = nameOfKey(key);
+      return commit.locked.has(id) ? servers.get(id) : undefined;
+    },
+  };
+}
 
 /** @throws {StoreError} "not done" */
 function loadRoutes(table: TableState, deadline: number, isFresh = false): Promise<RouteMap> {
@@ -596,56 +472,15 @@ function loadRoutes(table: TableState, deadline: number, isFresh = false): Promi
   });
 }
 
-function isDone(end: PromiseSettledResult<TransactionResult>): boolean {
-  return end.status === "fulfilled" && end.value.state === "done";
-}
-
-/** Whether another transaction has the hash key. */
-function isTaken(end: PromiseSettledResult<TransactionResult>): boolean {
-  return end.status === "fulfilled" && end.value.state === "locked";
-}
-
-function mayGoOn(end: PromiseSettledResult<TransactionResult>): boolean {
-  return end.status === "fulfilled" && (end.value.state === "locked" || end.value.state === "done");
-}
-
-/** Whether a part is not locked, and never will be. */
-function isRefused(end: PromiseSettledResult<TransactionResult>): boolean {
-  return end.status === "fulfilled"
-    ? end.value.state !== "done"
-    : end.reason instanceof StoreError && end.reason.outcome === "not done";
-}
-
-/** Whether a server, or one of its members, does not know such transactions. */
-function isUnknownThere(end: PromiseSettledResult<TransactionResult>): boolean {
-  return end.status === "rejected" && end.reason instanceof StoreError &&
-    end.reason.code === Err.OPERATION_DISABLED;
-}
-
-function mayBeLocked(end: PromiseSettledResult<TransactionResult>): boolean {
-  return end.status === "rejected"
-    ? !(end.reason instanceof StoreError) || end.reason.outcome === "unknown"
-    : end.value.state === "done";
-}
-
 /** Servers of an earlier version do not know the requests, or their members know no locks. */
 function named(error: unknown): unknown {
   if (!(error instanceof StoreError)) return error;
   const { code, message } = error;
   if (code !== Err.OPERATION_DISABLED && code !== Err.HANDLER_NOT_FOUND) return error;
   const text =
-    "A table takes part in no transaction over several partitions while a server of an earlier " +
-    "version has a copy of it, or another cluster writes it";
+    "Transactions across partitions are not supported while a server of an earlier version has " +
+    "a replica of the table, or while another cluster writes to it";
   return new StoreError(Err.OPERATION_DISABLED, `${text} (${message})`, { cause: error });
-}
-
-/** A step before the commit got no response. Its code is CANCELLED, because the commit has not been sent and never will be. */
-class LockUnconfirmed extends StoreError {}
-
-function notDone(error: unknown): unknown {
-  if (!(error instanceof StoreError) || error.outcome === "not done") return error;
-  const text = `Nothing was written, because a server did not respond (${error.message})`;
-  return new LockUnconfirmed(Err.CANCELLED, text, { cause: error });
 }
 
 function sizeOf(parts: readonly TablePart[]): number {

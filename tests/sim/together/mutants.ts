@@ -33,12 +33,9 @@ export const TOGETHER_MUTANTS: readonly Mutant[] = [
   },
   {
     name: "M200 a question about a transaction does not give it up",
-    file: "roles/replica/services/txn/open_transactions.ts",
+    file: "src/txn/resolver.ts",
     together: true,
-    edits: [[
-      'const { state } = await this.#take(driver, { kind: "giveUp", name }, head);',
-      'const { state } = { state: "givenUp" as string, head };',
-    ]],
+    edits: [['{ ...task, state: "fenceCommit" }', "done(false)"]],
   },
   {
     name: "M201 a partition answers for locks that are its other half's",
@@ -64,29 +61,35 @@ export const TOGETHER_MUTANTS: readonly Mutant[] = [
   },
   {
     name: "M203 a record goes although a party has not settled",
-    file: "roles/replica/services/txn/open_transactions.ts",
+    file: "src/txn/resolver.ts",
     together: true,
-    edits: [["    if (failed !== undefined) throw failed.reason;\n", ""]],
+    edits: [[
+      "if (error !== undefined && !isForgotten)",
+      'if (error !== undefined && !isForgotten && task.state !== "notify")',
+    ]],
   },
   {
     name: "M250 a staged transaction is committed although a party has refused it",
-    file: "roles/replica/services/txn/open_transactions.ts",
+    file: "src/txn/resolver.ts",
     together: true,
-    edits: [['vote.status === "fulfilled" && !vote.value', "false"]],
+    edits: [["replies.some(isRefusal)", "replies.some(isRefusal) && false"]],
   },
   {
     name: "M251 a party's vote leaves the place of its prepare free",
-    file: "roles/replica/services/txn/open_transactions.ts",
+    file: "src/txn/resolver.ts",
     together: true,
-    edits: [['this.#take(driver, step, head)).state !== "done"', "head.sequence) < 0"]],
+    edits: [[
+      'if (task.state === "checkLock") return { kind: "propose", step };',
+      'if (task.voter.sequence >= 0) return { kind: "propose", step };',
+    ]],
   },
   {
     name: "M252 a party votes for a prepare that its window has forgotten",
-    file: "roles/replica/services/txn/open_transactions.ts",
+    file: "src/txn/resolver.ts",
     together: true,
     edits: [[
-      "      // No prepare is taken at this place any more.\n",
-      "      if (error instanceof StoreError && error.code === Err.SESSION_EXPIRED) return true;\n",
+      "      // Only the lock itself counts, because it outlives what the window remembers.\n",
+      "      if (isForgotten) return done(true);\n",
     ]],
   },
   {
@@ -100,9 +103,9 @@ export const TOGETHER_MUTANTS: readonly Mutant[] = [
   },
   {
     name: "M254 a client says that a transaction is committed before all parties have answered",
-    file: "src/client/transactions/transactor.ts",
+    file: "src/txn/coordinator.ts",
     together: true,
-    edits: [["if (ends.every(isDone)) {", "if (isDone(ends[0]!)) {"]],
+    edits: [["if (responses.every(isDone)) {", "if (isDone(responses[0]!)) {"]],
   },
   {
     name: "M204 a read does not wait for a transaction",

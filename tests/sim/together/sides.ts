@@ -209,9 +209,9 @@ function transactionsOf(
   { metas, coverage }: Surroundings,
 ): OpenTransactions {
   // What its client does not end.
-  const logger = loggerOf((_level, message, details) => {
-    const isStaged = message === "A transaction was decided late";
-    if (isStaged) coverage.hit(details?.isCommitted === true ? "bank.voted" : "bank.votedDown");
+  const logger = loggerOf((_level, _message, details) => {
+    if (details?.role !== "coordinator") return;
+    coverage.hit(details.isCommitted === true ? "bank.voted" : "bank.votedDown");
   });
   const common = { clock, logger, address: node, metas, client, drivers, admission };
   const open = new OpenTransactions(common);

@@ -1,11 +1,11 @@
-// Brings open transactions to their end: the primary of the home tells all parties, and the primary of a party asks the home about
-// a lock that is a second old. Invariants: a lock becomes rows only after the home's log has the commit; a record goes only when
-// every party has settled, or its table is removed for good. docs/internals/transactions.md.
+// The driver of src/txn/resolver.ts in one shard: it starts a task for each lock and commit record that is due, and performs the
+// tasks' effects. docs/internals/transactions.md.
 
 import type { Clock } from "../../../../src/base/clock.ts";
 import { EMPTY } from "../../../../src/base/bytes.ts";
 import { Err, StoreError } from "../../../../src/base/errors.ts";
 import { formatPartition, type PartitionId } from "../../../../src/base/ids.ts";
+import { isTransient, reportFailure } from "../../../../src/observe/background.ts";
 import type { Logger } from "../../../../src/observe/logger.ts";
 import type { TransactionStep } from "../../../../storage/rows/write_op.ts";
 import type { RpcClient } from "../../../../src/rpc/contract.ts";
@@ -20,11 +20,21 @@ import {
 } from "../../../../src/schema/messages/transaction_rpc.ts";
 import {
   type TransactionName,
-  type TransactionParty,
-  type TransactionResult,
   transactionResult,
-  type TransactionVoter,
 } from "../../../../src/schema/messages/transaction_records.ts";
+import {
+  type Effect,
+  effectOf,
+  type Fence,
+  isResult,
+  recoveryOf,
+  type Reply,
+  type Request,
+  type Result,
+  Schedule,
+  stepTask,
+  type Task,
+} from "../../../../src/txn/resolver.ts";
 import type { Lock, Locks, OpenRecord } from "../../../../storage/rows/locks.ts";
 import type { RemoteCommands } from "../../../server/remote_commands.ts";
 import type { ReplicaDriver } from "../../driver/replica_driver.ts";
@@ -32,17 +42,13 @@ import type { WriteCall } from "../../driver/write_calls.ts";
 import type { Admission } from "../../requests/admission.ts";
 import { TableRoutes, WithoutPrimary } from "./table_routes.ts";
 
-/** A lock asks its home after so long, and a record is settled again; ms. */
-const PATIENCE_MS = 1000;
-/** After a failure, as when the other partition changes its primary, ms. */
-const AGAIN_MS = 200;
 const CALL_MS = 2000;
-/** How often a record checks whether its dropped table has been recalled or removed, ms. */
-const PARKED_MS = 10_000;
 /** How long a drained partition refuses new transactions, which is time for the drop to take effect, ms. */
 const DRAINED_MS = 5000;
 /** What a step costs beside its rows, bytes. */
 const STEP_BYTES = 64;
+/** Besides failovers, a table may be renamed, dropped or recalled while its routes are looked up. */
+const EXPECTED = [isTransient, Err.APP_NOT_EXIST, Err.BUSY_DROPPING, Err.BUSY_CREATING];
 
 /** What it needs of its shard. */
 export interface TransactionHost {
@@ -56,26 +62,26 @@ export interface TransactionHost {
   readonly admission: Pick<Admission, "propose" | "driverOf">;
 }
 
+/** Commits or aborts a lock. With `user`, only a lock of that user. */
+type Resolution = RequestOf<typeof TransactionSettle> & { readonly user?: string };
+
 /** See the file comment. */
 export class OpenTransactions {
   readonly commands: RemoteCommands = {
     transactions: {
-      brief:
-        "Partitions with open transactions: locked hash keys, and commits that parties have not settled",
+      brief: "Partitions with open transactions: locked hash keys and unresolved commits",
       run: () => JSON.stringify(this.#open()),
     },
   };
   readonly #host: TransactionHost;
   readonly #routes: TableRoutes;
-  /** When each lock and record is due, monotonic ms; Infinity = something is being done about it. */
-  readonly #due = new WeakMap<object, number>();
-  /** Partitions without a primary. */
+  readonly #schedule = new Schedule();
+  /** The partition without a primary that a lock waits for. */
   readonly #waitsFor = new WeakMap<Lock, string>();
   /** Until when each partition refuses new transactions, monotonic ms. */
   readonly #draining = new Map<Locks, number>();
   /** Each responds to a drain request if it is time to. */
   readonly #drains = new Set<() => void>();
-  #isClosed = false;
 
   constructor(host: TransactionHost) {
     this.#host = host;
@@ -100,7 +106,7 @@ export class OpenTransactions {
   /** Time passes; every 100 ms. */
   tick(): void {
     for (const driver of this.#host.drivers.values()) {
-      if (driver.locks?.isQuiet === false && driver.core.readable) this.#look(driver);
+      if (driver.locks?.isQuiet === false && driver.core.readable) this.#startTasks(driver);
     }
     for (const check of this.#drains) check();
     for (const [locks, until] of this.#draining) {
@@ -137,244 +143,148 @@ export class OpenTransactions {
   }
 
   close(): void {
-    this.#isClosed = true;
     this.#routes.close();
   }
 
-  #look(driver: ReplicaDriver): void {
+  #startTasks(driver: ReplicaDriver): void {
     const locks = driver.locks!;
     if (!locks.tryLoad()) return;
     locks.trim(driver.appliedUs);
     const foreign: Uint8Array[] = [];
     for (const lock of [...locks.held]) {
       if (!owns(driver, lock.hashKey)) foreign.push(lock.hashKey);
-      else {
-        const isHome = lock.voters.length > 0;
-        this.#when(lock, () => isHome ? this.#decide(driver, lock) : this.#resolve(driver, lock));
-      }
+      else if (this.#isDue(lock)) void this.#recover(driver, lock);
     }
     for (const record of [...locks.records]) {
       if (record.sinceUs > driver.appliedUs) continue;
       if (!owns(driver, record.name.hashKey)) foreign.push(record.name.hashKey);
-      else this.#when(record, () => this.#settleAll(driver, record));
+      else if (this.#isDue(record)) void this.#notify(driver, record);
     }
-    if (foreign.length > 0) {
-      this.#when(locks, () => this.#take(driver, { kind: "shed", hashKeys: foreign }));
+    if (foreign.length > 0 && this.#isDue(locks)) {
+      void this.#runFor(locks, driver, { state: "discard", hashKeys: foreign });
     }
   }
 
-  /** Does something about a lock or record if it is due. */
-  #when(what: OpenRecord | Lock | Locks, act: () => Promise<unknown>): void {
-    const { clock, logger } = this.#host;
-    const now = clock.now().mono;
-    const due = this.#due.get(what);
-    if (due === undefined) this.#due.set(what, now + PATIENCE_MS);
-    if (due === undefined || due > now) return;
-    this.#due.set(what, Infinity);
-    let pauseMs = PATIENCE_MS;
-    act().catch((error) => {
-      pauseMs = AGAIN_MS;
-      if (!this.#isClosed) logger.debug("A transaction stays open", { error: String(error) });
-    }).finally(() => {
-      const isParked = "isParked" in what && what.isParked === true;
-      this.#due.set(what, clock.now().mono + (isParked ? PARKED_MS : pauseMs));
+  #isDue(item: object): boolean {
+    return this.#schedule.start(item, this.#host.clock.now().mono);
+  }
+
+  async #recover(driver: ReplicaDriver, lock: Lock): Promise<void> {
+    const result = await this.#runFor(lock, driver, recoveryOf(lock));
+    if (result.state === "failed" && result.error instanceof WithoutPrimary) {
+      this.#waitsFor.set(lock, formatPartition(result.error.partition));
+    } else this.#waitsFor.delete(lock);
+    if (result.state !== "done") return;
+    const role = lock.voters.length > 0 ? "coordinator" : "participant";
+    this.#host.logger.info("Resolved the lock of an abandoned transaction", {
+      partition: formatPartition(driver.partition),
+      role,
+      isCommitted: result.answer,
     });
+    if (role === "coordinator") this.committed(driver, lock.name);
   }
 
-  /** A transaction was committed: its parties hear of it at once. */
+  /** Notifies the participants of a transaction that has just been committed. */
   committed(driver: ReplicaDriver, name: TransactionName): void {
     const record = [...driver.locks?.records ?? []].find((one) =>
       one.name.session === name.session && one.name.sequence === name.sequence
     );
-    if (record === undefined || this.#due.get(record) === Infinity) return;
-    this.#due.set(record, -Infinity);
-    this.#when(record, () => this.#settleAll(driver, record));
+    if (record === undefined) return;
+    this.#schedule.expedite(record);
+    if (this.#isDue(record)) void this.#notify(driver, record);
   }
 
-  async #settleAll(driver: ReplicaDriver, record: OpenRecord): Promise<void> {
-    const { name, parties, isOver } = record;
-    if (!isOver) {
-      const ends = await Promise.allSettled(parties.map((party) => this.#tell(party, name)));
-      const failed = ends.find((end) => end.status === "rejected");
-      if (failed !== undefined) throw failed.reason;
-      // After a recall, the party's lock asks for this record.
-      record.isParked = ends.some((end) => end.status === "fulfilled" && !end.value);
-      if (record.isParked || !driver.locks!.over(name)) return;
+  async #notify(driver: ReplicaDriver, record: OpenRecord): Promise<void> {
+    const { name, parties: participants, isOver } = record;
+    const task: Task = isOver
+      ? { state: "close", name, isLazy: false }
+      : { state: "notify", name, participants };
+    const { state } = await this.#runFor(record, driver, task);
+    if (state !== "failed") record.isParked = state === "parked";
+  }
+
+  /** Runs the scheduled task of a lock or record. */
+  async #runFor(item: object, driver: ReplicaDriver, task: Task): Promise<Result> {
+    const result = await this.#run(driver, task);
+    this.#schedule.finish(item, result, this.#host.clock.now().mono);
+    if (result.state === "failed") {
+      const details = { partition: formatPartition(driver.partition), step: task.state };
+      reportFailure("resolve_transaction", result.error, EXPECTED, details);
     }
-    await this.#take(driver, { kind: "close", name });
+    return result;
   }
 
-  /**
-   * Has a party settle a committed transaction.
-   *
-   * @returns False if it cannot because its table is dropped and may be recalled.
-   * @throws {StoreError} If it is not known that it has
-   */
-  async #tell(party: TransactionParty, name: TransactionName): Promise<boolean> {
-    const route = await this.#routes.find(party);
-    if (typeof route === "string") return route === "removed";
-    const { hashKey } = party;
-    const { partition, primary } = route;
-    const request = { partition, hashKey, name, isCommitted: true };
-    await this.#at(party, primary, () => this.settle(request), async () => {
-      await this.#host.client.call(primary, TransactionSettle, request, CALL_MS);
-    });
-    return true;
-  }
-
-  /** As the home: the client of a staged transaction is silent, so the locks of the parties tell whether it was committed. */
-  async #decide(driver: ReplicaDriver, lock: Lock): Promise<void> {
-    const { hashKey, name, user, voters } = lock;
-    const votes = await Promise.allSettled(voters.map((voter) => this.#askFor(voter, name, user)));
-    const isRefused = votes.some((vote) => vote.status === "fulfilled" && !vote.value);
-    const open = votes.find((vote) => vote.status === "rejected");
-    this.#noteWait(lock, open?.reason);
-    if (!isRefused && open !== undefined) throw open.reason;
-    const partition = formatPartition(driver.partition);
-    this.#host.logger.info("A transaction was decided late", {
-      partition,
-      isCommitted: !isRefused,
-    });
-    await this.#take(driver, { kind: "settle", hashKey, name, isCommitted: !isRefused });
-    this.committed(driver, name);
-  }
-
-  /** Whether a party has its lock. One whose table is gone has none. @throws {StoreError} If that is not known */
-  async #askFor(voter: TransactionVoter, name: TransactionName, user: string): Promise<boolean> {
-    const route = await this.#routes.find(voter);
-    if (typeof route === "string") return false;
-    const { partition, primary } = route;
-    const request = { partition, name, voter, user };
-    return await this.#at(voter, primary, () => this.vote(request), async () => {
-      return (await this.#host.client.call(primary, TransactionVote, request, CALL_MS)).isLocked;
-    });
-  }
-
-  /** A lock that is old: its home knows what became of the transaction. */
-  async #resolve(driver: ReplicaDriver, lock: Lock): Promise<void> {
-    const { hashKey, name, user } = lock;
-    const route = await this.#routes.find(name).catch((error) => {
-      this.#noteWait(lock, error);
-      throw error;
-    });
-    this.#noteWait(lock);
-    let isCommitted = false;
-    if (typeof route !== "string") {
-      const { partition, primary } = route;
-      const request = { partition, name, user };
-      isCommitted = await this.#at(name, primary, () => this.ask(request), async () => {
-        const answer = await this.#host.client.call(primary, TransactionAsk, request, CALL_MS);
-        return answer.isCommitted;
-      });
+  /** Never rejects. */
+  async #run(driver: ReplicaDriver, task: Task): Promise<Result> {
+    let next: Task | Result = task;
+    while (!isResult(next)) {
+      const replies = this.#perform(driver, effectOf(next));
+      next = stepTask(next, await Promise.all(replies.map((one) => one.catch(toError))));
     }
-    const partition = formatPartition(driver.partition);
-    this.#host.logger.info("A transaction was settled late", { partition, isCommitted });
-    await this.#take(driver, { kind: "settle", hashKey, name, isCommitted });
+    return next;
   }
 
-  /** @param failure Why it is not known what becomes of a lock. */
-  #noteWait(lock: Lock, failure?: unknown): void {
-    if (!(failure instanceof WithoutPrimary)) return void this.#waitsFor.delete(lock);
-    this.#waitsFor.set(lock, formatPartition(failure.partition));
+  #perform(driver: ReplicaDriver, effect: Effect): Promise<Reply>[] {
+    switch (effect.kind) {
+      case "send":
+        return effect.requests.map((request) => this.#send(request));
+      case "propose":
+        return [this.#propose(driver, effect.step, effect.fence)];
+      case "removeLazily":
+        if (driver.locks?.over(effect.name) !== true) return [];
+        return [this.#propose(driver, { kind: "close", name: effect.name })];
+    }
   }
 
-  async #at<T>(
-    { table }: TransactionParty,
-    primary: string,
-    here: () => Promise<T>,
-    there: () => Promise<T>,
-  ): Promise<T> {
+  async #send(request: Request): Promise<Reply> {
+    const route = await this.#routes.find(request.to);
+    if (typeof route === "string") return route;
     try {
-      return await (primary === this.#host.address ? here() : there());
+      return await this.#call(route.primary, route.partition, request) ? "yes" : "no";
     } catch (error) {
-      this.#routes.failed(table, error);
+      this.#routes.failed(request.to.table, error);
       throw error;
     }
   }
 
-  /** As a party: a transaction of this lock has ended. @throws {StoreError} */
-  async settle(
-    { partition, hashKey, name, isCommitted, user }: {
-      readonly partition: PartitionId;
-      readonly hashKey: Uint8Array;
-      readonly name: TransactionName;
-      readonly isCommitted: boolean;
-      /** Only a lock of this user; absent = of any user. */
-      readonly user?: string;
-    },
-  ): Promise<void> {
-    const driver = this.#needOwner(partition, hashKey);
-    const whose = user === undefined ? {} : { user };
-    await this.#take(driver, { kind: "settle", hashKey, name, isCommitted, ...whose });
-  }
-
-  /** As the home: the client says that all parties have their locks. @throws {StoreError} */
-  async confirm(
-    driver: ReplicaDriver,
-    request: Omit<Parameters<OpenTransactions["settle"]>[0], "isCommitted">,
-  ): Promise<void> {
-    await this.settle({ ...request, isCommitted: true });
-    this.committed(driver, request.name);
-  }
-
-  /** As a party: whether the hash key is locked; if it is not, a late prepare finds its place taken. @throws {StoreError} */
-  async vote(
-    { partition, name, voter, user }: {
-      readonly partition: PartitionId;
-      readonly name: TransactionName;
-      readonly voter: TransactionVoter;
-      readonly user: string;
-    },
-  ): Promise<boolean> {
-    const { hashKey, session, sequence } = voter;
-    const driver = this.#needOwner(partition, hashKey);
-    const step = { kind: "vote", hashKey, name } as const;
-    try {
-      const head = { session, sequence, answeredBelow: 0, user };
-      if ((await this.#take(driver, step, head)).state !== "done") return false;
-    } catch (error) {
-      // No prepare is taken at this place any more.
-      if (!(error instanceof StoreError) || error.code !== Err.SESSION_EXPIRED) throw error;
+  async #call(primary: string, partition: PartitionId, request: Request): Promise<boolean> {
+    const { client, address } = this.#host;
+    const { name } = request;
+    if (request.kind === "commit") {
+      const body = { partition, hashKey: request.to.hashKey, name, isCommitted: true };
+      if (primary === address) await this.resolve(body);
+      else await client.call(primary, TransactionSettle, body, CALL_MS);
+      return true;
     }
-    // Only the lock itself counts: it outlives what the window remembers.
-    return (await this.#take(driver, step)).state === "done";
+    if (request.kind === "vote") {
+      const body = { partition, name, voter: request.to, user: request.user };
+      if (primary === address) return await this.vote(body);
+      return (await client.call(primary, TransactionVote, body, CALL_MS)).isLocked;
+    }
+    const body = { partition, name, user: request.user };
+    if (primary === address) return await this.query(body);
+    return (await client.call(primary, TransactionAsk, body, CALL_MS)).isCommitted;
   }
 
-  /** As the home: whether a transaction was committed; if it is open, it is given up by the question. @throws {StoreError} */
-  async ask(
-    { partition, name, user }: {
-      readonly partition: PartitionId;
-      readonly name: TransactionName;
-      readonly user: string;
-    },
-  ): Promise<boolean> {
+  /** Turns a lock into rows, or removes it. @throws {StoreError} */
+  async resolve({ partition, ...resolution }: Resolution): Promise<void> {
+    const driver = this.#needOwner(partition, resolution.hashKey);
+    await this.#propose(driver, { kind: "settle", ...resolution });
+  }
+
+  /** As a participant: whether the hash key is locked. If it is not, it never will be. @throws {StoreError} */
+  async vote({ partition, ...request }: RequestOf<typeof TransactionVote>): Promise<boolean> {
+    const driver = this.#needOwner(partition, request.voter.hashKey);
+    return answerOf(await this.#run(driver, { state: "fencePrepare", ...request }));
+  }
+
+  /** As the coordinator: whether a transaction is committed. If it is not, it never will be. @throws {StoreError} */
+  async query({ partition, name, user }: RequestOf<typeof TransactionAsk>): Promise<boolean> {
     const driver = this.#needOwner(partition, name.hashKey);
-    const find = async () => {
-      const { state } = await this.#take(driver, { kind: "find", name });
-      if (state === "open") {
-        this.#hurry(driver, name);
-        throw new StoreError(Err.TRY_AGAIN, "The home is about to decide");
-      }
-      return state === "done";
-    };
-    if (await find()) return true;
-    const { session, sequence } = name;
-    try {
-      const head = { session, sequence, answeredBelow: 0, user };
-      const { state } = await this.#take(driver, { kind: "giveUp", name }, head);
-      // Committed meanwhile. Without a record by now all parties have settled, so this lock is not one of them.
-      return state === "done" && await find();
-    } catch (error) {
-      // No commit of this name is taken any more.
-      if (error instanceof StoreError && error.code === Err.SESSION_EXPIRED) return await find();
-      throw error;
-    }
-  }
-
-  /** A party waits for what the home decides. */
-  #hurry({ locks }: ReplicaDriver, { hashKey }: TransactionName): void {
-    const lock = locks?.of(hashKey);
-    if (lock !== undefined && this.#due.get(lock) !== Infinity) this.#due.set(lock, -Infinity);
+    const result = await this.#run(driver, { state: "findRecord", name, user });
+    const lock = result.state === "undecided" ? driver.locks?.of(name.hashKey) : undefined;
+    if (lock !== undefined) this.#schedule.expedite(lock);
+    return answerOf(result);
   }
 
   #needOwner(partition: PartitionId, hashKey: Uint8Array): ReplicaDriver {
@@ -384,26 +294,33 @@ export class OpenTransactions {
     return driver;
   }
 
-  /** Has a step written. @throws {StoreError} */
-  #take(
-    driver: ReplicaDriver,
-    step: TransactionStep,
-    head: { session: number; sequence: number; answeredBelow: number; user?: string } = BARE,
-  ): Promise<TransactionResult> {
-    return new Promise((resolve, reject) => {
+  /** Replicates a step. @throws {StoreError} */
+  async #propose(driver: ReplicaDriver, step: TransactionStep, fence?: Fence): Promise<Reply> {
+    const result = await new Promise<Uint8Array>((resolve, reject) => {
       const token: Pick<WriteCall, "reply" | "fail"> = {
-        reply: ({ result }) => resolve(decode(transactionResult, result!, "transaction")),
+        reply: ({ result }) => resolve(result!),
         fail: (code, detail) => reject(new StoreError(code, detail)),
       };
       const op = { kind: "transaction", step } as const;
       // The partition may have been split while others were asked.
       if (!driver.guard.ownsWrite(op)) return token.fail(Err.PARENT_PARTITION_MISUSED, "");
+      const head = { session: 0, sequence: 0, answeredBelow: 0, ...fence };
       this.#host.admission.propose(driver, { token, op, ...head, bytes: STEP_BYTES });
     });
+    const { state } = decode(transactionResult, result, "transaction");
+    return state === "done" ? "yes" : state === "open" ? "undecided" : "no";
   }
 }
 
-const BARE = { session: 0, sequence: 0, answeredBelow: 0 };
+function answerOf(result: Result): boolean {
+  if (result.state === "done") return result.answer;
+  if (result.state === "failed") throw result.error;
+  throw new StoreError(Err.TRY_AGAIN, "The coordinator is still collecting votes");
+}
+
+function toError(thrown: unknown): Error {
+  return thrown instanceof Error ? thrown : new Error(String(thrown));
+}
 
 function owns({ guard }: ReplicaDriver, hashKey: Uint8Array): boolean {
   return guard.ownsKey(encodeKey(hashKey, EMPTY));

@@ -23,7 +23,7 @@ type Gone = "dropped" | "removed";
 /** A partition that no server leads. */
 export class WithoutPrimary extends StoreError {
   constructor(readonly partition: PartitionId) {
-    super(Err.INVALID_STATE, `No server leads partition ${formatPartition(partition)}`);
+    super(Err.INVALID_STATE, `Partition ${formatPartition(partition)} has no primary`);
   }
 }
 
@@ -53,7 +53,7 @@ export class TableRoutes {
     });
     if (map.tableId !== table) {
       this.#tables.delete(table);
-      throw new StoreError(Err.INVALID_STATE, "The table has another name now");
+      throw new StoreError(Err.INVALID_STATE, "The table has been renamed");
     }
     const route = map.routes[partitionIndexOf(hashKey, EMPTY, map.partitionCount)]!;
     if (route.primary !== "") return route;

@@ -4,6 +4,7 @@
 import type { Clock } from "../../../../src/base/clock.ts";
 import { Err, StoreError } from "../../../../src/base/errors.ts";
 import type { TransactionStep } from "../../../../storage/rows/write_op.ts";
+import { reportFailure } from "../../../../src/observe/background.ts";
 import type { IncomingCall, RpcServer } from "../../../../src/rpc/contract.ts";
 import { HASH_KEY_BYTES_MAX } from "../../../../src/schema/key_format.ts";
 import { CHECK_TYPES } from "../../../../src/schema/messages/client_rpc.ts";
@@ -39,7 +40,7 @@ import { OpenTransactions } from "./open_transactions.ts";
 const OVERHEAD_BYTES = 256;
 
 const SEVERAL_CLUSTERS =
-  "The table is written in several clusters: it takes part in no transaction over several hash keys";
+  "A table that is writable in several clusters does not support transactions across partitions";
 
 /** Starts the one of a shard. */
 export function startTransactions(host: ShardHost): ShardService {
@@ -75,7 +76,8 @@ export function registerTransactions(server: RpcServer, host: TransactionDeskHos
   server.handle(TransactionConfirm, (request, call) => {
     const driver = admission.find(request.partition, refusable(call), TransactionConfirm.rights);
     if (driver === undefined) return;
-    answer(call, open.confirm(driver, { ...request, user: userOf(call) }), () => ({}));
+    const resolved = open.resolve({ ...request, isCommitted: true, user: userOf(call) });
+    answer(call, resolved.then(() => open.committed(driver, request.name)), () => ({}));
   });
   server.handle(TransactionVote, (request, call) => {
     answer(call, open.vote(request), (isLocked) => ({ isLocked }));
@@ -95,13 +97,13 @@ export function registerTransactions(server: RpcServer, host: TransactionDeskHos
   server.handle(TransactionRelease, (request, call) => {
     const driver = admission.find(request.partition, refusable(call), TransactionRelease.rights);
     if (driver === undefined) return;
-    answer(call, open.settle({ ...request, isCommitted: false, user: userOf(call) }), () => ({}));
+    answer(call, open.resolve({ ...request, isCommitted: false, user: userOf(call) }), () => ({}));
   });
   server.handle(TransactionSettle, (request, call) => {
-    answer(call, open.settle(request), () => ({}));
+    answer(call, open.resolve(request), () => ({}));
   });
   server.handle(TransactionAsk, (request, call) => {
-    answer(call, open.ask(request), (isCommitted) => ({ isCommitted }));
+    answer(call, open.query(request), (isCommitted) => ({ isCommitted }));
   });
   server.handle(TransactionDrain, (request, call) => {
     open.drain(request, (response) => call.reply(response));
@@ -118,8 +120,9 @@ const GIVEN_UP = encode(transactionResult, {
 
 function answer<T, A>(call: IncomingCall<A>, work: Promise<T>, reply: (found: T) => A): void {
   work.then((found) => call.reply(reply(found)), (error) => {
-    if (error instanceof StoreError) call.fail(error.code, error.detail);
-    else call.fail(Err.INTERNAL);
+    if (error instanceof StoreError) return call.fail(error.code, error.detail);
+    reportFailure("transaction_request", error);
+    call.fail(Err.INTERNAL);
   });
 }
 
@@ -158,7 +161,7 @@ function submit(
 }
 
 function partProblem({ hashKey, checks, changes }: TransactionPart): string | undefined {
-  if (hashKey.length === 0) return "A transaction needs hash keys: rows without one have no lock";
+  if (hashKey.length === 0) return "A transaction cannot use an empty hash key";
   if (hashKey.length > HASH_KEY_BYTES_MAX) {
     return `A hash key is longer than ${HASH_KEY_BYTES_MAX} bytes`;
   }
@@ -168,7 +171,7 @@ function partProblem({ hashKey, checks, changes }: TransactionPart): string | un
   const isOdd = changes.some(({ kind, expireTs }) =>
     expireTs > EXPIRE_TS_MAX || expireTs < (kind === "incr" ? -1 : 0)
   );
-  return isOdd ? "A change has an expiry that cannot be" : undefined;
+  return isOdd ? "A change has an invalid expiry time" : undefined;
 }
 
 /** The same call, whose answer is heard here first. */

@@ -22,8 +22,6 @@ interface Request {
 
 type Step = { readonly request: Request & { readonly hashKey?: Uint8Array }; session: unknown };
 
-const isStep = (name: string) => name === "transaction_stage" || name === "transaction_prepare";
-
 /**
  * Tables "a" and "b" whose servers agree to everything, or say what a test wants.
  *
@@ -33,31 +31,32 @@ const isStep = (name: string) => name === "transaction_stage" || name === "trans
 function stage(say: (what: string) => Partial<TransactionResult> | StoreError | undefined) {
   const sent: string[] = [];
   let sequences = 0;
+  const gated = new Map<unknown, () => void>();
   const executor = {
     now: () => 0,
     wall: () => 0,
-    goOn: () => {},
+    goOn: (call: unknown) => gated.get(call)!(),
     cancel: () => {},
-    run: (
+    run: async (
       call: Step & { gate?: () => void; sequence: number; spec: { rpc: { name: string } } },
     ) => {
-      const { part, parts, voters, hashKey } = call.request;
-      const { name } = call.spec.rpc;
-      const all = part !== undefined ? [part] : parts ?? [{ hashKey: hashKey! }];
-      const keys = all.map((one) => fromUtf8(one.hashKey)).join();
-      const what = `${name.replace("transaction_", "")} ${keys}`;
-      if (isStep(name) || parts !== undefined) {
+      if (call.gate !== undefined) {
         call.session = { id: 7 };
         call.sequence = ++sequences;
-        call.gate?.();
+        await new Promise<void>((resolve) => {
+          gated.set(call, resolve);
+          call.gate!();
+        });
       }
-      return Promise.resolve().then(() => Promise.resolve()).then(() => {
-        const places = (voters ?? []).map((one) => `${fromUtf8(one.hashKey)} ${one.sequence}`);
-        sent.push([what, ...places].join(" + "));
-        const said = say(what);
-        if (said instanceof StoreError) throw said;
-        return { state: "done", part: 0, index: 0, values: [], ...said };
-      });
+      const { part, parts, voters, hashKey } = call.request;
+      const all = part !== undefined ? [part] : parts ?? [{ hashKey: hashKey! }];
+      const keys = all.map((one) => fromUtf8(one.hashKey)).join();
+      const what = `${call.spec.rpc.name.replace("transaction_", "")} ${keys}`;
+      const places = (voters ?? []).map((one) => `${fromUtf8(one.hashKey)} ${one.sequence}`);
+      sent.push([what, ...places].join(" + "));
+      const said = say(what);
+      if (said instanceof StoreError) throw said;
+      return { state: "done", part: 0, index: 0, values: [], ...said };
     },
   } as unknown as Executor;
   const tables = new Map(["a", "b"].map((name, i) => {
@@ -76,9 +75,7 @@ function stage(say: (what: string) => Partial<TransactionResult> | StoreError | 
 
 const changes = [{ put: "s", value: "" }];
 const parts = [{ table: "b", hashKey: "y", changes }, { table: "a", hashKey: "x", changes }];
-/** What was written; here a commit does not wait for its prepares. */
-const stepsOf = (sent: readonly string[]) =>
-  sent.filter((one) => !one.startsWith("read")).toSorted();
+const stepsOf = (sent: readonly string[]) => sent.filter((one) => !one.startsWith("read"));
 const turn = () => new Promise((resolve) => setTimeout(resolve, 0));
 
 Deno.test("A first try locks all hash keys in one round, and the home knows the place of each lock", async () => {
@@ -97,7 +94,7 @@ Deno.test("After a refusal nothing stays locked, and the next try takes two roun
   });
   await write(home, parts);
   assert.deepEqual(sent.slice(0, 3), ["stage x + y 2", "stage y", "release x"]);
-  assert.deepEqual(stepsOf(sent.slice(3)), ["commit x", "prepare y"]);
+  assert.deepEqual(stepsOf(sent.slice(3)), ["prepare y", "commit x"]);
 });
 
 Deno.test("A part without an answer leaves the outcome open, and nothing is released", async () => {
@@ -110,17 +107,16 @@ Deno.test("A part without an answer leaves the outcome open, and nothing is rele
   assert.deepEqual(sent, ["stage x + y 2", "stage y"]);
 });
 
-Deno.test("Where a server knows no votes transactions take two rounds, at once and for a while", async () => {
+Deno.test("A server without transactions refuses one as not done, and no lock stays", async () => {
   const { sent, home } = stage((what) =>
     what === "stage x" ? new StoreError(Err.HANDLER_NOT_FOUND) : undefined
   );
-  for (let i = 0; i < 2; i++) await write(home, parts);
-  assert.deepEqual(sent.slice(0, 3), ["stage x + y 2", "stage y", "release y"]);
-  assert.deepEqual(stepsOf(sent.slice(3)), ["commit x", "commit x", "prepare y", "prepare y"]);
+  await assert.rejects(write(home, parts), { code: Err.OPERATION_DISABLED, outcome: "not done" });
+  assert.deepEqual(sent, ["stage x + y 2", "stage y", "release y"]);
 });
 
 Deno.test("Hash keys are locked in the order of all clients, and a busy one is not locked", async () => {
   const { sent, home } = stage(() => undefined);
   await write(home, [parts[1]!, { ...parts[0]!, busy: true }]);
-  assert.deepEqual(stepsOf(sent), ["commit y", "prepare x"]);
+  assert.deepEqual(stepsOf(sent), ["prepare x", "commit y"]);
 });

@@ -30,7 +30,7 @@ Deno.test("A partition that is split while it asks writes nothing for the other 
   } as unknown as TransactionHost);
   const name = { table: 1, hashKey: utf8("h"), session: 1, sequence: 1, mark: 1 };
   await assert.rejects(
-    open.ask({ partition: 65536, name, user: "" }),
+    open.query({ partition: 65536, name, user: "" }),
     (error) => error instanceof StoreError && error.code === Err.PARENT_PARTITION_MISUSED,
   );
   assert.deepEqual(proposed, ["find"]);
@@ -52,7 +52,6 @@ function coordinator(tables) {
     },
     drivers: new Map([[driver.partition, driver]]),
     client: { start: (_to, _rpc, _request, _ms, done) => done(Err.OK, { tables }, "") },
-    logger: { debug: (_, details) => assert.fail(details.error) },
     clock: { now: () => now },
     metas: ["127.0.0.1:1"],
   });
