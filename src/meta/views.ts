@@ -100,6 +100,7 @@ export function onQueryConfig(
     otherNamedAt: otherNamedAt(reign.cluster, table),
     term: tableDups(table.info.envs).role?.term ?? 0,
     revision: table.info.revision,
+    clusterVersion: reign.detector.clusterVersion,
   });
 }
 

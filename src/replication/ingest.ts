@@ -5,6 +5,7 @@
 import { type Ingest, ingestIn } from "../schema/ingest_body.ts";
 import type { GroupCheckReplyMessage } from "../schema/messages/replica_rpc.ts";
 import type { Mutation } from "../schema/mutation.ts";
+import { memberVersion } from "../schema/cluster_version.ts";
 import { answerCheck, groupCheck } from "./group_check.ts";
 import { prepareIngest } from "./primary.ts";
 import { minMembers, type ReplicaState } from "./state.ts";
@@ -20,8 +21,8 @@ export function onPartReady(s: ReplicaState, load: number): void {
 
 /** What a member says of its part. Servers that do not know INGEST say nothing, and are never sent one. */
 export function hearPart(s: ReplicaState, reply: GroupCheckReplyMessage): void {
-  const { partReady: load, incarnation, knowsLocks, knowsVotes } = reply;
-  s.primary!.parts.set(reply.from, { load, incarnation, knowsLocks, knowsVotes });
+  const { partReady: load, incarnation } = reply;
+  s.primary!.parts.set(reply.from, { load, incarnation, version: memberVersion(reply) });
 }
 
 /** Meta wants a load taken in, and asks again until it is. */

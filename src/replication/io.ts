@@ -15,7 +15,7 @@ import type {
 import type { Ingest, Ingested } from "../schema/ingest_body.ts";
 import type { LogHold } from "../schema/log_hold.ts";
 import type { Mutation } from "../schema/mutation.ts";
-import type { GroupCheckReplyMessage, PeerMessage } from "../schema/messages/replica_rpc.ts";
+import type { PeerMessage } from "../schema/messages/replica_rpc.ts";
 
 /** What identifies a request to the driver; the core only hands it back. */
 export type Token = unknown;
@@ -465,12 +465,9 @@ export interface Translation {
 export interface GroupView {
   /** A backup cut or an ingestion waits until the translator is settled. */
   readonly isDraining: boolean;
-  /** Whether every secondary has announced a capability; `undefined` = some have yet to respond, and were asked. */
-  membersSupport(capability: Capability): boolean | undefined;
+  /** The lowest version of the members (cluster_version.ts); `undefined` = some have yet to respond, and were asked. */
+  lowestVersion(): number | undefined;
 }
-
-/** A flag with which a member announces, in its group check response, what its version supports. */
-export type Capability = Extract<keyof GroupCheckReplyMessage, `knows${string}`>;
 
 /** What the core needs to know about operations. None of it depends on rows. */
 export interface OpTraits<Op extends Operation = Operation> {

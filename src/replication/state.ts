@@ -115,10 +115,8 @@ interface MemberWord {
   /** Tables from outside that it has (ingest.ts). */
   readonly load: number;
   readonly incarnation: number;
-  /** Whether its version knows locks of transactions. */
-  readonly knowsLocks: boolean;
-  /** And whether it knows those that are a part of the commit. */
-  readonly knowsVotes: boolean;
+  /** See cluster_version.ts. */
+  readonly version: number;
 }
 
 /** How far a primary is with splitting its partition. */

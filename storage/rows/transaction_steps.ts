@@ -19,6 +19,7 @@ import {
   WRITTEN_AT,
 } from "../../src/schema/messages/transaction_records.ts";
 import { EXPIRE_TS_MAX } from "../../src/schema/value_format.ts";
+import { Version } from "../../src/schema/cluster_version.ts";
 import { checkCondition, isInt64, parseInt64 } from "./conditions.ts";
 import { type Lock, lockedKey, type Locks } from "./locks.ts";
 import type { WriteContext } from "./write_context.ts";
@@ -37,10 +38,10 @@ export function precheckStep(
   if (step.kind === "lock" && group.isDraining) return answer("locked");
   const opens = step.kind === "lock" || (step.kind === "commit" && step.parties.length > 0);
   if (!opens) return undefined;
-  const isStaged = step.kind === "lock" && step.voters !== undefined;
-  const isSupported = group.membersSupport(isStaged ? "knowsVotes" : "knowsLocks");
-  if (isSupported === undefined) return Err.TRY_AGAIN;
-  return isSupported ? undefined : Err.OPERATION_DISABLED;
+  // Any member may become the primary. The cluster version would report a rolled-back member too late.
+  const version = group.lowestVersion();
+  if (version === undefined) return Err.TRY_AGAIN;
+  return version >= Version.TRANSACTIONS ? undefined : Err.OPERATION_DISABLED;
 }
 
 /** Hash keys that must belong to the partition. */

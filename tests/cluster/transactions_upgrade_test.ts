@@ -5,6 +5,7 @@ import assert from "node:assert/strict";
 import { fromUtf8 } from "../../src/base/bytes.ts";
 import { type Cluster, openCluster, StoreError } from "../../src/client/mod.ts";
 import { TcpRpcClient } from "../../src/rpc/rpc_client.ts";
+import { OWN_VERSION } from "../../src/schema/cluster_version.ts";
 import {
   RELEASES,
   releasesMissing,
@@ -62,15 +63,18 @@ Deno.test(
           const error = await write().then(() => undefined, (error) => error);
           assert.ok(error instanceof StoreError, "it was taken");
           assert.equal(error.outcome, "not done");
-          assert.match(error.message, /earlier version/);
+          assert.equal(error.codeName, "OPERATION_DISABLED");
           assert.deepEqual(await allRows(own), []);
           await server.stop();
           await server.start(ROOT, flags());
           await wait();
         }
         await write();
+        const version = async () => (await own.admin.tableConfig("home")).clusterVersion;
+        assert.equal(await version(), undefined);
         await meta.stop();
         await meta.start(ROOT, []);
+        await waitFor("a cluster version", async () => await version() === OWN_VERSION);
         await write();
         // Back, with a lock on the disks.
         const transaction = await SlowTransaction.begin(own, rpc);

@@ -123,6 +123,7 @@ function addServerRequests(add: Add): void {
       redisPorts: [],
       httpPort: 3,
       replicaCapacity: 300,
+      version: 1,
     },
     labels: new Map([["zone", "a"]]),
     mark: { reign: "r1", revision: 5 },

@@ -23,6 +23,7 @@ import {
   type StoreMark,
   type TableInfo,
 } from "../../../src/schema/types.ts";
+import { OWN_VERSION } from "../../../src/schema/cluster_version.ts";
 import type { LeaseGate, ShardCommand, ShardReport } from "../link/control_link.ts";
 import { totalSpace } from "./disk_report.ts";
 
@@ -334,6 +335,7 @@ export class NodeDriver {
       mark: identity.mark,
       redisPorts: [...redisPorts],
       replicaCapacity,
+      version: OWN_VERSION,
     };
   }
 

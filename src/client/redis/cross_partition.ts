@@ -71,15 +71,10 @@ const READ: CallSpec<RequestOf<typeof StructureRead>, ResponseOf<typeof Structur
   },
 };
 
-/** @throws {StoreError | Refusal} */
+/** @throws {Refusal} */
 function answerOf({ versions, reply }: Said): Answer {
   if (reply?.kind === "bytes") return { versions, found: foundRowsIn(reply.value) };
-  const text = reply?.kind === "error" ? reply.text : "ERR the answer of a server cannot be read";
-  if (!text.includes("unknown command")) throw new Refusal(text);
-  throw new StoreError(
-    Err.OPERATION_DISABLED,
-    "commands on keys that do not live together wait until all servers are upgraded",
-  );
+  throw new Refusal(reply?.kind === "error" ? reply.text : "ERR a server's response is invalid");
 }
 
 /** Something else has changed what the commands depend on: they begin again. */
@@ -425,6 +420,10 @@ export class ApartCommands {
         throw notCommitted(error);
       },
     );
+    // A server without transactions does not know the command that reads the rows.
+    if (said.reply?.kind === "error") {
+      await this.#transactor.requireSupport({ table, hashKey }, deadline);
+    }
     const answer = answerOf(said);
     const { rules, nowMs } = answer.found;
     this.#facts.set(table, { rules, nowMs, at: this.#transactor.now() });

@@ -39,6 +39,8 @@ export interface RouteMap {
   readonly otherNamedAt?: number | undefined;
   /** Number of the decision which clusters take the writes; 0 = there was none, or it is not known. */
   readonly term?: number;
+  /** The lowest version of the cluster's servers; absent if it is not reported. */
+  readonly clusterVersion?: number | undefined;
   readonly routes: readonly Route[];
 }
 
@@ -78,9 +80,9 @@ export function updateRoutes(before: RouteMap | undefined, answer: RouteAnswer):
     };
   }
   const moves = (before?.moves ?? 0) + (hasMoved ? 1 : 0);
-  const { isSlotted, writesGoTo, otherNamedAt, term } = answer;
+  const { isSlotted, writesGoTo, otherNamedAt, term, clusterVersion } = answer;
   const table = { tableId, partitionCount, isSlotted, writesGoTo, otherNamedAt, term };
-  return { store, moves, ...table, routes };
+  return { store, moves, clusterVersion, ...table, routes };
 }
 
 /**

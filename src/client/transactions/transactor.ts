@@ -11,6 +11,7 @@ import {
 import { transactionPartBytes, WRITE_BYTES_MAX } from "../../schema/messages/write_size.ts";
 import { NO_NODE, tableOf } from "../../base/ids.ts";
 import { partitionIndexOf } from "../../schema/key_format.ts";
+import { Version } from "../../schema/cluster_version.ts";
 import {
   Commit,
   type CommitAction,
@@ -366,7 +367,8 @@ export class Transactor {
    * @throws {StoreError} OPERATION_DISABLED if it does not; always "not done"
    */
   async requireSupport({ table, hashKey }: TableKey, deadline: number): Promise<void> {
-    const { routes, partitionCount } = await loadRoutes(table, deadline);
+    const { routes, partitionCount, clusterVersion = 0 } = await loadRoutes(table, deadline);
+    if (clusterVersion >= Version.TRANSACTIONS) return;
     const server = routes[partitionIndexOf(hashKey, EMPTY, partitionCount)]!.primary;
     if (this.#supporting.has(server)) return;
     const head = { partition: 0, stale: false, stalenessMaxMs: 0 };

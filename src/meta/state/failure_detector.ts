@@ -12,6 +12,7 @@ import {
   type PartitionConfig,
   type StoreMark,
 } from "../../schema/types.ts";
+import { OWN_VERSION, Version } from "../../schema/cluster_version.ts";
 import { type Place, placeOf } from "./domains.ts";
 import type { MetaBody, MetaEvent, MetaSettings } from "./io.ts";
 import { PartitionList } from "./partition_list.ts";
@@ -33,6 +34,8 @@ export interface NodeState {
   redisPorts: number[];
   /** Number of replicas that its memory limit allows for; 0 = not reported. */
   replicaCapacity: number;
+  /** The version in its last beacon. */
+  version: number;
   /** The same as it is told to others; `undefined` until the first beacon. */
   address: NodeAddress | undefined;
   httpPort: number;
@@ -82,6 +85,8 @@ export class FailureDetector {
   /** Until when servers that have not shown themselves to this leader are awaited, monotonic ms. */
   #awaitedUntil = Infinity;
   #firstHeardAt = Infinity;
+  /** Valid while `verdicts` and the servers' versions are unchanged. */
+  #lowest: { readonly verdicts: number; readonly version: number } | undefined;
   #tickedAt: number;
   #checkedAt: number;
 
@@ -108,6 +113,15 @@ export class FailureDetector {
 
   get aliveCount(): number {
     return this.#nodes.size - this.#dead.size;
+  }
+
+  /** The lowest version of this leader and all known servers. Dead ones count, because they may return. */
+  get clusterVersion(): number {
+    if (this.#lowest?.verdicts !== this.verdicts) {
+      const version = Math.min(OWN_VERSION, ...this.nodes.map((node) => node.version));
+      this.#lowest = { verdicts: this.verdicts, version };
+    }
+    return this.#lowest.version;
   }
 
   get(node: NodeId): NodeState | undefined {
@@ -180,6 +194,9 @@ export class FailureDetector {
     node.heardAt = now;
     node.incarnation = beacon.incarnation;
     node.httpPort = beacon.httpPort;
+    const { version = Version.UNKNOWN } = beacon;
+    if (node.version !== version) this.#lowest = undefined;
+    node.version = version;
     renew(node, beacon);
     const { shardPorts, redisPorts, address } = node;
     if (shardPorts !== address?.shardPorts || redisPorts !== address.redisPorts) {
@@ -315,6 +332,7 @@ export class FailureDetector {
       shardPorts: [],
       redisPorts: [],
       replicaCapacity: 0,
+      version: Version.UNKNOWN,
       address: undefined,
       httpPort: 0,
       store: "",

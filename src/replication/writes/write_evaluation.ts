@@ -4,7 +4,6 @@
 
 import { Err, type ErrorCode } from "../../base/errors.ts";
 import {
-  type Capability,
   type GroupView,
   type PhysicalOp,
   RowsMissing,
@@ -14,6 +13,7 @@ import {
 import type { PendingWrites } from "./pending_writes.ts";
 import type { PendingReply } from "../window/prepare_list.ts";
 import { mayContinue } from "../../schema/access.ts";
+import { OWN_VERSION } from "../../schema/cluster_version.ts";
 import { note, type ReplicaState } from "../state.ts";
 import { groupCheck } from "../group_check.ts";
 
@@ -25,17 +25,18 @@ class Group implements GroupView {
     return this.s.hold !== undefined || this.s.now < this.s.primary!.drainsUntil;
   }
 
-  membersSupport(capability: Capability): boolean | undefined {
+  lowestVersion(): number | undefined {
     const { primary, incarnations } = this.s;
     let isKnown = true;
+    let lowest = OWN_VERSION;
     for (const node of primary!.secondaries.keys()) {
       const said = primary!.parts.get(node);
       if (said === undefined || said.incarnation !== incarnations.get(node)) {
         isKnown = false;
         groupCheck(this.s, node);
-      } else if (!said[capability]) return false;
+      } else lowest = Math.min(lowest, said.version);
     }
-    return isKnown || undefined;
+    return isKnown ? lowest : undefined;
   }
 }
 

@@ -94,6 +94,8 @@ export const QueryConfig = defineRpc({
     term: withDefault(u53, 0),
     /** Of the table's description: a change names it, see `defineTableChange`. 0 = from an older meta server. */
     revision: withDefault(u53, 0),
+    /** The lowest version of the cluster's servers (cluster_version.ts); absent from an older meta server or proxy. */
+    clusterVersion: optional(u32),
   },
 });
 
@@ -134,6 +136,8 @@ export const Beacon = defineRpc({
     redisPorts: withDefault(list(u16, 1024), []),
     /** Number of replicas that the sender's memory limit allows for; 0 = not reported. */
     replicaCapacity: withDefault(u53, 0),
+    /** See cluster_version.ts; absent from an older server. */
+    version: optional(u32),
   },
   response: {
     sentAt: u53,

@@ -117,9 +117,9 @@ export const GroupCheckReply = defineMessage({
     holdsSaved: optional(u53),
     /** Grows with each answer of the sender's process: one that was overtaken is void; 0 = from an older server. */
     serial: withDefault(u53, 0),
-    /** The sender keeps locks of transactions; false = it is of an earlier version. */
+    /** The sender supports transactions; see `memberVersion`. */
     knowsLocks: withDefault(bool, false),
-    /** And staged transactions. */
+    /** Always the same. Primaries of ed72639b require both. */
     knowsVotes: withDefault(bool, false),
   },
 });

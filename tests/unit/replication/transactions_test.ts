@@ -42,30 +42,13 @@ Deno.test("A hash key is locked only when every member has said that it knows lo
   write(older, "asked", lock);
   write(older, "refused", lock);
   assert.equal(older.reply("refused")?.error, Err.OPERATION_DISABLED);
+  write(older, "staged", { ...lock, voters: [] });
+  assert.equal(older.reply("staged")?.error, Err.OPERATION_DISABLED);
   const alone: TransactionStep = { kind: "commit", parts: [part], parties: [], name };
   write(older, "one partition", alone);
   assert.equal(older.reply("one partition")?.error, Err.OK);
   write(older, "home", { ...alone, parties: [{ table: 2, hashKey: utf8("x") }] });
   assert.equal(older.reply("home")?.error, Err.OPERATION_DISABLED);
-});
-
-Deno.test("A transaction is staged only when every member has said that it knows votes", () => {
-  const group = formed();
-  group.drop = (_to, message) => {
-    if (message.kind === "groupCheckReply" && message.body.from === "B") {
-      (message.body as { knowsVotes: boolean }).knowsVotes = false;
-    }
-    return false;
-  };
-  group.restart("B");
-  group.pass(3000);
-  write(group, "asked", lock);
-  for (const voters of [[], [{ table: 2, hashKey: utf8("x"), session: 1, sequence: 1 }]]) {
-    write(group, `staged ${voters.length}`, { ...lock, voters });
-    assert.equal(group.reply(`staged ${voters.length}`)?.error, Err.OPERATION_DISABLED);
-  }
-  write(group, "two rounds", lock);
-  assert.equal(group.reply("two rounds")?.error, Err.OK);
 });
 
 Deno.test("Writes are held for a cut when no transaction is open, and none begins before", () => {

@@ -28,7 +28,10 @@ type Step = { readonly request: Request & { readonly hashKey?: Uint8Array }; ses
  * @param say What becomes of a step; absent = done.
  * @returns Requests as text: what is locked, and then the home
  */
-function stage(say: (what: string) => Partial<TransactionResult> | StoreError | undefined) {
+function stage(
+  say: (what: string) => Partial<TransactionResult> | StoreError | undefined,
+  clusterVersion?: number,
+) {
   const sent: string[] = [];
   let sequences = 0;
   const gated = new Map<unknown, () => void>();
@@ -61,7 +64,7 @@ function stage(say: (what: string) => Partial<TransactionResult> | StoreError | 
   } as unknown as Executor;
   const tables = new Map(["a", "b"].map((name, i) => {
     const routes = [{ primary: "r1" }];
-    const map = { store: "s", moves: 0, tableId: i + 1, partitionCount: 1, routes };
+    const map = { store: "s", moves: 0, tableId: i + 1, partitionCount: 1, routes, clusterVersion };
     const resolver = { load: () => Promise.resolve(map) } as unknown as Resolver;
     return [name, new TableState(name, resolver)] as const;
   }));
@@ -119,4 +122,16 @@ Deno.test("Hash keys are locked in the order of all clients, and a busy one is n
   const { sent, home } = stage(() => undefined);
   await write(home, [parts[1]!, { ...parts[0]!, busy: true }]);
   assert.deepEqual(stepsOf(sent), ["prepare x", "commit y"]);
+});
+
+Deno.test("Only without a cluster version is the coordinator asked, once, whether it supports transactions", async () => {
+  const busy = [parts[1]!, { ...parts[0]!, busy: true }];
+  for (const [version, reads] of [[undefined, 1], [0, 1], [1, 0]]) {
+    const { sent, home } = stage(() => undefined, version);
+    for (let i = 0; i < 2; i++) await write(home, busy);
+    assert.equal(sent.length - stepsOf(sent).length, reads);
+  }
+  const { sent, home } = stage(() => new StoreError(Err.HANDLER_NOT_FOUND));
+  await assert.rejects(write(home, busy), { code: Err.OPERATION_DISABLED, outcome: "not done" });
+  assert.deepEqual(sent, ["read y"]);
 });

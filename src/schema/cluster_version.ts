@@ -1,0 +1,19 @@
+// Versions number the features that need the cooperation of other servers. A replica server reports its version in its beacons,
+// and the meta leader sends the lowest one, the cluster version, with routes. Nothing is stored, so a rollback lowers it again.
+// docs/internals/meta.md, "Cluster version".
+
+/** The features, by the version that introduced them. A new one gets the next number. */
+export const Version = {
+  /** Nothing is known: a server or a proxy does not report versions, or the leader has not heard from a server yet. */
+  UNKNOWN: 0,
+  /** Transactions across partitions. Commit ed72639b supports them too, but reports no version. */
+  TRANSACTIONS: 1,
+} as const;
+
+/** The version of this build. */
+export const OWN_VERSION: number = Version.TRANSACTIONS;
+
+/** The version of a replica group's member, by its response to a group check. */
+export function memberVersion(reply: { readonly knowsLocks: boolean }): number {
+  return reply.knowsLocks ? Version.TRANSACTIONS : Version.UNKNOWN;
+}
