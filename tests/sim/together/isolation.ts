@@ -163,7 +163,8 @@ export class Isolation {
   async #renew(): Promise<void> {
     const lease = `{${this.#key("lease")}}`;
     // With the lease's tag the script runs on the server, and otherwise as a transaction.
-    const work = this.#draw.chance(0.5) ? `${lease} work` : this.#key("work");
+    const isLocal = this.#draw.chance(0.5);
+    const work = isLocal ? `${lease} work` : this.#key("work");
     const [holder, reader] = [this.#redis("fast"), this.#redis("fast")];
     const at = Date.now() + 200;
     if ((await holder.say("SET", lease, "me", "PXAT", String(at))).outcome !== "ok") return;
@@ -173,8 +174,10 @@ export class Isolation {
       const { outcome, words: [word = ":0"] } = await reader.say(command, lease);
       return outcome === "ok" ? word !== ":0" : undefined;
     };
-    await this.#pause(at - Date.now() - between(this.#draw, -2, 12));
-    const renewing = holder.say("EVAL", RENEW, "2", lease, work);
+    // A transaction needs a slow client, so that the lease expires between its read and its prepare.
+    const leadMs = isLocal ? between(this.#draw, -2, 12) : between(this.#draw, 0.5, 1.5) * SLOW_MS;
+    await this.#pause(at - Date.now() - leadMs);
+    const renewing = (isLocal ? holder : this.#redis("slow")).say("EVAL", RENEW, "2", lease, work);
     await this.#pause(at - Date.now());
     const before = await isThere();
     await renewing;
