@@ -233,6 +233,11 @@ const TABLE = {
     advice: "unknownOutcome",
     meaning: "An internal error occurred, caused by a bug or the environment; see the server's log",
   },
+  EVALUATION_FAILED: {
+    code: 64,
+    advice: "never",
+    meaning: "The server could not evaluate the write because of a bug; see the server's log",
+  },
 } as const satisfies Record<string, Row>;
 
 /** The detail that comes with BUSY when a limit of the table is reached; with any other one a queue is full. */

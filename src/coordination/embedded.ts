@@ -4,6 +4,7 @@
 // reign writes. See docs/internals/meta.md, "Embedded store".
 
 import type { Files } from "../base/files.ts";
+import { reportFailure } from "../observe/background.ts";
 import type { LogCallback } from "../observe/logger.ts";
 import {
   type Coordinator,
@@ -215,8 +216,9 @@ export class EmbeddedCoordinator implements Coordinator {
   async #compact(): Promise<void> {
     try {
       await this.#store.writeSnapshots();
-    } catch {
-      // The logs still hold everything; a full disk may have room later.
+    } catch (error) {
+      // The logs still hold everything, but they grow until a snapshot succeeds.
+      reportFailure("snapshot_metadata", error);
       this.#compactAt = this.#store.logBytes + this.#compactBytes;
       return;
     }

@@ -5,6 +5,8 @@
 
 import { fromUtf8, utf8 } from "../base/bytes.ts";
 import type { Clock } from "../base/clock.ts";
+import { isZkTransient } from "./zookeeper_errors.ts";
+import { background } from "../observe/background.ts";
 import type { LogCallback } from "../observe/logger.ts";
 import type { StoreOp } from "./coordinator.ts";
 import type { ZkClient } from "./zookeeper_client.ts";
@@ -123,7 +125,7 @@ export class LeaderWatch {
     const timer = setTimeout(() => {
       this.#timers.delete(timer);
       // A removal that failed is tried again; one that was done wakes the queue.
-      void look().catch(() => {}).finally(() => {
+      void background("watch_leader", look, [isZkTransient]).finally(() => {
         if (this.#place === place) this.#repeat(place, look);
       });
     }, LOOK_MS);

@@ -3,8 +3,9 @@
 // "Deaf leaders".
 
 import { fromUtf8, utf8 } from "../base/bytes.ts";
+import { reportFailure } from "../observe/background.ts";
 import type { ZkClient } from "./zookeeper_client.ts";
-import { ZkError } from "./zookeeper_errors.ts";
+import { isZkTransient, ZkError } from "./zookeeper_errors.ts";
 
 const RETRY_MS = 100;
 
@@ -33,7 +34,8 @@ export class Rivals {
       try {
         await this.#write(next);
         this.#told = next;
-      } catch {
+      } catch (error) {
+        reportFailure("report_contacts", error, [isZkTransient]);
         await new Promise((resolve) => setTimeout(resolve, RETRY_MS));
       }
     }

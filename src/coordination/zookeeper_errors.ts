@@ -26,6 +26,11 @@ export class ZkError extends Error {
   }
 }
 
+/** Whether a call failed because of a lost connection or a race with another candidate, so that a retry may succeed. */
+export function isZkTransient(error: unknown): boolean {
+  return error instanceof ZkError && error.code !== "refused";
+}
+
 /** Codes that are not listed leave the outcome unknown. */
 const ERRORS: Readonly<Record<number, readonly [ZkErrorCode, string]>> = {
   [-4]: ["lost", "the connection was lost"],

@@ -241,5 +241,10 @@ export function isShortOfRoom(error: unknown): boolean {
   return isNoSpace(error) || isEngineFull(error) || isOutOfFiles(error);
 }
 
+/** Whether a background task failed because its engine was closed or replaced, or for lack of space, which has its own alerts. */
+export function isClosedOrFull(error: unknown): boolean {
+  return isShortOfRoom(error) || (error instanceof EngineError && error.kind === "closed");
+}
+
 /** Keys at and above this are the replica's own; user keys always sort below (a hash key is < 65535 bytes long). */
 export const META_KEY_PREFIX = new Uint8Array([0xff, 0xff]);

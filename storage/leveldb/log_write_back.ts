@@ -2,6 +2,8 @@
 // 100 MB and more, and the syncs of clients' writes wait behind it. So a shard writes such logs back before the kernel does,
 // one after the other. A log that fills quickly is left alone: LevelDB removes it soon. Durability does not depend on it.
 
+import { background } from "../../src/observe/background.ts";
+
 /** Less is left to the kernel: a sync takes the disk as long. */
 const BYTES_MIN = 256 * 1024;
 /** A log that has grown by less since the last look rests. */
@@ -46,8 +48,10 @@ export class LogWriteBack {
     if (this.#bytes < BYTES_MIN) return undefined;
     this.#bytes = this.#seenBytes = 0;
     this.#since = undefined;
-    // LevelDB may have removed the log meanwhile, and reports a failing disk by itself.
-    return syncLogs(this.#dir).catch(() => []);
+    // LevelDB may have removed the log meanwhile.
+    const isRemoved = (error: unknown): boolean => error instanceof Deno.errors.NotFound;
+    return background("sync_engine_log", () => syncLogs(this.#dir), [isRemoved], { dir: this.#dir })
+      .then((names) => names ?? []);
   }
 }
 

@@ -4,13 +4,14 @@
 
 import { type Files, isNoSpace } from "../../src/base/files.ts";
 import type { Ballot, Decree, PartitionId } from "../../src/base/ids.ts";
+import { background, reportFailure } from "../../src/observe/background.ts";
 import type { AppendRecord } from "../../src/replication/io.ts";
 import type { LogHold } from "../../src/schema/log_hold.ts";
 import { LOG_BEGIN, type LogBase } from "../../src/schema/log_position.ts";
 import { parseTableEnvs } from "../../src/schema/table_envs.ts";
 import type { TableInfo } from "../../src/schema/types.ts";
 import { readAppliedTimestamp, sessionsOp } from "../rows/apply.ts";
-import { type Engine, META_KEY_PREFIX } from "../engine/engine.ts";
+import { type Engine, isClosedOrFull, META_KEY_PREFIX } from "../engine/engine.ts";
 import { ballotIn } from "../../src/schema/mutation.ts";
 import { encodeBallot } from "../wal/log_format.ts";
 import { type LogRecord, type PrivateLog, RecordKind } from "../wal/log.ts";
@@ -18,7 +19,7 @@ import { OlderLog } from "../wal/older_log.ts";
 import { openPrivateLog } from "../wal/private_log.ts";
 import { type ChildCut, ChildMaker, type CopyEngine } from "./child_dir.ts";
 import { dropParts, type JoinEngine, type TakeIn, takeIn } from "./part_dir.ts";
-import type { GenerationSource, ReplicaDir } from "./replica_dir.ts";
+import type { GenerationSource, Manifest, ReplicaDir } from "./replica_dir.ts";
 import type { ReplicaPlaces } from "./replica_places.ts";
 import { describeTable, imageBallotOf, tableOfManifest } from "./stored_info.ts";
 import type { WindowLimits } from "./streamed_replay.ts";
@@ -394,7 +395,7 @@ export class StoredReplica implements ReplicaStore {
     if (this.#isNoted) return false;
     this.#isNoted = true;
     // What cannot be written now is written with the next checkpoint.
-    await this.#serially(() => this.#dir.update(this.#described())).catch(() => {});
+    await this.#updateManifest({});
     return true;
   }
 
@@ -413,7 +414,13 @@ export class StoredReplica implements ReplicaStore {
     this.#count = count;
     const split = splitDecree === undefined ? {} : { foreign: true, splitDecree };
     const own = { ownCount: count, ...split };
-    this.#serially(() => this.#dir.update({ ...this.#described(), ...own })).catch(() => {});
+    void this.#updateManifest(own);
+  }
+
+  async #updateManifest(fields: Partial<Manifest>): Promise<void> {
+    const update = () =>
+      this.#serially(() => this.#dir.update({ ...this.#described(), ...fields }));
+    await background("write_manifest", update, [isNoSpace], { path: this.#dir.path });
   }
 
   foreignRowsGone(): Promise<void> {
@@ -445,9 +452,9 @@ export class StoredReplica implements ReplicaStore {
       const old = this.#engine;
       this.#engine = await takeIn(how, this.#dir, old, generations.next(), at);
       const removed = this.#remove({ engine: old }, release());
-      this.#cleanup = removed.then(() => this.dropParts((load) => load <= at.load)).catch(() => {
-        // What is left is in no one's way.
-      });
+      this.#cleanup = removed.then(() => this.dropParts((load) => load <= at.load)).catch((error) =>
+        reportFailure("remove_old_files", error, [isClosedOrFull])
+      );
     });
   }
 
@@ -542,8 +549,9 @@ export class StoredReplica implements ReplicaStore {
       await old.older?.close();
       // Not a later one: the next image may be on its way into it.
       await this.#serially(() => this.#dir.dropOldGenerations("earlier"));
-    } catch {
+    } catch (error) {
       // What is left is removed with the next generation, or at the next start.
+      reportFailure("remove_old_files", error, [isClosedOrFull]);
     }
   }
 

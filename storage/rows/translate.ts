@@ -4,7 +4,9 @@
 // ops.ts has the rules for each kind of operation.
 
 import { ByteSlab } from "../../src/base/byte_slab.ts";
-import { Err } from "../../src/base/errors.ts";
+import { Err, StoreError } from "../../src/base/errors.ts";
+import { EngineError } from "../engine/engine.ts";
+import { reportFailure } from "../../src/observe/background.ts";
 import {
   type PendingView,
   type PhysicalOp,
@@ -90,7 +92,7 @@ export class StorageTranslator implements WriteTranslator<WriteOp>, RowState {
     return this.locks.wasUsed;
   }
 
-  /** @throws {EngineError} If a row cannot be read; what was appended is of no use then. */
+  /** @throws {EngineError | StoreError} If a row cannot be read, or the evaluation fails; what was appended is of no use then. */
   translate(
     op: WriteOp,
     timestampUs: number,
@@ -127,7 +129,10 @@ export class StorageTranslator implements WriteTranslator<WriteOp>, RowState {
       return translation;
     } catch (error) {
       this.versions.forgetState();
-      throw error;
+      if (error instanceof RowsMissing || error instanceof EngineError) throw error;
+      // A retry, here or on another replica, would meet the same bug.
+      reportFailure("evaluate_write", error, [], { op: op.kind });
+      throw new StoreError(Err.EVALUATION_FAILED);
     }
   }
 

@@ -3,8 +3,9 @@
 // start needs it, and what a start cannot use of it is fetched again; nothing is written once it is closed.
 // docs/internals/log-format.md, "Older log".
 
-import type { Files } from "../../src/base/files.ts";
+import { type Files, isNoSpace } from "../../src/base/files.ts";
 import type { Decree, PartitionId } from "../../src/base/ids.ts";
+import { reportFailure } from "../../src/observe/background.ts";
 import type { LogBase, LogPosition } from "../../src/schema/log_position.ts";
 import { decodeMutation } from "../../src/schema/mutation.ts";
 import { parentOf } from "../fs/durable_dir.ts";
@@ -170,8 +171,9 @@ export class OlderLog {
       await this.#after(async () => {
         await this.#piece?.log.collect(upTo, Math.max(0, reserveBytes));
       });
-    } catch {
+    } catch (error) {
       // What cannot be written or removed is not used any more, and goes with the generation.
+      reportFailure("trim_older_log", error, [isNoSpace]);
       await this.drop().catch(() => {});
     }
   }

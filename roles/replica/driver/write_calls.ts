@@ -4,6 +4,7 @@ import type { Now } from "../../../src/base/clock.ts";
 import { Err } from "../../../src/base/errors.ts";
 import { formatPartition, type PartitionId } from "../../../src/base/ids.ts";
 import { shedCounts } from "../../../src/base/shed_counts.ts";
+import { reportFailure } from "../../../src/observe/background.ts";
 import type {
   ReplicaEffect,
   ReplicaEvent,
@@ -43,8 +44,8 @@ export function answerAll(core: ReplicaMachine, now: Now): void {
   const effects: ReplicaEffect[] = [];
   try {
     core.step({ kind: "metaContact", connected: false }, now, effects);
-  } catch {
-    // It may be a bug in the core that ends the replica.
+  } catch (error) {
+    reportFailure("fail_pending_writes", error);
   }
   for (const effect of effects) if (effect.kind === "reply") answer(effect);
 }

@@ -2,7 +2,7 @@
 // with its first attempt, translated, or refused as not done. Rules: docs/internals/replication.md, "Write path" (§5), "Exactly
 // once" (§16).
 
-import { Err, type ErrorCode } from "../../base/errors.ts";
+import { Err, type ErrorCode, StoreError } from "../../base/errors.ts";
 import {
   type GroupView,
   type PhysicalOp,
@@ -73,6 +73,10 @@ export function translated(
     ops.length = before;
     if (cause instanceof RowsMissing) {
       s.out.push(refusal(request, Err.TRY_AGAIN));
+      return undefined;
+    }
+    if (cause instanceof StoreError) {
+      s.out.push(refusal(request, cause.code as ErrorCode));
       return undefined;
     }
     note(s, "unreadable", { op: request.op.kind, error: String(cause) });

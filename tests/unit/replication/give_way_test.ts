@@ -3,7 +3,7 @@
 
 import assert from "node:assert/strict";
 import { utf8 } from "../../../src/base/bytes.ts";
-import { Err } from "../../../src/base/errors.ts";
+import { Err, StoreError } from "../../../src/base/errors.ts";
 import { formed, Group, SETTINGS } from "./group.ts";
 
 Deno.test("ReplicaCore ends what it has begun before it gives the partition away", () => {
@@ -168,6 +168,10 @@ Deno.test("ReplicaCore of the last copy refuses only the write that needs a dama
   assert.deepEqual(errors, [Err.OK, Err.INVALID_STATE, Err.INVALID_STATE, Err.OK]);
   assert.equal(group.reply("w1")!.decree, group.reply("w4")!.decree);
   assert.deepEqual([group.core("A").status, group.core("A").readable], ["primary", true]);
+  member.damage = new StoreError(Err.EVALUATION_FAILED);
+  incr("bug", "k", session, 1);
+  group.run();
+  assert.equal(group.reply("bug")?.error, Err.EVALUATION_FAILED);
   // Nothing is remembered of what was not done.
   member.damagedKey = undefined;
   incr("w3 again", "k", session, 1);

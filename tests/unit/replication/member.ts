@@ -43,6 +43,8 @@ export class Member implements WriteTranslator {
   connected = true;
   /** The row of this key cannot be read. */
   damagedKey: string | undefined;
+  /** What a write to that row throws. */
+  damage: Error = new Error("A row is damaged");
   /** Writes to the row of this key take long. */
   slowKey: string | undefined;
 
@@ -66,7 +68,7 @@ export class Member implements WriteTranslator {
       return { error: Err.OK, result: undefined, isLong };
     }
     if (op.kind === "incr") {
-      if (fromUtf8(op.key) === this.damagedKey) throw new Error("A row is damaged");
+      if (fromUtf8(op.key) === this.damagedKey) throw this.damage;
       const own = ops.findLast((o) => toHex(o.key) === toHex(op.key));
       const held = own !== undefined
         ? own.value

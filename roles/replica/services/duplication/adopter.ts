@@ -4,15 +4,16 @@
 
 import { EMPTY } from "../../../../src/base/bytes.ts";
 import type { Clock } from "../../../../src/base/clock.ts";
-import { StoreError } from "../../../../src/base/errors.ts";
+import { Err, StoreError } from "../../../../src/base/errors.ts";
 import { type Ballot, indexOf, type PartitionId } from "../../../../src/base/ids.ts";
+import { background, isTransient } from "../../../../src/observe/background.ts";
 import { sourcesFor } from "../../../../src/duplication/heard.ts";
 import type { WriteRequest } from "../../../../src/replication/io.ts";
 import type { WriteOp } from "../../../../storage/rows/write_op.ts";
 import { takesWrites } from "../../../../src/schema/dup_records.ts";
 import { USER_KEYS_END, USER_KEYS_START } from "../../../../src/schema/key_format.ts";
 import { secondsSince2016 } from "../../../../src/schema/value_format.ts";
-import type { Engine } from "../../../../storage/engine/engine.ts";
+import { type Engine, isClosedOrFull } from "../../../../storage/engine/engine.ts";
 import { readRoleRow, type RoleRow } from "../../../../storage/rows/dup_rows.ts";
 import { dueFor } from "../../../../storage/rows/versions.ts";
 import type { ReplicaDriver } from "../../driver/replica_driver.ts";
@@ -85,7 +86,11 @@ export class Adopter {
       }
       this.#busy.add(driver);
       // An engine that is being replaced, or a write that was refused: the next tick goes on.
-      this.#adopt(driver, engine).catch(() => {}).finally(() => this.#busy.delete(driver));
+      background("adopt_loaded_rows", () => this.#adopt(driver, engine), [
+        isClosedOrFull,
+        isTransient,
+        Err.DISK_INSUFFICIENT,
+      ]).finally(() => this.#busy.delete(driver));
     }
   }
 

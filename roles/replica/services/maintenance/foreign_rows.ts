@@ -5,9 +5,10 @@
 
 import type { Clock } from "../../../../src/base/clock.ts";
 import { formatPartition, type PartitionId } from "../../../../src/base/ids.ts";
+import { reportFailure } from "../../../../src/observe/background.ts";
 import type { Logger } from "../../../../src/observe/logger.ts";
 import { USER_KEYS_END, USER_KEYS_START } from "../../../../src/schema/key_format.ts";
-import type { BatchOp, Engine } from "../../../../storage/engine/engine.ts";
+import { type BatchOp, type Engine, isClosedOrFull } from "../../../../storage/engine/engine.ts";
 import { Pieces } from "../../driver/long_work.ts";
 import type { ReplicaDriver } from "../../driver/replica_driver.ts";
 import type { ShardCommand } from "../../link/control_link.ts";
@@ -68,7 +69,7 @@ class ForeignRows implements ShardService {
 
   /** Does what the rate allows, in the background. Call it every 20 to 100 ms. */
   tick(): void {
-    const { rowsPerSecond, clock, logger } = this.#options;
+    const { rowsPerSecond, clock } = this.#options;
     if (rowsPerSecond === 0 || this.#closed) return;
     this.#budget.earn(clock.now().mono);
     const { rows } = this.#budget;
@@ -76,9 +77,9 @@ class ForeignRows implements ShardService {
     const driver = this.#next();
     if (driver === undefined) return;
     this.#step = this.#take(driver, rows).catch((error) => {
-      // An engine that was closed or replaced meanwhile, or a full disk: meta says it again.
+      // The next config sync starts the pass again.
       const partition = formatPartition(driver.partition);
-      logger.debug("Removal of the other half given up", { partition, error: String(error) });
+      reportFailure("remove_foreign_rows", error, [isClosedOrFull], { partition });
       this.#passes.delete(driver.partition);
     }).finally(() => this.#step = undefined);
   }

@@ -12,11 +12,12 @@ import {
   type TableId,
   tableOf,
 } from "../../../../src/base/ids.ts";
+import { reportFailure } from "../../../../src/observe/background.ts";
 import type { Amendment } from "../../../../storage/rows/write_op.ts";
 import { decode } from "../../../../src/schema/codec/codec.ts";
 import { type RulePass, rulePass } from "../../../../src/schema/rule_pass.ts";
 import { timestampUsOf } from "../../../../src/schema/value_format.ts";
-import type { Engine } from "../../../../storage/engine/engine.ts";
+import { type Engine, isClosedOrFull } from "../../../../storage/engine/engine.ts";
 import { readRulePass } from "../../../../storage/rows/apply.ts";
 import { verdictOn } from "../../../../storage/rows/rule_verdict.ts";
 import { Pieces } from "../../driver/long_work.ts";
@@ -160,16 +161,15 @@ export class RulePasses {
 
   /** Takes the next step if the budget allows it: after a tick, a step, or the answer to a write. */
   #goOn(): void {
-    const { clock, mayWrite, logger } = this.#options;
+    const { clock, mayWrite } = this.#options;
     const { rows } = this.#budget;
     if (this.#step !== undefined || rows === 0 || this.#closed || !mayWrite()) return;
     const now = clock.now();
     const walk = this.#next(now);
     if (walk === undefined) return;
     this.#step = this.#take(walk, rows, now).catch((error) => {
-      // An engine that was closed or replaced meanwhile; a broken one shows with the next write.
       const partition = formatPartition(walk.driver.partition);
-      logger.debug("Step of a rule pass given up", { partition, error: String(error) });
+      reportFailure("rule_pass", error, [isClosedOrFull], { partition });
       this.#walks.delete(walk.driver.partition);
     }).finally(() => {
       this.#step = undefined;

@@ -4,6 +4,8 @@ import assert from "node:assert/strict";
 import fc from "fast-check";
 import { fromUtf8, toHex, utf8 } from "../../../../src/base/bytes.ts";
 import { Err } from "../../../../src/base/errors.ts";
+import { EngineError } from "../../../../storage/engine/engine.ts";
+import { backgroundErrors } from "../../../../src/observe/background.ts";
 import type { PhysicalOp, Translation } from "../../../../src/replication/io.ts";
 import type { WriteOp } from "../../../../storage/rows/write_op.ts";
 import {
@@ -436,4 +438,20 @@ Deno.test("StorageTranslator results do not depend on where earlier writes are",
 
 Deno.test("NOTHING_PENDING knows no key", () => {
   assert.equal(NOTHING_PENDING.lookup(key("a")), undefined);
+});
+
+Deno.test("A bug in an evaluator is counted and not retryable, unlike a row that cannot be read", () => {
+  const engine = new MemoryEngine();
+  const translator = new StorageTranslator(engine);
+  translator.locks.load();
+  const op = { kind: "incr", key: encodeKey(utf8("h"), utf8("s")), increment: 1n, expireTs: 0 };
+  const translate = (op) => () => translator.translate(op, 1, NOTHING_PENDING, []);
+  const before = backgroundErrors.get("evaluate_write") ?? 0;
+  const failure = { code: Err.EVALUATION_FAILED, retryable: false, outcome: "not done" };
+  assert.throws(translate({ ...op, key: undefined }), failure);
+  engine.get = () => {
+    throw new EngineError("corruption", "A block is corrupt");
+  };
+  assert.throws(translate(op), EngineError);
+  assert.equal(backgroundErrors.get("evaluate_write"), before + 1);
 });
