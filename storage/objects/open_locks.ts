@@ -1,9 +1,9 @@
 // Settles the locks that are open where a restored log ends, as the meta leader has decided (transaction_cut.ts).
 // docs/internals/transactions.md, "Point-in-time restores".
 
-import { latin } from "../../src/base/bytes.ts";
+import { EMPTY, latin } from "../../src/base/bytes.ts";
 import { decode } from "../../src/schema/codec/codec.ts";
-import { encodeKey } from "../../src/schema/key_format.ts";
+import { encodeKey, partitionIndexOf } from "../../src/schema/key_format.ts";
 import { lockedRows, openTransactions } from "../../src/schema/messages/transaction_records.ts";
 import { encodeValue, EXPIRE_TS_MAX } from "../../src/schema/value_format.ts";
 import type { BatchOp, Engine } from "../engine/engine.ts";
@@ -18,34 +18,50 @@ export interface LockOutcomes {
   readonly defaultExpireTs: number;
 }
 
+/** A partition that was split from a part since its backup. */
+export interface Child {
+  readonly index: number;
+  /** The partition count in the backup. */
+  readonly partCount: number;
+}
+
+/** Whether a hash key belongs to a child, or to a partition that was split from it later. */
+function isOf({ index, partCount }: Child, hashKey: Uint8Array): boolean {
+  let count = partCount;
+  while (count <= index) count *= 2;
+  return partitionIndexOf(hashKey, EMPTY, count) === index;
+}
+
 /** Settles the locks of one part of a backup, once after its own log and once after the log of each partition split from it. */
 export class OpenLocks {
-  /** Locks whose outcome is not known. Their changes are not restored. */
-  undecided = 0;
   readonly #engine: Engine;
   readonly #outcomes: LockOutcomes;
-  /** A child's log still lists the locks that it inherited from its parent. */
-  readonly #settled = new Set<string>();
+  /** A parent and its child may both list a lock. */
+  readonly #undecided = new Set<string>();
 
   constructor(engine: Engine, outcomes: LockOutcomes) {
     this.#engine = engine;
     this.#outcomes = outcomes;
   }
 
-  /** @param timestampUs Becomes the version of the rows. @throws {EngineError} */
-  async settle(timestampUs: number): Promise<void> {
+  /** The number of locks whose outcome is not known. Their changes are not restored. */
+  get undecided(): number {
+    return this.#undecided.size;
+  }
+
+  /** @param timestampUs Becomes the version of the rows. @param child Whose log was applied last, if not the part's own. @throws {EngineError} */
+  async settle(timestampUs: number, child?: Child): Promise<void> {
     const { committed, aborted, defaultExpireTs } = this.#outcomes;
     const open = this.#engine.get(OPEN_KEY);
     if (open === undefined) return;
     const ops: BatchOp[] = [];
     for (const { hashKey, name } of decode(openTransactions, open, "locks").locks) {
       const id = transactionId(name);
-      const lock = `${id} ${latin(hashKey)}`;
-      if (this.#settled.has(lock) || aborted.includes(id)) continue;
-      this.#settled.add(lock);
+      // A child also lists the locks that it inherited for other keys. Their lock rows may belong to later transactions by now.
+      if (aborted.includes(id) || (child !== undefined && !isOf(child, hashKey))) continue;
       const stored = committed.includes(id) ? this.#engine.get(lockedKey(hashKey)) : undefined;
       if (stored === undefined) {
-        this.undecided++;
+        this.#undecided.add(`${id} ${latin(hashKey)}`);
         continue;
       }
       for (const row of decode(lockedRows, stored, "locked rows").rows) {

@@ -372,7 +372,8 @@ async function bringForward(
     const other = new Applier(engine, from, { end: 0, untilUs: endOf(half.partition), stands });
     wholeUntil = Math.min(wholeUntil, await follow(archive, half, other, order));
     await other.flush();
-    await locks?.settle(untilUs);
+    const index = indexOf(parsePartition(half.partition)!);
+    await locks?.settle(untilUs, { index, partCount: part.count });
   }
   return wholeUntil * 1000 >= untilUs ? Infinity : wholeUntil;
 }
