@@ -33,10 +33,14 @@ export class ThriftSide implements Answerer {
       return found.map(({ address }) => address);
     };
     this.#book = new AddressBook({ ...options, resolve });
-    const host = () => this.server.slice(0, this.server.lastIndexOf(":"));
+    const side = () => {
+      const colon = this.server.lastIndexOf(":");
+      const [host, rpcPort] = [this.server.slice(0, colon), Number(this.server.slice(colon + 1))];
+      return { port: httpPort, host, rpcPort, residentBytes: Deno.memoryUsage().rss };
+    };
     this.fronts = [
       ...thriftFronts(this),
-      ...httpFronts(() => ({ port: httpPort, host: host() })),
+      ...httpFronts(side),
     ];
     this.#stop = everyBeat(AddressBook.REFRESH_MS, () => void this.#book.refresh());
   }

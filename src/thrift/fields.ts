@@ -91,7 +91,7 @@ export const gpid: Kind<{ readonly tableId: number; readonly index: number }> = 
   },
 );
 
-/** A host's name and port: newer tools send them beside addresses, and no answer has them. */
+/** A host name and port, which newer tools send beside addresses. host_ports.ts writes them. */
 export const hostPort: Kind<string> = kind(
   Type.STRUCT,
   () => "",

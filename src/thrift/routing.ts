@@ -7,9 +7,9 @@ import { QueryConfig } from "../schema/messages/meta_rpc.ts";
 import type { RequestOf, ResponseOf } from "../schema/messages/rpc.ts";
 import { shardAddress } from "../schema/shard_address.ts";
 import type { NodeAddress, PartitionConfig } from "../schema/types.ts";
-import { writeCppPartitions } from "./cpp_routes.ts";
 import { metaError } from "./errors.ts";
 import { address, bool, errorName, gpid, i32, i64, list, type Of, struct, text } from "./fields.ts";
+import { writeMemberHosts, writeTwice } from "./host_ports.ts";
 import type { Answerer, Message } from "./message.ts";
 
 const REQUEST = struct({ table: [1, text], indices: [2, list(i32)] });
@@ -46,11 +46,14 @@ const UNBORN = -1;
  * A configuration with the addresses of shards. Without a primary, or one whose address is not known, it names the member
  * that will most likely lead next: the Go client drops all routes of a table if one is missing, and a server that does
  * not lead says so. A new partition has none, because tools wait for it.
+ *
+ * @param isExact Never substitute a primary: the reader copes without one, or reports health from it.
  */
 export function configOf(
   config: PartitionConfig,
   ports: ReadonlyMap<NodeId, readonly number[]>,
   by: Answerer,
+  isExact = false,
 ): Of<typeof CONFIG> {
   const { partition, ballot, maxReplicaCount, committedHint: committed } = config;
   const packed = (node: NodeId): bigint =>
@@ -60,7 +63,7 @@ export function configOf(
   const lastDrops = packedOf(config.lastDrops);
   let primary = config.primary === NO_NODE ? NO_ADDRESS : packed(config.primary);
   let secondaries = packedOf(config.secondaries);
-  if (primary === NO_ADDRESS) {
+  if (primary === NO_ADDRESS && !isExact) {
     primary = secondaries[0] ?? lastDrops.at(-1) ?? NO_ADDRESS;
     secondaries = secondaries.slice(1);
   }
@@ -104,11 +107,16 @@ const QUERY: Message<RequestOf<typeof QueryConfig>, ResponseOf<typeof QueryConfi
     const wanted = new Set(asked.memo as readonly number[]);
     const found = partitions.filter(({ partition }) => wanted.has(indexOf(partition)));
     const ports = portsOf(nodes);
-    const named = (found.length === 0 ? partitions : found).map((one) => configOf(one, ports, by));
+    const named = (found.length === 0 ? partitions : found).map((one) =>
+      configOf(one, ports, by, asked.isCpp)
+    );
     const head = { err: metaError(Err.OK), tableId, partitionCount, isStateful: true };
     if (asked.isCpp !== true) return RESPONSE.writeFields(to, { ...head, partitions: named });
     RESPONSE_HEAD.writeFields(to, head);
-    writeCppPartitions(to, PARTITIONS, CONFIG, named);
+    writeTwice(to, PARTITIONS, named, (config, hosts) => {
+      CONFIG.writeFields(to, config);
+      writeMemberHosts(to, config, hosts);
+    });
   },
   writeError(to, code, detail, _asked, by) {
     // A standby names its leader as a primary. Python takes the answer of any server that says it is stateful.

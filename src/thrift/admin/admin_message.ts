@@ -6,6 +6,7 @@ import { Err } from "../../base/errors.ts";
 import { SchemaError } from "../../schema/codec/field.ts";
 import { RemoteCommand } from "../../schema/messages/meta_rpc.ts";
 import type { Rpc } from "../../schema/messages/rpc.ts";
+import { type ThriftWriter, Type } from "../binary.ts";
 import { metaError } from "../errors.ts";
 import type { StructKind } from "../fields.ts";
 import { type Answerer, type Message, Refused, type Step } from "../message.ts";
@@ -26,8 +27,8 @@ export function* ask<Q, A>(rpc: Rpc<Q, A>, request: Q): Talk<A> {
 }
 
 /** Rows that a command prints for programs, those of all shards. */
-export function* rowsOf<T>(command: string): Talk<T[]> {
-  const { output } = yield* ask(RemoteCommand, { command, args: [] });
+export function* rowsOf<T>(command: string, ...args: string[]): Talk<T[]> {
+  const { output } = yield* ask(RemoteCommand, { command, args });
   const lines = output.split("\n").filter((line) => line !== "");
   return lines.map((line) => JSON.parse(line.slice(line.indexOf("{"))) as T);
 }
@@ -54,6 +55,7 @@ interface Memo<R> {
  *
  * @param declared.first What `talk` asks for first, whatever the request says.
  * @param declared.hint The field of the response that is for people: what went wrong, if anything did.
+ * @param declared.writeCpp Writes the fields after `err` for C++ clients, if the response names servers (host_ports.ts).
  * @param declared.talk Throws {@link Refused} for what cannot be done.
  */
 export function adminMessage<K, R extends WithError>(declared: {
@@ -62,9 +64,10 @@ export function adminMessage<K, R extends WithError>(declared: {
   readonly request: StructKind<K>;
   readonly response: StructKind<R>;
   readonly hint?: keyof R;
+  writeCpp?(to: ThriftWriter, fields: Omit<R, "err">): void;
   talk(request: K, listener: Listener): Talk<Omit<R, "err">>;
 }): Message {
-  const { name, first, request, response, hint, talk } = declared;
+  const { name, first, request, response, hint, talk, writeCpp } = declared;
   const writeError = (to: Parameters<Message["writeError"]>[0], code: number, detail: string) => {
     const fields = { ...response.absent(), err: metaError(code) };
     response.writeFields(to, hint === undefined ? fields : { ...fields, [hint]: detail });
@@ -103,7 +106,11 @@ export function adminMessage<K, R extends WithError>(declared: {
     write(to, _answer, asked) {
       const outcome = (asked.memo as Memo<R>).outcome!;
       if ("refused" in outcome) writeError(to, outcome.refused.code, outcome.refused.message);
-      else response.writeFields(to, { ...outcome.fields, err: "ERR_OK" } as R);
+      else if (asked.isCpp === true && writeCpp !== undefined) {
+        to.field(Type.STRUCT, 1);
+        to.text("ERR_OK");
+        writeCpp(to, outcome.fields);
+      } else response.writeFields(to, { ...outcome.fields, err: "ERR_OK" } as R);
     },
     writeError,
   };

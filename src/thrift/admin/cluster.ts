@@ -2,7 +2,7 @@
 // docs/develop/pegasus-clients.md, "Administration".
 
 import { Err } from "../../base/errors.ts";
-import { NO_NODE, type NodeId, type PartitionId, partitionId } from "../../base/ids.ts";
+import { type NodeId, type PartitionId, partitionId } from "../../base/ids.ts";
 import { parseZooKeeperAddress } from "../../coordination/zookeeper_address.ts";
 import { balanceSummary } from "../../meta/balance/balance_summary.ts";
 import {
@@ -34,6 +34,8 @@ import {
   text,
 } from "../fields.ts";
 import { unpacked } from "../addresses.ts";
+import { Type } from "../binary.ts";
+import { writeHostField, writeMemberHosts, writeTwice } from "../host_ports.ts";
 import { type Answerer, type Message, Refused } from "../message.ts";
 import { CONFIG, configOf, portsOf } from "../routing.ts";
 
@@ -58,6 +60,7 @@ function nodeAt(nodes: readonly NodeInfo[], packed: bigint, by: Answerer): NodeI
 
 const ALIVE = 1;
 const DEAD = 2;
+const NODE = struct({ status: [1, i32], address: [2, address] });
 
 const listNodes = adminMessage({
   name: "RPC_CM_LIST_NODES",
@@ -65,8 +68,14 @@ const listNodes = adminMessage({
   request: struct({ status: [1, i32] }),
   response: struct({
     err: [1, errorName],
-    nodes: [2, list(struct({ status: [1, i32], address: [2, address] }))],
+    nodes: [2, list(NODE)],
   }),
+  writeCpp(to, { nodes }) {
+    writeTwice(to, 2, nodes, (node, hosts) => {
+      NODE.writeFields(to, node);
+      writeHostField(to, 3, node.address, hosts);
+    });
+  },
   *talk({ status: wanted }, listener) {
     const { nodes } = yield* ask(ListNodes, {});
     const rows = nodes.flatMap((node) => {
@@ -240,6 +249,23 @@ const diagnose = adminMessage({
   first: DddDiagnose,
   request: struct({ pid: [1, gpid] }),
   response: struct({ err: [1, errorName], partitions: [2, list(DDD_PARTITION)] }),
+  writeCpp(to, { partitions }) {
+    writeTwice(to, 2, partitions, ({ config, dropped, reason }, hosts) => {
+      to.field(Type.LIST, 2);
+      to.list(Type.STRUCT, dropped.length);
+      for (const member of dropped) {
+        DDD_NODE.writeFields(to, member);
+        if (hosts === "all") writeHostField(to, 8, member.node, hosts);
+        to.stop();
+      }
+      to.field(Type.STRING, 3);
+      to.text(reason);
+      to.field(Type.STRUCT, 1);
+      CONFIG.writeFields(to, config);
+      writeMemberHosts(to, config, hosts);
+      to.stop();
+    });
+  },
   *talk({ pid: { tableId, index } }, listener) {
     const { partitions } = yield* ask(DddDiagnose, { tableId: Math.max(0, tableId) });
     const { nodes } = yield* ask(ListNodes, {});
@@ -256,11 +282,9 @@ function lostPartition(
   by: Answerer,
 ): Of<typeof DDD_PARTITION> {
   const ports = portsOf(nodes);
-  const shown = configOf(config, ports, by);
   const hint = choice === "" ? "" : `; ${choice} has the most, and lacks ${lost} decrees`;
   return {
-    // Any other server that could be guessed is among the others.
-    config: config.primary === NO_NODE ? { ...shown, primary: NO_NODE_PACKED } : shown,
+    config: configOf(config, ports, by, true),
     reason: reason + hint,
     dropped: members.map(({ node, alive, collected, report }) => ({
       node: by.packed(shardAddress(node, ports.get(node) ?? [], config.partition)),

@@ -124,6 +124,14 @@ Deno.test("Routing: C++ clients find servers by address, newer ones by host_port
   assert.equal(newer.at, newer.end);
 });
 
+Deno.test("Routing: the C++ shell sees that a partition has no primary", () => {
+  const lost = { primary: "", secondaries: ["n2:1"], lastDrops: ["n1:1"] };
+  const response = exchange(answering(lost), QUERY!, "0b000100000001740f0002080000000000", true);
+  const [partition] = NEWER_ANSWER.read(new ThriftReader(response)).partitions;
+  assert.deepEqual([partition!.primary, partition!.hostPrimary], [0n, ""]);
+  assert.deepEqual(partition!.hostSecondaries, ["10.0.0.2:5"]);
+});
+
 Deno.test("Routing: addresses name the port of the shard that serves a partition", () => {
   const config = { primary: "n1:1", secondaries: ["n2:1"], lastDrops: ["n3:1"] };
   const { partitions } = query(answering(config, config), "temp");

@@ -4,6 +4,10 @@ import assert from "node:assert/strict";
 import { Err } from "../../../../src/base/errors.ts";
 import { CLUSTER_MESSAGES } from "../../../../src/thrift/admin/cluster.ts";
 import { Recover } from "../../../../src/schema/messages/operator_rpc.ts";
+import { ThriftReader, Type } from "../../../../src/thrift/binary.ts";
+import { address, errorName, hostPort, list, struct } from "../../../../src/thrift/fields.ts";
+import { CONFIG_FIELDS } from "../../../../src/thrift/routing.ts";
+import { SHAPES } from "../admin_shapes.ts";
 import { World } from "../../meta/world.ts";
 import { type Ask, askWorld, call, exchange, packedOf } from "../exchange.ts";
 
@@ -135,6 +139,53 @@ Deno.test("Administration: a partition that no server can lead is told, with the
   assert.deepEqual(dropped.map((one) => one.is_alive), [false]);
   assert.notEqual(reason, "");
   assert.deepEqual(diagnose(1).partitions.map((one) => one.config.pid.index), [1]);
+});
+
+/** The response to a request that the C++ shell of Apache Pegasus 2.6 sent. */
+function askAsShell(w: World, name: keyof typeof SHAPES, request: string) {
+  const message = CLUSTER_MESSAGES.find((one) => one.name === name)!;
+  const response = exchange(askWorld(w), message, request, true);
+  // A shell up to 2.5.0 stops at the first host_port, and must have read everything by then.
+  const old = new ThriftReader(response);
+  const plain = new ThriftReader(exchange(askWorld(w), message, request));
+  assert.deepEqual(SHAPES[name][1].read(old), SHAPES[name][1].read(plain));
+  assert.equal(old.u8(), Type.STOP);
+  return new ThriftReader(response);
+}
+
+Deno.test("Administration: the C++ shell gets nodes under the same host_port as in routes", () => {
+  const response = askAsShell(new World(2), "RPC_CM_LIST_NODES", "0800010000000000");
+  const node = struct({ address: [2, address], host: [3, hostPort] });
+  const { nodes } = struct({ err: [1, errorName], nodes: [2, list(node)] }).read(response);
+  assert.deepEqual(nodes.map(({ host }) => host), [`10.0.0.1:${PORT}`, `10.0.0.2:${PORT}`]);
+  assert.equal(response.at, response.end);
+});
+
+Deno.test("Administration: the C++ shell gets the host_port of each member of a lost partition", () => {
+  const w = new World(1);
+  w.table("t", 2, 1);
+  w.node("n1:1").up = false;
+  w.run(20_000);
+  const response = askAsShell(w, "RPC_CM_DDD_DIAGNOSE", "0c0001ffffffffffffffff00");
+  const config = struct({
+    ...CONFIG_FIELDS,
+    hostPrimary: [9, hostPort],
+    hostSecondaries: [10, list(hostPort)],
+    hostLastDrops: [11, list(hostPort)],
+  });
+  const dropped = list(struct({ node: [1, address], host: [8, hostPort] }));
+  const lost = struct({ config: [1, config], dropped: [2, dropped] });
+  const { partitions } = struct({ err: [1, errorName], partitions: [2, list(lost)] }).read(
+    response,
+  );
+  const host = `10.0.0.1:${PORT}`;
+  assert.deepEqual(
+    partitions.map((
+      one,
+    ) => [one.config.hostPrimary, one.config.hostLastDrops, one.dropped[0]!.host]),
+    [["", [host], host], ["", [host], host]],
+  );
+  assert.equal(response.at, response.end);
 });
 
 Deno.test("Administration: a recovery asks the servers that were named", () => {
