@@ -193,6 +193,7 @@ Deno.test("readBenchFlags() knows workloads by YCSB's names and refuses what can
       [["--against", "pegasus", "--against-address", "127.0.0.1:34601"], /needs another table/],
       [["--against", "pegasus", "--against-address", "here"], /HOST:PORT.*got "here"/],
       [["--against", "redis", "--against-table", "t"], /"--against-table" needs/],
+      [["--protocol", "thrift", "--workload", "transfer"], /over Thrift/],
       [["--against-records", "5"], /"--against-records" needs/],
       [["--memory", "100", "--skip-load"], /"--memory" cannot go with/],
       [["--compare", "a.json"], /"--compare": expected two files.*got "a.json"/],

@@ -108,6 +108,36 @@ Deno.test("The benchmark compares two tables with different records in turns", a
   });
 });
 
+Deno.test("The benchmark runs every kind of operation over Thrift", async () => {
+  await withCluster({ replicas: 3, settings: { thrift: true } }, async (cluster) => {
+    const client = openCluster({ meta: cluster.metas, timeoutMs: 20_000 });
+    try {
+      const common = ["--meta", cluster.metas.join(","), "--protocol", "thrift", "--json"];
+      const sizes = [
+        "--partitions",
+        "2",
+        "--records",
+        "200",
+        "--operations",
+        "50",
+        "--warm-up",
+        "0",
+      ];
+      for (const workload of ["f", "e", "multi", "incr", "del"]) {
+        const run = bench(...common, ...sizes, "--table", workload, "--workload", workload);
+        const { code, stdout, stderr } = await run.output();
+        assert.equal(code, 0, new TextDecoder().decode(stderr));
+        const { target, operations, misses } = JSON.parse(new TextDecoder().decode(stdout));
+        assert.deepEqual([target, operations, misses], ["thrift", 50, 0], workload);
+      }
+      assert.equal((await client.table("f").get("user199", "r00000"))?.length, 100);
+      assert.equal((await client.table("multi").multiGet("user1", {})).rows.length, 100);
+    } finally {
+      await client.close();
+    }
+  });
+});
+
 /** Resolves when a benchmark has begun to insert: the table and its first row are there. */
 async function firstRow(client: Cluster, table: string): Promise<void> {
   for (;;) {

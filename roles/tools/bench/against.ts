@@ -53,7 +53,7 @@ async function openOther(
   if (typeof place === "string") throw new Error(place);
   const target = await unlessStopped(openPegasus(place, options, layout), signal);
   const at = options.againstAddress === "" ? "" : ` at ${options.againstAddress}`;
-  const description = `pegasus${at}, table "${place.table}"`;
+  const description = `${target.name}${at}, table "${place.table}"`;
   return { target, description, isEmpty: false, pids: [], close: () => target.close() };
 }
 

@@ -31,6 +31,10 @@ const WARM_UP_MAX = 50_000;
 export const FLAGS = {
   ...SECURITY_FLAGS,
   meta: META,
+  protocol: choice(["native", "thrift"], {
+    default: "native",
+    doc: "Client protocol, also for --against pegasus; thrift can also measure Apache Pegasus",
+  }),
   workload: text({ default: "mixed", doc: `One of ${Object.keys(WORKLOADS).join(", ")}` }),
   table: text({ default: "temp", doc: "Table to use; created if it does not exist" }),
   partitions: int({
@@ -198,6 +202,9 @@ export function readBenchFlags(args: readonly string[]): BenchRequest {
   }
   if (workload?.mix.incr !== undefined && options.against === "etcd") {
     problems.push('Workload "incr" cannot run on etcd: it has no increment');
+  }
+  if (options.protocol === "thrift" && workload?.mix.transfer !== undefined) {
+    problems.push('Workload "transfer" cannot run over Thrift, which has no transactions');
   }
   if (options.compare !== "" && comparedFiles(options.compare) === undefined) {
     problems.push(

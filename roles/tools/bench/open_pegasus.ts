@@ -6,6 +6,8 @@ import type { BenchOptions } from "./flags.ts";
 import type { TablePlace } from "./other_table.ts";
 import { PegasusTarget } from "./pegasus_target.ts";
 import type { RowLayout } from "./row_layout.ts";
+import { ThriftTarget } from "./thrift_target.ts";
+import type { Target } from "./workload.ts";
 
 /** @param meta @default that of the options @throws {StoreError} If the cluster does not answer */
 export async function connect(options: BenchOptions, meta = options.meta): Promise<Cluster> {
@@ -18,7 +20,10 @@ export async function openPegasus(
   { meta, table }: TablePlace,
   options: BenchOptions,
   layout: RowLayout,
-): Promise<PegasusTarget> {
+): Promise<Target> {
+  if (options.protocol === "thrift") {
+    return await ThriftTarget.open({ meta, table }, options.partitions, layout);
+  }
   const cluster = await connect(options, meta);
   try {
     await ensureTable(cluster, table, options.partitions);
