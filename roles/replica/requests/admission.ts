@@ -1,7 +1,8 @@
-// The door of a shard for client requests: finds the replica, turns away what the table, the lease or the
-// replica's role forbid, and makes requests above the table's limits wait. It decides nothing about replication.
-// Every request meets the same checks in the same order: replica, rights, what the table denies, role and lease, whether
-// the key belongs here, throttle, overload (load_shedder.ts). A request that has waited starts only before its deadline.
+// The request pipeline of a shard: admit, evaluate, load what is missing, and admit again (pending_request.ts). Admission
+// finds the replica, refuses what the table, the lease or the replica's role forbid, and delays requests above the table's
+// rate limits. It decides nothing about replication. Every request meets the same checks in the same order: replica,
+// permissions, what the table denies, role and lease, ownership of the key, locks, rate limit, overload (load_shedder.ts).
+// A request that has waited starts only before its deadline.
 // Invariants: a linearizable read passes the lease at the moment it is served (§8); a request that waited is
 // checked again in full, only not throttled twice. docs/operate/tables.md, "Rate limits", "Follower reads".
 
@@ -10,6 +11,8 @@ import { Err, TABLE_LIMIT_REACHED } from "../../../src/base/errors.ts";
 import { type PartitionId, partitionId, tableOf } from "../../../src/base/ids.ts";
 import type { ReplicaMachine, WriteRequest } from "../../../src/replication/io.ts";
 import type { IncomingCall } from "../../../src/rpc/contract.ts";
+import { withReply } from "../../../src/rpc/with_reply.ts";
+import type { Logger } from "../../../src/observe/logger.ts";
 import { specOf } from "../../../storage/rows/ops.ts";
 import type { WriteOp } from "../../../storage/rows/write_op.ts";
 import type { Principal } from "../../../src/schema/access.ts";
@@ -19,9 +22,11 @@ import type { LeaseGate } from "../link/control_link.ts";
 import { DelayLine } from "./delay_line.ts";
 import { LoadShedder, type Reason, SHED_DETAILS } from "./load_shedder.ts";
 import { LockWaits } from "./lock_waits.ts";
+import { type MissingRows, PendingRequest } from "./pending_request.ts";
+import { RangeQueue } from "./range_queue.ts";
 import type { RequestTraces } from "./request_traces.ts";
 import { StaleRoutes } from "./stale_routes.ts";
-import { fetchForWrite } from "../driver/cold_rows.ts";
+import { fetchCold } from "../driver/cold_rows.ts";
 import type { ReplicaDriver } from "../driver/replica_driver.ts";
 import type { WriteCall } from "../driver/write_calls.ts";
 import type { PartitionGuard } from "../driver/partition_guard.ts";
@@ -56,6 +61,8 @@ export interface ReadNeeds<Q> {
   readonly rpc: { readonly rights: number };
   /** It is about rows of one key, and any replica that has them may answer. @default false */
   readonly followsKey?: boolean;
+  /** The rows that it looks up one by one, which are loaded before it is evaluated. @default none are known */
+  readonly keys?: (request: Q) => readonly Uint8Array[];
   /** Whether its key belongs to the partition. */
   readonly owns: (
     guard: PartitionGuard,
@@ -68,6 +75,8 @@ export interface ReadNeeds<Q> {
 /** What admission needs of its shard. */
 export interface AdmissionHost {
   readonly clock: Clock;
+  readonly logger: Logger;
+  readonly endOfTurn?: ((work: () => void) => void) | undefined;
   readonly lease: LeaseGate;
   readonly drivers: ReadonlyMap<PartitionId, ReplicaDriver>;
   /** Who serves a partition that its parent has not brought forth yet. */
@@ -86,18 +95,6 @@ export interface AdmissionHost {
   readonly traces?: Pick<RequestTraces, "isOn" | "failed"> | undefined;
 }
 
-/** A write on its way through admission, and the stages that it has passed. */
-interface PendingWrite {
-  partition: PartitionId;
-  readonly request: WriteRequest<WriteOp>;
-  readonly call: WriteCall;
-  readonly rights: number;
-  /** It has been charged to the table's rate limits. */
-  isCharged: boolean;
-  /** The rows that it looks up have been fetched from the disk. */
-  isFetched: boolean;
-}
-
 /** For so long after a request for single keys the shard counts on more of them, ms. */
 const SHARED_MS = 200;
 
@@ -109,6 +106,7 @@ export class Admission {
   readonly #line: DelayLine;
   readonly #lockWaits: LockWaits;
   readonly #shedder: LoadShedder;
+  readonly #rangeLoads: RangeQueue;
   readonly #staleRoutes = new StaleRoutes();
   /** When the last write, or read of single keys, came, monotonic ms. */
   #shortAt = -Infinity;
@@ -117,6 +115,7 @@ export class Admission {
     this.#host = host;
     this.#shedder = new LoadShedder(host.queueDelayMaxMs ?? 0);
     this.#line = new DelayLine(() => host.clock.now().mono, host.flush);
+    this.#rangeLoads = new RangeQueue(() => host.clock.now().mono, host.endOfTurn);
     this.#lockWaits = new LockWaits(this.#line, host.flush, host.clock);
   }
 
@@ -146,19 +145,71 @@ export class Admission {
   }
 
   /**
-   * The replica that may answer this read now; otherwise it was answered, or waits.
-   *
-   * @param again Serves the read after a wait; `undefined` if it has waited already.
-   * @param goOn The same, also if it has.
+   * Runs a read through the pipeline. `evaluate` is called in the same turn as the checks. It responds, or starts another
+   * attempt through {@link load} or `pending.retry`.
    */
-  reader<Q extends ReadHead>(
-    head: Q,
+  read<Q extends ReadHead>(
+    request: Q,
     call: IncomingCall<never>,
+    needs: ReadNeeds<Q>,
+    evaluate: (replica: Readable, now: Now, pending: PendingRequest) => void,
+    missing?: MissingRows,
+  ): void {
+    new PendingRequest(call, (pending) => {
+      const now = this.#host.clock.now();
+      const replica = this.#admitRead(request, needs, pending, now);
+      // It was refused, or waits without holding any rows.
+      if (replica === undefined) return missing?.release();
+      if (pending.loadedFrom === undefined && needs.keys !== undefined) {
+        const fetching = fetchCold(replica.engine, () => needs.keys!(request));
+        if (fetching !== undefined) return this.retryAfter(fetching, pending);
+      }
+      evaluate(replica, now, pending);
+    }, missing).retry();
+  }
+
+  /** Starts the next attempt when rows have been fetched. */
+  retryAfter(fetching: Promise<unknown>, pending: PendingRequest): void {
+    pending.loadedFrom ??= this.#host.clock.now().mono;
+    fetching.then(() => {
+      pending.retry();
+      this.#host.flush();
+    });
+  }
+
+  /** Loads the rows that an evaluation has found missing, and starts the next attempt. Loads of ranges take turns. */
+  load(partition: PartitionId, pending: PendingRequest): void {
+    const { clock, logger, flush } = this.#host;
+    const missing = pending.missing!;
+    pending.loadedFrom ??= clock.now().mono;
+    const run = () => {
+      const engine = this.driverOf(partition)?.engine;
+      const isLate = clock.now().mono > pending.call.deadline;
+      if (engine === undefined || isLate) return void pending.fail(Err.INVALID_STATE);
+      return missing.load(engine).then((refusal) => {
+        if (refusal !== undefined) return pending.fail(refusal.code, refusal.detail);
+        pending.retry();
+        flush();
+      }, (error) => {
+        logger.warn("Read failed", { rpc: pending.call.rpc?.name ?? "", error: String(error) });
+        pending.fail(Err.INVALID_STATE);
+      });
+    };
+    if (!missing.hasRanges) return void run();
+    // The queue must not drop it at its deadline, because it has to release its rows.
+    const turn = this.#rangeLoads.take(Infinity, () => this.load(partition, pending));
+    if (turn === "full") pending.fail(Err.BUSY, "Too many range reads wait for their turn");
+    else if (turn === "run") this.#rangeLoads.hold(run);
+  }
+
+  /** The replica that may serve this read now; otherwise the read was refused, or waits. */
+  #admitRead<Q extends ReadHead>(
+    head: Q,
     { rpc, owns, followsKey }: ReadNeeds<Q>,
+    pending: PendingRequest,
     now: Now,
-    again: (() => void) | undefined,
-    goOn = again,
   ): Readable | undefined {
+    const { call } = pending;
     const driver = this.find(head.partition, call, rpc.rights);
     if (driver === undefined) return undefined;
     if (this.shedsRead(call, now)) return undefined;
@@ -178,15 +229,16 @@ export class Admission {
         ? this.#heirOf(head.partition, call, now, (one) => owns(one, head, now.mono, call))
         : undefined;
       if (heir === undefined) return void call.fail(Err.PARENT_PARTITION_MISUSED);
-      return this.reader({ ...head, partition: heir }, call, { rpc, owns }, now, again, goOn);
+      return this.#admitRead({ ...head, partition: heir }, { rpc, owns }, pending, now);
     }
     const mayWait = head.stale === false && driver.mayHideRows(now.wall);
-    if (mayWait && this.#lockWaits.holdsRead(driver, head, call, now, goOn)) return undefined;
-    if (again !== undefined) {
+    if (mayWait && this.#lockWaits.holdsRead(driver, head, pending, now)) return undefined;
+    if (!pending.isCharged) {
+      pending.isCharged = true;
       const verdict = guard.admitRead(head.stale ?? false, now.mono);
       if (verdict !== undefined) {
         this.#host.throttled?.("read", verdict.kind);
-        this.#hold(verdict, call, now, head.partition, again);
+        this.#hold(verdict, call, now, head.partition, pending.retry);
         return undefined;
       }
     }
@@ -225,7 +277,7 @@ export class Admission {
   }
 
   /**
-   * The replica that may answer a linearizable get of a key now. `undefined`: whatever the reason is, {@link reader} finds
+   * The replica that may answer a linearizable get of a key now. `undefined`: whatever the reason is, {@link read} finds
    * the words for it.
    */
   serving(
@@ -271,29 +323,47 @@ export class Admission {
   }
 
   /**
-   * Takes a checked write for a partition, or answers it.
+   * Runs a write through the pipeline. The replication core evaluates it when it forms a mutation.
    *
-   * @param isResumed It was admitted before, and comes back with the rows that its evaluation needed.
+   * @param missing Where its evaluation notes the rows that it lacks. The core then refuses it with TRY_AGAIN.
    */
   write(
     partition: PartitionId,
     request: WriteRequest<WriteOp>,
     call: WriteCall,
     rights: number,
-    isResumed = false,
+    missing?: MissingRows,
   ): void {
-    this.#advance({ partition, request, call, rights, isCharged: isResumed, isFetched: isResumed });
+    const attempt = () => this.#admitWrite(partition, request, rights, pending);
+    const pending: PendingRequest = new PendingRequest(refusable(call), attempt, missing);
+    if (missing !== undefined) {
+      const token: WriteCall = withReply(call, {
+        reply: (response) => {
+          missing.release();
+          call.reply(response);
+        },
+        fail: (code, detail) =>
+          code === Err.TRY_AGAIN && !missing.isEmpty
+            ? this.load(partition, pending)
+            : pending.fail(code, detail),
+      });
+      request = { ...request, token };
+    }
+    attempt();
   }
 
-  /** Runs all checks of a write. After any wait it comes here again, because everything may have changed meanwhile. */
-  #advance(write: PendingWrite): void {
-    const { partition, request, call, rights } = write;
-    const refuse = refusable(call);
-    const driver = this.find(partition, refuse, rights);
+  #admitWrite(
+    partition: PartitionId,
+    request: WriteRequest<WriteOp>,
+    rights: number,
+    pending: PendingRequest,
+  ): void {
+    const call = request.token as IncomingCall<never>;
+    const driver = this.find(partition, call, rights);
     if (driver === undefined) return;
     const { guard } = driver;
     const denied = guard.denies("write");
-    if (denied !== undefined) return void deny(denied, refuse);
+    if (denied !== undefined) return void deny(denied, call);
     const now = this.#host.clock.now();
     this.#shortAt = now.mono;
     if (!this.#host.lease.heldAt(now) || this.#host.isStopping()) {
@@ -305,12 +375,11 @@ export class Admission {
         ? call.fail(Err.INVALID_STATE, `The table is being handed over to ${names.join(" and ")}`)
         : call.fail(Err.WRONG_CLUSTER, copyText(names));
     }
-    if (this.#hasOldName(partition, guard, refuse, now)) return;
+    if (this.#hasOldName(partition, guard, call, now)) return;
     if (!guard.ownsWrite(request.op)) {
-      const heir = this.#heirOf(partition, refuse, now, (one) => one.ownsWrite(request.op));
+      const heir = this.#heirOf(partition, call, now, (one) => one.ownsWrite(request.op));
       if (heir === undefined) return call.fail(Err.PARENT_PARTITION_MISUSED);
-      write.partition = heir;
-      return this.#advance(write);
+      return this.#admitWrite(heir, request, rights, pending);
     }
     if (guard.envs.isSlotted && specOf(request.op).creates(request.op).some(isHidden)) {
       return call.fail(Err.INVALID_ARGUMENT, HIDDEN_KEY);
@@ -319,25 +388,23 @@ export class Admission {
       const { locks } = driver;
       const isFree = () => !specOf(request.op).isBlocked(request.op, locks);
       if (!isFree()) {
-        return this.#lockWaits.add(driver, refuse, now.mono, isFree, () => this.#advance(write));
+        return this.#lockWaits.add(driver, call, now.mono, isFree, pending.retry);
       }
     }
-    if (!write.isCharged) {
-      write.isCharged = true;
+    if (!pending.isCharged) {
+      pending.isCharged = true;
       const verdict = guard.admitWrite(request.bytes, now.mono);
       if (verdict !== undefined) {
         this.#host.throttled?.("write", verdict.kind);
-        return this.#hold(verdict, refuse, now, partition, () => this.#advance(write));
+        return this.#hold(verdict, call, now, partition, pending.retry);
       }
     }
-    if (this.#shedsWrite(driver, request, refuse, now.mono)) return;
-    const fetching = write.isFetched ? undefined : fetchForWrite(driver, request.op);
-    if (fetching !== undefined) {
-      write.isFetched = true;
-      return void fetching.then(() => {
-        this.#advance(write);
-        this.#host.flush();
-      });
+    if (this.#shedsWrite(driver, request, call, now.mono)) return;
+    const { engine, versions } = driver;
+    if (pending.loadedFrom === undefined && engine !== undefined) {
+      const readsOld = versions?.isPlain === false || guard.envs.changes.keepsOld;
+      const fetching = fetchCold(engine, () => specOf(request.op).reads(request.op, readsOld));
+      if (fetching !== undefined) return this.retryAfter(fetching, pending);
     }
     if (this.#host.traces?.isOn === true) call.subject = request.op;
     driver.deliver({ kind: "write", request });
@@ -354,11 +421,6 @@ export class Admission {
   /** The replica of a partition; of one that its parent has not brought forth yet, the parent's. */
   driverOf(partition: PartitionId): ReplicaDriver | undefined {
     return this.#host.drivers.get(partition) ?? this.#host.parentOf(partition);
-  }
-
-  /** The rows of a partition, for a request that was let in; `undefined` while they are replaced, or have left. */
-  engineOf(partition: PartitionId): Engine | undefined {
-    return this.driverOf(partition)?.engine;
   }
 
   /** Forms mutations of what was written outside of a batch of input. */

@@ -25,6 +25,7 @@ import type { ResponseOf } from "../../../src/schema/messages/rpc.ts";
 import { isExpired, secondsSince2016, userDataOf } from "../../../src/schema/value_format.ts";
 import type { Engine } from "../../../storage/engine/engine.ts";
 import { type Admission, refusable, type Served } from "./admission.ts";
+import { PendingRequest } from "./pending_request.ts";
 import type { ReadWatch } from "./read_watch.ts";
 import type { RequestTraces } from "./request_traces.ts";
 
@@ -65,11 +66,11 @@ class GetsDesk {
     this.#host = host;
   }
 
-  /** @param fetchedFrom Rows were on the disk only, and were fetched from this moment on, monotonic ms. */
+  /** @param pending Absent in the first attempt, which is the only one as a rule. */
   serve(
     gets: Uint8Array,
     call: IncomingCall<ResponseOf<typeof Gets>>,
-    fetchedFrom?: number,
+    pending?: PendingRequest,
   ): void {
     const { admission, clock, observer } = this.#host;
     const now = clock.now();
@@ -106,7 +107,7 @@ class GetsDesk {
         continue;
       }
       const { engine } = replica;
-      if (fetchedFrom === undefined && engine.isCold?.(key) === true) {
+      if (pending === undefined && engine.isCold?.(key) === true) {
         const keys = cold.get(engine);
         if (keys === undefined) cold.set(engine, [key]);
         else keys.push(key);
@@ -119,17 +120,18 @@ class GetsDesk {
       if (observer?.seesKeys === true) seen.push([partition, key]);
     }
     if (at !== gets.length) return call.fail(Err.INVALID_ARGUMENT, "The gets are cut off");
-    if (cold.size > 0) return this.#fetch(cold, gets, call, now.mono);
+    if (cold.size > 0) return this.#fetch(cold, gets, call);
     for (const [partition, key] of seen) observer!.sawRead(Get, partition, key);
     call.reply({ answers: this.#out.subarray(0, this.#used) });
     const end = clock.now().mono;
+    const start = pending?.loadedFrom ?? now.mono;
     const { traces } = this.#host;
     if (traces?.isOn === true && count > 0) {
       this.#first.gets = gets;
-      traces.read(refusable(call), this.#first, undefined, fetchedFrom ?? now.mono, end, count);
+      traces.read(refusable(call), this.#first, undefined, start, end, count);
       this.#first.gets = EMPTY;
     }
-    this.#tell(replicas, end, fetchedFrom ?? now.mono, slowMs);
+    this.#tell(replicas, end, start, slowMs);
   }
 
   /** Serves the message anew when its rows are in memory. */
@@ -137,12 +139,12 @@ class GetsDesk {
     cold: ReadonlyMap<Engine, readonly Uint8Array[]>,
     gets: Uint8Array,
     call: IncomingCall<ResponseOf<typeof Gets>>,
-    now: number,
   ): void {
     // The bytes of a message are the socket's again when its turn is over.
     const kept = new Uint8Array(gets);
     const fetching = Array.from(cold, ([engine, keys]) => engine.fetch!(keys));
-    Promise.all(fetching).then(() => this.serve(kept, call, now));
+    const pending = new PendingRequest(refusable(call), (next) => this.serve(kept, call, next));
+    this.#host.admission.retryAfter(Promise.all(fetching), pending);
   }
 
   /** They left together, so each took as long as all. */

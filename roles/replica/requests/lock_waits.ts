@@ -10,6 +10,7 @@ import { encodeKey } from "../../../src/schema/key_format.ts";
 import type { ReplicaDriver } from "../driver/replica_driver.ts";
 import { spansHashKeys } from "../driver/scans.ts";
 import type { DelayLine } from "./delay_line.ts";
+import type { PendingRequest } from "./pending_request.ts";
 
 const WAIT_MS = 1000;
 const LOCKED =
@@ -37,8 +38,6 @@ export class LockWaits {
   readonly #line: DelayLine;
   readonly #flush: () => void;
   readonly #clock: Clock;
-  /** Scans that have waited for the transactions that were open when they arrived. */
-  readonly #haveWaited = new WeakSet<object>();
   readonly #waiting = new Map<
     ReplicaDriver,
     { all: Waiting[]; readonly follow: () => void }
@@ -51,24 +50,14 @@ export class LockWaits {
     this.#clock = clock;
   }
 
-  /**
-   * Whether a linearizable read cannot be served now. In that case it has been queued or refused.
-   *
-   * @param goOn Admits the read again; `undefined` = it cannot wait.
-   */
-  holdsRead(
-    driver: ReplicaDriver,
-    request: ReadKeys,
-    call: IncomingCall<never>,
-    now: Now,
-    goOn: (() => void) | undefined,
-  ): boolean {
+  /** Whether a linearizable read cannot be served now. In that case it has been queued or refused. */
+  holdsRead(driver: ReplicaDriver, request: ReadKeys, pending: PendingRequest, now: Now): boolean {
     const { hashKey, key, keys = key && [key] } = request;
     const known = hashKey === undefined ? keys : [encodeKey(hashKey, EMPTY)];
-    if (known === undefined) return this.#holdsScan(driver, request, call, now, goOn);
+    if (known === undefined) return this.#holdsScan(driver, request, pending, now);
     const isHidden = (wallMs: number) => known.some((one) => driver.hidesRow(one, wallMs));
     if (!isHidden(now.wall)) return false;
-    this.#addRead(driver, call, now, isHidden, goOn);
+    this.#addRead(driver, pending, now, isHidden);
     return true;
   }
 
@@ -80,13 +69,12 @@ export class LockWaits {
   #holdsScan(
     driver: ReplicaDriver,
     { startKey: from = EMPTY, stopKey: to = EMPTY }: ReadKeys,
-    call: IncomingCall<never>,
+    pending: PendingRequest,
     now: Now,
-    goOn: (() => void) | undefined,
   ): boolean {
     const { locks, expiringRows, appliedUs: arrivalUs } = driver;
     const isWide = spansHashKeys(from, to);
-    const hasWaited = this.#haveWaited.has(call);
+    const hasWaited = pending.hasWaitedForLocks;
     const lockedUntilUs = !hasWaited ? arrivalUs : isWide ? Infinity : -1;
     const isHidden = (wallMs: number) => {
       const { appliedUs } = driver;
@@ -95,26 +83,21 @@ export class LockWaits {
       return open.some(({ sinceUs }) => sinceUs <= lockedUntilUs);
     };
     if (!isHidden(now.wall)) return false;
-    this.#haveWaited.add(call);
+    pending.hasWaitedForLocks = true;
     const release = hasWaited && isWide ? locks?.reserve({ from, to }) : undefined;
-    this.#addRead(driver, call, now, isHidden, goOn, release);
+    this.#addRead(driver, pending, now, isHidden, release);
     return true;
   }
 
   #addRead(
     driver: ReplicaDriver,
-    call: IncomingCall<never>,
+    { call, retry }: PendingRequest,
     now: Now,
     isHidden: (wallMs: number) => boolean,
-    goOn: (() => void) | undefined,
     onEnd?: () => void,
   ): void {
-    if (goOn === undefined) {
-      onEnd?.();
-      return call.fail(Err.BUSY, LOCKED);
-    }
     const isFree = () => !driver.core.readable || !isHidden(this.#clock.now().wall);
-    this.add(driver, call, now.mono, isFree, goOn, onEnd);
+    this.add(driver, call, now.mono, isFree, retry, onEnd);
   }
 
   /**

@@ -24,7 +24,6 @@ import type { RowBlock } from "../../../src/schema/codec/row_block.ts";
 import type { Rpc } from "../../../src/schema/messages/rpc.ts";
 import { encodeKey } from "../../../src/schema/key_format.ts";
 import { secondsSince2016 } from "../../../src/schema/value_format.ts";
-import { fetchCold } from "../driver/cold_rows.ts";
 import { type Caller, CallerLeft } from "../driver/long_work.ts";
 import { POINTS_AT_ONCE } from "../driver/point_reads.ts";
 import {
@@ -35,6 +34,7 @@ import {
   refusable,
   userOf,
 } from "./admission.ts";
+import type { PendingRequest } from "./pending_request.ts";
 import { RangeQueue } from "./range_queue.ts";
 import { type ReadSizeMarks, ReadWatch } from "./read_watch.ts";
 import type { RequestTraces } from "./request_traces.ts";
@@ -65,8 +65,6 @@ interface ReadKind<Q, A> extends ReadNeeds<Q> {
   readonly rpc: Rpc<Q, A>;
   /** Whether it goes over many rows, and so takes turns. @default never */
   readonly isLong?: (request: Q) => boolean;
-  /** Of the rows that it looks up one by one. @default it goes over ranges */
-  readonly keys?: (request: Q) => readonly Uint8Array[];
   /** It may go over any number of rows, and takes turns with its like only. @default false */
   readonly isUnbounded?: boolean;
   readonly read: (
@@ -101,7 +99,7 @@ const BATCH_GET_MARKS: ReadSizeMarks = { bytes: 4 * 1024 * 1024, rows: 2000 };
 export function registerReads(server: RpcServer, host: ReadHost): ReadWatch {
   const desk = new ReadDesk(host);
   const handle: Handle = (kind) =>
-    server.handle(kind.rpc, (request, call) => desk.serve(kind, request, call, false));
+    server.handle(kind.rpc, (request, call) => desk.serve(kind, request, call));
   registerPoints(handle);
   registerRanges(handle);
   registerClear(server, host);
@@ -127,36 +125,29 @@ class ReadDesk {
     this.#unboundedTurns = new RangeQueue(now, host.endOfTurn);
   }
 
-  /**
-   * @param waited It was throttled, or waited for its turn, and is checked again.
-   * @param fetchedFrom Its rows were on the disk only, and were fetched from this moment on, monotonic ms.
-   */
   serve<Q extends ReadHead, A extends object>(
     kind: ReadKind<Q, A>,
     request: Q,
     call: IncomingCall<A>,
-    waited: boolean,
-    fetchedFrom?: number,
   ): void {
-    const now = this.#host.clock.now();
-    const again = () => this.serve(kind, request, call, true, fetchedFrom);
-    const next = waited ? undefined : again;
-    const replica = this.#host.admission.reader(
+    this.#host.admission.read(
       request,
       refusable(call),
       kind,
-      now,
-      next,
-      again,
+      (replica, now, pending) => this.#evaluate(kind, request, call, replica, now, pending),
     );
-    if (replica === undefined) return;
-    if (fetchedFrom === undefined && kind.keys !== undefined) {
-      const fetching = fetchCold(replica.engine, () => kind.keys!(request));
-      if (fetching !== undefined) {
-        return void fetching.then(() => this.serve(kind, request, call, true, now.mono));
-      }
-    }
-    const read = () => this.#read(kind, request, call, replica, now, fetchedFrom ?? now.mono);
+  }
+
+  #evaluate<Q extends ReadHead, A extends object>(
+    kind: ReadKind<Q, A>,
+    request: Q,
+    call: IncomingCall<A>,
+    replica: Readable,
+    now: Now,
+    pending: PendingRequest,
+  ): void {
+    const read = () =>
+      this.#read(kind, request, call, replica, now, pending.loadedFrom ?? now.mono);
     if (kind.isLong?.(request) !== true) return void read();
     const turns = kind.isUnbounded === true ? this.#unboundedTurns : this.#turns;
     // A scan that is under way is not refused: its progress would be lost, and it waits for each response anyway.
@@ -170,7 +161,7 @@ class ReadDesk {
       const cause = "its turn among other range reads";
       traces?.failed(refusable(call), request.partition, clock.now().mono, Err.TIMEOUT, cause);
     };
-    const turn = turns.take(call.deadline, again, late);
+    const turn = turns.take(call.deadline, pending.retry, late);
     if (turn === "full") return call.fail(Err.BUSY, "Too many range reads wait for their turn");
     if (turn === "run") turns.hold(read);
   }

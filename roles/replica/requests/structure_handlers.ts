@@ -1,18 +1,15 @@
 // Commands on data structures at the border of a replica server. A read is evaluated like a get, in one turn behind the
 // lease check; a write is evaluated when it becomes part of a mutation. Either may find out that it needs ranges which are
-// not in memory (storage/engine/kept_ranges.ts), or members that are on the disk only (cold_rows.ts): they are read, and the
+// not in memory (storage/engine/kept_ranges.ts), or members that are on the disk only (pending_request.ts): they are read, and the
 // command begins again, checked in full. Semantics:
 // docs/internals/redis-format.md.
 
-import { latin } from "../../../src/base/bytes.ts";
 import type { Clock, Now } from "../../../src/base/clock.ts";
 import { Err } from "../../../src/base/errors.ts";
-import type { PartitionId } from "../../../src/base/ids.ts";
 import type { Logger } from "../../../src/observe/logger.ts";
 import { RowsMissing } from "../../../src/replication/io.ts";
 import type { StructureOp } from "../../../storage/rows/write_op.ts";
 import type { Handler, IncomingCall, RpcServer } from "../../../src/rpc/contract.ts";
-import { withReply } from "../../../src/rpc/with_reply.ts";
 import { isHeadKey, isUserKey } from "../../../src/schema/key_format.ts";
 import type { RequestOf, ResponseOf } from "../../../src/schema/messages/rpc.ts";
 import {
@@ -37,32 +34,33 @@ import type { CommandCall, Evaluate } from "../../../src/redis/evaluator/command
 import { decodeHead } from "../../../src/redis/evaluator/heads.ts";
 import type { Reply } from "../../../src/redis/evaluator/reply.ts";
 import { KeptTexts } from "../../../src/redis/evaluator/scripts/texts.ts";
-import type { Engine, WantedRows } from "../../../storage/engine/engine.ts";
+import type { Engine } from "../../../storage/engine/engine.ts";
 import {
-  type Draw,
   encodeAnswers,
   type SceneRows,
   StructureScene,
   TooMuchWork,
 } from "../../../storage/rows/structure_scene.ts";
-import { fetchCold } from "../driver/cold_rows.ts";
 import type { WriteCall } from "../driver/write_calls.ts";
-import { type Admission, type ReadNeeds, refusable, type Served, userOf } from "./admission.ts";
-import { RangeQueue } from "./range_queue.ts";
+import {
+  type Admission,
+  type Readable,
+  type ReadNeeds,
+  refusable,
+  type Served,
+  userOf,
+} from "./admission.ts";
+import { MissingRows } from "./pending_request.ts";
 import type { RequestTraces } from "./request_traces.ts";
 
 /** Estimated bytes that a write costs beyond its keys and arguments. */
 const WRITE_OVERHEAD_BYTES = 64;
-/** Rows that one request may hold in memory. */
-const HELD_BYTES_MAX = 64 * 1024 * 1024;
 
 /** What the handlers need of their shard. */
 export interface StructureHost {
   readonly clock: Clock;
   readonly logger: Logger;
   readonly admission: Admission;
-  /** Runs work at the end of the turn of the event loop; absent where that takes too long. */
-  readonly endOfTurn?: ((work: () => void) => void) | undefined;
   readonly traces?: RequestTraces | undefined;
 }
 
@@ -74,6 +72,7 @@ type WaitCall = IncomingCall<ResponseOf<typeof StructureWait>>;
 
 const READ_NEEDS: ReadNeeds<Omit<ReadRequest, "commands" | "tracksAbsence">> = {
   rpc: StructureRead,
+  keys: ({ keys }) => keys,
   owns: (guard, { keys }) => keys.every((key) => guard.ownsKey(key)),
 };
 
@@ -110,13 +109,13 @@ export function registerStructures(server: RpcServer, host: StructureHost): void
     withCommands(refusable(call), (commands) => {
       const problem = keysProblem(request) ?? readProblem(request, commands);
       if (problem !== undefined) return call.fail(Err.INVALID_ARGUMENT, problem);
-      desk.read(request, call, new RowsNeeded(commands.evaluate), false);
+      desk.read(request, call, commands.evaluate);
     });
   server.handle(StructureRead, read);
   server.handle(StructureWait, (request, call) => {
     const problem = keysProblem(request);
     if (problem !== undefined) return call.fail(Err.INVALID_ARGUMENT, problem);
-    desk.wait(request, request.commands.length === 0 ? call : reading(request, call, read), false);
+    desk.wait(request, request.commands.length === 0 ? call : reading(request, call, read));
   });
   const texts = new KeptTexts();
   server.handle(Structure, (sent, call) => {
@@ -165,133 +164,49 @@ function readProblem({ commands }: ReadRequest, { COMMANDS }: Commands): string 
   return write === undefined ? undefined : `"${write.name}" changes something: send it as a write`;
 }
 
-/** As many as are read at least. */
-const ROWS_MIN = 64;
-/** A command that asks so often does not come to an end. */
-const ROUNDS_MAX = 100;
-
-/** What evaluates a request, and the ranges that it has asked for and holds until it is answered. */
-class RowsNeeded {
-  readonly wanted: WantedRows[] = [];
-  readonly draw: Draw = {};
-  /** When a read was first looked up, monotonic ms; -1 = not yet. */
-  startedAt = -1;
-  /** Heads of keys that a read does not declare and has found locked. It waits for them as for its declared keys. */
-  readonly undeclared: Uint8Array[] = [];
-  /** Single rows that have to be fetched, and those that were: a command waits for each of them once. */
-  readonly #cold = new Map<string, Uint8Array>();
-  readonly #fetched = new Set<string>();
-  readonly #releases: (() => void)[] = [];
-  #bytes = 0;
-  #rounds = 0;
-  /** Rows that it has asked for. */
-  #rows = 0;
-
-  constructor(readonly evaluate: Evaluate) {}
-
-  /** See `mustFetch` of StructureOp. */
-  readonly mustFetch = (key: Uint8Array): boolean => {
-    const name = latin(key);
-    if (this.#fetched.has(name)) return false;
-    this.#cold.set(name, key.slice());
-    return true;
-  };
-
-  /** Whether the request waits for rows. */
-  get lacksRows(): boolean {
-    return this.wanted.length > 0 || this.#cold.size > 0;
-  }
-
-  /** Reads the single rows beside the event loop, so that they are in memory. */
-  async fetch(engine: Engine): Promise<void> {
-    const keys = [...this.#cold.values()];
-    for (const name of this.#cold.keys()) this.#fetched.add(name);
-    this.#cold.clear();
-    if (keys.length > 0) await engine.fetch?.(keys);
-  }
-
-  /** @returns Why there is no going on; `undefined` if it may begin again. @throws {EngineError} */
-  async load(engine: Engine): Promise<string | undefined> {
-    if (++this.#rounds > ROUNDS_MAX) return "What the command reads changes faster than it is read";
-    // Each time the commands begin again: a request that goes on asking for a few rows gets as many as it had before.
-    await this.fetch(engine);
-    const ahead = this.#bytes < HELD_BYTES_MAX / 4 ? this.#rows : 0;
-    for (const rows of this.wanted.splice(0)) {
-      const count = Math.max(rows.count, ahead, ROWS_MIN);
-      this.#rows += count;
-      const { bytes, release } = await engine.kept!.load({ ...rows, count });
-      this.#releases.push(release);
-      this.#bytes += bytes;
-      if (this.#bytes > HELD_BYTES_MAX) {
-        return `The command needs more than ${HELD_BYTES_MAX} bytes of rows at once`;
-      }
-    }
-    return undefined;
-  }
-
-  release(): void {
-    for (const release of this.#releases.splice(0)) release();
-  }
-}
-
 /** See the file comment. */
 class StructureDesk {
   readonly #host: StructureHost;
-  readonly #turns: RangeQueue;
   #waiting = 0;
 
   constructor(host: StructureHost) {
     this.#host = host;
-    this.#turns = new RangeQueue(() => host.clock.now().mono, host.endOfTurn);
   }
 
   read(
     request: ReadRequest,
     call: IncomingCall<ResponseOf<typeof StructureRead>>,
-    needed: RowsNeeded,
-    waited: boolean,
+    evaluate: Evaluate,
   ): void {
-    const now = this.#host.clock.now();
-    const again = () => this.read(request, call, needed, true);
-    const plain = refusable(call);
-    const next = waited ? undefined : again;
-    const { admission } = this.#host;
-    const head = needed.undeclared.length === 0
-      ? request
-      : { ...request, keys: [...request.keys, ...needed.undeclared] };
-    const replica = admission.reader(head, plain, READ_NEEDS, now, next, again);
-    // It was refused, or waits without holding anything.
-    if (replica === undefined) return needed.release();
-    if (needed.startedAt < 0) {
-      needed.startedAt = now.mono;
-      const fetching = fetchCold(replica.engine, () => request.keys);
-      if (fetching !== undefined) return void fetching.then(again);
-    }
-    try {
-      const { engine, guard } = replica;
-      const driver = request.stale ? HIDES_NOTHING : admission.driverOf(request.partition)!;
-      const answer = evaluateRead(request, { engine, guard, driver }, now, needed);
-      if (request.tracksAbsence) this.#versionAbsentKeys(request, answer.versions, now);
-      guard.readBytes.charge(answer.replies.length);
-      call.reply(answer);
-      const { clock, traces } = this.#host;
-      if (traces?.isOn === true) {
-        const { slowReadMs } = guard.envs;
-        traces.read(plain, request, slowReadMs, needed.startedAt, clock.now().mono, 1);
+    const { admission, clock, logger, traces } = this.#host;
+    const missing = new MissingRows();
+    const asks = { want: missing.want, mustFetch: missing.mustFetch, draw: {} };
+    // A key that the read does not declare is added when it is found locked, so that admission waits for it too.
+    const head = { ...request };
+    admission.read(head, refusable(call), READ_NEEDS, ({ engine, guard }, now, pending) => {
+      try {
+        const driver = request.stale ? HIDES_NOTHING : admission.driverOf(request.partition)!;
+        const scene = sceneOf(request.keys, { engine, guard, driver }, now, evaluate, asks);
+        const { result: replies } = encodeAnswers(scene.run(request.commands));
+        const versions = request.keys.map((key) => scene.versionOf(key));
+        if (request.tracksAbsence) this.#versionAbsentKeys(request, versions, now);
+        guard.readBytes.charge(replies.length);
+        call.reply({ replies, versions });
+        missing.release();
+        if (traces?.isOn !== true) return;
+        const startedAt = pending.loadedFrom ?? now.mono;
+        traces.read(pending.call, request, guard.envs.slowReadMs, startedAt, clock.now().mono, 1);
+      } catch (error) {
+        if (error instanceof KeyHidden) {
+          head.keys = [...head.keys, error.key];
+          return pending.retry();
+        }
+        if (error instanceof RowsMissing) return admission.load(request.partition, pending);
+        if (error instanceof TooMuchWork) return pending.fail(Err.INVALID_DATA, error.message);
+        logger.warn("Read failed", { rpc: StructureRead.name, error: String(error) });
+        pending.fail(Err.INVALID_STATE);
       }
-    } catch (error) {
-      if (error instanceof KeyHidden) {
-        needed.undeclared.push(error.key);
-        return again();
-      }
-      if (error instanceof RowsMissing) return this.#load(request.partition, plain, needed, again);
-      if (error instanceof TooMuchWork) call.fail(Err.INVALID_DATA, error.message);
-      else {
-        this.#host.logger.warn("Read failed", { rpc: StructureRead.name, error: String(error) });
-        call.fail(Err.INVALID_STATE);
-      }
-    }
-    needed.release();
+    }, missing);
   }
 
   /** Replaces the version 0 of absent heads with one that changes when the key is created. Only the primary can. */
@@ -305,26 +220,17 @@ class StructureDesk {
     }
   }
 
-  /**
-   * @param waited It was throttled, or waited for its rows, and is checked again.
-   * @param isFetched The rows were on the disk only.
-   */
-  wait(
-    request: WaitRequest,
-    call: WaitCall,
-    waited: boolean,
-    isFetched = false,
-  ): void {
-    const now = this.#host.clock.now();
-    const again = waited ? undefined : () => this.wait(request, call, true);
-    const replica = this.#host.admission.reader(request, refusable(call), READ_NEEDS, now, again);
-    if (replica === undefined) return;
-    const { engine, guard } = replica;
+  wait(request: WaitRequest, call: WaitCall): void {
+    this.#host.admission.read(
+      request,
+      refusable(call),
+      READ_NEEDS,
+      (replica, now) => this.#watch(request, call, replica, now),
+    );
+  }
+
+  #watch(request: WaitRequest, call: WaitCall, { engine, guard }: Readable, now: Now): void {
     const { keys, versions } = request;
-    const fetching = isFetched ? undefined : fetchCold(engine, () => keys);
-    if (fetching !== undefined) {
-      return void fetching.then(() => this.wait(request, call, true, true));
-    }
     const isThere = () =>
       keys.some((key, i) => {
         const stored = engine.get(key);
@@ -353,74 +259,15 @@ class StructureDesk {
 
   write(request: WriteRequest, call: WriteCall, evaluate: Evaluate): void {
     const { partition, session, sequence, answeredBelow, follows } = request;
-    const needed = new RowsNeeded(evaluate);
+    const missing = new MissingRows();
     const { keys, commands, watched, mayPublish } = request;
-    const want = (rows: WantedRows) => void needed.wanted.push(rows);
-    const { draw, mustFetch } = needed;
+    const { want, mustFetch } = missing;
     const asked = { keys, commands, watched, mayPublish };
-    const op: StructureOp = { kind: "structure", ...asked, evaluate, want, mustFetch, draw };
+    const op: StructureOp = { kind: "structure", ...asked, evaluate, want, mustFetch, draw: {} };
     const bytes = structureBytes(request) + WRITE_OVERHEAD_BYTES;
-    const submit = (waited: boolean) => {
-      const head = { session, sequence, answeredBelow, follows, user: userOf(call) };
-      const write = { token, op, ...head, bytes };
-      const rights = structureRights(request);
-      // The heads of its keys were fetched when it came.
-      this.#host.admission.write(partition, write, token, rights, waited);
-    };
-    const token: WriteCall = withReply(call, {
-      reply: (response) => {
-        needed.release();
-        call.reply(response);
-      },
-      fail: (code, detail) => {
-        if (code === Err.TRY_AGAIN && needed.lacksRows) {
-          return this.#load(partition, refusable(call), needed, () => {
-            submit(true);
-            this.#host.admission.flush();
-          });
-        }
-        needed.release();
-        call.fail(code, detail);
-      },
-    });
-    submit(false);
-  }
-
-  /** Reads what is wanted, in turn with others, and goes on. */
-  #load(
-    partition: PartitionId,
-    call: IncomingCall<never>,
-    needed: RowsNeeded,
-    goOn: () => void,
-  ): void {
-    const fail = (code: number, detail?: string) => {
-      needed.release();
-      call.fail(code, detail);
-    };
-    if (needed.wanted.length === 0) {
-      const engine = this.#host.admission.engineOf(partition);
-      if (engine === undefined || this.#host.clock.now().mono > call.deadline) {
-        return fail(Err.INVALID_STATE);
-      }
-      return void needed.fetch(engine).then(goOn);
-    }
-    const begin = () => this.#load(partition, call, needed, goOn);
-    // A holder of rows must hear of its end, so that it gives them back.
-    const turn = this.#turns.take(Infinity, begin);
-    if (turn === "full") return fail(Err.BUSY, "Too many range reads wait for their turn");
-    if (turn === "wait") return;
-    this.#turns.hold(() => {
-      const engine = this.#host.admission.engineOf(partition);
-      const isLate = this.#host.clock.now().mono > call.deadline;
-      if (engine?.kept === undefined || isLate) return void fail(Err.INVALID_STATE);
-      return needed.load(engine).then(
-        (problem) => problem === undefined ? goOn() : fail(Err.INVALID_DATA, problem),
-        (error) => {
-          this.#host.logger.warn("Read failed", { rpc: Structure.name, error: String(error) });
-          fail(Err.INVALID_STATE);
-        },
-      );
-    });
+    const head = { session, sequence, answeredBelow, follows, user: userOf(call) };
+    const write = { token: call, op, ...head, bytes };
+    this.#host.admission.write(partition, write, call, structureRights(request), missing);
   }
 }
 
@@ -532,17 +379,4 @@ export function repliesAtOnce(
     if (error instanceof RowsMissing || error instanceof TooMuchWork) return undefined;
     throw error;
   }
-}
-
-function evaluateRead(
-  { keys, commands }: ReadRequest,
-  replica: Served,
-  now: Now,
-  needed: RowsNeeded,
-): ResponseOf<typeof StructureRead> {
-  const want = (wanted: WantedRows) => void needed.wanted.push(wanted);
-  const { evaluate, mustFetch, draw } = needed;
-  const scene = sceneOf(keys, replica, now, evaluate, { want, mustFetch, draw });
-  const { result } = encodeAnswers(scene.run(commands));
-  return { replies: result, versions: keys.map((key) => scene.versionOf(key)) };
 }

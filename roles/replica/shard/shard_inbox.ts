@@ -179,6 +179,8 @@ export class ShardInbox implements ReplicaDriverHost {
     });
     this.#admission = new Admission({
       clock: this.clock,
+      logger: this.logger,
+      endOfTurn: options.endOfTurn,
       lease: options.lease,
       drivers: this.#drivers,
       parentOf: (child) => {
@@ -470,7 +472,7 @@ export class ShardInbox implements ReplicaDriverHost {
     const { traces } = this;
     const watch = registerReads(server, { clock, logger, admission, endOfTurn, traces });
     registerGets(server, { clock, admission, watch, observer, traces });
-    registerStructures(server, { clock, logger, admission, endOfTurn, traces });
+    registerStructures(server, { clock, logger, admission, traces });
     if (traces !== undefined) {
       registerTraces(server, traces, (partition) => this.#drivers.get(partition)?.guard);
     }

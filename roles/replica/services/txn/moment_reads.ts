@@ -1,7 +1,6 @@
 // Rows of one hash key for a read of one moment, and whether a mutation has touched the hash key since an earlier answer. Only what
 // certainly did not change counts as the same. docs/internals/transactions.md, "Snapshot reads".
 
-import type { Clock } from "../../../../src/base/clock.ts";
 import { EMPTY, equalBytes } from "../../../../src/base/bytes.ts";
 import { Err } from "../../../../src/base/errors.ts";
 import type { Decree } from "../../../../src/base/ids.ts";
@@ -29,48 +28,44 @@ const LOOKED_MAX = 1000;
 
 const NO_ROW = { expireTs: 0, version: 0 };
 
-const NEEDS: ReadNeeds<Pick<Request, "partition" | "hashKey">> = {
+const NEEDS: ReadNeeds<Pick<Request, "partition" | "hashKey" | "sortKeys">> = {
   rpc: TransactionRead,
+  keys: ({ hashKey, sortKeys }) => sortKeys.map((sortKey) => encodeKey(hashKey, sortKey)),
   owns: (guard, { hashKey }) => guard.owns(hashKey, EMPTY),
 };
 
 /** Answers a request. */
 export function readMoment(
-  host: { readonly clock: Clock; readonly admission: Admission },
+  host: { readonly admission: Admission },
   request: Request,
   call: IncomingCall<ResponseOf<typeof TransactionRead>>,
-  waited = false,
 ): void {
-  const { clock, admission } = host;
+  const { admission } = host;
   const { partition, hashKey, sortKeys, since } = request;
   if (hashKey.length === 0 || hashKey.length > HASH_KEY_BYTES_MAX) {
     return call.fail(Err.INVALID_ARGUMENT, "A transaction needs hash keys");
   }
-  const now = clock.now();
-  const again = () => readMoment(host, request, call, true);
-  const next = waited ? undefined : again;
-  const replica = admission.reader(request, refusable(call), NEEDS, now, next, again);
-  if (replica === undefined) return;
-  const { core } = admission.driverOf(partition)!;
-  const { engine } = replica;
-  const nowSeconds = secondsSince2016(now.wall);
-  try {
-    const rows = sortKeys.map((sortKey) => {
-      const stored = engine.get(encodeKey(hashKey, sortKey));
-      return stored === undefined || isExpired(stored, nowSeconds) ? undefined : stored;
-    });
-    call.reply({
-      values: rows.map((row) => row && userDataOf(row)),
-      applied: core.applied,
-      isSame: isSameSince(core, hashKey, since),
-      headers: rows.map((row) =>
-        row === undefined ? NO_ROW : { expireTs: expireTsOf(row), version: timestampUsOf(row) }
-      ),
-    });
-  } catch {
-    // A damaged replica is about to be replaced.
-    call.fail(Err.INVALID_STATE);
-  }
+  admission.read(request, refusable(call), NEEDS, ({ engine }, now) => {
+    const { core } = admission.driverOf(partition)!;
+    const nowSeconds = secondsSince2016(now.wall);
+    try {
+      const rows = sortKeys.map((sortKey) => {
+        const stored = engine.get(encodeKey(hashKey, sortKey));
+        return stored === undefined || isExpired(stored, nowSeconds) ? undefined : stored;
+      });
+      call.reply({
+        values: rows.map((row) => row && userDataOf(row)),
+        applied: core.applied,
+        isSame: isSameSince(core, hashKey, since),
+        headers: rows.map((row) =>
+          row === undefined ? NO_ROW : { expireTs: expireTsOf(row), version: timestampUsOf(row) }
+        ),
+      });
+    } catch {
+      // A damaged replica is about to be replaced.
+      call.fail(Err.INVALID_STATE);
+    }
+  });
 }
 
 /** Whether certainly no mutation behind `since` has touched a hash key. */

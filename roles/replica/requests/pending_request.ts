@@ -1,0 +1,103 @@
+// A client request in the pipeline of its shard: admit (admission.ts), evaluate (its handler), load what is missing (here).
+// After any wait, for rows, a lock, a rate limit or a turn, the request is admitted again in full, because the role, the
+// lease, the permissions and the owner of the key may have changed. Invariant: a request waits for each row once, so rows
+// that leave memory again at once cannot hold it forever. docs/internals/storage.md, "Reads beyond memory".
+
+import { latin } from "../../../src/base/bytes.ts";
+import { Err } from "../../../src/base/errors.ts";
+import type { IncomingCall } from "../../../src/rpc/contract.ts";
+import type { Engine, WantedRows } from "../../../storage/engine/engine.ts";
+
+/** The least number of rows that is loaded of a range. */
+const ROWS_MIN = 64;
+/** An evaluation that asks for ranges so often does not converge. */
+const ROUNDS_MAX = 100;
+/** Rows that one request may hold in memory. */
+const HELD_BYTES_MAX = 64 * 1024 * 1024;
+
+/** The state that a request keeps from one attempt to the next. Its deadline is that of its call. */
+export class PendingRequest {
+  /** Starts the next attempt. */
+  readonly retry: () => void;
+  /** It has been charged to the table's rate limits. */
+  isCharged = false;
+  /** It has waited for the locks that it found on arrival. Only scans use this. */
+  hasWaitedForLocks = false;
+  /** When it first waited for rows, monotonic ms; `undefined` if it has not. */
+  loadedFrom: number | undefined = undefined;
+
+  /** @param missing Only for requests that find out during evaluation which rows they need. */
+  constructor(
+    readonly call: IncomingCall<never>,
+    attempt: (pending: PendingRequest) => void,
+    readonly missing?: MissingRows,
+  ) {
+    this.retry = () => attempt(this);
+  }
+
+  /** Ends the request with an error. */
+  fail(code: number, detail?: string): void {
+    this.missing?.release();
+    this.call.fail(code, detail);
+  }
+}
+
+/** The rows that an evaluation has found missing, and the ranges that its request holds in memory until it ends. */
+export class MissingRows {
+  readonly #ranges: WantedRows[] = [];
+  readonly #cold = new Map<string, Uint8Array>();
+  readonly #fetched = new Set<string>();
+  readonly #releases: (() => void)[] = [];
+  #bytes = 0;
+  #rounds = 0;
+  /** Rows of ranges that were asked for so far. */
+  #rows = 0;
+
+  readonly want = (range: WantedRows): void => void this.#ranges.push(range);
+
+  /** Whether the evaluation has to stop for a row that is only on disk. False if the row was fetched before. */
+  readonly mustFetch = (key: Uint8Array): boolean => {
+    const name = latin(key);
+    if (this.#fetched.has(name)) return false;
+    this.#cold.set(name, key.slice());
+    return true;
+  };
+
+  get hasRanges(): boolean {
+    return this.#ranges.length > 0;
+  }
+
+  get isEmpty(): boolean {
+    return !this.hasRanges && this.#cold.size === 0;
+  }
+
+  /** Brings everything into memory. @returns Why the request cannot continue, if so. @throws {EngineError} */
+  async load(engine: Engine): Promise<{ code: number; detail?: string } | undefined> {
+    const tooMuch = (detail: string) => ({ code: Err.INVALID_DATA, detail });
+    if (this.hasRanges && engine.kept === undefined) return { code: Err.INVALID_STATE };
+    if (this.hasRanges && ++this.#rounds > ROUNDS_MAX) {
+      return tooMuch("The rows that the command reads change faster than they can be loaded");
+    }
+    const keys = [...this.#cold.values()];
+    for (const name of this.#cold.keys()) this.#fetched.add(name);
+    this.#cold.clear();
+    if (keys.length > 0) await engine.fetch?.(keys);
+    // Each attempt starts from the beginning, so a request that keeps asking for a few rows gets as many as it has had.
+    const ahead = this.#bytes < HELD_BYTES_MAX / 4 ? this.#rows : 0;
+    for (const range of this.#ranges.splice(0)) {
+      const count = Math.max(range.count, ahead, ROWS_MIN);
+      this.#rows += count;
+      const { bytes, release } = await engine.kept!.load({ ...range, count });
+      this.#releases.push(release);
+      this.#bytes += bytes;
+      if (this.#bytes > HELD_BYTES_MAX) {
+        return tooMuch(`The command needs more than ${HELD_BYTES_MAX} bytes of rows at once`);
+      }
+    }
+    return undefined;
+  }
+
+  release(): void {
+    for (const release of this.#releases.splice(0)) release();
+  }
+}
