@@ -68,6 +68,11 @@ export class ControlGroup {
     return ["sh", "-c", 'echo $$ > "$0/cgroup.procs"; exec "$@"', this.#dir];
   }
 
+  /** Moves a running process into the group. What it has allocated so far is not counted. */
+  take(pid: number): void {
+    Deno.writeTextFileSync(`${this.#dir}/cgroup.procs`, String(pid));
+  }
+
   get oomKills(): number {
     return this.#number(this.#isVersion1 ? "memory.oom_control" : "memory.events", "oom_kill");
   }

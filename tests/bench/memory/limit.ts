@@ -1,4 +1,4 @@
-// One replica server with default settings in a memory cgroup goes through the workloads that need most memory.
+// Servers with default settings, each in a memory cgroup, go through the workloads that need most memory.
 
 import { waitFor } from "../../../roles/tools/onebox/processes.ts";
 import { type Cluster, openCluster } from "../../../src/client/mod.ts";
@@ -6,7 +6,16 @@ import { makeStore } from "../../support/backup_store.ts";
 import { type TestCluster, withCluster } from "../../support/harness.ts";
 import { doWork } from "../disk/works.ts";
 import { ControlGroup } from "./control_group.ts";
-import { closedLoop, DEFAULT_SETTINGS, pause, valueOf } from "./load.ts";
+import { redisReaders, withRole } from "./forwarders.ts";
+import {
+  CLIENTS,
+  closedLoop,
+  DEFAULT_SETTINGS,
+  LARGE_BYTES,
+  LARGE_ROWS,
+  pause,
+  valueOf,
+} from "./load.ts";
 
 /** What is measured. */
 export interface LimitPlan {
@@ -14,18 +23,21 @@ export interface LimitPlan {
   readonly partitions: number;
   readonly megabytes: number;
   readonly steps: readonly string[];
+  /** The replica server is killed and started again after each step. */
+  readonly restarts: boolean;
 }
 
 interface Place {
   readonly cluster: TestCluster;
   readonly client: Cluster;
   readonly plan: LimitPlan;
+  readonly groups: ReadonlyMap<string, ControlGroup>;
 }
 
 const ROW_BYTES = 100_000;
-const LARGE_BYTES = 500_000;
-const LARGE_ROWS = 100;
-const CLIENTS = 64;
+const IDLE_SECONDS = 20;
+/** Time for the checkpoints that follow the last write. */
+const SETTLE_SECONDS = 75;
 const TIMEOUT_MS = 60_000;
 
 const rowsOf = ({ megabytes }: LimitPlan) => megabytes * 1e6 / ROW_BYTES;
@@ -37,8 +49,8 @@ function getAll({ client, plan }: Place, rows = rowsOf(plan)) {
 }
 
 /** Each of many clients keeps 16 operations on large values outstanding. */
-async function manyClients({ cluster }: Place, isWrite: boolean) {
-  const open = () => openCluster({ meta: cluster.metas, timeoutMs: TIMEOUT_MS });
+async function manyClients({ cluster }: Place, isWrite: boolean, meta = cluster.metas) {
+  const open = () => openCluster({ meta, timeoutMs: TIMEOUT_MS });
   const clients = Array.from({ length: CLIENTS }, open);
   try {
     return await closedLoop(16 * CLIENTS, (i) => i < (isWrite ? 16 : 32) * CLIENTS, (i, worker) => {
@@ -78,6 +90,26 @@ async function underLoad({ cluster, client }: Place, work: string) {
   return await load;
 }
 
+/** The open files and the CPU time of the replica server while no client sends anything. */
+async function idle({ cluster }: Place) {
+  const dir = `/proc/${cluster.pidOf("r1")}`;
+  const cpuTicks = () => {
+    const fields = Deno.readTextFileSync(`${dir}/stat`).split(") ")[1]!.split(" ");
+    return Number(fields[11]) + Number(fields[12]);
+  };
+  await pause(1000 * SETTLE_SECONDS);
+  const before = cpuTicks();
+  await pause(1000 * IDLE_SECONDS);
+  const files = [...Deno.readDirSync(`${dir}/fd`)].length;
+  return `${files} open files, ${((cpuTicks() - before) / IDLE_SECONDS).toFixed(1)}% of a core`;
+}
+
+async function restart(place: Place) {
+  await place.cluster.kill("r1");
+  await place.cluster.start("r1");
+  return await getAll(place, Math.min(rowsOf(place.plan), place.plan.partitions));
+}
+
 /** The steps in their order. `write` always runs. */
 export const STEPS: Readonly<Record<string, (place: Place) => Promise<unknown>>> = {
   write: ({ client, plan }) =>
@@ -86,15 +118,22 @@ export const STEPS: Readonly<Record<string, (place: Place) => Promise<unknown>>>
       (i) => i < rowsOf(plan),
       (i) => client.table("wide").set(`k${i}`, "", valueOf(i, ROW_BYTES)),
     ),
-  async restart(place) {
-    await place.cluster.kill("r1");
-    await place.cluster.start("r1");
-    return await getAll(place, Math.min(rowsOf(place.plan), 4 * place.plan.partitions));
-  },
   read: (place) => getAll(place),
+  idle,
   "large-gets": (place) => manyClients(place, false),
   "large-sets": (place) => manyClients(place, true),
   "slow-consumers": slowConsumers,
+  proxy: (place) =>
+    withRole(
+      place.groups.get("proxy")!,
+      ["proxy", `--clusters=${place.cluster.cluster}=${place.cluster.metas}`],
+      (address) => manyClients(place, false, [address]),
+    ),
+  async gateway({ cluster, groups }) {
+    await cluster.createTable("strings", 8, 1);
+    const words = ["redis", `--meta=${cluster.metas}`, "--table=strings"];
+    return await withRole(groups.get("gateway")!, words, redisReaders);
+  },
   backup: (place) => underLoad(place, "backup"),
   split: (place) => underLoad(place, "split"),
   learner: (place) => underLoad(place, "learner"),
@@ -103,7 +142,9 @@ export const STEPS: Readonly<Record<string, (place: Place) => Promise<unknown>>>
 /** Prints a line for each step. @returns Whether no server was killed. */
 export async function measureLimit(plan: LimitPlan): Promise<boolean> {
   const groups = new Map(
-    ["r1", "r2"].map((name) => [name, new ControlGroup(name, plan.mebibytes)]),
+    ["r1", "r2", "m1", "proxy", "gateway"].map((
+      name,
+    ) => [name, new ControlGroup(name, plan.mebibytes)]),
   );
   const kills = () => [...groups.values()].reduce((sum, { oomKills }) => sum + oomKills, 0);
   const store = makeStore();
@@ -116,16 +157,21 @@ export async function measureLimit(plan: LimitPlan): Promise<boolean> {
       const client = openCluster({ meta: cluster.metas, timeoutMs: TIMEOUT_MS });
       const set = (i: number) => client.table("large").set(`k${i}`, "", valueOf(i, LARGE_BYTES));
       await closedLoop(4, (i) => i < LARGE_ROWS, set);
-      for (const [name, step] of Object.entries(STEPS)) {
-        if (name !== "write" && !plan.steps.includes(name)) continue;
+      const run = async (name: string, step: (place: Place) => Promise<unknown>) => {
         let isOver = false;
-        const running = step({ cluster, client, plan }).finally(() => isOver = true);
+        const running = step({ cluster, client, plan, groups }).finally(() => isOver = true);
         const killed = waitFor(async () => isOver || kills() > 0, Infinity, 200).then(() =>
           kills() > 0 ? Promise.reject(new Error(`${name}: a server was OOM-killed`)) : running
         );
         const result = await Promise.race([running, killed]);
-        const peak = Math.max(...[...groups.values()].map((group) => group.takePeak()));
-        console.log(`${name}: peak ${peak} of ${plan.mebibytes} MiB; ${result}`);
+        const peaks = [...groups].map(([name, group]) => [name, group.takePeak()] as const)
+          .filter(([, peak]) => peak > 0).map((pair) => pair.join(" "));
+        console.log(`${name}: peaks ${peaks.join(", ")} of ${plan.mebibytes} MiB; ${result}`);
+      };
+      for (const [name, step] of Object.entries(STEPS)) {
+        if (name !== "write" && !plan.steps.includes(name)) continue;
+        await run(name, step);
+        if (plan.restarts && name !== "read" && name !== "idle") await run("  restart", restart);
       }
       await client.close();
     });

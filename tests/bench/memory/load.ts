@@ -13,6 +13,10 @@ export const DEFAULT_SETTINGS = {
   "log-level": "info",
 };
 
+export const CLIENTS = 64;
+export const LARGE_BYTES = 500_000;
+export const LARGE_ROWS = 100;
+
 /** The results of a load. */
 export class Tally {
   ok = 0;

@@ -2,12 +2,14 @@
 // docs/operate/capacity-planning.md and docs/operate/overload.md.
 
 import { flagsOrExit, namesOf, type Usage } from "../../support/flags.ts";
+import { ControlGroup } from "./control_group.ts";
+import { kvrocksReaders } from "./forwarders.ts";
 import { measureLimit, STEPS } from "./limit.ts";
 import { measureOverload } from "./overload.ts";
 import { WRITERS } from "./writers.ts";
 
 const CLIENTS = Object.keys(WRITERS);
-const PARTS = [...Object.keys(STEPS), "overload"];
+const PARTS = [...Object.keys(STEPS), "kvrocks", "overload"];
 
 const USAGE: Usage = {
   task: "bench:memory",
@@ -17,6 +19,7 @@ const USAGE: Usage = {
     "--memory": { value: "N", help: "memory limit of a server in MiB (512)" },
     "--partitions": { value: "N", help: "partitions of the wide table (256)" },
     "--megabytes": { value: "N", help: "data written to the wide table (600)" },
+    "--no-restart": { help: "do not kill and restart the server after each step" },
     "--factors": { value: "A,B", help: "multiples of the capacity that are offered (2,5,10)" },
     "--clients": { value: "A,B", help: `who offers the load: ${CLIENTS.join(", ")} (all)` },
     "--cpu": { value: "N", help: "percent of a core for each overloaded server (25)" },
@@ -29,7 +32,7 @@ const USAGE: Usage = {
 const given = flagsOrExit(USAGE);
 const number = (name: string, otherwise: number) => Number(given.flags.get(name) ?? otherwise);
 const parts = given.flags.has("--only") ? namesOf(USAGE, given, "--only", PARTS) : PARTS;
-const steps = parts.filter((name) => name !== "overload");
+const steps = parts.filter((name) => name in STEPS);
 const mebibytes = number("--memory", 512);
 const factors = (given.flags.get("--factors") ?? "2,5,10").split(",").map(Number);
 
@@ -38,7 +41,12 @@ const hasSurvived = steps.length === 0 || await measureLimit({
   partitions: number("--partitions", 256),
   megabytes: number("--megabytes", 600),
   steps,
+  restarts: !given.flags.has("--no-restart"),
 });
+if (parts.includes("kvrocks")) {
+  const group = new ControlGroup("kvrocks", mebibytes);
+  console.log(`kvrocks: ${await kvrocksReaders(group, mebibytes).finally(() => group.close())}`);
+}
 const isStable = !parts.includes("overload") ||
   await measureOverload({
     clients: given.flags.has("--clients") ? namesOf(USAGE, given, "--clients", CLIENTS) : CLIENTS,
