@@ -107,5 +107,5 @@ export function tracesValue(
 /** Why a server does not tell, in words. */
 export function silenceOf(error: StoreError): string {
   if (error.code !== Err.HANDLER_NOT_FOUND) return error.message;
-  return "It is of an older version, and keeps none";
+  return "The server's version does not record slow requests";
 }

@@ -61,17 +61,17 @@ export function compactionCommands(servers: Servers): RemoteCommands {
   return {
     "compact-table": {
       args: "TABLE_ID",
-      brief: "Let every server rewrite a table's files",
+      brief: "Compact a table on every server",
       async run(words) {
         const tableId = tableIdOf(words);
         const nodes = await aliveNodes(servers);
         await startCompaction(servers, nodes, tableId);
-        return `${nodes.length} servers compact table ${tableId}`;
+        return `${nodes.length} servers are compacting table ${tableId}`;
       },
     },
     "compaction-progress": {
       args: "TABLE_ID",
-      brief: "How many of a table's replicas are done that were asked to compact, percent",
+      brief: "Progress of a table's manual compaction, in percent of its replicas",
       async run(words) {
         const tableId = tableIdOf(words);
         const nodes = await aliveNodes(servers);
@@ -92,5 +92,5 @@ export function compactionCommands(servers: Servers): RemoteCommands {
 
 function tableIdOf([word = "", ...rest]: readonly string[]): number {
   if (/^[1-9]\d{0,9}$/.test(word) && rest.length === 0) return Number(word);
-  throw wrong("Expected the number of a table, as in 2");
+  throw wrong("Expected a table ID, such as 2");
 }

@@ -48,7 +48,8 @@ function envsOf({ reign }: Reigning, table: string) {
 function onPassword({ reign }: Reigning, name: string, who: Principal): string | undefined {
   if (name !== who.name) return `User "${who.name}" may change only their own password`;
   if (reign?.users.byName.get(name)?.verifier !== undefined) return undefined;
-  return `User "${name}" has no password to change; an administrator can give one: set_password ${name}`;
+  return `User "${name}" has no password to change; an administrator can set one: set_password ` +
+    `${name}`;
 }
 
 /**

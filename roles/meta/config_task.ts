@@ -123,7 +123,7 @@ export class ConfigTask implements LeaderTask {
     if (role !== "meta" && role !== "replica") refuse('Expected "meta" or "replica" first');
     const field = declaredSettings(role).find(({ key }) => key === name)?.field;
     const parsed = value === undefined ? undefined : field?.parse(value);
-    if (parsed?.ok === false) refuse(`Bad value of "${name}": expected ${parsed.expected}`);
+    if (parsed?.ok === false) refuse(`Invalid value for "${name}": expected ${parsed.expected}`);
     if (value !== undefined && field?.reload !== true) {
       refuse(`"${name}" is not a setting that a running ${role} server can change`);
     }
@@ -142,7 +142,8 @@ export class ConfigTask implements LeaderTask {
     if (pairs.length > 0) {
       if (this.#options.hasStoresFile) {
         refuse(
-          'The servers read their repositories from the file of "backup-stores": add it there, which needs no restart',
+          'The servers read their repositories from the "backup-stores" file: add it there; no ' +
+            "restart is needed",
         );
       }
       await checkStoredStore(name, entry, this.#options.backupRoot)

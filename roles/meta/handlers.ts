@@ -91,7 +91,7 @@ class Exports {
     } else if (of !== this.#name) {
       throw new StoreError(
         Err.INVALID_STATE,
-        "Another export has begun, or this one took too long",
+        "Another export has started, or this one timed out",
       );
     }
     clearTimeout(this.#timer);
@@ -110,11 +110,11 @@ class Exports {
 function coreCommands(core: MetaCore): RemoteCommands {
   return {
     "server-state": {
-      brief: "Standby, loading or leading",
+      brief: "State of this server: standby, loading or leading",
       run: () => core.role,
     },
     proposals: {
-      brief: "Partitions on their way to another configuration, or stuck",
+      brief: "Partitions that are being reconfigured or are stuck",
       run: () => proposalsOf(core),
     },
   };

@@ -233,7 +233,7 @@ class Life {
     const { core } = this.#options;
     if (core.role === "standby") return new StoreError(Err.FORWARD_TO_OTHERS, core.leader);
     if (this.#reign?.mayAct === true) return undefined;
-    const text = `The leader is not ready for ${this.task.name} yet`;
+    const text = `The meta leader is not ready for ${this.task.name} yet`;
     return new StoreError(Err.SERVICE_NOT_ACTIVE, text);
   }
 
@@ -248,7 +248,7 @@ class Life {
       const reign = this.#reign = this.#newReign(epoch);
       this.#guard(reign, () => this.task.begin(reign, stored));
     } catch (error) {
-      logger.warn("What a task keeps in meta's store cannot be read", { task: name, error });
+      logger.warn("Cannot read a task's state from the metadata store", { task: name, error });
       this.#readAt = clock.now().mono + READ_RETRY_MS;
     } finally {
       this.#isReading = false;
@@ -288,7 +288,7 @@ class Life {
     const { clock, logger } = this.#options;
     // An answer of the store that does not come is no fault of the task.
     const level = reason instanceof CoordinatorError ? "warn" : "error";
-    logger[level]("A task begins anew", { task: this.task.name, error: reason });
+    logger[level]("Restarting a leader task", { task: this.task.name, error: reason });
     this.#readAt = clock.now().mono + READ_RETRY_MS;
     this.#end();
   }
@@ -305,13 +305,14 @@ class Life {
   async #write(reign: TaskReign, changes: readonly StoreChange[]): Promise<readonly number[]> {
     const { coordinator } = this.#options;
     if (this.#reign !== reign) {
-      throw this.#refusal() ?? new StoreError(Err.TRY_AGAIN, "The leader has begun anew meanwhile");
+      throw this.#refusal() ??
+        new StoreError(Err.TRY_AGAIN, "The meta leader has restarted in the meantime");
     }
     try {
       if (!this.#hasRoot) await this.#makeRoot(reign, changes);
       return await coordinator.multi(changes, reign.epoch);
     } catch (error) {
-      const text = `Meta's store: ${error instanceof Error ? error.message : String(error)}`;
+      const text = `Metadata store: ${error instanceof Error ? error.message : String(error)}`;
       if (error instanceof CoordinatorError && error.kind === "refused") {
         throw new StoreError(Err.INVALID_STATE, text);
       }

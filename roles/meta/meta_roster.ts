@@ -93,7 +93,7 @@ export class MetaRoster implements LeaderTask {
           }
           await this.#update((known) => known.filter((name) => name !== address));
           this.#publish(alive);
-          return `${address} is forgotten`;
+          return `${address} is removed from the list of servers`;
         },
       },
     };
@@ -116,7 +116,7 @@ export class MetaRoster implements LeaderTask {
   #update(change: (known: readonly string[]) => string[]): Promise<void> {
     const write = async (): Promise<void> => {
       const reign = this.#reign;
-      if (reign === undefined) throw new StoreError(Err.TRY_AGAIN, "The leader has changed");
+      if (reign === undefined) throw new StoreError(Err.TRY_AGAIN, "The meta leader has changed");
       const known = change(this.#known);
       const [path, value, version] = [this.root, utf8(JSON.stringify(known)), this.#version];
       const [stored] = await reign.write([

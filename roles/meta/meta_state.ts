@@ -39,7 +39,7 @@ export async function runStateAction({ kind, file, rest }: StateAction): Promise
   if (loaded.kind !== "settings" || file === "") {
     const problems = loaded.kind === "invalid"
       ? loaded.problems
-      : [`Flag "--${kind}" needs a file: write --${kind}=FILE`];
+      : [`Flag "--${kind}" requires a file: use --${kind}=FILE`];
     for (const problem of problems) console.error(problem);
     return 2;
   }
@@ -58,7 +58,7 @@ async function exportTo(settings: Settings, file: string): Promise<string> {
   try {
     const nodes = await readStableTree(coordinator);
     if (!nodes.some(({ path }) => path === CLUSTER_PATH)) {
-      throw new Error(`${coordinator.description} holds no state of a cluster`);
+      throw new Error(`${coordinator.description} contains no cluster metadata`);
     }
     const exportedAt = new Date().toISOString();
     const pieces = await encodeState({ cluster: settings.process.cluster, exportedAt, nodes });
@@ -74,7 +74,7 @@ async function importFrom(settings: Settings, file: string): Promise<string> {
   const { cluster, exportedAt, nodes } = decodeState(readText(file));
   const own = settings.process.cluster;
   if (cluster !== own) {
-    throw new Error(`"${file}" is of cluster "${cluster}", not "${own}"; see --cluster`);
+    throw new Error(`"${file}" belongs to cluster "${cluster}", not "${own}"; see --cluster`);
   }
   const coordinator = await openCoordinator(settings, () => {});
   try {

@@ -32,7 +32,7 @@ export function whyEnded<Q>(
   const who = { name: by.user, rank, roles: known?.roles ?? [], madeAt: by.madeAt };
   const detail = known?.createdAt === by.madeAt
     ? refusalOf(rpc, request, who, judgeOf(core))
-    : `User "${by.user}", who began it, was dropped`;
+    : `User "${by.user}", who started it, was dropped`;
   if (detail === undefined) return undefined;
   audit?.ended({ who, peer: "this process", rpc, request, error: Err.ACL_DENY, detail });
   return detail;

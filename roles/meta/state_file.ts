@@ -59,18 +59,18 @@ export function decodeState(text: string): StateFile {
   try {
     file = JSON.parse(text);
   } catch (cause) {
-    throw new Error("It is not JSON, or ends too early", { cause });
+    throw new Error("It is not JSON, or is truncated", { cause });
   }
   const { format, version, crc32, cluster, exportedAt, nodes } = (file ?? {}) as Record<
     string,
     unknown
   >;
-  if (format !== FORMAT) throw new Error(`It is no "${FORMAT}"`);
+  if (format !== FORMAT) throw new Error(`It is not in the format "${FORMAT}"`);
   if (version !== VERSION) {
-    throw new Error(`It has version ${version}, this program knows ${VERSION}`);
+    throw new Error(`It has version ${version}, but this program supports ${VERSION}`);
   }
   if (crc32 !== checksum(JSON.stringify({ cluster, exportedAt, nodes }))) {
-    throw new Error("Its checksum is wrong: it was changed, or is not whole");
+    throw new Error("Its checksum does not match: it was modified or is incomplete");
   }
   const read = (nodes as PlainNode[]).map(({ path, json, hex }) => ({
     path,

@@ -55,7 +55,7 @@ export async function readStableTree(coordinator: Coordinator): Promise<StoredNo
     if (await areSame(before, again)) return again;
     before = again;
   }
-  throw new Error("The state changes all the time: set_meta_level blind stops that");
+  throw new Error("The metadata keeps changing: run set_meta_level blind first");
 }
 
 /** Whether two readings agree in every version. The leader goes on with its work meanwhile. */
@@ -80,7 +80,7 @@ export async function writeTree(
   nodes: readonly StateNode[],
 ): Promise<void> {
   const top = nodes.find(({ path }) => path === CLUSTER_PATH);
-  if (top === undefined) throw new Error(`The state has no "${CLUSTER_PATH}"`);
+  if (top === undefined) throw new Error(`The exported metadata has no "${CLUSTER_PATH}"`);
   const mismatch = clusterMismatch(top.value, cluster);
   if (mismatch !== undefined) throw new Error(mismatch);
   const epoch = await elect(coordinator);
@@ -88,7 +88,7 @@ export async function writeTree(
   const isStarted = old.some(({ path }) => path === CLUSTER_PATH);
   const tables = old.filter(({ path }) => parsePath(path).kind === "table").length;
   if (isStarted && tables > 0) {
-    throw new Error(`The store holds ${tables} tables: only an empty store takes an import`);
+    throw new Error(`The metadata store has ${tables} tables: an import requires an empty store`);
   }
   const removals: StoreOp[] = old
     .toSorted((a, b) => b.path.length - a.path.length)
@@ -108,8 +108,8 @@ function elect(coordinator: Coordinator): Promise<number> {
     let leader = "";
     const giveUp = () => {
       const who = leader === ""
-        ? "The store elects no leader"
-        : `Meta server ${leader} leads there`;
+        ? "The metadata store elected no leader"
+        : `Meta server ${leader} is the leader`;
       reject(new Error(`${who}: stop all meta servers first`));
     };
     let timer = setTimeout(giveUp, ELECTION_MS);

@@ -49,7 +49,7 @@ export class SubscriptionNames {
     if (known === this.#view.partitions(table).length) return;
     throw new StoreError(
       Err.INVALID_STATE,
-      "A partition has not heard of subscriptions; try again",
+      "A partition has not received the subscription change yet; try again",
     );
   }
 

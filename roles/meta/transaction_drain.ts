@@ -47,9 +47,9 @@ export async function drainThenDrop(
     return call.fail(Err.BUSY, "The table was not dropped in time");
   }
   if (unknown > 0) {
-    logger.warn("Dropping a table whose transactions may be open", { table: name, unknown, open });
+    logger.warn("Dropping a table that may have open transactions", { table: name, unknown, open });
   } else if (open > 0) {
-    const text = `Table "${name}" has transactions that wait for another table`;
+    const text = `Table "${name}" has transactions that are waiting for another table`;
     return call.fail(Err.BUSY, `${text}; "remote_command transactions" lists them`);
   }
   drop();

@@ -69,7 +69,7 @@ export class UserSource {
       this.#book.update(usersWithRoles(storedUsers(...nodes)));
       this.#seen = digest;
     } catch (error) {
-      this.#logger.debug("Users cannot be read from the store", { error });
+      this.#logger.debug("Cannot read users from the metadata store", { error });
     } finally {
       this.#isLooking = false;
     }

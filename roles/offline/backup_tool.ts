@@ -102,7 +102,7 @@ async function run(args: readonly string[]): Promise<number> {
   const all = [...problems];
   for (const [name, field] of fields) {
     const parsed = given.has(name) ? field.parse(given.get(name)!) : undefined;
-    if (parsed?.ok === false) all.push(`Bad value of --${name}: expected ${parsed.expected}`);
+    if (parsed?.ok === false) all.push(`Invalid value for --${name}: expected ${parsed.expected}`);
   }
   const values = Object.fromEntries(
     [...fields].map(([name, field]) => [name, given.get(name) ?? String(field.default)]),
@@ -111,10 +111,12 @@ async function run(args: readonly string[]): Promise<number> {
   const wants = { ls: 0, verify: 0, get: 1, export: 1 }[command];
   if (wants === undefined) all.push(`Expected ls, verify, get or export, got "${command}"`);
   else if ((wants === 1) !== (argument !== "") || more.length > 0) {
-    all.push(`${command} takes ${wants === 1 ? "one word" : "no words"} beside flags; see --help`);
+    all.push(
+      `${command} takes ${wants === 1 ? "one argument" : "no arguments"} besides flags; see --help`,
+    );
   }
   if (values.stores === "" || values.store === "") {
-    all.push("--stores FILE and -b STORE are needed");
+    all.push("--stores FILE and -b STORE are required");
   }
   if (all.length > 0) throw new Usage(all.join("\n"));
   const store = await openStore(absolutePath(values.stores), values.store, values.cluster);
@@ -235,13 +237,13 @@ class BackupReader {
       }
     }
     const names = this.#tables.map(({ name }) => name).join(", ");
-    const state = damaged === 0 ? "is whole" : `has ${damaged} damaged partitions`;
+    const state = damaged === 0 ? "is intact" : `has ${damaged} corrupt partitions`;
     console.log(`Backup ${this.#manifest.backup} (${names}) ${state}`);
     return damaged === 0 ? 0 : 1;
   }
 
   async get(hashKey: string): Promise<number> {
-    if (this.#tables.length !== 1) throw new Usage("get needs a table: -a TABLE");
+    if (this.#tables.length !== 1) throw new Usage("get requires a table: -a TABLE");
     const hashKeys = [utf8(hashKey)];
     let rows = 0;
     for (const part of this.#tables[0]!.parts) {
@@ -271,7 +273,7 @@ class BackupReader {
         await Deno.mkdir(dir, { recursive: true });
         rows = await this.#exportLines(`${dir}/${table.name}.jsonl`, table);
       }
-      console.log(`Table "${table.name}": ${rows} rows written below ${dir}`);
+      console.log(`Table "${table.name}": ${rows} rows written to ${dir}`);
     }
     return 0;
   }

@@ -72,7 +72,7 @@ export function replicasIn(given: string): ReplicaFiles[] {
   const path = existing(given);
   if (diskFiles.exists(`${path}/manifest`)) return [replicaAt(path, "")];
   if (!isDir(replicasDir(path))) {
-    throw new Error(`"${given}" is neither a data directory nor the directory of a replica`);
+    throw new Error(`"${given}" is neither a data directory nor a replica directory`);
   }
   const used = listReplicas(diskFiles, path).map((partition) =>
     replicaAt(`${replicasDir(path)}/${formatPartition(partition)}`, "")
@@ -108,7 +108,7 @@ function engineDirOf(given: string): string {
   const path = existing(given);
   if (diskFiles.exists(`${path}/CURRENT`)) return path;
   if (!diskFiles.exists(`${path}/manifest`)) {
-    throw new Error(`"${given}" is neither an engine (data.N) nor the directory of a replica`);
+    throw new Error(`"${given}" is neither an engine directory (data.N) nor a replica directory`);
   }
   const { generation, engine = generation } = readChecked(diskFiles, `${path}/manifest`);
   return `${path}/data.${engine}`;
@@ -151,7 +151,7 @@ async function unlocked<T>(given: string, open: (dir: string) => Promise<T>): Pr
     return await open(dir);
   } catch (error) {
     if (!(error instanceof EngineError) || error.kind !== "locked") throw error;
-    throw new Error(`A server has "${dir}" open: stop it, or look at a copy of the directory`);
+    throw new Error(`A server has "${dir}" open: stop it, or inspect a copy of the directory`);
   }
 }
 
@@ -242,7 +242,7 @@ export function recordsOf(path: string, isLast: boolean): LoggedRecord[] {
     },
   });
   if (head === undefined && found.length === 0 && bytes.length > 0) {
-    throw new Error(`"${path}" is no log segment, or the head of one that was never finished`);
+    throw new Error(`"${path}" is not a log segment, or its header is incomplete`);
   }
   return found;
 }

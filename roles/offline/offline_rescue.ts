@@ -40,7 +40,7 @@ export class ReplicaRescue {
     const applied = this.#engine === undefined ? 0 : readApplied(this.#engine);
     const { durable } = this.#remains;
     if (applied < durable) {
-      this.#lack.push(`The engine is of decree ${applied}, and had ${durable} on stable storage`);
+      this.#lack.push(`The engine is at decree ${applied}, but decree ${durable} had been durable`);
     }
     this.#ops = this.#log.since(applied);
   }
@@ -106,7 +106,9 @@ class LoggedMutations {
     }
     const [found, synced] = [this.#lastSequence, remains.syncedSequence];
     if (found >= synced) return;
-    this.damage.push(`The replica's log ends at record ${found}, and had ${synced}`);
+    this.damage.push(
+      `The replica's log ends at record ${found}, but record ${synced} had been synced`,
+    );
   }
 
   /** Records that count, and what is damaged. */
@@ -158,7 +160,9 @@ class LoggedMutations {
     const ingested = decrees.find((decree) => this.#mutations.get(decree)!.load !== undefined) ?? 0;
     if (ingested > applied) {
       const { load } = this.#mutations.get(ingested)!;
-      this.damage.push(`The rows of load ${load} are in no engine yet, but in part.${load}`);
+      this.damage.push(
+        `The rows of bulk load ${load} have not been ingested yet; they are in part.${load}`,
+      );
     }
     // Tables that were taken in are newer than what was written before.
     const used = decrees.filter((decree) => {

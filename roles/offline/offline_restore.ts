@@ -46,7 +46,7 @@ export async function restoreOffline(request: RestoreRequest): Promise<RestoreOu
 function dataDirsAt(paths: readonly string[]): DataDir[] {
   const found = paths.map((path) => {
     if (!diskFiles.exists(`${path}/node`)) {
-      throw new Error(`"${path}" is no data directory of a replica server: it has no file "node"`);
+      throw new Error(`"${path}" is not a replica server's data directory: it has no file "node"`);
     }
     return { path, record: readRecord(diskFiles, path) };
   });
@@ -55,10 +55,8 @@ function dataDirsAt(paths: readonly string[]): DataDir[] {
   const missing = Object.entries(newest.disks).filter(([, id]) => !ids.has(id)).map(([tag]) => tag);
   if (missing.length > 0) {
     throw new Error(
-      `The server has more data directories (${
-        missing.join(", ")
-      }): name all of them. If one is gone for good, ` +
-        "start the server without it first",
+      `The server has more data directories (${missing.join(", ")}): name all of them. If one is ` +
+        "permanently lost, start the server without it first",
     );
   }
   return found.map(({ path, record }, i) => ({

@@ -107,17 +107,19 @@ async function splitAll(
 function sourcesIn(dataDir: string, request: SplitRequest): ReplicaDir[] {
   const { tableId, newTableId, newCount, newName } = request;
   if (!diskFiles.exists(replicasDir(dataDir))) {
-    throw new Error(`"${dataDir}" is no data directory: it has no "replicas"`);
+    throw new Error(`"${dataDir}" is not a data directory: it has no "replicas"`);
   }
   if (readChecked(diskFiles, `${dataDir}/node`)["clean"] !== true) {
     throw new Error(
-      `The server of "${dataDir}" runs, or did not stop in order: start it and stop it properly first`,
+      `The server that uses "${dataDir}" is running or did not shut down gracefully: start it ` +
+        "and stop it gracefully first",
     );
   }
   const all = listReplicas(diskFiles, dataDir);
   if (all.some((partition) => tableOf(partition) === newTableId)) {
     throw new Error(
-      `There are replicas of table ${newTableId} in "${dataDir}" already: take a number that no table ever had`,
+      `There are already replicas of table ${newTableId} in "${dataDir}": choose an ID that no ` +
+        "table has ever had",
     );
   }
   const sources = all.filter((partition) => tableOf(partition) === tableId)
@@ -132,7 +134,7 @@ function sourcesIn(dataDir: string, request: SplitRequest): ReplicaDir[] {
       );
     }
     if (tableName === newName) {
-      throw new Error(`The new table needs another name than "${newName}"`);
+      throw new Error(`The new table needs a name other than "${newName}"`);
     }
   }
   return sources;
@@ -174,10 +176,9 @@ async function wholeSource(dir: ReplicaDir): Promise<Source> {
       // The last thing in a log is often the mutation without effect with which a lead began.
       else if (record.ops.length > 0) {
         throw new Error(
-          `${
-            formatPartition(manifest.partition)
-          } has mutation ${record.decree} in its log, and its engine ends at ` +
-            `${applied}: start the servers, let no client write, and stop them again after a few seconds`,
+          `${formatPartition(manifest.partition)} has mutation ${record.decree} in its log, but ` +
+            `its engine ends at ${applied}: start the servers, stop all client writes, and stop ` +
+            "the servers again after a few seconds",
         );
       }
     }

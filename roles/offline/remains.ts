@@ -43,7 +43,7 @@ export function findRemains(given: string): Remains {
   const isEngine = names.some((name) => name === "CURRENT" || name.endsWith(".ldb"));
   if (isEngine) return { ...unknown, path, engineDir: path, logDir: "", damage: [] };
   if (engine + log === 0 && !names.includes("manifest")) {
-    throw new Error(`"${given}" is neither an engine (data.N) nor the directory of a replica`);
+    throw new Error(`"${given}" is neither an engine directory (data.N) nor a replica directory`);
   }
   const manifest = manifestAt(path);
   if (typeof manifest === "string") {

@@ -145,6 +145,6 @@ function openThrift(
     httpPort: http?.port ?? 0,
     expected: () => proxy.clusters.flatMap(({ nodes }) => nodes),
   });
-  lifecycle.onStop("addresses of servers", () => side.close());
+  lifecycle.onStop("server addresses", () => side.close());
   return side;
 }

@@ -43,7 +43,7 @@ export function opener(begin: Uint8Array): ((chunks: Chunks) => Chunks) | undefi
   if (format === undefined || format.open !== undefined) return format?.open;
   const { name, program } = format;
   throw new Error(
-    `It is compressed with ${name}, which Deno ${Deno.version.deno} cannot read: ` +
+    `The file is compressed with ${name}, which Deno ${Deno.version.deno} cannot read: ` +
       `${program} FILE | pegasus shell ... -e "import -"`,
   );
 }
@@ -58,7 +58,7 @@ async function* through(
     for await (const chunk of change) yield chunk;
   } catch (error) {
     const why = error instanceof Error ? error.message : String(error);
-    throw new Error(`Its compressed text is damaged or cut off: ${why}`, { cause: error });
+    throw new Error(`The compressed data is corrupt or truncated: ${why}`, { cause: error });
   }
 }
 
@@ -99,7 +99,7 @@ function* frameParts(): Generator<number, void, DataView> {
     yield -(yield 4).getUint32(0, true);
     return;
   }
-  if (magic !== FRAME) throw new Error("something else stands behind it");
+  if (magic !== FRAME) throw new Error("unexpected data follows it");
   const flags = (yield 1).getUint8(0);
   const isSingle = (flags & 32) !== 0;
   const sizes = [isSingle ? 1 : 0, 2, 4, 8];

@@ -124,13 +124,14 @@ function findHead(
     const seen: string[] = [];
     if (names[0] === "" && isAll(0, /^\d+$/)) {
       names[0] = NO_FIELD;
-      seen.push("The first column has no name and holds numbers, as pandas counts rows: left out");
+      seen.push("The first column is unnamed and numeric, like a pandas index: skipped");
     }
     const keyAt = names.findIndex((name) => isSameName(name, key ?? "hash_key"));
     if (isAll(keyAt, /^\d+\.0$/)) {
       const example = below[0]!.fields[keyAt];
       seen.push(
-        `Keys have a fraction, as in ${example}, and keep it: programs write whole numbers so`,
+        `Keys have a fractional part, as in ${example}, which is kept; some programs write ` +
+          "integers this way",
       );
     }
     const isTitle = (record: SampleRecord) => filledFields(record) < 3;
@@ -141,12 +142,12 @@ function findHead(
       headLine: head.lastLine,
       notes: [
         ...above.filter(isTitle).map(({ line }) =>
-          `Line ${line} stands above the head line: left out`
+          `Line ${line} precedes the header line: skipped`
         ),
         ...seen,
       ],
       lost: above.filter((record) => !isTitle(record))
-        .map(({ line }) => ({ line, problem: "It stands above the head line" })),
+        .map(({ line }) => ({ line, problem: "The line precedes the header line" })),
     };
   }
   return undefined;
@@ -178,15 +179,18 @@ function headless(
   const [titles, rows] = [records.slice(0, begin), records.slice(begin)];
   const first = shown(rows[0]?.fields ?? []);
   if (key !== undefined && first === "") throw new Error("The file is empty");
-  if (key !== undefined) throw new Error(`No column is called "${key}", but ${first}`);
+  if (key !== undefined) throw new Error(`There is no column "${key}"; the columns are ${first}`);
   if (hasNoHead !== true && isOwnTable(rows)) throw ownTable(rows);
   return {
     style,
     names: ROW_FIELDS,
     head: [],
     headLine: titles.at(-1)?.lastLine ?? 0,
-    notes: first === "" ? [] : [`There is no head line; the first row is ${first}`],
-    lost: titles.map(({ line }) => ({ line, problem: "It stands above the rows, and is none" })),
+    notes: first === "" ? [] : [`There is no header line; the first row is ${first}`],
+    lost: titles.map(({ line }) => ({
+      line,
+      problem: "The line precedes the rows and is not a row",
+    })),
   };
 }
 
@@ -208,7 +212,7 @@ function likeliest(samples: readonly Sample[]): Sample {
   );
   if (rival === undefined) return best;
   const [one, other] = [best, rival].map(({ style }) => quoted(style.separator));
-  throw new Error(`What separates the fields may be ${one} or ${other}: say it with --separator`);
+  throw new Error(`The field separator may be ${one} or ${other}: specify it with --separator`);
 }
 
 /** Whether a record can be hash key, sort key, value and perhaps a ttl. */
@@ -237,12 +241,9 @@ function ownTable([head, row]: readonly SampleRecord[]): Error {
   const [cell, ...cells] = row!.fields;
   const examples = names.slice(0, 2).map((name, i) => `(${cell}, ${name}) => ${cells[i] ?? ""}`);
   return new Error(
-    `Line ${head!.line} seems to name columns: ${[key, ...names].join(", ")}. With --key ${
-      quoted(key!)
-    } each ` +
-      `cell below becomes a row: ${examples.join(", ")}. With --no_header line ${
-        head!.line
-      } is a row, too`,
+    `Line ${head!.line} looks like a header: ${[key, ...names].join(", ")}. With --key ` +
+      `${quoted(key!)} each cell below becomes a row: ${examples.join(", ")}. With --no_header ` +
+      `line ${head!.line} is a row too`,
   );
 }
 

@@ -57,8 +57,8 @@ export class CsvRecord {
     const end = this.#fieldEnd(line, from);
     const text = line.slice(from, end);
     if (text.includes('"')) {
-      this.problem ||= `A quote stands inside of ${JSON.stringify(text)}: a field with quotes ` +
-        'begins and ends with one, and has "" for each';
+      this.problem ||= `Unexpected quote inside ${JSON.stringify(text)}: a field that contains ` +
+        'quotes must be quoted, with "" for each quote';
     }
     this.fields.push(text);
     return end;
@@ -82,8 +82,8 @@ export class CsvRecord {
         const end = this.#fieldEnd(line, quote + 1);
         if (line.slice(quote + 1, end).trim() !== "") {
           this.problem ||=
-            `${JSON.stringify(line.slice(quote + 1, end))} stands behind the quote ` +
-            "that ends a field";
+            `Unexpected ${JSON.stringify(line.slice(quote + 1, end))} after a field's closing ` +
+            "quote";
         }
         this.fields.push(this.#text);
         return end;

@@ -133,7 +133,7 @@ export function rowsOf(
     if (cell === undefined || name === NO_FIELD || (cell === "" && !isKnown(name))) continue;
     if (name === undefined || !isKnown(name)) {
       if (name === undefined) {
-        throw new Error(`There are more fields than the ${names.length} that have a name`);
+        throw new Error(`There are more fields than the ${names.length} named columns`);
       }
       const others = names.filter((one) => one !== "" && one !== NO_FIELD && !isKnown(one));
       throw uselessColumns((name === "" ? [name, ...others] : others).map(strange));
@@ -142,7 +142,7 @@ export function rowsOf(
     if (isBase64 && cell === "") continue;
     const field = isBase64 ? name.slice(0, -BASE64.length) : name;
     const before = found.get(field) ?? "";
-    if (before.length > 0 && cell.length > 0) throw new Error(`There are two fields "${field}"`);
+    if (before.length > 0 && cell.length > 0) throw new Error(`Field "${field}" appears twice`);
     if (before.length === 0) found.set(field, isBase64 ? bytesOfBase64(name, cell) : cell);
   }
   const bytesOf = (name: string) => {
@@ -178,7 +178,7 @@ export function versionOf(cell: Cell): number {
   if (text !== "" && Number.isFinite(version) && Math.abs(version) <= Number.MAX_SAFE_INTEGER) {
     return version;
   }
-  throw new Error(`The version is ${JSON.stringify(cell)}, expected a number or a moment`);
+  throw new Error(`The version is ${JSON.stringify(cell)}, expected a number or a timestamp`);
 }
 
 function bytesOfBase64(name: string, cell: string | Uint8Array): Uint8Array {
@@ -188,7 +188,7 @@ function bytesOfBase64(name: string, cell: string | Uint8Array): Uint8Array {
 }
 
 function strange(name: string): { name: string; what: string } {
-  return { name, what: `no field of a row (${NAMES.join(", ")})` };
+  return { name, what: `not among the row fields (${NAMES.join(", ")})` };
 }
 
 /** @throws {Error} If folders around a file have columns that are no fields */
@@ -212,7 +212,7 @@ export function uselessColumns(
   });
   const flag = `--ignore_columns ${JSON.stringify(columns.map(({ name }) => name).join(","))}`;
   return new Error(
-    `${told.join(", ")}; ${flag} leaves ${columns.length === 1 ? "it" : "them"} out`,
+    `${told.join(", ")}; ${flag} skips ${columns.length === 1 ? "it" : "them"}`,
   );
 }
 
@@ -234,7 +234,7 @@ function cellRows(
       continue;
     }
     if (name === NO_FIELD || (name === "" && cell === "")) continue;
-    if (name === "") throw new Error(`Field ${i + 1} has no name, and is not empty`);
+    if (name === "") throw new Error(`Field ${i + 1} has no name but is not empty`);
     rows.push({
       hashKey: typeof hashKey === "string" ? utf8(hashKey) : hashKey,
       sortKey: utf8(name),
@@ -272,9 +272,7 @@ function momentOf(cell: Cell): number {
     Number.isInteger(seconds) && seconds > 0 && seconds <= EPOCH_2016_SECONDS + EXPIRE_TS_MAX
   ) return seconds;
   throw new Error(
-    `expires_at is ${
-      JSON.stringify(cell)
-    }, expected Unix seconds, or a moment with its zone such as ` +
-      "2030-01-31T12:00:00Z",
+    `expires_at is ${JSON.stringify(cell)}, expected Unix seconds, or a timestamp with a time ` +
+      "zone such as 2030-01-31T12:00:00Z",
   );
 }

@@ -56,8 +56,8 @@ export function isJobFile(path: string): boolean {
 /** It cannot be known whether these are all files. */
 export function unfinishedProblem(input: string, path: string): Error {
   return new Error(
-    `"${input}" has files of a job, such as "${nameOf(path)}", and no "${DONE}": the job runs ` +
-      "still, or has failed; --unfinished takes what is there",
+    `"${input}" contains job output, such as "${nameOf(path)}", but no "${DONE}": the job is ` +
+      "still running or has failed; --unfinished reads it anyway",
   );
 }
 

@@ -57,7 +57,9 @@ async function* byBraces(source: TextSource): AsyncGenerator<readonly JsonPart[]
     try {
       return decoder.decode(chunk, { stream: chunk !== undefined });
     } catch {
-      throw new Error(`It is no text in ${source.encoding}; --encoding names another one`);
+      throw new Error(
+        `The input is not valid ${source.encoding}; specify another encoding with --encoding`,
+      );
     }
   };
   const cutter = new ObjectCutter();
@@ -90,7 +92,9 @@ class ObjectCutter {
   /** What a text that is cut off lacks; "" = nothing. */
   get missing(): string {
     if (this.#depth > 0) return "The file ends in the middle of this object";
-    return this.#arrays > 0 ? "The file ends without the ] of its array: rows may be missing" : "";
+    return this.#arrays > 0
+      ? "The file ends without the array's closing ]: rows may be missing"
+      : "";
   }
 
   *take(piece: string): Generator<JsonPart, void> {
@@ -100,7 +104,7 @@ class ObjectCutter {
       if (char === LINE_FEED) this.#lines++;
       if (this.#depth === 0) {
         const stray = this.#begin(char);
-        if (stray) yield { line: this.#lines, text: "", problem: "It is no object of JSON" };
+        if (stray) yield { line: this.#lines, text: "", problem: "The value is not a JSON object" };
         from = at;
       } else if (this.#ends(char)) {
         yield { line: this.line, text: this.#held + piece.slice(from, at + 1), problem: "" };
@@ -110,7 +114,8 @@ class ObjectCutter {
     if (this.#depth > 0) this.#held += piece.slice(from);
     if (this.#held.length > LINE_BYTES_MAX) {
       throw new Error(
-        `The object in line ${this.line} goes on for more than any row: rows must not stand in another object`,
+        `The object in line ${this.line} is larger than any row: rows must not be nested in ` +
+          "another object",
       );
     }
   }
@@ -201,11 +206,11 @@ function cellOf(name: string, value: unknown): Cell {
   if (typeof value === "boolean") return String(value);
   if (typeof value === "string") {
     if (value.isWellFormed()) return value;
-    throw new Error(`Field "${name}" has a lone surrogate, which UTF-8 cannot say`);
+    throw new Error(`Field "${name}" has a lone surrogate, which UTF-8 cannot encode`);
   }
   if (typeof value === "object" && "base64" in value!) {
     const bytes = typeof value.base64 === "string" ? fromBase64(value.base64) : undefined;
     if (bytes !== undefined) return bytes;
   }
-  throw new Error(`Field "${name}" is neither text nor {"base64": "..."}`);
+  throw new Error(`Field "${name}" is neither a string nor {"base64": "..."}`);
 }

@@ -103,9 +103,8 @@ export function keyReader({ type = "" }: ParquetColumn, name: string, read: Read
   return (raw) => {
     if (typeof raw !== "number" || Math.abs(raw) <= most) return read(raw);
     throw new Error(
-      `Column "${name}" has ${
-        read(raw)
-      } without its last digits, as ${type}: write keys as INT64 or text`,
+      `Column "${name}" has ${read(raw)}, which lost its last digits as ${type}: write keys as ` +
+        "INT64 or text",
     );
   };
 }

@@ -66,7 +66,9 @@ export async function openParquet(
     byteLength: file.size,
     slice: async (start: number, end = file.size) => {
       const bytes = await file.read(start, end - start);
-      if (bytes.length < end - start) throw new Error("It became shorter while it was read");
+      if (bytes.length < end - start) {
+        throw new Error("The file was truncated while it was being read");
+      }
       return exactBuffer(bytes);
     },
   };
@@ -94,14 +96,14 @@ export async function openParquet(
           data.push(await scan.readColumn({ column: name, rowStart: from, rowEnd: to }));
         } catch (error) {
           const why = error instanceof Error ? error.message : String(error);
-          throw new Error(`Column "${name}" cannot be read from row ${from + 1} on: ${why}`);
+          throw new Error(`Column "${name}" cannot be read from row ${from + 1} onward: ${why}`);
         }
       }
       yield Array.from({ length: to - from }, (_, i) => recordOf(from + i + 1, data, i, makeRows));
     }
   };
   const notes = topLevel(metadata.schema).filter(isRowNumber).map(({ name }) =>
-    `Column "${name}" holds numbers that pandas gave to rows: left out`
+    `Column "${name}" is a pandas index: skipped`
   );
   return { rows: Number(metadata.num_rows), batches: batches(), notes };
 }
@@ -126,14 +128,18 @@ async function metadataOf(
   buffer: Parameters<typeof parquetMetadataAsync>[0],
 ): Promise<FileMetaData> {
   const end = textAt(await file.read(Math.max(0, file.size - 4), 4));
-  if (end === MAGIC_ENCRYPTED) throw new Error("It is encrypted: write it without encryption");
+  if (end === MAGIC_ENCRYPTED) {
+    throw new Error("The file is encrypted: write it without encryption");
+  }
   if (end !== MAGIC || file.size < 12) {
-    throw new Error("It is cut off: a Parquet file ends with PAR1, and its columns are told there");
+    throw new Error("The file is truncated: it lacks the Parquet footer, which ends with PAR1");
   }
   try {
     return await parquetMetadataAsync(buffer, { geoparquet: false });
   } catch (error) {
-    throw new Error(`Its footer is damaged: ${error instanceof Error ? error.message : error}`);
+    throw new Error(
+      `The file's footer is corrupt: ${error instanceof Error ? error.message : error}`,
+    );
   }
 }
 
@@ -219,7 +225,7 @@ function columnsOf({ schema, row_groups }: FileMetaData, options: FieldOptions):
     if (named === LEFT_OUT && momentsOf(element) !== undefined) return;
     const field = key === undefined && named === END_TOO ? END : named;
     if (key === undefined && !fields.includes(field)) {
-      return void useless.push({ name, what: `no field of a row (${fields.join(", ")})` });
+      return void useless.push({ name, what: `not among the row fields (${fields.join(", ")})` });
     }
     if (typeof read === "string") return void useless.push({ name, what: read });
     if (!isGiven) {
@@ -241,7 +247,7 @@ function columnsOf({ schema, row_groups }: FileMetaData, options: FieldOptions):
   for (const wanted of key === undefined ? needed : [key]) {
     if (has(wanted)) continue;
     const names = stored.map(({ name }) => JSON.stringify(name)).join(", ");
-    throw new Error(`There is no column "${wanted}", but ${names}`);
+    throw new Error(`There is no column "${wanted}"; the columns are ${names}`);
   }
   return columns;
 }
@@ -283,13 +289,14 @@ function checkEnd(element: SchemaElement, field: string): void {
   const moments = momentsOf(element);
   if (moments?.hasZone === false) {
     throw new Error(
-      `Column "${name}" has times without a zone: make them UTC, in pandas with ` +
-        `.dt.tz_localize("UTC")`,
+      `Column "${name}" has timestamps without a time zone: convert them to UTC, in pandas with ` +
+        '.dt.tz_localize("UTC")',
     );
   }
   if (moments === undefined && field === END_TOO) {
     throw new Error(
-      `Column "${name}" has no moments: seconds since 1970 are called "${END}", a life in seconds "ttl"`,
+      `Column "${name}" does not hold timestamps: use "${END}" for seconds since 1970, or "ttl" ` +
+        "for a TTL in seconds",
     );
   }
 }

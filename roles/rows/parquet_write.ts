@@ -151,6 +151,8 @@ function checkText(bytes: Uint8Array, column: string, row: number): void {
   try {
     strict.decode(bytes);
   } catch {
-    throw new Error(`Row ${row}: its ${column} is no text; columns of bytes take it as it is`);
+    throw new Error(
+      `Row ${row}: its ${column} is not valid text; use binary columns to keep it as it is`,
+    );
   }
 }

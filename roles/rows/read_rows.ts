@@ -67,7 +67,7 @@ export async function openRows(
   const begin = new TextDecoder(source.encoding).decode(source.head);
   const found = looksLikeJson(begin) ? "jsonl" : looksLikeLdb(begin) ? "ldb" : "csv";
   const format = options.format ?? found;
-  if (format === "parquet") throw new Error("It is no Parquet file, or a pipe");
+  if (format === "parquet") throw new Error("The input is not a Parquet file, or is a pipe");
   if (format === "ldb") return rowFile(ldbRecords(source), "line");
   if (format === "jsonl") return rowFile(jsonRecords(source, options), "line");
   const layout = csvLayout(source, options);
@@ -145,7 +145,7 @@ async function* csvRecords(
     if (reader.openLength > LINE_BYTES_MAX) break;
   }
   if (reader.openLength < 0) return;
-  const extent = line > reader.line ? "; nothing from this line on was stored" : "";
+  const extent = line > reader.line ? "; nothing from this line onward was stored" : "";
   yield [badRecord(reader.line, `A closing quote is missing${extent}`)];
 }
 
@@ -188,7 +188,7 @@ class CsvReader {
     this.#record.take(text);
     if (this.#record.isOpen) return undefined;
     const { fields, problem: flaw } = this.#record;
-    const extent = line > this.line ? ` (the record goes on to line ${line})` : "";
+    const extent = line > this.line ? ` (the record continues to line ${line})` : "";
     const bad = this.#problem || flaw;
     this.#record = new CsvRecord(this.#layout.style);
     this.#problem = "";
@@ -199,7 +199,8 @@ class CsvReader {
     if (short !== undefined) {
       return badRecord(
         this.line,
-        `The key ${short} has lost its last digits in a spreadsheet: give the column the format of text there`,
+        `The key ${short} has lost its last digits in a spreadsheet: format the column as text ` +
+          "there",
       );
     }
     return recordOf(this.line, () => rowsOf(names, fields, this.#options));

@@ -31,14 +31,14 @@ export interface TextLine {
   readonly problem: string;
 }
 
-const WORKBOOK = "It is a workbook of a spreadsheet, or another archive: save it as CSV";
+const WORKBOOK = "The file is a spreadsheet workbook or another archive: save it as CSV";
 /** Files of rows that are no text, by their first bytes, and what to do with them. */
 const NO_TEXT: readonly (readonly [magic: readonly number[], problem: string])[] = [
   [[0x50, 0x4b, 0x03, 0x04], WORKBOOK],
   [[0xd0, 0xcf, 0x11, 0xe0], WORKBOOK],
   [
     [0x50, 0x41, 0x52, 0x31],
-    "It is Parquet, which is read from its end on: name the file instead of a pipe",
+    "The input is Parquet, which cannot be read from a pipe: name the file instead",
   ],
 ];
 
@@ -103,7 +103,7 @@ async function* narrowed(
     try {
       return utf8(decoder.decode(chunk, { stream: chunk !== undefined }));
     } catch {
-      throw new Error("The text is no UTF-16, or ends in the middle of a character");
+      throw new Error("The text is not UTF-16, or ends in the middle of a character");
     }
   };
   for await (const chunk of chunks) yield decode(chunk);
@@ -157,7 +157,7 @@ export async function* linesOf(source: TextSource): AsyncGenerator<readonly Text
 /** Stands for a line that cannot be held. */
 const TOO_LONG: TextLine = {
   text: "",
-  problem: `It has more than ${LINE_BYTES_MAX >> 20} MiB, which no row has`,
+  problem: `The line is longer than ${LINE_BYTES_MAX >> 20} MiB, which exceeds any row`,
 };
 
 class LineDecoder {
@@ -206,14 +206,13 @@ class LineDecoder {
 
 /** What to do about a line that is not in its encoding: the user can tell by its words what is right. */
 function notText(encoding: string, bytes: Uint8Array): string {
-  if (encoding !== "utf-8") return `It is no text in ${encoding}`;
+  if (encoding !== "utf-8") return `The line is not valid ${encoding}`;
   const text = new TextDecoder("windows-1252").decode(bytes);
   const at = text.search(/[^\0-\x7f]/);
   const part = text.slice(Math.max(0, at - 20), at + 20).trim();
-  return `It is not UTF-8. In windows-1252, as spreadsheets save it in western Europe, it reads ` +
-    `${
-      JSON.stringify(part)
-    }: if that is right, add --encoding windows-1252, otherwise the name of another one`;
+  return "The line is not UTF-8. In windows-1252, which spreadsheets use in western Europe, it " +
+    `reads ${JSON.stringify(part)}: if that is right, add --encoding windows-1252; otherwise ` +
+    "specify another encoding";
 }
 
 function joined(parts: readonly Uint8Array[]): Uint8Array {

@@ -133,7 +133,7 @@ export function openAudit(path: string, logger: Logger): AuditSink {
   if (path === "") {
     return (entry) => {
       if (entry.outcome === "OK") logger.info("Change", { ...entry });
-      else logger.warn("Refused or failed", { ...entry });
+      else logger.warn("Rejected or failed", { ...entry });
     };
   }
   const file = Deno.openSync(path, { append: true, create: true, mode: 0o600 });
@@ -144,7 +144,7 @@ export function openAudit(path: string, logger: Logger): AuditSink {
       const bytes = encoder.encode(line);
       for (let at = 0; at < bytes.length;) at += file.writeSync(bytes.subarray(at));
     } catch (error) {
-      logger.error("The audit file cannot be written", { path, error, ...entry });
+      logger.error("Cannot write the audit file", { path, error, ...entry });
     }
   };
 }

@@ -62,7 +62,7 @@ export class CertificateWatch {
     if (files.tlsCert === "") return undefined;
     const isDemanding = (files.tlsCrl ?? "") !== "" || files.tlsMode === "optional";
     if (isDemanding && !canRenewCertificates()) {
-      const runtime = `Deno ${Deno.version.deno}, which this executable was made with`;
+      const runtime = `Deno ${Deno.version.deno}, which this executable was built with`;
       throw new Error(
         `Cannot use --tls-crl and --tls-mode=optional: ${runtime}, is too old for them`,
       );
@@ -115,7 +115,7 @@ export class CertificateWatch {
       await this.#take(texts);
     } catch (error) {
       const reason = error instanceof Error ? error.message : String(error);
-      this.#output.warnings.error("Changed certificates are not taken, the old ones stay", {
+      this.#output.warnings.error("Changed certificates were rejected; the old ones stay in use", {
         reason,
       });
     }
@@ -124,20 +124,20 @@ export class CertificateWatch {
   async #take(texts: TlsTexts): Promise<void> {
     if (!canRenewCertificates()) {
       throw new Error(
-        `Deno ${Deno.version.deno} cannot change certificates while it runs: start it again`,
+        `Deno ${Deno.version.deno} cannot reload certificates: restart the server`,
       );
     }
     const next = await judgeTls(texts, this.#files);
     if (!isAtHome(next.material) && isAtHome(this.#used.material)) {
       throw new Error(
-        `No authority in ${this.#files.tlsCa} has signed the certificate in ${this.#files.tlsCert}: ` +
-          "other servers would refuse it; add the new authority to the file on every server first",
+        `No CA in ${this.#files.tlsCa} has signed the certificate in ${this.#files.tlsCert}, so ` +
+          "other servers would reject it; add the new CA to that file on every server first",
       );
     }
     this.#used = next;
     this.book.update(next.material);
     this.#tell();
-    this.#output.logger.info("Certificates read", { inUse: this.#describe().join("; ") });
+    this.#output.logger.info("Certificates loaded", { inUse: this.#describe().join("; ") });
   }
 
   /** Metrics, and what an operator must do soon. */
@@ -151,8 +151,8 @@ export class CertificateWatch {
     for (const text of [...endingSoon(ends, Date.now()), ...found]) warnings.warn(text);
     if (nextUpdate > Date.now()) return;
     warnings.warn(
-      `A list in --tls-crl should have been replaced by ${dayOf(nextUpdate)}; it counts on, but ` +
-        "does not know what was revoked since",
+      `A CRL in --tls-crl was due for an update by ${dayOf(nextUpdate)}; it still applies, but ` +
+        "lacks later revocations",
     );
   }
 
@@ -161,12 +161,12 @@ export class CertificateWatch {
     const own = certificatesOf(cert).slice(0, 1);
     const authorities = ca === "" ? [] : certificatesOf(ca);
     const lines = [["tls-cert", own], ["tls-ca", authorities]] as const;
-    const due = nextUpdate === Infinity ? "" : `, next list by ${dayOf(nextUpdate)}`;
+    const due = nextUpdate === Infinity ? "" : `, next update by ${dayOf(nextUpdate)}`;
     return [
       ...lines.flatMap(([setting, found]) =>
         found.map((one) =>
-          `${setting}: ${one.subject.replaceAll("\n", ", ")}, number ${one.serialNumber}, ` +
-          `until ${dayOf(endOf(one))}`
+          `${setting}: ${one.subject.replaceAll("\n", ", ")}, serial number ${one.serialNumber}, ` +
+          `expires ${dayOf(endOf(one))}`
         )
       ),
       ...(revoked === undefined ? [] : [`tls-crl: ${revoked.size} revoked${due}`]),

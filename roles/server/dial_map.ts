@@ -33,7 +33,7 @@ export function readDialMap(
   const map = new Map<string, string>();
   for (const [address, dialed] of Object.entries(value)) {
     if (!HOST_PORT.test(address) || typeof dialed !== "string" || !HOST_PORT.test(dialed)) {
-      throw refuse(`"${address}" or what it stands for is not HOST:PORT`);
+      throw refuse(`"${address}" or its target is not HOST:PORT`);
     }
     map.set(address, dialed);
   }

@@ -16,7 +16,7 @@ export const FLAGS = {
   http: text({
     default: "127.0.0.1:34900",
     pattern: /^(https?:\/\/)?(\[[^\]]+\]|[^:/]+):\d{1,5}$/,
-    expected: "HOST:PORT, or that behind http:// or https://",
+    expected: "HOST:PORT, optionally after http:// or https://",
     doc: "The server's --http address; HTTPS is used with --tls-ca",
   }),
   live: bool({ default: false, doc: "Check only that the process is alive (/healthz)" }),
@@ -66,13 +66,13 @@ export async function askHealth(
     // What went wrong in the network is the cause of what fetch throws.
     const cause = error instanceof Error && error.cause !== undefined ? error.cause : error;
     const reason = timedOut
-      ? `no answer within ${timeoutMs} ms`
+      ? `no response within ${timeoutMs} ms`
       : cause instanceof Error
       ? cause.message
       : String(cause);
     // What a server says that was greeted without TLS.
     const hint = base.startsWith("http:") && /invalid HTTP version/.test(reason)
-      ? "; does it speak TLS? Then it is https://, and --tls-ca names its authority"
+      ? "; if the server uses TLS, use https:// and pass its CA certificate with --tls-ca"
       : "";
     return { healthy: false, reason: `${base}: ${reason}${hint}` };
   }
@@ -86,7 +86,7 @@ export async function runHealth(args: readonly string[]): Promise<number> {
     console.log(healthHelp());
     return 0;
   }
-  const all = [...problems, ...words.map((word) => `Unexpected word "${word}"; see --help`)];
+  const all = [...problems, ...words.map((word) => `Unexpected argument "${word}"; see --help`)];
   const values = new Map<string, unknown>();
   for (const [name, field] of fields) {
     const written = given.get(name) ??
@@ -95,7 +95,7 @@ export async function runHealth(args: readonly string[]): Promise<number> {
         : undefined);
     const parsed = written === undefined ? undefined : field.parse(written);
     if (parsed?.ok === false) {
-      all.push(`Bad value of --${name}: got "${written}", expected ${parsed.expected}`);
+      all.push(`Invalid value for --${name}: got "${written}", expected ${parsed.expected}`);
     }
     values.set(name, parsed?.ok === true ? parsed.value : field.default);
   }
@@ -109,7 +109,7 @@ export async function runHealth(args: readonly string[]): Promise<number> {
   try {
     authority = file === "" ? "" : readText(file);
   } catch (error) {
-    console.error(fileProblem("read", `the file "${file}" of --tls-ca`, error).message);
+    console.error(fileProblem("read", `the --tls-ca file "${file}"`, error).message);
     return 2;
   }
   const timeoutMs = Number(values.get("timeout"));

@@ -83,8 +83,8 @@ export class PeerClusters {
   problemWith(name: string, address: string): string {
     const isEncrypted = this.#connections.get(name)?.isEncrypted ?? false;
     if (isEncrypted || this.#options.settings.plain || isLoopback(address)) return "";
-    return `${address} is beyond this machine: put the authority of its servers into ` +
-      `${name}.pem in --peer-dir, or set --peer-plain`;
+    return `${address} is on another machine: put its cluster's CA certificate into ${name}.pem ` +
+      "in --peer-dir, or set --peer-plain";
   }
 
   async close(): Promise<void> {

@@ -45,21 +45,21 @@ const SETTINGS_BY_OLD_NAME: Readonly<Record<string, string>> = {
   "meta.lb.add_secondary_max_count_for_one_node": "add-secondary-max",
 };
 
-const BALANCER = "the balancer has no such switch: set_meta_level and balance in the shell";
-const PACE = "learning takes what disks and network have, a few replicas of a server at a time: " +
+const BALANCER = "the balancer has no such switch: use set_meta_level and balance in the shell";
+const PACE = "re-replication has no rate limit, only a limit on concurrent replicas per server: " +
   "config-set add-secondary-max on the meta servers";
-const COUNTERS = "metrics PART prints those with PART in their names";
+const COUNTERS = "metrics PART prints the metrics whose names contain PART";
 
 /** Commands of the original that are not here, and what to do instead. */
 const INSTEAD: Readonly<Record<string, string>> = {
   "meta.dump": "meta_export in the shell",
   "meta.lb.assign_secondary_black_list": "black_list in the shell",
-  "meta.lb.get_balance_operation_count": "cluster_info in the shell tells it",
+  "meta.lb.get_balance_operation_count": "cluster_info in the shell",
   "meta.lb.balancer_in_turn": BALANCER,
   "meta.lb.only_primary_balancer": BALANCER,
   "meta.lb.only_move_primary": BALANCER,
   "meta.lb.ignored_app_list": BALANCER,
-  "fd.allow_list": "servers show a secret or a certificate: docs/SECURITY.md",
+  "fd.allow_list": "servers authenticate with a secret or a certificate: docs/SECURITY.md",
   "nfs.max_copy_rate_megabytes_per_disk": PACE,
   "nfs.max_send_rate_megabytes_per_disk": PACE,
   "useless-dir-reserve-seconds": "config-set garbage-keep",
@@ -120,7 +120,7 @@ export function processCommands(facts: ProcessFacts): RemoteCommands {
     ),
     metrics: {
       args: "[PART]",
-      brief: "Metrics, those with PART in their names or labels",
+      brief: "Print the metrics whose names or labels contain PART",
       run: async ([part = ""]) => {
         const lines = (await metrics.text()).split("\n");
         return lines.filter((line) => line !== "" && line[0] !== "#" && line.includes(part))
@@ -129,7 +129,7 @@ export function processCommands(facts: ProcessFacts): RemoteCommands {
     },
     log: {
       args: "[LINES] [PART]",
-      brief: `The latest lines of the log, ${LINES} if no number is given; those with PART in them`,
+      brief: `Print the latest log lines that contain PART; the default is ${LINES} lines`,
       run: ([first = "", ...rest]) => {
         const isCount = /^[1-9]\d{0,3}$/.test(first);
         const part = (isCount ? rest : [first, ...rest]).join(" ");
@@ -138,7 +138,7 @@ export function processCommands(facts: ProcessFacts): RemoteCommands {
       },
     },
     "reload-certificates": {
-      brief: "Read the files of certificates now, and tell what is in use",
+      brief: "Reload the certificate files and print the certificates in use",
       run: async () => {
         if (certificates === undefined) throw wrong("This server has no certificates");
         return await certificates.reload().catch((error: Error) => {
@@ -148,16 +148,16 @@ export function processCommands(facts: ProcessFacts): RemoteCommands {
     },
     "backup-store": {
       args: "NAME",
-      brief: "Whether this server can use a store of backups",
+      brief: "Check whether this server can use a backup repository",
       run: async ([name = ""]) => {
         const { settings } = live;
         return await whyNot(storesFileOf(role, settings), name, settings.process.cluster) ||
           STORE_FINE;
       },
     },
-    version: { brief: "Version of the program", run: () => VERSION },
+    version: { brief: "Print the version", run: () => VERSION },
     "server-info": {
-      brief: "Role, version, process and start",
+      brief: "Print the role, version, process ID and start time",
       run: () => {
         const started = new Date(startedAt).toISOString();
         return `${role} ${VERSION}, pid ${Deno.pid}, deno ${Deno.version.deno}, started ${started}, commit ${
@@ -166,7 +166,7 @@ export function processCommands(facts: ProcessFacts): RemoteCommands {
       },
     },
     "server-stat": {
-      brief: "Memory and processor time",
+      brief: "Print memory usage and CPU time",
       run: () => {
         const { rss, heapUsed, external } = Deno.memoryUsage();
         const { user, system } = nodeProcess.cpuUsage();
@@ -184,12 +184,12 @@ function settingCommands(role: string, live: LiveSettings): RemoteCommands {
   return {
     "config-sync": {
       args: "JSON",
-      brief: "Apply the configuration that is stored in the cluster; meta's leader sends it",
+      brief: "Apply the configuration that is stored in the cluster; sent by the meta leader",
       run: async ([json = ""]) => (await applyUpdate(role, live, json)).join("; "),
     },
     config: {
       args: "[NAME]",
-      brief: "Settings and their values",
+      brief: "Print settings and their values",
       run: ([name]) => {
         if (name === undefined) {
           return live.list().map((setting) => `${setting.name} = ${setting.value}`).join("\n");
@@ -200,12 +200,12 @@ function settingCommands(role: string, live: LiveSettings): RemoteCommands {
       },
     },
     "config-dump": {
-      brief: "As config without a name",
+      brief: "Same as config without a name",
       run: () => live.list().map((setting) => `${setting.name} = ${setting.value}`).join("\n"),
     },
     "config-set": {
       args: "NAME VALUE",
-      brief: "Change a setting until the next start",
+      brief: "Change a setting until the next restart",
       run: ([name, value, ...rest]) => {
         if (name === undefined || value === undefined || rest.length > 0) {
           throw wrong("Expected config-set NAME VALUE");
@@ -215,7 +215,7 @@ function settingCommands(role: string, live: LiveSettings): RemoteCommands {
     },
     "reset-log-start-level": {
       args: "[LEVEL]",
-      brief: "Least important lines that are logged",
+      brief: "Minimum severity of logged messages",
       run: ([level]) => {
         if (level !== undefined) return changed(live, "log-level", level);
         return live.settings.process.logLevel;
@@ -233,7 +233,7 @@ function oldSetting(
 ): RemoteCommandSpec {
   return {
     args: "[VALUE]",
-    brief: `The setting ${name}; DEFAULT = as it was at the start`,
+    brief: `Print or change the setting ${name}; DEFAULT restores its value at startup`,
     run: ([value]) => {
       // Numbers have no unit there.
       const isMs = old.endsWith("_ms") && /^\d+$/.test(value ?? "");
@@ -248,7 +248,7 @@ function oldSetting(
 function changed(live: LiveSettings, name: string, value: string): string {
   const result = live.change(name, value);
   if (result.kind !== "changed") throw wrong(result.reason);
-  return `${name} = ${result.now}, it was ${result.before}`;
+  return `${name} = ${result.now}, was ${result.before}`;
 }
 
 /** For words that are wrong. */
@@ -261,7 +261,9 @@ export function commandList(commands: RemoteCommands): string {
   const lines = Object.entries(commands).map(([name, { args, brief }]) =>
     [args === undefined ? name : `${name} ${args}`, brief] as const
   );
-  const all = [...lines, ["help", "This list"] as const].toSorted(([a], [b]) => a < b ? -1 : 1);
+  const all = [...lines, ["help", "List the commands"] as const].toSorted(([a], [b]) =>
+    a < b ? -1 : 1
+  );
   const width = Math.max(...all.map(([usage]) => usage.length));
   return all.map(([usage, brief]) => `${usage.padEnd(width)}  ${brief}`).join("\n");
 }

@@ -111,7 +111,7 @@ export async function runServer(
     // Stops last, so that the end of the process can be watched.
     if (http !== undefined) lifecycle.onStop("HTTP", () => http.close());
     certificates?.start();
-    lifecycle.onStop("watch over certificates", async () => await certificates?.stop());
+    lifecycle.onStop("certificate watcher", async () => await certificates?.stop());
     const shared = { settings, live, log, recentLines, lifecycle, metrics, certificates };
     const address = await assemble({ ...shared, http, security, book, audit });
     announce(role, address, settings.process.logFormat);
@@ -240,7 +240,7 @@ function openProcessLog(settings: Settings, recentLines: string[]): Log {
   const { logLevel, logFormat } = settings.process;
   const file = openLogFile(settings, (error) => {
     const details = { path: settings.process.logFile, error: String(error) };
-    log.logger("log").warn("The log file cannot be put aside and grows on", details);
+    log.logger("log").warn("Cannot rotate the log file; it keeps growing", details);
   });
   const encoder = new TextEncoder();
   const write = (line: string) => {
@@ -270,6 +270,6 @@ function openLogFile(
   try {
     return new LogFile({ path, bytesMax, filesMax, now: () => performance.now(), onStuck });
   } catch (error) {
-    throw fileProblem("write", `the file "${path}" of --log-file`, error);
+    throw fileProblem("write", `the --log-file "${path}"`, error);
   }
 }

@@ -41,7 +41,7 @@ export async function openSpans(
 ): Promise<ExportSpans | undefined> {
   if (!isOn()) {
     const given = ENDPOINTS.find((name) => Deno.env.has(name));
-    if (given !== undefined) logger.warn(`${given} needs OTEL_DENO=true: nothing is exported`);
+    if (given !== undefined) logger.warn(`${given} requires OTEL_DENO=true: nothing is exported`);
     return undefined;
   }
   const { ROOT_CONTEXT, trace } = await import("@opentelemetry/api");

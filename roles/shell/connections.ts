@@ -89,7 +89,7 @@ export class Connections {
     const other = (await this.named()).find(({ name }) => name === text);
     if (other !== undefined) return other.metas;
     const hint = suggestion(text, this.known.map(({ name }) => name)) ||
-      "; name it with add_cluster or in the clusters file, or give host:port,host:port";
+      "; register it with add_cluster or in the clusters file, or give host:port,host:port";
     throw new Error(`Unknown cluster "${text}"${hint}`);
   }
 
@@ -128,7 +128,7 @@ export class Connections {
   /** Clusters have users of their own: who is refused by another one is told where its login can stand. */
   explain(error: unknown): unknown {
     if (!(error instanceof StoreError) || error.code !== Err.UNAUTHENTICATED) return error;
-    const hint = 'the clusters file can say how to log in there: "help cc"';
+    const hint = 'login options for that cluster can be set in the clusters file: see "help cc"';
     return new StoreError(error.code, `${error.detail}; ${hint}`, { cause: error });
   }
 
@@ -154,7 +154,7 @@ export function readClusters(text: string): KnownCluster[] {
     const metas = readAddresses(list);
     const login = readLogin(rest);
     if (metas === undefined || login === undefined) {
-      const options = "and perhaps user=NAME password-file=PATH or other options to log in";
+      const options = "optionally followed by user=NAME password-file=PATH or other login options";
       throw new Error(
         `Line ${index + 1} of the clusters file: expected NAME HOST:PORT,HOST:PORT, ${options}`,
       );

@@ -105,7 +105,7 @@ export class Context {
   get tableName(): string {
     const name = this.tableOverride ?? this.state.tableName;
     if (name === undefined) {
-      throw new UsageProblem('No table is chosen: say "use TABLE" first, or add --table TABLE');
+      throw new UsageProblem('No table is selected: run "use TABLE" first, or add --table TABLE');
     }
     return name;
   }
@@ -201,7 +201,7 @@ export class Context {
         const isOver = this.signal.aborted || performance.now() - startedAt > SILENCE_MS;
         if (!isAway || isOver) throw error;
         if (failures === 0) {
-          this.note(`Waits for a meta server; the work goes on. ${error.message}`);
+          this.note(`Waiting for a meta server; the operation continues. ${error.message}`);
         }
       }
       await new Promise((resolve) => setTimeout(resolve, LOOK_AGAIN_MS));

@@ -259,7 +259,7 @@ export function parseArgs(command: Command, words: readonly Word[]): Args {
 
 function unexpected({ name, needsTable, positionals }: Command, { text }: Word): string {
   const mayBeTable = needsTable === true && positionals.length === 0;
-  const where = mayBeTable ? `: ${name} works on the table in use, or on that of --table` : "";
+  const where = mayBeTable ? `: ${name} works on the table selected with use or --table` : "";
   return `Unexpected "${text}"${where}`;
 }
 
@@ -360,7 +360,7 @@ function checked(
 function unknownFlag(command: Command, name: string): string {
   const plain = name.replace(/^-+/, "").replaceAll("-", "_");
   const instead = command.others?.[plain];
-  if (instead !== undefined) return `There is no ${name} here: ${instead}`;
+  if (instead !== undefined) return `Option ${name} is not supported: ${instead}`;
   const known = flagsOf(command).map((flag) => `--${flag.name}`);
   return `Unknown option ${name}${suggestion(name, known)}`;
 }

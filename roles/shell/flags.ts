@@ -120,7 +120,7 @@ export function parseFlags(args: readonly string[], environment: Environment = {
     if (BOOLEAN_FLAGS.includes(name)) return `${given} takes no value`;
     if (!VALUE_FLAGS.includes(name)) {
       const hint = name === "--password"
-        ? ": a password on the command line is seen by everybody; give --password-file"
+        ? ": a password on the command line is visible to other users; use --password-file"
         : suggestion(name, [...VALUE_FLAGS, ...BOOLEAN_FLAGS]);
       return `Unknown option "${given}"${hint || '; see "pegasus shell --help"'}`;
     }

@@ -32,7 +32,7 @@ export async function sampleLoad(
   const after = await lookAt(context, nodes);
   return nodes.map((node) => {
     const pairs: LoadPair[] = [];
-    let error = node.alive ? "" : "It is dead";
+    let error = node.alive ? "" : "The server is dead";
     for (const address of shardAddresses(node)) {
       const now = after.get(address);
       const then = before.get(address);

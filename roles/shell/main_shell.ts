@@ -62,7 +62,9 @@ export async function runShell(
     const login = loginAt(flags.security, named);
     const security = await readClientSecurity(login, io.askSecret?.bind(io));
     const password = security.auth?.password ?? "";
-    if (password !== password.trim()) io.err("A blank at an end of the password counts\n");
+    if (password !== password.trim()) {
+      io.err("Note that the password starts or ends with whitespace\n");
+    }
     connections = connect(flags, known, security, options.open ?? openCluster);
   } catch (error) {
     io.err(`${error instanceof Error ? error.message : String(error)}\n`);
@@ -106,14 +108,16 @@ export async function runShell(
 
 /** Surroundings in which standard input holds the commands, and no file. */
 function withoutInput(io: ShellIo): ShellIo {
-  const taken = new Error('Standard input holds the commands: give them with -e, and "-" is free');
+  const taken = new Error(
+    'Standard input is used for the commands: pass them with -e to read data from "-"',
+  );
   return { ...io, openFile: (path) => path === "-" ? Promise.reject(taken) : io.openFile(path) };
 }
 
 /** What is left open was not done, and a script must not end as if it was. */
 function statusAtEnd({ state }: Runner, io: ShellIo, status: number): number {
   if (state.transaction === undefined) return status;
-  io.err("The transaction was not committed: nothing of it was done\n");
+  io.err("The transaction was not committed: none of its changes were applied\n");
   return status === STATUS_OK ? STATUS_FAILED : status;
 }
 
@@ -185,8 +189,8 @@ function connect(
   if (metas === undefined) {
     const hint = suggestion(flags.meta, known.map(({ name }) => name));
     throw new Error(
-      `--meta is "${flags.meta}"${hint}, expected host:port, several of them separated by commas, ` +
-        "or a name of the clusters file",
+      `--meta is "${flags.meta}"${hint}, expected a comma-separated list of host:port, or a name ` +
+        "from the clusters file",
     );
   }
   // What the file says for the first cluster is not told to others.

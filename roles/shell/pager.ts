@@ -62,7 +62,7 @@ export class Pager {
   /** Resolves when everything has been read, or the rest is not wanted. */
   async finish(): Promise<void> {
     await this.#isRead;
-    if (this.#wanted !== undefined) this.#show(`Nothing more has "${this.#wanted}"\n`);
+    if (this.#wanted !== undefined) this.#show(`No more matches for "${this.#wanted}"\n`);
   }
 
   get #rows(): number {

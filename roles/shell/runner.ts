@@ -186,7 +186,7 @@ export class Runner {
       return "";
     });
     if (answer === undefined) {
-      throw new UsageProblem(`${question} There is no terminal to ask at: add --yes`);
+      throw new UsageProblem(`${question} There is no terminal to confirm this: add --yes`);
     }
     if (!/^\s*y(es)?\s*$/i.test(answer)) throw new Error("Nothing was done");
   }
@@ -250,11 +250,11 @@ export class Runner {
     if (!(error instanceof StoreError) || error.cause instanceof StoreError) return error;
     if (error.code === Err.CONNECT_FAILED && error.detail.includes(META_SERVERS)) {
       if (error.detail.includes(TLS_MISMATCH)) {
-        return new StoreError(error.code, `${error.detail}; --tls-ca FILE connects by TLS`);
+        return new StoreError(error.code, `${error.detail}; use --tls-ca FILE to connect with TLS`);
       }
       // The TLS library reports certificate errors as text only. This affects nothing but the hint.
       if (error.detail.includes("certificate")) return error;
-      const hint = "; is a meta server running there? --meta or cc names another";
+      const hint = "; is a meta server running there? Use --meta or cc to choose another";
       return new StoreError(error.code, error.detail + hint);
     }
     if (error.code !== Err.APP_NOT_EXIST) return error;
@@ -314,9 +314,12 @@ export class Runner {
       else io.out(text);
     } else {
       const hint = isUsage && command !== undefined
-        ? `\nUsage: ${usageLine(command)}; "help ${command.name}" tells more`
+        ? `\nUsage: ${usageLine(command)}; see "help ${command.name}" for details`
         : "";
-      const note = isUnknown(error, command) ? "\nIt is not known whether it was done" : "";
+      const note = isUnknown(error, command)
+        ? "\nThe outcome is unknown: the command may have " +
+          "taken effect"
+        : "";
       io.err(`${this.#red("ERROR:")} ${visible(message)}${note}${hint}\n`);
     }
     return isUsage ? STATUS_USAGE : STATUS_FAILED;
@@ -343,7 +346,7 @@ class ScreenRound {
 
   show(title: string): void {
     const time = new Date().toISOString().slice(11, 19);
-    this.#real.out(`\x1b[H\x1b[2J${title}, ${time} UTC; Ctrl-C ends it\n\n${this.#text}`);
+    this.#real.out(`\x1b[H\x1b[2J${title}, ${time} UTC; Ctrl-C to stop\n\n${this.#text}`);
   }
 }
 

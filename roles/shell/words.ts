@@ -109,7 +109,9 @@ class LineScanner {
     }
     if (quote !== "") {
       this.isOpen = true;
-      throw new SyntaxProblem(`A closing ${quote} is missing; \\${quote} is the character itself`);
+      throw new SyntaxProblem(
+        `A closing ${quote} is missing; use \\${quote} for the character itself`,
+      );
     }
     this.#endCommand();
     return this.#commands;
@@ -190,7 +192,7 @@ class LineScanner {
 }
 
 const BRACKETS_TEXT =
-  "Quotes in brackets are kept in JSON, and this is none: put '...' around the whole word";
+  "Quotes inside brackets are preserved only in valid JSON: put '...' around the whole word";
 
 /** Where the bracket at `from` is closed, texts of JSON left out; the end of the line if it is not. */
 function closingEnd(line: string, from: number): number {

@@ -41,7 +41,7 @@ export function onStartBackup(
   }
   if (tables.length === 0) return fail(s, token, Err.INVALID_STATE, "There is no table");
   if (s.reign!.runs.size >= RUNS_MAX) {
-    const detail = `${RUNS_MAX} backups are being made; cancel_backup ends one`;
+    const detail = `${RUNS_MAX} backups are already running; cancel_backup cancels one`;
     return fail(s, token, Err.INVALID_STATE, detail);
   }
   checkStore(s, store, (problem) => {
@@ -202,12 +202,17 @@ export function onCancelBackup(
 ): void {
   const run = s.reign!.runs.get(backup);
   if (run === undefined || run.record.state !== "running") {
-    return fail(s, token, Err.OBJECT_NOT_FOUND, `No backup ${backup} is being made`);
+    return fail(s, token, Err.OBJECT_NOT_FOUND, `Backup ${backup} is not running`);
   }
   if (run.phase === "sealing" || run.ending?.state === "done") {
-    return fail(s, token, Err.INVALID_STATE, "It is all but done; remove_backup removes it");
+    return fail(
+      s,
+      token,
+      Err.INVALID_STATE,
+      "The backup is almost complete; remove it with remove_backup afterwards",
+    );
   }
-  run.ending = { state: "cancelled", detail: "an operator cancelled it" };
+  run.ending = { state: "cancelled", detail: "cancelled by an operator" };
   reply<"cancelBackup">(s, token, {});
 }
 
@@ -224,7 +229,7 @@ export function onRemoveBackup(
       s,
       token,
       Err.INVALID_STATE,
-      `Backup ${backup} is being made; cancel_backup ends it`,
+      `Backup ${backup} is running; cancel_backup cancels it`,
     );
   }
   removeBackup(s, store, backup, () => reply<"removeBackup">(s, token, {}), refuse(s, token));
@@ -249,7 +254,12 @@ export function onRestorePoint(
     takeCut(s, { tables, partitions, isOneMoment: true }, (found) => {
       if (typeof found === "string") {
         if (left > 1) return attempt(left - 1);
-        return fail(s, token, Err.BUSY, `There was no moment without writes: ${found}`);
+        return fail(
+          s,
+          token,
+          Err.BUSY,
+          `Could not pause writes on all partitions at once: ${found}`,
+        );
       }
       const point: BackupPoint = {
         version: BACKUP_VERSION,

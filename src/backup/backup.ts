@@ -219,7 +219,12 @@ function takeRun(s: BackupState, reign: BackupReign, node: StoredValue): void {
 
 function onRequest(s: BackupState, token: unknown, request: BackupRequest): void {
   if (s.reign === undefined) {
-    return fail(s, token, Err.SERVICE_NOT_ACTIVE, `The leader is reading ${BACKUP_ROOT}`);
+    return fail(
+      s,
+      token,
+      Err.SERVICE_NOT_ACTIVE,
+      `The meta leader is still loading ${BACKUP_ROOT}`,
+    );
   }
   switch (request.name) {
     case "startBackup":

@@ -79,7 +79,12 @@ function changePolicy(s: BackupState, change: Change, token: Token): void {
   const denied = ({ detail }: { readonly detail: string }) => {
     if (known !== undefined) known.busy = false;
     else policies.delete(next.name);
-    fail(s, token, Err.STORE_FAILED, `Nothing was changed, meta's store refuses it: ${detail}`);
+    fail(
+      s,
+      token,
+      Err.STORE_FAILED,
+      `Nothing was changed, because the metadata store rejected it: ${detail}`,
+    );
   };
   const value = policyValue(next);
   if (known === undefined) {
@@ -113,9 +118,9 @@ function added(s: BackupState, change: Change, known: PolicyState | undefined): 
     );
   }
   if (known !== undefined) {
-    throw invalid(`Policy "${name}" exists; modify_backup_policy changes it`);
+    throw invalid(`Policy "${name}" already exists; modify_backup_policy changes it`);
   }
-  if (store === undefined) throw invalid("The store is missing: add_backup_policy -b STORE");
+  if (store === undefined) throw invalid("The repository is missing: add_backup_policy -b STORE");
   if (tables === undefined) throw invalid("Name the tables, or * for all");
   const given = { ...withoutAbsent(change), archiveSeconds: change.archiveSeconds ?? 0 };
   const archive = { archiveSeconds: 0, archiveEnd: 0 };
@@ -174,7 +179,10 @@ function joined(
   const { view } = s;
   if (addTables.length + removeTables.length === 0) return before;
   if (before.length === 0) {
-    throw new Refusal(Err.INVALID_ARGUMENT, "The policy is for all tables: none can join or leave");
+    throw new Refusal(
+      Err.INVALID_ARGUMENT,
+      "The policy covers all tables, so none can be added or removed",
+    );
   }
   // A table that does not exist any more is still known by its name.
   const leaving = removeTables.map((name) =>
@@ -183,7 +191,10 @@ function joined(
   const gone = new Set(idsOf(view, leaving, before));
   const tables = [...new Set([...before, ...idsOf(view, addTables)])].filter((id) => !gone.has(id));
   if (tables.length > 0) return tables;
-  throw new Refusal(Err.INVALID_ARGUMENT, "No table would be left; disable_backup_policy stops it");
+  throw new Refusal(
+    Err.INVALID_ARGUMENT,
+    "No table would be left; use disable_backup_policy instead",
+  );
 }
 
 /** Rules that hold for every policy. The present slot counts as served: the first backup is made at the next start. */
@@ -192,16 +203,19 @@ function checked(s: BackupState, record: PolicyRecord): PolicyRecord {
   const problem = storeProblem(s.view, record.store);
   if (problem !== "") throw invalid(problem);
   if (record.intervalSeconds < INTERVAL_MIN) {
-    throw invalid(`The interval is ${record.intervalSeconds} s, at least ${INTERVAL_MIN} s`);
+    throw invalid(
+      `The interval is ${record.intervalSeconds} s, expected at least ${INTERVAL_MIN} s`,
+    );
   }
   const rival = rivalOf(s, record);
   if (rival !== undefined) {
     const { name, store } = rival;
     throw invalid(
-      `Policy "${name}" archives some of the tables in "${store}"; a table has one archive`,
+      `Policy "${name}" already archives some of the tables in "${store}"; a table can have only ` +
+        "one log archive",
     );
   }
-  if (record.startMinute >= DAY_MINUTES) throw invalid("The start time is no time of day");
+  if (record.startMinute >= DAY_MINUTES) throw invalid("The start time is not a time of day");
   const slot = slotAt(record, s.now.wall, s.zoneMinutes);
   return { ...record, slot, since: Math.floor(s.now.wall) };
 }

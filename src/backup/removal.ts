@@ -116,7 +116,8 @@ export function unlessPinned(
         if ((record as BackupPin).until <= s.now.wall) return next(at + 1);
         const id = name.slice(PINS.length);
         const detail =
-          `Not while restore ${id} reads from the store "${store}" (cancel_restore ${id} ends that)`;
+          `Not allowed while restore ${id} reads from repository "${store}" (cancel_restore ` +
+          `${id} cancels that)`;
         failed({ kind: "held", detail });
       }, (trouble) => trouble.kind === "absent" ? next(at + 1) : failed(trouble));
     };

@@ -207,13 +207,13 @@ function step(run: RestoreRun, view: RestoreView): RestoreAction | undefined {
         return undefined;
       }
       if (own === undefined) {
-        fail(run, `Table "${hidden}" was dropped while it was being made`);
+        fail(run, `Table "${hidden}" was dropped while it was being restored`);
         return undefined;
       }
       if (view.tableId(target) === undefined) return { kind: "rename", from: hidden, to: target };
       const kept = view.whyKept(target);
       if (replace && kept === undefined) return { kind: "rename", from: target, to: former };
-      fail(run, kept ?? `Another table has got the name "${target}" meanwhile`);
+      fail(run, kept ?? `Another table has taken the name "${target}" in the meantime`);
       return undefined;
     }
     case "removing":
@@ -248,7 +248,7 @@ function fail(run: RestoreRun, detail: string, state: "failed" | "cancelled" = "
 }
 
 /** A user wants it to end. @param why Another reason @returns False if it is too late */
-export function cancel(run: RestoreRun, why = "It was cancelled"): boolean {
+export function cancel(run: RestoreRun, why = "The restore was cancelled"): boolean {
   if (run.record.state !== "working" || run.record.phase === "naming") return false;
   fail(run, why, "cancelled");
   return true;
@@ -337,7 +337,7 @@ export function onAnswer(
   // An earlier server would leave out what was written to the new partitions since the split.
   const isTooOld = answer.undecided === undefined && part.decree !== 0 && part.ends.length > 0;
   if (answer.state === "finished" && isTooOld) {
-    return fail(run, `Upgrade ${node} first: it cannot reach a restore point after a split`);
+    return fail(run, `Upgrade ${node} first: it cannot restore to a restore point after a split`);
   }
   if (answer.state === "finished") {
     part.state = "done";
@@ -372,7 +372,7 @@ export function onSilence(
   { mono }: RestoreView,
 ): void {
   if (part.node !== node || part.state !== "working") return;
-  run.trouble = `${node} does not answer: ${reason}`;
+  run.trouble = `${node} is not responding: ${reason}`;
   part.isAsking = false;
   part.askAt = mono + ASK_MS;
   part.silentSince = Math.min(part.silentSince, mono);
@@ -415,16 +415,16 @@ function progressText({ record, parts, quietAt, trouble }: RestoreRun, mono: num
   const isThrough = parts.every(({ state }) => state === "done" || state === "skipped");
   switch (record.phase) {
     case "creating":
-      return "makes the table";
+      return "creating the table";
     case "writing":
       if (isThrough && mono < quietAt) {
-        return "waits until a server that was lost has surely stopped";
+        return "waiting until a lost server has certainly stopped";
       }
-      return record.work === "restore" ? "writes rows" : "reads the backup";
+      return record.work === "restore" ? "writing rows" : "reading the backup";
     case "naming":
-      return `gives the table its name`;
+      return "renaming the table";
     case "removing":
-      return "removes the table";
+      return "removing the table";
     case "over":
       return "";
   }

@@ -206,7 +206,8 @@ export function pointProblem(
     return part !== undefined && (part.index !== index || part.decree <= decree);
   }) && base.parts.every(({ index }) => cuts.some((cut) => cut.index === index));
   if (isBefore) return undefined;
-  return `Backup ${manifest.backup} has not every partition of the table as it was then`;
+  return `Backup ${manifest.backup} does not contain all partitions that the table had at that ` +
+    "time";
 }
 
 /** What a backup is chosen by. */
@@ -238,15 +239,15 @@ export function chooseBackups(
   const named = shelf.filter((entry) => backup === 0 || entry.backup === backup);
   if (named.length === 0) {
     return backup === 0
-      ? `The store "${store}" has no backup of this cluster; another one is named by its cluster`
-      : `The store "${store}" has no backup ${backup}`;
+      ? `Repository "${store}" has no backup of this cluster; to use another cluster's backup, ` +
+        "name that cluster"
+      : `Repository "${store}" has no backup ${backup}`;
   }
   const holding = named.filter(has);
   if (holding.length === 0) {
     const names = new Set(named.flatMap(({ tables }) => tables.map(({ name }) => name)));
-    return `No table "${table}" is in ${
-      backup === 0 ? "any backup" : `backup ${backup}`
-    }; there are ${listNames([...names].sort()) || "none"}`;
+    return `There is no table "${table}" in ${backup === 0 ? "any backup" : `backup ${backup}`}; ` +
+      `available: ${listNames([...names].sort()) || "none"}`;
   }
   const momentOf = ({ cutAt, tables }: ShelfEntry) =>
     (isOfWrites && (tables.find(isIt)?.lastUs ?? 0) / 1000) || cutAt;
@@ -258,7 +259,7 @@ export function chooseBackups(
   );
   if (newest !== undefined) return [newest, ...others];
   const first = Math.min(...holding.map(({ cutAt }) => cutAt));
-  return `The oldest backup is of ${stampOf(first)}, later than what is wanted`;
+  return `The oldest backup is from ${stampOf(first)}, which is after the requested time`;
 }
 
 /** The backup that is meant. @returns Why there is none, as a text */
@@ -300,9 +301,9 @@ export function planRestore(
   const [table] = tables;
   const at = exact ? untilMs : point?.at ?? manifest.cutAt;
   if (table === undefined) return `Backup ${manifest.backup} has no table "${name}"`;
-  if (makes && name === "") return "A restore needs the name of a table";
+  if (makes && name === "") return "A restore requires a table name";
   if (work === "read" && (name === "" || hashKeys.length === 0)) {
-    return "Reading rows needs a table and their hash keys";
+    return "Reading rows requires a table and hash keys";
   }
   const target = makes ? request.target || name : "";
   const partitionCount = request.partitionCount || table.partitionCount;
@@ -370,7 +371,7 @@ function targetProblem(target: string, replace: boolean, view: PlanView): string
   const bad = nameProblem(target);
   if (bad !== undefined) return bad;
   if (replace || !view.hasTable(target)) return view.whyKept(target);
-  return `Table "${target}" exists: give another name, or --replace to exchange the two`;
+  return `Table "${target}" already exists: choose another name, or use --replace to swap the two`;
 }
 
 /** Whether a partition of a table may have rows of these hash keys. While it is split there are two counts. */

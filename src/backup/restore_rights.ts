@@ -97,7 +97,7 @@ function moreText(rights: TableRights, source: Entrance["source"]): string[] {
   if (source === undefined) return [];
   const now = tableRights(source.envs);
   if (now.restricted && !rights.restricted) {
-    return [`table "${source.name}" is closed to others now`];
+    return [`access to table "${source.name}" is now restricted`];
   }
   const more = [...rights.users].filter(([user, bits]) => {
     const own = (now.users.get(user) ?? 0) |
@@ -105,7 +105,10 @@ function moreText(rights: TableRights, source: Entrance["source"]): string[] {
     return user !== NOBODY_LISTED && (bits & ~own) !== 0;
   });
   if (more.length === 0) return [];
-  return [`table "${source.name}" gives less to ${listNames(more.map(([user]) => user))} now`];
+  return [
+    `table "${source.name}" now grants fewer permissions to ` +
+    `${listNames(more.map(([user]) => user))}`,
+  ];
 }
 
 /** Users who had rights then and are gone, or whose names belong to others now. */
@@ -121,5 +124,5 @@ function strangersText(
   );
   return gone.length === 0
     ? []
-    : [`${listNames(gone)} had rights then, and is no user, or another one, now`];
+    : [`${listNames(gone)} had permissions at that time, but has since been dropped or recreated`];
 }

@@ -13,9 +13,9 @@ const ANSWER_MS = 10_000;
 export function storeProblem({ stores }: ClusterView, store: string): string {
   if (stores.includes(store)) return "";
   const known = stores.length === 0
-    ? "meta knows none; see --backup-stores"
-    : `known are ${stores.join(", ")}`;
-  return `There is no store "${store}": ${known}`;
+    ? "none is configured; see --backup-stores"
+    : `available: ${stores.join(", ")}`;
+  return `There is no repository "${store}": ${known}`;
 }
 
 /**
@@ -41,7 +41,7 @@ export function checkStore(s: BackupState, store: string, done: (problem: string
       if (output !== STORE_FINE) problems.push(`Server ${node} cannot use "${store}": ${output}`);
       end();
     }, ({ detail }) => {
-      silent.push(`Server ${node} does not tell whether it can use "${store}": ${detail}`);
+      silent.push(`Server ${node} did not report whether it can use "${store}": ${detail}`);
       end();
     });
   }

@@ -46,7 +46,7 @@ export function sweep(
 ): void {
   const { unreadable, removals } = s.reign!;
   if (unreadable !== "") return ended(0, unreadable);
-  if (removals.has(store)) return ended(0, "an earlier removal may still be on its way");
+  if (removals.has(store)) return ended(0, "an earlier removal may still be in progress");
   // Absent: nothing was ever written there.
   const failed = ({ kind, detail }: Trouble) => ended(0, kind === "absent" ? "" : detail);
   const own: Sweep = {
@@ -77,7 +77,7 @@ function isWanted(s: BackupState, store: string): boolean {
 /** Adds to `needed` what the backups of the store need. */
 function collect(s: BackupState, own: Sweep, done: () => void): void {
   const { store, failed } = own;
-  if (isWanted(s, store)) return failed({ kind: "busy", detail: "a backup is being made" });
+  if (isWanted(s, store)) return failed({ kind: "busy", detail: "a backup is running" });
   unlessPinned(s, store, () =>
     lookAt(s, store, (shelf) =>
       checkKnown(s, own, shelf, () => {
@@ -138,7 +138,7 @@ function readParts(s: BackupState, own: Sweep, parts: readonly string[], done: (
       else next();
     }, (trouble) => {
       const isGone = trouble.kind === "absent";
-      const damage = { kind: "wrong", detail: `A backup is damaged, ${name} is missing` };
+      const damage = { kind: "wrong", detail: `A backup is corrupt: ${name} is missing` };
       if (!isOver) own.failed(isGone ? damage : trouble);
       isOver = true;
     });
@@ -182,7 +182,10 @@ function compare(
     listAll(s, store, LISTS, (lists) => {
       const at = lists.find(({ name }) => name === list)?.modifiedAt;
       if (at === undefined) {
-        return failed({ kind: "wrong", detail: "the listing lacks what was just written" });
+        return failed({
+          kind: "wrong",
+          detail: "the listing lacks an object that was just written",
+        });
       }
       const isOld = ({ modifiedAt }: ListedName) => modifiedAt <= at - AGE_MS;
       // The newest of the old ones: what it lacks was needed or new then.

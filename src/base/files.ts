@@ -9,7 +9,7 @@
 export type FilesErrorKind = "notFound" | "exists" | "noSpace" | "noFile" | "damaged" | "io";
 
 /** What helps against `noFile`. */
-export const RAISE_FILE_LIMIT = "raise the limit of open files (LimitNOFILE, ulimit -n)";
+export const RAISE_FILE_LIMIT = "raise the open file limit (LimitNOFILE, ulimit -n)";
 
 /** A failed file operation. */
 export class FilesError extends Error {

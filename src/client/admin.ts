@@ -237,8 +237,9 @@ export class Admin {
       if (this.#clock.now().mono >= deadline) {
         throw new StoreError(
           Err.TIMEOUT,
-          `Table "${name}" was ${what}, but only ${ready} of ${total} partitions have a primary so ` +
-            `far; check with "nodes" that enough servers are alive, and with "ddd_diagnose" what they wait for`,
+          `Table "${name}" was ${what}, but only ${ready} of ${total} partitions have a primary ` +
+            'so far; check with "nodes" that enough servers are alive, and with "ddd_diagnose" ' +
+            "what the partitions are waiting for",
         );
       }
       await pause(POLL_MS);
@@ -335,7 +336,7 @@ export class Admin {
   ): Promise<Map<string, string>> {
     needOptions("updateEnvs", change, ENV_CHANGE);
     if (Object.keys(change).length !== 1) {
-      const text = "updateEnvs takes one of set, delete and clear at a time";
+      const text = "updateEnvs accepts only one of set, delete and clear at a time";
       throw new StoreError(Err.INVALID_ARGUMENT, text);
     }
     const none = new Map<string, string>();
@@ -428,7 +429,10 @@ export class Admin {
       known = text;
       if (state.state === "done" || state.state === "failed") return state;
       if (state.state === "idle") {
-        throw new StoreError(Err.OUTCOME_UNKNOWN, "Another meta server leads now; start it again");
+        throw new StoreError(
+          Err.OUTCOME_UNKNOWN,
+          "The meta leader has changed; start the recovery again",
+        );
       }
       await pause(POLL_MS);
       state = await this.#ask(operator.Recover, { action: "status", ...request })

@@ -112,7 +112,7 @@ function afterLast(keys: Uint8Array[], rows: readonly Row[]): Uint8Array[] {
   for (const row of rows) {
     while (at < keys.length && !equalBytes(keys[at]!, row.key)) at++;
     if (at === keys.length) {
-      throw new StoreError(Err.PROTOCOL_ERROR, "A server sent a row that was not asked for");
+      throw new StoreError(Err.PROTOCOL_ERROR, "A server returned a row that was not requested");
     }
     at++;
   }

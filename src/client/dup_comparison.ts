@@ -101,7 +101,8 @@ export class Comparison {
     this.#due = Array.from({ length: status.partitions }, (_, index) => ({ index, after: EMPTY }));
     const { role, masters } = status;
     if (options.repair !== true || role === "master" || role === "peer") return;
-    const text = `Rows are mended from a cluster that takes writes: ${masters.join(" or ")}`;
+    const text = "Rows can be repaired only from a cluster that accepts writes: " +
+      `${masters.join(" or ")}`;
     throw new StoreError(Err.INVALID_ARGUMENT, text);
   }
 

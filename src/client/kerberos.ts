@@ -38,14 +38,15 @@ const NO_OFFER = toBase64(new Uint8Array(8));
 async function openByPackage({ service, keytab, principal }: TicketSource): Promise<GssOpened> {
   if (keytab !== undefined) {
     throw new Error(
-      "On Node.js a key table is given by the environment: KRB5_CLIENT_KTNAME=FILE:PATH, and KRB5CCNAME=MEMORY:",
+      "On Node.js, set the keytab in the environment: KRB5_CLIENT_KTNAME=FILE:PATH, and " +
+        "KRB5CCNAME=MEMORY:",
     );
   }
   let kerberos: KerberosPackage;
   try {
     kerberos = createRequire(import.meta.url)("kerberos") as KerberosPackage;
   } catch (error) {
-    throw new Error('On Node.js Kerberos needs the package "kerberos": npm install kerberos', {
+    throw new Error('On Node.js, Kerberos requires the package "kerberos": npm install kerberos', {
       cause: error,
     });
   }

@@ -152,5 +152,5 @@ function decodeCursor(cursor: string, hashKey: Uint8Array, reverse: boolean): Ui
     Buffer.from(String(cursor), "base64url").subarray(CURSOR_HEADER_BYTES),
   );
   if (encodeCursor(sortKey, hashKey, reverse) === cursor) return sortKey;
-  throw invalidArgument("cursor", "is damaged, or belongs to another hash key or direction");
+  throw invalidArgument("cursor", "is invalid, or belongs to another hash key or direction");
 }

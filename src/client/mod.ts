@@ -184,7 +184,7 @@ export function openCluster(options: OpenOptions): Cluster {
   checkOptions('The option "auth"', auth, AUTH);
   checkOptions('The option "kerberos"', kerberos, KERBEROS);
   if (auth !== undefined && kerberos !== undefined) {
-    const problem = 'The options "auth" and "kerberos" are two ways to log in: give one';
+    const problem = 'The options "auth" and "kerberos" are mutually exclusive';
     throw new StoreError(Err.INVALID_ARGUMENT, problem, { argument: "kerberos" });
   }
   checkOptions('The option "tls"', options.tls, TLS);

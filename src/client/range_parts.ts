@@ -65,7 +65,7 @@ export function readParts(
       if (stoppedAt === undefined) return { rows, complete };
       const leftMs = deadline - clock.now();
       if (leftMs <= 0) {
-        const text = `No row was found within ${timeoutMs} ms, and the range goes on`;
+        const text = `No row was found within ${timeoutMs} ms, and the range has more to scan`;
         throw new StoreError(Err.TIMEOUT, text, { retryable: true });
       }
       const rest = range.reverse === true

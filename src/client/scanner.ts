@@ -418,7 +418,7 @@ function tableRow(row: Row, { returnVersion, returnWriteTs }: ScanOptions): Tabl
   // Rows of one answer share memory that is theirs alone (row_block.ts).
   const key = decodeKey(row.key);
   if (key === undefined) {
-    throw new StoreError(Err.PROTOCOL_ERROR, "A server sent a row whose key is not a row key");
+    throw new StoreError(Err.PROTOCOL_ERROR, "A server returned a row with an invalid key");
   }
   const value = row.value ?? EMPTY;
   const { hashKey, sortKey } = key;

@@ -235,7 +235,7 @@ export class Table extends StructureTable {
       if (this.#zstd !== undefined) {
         throw new StoreError(
           Err.INVALID_ARGUMENT,
-          "incr counts in text, and values are compressed",
+          "incr cannot be used with compression, because it stores numbers as text",
         );
       }
       const target = requests.rowTarget(this.#executor.slab, hashKey, sortKey);
@@ -772,6 +772,8 @@ export class Table extends StructureTable {
 /** @throws {StoreError} */
 function rowOf(key: Uint8Array): { readonly hashKey: Uint8Array; readonly sortKey: Uint8Array } {
   const row = decodeKey(key);
-  if (row === undefined) throw new StoreError(Err.INVALID_ARGUMENT, "A raw key names no row");
+  if (row === undefined) {
+    throw new StoreError(Err.INVALID_ARGUMENT, "The raw key is not a valid row key");
+  }
   return row;
 }

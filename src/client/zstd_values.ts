@@ -89,7 +89,7 @@ export class ZstdValues {
     } catch (cause) {
       throw new StoreError(
         Err.INVALID_ARGUMENT,
-        "This runtime has no zstd: compression needs Node.js 22.15, Deno 2.7 or newer",
+        "This runtime does not support zstd: compression requires Node.js 22.15, Deno 2.7 or newer",
         { cause },
       );
     }
@@ -122,8 +122,9 @@ export class ZstdValues {
     } catch (cause) {
       const isTooLarge = (cause as { code?: unknown }).code === "ERR_BUFFER_TOO_LARGE";
       const text = isTooLarge
-        ? `The values of an answer unpack to more than ${this.#bytesMax} bytes: read fewer at once`
-        : "A value looks compressed and cannot be unpacked: read it without compression";
+        ? `The values of a response decompress to more than ${this.#bytesMax} bytes: read fewer ` +
+          "at once"
+        : "A value looks compressed but cannot be decompressed: read it without compression";
       throw new StoreError(Err.INVALID_DATA, text, { cause });
     }
   }
@@ -141,8 +142,8 @@ export class ZstdValues {
   /** Refuses conditions on what is compressed. @throws {StoreError} INVALID_ARGUMENT */
   checkCheck({ type }: Check): void {
     if (BLIND_CHECKS.has(type)) return;
-    const text = `The check "${type}" compares stored values, and those are compressed: ` +
-      `only ${[...BLIND_CHECKS].join(", ")} work with compression`;
+    const text = `The check "${type}" compares stored values, which are compressed: only ` +
+      `${[...BLIND_CHECKS].join(", ")} work with compression`;
     throw new StoreError(Err.INVALID_ARGUMENT, text);
   }
 }

@@ -264,7 +264,7 @@ const LABEL = /^([a-z]+)=[0-9A-Za-z._:-]{1,64}$/;
 export function labels(
   options: Common & { names: readonly string[] },
 ): Setting<ReadonlyMap<string, string>> {
-  const bounds = `NAME=VALUE,NAME=VALUE,... of the names ${options.names.join(", ")}`;
+  const bounds = `NAME=VALUE,NAME=VALUE,... with the names ${options.names.join(", ")}`;
   const parse = (input: unknown): Parsed<ReadonlyMap<string, string>> => {
     if (typeof input !== "string") return no(bounds);
     const isUnknown = (item: string) => options.names.some((name) => item === `${name}=`);
@@ -302,7 +302,7 @@ export function named(
       if (item === "") continue;
       const [, name, first = item] = /^([0-9A-Za-z._:-]{1,128})=(.*)$/.exec(item) ?? [];
       if (name !== undefined) {
-        if (value.has(name)) return no(`${expected}; "${name}" is there twice`);
+        if (value.has(name)) return no(`${expected}; "${name}" is given twice`);
         value.set(name, current = []);
       }
       if (current === undefined) return no(expected);
@@ -317,7 +317,7 @@ export function named(
 
 /** What a shell would have replaced, and nothing else does: it would name a directory "~" here. */
 const UNEXPANDED = /^(~|\$[A-Za-z_{])/;
-const WRITTEN_OUT = `written out ("~" and "$HOME" are no directories here)`;
+const WRITTEN_OUT = 'a full path ("~" and "$HOME" are not expanded)';
 
 /** A file or directory, from where the process is started. It may be empty if the default is. */
 export function path(options: Common & { default: string }): Setting<string> {

@@ -58,10 +58,10 @@ export function readFlags(fields: ReadonlyMap<string, AnySetting>, args: readonl
     const isList = fields.get(key)!.repeats;
     const value: unknown = isList ? values.join(",") : values.at(-1);
     if (values.length > 1 && !isList) {
-      problems.push(`Flag "--${key}" is given twice: keep one of them`);
+      problems.push(`Flag "--${key}" is given twice`);
     } // The parser gives "" both for `--name=` and for a flag at the end or before another flag.
     else if (value === "" && !explicit.includes(`--${key}=`)) {
-      problems.push(`Flag "--${key}" needs a value: write --${key}=VALUE`);
+      problems.push(`Flag "--${key}" requires a value: use --${key}=VALUE`);
     } else given.set(key, String(value));
   }
   return { given, words: parsed._.map(String), help: parsed["help"] === true, problems };

@@ -73,13 +73,13 @@ export class LiveSettings {
     if (!field.reload) {
       const names = this.#declared.filter((other) => other.field.reload).map(({ key }) => key);
       const reason =
-        `Setting "${name}" takes effect only at a start: change the flag or the file ` +
-        `and restart; a running server takes ${names.join(", ")}`;
+        `Setting "${name}" takes effect only at startup: change the flag or the file and ` +
+        `restart; a running server can change ${names.join(", ")}`;
       return { kind: "refused", reason };
     }
     const parsed = field.parse(input);
     if (!parsed.ok) {
-      const reason = `Bad value of "${name}": got "${input}", expected ${parsed.expected}`;
+      const reason = `Invalid value for "${name}": got "${input}", expected ${parsed.expected}`;
       return { kind: "refused", reason };
     }
     const before = this.#view(declared).value;
@@ -116,7 +116,7 @@ export class LiveSettings {
   #unknown(name: string): string {
     const hint = suggestion(name, this.#declared.map(({ key }) => key));
     return `${UNKNOWN_SETTING} "${name}"${
-      hint || "; server_config in the shell, or /configs, lists all"
+      hint || "; server_config in the shell, or /configs, lists all settings"
     }`;
   }
 

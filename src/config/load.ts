@@ -46,7 +46,7 @@ export function loadSettings(
   if (flags.help) return { kind: "help" };
   const problems = [...flags.problems];
   for (const word of flags.words) {
-    problems.push(`Unexpected word "${word}": ${role} takes only flags, see --help`);
+    problems.push(`Unexpected argument "${word}": ${role} takes only flags, see --help`);
   }
   const values = defaults();
   const file = flags.given.get("config") ?? fromEnvironment(environment, "config");
@@ -110,11 +110,11 @@ function takeFile(
     const declared = mine ?? others.find((other) => other.key === key);
     if (declared !== undefined) take(declared, value, where, mine ? values : {}, problems);
     else if (typeof value === "object" && value !== null && !Array.isArray(value)) {
-      problems.push(`Unexpected table [${key}] in "${path}": settings stand at the top level`);
+      problems.push(`Unexpected table [${key}] in "${path}": settings must be at the top level`);
     } else {
       const hint = suggestion(key, others.map((other) => other.key));
       problems.push(
-        `Unknown setting ${where}${hint || "; docs/reference/configuration.md lists all"}`,
+        `Unknown setting ${where}${hint || "; docs/reference/configuration.md lists all settings"}`,
       );
     }
   }
@@ -132,8 +132,8 @@ function take(
   else {
     const got = typeof input === "bigint" ? String(input) : JSON.stringify(input);
     problems.push(
-      `Bad value of ${where}: got ${got}, expected ${parsed.expected}; ` +
-        `leave it out for the default ${JSON.stringify(field.format(field.default))}`,
+      `Invalid value for ${where}: got ${got}, expected ${parsed.expected}; omit it for the ` +
+        `default ${JSON.stringify(field.format(field.default))}`,
     );
   }
 }
@@ -143,4 +143,4 @@ function isText(input: unknown): boolean {
   return [input].flat().every((value) => typeof value !== "string" || !value.includes("\ufffd"));
 }
 
-const NO_TEXT = { ok: false, expected: "text in UTF-8: save the file in that" } as const;
+const NO_TEXT = { ok: false, expected: "UTF-8 text: save the file as UTF-8" } as const;

@@ -241,7 +241,7 @@ export const COLLECTOR = group("Load and availability", ["meta"], {
   probeTable: text({
     default: "__stat",
     pattern: /^[0-9A-Za-z._:-]{1,128}$/,
-    expected: "the name of a table",
+    expected: "a table name",
     reload: true,
     doc: "Table that availability probes write and read; no probes run unless it exists",
   }),

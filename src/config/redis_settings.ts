@@ -59,7 +59,7 @@ export const REDIS_CLIENTS = group("Redis clients", ["redis", "replica"], {
   redisDefaultUser: text({
     default: "default",
     pattern: /^\S{1,64}$/,
-    expected: "the name of a user",
+    expected: "a user name",
     doc: "User for AUTH commands that give only a password",
   }),
   redisPlainPasswords: bool({

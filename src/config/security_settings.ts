@@ -65,7 +65,7 @@ export const SECURITY = group("Security", EVERY, {
   kerberosRealms: text({
     default: "",
     pattern: /^(?:[^\s,@/\\]+(?:\s*,\s*[^\s,@/\\]+)*)?$/,
-    expected: "names of realms with commas between",
+    expected: "comma-separated realm names",
     clusterWide: true,
     doc: "Comma-separated realms whose principals are users of this cluster",
   }),
@@ -97,38 +97,37 @@ export function securityProblems(
   const problems: string[] = [];
   if ((kerberosKeytab === "") !== (kerberosRealms === "")) {
     problems.push(
-      `"kerberos-keytab" and "kerberos-realms" belong together: the keys of the service, and whose ` +
-        `tickets it takes`,
+      '"kerberos-keytab" and "kerberos-realms" must be set together',
     );
   }
   if (auth === "off" && kerberosKeytab !== "") {
     problems.push(
-      `"kerberos-keytab" without "auth": no caller would be asked for a ticket; set "auth" to ` +
-        `"required", or to "optional" while it is being switched on`,
+      '"kerberos-keytab" has no effect without "auth": set "auth" to "required", or to ' +
+        '"optional" during the rollout',
     );
   }
   if ((tlsCert === "") !== (tlsKey === "")) {
-    problems.push(`"tls-cert" and "tls-key" belong together: give both or none`);
+    problems.push('"tls-cert" and "tls-key" must be set together');
   }
   if (tlsCa !== "" && tlsCert === "") {
     problems.push(
-      `"tls-ca" needs "tls-cert" and "tls-key": a server shows a certificate of its own`,
+      '"tls-ca" requires "tls-cert" and "tls-key", because a server presents its own certificate',
     );
   }
   if (tlsCrl !== "" && tlsCa === "") {
-    problems.push(`"tls-crl" needs "tls-ca": the authority that signs the lists`);
+    problems.push('"tls-crl" requires "tls-ca", the CA that signs the revocation lists');
   }
   // A role that only dials servers needs no secret of theirs.
   if (role !== "redis" && auth !== "off" && clusterSecretFile === "" && tlsCa === "") {
     problems.push(
-      `"auth" is "${auth}", but servers could not know each other: give "cluster-secret-file", or ` +
-        `"tls-cert", "tls-key" and "tls-ca"`,
+      `"auth" is "${auth}", but servers cannot authenticate each other: set ` +
+        '"cluster-secret-file", or "tls-cert", "tls-key" and "tls-ca"',
     );
   }
   if (auth === "off" && clusterSecretFile !== "") {
     problems.push(
-      `"cluster-secret-file" without "auth": no caller would be asked for the secret; set "auth" to ` +
-        `"required", or to "optional" while it is being switched on`,
+      '"cluster-secret-file" has no effect without "auth": set "auth" to "required", or to ' +
+        '"optional" during the rollout',
     );
   }
   return problems;

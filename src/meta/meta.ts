@@ -271,7 +271,7 @@ function tick(s: MetaState): void {
 }
 
 function onElected(s: MetaState, epoch: number): void {
-  endReign(s, "elected anew");
+  endReign(s, "re-elected");
   s.leader = s.self;
   s.level = s.settings.functionLevel;
   s.reign = {
@@ -399,7 +399,7 @@ function endReign(s: MetaState, reason: string): void {
     fail(s, token, Err.FORWARD_TO_OTHERS, "");
   }
   for (const token of reign.waiting) {
-    const detail = "The leadership was lost while the change was being stored";
+    const detail = "Leadership was lost while the change was being stored";
     fail(s, token, Err.OUTCOME_UNKNOWN, detail);
   }
   note(s, "stopped", { epoch: reign.epoch, reason });
@@ -442,7 +442,7 @@ function onRequest(s: MetaState, token: Token, request: MetaRequest): void {
   if (!reign.started) {
     // Refused, it would come again five times a second, with everything the server stores.
     if (request.name === "configSync") return void reign.parked.push({ token, request });
-    return fail(s, token, Err.SERVICE_NOT_ACTIVE, "The leader is reading its store");
+    return fail(s, token, Err.SERVICE_NOT_ACTIVE, "The meta leader is loading its metadata");
   }
   if (!ALWAYS.has(request.name)) {
     const hold = recoveryHold(reign);

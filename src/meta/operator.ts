@@ -154,5 +154,6 @@ function emptyProblem(
   if (change !== "ASSIGN_PRIMARY") return `Only ASSIGN_PRIMARY can be empty, not ${change}`;
   const report = reports.get(node);
   if (report === undefined || report.status === "error") return undefined;
-  return `"${node}" holds a replica of the partition: propose it without empty, or take another server`;
+  return `"${node}" holds a replica of the partition: propose it without empty, or choose ` +
+    "another server";
 }

@@ -55,7 +55,10 @@ export function* loadCluster(
   const cluster = nodes.find(({ path }) => path === CLUSTER_PATH);
   if (cluster === undefined) {
     const foreign = nodes.find(({ path }) => parsePath(path).kind !== "other");
-    if (foreign !== undefined) return `The store has "${foreign.path}" but not "${CLUSTER_PATH}"`;
+    if (foreign !== undefined) {
+      return `The metadata store has "${foreign.path}" but not ` +
+        `"${CLUSTER_PATH}"`;
+    }
     const fresh = { store: newName, former: [], recovering: false };
     reign.revision.reign = newName;
     write(s, reign, [

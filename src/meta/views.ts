@@ -78,7 +78,8 @@ export function onQueryConfig(
     if (isKnown(table.partitions[index], since, moved)) continue;
     const config = routeOf(table, index);
     if (config === undefined || index >= partitionCount) {
-      const text = `Table "${request.table}" has ${partitionCount} partitions, asked for ${index}`;
+      const text = `Table "${request.table}" has ${partitionCount} partitions, but partition ` +
+        `${index} was requested`;
       return fail(s, token, Err.INVALID_ARGUMENT, text);
     }
     partitions.push(config);
@@ -231,9 +232,8 @@ function outdatedText({ cluster }: Reign): string {
   const names = Array.from(cluster.outdated, ({ partition }) => formatPartition(partition));
   return names.length === 0
     ? ""
-    : `Nothing is changed of ${
-      listNames(names)
-    }: a server holds a newer configuration than meta's store`;
+    : `Reconfiguration of ${listNames(names)} is suspended: a server has a newer configuration ` +
+      "than the metadata store";
 }
 
 /** What an operator must act on. */
@@ -258,9 +258,7 @@ function aheadText({ detector }: Reign): string {
     (stats?.disks ?? []).flatMap(({ ahead }) => ahead.map((path) => `${path} on ${node}`))
   );
   if (kept.length === 0) return "";
-  return `replicas that hold more than their partitions have now are kept aside: ${
-    listNames(kept)
-  }`;
+  return `replicas that are ahead of their partitions are quarantined: ${listNames(kept)}`;
 }
 
 /** The cluster as a whole. */

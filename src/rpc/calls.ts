@@ -74,8 +74,8 @@ export class CallTable {
       } else if (call.deadline < this.#earliest) this.#earliest = call.deadline;
     }
     for (const call of late) {
-      if (call.isHeld !== true) finish(call, Err.TIMEOUT, "No answer within the deadline");
-      else finish(call, Err.CONNECT_FAILED, "The server was silent until the deadline");
+      if (call.isHeld !== true) finish(call, Err.TIMEOUT, "No response within the deadline");
+      else finish(call, Err.CONNECT_FAILED, "The server sent nothing before the deadline");
     }
   }
 

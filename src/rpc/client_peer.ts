@@ -105,9 +105,10 @@ export class ClientPeer implements ConnectionUser {
     const { frameBytesMax } = this.#context.settings;
     const frameBytes = bytes.length + HEADER_BYTES + (trace?.context.length ?? 0);
     if (frameBytes > frameBytesMax) {
-      const reason = `The message has ${bytes.length} bytes, a frame at most ${frameBytesMax}`;
+      const reason = `The message has ${bytes.length} bytes, but the frame limit is ` +
+        `${frameBytesMax}`;
       if (call === undefined) {
-        this.#context.log("warn", "Message too large for a frame dropped", {
+        this.#context.log("warn", "Dropped a message that exceeds the frame limit", {
           peer: this.#address,
           rpc: rpc.name,
           reason,
@@ -186,7 +187,7 @@ export class ClientPeer implements ConnectionUser {
     opened.adopt(this);
     this.onOpen(opened);
     // Its calls fail now, and a repeated one finds the new connection.
-    silent.connection.drop("The connection was silent while a new one was answered");
+    silent.connection.drop("The connection was unresponsive while a new one responded");
   }
 
   /** An answer came. */
@@ -200,13 +201,13 @@ export class ClientPeer implements ConnectionUser {
     try {
       response = decode(call.rpc.response, frame.body, call.rpc.name);
     } catch (error) {
-      this.#context.log("error", "Answer that cannot be decoded", {
+      this.#context.log("error", "Cannot decode a response", {
         peer: this.#address,
         rpc: call.rpc.name,
         error,
       });
       // The request may well have been executed.
-      const detail = `The answer cannot be decoded: ${(error as Error).message}`;
+      const detail = `The response cannot be decoded: ${(error as Error).message}`;
       return this.#events.finish(call, Err.INTERNAL, undefined, detail);
     }
     this.#events.finish(call, 0, response, "");
@@ -267,7 +268,7 @@ export class ClientPeer implements ConnectionUser {
         return { code: Err.BUSY, reason: `${inflightMax} calls are in flight` };
       }
       if (current.connection.congested) {
-        return { code: Err.BUSY, reason: "The server does not read what is sent" };
+        return { code: Err.BUSY, reason: "The server is not reading requests" };
       }
       return undefined;
     }
@@ -275,7 +276,7 @@ export class ClientPeer implements ConnectionUser {
       return this.#lastFailure;
     }
     if (this.#waiting.length >= inflightMax || this.#waitingBytes >= sendBufferBytesMax) {
-      return { code: Err.BUSY, reason: "Too many calls wait for the connection" };
+      return { code: Err.BUSY, reason: "Too many calls are waiting for the connection" };
     }
     return undefined;
   }

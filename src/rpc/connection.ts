@@ -145,7 +145,7 @@ export class Connection implements StreamOwner {
     if (this.#stream.isClosed) return;
     if (!this.isOpen && now >= this.#handshakeBy) {
       const cause = this.#handshake?.slowCause ?? "";
-      return this.#fault(`The handshake was not done in time${cause}`);
+      return this.#fault(`The handshake timed out${cause}`);
     }
     const late = this.#stream.lateness(now);
     if (late !== undefined) return this.#fault(late);
@@ -164,7 +164,7 @@ export class Connection implements StreamOwner {
     if (this.#isOwed && this.#owedSince === -1) this.#owedSince = now;
     if (this.#pingedAt !== -1) {
       if (now - this.#pingedAt < this.#pongMs) return;
-      return this.#fault(`The peer was silent for ${Math.round(now - this.readAt)} ms`);
+      return this.#fault(`The peer sent nothing for ${Math.round(now - this.readAt)} ms`);
     }
     const probeMs = PROBE_PART * answerProbeMs;
     const isLate = this.#owedSince !== -1 && now - this.#owedSince >= probeMs;
@@ -239,11 +239,11 @@ export class Connection implements StreamOwner {
       case FrameKind.REQUEST:
       case FrameKind.REQUEST_BY:
       case FrameKind.ONEWAY:
-        if (this.#isDialer) return this.#fault("A request from the accepting end");
+        if (this.#isDialer) return this.#fault("Unexpected request from the server side");
         return this.#owner.onFrame(frame);
       case FrameKind.RESPONSE:
       case FrameKind.ERROR:
-        if (!this.#isDialer) return this.#fault("An answer from the dialing end");
+        if (!this.#isDialer) return this.#fault("Unexpected response from the client side");
         return this.#owner.onFrame(frame);
       case FrameKind.PING:
         // A dialer never stops reading, so a flood of pings must not fill its output.
@@ -258,7 +258,7 @@ export class Connection implements StreamOwner {
       case FrameKind.BYE:
         return this.#onBye(frame);
       default:
-        return this.#fault("A second handshake");
+        return this.#fault("Unexpected second handshake");
     }
   }
 
@@ -311,7 +311,7 @@ export class Connection implements StreamOwner {
 
   #fault(reason: string, code: number = Err.PROTOCOL_ERROR): void {
     if (this.#stream.isClosed) return;
-    this.#context.log("warn", "Connection closed for the peer's fault", {
+    this.#context.log("warn", "Connection closed after a protocol violation by the peer", {
       peer: this.peer,
       remote: this.remote,
       reason,

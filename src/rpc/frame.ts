@@ -87,7 +87,9 @@ export class FrameParser extends Cutter {
     if (flags !== 0) {
       const isTraced = flags === FrameFlag.TRACED && isRequest(kind);
       if (!isTraced) return this.break(`Unknown frame flags ${flags}`);
-      if (getU32(bytes, at + 20) < TRACE_BYTES) return this.break("A trace without its bytes");
+      if (getU32(bytes, at + 20) < TRACE_BYTES) {
+        return this.break("The frame's trace context is missing");
+      }
     }
     const total = HEADER_BYTES + getU32(bytes, at + 20);
     if (total > this.frameBytesMax) {
@@ -100,7 +102,7 @@ export class FrameParser extends Cutter {
     const end = at + total;
     const sum = crc32(bytes.subarray(at + 8, end));
     if (sum !== getU32(bytes, at + 4)) {
-      this.break(`Frame checksum is ${getU32(bytes, at + 4)}, its bytes have ${sum}`);
+      this.break(`Frame checksum is ${getU32(bytes, at + 4)}, but its content has ${sum}`);
       return "broken";
     }
     this.kind = bytes[at + 8]!;
@@ -176,4 +178,4 @@ function putU32(bytes: Uint8Array, at: number, value: number): void {
 }
 
 /** Part of the error when TLS bytes arrive on a plaintext connection. */
-export const TLS_MISMATCH = "one end speaks TLS, the other does not";
+export const TLS_MISMATCH = "one end uses TLS, the other does not";

@@ -129,7 +129,7 @@ export class TcpRpcClient implements RpcClient {
     try {
       call.done(code, response, detail);
     } catch (error) {
-      this.#context.log("error", "The end of a call failed", { rpc: call.rpc.name, error });
+      this.#context.log("error", "Call completion callback failed", { rpc: call.rpc.name, error });
     }
   }
 
@@ -142,7 +142,7 @@ export class TcpRpcClient implements RpcClient {
     try {
       this.onPeer(address, event);
     } catch (error) {
-      this.#context.log("error", "The report of a peer failed", { peer: address, event, error });
+      this.#context.log("error", "Peer state callback failed", { peer: address, event, error });
     }
   }
 }

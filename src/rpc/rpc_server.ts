@@ -161,7 +161,7 @@ export class TcpRpcServer implements RpcServer, ConnectionServer {
     try {
       this.onBatchEnd();
     } catch (error) {
-      this.#context.log("error", "The end of a batch failed", { error });
+      this.#context.log("error", "Batch completion callback failed", { error });
     }
   }
 
@@ -179,7 +179,7 @@ export class TcpRpcServer implements RpcServer, ConnectionServer {
     try {
       this.onDisconnect(peer);
     } catch (error) {
-      this.#context.log("error", "The report of a lost connection failed", { peer, error });
+      this.#context.log("error", "Connection loss callback failed", { peer, error });
     }
   }
 
@@ -193,7 +193,11 @@ export class TcpRpcServer implements RpcServer, ConnectionServer {
     const refusal = this.isClosing
       ? { code: Err.CONNECT_FAILED, reason: "The server is closing" }
       : isFull && oldest === undefined
-      ? { code: Err.BUSY, reason: `The server has ${settings.connectionsMax} connections already` }
+      ? {
+        code: Err.BUSY,
+        reason: "The server has reached its limit of " +
+          `${settings.connectionsMax} connections`,
+      }
       : undefined;
     if (refusal !== undefined && !this.#mayTell()) return wire.destroy();
     if (refusal === undefined) {
@@ -237,7 +241,7 @@ export class TcpRpcServer implements RpcServer, ConnectionServer {
   }
 
   #giveWay(connection: ServedConnection): void {
-    const reason = "Too many connections wait for their handshake";
+    const reason = "Too many connections are waiting for their handshake";
     if (!this.#mayTell()) return connection.drop(reason);
     this.#context.log("warn", "Connection refused", { peer: connection.peer, reason });
     connection.close(Err.BUSY, reason);

@@ -231,12 +231,12 @@ function placeDenial(who: Principal, place: string, verb: string): string | unde
 /** Why a caller may not touch something; `undefined` if they may. The one place where that is decided, for all protocols. */
 export function touchDenial(touch: Touch, who: Principal, judge?: Judge): string | undefined {
   if (who.rank >= Rank.ADMIN) return undefined;
-  if (touch === "admin") return `User "${who.name}" may not do this: it is for administrators`;
+  if (touch === "admin") return `User "${who.name}" may not do this: it requires an administrator`;
   if ("newName" in touch) {
     return placeDenial(who, `name:${touch.newName}`, `give a table the name "${touch.newName}"`);
   }
   if ("store" in touch) {
-    return placeDenial(who, `store:${touch.store}`, `read the store "${touch.store}"`);
+    return placeDenial(who, `store:${touch.store}`, `read the repository "${touch.store}"`);
   }
   if ("cluster" in touch) {
     return placeDenial(who, `cluster:${touch.cluster}`, `act in the cluster "${touch.cluster}"`);

@@ -33,7 +33,10 @@ function quoted(name: string): string {
 export function userOfPrincipal(principal: string, { realms, map }: KerberosRules): Mapped {
   const found = partsOf(principal);
   if (found === undefined) {
-    return { problem: `The Kerberos principal ${quoted(principal)} has characters of no user` };
+    return {
+      problem: `The Kerberos principal ${quoted(principal)} has characters that are not ` +
+        "allowed in a user name",
+    };
   }
   const { parts, realm } = found;
   if (!realms.includes(realm)) {
@@ -50,8 +53,8 @@ export function userOfPrincipal(principal: string, { realms, map }: KerberosRule
   if (named === undefined && others.length > 0) {
     return {
       problem:
-        `The Kerberos principal ${quoted(principal)} has several parts and is no user: a line ` +
-        `of --kerberos-map can make it one`,
+        `The Kerberos principal ${quoted(principal)} has several components and is not a user: ` +
+        "map it to one with --kerberos-map",
     };
   }
   // Two people of one name are two users.
@@ -85,7 +88,7 @@ export function readPrincipalMap(text: string): Map<string, string> {
     const sample = isPattern ? user.replace("*", "x") : user;
     const expected = partsOf(principal) === undefined || principal.slice(1).includes("*")
       ? "expected PRINCIPAL@REALM = USER, or */PART@REALM = USER"
-      : userNameProblem(sample) ?? (map.has(principal) ? "the principal has a line already" : "");
+      : userNameProblem(sample) ?? (map.has(principal) ? "the principal is already mapped" : "");
     if (expected !== "") throw new Error(`Line ${i + 1}, "${words.slice(0, 100)}": ${expected}`);
     map.set(principal, user);
   });

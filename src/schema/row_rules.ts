@@ -74,7 +74,7 @@ function operationAt(plain: unknown, index: number): RowOperation {
     ruleAt(rule, `${place}.rules[${i}]`)
   );
   if (rules.length === 0) {
-    throw new Flaw(`${place}.rules is empty: expected at least one rule that says which rows`);
+    throw new Flaw(`${place}.rules is empty: expected at least one rule that selects rows`);
   }
   return { action, rules };
 }
@@ -125,7 +125,7 @@ function parsed(text: string, what: string): unknown {
 function fieldAt(plain: unknown, name: string, place: string, expected: string): unknown {
   const where = place === "" ? "the value" : place;
   if (typeof plain !== "object" || plain === null || Array.isArray(plain)) {
-    throw new Flaw(`${where} is no object with the field "${name}"`);
+    throw new Flaw(`${where} is not an object with the field "${name}"`);
   }
   if (!Object.hasOwn(plain, name)) {
     throw new Flaw(`${where} has no field "${name}": expected ${expected}`);
@@ -148,7 +148,7 @@ function listAt(plain: unknown, name: string, place: string): unknown[] {
 function textAt(plain: unknown, name: string, place: string): string {
   const value = fieldAt(plain, name, place, "a text");
   if (typeof value === "string") return value;
-  throw flawAt(place, name, value, name === "params" ? "a text that is JSON itself" : "a text");
+  throw flawAt(place, name, value, name === "params" ? "a string that contains JSON" : "a text");
 }
 
 function secondsAt(plain: unknown, name: string, place: string): number {

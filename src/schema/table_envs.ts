@@ -14,8 +14,8 @@ import { NO_ROW_RULES, readRowRules, type RowRules } from "./row_rules.ts";
 const ENV_VALUE_MAX = 16 * 1024;
 
 const BOOL = { pattern: /^(true|false)$/, expected: "true or false" };
-const COUNT = { pattern: /^\d{1,9}$/, expected: "an integer from 0" };
-const LONG = { pattern: /^\d{1,15}$/, expected: "an integer from 0" };
+const COUNT = { pattern: /^\d{1,9}$/, expected: "a non-negative integer" };
+const LONG = { pattern: /^\d{1,15}$/, expected: "a non-negative integer" };
 const RATE = String.raw`\d{1,12}[KM]?`;
 // At most one of each, in any order.
 const DELAY = String.raw`${RATE}\*delay\*\d{1,9}`;
@@ -32,8 +32,7 @@ const BOTTOMMOST = { pattern: /^(force|skip)$/, expected: "force or skip" };
 const ONE_USER = `(?:role:)?${USER_NAME.source.slice(1, -1)}`;
 const USERS = {
   pattern: new RegExp(`^(-|${ONE_USER}( *, *${ONE_USER}){0,199})?$`),
-  expected:
-    "at most 200 names of users, or of roles (role:NAME), with commas between them, or - for none",
+  expected: "at most 200 comma-separated users or roles (role:NAME), or - for none",
 };
 
 /** Name of the variable with rules for rows. */
@@ -52,7 +51,7 @@ export const SLOTS_ENV = "redis.slots";
 export const KEYSPACE_EVENTS_ENV = "redis.notify_keyspace_events";
 
 const KNOWN: Readonly<Record<string, { readonly pattern: RegExp; readonly expected: string }>> = {
-  [ARCHIVE_ENV]: { pattern: /^[0-9A-Za-z_-]{1,64}$/, expected: "the name of a store of backups" },
+  [ARCHIVE_ENV]: { pattern: /^[0-9A-Za-z_-]{1,64}$/, expected: "the name of a backup repository" },
   "business.info": TEXT,
   "changes.keep": {
     pattern: /^\d{1,6}[KMG]$/,
@@ -107,8 +106,9 @@ const ROCKSDB = "it tunes RocksDB, and the engine here is LevelDB";
 /** Variables of the original that mean nothing here, and why: refused, so that no operator relies on them. */
 const NOT_HERE: Readonly<Record<string, string>> = {
   "replica.rocksdb_block_cache_enabled": ROCKSDB,
-  "replica.split.validate_partition_hash": "the owner of a key is always checked",
-  "replica_access_controller.ranger_policies": "rights are given by user; see docs/SECURITY.md",
+  "replica.split.validate_partition_hash": "a key's partition is always checked",
+  "replica_access_controller.ranger_policies": "permissions are granted per user; see " +
+    "docs/SECURITY.md",
   "rocksdb.allow_ingest_behind": ROCKSDB,
   "rocksdb.checkpoint.reserve_min_count": ROCKSDB,
   "rocksdb.checkpoint.reserve_time_seconds": ROCKSDB,
@@ -137,7 +137,7 @@ export function envProblem(key: string, value: string): string | undefined {
     const prefix = key.split(".")[0]!;
     const near = Object.keys(KNOWN).filter((name) => name.startsWith(prefix));
     const names = near.length > 0 ? near : Object.keys(KNOWN);
-    return `Unknown table variable "${key}"; known are ${names.join(", ")}`;
+    return `Unknown table variable "${key}"; known variables: ${names.join(", ")}`;
   }
   if (value.length > ENV_VALUE_MAX) {
     return `Table variable "${key}" has ${value.length} characters: expected ${known.expected}, ` +
@@ -224,7 +224,8 @@ export function fixedProblem(
   value: string | undefined,
 ): string | undefined {
   if (key !== SLOTS_ENV || (envs.get(key) ?? "false") === (value ?? "false")) return undefined;
-  return `Table variable "${key}" says where the keys are, and can only be given to create: copy them to another table`;
+  return `Table variable "${key}" determines key placement and can be set only by create: copy ` +
+    "the rows to another table";
 }
 
 /** Whether a table places keys of Redis' clients by slots. */

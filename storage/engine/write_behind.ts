@@ -213,7 +213,7 @@ export class WriteBehindEngine implements Engine {
   snapshot(): EngineSnapshot {
     if (this.#isEmpty) return this.#engine.snapshot();
     if (this.#failure !== undefined) return this.#hold();
-    throw new EngineError("other", "Rows wait for the database: take snapshots in exclusive()");
+    throw new EngineError("other", "Rows are still buffered: take snapshots in exclusive()");
   }
 
   exclusive(take: () => void): void {
@@ -476,7 +476,7 @@ function later(run: () => void, ms: number): () => void {
 }
 
 function fullError(): EngineError {
-  return new EngineError("noSpace", "Rows wait until there is room for them");
+  return new EngineError("noSpace", "Buffered rows are waiting for free disk space");
 }
 
 function closedError(): EngineError {

@@ -111,7 +111,7 @@ export const diskFiles: Files = {
       file.close();
       throw new FilesError(
         "exists",
-        `Cannot use "${path}": another process has locked it, stop that one first`,
+        `Cannot use "${path}": another process has locked it; stop that process first`,
       );
     }
     let held = true;

@@ -46,7 +46,7 @@ export async function linkTables(from: string, to: string): Promise<LevelVersion
     }
     if (isWhole) return version;
   }
-  throw new Error(`The tables of "${from}" change faster than they can be linked`);
+  throw new Error(`The SST files of "${from}" change faster than they can be linked`);
 }
 
 /** Completes the copy of a database that holds everything in tables. When it resolves, the copy survives power loss. */

@@ -44,7 +44,8 @@ export async function joinAnyTables(
 ): Promise<void> {
   if (old?.engine.isUnsealed === true) {
     throw new Error(
-      "Its rows have no checksums, as an older version wrote them: it must learn anew",
+      "Its rows have no checksums because an older version wrote them: the replica must be " +
+        "copied again",
     );
   }
   let { dir, run } = part;
@@ -130,7 +131,7 @@ export async function joinTables(
     const part = run.tables.slice(at, at + LINKS_AT_ONCE);
     await Promise.all(part.map(async ({ name }, i) => {
       const isThere = await linkTable(runDir, to, name, tableFileName(nextFile + at + i));
-      if (!isThere) throw new Error(`Table "${runDir}/${name}" is gone`);
+      if (!isThere) throw new Error(`SST file "${runDir}/${name}" is missing`);
     }));
   }
   await writeVersion(to, {

@@ -409,7 +409,7 @@ class LevelEngine implements Engine {
     const after = logFilesOf(this.#dir);
     const kept = before.find((name) => after.includes(name));
     if (before.length === 0 || kept !== undefined) {
-      const what = `Cannot flush "${this.#dir}": log file "${kept ?? ""}" stayed`;
+      const what = `Cannot flush "${this.#dir}": log file "${kept ?? ""}" was not removed`;
       throw new EngineError(whyLogStayed(this.#dir), what);
     }
     forgetNotes(this.#dir);

@@ -51,8 +51,8 @@ function compare(
   const gone = needed.find((name) => !there.has(name));
   if (unnamed.length === 0 || gone === undefined) return { tables: named, problem: "" };
   const problem =
-    `Its manifest lacks its end: it needs ${gone}, which is gone, and does not name ` +
-    unnamed.join(", ");
+    `Its manifest is truncated: it needs ${gone}, which is missing, and does not list ` +
+    `${unnamed.join(", ")}`;
   return { tables: [...named, ...unnamed], problem };
 }
 

@@ -40,7 +40,7 @@ export function varint(bytes: Uint8Array, cursor: Cursor): number {
     value += (byte & 0x7f) * scale;
     if (byte < 0x80) return value;
   }
-  throw new RangeError("a number without end");
+  throw new RangeError("an unterminated varint");
 }
 
 /** What a database consists of at one moment. */
@@ -103,13 +103,13 @@ export function readVersion(dir: string): LevelVersion {
   if (!current.startsWith("MANIFEST-")) throw new RangeError("CURRENT names no manifest");
   const version: LevelVersion = { tables: new Map(), lastSequence: 0, nextFile: 0 };
   const damaged = (at: number) => {
-    throw new RangeError(`Damage at ${at}`);
+    throw new RangeError(`Corruption at ${at}`);
   };
   for (const record of recordsOf(readFileSync(`${dir}/${current}`), damaged)) {
     takeEdit(record, version);
   }
   // Every manifest has it, behind the tables that were there when it was begun.
-  if (version.nextFile === 0) throw new RangeError(`${current} ends too early`);
+  if (version.nextFile === 0) throw new RangeError(`${current} is truncated`);
   const highest = Math.max(0, ...version.tables.keys(), Number(/\d+$/.exec(current)?.[0] ?? 0));
   version.nextFile = Math.max(version.nextFile, highest + 1);
   return version;

@@ -39,7 +39,7 @@ export class LevelRescue {
     this.#dir = dir;
     const names = readdirSync(dir);
     const { tables, problem } = takeInventory(dir);
-    if (problem !== "") this.#report(`${problem}: every table counts, also old ones`);
+    if (problem !== "") this.#report(`${problem}: all SST files are read, including obsolete ones`);
     this.#tables = tables;
     this.#logs = names.filter((name) => name.endsWith(".log"))
       .map((name) => versionsInLog(`${dir}/${name}`, this.#report));

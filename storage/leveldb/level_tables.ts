@@ -63,9 +63,9 @@ export async function findDamage(
     try {
       left -= await checkTable(`${dir}/${name}`, left, pace);
     } catch (error) {
-      if ((error as { code?: unknown }).code === "ENOENT") return `Table ${name} is gone`;
-      if (!isTableDamage(error)) throw unreadable(`Cannot read table "${dir}/${name}"`, error);
-      return `Table ${name} is damaged: ${error.message}`;
+      if ((error as { code?: unknown }).code === "ENOENT") return `SST file ${name} is missing`;
+      if (!isTableDamage(error)) throw unreadable(`Cannot read SST file "${dir}/${name}"`, error);
+      return `SST file ${name} is corrupt: ${error.message}`;
     }
   }
   return undefined;

@@ -46,7 +46,7 @@ export function* versionsInTable(
 ): Generator<Version, void> {
   const name = path.slice(path.lastIndexOf("/") + 1);
   const file = opened(path);
-  if (file === undefined) return report(`Table ${name}: it is gone`);
+  if (file === undefined) return report(`SST file ${name}: it is missing`);
   try {
     const table = new TableFile(file, (reason) => report(`Table ${name}: ${reason}`));
     for (const block of table.blocks(from)) {
@@ -56,7 +56,7 @@ export function* versionsInTable(
         }
       } catch (error) {
         if (!isTableDamage(error)) throw error;
-        report(`Table ${name}: a block with the right checksum makes no sense`);
+        report(`SST file ${name}: a block has a valid checksum but invalid content`);
       }
     }
   } finally {
@@ -149,7 +149,7 @@ class TableFile {
       start = end;
     }
     if (held !== undefined) yield held;
-    this.#report(`no index (${reason}), and nothing can be found behind byte ${start}`);
+    this.#report(`no index (${reason}), and nothing can be found after byte ${start}`);
   }
 
   #read({ offset, size }: Handle): Uint8Array {

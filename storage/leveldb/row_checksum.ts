@@ -75,6 +75,6 @@ function unsealRow(key: Uint8Array, stored: Uint8Array): Uint8Array {
 function damagedRow(key: Uint8Array): EngineError {
   return new EngineError(
     "corruption",
-    `A row is damaged: wrong checksum (key of ${key.length} bytes)`,
+    `A row is corrupt: wrong checksum (key of ${key.length} bytes)`,
   );
 }

@@ -71,8 +71,8 @@ export function* inspectRun(
     let last = EMPTY;
     for (const { key, sequence, stored } of versionsInTable(`${dir}/${name}`, EMPTY, fail)) {
       if (before !== undefined && compareBytes(before, key) >= 0) fail("its keys are out of order");
-      if (stored === undefined) fail("it has the mark of a deleted row");
-      if (!isUserKey(key)) fail("a key names no row");
+      if (stored === undefined) fail("it contains a tombstone");
+      if (!isUserKey(key)) fail("a key is not a valid row key");
       if (!owns(key)) fail("a row belongs to another partition");
       try {
         check.open(key, stored);
@@ -109,7 +109,7 @@ export async function inspectSlowly(
 
 /** Index, filter and footer of a table: LevelDB ends the process at some damages there. @returns Its size */
 function checkEnds(path: string, fail: (what: string) => never): number {
-  if (!diskFiles.exists(path)) return fail("it is gone");
+  if (!diskFiles.exists(path)) return fail("it is missing");
   const file = diskFiles.open(path, "read");
   try {
     const size = file.size();

@@ -244,10 +244,11 @@ class LogReading {
     const ends = this.#waiting.map(({ section }) => section.first - 1);
     for (const end of [this.#lost, last]) if (end >= this.#next) ends.push(end);
     if (ends.length === 0) return;
-    const text = `The archive lacks the mutations ${this.#next} to ${Math.min(...ends)}`;
+    const text = `The log archive lacks the mutations ${this.#next} to ${Math.min(...ends)}`;
     throw new StoreProblem(
       "wrong",
-      `${text} of partition ${this.#start.partition}: only a later backup reaches what follows`,
+      `${text} of partition ${this.#start.partition}: later times can be restored only from a ` +
+        "later backup",
     );
   }
 
@@ -265,10 +266,10 @@ class LogReading {
 
   #refuse(timestampUs: number): never {
     const at = new Date(timestampUs / 1000).toISOString();
-    const text = `Partition ${this.#start.partition} lost mutations, and others have their numbers`;
+    const text = `Partition ${this.#start.partition} lost mutations, and their decrees were reused`;
     throw new StoreProblem(
       "wrong",
-      `${text} since ${at}: only an earlier moment, or a later backup, can be reached`,
+      `${text} since ${at}: only an earlier time, or a later backup, can be restored`,
     );
   }
 }
@@ -376,10 +377,11 @@ class HalfSearch {
       else if (firstUs === Infinity) {
         if (untilUs === 0 || toldAt * 1000 < untilUs) wholeUntil = Math.min(wholeUntil, toldAt);
       } else {
-        const text = `The archive lacks the beginning of partition ${this.#table}.${index}`;
+        const text = `The log archive lacks the beginning of partition ${this.#table}.${index}`;
         throw new StoreProblem(
           "wrong",
-          `${text}, which was a part of ${this.#start.partition}: only a later backup reaches what follows`,
+          `${text}, which was split from ${this.#start.partition}: later times can be restored ` +
+            "only from a later backup",
         );
       }
     }

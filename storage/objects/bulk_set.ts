@@ -54,8 +54,8 @@ export async function readBulkSet(read: ReadSetFile): Promise<BulkSet> {
   if (set.dataVersion !== DATA_VERSION) {
     throw wrong(SET_FILE, `has values of version ${set.dataVersion}, expected ${DATA_VERSION}`);
   }
-  if (set.parts.length === 0) throw wrong(SET_FILE, "names no part");
-  if (rows !== set.rows || bytes !== set.bytes) throw wrong(SET_FILE, "does not add up");
+  if (set.parts.length === 0) throw wrong(SET_FILE, "lists no parts");
+  if (rows !== set.rows || bytes !== set.bytes) throw wrong(SET_FILE, "has inconsistent totals");
   return set;
 }
 
@@ -75,13 +75,13 @@ export async function readBulkPart(
 ): Promise<BulkPart> {
   const name = partFile(index);
   const ref = set.parts[index];
-  if (ref === undefined) throw wrong(name, `is none of the ${set.parts.length} parts of the set`);
+  if (ref === undefined) throw wrong(name, `is not one of the dataset's ${set.parts.length} parts`);
   const text = await read(name);
-  if (sha256Hex(text) !== ref.sha256) throw wrong(name, "is not the one that the set names");
+  if (sha256Hex(text) !== ref.sha256) throw wrong(name, "does not match the dataset's manifest");
   const part = readRecord<BulkPart>(text, name);
-  if (part.set !== set.id || part.index !== index) throw wrong(name, "belongs to another place");
+  if (part.set !== set.id || part.index !== index) throw wrong(name, "belongs to another part");
   const { rows, bytes } = sumOf(part.tables);
-  if (rows !== ref.rows || bytes !== ref.bytes) throw wrong(name, "does not add up");
+  if (rows !== ref.rows || bytes !== ref.bytes) throw wrong(name, "has inconsistent totals");
   const problem = tablesProblem(part.tables);
   if (problem !== undefined) throw wrong(name, problem);
   return part;
@@ -103,15 +103,20 @@ function tablesProblem(tables: readonly BulkTable[]): string | undefined {
   const names = new Set<string>();
   let before: Uint8Array | undefined;
   for (const { name, rows, smallest, largest } of tables) {
-    if (!TABLE_NAME.test(name) || names.has(name)) return `names a table ${JSON.stringify(name)}`;
+    if (!TABLE_NAME.test(name) || names.has(name)) {
+      return "lists an invalid SST file name " +
+        `${JSON.stringify(name)}`;
+    }
     names.add(name);
     const [first, last] = [keyOf(smallest), keyOf(largest)];
-    if (first === undefined || last === undefined || rows < 1) return `has no keys of ${name}`;
+    if (first === undefined || last === undefined || rows < 1) {
+      return `has no key range for ${name}`;
+    }
     if (compareBytes(first, last) > 0) return `has the keys of ${name} in the wrong order`;
     if (before !== undefined && compareBytes(before, first) >= 0) {
-      return `has ${name} behind a table with larger keys`;
+      return `lists ${name} after an SST file with larger keys`;
     }
-    if (compareBytes(last, USER_KEYS_END) >= 0) return `has keys in ${name} that no row has`;
+    if (compareBytes(last, USER_KEYS_END) >= 0) return `has invalid row keys in ${name}`;
     before = last;
   }
   return undefined;

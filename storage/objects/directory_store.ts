@@ -47,7 +47,7 @@ export class DirectoryStore implements ObjectStore {
   async put(name: string, body: Uint8Array, sha256: string): Promise<void> {
     checkName(name);
     if (sha256Hex(body) !== sha256) {
-      throw new StoreProblem("wrong", `The bytes for "${name}" are not those that were declared`);
+      throw new StoreProblem("wrong", `The content of "${name}" does not match what was declared`);
     }
     await this.#inTime(this.#put(name, body), body.length / SLOWEST_BYTES_PER_MS);
   }
@@ -170,8 +170,8 @@ export class DirectoryStore implements ObjectStore {
       if (!(error instanceof Deno.errors.NotFound)) throw toProblem("look up", mark, error);
       throw new StoreProblem(
         "unreachable",
-        `The store "${this.#base}" is not there, or not mounted: it has no file "${MARK}"; in the ` +
-          `folder of a new store make it once, empty`,
+        `Repository "${this.#base}" does not exist or is not mounted: it has no file "${MARK}"; ` +
+          "for a new repository, create that file empty in its directory",
       );
     }
   }
@@ -180,7 +180,10 @@ export class DirectoryStore implements ObjectStore {
   async #inTime<T>(work: Promise<T>, moreMs = 0): Promise<T> {
     let timer: ReturnType<typeof setTimeout> | undefined;
     const silence = new Promise<never>((_, reject) => {
-      const problem = new StoreProblem("unreachable", `The directory "${this.#base}" hangs`);
+      const problem = new StoreProblem(
+        "unreachable",
+        `Directory "${this.#base}" is not responding`,
+      );
       timer = setTimeout(() => reject(problem), this.#silenceMs + moreMs);
     });
     return await Promise.race([work, silence]).finally(() => clearTimeout(timer));

@@ -64,10 +64,10 @@ export async function ask(
     } catch (error) {
       if (error instanceof DOMException) {
         // It may hang for hours: the caller can wait better than a loop.
-        throw new StoreProblem("unreachable", `Cannot ${what}: ${host} is silent`);
+        throw new StoreProblem("unreachable", `Cannot ${what}: ${host} is not responding`);
       }
       cause = error;
-      why = `${host} cannot be reached: ${reasonOf(error)}`;
+      why = `${host} is unreachable: ${reasonOf(error)}`;
     }
     if (tries >= triesMax) {
       const kind = cause === undefined ? "busy" : "unreachable";

@@ -122,11 +122,11 @@ export async function readBundleIndex(
   const look = Math.min(bytes, LOOK_BYTES);
   let end = await store.get(name, { offset: bytes - look, length: look });
   const isWhole = end.length >= END_BYTES && equalBytes(end.subarray(-MAGIC.length), MAGIC);
-  if (!isWhole) throw new StoreProblem("wrong", `"${name}" is no whole bundle of an archive`);
+  if (!isWhole) throw new StoreProblem("wrong", `"${name}" is not a complete log archive bundle`);
   const view = new DataView(end.buffer, end.byteOffset, end.length);
   const length = view.getUint32(end.length - END_BYTES, true) + END_BYTES;
   if (length > bytes) {
-    throw new StoreProblem("wrong", `"${name}" is damaged: its index is too long`);
+    throw new StoreProblem("wrong", `"${name}" is corrupt: its index is too long`);
   }
   if (length > end.length) end = await store.get(name, { offset: bytes - length, length });
   return readRecord<ArchiveIndex>(end.subarray(end.length - length, -END_BYTES), name);
@@ -140,7 +140,7 @@ export async function readSection(
 ): Promise<Mutation[]> {
   const body = await store.get(bundle, { offset, length: bytes });
   if (sha256Hex(body) !== sha256) {
-    throw new StoreProblem("wrong", `"${bundle}" is damaged: a section does not have its hash`);
+    throw new StoreProblem("wrong", `"${bundle}" is corrupt: checksum mismatch in a section`);
   }
   return [...mutationsIn(body, bundle, first)];
 }

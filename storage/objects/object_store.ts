@@ -40,7 +40,7 @@ const NAME = /^(?!\.{1,2}(\/|$))[\w.=%-]+(\/(?!\.{1,2}(\/|$))[\w.=%-]+)*$/;
 /** Names come out of records that others wrote: none may lead out of the store. @throws {StoreProblem} `wrong` */
 export function checkName(name: string): void {
   if (NAME.test(name)) return;
-  throw new StoreProblem("wrong", `${JSON.stringify(name)} is no name of an object`);
+  throw new StoreProblem("wrong", `${JSON.stringify(name)} is not a valid object name`);
 }
 
 /** A name as the path of an address: "%3A" in it is no colon. */

@@ -106,7 +106,7 @@ export async function fetchObject(
     try {
       const body = await store.get(object);
       if (sha256Hex(body) === sha256) return body;
-      const text = `"${object}" is damaged: its content does not have its hash`;
+      const text = `"${object}" is corrupt: checksum mismatch`;
       throw new StoreProblem("wrong", text);
     } catch (error) {
       const isFinal = !(error instanceof StoreProblem) ||
@@ -183,7 +183,10 @@ export async function rebuildPart(order: PartOrder): Promise<RebuiltPart> {
   const { store, ref, signal, openTables } = order;
   const part = await readPart(store, ref);
   if (parsePartition(part.partition) === undefined || part.engine !== "leveldb") {
-    throw new StoreProblem("wrong", `"${ref.object}" is no part that this program can read`);
+    throw new StoreProblem(
+      "wrong",
+      `"${ref.object}" is not a backup part that this version can read`,
+    );
   }
   const ranges = rangesOf(order.hashKeys ?? []);
   const engine = await (openTables?.(part, store) ?? openInDir(order, part, ranges));
@@ -243,7 +246,7 @@ function keyOf(internal: string): Uint8Array {
 
 function bytesOf(hex: string): Uint8Array {
   const bytes = fromHex(hex);
-  if (bytes === undefined) throw new StoreProblem("wrong", "A part has a key that is none");
+  if (bytes === undefined) throw new StoreProblem("wrong", "A backup part has an invalid key");
   return bytes;
 }
 
@@ -330,7 +333,9 @@ async function bringForward(
   const refuse = (text: string) => {
     throw new StoreProblem("wrong", `"${ref.object}" ${text}`);
   };
-  if (has < part.tablesDecree) refuse(`names tables of mutation ${has}, not ${part.tablesDecree}`);
+  if (has < part.tablesDecree) {
+    refuse(`lists SST files of mutation ${has}, not ${part.tablesDecree}`);
+  }
   if (end !== 0 && end < part.tablesDecree) refuse(`begins at ${part.tablesDecree}, after ${end}`);
   const applier = new Applier(engine, { decree: has, timestampUs: readAppliedTimestamp(engine) }, {
     end,
@@ -357,7 +362,8 @@ async function bringForward(
     end !== 0 && decreeUs !== 0 && applier.timestampUs !== 0 && applier.timestampUs !== decreeUs
   ) {
     refuse(
-      `and the archive have another mutation ${end} than there was then: some were lost since`,
+      `and the archive have a different mutation ${end} than at that time: some mutations were ` +
+        "lost since",
     );
   }
   if (archive !== undefined && end !== 0) await addChildren(engine, part, order, archive, applier);
@@ -394,7 +400,8 @@ async function addChildren(
   for (const end of ends.toSorted((a, b) => a.index - b.index)) {
     const start = starts.find(({ partition }) => indexOf(parsePartition(partition)!) === end.index);
     const text =
-      `The archive lacks mutations of partition ${end.index}, which was split from ${part.partition}`;
+      `The log archive lacks mutations of partition ${end.index}, which was split from ` +
+      `${part.partition}`;
     if (start === undefined) throw new StoreProblem("wrong", text);
     const from = { decree: start.from - 1, timestampUs: start.afterUs };
     const stands = { decree, timestampUs };
@@ -471,7 +478,10 @@ class Applier {
       return false;
     }
     if (mutation.decree !== this.decree + 1) {
-      throw new StoreProblem("wrong", `Mutation ${this.decree + 1} is missing in the archive`);
+      throw new StoreProblem(
+        "wrong",
+        `Mutation ${this.decree + 1} is missing from the log archive`,
+      );
     }
     this.#batch.push(mutation);
     this.#bytes += mutation.body.length;

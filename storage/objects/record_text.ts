@@ -35,13 +35,16 @@ export function recordText(record: Versioned): Uint8Array {
 export function readRecord<T extends Versioned>(text: Uint8Array, object: string): T {
   const [line = "", sum = ""] = fromUtf8(text).split("\n");
   if (sha256Hex(utf8(line)) !== sum) {
-    throw new StoreProblem("wrong", `"${object}" is damaged: its content does not have its hash`);
+    throw new StoreProblem("wrong", `"${object}" is corrupt: checksum mismatch`);
   }
   const record = JSON.parse(line) as T;
   const unknown = record.requires.filter((name) => !KNOWN.has(name));
   if (record.version > BACKUP_VERSION || unknown.length > 0) {
     const what = [`version ${record.version}`, ...unknown].join(", ");
-    throw new StoreProblem("wrong", `"${object}" needs a newer version of this program (${what})`);
+    throw new StoreProblem(
+      "wrong",
+      `"${object}" requires a newer version of this program (${what})`,
+    );
   }
   return record;
 }

@@ -69,7 +69,7 @@ export class S3Store implements ObjectStore {
     checkName(name);
     // Not every store compares.
     if (sha256Hex(body) !== sha256) {
-      throw new StoreProblem("wrong", `The bytes for "${name}" are not those that were declared`);
+      throw new StoreProblem("wrong", `The content of "${name}" does not match what was declared`);
     }
     // Buckets with Object Lock take nothing without it.
     const headers = { "content-md5": md5Of(body) };
@@ -95,7 +95,10 @@ export class S3Store implements ObjectStore {
     const told = /^bytes (\d+)-/.exec(answer.headers.get("content-range") ?? "")?.[1];
     const begin = told !== undefined ? Number(told) : answer.status === 206 ? offset : 0;
     if (begin <= offset) return answer.body.subarray(offset - begin, offset - begin + length);
-    throw new StoreProblem("wrong", `Cannot read ${name}: the store sends another part of it`);
+    throw new StoreProblem(
+      "wrong",
+      `Cannot read ${name}: the repository returned the wrong byte range`,
+    );
   }
 
   /**
@@ -118,7 +121,10 @@ export class S3Store implements ObjectStore {
       entries.push(...page.entries);
       if (page.next === "") return entries;
       if (page.next === token) {
-        throw new StoreProblem("wrong", `Cannot ${what}: the store repeats itself`);
+        throw new StoreProblem(
+          "wrong",
+          `Cannot ${what}: the repository returned the same page twice`,
+        );
       }
       token = page.next;
     }
@@ -154,7 +160,10 @@ export class S3Store implements ObjectStore {
     if (fieldOf(page, "IsTruncated") !== "true") return { entries, next: "" };
     const next = fieldOf(page, "NextContinuationToken");
     if (next !== "") return { entries, next };
-    throw new StoreProblem("wrong", `Cannot ${what}: the store does not say how it goes on`);
+    throw new StoreProblem(
+      "wrong",
+      `Cannot ${what}: the repository returned no continuation token`,
+    );
   }
 
   async remove(names: readonly string[]): Promise<void> {
@@ -241,7 +250,7 @@ function problemOf(what: string, { status, body }: Answer): StoreProblem {
     ? "full"
     : "wrong";
   const said = status >= 300 && status < 400
-    ? `it is elsewhere; mend "endpoint" or "region"`
-    : `it answers ${status}${code === "" ? "" : ` ${code}`}`;
-  return new StoreProblem(KINDS[code] ?? byStatus, `Cannot ${what} in the store: ${said}`);
+    ? 'the request was redirected; correct "endpoint" or "region"'
+    : `HTTP status ${status}${code === "" ? "" : ` ${code}`}`;
+  return new StoreProblem(KINDS[code] ?? byStatus, `Cannot ${what} in the repository: ${said}`);
 }

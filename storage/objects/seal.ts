@@ -104,12 +104,15 @@ export function readHead(name: string, head: Uint8Array): SealedHead {
   if (head.length < HEAD_BYTES || !equalBytes(head.subarray(0, MAGIC.length), MAGIC)) {
     throw new StoreProblem(
       "wrong",
-      `"${name}" is not encrypted, and nothing else is believed here`,
+      `"${name}" is not encrypted, but this repository accepts only encrypted objects`,
     );
   }
   const version = head[MAGIC.length]!;
   if (version !== VERSION) {
-    throw new StoreProblem("wrong", `"${name}" needs a newer version of this program (${version})`);
+    throw new StoreProblem(
+      "wrong",
+      `"${name}" requires a newer version of this program (${version})`,
+    );
   }
   const length = new DataView(head.buffer, head.byteOffset).getBigUint64(LENGTH_AT);
   return { keyId: toHex(head.subarray(ID_AT, SALT_AT)), length: Number(length) };
@@ -151,5 +154,8 @@ function nonceOf(piece: number): Uint8Array {
 
 /** An object that does not have the content that was sealed. */
 export function damaged(name: string): StoreProblem {
-  return new StoreProblem("wrong", `"${name}" is damaged: it is not what was encrypted`);
+  return new StoreProblem(
+    "wrong",
+    `"${name}" is corrupt: it failed authentication during decryption`,
+  );
 }

@@ -70,7 +70,7 @@ export class PlainStore implements ObjectStore {
     if (id !== undefined) {
       throw new StoreProblem(
         "denied",
-        `The store is encrypted with the key ${id}: name its file with "key-file"`,
+        `The repository is encrypted with key ${id}: set "key-file" to that key's file`,
       );
     }
   }
@@ -102,7 +102,7 @@ export class SealedStore implements ObjectStore {
   async put(name: string, body: Uint8Array, sha256: string): Promise<void> {
     checkName(name);
     if (sha256Hex(body) !== sha256) {
-      throw new StoreProblem("wrong", `The bytes for "${name}" are not those that were declared`);
+      throw new StoreProblem("wrong", `The content of "${name}" does not match what was declared`);
     }
     const { names } = await this.#open();
     await this.#sign();
@@ -180,7 +180,7 @@ export class SealedStore implements ObjectStore {
     if (key !== undefined) return key;
     throw new StoreProblem(
       "denied",
-      `"${name}" is encrypted with the key ${keyId}, and no "key-file" has that one`,
+      `"${name}" is encrypted with key ${keyId}, which is in no "key-file"`,
     );
   }
 
@@ -200,7 +200,7 @@ export class SealedStore implements ObjectStore {
       const own = this.#keys.map(({ id }) => id).join(", ");
       throw new StoreProblem(
         "denied",
-        `The store is encrypted with the key ${ids.join(", ")}, and "key-file" has ${own}`,
+        `The repository is encrypted with key ${ids.join(", ")}, but "key-file" has ${own}`,
       );
     }
     const secret = key === undefined ? this.#keys[0]!.derive("names") : await this.#secretOf(key);
@@ -231,7 +231,8 @@ export class SealedStore implements ObjectStore {
     if (ids.length === 0 && await this.#holdsPlain()) {
       throw new StoreProblem(
         "denied",
-        `The store holds backups that are not encrypted: give those with a "key-file" another folder`,
+        "The repository contains unencrypted backups: use another directory for backups with a " +
+          '"key-file"',
       );
     }
     const sealed = key.seal(KEYS + key.id, secret, sha256Hex(secret));

@@ -31,9 +31,9 @@ export async function claimStore(
   if (owner.identity === identity || former.includes(owner.identity)) return;
   throw new StoreProblem(
     "denied",
-    `Another cluster called "${owner.cluster}" makes its backups here: this one may read them, and ` +
-      `write nothing. If the other one is gone for good, remove the object "${OWNER}" in the ` +
-      `store's folder "${cluster}"; if not, give this cluster another store`,
+    `Another cluster named "${owner.cluster}" writes its backups here, so this cluster has ` +
+      `read-only access. If the other cluster is permanently gone, remove the object "${OWNER}" ` +
+      `from the repository's directory "${cluster}"; otherwise use another repository`,
   );
 }
 

@@ -41,10 +41,10 @@ export function* mutationsIn(
     const isWhole = encoded !== undefined && crc32(encoded) === view.getUint32(at + 4, true);
     const mutation = isWhole ? decodeMutation(encoded) : undefined;
     if (mutation === undefined) {
-      throw new StoreProblem("wrong", `"${object}" is damaged: no mutation at byte ${at}`);
+      throw new StoreProblem("wrong", `"${object}" is corrupt: no mutation at byte ${at}`);
     }
     if (expected !== 0 && mutation.decree !== expected) {
-      const text = `"${object}" has mutation ${mutation.decree} where ${expected} belongs`;
+      const text = `"${object}" has mutation ${mutation.decree} where ${expected} was expected`;
       throw new StoreProblem("wrong", text);
     }
     expected = mutation.decree + 1;

@@ -78,7 +78,7 @@ export class WebHdfsStore implements ObjectStore {
   async put(name: string, body: Uint8Array, sha256: string): Promise<void> {
     checkName(name);
     if (sha256Hex(body) !== sha256) {
-      throw new StoreProblem("wrong", `The bytes for "${name}" are not those that were declared`);
+      throw new StoreProblem("wrong", `The content of "${name}" does not match what was declared`);
     }
     if (!this.#isTidy) await this.#removeLeftOvers();
     this.#isTidy = true;
@@ -264,7 +264,7 @@ export class WebHdfsStore implements ObjectStore {
     const where = node === undefined ? "nowhere" : `to ${node.protocol}//${node.host}`;
     throw new StoreProblem(
       "denied",
-      `Cannot ${what}: the namenode sends ${where}, which "datanodes" does not allow`,
+      `Cannot ${what}: the namenode redirected ${where}, which "datanodes" does not allow`,
     );
   }
 
@@ -284,7 +284,7 @@ export class WebHdfsStore implements ObjectStore {
 }
 
 /** Ends the attempts at a body for which there is no datanode to ask. */
-const ANSWERED = new Error("The namenode has answered");
+const ANSWERED = new Error("The namenode has responded");
 
 /** A plain "no" comes as a success. */
 function saysFalse({ body }: Answer): boolean {
@@ -317,6 +317,6 @@ function problemOf(what: string, answer: Answer): StoreProblem {
   const said = exception === "" ? String(status) : `${status} ${exception}`;
   return new StoreProblem(
     KINDS[exception] ?? byStatus,
-    `Cannot ${what} in the store: it answers ${said}`,
+    `Cannot ${what} in the repository: HTTP status ${said}`,
   );
 }

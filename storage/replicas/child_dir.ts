@@ -126,7 +126,9 @@ export class ChildMaker {
       files.writeFileAtomic(`${stage.path}/${BORN}`, cut.sessions),
       writeManifest(files, stage.path, manifest),
     ]);
-    if (!cut.isExact()) throw new Error("More was applied while the child was made");
+    if (!cut.isExact()) {
+      throw new Error("More mutations were applied while the child replica was being created");
+    }
     files.remove(`${place}${SUFFIX}`);
     files.rename(stage.path, `${place}${SUFFIX}`);
     await files.syncDir(replicasDir(parent.dataDir));

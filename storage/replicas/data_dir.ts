@@ -418,8 +418,8 @@ class Opening {
       if (Object.hasOwn(disks, dir.tag) || this.#newest?.lost.includes(dir.tag) === true) {
         throw new FilesError(
           "notFound",
-          `"${dir.path}" is empty and held data before: is the disk mounted? A new disk gets a new tag ` +
-            `(--data-dir newtag:${dir.path})`,
+          `"${dir.path}" is empty but held data before: is the disk mounted? Give a new disk a ` +
+            `new tag (--data-dir newtag:${dir.path})`,
         );
       }
       // The directory above one that is there may be closed to this user.
@@ -469,8 +469,8 @@ function isLifeOf(files: Files, path: string, partition: PartitionId, log: KeptL
 }
 
 function lostText(logDir: string): string {
-  return `The shared log of the last start is not in "${logDir}" any more, nor in a directory of this one, and ` +
-    "the server was not stopped in order: confirmed writes may be missing";
+  return `The previous shared log is no longer in "${logDir}" or any current directory, and the ` +
+    "server was not shut down gracefully: acknowledged writes may be missing";
 }
 
 /** Name of this start of the operating system; "" where it has none. */

@@ -89,15 +89,17 @@ function refusal(files: Files, dir: string, { place, found, ids }: ExpectedLogs)
   const owner = ownerOf(files, dir);
   if (owner !== "" && owner === logOwner) return "";
   if (owner !== "" && !ids.includes(owner.split(".")[0]!)) {
-    return `it has the shared logs of other data directories than those of this server: is every disk mounted? ` +
-      `Each server needs its own --log-dir; if the other one is gone for good, remove "${dir}/${PREFIX}${owner}"`;
+    return "it has the shared logs of different data directories: is every disk mounted? Each " +
+      "server needs its own --log-dir; if the other server is permanently gone, remove " +
+      `"${dir}/${PREFIX}${owner}"`;
   }
   const wasHere = dir === logDir && logOwner !== "";
   // A directory that does not exist says that the logs are lost; an empty one may be the place of a disk.
   const isNeeded = !clean && logDir !== "" && found === "" && files.exists(dir);
   if (!wasHere && !isNeeded) return "";
-  return `the shared logs of this server are not there ("${PREFIX}${logOwner}" is missing): is the disk mounted? ` +
-    `If they are lost, or the disk is new, name a directory that does not exist yet (--log-dir ${dir}/new)`;
+  return `this server's shared logs are not there ("${PREFIX}${logOwner}" is missing): is the ` +
+    "disk mounted? If they are lost, or the disk is new, name a directory that does not exist " +
+    `yet (--log-dir ${dir}/new)`;
 }
 
 /** Whether a directory is in use, perhaps by this process and under another name. */

@@ -65,7 +65,10 @@ async function take(
 ): Promise<Pick<NewDir, "lock" | "undo">> {
   const other = used.find((one) => `${one}/`.startsWith(`${path}/`) || path.startsWith(`${one}/`));
   if (other !== undefined) {
-    throw new FilesError("exists", `"${path}" is used already: this server has data in "${other}"`);
+    throw new FilesError(
+      "exists",
+      `"${path}" is already in use: this server has data in "${other}"`,
+    );
   }
   const isNew = !files.exists(path);
   if (isNew) await makeDirDurable(files, path);
@@ -85,14 +88,17 @@ async function take(
     if (kept !== undefined) {
       throw new FilesError(
         "exists",
-        `"${path}" has data of a server ("${kept}"): name an empty directory, or restart this server with it if ` +
-          "the data is its own",
+        `"${path}" contains a server's data ("${kept}"): name an empty directory, or restart ` +
+          "this server with it if the data is its own",
       );
     }
     lock = files.lockDir(path);
     const { totalBytes, freeBytes } = space(path);
     if (isLow({ totalBytes, freeBytes }, reserveBytes)) {
-      throw new FilesError("noSpace", `"${path}" has too little room: ${freeBytes} bytes are free`);
+      throw new FilesError(
+        "noSpace",
+        `"${path}" has too little free space: ${freeBytes} bytes are free`,
+      );
     }
     return { lock, undo };
   } catch (error) {

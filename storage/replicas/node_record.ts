@@ -128,7 +128,7 @@ export function readRecord(files: Files, dir: string): NodeRecord {
     typeof logOwner !== "string" ||
     typeof store !== "string" || !Array.isArray(lost) || !isMark(mark)
   ) {
-    throw new LayoutError("unreadable", `Cannot use "${path}": a value is missing or wrong`);
+    throw new LayoutError("unreadable", `Cannot use "${path}": a value is missing or invalid`);
   }
   const named = disks as Readonly<Record<string, string>>;
   return {

@@ -106,7 +106,7 @@ export class ReplicaReplay {
     const damage = log.damage[0];
     if (damage !== undefined) {
       return this.#condemn(
-        `The private log is damaged: ${damage.reason} ("${damage.file}" at ${damage.offset})`,
+        `The private log is corrupt: ${damage.reason} ("${damage.file}" at ${damage.offset})`,
       );
     }
     if (this.#firstSequence === undefined) {
@@ -120,8 +120,8 @@ export class ReplicaReplay {
     }
     if (previousDecree > this.#durable) {
       this.#condemn(
-        `The private log was collected up to decree ${previousDecree}, the engine is durable at ` +
-          `${this.#durable} only`,
+        `The private log was truncated up to decree ${previousDecree}, but the engine is durable ` +
+          `only at ${this.#durable}`,
       );
     }
   }
@@ -139,7 +139,7 @@ export class ReplicaReplay {
     if (this.#condemned !== undefined) return false;
     if (record.sequence > this.#lastSequence + 1) {
       this.#condemn(
-        `The shared log goes on at sequence ${record.sequence}, the last one is ` +
+        `The shared log continues at sequence ${record.sequence}, but the last one is ` +
           `${this.#lastSequence}`,
       );
       return false;
@@ -173,7 +173,7 @@ export class ReplicaReplay {
   sharedTable(sequence: number): void {
     if (sequence > this.#lastSequence) {
       this.#condemn(
-        `The shared log held records up to sequence ${sequence}, the last one found is ` +
+        `The shared log held records up to sequence ${sequence}, but the last one found is ` +
           `${this.#lastSequence}`,
       );
     }
@@ -194,7 +194,7 @@ export class ReplicaReplay {
   result(): ReplayResult {
     if (this.#lastSequence < this.#syncedSequence) {
       this.#condemn(
-        `The logs end at sequence ${this.#lastSequence}, the manifest knows of ` +
+        `The logs end at sequence ${this.#lastSequence}, but the manifest records ` +
           `${this.#syncedSequence}`,
       );
     }

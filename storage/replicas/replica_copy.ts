@@ -52,9 +52,12 @@ export async function copyReplica(
   try {
     await files.syncDir(replicasDir(dirs.to));
   } catch (cause) {
-    throw new UnsettledCopyError(`Cannot tell which of two copies lasts: ${String(cause)}`, {
-      cause,
-    });
+    throw new UnsettledCopyError(
+      `Cannot determine which of two copies is durable: ${String(cause)}`,
+      {
+        cause,
+      },
+    );
   }
   try {
     await source.remove();

@@ -190,7 +190,7 @@ export class ReplicaDir {
   static async create(files: Files, dataDir: string, manifest: Manifest): Promise<ReplicaDir> {
     const path = pathOf(dataDir, manifest.partition);
     if (files.exists(path)) {
-      throw new FilesError("exists", `Cannot create "${path}": there is a replica already`);
+      throw new FilesError("exists", `Cannot create "${path}": a replica already exists`);
     }
     const unborn = `${path}.new`;
     files.remove(unborn);
@@ -413,7 +413,7 @@ export async function moveReplicaBack(
 ): Promise<void> {
   const to = pathOf(dataDir, manifest.partition);
   if (files.exists(to)) {
-    throw new FilesError("exists", `Cannot move "${path}" back: there is a replica already`);
+    throw new FilesError("exists", `Cannot move "${path}" back: a replica already exists`);
   }
   files.rename(engineIn(files, path, from), enginePath(path, manifest.generation));
   await files.syncDir(path);
@@ -490,7 +490,7 @@ export function readManifest(files: Files, path: string): Manifest {
     !whole(syncedSequence) || typeof tableName !== "string" || !whole(partitionCount) ||
     !whole(copies)
   ) {
-    throw new LayoutError("unreadable", `Cannot use "${path}": a value is missing or wrong`);
+    throw new LayoutError("unreadable", `Cannot use "${path}": a value is missing or invalid`);
   }
   const { archived } = record;
   const heard = Array.isArray(record.holds) ? record.holds as readonly LogHold[] : [];
@@ -554,8 +554,8 @@ export function readChecked(files: Files, path: string): Record<string, unknown>
   if (typeof layout !== "number" || layout > APART_VERSION) {
     throw new LayoutError(
       "newer",
-      `Cannot use "${path}": layout version is ${layout}, this program knows up to ` +
-        `${APART_VERSION}, start a newer program`,
+      `Cannot use "${path}": layout version is ${layout}, but this version supports up to ` +
+        `${APART_VERSION}; upgrade the server`,
     );
   }
   return record;

@@ -71,7 +71,10 @@ export class ReplicaPlaces {
     }
     if (best !== undefined) return best.dir;
     const reasons = this.#dirs.map((dir) => `${dir.tag}: ${this.refusal(partition, dir)}`);
-    throw new FilesError("noSpace", `No data directory can take a replica (${reasons.join("; ")})`);
+    throw new FilesError(
+      "noSpace",
+      `No data directory can accept a replica (${reasons.join("; ")})`,
+    );
   }
 
   /** A directory in use. */

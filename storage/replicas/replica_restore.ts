@@ -93,7 +93,11 @@ class Restoring {
     for (const copy of readable.toSorted((a, b) => compareHistory(b, a))) {
       if (copy === current) continue;
       if (best !== undefined && compareHistory(copy, best) <= 0) {
-        outcomes.push({ copy, left: "The copy in use has as much, or more", isUnusable: false });
+        outcomes.push({
+          copy,
+          left: "The replica in use is at least as recent",
+          isUnusable: false,
+        });
         continue;
       }
       const left = copy.held.condemned ?? await this.#engineProblem(copy);
@@ -116,7 +120,7 @@ class Restoring {
       const [applied, sessions] = [readApplied(engine), readSessions(engine)];
       const end = Math.max(applied, sessions.decree);
       if (end > lastDecree) {
-        return `Its database has mutation ${end}, its logs end at ${lastDecree}`;
+        return `Its database has mutation ${end}, but its logs end at ${lastDecree}`;
       }
       return sessions.decree < manifest.durable ? "Its database is older than it was" : "";
     } catch (error) {

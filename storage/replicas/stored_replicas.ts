@@ -273,9 +273,12 @@ export class StoredReplicas implements ReplicaStores {
     if (dir === undefined) {
       return `No disk "${tag}" in use: expected one of ${disks.tags.join(", ")}`;
     }
-    if (this.#late.has(partition)) return "The replica could not be opened yet where it is";
+    if (this.#late.has(partition)) {
+      return "The replica has not been opened at its current " +
+        "location yet";
+    }
     const refusal = disks.refusal(partition, dir);
-    return refusal === undefined ? undefined : `Disk ${tag} cannot take it: ${refusal}`;
+    return refusal === undefined ? undefined : `Disk ${tag} cannot accept it: ${refusal}`;
   }
 
   async move(
@@ -371,7 +374,7 @@ function checkApplied(engine: Engine, durable: Decree, mutations: readonly Mutat
   const timestampUs = readAppliedTimestamp(engine);
   if (logged === undefined || timestampUs === 0 || logged.timestampUs === timestampUs) return;
   throw new CondemnedError(
-    `The engine has applied another mutation ${applied} than the one in the logs`,
+    `The engine has applied a different mutation ${applied} than the one in the logs`,
   );
 }
 
@@ -388,7 +391,7 @@ async function replay(
   const sessions = readSessions(engine);
   if (sessions.decree < durable) {
     throw new CondemnedError(
-      `The engine's exactly-once window is of decree ${sessions.decree}, expected ${durable}`,
+      `The engine's exactly-once window is at decree ${sessions.decree}, expected ${durable}`,
     );
   }
   // Applied means committed, also where the logs cannot prove it; then they must hold all of it.
@@ -396,7 +399,7 @@ async function replay(
   const needed = mutations.slice(0, proven - durable);
   const end = needed.length === 0 ? durable : needed[needed.length - 1]!.decree;
   if (end !== proven || needed.length !== proven - durable) {
-    throw new CondemnedError(`The engine holds decree ${proven}, the logs end at ${end}`);
+    throw new CondemnedError(`The engine holds decree ${proven}, but the logs end at ${end}`);
   }
   checkApplied(engine, durable, mutations);
   const first: Mutation[] = needed.slice(0, sessions.decree - durable);

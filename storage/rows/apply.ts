@@ -151,7 +151,7 @@ export async function ensureFormat(engine: Engine): Promise<void> {
     const found = value.length === 1 ? String(value[0]) : "unreadable";
     throw new EngineError(
       "other",
-      `Data version is ${found}, expected ${DATA_VERSION}: start the program that wrote it`,
+      `Data version is ${found}, expected ${DATA_VERSION}: run the version that wrote it`,
     );
   }
 }

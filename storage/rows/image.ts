@@ -181,7 +181,7 @@ export class ImageExport {
             left -= key.length + value.length;
           }
           if (compareBytes(key, META_KEY_PREFIX) >= 0) continue;
-          throw new EngineError("corruption", "A key below the meta keys names no row");
+          throw new EngineError("corruption", "A key below the meta keys is not a valid row key");
         }
         if (this.#shows?.(key) === false) continue;
         pack.add(key);
@@ -240,7 +240,7 @@ export class ImageImport {
       const value = rows[i + 1]!;
       if (isUserKey(key) || isDupRow(key) || isLockRow(key)) ops.push({ type: "put", key, value });
       else if (equalBytes(key, SESSIONS_KEY)) sessions = value;
-      else return "Chunk holds a key that names no row";
+      else return "Chunk holds an invalid row key";
     }
     if (sessions !== undefined) {
       if (sessions.length < 8) return "Sessions row is too short";
@@ -265,7 +265,7 @@ export class ImageImport {
       const got = sessions === undefined ? "none" : `one of decree ${sessions.decree}`;
       throw new EngineError(
         "corruption",
-        `Image of decree ${decree} needs its exactly-once window, got ${got}`,
+        `Snapshot of decree ${decree} needs its exactly-once window, got ${got}`,
       );
     }
     await this.#engine.write([

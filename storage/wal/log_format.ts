@@ -93,8 +93,8 @@ export function decodeSegmentHead(
   const version = view.getUint16(8, true);
   if (version > FORMAT_VERSION) {
     throw new LogFormatError(
-      `Cannot read "${path}": format version is ${version}, this program knows up to ` +
-        `${FORMAT_VERSION}, start a newer program`,
+      `Cannot read "${path}": format version is ${version}, but this version supports up to ` +
+        `${FORMAT_VERSION}; upgrade the server`,
     );
   }
   const table: TableEntry[] = [];

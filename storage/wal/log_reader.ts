@@ -74,7 +74,7 @@ export function readSegment(input: SegmentInput, visitor: LogVisitor): SegmentRe
     if (last && !proven) {
       return { head: undefined, end: 0, endPosition: undefined, torn: !isZero(bytes, 0) };
     }
-    visitor.damage?.({ file: path, offset: 0, reason: "The segment's head is not valid" });
+    visitor.damage?.({ file: path, offset: 0, reason: "The segment's header is not valid" });
     if (first === undefined) {
       return { head: undefined, end: 0, endPosition: undefined, torn: false };
     }

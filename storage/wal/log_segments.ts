@@ -98,7 +98,7 @@ export async function readLog(options: ReadLogOptions, visitor: LogVisitor): Pro
     const bytes = readSegmentFile(files, path);
     const report = (offset: number, reason: string) =>
       visitor.damage?.({ file: path, offset, reason });
-    if (i > 0 && index !== indexes[i - 1]! + 1) report(0, "The segment before it is missing");
+    if (i > 0 && index !== indexes[i - 1]! + 1) report(0, "The preceding segment is missing");
     const continues = endPosition;
     const result = readSegment(
       { bytes, path, last, headSyncedFirst: kind === SegmentKind.SHARED },
@@ -107,7 +107,7 @@ export async function readLog(options: ReadLogOptions, visitor: LogVisitor): Pro
         damage: (damage) => visitor.damage?.(damage),
         segment(head) {
           if (continues !== undefined && head.startPosition !== continues) {
-            report(0, "The segment before it is shorter than it was");
+            report(0, "The preceding segment is truncated");
           }
           visitor.segment?.(head, path);
         },

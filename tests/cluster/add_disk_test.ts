@@ -45,7 +45,7 @@ Deno.test("add_disk gives a server of two shards more disks under load", async (
     const refused = await terminal.paste(
       `pegasus shell --meta ${meta} -e "add_disk ${node} ssd2:${dir}/ssd2,other:${dir}/r1" || true`,
     );
-    assert.match(refused, /No disk was added: .*r1" has data of a server \("node"\)/);
+    assert.match(refused, /No disk was added: .*r1" contains a server's data \("node"\)/);
     assert.equal(existsSync(`${dir}/ssd2`), false, "half applied");
     const said = await shell(`add_disk -n ${node} -d ssd2:${dir}/ssd2,ssd3:${dir}/ssd3`);
     const setting = ANSWER.exec(said)?.[1];

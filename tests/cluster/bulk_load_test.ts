@@ -147,7 +147,7 @@ async function underLoad(
 ): Promise<void> {
   const table = client.table("t");
   const from = await shelf.load(client, "monday", ROWS);
-  await assert.rejects(client.admin.bulkLoad("t", "start", from), /runs already/);
+  await assert.rejects(client.admin.bulkLoad("t", "start", from), /is already running/);
   const first = await ended(client);
   assert.deepEqual([first.state, first.taken], ["succeeded", PARTITIONS], first.detail);
   const gets = clients.getMs.toSorted((a, b) => a - b);

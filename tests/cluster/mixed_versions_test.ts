@@ -91,7 +91,7 @@ async function upgradeBoth(west: Side, east: Side): Promise<void> {
   await table.set("before", "s", "old");
   const old = (what: string) => new RegExp(`erver \\S+ is of a version that ${what}`);
   const isNotShared = async () =>
-    assert.match(await share(west, east), old("(does not know|knows no duplication).*: upgrade"));
+    assert.match(await share(west, east), /erver \S+ .*(does not know|duplication).*: upgrade/);
   const isNotFollowed = async () =>
     assert.match(await follow(west), old("does not know changes of tables: upgrade it"));
   for (const server of [west.meta, ...west.replicas]) {

@@ -117,7 +117,7 @@ Deno.test("A restore beyond the end of an archive says where that is", () =>
     await write(client, "t", "a");
     await backUp(cluster, ["t"]);
     const refused = restore(client, { table: "t", untilMs: Date.now(), exact: true });
-    await assert.rejects(refused, /"t" was not archived in the store "here"/);
+    await assert.rejects(refused, /"t" has no log archive in repository "here"/);
     await archive(client, "t", "here");
     await write(client, "t", "b");
     const future = { table: "t", untilMs: Date.now() + 3600_000, exact: true };
@@ -170,7 +170,7 @@ Deno.test("Rows of a lost history never come back among those that were written 
     await write(client, "t", "d");
     const late = await restore(client, { ...exact(), target: "mixed" });
     assert.deepEqual(late.state, "failed");
-    assert.match(late.detail, /lost mutations, and others have their numbers since/);
+    assert.match(late.detail, /lost mutations, and their decrees were reused since/);
     assert.deepEqual(await restored(client, before), ["abc", 0]);
     await backUp(cluster, ["t"]);
     await write(client, "t", "e");

@@ -63,7 +63,7 @@ Deno.test("A member that was added while another cluster was away leads, and not
       await first.kill("r2");
       await first.waitForExactly(2);
       await first.waitForTable(TABLE, 2);
-      const hasLog = () => first.outputOf("r3").includes("log from before the image has come");
+      const hasLog = () => first.outputOf("r3").includes("log that precedes the snapshot");
       await waitFor("the older log comes", () => Promise.resolve(hasLog()), { timeoutMs: WAIT_MS });
       // With most of its servers gone meta would wait for them.
       await first.start("r2");

@@ -44,7 +44,7 @@ Deno.test("A deleted store of meta is rebuilt from the replica servers", async (
       const short = openCluster({ meta: cluster.metas, timeoutMs: 1000 });
       // Not "no such table": clients would believe it.
       await assert.rejects(short.table("kept").get("h", "s"), /TIMEOUT|UNDER_RECOVERY/);
-      await assert.rejects(short.admin.createTable("new"), /another store/);
+      await assert.rejects(short.admin.createTable("new"), /another metadata store/);
       await short.close();
 
       const { state, lines } = await admin.recover();

@@ -75,7 +75,7 @@ async function begin(west: Side, east: Side): Promise<void> {
       () => "",
       ({ message }: StoreError) => message,
     );
-  assert.match(await share(), /belongs into east.pem in --peer-dir/);
+  assert.match(await share(), /CA certificate into east.pem in --peer-dir/);
   await east.root.admin.users.create("dup_west", { password: "the right one" });
   here.knows("east", "the wrong one", there.ca);
   await waitForSuccess("a wrong password is told", async () => /password/i.test(await share()));
@@ -87,7 +87,7 @@ async function begin(west: Side, east: Side): Promise<void> {
   here.knows("east", "the right one", there.ca);
   await waitForSuccess(
     "what is for an administrator there is told",
-    async () => /an administrator can do it there: add_cluster/.test(await share()),
+    async () => /an administrator can run there: add_cluster/.test(await share()),
   );
   await east.root.admin.regions.add("east", 2, [], true);
   await east.root.admin.regions.add("west", 1, west.processes.metas);

@@ -79,7 +79,7 @@ Deno.test("a backup of a duplicated table becomes a table of its own, in both cl
     for (const [client, cluster] of [[west, first], [east, second]] as const) {
       await backUp(cluster, [TABLE]);
       const refused = restore(client, { table: TABLE, replace: true });
-      await assert.rejects(refused, /Table "orders" is duplicated; end that first/);
+      await assert.rejects(refused, /Table "orders" is duplicated; remove the duplication first/);
       const { state, detail } = await restore(client, { table: TABLE, target: "copy" });
       assert.equal(state, "done", detail);
       const copy = client.table("copy");

@@ -38,7 +38,7 @@ async function keepsName(cluster: TestCluster, root: Cluster): Promise<void> {
   await cluster.kill("m1");
   await cluster.start("m1");
   const making = await root.admin.createTable("late").then(() => "made", String);
-  assert.match(making, /Not while table "late" is restored/);
+  assert.match(making, /Not allowed while table "late" is being restored/);
   await root.admin.restores.cancel(id);
   await becomes(Err.OK, () => root.admin.createTable("late"));
 }
@@ -58,7 +58,7 @@ async function endsWithItsUser(root: Cluster, open: Open): Promise<void> {
   const infoOf = async () => (await restores.status(restore))!.info;
   await waitFor(async () => (await infoOf()).state !== "working", { timeoutMs: WAIT_MS });
   const { state, detail } = await infoOf();
-  assert.deepEqual([state, detail], ["cancelled", 'User "boss", who began it, was dropped']);
+  assert.deepEqual([state, detail], ["cancelled", 'User "boss", who started it, was dropped']);
   assert((await root.admin.listTables()).tables.every(({ name }) => name !== "theirs"));
 }
 
@@ -104,7 +104,10 @@ async function story(cluster: TestCluster): Promise<void> {
   ];
   for (const operation of held) {
     const error = await operation().then(() => undefined, (error: StoreError) => error);
-    assert.match(error?.message ?? "", /Not while table "t" is restored \(cancel_restore \d+/);
+    assert.match(
+      error?.message ?? "",
+      /Not allowed while table "t" is being restored \(cancel_restore \d+/,
+    );
   }
   const infoOf = async () => (await root.admin.restores.status(begun.restore))!.info;
   assert.equal((await infoOf()).state, "working", "all that was asked while it ran");
@@ -119,7 +122,7 @@ async function story(cluster: TestCluster): Promise<void> {
 
   // The original is a table of its own now; a copy beside it has the rights of then, which is said.
   const copy = await restore(root, { table: "t", target: "copy" });
-  assert.match(copy.access, /bob \(read, write\).*gives less to bob now/);
+  assert.match(copy.access, /bob \(read, write\).*now grants fewer permissions to bob/);
 
   await endsWithItsUser(root, open);
   await keepsName(cluster, root);

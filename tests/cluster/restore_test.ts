@@ -198,7 +198,7 @@ Deno.test("The whole cluster is gone, a new one serves the data; damage is named
       return run("shell", "--meta", cluster.metas.join(","), "--cluster", "test", "-e", ...lines);
     };
     const verified = await shell("verify_backup -b here --level rows");
-    assert.match(verified.out, /\(orders, users\) is whole/, verified.err);
+    assert.match(verified.out, /\(orders, users\) is intact/, verified.err);
     const restored = await shell("restore_app -b here -a '*'");
     assert.match(restored.out, /"orders" has 4000 rows.*\n"users" has 10 rows/, restored.err);
     const client = openCluster({ meta: cluster.metas, timeoutMs: 30_000 });
@@ -211,7 +211,7 @@ Deno.test("The whole cluster is gone, a new one serves the data; damage is named
       const name = object.slice(object.indexOf("/tables/") + 1);
       const broken = await shell("restore_app -b here -a orders -n again");
       assert.equal(broken.code, 1);
-      assert.match(broken.out, new RegExp(`failed: Partition \\d+\\.\\d: "${name}" is damaged`));
+      assert.match(broken.out, new RegExp(`failed: Partition \\d+\\.\\d: "${name}" is corrupt`));
       const { tables } = await client.admin.listTables("available");
       assert.deepEqual(tables.map((table) => table.name).sort(), ["orders", "users"]);
       const checked = await run("backup", "verify", ...at);

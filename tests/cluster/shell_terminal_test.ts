@@ -81,7 +81,7 @@ Deno.test("A question stands on the terminal, not in the file that gets the answ
     assert.equal(Deno.readTextFileSync(`${dir}/out.txt`), "");
     assert.match(
       Deno.readTextFileSync(`${dir}/err.txt`),
-      /There is no terminal to ask at: add --yes/,
+      /There is no terminal to confirm this: add --yes/,
     );
   });
 });
@@ -91,7 +91,7 @@ Deno.test("Ctrl-C at a password leaves a prompt that shows and remembers what is
     const terminal = new Conversation(dir, SHELL);
     await terminal.sees("pegasus> ");
     await terminal.type("create_user ada\r");
-    await terminal.sees("New password of ada: ");
+    await terminal.sees("New password for ada: ");
     await terminal.type("hush\x03");
     await terminal.sees("No password was given");
     await terminal.sees("pegasus> ");

@@ -59,7 +59,7 @@ Deno.test("What is typed between begin and commit happens at one moment, or not 
     for (const end of ["", "; rollback", "; exit"]) {
       const left = await type(`begin; use accounts; set ada balance 0${end}`);
       assert.equal(left.status, end === "; rollback" ? 0 : 1, end);
-      assert.equal(/not committed: nothing/.test(left.err), end !== "; rollback", end);
+      assert.equal(/not committed: none/.test(left.err), end !== "; rollback", end);
     }
     assert.equal(await text("accounts", "ada", "balance"), "25");
   }));
@@ -69,12 +69,12 @@ Deno.test("A transaction refuses what it cannot take, and a script does not comm
     await cluster.createTable("t", 1, 1);
     await using client = openCluster({ meta: cluster.metas, timeoutMs: 20_000 });
     const refused = {
-      "multi_set h s v": /A transaction takes get, set, del, incr/,
-      "drop t": /A transaction takes/,
-      "cc 127.0.0.1:1": /A transaction takes/,
-      begin: /A transaction is open/,
+      "multi_set h s v": /A transaction supports only get, set, del, incr/,
+      "drop t": /A transaction supports only /,
+      "cc 127.0.0.1:1": /A transaction supports only /,
+      begin: /A transaction is already open/,
       "incr h n much": /expected a whole number/,
-      "set h s v --zstd": /leave --zstd out/,
+      "set h s v --zstd": /--zstd is not supported in a transaction/,
     };
     for (const [line, problem] of Object.entries(refused)) {
       const { io, printed } = memoryIo();

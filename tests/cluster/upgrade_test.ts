@@ -53,7 +53,7 @@ async function splitWaits({ admin }: Cluster): Promise<void> {
   await admin.splitTable("t", "start");
   const isClear = async () => {
     const { done, waitsFor } = await admin.splitTable("t", "query");
-    return done === 0 && /whose version knows no splits: upgrade it/.test(waitsFor);
+    return done === 0 && /whose version does not support splits: upgrade it/.test(waitsFor);
   };
   await waitFor("what the split waits for", isClear);
 }
@@ -84,7 +84,7 @@ async function refusesNewer(server: Server, flags: readonly string[]): Promise<v
   Deno.writeFileSync(path, encodeChecked({ layout: 99, incarnation: 1 }));
   await assert.rejects(server.start(ROOT, flags), /does not start/);
   await server.stop();
-  assert.match(Deno.readTextFileSync(server.log), /layout version is 99.*start a newer program/);
+  assert.match(Deno.readTextFileSync(server.log), /layout version is 99.*; upgrade the server/);
   Deno.writeFileSync(path, before);
   await server.start(ROOT, flags);
 }

@@ -25,7 +25,7 @@ Deno.test("directory store: a folder that is not mounted is noticed, and stays e
   await Deno.mkdir(base);
   try {
     const text = await refuses("unreachable", () => put(store, "a/c", utf8("x")));
-    assertMatch(text, /is not there, or not mounted: it has no file "pegasus-store"/);
+    assertMatch(text, /does not exist or is not mounted: it has no file "pegasus-store"/);
     await refuses("unreachable", () => store.get("a/b"));
     await refuses("unreachable", () => store.remove(["a/b"]));
     await refuses("unreachable", () => names(store, ""));
@@ -74,7 +74,10 @@ Deno.test({
     const pipe = `${base}/east/a`;
     await new Deno.Command("mkfifo", { args: [pipe] }).output();
     // A program that opens a pipe to read waits for the other end.
-    assertMatch(await refuses("unreachable", () => store.get("a")), /^The directory ".*" hangs$/);
+    assertMatch(
+      await refuses("unreachable", () => store.get("a")),
+      /^Directory ".*" is not responding$/,
+    );
     (await Deno.open(pipe, { read: true, write: true })).close();
   },
 });

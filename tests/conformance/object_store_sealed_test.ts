@@ -106,7 +106,7 @@ Deno.test("encrypted store: what was changed, cut, exchanged or put by strangers
   await put(store, "b", body.subarray(1));
   const [a, b] = [await inner.get("a"), await inner.get("b")];
   assertNotEquals(a.subarray(56, 1000), b.subarray(56, 1000));
-  const isRefused = async (bytes: Uint8Array, said = /damaged|not encrypted|newer version/) => {
+  const isRefused = async (bytes: Uint8Array, said = /corrupt|not encrypted|newer version/) => {
     await inner.remove(["a"]);
     await put(inner, "a", bytes);
     assertMatch(await refuses("wrong", () => sealed(inner, ONE).get("a")), said);
@@ -124,12 +124,12 @@ Deno.test("encrypted store: what was changed, cut, exchanged or put by strangers
   await isRefused(new Uint8Array(), /not encrypted/);
   const piece = 65_536 + 16;
   for (const cut of [56, 57, 56 + piece, 56 + 2 * piece, a.length - 1]) {
-    await isRefused(a.slice(0, cut), /damaged/);
+    await isRefused(a.slice(0, cut), /corrupt/);
   }
   const swapped = a.slice();
   swapped.set(a.subarray(56, 56 + piece), 56 + piece);
   swapped.set(a.subarray(56 + piece, 56 + 2 * piece), 56);
-  await isRefused(swapped, /damaged/);
+  await isRefused(swapped, /corrupt/);
 });
 
 Deno.test("a store is encrypted with one key from the beginning, or refuses before anything is put", async () => {
@@ -139,7 +139,7 @@ Deno.test("a store is encrypted with one key from the beginning, or refuses befo
   const [other, none] = [sealed(inner, TWO), new PlainStore(inner)];
   for (const store of [other, none]) {
     for (const act of [() => put(store, "b", utf8("x")), () => store.get("a")]) {
-      assertMatch(await refuses("denied", act), new RegExp(`encrypted with the key ${ONE.id}`));
+      assertMatch(await refuses("denied", act), new RegExp(`encrypted with key ${ONE.id}`));
     }
   }
   assertEquals(inner.names, before);
@@ -148,7 +148,7 @@ Deno.test("a store is encrypted with one key from the beginning, or refuses befo
   await claimStore(new PlainStore(plain), "east", { store: "id", former: [] });
   await put(new PlainStore(plain), "a", utf8("x"));
   const text = await refuses("denied", () => put(sealed(plain, ONE), "b", utf8("x")));
-  assertMatch(text, /holds backups that are not encrypted/);
+  assertMatch(text, /repository contains unencrypted backups/);
   assertEquals(plain.names, ["a", "store.json"]);
 });
 
@@ -162,7 +162,7 @@ Deno.test("a new key writes, and what the old one wrote is read and known by its
   const [old, fresh] = [sealed(inner, ONE), sealed(inner, TWO)];
   assertMatch(
     await refuses("denied", () => old.get("a")),
-    new RegExp(`key ${TWO.id}, and no "key`),
+    new RegExp(`key ${TWO.id}, which is in no "key`),
   );
   assertMatch(await refuses("denied", () => fresh.get(TABLE_NAME)), new RegExp(`key ${ONE.id}`));
   await put(fresh, TABLE_NAME, TABLE);

@@ -70,7 +70,7 @@ Deno.test("WebHDFS store: bodies go only to hosts that the operator allows", asy
   };
   assertMatch(
     await toStranger([]),
-    /sends to http:\/\/localhost:\d+, which "datanodes" does not al/,
+    /redirected to http:\/\/localhost:\d+, which "datanodes" does not al/,
   );
   assertMatch(await toStranger(["dn1.example", "*.localhost"]), /does not allow/);
   assertEquals(await toStranger(["dn1.example", "localhost"]), "done");
@@ -86,7 +86,7 @@ Deno.test("WebHDFS store: refusals are told by their names, and the token is not
     await refuses("denied", () => store.remove(["a"])),
   ];
   for (const text of said) {
-    assertMatch(text, /^Cannot \w+ \w* ?in the store: it answers 401 SecurityException$/);
+    assertMatch(text, /^Cannot \w+ \w* ?in the repository: HTTP status 401 SecurityException$/);
   }
 });
 
@@ -120,7 +120,7 @@ Deno.test("WebHDFS store: files of others are all listed, or the one that cannot
   server.nodes.set("/lake/in/day=1/a.csv", { body: utf8("x"), modifiedAt: 0 });
   assertEquals(await names(store, ""), ["day=1/a.csv"]);
   add("/lake/in/day 2");
-  assertMatch(await refuses("wrong", () => names(store, "")), /"day 2" is no name of an object/);
+  assertMatch(await refuses("wrong", () => names(store, "")), /"day 2" is not a valid object/);
 });
 
 Deno.test("WebHDFS store: the operator's file says where it is and who asks", async () => {

@@ -34,7 +34,7 @@ function takeAll(): () => void {
 async function story(root: string): Promise<void> {
   const isTold = (error: unknown) =>
     (error instanceof FilesError || error instanceof EngineError) && error.kind === "noFile" &&
-    /too many open files.*raise the limit/i.test(error.message);
+    /too many open files.*raise the open file limit/i.test(error.message);
   const row = (i: number) =>
     ({ type: "put", key: new Uint8Array([i]), value: new Uint8Array(10_000) }) as const;
   const path = `${root}/file`;

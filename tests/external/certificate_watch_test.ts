@@ -81,7 +81,7 @@ Deno.test(
       const complaint = said();
       assert.match(
         complaint,
-        /^error Changed certificates are not taken, the old ones stay .*key is not/,
+        /^error Changed certificates were rejected; the old ones stay in use .*key does not match/,
       );
       assert.equal(complaint.split("\n").length, 1);
       assert.equal(used(), before);
@@ -113,7 +113,7 @@ Deno.test(
         await look();
         assert.equal(said(), "");
       };
-      await spoil(files.tlsCa, ca + ca.slice(0, 200), /a certificate is cut off/);
+      await spoil(files.tlsCa, ca + ca.slice(0, 200), /a certificate is truncated/);
       await spoil(files.tlsCert, "", /holds no certificate/);
       await spoil(files.tlsKey, undefined, /Cannot read the file ".*\.key" of --tls-key/);
       await spoil(files.tlsCrl, "-----BEGIN X509 CRL-----\nAAAA", /a list is cut off/);
@@ -124,7 +124,7 @@ Deno.test(
       Deno.writeTextFileSync(files.tlsCert, foreign.cert);
       Deno.writeTextFileSync(files.tlsKey, foreign.key);
       await look();
-      assert.match(said(), /other servers would refuse it; add the new authority/);
+      assert.match(said(), /other servers would reject it; add the new CA/);
       assert.equal(used(), before);
       Deno.writeTextFileSync(files.tlsCa, ca + Deno.readTextFileSync(`${other}/ca.pem`));
       await look();
@@ -144,10 +144,10 @@ Deno.test(
       const list = await revoke(dir, [files.tlsCert], 1);
       await new Promise((resolve) => setTimeout(resolve, 1100));
       await look();
-      assert.match(said(), /list in --tls-crl should have been replaced by \d{4}-.* it counts on/);
+      assert.match(said(), /CRL in --tls-crl was due for an update by \d{4}-.* it still applies/);
       assert.equal(watch.book.material.revoked?.size, 1);
       assert.ok(await metric(due) < first);
-      assert.match(await watch.reload(), /tls-crl: 1 revoked, next list by/);
+      assert.match(await watch.reload(), /tls-crl: 1 revoked, next update by/);
       // A list with another's signature.
       await makeAuthority(`${dir}/other`);
       Deno.writeTextFileSync(files.tlsCrl, await revoke(`${dir}/other`, []));

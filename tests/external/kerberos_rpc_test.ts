@@ -149,10 +149,10 @@ Deno.test(
         assert.equal(await ask({ service: SERVICE }), "ada");
         assert.equal(await ask(by("ada")), "ada");
         assert.equal(await ask(by("bob/admin")), "root");
-        assert.match(await ask(by("eve/admin")), /^UNAUTHENTICATED .*has several parts/);
+        assert.match(await ask(by("eve/admin")), /^UNAUTHENTICATED .*has several components/);
         assert.match(await ask({ service: "http/db.test" }), /^UNAUTHENTICATED .*is for "http\/db/);
         assert.match(await ask({ service: "pegasus/nowhere" }), /^UNAUTHENTICATED .*not found in/);
-        assert.match(await ask(by("unlisted")), /^UNAUTHENTICATED There is no|no Kerberos ticket/);
+        assert.match(await ask(by("unlisted")), /^UNAUTHENTICATED There is no|No Kerberos ticket/);
         // A rank follows the list at once, and dropping a user leaves the rights of the name.
         assert.match(await ask(by("bob/admin"), Change), /^ACL_DENY/);
         book.update([{ name: "root", admin: true, verifier: undefined, createdAt: 0 }]);
@@ -177,7 +177,7 @@ Deno.test(
       }, { realms: ["ELSEWHERE"], auth: "optional" });
       // Without authentication a ticket is not shown to a server that does not prove itself.
       await withServer(server, async ({ ask }) => {
-        assert.match(await ask({ service: SERVICE }), /^UNAUTHENTICATED .*does not ask who/);
+        assert.match(await ask({ service: SERVICE }), /^UNAUTHENTICATED .*did not authenticate/);
       }, { auth: "off" });
       // Old keys stay in the table, and so do old tickets.
       await centre.renew(server, SERVICE);
@@ -246,7 +246,7 @@ Deno.test(
         const moved = answer(async (exchange) =>
           await showTicket(await open(), elsewhere(exchange))
         );
-        assert.match(await moved, /^UNAUTHENTICATED .*for another connection/);
+        assert.match(await moved, /^UNAUTHENTICATED .*is bound to another connection/);
         const shown = struct({ token: bytes, proof: bytes });
         const withToken = (token: Uint8Array) => () =>
           Promise.resolve(encode(shown, { token, proof: new Uint8Array(96) }));
@@ -281,7 +281,7 @@ Deno.test(
         const without = { service: SERVICE, keytab: people, principal: "eve/admin" };
         assert.match(
           await ask(without),
-          /^UNAUTHENTICATED .*no Kerberos ticket to show: .*contact/,
+          /^UNAUTHENTICATED .*No Kerberos ticket is available: .*contact/,
         );
         const resume = await centre.stall();
         // One call into the library waits, and a user with a ticket does not.
@@ -289,7 +289,7 @@ Deno.test(
         const slow = new TicketProver(() => openContext(without).finally(() => fetched.resolve()));
         const late = ask(slow, Ask, 2000);
         assert.equal(await ask({ service: SERVICE }), "ada");
-        assert.match(await late, /^CONNECT_FAILED .*not done in time: the key distribution centre/);
+        assert.match(await late, /^CONNECT_FAILED .*handshake timed out: the /);
         await resume();
         await fetched.promise;
       });
@@ -389,7 +389,10 @@ Deno.test("Kerberos: where the library cannot be loaded it is said what to insta
     const args = ["run", "--no-prompt", "--no-check", "--allow-read", file];
     const { stdout } = await new Deno.Command(Deno.execPath(), { args }).output();
     const said = new TextDecoder().decode(stdout);
-    assert.match(said, /^Kerberos needs the library libgssapi_krb5.so.2, of the package libgssapi/);
+    assert.match(
+      said,
+      /^Kerberos requires the library libgssapi_krb5.so.2, from the package libgssapi/,
+    );
   } finally {
     Deno.removeSync(file);
   }

@@ -44,7 +44,7 @@ async function checkShell(cluster: TestCluster, keytab: string): Promise<void> {
   assert.equal(other.code, 1, other.said);
   assert.match(other.said, /"bob.ops" may not|ACL_DENY/);
   const guest = await shell([`--keytab=${keytab}`, "--principal=eve"], "use t; get h s");
-  assert.match(guest.said, /no Kerberos ticket to show/);
+  assert.match(guest.said, /No Kerberos ticket is available/);
 }
 
 /** Counts while tickets of some seconds end and are fetched anew. */
@@ -133,9 +133,9 @@ Deno.test(
       [
         ["--kerberos-keytab=/nowhere/x"],
         2,
-        /"kerberos-keytab" and "kerberos-realms" belong together/,
+        /"kerberos-keytab" and "kerberos-realms" must be set together/,
       ],
-      [[realms], 2, /belong together/],
+      [[realms], 2, /must be set together/],
     ];
     for (const [flags, status, reason] of cases) {
       const { code, said } = await start(...flags);

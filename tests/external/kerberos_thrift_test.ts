@@ -200,7 +200,7 @@ Deno.test(
         assert.deepEqual(await talk(client, "app"), { steps: 3 });
         assert.match(await whoIs(client), /^app /);
         await assert.rejects(talk(await dial("RDSN"), "root"), /closed/);
-        assert.match(audited.join(), /"app@TEST.PEGASUS" wants to be "root"/);
+        assert.match(audited.join(), /"app@TEST.PEGASUS" requested the identity "root"/);
       });
     });
   },

@@ -97,7 +97,7 @@ Deno.test("A body is read however it is sent, and refused quickly if it cannot b
     assert.equal(body.result, value + value);
     const deep = await post(["[".repeat(5_000_000), "]".repeat(5_000_000)]);
     assert.equal(deep.status, 400);
-    assert.match(deep.body.error.message, /more than 16 objects and lists in each other/);
+    assert.match(deep.body.error.message, /more than 16 levels deep/);
     const latin = await post([begin, Uint8Array.of(0xe8), '"}']);
     assert.match(latin.body.error.message, /not UTF-8/);
     const text = await post([begin, "[{[{".repeat(20), '"}']);
@@ -166,7 +166,10 @@ Deno.test("With If-Match a change that comes late, or again, leaves a table that
     assert.equal((await ask("/set", before, { ...row, value: "v" })).status, 412);
     assert.equal((await ask("/set", await seen(), { ...row, value: "v" })).status, 200);
     const none = await ask("/create", await seen(), { name: "another" });
-    assert.match(none.body.error.message, /^If-Match is for changes of one table/);
+    assert.match(
+      none.body.error.message,
+      /^If-Match applies only to operations that change one table/,
+    );
     assert.equal((await drop({ ...admin, "if-match": "7" })).status, 400);
     assert.equal((await drop(admin)).status, 200, "without it the name counts alone");
   });
@@ -276,7 +279,7 @@ Deno.test("Wrong requests hear what is wrong with them", async () => {
 Deno.test("Other machines are not dialed in the name of the cluster", async () => {
   await withApi(async ({ ask }) => {
     const { body } = await ask("/server_info?list=127.0.0.1:1", admin);
-    assert.match(JSON.stringify(body.result), /127.0.0.1:1 is no server of this cluster/);
+    assert.match(JSON.stringify(body.result), /127.0.0.1:1 is not a server of this cluster/);
   });
 });
 
@@ -396,6 +399,6 @@ Deno.test("Rows of several tables change and are read together, for those who ma
     assert.deepEqual([status, body.error.code, body.error.outcome], [409, "CONFLICT", "not done"]);
     const odd = await ask("/transact", admin, { changes: ["move open a s"] });
     assert.equal(odd.status, 400);
-    assert.match(odd.body.error.message, /is none of these/);
+    assert.match(odd.body.error.message, /matches none of these/);
   });
 });

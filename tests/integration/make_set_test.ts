@@ -134,13 +134,13 @@ Deno.test("bad records are told with their file and line, and nothing stays behi
     await Deno.writeTextFile(`${dir}/in/b.parquet`, "PAR1 and no more");
     const said = await make(dir).then(() => "", (error: Error) => error.message);
     assert.match(said, /a.jsonl", line 2: Field "value" is missing/);
-    assert.match(said, /b.parquet": It is cut off/);
+    assert.match(said, /b.parquet": The file is truncated/);
     const large = JSON.stringify({ hash_key: "h".repeat(65_535), value: "" });
     await Deno.writeTextFile(`${dir}/in/a.jsonl`, large);
     await Deno.remove(`${dir}/in/b.parquet`);
     await assert.rejects(make(dir), /line 1: The hash key has 65535 bytes/);
     await Deno.writeTextFile(`${dir}/in/a.jsonl`, "");
-    await assert.rejects(make(dir), /There is no row/);
+    await assert.rejects(make(dir), /The input has no rows/);
     assert.deepEqual([...Deno.readDirSync(dir)].map(({ name }) => name), ["in"]);
   }));
 
@@ -166,7 +166,7 @@ Deno.test("a making that is stopped leaves nothing; what is there is not replace
     await assert.rejects(make(dir, {}, abort.signal), /Ctrl-C/);
     assert.deepEqual([...Deno.readDirSync(dir)].map(({ name }) => name), ["in"]);
     await make(dir);
-    await assert.rejects(make(dir), /set" is there already/);
+    await assert.rejects(make(dir), /set" already exists/);
   }));
 
 Deno.test("what a killed making left is removed; one that runs is not disturbed", () =>
@@ -177,7 +177,7 @@ Deno.test("what a killed making left is removed; one that runs is not disturbed"
     await Deno.writeTextFile(`${dir}/set.making/set/0/000001.ldb`, "half of a table");
     await Deno.writeTextFile(`${dir}/set.making/spill.0`, "rows");
     const running = diskFiles.lockDir(`${dir}/set.making`);
-    await assert.rejects(make(dir), /being made by another program/);
+    await assert.rejects(make(dir), /being built by another process/);
     assert.equal((await Deno.stat(`${dir}/set.making/spill.0`)).size, 4);
     running.release();
     await make(dir, { partitions: 1 });
@@ -196,13 +196,13 @@ Deno.test("check finds tables and texts that are missing or changed", () =>
     const flipped = whole.slice();
     flipped[3]! ^= 1;
     await Deno.writeFile(table, flipped);
-    await assert.rejects(check(), /000006.ldb": it is damaged/);
+    await assert.rejects(check(), /000006.ldb": it is corrupt/);
     await Deno.writeFile(table, whole.subarray(1));
     await assert.rejects(check(), /000006.ldb": it has \d+ bytes instead of/);
     await Deno.remove(table);
     await assert.rejects(check(), /000006.ldb": it is missing/);
     await Deno.remove(`${dir}/set/set.json`);
-    await assert.rejects(check(), /is no set: it has no set.json, which is written last/);
+    await assert.rejects(check(), /is not a dataset: it has no set.json, which is written last/);
   }));
 
 Deno.test("compressed files are read, and folders give them columns", () =>
@@ -214,12 +214,12 @@ Deno.test("compressed files are read, and folders give them columns", () =>
       const packed = (i === 0 ? gzipSync : zstdCompressSync)(utf8(lines.join("")));
       await Deno.writeFile(`${dir}/in/day=${day}/rows.jsonl.${i === 0 ? "gz" : "zst"}`, packed);
     }
-    await assert.rejects(make(dir), /"day" is no field of a row .*--ignore_columns "day"/);
+    await assert.rejects(make(dir), /"day" is not among the row fields .*--ignore_columns "day"/);
     const own = `hash_key,value,age,city\n${"ada,1,36,London\n".repeat(3)}`;
     await Deno.writeTextFile(`${dir}/own.csv`, own);
     await assert.rejects(
       make(dir, { files: inputFiles([`${dir}/own.csv`], false) }),
-      /^Error: ".*own.csv", line 2, and 2 more: "age", "city" are no field .* "age,city" leaves them out$/,
+      /^Error: ".*own.csv", line 2, and 2 more: "age", "city" are not among the row fields .* "age,city" skips them$/,
     );
     const read = { renamed: new Map([["day", "sort_key"]]) };
     assert.equal((await make(dir, { read, partitions: 1 })).rows, 1000);
@@ -234,7 +234,7 @@ Deno.test("files of a job count when it has ended", () =>
     await Deno.mkdir(`${dir}/in/day=1`, { recursive: true });
     await Deno.writeTextFile(`${dir}/in/day=1/part-00000-x.json`, "");
     await Deno.writeTextFile(`${dir}/in/day=1/.part-00000-x.json.crc`, "");
-    assert.throws(() => inputFiles([`${dir}/in`], false), /files of a job.*no "_SUCCESS"/);
+    assert.throws(() => inputFiles([`${dir}/in`], false), /contains job output.*no "_SUCCESS"/);
     assert.equal(inputFiles([`${dir}/in`], true).length, 1);
     await Deno.writeTextFile(`${dir}/in/_SUCCESS`, "");
     assert.equal(inputFiles([`${dir}/in`, `${dir}/in/day=1`], false).length, 1);

@@ -127,7 +127,7 @@ Deno.test("A part has the rows of its decree, of an earlier one, and of a later 
     const other = { decree: 3777, decreeUs: FIRST_US + 5000e6 };
     await assert.rejects(
       rowsOf({ ...order("other"), ...archive, ...other }),
-      /another mutation 3777 than there was then/,
+      /a different mutation 3777 than at that time/,
     );
   });
 });
@@ -228,7 +228,7 @@ Deno.test("One bit that flipped in any object is found, and the object named", a
       body[body.length >> 1]! ^= 4;
       await assert.rejects(rowsOf({ store, ref, dir: `${dir}/${i}` }), (error: unknown) => {
         return error instanceof StoreProblem && error.kind === "wrong" &&
-          error.message.includes(`"${object}" is damaged`);
+          error.message.includes(`"${object}" is corrupt`);
       });
       body[body.length >> 1]! ^= 4;
     }

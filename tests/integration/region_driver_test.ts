@@ -49,12 +49,12 @@ const switchTo = (region: Region, cluster: string, force = false) =>
 
 Deno.test("add_dup makes the table in the other cluster, which follows, and may be repeated", async () => {
   await withRegions(async (west, east) => {
-    await assert.rejects(west.ask(AddDup, ADD), /has no id yet/);
+    await assert.rejects(west.ask(AddDup, ADD), /has no ID yet/);
     await introduce(west, east);
     const swapped = { ...ADD, table: "east", cluster: "t" };
-    await assert.rejects(west.ask(AddDup, swapped), /"t" is a table, and no cluster: the table /);
+    await assert.rejects(west.ask(AddDup, swapped), /"t" is a table, not a cluster: the table /);
     const other = { ...swapped, cluster: "east" };
-    await assert.rejects(west.ask(AddDup, other), /"east" is a cluster, and no table: the table /);
+    await assert.rejects(west.ask(AddDup, other), /"east" is a cluster, not a table: the table /);
     // The answer to each step is lost once.
     let steps = 0;
     for (let isDone = false; !isDone; steps++) {
@@ -88,11 +88,14 @@ Deno.test("add_dup makes the table in the other cluster, which follows, and may 
       true,
     ]]);
     await waitFor("all partitions know", () => Promise.resolve(east.roles.size === 6));
-    await assert.rejects(west.ask(AddDup, { ...ADD, remoteTable: "u" }), /is duplicated to "t"/);
+    await assert.rejects(
+      west.ask(AddDup, { ...ADD, remoteTable: "u" }),
+      /is already duplicated to "t"/,
+    );
     await west.createTable("u", 4);
     await assert.rejects(
       west.ask(AddDup, { ...ADD, table: "u", remoteTable: "t" }),
-      /is a copy of "t"/,
+      /already follows "t"/,
     );
     const { dups: [status] } = await west.ask(QueryDup, { table: "" });
     assert.deepEqual([status!.cluster, status!.role, status!.masters], ["east", "master", [
@@ -124,7 +127,7 @@ Deno.test("A table with rows of its own is no target, unless the operator says t
     await waitFor(
       "its partitions are led",
       () =>
-        west.ask(AddDup, ADD).then(() => false, ({ message }) => /has rows already/.test(message)),
+        west.ask(AddDup, ADD).then(() => false, ({ message }) => /already has rows/.test(message)),
     );
     assert.equal((await east.shared("t"))!.role, undefined, "its clients go on writing");
     await west.ask(AddDup, { ...ADD, noCopy: true });
@@ -153,7 +156,7 @@ Deno.test("A table that was moved is no target for a new one of its name in the 
   await withRegions(async (west, east, north) => {
     await begin(west, east);
     await waitFor("it follows", () => Promise.resolve(east.roles.size === 6));
-    assert.equal((await switchTo(west, "east")).detail, "east takes the writes");
+    assert.equal((await switchTo(west, "east")).detail, "east accepts the writes");
     await east.ask(ControlDup, { table: "t", dup: 1, action: "remove" });
     east.hasRows = true;
     // The copy that stays behind has taken no writes since.
@@ -166,7 +169,7 @@ Deno.test("A table that was moved is no target for a new one of its name in the 
       await west.createTable("t", 4);
       return true;
     });
-    await assert.rejects(west.ask(AddDup, ADD), /is a copy of another table than "t" of west/);
+    await assert.rejects(west.ask(AddDup, ADD), /follows a different table than "t" of west/);
     assert.equal(await east.isMaster("t"), true, "its clients go on writing");
     assert.deepEqual([...(await east.shared("t"))!.dups.keys()], []);
     // One without rows is no target as long as it follows another table.
@@ -177,7 +180,7 @@ Deno.test("A table that was moved is no target for a new one of its name in the 
     });
     await north.createTable("t", 4);
     await waitFor("it has a copy in east", async () => !(await north.ask(AddDup, ADD)).isOld);
-    await assert.rejects(west.ask(AddDup, ADD), /copy of another table .*: of table 1 of north/);
+    await assert.rejects(west.ask(AddDup, ADD), /different table .*: table 1 of north/);
   });
 });
 
@@ -187,13 +190,13 @@ Deno.test("A cluster that was away takes no later table of the name for its copy
     await waitFor("it follows", () => Promise.resolve(east.roles.size === 6));
     west.line = east.line = "cut";
     const { detail } = await east.ask(ControlDup, { table: "t", dup: 1, action: "remove" });
-    assert.match(detail, /west has not heard of it/);
+    assert.match(detail, /west was not notified/);
     await east.ask(DropTable, { name: "t", reserveSeconds: 0, successIfNotExists: false });
     await east.createTable("t", 4);
     west.line = "open";
     await waitFor("it hears so", async () => {
       const { dups } = await west.ask(QueryDup, { table: "t" });
-      return /"t" of east is another one now, and no copy/.test(dups[0]!.problem);
+      return /"t" of east has been replaced and is no longer a follower/.test(dups[0]!.problem);
     });
     assert.equal((await east.shared("t"))!.role, undefined);
   });
@@ -208,7 +211,7 @@ Deno.test("A copy that has taken writes for itself is no target, unless the oper
     east.hasRows = true;
     await assert.rejects(
       west.ask(AddDup, ADD),
-      /rows that were written since it was a copy of "t"/,
+      /rows that were written after it stopped following "t"/,
     );
     assert.equal(await east.isMaster("t"), true);
     await west.ask(AddDup, { ...ADD, peer: true });
@@ -220,7 +223,7 @@ Deno.test("A cluster that is another one than it is taken for is refused before 
   await withRegions(async (west, east) => {
     await east.ask(Clusters, { add: { name: "north", id: 3, metas: [], self: true } });
     await introduce(west, east);
-    await assert.rejects(west.ask(AddDup, ADD), /is "north" with the id 3/);
+    await assert.rejects(west.ask(AddDup, ADD), /is "north" with ID 3/);
     const own = { name: "mirror", id: 4, metas: [west.meta.address], self: false };
     await west.ask(Clusters, { add: own });
     await assert.rejects(west.ask(AddDup, { ...ADD, cluster: "mirror" }), /those of this cluster/);
@@ -246,10 +249,10 @@ Deno.test("A planned switch ends with one master, also if answers are lost and t
     await begin(west, east);
     await waitFor("it follows", () => Promise.resolve(east.roles.size === 6));
     const { detail } = await switchTo(west, "east");
-    assert.equal(detail, "east takes the writes");
+    assert.equal(detail, "east accepts the writes");
     assert.deepEqual([await west.isMaster("t"), await east.isMaster("t")], [false, true]);
     assert.ok([...west.roles.values()].every(({ masters }) => masters.join() === "2"));
-    await assert.rejects(switchTo(west, "west"), /east takes the writes: switch there/);
+    await assert.rejects(switchTo(west, "west"), /east accepts the writes: run the switch there/);
     // Back, and the answers of west are lost from the moment on when it is asked to lead.
     const back = switchAnd(east, "west", () => {
       east.line = "answers are lost";
@@ -276,7 +279,7 @@ Deno.test("A switch whose answers are all lost ends when the new master tells of
     await begin(west, east);
     await waitFor("streams", () => Promise.resolve(west.roles.size === 4));
     const ended = await switchAnd(west, "east", () => west.line = "answers are lost");
-    assert.equal(ended, "east takes the writes");
+    assert.equal(ended, "east accepts the writes");
     assert.deepEqual([await west.isMaster("t"), await east.isMaster("t")], [false, true]);
   });
 });
@@ -290,10 +293,13 @@ Deno.test("A table is not handed over to a cluster that could not ship back", as
       const { dups: [status] } = await east.ask(QueryDup, { table: "t" });
       return status!.problem !== "";
     });
-    await assert.rejects(switchTo(west, "east"), /it does not reach west, which would not follow/);
+    await assert.rejects(
+      switchTo(west, "east"),
+      /it cannot reach west, which would therefore not follow/,
+    );
     assert.equal(await west.isMaster("t"), true);
     east.line = "open";
-    assert.equal((await switchTo(west, "east")).detail, "east takes the writes");
+    assert.equal((await switchTo(west, "east")).detail, "east accepts the writes");
   });
 });
 
@@ -302,7 +308,7 @@ Deno.test("A switch that cannot catch up is taken back, and its cluster writes a
     await begin(west, east);
     await waitFor("streams", () => Promise.resolve(west.roles.size === 4));
     west.ships = false;
-    await assert.rejects(switchTo(west, "east"), /west takes the writes again/);
+    await assert.rejects(switchTo(west, "east"), /west accepts the writes again/);
     assert.deepEqual([await west.isMaster("t"), await east.isMaster("t")], [true, false]);
     assert.ok([...west.roles.values()].every(({ next }) => next === undefined));
   });
@@ -316,10 +322,10 @@ Deno.test("A table that is split while it is handed over has its new partitions 
     const ended = switchAnd(west, "east", () => {
       west.countOf = (partition) => indexOf(partition) % 4 === 0 ? 8 : 4;
     });
-    assert.match(String(await ended), /could not catch up in time: west takes the writes again/);
+    assert.match(String(await ended), /could not catch up in time: west accepts the writes again/);
     assert.equal(await east.isMaster("t"), false);
     west.countOf = () => 4;
-    assert.equal((await switchTo(west, "east")).detail, "east takes the writes");
+    assert.equal((await switchTo(west, "east")).detail, "east accepts the writes");
   });
 });
 
@@ -347,10 +353,10 @@ Deno.test("A table with two followers is handed over to one of them, and the oth
     north.ships = false;
     await assert.rejects(
       switchTo(west, "east"),
-      /not have everything yet that was written in north/,
+      /not yet received all writes from north/,
     );
     north.ships = true;
-    assert.equal((await switchTo(west, "east")).detail, "east takes the writes");
+    assert.equal((await switchTo(west, "east")).detail, "east accepts the writes");
     west.line = "cut";
     const masters = async (region: Region) => (await region.shared("t"))!.role!.masters.join();
     await waitFor("north follows east", async () => await masters(north) === "2");
@@ -383,13 +389,13 @@ Deno.test("A table is not handed over to a cluster that does not know another fo
     await addNorth(west);
     await assert.rejects(
       switchTo(west, "east"),
-      /nothing to north. Make that known there: add_cluster north 3 -m n1:34601/,
+      /nothing to north. Run there: add_cluster north 3 -m n1:34601/,
     );
     assert.equal(await west.isMaster("t"), true);
     await east.ask(Clusters, { add: NORTH });
     // No cluster answers: after a while that is taken for lost, and not waited for.
     const isSwitched = () => switchTo(west, "east").then(() => true, () => false);
-    await waitFor("east takes the writes", isSwitched);
+    await waitFor("east accepts the writes", isSwitched);
   });
 });
 
@@ -439,7 +445,7 @@ Deno.test("A copy to which its master ships nothing says so", async () => {
     await east.ask(ChangeDups, { table: "t", revision: info.revision, set, remove: [] });
     await waitFor("query_dup tells it", async () => {
       const { dups: [status] } = await east.ask(QueryDup, { table: "t" });
-      return status!.problem.includes("west takes the writes and ships nothing here");
+      return status!.problem.includes("west accepts the writes but ships nothing to this cluster");
     });
   });
 });
@@ -448,7 +454,7 @@ Deno.test("After a forced switch the other cluster hears of it with its first co
   await withRegions(async (west, east) => {
     await begin(west, east);
     for (const region of [west, east]) region.line = "cut";
-    await assert.rejects(switchTo(west, "east", true), /Force it in east/);
+    await assert.rejects(switchTo(west, "east", true), /Run the forced switch in east/);
     await switchTo(east, "east", true);
     assert.deepEqual(
       [await west.isMaster("t"), await east.isMaster("t")],
@@ -476,10 +482,10 @@ Deno.test("With --peer both take writes, and remove_dup ends it on both sides", 
     await introduce(west, east);
     await west.ask(AddDup, { ...ADD, peer: true });
     assert.deepEqual([await west.isMaster("t"), await east.isMaster("t")], [true, true]);
-    await assert.rejects(switchTo(west, "east"), /All clusters of table "t" take writes/);
+    await assert.rejects(switchTo(west, "east"), /All clusters of table "t" accept writes/);
     const change = (action: "pause" | "skip" | "remove", dup = 1) =>
       west.ask(ControlDup, { table: "t", dup, action });
-    await assert.rejects(change("pause", 9), /there is 1/);
+    await assert.rejects(change("pause", 9), /available: 1/);
     await change("pause");
     await change("skip");
     const [dup] = (await west.shared("t"))!.dups.values();
@@ -505,7 +511,10 @@ Deno.test("A third master gets rows when all others keep deletes for it", async 
     await beginThree(west, east, north);
     const isLinked = async () => (await west.shared("t"))!.dups.size === 2;
     east.takesRoles = false;
-    await assert.rejects(west.ask(AddDup, THIRD), /not all partitions there know that north takes/);
+    await assert.rejects(
+      west.ask(AddDup, THIRD),
+      /not all partitions there know that north accepts/,
+    );
     assert.equal(await isLinked(), false);
     east.takesRoles = true;
     await west.ask(AddDup, THIRD);
@@ -521,7 +530,10 @@ Deno.test("Deletes wait for a master that is not linked until an operator says t
     const waitsFor = async () => (await east.ask(QueryDup, { table: "t" })).dups[0]?.unlinked;
     await waitFor("east names north", async () => (await waitsFor())?.[0]?.id === 3);
     const dismiss = () => east.ask(ControlDup, { table: "t", dup: 3, action: "dismiss" });
-    await assert.rejects(dismiss(), /west still ships to north; first there: remove_dup t north/);
+    await assert.rejects(
+      dismiss(),
+      /west still ships to north; first run there: remove_dup t north/,
+    );
     await west.ask(ControlDup, { table: "t", dup: 2, action: "remove" });
     await dismiss();
     assert.deepEqual(await waitsFor(), []);
@@ -541,7 +553,7 @@ Deno.test("Who takes the writes next knows which subscriptions the table has whe
     await waitFor("east has heard", () => Promise.resolve(east.subscriptions.has("old")));
     west.subscriptions.add("young");
     await waitFor(
-      "east takes the writes",
+      "east accepts the writes",
       () => switchTo(west, "east").then(() => true, () => false),
     );
     assert.deepEqual([...east.subscriptions], ["old", "young"]);

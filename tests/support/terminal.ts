@@ -107,7 +107,7 @@ export class Terminal {
     let [said, asked] = ["", 0];
     for await (const chunk of child.stdout) {
       said += decoder.decode(chunk, { stream: true });
-      const questions = said.match(/^(New password|The same|Password).*?: /gm)?.length ?? 0;
+      const questions = said.match(/^(New password|Repeat|Password).*?: /gm)?.length ?? 0;
       for (; asked < questions; asked++) {
         await keys.write(new TextEncoder().encode(`${answers[asked] ?? ""}\r`));
       }

@@ -134,7 +134,11 @@ export class ActingClient extends BorrowedClient {
     if (this.#isClosed) return { error: Err.CLOSED, detail: "The client is closed" };
     // Users, tables and their rights are known to the leader alone.
     if (reign?.started !== true) {
-      return { error: Err.INVALID_STATE, detail: "Another meta server leads now: ask it" };
+      return {
+        error: Err.INVALID_STATE,
+        detail: "The meta leader has changed: send the request " +
+          "to the new leader",
+      };
     }
     const reason = refusalOf(rpc, request, who, judgeOf(core));
     if (reason !== undefined) return { error: Err.ACL_DENY, detail: reason };
@@ -148,7 +152,10 @@ export class ActingClient extends BorrowedClient {
         server.node === address || shardAddresses(server).includes(address)
       );
       if (!isOurs) {
-        return { error: Err.INVALID_ARGUMENT, detail: `${address} is no server of this cluster` };
+        return {
+          error: Err.INVALID_ARGUMENT,
+          detail: `${address} is not a server of this cluster`,
+        };
       }
     }
     const refusals = partitionsOf(rpc, request).map((one) => this.#onTable(rpc, one, who));
@@ -179,7 +186,10 @@ export class ActingClient extends BorrowedClient {
       clearTimeout(timer);
       queueMicrotask(() => done(error, response, detail));
     };
-    const timer = setTimeout(() => end(Err.TIMEOUT, undefined, "Meta does not answer"), timeoutMs);
+    const timer = setTimeout(
+      () => end(Err.TIMEOUT, undefined, "The meta server is not responding"),
+      timeoutMs,
+    );
     const call: IncomingCall<A> = {
       deadline: performance.now() + timeoutMs,
       peer: this.#asker.from(),

@@ -126,7 +126,8 @@ export class AdminApi {
     if (name === "tasks") return this.#task(method, rest.join("/"), guest, who);
     const operation = rest.length === 0 ? OPERATIONS.get(name) : undefined;
     if (operation === undefined) {
-      const hint = suggestion(name, OPERATIONS.keys()) || `; ${API_PATH}/openapi.json lists all`;
+      const hint = suggestion(name, OPERATIONS.keys()) || `; ${API_PATH}/openapi.json lists all ` +
+          "operations";
       throw new Refused(404, "USAGE", `There is no operation "${name}"${hint}`);
     }
     return await this.#operate(visit, operation, guest, who);
@@ -162,7 +163,8 @@ export class AdminApi {
     const task = this.#tasks.find(id, who);
     if (task === undefined) {
       const reason =
-        "There is no such task of yours here: it is over for an hour, or another meta server led then";
+        "Task not found: it belongs to another user, finished over an hour ago, or ran on a " +
+        "previous meta leader";
       throw new Refused(404, "FAILED", reason);
     }
     this.#mayHear(task, guest, who);
@@ -251,7 +253,7 @@ export class AdminApi {
     }
     const task = this.#tasks.withKey(who, key);
     if (task === undefined || task.request === asked) return task;
-    throw new Refused(422, "USAGE", "This Idempotency-Key belongs to another request");
+    throw new Refused(422, "USAGE", "This Idempotency-Key was used for a different request");
   }
 
   #begin(
@@ -340,9 +342,9 @@ export class AdminApi {
     if (error instanceof Error && error.constructor === Error) {
       return { code: "FAILED", outcome: "not done", message };
     }
-    this.#options.logger.error("An operation failed", { operation: command.name, error });
+    this.#options.logger.error("Admin operation failed", { operation: command.name, error });
     const outcome = command.changes === true ? "unknown" : "not done";
-    return { code: "INTERNAL", outcome, message: "See the log of the meta server" };
+    return { code: "INTERNAL", outcome, message: "See the meta server's log" };
   }
 }
 

@@ -31,7 +31,7 @@ export class IfMatch {
   constructor(header: string) {
     const id = /^"(\d{1,10})\.\d{1,16}"$/.exec(header.trim())?.[1];
     if (id === undefined) {
-      throw new UsageProblem(`If-Match is ${header}, expected the ETag of a table, as in "7.12"`);
+      throw new UsageProblem(`If-Match is ${header}, expected a table's ETag, such as "7.12"`);
     }
     this.#tableId = Number(id);
     this.#tag = header.trim();
@@ -56,9 +56,11 @@ export class IfMatch {
     if (ids.length === 0 && !isChange) return undefined;
     const info = reign?.cluster.tables.get(this.#tableId)?.info;
     const isSame = info !== undefined && (this.#hasChanged || tagOf(info) === this.#tag);
-    if (ids.length === 0) this.problem = "If-Match is for changes of one table, and this is none";
-    else if (!isSame || ids.some((id) => id !== this.#tableId)) {
-      this.problem = `The table is not ${this.#tag} any more: look at it again`;
+    if (ids.length === 0) {
+      this.problem = "If-Match applies only to operations that change one " +
+        "table";
+    } else if (!isSame || ids.some((id) => id !== this.#tableId)) {
+      this.problem = `The table's ETag is no longer ${this.#tag}: read the table again`;
     } else return undefined;
     return { error: Err.INVALID_ARGUMENT, detail: this.problem };
   }

@@ -20,7 +20,7 @@ const TAGS: Readonly<Record<string, string>> = {
 };
 
 /** At the prompt it may also be an address. */
-const KNOWN_CLUSTER = "Name of another cluster, as add_cluster made it known";
+const KNOWN_CLUSTER = "Name of another cluster, as registered with add_cluster";
 
 function schemaOf({ declared, isArgument, isRequired }: Parameter): Schema {
   const { type, choices, content } = declared;
@@ -77,7 +77,10 @@ function responsesOf({ command: { result } }: Operation): Schema {
   const task = { $ref: "#/components/schemas/Task" };
   const own = { properties: { result: { anyOf: [resultOf(result), { type: "null" }] } } };
   const schema = { allOf: [task, own] };
-  const done = { description: "It is done", content: { "application/json": { schema } } };
+  const done = {
+    description: "The operation has finished",
+    content: { "application/json": { schema } },
+  };
   return { ...RESPONSES, "200": done };
 }
 
@@ -122,11 +125,12 @@ function postOf(operation: Operation): Schema {
   const lines = [
     ...details.map((line) => forPrograms(line, operation)),
     ...(left.length === 0 ? [] : [
-      `In the shell alone: ${left.map(({ name, brief }) => `--${name} (${brief})`).join(", ")}.`,
+      "Available only in the shell: " +
+      `${left.map(({ name, brief }) => `--${name} (${brief})`).join(", ")}.`,
     ]),
     ...(confirm === undefined
       ? []
-      : ['Refused with 428 until "yes" is true, if it destroys something.']),
+      : ['If the operation is destructive, it is rejected with 428 unless "yes" is true.']),
     ...(examples.length === 0
       ? []
       : ["", "In the shell:", "", ...examples.map((one) => `    ${one}`)]),
@@ -175,11 +179,12 @@ const ERROR: Schema = {
   properties: {
     code: {
       ...TEXT,
-      description: "A name of docs/reference/errors.md, or USAGE, CONFIRM, FAILED, INTERNAL",
+      description: "An error name from docs/reference/errors.md, or USAGE, CONFIRM, FAILED or " +
+        "INTERNAL",
     },
     outcome: { ...TEXT, enum: ["not done", "unknown"] },
     message: TEXT,
-    question: { ...TEXT, description: "With CONFIRM: what a person is to be asked" },
+    question: { ...TEXT, description: "With CONFIRM, the question to show to the user" },
   },
 };
 
@@ -187,19 +192,29 @@ const TASK: Schema = {
   type: "object",
   required: ["id", "operation", "state", "ok", "result", "notes", "error"],
   properties: {
-    id: { type: ["string", "null"], description: "null: it is over, and not kept" },
+    id: {
+      type: ["string", "null"],
+      description: "null if the operation has finished and no task " +
+        "was retained",
+    },
     operation: TEXT,
     user: TEXT,
     state: { ...TEXT, enum: ["running", "done", "failed"] },
     started_at: { type: "integer", description: "Unix milliseconds" },
-    ended_at: { type: "integer", description: "Unix milliseconds; 0 = it runs" },
-    progress: { ...TEXT, description: "How far it is, in words" },
-    notes: { type: "array", items: TEXT, description: "What the result does not tell" },
+    ended_at: { type: "integer", description: "Unix milliseconds; 0 while the task is running" },
+    progress: { ...TEXT, description: "Progress, as text" },
+    notes: {
+      type: "array",
+      items: TEXT,
+      description: "Warnings and other messages that are not " +
+        "part of the result",
+    },
     ok: {
       type: ["boolean", "null"],
-      description: "false: it was done, and the answer is no, as for a row that does not exist",
+      description: "false if the operation ran but its result is negative, such as a row that " +
+        "does not exist",
     },
-    result: { description: "What the shell prints with --json" },
+    result: { description: "The value that the shell prints with --json" },
     error: { anyOf: [{ $ref: "#/components/schemas/Error" }, { type: "null" }] },
   },
 };
@@ -214,7 +229,7 @@ const COMPONENTS: Schema = {
       properties: { error: { $ref: "#/components/schemas/Error" } },
     },
     Bytes: {
-      description: "Text in UTF-8, or other bytes in base64",
+      description: "UTF-8 text, or binary data in base64",
       oneOf: [TEXT, {
         type: "object",
         required: ["base64"],
@@ -223,30 +238,34 @@ const COMPONENTS: Schema = {
     },
   },
   responses: {
-    Done: answerOf("It is done", "Task"),
+    Done: answerOf("The operation has finished", "Task"),
     Running: {
-      ...answerOf("It goes on; Location tells where to ask how far it is", "Task"),
+      ...answerOf(
+        "The operation is still running; poll the URL in Location for its progress",
+        "Task",
+      ),
       headers: { Location: { schema: TEXT } },
     },
-    Refused: answerOf("It was refused, or failed", "Refusal"),
+    Refused: answerOf("The operation was rejected or failed", "Refusal"),
   },
   parameters: {
     Prefer: {
       name: "Prefer",
       in: "header",
-      description: "wait=SECONDS: how long to wait for the end, 0 to 300 (default: 2)",
+      description: "wait=SECONDS: how long to wait for completion, 0 to 300 (default: 2)",
       schema: TEXT,
     },
     IdempotencyKey: {
       name: "Idempotency-Key",
       in: "header",
-      description: "Any text of yours: however often the request comes with it, it is done once",
+      description: "Any text that you choose; requests with the same key are executed only once",
       schema: TEXT,
     },
     IfMatch: {
       name: "If-Match",
       in: "header",
-      description: "ETag of a table, as app tells it: refused with 412 if that was changed since",
+      description: "A table's ETag, as returned by app; the request is rejected with 412 if the " +
+        "table has changed since",
       schema: TEXT,
     },
   },
@@ -266,7 +285,7 @@ const OTHER_PATHS: Schema = {
   "/me": {
     get: {
       operationId: "who_am_i",
-      summary: "Who asks",
+      summary: "Identify the caller",
       tags: ["Session"],
       responses: plainAnswer("The user", {
         user: TEXT,
@@ -279,7 +298,7 @@ const OTHER_PATHS: Schema = {
   "/login": {
     post: {
       operationId: "log_in",
-      summary: "Begin a session of a browser",
+      summary: "Start a browser session",
       tags: ["Session"],
       requestBody: {
         content: {
@@ -288,7 +307,7 @@ const OTHER_PATHS: Schema = {
           },
         },
       },
-      responses: plainAnswer("The session; its cookie comes along", {
+      responses: plainAnswer("The session; the response sets its cookie", {
         user: TEXT,
         csrf_token: TEXT,
       }),
@@ -297,19 +316,19 @@ const OTHER_PATHS: Schema = {
   "/logout": {
     post: {
       operationId: "log_out",
-      summary: "End the session of a browser",
+      summary: "End a browser session",
       tags: ["Session"],
-      responses: plainAnswer("It is over", {}),
+      responses: plainAnswer("The session has ended", {}),
     },
   },
   "/tasks": {
     get: {
       operationId: "list_tasks",
-      summary: "What was asked for, newest first, without results",
+      summary: "List tasks, newest first, without their results",
       tags: ["Tasks"],
       responses: {
         "200": {
-          description: "The tasks of the caller; of everybody for administrators",
+          description: "The caller's tasks; administrators see all tasks",
           content: {
             "application/json": {
               schema: {
@@ -329,13 +348,13 @@ const OTHER_PATHS: Schema = {
     parameters: [{ name: "id", in: "path", required: true, schema: TEXT }],
     get: {
       operationId: "get_task",
-      summary: "How far it is, or how it ended",
+      summary: "Get a task's progress or result",
       tags: ["Tasks"],
       responses: RESPONSES,
     },
     delete: {
       operationId: "stop_task",
-      summary: "Let it end early, as Ctrl-C at the prompt does",
+      summary: "Cancel a task, as Ctrl-C does in the shell",
       tags: ["Tasks"],
       responses: RESPONSES,
     },

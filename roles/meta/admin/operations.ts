@@ -29,7 +29,7 @@ const GROUPS: ReadonlySet<Command["group"]> = new Set<Command["group"]>([
 /** Larger results are for the shell, which writes them to a file as they come. */
 const RESULT_BYTES_MAX = 16 * 1024 * 1024;
 const TOO_LARGE =
-  "The result is larger than 16 MiB: ask for less, or use the shell, which can write it to a file";
+  "The result is larger than 16 MiB: request less, or use the shell, which can write it to a file";
 /** Stands for the file of a command that gets or gives its content. */
 const INLINE: Word = { bytes: utf8("-"), text: "-", quoted: true };
 
@@ -167,7 +167,7 @@ function wordOf(name: string, value: unknown): Word {
   const { base64 } = (value ?? {}) as { readonly base64?: unknown };
   const bytes = typeof base64 === "string" ? fromBase64(base64) : undefined;
   if (bytes !== undefined) return { bytes, text: fromUtf8(bytes), quoted: true };
-  throw new UsageProblem(`"${name}" is no text, number, true, false or {"base64": "..."}`);
+  throw new UsageProblem(`"${name}" must be a string, a number, true, false or {"base64": "..."}`);
 }
 
 /** What a command is run with. */

@@ -47,7 +47,7 @@ export function openOther(
   const found = others.find((one) => one.name === name);
   if (found === undefined) {
     const known = others.map((one) => one.name).join(", ") || "none";
-    const reason = `No other cluster "${name}" is known here; known are ${known}: see add_cluster`;
+    const reason = `Unknown cluster "${name}"; known clusters: ${known}. See add_cluster`;
     throw new StoreError(Err.OBJECT_NOT_FOUND, reason);
   }
   const self = records.find((one) => one.self)?.name ?? "";

@@ -27,12 +27,12 @@ export async function readObject(
   // A form of any page can send other types without asking.
   const type = request.headers.get("content-type") ?? "";
   if (!/^application\/json\b/i.test(type)) {
-    throw new BodyProblem(415, "Expected a body of Content-Type: application/json");
+    throw new BodyProblem(415, "Expected a body with Content-Type: application/json");
   }
   if (isDeeper(text, LEVELS_MAX)) {
     throw new BodyProblem(
       400,
-      `The body has more than ${LEVELS_MAX} objects and lists in each other`,
+      `The body is nested more than ${LEVELS_MAX} levels deep`,
     );
   }
   try {
@@ -43,7 +43,7 @@ export async function readObject(
   } catch {
     // Said below.
   }
-  throw new BodyProblem(400, "The body is no JSON object");
+  throw new BodyProblem(400, "The body is not a JSON object");
 }
 
 /** A body may come without its length. */

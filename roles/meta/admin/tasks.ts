@@ -146,7 +146,10 @@ export class Task {
 function leftBehind(signal: AbortSignal): Promise<never> {
   return new Promise((_, reject) => {
     signal.addEventListener("abort", () => {
-      const error = new StoreError(Err.OUTCOME_UNKNOWN, "Stopped; it may have been done in part");
+      const error = new StoreError(
+        Err.OUTCOME_UNKNOWN,
+        "Cancelled; the operation may have been partly applied",
+      );
       setTimeout(() => reject(error), STOP_MS);
     }, { once: true });
   });
@@ -161,9 +164,9 @@ export class Tasks {
   /** Why nothing more can begin for a user; `undefined` = it can. */
   fullFor(user: string): string | undefined {
     const running = [...this.#tasks.values()].filter(({ isRunning }) => isRunning);
-    if (running.length >= RUNNING_MAX) return `${RUNNING_MAX} operations are running already`;
+    if (running.length >= RUNNING_MAX) return `${RUNNING_MAX} operations are already running`;
     const own = running.filter((task) => task.user === user).length;
-    return own < OF_USER_MAX ? undefined : `${own} operations of yours are running already`;
+    return own < OF_USER_MAX ? undefined : `${own} of your operations are already running`;
   }
 
   /** The task that was begun with a key. */

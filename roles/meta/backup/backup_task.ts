@@ -79,7 +79,7 @@ export class BackupTask implements LeaderTask {
     this.#deliver({ kind: "end" });
     const error = new StoreError(
       Err.OUTCOME_UNKNOWN,
-      "The leadership was lost, or meta's store did not answer",
+      "Leadership was lost, or the metadata store did not respond",
     );
     for (const { reject } of this.#waiting) reject(error);
     this.#waiting.clear();
@@ -162,7 +162,7 @@ export class BackupTask implements LeaderTask {
       : { action: "set" as const, set: new Map([[key, value]]), keys: [] };
     const { error, detail } = await this.#host.ask("updateTableEnvs", { table, ...change });
     if (error === Err.OK) return;
-    this.#host.logger.warn("A table's variable cannot be changed yet", { table, key, detail });
+    this.#host.logger.warn("Cannot change a table variable yet", { table, key, detail });
   }
 
   /** After an open outcome the core begins anew. */
@@ -178,18 +178,18 @@ export class BackupTask implements LeaderTask {
 }
 
 const NOTES: Readonly<Record<BackupNote, readonly [LogLevel, string]>> = {
-  backupStarted: ["info", "Backup begins"],
-  backupDone: ["info", "Backup is done"],
+  backupStarted: ["info", "Backup started"],
+  backupDone: ["info", "Backup completed"],
   backupFailed: ["error", "Backup failed"],
   backupCancelled: ["info", "Backup cancelled"],
   backupRemoved: ["info", "Backup removed"],
-  backupVerified: ["info", "Backup is whole"],
+  backupVerified: ["info", "Backup verified"],
   backupDamaged: ["error", "Backup cannot be restored"],
-  backupSource: ["warn", "A partition is copied anew for a backup"],
-  cutVoid: ["info", "There was no common moment for a backup yet"],
+  backupSource: ["warn", "Restarting the backup of a partition"],
+  cutVoid: ["info", "No consistent snapshot for a backup yet"],
   backupPolicy: ["info", "Backup policy changed"],
-  restorePoint: ["info", "Restore point made"],
-  archiveGap: ["error", "The archive has a hole: the next backup ends it"],
-  backupSweep: ["info", "Store of backups swept"],
-  backupStoreFails: ["warn", "A store of backups does not do its work"],
+  restorePoint: ["info", "Restore point created"],
+  archiveGap: ["error", "The log archive has a gap; the next backup closes it"],
+  backupSweep: ["info", "Backup repository swept"],
+  backupStoreFails: ["warn", "Backup repository operation failed"],
 };

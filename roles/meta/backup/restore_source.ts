@@ -105,7 +105,8 @@ export class RestoreSources {
     if (!isExact) return await this.#reach(search, { known, point });
     if (!isArchived) {
       refuse(
-        `Table "${table}" was not archived in the store "${store}": only the moments of backups are there`,
+        `Table "${table}" has no log archive in repository "${store}": it can be restored only ` +
+          "to the time of a backup",
       );
     }
     const isFlushed = await this.#archiveNow(request, known);
@@ -178,13 +179,13 @@ export class RestoreSources {
     if (point === undefined) {
       const names = listNames(new Set(points.map((one) => one.name)));
       refuse(
-        `The store "${store}" has no restore point "${name}"; there are ${names || "none"}`,
+        `Repository "${store}" has no restore point "${name}"; available: ${names || "none"}`,
       );
     }
     const record = await this.#options.shelf.point(store, cluster, point.object);
     if (archivedTable(record, table, store) !== undefined) return { ...point, record };
     refuse(
-      `Table "${table}" was not archived in the store "${store}" at the restore point "${name}"`,
+      `Table "${table}" had no log archive in repository "${store}" at restore point "${name}"`,
     );
   }
 
@@ -208,7 +209,7 @@ export class RestoreSources {
     if (known !== undefined || found.length === 0) return known;
     const texts = found.map(({ id, at }) => `${id} on ${stampOf(at)}`);
     refuse(
-      `Table "${table}" was number ${texts.join(" and ")}: say which one with -i NUMBER`,
+      `Table "${table}" has had the IDs ${texts.join(" and ")}: choose one with -i NUMBER`,
     );
   }
 

@@ -68,7 +68,7 @@ import { type OpenStore, RestoreShelf } from "./restore_shelf.ts";
 import { RestoreSources, stampOf } from "./restore_source.ts";
 
 const ROOT = "/restores";
-const BEGUN_ANEW = "The leader has begun anew meanwhile";
+const BEGUN_ANEW = "The meta leader has restarted in the meantime";
 /** Of a stored record; one of a newer program has a larger one, and is left alone. */
 const VERSION = 1;
 /** What could not be read is tried again, ms. */
@@ -127,7 +127,7 @@ export class RestoreTask implements LeaderTask {
       const one = this.#stored.find(({ record }) => record.restore === restore && isOpen(record));
       const run = this.#runs.get(restore) ?? (one && this.#resume(one, undefined));
       if (run !== undefined && cancel(run)) return {};
-      refuse(`Restore ${restore} does not run any more`);
+      refuse(`Restore ${restore} is no longer running`);
     }),
   ];
   readonly #host: TaskHost;
@@ -205,7 +205,7 @@ export class RestoreTask implements LeaderTask {
     const request = { ...WHOLE_BACKUP, work, store, backup, table, target };
     const why = whyEnded(this.#host, by, StartRestore, request);
     if (why !== undefined && cancel(run, why)) {
-      this.#host.logger.warn("A restore ends for want of rights", { restore, why });
+      this.#host.logger.warn("Restore aborted: permission denied", { restore, why });
     }
   }
 
@@ -245,13 +245,13 @@ export class RestoreTask implements LeaderTask {
       // The records are not read yet. A restore that has begun has a table of this kind.
       const isAny = [...reign.cluster.tables.values()].some(({ info }) => isHidden(info.name));
       if (!isAny) return undefined;
-      const detail = "The leader is reading which restores run, and the names that they need";
+      const detail = "The meta leader is still loading the running restores and their table names";
       return { error: Err.SERVICE_NOT_ACTIVE, detail };
     }
     const found = this.#open().find(isIt);
     if (found === undefined) return undefined;
     const { target, restore } = found;
-    return notWhile(`table "${target}" is restored (cancel_restore ${restore} ends that)`);
+    return notWhile(`table "${target}" is being restored (cancel_restore ${restore} cancels that)`);
   }
 
   /** Goes on with what an earlier leader has begun, as soon as its backup can be read. */
@@ -269,7 +269,7 @@ export class RestoreTask implements LeaderTask {
         if (this.#stored.includes(one)) this.#resume(one, { manifest, point });
       }
     } catch (error) {
-      logger.warn("A restore cannot go on yet", { error: String(error) });
+      logger.warn("Restore cannot continue yet", { error: String(error) });
       this.#readAt = clock.now().mono + RETRY_MS;
     } finally {
       this.#isReading = false;
@@ -322,10 +322,12 @@ export class RestoreTask implements LeaderTask {
     const id = reign.cluster.byName(name)?.info.tableId;
     const { loading } = this.#host.core;
     if (id !== undefined && loading === undefined) {
-      return "The leader does not know yet which tables take a set in; try again";
+      return "The meta leader is still loading the state of bulk loads; try again";
     }
     if (id !== undefined && loading?.has(id)) {
-      return notWhile(`table "${name}" takes in a set (bulk_load cancel ${name} ends that)`).detail;
+      return notWhile(
+        `table "${name}" is being bulk-loaded (bulk_load cancel ${name} cancels that)`,
+      ).detail;
     }
     return this.#host.core.reservations.whyNameHeld(name)?.detail ?? whyKept(reign, name);
   }
@@ -335,7 +337,7 @@ export class RestoreTask implements LeaderTask {
     const cluster = asked.cluster || core.cluster;
     const found = await this.#sources.find(asked, cluster);
     // The search may take seconds, in which no status lists the restore: its operator would take it for not begun.
-    if (hasLeft?.()) throw new StoreError(Err.CANCELLED, "The restore was not begun");
+    if (hasLeft?.()) throw new StoreError(Err.CANCELLED, "The restore was not started");
     const { request, shelf, object, source, point, known, cut } = found;
     const { wall, mono } = clock.now();
     const restore = this.#last = Math.max(Math.floor(wall), this.#last + 1);
@@ -368,7 +370,8 @@ export class RestoreTask implements LeaderTask {
       run.isBusy = true;
       await this.#shelf.pin(record.store, cluster, restore).catch((error) => {
         const text =
-          "The store cannot be told that a restore reads it: keep its backups until that is done";
+          "Cannot mark the repository as in use by a restore; keep its backups until the restore " +
+          "finishes";
         logger.warn(text, { error: String(error) });
       });
       run.isBusy = false;
@@ -376,7 +379,7 @@ export class RestoreTask implements LeaderTask {
     run.saved = record;
     if (this.#reign !== own) throw new StoreError(Err.OUTCOME_UNKNOWN, BEGUN_ANEW);
     this.#runs.set(restore, run);
-    logger.info("Restore begins", { restore, backup: record.backup, target: record.target });
+    logger.info("Restore started", { restore, backup: record.backup, target: record.target });
     return infoOf(run, mono);
   }
 
@@ -421,7 +424,7 @@ export class RestoreTask implements LeaderTask {
       if (this.#reign !== reign || !this.#isKnown) return;
       const code = error instanceof StoreError ? error.code : Err.STORE_FAILED;
       const detail = error instanceof StoreError ? error.detail : String(error);
-      this.#host.logger.debug("A step of a restore waits", { step: action.kind, detail });
+      this.#host.logger.debug("Restore step is blocked", { step: action.kind, detail });
       onFailed(run, action, { code, detail }, this.#view());
     });
   }
@@ -480,7 +483,7 @@ export class RestoreTask implements LeaderTask {
       ? await reign.save(restore, { version: VERSION, record }, run.version)
       : 0;
     if (phase === "over") {
-      this.#host.logger.info("Restore is over", { restore, state, detail });
+      this.#host.logger.info("Restore finished", { restore, state, detail });
       this.#verifying.get(restore)?.resolve(state === "done" ? "" : detail);
       this.#verifying.delete(restore);
       // It ends by itself, later.

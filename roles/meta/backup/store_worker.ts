@@ -18,7 +18,7 @@ export interface OpenStores {
 /** There are none. */
 export const NO_STORES: OpenStores = {
   names: () => Promise.resolve([]),
-  open: (name) => Promise.reject(new StoreProblem("denied", `There is no store "${name}"`)),
+  open: (name) => Promise.reject(new StoreProblem("denied", `There is no repository "${name}"`)),
 };
 
 /** After so long an answer is not waited for any more, ms. */
@@ -51,7 +51,7 @@ export class StoreWorker {
   async run(name: string, what: ObjectOp): Promise<ObjectResults[ObjectOp["op"]]> {
     let timer: ReturnType<typeof setTimeout> | undefined;
     const late = new Promise<never>((_, reject) => {
-      const problem = new StoreProblem("unreachable", `The store "${name}" does not answer`);
+      const problem = new StoreProblem("unreachable", `Repository "${name}" is not responding`);
       timer = setTimeout(() => reject(problem), ANSWER_MS);
     });
     try {

@@ -36,10 +36,10 @@ export async function findSet(sets: ObjectStore, name: string, folder: string): 
 
 async function whatIsThere(sets: ObjectStore, store: string, folder: string): Promise<string> {
   const known = await foldersIn(sets);
-  const place = `its folder "${SETS_FOLDER}"`;
-  const head = `There is no set "${folder}" in the store "${store}"`;
+  const place = `its directory "${SETS_FOLDER}"`;
+  const head = `There is no dataset "${folder}" in repository "${store}"`;
   if (known.length === 0) {
-    return `${head}: ${place} is empty; "pegasus bulk make" makes sets ("help bulk_load" tells how)`;
+    return `${head}: ${place} is empty; "pegasus bulk make" builds datasets (see "help bulk_load")`;
   }
   // Who has just made it knows it by the name of its folder.
   const prefix = `${SETS_FOLDER}/`;
@@ -74,7 +74,7 @@ export async function countExpired(set: BulkSet, wall: number): Promise<number> 
   if (expired === 0 || expired < set.rows) return expired;
   const [made, end] = [set.madeAt, set.lastEnd * 1000].map((ms) => new Date(ms).toISOString());
   throw new Error(
-    `All ${set.rows} rows of the set have expired, the last one at ${end}. Lives count from the ` +
-      `making, which was at ${made}: make the set anew`,
+    `All ${set.rows} rows of the dataset have expired, the last one at ${end}. TTLs count from ` +
+      `the time it was built, ${made}: build the dataset again`,
   );
 }

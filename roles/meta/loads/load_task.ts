@@ -135,7 +135,7 @@ export class LoadTask implements LeaderTask {
       load.answered(
         order,
         undefined,
-        isOld ? "its version knows no loads" : detail || errorName(error),
+        isOld ? "its version does not support bulk loads" : detail || errorName(error),
       );
     });
   }
@@ -157,7 +157,7 @@ export class LoadTask implements LeaderTask {
     const table = this.#view.table(next.tableId)?.name ?? String(next.tableId);
     const isFailed = state === "failed";
     const details = { table, load: number, state, detail };
-    this.#host.logger[isFailed ? "error" : "info"]("Load of a table", details);
+    this.#host.logger[isFailed ? "error" : "info"]("Bulk load", details);
   }
 
   // ---- operators ------------------------------------------------------------------------------------------------------
@@ -182,10 +182,11 @@ export class LoadTask implements LeaderTask {
     const { store, folder, replace, after } = request;
     const running = this.#entries.get(tableId)?.load;
     if (running?.isOver === false || this.#starting.has(tableId)) {
-      throw new StoreError(Err.INVALID_STATE, `A load of table "${name}" runs already`);
+      throw new StoreError(Err.INVALID_STATE, `A bulk load of table "${name}" is already running`);
     }
     if (after !== undefined && after !== (running?.stored.load ?? 0)) {
-      const text = `Another load of table "${name}" has begun and ended since this was asked for`;
+      const text = `Another bulk load of table "${name}" has started and finished since this ` +
+        "request was sent";
       throw new StoreError(Err.INVALID_STATE, text);
     }
     const held = this.#host.core.reservations.whyNameHeld(name);
@@ -196,15 +197,16 @@ export class LoadTask implements LeaderTask {
     if ((table.envs.get(ARCHIVE_ENV) ?? "") !== "") {
       throw new StoreError(
         Err.INVALID_STATE,
-        `Writes to table "${name}" are archived, and the rows of a set are in no log: clear ` +
-          `"${ARCHIVE_ENV}", load, set it again and make a backup`,
+        `Table "${name}" has a log archive, and bulk-loaded rows bypass the log: clear ` +
+          `"${ARCHIVE_ENV}", load the dataset, set the variable again and take a backup`,
       );
     }
     const { role } = tableDups(table.envs);
     if (role !== undefined && !takesWrites(role)) {
       throw new StoreError(
         Err.INVALID_STATE,
-        `Another cluster takes the writes of table "${name}" (query_dup): load the set there`,
+        `Another cluster accepts the writes of table "${name}" (see query_dup): load the dataset ` +
+          "there",
       );
     }
     this.#starting.add(tableId);
@@ -214,8 +216,9 @@ export class LoadTask implements LeaderTask {
       const { set, sha256 } = await findSet(sets, store, folder);
       if (partitionCount % set.parts.length !== 0) {
         refuse(
-          `The set has ${set.parts.length} parts, and table "${name}" ${partitionCount} partitions: ` +
-            `make one that fits with "pegasus bulk make --partitions ${partitionCount} ..."`,
+          `The dataset has ${set.parts.length} parts, but table "${name}" has ${partitionCount} ` +
+            'partitions: build a matching one with "pegasus bulk make --partitions ' +
+            `${partitionCount} ..."`,
         );
       }
       const { wall } = this.#host.clock.now();
@@ -268,11 +271,11 @@ export class LoadTask implements LeaderTask {
     const wanted = action === "restart" ? ["paused"] : ["copying", "paused"];
     if (entry === undefined || !wanted.includes(state!) || entry.isStoring) {
       const why = state === "ingesting"
-        ? "its rows are being taken in, which ends within seconds"
+        ? "its rows are being ingested, which finishes within seconds"
         : `it is ${state ?? "not there"}`;
       throw new StoreError(
         Err.INVALID_STATE,
-        `Cannot ${action} the load of "${table.name}": ${why}`,
+        `Cannot ${action} the bulk load of "${table.name}": ${why}`,
       );
     }
     const next = { pause: "paused", restart: "copying", cancel: "canceled" } as const;

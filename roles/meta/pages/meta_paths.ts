@@ -39,7 +39,7 @@ export async function metaReadiness({ ask }: Pick<MetaPathOptions, "ask">): Prom
   const reply = await ask("listTables", { status: "available" });
   if (reply.answer !== undefined) return "";
   if (reply.error !== Err.FORWARD_TO_OTHERS) return reply.detail || errorMeaning(reply.error);
-  return reply.detail === "" ? "No leader is known" : "";
+  return reply.detail === "" ? "The meta leader is unknown" : "";
 }
 
 /** Handlers of {@link META_ROUTES}. */
@@ -146,9 +146,9 @@ export async function refused(
 ): Promise<Answer> {
   if (error === Err.ACL_DENY) return problem(403, detail);
   if (error !== Err.FORWARD_TO_OTHERS) return problem(503, detail || errorMeaning(error));
-  if (detail === "") return problem(503, "No leader is known");
+  if (detail === "") return problem(503, "The meta leader is unknown");
   const port = await httpPortOf(detail);
-  if (port === 0) return problem(503, `The leader ${detail} tells no HTTP address`);
+  if (port === 0) return problem(503, `The meta leader ${detail} has no HTTP address`);
   const host = detail.slice(0, detail.lastIndexOf(":"));
   // Without a scheme: all servers of a cluster have TLS, or none.
   const location = `//${host}:${port}${target}`;

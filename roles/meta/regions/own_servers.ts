@@ -133,7 +133,7 @@ export class OwnServers {
     const address = [...leadersOf(this.#view, table)].find(([, led]) => led.includes(partition))
       ?.[0];
     if (address === undefined) {
-      throw new StoreError(Err.INVALID_STATE, `No server leads partition ${index} now; try again`);
+      throw new StoreError(Err.INVALID_STATE, `Partition ${index} has no primary now; try again`);
     }
     try {
       return await this.#client.call(address, CompareRows, { partition, ...request }, COMPARE_MS);
@@ -143,7 +143,7 @@ export class OwnServers {
       const isOld = code === Err.HANDLER_NOT_FOUND;
       if (adviceOf(code) === "never" && !isOld) throw error;
       // It is not the meta server that has this trouble.
-      const why = isOld ? "it is of a version that compares no tables: upgrade it" : detail;
+      const why = isOld ? "its version does not support table comparison: upgrade it" : detail;
       throw new StoreError(Err.INVALID_STATE, `Server ${address}: ${errorName(code)}: ${why}`);
     }
   }
@@ -189,11 +189,12 @@ export class OwnServers {
         .then(() => undefined, (cause: StoreError) => cause);
       if (error === undefined || !this.#view.nodes.includes(node)) return;
       if (error.code === Err.HANDLER_NOT_FOUND) {
-        const why = "is of a version that knows no duplication: upgrade all replica servers first";
+        const why = "has a version that does not support duplication: upgrade all replica " +
+          "servers first";
         throw new StoreError(Err.INVALID_STATE, `Server ${node} ${why}`);
       }
       if (left <= 0) {
-        const text = `Server ${node} does not answer: ${error.message}`;
+        const text = `Server ${node} is not responding: ${error.message}`;
         throw new StoreError(Err.INVALID_STATE, text);
       }
       await this.#pause(AGAIN_MS);

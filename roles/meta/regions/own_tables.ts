@@ -65,7 +65,7 @@ export class OwnTables {
     if (self !== undefined) return self;
     if (this.#core.reign === undefined) throw new StoreError(Err.FORWARD_TO_OTHERS, "");
     const text =
-      "This cluster has no id yet, which its rows will carry: add_cluster NAME ID --self";
+      "This cluster has no ID yet, which duplication requires: add_cluster NAME ID --self";
     throw new StoreError(Err.INVALID_STATE, text);
   }
 
@@ -75,8 +75,8 @@ export class OwnTables {
     if (found !== undefined) return found;
     const known = this.clusters.map((one) => one.name).join(", ") || "none";
     const text = this.view.tableNamed(name) === undefined
-      ? `Cluster "${name}" is not known; known are ${known}: see add_cluster`
-      : `"${name}" is a table, and no cluster: the table comes first; known clusters are ${known}`;
+      ? `Unknown cluster "${name}"; known clusters: ${known}. See add_cluster`
+      : `"${name}" is a table, not a cluster: the table comes first; known clusters: ${known}`;
     throw new StoreError(Err.OBJECT_NOT_FOUND, text);
   }
 
@@ -89,7 +89,7 @@ export class OwnTables {
     const info = this.view.tableNamed(name);
     if (info !== undefined) return { info, ...tableDups(info.envs) };
     const text = this.clusters.some((one) => one.name === name)
-      ? `"${name}" is a cluster, and no table: the table comes first`
+      ? `"${name}" is a cluster, not a table: the table comes first`
       : `Table "${name}" does not exist`;
     throw new StoreError(Err.APP_NOT_EXIST, text);
   }
@@ -118,7 +118,9 @@ export class OwnTables {
   ): Promise<SharedTable> {
     for (let tries = 1;; tries++) {
       const table = this.byId(id);
-      if (table === undefined) throw new StoreError(Err.APP_NOT_EXIST, "The table is gone");
+      if (table === undefined) {
+        throw new StoreError(Err.APP_NOT_EXIST, "The table no longer exists");
+      }
       const change = decide(table);
       if (change === undefined) return table;
       const { name, revision } = table.info;

@@ -34,15 +34,15 @@ function asAnswer(error: StoreError, name: string, self: string): StoreError {
   const { code, detail } = error;
   if (code === Err.UNAUTHENTICATED) {
     const text =
-      `Cluster "${name}" does not let in dup_${self}: ${detail}. The password of that user ` +
-      `there belongs into ${name}.password in --peer-dir`;
+      `Cluster "${name}" rejected the login of dup_${self}: ${detail}. Put that user's password ` +
+      `into ${name}.password in --peer-dir`;
     return new StoreError(Err.INVALID_STATE, text);
   }
   if (adviceOf(code) === "never") return error;
   const hint = /TLS|certificate/.test(detail)
-    ? `. The authority of its servers belongs into ${name}.pem in --peer-dir`
+    ? `. Put its CA certificate into ${name}.pem in --peer-dir`
     : "";
-  const text = `Cluster "${name}" is not reached: ${errorName(code)}: ${detail}${hint}`;
+  const text = `Cluster "${name}" is unreachable: ${errorName(code)}: ${detail}${hint}`;
   return new StoreError(Err.INVALID_STATE, text);
 }
 

@@ -183,10 +183,8 @@ export class RegionDriver {
     // The master stores its part of add_dup last.
     const isNew = this.host.clock.now().wall - dupTo(cluster)!.createdAt < LOST_MS;
     if (isNew || (cluster !== master && dupTo(master) !== undefined)) return "";
-    return `${
-      this.tables.nameOf(master)
-    } takes the writes and ships nothing here, so "${info.name}" ` +
-      "falls behind: add_dup there, or remove_dup here";
+    return `${this.tables.nameOf(master)} accepts the writes but ships nothing to this cluster, ` +
+      `so "${info.name}" is falling behind: run add_dup there, or remove_dup here`;
   }
 
   /** A follower that does not know another one ships nothing to it: it may not have been reached when that was added. */
@@ -264,7 +262,7 @@ export class RegionDriver {
     const spread = await this.servers.spread(id, role, SPREAD_MS);
     if (!this.leads) return false;
     const isWhole = this.servers.isWhole(id, spread);
-    this.host.logger.info("Who writes a table", {
+    this.host.logger.info("Master clusters of a table changed", {
       table: this.tables.byId(id)?.info.name,
       decision: decisionOf(term),
       masters: masters.map((one) => this.tables.nameOf(one)).join(","),
@@ -298,7 +296,7 @@ export class RegionDriver {
             if (await this.#decide(table, step)) return;
         }
       } catch (error) {
-        this.host.logger.warn("A switch does not go on", {
+        this.host.logger.warn("Switchover is blocked", {
           table: table.info.name,
           step,
           error,
@@ -317,7 +315,7 @@ export class RegionDriver {
     if (step === "decide" || JSON.stringify(stored.role) !== JSON.stringify(next)) return false;
     await this.servers.spread(info.tableId, next, SPREAD_MS);
     const masters = next.masters.map((one) => this.tables.nameOf(one)).join(",");
-    this.host.logger.info("A switch has ended", { table: info.name, masters });
+    this.host.logger.info("Switchover finished", { table: info.name, masters });
     return true;
   }
 
@@ -346,7 +344,9 @@ export class RegionDriver {
     const { role, dups } = table;
     const [to] = role!.next!;
     const there = [...dups.values()].find(({ cluster }) => cluster === to);
-    if (there === undefined) throw new StoreError(Err.OBJECT_NOT_FOUND, "The duplication is gone");
+    if (there === undefined) {
+      throw new StoreError(Err.OBJECT_NOT_FOUND, "The duplication no longer exists");
+    }
     const names = await this.subscriptions.of(table.info.tableId);
     const { term, isStored } = await this.#ask(table, to!, there.table, "lead", names);
     return isStored && term >= role!.term;
@@ -359,22 +359,27 @@ export class RegionDriver {
     const { self } = this.tables;
     const { role, dups } = table;
     const { tableId } = table.info;
-    if (role === undefined) refuse(`Table "${name}" is in this cluster only: see add_dup`);
-    if (role.masters.length > 1) refuse(`All clusters of table "${name}" take writes`);
+    if (role === undefined) refuse(`Table "${name}" is not duplicated: see add_dup`);
+    if (role.masters.length > 1) refuse(`All clusters of table "${name}" accept writes`);
     const [master] = role.masters;
-    if (master === to.id && role.next === undefined) return `${to.name} takes the writes already`;
+    if (master === to.id && role.next === undefined) return `${to.name} already accepts the writes`;
     if (master !== self.id) {
       const where = this.tables.nameOf(master!);
-      refuse(`${where} takes the writes: switch there, or, if it is lost, here with --force`);
+      refuse(
+        `${where} accepts the writes: run the switch there, or, if that cluster is lost, here ` +
+          "with --force",
+      );
     }
     const [dup] = [...dups].find(([, { cluster }]) => cluster === to.id) ?? [];
     if (dup === undefined) refuse(`Table "${name}" is not duplicated to ${to.name}`);
     if (dups.get(dup)!.thrift !== undefined) {
-      refuse(`${to.name} is a cluster of Apache Pegasus: lead the clients there, by their proxy`);
+      refuse(
+        `${to.name} is an Apache Pegasus cluster: redirect the clients to it with their own proxy`,
+      );
     }
     if (role.next === undefined) {
       this.#refuseLoading(table);
-      const what = `${to.name} is not ready to take the writes`;
+      const what = `${to.name} is not ready to accept the writes`;
       await this.#untilReady(what, STREAMS_MS, () => this.#lagOf(table, dup));
       await this.#untilReady(what, READY_MS, () => this.#missingIn(table, dup));
       await this.#untilReady(what, READY_MS, () => this.#lateFor(table, dup));
@@ -390,12 +395,12 @@ export class RegionDriver {
       if (now === undefined) {
         throw new StoreError(
           Err.OUTCOME_UNKNOWN,
-          "The switch goes on: query_dup tells how it ends",
+          "The switch is still in progress: query_dup shows its outcome",
         );
       }
       if (now.next === undefined) {
-        if (now.masters.includes(to.id)) return `${to.name} takes the writes`;
-        const text = `${to.name} could not catch up in time: ${self.name} takes the writes again`;
+        if (now.masters.includes(to.id)) return `${to.name} accepts the writes`;
+        const text = `${to.name} could not catch up in time: ${self.name} accepts the writes again`;
         throw new StoreError(Err.INVALID_STATE, text);
       }
       await this.host.pause(LOOK_MS);
@@ -405,11 +410,11 @@ export class RegionDriver {
   #refuseLoading({ info: { tableId, name } }: SharedTable): void {
     const { loading } = this.host.core;
     if (loading === undefined) {
-      const detail = "The leader does not know yet which tables take a set in";
+      const detail = "The meta leader is still loading the state of bulk loads";
       throw new StoreError(Err.SERVICE_NOT_ACTIVE, detail);
     }
     if (!loading.has(tableId)) return;
-    refuse(`A set is being loaded into table "${name}": switch when bulk_load has ended`);
+    refuse(`Table "${name}" is being bulk-loaded: switch when bulk_load has finished`);
   }
 
   /** Waits a moment for what has just begun, as after another switch. @throws {StoreError} If that does not help */
@@ -433,7 +438,7 @@ export class RegionDriver {
       const detail = late.detail === "" ? "" : `: ${late.detail}`;
       return `a stream is ${late.state}, ${Math.round(late.lagMs / 1000)} s behind${detail}`;
     }
-    return areAll(streams, info.partitionCount) ? "" : "not all of its streams have begun";
+    return areAll(streams, info.partitionCount) ? "" : "not all of its streams have started";
   }
 
   /** Clusters that the next master does not ship to; "" = none. */
@@ -445,11 +450,15 @@ export class RegionDriver {
     try {
       ({ targets, unreached } = await this.#ask(table, to.cluster, to.table, "tell"));
     } catch (error) {
-      if (error instanceof StoreError) return `its meta servers do not answer: ${error.detail}`;
+      if (error instanceof StoreError) {
+        return "its meta servers are not responding: " +
+          `${error.detail}`;
+      }
       throw error;
     }
     if (unreached.includes(self.id)) {
-      return `it does not reach ${self.name}, which would not follow it; query_dup there says why`;
+      return `it cannot reach ${self.name}, which would therefore not follow it; query_dup there ` +
+        "shows why";
     }
     const missing = this.tables.clusters.filter(({ id, self: isSelf }) =>
       (isSelf || others.some(({ cluster }) => cluster === id)) && !targets.includes(id)
@@ -459,7 +468,7 @@ export class RegionDriver {
       `add_cluster ${name} ${id} -m ${metas.join(",") || "ITS_META_SERVERS"}`
     );
     const names = missing.map(({ name }) => name).join(" and ");
-    return `it would ship nothing to ${names}. Make that known there: ${commands.join("; ")}`;
+    return `it would ship nothing to ${names}. Run there: ${commands.join("; ")}`;
   }
 
   /** Other clusters with rows on their way to the next master; "" = none. A cluster that is lost is not waited for. */
@@ -486,7 +495,7 @@ export class RegionDriver {
       }),
     );
     const names = late.flat().join(" and ");
-    return names === "" ? "" : `it does not have everything yet that was written in ${names}`;
+    return names === "" ? "" : `it has not yet received all writes from ${names}`;
   }
 
   // ---- several masters ------------------------------------------------------------------------------------------------
@@ -507,14 +516,17 @@ export class RegionDriver {
     for (const { cluster, table } of others) {
       const name = this.tables.nameOf(cluster);
       const what =
-        `${newcomer.name} gets no rows before ${name} keeps its deletes for it; try again`;
+        `${newcomer.name} cannot receive rows until ${name} retains tombstones for it; try again`;
       await this.#untilReady(what, READY_MS, async () => {
         try {
           const { term, isStored } = await this.#ask(own, cluster, table, "tell");
           if (isStored && term === role.term) return "";
-          return `not all partitions there know that ${newcomer.name} takes writes`;
+          return `not all partitions there know that ${newcomer.name} accepts writes`;
         } catch (error) {
-          if (error instanceof StoreError) return `its meta servers do not answer: ${error.detail}`;
+          if (error instanceof StoreError) {
+            return "its meta servers are not responding: " +
+              `${error.detail}`;
+          }
           throw error;
         }
       });
@@ -534,12 +546,12 @@ export class RegionDriver {
     const own = this.tables.named(name);
     const { self } = this.tables;
     const gone = this.tables.nameOf(id);
-    if (!this.unlinked(own).includes(id)) refuse(`"${name}" waits for no cluster ${gone}`);
+    if (!this.unlinked(own).includes(id)) refuse(`"${name}" is not waiting for cluster ${gone}`);
     for (const { cluster, table } of dupsOfOurs(own.dups)) {
       const { targets } = await this.#ask(own, cluster, table, "tell");
       if (!targets.includes(id)) continue;
       const there = this.tables.nameOf(cluster);
-      refuse(`${there} still ships to ${gone}; first there: remove_dup ${table} ${gone}`);
+      refuse(`${there} still ships to ${gone}; first run there: remove_dup ${table} ${gone}`);
     }
     const { term, masters } = own.role!;
     const left = masters.filter((one) => one !== id);
@@ -551,9 +563,9 @@ export class RegionDriver {
     const { info, role, dups } = this.tables.named(name);
     const { self } = this.tables;
     if (clusterName !== self.name) {
-      refuse(`Force it in ${clusterName}, which is to take the writes`);
+      refuse(`Run the forced switch in ${clusterName}, the cluster that will accept the writes`);
     }
-    if (role === undefined) refuse(`Table "${name}" is in this cluster only`);
+    if (role === undefined) refuse(`Table "${name}" is not duplicated`);
     const known = [...dups.values()].map(({ cluster }) =>
       this.#told.get(`${info.tableId} ${cluster}`)?.term ?? 0
     );
@@ -561,10 +573,10 @@ export class RegionDriver {
     const isWhole = await this.adopt(info.tableId, term, [self.id]);
     const followers = [...dups.values()].map(({ cluster }) => this.tables.nameOf(cluster));
     const text = followers.length === 0
-      ? `${self.name} takes the writes, and no cluster follows: the table is one of its own`
-      : `${self.name} takes the writes and ships to ${followers.join(" and ")}; ` +
-        "what others had not shipped is merged when they are back";
-    return isWhole ? text : `${text}. Some partitions hear of it within seconds`;
+      ? `${self.name} accepts the writes, and no cluster follows it: the table is now independent`
+      : `${self.name} accepts the writes and ships them to ${followers.join(" and ")}; writes ` +
+        "that other clusters had not shipped are merged when they return";
+    return isWhole ? text : `${text}. The remaining partitions are notified within seconds`;
   }
 }
 

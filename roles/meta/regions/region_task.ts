@@ -76,7 +76,7 @@ export class RegionTask implements LeaderTask {
         const dup = dups.get(request.dup);
         if (dup === undefined) noDup(table, request.dup, dups);
         if (dup.thrift !== undefined) {
-          refuse("The other cluster is one of Apache Pegasus: import_cluster --compare asks it");
+          refuse("The other cluster runs Apache Pegasus: use import_cluster --compare");
         }
         return await driver.servers.compare(info.tableId, index, request);
       }),
@@ -123,7 +123,7 @@ async function control(
     refuse(`Nothing is shipped to ${cluster} yet: add_dup ${name} ${cluster} --thrift both`);
   }
   if (role !== undefined && isHanding(role)) {
-    throw new StoreError(Err.BUSY, `Table "${name}" is being handed over`);
+    throw new StoreError(Err.BUSY, `Table "${name}" is being switched over`);
   }
   const changes: Readonly<Record<typeof action, Partial<DupRecord> | undefined>> = {
     start: { state: "running" },
@@ -149,7 +149,7 @@ async function control(
     return { detail: "" };
   } catch (error) {
     const { message } = error as Error;
-    return { detail: `${peer.name} has not heard of it (${message}): remove_dup there, too` };
+    return { detail: `${peer.name} was not notified (${message}): run remove_dup there too` };
   }
 }
 
@@ -163,7 +163,7 @@ function ending({ role, dups }: SharedTable, cluster: number): SharedChange | un
 
 function noDup(table: string, dup: number, dups: SharedTable["dups"]): never {
   const known = [...dups.keys()].join(", ") || "none";
-  const text = `Duplication ${dup} of "${table}": there is ${known}`;
+  const text = `There is no duplication ${dup} of "${table}"; available: ${known}`;
   throw new StoreError(Err.OBJECT_NOT_FOUND, text);
 }
 
@@ -243,7 +243,10 @@ function refuseNextTable(
   if ([...dups.values()].some((dup) => dup.cluster === cluster)) return;
   const isTold = known !== undefined && origin !== undefined;
   if (role !== undefined && (!isTold || isSameOrigin(known, origin))) return;
-  refuse(`Table "${table}" of ${tables.self.name} is another one now, and no copy: remove_dup`);
+  refuse(
+    `Table "${table}" of ${tables.self.name} has been replaced and is no longer a follower: run ` +
+      "remove_dup",
+  );
 }
 
 /** Ships to the clusters that the master names, and to no others; a master, to a new copy that tells of itself. */
@@ -290,13 +293,13 @@ async function refuseOthersRows(
   if (!isOthers && !await servers.hasRows(info.tableId)) return;
   const other = `"${from}" of ${tables.nameOf(cluster)}`;
   const whose = isCopy
-    ? `has rows that were written since it was a copy of ${other}`
+    ? `has rows that were written after it stopped following ${other}`
     : known !== undefined
-    ? `is a copy of another table than ${other}: of table ${known.table} of ` +
-      `${tables.nameOf(known.cluster)}, made ${new Date(known.createdAt * 1000).toISOString()}`
-    : "has rows already, which may be of another table";
-  const text = `Table "${table}" ${whose}. Choose another name, or drop it; if they are of ` +
-    "this one, --peer merges them, and --no_copy leaves them";
+    ? `follows a different table than ${other}: table ${known.table} of ` +
+      `${tables.nameOf(known.cluster)}, created ${new Date(known.createdAt * 1000).toISOString()}`
+    : "already has rows, which may come from another table";
+  const text = `Table "${table}" ${whose}. Choose another name, or drop it; if its rows belong ` +
+    "to this table, --peer merges them, and --no_copy keeps them as they are";
   refuse(text);
 }
 
@@ -311,7 +314,7 @@ async function share(
   const known = [...dups].find(([, dup]) => dup.cluster === cluster);
   if (known !== undefined && known[1].table !== from) {
     const [, { table: other }] = known;
-    const text = `Table "${name}" is a copy of "${other}" already`;
+    const text = `Table "${name}" already follows "${other}"`;
     refuse(text);
   }
   if (action === "leave") {

@@ -123,17 +123,20 @@ export async function shareTable(
   const { tables, servers, peers, host: { clock } } = around;
   const { self } = tables;
   const peer = tables.cluster(request.cluster);
-  if (peer.self) refuse(`The table is in "${peer.name}" already: name another cluster`);
+  if (peer.self) refuse(`The table is already in "${peer.name}": choose another cluster`);
   const table = tables.named(request.table);
   const remote = request.remoteTable === "" ? table.info.name : request.remoteTable;
   const known = [...table.dups].find(([, { cluster }]) => cluster === peer.id);
   if (known !== undefined) {
     const [dup, { table: there }] = known;
     if (request.peer && table.role?.masters.includes(peer.id) !== true) {
-      refuse(`${peer.name} follows: remove_dup ${table.info.name} ${dup}, then add it with --peer`);
+      refuse(
+        `${peer.name} is a follower: run remove_dup ${table.info.name} ${dup}, then add it with ` +
+          "--peer",
+      );
     }
     if (there === remote) return { dup, isOld: true };
-    refuse(`Table "${table.info.name}" is duplicated to "${there}" in ${peer.name} already`);
+    refuse(`Table "${table.info.name}" is already duplicated to "${there}" in ${peer.name}`);
   }
   refuseTakenTarget(tables, table, peer, remote);
   await servers.checkVersions();
@@ -159,7 +162,7 @@ export async function shareTable(
       ],
     });
     if (term === role.term && masters.join() === role.masters.join()) break;
-    if (term < role.term) refuse(`"${remote}" in ${peer.name} is being handed over: try again`);
+    if (term < role.term) refuse(`"${remote}" in ${peer.name} is being switched over: try again`);
     // It had a life of its own there.
     role = { ...role, term: termAbove(term, self.id) };
   }
@@ -174,10 +177,10 @@ export async function shareTable(
     createdAt: Math.floor(clock.now().wall),
   };
   await tables.change(table.info.tableId, (now) => {
-    if (now.dups.has(dup)) refuse("Another duplication of the table was begun meanwhile");
+    if (now.dups.has(dup)) refuse("Another duplication of the table was started in the meantime");
     const isOlder = (now.role?.term ?? 0) < role.term;
     const isMaster = isOlder || now.role?.masters.includes(peer.id) === true;
-    if (request.peer && !isMaster) refuse("Who takes the writes has changed meanwhile: try again");
+    if (request.peer && !isMaster) refuse("The master cluster has changed: try again");
     return { ...(isOlder ? { role } : {}), origin, dups: new Map([[dup, record]]) };
   });
   return { dup, isOld: false };
@@ -194,7 +197,9 @@ export function refuseTakenTarget(
     if (other.info.tableId === info.tableId) continue;
     for (const dup of other.dups.values()) {
       if (dup.cluster !== peer.id || dup.table !== remote) continue;
-      refuse(`"${remote}" in ${peer.name} is a copy of "${other.info.name}": choose another name`);
+      refuse(
+        `"${remote}" in ${peer.name} already follows "${other.info.name}": choose another name`,
+      );
     }
   }
 }
@@ -207,7 +212,7 @@ function roleOf(
 ): DupRole {
   const role = known ?? { term: termAbove(0, self.id), self: self.id, masters: [self.id] };
   if (!role.masters.includes(self.id) || role.next !== undefined) {
-    refuse("Another cluster takes the writes of this table: add_dup is for that one");
+    refuse("Another cluster accepts the writes of this table: run add_dup there");
   }
   if (!isPeer || role.masters.includes(peer.id)) return role;
   const term = known === undefined ? role.term : termAbove(role.term, self.id);
@@ -229,10 +234,8 @@ async function introduce(
   const itself = clusters.find((one) => one.self);
   if (itself !== undefined && (itself.id !== peer.id || itself.name !== peer.name)) {
     refuse(
-      `The cluster at ${
-        peer.metas.join(",")
-      } is "${itself.name}" with the id ${itself.id}, and is ` +
-        `known here as "${peer.name}" with the id ${peer.id}`,
+      `The cluster at ${peer.metas.join(",")} is "${itself.name}" with ID ${itself.id}, but is ` +
+        `registered here as "${peer.name}" with ID ${peer.id}`,
     );
   }
   const reachable = self.metas.length > 0 ? self.metas : host.metas();
@@ -293,8 +296,8 @@ async function refuseToOpen(
   if (isClosed === isClosedThere || (isClosedThere && !isPeer)) return;
   const [open, table] = isClosed ? [peer.name, name] : [self.name, info.name];
   refuse(
-    `"${table}" is open to every user of ${open}, and its copy is closed: an administrator of ${open} ` +
-      `can close it, for all but those who may use it: grant USER read,write ${table}`,
+    `"${table}" is open to every user of ${open}, but access to its follower is restricted: an ` +
+      `administrator of ${open} can restrict it too, with grant USER read,write ${table}`,
   );
 }
 
@@ -321,7 +324,7 @@ async function makeTable(
       return false;
     }
     refuse(
-      `"${name}" in ${peer.name} has another ${SLOTS_ENV}: Redis' keys would not be found there`,
+      `"${name}" in ${peer.name} has a different ${SLOTS_ENV}: Redis keys would not be found there`,
     );
   }
   const partitionCount = remotePartitions || info.partitionCount;
@@ -352,12 +355,10 @@ async function byAdministrator(
     await ask();
   } catch (error) {
     if (!(error instanceof StoreError)) throw error;
-    const hint = error.code === Err.ACL_DENY
-      ? `; an administrator can do it there: ${command}`
-      : "";
+    const hint = error.code === Err.ACL_DENY ? `; an administrator can run there: ${command}` : "";
     throw new StoreError(
       error.code,
-      `Cluster "${name}" refuses (${errorName(error.code)}): ${error.detail}${hint}`,
+      `Cluster "${name}" rejected the request (${errorName(error.code)}): ${error.detail}${hint}`,
     );
   }
 }

@@ -192,7 +192,7 @@ export class Collector {
     this.#isBusy = true;
     const startedAt = performance.now();
     this.#round().catch((error) => {
-      this.#options.logger.error("Collecting the load failed", { error });
+      this.#options.logger.error("Load collection failed", { error });
     }).finally(() => {
       this.#isBusy = false;
       this.#roundMs = performance.now() - startedAt;
@@ -300,10 +300,10 @@ export class Collector {
     logger.warn("Hot partition", details);
     if (!settings.hotkeyAuto || address === "") return;
     client.call(address, DetectHotkey, { partition, kind, action: "start" }, ANSWER_MS_MAX).then(
-      () => logger.info("Search for a hot key started", { partition: name, kind, address }),
+      () => logger.info("Hot key detection started", { partition: name, kind, address }),
       // Another search runs there already, or the partition has just moved.
       (error) =>
-        logger.info("Search for a hot key did not start", {
+        logger.info("Hot key detection did not start", {
           partition: name,
           error: String(error),
         }),

@@ -50,7 +50,10 @@ export function askOf(driver: Pick<MetaDriver, "core" | "request">): MetaAsk {
         clearTimeout(timer);
         resolve({ error, answer: undefined, detail });
       };
-      const timer = setTimeout(() => fail(Err.TIMEOUT, "Meta does not answer"), ANSWER_MS_MAX);
+      const timer = setTimeout(
+        () => fail(Err.TIMEOUT, "The meta server is not responding"),
+        ANSWER_MS_MAX,
+      );
       const call: IncomingCall<MetaAnswer<typeof name>> = {
         deadline: Infinity,
         peer: "this process",

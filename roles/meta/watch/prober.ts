@@ -83,7 +83,7 @@ export class Prober {
     if (this.#closed) return;
     this.#timer = setTimeout(() => {
       this.#round().catch((error) => {
-        if (!this.#closed) this.#options.logger.error("Probing failed", { error });
+        if (!this.#closed) this.#options.logger.error("Availability probe failed", { error });
       }).finally(() => this.#plan());
     }, this.#options.settings.probeIntervalMs);
   }
@@ -118,7 +118,7 @@ export class Prober {
     if (failures !== FAILURES_TOLD) return;
     const { probeTable } = this.#options.settings;
     const details = { table: probeTable, partition: index, reason: String(reason) };
-    this.#options.logger.warn("A partition does not serve the probe", details);
+    this.#options.logger.warn("A partition failed the availability probe", details);
   }
 
   /** A hash key for every partition. */

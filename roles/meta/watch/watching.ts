@@ -154,11 +154,11 @@ export class Watching {
   get commands(): RemoteCommands {
     return {
       hotspots: {
-        brief: "Partitions that are asked for much more than the others, as JSON",
+        brief: "Hot partitions, as JSON",
         run: async () => JSON.stringify(await this.hotspots()),
       },
       availability: {
-        brief: "Share of the probes that succeeded, as JSON",
+        brief: "Fraction of availability probes that succeeded, as JSON",
         run: () => JSON.stringify(this.availability),
       },
     };

@@ -9,7 +9,7 @@ import type { AskMeta } from "../services/maintenance/leaderless.ts";
 
 const POLL_MS = 1000;
 const EXAMPLES_MAX = 3;
-const UNCHECKED = "The server has not yet compared its replicas with meta";
+const UNCHECKED = "The server has not yet compared its replicas with the meta server's view";
 
 /** The parts of a replica server that the check needs. */
 export interface CatchUpHost {

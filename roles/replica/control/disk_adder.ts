@@ -53,10 +53,10 @@ export class DiskAdder {
   get command(): RemoteCommandSpec {
     return {
       args: "[TAG:]PATH[,...]",
-      brief: "Use more data directories from now on, for programs",
+      brief: "Add data directories to the running server",
       run: async ([text = "", ...rest]) => {
         if (text === "" || rest.length > 0) {
-          throw wrong("Expected directories with commas between, as in big2:/mnt/hdd2");
+          throw wrong("Expected comma-separated directories, such as big2:/mnt/hdd2");
         }
         return JSON.stringify(await this.add(text));
       },
@@ -88,7 +88,7 @@ export class DiskAdder {
     }
     this.#configured = all;
     await remember(SETTING.format(all.slice(1))).catch((error) =>
-      logger.warn("Cannot note the added data directories", { error: String(error) })
+      logger.warn("Cannot record the added data directories", { error: String(error) })
     );
     for (const dir of disks) {
       logger.info("Data directory added", { ...dir });
@@ -115,6 +115,6 @@ export class DiskAdder {
     const disks = whole.value.slice(kept.length);
     const relative = disks.find(({ path }) => !path.startsWith("/"));
     if (relative === undefined) return { all: whole.value, disks };
-    throw wrong(`"${relative.path}" depends on where the server was started: begin with a slash`);
+    throw wrong(`"${relative.path}" is a relative path: expected an absolute one`);
   }
 }

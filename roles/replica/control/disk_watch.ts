@@ -57,7 +57,7 @@ export class DiskWatch {
   #look(dir: DataDir): void {
     if (this.#looking.has(dir.tag)) return;
     const look = this.#judge(dir).catch((error) => {
-      this.#options.logger.error("Cannot note that a data directory failed", {
+      this.#options.logger.error("Cannot record that a data directory failed", {
         ...dir,
         error: String(error),
       });
@@ -73,7 +73,10 @@ export class DiskWatch {
       return;
     }
     if (await dirs.exclude(dir.tag, reason)) {
-      logger.error("Data directory failed; its replicas go elsewhere", { ...dir, reason });
+      logger.error("Data directory failed; its replicas are re-replicated elsewhere", {
+        ...dir,
+        reason,
+      });
       return onLost(dir);
     }
     if (reason !== this.#failed?.reason) {
@@ -87,7 +90,7 @@ export class DiskWatch {
     const { files } = this.#options;
     try {
       if (!files.exists(`${path}/node`)) {
-        return `"${path}/node" is gone: is the disk still mounted?`;
+        return `"${path}/node" is missing: is the disk still mounted?`;
       }
       const file = files.open(`${path}/probe`, "create");
       try {

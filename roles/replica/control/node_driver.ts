@@ -151,15 +151,15 @@ export class NodeDriver {
   /** Why this server does not do its work; "" if it does. */
   get trouble(): string {
     const { lease, disks } = this.#options;
-    if (this.leaving) return "The server is about to end";
-    if (!this.#usable) return "A shared log failed: look at its disk, then restart the server";
+    if (this.leaving) return "The server is shutting down";
+    if (!this.#usable) return "A shared log failed: check its disk, then restart the server";
     const dirs = disks?.([]) ?? [];
     if (dirs.length > 0 && dirs.every(({ state }) => state === "bad")) {
       const reasons = dirs.map(({ tag, reason }) => `${tag}: ${reason}`);
       return `No data directory can be used: ${reasons.join("; ")}`;
     }
-    if (this.state !== "connected") return `Contact with meta: ${this.state}`;
-    return lease.held ? "" : "The lease has run out";
+    if (this.state !== "connected") return `Meta server connection: ${this.state}`;
+    return lease.held ? "" : "The lease has expired";
   }
 
   /** Time passes; at least every `lookaheadMs`. */
@@ -362,7 +362,7 @@ export class NodeDriver {
       const adopted = identity.adoptStore(reply.store);
       if (adopted === undefined) return deliver();
       adopted.then(deliver, (cause) => {
-        this.#options.logger.error("Cannot keep the identity of meta's store", {
+        this.#options.logger.error("Cannot persist the metadata store's identity", {
           error: String(cause),
         });
       });
@@ -382,7 +382,7 @@ export class NodeDriver {
     Promise.resolve(this.#identity.keepMark()).then(
       () => void (this.#markKept = revision),
       (error) => {
-        logger.debug("Cannot keep the mark of meta's store", { error: String(error) });
+        logger.debug("Cannot persist the metadata store's revision mark", { error: String(error) });
       },
     );
   }
@@ -462,7 +462,7 @@ export class NodeDriver {
         replicas: [...replicas],
       };
       client.start(to, ReportStored, body, REPORT_TIMEOUT_MS, (error) => {
-        logger.info("Told meta what is stored here", {
+        logger.info("Reported stored replicas to the meta server", {
           replicas: replicas.length,
           tables: tables.size,
           outcome: errorName(error),
@@ -477,7 +477,7 @@ export class NodeDriver {
     const request = { version, digest };
     client.start(to, SyncUsers, request, settings.configSyncTimeoutMs, (error, answer, detail) => {
       // The next config sync asks again.
-      if (error !== Err.OK) return logger.warn("Users are not known", { reason: detail });
+      if (error !== Err.OK) return logger.warn("Cannot load the users", { reason: detail });
       const access = answer?.access;
       if (access === undefined || this.#stopped) return;
       this.#access = access;
@@ -513,11 +513,14 @@ export class NodeDriver {
     const { logger } = this.#options;
     switch (event) {
       case "contact":
-        return logger.info("Contact with meta changed", details);
+        return logger.info("Meta server connection changed", details);
       case "leader":
         return logger.info("Meta leader found", details);
       case "notAllowed":
-        return logger.warn("Meta does not admit this server; the leader's log says why", details);
+        return logger.warn(
+          "The meta server does not admit this server; see the meta leader's log",
+          details,
+        );
       case "syncFailed":
         return logger.warn("Config sync failed", {
           error: errorName(Number(details["error"])),

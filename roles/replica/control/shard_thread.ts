@@ -128,7 +128,7 @@ export class ShardThread implements ShardLink {
   async #soon<T>(answer: Promise<T>): Promise<T> {
     const { promise, reject } = Promise.withResolvers<never>();
     const timer = setTimeout(
-      () => reject(new Error(`${this.#name} does not answer`)),
+      () => reject(new Error(`${this.#name} is not responding`)),
       LOOK_TIMEOUT_MS,
     );
     try {

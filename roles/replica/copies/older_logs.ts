@@ -133,12 +133,12 @@ export class OlderLogs {
 
   #whole({ partition, store: { older } }: ReplicaDriver): void {
     const details = { partition: formatPartition(partition), bytes: older.bytes };
-    this.#options.logger.info("The log from before the image has come", details);
+    this.#options.logger.info("Received the log that precedes the snapshot", details);
   }
 
   async #failed(driver: ReplicaDriver, error: unknown): Promise<void> {
     const details = { partition: formatPartition(driver.partition), error: String(error) };
-    this.#options.logger.warn("Cannot keep the log from before the image", details);
+    this.#options.logger.warn("Cannot store the log that precedes the snapshot", details);
     driver.store.older.lackedBy = askedBy(driver);
     await driver.store.older.drop().catch(() => {
       // It begins anew.
@@ -153,7 +153,7 @@ export class OlderLogs {
       if (answer === undefined) call.fail(Err.LEARN_SOURCE_LOST);
       else call.reply(answer);
     }, (error) => {
-      this.#options.logger.warn("Cannot read log for another member", { error: String(error) });
+      this.#options.logger.warn("Cannot read the log for another member", { error: String(error) });
       call.fail(Err.LEARN_SOURCE_LOST);
     });
   }

@@ -47,7 +47,7 @@ const TRANSIENT: ReadonlySet<number> = new Set([
   Err.CONNECT_FAILED,
 ]);
 
-const CANCELLED = "The copy was cancelled";
+const CANCELLED = "The transfer was cancelled";
 
 type Chunk = ResponseOf<typeof LearnFetch>;
 
@@ -85,7 +85,7 @@ async function copyImage(options: PullOptions, engine: Engine): Promise<Installe
       name = chunk.image;
       decree = chunk.decree;
     } else if (chunk.image !== name || chunk.decree !== decree) {
-      throw new Error("The primary answered with a chunk of another image");
+      throw new Error("The primary returned a chunk of another snapshot");
     }
     const problem = await image.add(chunk.rows, chunk.checksum);
     if (problem !== undefined) {

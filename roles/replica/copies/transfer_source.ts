@@ -203,7 +203,7 @@ export class TransferSource {
     try {
       await image.rows.close();
     } catch (error) {
-      this.#logger.warn("Cannot close an image", { error: String(error) });
+      this.#logger.warn("Cannot close a snapshot", { error: String(error) });
     }
   }
 }

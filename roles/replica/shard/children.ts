@@ -96,7 +96,7 @@ export class ShardChildren {
     const event = config === undefined
       ? { kind: "tick" } as const
       : { kind: "config", config } as const;
-    this.#options.logger.info("Partition became two", { child: formatPartition(partition) });
+    this.#options.logger.info("Partition split", { child: formatPartition(partition) });
     this.#options.replicas.bear(partition, isNewborn, event);
   }
 

@@ -83,7 +83,7 @@ export async function openFront(
         if (silent === undefined || visitor.heardAt < silent.heardAt) silent = visitor;
       }
       silent?.end();
-      logger.warn("HTTP has too many connections", { most: limits.connectionsMax });
+      logger.warn("Too many HTTP connections", { most: limits.connectionsMax });
     }
     const visitor = new Visitor(wire, inner, limits, () => visitors.delete(visitor));
     visitors.add(visitor);
@@ -93,7 +93,7 @@ export async function openFront(
     for (const visitor of visitors) visitor.check(now);
   });
   const refused = (remote: string, reason: string) =>
-    logger.debug("HTTP connection refused", { remote, reason });
+    logger.debug("HTTP connection rejected", { remote, reason });
   // No certificate is asked for: administrators have a token.
   const security = tls && { book: tls, asks: false, refused };
   try {

@@ -61,7 +61,7 @@ export class Gate {
     const { request } = visit;
     const isChange = request.method !== "GET" && request.method !== "HEAD";
     if (isOfOtherSite(request) || (isChange && isFromElsewhere(request))) {
-      return problem(403, "A page from elsewhere may not ask for this");
+      return problem(403, "Cross-origin requests are not allowed");
     }
     const authorization = request.headers.get("authorization") ?? "";
     if (authorization !== "") return await this.#byHeader(visit, authorization);
@@ -70,7 +70,7 @@ export class Gate {
     const given = utf8(request.headers.get("x-csrf-token") ?? "");
     const expected = utf8(session.csrfToken);
     if (isChange && !(given.length === expected.length && timingSafeEqual(given, expected))) {
-      return problem(403, "The header X-CSRF-Token does not hold the token of this session");
+      return problem(403, "The X-CSRF-Token header does not match this session's token");
     }
     return this.#guestOf(session, visit);
   }
@@ -88,7 +88,7 @@ export class Gate {
   /** Begins a session for the user that `authorization` names. @returns The answer, with the cookie */
   async logIn(visit: Visit, authorization: string): Promise<Answer> {
     if (isFromElsewhere(visit.request)) {
-      return problem(403, "A page from elsewhere may not ask for this");
+      return problem(403, "Cross-origin requests are not allowed");
     }
     if (!isPrivate(visit)) return IN_THE_CLEAR;
     const isToken = this.#login.isToken(authorization);
@@ -136,9 +136,9 @@ export class Gate {
       return { key: "here", from: fromOf(visit), csrfToken: "", who: () => TRUSTED };
     }
     const how = !this.#login.isOpen
-      ? "This cluster asks who you are: give a user and password (curl --user NAME), or the admin token"
-      : "From other machines this takes the admin token (--admin-token-file), as does a name of this one " +
-        "other than localhost and its addresses";
+      ? "Authentication required: send a user and password (curl --user NAME), or the admin token"
+      : "The admin token (--admin-token-file) is required from other machines, and for host " +
+        "names other than localhost and this machine's addresses";
     return problem(401, how);
   }
 
@@ -154,7 +154,7 @@ export class Gate {
 
   #guestOf({ id, csrfToken, admitted }: Session, visit: Visit): Guest {
     const who = () => {
-      if (!this.#sessions.has(id)) return "The session is over: log in again";
+      if (!this.#sessions.has(id)) return "The session has expired: log in again";
       return admitted === undefined ? TOKEN_HOLDER : this.#now(admitted);
     };
     return { key: `session ${id}`, from: fromOf(visit), csrfToken, who };
@@ -189,7 +189,8 @@ function isPrivate(visit: Visit): boolean {
 
 const IN_THE_CLEAR = problem(
   403,
-  "A password or token is taken by HTTPS or from this machine only: start the server with --tls-cert",
+  "Passwords and tokens are accepted only over HTTPS or from this machine: start the server with " +
+    "--tls-cert",
 );
 
 /**

@@ -118,7 +118,7 @@ export class HttpLogin {
   /** What was wrong with a header that {@link whoIs} knows no user by, for the audit. */
   complaint(authorization: string): string {
     const name = readBasic(authorization)?.name;
-    if (name === undefined) return "Neither a user and password nor the admin token";
+    if (name === undefined) return "Expected a user and password, or the admin token";
     return `Wrong user or password for ${JSON.stringify(name.slice(0, 64))}`;
   }
 

@@ -13,7 +13,7 @@ const SECONDS_MAX = 300;
 export function profileHandlers(): { readonly heap: Handler; readonly cpu: Handler } {
   let isBusy = false;
   const alone = async (work: () => Promise<Answer> | Answer): Promise<Answer> => {
-    if (isBusy) return problem(409, "Another profile is being taken: try again later");
+    if (isBusy) return problem(409, "Another profile is being recorded: try again later");
     isBusy = true;
     try {
       return await work();

@@ -76,9 +76,9 @@ const ELSEWHERE: Readonly<Record<string, string>> = {
   "/meta/app/duplication": "/api/v1/query_dup",
   "/meta/app/query_bulk_load": "/api/v1/query_bulk_load_status",
   "/meta/app/start_bulk_load": "/api/v1/start_bulk_load",
-  "/replica/duplication": "/api/v1/query_dup of a meta server",
+  "/replica/duplication": "/api/v1/query_dup on a meta server",
   "/meta/app/usage_scenario":
-    "nothing, tables need no other settings for a load: /api/v1/bulk_load",
+    "/api/v1/bulk_load (a table needs no special settings for a bulk load)",
 };
 
 /** See the file comment. */
@@ -125,7 +125,7 @@ export class Router {
       const hint = instead === undefined
         ? suggestion(path, this.#bound.keys())
         : `; instead: ${instead}`;
-      return problem(404, `Unknown path "${path}"${hint || "; / lists all"}`);
+      return problem(404, `Unknown path "${path}"${hint || "; / lists all paths"}`);
     }
     const { route } = bound;
     const needsToken = route.access === "token";
@@ -180,7 +180,7 @@ export class Router {
       );
     }
     if (this.#login.isToken(authorization)) return undefined;
-    const reason = 'The admin token is needed: send it as "Authorization: Bearer TOKEN"';
+    const reason = 'The admin token is required: send it as "Authorization: Bearer TOKEN"';
     return { ...problem(401, reason), headers: { "www-authenticate": "Bearer" } };
   }
 }
@@ -189,8 +189,8 @@ const LEAST_RANK = { everybody: 0, user: Rank.USER, admin: Rank.ADMIN } as const
 
 const NOT_THIS_MACHINE = problem(
   403,
-  "On this machine name it by localhost, its address or its own name: another name may be that of a page from elsewhere. " +
-    "The admin token lets in by every name",
+  "Host header rejected (DNS rebinding protection). Use localhost, this machine's IP address or " +
+    "its host name, or send the admin token",
 );
 
 /** Why a path is not for a caller; `undefined` if it is. @param who Absent: what it showed is wrong */
@@ -202,13 +202,13 @@ function refusalOf(
   const rank = who?.rank ?? -1;
   if (rank >= LEAST_RANK[access]) return undefined;
   if (rank >= Rank.USER) {
-    const reason = `User "${who!.name}" may not read ${path}: it is for administrators`;
+    const reason = `User "${who!.name}" may not read ${path}: it requires an administrator`;
     return problem(403, reason);
   }
   if (who === MISLED) return NOT_THIS_MACHINE;
   const reason = who === undefined
     ? "Wrong user, password or token"
-    : "This cluster asks who you are: give a user and password (curl --user NAME), or the admin token";
+    : "Authentication required: send a user and password (curl --user NAME), or the admin token";
   const headers = { "www-authenticate": 'Basic realm="pegasus", charset="UTF-8"' };
   return { ...problem(401, reason), headers };
 }

@@ -65,7 +65,7 @@ export async function serveHttp(
       ["", answer];
     const count = running.get(path) ?? 0;
     if (count >= (runningMax?.get(path) ?? RUNNING_MAX)) {
-      return respond(problem(503, "Too many requests are running"));
+      return respond(problem(503, "Too many concurrent requests"));
     }
     running.set(path, count + 1);
     try {

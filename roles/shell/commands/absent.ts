@@ -2,20 +2,23 @@
 // heart should not have to guess.
 
 const TEXTS: readonly (readonly [names: string, instead: string])[] = [
-  ["backup", "backup_app makes one, add_backup_policy lets them be made regularly"],
-  ["duplication", "add_dup begins one, query_dup shows it"],
+  ["backup", "use backup_app for one backup, or add_backup_policy to schedule backups"],
+  ["duplication", "use add_dup to start a duplication, and query_dup to show it"],
   [
     "table_migrator",
-    "add_dup lets a table live in another cluster, switch_dup moves its writes there",
+    "use add_dup to replicate a table to another cluster, and switch_dup to move its writes there",
   ],
-  ["nodes_migrator", "drain moves everything away from a server"],
-  ["nodes_balancer", "balance evens out the servers, disk_balance the disks of one"],
-  ["server_version", "server_info tells it"],
-  ["perf_counters", "remote_command metrics PART prints metrics"],
+  ["nodes_migrator", "use drain to move all replicas off a server"],
+  [
+    "nodes_balancer",
+    "use balance to balance the servers, or disk_balance for the disks of one server",
+  ],
+  ["server_version", "use server_info"],
+  ["perf_counters", "use remote_command metrics PART to print metrics"],
   ["auth login", "log in when the shell starts, with --user NAME"],
   [
     "lpush rpush lpop rpop lrange llen sadd srem smembers sismember scard",
-    "lists and sets are for Redis clients (docs/develop/redis.md)",
+    "lists and sets are available to Redis clients (docs/develop/redis.md)",
   ],
 ];
 

@@ -33,7 +33,8 @@ export async function storeOf(context: Context, args: Args, table = ""): Promise
   if (stores.length === 1) return stores[0]!;
   throw new UsageProblem(
     stores.length === 0
-      ? "The servers know no store of backups: add one with add_backup_store, or see their setting backup-stores"
+      ? "No backup repository is configured: add one with add_backup_store, or check the " +
+        "backup-stores setting"
       : `-${STORE.short}, or --${STORE.name}, is missing: one of ${stores.join(", ")}`,
   );
 }
@@ -96,7 +97,7 @@ const backupApp: Command = {
 };
 
 function cutText({ cut }: BackupInfo): string {
-  return cut === "partition" ? "; each partition has a moment of its own" : "";
+  return cut === "partition" ? "; each partition has its own snapshot time" : "";
 }
 
 /** Waits for the end of a run, or for Ctrl-C. */
@@ -172,7 +173,9 @@ const backupStores: Command = {
   async run(context) {
     const stores = await context.admin.backups.stores();
     context.answer(stores, stores.join("\n"));
-    if (stores.length === 0) context.note("The servers know none: see their setting backup-stores");
+    if (stores.length === 0) {
+      context.note("No backup repository is configured: check the backup-stores setting");
+    }
   },
 };
 
@@ -232,7 +235,7 @@ const cancelBackup: Command = {
   async run(context, args) {
     const backup = numberOf(args);
     await context.admin.backups.cancel(backup);
-    context.answer("OK", `OK, backup ${backup} ends`);
+    context.answer("OK", `OK, backup ${backup} is being cancelled`);
   },
 };
 

@@ -62,13 +62,15 @@ function archiveSeconds(args: Args): number | undefined {
   const [, count, unit = ""] = /^(\d{1,9})([smhdw]?)$/.exec(text) ?? [];
   const seconds = Number(count) * UNITS[unit]!;
   if (seconds === 0 || (seconds >= 3600 && seconds <= 10 * 365 * 86_400)) return seconds;
-  throw new UsageProblem(`--archive is "${text}", expected a duration from 1h on such as 7d, or 0`);
+  throw new UsageProblem(
+    `--archive is "${text}", expected a duration of at least 1h such as 7d, or 0`,
+  );
 }
 
 /** A number that is not negative. */
 function countOf(args: Args, name: string): number | undefined {
   const value = args.int(name);
-  if (value !== undefined && value < 0) throw new UsageProblem(`--${name} is less than 0`);
+  if (value !== undefined && value < 0) throw new UsageProblem(`--${name} must not be negative`);
   return value;
 }
 
@@ -260,7 +262,7 @@ const lsPolicies: Command = {
 function spansText(spans: PolicyState["moments"][number]["spans"]): string {
   const timeOf = (at: number) => formatTime(Math.floor(at / 1000));
   const texts = spans.map(({ from, until }) => `${timeOf(from)} to ${timeOf(until)}`);
-  return texts.join("; ") || "only as of its backups yet";
+  return texts.join("; ") || "only to its backups so far";
 }
 
 function ageText({ unsaved, verified }: PolicyState): string {
@@ -273,7 +275,7 @@ function lackingLines({ unsaved, verified: { backup, problem } }: PolicyState): 
     ...(unsaved.length === 0 ? [] : [`no backup  : ${listNames(unsaved)}`]),
     ...(backup === 0
       ? []
-      : [`verified   : ${backup} ${problem ? `CANNOT BE RESTORED: ${problem}` : "is whole"}`]),
+      : [`verified   : ${backup} ${problem ? `CANNOT BE RESTORED: ${problem}` : "is intact"}`]),
   ];
 }
 

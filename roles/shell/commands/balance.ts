@@ -100,9 +100,10 @@ const balance: Command = {
     const seconds = Math.round(performance.now() - startedAt) / 1000;
     context.isNegative = !isDone;
     const text = !isDone
-      ? `Interrupted after ${counted(moves, "move")}; the balancer goes on, balance --stop ends it`
+      ? `Interrupted after ${counted(moves, "move")}; the balancer is still running, balance ` +
+        "--stop stops it"
       : moves === 0
-      ? "OK, shares are equal"
+      ? "OK, the cluster is balanced"
       : `OK, after ${counted(moves, "move")} in ${formatSeconds(seconds)}`;
     context.answer({ moves, seconds, done: isDone }, text);
   },
@@ -113,12 +114,12 @@ async function moveOne(context: Context, args: Args): Promise<void> {
   const [gpid, type, from, to] = ONE_MOVE.map((name) => args.text(name) ?? "");
   const partition = parsePartition(gpid!);
   if (partition === undefined || type === "" || from === "" || to === "") {
-    throw new UsageProblem("One move needs all of --gpid (as in 1.3), --type, --from and --to");
+    throw new UsageProblem("A single move requires --gpid (such as 1.3), --type, --from and --to");
   }
   const kind = MOVE_KINDS[type as keyof typeof MOVE_KINDS];
   await context.admin.moveReplica({ partition, kind, from: from!, to: to! });
   const value = { partition: gpid!, move: kind, from: from!, to: to! };
-  if (args.has("no_wait")) return context.answer(value, `OK, ${gpid} moves`);
+  if (args.has("no_wait")) return context.answer(value, `OK, ${gpid} is moving`);
   const isMoving = async () =>
     (await context.look(() => context.admin.balance("status"))).moving > 0;
   let isDone = !await isMoving();
@@ -127,7 +128,7 @@ async function moveOne(context: Context, args: Args): Promise<void> {
     isDone = !await isMoving();
   }
   context.isNegative = !isDone;
-  const text = isDone ? `OK, ${gpid} has moved` : `Interrupted; ${gpid} goes on moving`;
+  const text = isDone ? `OK, ${gpid} has moved` : `Interrupted; ${gpid} is still moving`;
   context.answer({ ...value, done: isDone }, `${text}; app -d shows where it is`);
 }
 
@@ -178,7 +179,9 @@ function planText(
 ): string {
   const wait = waitsFor === "" ? [] : [`Nothing can move now: ${waitsFor}`];
   if (next.length === 0) {
-    return [...wait, ...(waitsFor === "" ? ["Nothing to move: shares are equal"] : [])].join("\n");
+    return [...wait, ...(waitsFor === "" ? ["Nothing to move: the cluster is balanced"] : [])].join(
+      "\n",
+    );
   }
   const rows = next.slice(0, SHOWN_MAX).map(({ partition, kind, from, to }) => [
     ...[formatPartition(partition), kind, from, to],
@@ -213,9 +216,8 @@ async function watchBalance(context: Context): Promise<{ started: number; isDone
     const time = rate > 0 && !isMore ? `, about ${formatSeconds(left / rate)} left` : "";
     const speed = done > 0 ? `, ${rate.toFixed(1)} moves/s` : "";
     const wait = moving === 0 && waitsFor !== "" ? `; waits: ${waitsFor}` : "";
-    const figures = `${done} done, ${moving} moving, ${
-      isMore ? "more than " : ""
-    }${remaining} to come`;
+    const figures = `${done} done, ${moving} moving, ${isMore ? "more than " : ""}${remaining} ` +
+      "remaining";
     if (figures + wait !== shown) context.note(`${figures}${speed}${time}${wait}`);
     shown = figures + wait;
     if (context.signal.aborted) return { started, isDone: false };
@@ -249,7 +251,7 @@ const drain: Command = {
     const { replicas, primaries, waitsFor } = await watchDrain(context, node);
     context.isNegative = replicas > 0;
     const why = context.signal.aborted
-      ? "interrupted, and it goes on"
+      ? "interrupted, but the drain continues"
       : waitsFor === ""
       ? await whyNotEmpty(context.admin, node, drained)
       : waitsFor;
@@ -271,9 +273,8 @@ export async function whyNotEmpty(
   const wanted = Math.max(0, ...absence.held.map((partition) => partition.wanted));
   const takers = [...absence.alive].filter((other) => !drained.includes(other)).length;
   const reason = takers < wanted
-    ? `a server is missing, as ${wanted} copies are wanted and ${
-      counted(takers, "other server")
-    } can have one`
+    ? `another server is needed, because ${wanted} replicas are required and only ` +
+      `${counted(takers, "other server")} can hold one`
     : await whyNotTaken(admin, wanted, nodes.filter((other) => !drained.includes(other.node)));
   return `${reason}. ${absence.text}`;
 }
@@ -287,14 +288,14 @@ async function whyNotTaken(
   const hasRoom = ({ alive, stats }: NodeInfo) =>
     alive && stats?.disks.some(({ state }) => state === "good") === true;
   const roomy = others.filter(hasRoom);
-  if (roomy.length < wanted) return "the other servers have no room";
+  if (roomy.length < wanted) return "the other servers have no free space";
   const blackList = await admin.blackList("show");
   const usable = roomy.filter(({ node }) => !blackList.includes(node));
-  if (usable.length < wanted) return "the other servers with room are on the black list";
+  if (usable.length < wanted) return "the other servers with free space are on the blacklist";
   const hosts = new Set(usable.map(({ node, labels }) => placeOf(node, labels).host)).size;
   return hosts < wanted
-    ? `${wanted} copies are on hosts of their own, and the other servers are on ${hosts}`
-    : "the other servers were restarted too often lately, and get nothing for a while";
+    ? `${wanted} replicas need separate hosts, but the other servers are on only ${hosts}`
+    : "the other servers restarted too often recently and get no new replicas for now";
 }
 
 /** Until the server is empty, or nothing has changed for a while. */
@@ -320,7 +321,8 @@ async function watchDrain(
       ? `, ${rate.toFixed(1)} replicas/s, about ${formatSeconds(replicas / rate)} left`
       : "";
     const text = replicas === 0
-      ? `${node} is empty; ${counted(moving + remaining, "move")} to equal shares of the others`
+      ? `${node} is empty; ${counted(moving + remaining, "move")} left to balance the other ` +
+        "servers"
       : `${node}: ${counted(replicas, "replica")} left, ${primaries} of them primaries`;
     if (text !== shown) context.note(`${text}${time}`);
     if (text !== shown || moving > 0) still = 0;
@@ -367,7 +369,7 @@ const forgetNode: Command = {
     if (info.metaServers.includes(node) || deadMetasOf(info).includes(node)) {
       await admin.remoteCommand(info.primaryMeta, "forget-meta", [node]);
     } else await admin.forgetNode(node);
-    context.answer({ node }, `OK, ${node} is forgotten`);
+    context.answer({ node }, `OK, ${node} is removed from the list of servers`);
   },
 };
 

@@ -17,7 +17,7 @@ import { incrementOf, ttlOf } from "./data.ts";
 
 function rowOf(context: Context, args: Args): Row {
   if (context.compression !== "none") {
-    throw new UsageProblem("Transactions store values as they are given: leave --zstd out");
+    throw new UsageProblem("--zstd is not supported in a transaction");
   }
   return {
     table: context.tableName,
@@ -71,7 +71,7 @@ function changing(changeOf: (args: Args) => Omit<RowChange, keyof Row>): Gather 
 /** What these commands do in a transaction. */
 const GATHERED: Readonly<Record<string, Gather>> = {
   async get(open, context, args) {
-    if (args.has("raw")) throw new UsageProblem("Leave --raw out in a transaction");
+    if (args.has("raw")) throw new UsageProblem("--raw is not supported in a transaction");
     const value = await valueOf(context, open, rowOf(context, args));
     context.isMissing = value === undefined;
     if (value === undefined) context.answer(null, "Not found");
@@ -93,14 +93,16 @@ export function runOf(command: Command, { transaction }: ShellState): Command["r
   if (gather !== undefined) return (context, args) => gather(transaction, context, args);
   if (group !== "data" && changes !== true && name !== "cc") return command.run;
   const known = Object.keys(GATHERED).join(", ");
-  throw new UsageProblem(`A transaction takes ${known}; "commit" or "rollback" ends it first`);
+  throw new UsageProblem(
+    `A transaction supports only ${known}; finish it with "commit" or "rollback" first`,
+  );
 }
 
 /** What was typed since begin, which is over with that. */
 function take({ state }: Context): OpenTransaction {
   const { transaction } = state;
   if (transaction === undefined) {
-    throw new UsageProblem('No transaction is open: say "begin" first');
+    throw new UsageProblem('No transaction is open: run "begin" first');
   }
   state.transaction = undefined;
   return transaction;
@@ -120,7 +122,9 @@ const begin: Command = {
   flags: [],
   run(context) {
     if (context.state.transaction !== undefined) {
-      throw new UsageProblem('A transaction is open: "commit" or "rollback" ends it first');
+      throw new UsageProblem(
+        'A transaction is already open: finish it with "commit" or "rollback" first',
+      );
     }
     context.state.transaction = { reads: [], changes: [] };
     context.answer("OK", "OK");

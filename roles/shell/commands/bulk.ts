@@ -106,7 +106,7 @@ async function writeFolder(
       rows += batch.length;
       progress.update(rows, rows);
       if (!isOver && !context.signal.aborted) continue;
-      throw new Error(`Interrupted: "${folder.path}" is not complete`);
+      throw new Error(`Interrupted: "${folder.path}" is incomplete`);
     }
   };
   const worker = async () => {
@@ -177,7 +177,7 @@ export async function writeRows(
       await writer.add(batch);
       rows += batch.length;
       progress.update(rows, rows);
-      if (context.signal.aborted) throw new Error(`Interrupted, ${path} is as it was`);
+      if (context.signal.aborted) throw new Error(`Interrupted; ${path} is unchanged`);
     }
     await writer.finish();
     await sink.close();

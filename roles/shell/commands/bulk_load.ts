@@ -84,11 +84,11 @@ const NAMES: readonly (readonly [name: string, action: Action, brief: string])[]
   ["clear_bulk_load", "query", "Has no effect; the result is kept until the next bulk load"],
 ];
 
-const PLACE = "the set is one word, STORE/NAME, as pegasus bulk make tells it";
-const BEHIND = "rows of the set take the place of those that are there";
-const PARTITION = "all partitions are told together";
+const PLACE = "name the dataset as STORE/NAME, as printed by pegasus bulk make";
+const BEHIND = "the dataset's rows always overwrite existing rows";
+const PARTITION = "the status always covers all partitions";
 const FORCED =
-  "a load that has begun to change the table goes to its end; load the former set again";
+  "a load cannot be cancelled once it has changed the table; load the previous dataset again";
 /** Options of the original. */
 const OTHERS: Readonly<Record<string, Command["others"]>> = {
   start_bulk_load: {
@@ -130,11 +130,13 @@ async function load(context: Context, args: Args, action: Action): Promise<void>
   const table = eitherText(args, "table", "app_name");
   const set = args.text("set") ?? "";
   if (action !== "start" && (set !== "" || args.has("replace") || args.has("wait"))) {
-    throw new UsageProblem("A set, --replace and --wait are for start");
+    throw new UsageProblem("A dataset, --replace and --wait apply only to start");
   }
   const slash = set.indexOf("/");
   if (action === "start" && (slash < 1 || slash === set.length - 1)) {
-    throw new UsageProblem("start needs the set as STORE/NAME, such as local/monday in a onebox");
+    throw new UsageProblem(
+      "start requires a dataset as STORE/NAME, such as local/monday in a onebox",
+    );
   }
   const from = {
     store: set.slice(0, Math.max(0, slash)),
@@ -170,19 +172,21 @@ function shareOf({ state, bytesAll, bytesDone, partitions, taken }: LoadStatus):
 
 function textOf(table: string, status: LoadStatus): string {
   const { state, store, folder, rows, partitions, ready, taken, detail } = status;
-  if (state === "none") return `Nothing was ever loaded into "${table}"`;
+  if (state === "none") return `Table "${table}" has had no bulk load`;
   const seconds = Math.floor(((status.endedAt || Date.now()) - status.startedAt) / 1000);
   const head = `"${table}" from ${store}/${folder}, ${counted(rows, "row")}` +
-    `${status.replace ? ", replacing all others" : ""}: ${state}, ${formatSeconds(seconds)}`;
+    `${status.replace ? ", replacing all other rows" : ""}: ${state}, ${formatSeconds(seconds)}`;
   const lines = [head];
   if (status.expired > 0) {
-    lines.push(`Warning: ${counted(status.expired, "row")} of them had expired before it began`);
+    lines.push(`Warning: ${counted(status.expired, "row")} had expired before the load started`);
   }
   if (state === "copying" || state === "paused") {
     const bytes = `${formatBytes(status.bytesDone)} of ${formatBytes(status.bytesAll)}`;
     lines.push(`${bytes} on all servers; ${ready} of ${partitions} partitions are ready`);
-  } else if (state === "ingesting") lines.push(`${taken} of ${partitions} partitions have it`);
-  if (detail !== "") lines.push(isRunning(status) ? `Waits for ${detail}` : detail);
+  } else if (state === "ingesting") {
+    lines.push(`${taken} of ${partitions} partitions have ingested it`);
+  }
+  if (detail !== "") lines.push(isRunning(status) ? `Waiting for ${detail}` : detail);
   return lines.join("\n");
 }
 

@@ -74,13 +74,15 @@ const changes: Command = {
       args.bytes("hash_key"),
     ];
     if (prefix !== undefined && hashKey !== undefined) {
-      throw new UsageProblem("--prefix and --hash_key exclude each other");
+      throw new UsageProblem("--prefix and --hash_key are mutually exclusive");
     }
     const name = args.text("name");
     if (args.has("forget")) {
-      if (name === undefined) throw new UsageProblem("--forget needs the --name of a subscription");
+      if (name === undefined) {
+        throw new UsageProblem("--forget requires the --name of a subscription");
+      }
       await context.table.changes({ name }).forget();
-      return context.answer(null, `OK, the log is not kept for "${name}" any more`);
+      return context.answer(null, `OK, the log is no longer retained for "${name}"`);
     }
     const max = boundedInt(args, "max_count", 0, 1e15) ?? Infinity;
     const feed = context.table.changes({
@@ -98,13 +100,13 @@ const changes: Command = {
         position = change.position;
         if (context.signal.aborted || writer.count >= max) break;
         if (change.kind === "progress") continue;
-        if (change.kind === "ready") context.note("These were all rows; what changes follows");
+        if (change.kind === "ready") context.note("The initial scan is complete; changes follow");
         else await writer.item(...shown(context, change));
         if (writer.count >= max) break;
       }
     } finally {
       const again = againText(context, { name, prefix, hashKey }, position);
-      await writer.end(`${counted(writer.count, "change")}; to go on: ${again}`);
+      await writer.end(`${counted(writer.count, "change")}; to resume: ${again}`);
     }
   },
 };

@@ -107,7 +107,7 @@ function mutationsOf(given: readonly Word[], ttl: { ttl?: number }): Mutate[] {
 }
 
 const HOW =
-  'a change on each line, "set SORT_KEY VALUE [TTL]" or "del SORT_KEY"; then "ok", or "abort"';
+  'one change per line, "set SORT_KEY VALUE [TTL]" or "del SORT_KEY"; then "ok" or "abort"';
 
 /** Typed changes; wrong lines are told and can be typed again. @throws {Error} After abort */
 async function askMutations(context: Context): Promise<Mutate[]> {
@@ -116,17 +116,17 @@ async function askMutations(context: Context): Promise<Mutate[]> {
   for (;;) {
     const line = await context.unlessInterrupted(context.ask("change> "));
     if (line === undefined) {
-      throw new UsageProblem("<mutations> is missing, and there is no terminal to ask at");
+      throw new UsageProblem("<mutations> is missing, and there is no terminal to prompt for them");
     }
     try {
       const [words = [], ...others] = parseLine(line);
       const [first, ...rest] = words;
       if (first === undefined) continue;
-      if (others.length > 0) throw new UsageProblem("One change on each line");
+      if (others.length > 0) throw new UsageProblem("Enter one change per line");
       if (first.text === "abort") throw new Error("Nothing was done");
       if (first.text !== "ok") mutations.push(...lineMutation(first, rest));
       else if (mutations.length > 0) return mutations;
-      else context.note("There is no change yet");
+      else context.note("No change has been entered yet");
     } catch (error) {
       if (!(error instanceof UsageProblem || error instanceof SyntaxProblem)) throw error;
       context.note(`${error.message}; say ${HOW}`);

@@ -155,13 +155,13 @@ const propose: Command = {
   ],
   confirm(args) {
     if (!args.has("empty")) return undefined;
-    return `Give all rows of partition ${eitherText(args, "partition", "gpid")} up for good?`;
+    return `Permanently discard all rows of partition ${eitherText(args, "partition", "gpid")}?`;
   },
   async run(context, args) {
     const gpid = eitherText(args, "partition", "gpid");
     const partition = parsePartition(gpid);
     if (partition === undefined) {
-      throw new UsageProblem(`"${gpid}" is no partition, expected e.g. 1.3`);
+      throw new UsageProblem(`"${gpid}" is not a partition ID, expected e.g. 1.3`);
     }
     await context.admin.propose(partition, eitherText(args, "change", "type") as ConfigChange, {
       node: eitherText(args, "server", "node"),

@@ -26,9 +26,9 @@ export async function namedDup(
   const found = dups.filter(({ cluster }) => cluster === named);
   if (found.length === 1) return [table, found[0]!.dup];
   const there = dups.map(({ dup, cluster }) => `${dup} to ${cluster}`).join(", ");
-  const all = there === "" ? "it lives in this cluster only" : `it has ${there}`;
+  const all = there === "" ? "it is not duplicated" : `it has ${there}`;
   throw new UsageProblem(
-    `Table "${table}" has no duplication that "${named}" names: ${all}`,
+    `Table "${table}" has no duplication that matches "${named}": ${all}`,
   );
 }
 
@@ -65,7 +65,7 @@ export const COMPARE_DUP: Command = {
   ],
   run: async (context, args) => {
     const [repair, dropUnseen] = [args.has("repair"), args.has("drop_unseen")];
-    if (dropUnseen && !repair) throw new UsageProblem("--drop_unseen needs --repair");
+    if (dropUnseen && !repair) throw new UsageProblem("--drop_unseen requires --repair");
     const [table, dup] = await namedDup(context, args);
     await compare(context, table, dup, { repair, dropUnseen });
   },
@@ -93,7 +93,7 @@ async function compare(
   const writer = context.openRows();
   for (const { hashKey, sortKey, there, isUnseen, isMended } of differing) {
     const keys = { hash_key: jsonBytes(hashKey), sort_key: jsonBytes(sortKey) };
-    const unseen = isUnseen ? ", newer, and never was here" : "";
+    const unseen = isUnseen ? ", newer, and never seen by this cluster" : "";
     const state = `${IN_WORDS[there]}${unseen}${isMended ? ", mended" : ""}`;
     const text = `${context.show(hashKey)} : ${context.show(sortKey)}  ${state}`;
     await writer.item({ ...keys, there, unseen: isUnseen, mended: isMended }, text);

@@ -26,7 +26,7 @@ import {
   WALK_FLAGS,
 } from "./scan_flags.ts";
 
-const GEO = "both tables of geo data are copied like any other, one after the other";
+const GEO = "copy the two geo tables like any other table, one after the other";
 
 const copyData: Command = {
   name: "copy_data",
@@ -94,7 +94,10 @@ const copyData: Command = {
   needsTable: true,
   async run(context, args) {
     if (args.has("use_multi_set") && args.has("no_overwrite")) {
-      throw new UsageProblem("--use_multi_set looks at no rows: it cannot go with --no_overwrite");
+      throw new UsageProblem(
+        "--use_multi_set does not check for existing rows, so it cannot be combined with " +
+          "--no_overwrite",
+      );
     }
     const name = args.text("target") ?? args.text("target_app") ?? context.tableName;
     const cluster = args.text("target_cluster");
@@ -124,7 +127,7 @@ async function inCluster<T>(context: Context, cluster: string, answer: Promise<T
     const error = context.connections.explain(refusal);
     if (!(error instanceof StoreError)) throw error;
     const hint = error.code === Err.APP_NOT_EXIST
-      ? `; make it there first: cc ${cluster}; create NAME`
+      ? `; create it there first: cc ${cluster}; create NAME`
       : "";
     const detail = `In cluster "${cluster}": ${error.detail}${hint}`;
     throw new StoreError(error.code, detail, { cause: error });
@@ -132,7 +135,7 @@ async function inCluster<T>(context: Context, cluster: string, answer: Promise<T
 }
 
 function sameTable(name: string): UsageProblem {
-  return new UsageProblem(`Table "${name}" cannot be copied to itself: name another one`);
+  return new UsageProblem(`Table "${name}" cannot be copied to itself: choose another target`);
 }
 
 /** Whether a table of a cluster is the current one: a cluster has many addresses, but only one store. */
@@ -151,7 +154,9 @@ async function warnOfOpening(context: Context, there: Cluster, target: string): 
   };
   const { cluster, tableName } = context;
   if (!await isClosed(cluster, tableName) || await isClosed(there, target)) return;
-  context.warn(`Every user may read table "${target}", and "${tableName}" is closed`);
+  context.warn(
+    `Every user can read table "${target}", although access to "${tableName}" is restricted`,
+  );
 }
 
 async function copyRows(
@@ -245,7 +250,7 @@ const clearData: Command = {
       context.isNegative = true;
       return context.answer(
         { removed: 0, rows },
-        `${counted(rows, "row")} would be removed: add -f to do it`,
+        `${counted(rows, "row")} would be removed: add -f to remove them`,
       );
     }
     const options = { noValue: !filtersValues(args) };
@@ -329,7 +334,7 @@ async function forRows(
   } catch (error) {
     if (how.done !== undefined && rows > 0 && !context.signal.aborted) {
       progress.clear();
-      context.warn(`It failed after at least ${counted(rows, "row")} had been ${how.done}`);
+      context.warn(`Failed after at least ${counted(rows, "row")} had been ${how.done}`);
     }
     throw error;
   } finally {

@@ -151,19 +151,23 @@ async function estimateOf(
   const gpid = formatPartition(partition);
   const member = primary || secondaries[0];
   if (member === undefined) {
-    throw new StoreError(Err.OBJECT_NOT_FOUND, `${gpid} has no member; "ddd_diagnose" tells why`);
+    throw new StoreError(
+      Err.OBJECT_NOT_FOUND,
+      `${gpid} has no members; run "ddd_diagnose" for details`,
+    );
   }
   let output: string;
   try {
     output = await admin.remoteCommand(member, "estimate-rows", [gpid]);
   } catch (error) {
     if (!(error instanceof StoreError) || error.code !== Err.ACL_DENY) throw error;
-    const hint = "an estimate asks the servers themselves; count_data -c needs only read";
+    const hint = "an estimate requires administrator permissions; count_data -c needs only read " +
+      "permission";
     throw new StoreError(error.code, `${error.detail}; ${hint}`);
   }
   const [line] = outputLines(output);
   if (line === undefined) {
-    throw new StoreError(Err.TRY_AGAIN, `${gpid} has just left ${member}; try again`);
+    throw new StoreError(Err.TRY_AGAIN, `${gpid} has just moved off ${member}; try again`);
   }
   return JSON.parse(line);
 }

@@ -258,7 +258,10 @@ const multiGet: Command = {
     const writer = await context.openRows();
     for (const { sortKey, value } of rows) await writer.row({ hashKey, sortKey, value });
     await writer.end(
-      `${counted(rows.length, "row")}${complete ? "" : "; a limit stopped here, use scan"}`,
+      `${counted(rows.length, "row")}${
+        complete ? "" : "; stopped at a limit, use scan for the " +
+          "rest"
+      }`,
       complete,
     );
   },
@@ -291,7 +294,7 @@ const count: Command = {
   async run(context, args) {
     const rows = await context.table.sortKeyCount(args.needBytes("hash_key"));
     context.isNegative = rows < 0;
-    if (rows < 0) context.answer(null, "It takes the server too long to count them");
+    if (rows < 0) context.answer(null, "Counting the rows exceeded the server's time limit");
     else context.answer(rows, String(rows));
   },
 };

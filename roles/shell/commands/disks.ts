@@ -183,7 +183,7 @@ const diskMigrate: Command = {
     const gpid = eitherText(args, "partition", "gpid");
     const partition = parsePartition(gpid);
     if (partition === undefined) {
-      throw new UsageProblem(`"${gpid}" is no partition, expected e.g. 1.3`);
+      throw new UsageProblem(`"${gpid}" is not a partition ID, expected e.g. 1.3`);
     }
     const [node, to] = [eitherText(args, "server", "node"), eitherText(args, "disk", "to")];
     const from = args.text("from");
@@ -198,7 +198,7 @@ const diskMigrate: Command = {
     const name = formatPartition(partition);
     const text = hasMoved
       ? `OK, ${name} is on ${to}`
-      : `${name} has not come back on ${to} yet; see disk_replica and the server's log`;
+      : `${name} has not reappeared on ${to} yet; see disk_replica and the server's log`;
     context.answer({ partition: name, node, disk: to, moved: hasMoved }, text);
   },
 };
@@ -224,7 +224,7 @@ async function migrate(
     const isBack = replica?.status === before?.status || replica?.status === "secondary";
     if (replica?.disk === to && isBack) return true;
     const text = replica === undefined
-      ? `${name}: on its way`
+      ? `${name}: moving`
       : `${name}: ${replica.status} on ${replica.disk}`;
     if (text !== shown) {
       context.note(text);
@@ -340,8 +340,8 @@ const addDisk: Command = {
       context.note(`${tag} shares its disk with another data directory: is its own disk mounted?`);
     }
     const names = disks.map(({ tag, path }) => `${tag} (${path})`).join(", ");
-    const text = `OK, ${node} uses ${names}\nFor its next start, in the settings: data-dir = ` +
-      JSON.stringify(setting);
+    const text = `OK, ${node} uses ${names}\nTo keep it after a restart, add to the settings: ` +
+      `data-dir = ${JSON.stringify(setting)}`;
     context.answer({
       node,
       disks: disks.map((disk) => ({ ...disk })),

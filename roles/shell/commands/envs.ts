@@ -29,7 +29,8 @@ async function confirmClearing(context: Context, prefix: string): Promise<string
   const isMeant = (key: string) => key.startsWith(`${prefix}.`);
   const left = new Map([...envs].filter(([key]) => !isMeant(key)));
   if (!tableRights(envs).restricted || tableRights(left).restricted) return undefined;
-  return `Every user may then read and write table "${context.tableName}": remove its rights?`;
+  return `Every user will be able to read and write table "${context.tableName}". Remove its ` +
+    "permissions?";
 }
 
 /** Makes a change, and says what of it does not show by itself: an open table, rules that wait for a compaction. */
@@ -42,11 +43,11 @@ export async function changeEnvs(
   const envs = await context.admin.updateEnvs(context.tableName, action);
   await answerEnvs(context, envs);
   if (before !== undefined && tableRights(before).restricted && !tableRights(envs).restricted) {
-    context.warn(`Every user may read and write table "${context.tableName}" from now on`);
+    context.warn(`Every user can now read and write table "${context.tableName}"`);
   }
   if ("set" in action && ROW_RULES in action.set) {
     context.note(
-      `Rules for rows run when the table is compacted: manual_compact ${context.tableName}`,
+      `Compaction rules run when the table is compacted: manual_compact ${context.tableName}`,
     );
   } else {
     // A row that is written at once has no end yet by a new default_ttl.
@@ -107,7 +108,7 @@ const delAppEnvs: Command = {
 };
 
 function clearingAll(context: Context): string {
-  return `Remove all variables of table "${context.tableName}" but its rights?`;
+  return `Remove all variables of table "${context.tableName}" except its permissions?`;
 }
 
 const clearAppEnvs: Command = {
@@ -182,7 +183,9 @@ const tableEnv: Command = {
     const take = (name: string) => words.forEach((word) => given.add(name, word));
     const action = args.needText("action");
     if (words.length === 0 && (action === "set" || action === "delete")) {
-      throw new UsageProblem(`Say "table_env ${action} KEY${action === "set" ? " VALUE" : ""}"`);
+      throw new UsageProblem(
+        `Expected "table_env ${action} KEY${action === "set" ? " VALUE" : ""}"`,
+      );
     }
     switch (action) {
       case "set":

@@ -30,7 +30,7 @@ const hotspots: Command = {
     const head = ["app_name", "gpid", "kind", "rate", "score", "looks", "primary"];
     context.answerTable(head, found.map((row) => head.map((name) => row[name] ?? null)));
     context.note(
-      found.length === 0 ? "No partition stands out" : `${counted(found.length, "hot partition")}`,
+      found.length === 0 ? "No hot partitions" : `${counted(found.length, "hot partition")}`,
     );
   },
 };
@@ -133,7 +133,7 @@ async function watch(context: Context, query: () => Promise<State>): Promise<Sta
     for (;;) {
       const state = await query();
       if (state.state !== "coarse" && state.state !== "fine") return state;
-      if (context.signal.aborted) throw new Error("Interrupted; the search was stopped");
+      if (context.signal.aborted) throw new Error("Interrupted; the detection was stopped");
       progress.update(state.captured, state.captured);
       await new Promise((resolve) => setTimeout(resolve, POLL_MS));
     }
@@ -150,12 +150,12 @@ function answerState(context: Context, { state, captured, hashKey, share }: Stat
     ...(hashKey === undefined ? {} : { hash_key: jsonBytes(hashKey), share }),
   };
   const texts = {
-    stopped: "No search",
-    coarse: `Searching, first step: ${counted(captured, "row")} seen`,
-    fine: `Searching, second step: ${counted(captured, "row")} seen`,
+    stopped: "No detection is running",
+    coarse: `Detecting, coarse phase: ${counted(captured, "row")} seen`,
+    fine: `Detecting, fine phase: ${counted(captured, "row")} seen`,
     finished: hashKey === undefined
       ? ""
-      : `${context.show(hashKey)}: ${Math.round(share * 100)} % of the rows asked for`,
+      : `${context.show(hashKey)}: ${Math.round(share * 100)} % of the requested rows`,
     failed: "There is no hot key, or too few requests",
   };
   context.answer(value, texts[state]);

@@ -417,7 +417,7 @@ function report(context: Context, state: ImportState, seconds: number): void {
   context.isNegative = failed > 0 || unread !== "" || context.signal.aborted;
   const rate = seconds > 0 ? Math.round(rows / seconds) : rows;
   const rest = (failed > 0 ? `, ${counted(failed, unit)} failed` : "") +
-    (ended > 0 ? `, ${ended} had reached their end` : "");
+    (ended > 0 ? `, ${ended} had expired` : "");
   const from = state.lastLine + 1;
   const where = state.file === "" ? "" : ` of "${state.file}"`;
   const ending = context.signal.aborted
@@ -425,7 +425,7 @@ function report(context: Context, state: ImportState, seconds: number): void {
     : unread !== ""
     ? `, the rest${where} cannot be read: ${unread}`
     : state.hasGivenUp
-    ? `, ended early: nothing is known to be stored from ${unit} ${from}${where} on`
+    ? `, stopped early: rows from ${unit} ${from}${where} onward may not have been stored`
     : "";
   const value = {
     rows,

@@ -63,8 +63,9 @@ const localRestore: Command = {
     context.isNegative = outcomes.some(({ isUnusable }) => isUnusable);
     context.note(
       outcomes.length === 0
-        ? "Nothing was moved aside"
-        : `${counted(restored, "replica")} in use again, ${outcomes.length - restored} left aside`,
+        ? "There are no quarantined replicas"
+        : `${counted(restored, "replica")} restored, ${outcomes.length - restored} still ` +
+          "quarantined",
     );
   },
 };

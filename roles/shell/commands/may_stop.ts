@@ -39,8 +39,8 @@ class Absence {
   get text(): string {
     const { length } = this.stopped;
     return length === 0
-      ? "It can be stopped safely: the others go on serving every partition"
-      : `Do not stop it: ${counted(length, "partition")} would take no more writes`;
+      ? "It can be stopped safely: the other servers can serve every partition"
+      : `Do not stop it: ${counted(length, "partition")} would become unwritable`;
   }
 }
 
@@ -67,13 +67,13 @@ export async function absenceOf(
 
 /** Why a drain is not over, as far as the balancer says. */
 async function waitOf(admin: Admin, { replicas, primaries }: NodeInfo): Promise<string> {
-  if (replicas === 0) return "It is drained: nothing is left on it";
+  if (replicas === 0) return "It is drained: it has no replicas left";
   const { moving, waitsFor } = await admin.balance("status");
   const why = waitsFor !== ""
     ? `waits: ${waitsFor}`
     : moving > 0
-    ? `${counted(moving, "move")} on the way`
-    : "nothing moves now; drain tells why";
+    ? `${counted(moving, "move")} in progress`
+    : "nothing is moving now; run drain for the reason";
   return `It is being drained: ${
     counted(replicas, "replica")
   } left, ${primaries} of them primaries; ${why}`;
@@ -82,23 +82,23 @@ async function waitOf(admin: Admin, { replicas, primaries }: NodeInfo): Promise<
 function answerOf(node: string, { stopped, held }: Pick<Absence, "stopped" | "held">): string {
   if (stopped.length === 0) {
     const why = held.length === 0
-      ? "no partition has a copy there"
-      : `the others go on serving its ${counted(held.length, "partition")}`;
+      ? "it has no replicas"
+      : `the other servers can serve its ${counted(held.length, "partition")}`;
     return `Yes, ${node} can be stopped now: ${why}`;
   }
   const last = stopped.filter(({ others }) => others === 0).length;
   const reads = last === 0
     ? ""
-    : `, and ${last} of them no reads, as no other living server has a copy`;
+    : `, and ${last} of them unreadable, because no other live server has a replica`;
   const count = counted(stopped.length, "partition");
-  return `No, do not stop ${node}: ${count} would take no more writes${reads}`;
+  return `No, do not stop ${node}: ${count} would become unwritable${reads}`;
 }
 
 /** What a server that is away is missed for. */
 function lackOf(stopped: readonly HeldPartition[]): string {
   return stopped.length === 0
-    ? "Every partition is served without it"
-    : `Without it ${counted(stopped.length, "partition")} cannot be written: start it again`;
+    ? "Every partition is available without it"
+    : `Without it, ${counted(stopped.length, "partition")} cannot be written: restart it`;
 }
 
 const mayStop: Command = {
@@ -139,7 +139,7 @@ const mayStop: Command = {
     const isDraining = found.stats?.draining === true;
     const texts = found.alive
       ? [answerOf(node, { stopped, held })]
-      : [`${node} does not answer: it is stopped already, or cut off`, lackOf(stopped)];
+      : [`${node} is not responding: it is already stopped, or unreachable`, lackOf(stopped)];
     if (stopped.length > 0) {
       texts.push(`Tables: ${listNames(new Set(stopped.map(({ table }) => table)))}`);
     }

@@ -137,7 +137,7 @@ const sstDump: Command = {
   async run(context, args) {
     const { describeOffline } = await import("../../offline/offline.ts");
     const { stats, tables, bytes } = await describeOffline(args.needText("dir"));
-    const text = [`${formatBytes(bytes)} in all`, stats.trimEnd(), tables.trimEnd()].join("\n\n");
+    const text = [`${formatBytes(bytes)} in total`, stats.trimEnd(), tables.trimEnd()].join("\n\n");
     context.answer({ bytes, stats, tables }, text);
   },
 };
@@ -282,7 +282,7 @@ const hexToKey: Command = {
   flags: [],
   run(context, args) {
     const key = decodeKey(hexOf(args.needText("hex")));
-    if (key === undefined) throw new UsageProblem("This is no key of a row");
+    if (key === undefined) throw new UsageProblem("This is not a row key");
     context.answerPairs([
       ["hash_key", context.json ? jsonBytes(key.hashKey) : context.show(key.hashKey)],
       ["sort_key", context.json ? jsonBytes(key.sortKey) : context.show(key.sortKey)],
@@ -304,7 +304,7 @@ const hexToValue: Command = {
   flags: [],
   run(context, args) {
     const stored = hexOf(args.needText("hex"));
-    if (decodeValue(stored, 1) === undefined) throw new UsageProblem("This is no stored value");
+    if (decodeValue(stored, 1) === undefined) throw new UsageProblem("This is not a stored value");
     const { value, text } = storedValue(context, stored);
     context.answer(value, text);
   },

@@ -46,7 +46,7 @@ function readMark(text: string): Mark {
   } catch {
     // Said below.
   }
-  throw new UsageProblem("--after is no mark of an earlier page");
+  throw new UsageProblem("--after is not a cursor from an earlier page");
 }
 
 /** A row with the mark that it leaves as the last one of a page. */
@@ -67,7 +67,7 @@ async function* hashKeyRows(
   { batchSize }: Choice,
 ): AsyncGenerator<MarkedRow> {
   if (mark !== undefined && mark.count !== 0) {
-    throw new UsageProblem("--after is a mark of a whole table, not of a hash key");
+    throw new UsageProblem("--after is a cursor for a whole table, not for a hash key");
   }
   const start = mark?.sortKey ?? args.bytes("start") ?? EMPTY;
   const stop = args.bytes("stop") ?? EMPTY;
@@ -90,7 +90,7 @@ async function* tableRows(
 ): AsyncGenerator<MarkedRow> {
   const count = mark?.count ?? partitionCount;
   if (count === 0 || partitionCount % count !== 0) {
-    throw new UsageProblem("--after is a mark of another table, or of one hash key");
+    throw new UsageProblem("--after is a cursor for another table, or for a single hash key");
   }
   for (let index = mark?.index ?? 0; index < count; index++) {
     const after = index === mark?.index ? { after: mark } : {};
@@ -188,7 +188,7 @@ const rows: Command = {
     const shown = rows.map((row) => describe(context, row));
     const value = { rows: shown.map(([json]) => json), next: next && writeMark(next) };
     context.answer(value, shown.map(([, line]) => line).join("\n"));
-    const more = value.next === null ? "" : `; the next page: --after ${value.next}`;
+    const more = value.next === null ? "" : `; next page: --after ${value.next}`;
     context.note(`${counted(rows.length, "row")}${more}`);
   },
 };

@@ -97,7 +97,9 @@ function inOneWord(action: Action): Command {
 async function split(context: Context, args: Args, action: Action): Promise<void> {
   const count = args.int("partition_count") ?? 0;
   const parent = args.int("parent");
-  if (action !== "start" && args.has("wait")) throw new UsageProblem("--wait is for start");
+  if (action !== "start" && args.has("wait")) {
+    throw new UsageProblem("--wait applies only to start");
+  }
   const { admin } = context;
   const table = eitherText(args, "table", "table_name");
   // -1 means all there.
@@ -133,26 +135,23 @@ function textOf(table: string, state: SplitState): string {
   if (splitTo === 0) {
     const rest = uncleaned === 0
       ? ""
-      : `; ${counted(uncleaned, "replica")} still ${
-        uncleaned === 1 ? "has" : "have"
-      } rows of the other half, which go in the background`;
-    return `"${table}" has ${partitionCount} partitions; none is being split${rest}`;
+      : `; ${counted(uncleaned, "replica")} still ${uncleaned === 1 ? "has" : "have"} rows of ` +
+        "the other half, which are deleted in the background";
+    return `"${table}" has ${partitionCount} partitions; no split is in progress${rest}`;
   }
   const head = `"${table}" from ${partitionCount} to ${splitTo} partitions: ${done} of ` +
     `${partitionCount} are split${paused ? ", paused" : ""}`;
   if (next === "") return head;
   const lines = [
     head,
-    `${next} waits for ${waitsFor}, since ${formatSeconds(Math.floor(waitsMs / 1000))}`,
+    `${next} is waiting for ${waitsFor} (${formatSeconds(Math.floor(waitsMs / 1000))} so far)`,
   ];
   const behind = partitionCount - done - 1;
   if (behind > 0) {
     const later = held.filter((index) => index > done);
     const stops = later.length === 0 ? "" : `; paused: ${later.join(", ")}`;
     lines.push(
-      `${counted(behind, "partition")} behind it wait${
-        behind === 1 ? "s" : ""
-      } for ${next}${stops}`,
+      `${counted(behind, "partition")} after it wait${behind === 1 ? "s" : ""} for ${next}${stops}`,
     );
   }
   return lines.join("\n");

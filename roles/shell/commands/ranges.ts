@@ -67,7 +67,7 @@ function timeFilter(args: Args): {
     return { asks: { returnExpireTs: true }, passes: ({ expireTs }) => isSoon(expireTs) };
   }
   if (left !== undefined || args.has("detailed")) {
-    throw new UsageProblem("--older_than stands without --ends_within and --detailed");
+    throw new UsageProblem("--older_than cannot be combined with --ends_within or --detailed");
   }
   return {
     asks: { returnWriteTs: true },
@@ -165,7 +165,7 @@ const multiGetRange: Command = {
       await writer.row({ hashKey, sortKey, value: noValue ? undefined : value });
     }
     await writer.end(
-      `${counted(rows.length, "row")}${complete ? "" : "; a limit stopped here"}`,
+      `${counted(rows.length, "row")}${complete ? "" : "; stopped at a limit"}`,
       complete,
     );
   },
@@ -186,7 +186,7 @@ const multiGetSortKeys: Command = {
     const writer = context.openRows();
     for (const sortKey of sortKeys) await writer.row({ hashKey, sortKey });
     await writer.end(
-      `${counted(sortKeys.length, "sort key")}${complete ? "" : "; a limit stopped here"}`,
+      `${counted(sortKeys.length, "sort key")}${complete ? "" : "; stopped at a limit"}`,
       complete,
     );
   },

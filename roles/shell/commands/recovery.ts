@@ -20,7 +20,7 @@ function namedNodes(list: string | undefined, file: string | undefined): string[
   const nodes = text.split(/[\s,]+/).filter((word) => word !== "");
   const wrong = nodes.find((node) => !/^\S+:\d+$/.test(node));
   if (wrong === undefined) return nodes;
-  throw new UsageProblem(`"${wrong}" is no server: expected host:port`);
+  throw new UsageProblem(`"${wrong}" is not a server address: expected host:port`);
 }
 
 function readList(file: string): string {
@@ -77,7 +77,7 @@ const recover: Command = {
   ],
   confirm(args) {
     if (args.has("status")) return undefined;
-    return "The tables are rebuilt from the replica servers that answer now. Go on?";
+    return "The tables will be rebuilt from the replica servers that respond now. Continue?";
   },
   async run(context, args) {
     const seconds = boundedInt(args, "wait_seconds", 1, 1e6);
@@ -109,7 +109,7 @@ async function endOrState(
   const ended = await Promise.race([end, isOver]).finally(() => clearTimeout(timer));
   if (ended !== undefined) return ended;
   end.catch(() => {});
-  context.note("It goes on; recover --status tells how");
+  context.note("The recovery continues; recover --status shows its progress");
   return await context.admin.recoveryState();
 }
 
@@ -146,7 +146,8 @@ const dddDiagnose: Command = {
   ],
   confirm(args) {
     if (!args.has("assign") || args.has("skip_prompt")) return undefined;
-    return "Give lost partitions to the server that has most of them? What that server lacks is lost.";
+    return "Each lost partition will be assigned to the server with its newest replica. Writes " +
+      "that this replica lacks will be lost. Continue?";
   },
   async run(context, args) {
     if (args.has("diagnose") && args.has("assign")) {
@@ -219,15 +220,15 @@ function lostText(
   const name = `${formatPartition(config.partition)} of "${table}", ballot ${config.ballot}`;
   const drops = config.lastDrops.join(", ");
   const count = locked.get(formatPartition(config.partition)) ?? 0;
-  const loss = lost > 0 ? `loses ${lost} decrees` : "loses nothing that is known";
+  const loss = lost > 0 ? `loses ${lost} decrees` : "loses no known writes";
   return [
     `${name}: ${reason}`,
-    `  lost last: ${drops}; committed at least ${config.committedHint}`,
+    `  last members: ${drops}; committed at least ${config.committedHint}`,
     ...lines,
     ...(count === 0 ? [] : [
       `  transactions: ${count} hash keys of other partitions are locked until it has a primary`,
     ]),
-    choice === "" ? "  no living server has data" : `  least loss: ${choice}, ${loss}`,
+    choice === "" ? "  no live server has data" : `  least loss: ${choice}, ${loss}`,
   ].join("\n");
 }
 
@@ -281,10 +282,10 @@ const blackList: Command = {
     const action = (args.text("action") ?? "show") as "show" | "add" | "remove";
     const node = args.text("node") ?? "";
     if ((action === "show") !== (node === "")) {
-      throw new UsageProblem("Say black_list, black_list add NODE or black_list remove NODE");
+      throw new UsageProblem("Expected black_list, black_list add NODE or black_list remove NODE");
     }
     const nodes = await context.admin.blackList(action, node);
-    context.answer(nodes, nodes.length === 0 ? "No server is listed" : nodes.join("\n"));
+    context.answer(nodes, nodes.length === 0 ? "The blacklist is empty" : nodes.join("\n"));
   },
 };
 

@@ -16,7 +16,8 @@ import { UsageProblem } from "../words.ts";
 const POLL_MS = 300;
 
 const PARTIAL_TRANSACTIONS =
-  "Warning: transactions over several partitions that were in progress at that time may be restored only in part.";
+  "Warning: multi-partition transactions that were in progress at that time may be restored only " +
+  "partially.";
 
 const TABLE: Flag = {
   name: "old_app_name",
@@ -161,7 +162,9 @@ const restoreApp: Command = {
   ],
   async run(context, args) {
     if (args.text("restore_path")) {
-      throw new UsageProblem("--restore_path: make a store with that url in the servers' file");
+      throw new UsageProblem(
+        "--restore_path: define a repository with that url in the servers' backup-stores file",
+      );
     }
     const options: RestoreOptions = {
       ...await which(context, args),
@@ -207,7 +210,7 @@ async function dryRun(context: Context, options: RestoreOptions): Promise<void> 
     ? `Backup ${info.backup}, as of ${timeOf(info.at)}, has all ${
       counted(info.parts, "partition")
     } of ${listNames(info.tables)}: ${formatBytes(info.bytesAll / 2)}. Nothing was changed`
-    : `It would fail: ${info.detail}`;
+    : `The restore would fail: ${info.detail}`;
   context.isNegative = info.state !== "done";
   context.answer(info as unknown as Json, text);
 }
@@ -221,13 +224,16 @@ async function waitFor(context: Context, begun: RestoreInfo): Promise<RestoreInf
       await new Promise((resolve) => setTimeout(resolve, POLL_MS));
       if (context.signal.aborted) {
         context.note(
-          `It goes on: query_restore_status ${begun.restore}, cancel_restore ${begun.restore}`,
+          `The restore continues: see query_restore_status ${begun.restore}, or cancel_restore ` +
+            `${begun.restore}`,
         );
         return info;
       }
       const status = await context.look(() => context.admin.restores.status(begun.restore));
       if (status === undefined) {
-        throw new Error("Another meta server leads, and knows nothing of it");
+        throw new Error(
+          "The meta leader has changed, and the new leader has no record of this operation",
+        );
       }
       info = status.info;
       progress.update(info.bytesDone, info.rows);
@@ -260,18 +266,18 @@ function textOf(info: RestoreInfo): string {
       }; ${detail}`;
     }
     case "done": {
-      const cut = info.cut === "all" ? "" : ", by the clock of each partition";
+      const cut = info.cut === "all" ? "" : ", by each partition's own clock";
       const partial = info.partialTransactions ? `\n  ${PARTIAL_TRANSACTIONS}` : "";
       const former = info.former === ""
         ? ""
-        : `; the table that had the name is "${info.former}" now`;
+        : `; the previous table was renamed to "${info.former}"`;
       const end = info.lacksSince === 0
         ? ""
-        : "; the archive ends there, and later writes may be missing";
+        : "; the log archive ends at that time, so later writes may be missing";
       const missing = skipped.length === 0
         ? ""
         : `; MISSING: partition ${listNames(skipped)}, ${detail}`;
-      const done = work === "restore" ? `has ${counted(rows, "row")}` : "is whole";
+      const done = work === "restore" ? `has ${counted(rows, "row")}` : "is intact";
       const access = info.access === "" ? "" : `\n  Rights: ${info.access}`;
       return `${what} ${done}, ${moment}${cut}${end}${former}${missing}${partial}${access}`;
     }
@@ -287,12 +293,12 @@ function timeOf(ms: number): string {
 function needTable(args: Args): string {
   const table = args.text("old_app_name");
   if (table !== undefined) return table;
-  throw new UsageProblem("-a is missing: the table, by its name in the backup");
+  throw new UsageProblem("-a is missing: the table's name in the backup");
 }
 
 async function which(context: Context, args: Args): Promise<RestoreOptions> {
   if (args.has("exact") && args.text("time") === undefined) {
-    throw new UsageProblem("--exact needs --time");
+    throw new UsageProblem("--exact requires --time");
   }
   return {
     store: await storeOf(context, args),

@@ -23,7 +23,7 @@ const createRole: Command = {
   async run(context, args) {
     const role = args.needText("role");
     await context.admin.users.createRole(role, { admin: args.has("admin") });
-    context.answer("OK", `OK, role "${role}" exists`);
+    context.answer("OK", `OK, role "${role}" created`);
     context.note(SOON);
   },
 };

@@ -28,10 +28,10 @@ function actionOf(args: Args): Part {
   const seconds = args.int("time_value");
   if (args.text("operation_type") === "delete") {
     if (end === undefined && seconds === undefined) return { type: "COT_DELETE", params: "" };
-    throw new UsageProblem("-u and -v belong to -o update-ttl");
+    throw new UsageProblem("-u and -v apply only to -o update-ttl");
   }
   if (end === undefined || seconds === undefined) {
-    throw new UsageProblem("-o update-ttl needs -u and -v");
+    throw new UsageProblem("-o update-ttl requires -u and -v");
   }
   const params = JSON.stringify({ type: ENDS[end], value: seconds });
   return { type: "COT_UPDATE_TTL", params };
@@ -49,7 +49,7 @@ function rulesOf(args: Args): Part[] {
   const [start, stop] = [args.int("start_ttl"), args.int("stop_ttl")];
   if ((start === undefined) !== (stop === undefined)) {
     throw new UsageProblem(
-      "--start_ttl and --stop_ttl belong together; both 0 = rows without an end",
+      "--start_ttl and --stop_ttl must be given together; 0 for both selects rows without a TTL",
     );
   }
   if (start !== undefined) {
@@ -58,7 +58,7 @@ function rulesOf(args: Args): Part[] {
   }
   if (rules.length > 0) return rules;
   throw new UsageProblem(
-    "Say which rows: --hashkey_pattern, --sortkey_pattern, or a range of life",
+    "Select rows with --hashkey_pattern, --sortkey_pattern, or a TTL range",
   );
 }
 
@@ -125,7 +125,7 @@ const addCompactionOperation: Command = {
   ],
   async run(context, args) {
     if (args.text("operation_type") === undefined) {
-      throw new UsageProblem("Say what happens to the rows: -o delete or -o update-ttl");
+      throw new UsageProblem("Choose an action for the rows: -o delete or -o update-ttl");
     }
     const operation = { ...actionOf(args), rules: rulesOf(args) };
     const before = (await envsOf(context)).get(ROW_RULES) ?? '{"ops":[]}';

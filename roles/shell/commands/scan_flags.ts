@@ -143,7 +143,7 @@ function filterOf(args: Args, name: string): KeyFilter | undefined {
   const pattern = args.bytes(`${name}_filter_pattern`);
   if (pattern === undefined) {
     if (!args.has(`${name}_filter_type`)) return undefined;
-    throw new UsageProblem(`--${name}_filter_type needs --${name}_filter_pattern`);
+    throw new UsageProblem(`--${name}_filter_type requires --${name}_filter_pattern`);
   }
   return { type: (args.text(`${name}_filter_type`) ?? "anywhere") as KeyFilter["type"], pattern };
 }

@@ -58,7 +58,7 @@ const serverInfo: Command = {
 /** A silent server is a negative answer. */
 function finish(context: Context, servers: number, silent: number): void {
   context.isNegative = silent > 0;
-  context.note(`${counted(servers, "server")}, ${silent} without an answer`);
+  context.note(`${counted(servers, "server")}, ${silent} not responding`);
 }
 
 /** One value for each server: its output, or its error. */
@@ -204,7 +204,7 @@ const serverConfig: Command = {
       !["get", "set", "reset"].includes(action) || more.length > 0 ||
       (action === "set") !== (value !== undefined)
     ) {
-      throw new UsageProblem(`Say "server_config NAME", or "server_config NAME set VALUE"`);
+      throw new UsageProblem('Expected "server_config NAME" or "server_config NAME set VALUE"');
     }
     const targets = await targetsOf(context, own);
     if (name === "list") {
@@ -215,7 +215,7 @@ const serverConfig: Command = {
     const servers = found.map(({ target }) => target);
     if (action === "reset") {
       if (own.has("list")) {
-        throw new UsageProblem("reset applies to all servers of a role: leave out -l");
+        throw new UsageProblem("reset applies to all servers of a role: omit -l");
       }
       await storeSetting(context, servers, [name]);
       return answerReplies(context, await askSetting(context, servers, own, name));
@@ -242,7 +242,7 @@ async function storeSetting(
         words.length < 2 || !(error instanceof StoreError) || error.code !== Err.INVALID_ARGUMENT
       ) throw error;
       context.note(
-        `The change is not stored, and lasts until each server restarts: ${error.detail}`,
+        `The change is not stored, so it lasts only until each server restarts: ${error.detail}`,
       );
     });
   }

@@ -45,7 +45,7 @@ const use: Command = {
       context.state.tableName = name;
     }
     const chosen = context.state.tableName;
-    const text = chosen === undefined ? "No table is chosen" : `OK, using "${chosen}"`;
+    const text = chosen === undefined ? "No table is selected" : `OK, using "${chosen}"`;
     context.answer(chosen ?? null, text);
   },
 };
@@ -77,7 +77,7 @@ const cc: Command = {
     }
     const { name = "", metas } = connections;
     if (wanted !== undefined) {
-      const text = `OK, talking to ${name === "" ? metas.join(",") : name}`;
+      const text = `OK, connected to ${name === "" ? metas.join(",") : name}`;
       return context.answer({ cluster: name, meta_servers: metas.join(",") }, text);
     }
     const isCurrent = (known: { readonly metas: readonly string[] }) =>

@@ -104,7 +104,7 @@ async function ask(
   const answers = await Promise.all(shards.map(async ({ address, node }): Promise<ShardTraces> => ({
     node: node?.node ?? address,
     answer: node?.alive === false
-      ? "It is dead"
+      ? "The server is dead"
       : await context.admin.slowRequests(address, query).catch(silenceOf),
   })));
   return mergeTraces(answers, query.countMax);
@@ -154,23 +154,27 @@ function stageLines({ stages, client, user, trace, rows, node }: KeptRequest): s
     ...(client === "" ? [] : [`from ${client}`]),
     ...(user === "" ? [] : [`user ${user}`]),
     ...(rows > 1 ? [counted(rows, "row")] : []),
-    `kept by ${node}`,
+    `recorded by ${node}`,
     ...(trace === "" ? [] : [`trace ${trace}`]),
   ];
   return [...lines, `    ${about.join(", ")}`];
 }
 
 function tell(context: Context, { requests, causes, missed, silent }: ClusterTraces): void {
-  for (const [node, reason] of silent) context.warn(`${node} does not tell: ${reason}`);
+  for (const [node, reason] of silent) {
+    context.warn(`Cannot get the slow requests of ${node}: ${reason}`);
+  }
   if (requests.length === 0) {
-    const rule = '"server_config slow-request" tells from when on servers keep them';
-    return context.note(`No slow requests are known; ${rule}`);
+    const rule = '"server_config slow-request" shows the threshold';
+    return context.note(`No slow requests were recorded; ${rule}`);
   }
   context.note(counted(requests.length, "request"));
   for (const { cause, count, ms } of causes.slice(0, CAUSES_SHOWN)) {
-    context.note(`${count} waited for ${cause}: ${shownMs(ms)} in all`);
+    context.note(`${count} waited for ${cause}: ${shownMs(ms)} in total`);
   }
-  if (missed > 0) context.note(`${missed} more were too many in their second, and only counted`);
+  if (missed > 0) {
+    context.note(`${missed} more exceeded the per-second limit and were only counted`);
+  }
 }
 
 /** See the file comment. */

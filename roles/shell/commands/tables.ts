@@ -303,7 +303,10 @@ const drop: Command = {
   async run(context, args) {
     const reserveSeconds = args.int("reserve_seconds") ?? 0;
     const expiresAt = await context.admin.dropTable(args.needText("name"), { reserveSeconds });
-    context.answer({ expires_at: expiresAt }, `OK, kept until ${formatTime(expiresAt)}`);
+    context.answer(
+      { expires_at: expiresAt },
+      `OK, the data is retained until ${formatTime(expiresAt)}`,
+    );
   },
 };
 
@@ -376,9 +379,8 @@ const setReplicaCount: Command = {
   }],
   flags: [],
   confirm: (args) =>
-    `Change table "${args.needText("name")}" to ${
-      args.int("replica_count")
-    } copies of each partition?`,
+    `Change table "${args.needText("name")}" to ${args.int("replica_count")} replicas per ` +
+    "partition?",
   async run(context, args) {
     const wanted = args.int("replica_count")!;
     const previous = await context.admin.setReplicaCount(args.needText("name"), wanted);
@@ -388,8 +390,9 @@ const setReplicaCount: Command = {
 
 /** Why there is no switch. */
 const ALWAYS_IDEMPOTENT =
-  "incr, check_and_set and check_and_mutate are turned into plain puts and deletes before they are replicated, and a " +
-  "repeated request is answered from what the partition remembers: always, for every table";
+  "incr, check_and_set and check_and_mutate are converted to plain puts and deletes before they " +
+  "are replicated, and a retried request gets its original response; this applies to every " +
+  "table";
 
 function idempotent(action: "get" | "enable" | "disable", brief: string): Command {
   const name = `${action}_atomic_idempotent`;
@@ -408,7 +411,11 @@ function idempotent(action: "get" | "enable" | "disable", brief: string): Comman
         throw new StoreError(Err.OPERATION_DISABLED, `It cannot be disabled: ${ALWAYS_IDEMPOTENT}`);
       }
       const value = { app_name: table, atomic_idempotent: true };
-      context.answer(value, action === "get" ? "true" : `OK, it was already: ${ALWAYS_IDEMPOTENT}`);
+      context.answer(
+        value,
+        action === "get" ? "true" : "OK, it is always enabled: " +
+          `${ALWAYS_IDEMPOTENT}`,
+      );
     },
   };
 }

@@ -41,7 +41,7 @@ export class Ranking {
 }
 
 /** The age of rows is not known. */
-export const NO_AGE = "The servers are of an older version and do not tell when rows were written";
+export const NO_AGE = "The servers' version does not report when rows were written";
 
 /** An order: what is asked of the servers, the score of a row, and what is said of it. */
 interface Order {
@@ -75,7 +75,7 @@ const ORDERS: Readonly<Record<string, Order>> = {
   ending: {
     asks: { returnExpireTs: true },
     score: ({ expireTs = 0 }) => expireTs === 0 ? undefined : -expireTs,
-    tell: (score, now) => [`ends in ${formatSeconds(-score - now)}`, "ttl", -score - now],
+    tell: (score, now) => [`expires in ${formatSeconds(-score - now)}`, "ttl", -score - now],
   },
 };
 

@@ -27,13 +27,14 @@ function wordsOf(line: string): Word[] {
 
 function wholeNumber(word: Word, line: string): bigint {
   if (/^[+-]?\d{1,19}$/.test(word.text)) return BigInt(word.text.replace("+", ""));
-  throw new UsageProblem(`"${line}": "${word.text}" is no whole number`);
+  throw new UsageProblem(`"${line}": "${word.text}" is not a whole number`);
 }
 
 /** What one line asks for. */
 function writeOf(line: string): TransactionWrite {
   const [verb, table, hash, sort, first, second, ...rest] = wordsOf(line);
-  const wrong = () => new UsageProblem(`"${line}" is none of these:\n  ${FORMS.join("\n  ")}`);
+  const wrong = () =>
+    new UsageProblem(`"${line}" matches none of these forms:\n  ${FORMS.join("\n  ")}`);
   if (sort === undefined || rest.length > 0) throw wrong();
   const of = { table: table!.text, hashKey: hash!.bytes };
   const sortKey = sort.bytes;

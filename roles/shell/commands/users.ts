@@ -23,7 +23,7 @@ const PASSWORD_FILE: Flag = {
   },
 };
 /** Said after every change. */
-export const SOON = "Servers know it within a few seconds";
+export const SOON = "The change reaches all servers within a few seconds";
 const USER_OR_ROLE: Positional = { name: "user", type: "text", brief: "A user, or role:NAME" };
 
 /** The password of the file, or what is typed twice. */
@@ -33,11 +33,13 @@ async function passwordOf(context: Context, args: Args, user: string): Promise<s
   const ask = context.askSecret;
   if (ask === undefined) {
     throw new UsageProblem(
-      "There is no terminal to ask for the password at: add --password_file FILE",
+      "There is no terminal to prompt for the password: add --password_file FILE",
     );
   }
-  const password = await ask(`New password of ${user}: `);
-  if (await ask("The same again: ") !== password) throw new Error("The passwords differ");
+  const password = await ask(`New password for ${user}: `);
+  if (await ask("Repeat the password: ") !== password) {
+    throw new Error("The passwords do not match");
+  }
   return password;
 }
 
@@ -67,7 +69,7 @@ const createUser: Command = {
       password: await passwordOf(context, args, user),
     };
     await context.admin.users.create(user, { admin: args.has("admin"), ...password });
-    context.answer("OK", `OK, user "${user}" exists`);
+    context.answer("OK", `OK, user "${user}" created`);
     context.note(SOON);
   },
 };
@@ -168,7 +170,7 @@ function rightsOf(args: Args): RightName[] {
   const known = Object.keys(RIGHT_BY_NAME);
   const wrong = words.find((word) => !known.includes(word));
   if (wrong === undefined) return words as RightName[];
-  throw new UsageProblem(`Right "${wrong}": expected ${known.join(", ")}`);
+  throw new UsageProblem(`Unknown permission "${wrong}": expected ${known.join(", ")}`);
 }
 
 const grant: Command = {
@@ -202,7 +204,10 @@ async function tellOfCopies(context: Context, table: string): Promise<void> {
   const { tables } = await context.admin.listTables("available");
   const envs = tables.find(({ name }) => name === table)?.envs;
   if (envs === undefined || tableDups(envs).dups.size === 0) return;
-  context.note(`Its copies in other clusters keep their own rights: see query_dup ${table}`);
+  context.note(
+    "The table has separate permissions in the clusters that it is duplicated to: see query_dup " +
+      `${table}`,
+  );
 }
 
 const revoke: Command = {

@@ -18,7 +18,7 @@ export async function checkSet(
   onRows: (rows: number, all: number) => void,
 ): Promise<BulkSet> {
   if (!diskFiles.exists(`${dir}/${SET_FILE}`)) {
-    throw new Error(`"${dir}" is no set: it has no ${SET_FILE}, which is written last`);
+    throw new Error(`"${dir}" is not a dataset: it has no ${SET_FILE}, which is written last`);
   }
   const read = (name: string) => Promise.resolve(diskFiles.readFile(`${dir}/${name}`));
   const set = await readBulkSet(read);
@@ -33,7 +33,7 @@ export async function checkSet(
       if (!diskFiles.exists(`${folder}/${name}`)) fail(name, "it is missing");
       const size = Deno.statSync(`${folder}/${name}`).size;
       if (size !== bytes) fail(name, `it has ${size} bytes instead of ${bytes}`);
-      if (fileCrc32(`${folder}/${name}`) !== crc32) fail(name, "it is damaged: wrong checksum");
+      if (fileCrc32(`${folder}/${name}`) !== crc32) fail(name, "it is corrupt: wrong checksum");
     }
     const names = part.tables.map(({ name }) => name);
     const owns = (key: Uint8Array) => partitionIndexOfKey(key, set.parts.length) === index;
@@ -47,13 +47,13 @@ export async function checkSet(
       const bounds = (tables: typeof run.tables) =>
         tables.map(({ smallest, largest }) => `${smallest} ${largest}`).join();
       if (run.rows !== part.rows || bounds(run.tables) !== bounds(part.tables)) {
-        fail("part.json", "its tables have other rows");
+        fail("part.json", "its SST files have different rows");
       }
       if (
         run.rows > 0 &&
         (run.firstSequence < set.firstSequence || run.lastSequence > set.lastSequence)
       ) {
-        fail("part.json", `sequences are not those of ${SET_FILE}`);
+        fail("part.json", `sequences do not match ${SET_FILE}`);
       }
     } catch (error) {
       if (!(error instanceof RunProblem)) throw error;

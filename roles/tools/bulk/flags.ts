@@ -116,10 +116,10 @@ export function readMakeFlags(
   const listed = (value: string) => value.split(",").filter((item) => item !== "");
   const inputs = [valueOf("input"), ...flags.words].filter((input) => input !== "");
   const [output, partitions] = [valueOf("output").replace(/(.)\/+$/, "$1"), valueOf("partitions")];
-  if (inputs.length === 0) problems.push("--input is missing: a folder or files with rows");
-  if (output === "") problems.push("--output is missing: a new folder for the set");
+  if (inputs.length === 0) problems.push("--input is missing: a directory or files with rows");
+  if (output === "") problems.push("--output is missing: a new directory for the dataset");
   if (partitions === 0 && !flags.given.has("partitions")) {
-    problems.push("--partitions is missing: as many as the table has (shell: app TABLE)");
+    problems.push("--partitions is missing: the table's partition count (shell: app TABLE)");
   }
   const stores = valueOf("stores");
   let to: SetPlan["to"];

@@ -107,7 +107,7 @@ export class Intake {
     onProgress(input.size, rows % REPORT_ROWS);
     // As an export that failed leaves it. Jobs write such files, too, and then it is no matter.
     const isEmpty = rows === 0 && problems.length === 0 && input.count === 1;
-    const told = isEmpty ? [...notes, "It has no row"] : notes;
+    const told = isEmpty ? [...notes, "The file has no rows"] : notes;
     return { rows, unit, notes: told, problems, endless: ends.endless, ends: ends.list, ...bounds };
   }
 
@@ -120,7 +120,7 @@ export class Intake {
     bounds: { firstEnd: number; lastEnd: number },
   ): string {
     if (hashKey.length > HASH_KEY_BYTES_MAX) {
-      return `The hash key has ${hashKey.length} bytes, at most ${HASH_KEY_BYTES_MAX} are possible`;
+      return `The hash key has ${hashKey.length} bytes, at most ${HASH_KEY_BYTES_MAX} are allowed`;
     }
     const problem = sizeProblem(hashKey.length + sortKey.length + value.length);
     if (problem !== undefined) return problem;

@@ -36,9 +36,9 @@ export function howToLoad({ output, to, table, stores }: MadeSet): string {
     return `To load it, in the shell${what}: ${command(set)}`;
   }
   const name = path.slice(path.lastIndexOf("/") + 1);
-  return `To load it, move the folder into "${SETS_FOLDER}" of a store that the servers know ` +
-    `(of a onebox: ${ONEBOX.folder}/${SETS_FOLDER}/${name}); then, in the shell: ` +
-    `${command(`STORE/${name}`)} (of a onebox: ${ONEBOX.store}/${name})`;
+  return `To load it, move the directory into "${SETS_FOLDER}" of a repository that the servers ` +
+    `use (onebox: ${ONEBOX.folder}/${SETS_FOLDER}/${name}); then, in the shell: ` +
+    `${command(`STORE/${name}`)} (onebox: ${ONEBOX.store}/${name})`;
 }
 
 const IN_STORE = `/${SETS_FOLDER}/`;

@@ -27,7 +27,7 @@ export async function runBulk(args: readonly string[]): Promise<number> {
     console.error(error instanceof Error ? error.message : String(error));
     return 1;
   }
-  console.error(`Unknown word "${act}": expected make or check`);
+  console.error(`Unknown command "${act}": expected make or check`);
   return 2;
 }
 
@@ -56,7 +56,7 @@ async function make(args: readonly string[]): Promise<number> {
       // A user who asks twice does not want to wait; the next run removes what is left.
       if (abort.signal.aborted) Deno.exit(SIGNALS[name]);
       code = SIGNALS[name];
-      abort.abort(new Error(`Stopped: there is no "${request.plan.output}"`));
+      abort.abort(new Error(`Interrupted: "${request.plan.output}" was not created`));
     });
     return [name, handler] as const;
   });
@@ -126,11 +126,11 @@ async function check(args: readonly string[]): Promise<number> {
   }).finally(() => progress?.clear());
   const made = new Date(set.madeAt).toISOString();
   const ends = set.lastEnd === 0
-    ? "none of them ends"
-    : `${set.rows - set.endless} end, the last ${new Date(set.lastEnd * 1000).toISOString()}`;
+    ? "none of them expires"
+    : `${set.rows - set.endless} expire, the last at ${new Date(set.lastEnd * 1000).toISOString()}`;
   console.log(
-    `${dir} is whole: ${counted(set.rows, "row")} for ${counted(set.parts.length, "partition")}, ` +
-      `made ${made}; ${ends}`,
+    `${dir} is intact: ${counted(set.rows, "row")} for ` +
+      `${counted(set.parts.length, "partition")}, built ${made}; ${ends}`,
   );
   return 0;
 }

@@ -91,7 +91,7 @@ export async function makeSet(plan: SetPlan, watch: SetWatch): Promise<BulkSet> 
   } catch (error) {
     if (to !== undefined) {
       await removeFrom(to).catch((problem) => {
-        watch.note(`Remove "${output}", which is not whole: ${(problem as Error).message}`);
+        watch.note(`Remove "${output}", which is incomplete: ${(problem as Error).message}`);
       });
     }
     throw error;
@@ -116,7 +116,7 @@ function lockOf(work: string, output: string): { release(): void } {
     return diskFiles.lockDir(work);
   } catch (error) {
     if (!(error instanceof FilesError) || error.kind !== "exists") throw error;
-    throw new Error(`"${output}" is being made by another program: name another folder`);
+    throw new Error(`"${output}" is being built by another process: choose another directory`);
   }
 }
 
@@ -124,7 +124,9 @@ function lockOf(work: string, output: string): { release(): void } {
 function mustBeFree(output: string): void {
   if (!diskFiles.exists(output)) return;
   const isEmpty = Deno.statSync(output).isDirectory && diskFiles.list(output).length === 0;
-  if (!isEmpty) throw new Error(`"${output}" is there already: remove it, or name another folder`);
+  if (!isEmpty) {
+    throw new Error(`"${output}" already exists: remove it, or choose another directory`);
+  }
 }
 
 class SetMaker {
@@ -170,7 +172,7 @@ class SetMaker {
     const taken = await this.#takeFiles();
     const spilled = await Promise.all(this.#threads.map(({ program }) => program.end()));
     const rows = taken.reduce((sum, file) => sum + file.rows, 0);
-    if (rows === 0) throw new Error("There is no row in the input");
+    if (rows === 0) throw new Error("The input has no rows");
     const shares = taken.map(({ unit }, i) => ({ ...this.#shares[i]!, unit }));
     const parts = await this.#makeParts(spilled, shares, rows);
     const ends = new RowEnds();

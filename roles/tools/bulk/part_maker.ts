@@ -171,7 +171,7 @@ async function chosen(
   const places = [a, b].map(({ file, row }) => placeOf(shares[file]!, row));
   const [first, second] = (await Promise.all(places)).sort();
   const why = duplicates === "refuse"
-    ? "--duplicates newest keeps the one with the largest version, a column of that name"
+    ? '--duplicates newest keeps the row with the largest value in the "version" column'
     : `both have version ${a.version}`;
   throw new Error(`${first} and ${second} have the same key (${hash}, ${sort}): ${why}`);
 }

@@ -44,7 +44,8 @@ function storeFolder(path: string, file: string): StoreFolder {
   const [store = "", top = "", ...rest] = path.replace(/\/+$/, "").split("/");
   if (top === "") {
     throw new Error(
-      `"${path}" names no folder of a store: expected STORE/FOLDER, or ./${path} for files here`,
+      `"${path}" is not a directory in a repository: expected STORE/FOLDER, or ./${path} for ` +
+        "local files",
     );
   }
   checkName([top, ...rest].join("/"));
@@ -58,7 +59,8 @@ export function setFolder(path: string, file: string): StoreFolder {
   const name = path.slice(path.lastIndexOf("/") + 1);
   const wanted = `${folder.store}/${SETS_FOLDER}/${name === SETS_FOLDER ? "NAME" : name}`;
   throw new Error(
-    `"${path}" cannot be loaded from: sets stand in the folder "${SETS_FOLDER}" of a store, as "${wanted}"`,
+    `Cannot load from "${path}": datasets must be in a repository's directory "${SETS_FOLDER}", ` +
+      `such as "${wanted}"`,
   );
 }
 
@@ -173,7 +175,9 @@ export function openSource(
       const bytes = Math.min(length, size - offset);
       const store = await openFolder(from, "read");
       const piece = await store.get(nameIn(from, path), { offset, length: bytes });
-      if (piece.length < bytes) throw new Error(`"${path}" is cut off: another program changed it`);
+      if (piece.length < bytes) {
+        throw new Error(`"${path}" is truncated: another program changed it`);
+      }
       return piece;
     };
     return { read, [Symbol.dispose]() {} };
@@ -193,10 +197,8 @@ export async function mustBeFreeIn(folder: StoreFolder): Promise<void> {
   for await (const { name } of store.list(`${folder.rest}/`)) {
     const { store: of, top, rest } = folder;
     throw new Error(
-      `"${of}/${top}/${rest}" is there already, with "${
-        name.slice(rest.length + 1)
-      }": remove it, ` +
-        "or name another folder",
+      `"${of}/${top}/${rest}" already exists, with "${name.slice(rest.length + 1)}": remove it, ` +
+        "or choose another directory",
     );
   }
 }

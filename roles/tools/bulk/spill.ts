@@ -145,7 +145,7 @@ export function readBlocks(blocks: readonly SpillBlock[]): Uint8Array {
       const file = files.get(path) ?? diskFiles.open(path, "read");
       files.set(path, file);
       if (file.read(bytes.subarray(at, at + length), offset) < length) {
-        throw new Error(`"${path}" is cut off: another program changed it`);
+        throw new Error(`"${path}" is truncated: another program changed it`);
       }
       at += length;
     }

@@ -85,7 +85,9 @@ export async function runOnebox(args: readonly string[]): Promise<number> {
   } else if (command.argument !== "" && argument === "") {
     problems.push(`"${name}" needs the server: write onebox ${name} 2`);
   } else if (rest.length > 0 || (command.argument === "" && argument !== "")) {
-    problems.push(`Unexpected word "${command.argument === "" ? argument : rest[0]}"; see --help`);
+    problems.push(
+      `Unexpected argument "${command.argument === "" ? argument : rest[0]}"; see --help`,
+    );
   }
   const options = readOptions(flags.given, problems);
   if (problems.length > 0 || command === undefined) {

@@ -105,7 +105,9 @@ export function readOptions(given: ReadonlyMap<string, string>, problems: string
       ? { ok: true, value: field.default }
       : field.parse(written);
     if (parsed.ok) values[name] = parsed.value;
-    else problems.push(`Bad value of --${name}: got "${written}", expected ${parsed.expected}`);
+    else {problems.push(
+        `Invalid value for --${name}: got "${written}", expected ${parsed.expected}`,
+      );}
   }
   const portBase = values["port-base"];
   const dir = realPath(String(values["dir"]));

@@ -29,7 +29,9 @@ export async function runCommand<Flags extends Readonly<Record<string, AnySettin
       if (text === undefined) return [name, field.default];
       const parsed = field.parse(text);
       if (parsed.ok) return [name, parsed.value];
-      throw new UsageError(`Bad value of --${name}: got "${text}", expected ${parsed.expected}`);
+      throw new UsageError(
+        `Invalid value for --${name}: got "${text}", expected ${parsed.expected}`,
+      );
     });
     await act(Object.fromEntries(values), words);
     return 0;

@@ -43,7 +43,7 @@ export function askSources(s: BackupState, run: Run): (readonly [lost: Part, rea
       part.changedAt = s.now.mono;
     } else if (state !== "copying" && state !== "finishing") continue;
     if (s.now.mono - part.changedAt >= s.settings.stallMs) {
-      lost.push([part, `${node} makes no progress: ${part.detail}`]);
+      lost.push([part, `${node} is making no progress: ${part.detail}`]);
     } else if (!part.isAsked && s.now.mono >= part.askAt) askSource(s, run, part);
   }
   return lost;

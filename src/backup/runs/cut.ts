@@ -52,7 +52,7 @@ export function takeCut(
   ended: (cut: Cut | string) => void,
 ): void {
   const reign = s.reign!;
-  if (reign.cutting) return ended("another cut is being taken");
+  if (reign.cutting) return ended("another snapshot is being taken");
   if (!isOneMoment && partitions.length === 0) {
     // All have their moments; the last ones without went with their tables.
     const at = Math.floor(s.now.wall);
@@ -75,7 +75,7 @@ export function takeCut(
       if (isProven && problem === "") return ended(found);
       s.lastCut += LEAP_MS;
       if (!isOneMoment && held.size > 0) return ended(found);
-      ended(problem || "a hold did not last");
+      ended(problem || "a write pause expired too early");
     });
   });
 }
@@ -110,7 +110,7 @@ function holdAll(
       }
       end();
     }, ({ detail }) => {
-      problem ||= `${to} did not hold in time: ${detail}`;
+      problem ||= `${to} did not pause writes in time: ${detail}`;
       end();
     });
   }, () => done({ held, problem }));

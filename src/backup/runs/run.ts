@@ -33,7 +33,7 @@ export function advance(s: BackupState, run: Run): void {
   if (run.phase === "releasing") return release(s, run);
   if (run.phase !== "sealing" && run.ending === undefined) {
     if (s.now.mono - run.since > s.settings.runMaxMs) {
-      run.ending = { state: "failed", detail: `it took too long: ${run.detail}` };
+      run.ending = { state: "failed", detail: `timed out: ${run.detail}` };
     }
   }
   if (run.ending !== undefined) return end(s, run, run.ending);
@@ -65,7 +65,7 @@ function store(s: BackupState, run: Run, change: Partial<RunRecord>, then: () =>
     then();
   }, ({ detail }) => {
     run.isStoring = false;
-    later(s, run, `meta's store refuses its record: ${detail}`);
+    later(s, run, `the metadata store rejected its record: ${detail}`);
   });
 }
 
@@ -84,7 +84,7 @@ function troubled(s: BackupState, run: Run, { kind, detail }: Trouble): void {
 
 function prepareRun(s: BackupState, run: Run): void {
   const isSwept = s.reign!.removals.has(run.record.store);
-  run.detail = isSwept ? "the store is being swept" : s.view.unsteady;
+  run.detail = isSwept ? "the repository is being swept" : s.view.unsteady;
   if (run.detail !== "") return;
   run.nextAt = Infinity;
   prepare(s, run, (sealed) => {
@@ -128,7 +128,7 @@ function refresh(s: BackupState, run: Run): void {
     }
   }
   if (run.dropped.size === run.record.tables.length) {
-    run.ending = { state: "failed", detail: "every table of it was dropped" };
+    run.ending = { state: "failed", detail: "all of its tables were dropped" };
   }
 }
 
@@ -210,7 +210,7 @@ function recut(s: BackupState, run: Run): void {
   run.phase = "copying";
   const rounds = run.record.rounds + 1;
   if (run.record.cut === "all" && rounds >= ROUNDS_MAX && run.record.consistent) {
-    run.ending = { state: "failed", detail: "sources were lost after each cut" };
+    run.ending = { state: "failed", detail: "source replicas were lost after every snapshot" };
     return;
   }
   const isOneMoment = run.record.cut === "all" && rounds < ROUNDS_MAX;
@@ -255,7 +255,7 @@ function takeDecrees(run: Run, { held }: Cut): void {
 function voidCut(s: BackupState, run: Run, reason: string): void {
   const { backup, consistent, cut } = run.record;
   note(s, "cutVoid", { backup, reason });
-  run.detail = `no cut yet: ${reason}`;
+  run.detail = `no snapshot yet: ${reason}`;
   const pause = CUT_PAUSES_MS[run.voids++];
   run.nextAt = s.now.mono + (pause ?? CUT_PAUSES_MS[cut === "partition" ? 2 : 0]!);
   if (pause !== undefined || cut === "partition") return;

@@ -95,7 +95,7 @@ function obstacle(reign: Reign): string | undefined {
     if (!alive) return `${node} is dead and still has partitions`;
     // A new leader only believes that it is alive, and knows neither its labels nor its shards.
     if (incarnation === 0) return `${node} has not reported yet`;
-    if (stats?.draining === true) return `${node} is about to end`;
+    if (stats?.draining === true) return `${node} is shutting down`;
   }
   const { tables, writing, proposed } = reign.cluster;
   let unhealthy = 0;
@@ -249,7 +249,10 @@ function refusalOf(
   { kind, from, to }: Move,
 ): string | undefined {
   const { config } = partition;
-  if (!isHealthy(reign, partition, replicaCount)) return "it is not whole, nothing moves";
+  if (!isHealthy(reign, partition, replicaCount)) {
+    return "it is not fully replicated, so it " +
+      "cannot move";
+  }
   const role = kind === "copySecondary" ? "secondary" : "primary";
   const isFrom = role === "primary" ? config.primary === from : config.secondaries.includes(from);
   if (!isFrom) return `${from} is not its ${role}`;
@@ -258,15 +261,15 @@ function refusalOf(
     return config.secondaries.includes(to) ? undefined : `${to} is not its secondary`;
   }
   const state = reign.detector.get(to);
-  if (membersOf(config).includes(to)) return `${to} is a member already`;
+  if (membersOf(config).includes(to)) return `${to} is already a member`;
   if (state?.alive !== true) return `${to} is not alive`;
-  if (isFull(state)) return `${to} has no room for new replicas`;
-  if (reign.blackList.nodes.has(to)) return `${to} is on the black list`;
+  if (isFull(state)) return `${to} has no free space for new replicas`;
+  if (reign.blackList.nodes.has(to)) return `${to} is on the blacklist`;
   const places = (members: readonly NodeId[]) =>
     members.map((node) => placeOf(node, reign.detector.get(node)?.labels ?? new Map()));
   const [before] = crowdingOf(places(membersOf(config)));
   const [after] = crowdingOf(places(membersOf(config).map((node) => node === from ? to : node)));
-  return after > before ? `the host of ${to} has a member already` : undefined;
+  return after > before ? `the host of ${to} already has a member` : undefined;
 }
 
 /** Ends a run; what is left of its moves is dropped, and the cure completes the partitions. */

@@ -146,11 +146,13 @@ export class Load {
     const role = this.#roleIn(view);
     const isShared = role !== undefined;
     if (isShared && !takesWrites(role)) {
-      const detail = `Another cluster takes the writes of the table now, and ${this.#taken.size} ` +
-        `of ${parts} partitions had taken their rows in`;
+      const detail = `Another cluster now accepts the table's writes, and ${this.#taken.size} of ` +
+        `${parts} partitions had ingested their rows`;
       const mayLack = state === "ingesting" && this.stored.replace;
-      const lacks = mayLack ? "; rows that the set replaces may be deleted in all clusters" : "";
-      return { state: "failed", detail: `${detail}${lacks}: load the set there` };
+      const lacks = mayLack
+        ? "; rows that the dataset replaces may be deleted in all clusters"
+        : "";
+      return { state: "failed", detail: `${detail}${lacks}: load the dataset there` };
     }
     const isThrough = !isShared || this.#logged.size === parts;
     if (this.#taken.size === parts && isThrough) return { state: "succeeded", detail: "" };
@@ -167,7 +169,7 @@ export class Load {
       this.#movedAt = now;
     }
     if (now - this.#movedAt < PATIENCE_MS) return undefined;
-    return { state: "failed", detail: `Nothing has moved for an hour: ${this.#waitsFor(configs)}` };
+    return { state: "failed", detail: `No progress for an hour: ${this.#waitsFor(configs)}` };
   }
 
   status(view: ClusterView): LoadStatus {
@@ -241,8 +243,8 @@ export class Load {
     );
     const failed = this.#failure(split);
     if (failed === undefined) return undefined;
-    const detail = `${failed}; ${this.#taken.size} of ${parts} partitions had taken their rows ` +
-      "in: load a set for the new number";
+    const detail = `${failed}; ${this.#taken.size} of ${parts} partitions had ingested their ` +
+      "rows: load a dataset for the new partition count";
     return { state: "failed", detail };
   }
 
@@ -284,12 +286,12 @@ export class Load {
     for (const { node, partition, member } of this.#all(configs)) {
       const state = member?.report?.state;
       if (this.#taken.has(partition) || (state === "ready" && !isIngesting)) continue;
-      const why = member?.trouble || member?.report?.detail || (state ?? "no answer yet");
+      const why = member?.trouble || member?.report?.detail || (state ?? "no response yet");
       return `${formatPartition(partition)} on ${node}: ${why}`;
     }
     const left = this.#taken.size - this.#logged.size;
     return isIngesting && left > 0
-      ? `the rows of ${left} partitions go through the log to other clusters`
+      ? `the rows of ${left} partitions are being shipped to other clusters through the log`
       : "";
   }
 

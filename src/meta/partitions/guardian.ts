@@ -236,7 +236,8 @@ function upgradeSecondary(c: CureContext, table: TableState, p: PartitionState):
     if (!isBack) return { kind: "wait", reason: successors.reason };
     if (!isDamagedAndAhead(p, node)) return { kind: "takeBack", node };
     const what =
-      `${node} led last, and came back with a damaged replica that holds more than others`;
+      `${node} was the last primary, and came back with a corrupt replica that is newer than the ` +
+      "others";
     return { kind: "wait", reason: `${what}; an operator must decide` };
   }
   const able = successors.nodes.filter((name) => !isOutdated(table, p, name));
@@ -255,8 +256,8 @@ function upgradeSecondary(c: CureContext, table: TableState, p: PartitionState):
 }
 
 function upgradeFirst(nodes: readonly NodeId[]): string {
-  return `the table lives in several clusters, and the version of ${nodes.join(", ")} knows ` +
-    "nothing of that: upgrade it";
+  return `the table is duplicated, but the version of ${nodes.join(", ")} does not support ` +
+    "duplication: upgrade it";
 }
 
 /** Whether the damaged replica of a server may be the only one that has the last writes. */
@@ -285,7 +286,7 @@ function assignNew(c: CureContext, table: TableState, p: PartitionState): Cure {
     cost[5] = all.replicas;
   });
   if (node === undefined) {
-    return { kind: "wait", reason: "no server may take a replica", hasSearched: true };
+    return { kind: "wait", reason: "no server can accept a replica", hasSearched: true };
   }
   // A server makes a few at a time: what is asked of it too early is asked again and again, and then of others as well.
   const most = Math.max(1, c.settings.addSecondaryMax);
@@ -294,7 +295,7 @@ function assignNew(c: CureContext, table: TableState, p: PartitionState): Cure {
 }
 
 function takesInOthers(node: NodeId): Cure {
-  const reason = `${node} is taking in others`;
+  const reason = `${node} is receiving other replicas`;
   return { kind: "wait", reason, retrySoon: true, hasSearched: true };
 }
 
@@ -320,7 +321,7 @@ function assignLost(c: CureContext, table: TableState, p: PartitionState): Cure 
   const report = p.reports.get(last);
   // Its disk may only not be mounted.
   if (report === undefined || report.status === "error") {
-    const what = report === undefined ? "without its replica" : "with a damaged replica";
+    const what = report === undefined ? "without its replica" : "with a corrupt replica";
     return wait(
       `${last} came back ${what}, and others may lack its last writes; an operator must decide`,
     );
@@ -329,7 +330,7 @@ function assignLost(c: CureContext, table: TableState, p: PartitionState): Cure 
   // may have died before it heard of its last one.
   const committed = Math.max(committedHint, ...p.reports.values().map((one) => one.committed));
   if (report.maxPrepared < committed) {
-    const what = `decree ${committed} was committed, only ${report.maxPrepared} is left`;
+    const what = `decree ${committed} was committed, but only ${report.maxPrepared} is left`;
     return wait(`${what}; an operator must decide`);
   }
   if (isOutdated(table, p, last)) return wait(upgradeFirst([last]));
@@ -379,7 +380,7 @@ function addSecondary(c: CureContext, table: TableState, p: PartitionState): Cur
     cost[6] = c.cluster.load(node).replicas;
   });
   if (node === undefined) {
-    return { kind: "wait", reason: "no other server may take a replica", hasSearched: true };
+    return { kind: "wait", reason: "no other server can accept a replica", hasSearched: true };
   }
   return propose(node);
 }

@@ -60,10 +60,13 @@ export function splitStep(
 ): SplitStep | string {
   const { info } = table;
   const { config } = partition;
-  if (!isNextParent(table, partition)) return "the partition is not to be split now";
-  if (requested.count !== info.splitTo) return `own count ${requested.count} is not the next one`;
+  if (!isNextParent(table, partition)) return "the partition is not due to be split now";
+  if (requested.count !== info.splitTo) {
+    return `the requested partition count ${requested.count} ` +
+      "is not the next one";
+  }
   const same = nextConfig(config, "SPLIT", config.primary);
-  if (same === undefined) return "no server leads the partition";
+  if (same === undefined) return "the partition has no primary";
   const { committedHint } = requested;
   const parent = { ...same, count: info.splitTo, committedHint };
   const child: PartitionConfig = {

@@ -29,7 +29,7 @@ export function successorsOf(
   const alive = config.secondaries.filter((node) => detector.isAlive(node));
   if (alive.length === 0) return { reason: "every secondary is dead" };
   const whole = alive.filter((node) => !lacksCommitted(config, reports.get(node)));
-  if (whole.length === 0) return { reason: "every alive secondary lacks committed mutations" };
+  if (whole.length === 0) return { reason: "every live secondary lacks committed mutations" };
   // A member that became one lately is in no report yet.
   const isRestarted = (node: NodeId) => reports.get(node)?.restarted === true;
   const collected = whole.filter((node) => detector.get(node)?.collected === true);
@@ -44,8 +44,8 @@ export function successorsOf(
   if (2 * alive.length <= members.length) {
     const missing = members.filter((node) => !alive.includes(node)).join(", ");
     return {
-      reason: `after an outage only ${alive.join(", ")} is back, and ${missing} may hold more; ` +
-        "an operator must decide if they stay away",
+      reason: `after an outage only ${alive.join(", ")} is back, and ${missing} may have newer ` +
+        "data; an operator must decide if they do not return",
     };
   }
   const order = (a: NodeId, b: NodeId) => compareHeld(reports.get(a)!, reports.get(b)!, 0);

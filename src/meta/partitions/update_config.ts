@@ -74,7 +74,7 @@ export function onUpdateConfig(
   if (verdict === "later") return;
   if (verdict === "passOn") {
     const then = () => passOn(s, reign, table, partition);
-    return refuse(s, reign, found, request, token, "the asker is cut off", then);
+    return refuse(s, reign, found, request, token, "the requester is unreachable", then);
   }
   begin(s, reign, table, partition, { change, node: about, from, next, request, token });
 }
@@ -134,7 +134,7 @@ function onSplit(
   const same = nextConfig(config, "SPLIT", from);
   if (same === undefined || !sameMembers({ ...same, count }, request.config)) {
     const name = formatPartition(partition.partition);
-    const reason = "the asker is not in charge";
+    const reason = "the requester is not allowed to make this change";
     note(s, "refusedChange", { partition: name, change, node, from, reason });
     return answer(s, token, Err.INVALID_VERSION, config);
   }
@@ -169,10 +169,13 @@ function acceptable(
 ): PartitionConfig | string {
   const { change, node, from, config } = request;
   if (config.ballot !== current.ballot + 1) return `ballot ${config.ballot} is not the next one`;
-  if (!mayAsk(current, change, node, from)) return "the asker is not in charge";
+  if (!mayAsk(current, change, node, from)) {
+    return "the requester is not allowed to make this " +
+      "change";
+  }
   const next = nextConfig(current, change, node);
   if (next === undefined) return "the change is impossible";
-  if (!sameMembers(next, config)) return "the members are not what the change makes of them";
+  if (!sameMembers(next, config)) return "the members do not match the requested change";
   return { ...next, committedHint: config.committedHint };
 }
 

@@ -104,10 +104,9 @@ export function doubtText(reign: Reign, doubt: Doubt): string {
   const { named, agreeing } = doubt;
   const missing = [...named.difference(agreeing)].sort();
   const who = named.size === 0
-    ? "No replica server has shown itself to this leader yet"
-    : `Only ${
-      named.size - missing.length
-    } of ${named.size} servers have shown that this is the newest store; missing: ` +
-      listNames(missing);
-  return `${who}. Nothing is changed before: start them, or go on without them: set_meta_level steady`;
+    ? "No replica server has contacted this leader yet"
+    : `Only ${named.size - missing.length} of ${named.size} servers have confirmed that this ` +
+      `metadata store is current; missing: ${listNames(missing)}`;
+  return `${who}. No changes are accepted until then: start them, or continue without them: ` +
+    "set_meta_level steady";
 }

@@ -72,7 +72,8 @@ export function unheardHold({ now, settings }: MetaState, reign: Reign): string 
   if (reign.cluster.tables.size > 0) return undefined;
   const isHeard = [...reign.detector.nodes].some((state) => state.alive);
   if (isHeard && now.mono - reign.since >= settings.graceMs) return undefined;
-  return "There are no tables here, and replica servers that may know some have not shown themselves yet";
+  return "The metadata store has no tables, and replica servers that may have some have not made " +
+    "contact yet";
 }
 
 /** What an operator must know of servers that know another store, or more than this one; "" if there are none. */
@@ -83,18 +84,15 @@ export function foreignText({ foreign, doubt }: Reign): string {
   const texts: string[] = [];
   if (newer.size > 0) {
     texts.push(
-      `${
-        listNames([...newer].sort())
-      } know a newer state of this store and are not used: meta runs on ` +
-        "an old copy; put the newest one back, or begin with an empty one and run recover",
+      `${listNames([...newer].sort())} have seen newer metadata and are not used: the metadata ` +
+        "store is an outdated copy; restore the newest one, or start with an empty one and run " +
+        "recover",
     );
   }
   if (others.size > 0) {
     texts.push(
-      `${
-        listNames([...others].sort())
-      } hold data of another store and are not used: bring that store ` +
-        "back, run recover to rebuild this one from them, or stop them",
+      `${listNames([...others].sort())} hold data that belongs to another metadata store and are ` +
+        "not used: bring that store back, run recover to rebuild this one from them, or stop them",
     );
   }
   return texts.join("; ");
@@ -110,18 +108,18 @@ export function onRecover(
   if (request.action === "start") {
     const running = reign.recovery?.state;
     if (running === "waiting" || running === "asking" || running === "writing") {
-      return fail(s, token, Err.UNDER_RECOVERY, "A recovery is running");
+      return fail(s, token, Err.UNDER_RECOVERY, "A recovery is already running");
     }
     if (reign.cluster.tables.size > 0) {
-      const text = `The store holds ${reign.cluster.tables.size} tables, dropped ones included: ` +
-        "only an empty store can be rebuilt";
+      const text = `The metadata store has ${reign.cluster.tables.size} tables, including ` +
+        "dropped ones: only an empty store can be rebuilt";
       return fail(s, token, Err.INVALID_ARGUMENT, text);
     }
     const alive = [...reign.detector.nodes].filter((state) => state.alive).map(({ node }) => node);
     const all = [...new Set([...reign.foreign.keys(), ...alive])];
     const nodes = request.nodes.length > 0 ? request.nodes : all;
     if (nodes.length === 0) {
-      const text = "No replica server has shown itself: start them, or name them";
+      const text = "No replica server has made contact: start them, or name them";
       return fail(s, token, Err.INVALID_ARGUMENT, text);
     }
     reign.recovery = newRecovery(s, reign, request, nodes);
@@ -139,7 +137,7 @@ function newRecovery(
 ): Recovery {
   return {
     state: "waiting",
-    detail: "until no server can hold a lease of an earlier leader",
+    detail: "until all leases from an earlier leader have expired",
     lines: [],
     request,
     nodes,
@@ -180,7 +178,7 @@ export function onReportStored(s: MetaState, reign: Reign, stock: Stock, token: 
   if (recovery === undefined || !wantsStored(reign, stock.node)) return;
   recovery.answers.set(stock.node, stock);
   const missing = recovery.nodes.length - recovery.answers.size;
-  recovery.detail = `${missing} of ${recovery.nodes.length} servers have not answered`;
+  recovery.detail = `${missing} of ${recovery.nodes.length} servers have not responded`;
   if (missing === 0) decide(s, reign, recovery);
 }
 
@@ -223,7 +221,12 @@ function begin(s: MetaState, reign: Reign, recovery: Recovery, plan: RecoveryPla
     const history = rebuiltHistory(reign.history, reign.revisionTold);
     setIdentity(s, reign, next, [historyChange(history)], () => {
       const tables = plan.tables.filter(({ configs }) => configs.length > 0).length;
-      end(s, recovery, "done", `${tables} tables are back; their partitions follow by themselves`);
+      end(
+        s,
+        recovery,
+        "done",
+        `${tables} tables were recovered; their partitions recover automatically`,
+      );
       reign.leftovers = [];
       reign.foreign.clear();
       reign.started = false;
@@ -231,7 +234,7 @@ function begin(s: MetaState, reign: Reign, recovery: Recovery, plan: RecoveryPla
     });
   };
   const next = (at: number) => {
-    recovery.detail = `${at} of ${changes.length} nodes of the store`;
+    recovery.detail = `${at} of ${changes.length} metadata nodes`;
     if (at >= changes.length) return finish();
     const group = changes.slice(at, at + BATCH);
     write(s, reign, group, () => next(at + BATCH));

@@ -61,13 +61,13 @@ export function planRecovery(input: RecoveryInput): RecoveryPlan {
   const problems: string[] = [];
   const lines: string[] = [];
   for (const [node, reason] of failures) {
-    if (skipBadNodes) lines.push(`${node} does not answer and is left out: ${reason}`);
-    else problems.push(`${node} does not answer (${reason}): start it, or skip bad nodes`);
+    if (skipBadNodes) lines.push(`${node} is not responding and is skipped: ${reason}`);
+    else problems.push(`${node} is not responding (${reason}): start it, or skip bad nodes`);
   }
   for (const [node, { isServing, store }] of answers) {
     // A server that came to this store has its lease from its leader, and nothing of the lost tables.
     if (!isServing || own.has(store)) continue;
-    problems.push(`${node} still holds a lease: another meta server leads it`);
+    problems.push(`${node} still holds a lease from another meta leader`);
   }
   const store = oneStore(input, problems);
   const tables: RecoveredTable[] = mergeTables(input, problems, lines).map((described) => {
@@ -78,7 +78,7 @@ export function planRecovery(input: RecoveryInput): RecoveryPlan {
     lines.push(...found.lines);
     return { info, configs: found.configs };
   });
-  if (tables.length === 0) problems.push("No server knows a table: there is nothing to rebuild");
+  if (tables.length === 0) problems.push("No server has a table: there is nothing to rebuild");
   renameClashes(tables, lines);
   for (const { info, configs } of tables) {
     lines.push(
@@ -99,7 +99,9 @@ function oneStore({ answers, own }: RecoveryInput, problems: string[]): string {
   }
   if (byStore.size > 1) {
     const text = [...byStore].map(([store, nodes]) => `${store}: ${listNames(nodes)}`).join("; ");
-    problems.push(`The servers hold data of different stores; name the servers of one (${text})`);
+    problems.push(
+      `The servers hold data of different metadata stores; name only the servers of one (${text})`,
+    );
   }
   return [...byStore.keys()][0] ?? "";
 }
@@ -137,8 +139,8 @@ function mergeTables(
   for (const [table, node] of undescribed) {
     if (newest.has(table)) continue;
     const what =
-      `No server knows how many partitions table ${table} has, of which ${node} has some`;
-    if (skipLostPartitions) lines.push(`${what}: it is left out`);
+      `No server knows the partition count of table ${table}, of which ${node} has replicas`;
+    if (skipLostPartitions) lines.push(`${what}: it is skipped`);
     else problems.push(`${what}: find one that does, or skip lost partitions to leave it out`);
   }
   return [...newest.values()].map(({ info }) => settled(info)).sort((a, b) =>
@@ -204,7 +206,7 @@ function renameClashes(tables: { info: TableInfo }[], lines: string[]): void {
     if (info.status === "dropped") continue;
     if (taken.has(info.name)) {
       entry.info = { ...info, name: `${info.name}__${info.tableId}` };
-      lines.push(`Two tables have the name "${info.name}": number ${info.tableId} gets another`);
+      lines.push(`Two tables have the name "${info.name}": table ${info.tableId} is renamed`);
     }
     taken.add(entry.info.name);
   }
@@ -281,8 +283,9 @@ function rebuild(
   if (longest > best.report.maxPrepared) {
     const { node, report: { maxPrepared, mutationBallot } } = best;
     lines.push(
-      `${formatPartition(partition)}: ${node} leads with decree ${maxPrepared} of ballot ` +
-        `${mutationBallot}; decrees up to ${longest} are of an older ballot and were not committed`,
+      `${formatPartition(partition)}: ${node} becomes primary with decree ${maxPrepared} of ` +
+        `ballot ${mutationBallot}; decrees up to ${longest} belong to an older ballot and were ` +
+        "not committed",
     );
   }
   const ballot: Ballot = Math.max(...copies.map(({ report }) => report.ballot)) + BALLOT_STEP;

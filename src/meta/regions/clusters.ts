@@ -67,7 +67,8 @@ function otherSelf({ cluster }: Reign, id: number): string | undefined {
   for (const { info } of cluster.tables.values()) {
     const { role } = tableDups(info.envs);
     if (role === undefined || role.self === id) continue;
-    return `This cluster has the id ${role.self}, for ever: rows of table "${info.name}" carry it`;
+    return `This cluster's ID is ${role.self} and cannot change, because the rows of table ` +
+      `"${info.name}" contain it`;
   }
   return undefined;
 }
@@ -83,21 +84,23 @@ export function clusterProblem(
     }: expected 1 to 64 letters, digits, dots, dashes or ` +
       "underscores";
   }
-  if (id < 1 || id > CLUSTER_ID_MAX) return `Cluster id ${id}: expected 1 to ${CLUSTER_ID_MAX}`;
-  if (!self && metas.length === 0) return `Cluster "${name}" needs its meta servers`;
+  if (id < 1 || id > CLUSTER_ID_MAX) return `Cluster ID ${id}: expected 1 to ${CLUSTER_ID_MAX}`;
+  if (!self && metas.length === 0) return `Cluster "${name}" needs meta server addresses`;
   const strange = metas.find((meta) => !/^\S+:\d{1,5}$/.test(meta));
-  if (strange !== undefined) return `"${strange}" is no meta server: expected host:port`;
+  if (strange !== undefined) return `"${strange}" is not a meta server address: expected host:port`;
   const sameId = known.find((one) => one.id === id);
   if (sameId !== undefined && (sameId.name !== name || sameId.self !== self)) {
-    return `Id ${id} is that of cluster "${sameId.name}", for ever: rows carry it`;
+    return `ID ${id} belongs to cluster "${sameId.name}" and cannot be reused, because rows ` +
+      "contain it";
   }
   const sameName = known.find((one) => one.name === name);
   if (sameName !== undefined && sameName.id !== id) {
-    return `Cluster "${name}" has the id ${sameName.id}, for ever: rows carry it`;
+    return `Cluster "${name}" has ID ${sameName.id}, which cannot change because rows contain it`;
   }
   const own = known.find((one) => one.self);
   if (self && own !== undefined && own.id !== id) {
-    return `This cluster is "${own.name}" with the id ${own.id}, for ever: rows carry it`;
+    return `This cluster is "${own.name}" with ID ${own.id}, which cannot change because rows ` +
+      "contain it";
   }
   return undefined;
 }
@@ -112,11 +115,11 @@ export function onChangeDups(
   const table = changeable(s, reign, name, token);
   if (table === undefined) return;
   if (table.info.revision !== revision) {
-    return fail(s, token, Err.TRY_AGAIN, `Table "${name}" has been changed since`);
+    return fail(s, token, Err.TRY_AGAIN, `Table "${name}" has been changed in the meantime`);
   }
   const strange = [...set.keys(), ...remove].find((key) => !key.startsWith(DUP_PREFIX));
   if (strange !== undefined) {
-    return fail(s, token, Err.INVALID_ARGUMENT, `"${strange}" does not belong to duplications`);
+    return fail(s, token, Err.INVALID_ARGUMENT, `"${strange}" is not a duplication variable`);
   }
   const envs = new Map([...table.info.envs, ...set]);
   for (const key of remove) envs.delete(key);

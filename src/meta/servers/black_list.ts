@@ -32,7 +32,7 @@ export function onBlackList(
   if (action === "remove") next.delete(node);
   // Also a server that is still to come may be listed.
   if (action !== "show" && (node.length > NAME_MAX || !/^\S+:\d+$/.test(node))) {
-    const text = `"${node.slice(0, NAME_MAX)}" is no server: expected host:port`;
+    const text = `"${node.slice(0, NAME_MAX)}" is not a server address: expected host:port`;
     return fail(s, token, Err.INVALID_ARGUMENT, text);
   }
   if (action === "add" && next.size > LISTED_MAX) {
@@ -40,11 +40,11 @@ export function onBlackList(
       s,
       token,
       Err.BUSY,
-      `There are ${LISTED_MAX} servers on the list, which is the most`,
+      `The blacklist has reached its limit of ${LISTED_MAX} servers`,
     );
   }
   if (next.size === nodes.size) return reply<"blackList">(s, token, { nodes: [...nodes] });
-  if (busy) return fail(s, token, Err.BUSY, "The list is being changed; try again");
+  if (busy) return fail(s, token, Err.BUSY, "The blacklist is being changed; try again");
   reign.blackList.busy = true;
   reign.waiting.add(token);
   const value = nodeListValue([...next]);

@@ -41,13 +41,13 @@ export function onDrain(
   if (drained) next.add(node);
   else next.delete(node);
   if (drained && reign.detector.get(node) === undefined) {
-    return fail(s, token, Err.OBJECT_NOT_FOUND, `No replica server "${node}" is known`);
+    return fail(s, token, Err.OBJECT_NOT_FOUND, `Unknown replica server "${node}"`);
   }
   if (next.size === nodes.size) return reply<"drain">(s, token, { drained: [...nodes] });
   if (isBusy(reign)) return fail(s, token, Err.BUSY, BUSY_TEXT);
   const alive = [...reign.detector.nodes].filter((other) => other.alive);
   if (drained && alive.every((other) => next.has(other.node))) {
-    const text = `Every alive server would be drained; add one before "${node}" is drained`;
+    const text = `Every live server would be drained; add one before you drain "${node}"`;
     return fail(s, token, Err.INVALID_ARGUMENT, text);
   }
   reign.waiting.add(token);
@@ -61,7 +61,7 @@ export function onDrain(
   }, token);
 }
 
-const BUSY_TEXT = "Another server is being marked; try again";
+const BUSY_TEXT = "Another server's drain state is being changed; try again";
 
 function isBusy({ drained, forgotten }: Reign): boolean {
   return drained.busy || forgotten.busy;
@@ -112,25 +112,30 @@ export function onForgetNode(
   // A partition that lost everybody would wait for it, also under a leader that never met it.
   const isMissed = lost.has(node) && !reign.forgotten.nodes.has(node);
   if (state === undefined && !isMarked && !isMissed) {
-    return fail(s, token, Err.OBJECT_NOT_FOUND, `No replica server "${node}" is known`);
+    return fail(s, token, Err.OBJECT_NOT_FOUND, `Unknown replica server "${node}"`);
   }
   const held = partitionsOf(reign, node);
   if (held > 0) {
     const way = allows(levelNow(s, reign), "steady")
-      ? "drain it, or wait until others have taken its place"
-      : `no server can take its place now. ${levelText(s, reign)}`;
+      ? "drain it, or wait until its replicas have been replaced"
+      : `no server can replace it now. ${levelText(s, reign)}`;
     const text = `"${node}" is still a member of ${held} partitions: ${way}`;
     return fail(s, token, Err.INVALID_STATE, text);
   }
   if (state?.alive === true) {
-    const text = `"${node}" is alive and would be back with its next beacon: stop its process, ` +
+    const text = `"${node}" is alive and would return with its next heartbeat: stop its process, ` +
       "then wait until it is shown as UNALIVE";
     return fail(s, token, Err.INVALID_STATE, text);
   }
   const done = () => {
     // It was dead when it was asked for, and may have come back while the mark was being taken away.
     if (reign.detector.isAlive(node)) {
-      return fail(s, token, Err.INVALID_STATE, `"${node}" came back; its mark is gone`);
+      return fail(
+        s,
+        token,
+        Err.INVALID_STATE,
+        `"${node}" came back; it is no longer marked as drained`,
+      );
     }
     reign.detector.forget(node);
     reign.nextCureAt = s.now.mono;

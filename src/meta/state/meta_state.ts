@@ -303,7 +303,12 @@ export function fail(s: MetaState, token: Token, error: number, detail: string):
 
 /** Refuses a request because the store does not take what it would change. */
 export function failDenied(s: MetaState, token: Token, reason: string): void {
-  fail(s, token, Err.STORE_FAILED, `Nothing was changed, meta's store refuses it: ${reason}`);
+  fail(
+    s,
+    token,
+    Err.STORE_FAILED,
+    `Nothing was changed, because the metadata store rejected it: ${reason}`,
+  );
 }
 
 /** Pushes a note. */
@@ -320,10 +325,13 @@ export function levelNow(s: MetaState, reign: Reign): FunctionLevel {
 /** Why the level forbids something and how that ends, for people. */
 export function levelText(s: MetaState, reign: Reign): string {
   const level = levelNow(s, reign);
-  if (level === s.level) return `The function level is ${level}; set_meta_level steady ends that`;
+  if (level === s.level) {
+    return `The function level is ${level}; set_meta_level steady lifts ` +
+      "this restriction";
+  }
   const { aliveCount, knownCount } = reign.detector;
   return `${CLUSTER_FROZEN}: ${aliveCount} of ${knownCount} known replica servers are alive; ` +
-    "start the others again, or new ones, which may be empty";
+    "restart the others, or start new ones, which may be empty";
 }
 
 /**
@@ -364,7 +372,7 @@ export function onStored(s: MetaState, reign: Reign, number: number, result: Sto
     case "refused":
       if (pending.uncertain) return readBack(s, number, pending);
       // Only the leader writes, and it knows every version: another one leads.
-      return abdicate(s, `The store refused a write: ${result.reason}`);
+      return abdicate(s, `The metadata store rejected a write: ${result.reason}`);
     case "denied":
       note(s, "storeRefused", { write: number, reason: result.reason });
       if (!pending.uncertain && pending.denied !== undefined && !pending.denied(result.reason)) {
@@ -405,7 +413,7 @@ export function onReadBack(
     pending.readBackAt = Infinity;
     return;
   }
-  abdicate(s, "The store holds what this leader did not write");
+  abdicate(s, "The metadata store has data that this leader did not write");
 }
 
 /** Reads again what could not be read before. */

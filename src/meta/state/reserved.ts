@@ -31,7 +31,7 @@ export const NO_RESERVATIONS: Reservations = {
 
 /** "Not while ..." */
 export function notWhile(what: string): Hold {
-  return { error: Err.INVALID_STATE, detail: `Not while ${what}` };
+  return { error: Err.INVALID_STATE, detail: `Not allowed while ${what}` };
 }
 
 /** Why a request has to wait for the end of an operation; `undefined` if it need not. */

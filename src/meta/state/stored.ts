@@ -126,7 +126,10 @@ export function readIdentity({ value, version }: StoredValue): Identity {
 /** Why this store is not ours; `undefined` if it is. */
 export function clusterMismatch(value: Uint8Array, cluster: string): string | undefined {
   const { layout } = fromJson(value, "cluster", CLUSTER_KEYS);
-  if (layout !== LAYOUT) return `The metadata has layout ${layout}, this version knows ${LAYOUT}`;
+  if (layout !== LAYOUT) {
+    return `The metadata has layout ${layout}, but this version supports ` +
+      `${LAYOUT}`;
+  }
   return ownerMismatch(value, cluster);
 }
 
@@ -134,8 +137,8 @@ export function clusterMismatch(value: Uint8Array, cluster: string): string | un
 export function ownerMismatch(value: Uint8Array, cluster: string): string | undefined {
   const { cluster: stored } = fromJson(value, "cluster", CLUSTER_KEYS);
   if (stored === cluster) return undefined;
-  return `The metadata belongs to cluster "${stored}", not to "${cluster}": correct --cluster, or give each ` +
-    "cluster a root, or directory, of its own (--coordinator, --data-dir)";
+  return `The metadata belongs to cluster "${stored}", not to "${cluster}": correct --cluster, ` +
+    "or give each cluster its own root or directory (--coordinator, --data-dir)";
 }
 
 /** The reigns that wrote this store. */
@@ -195,7 +198,7 @@ export function clustersValue(clusters: readonly ClusterRecord[]): Uint8Array {
 /** @throws {Error} If the bytes are not a list of clusters. */
 export function readClusters(value: Uint8Array): ClusterRecord[] {
   const { clusters } = fromJson(value, "list of clusters", ["clusters"]);
-  if (!Array.isArray(clusters)) throw new Error("The stored list of clusters is no list");
+  if (!Array.isArray(clusters)) throw new Error("The stored list of clusters is not a list");
   return clusters.map((plain: Record<string, unknown>, i) => {
     const what = `cluster ${i}`;
     const known = fromJson(toJson(plain), what, CLUSTER_RECORD_KEYS);
@@ -223,7 +226,7 @@ export function usersValue(users: readonly UserRecord[]): Uint8Array {
 /** @throws {Error} If the bytes are not a list of users. */
 export function readUsers(value: Uint8Array): UserRecord[] {
   const { users } = fromJson(value, "list of users", ["users"]);
-  if (!Array.isArray(users)) throw new Error("The stored list of users is no list");
+  if (!Array.isArray(users)) throw new Error("The stored list of users is not a list");
   return users.map((plain: Record<string, unknown>, i) => {
     const what = `user ${i}`;
     const known = fromJson(toJson(plain), what, [...USER_KEYS, ...VERIFIER_KEYS]);
@@ -252,7 +255,7 @@ export function readRoles(
 ): Map<string, RoleRecord> {
   const { changedAt, roles } = fromJson(value, "list of roles", ["changedAt", "roles"]);
   const since = u53.read(changedAt, "changedAt");
-  if (!Array.isArray(roles)) throw new Error("The stored list of roles is no list");
+  if (!Array.isArray(roles)) throw new Error("The stored list of roles is not a list");
   return new Map(roles.map((plain: Record<string, unknown>, i) => {
     const what = `role ${i}`;
     const known = fromJson(toJson(plain), what, ROLE_KEYS);

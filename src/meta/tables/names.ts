@@ -27,13 +27,14 @@ export function whyLate(
   if (info === undefined) return undefined;
   if (info.tableId !== meant) {
     const detail =
-      `Another table has got the name "${name}" since this was asked for, and is left as it is`;
+      `Another table has taken the name "${name}" since this request was sent, and is left ` +
+      "unchanged";
     return { error: Err.APP_NOT_EXIST, detail };
   }
   if (revision === 0 || info.revision === revision) return undefined;
   return {
     error: Err.CONFLICT,
-    detail: `Table "${name}" has been changed since this was asked for`,
+    detail: `Table "${name}" has been changed since this request was sent`,
   };
 }
 
@@ -53,12 +54,14 @@ export function whyNameWaits(
   const held = givenUp.get(name);
   if (held === undefined && s.now.mono < namesFrom) {
     const seconds = Math.ceil((namesFrom - s.now.mono) / 1000);
-    return `Clients may still take "${name}" for a table that had it under the last leader of meta: it is free in ${seconds} s`;
+    return `Clients may still resolve "${name}" to a table that had this name under the previous ` +
+      `meta leader: it is free in ${seconds} s`;
   }
   if (held === undefined || held.table === table || held.until <= s.now.mono) return undefined;
   const seconds = Math.ceil((held.until - s.now.mono) / 1000);
   const { info } = held.table;
-  return `Clients may still take "${name}" for table "${info.name}", which had the name: it is free in ${seconds} s`;
+  return `Clients may still resolve "${name}" to table "${info.name}", which had this name: it ` +
+    `is free in ${seconds} s`;
 }
 
 /**
@@ -76,7 +79,8 @@ export function whyRecallWaits(
   const leftMs = (info.droppedAt + 1) * 1000 + NAME_LEASE_MS - s.now.wall;
   if (name === info.name || leftMs <= 0 || !hadSuccessor(s, reign, table)) return undefined;
   const seconds = Math.ceil(leftMs / 1000);
-  return `Clients may still take "${info.name}" for the dropped table: it can be recalled in ${seconds} s`;
+  return `Clients may still resolve "${info.name}" to the dropped table: it can be recalled in ` +
+    `${seconds} s`;
 }
 
 /** Whether another table has, gets, or had the name of a dropped one after it. */

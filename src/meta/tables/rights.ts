@@ -30,12 +30,16 @@ export function whyNamed(
   const all = [...cluster.tables.values()];
   // What is being stored may name it.
   if (all.some(({ busy }) => busy)) {
-    return { error: Err.BUSY, reason: "may be named by a table that is being changed; try again" };
+    return {
+      error: Err.BUSY,
+      reason: "may have permissions on a table that is being changed; " +
+        "try again",
+    };
   }
   const names = all.filter(({ info }) => info.status !== "dropped" && isNamed(info.envs, key))
     .map(({ info }) => info.name);
   if (names.length === 0) return undefined;
-  const reason = `has rights on ${listNames(names)}: revoke them first`;
+  const reason = `has permissions on ${listNames(names)}: revoke them first`;
   return { error: Err.INVALID_ARGUMENT, reason };
 }
 

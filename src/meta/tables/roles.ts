@@ -17,11 +17,11 @@ import { whyNamed } from "./rights.ts";
 import { storeUsers } from "./user_store.ts";
 
 function unknownRole(s: MetaState, token: Token, role: string): void {
-  fail(s, token, Err.OBJECT_NOT_FOUND, `Role "${role}" does not exist; list_roles names all`);
+  fail(s, token, Err.OBJECT_NOT_FOUND, `Role "${role}" does not exist; list_roles lists all roles`);
 }
 
 function tooMany(s: MetaState, token: Token): void {
-  fail(s, token, Err.BUSY, `There are ${ROLES_MAX} roles already, which is the most`);
+  fail(s, token, Err.BUSY, `The limit of ${ROLES_MAX} roles has been reached`);
 }
 
 /** The right to a place need not be made before it is given; `undefined`: the name is no place's. */
@@ -40,7 +40,7 @@ export function onCreateRole(
   const { roles } = reign.users;
   const problem = userNameProblem(name, "Role");
   if (problem !== undefined) return fail(s, token, Err.INVALID_ARGUMENT, problem);
-  if (roles.has(name)) return fail(s, token, Err.INVALID_ARGUMENT, `Role "${name}" exists`);
+  if (roles.has(name)) return fail(s, token, Err.INVALID_ARGUMENT, `Role "${name}" already exists`);
   if (roles.size >= ROLES_MAX) return tooMany(s, token);
   const createdAt = Math.floor(s.now.wall / 1000);
   const next = new Map(roles).set(name, { name, admin, createdAt, members: [] });
@@ -73,8 +73,8 @@ export function onGrantRole(
   const role = roles.get(name) ?? newPlace(s, name);
   if (role === undefined) return unknownRole(s, token, name);
   if (!byName.has(user)) {
-    const text = `User "${user}" does not exist; list_users names all, and create_user with ` +
-      "--no_password makes one who comes with a certificate";
+    const text = `User "${user}" does not exist; list_users lists all users, and create_user ` +
+      "with --no_password creates one who logs in with a certificate";
     return fail(s, token, Err.OBJECT_NOT_FOUND, text);
   }
   const has = role.members.includes(user);
@@ -84,7 +84,7 @@ export function onGrantRole(
   if (!revoke && has) return reply<"grantRole">(s, token, {});
   const count = [...roles.values()].reduce((sum, { members }) => sum + members.length, 0);
   if (!revoke && count >= MEMBERSHIPS_MAX) {
-    const text = `Users have ${MEMBERSHIPS_MAX} roles together already, which is the most`;
+    const text = `The limit of ${MEMBERSHIPS_MAX} role memberships has been reached`;
     return fail(s, token, Err.BUSY, text);
   }
   const members = revoke

@@ -16,7 +16,7 @@ export function whyShared(
     const other = reign.clusters.records.find((one) => one.id === cluster)?.name ?? `${cluster}`;
     return `"${table}" in ${other}: remove_dup ${name} ${id}`;
   });
-  return `Table "${name}" is duplicated; end that first (${places.join("; ")})`;
+  return `Table "${name}" is duplicated; remove the duplication first (${places.join("; ")})`;
 }
 
 /** Why the table that has a name cannot give it away; `undefined` if it can, or there is none. */
@@ -28,5 +28,6 @@ export function whyKept(reign: Reign, name: string): string | undefined {
 /** Why a variable is not for users to change; `undefined` if it is. */
 export function reservedProblem(key: string): string | undefined {
   if (!key.startsWith(DUP_PREFIX)) return undefined;
-  return `Table variable "${key}" belongs to the commands for duplications: query_dup, switch_dup, ...`;
+  return `Table variable "${key}" is managed by the duplication commands: query_dup, switch_dup, ` +
+    "...";
 }

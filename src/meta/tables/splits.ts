@@ -39,7 +39,7 @@ export function onSplitTable(
   if (action === "query") return answer();
   const { loading } = reign;
   if (action === "start" && loading === undefined) {
-    const detail = "The leader does not know yet which tables take a set in";
+    const detail = "The meta leader is still loading the state of bulk loads";
     return fail(s, token, Err.SERVICE_NOT_ACTIVE, detail);
   }
   const change = changeOf(s, table, request, loading?.has(table.info.tableId) === true);
@@ -72,21 +72,20 @@ function changeOf(
   const { name, partitionCount, splitTo } = table.info;
   const { action, parent } = request;
   if (parent !== undefined && action !== "pause" && action !== "restart") {
-    return invalid("One partition alone can only be paused, or go on");
+    return invalid("A single partition can only be paused or resumed");
   }
   if (action === "start") {
     if (splitTo !== 0) {
       const next = table.info.splitPaused
         ? `, and paused: partition_split restart ${name}`
         : `: partition_split query ${name}`;
-      const detail = `Table "${name}" is being split to ${splitTo} partitions already${next}`;
+      const detail = `Table "${name}" is already being split to ${splitTo} partitions${next}`;
       return { error: Err.INVALID_STATE, detail };
     }
     const wanted = request.partitionCount === 0 ? 2 * partitionCount : request.partitionCount;
     if (wanted !== 2 * partitionCount) {
-      const text = `A split doubles: from ${partitionCount} to ${
-        2 * partitionCount
-      }, not to ${wanted}`;
+      const text = `A split doubles the partition count: from ${partitionCount} to ` +
+        `${2 * partitionCount}, not to ${wanted}`;
       return invalid(text);
     }
     if (wanted > s.settings.partitionCountMax) {
@@ -94,7 +93,8 @@ function changeOf(
     }
     if (isLoading) {
       const detail =
-        `Table "${name}" takes a set in, made for the ${partitionCount} partitions it has`;
+        `Table "${name}" is being bulk-loaded with a dataset for its current ${partitionCount} ` +
+        "partitions";
       return { error: Err.INVALID_STATE, detail };
     }
     return { splitTo: wanted, splitPaused: false, splitHeld: [] };
@@ -111,8 +111,8 @@ function changeOf(
   const children = registeredChildren(table);
   if (children === 0) return { splitTo: 0, splitPaused: false, splitHeld: [] };
   const text =
-    `${children} of ${partitionCount} partitions of table "${name}" are split: that cannot be ` +
-    "taken back; the rest can be paused, or let end";
+    `${children} of ${partitionCount} partitions of table "${name}" are split, which cannot be ` +
+    "undone; pause the split or let it finish";
   return { error: Err.INVALID_STATE, detail: text };
 }
 
@@ -127,7 +127,7 @@ function pauseAll({ info }: TableState, action: "pause" | "restart"): Change {
   if (!isPause && (splitPaused || splitHeld.length > 0)) {
     return { splitPaused: false, splitHeld: [] };
   }
-  const now = isPause ? "paused already" : "not paused";
+  const now = isPause ? "already paused" : "not paused";
   return { error: Err.INVALID_STATE, detail: `The split of table "${name}" is ${now}` };
 }
 
@@ -136,22 +136,22 @@ function pauseOne(table: TableState, action: "pause" | "restart", index: number)
   const { tableId, partitionCount, splitPaused, splitHeld } = table.info;
   const name = formatPartition(partitionId(tableId, index));
   if (index >= partitionCount) {
-    return invalid(`Before its split the table has the partitions 0 to ${partitionCount - 1}`);
+    return invalid(`Before its split, the table has partitions 0 to ${partitionCount - 1}`);
   }
   const refuse = (now: string) => ({
     error: Err.INVALID_STATE,
     detail: `Partition ${name} ${now}`,
   });
-  if (index < registeredChildren(table)) return refuse("is split already");
+  if (index < registeredChildren(table)) return refuse("is already split");
   const isPaused = splitHeld.includes(index);
   if (action === "pause") {
     return isPaused
-      ? refuse("is paused already")
+      ? refuse("is already paused")
       : { splitHeld: [...splitHeld, index].sort((a, b) => a - b) };
   }
   if (isPaused) return { splitHeld: splitHeld.filter((held) => held !== index) };
   return refuse(
-    splitPaused ? "is paused with all others: restart the whole split" : "is not paused",
+    splitPaused ? "is paused with all the others: restart the whole split" : "is not paused",
   );
 }
 
@@ -165,7 +165,7 @@ function lackOfRoom(reign: Reign, table: TableState): string | undefined {
       if (totalBytes === 0 || bytes <= freeBytes) continue;
       const [needs, has] = [bytes, freeBytes].map((size) => `${Math.ceil(size / 2 ** 20)} MiB`);
       return `Table "${info.name}" may need ${needs} more in "${tag}" of ${node} while it is ` +
-        `split, and there are ${has}`;
+        `split, but only ${has} is free`;
     }
   }
   return undefined;
@@ -203,7 +203,7 @@ function progressOf(s: MetaState, reign: Reign, table: TableState): SplitAnswer 
     waitsFor: isHeld(table, next)
       ? "an operator: it is paused"
       : isHandedOver(table)
-      ? "another cluster to take the writes: switch_dup is under way"
+      ? "another cluster to accept the writes: switch_dup is in progress"
       : waitsFor(s, reign, next),
     waitsMs: Math.max(0, Math.round(s.now.mono - since)),
   };
@@ -223,10 +223,10 @@ function waitsFor(
   const missing = config.maxReplicaCount - members.length;
   if (missing > 0) return `${missing} more ${missing === 1 ? "member" : "members"}`;
   const leaving = members.find((node) => reign.detector.get(node)?.stats?.draining === true);
-  if (leaving !== undefined) return `member ${leaving}, which is about to end`;
+  if (leaving !== undefined) return `member ${leaving}, which is shutting down`;
   if (inFlight !== undefined) return SPLIT_PROCEEDS.storing;
   const old = members.find((node) => knowsNoSplits(reports.get(node)));
-  if (old !== undefined) return `member ${old}, whose version knows no splits: upgrade it`;
+  if (old !== undefined) return `member ${old}, whose version does not support splits: upgrade it`;
   const problem = reports.get(primary)?.splitProblem ?? "";
   return problem === ""
     ? SPLIT_PROCEEDS.cutting(primary)

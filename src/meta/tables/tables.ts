@@ -46,7 +46,7 @@ export function replicaCountProblem(reign: Reign, count: number): string | undef
   const what = `Replica count ${count}: only ${alive} alive`;
   return reign.foreign.size > 0
     ? `${what}; ${foreignText(reign)}`
-    : `${what}; start more, or ask for ${Math.max(1, aliveCount)}`;
+    : `${what}; start more, or use a replica count of ${Math.max(1, aliveCount)}`;
 }
 
 /** What is wrong with the variables of a new table; `undefined` = nothing. */
@@ -80,7 +80,7 @@ export function onCreateTable(
   if (badName !== undefined) return refuse(Err.INVALID_ARGUMENT, badName);
   const existing = reign.cluster.byName(name);
   if (existing !== undefined) return onExisting(s, existing, request, token);
-  if (reign.names.has(name)) return refuse(Err.BUSY, `A table is getting the name "${name}" now`);
+  if (reign.names.has(name)) return refuse(Err.BUSY, `The name "${name}" is about to be taken`);
   const wait = whyNameWaits(s, reign, name);
   if (wait !== undefined) return refuse(Err.BUSY, wait);
   if (!allows(levelNow(s, reign), "steady")) {
@@ -129,7 +129,8 @@ export function onCreateTable(
     continueCreate(s, reign, table, () => {
       if (reign.waiting.has(token)) reply<"createTable">(s, token, { tableId: info.tableId });
     }, (reason) => {
-      const text = `Table "${name}" is whole as soon as meta's store takes it: ${reason}`;
+      const text = `Table "${name}" will be complete as soon as the metadata store accepts it: ` +
+        `${reason}`;
       if (reign.waiting.has(token)) fail(s, token, Err.STORE_FAILED, text);
     });
   }, (reason) => {
@@ -159,11 +160,11 @@ function onExisting(
   if (info.status !== "available") {
     return fail(s, token, Err.BUSY_CREATING, `Table "${name}" is being created`);
   }
-  if (!successIfExists) return fail(s, token, Err.APP_EXIST, `Table "${name}" exists`);
+  if (!successIfExists) return fail(s, token, Err.APP_EXIST, `Table "${name}" already exists`);
   const hasCount = info.partitionCount === partitionCount || hasGrownFrom(table, partitionCount);
   if (!hasCount || info.maxReplicaCount !== maxReplicaCount) {
     const has = `${info.partitionCount} partitions and replica count ${info.maxReplicaCount}`;
-    return fail(s, token, Err.INVALID_ARGUMENT, `Table "${name}" exists with ${has}`);
+    return fail(s, token, Err.INVALID_ARGUMENT, `Table "${name}" already exists with ${has}`);
   }
   for (const [key, value] of request.envs) {
     const own = info.envs.get(key);
@@ -171,8 +172,8 @@ function onExisting(
     const has = own === undefined
       ? `without ${key}`
       : `with ${key}=${/\s/.test(own) ? JSON.stringify(own) : own}`;
-    const hint = fixedProblem(info.envs, key, value) ?? `set_app_envs can give it ${key}=${value}`;
-    const text = `Table "${name}" exists ${has}; ${hint}`;
+    const hint = fixedProblem(info.envs, key, value) ?? `set_app_envs can set ${key}=${value}`;
+    const text = `Table "${name}" already exists ${has}; ${hint}`;
     return fail(s, token, Err.INVALID_ARGUMENT, text);
   }
   reply<"createTable">(s, token, { tableId: info.tableId });
@@ -288,6 +289,6 @@ export function busyReason(table: TableState): { error: number; detail: string }
       return { error: Err.APP_NOT_EXIST, detail: `Table "${name}" is dropped` };
     case "available":
       if (!table.busy) return undefined;
-      return { error: Err.BUSY, detail: `Another change of table "${name}" is being stored` };
+      return { error: Err.BUSY, detail: `Another change to table "${name}" is being stored` };
   }
 }

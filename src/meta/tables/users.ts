@@ -31,17 +31,19 @@ export function onPutUser(
   if (problem !== undefined) return fail(s, token, Err.INVALID_ARGUMENT, problem);
   if (action === "password" && known === undefined) return unknown(s, reign, token, name);
   if (action === "create" && known !== undefined) {
-    const text = `User "${name}" exists; set_password changes its password`;
+    const text = `User "${name}" already exists; set_password changes its password`;
     return fail(s, token, Err.INVALID_ARGUMENT, text);
   }
   if (known === undefined && byName.size >= USERS_MAX) {
-    return fail(s, token, Err.BUSY, `There are ${USERS_MAX} users already, which is the most`);
+    return fail(s, token, Err.BUSY, `The limit of ${USERS_MAX} users has been reached`);
   }
   const wrong = verifier !== undefined &&
     (verifier.salt.length < 8 || verifier.salt.length > 64 || verifier.storedKey.length !== 32 ||
       verifier.serverKey.length !== 32 || verifier.iterations < 4096 ||
       verifier.iterations > 200_000);
-  if (wrong) return fail(s, token, Err.INVALID_ARGUMENT, "The verifier has wrong lengths");
+  if (wrong) {
+    return fail(s, token, Err.INVALID_ARGUMENT, "The password verifier has invalid field lengths");
+  }
   const record = known === undefined
     ? { name, admin, verifier, createdAt: Math.floor(s.now.wall / 1000) }
     : { ...known, verifier };
@@ -52,10 +54,10 @@ export function onPutUser(
 /** No user has this name. @param key As rights name them. */
 function unknown(s: MetaState, { users }: Reign, token: Token, key: string): void {
   const role = roleOf(key);
-  const hint = users.roles.has(key) ? `; the role of this name is ${roleKey(key)}` : "";
+  const hint = users.roles.has(key) ? `; for the role with this name, use ${roleKey(key)}` : "";
   const text = role === undefined
-    ? `User "${key}" does not exist; list_users names all${hint}`
-    : `Role "${role}" does not exist; list_roles names all`;
+    ? `User "${key}" does not exist; list_users lists all users${hint}`
+    : `Role "${role}" does not exist; list_roles lists all roles`;
   fail(s, token, Err.OBJECT_NOT_FOUND, text);
 }
 
@@ -147,7 +149,7 @@ function onGrantAll(
   token: Token,
 ): void {
   if (rights.length !== 1 || rights[0] !== "admin") {
-    const text = "Without a table only admin can be given: name the table for read and write";
+    const text = "Only admin can be granted without a table: name a table for read and write";
     return fail(s, token, Err.INVALID_ARGUMENT, text);
   }
   const { byName, roles } = reign.users;
@@ -164,5 +166,6 @@ function byRoles(reign: Reign, envs: ReadonlyMap<string, string>, user: string):
   const found = [...reign.users.roles.values()]
     .filter(({ name, members }) => members.includes(user) && users.has(roleKey(name)))
     .map(({ name }) => name);
-  return found.length === 0 ? "" : `; he has rights there by the role ${found.join(" and ")}`;
+  return found.length === 0 ? "" : "; the user has permissions there through the role " +
+    `${found.join(" and ")}`;
 }

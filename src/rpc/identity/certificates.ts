@@ -22,7 +22,7 @@ const BLOCK = /-----BEGIN CERTIFICATE-----[^-]*-----END CERTIFICATE-----/g;
 /** The certificates of a PEM text. @throws {Error} If there is none, or one is cut off or damaged. */
 export function certificatesOf(pem: string): X509Certificate[] {
   const blocks = pem.match(BLOCK) ?? [];
-  if (blocks.length !== pem.split(BEGIN).length - 1) throw new Error("a certificate is cut off");
+  if (blocks.length !== pem.split(BEGIN).length - 1) throw new Error("a certificate is truncated");
   return (blocks.length === 0 ? [pem] : blocks).map((block) => new X509Certificate(block));
 }
 
@@ -34,7 +34,7 @@ export function endOf({ validTo }: X509Certificate): number {
 /** Why certificates cannot be used; `undefined` if they can. @param nowMs Unix ms. */
 export function tlsProblem({ cert, key, ca }: TlsMaterial, nowMs: number): string | undefined {
   const ended = ({ subject, validTo }: X509Certificate) =>
-    `the certificate of ${subject} ended ${validTo}`;
+    `the certificate of ${subject} expired ${validTo}`;
   try {
     // One authority may end while certificates move to the next one.
     const authorities = ca === "" ? [] : certificatesOf(ca);
@@ -47,7 +47,7 @@ export function tlsProblem({ cert, key, ca }: TlsMaterial, nowMs: number): strin
     const format = { type: "spki", format: "pem" } as const;
     const ofKey = createPublicKey(createPrivateKey(key)).export(format);
     const isOwn = ofKey === own.publicKey.export(format);
-    return isOwn ? undefined : "the key is not the one of the certificate";
+    return isOwn ? undefined : "the key does not match the certificate";
   } catch (error) {
     return error instanceof Error ? error.message : String(error);
   }

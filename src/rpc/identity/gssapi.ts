@@ -106,7 +106,7 @@ class Library {
   /** Zeroed memory. */
   block(bytes: number): Address {
     const address = Number(this.symbols.calloc(1, bytes));
-    if (address === 0) throw new Error("The system has no memory left");
+    if (address === 0) throw new Error("Out of memory");
     return address;
   }
 
@@ -196,8 +196,8 @@ function load(): Library {
     }
   }
   throw new Error(
-    `Kerberos needs the library ${FILE}, of the package libgssapi-krb5-2 (Debian, Ubuntu) or krb5-libs ` +
-      `(Fedora, Red Hat): ${failures.at(-1)}`,
+    `Kerberos requires the library ${FILE}, from the package libgssapi-krb5-2 (Debian, Ubuntu) ` +
+      `or krb5-libs (Fedora, Red Hat): ${failures.at(-1)}`,
   );
 }
 

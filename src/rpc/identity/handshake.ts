@@ -57,7 +57,7 @@ export interface Visitor {
 
 function whoAreYou({ kerberos }: AcceptSecurity): string {
   const ticket = kerberos === undefined ? "" : " a Kerberos ticket (--kerberos SERVICE/HOST),";
-  return "This cluster asks who you are: give a user and password (shell: --user NAME), a client " +
+  return "Authentication required: provide a user and password (shell: --user NAME), a client " +
     `certificate,${ticket} or the cluster's secret`;
 }
 
@@ -164,7 +164,10 @@ export class AcceptorHandshake {
 
   #askTicket({ cluster, node, role, nonce }: Hello): HandshakeStep {
     if (this.#context.accept!.kerberos === undefined) {
-      return fault("This server takes no Kerberos tickets: --kerberos-keytab", Err.UNAUTHENTICATED);
+      return fault(
+        "This server does not accept Kerberos tickets: see --kerberos-keytab",
+        Err.UNAUTHENTICATED,
+      );
     }
     if (nonce.length < NONCE_BYTES) return fault("The handshake has no nonce");
     const acceptorNonce = randomPlain(NONCE_BYTES);
@@ -232,9 +235,9 @@ export class AcceptorHandshake {
 
   #judge({ exchange, verifier, known }: Asked, given: Uint8Array, waitedMs = 0): HandshakeStep {
     if (!isProven(verifier, exchange, given) || !known) {
-      const waited = waitedMs === 0 ? "" : `, looked at after ${Math.round(waitedMs)} ms`;
+      const waited = waitedMs === 0 ? "" : `, checked after ${Math.round(waitedMs)} ms`;
       const what = exchange.user === CLUSTER_USER
-        ? "The secret is not the one of this cluster: compare the files of --cluster-secret-file"
+        ? "The secret does not match this cluster's: compare the --cluster-secret-file files"
         : `Wrong user or password for ${quoted(exchange.user)}${waited}`;
       return fault(what, Err.UNAUTHENTICATED);
     }
@@ -300,7 +303,9 @@ export class DialerHandshake {
     const { identity, dial } = this.#context;
     if (dial?.tickets !== undefined) return this.#onTicketQuestion(dial.tickets, body);
     const prover = dial?.prover;
-    if (prover === undefined) return fault("The server asks for a proof that was not offered");
+    if (prover === undefined) {
+      return fault("The server requested an authentication method that was not offered");
+    }
     try {
       const asked = decode(challenge, body, "challenge");
       const refusal = prover.refusal(asked);
@@ -324,7 +329,7 @@ export class DialerHandshake {
   }
 
   #onTicketQuestion(tickets: TicketProver, body: Uint8Array): HandshakeStep {
-    if (this.#shown !== undefined) return fault("The server asks for a second ticket");
+    if (this.#shown !== undefined) return fault("The server requested a second ticket");
     let acceptorNonce: Uint8Array;
     try {
       acceptorNonce = decode(ticketQuestion, body, "question").nonce.slice();
@@ -334,7 +339,7 @@ export class DialerHandshake {
     const { cluster, node, role } = this.#context.identity;
     const exchange = { cluster, node, role, dialerNonce: this.#nonce, acceptorNonce };
     const show = async (): Promise<HandshakeStep> => {
-      this.slowCause = ": the key distribution centre of Kerberos has given no ticket yet";
+      this.slowCause = ": the Kerberos KDC has not issued a ticket yet";
       const context = await tickets.open();
       this.slowCause = "";
       this.#shown = { context, exchange };
@@ -344,7 +349,7 @@ export class DialerHandshake {
       return {};
     };
     const failed = ({ message }: Error) =>
-      fault(`There is no Kerberos ticket to show: ${message}`, Err.UNAUTHENTICATED);
+      fault(`No Kerberos ticket is available: ${message}`, Err.UNAUTHENTICATED);
     return { later: show().catch(failed) };
   }
 
@@ -374,12 +379,12 @@ export class DialerHandshake {
     if (this.#shown !== undefined) return this.#onSignature(hello.signature.slice());
     if (this.#expected !== undefined) {
       if (sameBytes(this.#expected, hello.signature)) return { isOpen: true };
-      return fault("The server does not know the password it asked for", Err.UNAUTHENTICATED);
+      return fault("The server failed to prove that it knows the password", Err.UNAUTHENTICATED);
     }
     const user = dial?.tickets === undefined ? dial?.prover?.user : "the holder of a ticket";
     if (user === undefined || dial?.strict !== true) return { isOpen: true };
-    const text = `The server does not ask who "${user}" is: it runs with --auth=off, ` +
-      `or is not the server it should be; leave the user out if that is meant`;
+    const text = `The server did not authenticate "${user}": it runs with --auth=off, or is not ` +
+      "the expected server; omit the user if that is intended";
     return fault(text, Err.UNAUTHENTICATED);
   }
 }

@@ -56,20 +56,24 @@ export class Negotiation {
       return { status: NegotiationStatus.AUTH_DISABLE, msg: EMPTY };
     }
     if (kerberos === undefined) {
-      throw new Error("This server takes no Kerberos tickets: --kerberos-keytab");
+      throw new Error("This server does not accept Kerberos tickets: see --kerberos-keytab");
     }
     if (status !== this.#next) {
-      throw new Error(`A negotiation message of status ${status}, expected ${this.#next}`);
+      throw new Error(`Negotiation message with status ${status}, expected ${this.#next}`);
     }
     if (msg.length > TICKET_BYTES_MAX) {
-      throw new Error(`A negotiation message of ${msg.length} bytes, at most ${TICKET_BYTES_MAX}`);
+      throw new Error(
+        `Negotiation message of ${msg.length} bytes, at most ${TICKET_BYTES_MAX} are allowed`,
+      );
     }
     switch (status) {
       case NegotiationStatus.LIST_MECHANISMS:
         this.#next = NegotiationStatus.SELECT_MECHANISMS;
         return { status: NegotiationStatus.LIST_MECHANISMS_RESP, msg: utf8(GSSAPI) };
       case NegotiationStatus.SELECT_MECHANISMS:
-        if (fromUtf8(msg) !== GSSAPI) throw new Error(`A SASL mechanism other than ${GSSAPI}`);
+        if (fromUtf8(msg) !== GSSAPI) {
+          throw new Error(`Unsupported SASL mechanism, expected ${GSSAPI}`);
+        }
         this.#next = NegotiationStatus.INITIATE;
         this.#sasl = new SaslGssapi(kerberos.begin());
         return { status: NegotiationStatus.SELECT_MECHANISMS_RESP, msg: EMPTY };
@@ -93,7 +97,7 @@ export class Negotiation {
     const user = userOfTicket(ticket, kerberos!.rules);
     if (!isOwnName(authorizationId, user, ticket)) {
       const asked = JSON.stringify(authorizationId.slice(0, 64));
-      throw new Error(`The holder of the ticket of "${ticket.principal}" wants to be ${asked}`);
+      throw new Error(`The principal "${ticket.principal}" requested the identity ${asked}`);
     }
     this.end();
     this.#next = 0;

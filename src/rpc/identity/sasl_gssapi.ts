@@ -55,7 +55,7 @@ export function choiceOf(authorizationId: string): Uint8Array {
 /** The authorization id of a choice. @throws {Error} If it is another one. */
 export function readChoice(choice: Uint8Array): string {
   if (choice.length < NO_LAYER.length || choice[0] !== NO_LAYER[0]) {
-    throw new Error("The SASL message chooses a security layer, and there is none but TLS");
+    throw new Error("The SASL message selects a security layer, but only TLS is supported");
   }
   return fromUtf8(choice.subarray(NO_LAYER.length));
 }
@@ -90,7 +90,7 @@ export class SaslGssapi {
       const { reply, ticket } = await this.#context.accept(message);
       this.#ticket = ticket;
       if (ticket === undefined || reply.length > 0) return { challenge: reply };
-    } else if (message.length > 0) throw new Error("A SASL message after the last token");
+    } else if (message.length > 0) throw new Error("Unexpected SASL message after the last token");
     this.#isOffered = true;
     return { challenge: this.#context.wrap(NO_LAYER) };
   }

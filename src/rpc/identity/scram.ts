@@ -157,8 +157,8 @@ export class Prover {
   /** Why a question is not answered; `undefined` if it is. */
   refusal({ iterations, salt }: { iterations: number; salt: Uint8Array }): string | undefined {
     if (iterations >= ITERATIONS_MIN && iterations <= ITERATIONS_MAX && salt.length > 0) return;
-    return `The server asks for ${iterations} iterations and ${salt.length} bytes of salt, ` +
-      `expected ${ITERATIONS_MIN} to ${ITERATIONS_MAX} and some`;
+    return `The server requested ${iterations} iterations and ${salt.length} bytes of salt, ` +
+      `expected ${ITERATIONS_MIN} to ${ITERATIONS_MAX} iterations and a salt`;
   }
 
   /** The dialer's proof, and what the acceptor must answer to it. */

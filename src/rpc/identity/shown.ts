@@ -72,4 +72,4 @@ export function endWhenRevoked(socket: TLSSocket, book: TlsBook): void {
 }
 
 /** Why a connection ended, or was not made. */
-export const REVOKED = "The certificate of the other end was revoked";
+export const REVOKED = "The peer's certificate was revoked";

@@ -89,7 +89,7 @@ export async function acceptTicket(
     const { ticket } = await context.accept(token);
     if (ticket === undefined) throw new Error("The Kerberos context needs more than one token");
     if (readChoice(context.unwrap(proof)) !== statement("dialer", exchange)) {
-      throw new Error("The Kerberos ticket was shown for another connection");
+      throw new Error("The Kerberos ticket is bound to another connection");
     }
     const user = userOfTicket(ticket, rules);
     const signature = context.wrap(choiceOf(statement("acceptor", exchange)));

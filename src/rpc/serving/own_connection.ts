@@ -79,7 +79,9 @@ export class OwnConnection implements ServedConnection, Asker<number> {
   ): void {
     const deadline = this.#context.timers.now() + timeoutMs;
     const call: Call = { rpc, deadline, done, trace };
-    if (!this.isOpen) return this.#end(call, Err.CONNECT_FAILED, undefined, "It is closed");
+    if (!this.isOpen) {
+      return this.#end(call, Err.CONNECT_FAILED, undefined, "The connection is closed");
+    }
     const due = { call, body: encode(rpc.request, request) };
     if (this.#due.push(due) === 1) queueMicrotask(() => this.#dispatchDue());
   }
@@ -105,7 +107,7 @@ export class OwnConnection implements ServedConnection, Asker<number> {
     const body = encode(rpc.response, response);
     const { frameBytesMax } = this.#context.settings;
     if (body.length > frameBytesMax) {
-      return `The answer has ${body.length} bytes, a frame at most ${frameBytesMax}`;
+      return `The response has ${body.length} bytes, but the frame limit is ${frameBytesMax}`;
     }
     const call = this.#calls.take(id);
     if (call === undefined) return body.length;
@@ -132,7 +134,10 @@ export class OwnConnection implements ServedConnection, Asker<number> {
       try {
         call.done(error, response, detail);
       } catch (cause) {
-        this.#context.log("error", "The end of a call failed", { rpc: call.rpc.name, cause });
+        this.#context.log("error", "Call completion callback failed", {
+          rpc: call.rpc.name,
+          cause,
+        });
       }
     }
   }

@@ -26,7 +26,7 @@ export function fromJson(
     throw new Error(`The stored ${what} is not JSON`, { cause });
   }
   if (typeof plain !== "object" || plain === null) {
-    throw new Error(`The stored ${what} is no object`);
+    throw new Error(`The stored ${what} is not an object`);
   }
   for (const key of Object.keys(plain)) {
     if (!keys.includes(key)) {

@@ -196,7 +196,7 @@ function decodeRows(bytes: Uint8Array, path: string): Row[] {
   const end = bytes.length;
   let at = COUNT_BYTES;
   const fail = (): never => {
-    throw new SchemaError(`Field "${path}": the block of rows is cut off or has bytes too many`);
+    throw new SchemaError(`Field "${path}": the block of rows is truncated or has extra bytes`);
   };
   const count = end < COUNT_BYTES ? fail() : getU32(bytes, 0);
   if (count * ROW_BYTES_MIN > end) fail();

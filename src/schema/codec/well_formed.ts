@@ -27,12 +27,12 @@ export function flawOf(bytes: Uint8Array): string | undefined {
     const children = childrenOf(bytes, at, head);
     at += sizeOf(bytes, at, head);
     if (children === 0) continue;
-    if (depth === NESTING_MAX) return `nested deeper than ${NESTING_MAX}`;
+    if (depth === NESTING_MAX) return `nested deeper than ${NESTING_MAX} levels`;
     left[++depth] = children;
   }
 }
 
-const CUT = "ends before its last value does";
+const CUT = "truncated inside its last value";
 
 function endFlaw(bytes: Uint8Array, end: number): string | undefined {
   if (end === bytes.length) return undefined;

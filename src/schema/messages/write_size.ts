@@ -97,5 +97,5 @@ export function transactionPartBytes(
 /** Why a write of so many bytes is refused; `undefined` if it is not. */
 export function sizeProblem(bytes: number, bytesMax = WRITE_BYTES_MAX): string | undefined {
   if (bytes <= bytesMax) return undefined;
-  return `Write of ${bytes} bytes: keys and values may have ${bytesMax} together`;
+  return `Write of ${bytes} bytes: keys and values may total at most ${bytesMax}`;
 }

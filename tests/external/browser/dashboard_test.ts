@@ -77,7 +77,7 @@ async function checkHealthy(meta: string, cluster: TestCluster): Promise<void> {
     meta,
     ({ problems, history, nodes }) =>
       nodes.every(({ diskTotalBytes }) => diskTotalBytes > 0) &&
-      problems.every(({ text }) => text.includes("of its disk free")) && history.length > 1 &&
+      problems.every(({ text }) => text.includes("free disk space")) && history.length > 1 &&
       history.at(-1)!.writesPerSecond > 0,
   );
   assert.deepEqual(overview.nodes.map(({ alive }) => alive), [true, true, true]);
@@ -100,7 +100,7 @@ async function checkLoss(meta: string, dead: string): Promise<void> {
   const texts = overview.problems.map(({ level, text }) => `${level}: ${text}`).join("\n");
   assert.match(texts, /^critical: Server/);
   assert.match(texts, /warning: Table users: 8 of 8 partitions with fewer than 3 members/);
-  assert.match(texts, /Table users: 3 members are wanted, but only 2 servers are alive/);
+  assert.match(texts, /Table users: 3 replicas are required, but only 2 servers are alive/);
   assert.equal(overview.changes.find(({ event }) => event === "nodeDead")?.details["node"], dead);
 }
 
@@ -144,7 +144,7 @@ Deno.test(
       await cluster.waitForTable("users", 3);
       await waitForOverview(
         meta,
-        ({ problems }) => problems.every(({ text }) => text.includes("of its disk free")),
+        ({ problems }) => problems.every(({ text }) => text.includes("free disk space")),
       );
     });
   },

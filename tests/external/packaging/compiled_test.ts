@@ -160,7 +160,7 @@ async function useFiles(
   // Where the store "local" has its sets.
   const set = ".onebox/backup/bulk/one";
   await done("bulk", "make", "--input", "rows.parquet", "--output", set, "--partitions", "2");
-  assert.match(await done("bulk", "check", set), /is whole: 3 rows for 2 partitions/);
+  assert.match(await done("bulk", "check", set), /is intact: 3 rows for 2 partitions/);
   const load = "create loaded -p 2; bulk_load start loaded local/one --wait; use loaded; get a ''";
   assert.match(await shell(load), /^"of a"$/m);
 }

@@ -111,7 +111,7 @@ Deno.test("A server says in one line that it cannot write its log file", async (
   for (const role of ["meta", "replica"]) {
     const { code, err } = await pegasus(role, `--log-file=${file}`);
     assert.equal(code, 1);
-    const line = `Cannot write the file "${file}" of --log-file: No such file`;
+    const line = `Cannot write the --log-file "${file}": No such file`;
     assert(err.startsWith(line) && err.indexOf("\n") === err.length - 1, err);
   }
   Deno.removeSync(dir, { recursive: true });
@@ -122,7 +122,7 @@ Deno.test("pegasus meta takes no flag for the file of its state", async () => {
   for (const words of [["--export", `--data-dir=${dir}/m`], [`--data-dir=${dir}/m`, "--import"]]) {
     const { code, err } = await pegasus("meta", ...words);
     assert.equal(code, 2, err);
-    assert.match(err, /^Flag "--(export|import)" needs a file: write --(export|import)=FILE\n$/);
+    assert.match(err, /^Flag "--(export|import)" requires a file: use --(export|import)=FILE\n$/);
   }
   assert.deepEqual([...Deno.readDirSync(dir)], []);
   Deno.removeSync(dir);

@@ -116,7 +116,7 @@ Deno.test("onebox refuses several meta servers without a common store", async ()
   try {
     assert.match(await run("--metas=3"), /1: .*Cannot start 3 meta servers: .*zookeeper:/s);
     const bad = await run("--metas=3", "--coordinator=zookeeper://h");
-    assert.match(bad, /2: .*Bad value of --coordinator: .*zookeeper:\/\/HOST:PORT/s);
+    assert.match(bad, /2: .*Invalid value for --coordinator: .*zookeeper:\/\/HOST:PORT/s);
   } finally {
     Deno.removeSync(dir, { recursive: true });
   }

@@ -10,7 +10,7 @@ import { needs } from "../../support/requirements.ts";
 import { waitFor } from "../../support/wait.ts";
 
 const ROWS = 200;
-const WARNING = /old copy|another store/;
+const WARNING = /(old|outdated) copy|another (metadata )?store/;
 
 /** A table of one partition, from which a secondary was removed before half of the rows were written. */
 class Story {

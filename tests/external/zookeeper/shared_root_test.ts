@@ -29,7 +29,7 @@ Deno.test(
         assert.equal(code, 1, output);
         assert.match(
           output,
-          /belongs to cluster \\?"test\\?", not to \\?"other\\?".*a root.*of its own/,
+          /belongs to cluster \\?"test\\?", not to \\?"other\\?".*its own root/,
         );
         await cluster.createTable("t", 1, 1);
       });

@@ -70,14 +70,14 @@ async function moveThereAndBack(cluster: TestCluster, store: TestZooKeeper): Pro
   const changed = `${cluster.dir}/changed.json`;
   const other = Deno.readTextFileSync(file).replace(/"partitionCount":2/, '"partitionCount":3');
   Deno.writeTextFileSync(changed, other);
-  assert.match((await meta(`--import=${changed}`, zookeeper)).text, /checksum is wrong/);
-  assert.match((await meta(`--import=${file}`, embedded)).text, /holds 1 tables/);
+  assert.match((await meta(`--import=${changed}`, zookeeper)).text, /checksum does not match/);
+  assert.match((await meta(`--import=${file}`, embedded)).text, /has 1 tables/);
   assert.match(await ok(`--import=${file}`, zookeeper), /Wrote \d+ nodes .* into zookeeper:/);
 
   cluster.useCoordinator(zookeeper.slice("--coordinator=".length));
   await cluster.start("m1");
   await readsAndWrites(cluster, "in ZooKeeper");
-  assert.match((await meta(`--import=${file}`, zookeeper)).text, /leads there|holds 1 tables/);
+  assert.match((await meta(`--import=${file}`, zookeeper)).text, /is the leader|has 1 tables/);
 
   await cluster.stop("m1");
   Deno.removeSync(dataDir, { recursive: true });
@@ -100,6 +100,6 @@ Deno.test("A state file is read back as it was written, and refused if it was ch
   assert.deepEqual(read, { cluster: "c", exportedAt: "now", nodes });
   assert.throws(() => decodeState(text.replace('{"a":1}', '{"a":2}')), /checksum/);
   assert.throws(() => decodeState(text.slice(0, -20)), /not JSON/);
-  assert.throws(() => decodeState('{"format":"x"}'), /no "pegasus meta state"/);
+  assert.throws(() => decodeState('{"format":"x"}'), /not in the format "pegasus meta state"/);
   assert.throws(() => decodeState(text.replace('"version":1', '"version":2')), /version 2/);
 });

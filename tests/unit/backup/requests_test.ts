@@ -117,17 +117,17 @@ Deno.test("What cannot be backed up is refused before anything begins", () => {
   const lab = new Lab();
   assert.throws(() => lab.backup(["none"]), /no table "none"/);
   const other = { tables: [], store: "east", consistent: false };
-  assert.throws(() => lab.ask("startBackup", other), /no store "east": known are store/);
+  assert.throws(() => lab.ask("startBackup", other), /no repository "east": available: store/);
   const { stores } = lab.ask("listBackups", { store: "", table: "", all: false });
   assert.deepEqual(stores, ["store"]);
   const add = { ...CHANGE, name: "p", action: "add" as const, store: "store", tables: [] };
   const wrong: [Partial<BackupBody<"changeBackupPolicy">>, RegExp][] = [
     [{ name: "a/b" }, /Policy name/],
-    [{ store: undefined }, /store is missing/],
+    [{ store: undefined }, /repository is missing/],
     [{ tables: undefined }, /Name the tables/],
     [{ tables: ["9"] }, /no table "9"/],
     [{ intervalSeconds: 60 }, /at least 300/],
-    [{ startMinute: 1440 }, /no time of day/],
+    [{ startMinute: 1440 }, /not a time of day/],
     [{ action: "modify" }, /no policy "p"/],
   ];
   for (const [change, reason] of wrong) {
@@ -161,7 +161,7 @@ Deno.test("A backup begins although a server dies while it is asked for the stor
   const refused = start();
   for (const node of others) lab.servers.kill(node);
   lab.pass(MINUTE);
-  assert.match(String(refused.answer), /does not tell whether it can use "store"/);
+  assert.match(String(refused.answer), /did not report whether it can use "store"/);
 });
 
 Deno.test("A policy makes backups at its times, of its tables, unless it is disabled", () => {
@@ -447,7 +447,7 @@ Deno.test("A run that is cancelled, whenever that is, is no backup, and its sour
     try {
       lab.ask("cancelBackup", { backup });
     } catch (error) {
-      assert.match(String(error), /all but done/);
+      assert.match(String(error), /almost complete/);
       continue;
     }
     assert.deepEqual(lab.list(), []);
@@ -499,7 +499,10 @@ Deno.test("Nothing is removed while a restore reads, and a table of an old name 
   const record = { version: 1, requires: [], until: lab.time.now + 10 * MINUTE };
   lab.store.run({ op: "put", name: "pins/1", record }, () => {}, () => {});
   const remove = () => lab.ask("removeBackup", { backup: first, store: "store" });
-  assert.throws(remove, /Not while restore 1 reads from the store "store" \(cancel_restore 1/);
+  assert.throws(
+    remove,
+    /Not allowed while restore 1 reads from repository "store" \(cancel_restore 1/,
+  );
   lab.pass(10 * MINUTE);
   remove();
   assert.deepEqual(lab.list().map(({ backup }) => backup), [second]);

@@ -58,14 +58,16 @@ Deno.test("The answer names who gets in, what the table has taken away since, an
   assert.equal(tell(backupOf({})), "every user may read and write it");
   assert.equal(
     tell(backupOf({}), { [READ]: "ada" }),
-    'every user may read and write it; table "orders" is closed to others now',
+    'every user may read and write it; access to table "orders" is now restricted',
   );
   assert.equal(
     tell(backupOf({ [READ]: "ada,bob" }, [ADA, BOB]), { [READ]: "ada" }),
-    'ada (read), bob (read), administrators may use it; table "orders" gives less to bob now',
+    'ada (read), bob (read), administrators may use it; table "orders" now grants fewer ' +
+      "permissions to bob",
   );
   assert.equal(
     tell(backupOf({ [READ]: "ada,eve" }, [ADA, { user: "eve", createdAt: 8 }]), { [READ]: "ada" }),
-    "ada (read), administrators may use it; eve had rights then, and is no user, or another one, now",
+    "ada (read), administrators may use it; eve had permissions at that time, but has since been " +
+      "dropped or recreated",
   );
 });

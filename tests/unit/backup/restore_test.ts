@@ -312,11 +312,11 @@ Deno.test("The backup that is meant is found, or it is said what there is", () =
   assert.equal(choose({ untilMs: 1599 }), "backups/1000.2");
   assert.equal(choose({ backup: 500 }), "backups/500.2");
   assert.match(choose({ backup: 501 }), /has no backup 501/);
-  assert.match(choose({ untilMs: 599 }), /oldest backup is of T600/);
-  assert.match(choose({ table: "order" }), /No table "order".*there are orders, users/);
+  assert.match(choose({ untilMs: 599 }), /oldest backup is from T600/);
+  assert.match(choose({ table: "order" }), /There is no table "order".*available: orders, users/);
   // At a restore point it had another name than in the backup.
   assert.equal(choose({ table: "renamed" }, { id: 3 }), "backups/1500.2");
-  assert.match(choose({ table: "orders" }, { id: 4 }), /No table "orders"/);
+  assert.match(choose({ table: "orders" }, { id: 4 }), /no table "orders"/);
   assert.equal(idAboveOf(shelf), 107);
   // The leader that made the later one had a clock that was behind.
   const [users] = MANIFEST.tables.filter(({ name }) => name === "users");
@@ -353,10 +353,10 @@ Deno.test("A restore that cannot be is refused before anything is made", () => {
       whyKept: () => kept,
       stampOf,
     });
-  assert.match(plan({}, true) as string, /Table "orders" exists.*--replace/);
+  assert.match(plan({}, true) as string, /Table "orders" already exists.*--replace/);
   assert.equal(plan({ replace: true }, true, "It is duplicated"), "It is duplicated");
   assert.match(plan({ target: "a b" }) as string, /Table name "a b"/);
-  assert.match(plan({ table: "" }) as string, /needs the name/);
+  assert.match(plan({ table: "" }) as string, /requires a table name/);
   assert.match(plan({ work: "read" }) as string, /hash keys/);
   assert.equal((plan({}) as RestoreRecord).maxReplicaCount, 2);
 });

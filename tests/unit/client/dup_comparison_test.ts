@@ -119,7 +119,7 @@ Deno.test("compare() with repair leaves to another master what is newer there, a
     "ours missing mended, theirs extra",
   );
   assert.deepEqual(fake.renewed, ["ours"]);
-  assert.throws(() => fake.compare({ repair: true }, "follower"), /takes writes: west/);
+  assert.throws(() => fake.compare({ repair: true }, "follower"), /accepts writes: west/);
 });
 
 Deno.test("compare() with repair deletes nothing that was never here, unless it is told to", async () => {

@@ -39,7 +39,7 @@ Deno.test("Writes above the limit are refused by the client, whatever their kind
     const error = await (async () => await write())().then(() => undefined, (e) => e);
     assert(error instanceof StoreError, String(write));
     assert.equal(error.code, Err.INVALID_DATA, String(write));
-    assert.match(error.message, /Write of \d+ bytes: keys and values may have 1048576 together/);
+    assert.match(error.message, /Write of \d+ bytes: keys and values may total at most 1048576/);
     assert.equal(error.outcome, "not done");
   }
   assert.deepEqual(fake.calls, []);

@@ -68,9 +68,9 @@ Deno.test("ZstdValues hands out what is not one whole frame as it is stored", ()
 Deno.test("ZstdValues refuses a broken frame and what unpacks to more than its bound", () => {
   const broken = fromHex(Object.values(JAVA).at(-1)!)!;
   broken.fill(0xff, 20, 40);
-  assert.throws(() => zstd.unpack(broken), isRefusal(Err.INVALID_DATA, /cannot be unpacked/));
+  assert.throws(() => zstd.unpack(broken), isRefusal(Err.INVALID_DATA, /cannot be decompressed/));
   const bounded = new ZstdValues(1024 * 1024);
-  const large = isRefusal(Err.INVALID_DATA, /unpack to more than 1048576 bytes/);
+  const large = isRefusal(Err.INVALID_DATA, /a response decompress to more than 1048576 bytes/);
   assert.equal(bounded.unpack(bomb(8)).length, 1024 * 1024);
   assert.throws(() => bounded.unpack(bomb(9)), large);
   assert.throws(() => zstd.unpack(bomb(200_000)), isRefusal(Err.INVALID_DATA, /134217728 bytes/));
@@ -130,7 +130,7 @@ Deno.test("What would count or compare in compressed values is refused before it
   const cluster = new Cluster(fake, { meta: ["m1:1"] });
   const table = cluster.table("t", { compression: "zstd" });
   const check = { sortKey: "a", type: "not_empty" } as const;
-  const refusal = isRefusal(Err.INVALID_ARGUMENT, /compressed/);
+  const refusal = isRefusal(Err.INVALID_ARGUMENT, /compress/);
   await assert.rejects(table.incr("h", "a"), refusal);
   await assert.rejects(table.checkAndSet("h", check, { value: "v" }), refusal);
   await assert.rejects(table.checkAndMutate("h", check, [{ remove: "a" }]), refusal);
@@ -153,5 +153,5 @@ Deno.test("Places whose values are compressed are refused, because no write coul
   assert.equal(data.cluster, undefined);
   const value = "a|b|c|d|2.5|1.5";
   await data.set("h", "a", value);
-  await assert.rejects(places.set("h", "a", value), isRefusal(Err.INVALID_ARGUMENT, /compressed/));
+  await assert.rejects(places.set("h", "a", value), isRefusal(Err.INVALID_ARGUMENT, /compress/));
 });

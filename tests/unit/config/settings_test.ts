@@ -82,7 +82,7 @@ Deno.test("loadSettings() refuses unknown flags, keys, tables and words with a s
   assert.match(problemsOf(["--zzz"]), /Unknown flag "--zzz"; see --help/);
   assert.match(problemsOf(["--config=p"], { p: "shard = 1\n" }), /"shard".*did you mean "shards"/);
   assert.match(problemsOf(["--config=p"], { p: "[rpc]\na = 1\n" }), /Unexpected table \[rpc\]/);
-  assert.match(problemsOf(["extra"]), /Unexpected word "extra"/);
+  assert.match(problemsOf(["extra"]), /Unexpected argument "extra"/);
   assert.match(problemsOf(["-x"]), /Unknown flag "-x"/);
   assert.match(problemsOf(["--cure-interval=1s"]), /Unknown flag "--cure-interval"/);
 });
@@ -91,15 +91,15 @@ Deno.test("loadSettings() says what was wrong, what was expected and what to do"
   const problem = problemsOf(["--prepare-timeout=3"]);
   assert.equal(
     problem,
-    'Bad value of --prepare-timeout: got "3", expected a duration with a unit ' +
-      '(ms, s, m, h, d), 20ms to 1m; leave it out for the default "3s"',
+    'Invalid value for --prepare-timeout: got "3", expected a duration with a unit (ms, s, m, h, ' +
+      'd), 20ms to 1m; omit it for the default "3s"',
   );
   assert.match(problemsOf(["--shards", "x"]), /expected a whole number/);
   assert.match(problemsOf(["--config=p"], { p: "prepare-timeout = 3\n" }), /got 3, expected a dur/);
   assert.match(problemsOf(["--config=none"]), /Cannot read the settings file "none": no such file/);
   assert.match(problemsOf(["--config=p"], { p: "a = = 1" }), /Cannot read the settings file "p"/);
-  assert.match(problemsOf(["--listen"]), /"--listen" needs a value/);
-  assert.match(problemsOf(["--listen", "--shards=1"]), /"--listen" needs a value/);
+  assert.match(problemsOf(["--listen"]), /"--listen" requires a value/);
+  assert.match(problemsOf(["--listen", "--shards=1"]), /"--listen" requires a value/);
   assert.match(problemsOf(["--shards=1", "--shards=1"]), /"--shards" is given twice/);
   assert.match(problemsOf(["--lease=6s"]), /"grace" \(6000ms\) must be longer than "lease"/);
 });
@@ -170,7 +170,7 @@ Deno.test("loadSettings() takes several data directories, with and without tags"
   }
   for (const bad of ["{ a = 1 }", "[1]", "[]", "5", "true"]) {
     const problem = problemsOf(["--config=p"], { p: `data-dir = ${bad}\n` });
-    assert.match(problem, /Bad value of "data-dir" in "p": got .*expected PATH,PATH,/, bad);
+    assert.match(problem, /Invalid value for "data-dir" in "p": got .*expected PATH,PATH,/, bad);
   }
 });
 
@@ -188,7 +188,11 @@ Deno.test("loadSettings() takes paths as they are, and refuses what only a shell
   for (const key of paths) {
     for (const bad of ["~", "~/x", "~user/x", "$HOME/x", "${HOME}/x"]) {
       const problem = problemsOf(["--config=p"], { p: `${key} = "${bad}"\n` });
-      assert.match(problem, new RegExp(`Bad value of "${key}".*"~" and "\\$HOME" are no`), bad);
+      assert.match(
+        problem,
+        new RegExp(`Invalid value for "${key}".*"~" and "\\$HOME" are not expanded`),
+        bad,
+      );
     }
   }
 });

@@ -54,7 +54,7 @@ Deno.test("A table whose creation has begun is finished later, and who waits for
   const token = w.send("createTable", creation("t"));
   w.release();
   deny(w);
-  assert.match(w.answer(token)!.detail, /"t" is whole as soon as .* the quota is exceeded/);
+  assert.match(w.answer(token)!.detail, /"t" will be complete as soon as .* the quota is exceeded/);
   w.run(2000);
   w.readBack();
   w.holdStore = false;

@@ -29,7 +29,7 @@ Deno.test("A black-listed server keeps what it has and gets nothing new", () => 
   const bad = w.ask("blackList", { action: "add", node: "nonsense" })!;
   assert.deepEqual([bad.error, bad.detail], [
     Err.INVALID_ARGUMENT,
-    '"nonsense" is no server: expected host:port',
+    '"nonsense" is not a server address: expected host:port',
   ]);
   const long = w.ask("blackList", { action: "add", node: `${"h".repeat(2_000_000)}:1` })!;
   assert.equal(long.error, Err.INVALID_ARGUMENT);
@@ -113,7 +113,7 @@ Deno.test("ddd_diagnose tells why no server leads, what is left, and which choic
   w.sync(w.node(primary));
   w.run(2000);
   const [lost] = w.ok("dddDiagnose", { tableId: id }).partitions;
-  assert.match(lost!.reason, /decree 9 was committed, only 6 is left/);
+  assert.match(lost!.reason, /decree 9 was committed, but only 6 is left/);
   assert.deepEqual([lost!.choice, lost!.lost], [first, 1]);
   assert.deepEqual(lost!.nodes.map(({ alive, collected }) => [alive, collected]), [
     [true, true],
@@ -195,7 +195,10 @@ Deno.test("Of copies that hold the same, a member has the least loss, and can be
   const w = new World(6);
   const { id, partition, primary, successor } = waitForSuccessor(w);
   const [lost] = w.ok("dddDiagnose", { tableId: id }).partitions;
-  assert.match(lost!.reason, new RegExp(`only ${primary} is back, and ${successor} may hold more`));
+  assert.match(
+    lost!.reason,
+    new RegExp(`only ${primary} is back, and ${successor} may have newer data`),
+  );
   assert.equal(lost!.choice, primary);
   const change = { change: "ASSIGN_PRIMARY" as const, force: true, empty: false };
   w.ok("propose", { partition, ...change, target: lost!.choice, node: lost!.choice });
@@ -260,7 +263,8 @@ Deno.test("Two of three servers are lost for good: whatever is refused names the
   w.run(10_000);
   const read = { level: undefined };
   assert.equal(w.ok("controlMeta", read).level, "freezed");
-  const way = /1 of 3 known .* are alive; start the others again, or new ones, which may be empty$/;
+  const way =
+    /1 of 3 known .* are alive; restart the others, or start new ones, which may be empty$/;
   assert.match(w.ok("clusterInfo", {}).details.get("level_reason")!, way);
   const propose = { change: "ASSIGN_PRIMARY" as const, target: "", force: true, empty: false };
   const asked = w.ask("propose", { partition: partitionId(id, 0), node: left!, ...propose })!;
@@ -283,7 +287,7 @@ Deno.test("Level stopped forbids every change of tables, and blind does not", ()
   const refused = w.ask("updateTableEnvs", { ...envs, keys: [] })!;
   assert.deepEqual([refused.error, refused.detail], [
     Err.STATE_FREEZED,
-    "The function level is stopped; set_meta_level steady ends that",
+    "The function level is stopped; set_meta_level steady lifts this restriction",
   ]);
   const drop = { name: "t", reserveSeconds: 0, successIfNotExists: false };
   assert.equal(w.ask("dropTable", drop)!.error, Err.STATE_FREEZED);

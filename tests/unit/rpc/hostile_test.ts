@@ -84,8 +84,12 @@ const GARBAGE: readonly (readonly [string, Uint8Array, string])[] = [
     "cannot be read",
   ],
   ["a huge handshake", frameOf(FrameKind.HELLO, 0, 0, 0, new Uint8Array(5000)), "at most 4120"],
-  ["a second handshake", join(hello, hello), "A second handshake"],
-  ["an answer", join(hello, frameOf(FrameKind.RESPONSE, 1, 1)), "An answer from the dialing end"],
+  ["a second handshake", join(hello, hello), "Unexpected second handshake"],
+  [
+    "an answer",
+    join(hello, frameOf(FrameKind.RESPONSE, 1, 1)),
+    "Unexpected response from the client side",
+  ],
   ["a damaged frame", join(hello, damaged()), "checksum"],
   ["an unknown kind", join(hello, frameOf(99)), "Unknown frame kind 99"],
   ["an oversize frame", join(hello, request(1, 1000, new Uint8Array(20_000))), "at most 10000"],
@@ -181,7 +185,7 @@ Deno.test("RpcServer cuts off a frame and a handshake that do not get complete",
     assert.equal((await half.readAll()).at(-1)!.word, Err.PROTOCOL_ERROR);
     assert.equal((await silent.readAll()).at(-1)!.word, Err.PROTOCOL_ERROR);
     assert.ok(log.has("A frame was not complete after 500 ms"));
-    assert.ok(log.has("The handshake was not done in time"));
+    assert.ok(log.has("The handshake timed out"));
     assert.equal(server.connectionCount, 1);
   });
 });
@@ -268,7 +272,7 @@ Deno.test("RpcServer probes a silent peer, keeps it if it answers and drops it i
     assert.equal(server.connectionCount, 1);
     timers.advance(1);
     assert.equal(server.connectionCount, 0);
-    assert.ok(log.has("The peer was silent for 2000 ms"));
+    assert.ok(log.has("The peer sent nothing for 2000 ms"));
   });
 });
 
@@ -288,7 +292,7 @@ Deno.test("RpcServer refuses connections over its limit and says why", async () 
     await first.greet();
     const second = await dial();
     assert.equal((await second.readAll()).at(-1)!.word, Err.BUSY);
-    assert.ok(log.has("The server has 1 connections already"));
+    assert.ok(log.has("The server has reached its limit of 1 connections"));
     first.close();
     await waitFor("the first left", () => server.connectionCount === 0);
     const third = await dial();

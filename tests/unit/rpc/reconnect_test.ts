@@ -204,7 +204,7 @@ Deno.test("RpcClient drops a server that falls silent", async () => {
     assert.equal((await stranger.read())!.kind, FrameKind.PING);
     fake.timers.advance(1000);
     assert.equal(await call, Err.CONNECTION_LOST);
-    assert.ok(fake.log.has("The peer was silent for 2000 ms"));
+    assert.ok(fake.log.has("The peer sent nothing for 2000 ms"));
   });
 });
 

@@ -260,7 +260,7 @@ Deno.test("RpcClient never runs done inside start(), and survives done that thro
     inside = false;
     await waitFor("both ends", () => codes.length === 2);
     assert.deepEqual(codes.sort((a, b) => a - b), [0, Err.BUSY]);
-    assert.ok(log.has("The end of a call failed"));
+    assert.ok(log.has("Call completion callback failed"));
     assert.equal(await codeOf(client.call(to, Echo, { body }, 1000)), 0);
   });
 });

@@ -52,7 +52,10 @@ Deno.test("Other flags, traces of what is no request, and traces cut short are r
     assert.deepEqual(flagged(kind!, flags!, CONTEXT), ["broken", `Unknown frame flags ${flags}`]);
   }
   const short = CONTEXT.subarray(1);
-  assert.deepEqual(flagged(FrameKind.REQUEST, 1, short), ["broken", "A trace without its bytes"]);
+  assert.deepEqual(flagged(FrameKind.REQUEST, 1, short), [
+    "broken",
+    "The frame's trace context is missing",
+  ]);
 });
 
 Deno.test("The handler sees the trace, and the caller when it left and how long it was served", async () => {

@@ -96,7 +96,7 @@ Deno.test("touchDenial: stores, clusters and names take a right of their own, wh
   assert.equal(taken(Rank.USER, "nightly", "*", "shop_2", "name:other*", "store:nightly2"), "000");
   assert.equal(
     touchDenial(touches[0]!, user("ada")),
-    'User "ada" may not read the store "nightly"; an administrator can allow it: ' +
+    'User "ada" may not read the repository "nightly"; an administrator can allow it: ' +
       "grant_role store:nightly ada",
   );
 });

@@ -21,7 +21,7 @@ Deno.test("userOfPrincipal: one part of the one accepted realm is the user of th
   const one = rules(["A"]);
   assert.equal(outcome("alice@A", one), "alice");
   assert.match(outcome("alice@B", one), /^! The realm of "alice@B" is not accepted/);
-  assert.match(outcome("alice/admin@A", one), /^! .*has several parts/);
+  assert.match(outcome("alice/admin@A", one), /^! .*has several components/);
   // Two people of one name are two users.
   const two = rules(["A", "B"]);
   assert.equal(outcome("alice@A", two), "alice@A");
@@ -48,7 +48,7 @@ Deno.test("userOfPrincipal: a map names whole principals, or a part behind any n
     old@CORP = new`,
   );
   assert.equal(outcome("etl/node7@CORP", map), "etl");
-  assert.match(outcome("etl/node8@CORP", map), /several parts/);
+  assert.match(outcome("etl/node8@CORP", map), /several components/);
   assert.equal(outcome("ada/admin@CORP", map), "ada.admin");
   assert.equal(outcome("ada/backup@CORP", map), "backup");
   assert.equal(outcome("old@CORP", map), "new");
@@ -64,7 +64,7 @@ Deno.test("readPrincipalMap refuses lines that mean nothing, and names them", ()
     ["a*/x@A = b", /expected PRINCIPAL/],
     ["ada@A = @cluster", /User name "@cluster"/],
     ["*/x@A = *,*", /User name/],
-    ["ada@A = a\nada@A = b", /has a line already/],
+    ["ada@A = a\nada@A = b", /is already mapped/],
   ];
   for (const [text, reason] of bad) assert.throws(() => readPrincipalMap(text), reason, text);
 });

@@ -83,10 +83,10 @@ Deno.test("readRowRules refuses all of a text of which a part cannot be read, an
   const key = "FRT_HASHKEY_PATTERN";
   const cases: [text: string, problem: RegExp][] = [
     ["", /^the value is not JSON: /],
-    ["[]", /^the value is no object with the field "ops"/],
+    ["[]", /^the value is not an object with the field "ops"/],
     ["{}", /^the value has no field "ops": expected a list/],
     ['{"ops":{}}', /^ops is \{\}: expected a list/],
-    ['{"ops":[7]}', /^ops\[0\] is no object/],
+    ['{"ops":[7]}', /^ops\[0\] is not an object/],
     [
       text({ type: "delete" }),
       /^ops\[0\]\.type is "delete": expected COT_DELETE or COT_UPDATE_TTL/,
@@ -101,7 +101,7 @@ Deno.test("readRowRules refuses all of a text of which a part cannot be read, an
       rule("FRT_KEY", "{}"),
       /^ops\[0\]\.rules\[0\]\.type is "FRT_KEY": expected FRT_HASHKEY_PATTERN, /,
     ],
-    [rule(key, { pattern: "a" }), /rules\[0\]\.params is .*: expected a text that is JSON itself/],
+    [rule(key, { pattern: "a" }), /rules\[0\]\.params is .*: expected a string that contains JSON/],
     [
       rule(key, '{"pattern":"a","match_type":"prefix"}'),
       /match_type is "prefix": .*SMT_MATCH_PREFIX/,

@@ -9,7 +9,10 @@ function parse(envs: Record<string, string>) {
 
 Deno.test("envProblem names what is wrong, and the variables that were perhaps meant", () => {
   assert.equal(envProblem("default_ttl", "3600"), undefined);
-  assert.match(envProblem("default_ttl", "-1")!, /"default_ttl" is "-1": expected an integer/);
+  assert.match(
+    envProblem("default_ttl", "-1")!,
+    /"default_ttl" is "-1": expected a non-negative integer/,
+  );
   assert.match(envProblem("replica.deny", "x")!, /Unknown.*replica\.deny_client_request/);
   assert.match(envProblem("rocksdb.num_levels", "5")!, /cannot be set: it tunes RocksDB/);
   assert.match(envProblem("manual_compact.periodic.trigger_time", "24:00")!, /times of day like/);

@@ -214,7 +214,7 @@ function nodeView(info: NodeInfo, watching: WatchedLoad): NodeView {
     badDisks: ill.map(({ tag, state, reason }) => {
       return state === "bad"
         ? `${tag} is not used: ${reason}`
-        : `${tag} has no room for new replicas`;
+        : `${tag} has no free space for new replicas`;
     }),
     numbers: told ?? null,
   };

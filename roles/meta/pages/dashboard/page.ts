@@ -62,8 +62,8 @@ async function read(path: string, place: () => URL): Promise<Answer> {
     const reason = error instanceof Error ? error.message : String(error);
     return problem(
       501,
-      `This program does not carry the dashboard (${reason}): compile it with ` +
-        '"--include roles/meta/pages/dashboard"; /meta/overview tells the same',
+      `This executable does not include the dashboard (${reason}): compile it with "--include ` +
+        'roles/meta/pages/dashboard"; /meta/overview returns the same data',
     );
   }
   kept.set(path, answer);

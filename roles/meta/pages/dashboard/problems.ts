@@ -45,14 +45,14 @@ function ofNode(node: NodeView): Problem[] {
     const seconds = Math.round(node.beaconAgeMs / 1000);
     return [{
       level: "critical",
-      text: `Server ${node.node} is dead: last heard of ${duration(seconds)} ago` +
-        (node.replicas > 0 ? `, still a member of ${count(node.replicas, "partition")}` : ""),
+      text: `Server ${node.node} is dead: last heartbeat ${duration(seconds)} ` +
+        `ago${node.replicas > 0 ? `, still a member of ${count(node.replicas, "partition")}` : ""}`,
     }];
   }
   const problems: Problem[] = [];
   if (draining) {
     const left = node.replicas === 0
-      ? "nothing is left on it"
+      ? "no replicas are left on it"
       : `still a member of ${count(node.replicas, "partition")}`;
     problems.push({ level: "info", text: `Server ${node.node} is being drained: ${left}` });
   }
@@ -61,7 +61,7 @@ function ofNode(node: NodeView): Problem[] {
     problems.push({ level: "critical", text });
   }
   if (numbers?.diskFull) {
-    const text = `Server ${node.node} takes no writes: no room on a disk, or for open files`;
+    const text = `Server ${node.node} rejects writes: it is out of disk space or file descriptors`;
     problems.push({ level: "critical", text });
   }
   for (const disk of node.badDisks) {
@@ -71,7 +71,7 @@ function ofNode(node: NodeView): Problem[] {
     const percent = Math.floor(100 * diskFreeBytes / diskTotalBytes);
     problems.push({
       level: "warning",
-      text: `Server ${node.node} has only ${percent} % of its disk free`,
+      text: `Server ${node.node} has only ${percent} % free disk space`,
     });
   }
   return problems;
@@ -97,9 +97,9 @@ function ofTable({ name, partitions, maxReplicaCount }: TableView): Problem[] {
   };
   const having = (health: PartitionView["health"]) =>
     partitions.filter((partition) => partition.health === health);
-  tell("critical", having("unreadable"), "without a primary, no reads and no writes");
-  tell("critical", having("unwritable"), "with too few members, reads only, no writes");
-  const members = `with fewer than ${maxReplicaCount} members, reads and writes work`;
+  tell("critical", having("unreadable"), "without a primary, unavailable for reads and writes");
+  tell("critical", having("unwritable"), "with too few members, read-only");
+  const members = `with fewer than ${maxReplicaCount} members, still readable and writable`;
   tell("warning", having("degraded"), members);
   const learning = partitions.filter(({ learners }) => learners.length > 0);
   tell("info", learning, "being copied to another server");
@@ -117,7 +117,7 @@ function ofServerCount({ nodes, tables }: Cluster): Problem[] {
   const names = short.length > EXAMPLES_MAX ? `${named}, ...` : named;
   const wanted = Math.max(...short.map(({ maxReplicaCount }) => maxReplicaCount));
   const verb = short.length === 1 ? "Table" : "Tables";
-  const text = `${verb} ${names}: ${wanted} members are wanted, but only ` +
+  const text = `${verb} ${names}: ${wanted} replicas are required, but only ` +
     `${count(alive, "server")} ${alive === 1 ? "is" : "are"} alive: start another one`;
   return [{ level: "warning", text }];
 }
@@ -130,10 +130,9 @@ function examples(hit: readonly PartitionView[]): string {
 function ofHotspot(hotspot: HotspotRow): Problem {
   const { app_name: table, gpid, partition_index: index, kind, rate, score } = hotspot;
   const text =
-    `Partition ${gpid} of table ${table} is hot: ${rate} ${kind}s per second, ${score} deviations ` +
-    `above the others; "detect_hotkey ${table} ${index}${
-      kind === "write" ? " -t write" : ""
-    }" finds the key`;
+    `Partition ${gpid} of table ${table} is hot: ${rate} ${kind}s per second, ${score} standard ` +
+    `deviations above the others; "detect_hotkey ${table} ` +
+    `${index}${kind === "write" ? " -t write" : ""}" finds the key`;
   return { level: "warning", text };
 }
 
@@ -145,14 +144,14 @@ function ofSpread({ nodes, tables }: Cluster): Problem[] {
   if (most === undefined || able.length < 2) return [];
   const share = partitions / able.length;
   if (most.primaries <= share * SPREAD_MAX + 1) return [];
-  const text =
-    `Server ${most.node} leads ${most.primaries} of ${count(partitions, "partition")}, ` +
-    `its share is ${Math.round(share)}: "balance" spreads them`;
+  const text = `Server ${most.node} is the primary of ${most.primaries} of ` +
+    `${count(partitions, "partition")}, but its fair share is ${Math.round(share)}: run ` +
+    '"balance"';
   return [{ level: "info", text }];
 }
 
 function ofLevel({ level }: Cluster): Problem[] {
   if (level === "steady" || level === "lively") return [];
-  const text = `Meta cures nothing while its function level is "${level}"`;
+  const text = `The meta server repairs no partitions while its function level is "${level}"`;
   return [{ level: level === "stopped" ? "critical" : "warning", text }];
 }

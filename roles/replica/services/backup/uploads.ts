@@ -98,7 +98,7 @@ export class DamagedTable extends Error {
   readonly number: number;
 
   constructor(number: number, reason: string) {
-    super(`Table ${number} is damaged: ${reason}`);
+    super(`SST file ${number} is corrupt: ${reason}`);
     this.number = number;
   }
 }

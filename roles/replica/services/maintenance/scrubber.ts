@@ -183,7 +183,7 @@ export class Scrubber implements ShardService {
       return undefined;
     } catch (error) {
       if (isTableDamage(error)) return error.message;
-      if (error instanceof Deno.errors.NotFound) return "it is gone";
+      if (error instanceof Deno.errors.NotFound) return "it is missing";
       if (error instanceof Error && UNREADABLE.test(error.message)) return error.message;
       throw error;
     }

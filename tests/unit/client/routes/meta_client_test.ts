@@ -59,7 +59,7 @@ Deno.test("a refusal that answers the question is not waited out", async () => {
 Deno.test("what an operator forbids is refused at once, and a frozen cluster is waited for", async () => {
   let now = 0;
   let asked = 0;
-  let detail = "The function level is freezed; set_meta_level steady ends that";
+  let detail = "The function level is freezed; set_meta_level steady lifts this restriction";
   const start = (_to: string, _rpc: unknown, _q: unknown, _ms: number, done: CallDone<unknown>) => {
     asked++;
     now += 100;

@@ -255,7 +255,10 @@ Deno.test("MetaCore does not forget a server that comes back while its mark is t
   w.beacon(w.node("n4:1"));
   w.release();
   const { error, detail } = w.answer<"forgetNode">(token)!;
-  assert.deepEqual([error, detail], [Err.INVALID_STATE, '"n4:1" came back; its mark is gone']);
+  assert.deepEqual([error, detail], [
+    Err.INVALID_STATE,
+    '"n4:1" came back; it is no longer marked as drained',
+  ]);
   assert.equal(w.ok("listNodes", {}).nodes.find(({ node }) => node === "n4:1")?.alive, true);
   assert.deepEqual(w.ok("drain", { node: "n4:1", drained: false }).drained, []);
 });
@@ -275,7 +278,7 @@ Deno.test("MetaCore makes one move for an operator, and says why it does not", (
   };
   assert.match(move("movePrimary", b!, c!)!.detail, /is not its primary/);
   assert.match(move("movePrimary", a, d)!.detail, /is not its secondary/);
-  assert.match(move("copySecondary", b!, c!)!.detail, /a member already/);
+  assert.match(move("copySecondary", b!, c!)!.detail, /a member/);
   assert.match(move("copySecondary", b!, "no:1")!.detail, /is not alive/);
   assert.equal(move("movePrimary", a, b!)!.error, 0);
   assert.deepEqual(members(), [b!, ...[a, c!].sort()]);

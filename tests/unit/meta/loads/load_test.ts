@@ -156,7 +156,7 @@ Deno.test("Load ends with its table, and when nothing moves for an hour; not whi
   stuck.pass(3_500_000, 10_000);
   assert.equal(stuck.load.stored.state, "copying");
   stuck.pass(200_000, 10_000);
-  assert.match(stuck.load.stored.detail, /Nothing has moved for an hour: 1\.0 on A/);
+  assert.match(stuck.load.stored.detail, /No progress for an hour: 1\.0 on A/);
 });
 
 Deno.test("Load that takes rows in while its table is dropped goes on when that is recalled, and ends when it is gone", () => {
@@ -189,7 +189,7 @@ Deno.test("Load of a table in several clusters ends when the log has its rows, a
   world.pass(2000);
   const { state, taken, detail } = world.load.status(world.view);
   assert.deepEqual([state, taken], ["ingesting", 2]);
-  assert.match(detail, /go through the log/);
+  assert.match(detail, /are being shipped/);
   for (const replace of [false, true]) {
     const lost = new World({ ...world.load.stored, replace });
     lost.role = JSON.stringify({ ...master, term: 2, masters: [2] });

@@ -151,7 +151,10 @@ Deno.test("After an outage one member alone waits for the others, or for an oper
   ]);
   assert.equal(w.stored(id).primary, primary, "the dead primary may be the one that comes back");
   const [lost] = w.ok("dddDiagnose", { tableId: 0 }).partitions;
-  assert.match(lost!.reason, new RegExp(`only ${back} is back, and ${primary}, ${away} may hold`));
+  assert.match(
+    lost!.reason,
+    new RegExp(`only ${back} is back, and ${primary}, ${away} may have newer data`),
+  );
   assert.equal(lost!.choice, back);
   w.ok("propose", {
     ...{ partition: partitionId(id, 0), change: "ASSIGN_PRIMARY", target: "", node: back! },
@@ -191,7 +194,10 @@ function endedSuccessor(isSeen: boolean) {
   w.run(8000);
   assert.equal(w.stored(id).primary, "", "its disk may lack what the other one holds");
   const [lost] = w.ok("dddDiagnose", { tableId: id }).partitions;
-  assert.match(lost!.reason, new RegExp(`only ${successor} is back, and ${primary} may hold more`));
+  assert.match(
+    lost!.reason,
+    new RegExp(`only ${successor} is back, and ${primary} may have newer data`),
+  );
   return { w, id, primary, successor, backWith };
 }
 
@@ -216,7 +222,7 @@ Deno.test("What only the damaged replica of a dead primary holds is not given up
       }
       assert.deepEqual([w.stored(id).primary, w.stored(id).secondaries], ["", [successor]]);
       const [lost] = w.ok("dddDiagnose", { tableId: id }).partitions;
-      assert.match(lost!.reason, /damaged replica that holds more than others; an operator must/);
+      assert.match(lost!.reason, /corrupt replica that is newer than the others; an operator must/);
       const choice = { change: "ASSIGN_PRIMARY" as const, target: successor!, node: successor! };
       w.ok("propose", { ...choice, partition: partitionId(id, 0), force: false, empty: false });
       w.run(3000);
@@ -439,7 +445,7 @@ Deno.test("DDD: a former member does not lead for one that came back without its
   w.run(20_000);
   assert.equal(w.stored(id).primary, "");
   const [damaged] = w.ok("dddDiagnose", { tableId: id }).partitions;
-  assert.match(damaged!.reason, /came back with a damaged replica/);
+  assert.match(damaged!.reason, /came back with a corrupt replica/);
   assert.deepEqual([damaged!.choice, damaged!.lost], [previous, 3]);
   comeBack(w, recent, id, [9, 9]);
   assert.equal(w.stored(id).primary, recent, "its disk was mounted");

@@ -51,7 +51,7 @@ Deno.test("An old copy of the store changes nothing, whichever server comes firs
   assert.equal(w.ask("createTable", CREATE)!.error, Err.UNDER_RECOVERY);
   assert.match(
     w.ok("clusterInfo", {}).details.get("warning")!,
-    /^n\d:1, n\d:1 know a newer state of this store .*an old copy; put the newest one back/,
+    /^n\d:1, n\d:1 have seen newer metadata .*an outdated copy; restore the newest one/,
   );
   assert.ok(w.notes.some(({ event }) => event === "oldStore"));
   // The operator found the newest one.
@@ -83,7 +83,7 @@ Deno.test("A server that knows a newer ballot does not vouch for the store", () 
   assert.equal(w.stored(id).ballot, ballot);
   assert.match(
     w.ok("clusterInfo", {}).details.get("warning")!,
-    /^n1:1 know a newer state/,
+    /^n1:1 have seen newer metadata/,
   );
 });
 
@@ -96,7 +96,7 @@ Deno.test("One server that followed another copy is left out, and stops no other
   w.run(8000);
   assert.ok(w.stored(id).ballot > before.ballot, "Others go on without it");
   assert.equal(w.ok("listNodes", {}).nodes.find(({ node }) => node === "n3:1")!.alive, false);
-  assert.match(w.ok("clusterInfo", {}).details.get("warning")!, /^n3:1 know a newer state/);
+  assert.match(w.ok("clusterInfo", {}).details.get("warning")!, /^n3:1 have seen newer metadata/);
 });
 
 Deno.test("A new leader changes a partition as soon as most servers have reported", () => {

@@ -85,7 +85,10 @@ Deno.test("planRecovery prefers a later reign to a longer log", () => {
     stock("b:1", [copy(6, 6, 15, 10)]),
   ]);
   assert.equal(config.lastDrops.at(-1), "b:1");
-  assert.match(lines.join("\n"), /1\.0: b:1 leads with decree 15 .* up to 20 .* not committed/);
+  assert.match(
+    lines.join("\n"),
+    /1\.0: b:1 becomes primary with decree 15 .* up to 20 .* not committed/,
+  );
 });
 
 Deno.test("planRecovery trusts no ballot that a server knows from hearsay", () => {
@@ -146,11 +149,11 @@ Deno.test("planRecovery takes no table from a server that ended before it was to
   const other = stock("b:1", [copy(1, 1, 1, 1, partitionId(2, 0))], { tables: [table(2, "u")] });
   assert.match(
     plan([early, other]).problems.join(),
-    /No server knows how many partitions table 1 has/,
+    /No server knows the partition count of table 1/,
   );
   const without = plan([early, other], { skipLostPartitions: true });
   assert.deepEqual([without.problems, without.tables[0]!.info.name], [[], "u"]);
-  assert.match(without.lines.join(), /table 1 .* is left out/);
+  assert.match(without.lines.join(), /table 1, .* is skipped/);
 });
 
 Deno.test("planRecovery keeps dropped tables dropped and finishes those that were being made", () => {
@@ -179,7 +182,7 @@ Deno.test("planRecovery plans nothing while something is missing or in doubt", (
   const whole = stock("a:1", [copy(1, 1, 1, 1)]);
   const problem = (...args: Parameters<typeof plan>) => plan(...args).problems.join("\n");
   const failures = new Map([["b:1", "no report"]]);
-  assert.match(problem([whole], { failures }), /b:1 does not answer/);
+  assert.match(problem([whole], { failures }), /b:1 is not responding/);
   assert.equal(problem([whole], { failures, skipBadNodes: true }), "");
   assert.match(problem([{ ...whole, isServing: true }]), /a:1 still holds a lease/);
   // A server that came to the empty store has its lease from the leader that plans.
@@ -187,7 +190,7 @@ Deno.test("planRecovery plans nothing while something is missing or in doubt", (
   assert.equal(problem([whole, fresh], { own: new Set(["e"]) }), "");
   assert.match(problem([whole, fresh]), /d:1 still holds a lease/);
   const other = { ...whole, node: "b:1", store: "other" };
-  assert.match(problem([whole, other]), /different stores.*s: a:1; other: b:1/);
+  assert.match(problem([whole, other]), /different metadata stores.*s: a:1; other: b:1/);
   assert.match(problem([stock("a:1", [], { tables: [] })]), /nothing to rebuild/);
   const two = { ...whole, node: "b:1", tables: [table(1, "t", { partitionCount: 2 })] };
   assert.match(problem([whole, two]), /Table 1 has 2 partitions on b:1 and 1 on a:1/);

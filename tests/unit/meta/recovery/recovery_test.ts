@@ -48,13 +48,16 @@ function report(w: World, table: TableInfo, names = [...w.nodes.keys()]): void {
   }
 }
 
-Deno.test("Meta admits no server of another store, and says so", () => {
+Deno.test("Meta admits no server of another metadata store, and says so", () => {
   const { w } = lostWorld();
   const { response } = w.beacon(w.node("n1:1"));
   assert.deepEqual([response!.isLeader, response!.allowed], [true, false]);
   assert.equal(w.ok("listNodes", {}).nodes.length, 0);
   const { details } = w.ok("clusterInfo", {});
-  assert.match(details.get("warning")!, /n1:1, n2:1, n3:1 hold data of another store.*recover/);
+  assert.match(
+    details.get("warning")!,
+    /n1:1, n2:1, n3:1 hold data that belongs to another metadata store.*recover/,
+  );
   assert.ok(w.notes.some(({ event }) => event === "foreignServer"));
 });
 
@@ -65,7 +68,7 @@ Deno.test("Meta that lost its store neither makes tables nor denies those it had
   assert.equal(made!.error, Err.UNDER_RECOVERY);
   const asked = w.ask("queryConfig", { table: "t", indices: [], known: undefined });
   assert.equal(asked!.error, Err.UNDER_RECOVERY);
-  assert.match(asked!.detail, /another store/);
+  assert.match(asked!.detail, /another metadata store/);
 });
 
 Deno.test("Meta with an empty store denies no table before every server had time to show itself", () => {
@@ -105,7 +108,7 @@ Deno.test("Meta that reads an empty store does not take servers that it hears me
   );
 });
 
-Deno.test("Meta whose lead is not proven does not count a server of another store", () => {
+Deno.test("Meta whose lead is not proven does not count a server of another metadata store", () => {
   const { w } = lostWorld();
   w.event({ kind: "leaderUntil", mono: -Infinity });
   w.beacons();
@@ -113,7 +116,7 @@ Deno.test("Meta whose lead is not proven does not count a server of another stor
   assert.equal(w.ok("listNodes", {}).nodes.length, 0);
 });
 
-Deno.test("Meta forgets servers of another store that are gone", () => {
+Deno.test("Meta forgets servers of another metadata store that are gone", () => {
   const { w } = lostWorld();
   for (const node of w.nodes.values()) node.up = false;
   w.run(10_000);
@@ -195,7 +198,7 @@ Deno.test("Recovery without an answer of every server changes nothing", () => {
   w.run(16_000);
   const failed = w.ok("recover", STATUS);
   assert.equal(failed.state, "failed");
-  assert.match(failed.lines.join("\n"), /n3:1 does not answer/);
+  assert.match(failed.lines.join("\n"), /n3:1 is not responding/);
   assert.equal(w.tree.size, before);
   // The operator goes on without it.
   w.ok("recover", { ...START, nodes: ["n1:1", "n2:1", "n3:1"], skipBadNodes: true });
@@ -216,7 +219,7 @@ Deno.test("Recovery that is interrupted is no cluster, and runs again", () => {
   w.holdStore = false;
   w.restartMeta();
   const { details } = w.ok("clusterInfo", {});
-  assert.match(details.get("warning")!, /another store|interrupted/);
+  assert.match(details.get("warning")!, /another metadata store|interrupted/);
   assert.equal(
     w.ask("queryConfig", { table: "t", indices: [], known: undefined })!.error,
     Err.UNDER_RECOVERY,
@@ -239,7 +242,7 @@ Deno.test("Recovery is refused where tables are, and where no server shows itsel
   assert.match(empty.ask("recover", START)!.detail, /No replica server/);
 });
 
-Deno.test("A store made anew by the same process is another store", () => {
+Deno.test("A store made anew by the same process is another metadata store", () => {
   const w = new World(2);
   w.table("t", 1, 2);
   const before = w.node("n1:1").store;

@@ -11,13 +11,13 @@ const EAST: ClusterRecord = { name: "east", id: 2, metas: ["e1:1"], self: false 
 Deno.test("An id names one cluster for ever, and a cluster has one", () => {
   const known = [WEST, EAST];
   const refused: [ClusterRecord, RegExp][] = [
-    [{ ...EAST, name: "north" }, /Id 2 is that of cluster "east"/],
-    [{ ...EAST, id: 3 }, /Cluster "east" has the id 2/],
-    [{ ...WEST, name: "north", id: 3 }, /This cluster is "west" with the id 1/],
-    [{ ...EAST, self: true }, /Id 2 is that of cluster "east"/],
+    [{ ...EAST, name: "north" }, /ID 2 belongs to cluster "east"/],
+    [{ ...EAST, id: 3 }, /Cluster "east" has ID 2/],
+    [{ ...WEST, name: "north", id: 3 }, /This cluster is "west" with ID 1/],
+    [{ ...EAST, self: true }, /ID 2 belongs to cluster "east"/],
     [{ ...EAST, name: "north", id: 0 }, /expected 1 to 127/],
     [{ ...EAST, name: "a b", id: 3 }, /expected 1 to 64/],
-    [{ ...EAST, name: "north", id: 3, metas: [] }, /needs its meta servers/],
+    [{ ...EAST, name: "north", id: 3, metas: [] }, /needs meta server addresses/],
     [{ ...EAST, name: "north", id: 3, metas: ["n1"] }, /expected host:port/],
   ];
   for (const [record, reason] of refused) assert.match(clusterProblem(known, record)!, reason);
@@ -61,12 +61,15 @@ Deno.test("What duplications say in a table's variables is theirs to change", ()
     action: "set" | "delete" | "clear",
     more: Partial<Record<"set" | "keys", unknown>>,
   ) => w.ask("updateTableEnvs", { table: "t", action, ...none, ...more } as never)!;
-  assert.match(edit("set", { set }).detail, /belongs to the commands for duplications/);
+  assert.match(edit("set", { set }).detail, /is managed by the duplication commands/);
   assert.equal(edit("delete", { keys: [dupEnv(1)] }).error, Err.INVALID_ARGUMENT);
   for (const keys of [[], ["dup"]]) assert.equal(edit("clear", { keys }).error, Err.OK);
   assert.deepEqual([...infoOf().envs], [...set]);
   const other = w.ask("clusters", { add: { ...WEST, id: 5 } })!;
-  assert.match(other.detail, /has the id 1, for ever: rows of table "t" carry it/);
+  assert.match(
+    other.detail,
+    /cluster's ID is 1 and cannot change, because the rows of table "t" contain it/,
+  );
   const drop = { name: "t", reserveSeconds: 0, successIfNotExists: false };
   assert.match(w.ask("dropTable", drop)!.detail, /"t" in east: remove_dup t 1/);
   assert.match(w.ask("renameTable", { oldName: "t", newName: "u" })!.detail, /is duplicated/);

@@ -11,7 +11,7 @@ const creation = (name: string) => ({
 function holding(names: string[], unfinished: string): World {
   const w = new World(3);
   for (const name of ["orders", "other", unfinished]) w.table(name, 2);
-  const hold = notWhile('table "orders" is restored');
+  const hold = notWhile('table "orders" is being restored');
   w.core.reservations = {
     whyNameHeld: (name) => [...names, unfinished].includes(name) ? hold : undefined,
     whyUnfinished: (name) => name === unfinished ? hold : undefined,
@@ -37,7 +37,7 @@ Deno.test("No other table gets a reserved name, and the one that has it keeps it
   ];
   for (const answer of refused) {
     assert.equal(answer?.error, Err.INVALID_STATE);
-    assert.equal(answer.detail, 'Not while table "orders" is restored');
+    assert.equal(answer.detail, 'Not allowed while table "orders" is being restored');
   }
   assert.equal(split("query")?.error, 0);
   assert.equal(w.ask("createTable", creation("orders"))?.error, Err.APP_EXIST);

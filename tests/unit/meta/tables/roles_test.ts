@@ -60,12 +60,15 @@ Deno.test("A role gets rights as a user does, and may be an administrator", () =
   const [table] = w.ok("listTables", { status: undefined }).tables;
   assert.equal(table!.envs.get(READERS), "role:readers");
   assert.equal(envProblem(READERS, "ada, role:readers"), undefined);
-  assert.match(envProblem(READERS, "group:readers")!, /or of roles \(role:NAME\)/);
+  assert.match(envProblem(READERS, "group:readers")!, /or roles \(role:NAME\)/);
   const refusal = w.ask("dropRole", { name: "readers" });
-  assert.match(refusal!.detail, /Role "readers" has rights on t: revoke them first/);
+  assert.match(refusal!.detail, /Role "readers" has permissions on t: revoke them first/);
   // What is not a user's own cannot be taken from him.
   const wrong = w.ask("grant", grant("ada", ["read"], "t", true));
-  assert.match(wrong!.detail, /was not granted read .*he has rights there by the role readers/);
+  assert.match(
+    wrong!.detail,
+    /was not granted read .*the user has permissions there through the role readers/,
+  );
   w.ok("grant", grant("role:readers", ["admin"], ""));
   assert.equal(told(w), "ada!:role:readers eve:");
   w.ok("grant", grant("role:readers", ["admin"], "", true));
@@ -124,12 +127,12 @@ Deno.test("Roles with impossible names, members or fates are refused with a reas
   refused(
     w.ask("grant", grant("readers", ["read"], "t")),
     Err.OBJECT_NOT_FOUND,
-    /the role of this name is role:readers/,
+    /the role with this name, use role:readers/,
   );
   const missing = w.ask("grant", grant("role:x", ["read"], "t"));
   refused(missing, Err.OBJECT_NOT_FOUND, /Role "x" does not exist; list_roles/);
   for (let i = 1; i < ROLES_MAX; i++) w.ok("createRole", { name: `r${i}`, admin: false });
-  refused(create("more"), Err.BUSY, /100 roles already/);
+  refused(create("more"), Err.BUSY, /100 roles has been reached/);
   // What is stored fits into one request of a store that takes 1 MB.
   assert.ok(MEMBERSHIPS_MAX * 67 + ROLES_MAX * 150 < 500_000);
 });

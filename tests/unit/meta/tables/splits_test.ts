@@ -76,9 +76,12 @@ Deno.test("An operator stops a split before one partition, and all of it", () =>
   assert.deepEqual(refused("pause", 2), [Err.INVALID_STATE, 'Table "t" is not being split']);
   for (const node of w.nodes.values()) node.obeys = false;
   w.ok("splitTable", request("start"));
-  assert.match(refused("start")[1] as string, /to 8 partitions already: partition_split query t$/);
+  assert.match(
+    refused("start")[1] as string,
+    /already being split to 8 partitions: partition_split query t$/,
+  );
   w.ok("splitTable", request("pause"));
-  assert.match(refused("start")[1] as string, /already, and paused: partition_split restart t$/);
+  assert.match(refused("start")[1] as string, /partitions, and paused: partition_split restart t$/);
   w.ok("splitTable", request("restart"));
   assert.deepEqual(w.ok("splitTable", request("pause", 2)).held, [2]);
   for (const node of w.nodes.values()) node.obeys = true;
@@ -87,12 +90,12 @@ Deno.test("An operator stops a split before one partition, and all of it", () =>
   const waited = query(w).waitsMs;
   w.run(3000);
   assert.equal(query(w).waitsMs, waited + 3000);
-  assert.deepEqual(refused("pause", 2), [Err.INVALID_STATE, `Partition ${id}.2 is paused already`]);
-  assert.deepEqual(refused("pause", 1), [Err.INVALID_STATE, `Partition ${id}.1 is split already`]);
+  assert.deepEqual(refused("pause", 2), [Err.INVALID_STATE, `Partition ${id}.2 is already paused`]);
+  assert.deepEqual(refused("pause", 1), [Err.INVALID_STATE, `Partition ${id}.1 is already split`]);
   assert.deepEqual(refused("restart", 3), [Err.INVALID_STATE, `Partition ${id}.3 is not paused`]);
-  const range = "Before its split the table has the partitions 0 to 3";
+  const range = "Before its split, the table has partitions 0 to 3";
   assert.deepEqual(refused("restart", 4), [Err.INVALID_ARGUMENT, range]);
-  const alone = "One partition alone can only be paused, or go on";
+  const alone = "A single partition can only be paused or resumed";
   assert.deepEqual(refused("cancel", 2), [Err.INVALID_ARGUMENT, alone]);
   const before = 'Table "t" had 4 partitions before its split';
   assert.deepEqual(refused("cancel", undefined, 8), [Err.INVALID_ARGUMENT, before]);
@@ -105,7 +108,7 @@ Deno.test("An operator stops a split before one partition, and all of it", () =>
   w.ok("splitTable", request("pause"));
   w.run(3000);
   const done = query(w).done;
-  assert.match(refused("restart", 3)[1] as string, /with all others: restart the whole split/);
+  assert.match(refused("restart", 3)[1] as string, /with all the others: restart the whole split/);
   w.ok("splitTable", request("pause", 3));
   assert.ok(done < 4, `${done} partitions are split`);
   w.ok("splitTable", request("restart"));
@@ -130,7 +133,10 @@ Deno.test("A split tells what its next partition waits for, and since when", () 
   const old = w.report(w.stored(id).partition, 3, { splitProblem: undefined });
   w.node(victim!).reports.set(old.partition, old);
   w.sync(w.node(victim!));
-  assert.equal(query(w).waitsFor, `member ${victim}, whose version knows no splits: upgrade it`);
+  assert.equal(
+    query(w).waitsFor,
+    `member ${victim}, whose version does not support splits: upgrade it`,
+  );
   w.node(victim!).reports.clear();
   w.sync(w.node(victim!));
   w.node(victim!).up = false;
@@ -140,7 +146,7 @@ Deno.test("A split tells what its next partition waits for, and since when", () 
   w.node(victim!).up = true;
   w.node(victim!).incarnation++;
   w.run(2000);
-  assert.equal(query(w).waitsFor, `member ${victim}, which is about to end`);
+  assert.equal(query(w).waitsFor, `member ${victim}, which is shutting down`);
   w.node(victim!).leaving = false;
   w.sync(w.node(victim!));
   w.ok("controlMeta", { level: "freezed" });
@@ -159,7 +165,7 @@ Deno.test("No partition is split while another cluster takes the writes of the t
   w.ok("splitTable", request("start"));
   w.run(5000);
   assert.equal(query(w).done, 0);
-  assert.match(query(w).waitsFor, /^another cluster to take the writes/);
+  assert.match(query(w).waitsFor, /^another cluster to accept the writes/);
   take({});
   w.run(5000);
   assert.equal(query(w).partitionCount, 4);

@@ -81,7 +81,7 @@ Deno.test("Create of an existing table", () => {
       creation({ successIfExists, envs: new Map([["default_ttl", seconds]]) }),
     );
   assert.equal(withLife("5")?.error, Err.INVALID_ARGUMENT);
-  assert.match(withLife("5")!.detail, /"temp" exists without default_ttl; set_app_envs /);
+  assert.match(withLife("5")!.detail, /"temp" already exists without default_ttl; set_app_envs /);
   const set = new Map([["default_ttl", "5"], ["manual_compact.disabled", "true"]]);
   w.ok("updateTableEnvs", { table: "temp", action: "set", set, keys: [] });
   assert.equal(withLife("5")?.response?.tableId, id, "it may have more than was asked for");
@@ -99,19 +99,19 @@ Deno.test("Where the keys of a table are is said when it is made, and never agai
   assert.deepEqual([isSlotted("temp"), isSlotted("other")], [true, false]);
   const update = (table: string, part: Partial<MetaBody<"updateTableEnvs">>) =>
     w.ask("updateTableEnvs", { table, action: "set", set: new Map(), keys: [], ...part })!;
-  assert.match(update("other", { set: envs }).detail, /can only be given to create/);
+  assert.match(update("other", { set: envs }).detail, /can be set only by create/);
   assert.match(
     update("temp", { set: new Map([["redis.slots", "false"]]) }).detail,
-    /can only be given to create/,
+    /can be set only by create/,
   );
   assert.match(
     update("temp", { action: "delete", keys: ["redis.slots"] }).detail,
-    /can only be given to create/,
+    /can be set only by create/,
   );
   assert.deepEqual(update("temp", { set: envs }).response?.envs, envs, "as it is");
   assert.deepEqual(update("temp", { action: "clear" }).response?.envs, envs);
   const again = w.ask("createTable", creation({ name: "other", envs, successIfExists: true }));
-  assert.match(again!.detail, /without redis.slots; .*can only be given to create/);
+  assert.match(again!.detail, /without redis.slots; .*can be set only by create/);
 });
 
 Deno.test("Create twice at the same time makes one table", () => {
@@ -245,7 +245,7 @@ Deno.test("A change that comes late leaves the next table of the name alone", ()
   ];
   for (const answer of late) {
     assert.equal(answer?.error, Err.APP_NOT_EXIST);
-    assert.match(answer!.detail, /^Another table has got the name "temp" since/);
+    assert.match(answer!.detail, /^Another table has taken the name "temp" since/);
   }
   assert.deepEqual(tables(), before);
   w.ok("renameTable", { oldName: table, newName: "other", meant: next });
@@ -266,7 +266,7 @@ Deno.test("A change that comes late or twice leaves what has changed the same ta
   };
   const conflict = (answer: ReturnType<typeof w.ask>) => {
     assert.equal(answer?.error, Err.CONFLICT);
-    assert.equal(answer!.detail, 'Table "temp" has been changed since this was asked for');
+    assert.equal(answer!.detail, 'Table "temp" has been changed since this request was sent');
   };
   const action = "set" as const;
   const ttl = (value: string) => {
@@ -470,7 +470,7 @@ Deno.test("A name that a table gave up is free for none while clients may still 
   w.table("other");
   w.ok("renameTable", { oldName: "temp", newName: "old" });
   const create = () => w.ask("createTable", creation());
-  assert.match(create()!.detail, /take "temp" for table "old".*free in 3 s/);
+  assert.match(create()!.detail, /resolve "temp" to table "old".*free in 3 s/);
   const rename = { oldName: "other", newName: "temp" };
   assert.equal(w.ask("renameTable", rename)?.error, Err.BUSY);
   w.ok("renameTable", { oldName: "old", newName: "temp" });
@@ -500,7 +500,7 @@ Deno.test("Queries name what is wrong with them", () => {
   );
   const answer = w.ask("queryConfig", { table: "temp", indices: [2], known: undefined });
   assert.equal(answer?.error, Err.INVALID_ARGUMENT);
-  assert.match(answer!.detail, /has 2 partitions, asked for 2/);
+  assert.match(answer!.detail, /has 2 partitions, but partition 2/);
 });
 
 Deno.test("Garbage: only beside a partition that was whole for a while, only what is idle and old", () => {

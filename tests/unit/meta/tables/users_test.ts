@@ -85,10 +85,10 @@ Deno.test("Users with impossible names, verifiers or fates are refused with a re
   refused(Err.OBJECT_NOT_FOUND, /does not exist/, w.ask("putUser", change));
   refused(Err.OBJECT_NOT_FOUND, /does not exist/, w.ask("dropUser", { name: "bob" }));
   refused(Err.OBJECT_NOT_FOUND, /does not exist/, w.ask("grant", grant("bob", ["read"], "t")));
-  refused(Err.INVALID_ARGUMENT, /Without a table/, w.ask("grant", grant("ada", ["read"], "")));
+  refused(Err.INVALID_ARGUMENT, /without a table/, w.ask("grant", grant("ada", ["read"], "")));
   refused(Err.APP_NOT_EXIST, /"no"/, w.ask("grant", grant("ada", ["read"], "no")));
   w.ok("grant", grant("ada", ["read"], "t"));
-  refused(Err.INVALID_ARGUMENT, /rights on t: revoke/, w.ask("dropUser", { name: "ada" }));
+  refused(Err.INVALID_ARGUMENT, /permissions on t: revoke/, w.ask("dropUser", { name: "ada" }));
   w.ok("grant", grant("ada", ["read"], "t", true));
   w.ok("dropUser", { name: "ada" });
   assert.deepEqual(w.ok("listUsers", {}).users.map(({ name }) => name), ["eve"]);

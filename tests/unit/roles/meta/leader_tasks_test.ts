@@ -110,7 +110,7 @@ Deno.test("a task does nothing before it has read its nodes in this reign", asyn
   assert.deepEqual(await w.beats(3), []);
   assert.deepEqual(await w.refusal(), [
     Err.SERVICE_NOT_ACTIVE,
-    "The leader is not ready for works yet",
+    "The meta leader is not ready for works yet",
   ]);
   resolve();
   assert.deepEqual(await w.beats(2), ["begin 1: /work= /work/a=1", "tick"]);

@@ -147,12 +147,12 @@ Deno.test("local_partition_split makes whole replicas of a new table, and refuse
   try {
     const dir = await makeReplica(dataDir);
     setNode(false);
-    assert.match((await split("1 9 16 many"))[2], /runs, or did not stop in order/);
+    assert.match((await split("1 9 16 many"))[2], /is running or did not shut down gracefully/);
     setNode(true);
     const lock = diskFiles.lockDir(dataDir);
     assert.match((await split("1 9 16 many"))[2], /another process has locked it/);
     lock.release();
-    assert.match((await split("1 9 16 many"))[2], /1\.3 has mutation 1 in its log, and its engine/);
+    assert.match((await split("1 9 16 many"))[2], /1\.3 has mutation 1 in its log, but its engine/);
     const rows = Array.from({ length: 50 }, (_, i) => encodeKey(utf8(`h${i}`), utf8("s")))
       .filter((key) => partitionIndexOfKey(key, 8) === 3);
     const engine = await openLevelEngine(dir.enginePath);
@@ -163,7 +163,7 @@ Deno.test("local_partition_split makes whole replicas of a new table, and refuse
     ]);
     await engine.close();
     assert.match((await split("1 9 20 many"))[2], /has 8 partitions: expected a multiple/);
-    assert.match((await split("1 9 16 users"))[2], /needs another name/);
+    assert.match((await split("1 9 16 users"))[2], /needs a name/);
     assert.match((await split("2 9 16 many"))[2], /no replicas of table 2/);
     assert.equal((await split("1 0 16 many"))[0], 2);
     const made = `OK, 2 replicas with ${rows.length} rows\n`;
@@ -176,7 +176,7 @@ Deno.test("local_partition_split makes whole replicas of a new table, and refuse
     const relative = `${"../".repeat(Deno.cwd().split("/").length - 1)}${dataDir.slice(1)}`;
     const answer = await run("-e", `local_partition_split ${relative} 1 9 16 many`);
     assert.deepEqual(answer, [0, made, ""]);
-    assert.match((await split("1 9 16 many"))[2], /replicas of table 9 .* already/);
+    assert.match((await split("1 9 16 many"))[2], /already replicas of table 9/);
     for (const index of [3, 11]) {
       const { manifest, enginePath } = ReplicaDir.open(diskFiles, dataDir, partitionId(9, index));
       assert.deepEqual(

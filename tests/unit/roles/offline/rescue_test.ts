@@ -95,7 +95,7 @@ Deno.test("local_export writes what engine and log of a replica have, and tells 
   const bytes = Deno.readFileSync(table);
   bytes[bytes.length >> 1]! ^= 1;
   Deno.writeFileSync(table, bytes);
-  await assert.rejects(openLevelEngine(`${path}/data.7`), /damaged/, "a server does not open it");
+  await assert.rejects(openLevelEngine(`${path}/data.7`), /corrupt/, "a server does not open it");
   const [failed, { damaged, places }, left] = await exported(path);
   assert.deepEqual([failed, damaged], [1, 1]);
   assert.match(String(places), /^Table .* wrong checksum of the block at \d+ \(rows from .* to /);

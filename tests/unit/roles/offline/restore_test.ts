@@ -45,7 +45,7 @@ Deno.test("local_restore wants every data directory of a stopped server, and say
     await refuses(paths, /another process has locked it/);
     await moveAside(paths[1]!);
     await server.close(true);
-    await refuses([parent], /is no data directory/);
+    await refuses([parent], /is not a replica server's data directory/);
     await refuses([paths[1]!], /has more data directories \(ssd\): name all of them/);
     assert.deepEqual(listReplicas(diskFiles, paths[1]!), [], "nothing was changed");
     const [status, out] = await restore(...paths);

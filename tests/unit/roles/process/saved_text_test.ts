@@ -56,7 +56,7 @@ Deno.test("a setting is refused if its bytes are no text, and a comment is not",
   assert.equal(problemsOf(latin1('# K\xf6ln\nlog-level = "warn"\n')), "settings");
   assert.match(
     problemsOf(latin1('data-dir = "/data/M\xfcller"\n')),
-    /^Bad value of "data-dir" .* expected text in UTF-8: save the file in that/,
+    /^Invalid value for "data-dir" .* expected UTF-8 text: save the file as UTF-8/,
   );
 });
 

@@ -39,11 +39,11 @@ function problems(...flags: string[]): string {
 Deno.test("settings of security that do not go together are refused with what to do", () => {
   assert.match(
     problems("--auth=required"),
-    /could not know each other: give "cluster-secret-file"/,
+    /cannot authenticate each other: set "cluster-secret-file"/,
   );
-  assert.match(problems("--cluster-secret-file=/x"), /no caller would be asked/);
-  assert.match(problems("--tls-cert=/x"), /"tls-cert" and "tls-key" belong together/);
-  assert.match(problems("--tls-ca=/x"), /needs "tls-cert"/);
+  assert.match(problems("--cluster-secret-file=/x"), /has no effect without "auth"/);
+  assert.match(problems("--tls-cert=/x"), /"tls-cert" and "tls-key" must be set together/);
+  assert.match(problems("--tls-ca=/x"), /requires "tls-cert"/);
   assert.equal(problems("--auth=required", "--cluster-secret-file=/x"), "settings");
   assert.equal(
     problems("--auth=optional", "--tls-cert=/x", "--tls-key=/x", "--tls-ca=/x"),
@@ -80,10 +80,10 @@ Deno.test("loadSecurity refuses files that hold no secret or certificate, and na
     assert.ok((await load({ tlsCert: one.cert, tlsKey: one.key, tlsCa: ca })).tls !== undefined);
     await assert.rejects(
       load({ tlsCert: one.cert, tlsKey: two.key }),
-      /not the one of the certificate/,
+      /not match the certificate/,
     );
     const late = tlsProblem({ cert: "", key: "", ca: Deno.readTextFileSync(ca) }, Date.UTC(2100));
-    assert.match(late!, /pegasus test authority ended/);
+    assert.match(late!, /pegasus test authority expired/);
     const good = await load({ clusterSecretFile: file("good", "0123456789abcdef\n") });
     assert.equal(good.clusterSecret, "0123456789abcdef");
     Deno.chmodSync(`${dir}/good`, 0o644);
@@ -209,7 +209,7 @@ Deno.test("the audit in the log is complete, whatever the level and however many
   log.close();
   assert.equal(lines.length, 31);
   assert.match(lines[29]!, / INFO {2}audit: Change who=ada from=x action=drop_table .*outcome=OK/);
-  assert.match(lines[30]!, / WARN {2}audit: Refused or failed .*outcome=BUSY/);
+  assert.match(lines[30]!, / WARN {2}audit: Rejected or failed .*outcome=BUSY/);
 });
 
 Deno.test("readClientSecurity takes secrets from files, the environment or the terminal", async () => {

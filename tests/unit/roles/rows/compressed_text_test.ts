@@ -45,7 +45,7 @@ for (const [name, compress] of Object.entries({ gzip: gzipSync, zstd: zstdCompre
     for (const length of [whole.length - 1, whole.length >> 1, 9]) {
       await assert.rejects(
         count(whole.subarray(0, length), 1000),
-        /damaged or cut off/,
+        /corrupt or truncated/,
         `${length}`,
       );
     }

@@ -27,7 +27,7 @@ Deno.test("the separator of a CSV file is found, with and without a head line", 
 
 Deno.test("a line that can be separated in two ways is refused with the option that decides", async () => {
   const line = "lea;street;Kaai 3, 9000 Gent, BE\n";
-  await assert.rejects(readAll(line), /may be "," or ";": say it with --separator/);
+  await assert.rejects(readAll(line), /may be "," or ";": specify it with --separator/);
   assert.deepEqual(await readAll(line, { separator: ";" }), [
     [1, "lea|street|Kaai 3, 9000 Gent, BE"],
   ]);
@@ -76,7 +76,7 @@ Deno.test("text of another encoding is named, and read if it is told", async () 
 });
 
 Deno.test("files that are no text say what to do with them", async () => {
-  await assert.rejects(readAll("PK\x03\x04\x14"), /workbook of a spreadsheet.*save it as CSV/);
+  await assert.rejects(readAll("PK\x03\x04\x14"), /spreadsheet.*save it as CSV/);
   await assert.rejects(readAll(latin1("\xfd7zXZ\0")), /compressed with xz, .*: xzcat FILE \|/);
 });
 
@@ -86,7 +86,7 @@ Deno.test("an empty extra column is no matter, and one with content is named", a
   assert.deepEqual([first, line], [[2, "lea|city|Gent"], 3]);
   assert.match(
     problem,
-    /^"remark" is no field of a row .*; --ignore_columns "remark" leaves it out$/,
+    /^"remark" is not among the row fields .*; --ignore_columns "remark" skips it$/,
   );
   assert.deepEqual(await readAll(file, { ignored: ["Remark"] }), [
     [2, "lea|city|Gent"],
@@ -96,24 +96,24 @@ Deno.test("an empty extra column is no matter, and one with content is named", a
   const [[, all], [, again]] = await readAll(own) as [[number, string], [number, string]];
   assert.match(
     all,
-    /^"Age", "e-mail", "note" are no field .*; --ignore_columns "Age,e-mail,note" l/,
+    /^"Age", "e-mail", "note" are not among the row fields .*; --ignore_columns "Age,e-mail,note" s/,
   );
   assert.equal(again, all);
   assert.match((await readAll(`${HEAD}\nlea,city,Gent,x`))[0]![1], /more fields than the 3/);
-  assert.match((await readAll(`${HEAD},Value\nlea,city,Gent,x`))[0]![1], /two fields "value"/);
+  assert.match((await readAll(`${HEAD},Value\nlea,city,Gent,x`))[0]![1], /Field "value"/);
 });
 
 Deno.test("a title above the head line is left out with a word, and a row there is not", async () => {
   const file = `Visits,June\n\n${HEAD}\nlea,visits,3\n`;
   const { notes } = await openRows(pieces(file));
-  assert.deepEqual(notes, ["Line 1 stands above the head line: left out"]);
+  assert.deepEqual(notes, ["Line 1 precedes the header line: skipped"]);
   assert.deepEqual(await readAll(file), [[4, "lea|visits|3"]]);
   assert.deepEqual(await readAll(`bo,visits,4\n${HEAD}\nlea,visits,3`), [
-    [1, "It stands above the head line"],
+    [1, "The line precedes the header line"],
     [3, "lea|visits|3"],
   ]);
   assert.deepEqual(await readAll("Visits in June\nlea,visits,3\nbo,visits,4"), [
-    [1, "It stands above the rows, and is none"],
+    [1, "The line precedes the rows and is not a row"],
     [2, "lea|visits|3"],
     [3, "bo|visits|4"],
   ]);
@@ -135,7 +135,7 @@ Deno.test("a table with columns of its own is refused, and read with a key colum
   ]);
   await assert.rejects(
     readAll(file, { key: "id" }),
-    /No column is called "id", but "sku", "title"/,
+    /There is no column "id"; the columns are "sku", "title"/,
   );
   assert.equal((await readAll(file, { hasNoHead: true }))[0]![1], "sku|title|price");
   // A word above numbers, more columns than a row has, and a fourth one that would be taken for a ttl.
@@ -146,7 +146,7 @@ Deno.test("a table with columns of its own is refused, and read with a key colum
       "p,q,r,age\nx,y,z,31",
     ]
   ) {
-    await assert.rejects(readAll(own), /seems to name columns/, own);
+    await assert.rejects(readAll(own), /looks like a header/, own);
   }
   const empty = await readAll(`${file},Lamp,9\n`, { key: "sku" });
   assert.deepEqual(empty.at(-1), [4, 'The key column "sku" is empty']);
@@ -157,14 +157,14 @@ Deno.test("rows without a head line are rows, whatever their words are", async (
     assert.equal((await readAll(file)).length, file.split("\n").length, file);
   }
   const { notes } = await openRows(pieces("lea,age,31"));
-  assert.deepEqual(notes, ['There is no head line; the first row is "lea", "age", "31"']);
+  assert.deepEqual(notes, ['There is no header line; the first row is "lea", "age", "31"']);
 });
 
 Deno.test("a quote that is never closed, and a line without an end, take no more memory than a row", async () => {
   const open = await readAll(`h1,s,a\nh2,s,"5\nh3,s,a\n`);
   assert.deepEqual(open[1], [
     2,
-    "A closing quote is missing; nothing from this line on was stored",
+    "A closing quote is missing; nothing from this line onward was stored",
   ]);
   let read = 0;
   async function* endless(begin: string, filler: string) {
@@ -182,7 +182,7 @@ Deno.test("a quote that is never closed, and a line without an end, take no more
   for await (const { problem } of (await openRows(endless("h1,s,a\nh2,s,", ""))).records) {
     problems.push(problem);
   }
-  assert.deepEqual(problems, ["", "It has more than 16 MiB, which no row has"]);
+  assert.deepEqual(problems, ["", "The line is longer than 16 MiB, which exceeds any row"]);
 });
 
 Deno.test("records may go on over lines, and keep the line ends inside of their fields", async () => {
@@ -206,15 +206,18 @@ Deno.test("records may go on over lines, and keep the line ends inside of their 
 
 Deno.test("a quote inside of a field costs its own line and no other", async () => {
   const inside = await readAll('h4,s,a\nh5,s,5" disk\nh6,s,b\nh9,s,3" disk\nh10,s,d');
-  assert.deepEqual(inside.map(([, said]) => said.slice(0, 21)), [
+  assert.deepEqual(inside.map(([, said]) => said.slice(0, 23)), [
     "h4|s|a",
-    "A quote stands inside",
+    "Unexpected quote inside",
     "h6|s|b",
-    "A quote stands inside",
+    "Unexpected quote inside",
     "h10|s|d",
   ]);
   const behind = await readAll('h1,s,"5" disk,"and\nmore"\nh3,s,a\n');
-  assert.match(behind[0]![1], /^" disk" stands behind the quote.* goes on to line 2\)$/);
+  assert.match(
+    behind[0]![1],
+    /^Unexpected " disk" after a field's closing quote.* continues to line 2\)$/,
+  );
   assert.deepEqual(behind[1], [3, "h3|s|a"], "a later field was still read to its end");
 });
 
@@ -285,12 +288,12 @@ Deno.test("what pandas adds to a file is left out with a word, or told", async (
     return [notes.join(), (await readAll(file, { key })).map(([, row]) => row).join()];
   };
   const [index, rows] = await read(`,${HEAD}\n0,lea,age,31\n7,bo,age,32\n`);
-  assert.match(index!, /^The first column has no name .*: left out$/);
+  assert.match(index!, /^The first column is unnamed .*: skipped$/);
   assert.equal(rows, "lea|age|31,bo|age|32");
   const [both, cells] = await read(",id,age\n0,101.0,31\n1,102.0,32\n", "id");
-  assert.match(both!, /left out,Keys have a fraction, as in 101\.0, and keep it/);
+  assert.match(both!, /skipped,Keys have a fractional part, as in 101\.0, which is kept; some /);
   assert.equal(cells, "101.0|age|31,102.0|age|32");
   const [none, named] = await read(`,${HEAD}\nx,lea,age,31\n`);
   assert.equal(none, "");
-  assert.match(named!, /"" is no field of a row/);
+  assert.match(named!, /"" is not among the row fields/);
 });

@@ -34,7 +34,7 @@ Deno.test("a folder's column is one like any other", async () => {
   for (const file of ['{"hash_key":"ada","value":"1"}', "hash_key,value\nada,1"]) {
     await assert.rejects(
       readAll(file, day("mon")),
-      /^Error: "day" is no field of a row .*; --ignore_columns "day" leaves it out$/,
+      /^Error: "day" is not among the row fields .*; --ignore_columns "day" skips it$/,
     );
     const said = async (options: Parameters<typeof readAll>[1]) =>
       (await readAll(file, options)).map(([, row]) => row);

@@ -14,10 +14,10 @@ Deno.test("JSON is read line by line, and bad lines cost no other", async () => 
   const problems = [
     /not valid JSON/,
     /"value" is missing/,
-    /"tll" is no field/,
+    /"tll" is not among the row fields/,
     /ttl is "-2"/,
     /lone surrogate/,
-    /"value" is neither text/,
+    /"value" is neither a string /,
   ];
   assert.deepEqual(read.slice(2).map(([line]) => line), [4, 5, 6, 7, 8, 9]);
   for (const [i, problem] of problems.entries()) assert.match(read[i + 2]![1], problem);
@@ -36,7 +36,7 @@ Deno.test("JSON may be an array, or objects over several lines, in any encoding"
   const cut = JSON.stringify(rows, null, 1);
   assert.deepEqual((await readAll(cut.slice(0, -1)))[2], [
     7,
-    "The file ends without the ] of its array: rows may be missing",
+    "The file ends without the array's closing ]: rows may be missing",
   ]);
   assert.deepEqual((await readAll(cut.slice(0, -9)))[1], [
     7,
@@ -65,5 +65,5 @@ Deno.test("only the mark that begins a file is none of its text, and bytes that 
   const old = await readAll(latin1(row("gr\xf6\xdfe") + row("a")));
   assert.match(old[0]![1], /not UTF-8.*gr\u00f6\u00dfe/);
   assert.deepEqual(old[1], [2, "h||a"]);
-  await assert.rejects(readAll(latin1(`[${row("gr\xf6\xdfe")}]`)), /no text in utf-8; --encoding/);
+  await assert.rejects(readAll(latin1(`[${row("gr\xf6\xdfe")}]`)), /not valid utf-8; .*--encoding/);
 });

@@ -57,7 +57,7 @@ Deno.test("keys have all their digits, or are refused by number and column", asy
   // What pandas makes of whole numbers where one is missing.
   const rounded: Columns = { ...ids, data: [248480010225057793, 7], type: "DOUBLE" };
   const [bad, good] = await read(fileOf(rounded, VALUES));
-  assert.match(bad!, /^1: Column "hash_key" has 2484800102250578\d\d without its last digits/);
+  assert.match(bad!, /^1: Column "hash_key" has 2484800102250578\d\d, which lost its last digits/);
   assert.equal(good, "7||2");
   assert.match((await read(fileOf(KEYS, { ...rounded, name: "value" })))[0]!, /^a\|\|24848/);
 });
@@ -83,14 +83,14 @@ Deno.test("ends are moments, and seconds only where their name says since when",
   const seconds = { data: [450_000_000, 0], type: "INT32" as const };
   await assert.rejects(
     read(fileOf(KEYS, VALUES, { name: "expire_ts", ...seconds })),
-    /Column "expire_ts" has no moments: seconds since 1970 are called "expires_at"/,
+    /Column "expire_ts" does not hold timestamps: use "expires_at"/,
   );
 });
 
 Deno.test("columns that mean nothing are refused by name, renamed ones are read, a key column makes cells", async () => {
   const [users, names] = [{ ...KEYS, name: "userId" }, { ...VALUES, name: "name" }];
   const other =
-    /^Error: "userId", "name" are no field of a row .*; --ignore_columns "userId,name" leaves them out$/;
+    /^Error: "userId", "name" are not among the row fields .*; --ignore_columns "userId,name" skips them$/;
   await assert.rejects(read(fileOf(users, names)), other);
   const renamed = new Map([["userId", "hash_key"], ["name", "value"]]);
   assert.deepEqual(await read(fileOf(users, names), { renamed }), ["a||1", "b||2"]);
@@ -105,7 +105,10 @@ Deno.test("columns that mean nothing are refused by name, renamed ones are read,
     "a||1",
     "b||2",
   ]);
-  await assert.rejects(read(fileOf(KEYS)), /There is no column "value", but "hash_key"/);
+  await assert.rejects(
+    read(fileOf(KEYS)),
+    /There is no column "value"; the columns are "hash_key"/,
+  );
 });
 
 Deno.test("shares of a file hold each row once, with its number in the file", async () => {
@@ -125,10 +128,13 @@ Deno.test("shares of a file hold each row once, with its number in the file", as
 
 Deno.test("a file that is cut off or damaged says so; one in a pipe asks for the file", async () => {
   const whole = fileOf(KEYS, VALUES);
-  await assert.rejects(read(whole.subarray(0, whole.length - 3)), /It is cut off/);
-  await assert.rejects(read(utf8("PAR1")), /It is cut off/);
+  await assert.rejects(read(whole.subarray(0, whole.length - 3)), /The file is truncated/);
+  await assert.rejects(read(utf8("PAR1")), /The file is truncated/);
   const damaged = whole.slice();
   damaged.fill(0xff, 4, 30);
-  await assert.rejects(read(damaged), /Column "hash_key" cannot be read from row 1 on/);
-  await assert.rejects(openRows(ReadableStream.from([whole])), /It is Parquet, .*: name the file/);
+  await assert.rejects(read(damaged), /Column "hash_key" cannot be read from row 1 onward/);
+  await assert.rejects(
+    openRows(ReadableStream.from([whole])),
+    /The input is Parquet, .*: name the file/,
+  );
 });

@@ -59,7 +59,10 @@ Deno.test("columns of text refuse a row that is none, with its place", async () 
   const { schema } = parquetMetadata(await write([rowOf(0)], { isText: true }));
   assert.equal(schema[1]!.converted_type, "UTF8");
   const bad = { ...rowOf(1), value: new Uint8Array([0xff]) };
-  await assert.rejects(write([rowOf(0), bad], { isText: true }), /^Error: Row 2: its value is no/);
+  await assert.rejects(
+    write([rowOf(0), bad], { isText: true }),
+    /^Error: Row 2: its value is not valid/,
+  );
 });
 
 Deno.test("a folder is whole when _SUCCESS is there, and has nothing of the export before", async () => {

@@ -53,7 +53,7 @@ Deno.test("a moment is Unix seconds or a date with its zone", async () => {
   assert.equal(await read("2027-01-15T08:00:00Z"), `h||v|at ${NOW}`);
   assert.equal(await read("2027-01-15 09:00:00+01:00"), `h||v|at ${NOW}`);
   for (const wrong of ["2027-01-15T08:00:00", "15.01.2027", "-1", "1e99"]) {
-    assert.match(await read(wrong), /^expires_at is ".*expected Unix seconds, or a moment with/);
+    assert.match(await read(wrong), /^expires_at is ".*expected Unix seconds, or a timestamp with/);
   }
 });
 

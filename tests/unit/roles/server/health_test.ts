@@ -8,13 +8,13 @@ Deno.test("askHealth() tells what the server says", async () => {
   const server = Deno.serve({ hostname: "127.0.0.1", port: 0, onListen() {} }, (request) => {
     const { pathname } = new URL(request.url);
     if (pathname === "/healthz") return new Response("ok\n");
-    return new Response('{"error":"The lease has run out"}', { status: 503 });
+    return new Response('{"error":"The lease has expired"}', { status: 503 });
   });
   const address = `127.0.0.1:${server.addr.port}`;
   assert.deepEqual(await askHealth(address, "/healthz", 5000), { healthy: true, reason: "ok" });
   assert.deepEqual(await askHealth(`http://${address}`, "/readyz", 5000), {
     healthy: false,
-    reason: '{"error":"The lease has run out"}',
+    reason: '{"error":"The lease has expired"}',
   });
   await server.shutdown();
   const gone = await askHealth(address, "/healthz", 5000);
@@ -28,7 +28,7 @@ Deno.test("askHealth() does not wait for a server that does not answer", async (
   const { port } = listener.addr as Deno.NetAddr;
   const silent = await askHealth(`127.0.0.1:${port}`, "/readyz", 50);
   assert.equal(silent.healthy, false);
-  assert.match(silent.reason, /no answer within 50 ms/);
+  assert.match(silent.reason, /no response within 50 ms/);
   listener.close();
 });
 
@@ -44,7 +44,7 @@ Deno.test("askHealth() asks a server with an authority by https, and says what m
   assert.deepEqual(await askHealth(address, "/healthz", 5000, caText), healthy);
   const plain = await askHealth(address, "/healthz", 5000);
   assert.equal(plain.healthy, false);
-  assert.match(plain.reason, /does it speak TLS\? Then it is https:/);
+  assert.match(plain.reason, /if the server uses TLS, use https:/);
   await server.shutdown();
   Deno.removeSync(dir, { recursive: true });
 });

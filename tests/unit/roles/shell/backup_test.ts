@@ -92,7 +92,7 @@ Deno.test("Without a store the only one there is does", async () => {
   assert.match(many[2], /-b, or --backup_provider_type, is missing: one of east, west/);
   assert.match(
     (await shell("ls_backup", answers([])))[2],
-    /know no store .* setting backup-stores/,
+    /No backup repository is configured.*check the backup-stores/,
   );
   assert.equal((await shell("backup_stores", answers(["east", "west"])))[1], "east\nwest\n");
 });

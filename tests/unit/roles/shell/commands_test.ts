@@ -192,14 +192,14 @@ Deno.test("shell says on standard error that a limit cut an answer, with --json 
   for (const command of ["multi_get_range h '' '' -n 1 -i", "multi_get_sortkeys h -n 1"]) {
     const [status, out, err] = await shell.exec(command, "--json");
     assert.deepEqual([status, out], [0, '[{"hash_key":"h","sort_key":"a"}]\n']);
-    assert.match(err, /^1 (row|sort key); a limit stopped here\n$/);
+    assert.match(err, /^1 (row|sort key); stopped at a limit\n$/);
   }
   assert.equal((await shell.exec("multi_get h", "--json"))[2], "", "nothing is missing");
   shell.fake.fault = ({ name }) =>
     name === "multi_get" ? { answer: { rows: new RowBlock(), complete: false } } : undefined;
   const [status, out, err] = await shell.exec("multi_get h", "--json");
   assert.deepEqual([status, out], [0, "[]\n"]);
-  assert.match(err, /^0 rows; a limit stopped here/);
+  assert.match(err, /^0 rows; stopped at a limit/);
 });
 
 Deno.test("shell manages tables", async () => {
@@ -229,7 +229,7 @@ Deno.test("shell manages tables", async () => {
     (await shell.run("-e", "rename users people; set_replica_count people 2 --yes"))[1],
     "OK\nOK, it was 3\n",
   );
-  assert.match((await shell.run("-e", "drop people -y"))[1], /kept until 2027/);
+  assert.match((await shell.run("-e", "drop people -y"))[1], /retained until 2027/);
   assert.equal((await shell.run("-e", "recall 2 again"))[1], 'OK, table "again"\n');
   assert.equal((await shell.run("-e", "create again -f"))[0], 1);
 });
@@ -293,11 +293,14 @@ Deno.test("shell balances and drains", async () => {
   assert.equal((await shell.run("-e", "balance --stop"))[1], "OK, stopped\n");
   const one = "balance -g 1.3 -p move_pri -f n1:1 -t n2:1";
   assert.match((await shell.run("-e", one))[1], /^OK, 1\.3 has moved/);
-  assert.match((await shell.run("-e", "balance -g 1.3 -p move_pri"))[2], /needs all of/);
+  assert.match((await shell.run("-e", "balance -g 1.3 -p move_pri"))[2], /requires --gpid/);
   assert.match((await shell.run("-e", `${one}x -p steal`))[2], /move_pri, copy_pri, copy_sec/);
   assert.match((await shell.run("-e", "drain n1:1 --no-wait"))[1], /n1:1 is being drained/);
   assert.match((await shell.run("-e", "undrain n1:1"))[1], /^OK; "balance"/);
-  assert.equal((await shell.run("-e", "forget_node n1:1"))[1], "OK, n1:1 is forgotten\n");
+  assert.equal(
+    (await shell.run("-e", "forget_node n1:1"))[1],
+    "OK, n1:1 is removed from the list of servers\n",
+  );
 });
 
 Deno.test("shell helps, suggests and tells usage errors from failures", async () => {
@@ -315,12 +318,15 @@ Deno.test("shell helps, suggests and tells usage errors from failures", async ()
   assert.deepEqual(await shell.run("-e", "get h s"), [
     2,
     "",
-    'ERROR: No table is chosen: say "use TABLE" first, or add --table TABLE\n' +
-    'Usage: get <hash_key> <sort_key> [options]; "help get" tells more\n',
+    'ERROR: No table is selected: run "use TABLE" first, or add --table TABLE\nUsage: get ' +
+    '<hash_key> <sort_key> [options]; see "help get" for details\n',
   ]);
   assert.match((await shell.run("-e", "ls --statu all"))[2], /did you mean "--status"\?/);
   assert.match((await shell.exec("get h s extra"))[2], /Unexpected "extra";/);
-  assert.match((await shell.exec("count_data users"))[2], /"users": .* table in use, .*--table/);
+  assert.match(
+    (await shell.exec("count_data users"))[2],
+    /"users": .* table selected with use .*--table/,
+  );
   assert.match((await shell.exec("set h s v abc"))[2], /<ttl> is "abc", expected a whole number/);
   assert.match((await shell.exec("set h s v -7"))[2], /TTL is -7/);
   assert.match((await shell.exec("get 'h"))[2], /A closing ' is missing/);
@@ -404,10 +410,10 @@ Deno.test("shell says when the fate of a write is unknown, and only then", async
   shell.fake.fault = ({ name }) =>
     name === "put" || name === "get" ? { after: Err.OUTCOME_UNKNOWN } : undefined;
   const write = await shell.exec("set h s v", "--timeout", "80");
-  assert.match(write[2], /It is not known whether it was done/);
+  assert.match(write[2], /\nThe outcome is unknown: the command may have taken effect/);
   const read = await shell.exec("get h s", "--timeout", "80");
   assert.equal(read[0], 1);
-  assert.doesNotMatch(read[2], /It is not known/);
+  assert.doesNotMatch(read[2], /The outcome is unknown/);
 });
 
 Deno.test("shell page documents every command", () => {

@@ -56,7 +56,7 @@ Deno.test("copy_data that fails on its way says what it has done", async () => {
       : undefined;
   const [status, said] = await run("copy_data u -m 1");
   assert.equal(status, 1);
-  assert.match(said, /^It failed after at least 2 rows had been copied\n.*renamed/);
+  assert.match(said, /^Failed after at least 2 rows had been copied\n.*renamed/);
 });
 
 Deno.test("copy_data says that rows of a closed table become those of every user", async () => {
@@ -65,7 +65,7 @@ Deno.test("copy_data says that rows of a closed table become those of every user
   await run(FILL);
   fake.table("t")!.envs.set("replica_access_controller.read_users", "ada");
   const [, said] = await run("copy_data u");
-  assert.match(said, /Every user may read table "u", and "t" is closed/);
+  assert.match(said, /Every user can read table "u", although access to "t" is restricted/);
   fake.table("u")!.envs.set("replica_access_controller.read_users", "ada");
   assert.deepEqual(await run("copy_data u"), [0, "3 rows copied\n"]);
 });
@@ -96,10 +96,11 @@ Deno.test("copy_data finds out whether the cluster that is named is the same one
   const east = { id: 2, name: "east", metas: ["east:1"], self: false };
   here.fault = ({ name }) => name === "clusters" ? { answer: { clusters: [east] } } : undefined;
   assert.deepEqual(await copy("-c", "east"), [0, "1 row copied\n"]);
-  assert.match(String((await copy("-c", "north"))[1]), /Unknown cluster "north"; name it with/);
+  assert.match(String((await copy("-c", "north"))[1]), /Unknown cluster "north"; register it with/);
   assert.deepEqual(await copy("u", "-c", "east:1"), [
     1,
-    'ERROR: APP_NOT_EXIST: In cluster "east:1": No such table; make it there first: cc east:1; create NAME\n',
+    'ERROR: APP_NOT_EXIST: In cluster "east:1": No such table; create it there first: cc east:1; ' +
+    "create NAME\n",
   ]);
   there.fault = ({ name }) => name === "put" ? { before: Err.ACL_DENY, detail: "No" } : undefined;
   assert.match(
@@ -133,7 +134,7 @@ Deno.test("clear_data removes what passes the filters, and only with -f", async 
   const run = openShell();
   await run(FILL);
   const [status, said] = await run("clear_data");
-  assert.deepEqual([status, said], [1, "3 rows would be removed: add -f to do it\n"]);
+  assert.deepEqual([status, said], [1, "3 rows would be removed: add -f to remove them\n"]);
   const some = await run(
     "clear_data -f --hash_key_filter_type prefix --hash_key_filter_pattern h1",
   );
@@ -204,7 +205,7 @@ Deno.test("copy_data -u stores the rows of a hash key together, each with its li
   assert.match(String(found), /^5\nInfinite\n(1000|999)\n"y"\n$/);
   const [status, problem] = await run("copy_data u -u -n");
   assert.equal(status, 2);
-  assert.match(String(problem), /cannot go with --no_overwrite/);
+  assert.match(String(problem), /cannot be combined with --no_overwrite/);
 });
 
 Deno.test("neighbours are of one hash key and one life, and fit into one write", () => {

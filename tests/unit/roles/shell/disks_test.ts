@@ -58,7 +58,9 @@ class DiskCluster extends FakeCluster {
         .join("\n");
     }
     if (command === "add-disk") {
-      if (args[0] === "/old") throw new StoreError(Err.INVALID_ARGUMENT, '"/old" has data');
+      if (args[0] === "/old") {
+        throw new StoreError(Err.INVALID_ARGUMENT, `"/old" contains a server's data`);
+      }
       const disks = [{ tag: "data3", path: args[0] }];
       return JSON.stringify({ disks, setting: `/d1,/d2,${args[0]}`, shared: ["data3"] });
     }
@@ -114,14 +116,15 @@ Deno.test("disk_replica and disk_migrate show and move replicas of a server", as
   assert.deepEqual([status, out], [0, "OK, 1.2 is on data2\n"]);
   assert.match((await run(cluster, "disk_replica -n n1:1"))[1], /n1:1 +data2 +1\.2 +secondary/);
   assert.match((await run(cluster, "disk_migrate 9.9 n1:1 data2"))[2], /There is no replica/);
-  assert.match((await run(cluster, "disk_migrate x n1:1 data2"))[2], /no partition/);
+  assert.match((await run(cluster, "disk_migrate x n1:1 data2"))[2], /not a partition/);
 });
 
 Deno.test("add_disk says what is used now, and what the next start needs", async () => {
   const cluster = new DiskCluster();
   const [status, out, err] = await run(cluster, "add_disk -n n1:1 -d /d3");
   const expected =
-    'OK, n1:1 uses data3 (/d3)\nFor its next start, in the settings: data-dir = "/d1,/d2,/d3"\n';
+    "OK, n1:1 uses data3 (/d3)\nTo keep it after a restart, add to the settings: data-dir = " +
+    '"/d1,/d2,/d3"\n';
   assert.deepEqual([status, out], [0, expected]);
   assert.match(err, /data3 shares its disk with another data directory/);
   const answer = JSON.parse((await run(cluster, "add_disk n1:1 /d3 --json"))[1]);
@@ -129,7 +132,7 @@ Deno.test("add_disk says what is used now, and what the next start needs", async
     tag: "data3",
     path: "/d3",
   }]]);
-  assert.match((await run(cluster, "add_disk n1:1 /old"))[2], /"\/old" has data/);
+  assert.match((await run(cluster, "add_disk n1:1 /old"))[2], /"\/old" contains a server's data/);
   assert.match((await run(cluster, "add_disk n1:1"))[2], /<disks>, or --disk, is missing/);
 });
 

@@ -21,15 +21,16 @@ Deno.test("a drain that gets nowhere says what is missing, and whether the serve
     };
     return whyNotEmpty(cluster.admin, "n1:1", drained);
   };
-  const safe = "It can be stopped safely: the others go on serving every partition";
+  const safe = "It can be stopped safely: the other servers can serve every partition";
   assert.equal(
     await why(["n4:1"], ["n1:1"]),
-    `a server is missing, as 3 copies are wanted and 2 other servers can have one. ${safe}`,
+    "another server is needed, because 3 replicas are required and only 2 other servers can hold " +
+      `one. ${safe}`,
   );
-  assert.equal(await why([], ["n1:1"]), `the other servers have no room. ${safe}`);
+  assert.equal(await why([], ["n1:1"]), `the other servers have no free space. ${safe}`);
   assert.match(
     await why(["n3:1"], ["n1:1", "n4:1"]),
-    /1 other server can have one\. Do not stop it: 2 partitions would take no more writes$/,
+    /1 other server can hold one\. Do not stop it: 2 partitions would become unwritable$/,
   );
   await cluster.close();
 });
@@ -61,16 +62,16 @@ Deno.test("may_stop answers in words and by its status, and tells what a drain w
     };
     return runOn(fake, ...flags, "-e", "may_stop n1:1");
   };
-  const yes = "Yes, n1:1 can be stopped now: the others go on serving its 2 partitions\n";
+  const yes = "Yes, n1:1 can be stopped now: the other servers can serve its 2 partitions\n";
   assert.deepEqual(await ask([], false), [0, yes, ""]);
   const [status, out] = await ask(["n2:1"], true);
   assert.equal(status, 1);
-  assert.match(out, /^No, do not stop n1:1: 2 partitions would take no more writes\nTables: t\n/);
+  assert.match(out, /^No, do not stop n1:1: 2 partitions would become unwritable\nTables: t\n/);
   assert.match(out, /2 replicas left, 2 of them primaries; waits: 1\.0 has 2 of 3 members\n$/);
-  assert.match((await ask(["n2:1", "n3:1"], false))[1], /and 2 of them no reads/);
+  assert.match((await ask(["n2:1", "n3:1"], false))[1], /and 2 of them unreadable/);
   assert.match(
     (await ask(["n1:1"], false))[1],
-    /it is stopped already.*\nEvery partition is served/,
+    /it is already.*\nEvery partition is available/,
   );
   const answer = JSON.parse((await ask(["n2:1"], false, "--json"))[1]);
   assert.deepEqual([answer.may_stop, answer.would_stop], [false, ["1.0", "1.1"]]);

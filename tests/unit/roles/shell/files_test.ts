@@ -154,7 +154,10 @@ Deno.test("an import ends early when its rows are not taken, and says from where
   failFrom(11, Infinity);
   const [gone, said] = await importTo(fake, "t");
   assert.equal(gone, 1);
-  assert.match(said, /^10 rows stored, [67] lines failed, ended early: .* from line 11 on \(/);
+  assert.match(
+    said,
+    /^10 rows stored, [67] lines failed, stopped early: .* from line 11 onward may not have been stored \(/,
+  );
   failFrom(1, Infinity);
   assert.equal(JSON.parse((await importTo(fake, "t", "--json"))[1]).nothing_from_line, 1);
   failFrom(11, 15);

@@ -47,7 +47,10 @@ Deno.test("an import says what was stored and what was not, each problem once", 
   const [status, out, err] = await run(fake, "import people.csv", file);
   assert.equal(status, 1);
   assert.match(out, /^1 row stored, 2 lines failed \(/);
-  assert.match(err, /^Lines 3, 4: "remark" is no field of a row .*--ignore_columns "remark"/);
+  assert.match(
+    err,
+    /^Lines 3, 4: "remark" is not among the row fields .*--ignore_columns "remark"/,
+  );
   assert.equal(err.trim().split("\n").length, 1);
   const [done, all] = await run(fake, 'import - --ignore_columns "remark"', file);
   assert.equal(done, 0);
@@ -98,7 +101,7 @@ Deno.test("a table with a key column becomes a row for each cell, all cells of a
   const file = "id;name;mail\n7;Lea;lea@example.org\n8;Bo;bo@example.org\n";
   const [status, , err] = await run(fake, "import people.csv", file);
   assert.equal(status, 1);
-  assert.match(err, /^ERROR: Line 1 seems to name columns: id, name, mail\. With --key "id"/);
+  assert.match(err, /^ERROR: Line 1 looks like a header: id, name, mail\. With --key "id"/);
   assert.equal(fake.takeNames().includes("put"), false, "nothing was stored");
   assert.match((await run(fake, "import people.csv -k id", file))[1], /^4 rows stored/);
   assert.equal(fake.takeNames().filter((name) => name === "multi_put").length, 2);
@@ -128,7 +131,7 @@ Deno.test("rows come back with the end they had, and those that have reached it 
   assert.notEqual(kept, file);
   const [status, out] = await run(fake, "import -", kept);
   assert.equal(status, 0);
-  assert.match(out, /^2 rows stored, 1 had reached their end \(/);
+  assert.match(out, /^2 rows stored, 1 had expired \(/);
   assert.match((await run(fake, "ttl h long"))[1], /^(500|499|498)\n$/);
   const old = '{"hash_key":"h","sort_key":"old","value":"v","ttl":100}\n';
   await run(fake, "import old.jsonl", old);

@@ -34,7 +34,7 @@ Deno.test("propose takes the original's flags as well as arguments, and not both
     const [text, problem] of [
       ["propose", /<partition>, or --gpid, is missing/],
       ["propose 1.3 -g 1.3 REMOVE n1:1", /Choose one of <partition> and --gpid/],
-      ["propose x REMOVE n1:1", /"x" is no partition, expected e.g. 1.3/],
+      ["propose x REMOVE n1:1", /"x" is not a partition ID, expected e.g. 1.3/],
       ["propose 1.3 DROP n1:1", /expected one of ASSIGN_PRIMARY/],
     ] as const
   ) {
@@ -102,10 +102,13 @@ Deno.test("flags of the original are taken as they are typed there, or say what 
   }
   for (
     const [text, instead] of [
-      ["start_bulk_load -a t -c west -p local -r bulk", /no -c here: the set is one word/],
-      ["query_bulk_load_status -a t -i 3", /no -i here: all partitions/],
-      ["cancel_bulk_load -a t --forced", /no --forced here: a load that has begun/],
-      ["use t; copy_data -g", /no -g here: both tables/],
+      ["start_bulk_load -a t -c west -p local -r bulk", /-c is not supported: name the dataset as/],
+      ["query_bulk_load_status -a t -i 3", /-i is not supported: .*all partitions/],
+      [
+        "cancel_bulk_load -a t --forced",
+        /--forced is not supported: a load cannot be cancelled once it has changed/,
+      ],
+      ["use t; copy_data -g", /-g is not supported: copy the two/],
     ] as const
   ) {
     const [status, , err] = await run(text);
@@ -117,8 +120,11 @@ Deno.test("flags of the original are taken as they are typed there, or say what 
 Deno.test("a command of the original that is not here says what to do instead", async () => {
   const [status, , err] = await runOn(cluster(), "-e", "table_migrator t east");
   assert.equal(status, 2);
-  assert.match(err, /There is no "table_migrator" here: add_dup lets a table live/);
-  assert.match((await runOn(cluster(), "-e", "help nodes-migrator"))[2], /drain moves everything/);
+  assert.match(err, /There is no "table_migrator" here: use add_dup to replicate a table to/);
+  assert.match(
+    (await runOn(cluster(), "-e", "help nodes-migrator"))[2],
+    /drain to move all replicas off /,
+  );
 });
 
 Deno.test("--help behind a command is help, and a value behind -- is none", async () => {

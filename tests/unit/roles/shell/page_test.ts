@@ -96,11 +96,11 @@ Deno.test("Values are cut where they are asked to be, between two characters", a
 Deno.test("A mark that belongs to something else is refused", async () => {
   const { page, run } = await open(MANY);
   const { next } = await page("-n 1");
-  assert.match((await run(`rows h1 --after ${next}`))[2], /mark of a whole table/);
-  assert.match((await run("rows --after nonsense"))[2], /no mark of an earlier page/);
+  assert.match((await run(`rows h1 --after ${next}`))[2], /cursor for a whole table/);
+  assert.match((await run("rows --after nonsense"))[2], /not a cursor from an earlier page/);
   const ofKey = (await page("h1 -n 1")).next;
   assert.match(
     (await run(`rows --after ${ofKey}`))[2],
-    /mark of another table, or of one hash key/,
+    /cursor for another table, or for a single hash key/,
   );
 });

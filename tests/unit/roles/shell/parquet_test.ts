@@ -41,7 +41,7 @@ Deno.test("a table goes into a Parquet file or a folder of them, and comes back"
     assert.match((await run(other, "ttl bo name"))[1], /^(4\d{3}|5000)/);
     const [bad, , why] = await run(fake, `export ${dir}/rows.parquet --text`);
     assert.equal(bad, 1);
-    assert.match(why, /its value is no text/);
+    assert.match(why, /its value is not valid text/);
     assert.match((await run(fake, `export ${dir} -f parquet`))[1], /^4 rows written/);
     assert.equal((await Deno.stat(`${dir}/t/_SUCCESS`)).size, 0);
     assert.match((await run(openTable(), `import ${dir}/t`))[1], /^4 rows stored/);
@@ -50,7 +50,7 @@ Deno.test("a table goes into a Parquet file or a folder of them, and comes back"
     assert.deepEqual([part, stored.slice(0, 30)], [1, "5 rows stored, 1 line failed ("]);
     assert.match(told, /t\/z.csv": Line 3: Field "value" is missing/);
     await Deno.remove(`${dir}/t/_SUCCESS`);
-    assert.match((await run(openTable(), `import ${dir}/t`))[2], /no "_SUCCESS": the job runs/);
+    assert.match((await run(openTable(), `import ${dir}/t`))[2], /no "_SUCCESS": the job is/);
   } finally {
     await Deno.remove(dir, { recursive: true });
   }
@@ -67,7 +67,7 @@ Deno.test("import takes the columns of folders, and tells all that it cannot", a
     }
     const refused = await run(openTable(), `import ${dir}`);
     assert.equal(refused[0], 1);
-    assert.match(refused[2], /"day" is no field of a row .*--ignore_columns "day" leaves it out/);
+    assert.match(refused[2], /"day" is not among the row fields .*--ignore_columns "day" skips it/);
     const other = openTable();
     const flags = "--columns day=sort_key --ignore_columns sort_key";
     assert.match((await run(other, `import ${dir} ${flags}`))[1], /^4 rows stored/);

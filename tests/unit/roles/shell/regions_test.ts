@@ -89,7 +89,7 @@ Deno.test("a duplication is named by its number, or by the other cluster", async
   assert.deepEqual(asked, [...actions, ...actions]);
   assert.match(
     await run("pause_dup t south"),
-    /^2\n.*"south" names: it has 1 to east, 2 to north/s,
+    /^2\n.*matches "south": it has 1 to east, 2 to north/s,
   );
 });
 
@@ -162,7 +162,7 @@ Deno.test("What is not there, or was given in another's place, is told with what
   };
   assert.match(await run("query_dup t"), /Table "t" lives in this cluster only/);
   assert.match(await run("query_dup left"), /takes no writes: switch_dup left west --force makes/);
-  assert.match(await run("pause_dup t east"), /^2\n.*no duplication .*"east".*this cluster only/s);
+  assert.match(await run("pause_dup t east"), /^2\n.*no duplication .*"east".*not duplicated/s);
   assert.match(await run("compare_dup t"), /<dup_id> is missing: query_dup shows it/);
   const added = await run("add_dup t east -a u");
   assert.match(added, /^0\n.*east does not know: app\..*create_user NAME/s);

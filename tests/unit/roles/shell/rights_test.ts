@@ -25,7 +25,10 @@ Deno.test("a table is not opened to every user without a question", async () => 
     const line = `${clear} replica_access_controller`;
     const [status, , err] = await run(line);
     assert.equal(status, 2, clear);
-    assert.match(err, /Every user may then read and write table "t": remove its rights\? .*--yes/);
+    assert.match(
+      err,
+      /Every user will be able to read and write table "t"\. Remove its permissions\? .*--yes/,
+    );
     assert.equal((await run("get_app_envs"))[1].split("\n").length, 3, "nothing was removed");
     assert.equal((await run(`${line} --yes`))[1], "a : 1\n");
     assert.equal((await run(line))[0], 0, "an open table is not opened");
@@ -37,8 +40,8 @@ Deno.test("a table is not opened to every user without a question", async () => 
 });
 
 Deno.test("a change of single variables says when it opens the table", async () => {
-  const soon = "Servers know it within a few seconds\n";
-  const opened = `Every user may read and write table "t" from now on\n${soon}`;
+  const soon = "The change reaches all servers within a few seconds\n";
+  const opened = `Every user can now read and write table "t"\n${soon}`;
   const restricted = () => openTable({ [READERS]: "lea", a: "1" });
   assert.deepEqual(await restricted()(`del_app_envs ${READERS}`), [0, "a : 1\n", opened]);
   assert.equal((await restricted()(`set_app_envs ${READERS} ''`))[2], opened);

@@ -59,10 +59,10 @@ Deno.test("add_compaction_operation refuses an operation that says less than it 
   for (
     const [flags, problem] of [
       ["", /-o delete or -o update-ttl/],
-      ["-o delete", /Say which rows/],
-      ["-o delete -v 5 --hashkey_pattern x", /-u and -v belong to -o update-ttl/],
-      ["-o update-ttl -u from-now --hashkey_pattern x", /needs -u and -v/],
-      ["-o delete --hashkey_pattern x --start_ttl 5", /belong together/],
+      ["-o delete", /Select rows/],
+      ["-o delete -v 5 --hashkey_pattern x", /-u and -v apply only to -o update-ttl/],
+      ["-o update-ttl -u from-now --hashkey_pattern x", /requires -u and -v/],
+      ["-o delete --hashkey_pattern x --start_ttl 5", /must be given together/],
       ["-o delete --hashkey_pattern x --hashkey_match perfix", /anywhere, prefix, postfix/],
     ] as const
   ) {

@@ -172,7 +172,10 @@ Deno.test("Ctrl-C leaves a command behind that does not end, and it stays silent
   const running = runner.run("set h s v", false);
   setTimeout(() => runner.interrupt(), 10);
   assert.equal(await running, 1);
-  assert.equal(printed.err, "ERROR: Interrupted\nIt is not known whether it was done\n");
+  assert.equal(
+    printed.err,
+    "ERROR: Interrupted\nThe outcome is unknown: the command may have taken effect\n",
+  );
   release();
   await new Promise((resolve) => setTimeout(resolve, 20));
   assert.equal(printed.out, "");
@@ -194,7 +197,7 @@ Deno.test("cc changes to a cluster by name or address", async () => {
   assert.equal(await runner.run("cc", false), 0);
   assert.match(printed.out, / +east +e1:1,e2:1\n\* +west +m1:1\n +north +n1:1\n/);
   assert.equal(await runner.run("cc east; get h s", false), 2, "the table is forgotten");
-  assert.match(printed.out, /OK, talking to east\n$/);
+  assert.match(printed.out, /OK, connected to east\n$/);
   assert.equal(fakes.get("m1:1")!.closed, true);
   assert.equal(await runner.run("cc eest", false), 1);
   assert.match(printed.err, /Unknown cluster "eest"; did you mean "east"\?/);
@@ -225,7 +228,10 @@ Deno.test("a long command ends what it has begun after Ctrl-C, and at once after
     return { silent: true };
   };
   assert.equal(await runner.run("copy_data copy", false), 1);
-  assert.match(printed.err, /^ERROR: Interrupted\nIt is not known whether it was done\n/);
+  assert.match(
+    printed.err,
+    /^ERROR: Interrupted\nThe outcome is unknown: the command may have taken effect\n/,
+  );
 });
 
 Deno.test("an import that is left behind says that it is not known what it stored", async () => {
@@ -246,13 +252,13 @@ Deno.test("check_and_mutate asks for changes line by line, as the original does"
   typed("set a 1", "nonsense", "set b 2 1000 x", "set b 'two words' 1000", "del c", "", "ok");
   assert.equal(await runner.run("set h c 3; check_and_mutate h -c c -t exist; ttl h b", false), 0);
   assert.match(printed.out, /OK\nOK\n(1000|999)\n$/);
-  assert.match(printed.err, /at "nonsense"; say a change on each line/);
+  assert.match(printed.err, /at "nonsense"; say one change per line/);
   printed.out = "";
   await runner.run("multi_get h", false);
   assert.equal(printed.out, '"h" : "a" => "1"\n"h" : "b" => "two words"\n');
   typed("ok", "del a", "abort");
   assert.equal(await runner.run("check_and_mutate h -c a -t exist; get h a", true), 1);
-  assert.match(printed.err, /There is no change yet\nERROR: Nothing was done\n$/);
+  assert.match(printed.err, /No change has been entered yet\nERROR: Nothing was done\n$/);
   assert.match(printed.out, /"1"\n$/);
   typed();
   assert.equal(await runner.run("check_and_mutate h -c a -t exist", false), 2);

@@ -78,7 +78,7 @@ Deno.test("get --raw gives the bytes of a value, and no words in their place", a
 Deno.test("standard input is no file where it holds the commands", async () => {
   const [status, , err] = await runScript(openTable(), utf8("import -\n"));
   assert.equal(status, 1);
-  assert.match(err, /Standard input holds the commands: give them with -e/);
+  assert.match(err, /Standard input is used for the commands: pass them with -e/);
 });
 
 Deno.test("a character that only looks right is named", async () => {

@@ -61,8 +61,8 @@ Deno.test("slow_requests names what each waited for, and what most of them did",
   );
   assert.match(second!, / 41 ms .* waited 40 ms for the disk of n2:1$/);
   assert.deepEqual(more, []);
-  assert.match(err, /n2:1 does not tell: .*Silent/);
-  assert.match(err, /2 waited for the disk of n2:1: 180 ms in all\n7 more /);
+  assert.match(err, /n2:1: .*Silent/);
+  assert.match(err, /2 waited for the disk of n2:1: 180 ms in total\n7 more /);
 });
 
 Deno.test("slow_requests tells all stages, programs get them as JSON, and flags reach the servers", async () => {
@@ -70,7 +70,7 @@ Deno.test("slow_requests tells all stages, programs get them as JSON, and flags 
   const line = "slow_requests t -n 5 --min_ms 30";
   const [, out] = await runOn(new SlowCluster(), "-e", `${line} --stages`);
   assert.match(out, /after +0 ms +1 ms for a turn on n1:1.*\n +after +1 ms +140 ms for the disk/);
-  assert.match(out, /from app:1, kept by n1:1/);
+  assert.match(out, /from app:1, recorded by n1:1/);
   const [, json] = await runOn(cluster, "--json", "-e", line);
   const [slowest] = JSON.parse(json);
   assert.deepEqual([slowest.ms, slowest.gpid, slowest.table, slowest.stages.length], [

@@ -98,7 +98,7 @@ Deno.test("app_stat shows rates by table and by partition, and who is missing", 
   ]);
   assert.ok(!("RCU" in partitions[0]!));
   const [, , err] = await run("-e", "app_stat -i 100");
-  assert.equal(err, "Without n2:1: TIMEOUT: Silent\nWithout n3:1: It is dead\n");
+  assert.equal(err, "Without n2:1: TIMEOUT: Silent\nWithout n3:1: The server is dead\n");
   assert.equal((await run("-e", "app_stat nope"))[0], 1);
   assert.equal((await run("-e", "app_stat -i 1"))[0], 2);
 });
@@ -115,7 +115,7 @@ Deno.test("nodes, server_stat and app_disk show what servers use and do", async 
     ["m2:1", ""],
     ["n1:1", ""],
     ["n2:1", "TIMEOUT: Silent"],
-    ["n3:1", "It is dead"],
+    ["n3:1", "The server is dead"],
   ]);
   assert.equal(servers[2]!["primaries"], 2);
   const [, disk] = await run("-e", "app_disk t");
@@ -130,7 +130,7 @@ Deno.test("hotspots, availability and detect_hotkey tell what is watched", async
   assert.equal(share, "minute : 50.0000 %\nhour   : no probes\nday    : no probes\n");
   assert.deepEqual(await run("-e", "detect_hotkey t 1"), [
     0,
-    '"hot": 50 % of the rows asked for\n',
+    '"hot": 50 % of the requested rows\n',
     "",
   ]);
   const [, state] = await run("--json", "-e", "detect_hotkey -a 1 -p 0 -c query");

@@ -44,7 +44,7 @@ Deno.test("top_rows puts the largest, the oldest or the soonest end first", asyn
   for (const { rows } of table.partitions) {
     for (const [key, { writeTs: _, ...row }] of rows) rows.set(key, row);
   }
-  assert.match((await run("top_rows oldest"))[2], /older version/);
+  assert.match((await run("top_rows oldest"))[2], /version does not report/);
   assert.equal((await run("top_rows smallest"))[0], 2);
   assert.match((await run("top_rows"))[2], /<order> is missing: one of largest, oldest, ending/);
 });

@@ -6,10 +6,10 @@ import { runOn } from "./fake_shell.ts";
 
 Deno.test("A change that is none of the known ones is refused, and names them", async () => {
   const wrong = {
-    'transact "put t h s v"': /none of these:\s+set TABLE HASH_KEY SORT_KEY VALUE/,
+    'transact "put t h s v"': /none of these forms:\s+set TABLE HASH_KEY SORT_KEY VALUE/,
     'transact "set t h s"': /none of these/,
     'transact "del t h s more"': /none of these/,
-    'transact "incr t h s much"': /"much" is no whole number/,
+    'transact "incr t h s much"': /"much" is not a whole number/,
     'transact "check t h s equal 1"': /none of these/,
     'transact "set t h s v; del t h s"': /one change in each pair of quotes/,
     'get_together "t h"': /not TABLE HASH_KEY SORT_KEY/,

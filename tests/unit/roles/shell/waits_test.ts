@@ -42,7 +42,10 @@ function interruptedBalancer(json = false) {
 Deno.test("a balance that is interrupted does not say that shares are equal", async () => {
   const { runner, printed } = interruptedBalancer();
   assert.equal(await runner.run("balance", false), 1);
-  assert.match(printed.out, /\nInterrupted after 1 move; the balancer goes on.*--stop ends it\n$/);
+  assert.match(
+    printed.out,
+    /\nInterrupted after 1 move; the balancer is still running.*--stop stops it\n$/,
+  );
   assert.doesNotMatch(printed.out, /OK/);
   const asJson = interruptedBalancer(true);
   assert.equal(await asJson.runner.run("balance", false), 1);
@@ -53,13 +56,13 @@ Deno.test("a balance that is interrupted does not say that shares are equal", as
 Deno.test("a move that is interrupted does not say that it is made", async () => {
   const { runner, printed } = interruptedBalancer();
   assert.equal(await runner.run("balance -g 1.3 -p move_pri -f n1:1 -t n2:1", false), 1);
-  assert.equal(printed.out, "Interrupted; 1.3 goes on moving; app -d shows where it is\n");
+  assert.equal(printed.out, "Interrupted; 1.3 is still moving; app -d shows where it is\n");
 });
 
 Deno.test("a drain that is interrupted does not say that it cannot go on", async () => {
   const { runner, printed } = interruptedBalancer();
   assert.equal(await runner.run("drain n1:1", false), 1);
-  assert.match(printed.out, /^n1:1 still has .*: interrupted, and it goes on\n$/);
+  assert.match(printed.out, /^n1:1 still has .*: interrupted, but the drain continues\n$/);
 });
 
 Deno.test("a compaction on a server that stops answering is not done", async () => {
@@ -149,7 +152,10 @@ Deno.test("a meta server that is away for a while ends no waiting, and a table t
       return { answer: { ...state, partitionCount: 8, splitTo: 0 } };
     };
     assert.equal(await runner.run("partition_split start t --wait", false), gone ? 1 : 0);
-    assert.match(printed.err, /^Waits for a meta server; the work goes on\. .*No server listens/);
+    assert.match(
+      printed.err,
+      /^Waiting for a meta server; the operation continues\. .*No server listens/,
+    );
     assert.match(
       gone ? printed.err : printed.out,
       gone ? /It was dropped/ : /"t" has 8 partitions/,

@@ -48,7 +48,10 @@ Deno.test("JSON is a word as it was typed, and quotes that would be lost are ref
   assert.deepEqual(texts('x [::1]:80 {a:1 {u}:"a b" \'a{"b\' a{"b"}'), [
     ["x", "[::1]:80", "{a:1", "{u}:a b", 'a{"b', "a{b}"],
   ]);
-  assert.throws(() => parseLine("x it's"), /A closing ' is missing; \\' is the character itself/);
+  assert.throws(
+    () => parseLine("x it's"),
+    /A closing ' is missing; use \\' for the character itself/,
+  );
 });
 
 Deno.test("a line ends with \\r, too, as old Macs write it", () => {

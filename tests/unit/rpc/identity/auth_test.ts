@@ -137,7 +137,7 @@ Deno.test("auth: guessed passwords are looked at later, many at a time not at al
     for (let i = 0; i < 3; i++) {
       assert.equal(await ask(password("ada", "wrong")), "UNAUTHENTICATED");
     }
-    const isLate = (line: string) => /^Wrong user .* "ada", looked at after \d+ ms$/.test(line);
+    const isLate = (line: string) => /^Wrong user .* "ada", checked after \d+ ms$/.test(line);
     assert.equal(audited.filter(isLate).length, 0);
     assert.equal(await ask(password("ada", "guess")), "UNAUTHENTICATED");
     assert.equal(audited.filter(isLate).length, 1);
@@ -156,7 +156,7 @@ Deno.test("auth: guessed passwords are looked at later, many at a time not at al
     // Servers have a secret that cannot be guessed.
     const others = { ...OPEN, clusterSecret: "another secret here" };
     for (let i = 0; i < 8; i++) await ask(serverDialSecurity(others));
-    assert.ok(!audited.some((line) => line.includes("secret") && line.includes("looked at after")));
+    assert.ok(!audited.some((line) => line.includes("secret") && line.includes("checked after")));
     // A client that sends more than its proof meanwhile is heard when it is let in, or not at all.
     const stranger = await Stranger.dial(address);
     const nonce = new Uint8Array(18);

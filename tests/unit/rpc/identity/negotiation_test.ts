@@ -115,7 +115,7 @@ Deno.test("Negotiation: what is not the next step ends it, and is refused", asyn
     [[LIST, SELECT, choice], /status 7, expected 5/],
     [[LIST, SELECT, token, token], /status 5, expected 7/],
     [[LIST, SELECT, token, choice, choice], /status 7, expected 0/],
-    [[LIST, [Status.SELECT_MECHANISMS, utf8("PLAIN")]], /other than GSSAPI/],
+    [[LIST, [Status.SELECT_MECHANISMS, utf8("PLAIN")]], /expected GSSAPI/],
     [[LIST, SELECT, [Status.INITIATE, utf8("nonsense")]], /Invalid token/],
     [[LIST, SELECT, [Status.INITIATE, new Uint8Array(65_537)]], /65537 bytes, at most 65536/],
     [[LIST, SELECT, token, [Status.CHALLENGE_RESP, choiceOf("")]], /no signature/],
@@ -123,10 +123,10 @@ Deno.test("Negotiation: what is not the next step ends it, and is refused", asyn
     [[LIST, SELECT, token, [Status.CHALLENGE_RESP, sealed(NOTHING)]], /layer/],
     [
       [LIST, SELECT, token, [Status.CHALLENGE_RESP, sealed(choiceOf("root"))]],
-      /wants to be "root"/,
+      /requested the identity "root"/,
     ],
     [[LIST, SELECT, [Status.INITIATE, utf8("for ada@B")], choice], /realm/],
-    [[LIST, SELECT, [Status.INITIATE, utf8("for ada/admin@A")], choice], /several parts/],
+    [[LIST, SELECT, [Status.INITIATE, utf8("for ada/admin@A")], choice], /several components/],
     [[LIST, SELECT, [Status.INITIATE, utf8("mutual ada@A")], choice], /after the last token/],
   ];
   for (const [steps, reason] of stories) {
@@ -147,6 +147,6 @@ Deno.test("Negotiation: without authentication the client is told to go on", asy
     assert.equal(negotiation.admitted!.principal.name, "");
   }
   const answers = await talk(begin("required", false), LIST);
-  assert.match(answers[0]!, /^closed: This server takes no Kerberos tickets/);
+  assert.match(answers[0]!, /^closed: This server does not accept Kerberos tickets/);
   assert.deepEqual(await talk(begin("optional"), LIST), ["2 GSSAPI"]);
 });

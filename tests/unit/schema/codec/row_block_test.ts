@@ -105,8 +105,8 @@ Deno.test("rowBlock refuses blocks that are cut off, too long, or promise too mu
   for (let length = 0; length < good.length; length++) {
     assert.throws(() => rowBlock.read(good.slice(0, length), "rows"), /"rows"/, `${length} bytes`);
   }
-  assert.throws(() => rowBlock.read(new Uint8Array([...good, 0]), "rows"), /too many/);
-  assert.throws(() => rowBlock.read(new Uint8Array([255, 255, 255, 255]), "rows"), /cut off/);
+  assert.throws(() => rowBlock.read(new Uint8Array([...good, 0]), "rows"), /extra bytes/);
+  assert.throws(() => rowBlock.read(new Uint8Array([255, 255, 255, 255]), "rows"), /truncated/);
   assert.throws(() => rowBlock.read([], "rows"), /expected a block of rows/);
   fc.assert(fc.property(fc.uint8Array({ maxLength: 200 }), (bytes) => {
     try {

@@ -73,11 +73,11 @@ Deno.test("a value that is cut off, followed by anything or none is refused, wha
   const whole = packr.pack([1, "text", new Uint8Array(300), 2n ** 60n, 1.5, new Map([["a", 1]])]);
   assert.equal(flawOf(whole), undefined);
   for (let end = 0; end < whole.length; end++) {
-    assert.match(flawOf(whole.subarray(0, end)) ?? "", /ends before/, `${end} bytes`);
+    assert.match(flawOf(whole.subarray(0, end)) ?? "", /truncated/, `${end} bytes`);
   }
   assert.match(flawOf(new Uint8Array([...whole, 0])) ?? "", /1 bytes follow/);
   // Claims four billion elements.
-  assert.match(flawOf(new Uint8Array([0xdd, 0xff, 0xff, 0xff, 0xff])) ?? "", /ends before/);
+  assert.match(flawOf(new Uint8Array([0xdd, 0xff, 0xff, 0xff, 0xff])) ?? "", /truncated/);
 });
 
 Deno.test("values that point at each other never reach the decoder, which would unfold them for ever", () => {

@@ -209,7 +209,7 @@ Deno.test("Damaged, misplaced and foreign rows are found, and the table is named
     refused([...names].reverse(), /Table \d+\.ldb: its keys are out of order/);
     const foreign = fromUtf8(keyOf(9));
     refused(names, /another partition/, (key) => fromUtf8(key) !== foreign);
-    refused([...names, "000999.ldb"], /000999.ldb: it is gone/);
+    refused([...names, "000999.ldb"], /000999.ldb: it is missing/);
     const path = `${dir}/run/${names[0]}`;
     const good = Deno.readFileSync(path);
     for (const at of [100, good.length >> 1, good.length - 3]) {

@@ -39,7 +39,7 @@ Deno.test("A database whose manifest lacks a byte is refused, and keeps its tabl
   withDatabase(async (dir, names) => {
     const manifest = `${dir}/${names().find((name) => name.startsWith("MANIFEST"))}`;
     Deno.truncateSync(manifest, Deno.statSync(manifest).size - 1);
-    await isRefused(dir, names, /lacks its end: it needs .*\.log, which is gone/);
+    await isRefused(dir, names, /is truncated: it needs .*\.log, which is missing/);
   }));
 
 Deno.test("What a crash leaves of a new database, or beside an old one, is no damage", () =>

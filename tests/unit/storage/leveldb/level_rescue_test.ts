@@ -119,11 +119,11 @@ Deno.test("LevelRescue does without a manifest, a table, and the end of another 
   const cut = new LevelRescue(dir);
   const lost = differences(cut, model);
   assert(lost > 0 && lost < ROWS, "half of a table");
-  assert.match([...cut.damage].join("\n"), /no magic number.* nothing can be found behind byte/);
+  assert.match([...cut.damage].join("\n"), /no magic number.* nothing can be found after byte/);
   Deno.removeSync(largest);
   const gone = new LevelRescue(dir);
   assert(differences(gone, model) > lost);
-  assert.match([...gone.damage].join("\n"), /it is gone/);
+  assert.match([...gone.damage].join("\n"), /it is missing/);
   Deno.removeSync(dir, { recursive: true });
 });
 

@@ -53,7 +53,11 @@ for (const compression of [true, false]) {
         const at = random.below(sound.length - FOOTER_BYTES);
         damaged[at]! ^= 1 << random.below(8);
         Deno.writeFileSync(path, damaged);
-        assert.match((await findDamage(dir)) ?? "", /Table .* is damaged/, `${name}, byte ${at}`);
+        assert.match(
+          (await findDamage(dir)) ?? "",
+          /SST file .* is corrupt/,
+          `${name}, byte ${at}`,
+        );
       }
       for (const length of [0, 10, FOOTER_BYTES, sound.length - 1]) {
         Deno.writeFileSync(path, sound.subarray(0, length));
@@ -88,7 +92,7 @@ Deno.test("A database with a damaged table is refused, with an unfinished one th
   Deno.writeFileSync(path, bytes);
   await assert.rejects(openLevelEngine(dir), (error: Error) => {
     return error instanceof EngineError && error.kind === "corruption" &&
-      /is damaged/.test(error.message);
+      /is corrupt/.test(error.message);
   });
   Deno.removeSync(dir, { recursive: true });
 });

@@ -45,7 +45,7 @@ Deno.test("RowCheck takes a row back as it was sealed, and no other", () => {
     }
     assert.throws(() => check.open(utf8("another key"), stored), isCorruption);
     assert.throws(() => check.open(key, stored.subarray(0, 3)), isCorruption);
-    assert.match(check.damage!, /damaged/);
+    assert.match(check.damage!, /corrupt/);
   }
 });
 
@@ -71,7 +71,7 @@ Deno.test("A flipped bit in a value is an error of every kind of read, never ano
     const other = (row + 1) % ROWS;
     assert.equal(fromUtf8(engine.get(keyOf(other))!), valueOf(other));
   }
-  assert.match(engine.damage!, /A row is damaged/);
+  assert.match(engine.damage!, /A row is corrupt/);
   await engine.close();
   Deno.removeSync(dir, { recursive: true });
 });

@@ -210,7 +210,7 @@ Deno.test("The halves that a partition gave away are found, and theirs, or it is
   assert.deepEqual(await halves(store), [["3.4 41"], Infinity]);
   assert.deepEqual(await halves(store, FIRST_US + 15e6), [[], Infinity], "before that");
   await bundle(store, MS + 70_000, { "3.12": born }, [[0, 11, 8], [4, 50, 16], [12, 50, 16]]);
-  await assert.rejects(halves(store), /lacks the beginning of partition 3\.12, .* part of 3\.0/);
+  await assert.rejects(halves(store), /lacks the beginning of partition 3\.12, .* split from 3\.0/);
 });
 
 Deno.test("A half comes before the one that it gave away, whichever was archived first", async () => {

@@ -65,28 +65,40 @@ Deno.test("a set is read back, also a part without rows", async () => {
   const whole = setOf(tables);
   const set = await readBulkSet(whole.read);
   assert.deepEqual([set.rows, set.bytes, set.parts.length], [4, 200, 1]);
-  await assert.rejects(readBulkPart(whole.read, set, 1), /"1\/part.json" is none of the 1 parts/);
+  await assert.rejects(
+    readBulkPart(whole.read, set, 1),
+    /"1\/part.json" is not one of the dataset's 1 parts/,
+  );
 });
 
 Deno.test("tables that overlap, leave the folder or hold other rows are refused", async () => {
   const refused: [readonly BulkTable[], RegExp][] = [
-    [[tableOf(5, "a", "c"), tableOf(7, "c", "d")], /has 000007.ldb behind a table with larger/],
+    [
+      [tableOf(5, "a", "c"), tableOf(7, "c", "d")],
+      /lists 000007.ldb after an SST file with larger/,
+    ],
     [[tableOf(5, "c", "a")], /keys of 000005.ldb in the wrong order/],
-    [[{ ...tableOf(5, "a", "c"), name: "../000005.ldb" }], /names a table "..\/000005.ldb"/],
-    [[tableOf(5, "a", "b"), tableOf(5, "c", "d")], /names a table "000005.ldb"/],
-    [[{ ...tableOf(5, "a", "c"), largest: "ffff610100000000000000" }], /keys .* that no row has/],
-    [[{ ...tableOf(5, "a", "c"), smallest: "x" }], /has no keys of 000005.ldb/],
+    [
+      [{ ...tableOf(5, "a", "c"), name: "../000005.ldb" }],
+      /lists an invalid SST file name "..\/000005.ldb"/,
+    ],
+    [[tableOf(5, "a", "b"), tableOf(5, "c", "d")], /lists an invalid SST file name "000005.ldb"/],
+    [[{ ...tableOf(5, "a", "c"), largest: "ffff610100000000000000" }], /invalid row keys/],
+    [[{ ...tableOf(5, "a", "c"), smallest: "x" }], /has no key range for 000005.ldb/],
   ];
   for (const [tables, said] of refused) await assert.rejects(readPart(setOf(tables)), said);
-  await assert.rejects(readPart(setOf([tableOf(5, "a", "c")], { rows: 3 })), /does not add up/);
-  await assert.rejects(readPart(setOf([], { index: 1 })), /belongs to another place/);
+  await assert.rejects(
+    readPart(setOf([tableOf(5, "a", "c")], { rows: 3 })),
+    /has inconsistent totals/,
+  );
+  await assert.rejects(readPart(setOf([], { index: 1 })), /belongs to another part/);
 });
 
 Deno.test("a part of another set, or a file that is cut off, is noticed", async () => {
   const whole = setOf([tableOf(5, "a", "c")]);
   whole.files.set(partFile(0), setOf([tableOf(5, "a", "b")]).files.get(partFile(0))!);
-  await assert.rejects(readPart(whole), /"0\/part.json" is not the one that the set names/);
+  await assert.rejects(readPart(whole), /"0\/part.json" does not match the dataset's manifest/);
   const text = whole.files.get(SET_FILE)!;
   whole.files.set(SET_FILE, text.subarray(0, text.length / 2));
-  await assert.rejects(readBulkSet(whole.read), /"set.json" is damaged/);
+  await assert.rejects(readBulkSet(whole.read), /"set.json" is corrupt/);
 });

@@ -1,4 +1,4 @@
-// Records of a store: what is damaged or too new is refused by name.
+// Records of a store: what is corrupt or too new is refused by name.
 
 import { assertEquals, assertThrows } from "@std/assert";
 import { fromUtf8, utf8 } from "../../../../src/base/bytes.ts";
@@ -23,7 +23,7 @@ Deno.test("every flipped bit of a record is noticed", () => {
     assertThrows(
       () => readRecord(damaged, "parts/1/1.0.1"),
       StoreProblem,
-      `"parts/1/1.0.1" is damaged`,
+      `"parts/1/1.0.1" is corrupt`,
     );
   }
 });
@@ -33,5 +33,5 @@ Deno.test("a record that needs a newer program says so", () => {
   assertThrows(() => readRecord(newer, "backups/1.1"), StoreProblem, "program (version 2)");
   const requiring = recordText({ ...RECORD, requires: ["columns"] });
   assertThrows(() => readRecord(requiring, "backups/1.1"), StoreProblem, "columns");
-  assertThrows(() => readRecord(utf8(""), "backups/1.1"), StoreProblem, "damaged");
+  assertThrows(() => readRecord(utf8(""), "backups/1.1"), StoreProblem, "corrupt");
 });

@@ -54,14 +54,14 @@ Deno.test("an S3 store that is busy is asked again, and not for ever", async () 
   });
 });
 
-Deno.test("an S3 store that is silent or gone is unreachable", async () => {
+Deno.test("an S3 store that is not responding or gone is unreachable", async () => {
   const release = Promise.withResolvers<void>();
   const silent = async () => {
     await release.promise;
     return new Response();
   };
   await withServer(silent, async (store, asked) => {
-    assertMatch(await refuses("unreachable", () => store.get("a/b")), /is silent$/);
+    assertMatch(await refuses("unreachable", () => store.get("a/b")), /is not responding$/);
     assert(asked.length <= 1, "who hangs is not asked again");
     release.resolve();
   }, 50);
@@ -75,7 +75,7 @@ Deno.test("an S3 store that is silent or gone is unreachable", async () => {
     return new Response(new ReadableStream({ start, pull }));
   };
   await withServer(halfWay, async (store) => {
-    assertMatch(await refuses("unreachable", () => store.get("a/b")), /is silent$/);
+    assertMatch(await refuses("unreachable", () => store.get("a/b")), /is not responding$/);
     rest.resolve();
   }, 50);
   const gone = new S3Store({
@@ -87,13 +87,13 @@ Deno.test("an S3 store that is silent or gone is unreachable", async () => {
     secret: SECRET,
   }, { silenceMs: 20_000, firstPauseMs: 1 });
   const text = await refuses("unreachable", () => put(gone, "a/b", utf8("x")));
-  assertMatch(text, /^Cannot write a\/b: 127.0.0.1:\d+ cannot be reached: .*refused/i);
+  assertMatch(text, /^Cannot write a\/b: 127.0.0.1:\d+ is unreachable: .*refused/i);
 });
 
 Deno.test("an S3 store follows no redirect elsewhere, and repeats nothing that was signed", async () => {
   const elsewhere = () => Response.redirect("http://127.0.0.1:1/other", 307);
   await withServer(elsewhere, async (store, asked) => {
-    assertMatch(await refuses("wrong", () => put(store, "a", utf8("x"))), /mend "endpoint"/);
+    assertMatch(await refuses("wrong", () => put(store, "a", utf8("x"))), /correct "endpoint"/);
     assertEquals(asked.length, 1);
   });
   const indiscreet = (request: Request) => {
@@ -111,7 +111,7 @@ Deno.test("an S3 store follows no redirect elsewhere, and repeats nothing that w
       await refuses("denied", () => store.remove(["a"])),
     ];
     for (const text of said) {
-      assertMatch(text, /^Cannot \w+ .*in the store: it answers 403 SignatureDoesNotMatch$/);
+      assertMatch(text, /^Cannot \w+ .*in the repository: HTTP status 403 SignatureDoesNotMatch$/);
     }
   });
 });
@@ -134,7 +134,10 @@ Deno.test("an S3 store takes part of an answer that is whole, and no names of st
   await withServer(
     () => new Response(page),
     async (store) => {
-      assertMatch(await refuses("wrong", () => names(store, "")), /"a &amp; b" is no name/);
+      assertMatch(
+        await refuses("wrong", () => names(store, "")),
+        /"a &amp; b" is not a valid object name/,
+      );
     },
     20_000,
     true,
@@ -153,12 +156,18 @@ Deno.test("an S3 store takes part of an answer that is whole, and no names of st
 Deno.test("an S3 store that does not end a listing, or does not say how it goes on, is wrong", async () => {
   const more = "<Contents><Key>f/a/b</Key></Contents><IsTruncated>true</IsTruncated>";
   await withServer(() => new Response(`<R>${more}</R>`), async (store, asked) => {
-    assertMatch(await refuses("wrong", () => names(store, "")), /does not say how it goes on/);
+    assertMatch(
+      await refuses("wrong", () => names(store, "")),
+      /repository returned no continuation token/,
+    );
     assertEquals(asked.length, 1);
   });
   const same = `<R>${more}<NextContinuationToken>x</NextContinuationToken></R>`;
   await withServer(() => new Response(same), async (store) => {
-    assertMatch(await refuses("wrong", () => names(store, "")), /repeats itself/);
+    assertMatch(
+      await refuses("wrong", () => names(store, "")),
+      /repository returned the same page twice/,
+    );
   });
 });
 

@@ -18,7 +18,7 @@ Deno.test("a store takes backups of one cluster, also after meta's store was reb
     const text = await refuses("denied", () => claim("three"));
     assertMatch(
       text,
-      /Another cluster called "east" makes its backups here.*remove the object "st/,
+      /Another cluster named "east" writes its backups here.*remove the object "st/,
     );
     await store.remove([OWNER]);
     await claim("three");

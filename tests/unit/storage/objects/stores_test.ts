@@ -31,7 +31,7 @@ Deno.test("a store is opened by its name, from a file saved by any editor", asyn
     const unknown = await refuses("denied", () => openStore(file, "locl", "east"));
     assertMatch(
       unknown,
-      /There is no store "locl": ".*stores.toml" has local; did you mean "local"/,
+      /There is no repository "locl": ".*stores.toml" has local; did you mean "local"/,
     );
   } finally {
     await Deno.remove(dir, { recursive: true });
@@ -41,7 +41,7 @@ Deno.test("a store is opened by its name, from a file saved by any editor", asyn
 Deno.test("without a file, or with one that is not there, it is said what to do", async () => {
   assertMatch(await refuses("denied", () => openStore("", "local", "east")), /"backup-stores"/);
   const text = await refuses("denied", () => openStore("/no/such.toml", "local", "east"));
-  assertMatch(text, /Cannot read the file of stores "\/no\/such.toml": No such file/);
+  assertMatch(text, /Cannot read the repository file "\/no\/such.toml": No such file/);
 });
 
 Deno.test("mistakes in the file of stores are told with line and cause", () => {
@@ -49,28 +49,28 @@ Deno.test("mistakes in the file of stores are told with line and cause", () => {
   const cases: readonly (readonly [string, RegExp])[] = [
     [
       'url = "file:///x"',
-      /line 1: "url" stands outside a store; begin one with a line like \[east\]/,
+      /line 1: "url" is outside any repository; start one with a line such as \[east\]/,
     ],
     [
       `${good}url = "file://backup"`,
-      /"\/s.toml", line 5: the url "file:\/\/backup" is not usa/,
+      /"\/s.toml", line 5: the url "file:\/\/backup" is invalid/,
     ],
-    [`${good}url = "backup"`, /line 5: the url "backup" begins with none of file:\/\//],
-    [`${good}url = 5`, /line 5: the url 5 begins with none of/],
-    [`${good}url = "file:///"`, /line 5: the url "file:\/\/\/" is not usable/],
-    [`${good}uri = "file:///x"`, /line 4: the store "b" has no "url"/],
-    [`${good}url = "file:///x"\nregoin = "x"`, /line 6: unknown key "regoin" of the store "b"/],
-    [`${good}url = "s3://xy"`, /line 4: the store "b" has no "endpoint"/],
+    [`${good}url = "backup"`, /line 5: the url "backup" must start with one of file:\/\//],
+    [`${good}url = 5`, /line 5: the url 5 must start with one of/],
+    [`${good}url = "file:///"`, /line 5: the url "file:\/\/\/" is invalid/],
+    [`${good}uri = "file:///x"`, /line 4: repository "b" has no "url"/],
+    [`${good}url = "file:///x"\nregoin = "x"`, /line 6: unknown key "regoin" in repository "b"/],
+    [`${good}url = "s3://xy"`, /line 4: repository "b" has no "endpoint"/],
     [
       `${good}url = "s3://xy"\nendpoint = "s3.x"`,
-      /6: bad value of "endpoint": expected an address such/,
+      /6: invalid value for "endpoint": expected an address such/,
     ],
-    [`${good}url = "s3://xy"\nendpoint = "http://u:p@h"`, /line 6: bad value of "endpoint"/],
+    [`${good}url = "s3://xy"\nendpoint = "http://u:p@h"`, /line 6: invalid value for "endpoint"/],
     [`${good}url = "s3://xy"\ncredentials-file = "c"`, /line 6: .*expected an absolute path/],
     [`${good}url = "webhdfs://h:1"`, /line 5: .* expected webhdfs:\/\/HOST:PORT\/FOLDER/],
-    [`${good}url = "webhdfs://h/f"\ndatanodes = ["a", 1]`, /line 6: bad value of "datanodes"/],
-    [`${good}url = "ftp://x"`, /line 5: the url "ftp:\/\/x" begins with none of/],
-    [`["a b"]\nurl = "file:///x"`, /line 1: the name "a b" has other than letters/],
+    [`${good}url = "webhdfs://h/f"\ndatanodes = ["a", 1]`, /line 6: invalid value for "datanodes"/],
+    [`${good}url = "ftp://x"`, /line 5: the url "ftp:\/\/x" must start with one of/],
+    [`["a b"]\nurl = "file:///x"`, /line 1: the name "a b" may contain only letters/],
     [`[a]\nurl = “file:///x”`, /2: {2}url[^]*"“" \(U\+201C\) only looks like "/],
     [`${good}url = "file:///x"\n[a]\n`, /\n6: {2}\[a\]/],
   ];
@@ -112,8 +112,8 @@ Deno.test("a file of credentials that cannot be used is named, and its content i
     const text = await refuses("denied", () => open(bad));
     assertEquals(
       text,
-      'Cannot use the "credentials-file" "/c": expected two lines, the key\'s id and its secret, ' +
-        "and nothing else",
+      'Cannot use the "credentials-file" "/c": expected exactly two lines, the access key ID and ' +
+        "its secret",
     );
   }
 });
@@ -132,9 +132,9 @@ Deno.test("a key file makes a store encrypted, and is told by its id only", asyn
     assertEquals(await (await open("AB".repeat(32))).get("a/b"), utf8("text"));
     const other = await open("cd".repeat(32));
     const text = await refuses("denied", () => other.get("a/b"));
-    assertMatch(text, /is encrypted with the key [0-9a-f]{16}, and "key-file" has [0-9a-f]{16}$/);
+    assertMatch(text, /is encrypted with key [0-9a-f]{16}, but "key-file" has [0-9a-f]{16}$/);
     const bad = await refuses("denied", () => open("ab".repeat(31)));
-    assertMatch(bad, /expected 64 hexadecimal digits, as "openssl rand -hex 32" gives them$/);
+    assertMatch(bad, /expected 64 hexadecimal digits, as generated by "openssl rand -hex 32"$/);
     assertEquals(/abab|cdcd/.test(text + bad), false);
   } finally {
     await Deno.remove(dir, { recursive: true });

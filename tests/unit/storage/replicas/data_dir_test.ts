@@ -280,7 +280,7 @@ Deno.test("DataDirs say when shared logs of an unclean stop are gone", async () 
   await moved.close(false);
   files.remove("/log");
   const lost = await open(files, DIRS, 0, "/log/new");
-  assert.match(lost.plan.lostLog, /not in "\/log" any more/);
+  assert.match(lost.plan.lostLog, /no longer in "\/log" or any current/);
   await ReplicaDir.create(files, "/b", MANIFEST);
   const { condemned, replicas } = await recoverShard({
     files,

@@ -76,7 +76,7 @@ Deno.test("A start on a full disk keeps what only the shared log holds, and open
   await assert.rejects(stores.openFound(found!), isNoSpace);
   await assert.rejects(stores.reopen(PARTITION), isNoSpace);
   assert.equal(opened, 0, "its log comes first");
-  assert.match(stores.refusal(PARTITION, "d1") ?? "", /not be opened yet/);
+  assert.match(stores.refusal(PARTITION, "d1") ?? "", /not been opened/);
   // The log finds room, the engine does not.
   files.bytesFree = Infinity;
   isFull = true;

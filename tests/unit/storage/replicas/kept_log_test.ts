@@ -100,11 +100,16 @@ Deno.test("A replica whose disk comes back has what was kept of the shared log",
 
 Deno.test("A replica that lacks a record, or is of another life, does not count as whole", async () => {
   const cases: { lost: typeof LOST; logged: number; condemned: RegExp[]; reason: string }[] = [
-    { lost: LOST, logged: 2, condemned: [/goes on at sequence 4, the last one is 2/], reason: "" },
+    {
+      lost: LOST,
+      logged: 2,
+      condemned: [/continues at sequence 4, but the last one is 2/],
+      reason: "",
+    },
     {
       lost: { ...LOST, sequence: 11 },
       logged: 5,
-      condemned: [/held records up to sequence 11, the last one found is 9/],
+      condemned: [/held records up to sequence 11, but the last one found is 9/],
       reason: "",
     },
     { lost: { ...LOST, generation: 2 }, logged: 5, condemned: [], reason: "err" },

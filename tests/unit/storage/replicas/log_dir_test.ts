@@ -59,7 +59,7 @@ Deno.test("DataDirs refuse the log directory of another server, running or not",
   await refuses(open(files, "/log", [B]), /locked/);
   await starting.close(false);
   const first = await start(files, "/log");
-  const other = /other data directories.*remove "\/log\/owner\.[\w.]+"/;
+  const other = /different data directories.*remove "\/log\/owner\.[\w.]+"/;
   await refuses(open(files, "/log", [B]), other);
   await first.close(false);
   await refuses(open(files, "/log", [B]), other);
@@ -100,7 +100,7 @@ Deno.test("DataDirs know that logs are lost until every replica was told", async
   files.rename("/a", "/broken");
   for (let attempt = 0; attempt < 2; attempt++) {
     const opened = await open(files, "", [{ tag: "new", path: "/a" }, B]);
-    assert.match(opened.plan.lostLog, /not in "\/a" any more/);
+    assert.match(opened.plan.lostLog, /no longer in "\/a" or any current/);
     // The shard has a log of its own now, and is killed before it has moved its replicas aside.
     files.makeDir("/a/shared.0");
     await opened.close(false);

@@ -42,13 +42,13 @@ Deno.test("DataDirs refuse what cannot be added, and then add nothing", async ()
   const dirs = await open(files, [A!, B!], "/log");
   const locked = files.lockDir("/fine");
   const cases: [path: string, reason: RegExp][] = [
-    ["/d", /"\/d" has data of a server \("node"\): name an empty directory/],
-    ["/meta", /has data of a server \("store\.log"\)/],
+    ["/d", /"\/d" contains a server's data \("node"\): name an empty directory/],
+    ["/meta", /contains a server's data \("store\.log"\)/],
     ["/logs", /"owner\.x\.1"/],
     ["/old", /"shared\.0"/],
-    ["/a", /"\/a" is used already/],
+    ["/a", /"\/a" is already in use/],
     ["/b/inside", /this server has data in "\/b"/],
-    ["/log", /"\/log" is used already/],
+    ["/log", /"\/log" is already in use/],
     ["/fine", /locked/],
   ];
   for (const [path, reason] of cases) {
@@ -57,7 +57,7 @@ Deno.test("DataDirs refuse what cannot be added, and then add nothing", async ()
   }
   locked.release();
   const full = { ...ROOM, space: () => ({ totalBytes: 10_000, freeBytes: 99 }) };
-  await assert.rejects(dirs.add([C!], full), /"\/c" has too little room: 99 bytes are free/);
+  await assert.rejects(dirs.add([C!], full), /"\/c" has too little free space: 99 bytes are free/);
   await dirs.add([{ tag: "x", path: "/fine" }], ROOM);
   assert.equal(tags(dirs.good), "abx");
 });

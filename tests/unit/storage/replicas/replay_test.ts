@@ -71,16 +71,16 @@ Deno.test("ReplicaReplay condemns gaps, losses and strangers", () => {
     undefined,
   );
   const collected = { previousSequence: 1, previousDecree: 1 };
-  assert.match(condemned(recover(three.slice(1), {}, collected))!, /collected up to decree 1/);
+  assert.match(condemned(recover(three.slice(1), {}, collected))!, /truncated up to decree 1/);
   assert.equal(condemned(recover(three.slice(1), { durable: 1 }, collected)), undefined);
-  assert.match(condemned(recover(three, { syncedSequence: 4 }))!, /manifest knows of 4/);
+  assert.match(condemned(recover(three, { syncedSequence: 4 }))!, /manifest records 4/);
   assert.match(condemned(recover([mutationRecord(1, { partition: 9 })]))!, /another replica/);
   assert.match(condemned(recover([mutationRecord(1, { generation: 9 })]))!, /another replica/);
   const short: LogRecord = { ...three[0]!, payload: new Uint8Array(3) };
   assert.match(condemned(recover([short]))!, /cannot be decoded/);
   const damaged = new ReplicaReplay(START);
   damaged.privateEnd({ ...NO_LOG, damage: [DAMAGE], torn: false });
-  assert.match(condemned(damaged)!, /private log is damaged/);
+  assert.match(condemned(damaged)!, /private log is corrupt/);
 });
 
 Deno.test("ReplicaReplay continues the private log with the shared one", () => {
@@ -97,7 +97,7 @@ Deno.test("ReplicaReplay continues the private log with the shared one", () => {
   assert.equal(recovery.sharedRecord(mutationRecord(6, { partition: 1 })), false);
   assert.equal(recovery.result().lastSequence, 5);
   assert.equal(recovery.sharedRecord(mutationRecord(7)), false);
-  assert.match(recovery.result().condemned!, /goes on at sequence 7/);
+  assert.match(recovery.result().condemned!, /continues at sequence 7/);
 });
 
 Deno.test("ReplicaReplay is cleared of damage only by proof", () => {
@@ -119,7 +119,7 @@ Deno.test("ReplicaReplay is cleared of damage only by proof", () => {
   assert.match(byLoss.result().condemned!, /up to sequence 3/);
   const byGap = suspect();
   byGap.sharedRecord(mutationRecord(4));
-  assert.match(byGap.result().condemned!, /goes on at sequence 4/);
+  assert.match(byGap.result().condemned!, /continues at sequence 4/);
   const unproven = suspect();
   unproven.sharedRecord(mutationRecord(5, { partition: 77 }));
   unproven.sharedEnd();

@@ -1,5 +1,5 @@
 // Replicas that were moved aside come back with everything their logs have, wherever those are, and never in the place
-// of a copy that has as much.
+// of a copy that has at least as recent.
 
 import assert from "node:assert/strict";
 import { fromUtf8, utf8 } from "../../../../src/base/bytes.ts";
@@ -180,12 +180,18 @@ Deno.test("restoreReplicas() takes the copy with the most history, and leaves a 
       left: [/^$/, /in use/],
       has: 2,
     },
-    { name: "as much", aside: [{ logged: 3 }], inUse: { logged: 3 }, left: [/in use/], has: 3 },
+    {
+      name: "at least as recent",
+      aside: [{ logged: 3 }],
+      inUse: { logged: 3 },
+      left: [/in use/],
+      has: 3,
+    },
     { name: "an empty one", aside: [{ logged: 3 }], inUse: { logged: 0 }, left: [/^$/], has: 3 },
     {
       name: "a database that is ahead",
       aside: [{ logged: 3, applied: 5 }, { logged: 2 }],
-      left: [/has mutation 5, its logs end at 3/, /^$/],
+      left: [/has mutation 5, but its logs end at 3/, /^$/],
       has: 2,
     },
   ];

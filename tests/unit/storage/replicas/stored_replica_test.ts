@@ -171,7 +171,7 @@ Deno.test("StoredReplicas condemn a replica whose engine has applied another mut
   const other = await reopen(mutation(3, 222));
   await assert.rejects(
     stores.open(other.dir, other.log, other.result),
-    /The engine has applied another mutation 1 than the one in the logs/,
+    /The engine has applied a different mutation 1 than the one in the logs/,
   );
   // The same one, prepared again under a larger ballot, is the same.
   const same = await reopen(mutation(3, 111));

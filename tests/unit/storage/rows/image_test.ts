@@ -164,8 +164,8 @@ Deno.test("ImageImport refuses bad chunks without a trace", async () => {
   const into = new ImageImport(engine);
   const bad: [Uint8Array[], RegExp][] = [
     [[key(1)], /without a value/],
-    [[key(1), utf8("v"), new Uint8Array([0xff, 0xff, 0x61]), utf8("v")], /names no row/],
-    [[key(1), utf8("v"), utf8(""), utf8("v")], /names no row/],
+    [[key(1), utf8("v"), new Uint8Array([0xff, 0xff, 0x61]), utf8("v")], /invalid row key/],
+    [[key(1), utf8("v"), utf8(""), utf8("v")], /invalid row key/],
     [[new Uint8Array([0xff, 0xff, ...utf8("sessions")]), utf8("short")], /too short/],
   ];
   for (const [rows, reason] of bad) {

@@ -342,7 +342,7 @@ Deno.test("SharedLog reports a missing and a shortened segment", async () => {
     DIR,
     new Map([...original, [names[0]!, first.slice(0, first.length - record)]]),
   );
-  assert.match((await open(short)).damage[0]!.reason, /shorter/);
+  assert.match((await open(short)).damage[0]!.reason, /truncated/);
 });
 
 Deno.test("SharedLog refuses a segment of a newer format", async () => {

@@ -62,11 +62,11 @@ Deno.test("Administration: a table is backed up by its number into a store", () 
   assert.match(elsewhere.hint_message, /file of stores/);
   assert.equal(start(7).err, "ERR_APP_NOT_EXIST");
   assert.equal(asked.length, 1);
-  const refused = metaWith({ start_backup: 'There is no store "east": west' });
+  const refused = metaWith({ start_backup: 'There is no repository "east": west' });
   const what = { app_id: 1, backup_provider_type: "east" };
   assert.deepEqual(call(refused.ask, BACKUP_MESSAGES, "RPC_CM_START_BACKUP_APP", what), {
     err: "ERR_INVALID_PARAMETERS",
-    hint_message: 'There is no store "east": west',
+    hint_message: 'There is no repository "east": west',
     backup_id: undefined,
   });
 });

@@ -92,7 +92,7 @@ Deno.test("a restore whose record was stored without an answer goes on", async (
   const { answer } = await tasks.ask(RestoreStatus, { restore: 0 });
   const [restore] = answer!.restores;
   assert.deepEqual([restore?.target, restore?.state], ["orders", "working"]);
-  assert.match(w.core.reservations.whyNameHeld("orders")!.detail, /"orders" is restored/);
+  assert.match(w.core.reservations.whyNameHeld("orders")!.detail, /"orders" is being restored/);
   assert.equal((await tasks.ask(CancelRestore, { restore: restore!.restore })).error, Err.OK);
   tasks.close();
 });

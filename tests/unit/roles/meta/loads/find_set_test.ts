@@ -14,7 +14,7 @@ Deno.test("a set is found by its name, and without one it is told which there ar
     const sets = new DirectoryStore(dir, "bulk");
     const refused = (folder: string, what: RegExp) =>
       assert.rejects(findSet(sets, "east", folder), what);
-    await refused("monday", /"monday" in the store "east".*is empty; "pegasus bulk make"/);
+    await refused("monday", /"monday" in repository "east".*is empty; "pegasus bulk make"/);
     for (const name of ["monday", "tuesday"]) {
       await makeSet(`${dir}/bulk/${name}`, 2, [["a", "b", "c"], ["d", "e", "f"]]);
     }

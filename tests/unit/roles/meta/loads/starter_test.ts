@@ -83,11 +83,11 @@ async function world(state: string) {
 Deno.test("a load ends when its user may not begin it any more", async () => {
   const dropped = await world("paused");
   dropped.reign.users = dropped.users([{ ...ADA, createdAt: 9 }]);
-  assert.equal(await dropped.beats(), 'canceled: User "ada", who began it, was dropped');
+  assert.equal(await dropped.beats(), 'canceled: User "ada", who started it, was dropped');
 
   const revoked = await world("paused");
   revoked.reign.users = revoked.users([ADA], []);
-  assert.match(await revoked.beats(), /^canceled: User "ada" may not read the store "east"/);
+  assert.match(await revoked.beats(), /^canceled: User "ada" may not read the repository "east"/);
 
   const closed = await world("paused");
   closed.table.info = { ...closed.info, envs: new Map() };
@@ -105,8 +105,8 @@ Deno.test("a load that is begun late, or twice, does not put its set over newer 
   const start = { table: "t", action: "start", store: "east", folder: "monday" } as const;
   const refusal = async (after: number | undefined, meant = 1) =>
     (await tasks.ask(BulkLoad, { ...start, replace: true, after, meant })).detail;
-  assert.match(await refusal(0), /^Another load of table "t" has begun and ended since/);
-  assert.match(await refusal(1, 9), /^Another table has got the name "t" since/);
+  assert.match(await refusal(0), /^Another bulk load of table "t" has started and finished since/);
+  assert.match(await refusal(1, 9), /^Another table has taken the name "t" since/);
   assert.equal(await refusal(1), "It would begin");
   assert.equal(await refusal(undefined, 0), "It would begin", "an older client says nothing");
 });

@@ -64,7 +64,7 @@ Deno.test("the page comes without a leader too, and its numbers say why they do 
     assert.match(page.contentType!, /^text\/html/);
     const { status, json } = await get(ask, "/meta/overview");
     assert.equal(status, 503);
-    assert.match((json as { error: string }).error, /No leader is known|No answer/);
+    assert.match((json as { error: string }).error, /The meta leader is unknown|No answer/);
   }
   // The leader has no HTTP to be sent to.
   const page = await get(refusing(Err.FORWARD_TO_OTHERS, LEADER), "/dashboard", 0);

@@ -176,9 +176,9 @@ Deno.test("problemsOf() tells hot partitions, full disks and servers that lead t
   const problems = problemsOf({ ...STEADY, hotspots: [hotspot], nodes, tables });
   assert.deepEqual(problems.map(({ level, text }) => `${level}: ${text}`), [
     "warning: Server a:1: data directory ssd1 is not used: gone",
-    "warning: Partition 1.3 of table users is hot: 900 writes per second, 7 deviations above the " +
+    "warning: Partition 1.3 of table users is hot: 900 writes per second, 7 standard deviations above the " +
     'others; "detect_hotkey users 3 -t write" finds the key',
-    'info: Server a:1 leads 9 of 10 partitions, its share is 5: "balance" spreads them',
+    'info: Server a:1 is the primary of 9 of 10 partitions, but its fair share is 5: run "balance"',
   ]);
 });
 
@@ -193,7 +193,11 @@ Deno.test("problemsOf() says what is wrong, worst first", () => {
   ]);
   const numbers = { ...NODE.numbers!, diskFull: true };
   assert.deepEqual(problemsOf({ ...STEADY, nodes: [{ ...NODE, numbers }], tables: [] }), [
-    { level: "critical", text: "Server a:1 takes no writes: no room on a disk, or for open files" },
+    {
+      level: "critical",
+      text: "Server a:1 rejects writes: it is out of disk space or file " +
+        "descriptors",
+    },
   ]);
   const partitions = [
     { ...PARTITION, health: "degraded", learners: ["b:1"] } as const,
@@ -207,12 +211,14 @@ Deno.test("problemsOf() says what is wrong, worst first", () => {
     tables: [{ ...TABLE, partitions }],
   });
   assert.deepEqual(problems.map(({ level, text }) => `${level}: ${text}`), [
-    "critical: Server b:1 is dead: last heard of 3 minutes ago, still a member of 3 partitions",
-    "critical: Table users: 1 of 3 partitions without a primary, no reads and no writes (1.1)",
-    "critical: Table users: 1 of 3 partitions with too few members, reads only, no writes (1.2)",
-    "warning: Table users: 1 of 3 partitions with fewer than 2 members, reads and writes work (1.0)",
-    "warning: Table users: 2 members are wanted, but only 1 server is alive: start another one",
-    'warning: Meta cures nothing while its function level is "freezed"',
+    "critical: Server b:1 is dead: last heartbeat 3 minutes ago, still a member of 3 partitions",
+    "critical: Table users: 1 of 3 partitions without a primary, unavailable for reads and " +
+    "writes (1.1)",
+    "critical: Table users: 1 of 3 partitions with too few members, read-only (1.2)",
+    "warning: Table users: 1 of 3 partitions with fewer than 2 members, still readable and " +
+    "writable (1.0)",
+    "warning: Table users: 2 replicas are required, but only 1 server is alive: start another one",
+    'warning: The meta server repairs no partitions while its function level is "freezed"',
     "info: Table users: 1 of 3 partitions being copied to another server (1.0)",
   ]);
 });

@@ -66,10 +66,10 @@ Deno.test("a standby meta server that cannot send callers on says why", async ()
   const silent = await ask(standby, "/meta/nodes");
   assert.deepEqual([silent.status, silent.error], [
     503,
-    "The leader 10.0.0.2:34601 tells no HTTP address",
+    "The meta leader 10.0.0.2:34601 has no HTTP address",
   ]);
   const lost = await ask(refusing(Err.FORWARD_TO_OTHERS, ""), "/meta/nodes", 8080);
-  assert.deepEqual([lost.status, lost.error], [503, "No leader is known"]);
+  assert.deepEqual([lost.status, lost.error], [503, "The meta leader is unknown"]);
   const loading = await ask(refusing(Err.SERVICE_NOT_ACTIVE, ""), "/meta/nodes", 8080);
   assert.deepEqual([loading.status, loading.error], [503, "The meta leader is still starting"]);
 });
@@ -109,18 +109,18 @@ Deno.test("policies of backups are told by name, several at once", async () => {
   assert.equal((await ask(meta, "/meta/backup_policy?name=none", 0, tasks)).status, 404);
   await ask(meta, "/meta/backup_policy", 0, tasks);
   assert.deepEqual(asked, [["nightly", "often"], ["none"], []]);
-  assert.equal((await ask(meta, "/meta/backup_policy")).error, "No leader is known");
+  assert.equal((await ask(meta, "/meta/backup_policy")).error, "The meta leader is unknown");
 });
 
 Deno.test("metaReadiness() wants a leader, here or elsewhere", async () => {
   const readiness = (meta: MetaAsk) => metaReadiness({ ask: meta });
   assert.equal(await readiness(refusing(Err.FORWARD_TO_OTHERS, "10.0.0.2:34601")), "");
-  assert.equal(await readiness(refusing(Err.FORWARD_TO_OTHERS, "")), "No leader is known");
+  assert.equal(await readiness(refusing(Err.FORWARD_TO_OTHERS, "")), "The meta leader is unknown");
   assert.match(await readiness(refusing(Err.SERVICE_NOT_ACTIVE, "")), /still starting/);
 });
 
 Deno.test("metaReadiness() wants the leader to have its store, not only to tell about the cluster", async () => {
-  const hold = "10.0.0.1:34801 hold data of another store and are not used";
+  const hold = "10.0.0.1:34801 hold data that belongs to another metadata store and are not used";
   const lost: MetaAsk = (name) =>
     name === "clusterInfo"
       ? Promise.resolve({ error: Err.OK, detail: "", answer: {} as MetaAnswer<typeof name> })

@@ -34,8 +34,8 @@ Deno.test("A server that died a moment ago holds no command up for longer than m
 
 Deno.test("A server that stays silent, or knows no duplication, is named", async () => {
   const { servers } = open(dead);
-  await assert.rejects(servers.checkVersions(2), /Server b:1 does not answer: .*refused/);
+  await assert.rejects(servers.checkVersions(2), /Server b:1 is not responding: .*refused/);
   const old = open(() => new StoreError(Err.HANDLER_NOT_FOUND, ""));
-  await assert.rejects(old.servers.checkVersions(), /b:1 is of a version.*upgrade all/);
+  await assert.rejects(old.servers.checkVersions(), /b:1 has a version.*upgrade all/);
   assert.equal(old.asked.get("b:1"), 1);
 });

@@ -55,21 +55,21 @@ Deno.test("add-disk uses directories at once, and says what the settings need", 
 Deno.test("add-disk refuses with the reason, and changes nothing", async () => {
   const { dirs, told, run } = await makeAdder();
   const cases: [words: string[], reason: RegExp][] = [
-    [[], /^Expected directories with commas between/],
-    [["/c", "/d"], /^Expected directories/],
-    [["c"], /^"c" depends on where the server was started/],
+    [[], /^Expected comma-separated directories/],
+    [["/c", "/d"], /^Expected comma-separated directories/],
+    [["c"], /^"c" is a relative path/],
     [["/a"], /^Cannot add "\/a" to "\/a,big:\/b": expected .* each path once/],
     [["big:/c"], /each tag .* once/],
     [["x:/c,x:/d"], /each tag .* once/],
     [["$HOME/c"], /^Cannot add/],
-    [["/c,/b/c"], /^No disk was added: "\/b\/c" is used already/],
+    [["/c,/b/c"], /^No disk was added: "\/b\/c" is already in use/],
   ];
   for (const [words, reason] of cases) {
     await assert.rejects(run(...words), isRefused(Err.INVALID_ARGUMENT, reason));
   }
   assert.deepEqual([dirs.good.length, told], [2, []]);
   const full = await makeAdder(50);
-  await assert.rejects(full.run("/c"), isRefused(Err.DISK_INSUFFICIENT, /too little room/));
+  await assert.rejects(full.run("/c"), isRefused(Err.DISK_INSUFFICIENT, /too little free space/));
 });
 
 Deno.test("add-disk puts a new disk in the place of a failed one, in the settings too", async () => {

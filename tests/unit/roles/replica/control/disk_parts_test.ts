@@ -139,7 +139,7 @@ Deno.test("DiskWatch leaves a directory that fails, but never a full one or the 
     const rows = describeDisks({ ...watch.found, reserveBytes: 0, space, aside: () => [] }, []);
     return rows.map(({ tag, state, reason }) => [tag, state, reason.replace(/:.*/, "")].join(" "));
   };
-  assert.deepEqual(states(), ["b bad broken", 'a bad "/a/node" is gone']);
+  assert.deepEqual(states(), ["b bad broken", 'a bad "/a/node" is missing']);
   files.open("/a/node", "create").close();
   await look("a");
   assert.deepEqual(states(), ["a good ", "b bad broken"], "it is mounted again");

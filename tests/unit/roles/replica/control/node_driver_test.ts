@@ -97,7 +97,10 @@ Deno.test("NodeDriver tells how long its lease is, and where to look when it is 
   assert.equal(request.leaseMs, 20_000);
   done(Err.OK, { ...ACK, allowed: false }, "");
   assert.equal(driver.state, "disconnected");
-  assert.match(lines.join("\n"), /warn Meta does not admit this server; the leader's log says why/);
+  assert.match(
+    lines.join("\n"),
+    /warn The meta server does not admit this server; see the meta leader's log/,
+  );
 });
 
 Deno.test("NodeDriver prolongs no lease before every shard has heard that it was lost", () => {
@@ -118,7 +121,7 @@ Deno.test("NodeDriver prolongs no lease before every shard has heard that it was
 
 Deno.test("NodeDriver does not serve without meta, with a failed log, or without a directory", () => {
   const { time, driver, disks, shard, shardTurns, connect } = fixture();
-  assert.equal(driver.trouble, "Contact with meta: disconnected");
+  assert.equal(driver.trouble, "Meta server connection: disconnected");
   connect();
   assert.equal(driver.trouble, "");
   disks[0] = { tag: "data1", state: "bad", reason: "unmounted" };

@@ -85,6 +85,6 @@ Deno.test("pullImage() puts no image together from two", async () => {
   for (const later of [{ image: 7 }, { decree: 7 }, { decree: 0 }, { image: 7, decree: 7 }]) {
     const story = new Story();
     story.later = later;
-    await assert.rejects(story.pull("a:1", 1).done, /chunk of another image/);
+    await assert.rejects(story.pull("a:1", 1).done, /chunk of another snapshot/);
   }
 });

@@ -24,10 +24,10 @@ Deno.test("maintenance commands show and change settings, by our names and the o
   assert.equal(await run("version"), VERSION);
   assert.match(await run("config"), /^cluster = onebox$/m);
   assert.equal(JSON.parse(await run("config", "cure-interval")).value, "1s");
-  assert.equal(await run("config-set", "cure-interval", "2s"), "cure-interval = 2s, it was 1s");
+  assert.equal(await run("config-set", "cure-interval", "2s"), "cure-interval = 2s, was 1s");
   assert.equal(await run("meta.live_percentage"), "50");
-  assert.equal(await run("meta.live_percentage", "60"), "alive-percent-min = 60, it was 50");
-  assert.equal(await run("reset-log-start-level", "debug"), "log-level = debug, it was info");
+  assert.equal(await run("meta.live_percentage", "60"), "alive-percent-min = 60, was 50");
+  assert.equal(await run("reset-log-start-level", "debug"), "log-level = debug, was info");
   assert.match(await run("server-stat"), /^memory \d+ MiB, .* processor [\d.]+ s, up \d+ s$/);
   assert.equal(await run("metrics"), 'a{x="1"} 2\nb 3');
   assert.equal(await run("metrics", "b"), "b 3");
@@ -39,12 +39,12 @@ Deno.test("maintenance commands show and change settings, by our names and the o
 Deno.test("scripts for a rolling restart of the original set what they mean, and bring it back", async () => {
   const run = commandsOf("meta");
   const delay = (value: string) => run("meta.lb.assign_delay_ms", value);
-  assert.equal(await delay("10"), "replica-assign-delay = 10ms, it was 30s");
-  assert.match(await delay("180000000"), /^replica-assign-delay = .*, it was 10ms$/);
-  assert.match(await delay("DEFAULT"), /^replica-assign-delay = 30s, it was /);
+  assert.equal(await delay("10"), "replica-assign-delay = 10ms, was 30s");
+  assert.match(await delay("180000000"), /^replica-assign-delay = .*, was 10ms$/);
+  assert.match(await delay("DEFAULT"), /^replica-assign-delay = 30s, was /);
   const most = "meta.lb.add_secondary_max_count_for_one_node";
-  assert.equal(await run(most, "0"), "add-secondary-max = 0, it was 20");
-  assert.equal(await run(most, "DEFAULT"), "add-secondary-max = 20, it was 0");
+  assert.equal(await run(most, "0"), "add-secondary-max = 0, was 20");
+  assert.equal(await run(most, "DEFAULT"), "add-secondary-max = 20, was 0");
   await assert.rejects(run("useless-dir-reserve-seconds", "0"), /instead: config-set garbage-keep/);
 });
 
@@ -54,11 +54,11 @@ Deno.test("maintenance commands say what was wrong and list what there is", asyn
   await assert.rejects(run("meta.dump"), /Unknown command "meta.dump"; instead: meta_export in/);
   assert.equal(await run("config-dump"), await run("config"));
   await assert.rejects(run("config", "nope"), /Unknown setting "nope"/);
-  await assert.rejects(run("config-set", "listen", "x"), /takes effect only at a start/);
+  await assert.rejects(run("config-set", "listen", "x"), /takes effect only at startup/);
   await assert.rejects(run("config-set", "log-level"), /Expected config-set NAME VALUE/);
   await assert.rejects(run("meta.live_percentage"), /Unknown command/, "a setting of meta servers");
   const help = await run("help");
-  assert.match(help, /^config \[NAME\] +Settings and their values$/m);
+  assert.match(help, /^config \[NAME\] +Print settings and their values$/m);
   assert.deepEqual(help.split("\n"), help.split("\n").toSorted());
 });
 

@@ -110,7 +110,7 @@ Deno.test("/updateConfig changes a mutable setting, and says why it does not cha
     for (
       const [target, status, reason] of [
         ["?log-level=loud", 400, /got "loud", expected one of: debug/],
-        ["?cluster=other", 400, /only at a start.*log-level/],
+        ["?cluster=other", 400, /only at startup.*log-level/],
         ["?log-levle=info", 404, /did you mean "log-level"/],
         ["?log-level=info&grace=7s", 400, /Got 2 arguments: expected exactly one/],
         ["", 400, /Got 0 arguments/],

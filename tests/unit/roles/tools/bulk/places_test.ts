@@ -57,7 +57,7 @@ Deno.test("a set goes from files in a store straight into one, and what fails le
     await Deno.writeTextFile(`${folder}/part-00000-x.json`, lines.slice(0, 1000).join(""));
     await Deno.writeTextFile(`${folder}/part-00001-x.json`, lines.slice(1000).join(""));
     await Deno.writeTextFile(`${folder}/.part-00001-x.json.crc`, "not a row");
-    await assert.rejects(storeFiles("east/features", file, false), /files of a job.*_SUCCESS/);
+    await assert.rejects(storeFiles("east/features", file, false), /contains job output.*_SUCCESS/);
     await Deno.writeTextFile(`${dir}/store/features/_SUCCESS`, "");
     const files = await storeFiles("east/features/day=1", file, false);
     assert.deepEqual(files.map(({ path }) => path), [
@@ -74,13 +74,13 @@ Deno.test("a set goes from files in a store straight into one, and what fails le
     assert.equal((await make(dir, { files, to })).rows, 2000);
     const set = await checkSet(`${dir}/store/bulk/night1`, () => {});
     assert.deepEqual([set.rows, set.parts.length], [2000, 3]);
-    await assert.rejects(make(dir, { files, to }), /"east\/bulk\/night1" is there already/);
+    await assert.rejects(make(dir, { files, to }), /"east\/bulk\/night1" already exists/);
 
     await Deno.writeTextFile(`${folder}/part-00001-x.json`, lines.slice(999).join(""));
     const days = await storeFiles("east/features", file, false);
     await assert.rejects(
       make(dir, { files: days, output: `${dir}/x` }),
-      /"day" is no field of a row/,
+      /"day" is not among the row fields/,
     );
     const again = await storeFiles("east/features/day=1", file, false);
     const night2 = { files: again, to: setFolder("east/bulk/night2", file), output: "night2" };
@@ -130,7 +130,7 @@ Deno.test("a set goes from a bucket into it", () =>
       await Deno.writeTextFile(file, store);
       // Beside the folder, and with a name that cannot be read.
       objects.set("in/day=1 old/rows.jsonl", new Uint8Array(utf8(rows[0]!)));
-      await assert.rejects(storeFiles("east/in", file, false), /"day=1 old.* is no name of an obj/);
+      await assert.rejects(storeFiles("east/in", file, false), /"day=1 old.* is not a valid obj/);
       const files = await storeFiles("east/in/day=1", file, false);
       const one = await storeFiles("east/in/day=1/rows.jsonl", file, false);
       assert.deepEqual(one.map(({ path, size }) => [path, size]), [
@@ -154,10 +154,10 @@ Deno.test("places that hold no set or no rows are refused with one that does", (
   withStore(async (_dir, file) => {
     assert.throws(() => setFolder("east/night1", file), /as "east\/bulk\/night1"/);
     assert.throws(() => setFolder("east/bulk", file), /as "east\/bulk\/NAME"/);
-    assert.throws(() => setFolder("east/bulk/../x", file), /no name of an object/);
+    assert.throws(() => setFolder("east/bulk/../x", file), /not a valid object/);
     await assert.rejects(storeFiles("east", file, false), /expected STORE\/FOLDER, or \.\/east/);
     await assert.rejects(storeFiles("east/none", file, false), /There is no file in "east\/none"/);
-    await assert.rejects(storeFiles("west/x", file, false), /no store "west".*has east/);
+    await assert.rejects(storeFiles("west/x", file, false), /no repository "west".*has east/);
   }));
 
 Deno.test("the user who made a set is told the command that loads it", () =>
@@ -174,5 +174,5 @@ Deno.test("the user who made a set is told the command that loads it", () =>
     await Deno.rename(file, `${dir}/other.toml`);
     assert.match(hint(output, `${dir}/other.toml`), /start TABLE east\/x$/);
     assert.match(hint(output, ""), /name for ".*\/store": bulk_load start TABLE STORE\/x$/);
-    assert.match(hint(`${dir}/work`, ""), /move the folder into "bulk" of a store/);
+    assert.match(hint(`${dir}/work`, ""), /move the directory into "bulk" of a repository/);
   }));

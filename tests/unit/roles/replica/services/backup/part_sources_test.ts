@@ -206,7 +206,7 @@ Deno.test("A damaged table is not backed up, and its replica hears of it", () =>
     const bytes = Deno.readFileSync(path!);
     bytes[200]! ^= 1;
     Deno.writeFileSync(path!, bytes);
-    await assert.rejects(story.must("copied"), /damaged/);
+    await assert.rejects(story.must("copied"), /corrupt/);
     const { damage } = core as { readonly damage?: string };
-    assert.match(damage ?? "", /damaged/);
+    assert.match(damage ?? "", /corrupt/);
   }));

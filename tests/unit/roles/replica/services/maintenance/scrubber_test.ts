@@ -141,7 +141,7 @@ Deno.test("Scrubber finds a missing table, and takes merged ones for none", asyn
   assert.deepEqual(story.events, []);
   Deno.removeSync(engine.tableFiles!()[0]!);
   await story.until(() => story.events.length > 0);
-  assert.match(story.reason, /it is gone$/);
+  assert.match(story.reason, /it is missing$/);
   await story.scrubber.close();
   await engine.close();
   Deno.removeSync(dir, { recursive: true });

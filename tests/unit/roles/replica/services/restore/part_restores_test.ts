@@ -60,7 +60,7 @@ Deno.test("A server rebuilds parts for the leader that asks, answers repeated or
     const read = await end({ work: "read", hashKeys: [utf8("h3")] });
     assert.deepEqual(read.found.toArray().map(({ value }) => fromUtf8(value!)), ["v33"]);
     const lost = await end({ restore: 2, store: "there" });
-    assert.match(lost.detail, /There is no store "there".*has here/);
+    assert.match(lost.detail, /There is no repository "there".*has here/);
     assert.equal((await end({ restore: 2, store: "there" })).state, "failed");
     await ask({ restore: 3 });
     await ask({ restore: 3, step: "cancel" });

@@ -122,7 +122,7 @@ Deno.test("Looking at a part finds what is missing, reading it what is damaged",
     body[100]! ^= 1;
     await run({ work: "files" });
     for (const work of ["bytes", "rows", "restore"] as const) {
-      await assert.rejects(run({ work }), new RegExp(`"${table}" is damaged`));
+      await assert.rejects(run({ work }), new RegExp(`"${table}" is corrupt`));
     }
     store.objects.delete(table);
     await assert.rejects(run({ work: "files" }), new RegExp(`"${table}" does not exist`));
