@@ -10,6 +10,7 @@ import { FEED_MUTANTS } from "./feed_mutants.ts";
 import { LATE_MUTANTS } from "./late_mutants.ts";
 import { LOAD_MUTANTS } from "./load_mutants.ts";
 import type { Mutant } from "./mutant.ts";
+import { RECLAIM_MUTANTS } from "./reclaim_mutants.ts";
 import { REGION_MUTANTS } from "./region_mutants.ts";
 import { REDIS_MUTANTS } from "./redis/mutants.ts";
 import { TOGETHER_MUTANTS } from "./together/mutants.ts";
@@ -541,6 +542,7 @@ export const MUTANTS: readonly Mutant[] = [
   ...LATE_MUTANTS,
   ...REGION_MUTANTS,
   ...FEED_MUTANTS,
+  ...RECLAIM_MUTANTS,
   ...TOGETHER_MUTANTS,
   ...REDIS_MUTANTS,
   ...CORE_MUTANTS,

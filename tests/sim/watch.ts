@@ -18,7 +18,6 @@ import type {
   RecoveredState,
   ReplicaEffect,
   ReplicaEvent,
-  Translation,
 } from "../../src/replication/io.ts";
 import type { Prng } from "../../src/base/prng.ts";
 import type { WriteOp } from "../../storage/rows/write_op.ts";
@@ -29,7 +28,7 @@ import type { AnsweredWrite } from "./cuts.ts";
 import { Violation } from "./env.ts";
 import { checkConfigStep, membersOf } from "./watch_config.ts";
 import { HeldLog } from "./watch_log.ts";
-import { type Committed, PartitionGhost } from "./watch_partition.ts";
+import { type Committed, PartitionGhost, type TranslatedWrite } from "./watch_partition.ts";
 import { SplitWatch } from "./watch_split.ts";
 import type { WatchedReplica, WatchedServer } from "./watched.ts";
 import type { Machine } from "./machine.ts";
@@ -52,7 +51,7 @@ export class Watch {
   /** What the writes that cores took ask for. */
   readonly #asked = new WeakMap<object, WriteOp>();
   /** Translations of the step that is running. */
-  #translations: { timestampUs: number; op: WriteOp; translation: Translation }[] = [];
+  #translations: (TranslatedWrite & { timestampUs: number })[] = [];
   readonly #fsync: boolean;
   readonly #keepsTime: boolean;
   readonly #count: (name: string) => void;
@@ -125,11 +124,10 @@ export class Watch {
 
   /** A primary translated a write; its mutation is among the effects of the running step. */
   translated(
-    op: WriteOp,
     timestampUs: number,
-    translation: Translation,
+    write: TranslatedWrite,
   ): void {
-    this.#translations.push({ timestampUs, op, translation });
+    this.#translations.push({ timestampUs, ...write });
   }
 
   /** A core took one event; `out` is what it wants done. */

@@ -20,6 +20,7 @@ import { takenIn } from "./taken_in.ts";
 import { bodyOps } from "./watched_translator.ts";
 import type { WatchedReplica } from "./watched.ts";
 import { payloadId } from "./watch_log.ts";
+import { checkReclamation } from "./watch_reclaim.ts";
 import { ownsKey } from "../../src/schema/key_format.ts";
 
 interface Proposal {
@@ -34,6 +35,8 @@ interface Proposal {
 export interface TranslatedWrite {
   readonly op: WriteOp;
   readonly translation: Translation;
+  /** Its part of the mutation. */
+  readonly ops: readonly PhysicalOp[];
 }
 
 /** A mutation that is committed, and the rows before it. */
@@ -378,7 +381,12 @@ export class PartitionGhost {
     }
     if (isWrite) this.#newestWriteUs = mutation.timestampUs;
     const ops = this.#opsOf(mutation);
-    this.onCommitted({ mutation, ops, writes, rows: this.#model.rows });
+    const committed = { mutation, ops, writes, rows: this.#model.rows };
+    checkReclamation(committed, (name) => {
+      this.#count(name);
+      if (this.count > 0) this.#count("reclaim.afterSplit");
+    });
+    this.onCommitted(committed);
     this.#model.write(ops);
     for (const { key, value } of ops) this.#noteLock(keyText(key), value);
     this.#noteHash(decree);

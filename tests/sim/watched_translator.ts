@@ -12,15 +12,16 @@ import { ingestIn } from "../../src/schema/ingest_body.ts";
 import { readBody } from "../../src/schema/mutation_body.ts";
 
 import { rowsOfLoad } from "./load_rows.ts";
+import type { TranslatedWrite } from "./watch_partition.ts";
 
 /** See the file comment. */
 export class WatchedTranslator implements WriteTranslator {
   readonly #inner: WriteTranslator;
-  readonly #onTranslated: (op: WriteOp, timestampUs: number, translation: Translation) => void;
+  readonly #onTranslated: (timestampUs: number, write: TranslatedWrite) => void;
 
   constructor(
     inner: WriteTranslator,
-    onTranslated: (op: WriteOp, timestampUs: number, translation: Translation) => void,
+    onTranslated: (timestampUs: number, write: TranslatedWrite) => void,
   ) {
     this.#inner = inner;
     this.#onTranslated = onTranslated;
@@ -48,8 +49,9 @@ export class WatchedTranslator implements WriteTranslator {
     pending: PendingView,
     ops: PhysicalOp[],
   ): Translation {
+    const first = ops.length;
     const translation = this.#inner.translate(op, timestampUs, pending, ops);
-    this.#onTranslated(op, timestampUs, translation);
+    this.#onTranslated(timestampUs, { op, translation, ops: ops.slice(first) });
     return translation;
   }
 }

@@ -431,7 +431,7 @@ export class WholeProcess implements SimProcess, WholeHome {
         translator: (translator) =>
           new WatchedTranslator(
             translator,
-            (op, timestampUs, translation) => env.watch.translated(op, timestampUs, translation),
+            (timestampUs, write) => env.watch.translated(timestampUs, write),
           ),
       },
     });
@@ -471,7 +471,7 @@ export class WholeProcess implements SimProcess, WholeHome {
   /** Those of roles/replica/services.ts that every run has. */
   #startServices(inbox: ShardInbox, around: object): RunningServices {
     const { drivers, admission, tables } = inbox;
-    const { extend, swarm: { disk }, chance } = this.#env;
+    const { extend, swarm: { disk, follows }, chance } = this.#env;
     const draw = chance.stream(`space ${this.id} ${this.#incarnation}`);
     const settings = {
       ...SETTINGS,
@@ -488,7 +488,7 @@ export class WholeProcess implements SimProcess, WholeHome {
     const startSweeper = (host: ShardHost) =>
       new Sweeper(walkIn(host, extend === undefined ? 0 : 1000), draw.pick([0, 500, 1e6]));
     const all = [startSweeper, startCompactions, startForeignRows, startFeeds, startCuts];
-    if (extend !== undefined) all.push(startLogRetention);
+    if (extend !== undefined || follows) all.push(startLogRetention);
     return new RunningServices(all, { ...around, ...own } as ShardHost);
   }
 
