@@ -26,6 +26,9 @@ export interface Span {
   readonly diskBytes: number;
 }
 
+/** What a stored row or a tombstone takes beyond its key and value. */
+export const ROW_OVERHEAD_BYTES = 16;
+
 const KIB = 1024;
 const MIB = 1024 * KIB;
 const SAMPLES_MAX = 128;

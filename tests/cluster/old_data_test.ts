@@ -1,9 +1,11 @@
 // Data of the previous version opens whole: each server has the only copy of its partitions, so that nothing can be
 // learned from others. All servers are killed at once. One is started where it was, one after its directory was moved,
 // and one was started by the previous version after a move, which sets all replicas aside (docs/operate/disks.md,
-// "Quarantined replicas"). Meta's state comes from an export of the previous version.
+// "Quarantined replicas"). Meta's state comes from an export of the previous version. Rows that expired under the previous
+// version then leave the disk.
 
 import assert from "node:assert/strict";
+import { readdirSync, statSync } from "node:fs";
 import { type Cluster, openCluster } from "../../src/client/mod.ts";
 import {
   RELEASES,
@@ -17,9 +19,19 @@ import { needs } from "../support/requirements.ts";
 import { waitFor } from "../support/wait.ts";
 
 const ROWS = 300;
+const EXPIRED = { rows: 120, valueBytes: 50_000 };
+const EXPIRED_BYTES = EXPIRED.rows * EXPIRED.valueBytes;
 
 function connect(meta: Server): Cluster {
   return openCluster({ meta: [meta.address], timeoutMs: 30_000 });
+}
+
+function tableBytes(replicas: readonly Server[]): number {
+  return replicas.flatMap(({ dataDir }) =>
+    readdirSync(dataDir, { recursive: true, encoding: "utf8" })
+      .filter((path) => path.endsWith(".ldb"))
+      .map((path) => statSync(`${dataDir}/${path}`, { throwIfNoEntry: false })?.size ?? 0)
+  ).reduce((sum, bytes) => sum + bytes, 0);
 }
 
 async function fill(meta: Server, replicas: readonly Server[]): Promise<void> {
@@ -30,6 +42,12 @@ async function fill(meta: Server, replicas: readonly Server[]): Promise<void> {
   const table = cluster.table("t");
   const rows = Array.from({ length: ROWS }, (_, i) => i);
   await Promise.all(rows.map((i) => table.set(`h${i}`, "s", `value ${i}`)));
+  await Promise.all(Array.from({ length: EXPIRED.rows }, (_, i) => {
+    const value = crypto.getRandomValues(new Uint8Array(EXPIRED.valueBytes));
+    return table.set("expired", `s${i}`, value, { ttl: 1 });
+  }));
+  for (const { address } of replicas) await cluster.admin.remoteCommand(address, "checkpoint", []);
+  await waitFor("the rows to reach table files", () => tableBytes(replicas) >= EXPIRED_BYTES);
   // The previous version throws the shared log away with the replicas: what is only there is lost.
   await cluster.admin.remoteCommand(replicas[2]!.address, "flush-log", []);
 }
@@ -61,7 +79,9 @@ async function story(dir: string, old: string, setsAside: boolean): Promise<void
   };
   try {
     await meta.start(old, []);
-    await Promise.all(replicas.map((replica) => replica.start(old, flags())));
+    await Promise.all(
+      replicas.map((replica) => replica.start(old, [...flags(), "--sweep-rows-per-second=0"])),
+    );
     await fill(meta, replicas);
     await Promise.all([meta, ...replicas].map((server) => server.kill()));
     const [, moved, aside] = replicas as [Server, Server, Server];
@@ -81,6 +101,11 @@ async function story(dir: string, old: string, setsAside: boolean): Promise<void
     await meta.start(ROOT, []);
     await Promise.all(replicas.map((replica) => replica.start(ROOT, flags())));
     await check(meta);
+    await waitFor(
+      () => `the expired rows to be reclaimed; ${tableBytes(replicas)} bytes are left`,
+      () => tableBytes(replicas) < EXPIRED_BYTES / 2,
+      { timeoutMs: 150_000, intervalMs: 100 },
+    );
   } finally {
     for (const server of [...replicas, meta]) await server.stop().catch(() => server.kill());
   }
@@ -94,7 +119,9 @@ function asideIn({ dataDir }: Server): string[] {
 
 for (const release of RELEASES) {
   Deno.test(
-    `data of release ${release.slice(0, 8)} opens whole, also what it has set aside`,
+    `data of release ${
+      release.slice(0, 8)
+    } opens whole, also what it has set aside, and its expired rows are reclaimed`,
     needs("git", releasesMissing),
     async () => {
       const setsAside = release === RELEASES[0];

@@ -11,6 +11,7 @@ import type { WriteOp } from "../../../../storage/rows/write_op.ts";
 import { decode } from "../../../../src/schema/codec/codec.ts";
 import { multiRemoveResult } from "../../../../src/schema/messages/client_rpc.ts";
 import { secondsSince2016 } from "../../../../src/schema/value_format.ts";
+import { ROW_OVERHEAD_BYTES } from "../../../../src/space/deleted_spans.ts";
 import type { QueueMemory } from "../../../../src/space/expiry_queue.ts";
 import { type Backlog, nextEffort, stepsOf } from "../../../../src/space/sweep_effort.ts";
 import { diskSpaceOf } from "../../../../storage/fs/disk_space.ts";
@@ -20,7 +21,7 @@ import type { ReplicaDriver } from "../../driver/replica_driver.ts";
 import type { WriteCall } from "../../driver/write_calls.ts";
 import type { ShardHost, ShardService } from "../../service.ts";
 import { AutoCompaction, type AutoCompactionOptions } from "../space/auto_compaction.ts";
-import { ReplicaSpace, ROW_OVERHEAD_BYTES } from "../space/replica_space.ts";
+import { ReplicaSpace } from "../space/replica_space.ts";
 import {
   checkQueue,
   type Findings,

@@ -8,7 +8,7 @@ import { latin } from "../../../../src/base/bytes.ts";
 import type { Clock } from "../../../../src/base/clock.ts";
 import { REMOVED } from "../../../../src/schema/mutation_body.ts";
 import { isTombstone, secondsSince2016 } from "../../../../src/schema/value_format.ts";
-import { DeletedSpans } from "../../../../src/space/deleted_spans.ts";
+import { DeletedSpans, ROW_OVERHEAD_BYTES } from "../../../../src/space/deleted_spans.ts";
 import {
   type ExpiringRow,
   ExpiryQueue,
@@ -19,6 +19,7 @@ import { type Backlog, type Flow, weightOf } from "../../../../src/space/sweep_e
 import type { Engine } from "../../../../storage/engine/engine.ts";
 import { type PackedOps, PLACE } from "../../../../storage/engine/packed_ops.ts";
 import type { ReplicaDriver } from "../../driver/replica_driver.ts";
+import { DeletedRows } from "./deleted_rows.ts";
 import { isMember, type Orphans, orphansOf } from "./orphan_members.ts";
 
 /** Keys of one hash key to scan for orphans. */
@@ -31,13 +32,9 @@ export interface OrphanScan {
   readonly since: number;
 }
 
-/** What a stored row or a tombstone takes beyond its key and value. */
-export const ROW_OVERHEAD_BYTES = 16;
 /** A version that another cluster may still need is checked again after this time. */
 export const HELD_BACK_SECONDS = 60;
 
-/** Deleted rows whose size is looked up per second; the others count with the average. */
-const LOOKUPS_PER_SECOND = 32;
 /** A primary that stays inactive this long, as that of a dropped table does, stops tracking expiry. */
 const INACTIVE_SECONDS = 30;
 /** Beyond this, orphans are left to range scans. */
@@ -76,14 +73,14 @@ export class ReplicaSpace {
   /** Notes of the last batch, which the engine may not have yet. */
   #pending: { decree: number; rows: ExpiringRow[]; orphans: Orphans[] } | undefined;
   readonly #unsubscribe: () => void;
-  #lookups = LOOKUPS_PER_SECOND;
-  #deletedRowBytes = 128;
+  readonly #deletedRows: DeletedRows;
 
   /** @param memory For the expiry queue; `undefined` if expired rows are never deleted. */
   constructor(driver: ReplicaDriver, clock: Clock, memory: QueueMemory | undefined) {
     this.driver = driver;
     this.engine = driver.store.engine;
     this.#clock = clock;
+    this.#deletedRows = new DeletedRows(this.engine, this.deleted);
     this.#sweeps = memory !== undefined;
     this.queue = new ExpiryQueue(memory ?? { bytes: 0, bytesMax: 0 });
     this.#unsubscribe = driver.onBatch((ops, decree) => this.#observe(ops, decree));
@@ -108,7 +105,7 @@ export class ReplicaSpace {
   /** Follows changes of the replica's role and of its table. Call it once a second. */
   refresh(now: number): void {
     const { core, guard } = this.driver;
-    this.#lookups = LOOKUPS_PER_SECOND;
+    this.#deletedRows.nextSecond();
     this.notePending(now);
     if (core.status === "primary") this.#ledAt = now;
     // A primary is inactive for a moment whenever its group changes, and misses no batch meanwhile.
@@ -149,7 +146,8 @@ export class ReplicaSpace {
     const orphanRows = this.orphans.reduce((sum, { rows }) => sum + rows, 0);
     const since = Math.min(this.queue.nextAt, this.orphans[0]?.since ?? Infinity);
     return {
-      bytes: bytes + this.queue.dueBytes(now) + Math.round(orphanRows * this.#deletedRowBytes),
+      bytes: bytes + this.queue.dueBytes(now) +
+        Math.round(orphanRows * this.#deletedRows.averageBytes),
       lagSeconds: Math.max(lagSeconds, now - since),
     };
   }
@@ -180,7 +178,7 @@ export class ReplicaSpace {
         this.orphans.push({ head, start: head, rows: rows + liveRows, since: now });
         continue;
       }
-      this.ranges.add({ key: head, at: now, bytes: rows * this.#deletedRowBytes }, now);
+      this.ranges.add({ key: head, at: now, bytes: rows * this.#deletedRows.averageBytes }, now);
     }
   }
 
@@ -203,12 +201,12 @@ export class ReplicaSpace {
         const at = length === REMOVED ? 0 : getU32(body, places[n + 2]!);
         const isMarked = !this.hasMembers && body[keyAt + 2 + hashKeyLength] === 0xff;
         this.hasTtl ||= at > 0;
-        if (length === REMOVED) this.#flow.deleted += weightOf(this.#deletedRowBytes);
+        if (length === REMOVED) this.#flow.deleted += weightOf(this.#deletedRows.averageBytes);
         else this.#flow.written += weightOf(keyLength + length);
         if (length !== REMOVED && !isMarked && (at === 0 || !this.isLeading)) continue;
         const key = body.subarray(keyAt, keyAt + keyLength);
         this.hasMembers ||= isMarked && isMember(key);
-        if (length === REMOVED) this.#noteDelete(key, mono);
+        if (length === REMOVED) this.#deletedRows.add(key, mono);
         else if (at > 0 && this.isLeading) {
           rows.push(expiringRow(key, body.subarray(places[n + 2]!, places[n + 2]! + length), now));
         }
@@ -216,21 +214,6 @@ export class ReplicaSpace {
     }
     const orphans = this.#removesOrphans && this.hasMembers ? this.#orphansOf(ops) : [];
     if (rows.length > 0 || orphans.length > 0) this.#pending = { decree, rows, orphans };
-  }
-
-  #noteDelete(key: Uint8Array, mono: number): void {
-    let bytes = this.#deletedRowBytes;
-    if (this.#lookups > 0 && this.engine.isCold?.(key) !== true) {
-      this.#lookups--;
-      try {
-        const stored = this.engine.get(key);
-        bytes = stored === undefined ? 0 : key.length + stored.length + ROW_OVERHEAD_BYTES;
-        this.#deletedRowBytes += (bytes - this.#deletedRowBytes) / 8;
-      } catch {
-        // The engine remembers corruption, and the driver reports it. Here the average will do.
-      }
-    }
-    this.deleted.add(key, bytes + key.length + ROW_OVERHEAD_BYTES, mono);
   }
 
   #orphansOf(ops: PackedOps): Orphans[] {

@@ -5,6 +5,7 @@
 import { latin } from "../../../../src/base/bytes.ts";
 import { nextKey } from "../../../../src/schema/key_format.ts";
 import { expireTsOf, isExpired, timestampUsOf } from "../../../../src/schema/value_format.ts";
+import { ROW_OVERHEAD_BYTES } from "../../../../src/space/deleted_spans.ts";
 import type { ExpiringRow } from "../../../../src/space/expiry_queue.ts";
 import type { ScanOrder } from "../../../../src/space/expiry_ranges.ts";
 import type { Engine, Entry } from "../../../../storage/engine/engine.ts";
@@ -17,7 +18,6 @@ import {
   keyBytes,
   type OrphanScan,
   type ReplicaSpace,
-  ROW_OVERHEAD_BYTES,
 } from "./replica_space.ts";
 
 /** How much one step may read. */
