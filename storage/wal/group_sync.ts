@@ -109,9 +109,12 @@ export class Extent {
     this.#allocated = 0;
   }
 
-  /** Extends the file if its records have reached the end of it. */
-  ensure(file: FileHandle, size: number): void {
-    if (size <= this.#allocated) return;
+  /**
+   * Extends the file if its records have reached the end of it. After a large group it does not: the next ones would soon
+   * outgrow the zeros, which would then nearly double the bytes written.
+   */
+  ensure(file: FileHandle, size: number, groupBytes: number): void {
+    if (size <= this.#allocated || groupBytes > EXTENT_BYTES / 2) return;
     this.#allocated = size + this.#bytes;
     try {
       file.write(ZEROS.subarray(0, this.#bytes), size);

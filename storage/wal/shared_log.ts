@@ -260,7 +260,7 @@ class GroupLog implements SharedLog {
       // segment only.
       const end = this.#end;
       if (full) this.#extent.trim(segment.file, segment.size);
-      else this.#extent.ensure(segment.file, segment.size);
+      else this.#extent.ensure(segment.file, segment.size, bytes);
       await this.#sync.sync(segment.file, bytes);
       this.#synced = end;
     }
