@@ -297,7 +297,7 @@ export const ENGINE = group("Storage engine", ["replica"], {
   writeBufferBytes: bytesOrAuto({
     min: "64KiB",
     max: "1GiB",
-    doc: "Memtable size per replica; auto is 4 to 32 MiB, depending on memory-limit. The " +
+    doc: "Memtable size per replica; auto is 4 to 64 MiB, depending on memory-limit. The " +
       "largest memtables are flushed early when their sum exceeds the memory budget",
   }),
   cacheBytes: bytesOrAuto({

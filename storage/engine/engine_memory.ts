@@ -8,7 +8,7 @@ import type { MemoryAccount } from "../../src/base/memory_budget.ts";
 const MIB = 1024 * 1024;
 
 /** A larger memtable would occupy LevelDB's only background thread for too long when it is flushed. */
-export const MEMTABLE_BYTES_MAX = 32 * MIB;
+export const MEMTABLE_BYTES_MAX = 64 * MIB;
 const MEMTABLE_BYTES_MIN = 4 * MIB;
 const CACHE_BYTES_MAX = 64 * MIB;
 const CACHE_BYTES_MIN = 64 * 1024;

@@ -66,7 +66,6 @@ async function measure(store: Store, rows: number, valueBytes: number): Promise<
   const ratio = (bytes: number) => Number((bytes / (rows * (KEY_BYTES + valueBytes))).toFixed(2));
   const results = [];
   for (const phase of ["fill", "overwrite"]) {
-    console.error(`${store.name}: ${phase}`);
     const before = writtenBy(store.pid);
     let next = 0;
     await Promise.all(Array.from({ length: WRITERS }, async () => {
@@ -91,6 +90,7 @@ async function measure(store: Store, rows: number, valueBytes: number): Promise<
       "table files": ratio(bytesIn(store.dir, /\.(ldb|sst)$/)),
       "all files": ratio(bytesIn(store.dir)),
     });
+    console.error(JSON.stringify(results.at(-1)));
   }
   return results;
 }
