@@ -15,8 +15,15 @@ import { measureWorks } from "./works.ts";
 const TABLE = "temp";
 /** A server that has been written at full speed fills the usual limit by itself, and a backup takes 70 MB more. */
 const WORKS_BYTES = 128 * 1024 * 1024;
-/** Those of servers that are not told otherwise: the short ones of tests are for disks that do nothing else. */
-export const SETTINGS = { "log-level": "info", "lease": "5s", "grace": "6s" };
+
+/**
+ * The default leases, because the short ones of tests are for disks that do nothing else. A server is put into its control
+ * group only after it has started, so it must be told the limit.
+ */
+export function settingsOf({ memoryMebibytes }: DiskPlan): Record<string, string> {
+  const leases = { "lease": "5s", "grace": "6s" };
+  return { ...leases, "log-level": "info", "memory-limit": `${memoryMebibytes}MiB` };
+}
 
 /** Measures those of the parts `lines`, `writes`, `works` and `steady` that are named, with one table that is filled once. */
 export async function measureTable(
@@ -31,7 +38,7 @@ export async function measureTable(
   const preload =
     `deno=$1; shift 2; PEGASUS_STOPS=${stopsFile} exec "$deno" run --preload=${watch} "$@"`;
   const through = (name: string) => name === "r1" ? ["/bin/sh", "-c", preload, "sh"] : [];
-  const settings = { ...SETTINGS, ...backups.settings };
+  const settings = { ...settingsOf(plan), ...backups.settings };
   try {
     await withCluster({ replicas: 2, later: 1, settings, through }, async (cluster) => {
       limits.take(cluster.pidOf("r1"));

@@ -10,7 +10,7 @@ import { type Cluster, openCluster } from "../../../src/client/mod.ts";
 import { makeStore } from "../../support/backup_store.ts";
 import { type TestCluster, withCluster } from "../../support/harness.ts";
 import { ROOT, run } from "../../support/previous_version.ts";
-import { SETTINGS } from "./beside_kvrocks.ts";
+import { settingsOf } from "./beside_kvrocks.ts";
 import { lineOf, randomRows } from "./loads.ts";
 import { type DiskPlan, limitBytesOf, recordsOf, secondsOf, type Tell } from "./plan.ts";
 import { measureSteady, memoryOf } from "./steady.ts";
@@ -28,7 +28,7 @@ export async function measureLargeServer(plan: DiskPlan, tell: Tell): Promise<vo
   const rows = Math.ceil(recordsOf(plan) / TABLES.length);
   try {
     await makeSet(`${store.dir}/objects`, rows, plan.valueBytes);
-    const settings = { ...SETTINGS, ...store.settings };
+    const settings = { ...settingsOf(plan), ...store.settings };
     await withCluster({ replicas: 1, settings }, async (cluster) => {
       limits.take(cluster.pidOf("r1"));
       const client = openCluster({ meta: cluster.metas, timeoutMs: 60_000 });
