@@ -8,7 +8,6 @@ import { type Cluster, Err, StoreError, type Table, type TableRow } from "../../
 import { isHidden } from "../../src/redis/gateway/kept/hidden_keys.ts";
 import type { ScanPlace } from "../../src/redis/gateway/cursors.ts";
 import type {
-  Asker,
   FoundKey,
   Keyspace,
   Parts,
@@ -31,7 +30,7 @@ import { COMMANDS, keysNamedBy } from "../../src/redis/evaluator/command_table.t
 import { isEventRow } from "../../src/redis/evaluator/events/event_format.ts";
 import { decodeHead, encodeHead, hashKeyFor, keyFrom } from "../../src/redis/evaluator/heads.ts";
 import type { KeyTransfer } from "../../src/redis/evaluator/keys.ts";
-import { NIL, OK, type Reply } from "../../src/redis/evaluator/reply.ts";
+import { array, NIL, OK, type Reply } from "../../src/redis/evaluator/reply.ts";
 import { BEHIND_MEMBERS, slotHeads } from "./slot_keys.ts";
 import { TableNotifications } from "./table_notifications.ts";
 
@@ -89,41 +88,23 @@ function aheadOf({ partition, after }: ScanPlace, withType: boolean): string {
   return `${partition} ${withType} ${toHex(after!)}`;
 }
 
-/** What a command does with a single row; `undefined`: it is not so simple. */
-function kindOf(name: string, args: readonly Uint8Array[]): "get" | "list" | "put" | undefined {
-  switch (name) {
-    case "get":
-      return "get";
-    case "mget":
-      return args.length === 1 ? "list" : undefined;
-    case "set":
-    case "mset":
-      // Without options, and a value that is stored as it is.
-      return args.length === 2 && args[1]![0] !== HEAD_MARK ? "put" : undefined;
-    default:
-      return undefined;
+/** Whether all commands are GET or MGET of this one key, so that its head row is all they need. */
+function areRowReads(key: Uint8Array, calls: readonly CommandCall[]): boolean {
+  for (const { name, args } of calls) {
+    if ((name !== "get" && name !== "mget") || args.length !== 1) return false;
+    if (args[0] !== key && !equalBytes(args[0]!, key)) return false;
   }
+  return true;
+}
+
+/** Whether a command replaces one key with a value that is stored unchanged. */
+function isRowWrite(call: CommandCall): boolean {
+  return isPlainSet(call) && call.args.length === 2 && call.args[1]![0] !== HEAD_MARK;
 }
 
 /** Whether a command stores strings without options. */
 function isPlainSet({ name, args }: CommandCall): boolean {
   return name === "mset" ? args.length % 2 === 0 : name === "set" && args.length === 2;
-}
-
-/** The key of a command that reads one; `undefined`: it does something else. */
-function keyOf({ name, args }: CommandCall): Uint8Array | undefined {
-  const command = COMMANDS.get(name);
-  if (command?.access !== "read" || command.findKeys !== undefined) return undefined;
-  const { first, last } = command.keys;
-  return first === last ? args[first - 1] : undefined;
-}
-
-/** What MGET says of one key. */
-function listReply(reply: Reply): Reply {
-  const isOther = reply.kind === "error" && reply.text === WRONG_TYPE;
-  return reply.kind === "error" && !isOther
-    ? reply
-    : { kind: "array", items: [isOther ? NIL : reply] };
 }
 
 /** What something gives, if it does so in time. */
@@ -143,29 +124,21 @@ function partitionOf({ tableId, partitionCount }: RouteMap, hashKey: Uint8Array)
 }
 
 /**
- * What GET answers for a stored head. The server has checked the row's expiry, which is in whole seconds.
+ * The reply of GET or MGET for a head row. The server has checked the row's expiry, which is in whole seconds.
  *
- * @param askedAt Unix ms before the row was read. By a later time the key may have been renewed.
+ * @param readAt Unix ms before the row was read. By a later time the key may have been renewed.
  */
-function stringReply(stored: Uint8Array, askedAt: number): Reply {
-  const head = decodeHead(stored, 0);
+function rowReply({ name }: CommandCall, stored: Uint8Array | undefined, readAt: number): Reply {
+  const head = stored && decodeHead(stored, 0);
   if (typeof head === "string") {
     return { kind: "error", text: `ERR the value cannot be read: ${head}` };
   }
-  if (head.expireMs !== 0 && head.expireMs <= askedAt) return NIL;
-  return head.type === "string"
+  const isLive = head !== undefined && (head.expireMs === 0 || head.expireMs > readAt);
+  const reply: Reply = isLive && head.type === "string"
     ? { kind: "bytes", value: head.value }
-    : { kind: "error", text: WRONG_TYPE };
-}
-
-/** The answers to so many gets of one key. */
-function getReplies(
-  stored: Uint8Array | undefined,
-  count: number,
-  askedAt: number,
-): readonly Reply[] {
-  const reply = stored === undefined ? NIL : stringReply(stored, askedAt);
-  return count === 1 ? [reply] : Array<Reply>(count).fill(reply);
+    : NIL;
+  if (name === "mget") return array([reply]);
+  return isLive && head.type !== "string" ? { kind: "error", text: WRONG_TYPE } : reply;
 }
 
 /** See the file comment. */
@@ -278,7 +251,7 @@ export class ClusterKeyspace implements Keyspace, Slots {
       : this.#run(routes, key, calls, watched);
   }
 
-  async runApart(
+  async transact(
     calls: readonly CommandCall[],
     watched: readonly WatchedKey[] = [],
   ): Promise<readonly Reply[] | undefined> {
@@ -326,100 +299,48 @@ export class ClusterKeyspace implements Keyspace, Slots {
     return await this.rows.transferStructure(other.rows, transfer);
   }
 
-  /** Strings that are read or written whole: one row, and the gets of a turn travel together. */
-  ask(call: CommandCall, asker: Asker): boolean {
-    const { name, args } = call;
-    const { routes } = this.rows;
-    if (routes === undefined || this.#refusal !== "") return false;
-    const kind = kindOf(name, args);
-    this.known = routes;
-    if (kind === undefined) return false;
-    const hashKey = hashKeyFor(args[0]!, routes.isSlotted);
-    const fail = (error: unknown) => asker.failed(error);
-    if (kind === "put") {
-      // It takes the place of whatever was there, without a look.
-      this.rows.set(hashKey, "", args[1]!).then(() => {
-        this.#wrote(partitionOf(routes, hashKey));
-        asker.answered(OK);
-      }, fail);
-      return true;
-    }
-    const askedAt = Date.now();
-    const answer = (stored: Uint8Array | undefined) => {
-      const reply = stored === undefined ? NIL : stringReply(stored, askedAt);
-      asker.answered(kind === "get" ? reply : listReply(reply));
-    };
-    const own = this.#shard?.get(partitionOf(routes, hashKey), hashKey);
-    if (own === undefined) this.rows.get(hashKey, "").then(answer, fail);
-    else answer(own ?? undefined);
-    return true;
-  }
-
-  tell(call: CommandCall): Reply | undefined {
+  tryLocal(key: Uint8Array, calls: readonly CommandCall[]): readonly Reply[] | undefined {
     const { routes } = this.rows;
     const shard = this.#shard;
     if (shard === undefined || routes === undefined || this.#refusal !== "") return undefined;
-    const key = keyOf(call);
-    if (key === undefined) return undefined;
     this.known = routes;
     const hashKey = hashKeyFor(key, routes.isSlotted);
     const partition = partitionOf(routes, hashKey);
-    if (call.name !== "get") return shard.run(partition, hashKey, [call])?.[0];
-    const askedAt = Date.now();
+    if (calls.length > 1 || !areRowReads(key, calls)) return shard.run(partition, hashKey, calls);
+    const readAt = Date.now();
     const stored = shard.get(partition, hashKey);
-    return stored === null ? NIL : stored && stringReply(stored, askedAt);
+    return stored === undefined ? undefined : [rowReply(calls[0]!, stored ?? undefined, readAt)];
   }
 
+  /** A plain string is one row, so GET and SET are sent as row operations, which the client library batches. */
   #run(
     routes: RouteMap,
     key: Uint8Array,
     calls: readonly CommandCall[],
     watched: readonly WatchedKey[],
   ): Promise<readonly Reply[] | undefined> {
+    const isPlain = watched.length === 0;
+    const isPut = isPlain && calls.length === 1 && isRowWrite(calls[0]!);
+    const local = isPlain && !isPut ? this.tryLocal(key, calls) : undefined;
+    if (local !== undefined) return Promise.resolve(local);
     const hashKey = hashKeyFor(key, routes.isSlotted);
-    const areGets = watched.length === 0 && calls.every(({ name }) => name === "get");
-    if (this.#shard !== undefined && watched.length === 0) {
-      const partition = partitionOf(routes, hashKey);
-      const replies = areGets
-        ? this.#getHere(this.#shard, partition, calls, routes.isSlotted)
-        : this.#shard.run(partition, hashKey, calls);
-      if (replies !== undefined) return Promise.resolve(replies);
+    if (isPlain && areRowReads(key, calls)) {
+      const readAt = Date.now();
+      return this.rows.get(hashKey, "")
+        .then((stored) => calls.map((call) => rowReply(call, stored, readAt)));
     }
-    if (areGets && calls.every(({ args }) => equalBytes(args[0]!, key))) {
-      return this.#get(hashKey, calls.length);
-    }
-    return this.rows.structure(hashKey, calls, watched, undefined, true).then((replies) => {
+    const wrote = <T>(result: T): T => {
       this.#wrote(partitionOf(routes, hashKey));
-      return replies;
-    });
+      return result;
+    };
+    return isPut
+      ? this.rows.set(hashKey, "", calls[0]!.args[1]!).then(() => wrote([OK]))
+      : this.rows.structure(hashKey, calls, watched, undefined, true).then(wrote);
   }
 
   /** A write was answered. */
   #wrote(partition: PartitionId): void {
     if (this.#shard !== undefined) this.#copies.set(partition, this.#shard.copies(partition) ?? 0);
-  }
-
-  /** Strings of one partition, all in this turn; `undefined`: not all of them can be had so. */
-  #getHere(
-    shard: OwnShard,
-    partition: PartitionId,
-    calls: readonly CommandCall[],
-    isSlotted: boolean,
-  ): readonly Reply[] | undefined {
-    const replies: Reply[] = [];
-    const askedAt = Date.now();
-    for (const { args } of calls) {
-      const stored = shard.get(partition, hashKeyFor(args[0]!, isSlotted));
-      if (stored === undefined) return undefined;
-      replies.push(stored === null ? NIL : stringReply(stored, askedAt));
-    }
-    return replies;
-  }
-
-  /** A string is one row, and the gets of a turn travel together. */
-  async #get(hashKey: Uint8Array, count: number): Promise<readonly Reply[]> {
-    const askedAt = Date.now();
-    return getReplies(await this.rows.get(hashKey, ""), count, askedAt);
   }
 
   async waitFor(

@@ -1,4 +1,4 @@
-// What one client says, and the answers in its order. Data commands that come together travel together (wave.ts); what the
+// What one client says, and the answers in its order. Data commands that come together travel together (execution/); what the
 // front answers by itself waits for those before it. Invariant: every command has one answer, unless the client wants
 // none; one that cannot be done is refused and never done in part or with an option left out.
 
@@ -14,6 +14,8 @@ import type { Client, QueuedCommand } from "./client.ts";
 import type { CommandCount } from "./counts.ts";
 import { ARGUMENT_COST, COMMAND_BYTES_MAX } from "./command_parser.ts";
 import { redirection } from "./commands/cluster.ts";
+import { Pipeline } from "./execution/pipeline.ts";
+import { keysIn } from "./execution/plan.ts";
 import { failureReply, NO_AUTH, refusal, wrongArity } from "./errors.ts";
 import {
   type AtOnce,
@@ -26,7 +28,6 @@ import type { Paused } from "./pause.ts";
 import { type FrontReply, writeReply } from "./reply_writer.ts";
 import { soloRunOf } from "./solo_commands.ts";
 import { type Follower, followerOf, trackerOf, trackScript } from "./tracking.ts";
-import { keysIn, type Wave, waveOf } from "./wave.ts";
 
 /** A command as it came. */
 export interface Said {
@@ -103,8 +104,8 @@ export class Conversation {
   readonly #flush: () => void;
   /** Answers that are not written yet; absent: on its way, or not wanted. */
   #answers: (FrontReply | undefined)[] = [];
-  #wave: Wave | undefined;
-  /** The wave has commands that are no messages. */
+  readonly #pipeline: Pipeline;
+  /** The pipeline has commands that are no messages. */
   #hasData = false;
   /** Of the commands since {@link took}, in their order; `undefined`: it is unknown. */
   #counts: (CommandCount | undefined)[] = [];
@@ -119,6 +120,7 @@ export class Conversation {
    */
   constructor(client: Client, out: OutBuffer, flush: () => void = () => {}) {
     this.#client = client;
+    this.#pipeline = new Pipeline(client);
     this.#out = out;
     this.#flush = flush;
     client.send = (reply) => writeReply(out, reply, client.version);
@@ -311,7 +313,8 @@ export class Conversation {
     follower.caching = undefined;
     // Asked for in the same request, or before.
     for (const key of fresh) {
-      await this.#put(PEXPIRETIME, [key], (reply) => tracker.ends(key, reply));
+      const onReply = (reply: Reply) => tracker.ends(key, reply);
+      await this.#pipeline.add({ command: PEXPIRETIME, args: [key], onReply });
     }
     await this.#send(command, args);
   }
@@ -349,42 +352,15 @@ export class Conversation {
       const failed = (error: unknown) => failureReply(error, command.access === "write");
       return Promise.resolve(this.#settle()).then(() => solo(client).catch(failed)).then(take);
     }
-    const put = this.#put(command, args, take);
+    const put = this.#pipeline.add({ command, args, onReply: take });
     if (put === undefined) arrivals.sent(table, command, args);
     return put;
   }
 
-  /** @returns Settles when it is on its way with others; `undefined`: it is. */
-  #put(
-    command: Command,
-    args: readonly Uint8Array[],
-    take: (reply: Reply) => void,
-  ): Promise<void> | undefined {
-    try {
-      // Everything before it is done.
-      const isNext = this.#wave === undefined;
-      const reply = isNext ? this.#client.keyspace.tell?.({ name: command.name, args }) : undefined;
-      if (reply !== undefined) return void take(reply);
-      this.#wave ??= waveOf(this.#client);
-      if (this.#wave.add(command, args, take)) return undefined;
-    } catch (error) {
-      // A connection that ended for it would have everything before sent again.
-      return void take(failureReply(error, false));
-    }
-    const before = this.#settle();
-    const next = () => {
-      this.#wave = waveOf(this.#client);
-      this.#wave.add(command, args, take);
-    };
-    return before === undefined ? void next() : before.then(next);
-  }
-
   /** @returns Settles when the data commands so far have their answers; `undefined`: they have. */
-  #settle(): Promise<void> | undefined {
-    const wave = this.#wave;
-    this.#wave = undefined;
+  #settle(): Promise<unknown> | undefined {
     this.#hasData = false;
-    return wave?.run();
+    return this.#pipeline.flush();
   }
 
   /** What the front answers by itself comes after all that was said before. */

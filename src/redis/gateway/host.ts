@@ -57,13 +57,6 @@ export interface Slots {
   keysIn(slot: number, count: number): Promise<readonly Uint8Array[]>;
 }
 
-/** Who asked for a single command. */
-export interface Asker {
-  answered(reply: Reply): void;
-  /** @param error A StoreError. */
-  failed(error: unknown): void;
-}
-
 /** The partitions of a moment: keys of one can be asked for in one request, whether they stay together or not. */
 export interface Parts {
   /** The partition of a key. */
@@ -120,25 +113,17 @@ export interface Keyspace {
    *
    * @throws {StoreError} INVALID_DATA: they are too much; OPERATION_DISABLED: the table cannot do it now
    */
-  runApart(
+  transact(
     calls: readonly CommandCall[],
     watched?: readonly WatchedKey[],
   ): Promise<readonly Reply[] | undefined>;
-  /** Copies or moves a key to another table, at one moment. @throws {StoreError} As {@link runApart} does */
+  /** Copies or moves a key to another table, at one moment. @throws {StoreError} As {@link transact} does */
   transfer(other: Keyspace, transfer: KeyTransfer): Promise<Reply>;
   /**
-   * The answer to a command that reads one key, if it can be had at once.
-   *
-   * @default it cannot
+   * The one shortcut: the replies that {@link run} would return, if the commands only read and this thread is the primary of
+   * their keys and has the rows in memory. Otherwise it returns `undefined`, and nothing has happened.
    */
-  tell?(call: CommandCall): Reply | undefined;
-  /**
-   * A single command by a shorter way than {@link run}, if there is one. The asker may hear before this returns.
-   *
-   * @returns False: there is none, and nothing has happened.
-   * @default there is none
-   */
-  ask?(call: CommandCall, asker: Asker): boolean;
+  tryLocal?(key: Uint8Array, calls: readonly CommandCall[]): readonly Reply[] | undefined;
   /**
    * Settles when one of these keys, which live together, may be there, or after so long, ms; never with an error.
    *

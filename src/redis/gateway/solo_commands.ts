@@ -16,8 +16,8 @@ import type { Client } from "./client.ts";
 import { keys, scan } from "./commands/keyspace.ts";
 import { refusal } from "./errors.ts";
 import { sendPublished } from "./messages.ts";
-import { areTogether, placingOf } from "./wave.ts";
-import { apartFailure } from "./wide_commands.ts";
+import { areColocated, placementOf } from "./execution/plan.ts";
+import { transactionFailure } from "./execution/transaction.ts";
 
 type Args = readonly Uint8Array[];
 
@@ -61,10 +61,10 @@ async function runListing(client: Client, command: Command, args: Args): Promise
     const call: CommandCall = { name: command.name, args: given };
     const [key = EMPTY] = touched;
     // A transaction starts from a key that a command names, and the script may name none.
-    const replies = areTogether(touched, placingOf(keyspace))
+    const replies = areColocated(touched, placementOf(keyspace))
       ? await keyspace.run(key, [call])
-      : await keyspace.runApart([{ name: "exists", args: [key] }, call])
-        .catch((error) => [apartFailure(error, command.access === "write")]);
+      : await keyspace.transact([{ name: "exists", args: [key] }, call])
+        .catch((error) => [transactionFailure(error, command.access === "write")]);
     const reply = replies!.at(-1)!;
     const words = wantedListing(reply);
     if (words === undefined) return (await sendPublished([reply], account!.database(0)!))[0]!;

@@ -177,7 +177,13 @@ class PathRun implements Disposable {
       if (only?.includes(key) === false) continue;
       const { text } = await (await this.#connection(this.redis, 0)).call("type", key);
       const commands = contentsOf(key, type, text!);
-      await this.#compare({ batches: [{ client: 1, commands }], keys: [key] });
+      // Without other commands, these are native row reads. The bytes of a HyperLogLog differ from those of Redis.
+      const rowReads = type === "hll" ? [] : [{ words: ["get", key] }, { words: ["mget", key] }];
+      // The first read has loaded the rows, so an embedded gateway takes its shortcut: it evaluates once and then uses its cache.
+      const again = this.#gateway === "separate" ? [] : [...commands, ...commands];
+      const batches = [commands, rowReads, again].filter(({ length }) => length > 0)
+        .map((commands) => ({ client: 1, commands }));
+      await this.#compare({ batches, keys: [key] });
     }
   }
 

@@ -10,7 +10,8 @@ import type { Client } from "../client.ts";
 import { refusal, SYNTAX_ERROR } from "../errors.ts";
 import type { Keyspace } from "../host.ts";
 import type { AtOnce, OwnCommand } from "./own_command.ts";
-import { areTogether, placingOf, runAnywhere } from "../wave.ts";
+import { areColocated, placementOf } from "../execution/plan.ts";
+import { runAtomically } from "../execution/transaction.ts";
 
 /** A client that has left, and a server that has not told of a key, are noticed after so long, ms. */
 const LOOK_MS = 1500;
@@ -103,11 +104,11 @@ async function takeBlindly(
 ): Promise<Reply | undefined> {
   const { keyspace, host: { arrivals } } = client;
   const isFirst = wanted.keys.every((_, place) => arrivals.isFirst(waiter, place));
-  if (!isFirst || client.isLeaving || !areTogether(wanted.keys, placingOf(keyspace))) {
+  if (!isFirst || client.isLeaving || !areColocated(wanted.keys, placementOf(keyspace))) {
     return undefined;
   }
   const { shape, ...call } = wanted.take(wanted.keys);
-  const reply = await runAnywhere(keyspace, wanted.keys[0]!, call);
+  const reply = await runAtomically(keyspace, wanted.keys[0]!, call);
   return reply.kind === "error" || isNothing(reply) ? undefined : shape?.(reply) ?? reply;
 }
 
@@ -150,7 +151,7 @@ async function takeFirst(
   isTold: boolean,
 ): Promise<Reply | undefined> {
   const { keyspace, host: { arrivals } } = client;
-  const areOne = areTogether(wanted.keys, placingOf(keyspace));
+  const areOne = areColocated(wanted.keys, placementOf(keyspace));
   const told = isTold ? await takeBlindly(client, wanted, waiter) : undefined;
   if (told !== undefined) return told;
   const look = sizesOf(client, wanted, areOne);
@@ -169,7 +170,7 @@ async function takeFirst(
   };
   const from = areOne ? open : [open.find(isFull)!];
   const { shape, ...call } = wanted.take(from);
-  const reply = await runAnywhere(keyspace, from[0]!, call);
+  const reply = await runAtomically(keyspace, from[0]!, call);
   if (reply.kind === "error") return reply;
   // Another client was quicker: all keys are looked at again.
   return isNothing(reply) ? undefined : shape?.(reply) ?? reply;

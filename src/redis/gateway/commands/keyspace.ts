@@ -6,7 +6,7 @@ import type { Client } from "../client.ts";
 import { NO_INTEGER, refusal, SYNTAX_ERROR, unlessMissing } from "../errors.ts";
 import { FIRST_KEY, TWO_KEYS } from "../../evaluator/command.ts";
 import type { KeyTransfer } from "../../evaluator/keys.ts";
-import { apartFailure } from "../wide_commands.ts";
+import { transactionFailure } from "../execution/transaction.ts";
 import { databaseOf, NO_DATABASE } from "./connection.ts";
 import { globOf } from "../../evaluator/glob.ts";
 import type { ScanPlace } from "../cursors.ts";
@@ -163,7 +163,7 @@ async function transfer(
   try {
     return await keyspace.transfer(other, how);
   } catch (error) {
-    return apartFailure(error, true);
+    return transactionFailure(error, true);
   }
 }
 

@@ -9,8 +9,8 @@ import { isNew, type Reading, readingOf } from "../../evaluator/streams/reads.ts
 import type { Waiter } from "../arrivals.ts";
 import type { Client } from "../client.ts";
 import { refusal } from "../errors.ts";
-import { areTogether, placingOf, runAnywhere } from "../wave.ts";
-import { apartFailure } from "../wide_commands.ts";
+import { areColocated, placementOf } from "../execution/plan.ts";
+import { runAtomically, transactionFailure } from "../execution/transaction.ts";
 import { integerOf, type OwnCommand } from "./own_command.ts";
 
 type Args = readonly Uint8Array[];
@@ -68,10 +68,10 @@ async function readAll({ keyspace }: Client, reading: Reading): Promise<Reply> {
   const { keys, group } = reading;
   const call = callFor(reading, [...keys.keys()]);
   try {
-    return await runAnywhere(keyspace, keys[0]!, call);
+    return await runAtomically(keyspace, keys[0]!, call);
   } catch (error) {
-    if (areTogether(keys, placingOf(keyspace))) throw error;
-    return apartFailure(error, group !== undefined);
+    if (areColocated(keys, placementOf(keyspace))) throw error;
+    return transactionFailure(error, group !== undefined);
   }
 }
 
@@ -94,7 +94,7 @@ async function changeOf(
   ms: number,
 ): Promise<readonly Reply[]> {
   const keysOf = (places: readonly number[]) => places.map((i) => reading.keys[i]!);
-  const groups = areTogether(keysOf(some), placingOf(keyspace)) ? [some] : some.map((i) => [i]);
+  const groups = areColocated(keysOf(some), placementOf(keyspace)) ? [some] : some.map((i) => [i]);
   const replies = await Promise.race(groups.map((places) => {
     const reads = reading.group === undefined ? places.map((i) => callFor(reading, [i])) : [];
     return keyspace.waitFor(keysOf(places), ms, places.map((i) => seen[i]), reads);

@@ -14,8 +14,9 @@ import { sendPublished } from "../messages.ts";
 import type { OwnCommand } from "./own_command.ts";
 import { cursorReply } from "../../evaluator/members.ts";
 import { followerOf, trackerOf, trackScript } from "../tracking.ts";
-import { areTogether, keysIn, placingOf, waveOf } from "../wave.ts";
-import { apartFailure, isRefusedApart } from "../wide_commands.ts";
+import { Pipeline } from "../execution/pipeline.ts";
+import { areColocated, keysIn, placementOf } from "../execution/plan.ts";
+import { isRejected, transactionFailure } from "../execution/transaction.ts";
 
 /** EXEC names each of them in one request. */
 const WATCHED_MAX = 10_000;
@@ -52,15 +53,12 @@ function keysOfAll(
 /** Commands one by one, in their order for each key. */
 async function inOrder(client: Client, commands: readonly DataCommand[]): Promise<Reply[]> {
   const replies: Reply[] = [];
-  let wave = waveOf(client);
+  const pipeline = new Pipeline(client);
   for (const [i, { command, args }] of commands.entries()) {
-    const take = (reply: Reply) => replies[i] = reply;
-    if (wave.add(command, args, take)) continue;
-    await wave.run();
-    wave = waveOf(client);
-    wave.add(command, args, take);
+    const waiting = pipeline.add({ command, args, onReply: (reply) => replies[i] = reply });
+    if (waiting !== undefined) await waiting;
   }
-  await wave.run();
+  await pipeline.flush();
   return replies;
 }
 
@@ -115,15 +113,15 @@ async function perform(
   const [key = EMPTY] = keys;
   const { keyspace, host: { multi } } = client;
   if (commands.length > 0) {
-    const areOne = areTogether(keys, placingOf(keyspace));
+    const areOne = areColocated(keys, placementOf(keyspace));
     const calls = commands.map(({ command: { name }, args }): CommandCall => ({ name, args }));
     try {
       const replies =
-        await (areOne ? keyspace.run(key, calls, watched) : keyspace.runApart(calls, watched));
+        await (areOne ? keyspace.run(key, calls, watched) : keyspace.transact(calls, watched));
       return replies && await sendPublished(replies, client.account!.database(0)!);
     } catch (error) {
-      if (areOne || !isRefusedApart(error)) throw error;
-      if (multi === "strict") return apartFailure(error, true);
+      if (areOne || !isRejected(error)) throw error;
+      if (multi === "strict") return transactionFailure(error, true);
     }
   }
   for (const one of watched) if (!await isSame(client, one)) return undefined;

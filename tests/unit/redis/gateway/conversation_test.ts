@@ -355,15 +355,15 @@ Deno.test("conversation: commands on keys that are not together are one transact
 Deno.test("conversation: what is too much for a transaction is refused, or done key by key", async () => {
   const talk = new Talk();
   const [table] = talk.host.tables;
-  table!.apartFailure = new StoreError(Err.INVALID_DATA, "too much");
-  const refused = "-CROSSSLOT too much; keys with the same {tag} live together";
+  table!.transactionFailure = new StoreError(Err.INVALID_DATA, "too much");
+  const refused = "-CROSSSLOT too much; keys with the same {tag} share a partition";
   assertEquals(await talk.say("MSETNX a 1 b 2", "RENAME a b"), `${refused} ${refused}`);
   assertEquals(
     await talk.say("MULTI", "SET a 5", "SET b 5", "EXEC"),
     `+OK +QUEUED +QUEUED ${refused}`,
   );
   assertEquals(await talk.say("EXISTS a b", "MSET a 1 b 2", "MGET a b"), ":0 +OK *2 $1 1 $1 2");
-  table!.apartFailure = new StoreError(Err.TIMEOUT, "no answer");
+  table!.transactionFailure = new StoreError(Err.TIMEOUT, "no answer");
   assertMatch(await talk.say("MSET a 3 b 3"), /^-UNKNOWN the write may have been done/);
   assertMatch(await talk.say("MULTI", "SET a 3", "SET b 3", "EXEC"), /QUEUED -UNKNOWN the write/);
   assertEquals(await talk.say("MGET a b"), "*2 $1 1 $1 2");
@@ -372,7 +372,7 @@ Deno.test("conversation: what is too much for a transaction is refused, or done 
 Deno.test("conversation: with redis-multi=ordered what is too much at once is done one by one", async () => {
   const talk = new Talk();
   talk.host.multi = "ordered";
-  talk.host.tables[0]!.apartFailure = new StoreError(Err.INVALID_DATA, "too much");
+  talk.host.tables[0]!.transactionFailure = new StoreError(Err.INVALID_DATA, "too much");
   assertEquals(
     await talk.say("MULTI", "SET a 1", "INCR b", "INCR a", "EXEC"),
     "+OK +QUEUED +QUEUED +QUEUED *3 +OK :1 :2",
@@ -678,7 +678,7 @@ Deno.test("conversation: clients wait for streams that live apart", async () => 
   assertEquals(await talk.say(`${read} > >`, `${read} > >`), "*-1 *-1");
   await talk.say("XADD a 4-0 n 4", "XADD b 5-0 n 5");
   assertEquals(await talk.say(`${read} > >`), `*2 ${entry("a", 4)} ${entry("b", 5)}`);
-  table!.apartFailure = new StoreError(Err.INVALID_DATA, "too many keys");
+  table!.transactionFailure = new StoreError(Err.INVALID_DATA, "too many keys");
   assertMatch(await talk.say(`${read} > >`), /^-CROSSSLOT too many keys; /);
 });
 

@@ -41,7 +41,7 @@ class MapKeyspace implements Keyspace {
   /** What the next requests fail with. */
   failure: Error | undefined;
   /** What the next transactions fail with. */
-  apartFailure: Error | undefined;
+  transactionFailure: Error | undefined;
   /** More commands than so many take too long for one request. */
   togetherMax = Infinity;
   partitions = PARTITIONS;
@@ -65,8 +65,9 @@ class MapKeyspace implements Keyspace {
     this.#now = now;
   }
 
-  tell(call: CommandCall): Reply | undefined {
-    return this.isNear && call.name === "get" ? this.#evaluate(call) : undefined;
+  tryLocal(_key: Uint8Array, calls: readonly CommandCall[]): readonly Reply[] | undefined {
+    const isLocal = this.isNear && calls.every(({ name }) => name === "get");
+    return isLocal ? calls.map((call) => this.#evaluate(call)) : undefined;
   }
 
   async run(
@@ -87,12 +88,12 @@ class MapKeyspace implements Keyspace {
     return watched.every(isSame) ? calls.map((call) => this.#evaluate(call)) : undefined;
   }
 
-  async runApart(
+  async transact(
     calls: readonly CommandCall[],
     watched: readonly WatchedKey[] = [],
   ): Promise<readonly Reply[] | undefined> {
     this.transactions.push(calls.map(({ name }) => name));
-    if (this.apartFailure !== undefined) throw this.apartFailure;
+    if (this.transactionFailure !== undefined) throw this.transactionFailure;
     const before = this.requests.length;
     const replies = await this.run(calls[0]!.args[0]!, calls, watched);
     this.requests.length = before;

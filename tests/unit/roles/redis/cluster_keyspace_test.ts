@@ -70,10 +70,7 @@ Deno.test("replicas: a front in a server knows who has what was written there, a
     run: () => undefined,
   };
   const { keys, questions, answer } = setUp(shard);
-  const write = () =>
-    new Promise<unknown>((answered, failed) =>
-      keys.ask({ name: "set", args: [utf8("k"), utf8("v")] }, { answered, failed })
-    );
+  const write = () => keys.run(utf8("k"), [{ name: "set", args: [utf8("k"), utf8("v")] }]);
   const asked = async (enough: number, ...told: string[][]) => {
     const replicas = keys.replicas(enough);
     await turn();

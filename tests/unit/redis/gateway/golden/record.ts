@@ -3,7 +3,7 @@
 
 import { RawClient } from "../raw_client.ts";
 
-const here = new URL("../golden", import.meta.url);
+const here = new URL(".", import.meta.url);
 const lines = Deno.readTextFileSync(new URL("commands.txt", here)).split("\n");
 
 /** The answers to all lines, in one version of the protocol. */

@@ -1,0 +1,82 @@
+// The plan of a data command: where it is executed, decided from its keys alone. docs/internals/redis-gateway.md.
+
+import { EMPTY, equalBytes } from "../../../base/bytes.ts";
+import { placingPart } from "../../../schema/key_format.ts";
+import { slotBytes, slotOf } from "../../../schema/key_slots.ts";
+import { type Command, Refusal } from "../../evaluator/command.ts";
+import { argumentProblem, keysOf } from "../../evaluator/command_table.ts";
+import { hashKeyFor } from "../../evaluator/heads.ts";
+import type { Reply } from "../../evaluator/reply.ts";
+import { refusal, wrongArity } from "../errors.ts";
+import type { Keyspace } from "../host.ts";
+
+/** Which keys of a table are certain to share a partition: all of them, those of a slot, or those with the same tag. */
+export type Placement = "table" | "slot" | "tag";
+
+export type Plan =
+  /** The gateway replies without a request. */
+  | { readonly kind: "local"; readonly reply: Reply }
+  /** One partition evaluates the command. `key` is any of its keys. */
+  | { readonly kind: "partition"; readonly key: Uint8Array }
+  /** The command is split by key and its replies are combined, or it runs as a cross-partition transaction. */
+  | { readonly kind: "scatter" | "transaction"; readonly keys: readonly Uint8Array[] };
+
+/** A command that waits for its reply. */
+export interface PendingCommand {
+  readonly command: Command;
+  /** Without the name. Their number fits the arity. */
+  readonly args: readonly Uint8Array[];
+  readonly onReply: (reply: Reply) => void;
+}
+
+/** Where commands are executed. */
+export interface Target {
+  readonly keyspace: Keyspace;
+  /** The table that stores the messages that scripts publish. */
+  readonly messages: Keyspace;
+}
+
+export function planOf(command: Command, args: readonly Uint8Array[], placement: Placement): Plan {
+  const { keys: { first, last, step }, findKeys, joining } = command;
+  if (first === last && findKeys === undefined) return { kind: "partition", key: args[first - 1]! };
+  const keys = keysIn(command, args);
+  if ("kind" in keys) return { kind: "local", reply: keys };
+  if (step > 1 && args.length % step !== 0) {
+    return { kind: "local", reply: wrongArity(command.name) };
+  }
+  // A script may declare no key.
+  if (areColocated(keys, placement)) return { kind: "partition", key: keys[0] ?? EMPTY };
+  return { kind: joining === "sum" || joining === "concat" ? "scatter" : "transaction", keys };
+}
+
+/** The keys of a command, or its error reply if the arguments that locate them are invalid. */
+export function keysIn(
+  command: Command,
+  args: readonly Uint8Array[],
+): readonly Uint8Array[] | Reply {
+  try {
+    return keysOf(command, args);
+  } catch (error) {
+    if (!(error instanceof Refusal)) throw error;
+    // The command itself may check another argument first, as Redis does.
+    return argumentProblem({ name: command.name, args }) ?? refusal(error.message);
+  }
+}
+
+export function placementOf({ slots }: Keyspace): Placement {
+  return slots?.isWhole === true ? "table" : slots?.isSlotted === true ? "slot" : "tag";
+}
+
+/** The bytes that colocated keys have in common. */
+export function colocationKey(key: Uint8Array, placement: Placement): Uint8Array {
+  if (placement === "table") return EMPTY;
+  return placement === "slot" ? slotBytes(slotOf(key)) : placingPart(hashKeyFor(key));
+}
+
+/** Whether the keys share a partition, also after a split. */
+export function areColocated(keys: readonly Uint8Array[], placement: Placement): boolean {
+  const [first, ...others] = keys;
+  if (first === undefined || others.every((key) => equalBytes(key, first))) return true;
+  const common = colocationKey(first, placement);
+  return others.every((key) => equalBytes(colocationKey(key, placement), common));
+}
