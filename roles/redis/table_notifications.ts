@@ -7,7 +7,10 @@ import { type Change, type Cluster, Err, StoreError, type Table } from "../../sr
 import type { KeyEvent, Keyspace, Notifications } from "../../src/redis/gateway/host.ts";
 import { isHidden } from "../../src/redis/gateway/kept/hidden_keys.ts";
 import { KEYSPACE_EVENTS_ENV, parseTableEnvs } from "../../src/schema/table_envs.ts";
-import { foundRowsIn, storedRowsCall } from "../../src/redis/evaluator/apart/stored_rows.ts";
+import {
+  foundRowsIn,
+  storedRowsCall,
+} from "../../src/redis/evaluator/cross_partition/stored_rows.ts";
 import { decodeEvents, isEventRow } from "../../src/redis/evaluator/events/event_format.ts";
 import {
   decodeHead,

@@ -4,10 +4,15 @@ import { compareBytes } from "../../src/base/bytes.ts";
 import { Err } from "../../src/base/errors.ts";
 import { RowsMissing, type Translation } from "../../src/replication/io.ts";
 import type { StructureOp } from "./write_op.ts";
-import { isUserKey } from "../../src/schema/key_format.ts";
+import { isHeadKey, isUserKey } from "../../src/schema/key_format.ts";
 import { EXPIRE_TS_MAX } from "../../src/schema/value_format.ts";
 import { encodeReply, NIL_ARRAY } from "../../src/redis/evaluator/reply.ts";
-import { encodeAnswers, type SceneRows, StructureScene, TooMuchWork } from "./structure_scene.ts";
+import {
+  encodeAnswers,
+  EvaluationContext,
+  type RowSource,
+  TooMuchWork,
+} from "../../src/redis/evaluator/context.ts";
 import type { WriteContext } from "./write_context.ts";
 import { INVALID } from "./evaluate.ts";
 
@@ -20,16 +25,18 @@ export function evaluateStructure(op: StructureOp, context: WriteContext): Trans
   // A script may use keys that it does not declare, and no one has waited for their locks.
   let hasReadLocked = false;
   const isLocked = (key: Uint8Array) => !state.locks.isIdle && state.locks.isLocked(key);
-  const rows: SceneRows = {
-    stored: (key) => {
+  const source: RowSource = {
+    get: (key) => {
       hasReadLocked ||= isLocked(key);
       return context.stored(key);
     },
-    storedNow: (key) => state.index.find(ops, key)?.value,
-    isCold: (key) =>
-      state.engine.isCold?.(key) === true && state.index.find(ops, key) === undefined &&
-      pending.lookup(key) === undefined,
-    within: (from, to, take) => {
+    getNew: (key) => state.index.find(ops, key)?.value,
+    // Heads were fetched before the evaluation.
+    mustLoad: (key) =>
+      !isHeadKey(key) && state.engine.isCold?.(key) === true &&
+      state.index.find(ops, key) === undefined && pending.lookup(key) === undefined &&
+      mustFetch?.(key) === true,
+    changesIn: (from, to, take) => {
       const places = state.groups.placesOf(ops, from);
       for (let i = places.length - 1; i >= 0; i--) {
         const { key, value = null } = ops[places[i]!]!;
@@ -37,7 +44,8 @@ export function evaluateStructure(op: StructureOp, context: WriteContext): Trans
       }
       pending.within(from, to, take);
     },
-    memory: state.engine.kept,
+    ranges: state.engine.kept,
+    want,
     // Members live as long as their head, whatever the table's default.
     put: (key, value, expireTs) => context.put(key, value, expireTs || EXPIRE_TS_MAX),
     remove: (key) => context.remove(key),
@@ -51,15 +59,11 @@ export function evaluateStructure(op: StructureOp, context: WriteContext): Trans
   const { hasCollections, hasPlainExpiry, isSlotted, keyspaceEvents } = state.envs;
   const { defaultTtlSeconds } = state;
   const rules = { hasCollections, hasPlainExpiry, isSlotted, defaultTtlSeconds, keyspaceEvents };
-  const scene = new StructureScene({
-    evaluate: op.evaluate,
-    rows,
+  const scene = new EvaluationContext(source, {
     rules,
     isWhole: state.isWhole(),
     timestampUs,
     keys,
-    want,
-    mustFetch,
     generation: state.generation,
     draw: op.draw,
     mayPublish: op.mayPublish,
@@ -68,13 +72,19 @@ export function evaluateStructure(op: StructureOp, context: WriteContext): Trans
     return { error: Err.OK, result: encodeReply(NIL_ARRAY) };
   }
   try {
-    const answers = encodeAnswers(scene.run(commands));
+    const replies = scene.run(commands, op.evaluate);
+    if (replies === undefined) throw new RowsMissing();
     if (
       !state.locks.isIdle && (hasReadLocked || ops.slice(first).some(({ key }) => isLocked(key)))
     ) {
       throw new RowsMissing("A transaction has locked a key that the command does not declare");
     }
-    return { error: Err.OK, ...answers, bytes: scene.changedBytes, isLong: scene.isLong };
+    return {
+      error: Err.OK,
+      ...encodeAnswers(replies),
+      bytes: scene.changedBytes,
+      isLong: scene.isLong,
+    };
   } catch (error) {
     if (!(error instanceof TooMuchWork)) throw error;
     return { error: Err.INVALID_DATA, result: undefined, isLong: true };

@@ -307,7 +307,9 @@ Deno.test("structures: commands that take too long together are refused, and not
   await write(shard, `set a ${"x".repeat(4000)}`);
   const slow = Array.from({ length: 30 }, () => "lcs a a LEN");
   const request = { ...HEAD, ...asked("append a y", ...slow), watched: [] };
-  assert.equal((await shard.ask(Structure, request)).error, Err.INVALID_DATA);
+  const refused = await shard.ask(Structure, request);
+  assert.equal(refused.error, Err.INVALID_DATA);
+  assert.match(refused.detail, /4 MiB.* 8 MiB/, "the response states the limits");
   const looked = await shard.ask(StructureRead, { ...READ, ...asked(...slow) });
   assert.equal(looked.error, Err.INVALID_DATA);
   assert.deepEqual(await read(shard, "strlen a", slow[0]!), [":4000", ":4000"]);

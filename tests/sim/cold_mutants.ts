@@ -20,11 +20,11 @@ export const COLD_MUTANTS: readonly Mutant[] = [
   },
   {
     name: "M205 members that are on the disk count as missing",
-    file: "storage/rows/structure_scene.ts",
+    file: "src/redis/evaluator/context.ts",
     test: "tests/integration/structures_test.ts",
     edits: [[
-      "if (this.#lacking > 0) throw new RowsMissing();",
-      "if (this.#lacking < 0) throw new RowsMissing();",
+      "if (this.#misses > 0) throw ROWS_MISSING;",
+      "if (this.#misses < 0) throw ROWS_MISSING;",
     ]],
   },
 ];

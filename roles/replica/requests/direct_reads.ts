@@ -23,17 +23,9 @@ import {
 } from "../../../src/schema/value_format.ts";
 import type { CommandCall } from "../../../src/redis/evaluator/command.ts";
 import { evaluate } from "../../../src/redis/evaluator/command_table.ts";
-import { decodeHead, memberKey } from "../../../src/redis/evaluator/heads.ts";
-import {
-  bytes,
-  decodeReply,
-  encodeReply,
-  NIL,
-  type Reply,
-} from "../../../src/redis/evaluator/reply.ts";
-import type { Engine } from "../../../storage/engine/engine.ts";
+import { decodeReply, encodeReply, type Reply } from "../../../src/redis/evaluator/reply.ts";
 import type { Admission } from "./admission.ts";
-import { repliesAtOnce } from "./structure_handlers.ts";
+import { readContext } from "./structure_handlers.ts";
 
 /** What the reads need of their shard. */
 export interface DirectReadsHost {
@@ -104,11 +96,11 @@ function isShort(reply: Reply): boolean {
 
 const END_BYTES = 4;
 
-/** @param endsAt Seconds since 2016; Infinity = it stays true until the key changes */
+/** @param endsAt Seconds since 2016; 0 = it stays true until the key changes */
 function answerBytes(reply: Reply, endsAt: number): Uint8Array {
   const encoded = encodeReply(reply);
   const bytes = new Uint8Array(END_BYTES + encoded.length);
-  new DataView(bytes.buffer).setUint32(0, Math.min(endsAt, EXPIRE_TS_MAX));
+  new DataView(bytes.buffer).setUint32(0, endsAt || EXPIRE_TS_MAX);
   bytes.set(encoded, END_BYTES);
   return bytes;
 }
@@ -118,32 +110,6 @@ function repliesFrom(bytes: Uint8Array, nowSeconds: number): readonly Reply[] | 
   if (nowSeconds + 1 >= expireTsOf(bytes)) return undefined;
   const reply = decodeReply(bytes.subarray(END_BYTES));
   return reply && [reply];
-}
-
-/**
- * The answer to HGET, for which a whole scene of rows would be half of the work; `undefined`: it has to be evaluated as others are.
- *
- * @throws {EngineError}
- */
-function fieldReply(
-  engine: Engine,
-  headKey: Uint8Array,
-  hashKey: Uint8Array,
-  { name, args }: CommandCall,
-  { wall }: Now,
-): Reply | undefined {
-  const [, field] = args;
-  if (name !== "hget" || field === undefined || args.length > 2) return undefined;
-  const seconds = secondsSince2016(wall);
-  const stored = engine.get(headKey);
-  if (stored === undefined || isExpired(stored, seconds)) return NIL;
-  const head = decodeHead(userDataOf(stored), expireTsOf(stored));
-  if (typeof head === "string" || head.type !== "hash") return undefined;
-  if (head.expireMs !== 0 && head.expireMs <= wall) return NIL;
-  const key = encodeKey(hashKey, memberKey(head.generation, "field", field), slab);
-  if (engine.isCold?.(key) === true) return undefined;
-  const value = engine.get(key);
-  return value === undefined || isExpired(value, seconds) ? NIL : bytes(userDataOf(value));
 }
 
 /** See the file comment. */
@@ -192,29 +158,22 @@ export class DirectReads {
     const now = clock.now();
     const replica = admission.leading(partition, who, StructureRead.rights);
     if (replica === undefined) return undefined;
-    if (!keys.every((key) => admission.mayGet(replica, key, now))) return undefined;
+    for (const key of keys) if (!admission.mayGet(replica, key, now)) return undefined;
     const { engine } = replica;
     const question = calls.length === 1 ? questionOf(keys[0]!, calls[0]!) : undefined;
     const known = question && engine.kept?.recall(question);
     let replies = known && repliesFrom(known, secondsSince2016(now.wall));
     if (replies === undefined) {
-      if (keys.some((key) => engine.isCold?.(key) === true)) return undefined;
+      for (const key of keys) if (engine.isCold?.(key) === true) return undefined;
+      const context = readContext(keys, replica, now);
       try {
-        const [call] = calls;
-        const field = calls.length > 1
-          ? undefined
-          : fieldReply(engine, keys[0]!, hashKey, call!, now);
-        replies = field && [field];
-        if (replies === undefined) {
-          const answer = repliesAtOnce(keys, calls, replica, now, evaluate);
-          if (answer === undefined) return undefined;
-          replies = answer.replies;
-          if (question !== undefined && isShort(replies[0]!)) {
-            engine.kept?.remember(question, answerBytes(replies[0]!, answer.endsAt));
-          }
-        }
+        replies = context.run(calls, evaluate);
       } catch {
-        return undefined;
+        // The request that follows meets the same lock, limit or error, and waits or reports it.
+      }
+      if (replies === undefined) return undefined;
+      if (question !== undefined && isShort(replies[0]!)) {
+        engine.kept?.remember(question, answerBytes(replies[0]!, context.expiresAt));
       }
     }
     this.#count(StructureRead, { partition, keys }, 0, 0, now);

@@ -7,9 +7,9 @@
 import type { Clock, Now } from "../../../src/base/clock.ts";
 import { Err } from "../../../src/base/errors.ts";
 import type { Logger } from "../../../src/observe/logger.ts";
-import { RowsMissing } from "../../../src/replication/io.ts";
 import type { StructureOp } from "../../../storage/rows/write_op.ts";
 import type { Handler, IncomingCall, RpcServer } from "../../../src/rpc/contract.ts";
+import { withReply } from "../../../src/rpc/with_reply.ts";
 import { isHeadKey, isUserKey } from "../../../src/schema/key_format.ts";
 import type { RequestOf, ResponseOf } from "../../../src/schema/messages/rpc.ts";
 import {
@@ -30,17 +30,18 @@ import {
   timestampUsOf,
   userDataOf,
 } from "../../../src/schema/value_format.ts";
-import type { CommandCall, Evaluate } from "../../../src/redis/evaluator/command.ts";
+import { type Evaluate, TOGETHER_MAX } from "../../../src/redis/evaluator/command.ts";
 import { decodeHead } from "../../../src/redis/evaluator/heads.ts";
-import type { Reply } from "../../../src/redis/evaluator/reply.ts";
 import { KeptTexts } from "../../../src/redis/evaluator/scripts/texts.ts";
-import type { Engine } from "../../../storage/engine/engine.ts";
+import { expiryMsOf } from "../../../storage/rows/expiring_rows.ts";
 import {
+  type Draw,
   encodeAnswers,
-  type SceneRows,
-  StructureScene,
+  EvaluationContext,
+  type RowRange,
+  type RowSource,
   TooMuchWork,
-} from "../../../storage/rows/structure_scene.ts";
+} from "../../../src/redis/evaluator/context.ts";
 import type { WriteCall } from "../driver/write_calls.ts";
 import {
   type Admission,
@@ -55,6 +56,11 @@ import type { RequestTraces } from "./request_traces.ts";
 
 /** Estimated bytes that a write costs beyond its keys and arguments. */
 const WRITE_OVERHEAD_BYTES = 64;
+
+const MIB = 1024 * 1024;
+const TOO_MUCH_WORK = `nothing is done: a transaction may write ${
+  TOGETHER_MAX.changedBytes / MIB
+} MiB, reply with ${TOGETHER_MAX.answerBytes / MIB} MiB, and take about a second`;
 
 /** What the handlers need of their shard. */
 export interface StructureHost {
@@ -180,15 +186,17 @@ class StructureDesk {
   ): void {
     const { admission, clock, logger, traces } = this.#host;
     const missing = new MissingRows();
-    const asks = { want: missing.want, mustFetch: missing.mustFetch, draw: {} };
+    const draw = {};
     // A key that the read does not declare is added when it is found locked, so that admission waits for it too.
     const head = { ...request };
     admission.read(head, refusable(call), READ_NEEDS, ({ engine, guard }, now, pending) => {
       try {
         const driver = request.stale ? HIDES_NOTHING : admission.driverOf(request.partition)!;
-        const scene = sceneOf(request.keys, { engine, guard, driver }, now, evaluate, asks);
-        const { result: replies } = encodeAnswers(scene.run(request.commands));
-        const versions = request.keys.map((key) => scene.versionOf(key));
+        const context = readContext(request.keys, { engine, guard, driver }, now, missing, draw);
+        const evaluated = context.run(request.commands, evaluate);
+        if (evaluated === undefined) return admission.load(request.partition, pending);
+        const { result: replies } = encodeAnswers(evaluated);
+        const versions = request.keys.map((key) => versionOf(key, engine.get(key), context.nowMs));
         if (request.tracksAbsence) this.#versionAbsentKeys(request, versions, now);
         guard.readBytes.charge(replies.length);
         call.reply({ replies, versions });
@@ -201,7 +209,6 @@ class StructureDesk {
           head.keys = [...head.keys, error.key];
           return pending.retry();
         }
-        if (error instanceof RowsMissing) return admission.load(request.partition, pending);
         if (error instanceof TooMuchWork) return pending.fail(Err.INVALID_DATA, error.message);
         logger.warn("Read failed", { rpc: StructureRead.name, error: String(error) });
         pending.fail(Err.INVALID_STATE);
@@ -266,8 +273,14 @@ class StructureDesk {
     const op: StructureOp = { kind: "structure", ...asked, evaluate, want, mustFetch, draw: {} };
     const bytes = structureBytes(request) + WRITE_OVERHEAD_BYTES;
     const head = { session, sequence, answeredBelow, follows, user: userOf(call) };
-    const write = { token: call, op, ...head, bytes };
-    this.#host.admission.write(partition, write, call, structureRights(request), missing);
+    const token: WriteCall = withReply(call, {
+      reply: (response) => call.reply(response),
+      // The replication core passes on only the code of a failed evaluation.
+      fail: (code, detail) =>
+        call.fail(code, code === Err.INVALID_DATA ? detail ?? TOO_MUCH_WORK : detail),
+    });
+    const write = { token, op, ...head, bytes };
+    this.#host.admission.write(partition, write, token, structureRights(request), missing);
   }
 }
 
@@ -284,7 +297,7 @@ const generation = { newest: 0n };
 const HIDES_NOTHING: Served["driver"] = { hidesRow: () => false };
 
 /** A script or SORT has come to a key that it does not declare, and that linearizable reads have to wait for. */
-class KeyHidden extends RowsMissing {
+class KeyHidden extends Error {
   /** The raw key of its head. */
   readonly key: Uint8Array;
 
@@ -294,33 +307,39 @@ class KeyHidden extends RowsMissing {
   }
 }
 
-/** Rows for commands that only read. */
-class ReadRows implements SceneRows {
-  readonly memory: SceneRows["memory"];
-  readonly #engine: Engine;
-  readonly #driver: Served["driver"];
+/** The row source of commands that only read. */
+class ReadSource implements RowSource {
+  readonly ranges: RowSource["ranges"];
+  readonly #replica: Served;
   readonly #wallMs: number;
+  readonly #missing: MissingRows | undefined;
 
-  constructor({ engine, driver }: Served, wallMs: number) {
-    this.#engine = engine;
-    this.#driver = driver;
+  constructor(replica: Served, wallMs: number, missing: MissingRows | undefined) {
+    this.#replica = replica;
     this.#wallMs = wallMs;
-    this.memory = engine.kept;
+    this.#missing = missing;
+    this.ranges = replica.engine.kept;
   }
 
-  stored(key: Uint8Array): Uint8Array | undefined {
+  /** Heads were fetched before the evaluation. */
+  mustLoad(key: Uint8Array): boolean {
+    return !isHeadKey(key) && this.#replica.engine.isCold?.(key) === true &&
+      this.#missing?.mustFetch(key) !== false;
+  }
+
+  get(key: Uint8Array): Uint8Array | undefined {
+    const { driver, engine } = this.#replica;
     // Commands read the head of a key before its members.
-    if (isHeadKey(key) && this.#driver.hidesRow(key, this.#wallMs)) throw new KeyHidden(key);
-    return this.#engine.get(key);
+    if (isHeadKey(key) && driver.hidesRow(key, this.#wallMs)) throw new KeyHidden(key);
+    return engine.get(key);
   }
 
-  isCold(key: Uint8Array): boolean {
-    return this.#engine.isCold?.(key) === true;
+  want(range: RowRange): void {
+    this.#missing?.want(range);
   }
 
-  /** Nothing is changed. */
-  storedNow(): undefined {}
-  within(): void {}
+  getNew(): undefined {}
+  changesIn(): void {}
   undo(): void {}
 
   mark(): number {
@@ -336,47 +355,28 @@ class ReadRows implements SceneRows {
   }
 }
 
-/** The rows of some keys, as commands see them at a moment. */
-function sceneOf(
+/** The evaluation context of a read. @param missing Absent if missing rows will not be loaded. */
+export function readContext(
   keys: readonly Uint8Array[],
   replica: Served,
   now: Now,
-  evaluate: Evaluate,
-  { want, mustFetch, draw }: Pick<StructureOp, "want" | "mustFetch" | "draw">,
-): StructureScene {
-  return new StructureScene({
-    evaluate,
-    rows: new ReadRows(replica, now.wall),
+  missing?: MissingRows,
+  draw: Draw = {},
+): EvaluationContext {
+  return new EvaluationContext(new ReadSource(replica, now.wall, missing), {
     rules: replica.guard.envs,
     isWhole: replica.guard.isWhole,
+    mayPublish: false,
     timestampUs: Math.floor(now.wall * 1000),
     keys,
-    want,
-    mustFetch,
     generation,
     draw,
   });
 }
 
-/**
- * Replies to commands that only read, and when they are no longer true by themselves, seconds since 2016; `undefined`: they
- * need rows that are not in memory, or have to wait for a lock.
- *
- * @throws {EngineError}
- */
-export function repliesAtOnce(
-  keys: readonly Uint8Array[],
-  commands: readonly CommandCall[],
-  replica: Served,
-  now: Now,
-  evaluate: Evaluate,
-): { readonly replies: readonly Reply[]; readonly endsAt: number } | undefined {
-  const asks = { want: () => {}, mustFetch: () => true, draw: {} };
-  const scene = sceneOf(keys, replica, now, evaluate, asks);
-  try {
-    return { replies: scene.run(commands), endsAt: scene.endsAt };
-  } catch (error) {
-    if (error instanceof RowsMissing || error instanceof TooMuchWork) return undefined;
-    throw error;
-  }
+/** The write timestamp of a row in microseconds; 0 if it is absent or has expired. */
+function versionOf(key: Uint8Array, stored: Uint8Array | undefined, nowMs: number): number {
+  if (stored === undefined) return 0;
+  const expiresAtMs = expiryMsOf(key, stored);
+  return expiresAtMs !== 0 && expiresAtMs <= nowMs ? 0 : timestampUsOf(stored);
 }

@@ -1,7 +1,7 @@
 // Redis' commands on keys that live in several partitions: this client reads what they need, evaluates them, and stores what they
 // change as a transaction, if everything is as it was read. Otherwise it begins again. docs/develop/transactions.md, "Redis".
 
-import { concatBytes, EMPTY, equalBytes, toHex, utf8 } from "../../base/bytes.ts";
+import { EMPTY, equalBytes, toHex, utf8 } from "../../base/bytes.ts";
 import { Err, StoreError } from "../../base/errors.ts";
 import { encodeKey } from "../../schema/key_format.ts";
 import type { RequestOf, ResponseOf } from "../../schema/messages/rpc.ts";
@@ -14,21 +14,27 @@ import {
 } from "../../schema/messages/transaction_records.ts";
 import { EXPIRE_TS_MAX } from "../../schema/value_format.ts";
 import {
-  ApartKey,
-  ApartRows,
-  ApartScene,
   BeyondTransaction,
   type ChangedRow,
   checkKeys,
-} from "../../redis/evaluator/apart/apart_scene.ts";
+  evaluateFetched,
+  FetchedKey,
+  FetchedRows,
+  inOtherTable,
+} from "../../redis/evaluator/cross_partition/fetched_rows.ts";
 import {
   type FoundRows,
   foundRowsIn,
   storedRowsCall,
   type WantedRows,
-} from "../../redis/evaluator/apart/stored_rows.ts";
-import { type CommandCall, Refusal, type StructureRules } from "../../redis/evaluator/command.ts";
-import { COMMANDS, keysNamedBy } from "../../redis/evaluator/command_table.ts";
+} from "../../redis/evaluator/cross_partition/stored_rows.ts";
+import {
+  type CommandCall,
+  type Evaluate,
+  Refusal,
+  type StructureRules,
+} from "../../redis/evaluator/command.ts";
+import { COMMANDS, evaluate, keysNamedBy } from "../../redis/evaluator/command_table.ts";
 import { hashKeyFor } from "../../redis/evaluator/heads.ts";
 import { type KeyTransfer, transferKey } from "../../redis/evaluator/keys.ts";
 import { decodeReply, type Reply } from "../../redis/evaluator/reply.ts";
@@ -86,7 +92,8 @@ function keysNamed(calls: readonly CommandCall[], isSlotted: boolean): readonly 
   for (const { name, args } of calls) {
     for (const key of keysNamedBy(COMMANDS.get(name.toLowerCase())!, args)) {
       const hashKey = hashKeyFor(key, isSlotted);
-      keys.set(toHex(hashKey), hashKey);
+      // This also refuses a key that is too long.
+      keys.set(toHex(headKey(hashKey)), hashKey);
       checkKeys(keys.size);
     }
   }
@@ -94,7 +101,7 @@ function keysNamed(calls: readonly CommandCall[], isSlotted: boolean): readonly 
 }
 
 /** 62 bits of chance below a first bit that those of servers, which are named by the time, do not have. */
-function nextGeneration(): bigint {
+function randomGeneration(): bigint {
   return 2n ** 63n | crypto.getRandomValues(new BigUint64Array(1))[0]! >> 2n;
 }
 
@@ -102,23 +109,24 @@ function nextGeneration(): bigint {
 interface Elsewhere {
   readonly table: TableState;
   readonly hashKey: Uint8Array;
-  /** Stands for its hash key among those of this table. */
-  readonly alias: Uint8Array;
   readonly transfer: KeyTransfer;
 }
+
+/** Stands for the key of {@link Elsewhere} among the fetched rows. No Redis key has the empty hash key. */
+const ALIAS = EMPTY;
 
 /** The table of a key, and its hash key there. */
 function placeOf(
   { table, elsewhere }: Pick<Try, "table" | "elsewhere">,
   hashKey: Uint8Array,
 ): Pick<Elsewhere, "table" | "hashKey"> {
-  const isThere = elsewhere !== undefined && equalBytes(hashKey, elsewhere.alias);
+  const isThere = elsewhere !== undefined && equalBytes(hashKey, ALIAS);
   return isThere ? elsewhere : { table, hashKey };
 }
 
 function partOf(
   own: Pick<Try, "table" | "elsewhere">,
-  { hashKey: name, version, others }: ApartKey,
+  { hashKey: name, version, others }: FetchedKey,
   rows: readonly ChangedRow[] = [],
 ): TablePart {
   const { table, hashKey } = placeOf(own, name);
@@ -148,7 +156,7 @@ interface Try {
   readonly named: readonly Uint8Array[];
   readonly watched: readonly WatchedKey[];
   readonly isSlotted: boolean;
-  readonly rows: ApartRows;
+  readonly rows: FetchedRows;
   readonly seed: string;
   /** Monotonic ms. */
   readonly deadline: number;
@@ -175,7 +183,7 @@ function mayBeLimit(error: unknown): boolean {
 /** What commands answer, and what they change. */
 interface Evaluated {
   readonly replies: readonly Reply[];
-  readonly changed: ReadonlyMap<ApartKey, readonly ChangedRow[]>;
+  readonly changed: ReadonlyMap<FetchedKey, readonly ChangedRow[]>;
 }
 
 /** See the file comment. */
@@ -206,10 +214,8 @@ export class ApartCommands {
     const { from, to } = transfer;
     const { isSlotted } = await other.resolver.load(deadline);
     const hashKey = hashKeyFor(to, isSlotted);
-    // Longer than each of them, so that it is neither.
-    const alias = concatBytes([from, hashKey, utf8("elsewhere")]);
     const calls = [{ name: "copy", args: [from, from] }];
-    const elsewhere = { table: other, hashKey, alias, transfer };
+    const elsewhere = { table: other, hashKey, transfer };
     return (await this.run(table, calls, [], deadline, elsewhere))![0]!;
   }
 
@@ -247,9 +253,9 @@ export class ApartCommands {
           reads: 0,
           readAhead: { isOn: true },
         };
-        let touched: readonly ApartKey[] = [];
+        let touched: readonly FetchedKey[] = [];
         for (let tries = 1;; tries++) {
-          const rows = new ApartRows(same.readAhead.isOn);
+          const rows = new FetchedRows(same.readAhead.isOn);
           // What reads nothing meets no other conflicts than those that the transactor sits out.
           const isHeld = tries > HASTY_MAX && touched.some(({ version }) => version !== undefined);
           const own = { ...same, rows, tries, isHeld };
@@ -298,7 +304,7 @@ export class ApartCommands {
    */
   async #tryHeld(
     own: Try,
-    touched: readonly ApartKey[],
+    touched: readonly FetchedKey[],
   ): Promise<readonly Reply[] | undefined | typeof CONFLICT> {
     const { isSlotted, rows, seed, deadline, tries } = own;
     let done: Evaluated | undefined | typeof CONFLICT = CONFLICT;
@@ -306,7 +312,7 @@ export class ApartCommands {
       done = await this.#evaluate(own);
       if (done === undefined || done === CONFLICT) return undefined;
       const { changed } = done;
-      const isLocked = ({ hashKey }: ApartKey) =>
+      const isLocked = ({ hashKey }: FetchedKey) =>
         touched.some((one) => equalBytes(one.hashKey, hashKey));
       if (!rows.keys.every(isLocked)) {
         done = CONFLICT;
@@ -314,8 +320,8 @@ export class ApartCommands {
       }
       return rows.keys.map((key) => partOf(own, key, changed.get(key)));
     };
-    const home = partOf(own, new ApartKey(hashKeyFor(utf8(`${seed}${tries}`), isSlotted)));
-    const keys = touched.map(({ hashKey }) => partOf(own, new ApartKey(hashKey)));
+    const home = partOf(own, new FetchedKey(hashKeyFor(utf8(`${seed}${tries}`), isSlotted)));
+    const keys = touched.map(({ hashKey }) => partOf(own, new FetchedKey(hashKey)));
     const { state } = await this.#transactor.commitHeld(home, keys, make, deadline, tries)
       .catch((error) => {
         // A user who may only read goes on without locks.
@@ -337,7 +343,7 @@ export class ApartCommands {
     if (first.size === 0 && this.#factsOf(table) === undefined) {
       first.set(rows.key(own.named[0]!), NOTHING);
     }
-    if (elsewhere !== undefined) first.set(rows.key(elsewhere.alias), HEAD);
+    if (elsewhere !== undefined) first.set(rows.key(ALIAS), HEAD);
     if (!await this.#read(own, first)) return CONFLICT;
     if (watched.some(({ seen: then }, i) => !isSameVersion(versionFrom(then), seen[i]!.version!))) {
       return undefined;
@@ -345,44 +351,40 @@ export class ApartCommands {
     for (;;) {
       const { rules, nowMs, at } = this.#facts.get(table)!;
       const now = nowMs + Math.floor(this.#transactor.now() - at);
-      const scene = new ApartScene(rows, { rules, nowMs: now, seed, nextGeneration });
-      const replies = elsewhere === undefined
-        ? scene.run(calls)
-        : scene.run(calls, this.#transferring(elsewhere));
-      if (replies === undefined) {
-        const isSame = await this.#read(own, this.#withHeads(own, scene.wanted)).catch((error) => {
-          if (!rows.hasReadAhead || !mayBeLimit(error)) throw error;
-          // Only the rows that the commands need count toward the limits, so they start again with those.
-          own.readAhead.isOn = false;
-          return false;
-        });
-        if (!isSame) return CONFLICT;
-        continue;
-      }
-      return { replies, changed: scene.changed };
+      const options = { rules, nowMs: now, seed, generation: randomGeneration() };
+      const how = elsewhere === undefined ? evaluate : this.#transferring(elsewhere);
+      const result = evaluateFetched(rows, calls, how, options);
+      if ("replies" in result) return result;
+      const isSame = await this.#read(own, this.#withHeads(own, result.wanted)).catch((error) => {
+        if (!rows.hasReadAhead || !mayBeLimit(error)) throw error;
+        // Only the rows that the commands need count toward the limits, so they start again with those.
+        own.readAhead.isOn = false;
+        return false;
+      });
+      if (!isSame) return CONFLICT;
     }
   }
 
-  #transferring({ table, alias, transfer }: Elsewhere): (scene: ApartScene) => Reply {
+  #transferring({ table, transfer }: Elsewhere): Evaluate {
     const { rules } = this.#facts.get(table)!;
-    return (scene) => transferKey(scene, scene.elsewhere(rules, alias), transfer);
+    return (scene) => transferKey(scene, inOtherTable(scene, rules, ALIAS), transfer);
   }
 
   /** What is wanted, and the heads of all named keys, if these were not read: the commands will ask for them next. */
   #withHeads(
     { named, rows }: Try,
-    wanted: ReadonlyMap<ApartKey, WantedRows>,
-  ): ReadonlyMap<ApartKey, WantedRows> {
+    wanted: ReadonlyMap<FetchedKey, WantedRows>,
+  ): ReadonlyMap<FetchedKey, WantedRows> {
     const all = new Map(wanted);
     for (const hashKey of named) {
       const key = rows.key(hashKey);
-      if (key.single("") === null && !all.has(key)) all.set(key, HEAD);
+      if (!key.rows.has("") && !all.has(key)) all.set(key, HEAD);
     }
     return all;
   }
 
   /** @returns False: a key has changed since it was read before. */
-  async #read(own: Try, wanted: ReadonlyMap<ApartKey, WantedRows>): Promise<boolean> {
+  async #read(own: Try, wanted: ReadonlyMap<FetchedKey, WantedRows>): Promise<boolean> {
     const { rows } = own;
     const all = await Promise.all([...wanted].map(async ([key, some]) => {
       const others = key.versioned(some);
@@ -397,7 +399,7 @@ export class ApartCommands {
   /** @param others Rows whose versions are told, too. */
   async #ask(
     own: Try,
-    { hashKey: named }: ApartKey,
+    { hashKey: named }: FetchedKey,
     wanted: WantedRows,
     others: readonly Uint8Array[],
   ): Promise<Answer> {
@@ -438,7 +440,7 @@ export class ApartCommands {
   /** @returns False: something has changed meanwhile, and nothing was done. */
   async #store(
     own: Try,
-    changed: ReadonlyMap<ApartKey, readonly ChangedRow[]>,
+    changed: ReadonlyMap<FetchedKey, readonly ChangedRow[]>,
   ): Promise<boolean> {
     const { table, rows } = own;
     if (changed.size > 0) {
@@ -448,7 +450,9 @@ export class ApartCommands {
     const isAllowed = this.#transactor.now() - (this.#wroteAt.get(table) ?? -Infinity) < FACTS_MS;
     // A user who may only read is told so, also if there was nothing to change.
     if (isWrite(own) && !isAllowed) {
-      await this.#commit(own, [partOf(own, new ApartKey(rows.keys[0]!.hashKey))]);
+      await this.#commit(own, [
+        partOf(own, new FetchedKey(rows.keys[0]?.hashKey ?? own.named[0]!)),
+      ]);
     }
     // What was read with one request stood together.
     return own.reads < 2 || await this.#read(own, new Map(rows.keys.map((key) => [key, NOTHING])));

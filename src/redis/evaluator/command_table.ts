@@ -3,7 +3,7 @@
 
 import { fromUtf8 } from "../../base/bytes.ts";
 import { ALGEBRA_COMMANDS } from "./algebra.ts";
-import { STORED_ROWS } from "./apart/stored_rows.ts";
+import { STORED_ROWS } from "./cross_partition/stored_rows.ts";
 import { BIT_FIELD_COMMANDS } from "./strings/bit_fields.ts";
 import { BIT_COMMANDS } from "./strings/bits.ts";
 import { type Command, type CommandCall, Refusal, type Scene } from "./command.ts";

@@ -15,7 +15,7 @@ export const REDIS_MUTANTS: readonly Mutant[] = [
   },
   {
     name: "M231 a repeated script has published nothing",
-    file: "storage/rows/structure_scene.ts",
+    file: "src/redis/evaluator/context.ts",
     together: true,
     edits: [[
       "remembered: result.length > REMEMBERED_BYTES_MAX ? FORGOTTEN : result",

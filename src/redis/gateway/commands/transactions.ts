@@ -4,8 +4,7 @@
 // docs/develop/redis-compatibility.md, "Transactions".
 
 import { EMPTY, equalBytes } from "../../../base/bytes.ts";
-import { Err, errorMeaning, StoreError } from "../../../base/errors.ts";
-import { type Command, type CommandCall, TOGETHER_MAX } from "../../evaluator/command.ts";
+import type { Command, CommandCall } from "../../evaluator/command.ts";
 import { NIL_ARRAY, OK, type Reply } from "../../evaluator/reply.ts";
 import type { Client, QueuedCommand } from "../client.ts";
 import { failureReply, refusal } from "../errors.ts";
@@ -23,14 +22,6 @@ const WATCHED_MAX = 10_000;
 const TOO_MANY = refusal(`ERR more than ${WATCHED_MAX} keys are watched`);
 const ABORTED = refusal("EXECABORT Transaction discarded because of previous errors.");
 const NO_MULTI = (name: string) => refusal(`ERR ${name} without MULTI`);
-const MIB = 1024 * 1024;
-/** A server gives no reason for what it finds out while it writes. */
-const TOO_MUCH = refusal(
-  `ERR nothing is done: a transaction may write ${
-    TOGETHER_MAX.changedBytes / MIB
-  } MiB, answer with ` +
-    `${TOGETHER_MAX.answerBytes / MIB} MiB, and take about a second`,
-);
 
 type DataCommand = Extract<QueuedCommand, { readonly command: Command }>;
 
@@ -140,9 +131,6 @@ async function exec(client: Client): Promise<Reply> {
     await follow(client, commands, ends);
     done = await perform(client, commands, watched);
   } catch (error) {
-    const isTooMuch = error instanceof StoreError && error.code === Err.INVALID_DATA &&
-      error.detail.includes(errorMeaning(Err.INVALID_DATA));
-    if (isTooMuch) return TOO_MUCH;
     return failureReply(error, commands.some(({ command }) => command.access === "write"));
   } finally {
     for (const ended of ends) await ended(done === undefined || "kind" in done ? [] : done);

@@ -2,7 +2,7 @@
 
 import { assertEquals, assertMatch } from "@std/assert";
 import { fromUtf8, utf8 } from "../../../../src/base/bytes.ts";
-import { Err, errorMeaning, StoreError } from "../../../../src/base/errors.ts";
+import { Err, StoreError } from "../../../../src/base/errors.ts";
 import { sha1 } from "../../../../src/base/sha1.ts";
 import { MapHost } from "./map_keyspace.ts";
 import { Talk } from "./talk.ts";
@@ -165,20 +165,6 @@ Deno.test("conversation: what fails after the writes of a transaction leaves the
     await talk.say("MULTI", "SET a 1", "SCAN 0", "EXEC"),
     "+OK +QUEUED +QUEUED *2 +OK -TRYAGAIN no server",
   );
-});
-
-Deno.test("conversation: a transaction that is too much hears what it may do", async () => {
-  const talk = new Talk();
-  const [table] = talk.host.tables;
-  // As a server refuses writes.
-  const said = `structure failed: ${errorMeaning(Err.INVALID_DATA)} (table "t0", 1 attempt, 30 ms)`;
-  table!.failure = new StoreError(Err.INVALID_DATA, said);
-  assertMatch(
-    await talk.say("MULTI", "SETBIT a 7000000 1", "SETBIT a 1 1", "EXEC"),
-    / -ERR nothing is done: a transaction may write 4 MiB, answer with 8 MiB, /,
-  );
-  table!.failure = new StoreError(Err.INVALID_DATA, "another reason");
-  assertMatch(await talk.say("MULTI", "SET a 1", "EXEC"), / -ERR another reason$/);
 });
 
 Deno.test("conversation: nothing waits between MULTI and EXEC", async () => {

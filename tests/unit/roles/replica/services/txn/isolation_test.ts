@@ -23,7 +23,7 @@ import {
 import {
   foundRowsIn,
   storedRowsCall,
-} from "../../../../../../src/redis/evaluator/apart/stored_rows.ts";
+} from "../../../../../../src/redis/evaluator/cross_partition/stored_rows.ts";
 import { hashKeyFor } from "../../../../../../src/redis/evaluator/heads.ts";
 import { decodeReply } from "../../../../../../src/redis/evaluator/reply.ts";
 import { WriteBehindEngine } from "../../../../../../storage/engine/write_behind.ts";

@@ -2,17 +2,20 @@
 
 import assert from "node:assert/strict";
 import fc from "fast-check";
-import { toHex, utf8 } from "../../../../../src/base/bytes.ts";
-import { ApartRows, ApartScene } from "../../../../../src/redis/evaluator/apart/apart_scene.ts";
+import { toHex, utf8 } from "../../../../src/base/bytes.ts";
+import {
+  evaluateFetched,
+  FetchedRows,
+} from "../../../../src/redis/evaluator/cross_partition/fetched_rows.ts";
 import {
   foundRowsIn,
   storedRowsCall,
-} from "../../../../../src/redis/evaluator/apart/stored_rows.ts";
-import type { CommandCall } from "../../../../../src/redis/evaluator/command.ts";
-import { evaluate } from "../../../../../src/redis/evaluator/command_table.ts";
-import { encodeReply, type Reply } from "../../../../../src/redis/evaluator/reply.ts";
-import { MapScene } from "../map_scene.ts";
-import { randomCommand } from "../random_commands.ts";
+} from "../../../../src/redis/evaluator/cross_partition/stored_rows.ts";
+import type { CommandCall } from "../../../../src/redis/evaluator/command.ts";
+import { evaluate } from "../../../../src/redis/evaluator/command_table.ts";
+import { encodeReply, type Reply } from "../../../../src/redis/evaluator/reply.ts";
+import { MapScene } from "./map_scene.ts";
+import { randomCommand } from "./random_commands.ts";
 
 let generation = 1n << 63n;
 
@@ -22,20 +25,20 @@ function runApart(
   calls: readonly CommandCall[],
   roundsMax = 100,
 ): readonly Reply[] {
-  const rows = new ApartRows();
+  const rows = new FetchedRows();
   for (let rounds = 0;; rounds++) {
     assert.ok(rounds < roundsMax, "the commands ask for rows again and again");
     const { rules, nowMs } = stored;
-    const nextGeneration = () => ++generation;
-    const scene = new ApartScene(rows, { rules, nowMs, seed: "s", nextGeneration });
-    const replies = scene.run(calls);
-    for (const [key, wanted] of scene.wanted) {
+    generation += 1000n;
+    const result = evaluateFetched(rows, calls, evaluate, { rules, nowMs, seed: "s", generation });
+    const { replies, changed, wanted: missing = [] } = result;
+    for (const [key, wanted] of missing) {
       const reply = evaluate(stored, storedRowsCall(key.hashKey, wanted));
       assert.ok(reply.kind === "bytes");
       rows.take(key, wanted, foundRowsIn(reply.value));
     }
     if (replies === undefined) continue;
-    for (const [{ hashKey }, changes] of scene.changed) {
+    for (const [{ hashKey }, changes] of changed) {
       const view = stored.view(hashKey);
       for (const { sortKey, row } of changes) {
         if (row === undefined) view.remove(sortKey);
@@ -88,7 +91,7 @@ const severalKeys = fc.oneof(
   fc.tuple(fc.constant("msetnx"), key, fc.constant("1"), key, fc.constant("2")),
 );
 
-Deno.test("apart: random commands answer and store what they do on one server", () => {
+Deno.test("cross-partition: random commands answer and store what they do on one server", () => {
   const transaction = fc.array(fc.oneof(randomCommand, severalKeys), {
     minLength: 1,
     maxLength: 4,
@@ -108,7 +111,7 @@ Deno.test("apart: random commands answer and store what they do on one server", 
   );
 });
 
-Deno.test("apart: a script changes the keys that it names, and reads ranges behind its own changes", () => {
+Deno.test("cross-partition: a script changes the keys that it names, and reads ranges behind its own changes", () => {
   const scene = new MapScene();
   const script = `for i = 1, 9 do redis.call('zadd', KEYS[1], i, 'm' .. i) end
     redis.call('zrem', KEYS[1], 'm2')
@@ -124,7 +127,7 @@ Deno.test("apart: a script changes the keys that it names, and reads ranges behi
   assert.deepEqual(plain(second.items), plain(members));
 });
 
-Deno.test("apart: what is more than a transaction is refused by name", () => {
+Deno.test("cross-partition: what is more than a transaction is refused by name", () => {
   const scene = new MapScene();
   const large = "x".repeat(600_000);
   const refused = (...lines: string[][]) =>
@@ -137,7 +140,7 @@ Deno.test("apart: what is more than a transaction is refused by name", () => {
   assert.equal(scene.rows.size, 2);
 });
 
-Deno.test("apart: a script that pops one member at a time needs few rounds of reads", () => {
+Deno.test("cross-partition: a script that pops one member at a time needs few rounds of reads", () => {
   const numbers = Array.from({ length: 150 }, (_, i) => String(i));
   const pops = [
     "redis.call('lpop', 'list')",

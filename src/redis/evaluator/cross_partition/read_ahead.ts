@@ -1,4 +1,4 @@
-// Read-ahead for commands that a client evaluates (apart_scene.ts). They start again after each round of reads, so a script that
+// Read-ahead for commands that a client evaluates (fetched_rows.ts). They start again after each round of reads, so a script that
 // pops one member at a time would take quadratic time. Instead, each round doubles the rows that such a script has.
 
 import { getBigU64 } from "../../../base/big_endian.ts";

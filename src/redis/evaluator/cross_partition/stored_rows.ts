@@ -1,5 +1,5 @@
 // Rows of one key as they are stored: what a client asks for that evaluates commands on keys in several partitions by itself
-// (apart_scene.ts). Clients of Redis cannot send it: fronts and scripts know the names in command_table.ts only.
+// (fetched_rows.ts). Clients of Redis cannot send it: fronts and scripts know the names in command_table.ts only.
 
 import { decode, encode } from "../../../schema/codec/codec.ts";
 import {

@@ -3,14 +3,16 @@
 import assert from "node:assert/strict";
 import { compareBytes, EMPTY, fromUtf8, utf8 } from "../../../../src/base/bytes.ts";
 import { Prng } from "../../../../src/base/prng.ts";
-import { RowsMissing } from "../../../../src/replication/io.ts";
 import { encodeKey } from "../../../../src/schema/key_format.ts";
 import { encodeValue } from "../../../../src/schema/value_format.ts";
 import type { Evaluate } from "../../../../src/redis/evaluator/command.ts";
 import { evaluate } from "../../../../src/redis/evaluator/command_table.ts";
 import { encodeHead, memberKey } from "../../../../src/redis/evaluator/heads.ts";
-import { type SceneRows, StructureScene } from "../../../../storage/rows/structure_scene.ts";
-import type { WantedRows } from "../../../../storage/engine/engine.ts";
+import {
+  EvaluationContext,
+  type RowRange,
+  type RowSource,
+} from "../../../../src/redis/evaluator/context.ts";
 
 const HASH_KEY = new Uint8Array([0x61]);
 const NAMES = 40;
@@ -21,7 +23,7 @@ const STORED = new Uint8Array(40);
 
 /** What is in memory of some rows, with nothing known from `edge` on in the direction of the search. */
 function memoryOf(names: ReadonlySet<number>, edge: number | undefined) {
-  return ({ from, to, reverse, count }: WantedRows) => {
+  return ({ from, to, reverse, count }: RowRange) => {
     const isBefore = (key: Uint8Array, other: Uint8Array) =>
       reverse ? compareBytes(key, other) >= 0 : compareBytes(key, other) < 0;
     const [start, end] = reverse ? [to, from] : [from, to];
@@ -43,10 +45,8 @@ function memoryOf(names: ReadonlySet<number>, edge: number | undefined) {
 const generation = { newest: 0n };
 
 /** A scene that does something with the rows of {@link HASH_KEY}. */
-function sceneOf(rows: SceneRows, evaluate: Evaluate): StructureScene {
-  return new StructureScene({
-    evaluate,
-    rows,
+function sceneOf(rows: RowSource, evaluate: Evaluate) {
+  const context = new EvaluationContext(rows, {
     rules: {
       hasCollections: true,
       hasPlainExpiry: false,
@@ -56,10 +56,11 @@ function sceneOf(rows: SceneRows, evaluate: Evaluate): StructureScene {
     isWhole: true,
     timestampUs: 1.8e15,
     keys: [encodeKey(HASH_KEY, EMPTY)],
-    want: () => {},
+    mayPublish: false,
     generation,
     draw: {},
   });
+  return { run: (calls) => context.run(calls, evaluate) };
 }
 
 Deno.test("ranges: of 10,000 members one is cut out to be drawn", () => {
@@ -75,15 +76,15 @@ Deno.test("ranges: of 10,000 members one is cut out to be drawn", () => {
   });
   const head = { type: "set", expireMs: 0, generation: 1n, members: members.length } as const;
   const rows = {
-    memory: {
-      find: ({ count }: WantedRows) => ({ rows: members.slice(0, count), edge: undefined }),
+    ranges: {
+      find: ({ count }: RowRange) => ({ rows: members.slice(0, count), edge: undefined }),
     },
-    stored: () => encodeValue(encodeHead(head, false), 0, 1, 0),
-    isCold: () => false,
-    within: () => {},
+    get: () => encodeValue(encodeHead(head, false), 0, 1, 0),
+    mustLoad: () => false,
+    changesIn: () => {},
     mark: () => 0,
     undo: () => {},
-  } as unknown as SceneRows;
+  } as unknown as RowSource;
   const run = (name: string) => {
     cut = 0;
     const [reply] = sceneOf(rows, evaluate).run([{ name, args: [HASH_KEY] }]);
@@ -115,17 +116,22 @@ Deno.test("ranges: rows and changes in flight are one sequence, or rows are aske
     }
     const find = memoryOf(names, chance.chance(0.3) ? chance.below(NAMES) : undefined);
     const rows = {
-      memory: { find },
+      ranges: { find },
+      want: () => {},
       mark: () => 0,
       undo: () => {},
-      within: (from: Uint8Array, to: Uint8Array, take: Parameters<SceneRows["within"]>[2]) => {
+      changesIn: (
+        from: Uint8Array,
+        to: Uint8Array,
+        take: Parameters<RowSource["changesIn"]>[2],
+      ) => {
         for (const { name, isThere } of changes) {
           const key = raw(name);
           if (compareBytes(key, from) < 0 || compareBytes(key, to) >= 0) continue;
           take(key, isThere ? STORED : null);
         }
       },
-    } as unknown as SceneRows;
+    } as unknown as RowSource;
     const [from, to, reverse] = [chance.below(NAMES), chance.below(NAMES + 1), chance.chance(0.5)];
     const count = 1 + chance.below(12);
     let found: number[] = [];
@@ -134,10 +140,7 @@ Deno.test("ranges: rows and changes in flight are one sequence, or rows are aske
         .map((row) => row.sortKey[1]!);
       return { kind: "nil" };
     });
-    try {
-      scene.run([{ name: "range", args: [] }]);
-    } catch (error) {
-      assert.ok(error instanceof RowsMissing);
+    if (scene.run([{ name: "range", args: [] }]) === undefined) {
       missing++;
       continue;
     }

@@ -1,0 +1,555 @@
+// The evaluation context of Redis commands: budgets, undo, generations, and the merge of ranges with uncommitted changes. The rows
+// come from a `RowSource`, which is a replica, or what a client has fetched for a cross-partition transaction. Invariant:
+// evaluation is synchronous; if rows are missing it has no effect, and is repeated when the source has loaded them.
+
+import { ByteSlab } from "../../base/byte_slab.ts";
+import { compareBytes, concatBytes, EMPTY, equalBytes, latin } from "../../base/bytes.ts";
+import { Prng } from "../../base/prng.ts";
+import { decodeKey, encodeKey, HASH_KEY_BYTES_MAX, placingPart } from "../../schema/key_format.ts";
+import {
+  EPOCH_2016_SECONDS,
+  expireTsOf,
+  isExpired,
+  userDataOf,
+  VALUE_HEADER_BYTES,
+} from "../../schema/value_format.ts";
+import {
+  BYTES_PER_STEP,
+  checkRows,
+  type CommandCall,
+  type Evaluate,
+  type KeyView,
+  Refusal,
+  type Row,
+  ROWS_READ_MAX,
+  type Scene,
+  STEPS_PER_ROW,
+  type StoredRow,
+  type StructureRules,
+  TOGETHER_MAX,
+} from "./command.ts";
+import { generationOf } from "./heads.ts";
+import { encodeReply, type Reply } from "./reply.ts";
+
+/** What each earlier change of the request adds to the cost of a range. */
+const STEPS_PER_CHANGE = 3;
+/** After this many steps the event loop runs before the next request. */
+const LONG_STEPS = 200_000;
+/** Lookups of missing rows in one evaluation. A script may poll a row in a loop. */
+const MISSES_MAX = 4096;
+
+/** The prefix of a member's sort key, including its generation. */
+const GENERATION_BYTES = 9;
+/** A generation is a timestamp in this fraction of a microsecond. */
+const GENERATIONS_PER_US = 4096n;
+const EPOCH_US = BigInt(EPOCH_2016_SECONDS) * 1_000_000n;
+
+/** For raw keys, of which a large command needs tens of thousands. */
+const slab = new ByteSlab();
+
+/** A raw key and its stored value. */
+export type RawRow = readonly [Uint8Array, Uint8Array];
+
+/** The first `count` rows of one hash key between two raw keys. `to` is exclusive. */
+export interface RowRange {
+  readonly from: Uint8Array;
+  readonly to: Uint8Array;
+  readonly reverse: boolean;
+  readonly count: number;
+}
+
+/** The rows of a range that are in memory. `edge` is where they end if the rest is not. */
+export interface LoadedRange {
+  readonly rows: readonly RawRow[];
+  readonly edge: Uint8Array | undefined;
+}
+
+/** Where a context reads and writes. Keys are raw keys, and values that are read have their header. */
+export interface RowSource {
+  /** Whether a row has to be loaded first. If so, the source records that. */
+  mustLoad(key: Uint8Array): boolean;
+  /** The newest value of a row, even if it has expired. */
+  get(key: Uint8Array): Uint8Array | undefined;
+  /** The same for a row that cannot have existed before this request. */
+  getNew(key: Uint8Array): Uint8Array | undefined;
+  /** Committed ranges; `undefined` if the source has none. */
+  readonly ranges: {
+    find(range: RowRange): LoadedRange;
+    /** No committed row has this prefix. */
+    begin?(prefix: Uint8Array): void;
+  } | undefined;
+  /** Records the part of a range beyond its `edge`. */
+  want(range: RowRange): void;
+  /**
+   * Lists the uncommitted changes in a range, the newest first; `null` = deleted.
+   *
+   * @returns The steps that this took, if they are not those of a search through all changes of the request.
+   */
+  changesIn(
+    from: Uint8Array,
+    to: Uint8Array,
+    take: (key: Uint8Array, value: Uint8Array | null) => void,
+  ): number | void;
+  /** @param expireTs Seconds since 2016; 0 = never */
+  put(key: Uint8Array, userData: Uint8Array, expireTs: number): void;
+  remove(key: Uint8Array): void;
+  /** A savepoint for {@link undo}. */
+  mark(): number;
+  undo(mark: number): void;
+}
+
+/** The random seed of a request. It outlives an evaluation, so that the next one needs the same rows. */
+export interface Draw {
+  seed?: string;
+}
+
+export interface ContextOptions {
+  readonly rules: StructureRules;
+  readonly isWhole: boolean;
+  readonly mayPublish: boolean;
+  readonly timestampUs: number;
+  /**
+   * Raw keys of the declared heads; only they and colocated keys may be used. `undefined` in a cross-partition transaction,
+   * which may use any key, has its source limit the writes, and fails as a whole if one command exceeds a limit.
+   */
+  readonly keys: readonly Uint8Array[] | undefined;
+  /** The newest generation that has been assigned. */
+  readonly generation: { newest: bigint };
+  readonly draw: Draw;
+}
+
+/** The commands of a request exceed a limit together, so none is executed. */
+export class TooMuchWork extends Error {
+  override readonly name = "TooMuchWork";
+}
+
+/** Aborts an evaluation that cannot continue without its missing rows. */
+const ROWS_MISSING = new Error("Rows have to be loaded first");
+
+const NO_ROWS: RowSource["ranges"] = { find: () => ({ rows: [], edge: undefined }) };
+
+/** See the file comment. One is created for every read, so it allocates its maps only when they are needed. */
+export class EvaluationContext implements Scene {
+  readonly nowMs: number;
+  readonly rules: StructureRules;
+  readonly isWhole: boolean;
+  readonly mayPublish: boolean;
+  /** Work done so far. */
+  steps = 0;
+  /** Of the rows that were put and removed. */
+  changedBytes = 0;
+  /** The earliest expiry of a row that was read, in seconds since 2016; 0 = none. */
+  expiresAt = 0;
+  readonly #source: RowSource;
+  readonly #options: ContextOptions;
+  #firstView: KeyView | undefined;
+  #views: Map<string, KeyView> | undefined;
+  #declared: ReadonlySet<string> | undefined;
+  /** Generations assigned by this evaluation, which have no committed rows, with the raw prefix of their members if any. */
+  #created: Map<bigint, Uint8Array | undefined> | undefined;
+  #prng: Prng | undefined;
+  /** Lookups of rows that are not loaded. The commands continue without them, to find out what else they need. */
+  #misses = 0;
+  /** {@link changedBytes} before the current command. */
+  #changedBefore = 0;
+  /** Puts and removes, including those that were undone. */
+  #changes = 0;
+
+  constructor(source: RowSource, options: ContextOptions) {
+    this.#source = source;
+    this.#options = options;
+    this.rules = options.rules;
+    this.isWhole = options.isWhole;
+    this.mayPublish = options.mayPublish;
+    this.nowMs = Math.floor(options.timestampUs / 1000);
+  }
+
+  /**
+   * Evaluates commands in order. On a replica, a single command that exceeds a limit gets an error reply.
+   *
+   * @returns `undefined` if rows have to be loaded first.
+   * @throws {TooMuchWork}
+   */
+  run(calls: readonly CommandCall[], evaluate: Evaluate): Reply[] | undefined {
+    const isTransaction = this.#options.keys === undefined;
+    const start = this.#source.mark();
+    const most = TOGETHER_MAX.answerBytes;
+    try {
+      const replies = Array<Reply>(calls.length);
+      for (let i = 0, total = 0; i < calls.length; i++) {
+        const mark = this.#source.mark();
+        this.#changedBefore = this.changedBytes;
+        let reply = evaluate(this, calls[i]!);
+        const bytes = replyBytesOf(reply);
+        if (bytes > most && !isTransaction) {
+          reply = { kind: "error", text: `ERR the reply is longer than ${most} bytes` };
+        } else if ((total += bytes) > most) {
+          throw new TooMuchWork(`the replies are longer than ${most} bytes in total`);
+        }
+        replies[i] = this.#undoIfFailed(reply, mark, this.#changedBefore);
+      }
+      if (this.#misses > 0) throw ROWS_MISSING;
+      this.#created?.forEach((prefix) => prefix && this.#source.ranges?.begin?.(prefix));
+      return replies;
+    } catch (error) {
+      this.#source.undo(start);
+      // Whatever commands did without their rows is meaningless.
+      if (this.#misses > 0) return undefined;
+      if (!(error instanceof TooMuchWork) || calls.length > 1 || isTransaction) throw error;
+      return [{ kind: "error", text: `ERR ${error.message}` }];
+    }
+  }
+
+  attempt(work: () => Reply): Reply {
+    const mark = this.#source.mark();
+    const { changedBytes } = this;
+    return this.#undoIfFailed(work(), mark, changedBytes);
+  }
+
+  #undoIfFailed(reply: Reply, mark: number, changedBytes: number): Reply {
+    if (reply.kind === "error" && reply.isDone !== true) {
+      this.#source.undo(mark);
+      this.changedBytes = changedBytes;
+    }
+    return reply;
+  }
+
+  pay(steps: number): void {
+    if ((this.steps += steps) > TOGETHER_MAX.steps) {
+      throw new TooMuchWork("More than a second of work: do less at once");
+    }
+  }
+
+  /** Whether other requests were delayed noticeably. */
+  get isLong(): boolean {
+    return this.steps > LONG_STEPS;
+  }
+
+  view(hashKey: Uint8Array): KeyView {
+    const first = this.#options.keys?.[0];
+    if (first !== undefined && isHeadOf(first, hashKey)) {
+      return this.#firstView ??= new View(this, hashKey, first);
+    }
+    const name = latin(hashKey);
+    let view = this.#views?.get(name);
+    if (view !== undefined) return view;
+    if (hashKey.length > HASH_KEY_BYTES_MAX) {
+      throw new Refusal(`ERR the key is longer than ${HASH_KEY_BYTES_MAX} bytes`);
+    }
+    const headKey = encodeKey(hashKey, EMPTY, slab);
+    if (!this.#mayUse(hashKey, headKey)) {
+      throw new Refusal(
+        "CROSSSLOT the key is not in the partition of the declared keys: see docs/develop/redis.md",
+      );
+    }
+    (this.#views ??= new Map()).set(name, view = new View(this, hashKey, headKey));
+    return view;
+  }
+
+  /** Whether a key is declared, or colocated with the first one: scripts compute key names. */
+  #mayUse(hashKey: Uint8Array, headKey: Uint8Array): boolean {
+    const { keys } = this.#options;
+    if (this.isWhole || keys === undefined) return true;
+    return equalBytes(placingPart(hashKey), placingPart(decodeKey(keys[0]!)!.hashKey)) ||
+      (this.#declared ??= new Set(keys.map(latin))).has(latin(headKey));
+  }
+
+  nextGeneration(): bigint {
+    const { timestampUs, generation } = this.#options;
+    const now = (BigInt(timestampUs) - EPOCH_US) * GENERATIONS_PER_US;
+    generation.newest = now > generation.newest ? now : generation.newest + 1n;
+    (this.#created ??= new Map()).set(generation.newest, undefined);
+    return generation.newest;
+  }
+
+  chance(): number {
+    const { timestampUs, generation, draw } = this.#options;
+    // Many requests have the same timestamp, and each needs its own seed.
+    draw.seed ??= `${timestampUs} ${++generation.newest}`;
+    return (this.#prng ??= new Prng(draw.seed)).float();
+  }
+
+  /** For {@link View}, as the next two methods are. */
+  readRow(key: Uint8Array, sortKey: Uint8Array): StoredRow | undefined {
+    const source = this.#source;
+    const isNew = this.#isNew(sortKey);
+    if (!isNew && source.mustLoad(key)) {
+      if (++this.#misses >= MISSES_MAX) throw ROWS_MISSING;
+      return undefined;
+    }
+    const stored = isNew ? source.getNew(key) : source.get(key);
+    if (stored === undefined || this.#isExpired(stored)) return undefined;
+    return { value: userDataOf(stored), expireTs: expireTsOf(stored) };
+  }
+
+  /** @param value `undefined` removes the row. */
+  writeRow(
+    key: Uint8Array,
+    sortKey: Uint8Array,
+    value: Uint8Array | undefined,
+    expireTs = 0,
+  ): void {
+    this.#changes++;
+    this.changedBytes += key.length + (value?.length ?? 0);
+    if (this.changedBytes > TOGETHER_MAX.changedBytes && this.#options.keys !== undefined) {
+      const text = `more than ${TOGETHER_MAX.changedBytes} bytes would be written at once`;
+      const isAlone = this.changedBytes - this.#changedBefore > TOGETHER_MAX.changedBytes;
+      throw isAlone ? new Refusal(`ERR ${text}`) : new TooMuchWork(text);
+    }
+    if (value === undefined) return this.#source.remove(key);
+    const generation = this.#created && generationOf(sortKey);
+    if (generation !== undefined && this.#created!.has(generation)) {
+      const length = key.length - sortKey.length + GENERATION_BYTES;
+      if (!this.#created!.get(generation)) this.#created!.set(generation, key.slice(0, length));
+    }
+    this.#source.put(key, value, expireTs);
+  }
+
+  /** @param sortKey Of the lower bound. @param having See {@link KeyView.range}. */
+  readRange(range: RowRange, sortKey: Uint8Array, having?: Uint8Array): readonly RawRow[] {
+    const { reverse, count } = range;
+    let { from, to } = range;
+    if (compareBytes(from, to) >= 0) return [];
+    const ranges = this.#isNew(sortKey) ? NO_ROWS : this.#source.ranges;
+    if (ranges === undefined) throw new Refusal("ERR this server reads no ranges");
+    const changed: Changed[] = [];
+    const steps = this.#source.changesIn(from, to, (key, value) => changed.push([key, value]));
+    this.pay(steps ?? this.#changes * STEPS_PER_CHANGE);
+    // The sort is stable, so the newest change of a row stays first.
+    changed.sort(([a], [b]) => reverse ? compareBytes(b, a) : compareBytes(a, b));
+    let [skipped, skippedBytes] = [0, 0];
+    const found = new MergedRows(changed, reverse, (stored) => {
+      if (having === undefined || hasValue(stored, having)) return this.#isExpired(stored);
+      skipped++;
+      skippedBytes += stored.length - VALUE_HEADER_BYTES;
+      return true;
+    });
+    // Each change may delete a row. If rows are left out for other reasons, the pages double.
+    for (let size = count + changed.length;; size *= 2) {
+      const page = Math.min(size, ROWS_READ_MAX);
+      const { rows, edge } = ranges.find({ from, to, reverse, count: page });
+      found.add(rows, count);
+      const last = edge ?? (rows.length === page ? rows.at(-1)![0] : undefined);
+      found.addChanged(last);
+      if (found.rows.length >= count || last === undefined) {
+        this.pay(skipped * STEPS_PER_ROW + skippedBytes / BYTES_PER_STEP);
+        return found.rows.length > count ? found.rows.slice(0, count) : found.rows;
+      }
+      if (reverse) to = last;
+      else from = edge ?? nextAfter(last);
+      if (edge === undefined) continue;
+      this.#source.want({ from, to, reverse, count: count - found.rows.length + changed.length });
+      this.#misses++;
+      throw ROWS_MISSING;
+    }
+  }
+
+  /** Whether a member belongs to a collection that this evaluation has created. */
+  #isNew(sortKey: Uint8Array): boolean {
+    return this.#created !== undefined && this.#created.has(generationOf(sortKey) ?? 0n);
+  }
+
+  #isExpired(stored: Uint8Array): boolean {
+    const expireTs = expireTsOf(stored);
+    if (expireTs === 0) return false;
+    if (this.expiresAt === 0 || expireTs < this.expiresAt) this.expiresAt = expireTs;
+    return isExpired(stored, Math.floor(this.nowMs / 1000) - EPOCH_2016_SECONDS);
+  }
+}
+
+/** The rows of one hash key. It translates sort keys to raw keys. */
+class View implements KeyView {
+  readonly #context: EvaluationContext;
+  readonly #hashKey: Uint8Array;
+  readonly #headKey: Uint8Array;
+  /** Most rows that are written were just read, with the same sort key object. */
+  #lastSortKey: Uint8Array | undefined;
+  #lastKey: Uint8Array = EMPTY;
+
+  constructor(context: EvaluationContext, hashKey: Uint8Array, headKey: Uint8Array) {
+    this.#context = context;
+    this.#hashKey = hashKey;
+    this.#headKey = headKey;
+  }
+
+  #rawKey(sortKey: Uint8Array): Uint8Array {
+    if (sortKey.length === 0) return this.#headKey;
+    if (sortKey === this.#lastSortKey) return this.#lastKey;
+    this.#lastSortKey = sortKey;
+    return this.#lastKey = encodeKey(this.#hashKey, sortKey, slab);
+  }
+
+  get(sortKey: Uint8Array): StoredRow | undefined {
+    return this.#context.readRow(this.#rawKey(sortKey), sortKey);
+  }
+
+  put(sortKey: Uint8Array, value: Uint8Array, expireTs: number): void {
+    this.#context.writeRow(this.#rawKey(sortKey), sortKey, value, expireTs);
+  }
+
+  remove(sortKey: Uint8Array): void {
+    this.#context.writeRow(this.#rawKey(sortKey), sortKey, undefined);
+  }
+
+  range(low: Uint8Array, high: Uint8Array, reverse: boolean, most: number, having?: Uint8Array) {
+    const [from, to] = [encodeKey(this.#hashKey, low, slab), encodeKey(this.#hashKey, high, slab)];
+    const count = Math.min(most, ROWS_READ_MAX);
+    const found = this.#context.readRange({ from, to, reverse, count }, low, having);
+    checkRows(found.length);
+    let bytes = 0;
+    const rows = found.map(([key, stored]): Row => {
+      bytes += stored.length - VALUE_HEADER_BYTES;
+      return new FoundRow(key, stored, this.#headKey.length);
+    });
+    this.#context.pay(bytes / BYTES_PER_STEP);
+    return rows;
+  }
+}
+
+/**
+ * A row of a range. Its parts are cut out when they are looked at: of 10,000 members one is drawn, and a rank is found by
+ * counting.
+ */
+class FoundRow implements Row {
+  readonly #key: Uint8Array;
+  readonly #stored: Uint8Array;
+  readonly #sortKeyAt: number;
+  #sortKey: Uint8Array | undefined;
+  #value: Uint8Array | undefined;
+
+  constructor(key: Uint8Array, stored: Uint8Array, sortKeyAt: number) {
+    this.#key = key;
+    this.#stored = stored;
+    this.#sortKeyAt = sortKeyAt;
+  }
+
+  get sortKey(): Uint8Array {
+    return this.#sortKey ??= this.#key.subarray(this.#sortKeyAt);
+  }
+
+  get value(): Uint8Array {
+    const isEmpty = this.#stored.length === VALUE_HEADER_BYTES;
+    return this.#value ??= isEmpty ? EMPTY : userDataOf(this.#stored);
+  }
+}
+
+/** Whether a stored row has this value. Values of a list mostly differ at their ends, as numbers that count do. */
+function hasValue(stored: Uint8Array, value: Uint8Array): boolean {
+  if (stored.length !== VALUE_HEADER_BYTES + value.length) return false;
+  for (let i = value.length - 1; i >= 0; i--) {
+    if (value[i] !== stored[VALUE_HEADER_BYTES + i]) return false;
+  }
+  return true;
+}
+
+/** Whether a raw key is that of the head of a hash key. */
+function isHeadOf(raw: Uint8Array, hashKey: Uint8Array): boolean {
+  const { length } = hashKey;
+  if (raw.length !== length + 2 || raw[0] !== length >>> 8 || raw[1] !== (length & 0xff)) {
+    return false;
+  }
+  for (let i = 0; i < length; i++) if (raw[i + 2] !== hashKey[i]) return false;
+  return true;
+}
+
+/** A row and what it is now; `null` = deleted. */
+type Changed = readonly [Uint8Array, Uint8Array | null];
+
+/** Rows of the database in their order, with those in their places that are newer. */
+class MergedRows {
+  readonly rows: RawRow[] = [];
+  readonly #changed: readonly Changed[];
+  readonly #reverse: boolean;
+  readonly #isLeftOut: (stored: Uint8Array) => boolean;
+  /** So many changes are merged. */
+  #merged = 0;
+
+  /** @param changed In the order of the rows; of several on one row the first counts. */
+  constructor(
+    changed: readonly Changed[],
+    reverse: boolean,
+    isLeftOut: (stored: Uint8Array) => boolean,
+  ) {
+    this.#changed = changed;
+    this.#reverse = reverse;
+    this.#isLeftOut = isLeftOut;
+  }
+
+  /** Adds rows until there are so many. */
+  add(rows: readonly RawRow[], count: number): void {
+    for (let at = 0; at < rows.length && this.rows.length < count;) {
+      // Up to the next change nothing is compared.
+      const next = this.#changed[this.#merged];
+      const end = next === undefined ? rows.length : this.#placeOf(rows, next[0], at);
+      for (; at < end && this.rows.length < count; at++) {
+        if (!this.#isLeftOut(rows[at]![1])) this.rows.push(rows[at]!);
+      }
+      if (at < rows.length && this.rows.length < count && this.addChanged(rows[at]![0])) at++;
+    }
+  }
+
+  /** The first row from a place on that is not before a key. */
+  #placeOf(
+    rows: readonly RawRow[],
+    key: Uint8Array,
+    from: number,
+  ): number {
+    let [low, high] = [from, rows.length];
+    while (low < high) {
+      const middle = (low + high) >>> 1;
+      const order = compareBytes(rows[middle]![0], key);
+      if (this.#reverse ? order > 0 : order < 0) low = middle + 1;
+      else high = middle;
+    }
+    return low;
+  }
+
+  /** Adds what was changed up to a key, or to the end. @returns Whether the row of that key was */
+  addChanged(until: Uint8Array | undefined): boolean {
+    const changed = this.#changed;
+    while (this.#merged < changed.length) {
+      const [key, value] = changed[this.#merged]!;
+      const order = until === undefined ? -1 : compareBytes(key, until) * (this.#reverse ? -1 : 1);
+      if (order > 0) return false;
+      do this.#merged++; while (
+        this.#merged < changed.length && equalBytes(changed[this.#merged]![0], key)
+      );
+      if (value !== null && !this.#isLeftOut(value)) this.rows.push([key, value]);
+      if (order === 0) return true;
+    }
+    return false;
+  }
+}
+
+/** The smallest key above this one. */
+function nextAfter(key: Uint8Array): Uint8Array {
+  return concatBytes([key, NOTHING_MORE]);
+}
+
+const NOTHING_MORE = new Uint8Array(1);
+
+/** What the long parts of an answer take. */
+function replyBytesOf(reply: Reply): number {
+  if (reply.kind === "bytes") return reply.value.length + 8;
+  if (!("items" in reply)) return 8;
+  let bytes = 8;
+  for (const item of reply.items) bytes += replyBytesOf(item);
+  return bytes;
+}
+
+/** Longer answers to writes are not remembered for repetitions. */
+const REMEMBERED_BYTES_MAX = 16 * 1024;
+
+const FORGOTTEN = encodeReply({
+  kind: "error",
+  text: "UNKNOWN the command was done, and its answer was too long to be kept",
+});
+
+/** Answers to all commands as they travel, and what of them is remembered for a repetition of the write. */
+export function encodeAnswers(replies: readonly Reply[]): {
+  readonly result: Uint8Array;
+  readonly remembered: Uint8Array;
+} {
+  const result = encodeReply({ kind: "array", items: replies });
+  return { result, remembered: result.length > REMEMBERED_BYTES_MAX ? FORGOTTEN : result };
+}

@@ -1,0 +1,381 @@
+// The row source of a cross-partition transaction: the rows that a client has fetched, and the changes of one evaluation.
+// Invariant: the version of every fetched key is kept, so that the commit can check it. docs/internals/transactions.md, "Redis".
+
+import { ByteSlab } from "../../../base/byte_slab.ts";
+import { compareBytes, latin } from "../../../base/bytes.ts";
+import { decodeKey, encodeKey } from "../../../schema/key_format.ts";
+import { TRANSACTION_KEYS_MAX } from "../../../schema/messages/transaction_records.ts";
+import { WRITE_BYTES_MAX } from "../../../schema/messages/write_size.ts";
+import { encodeValue, expireTsOf, userDataOf } from "../../../schema/value_format.ts";
+import {
+  type CommandCall,
+  type Evaluate,
+  type Scene,
+  type StoredRow,
+  type StructureRules,
+  TOGETHER_MAX,
+} from "../command.ts";
+import {
+  EvaluationContext,
+  type LoadedRange,
+  type RawRow,
+  type RowRange,
+  type RowSource,
+  TooMuchWork,
+} from "../context.ts";
+import { headExpiryMs, isGroupRow } from "../heads.ts";
+import type { Reply } from "../reply.ts";
+import { elementsAhead, rangeCountAhead } from "./read_ahead.ts";
+import type { FoundRows, WantedRows } from "./stored_rows.ts";
+
+/** Of all rows that are read: they are held in memory. */
+const READ_BYTES_MAX = 2 * TOGETHER_MAX.answerBytes;
+/** What a row takes there besides its bytes. */
+const ROW_COST = 100;
+
+const MIB = 1024 * 1024;
+const LIMITS = "nothing is done: a cross-partition command may touch " +
+  `${TRANSACTION_KEYS_MAX} keys, write ${WRITE_BYTES_MAX / MIB} MiB, read ` +
+  `${READ_BYTES_MAX / MIB} MiB and take about a second`;
+
+/** The commands are more than a transaction: none is done. */
+export class BeyondTransaction extends Error {
+  override readonly name = "BeyondTransaction";
+
+  constructor(what: string) {
+    super(`${LIMITS}; ${what}`);
+  }
+}
+
+/** Refuses too many keys before any is read. @throws {BeyondTransaction} */
+export function checkKeys(count: number): void {
+  if (count > TRANSACTION_KEYS_MAX) throw new BeyondTransaction(`these are ${count} keys or more`);
+}
+
+const slab = new ByteSlab();
+
+type WantedRange = WantedRows["ranges"][number];
+
+/** The first rows of a range. If they are fewer than the `count` that was requested, there are no more. */
+interface ReadRange {
+  readonly count: number;
+  readonly rows: readonly RawRow[];
+}
+
+function rangeName({ from, to, isReverse }: WantedRange): string {
+  return `${isReverse} ${from.length} ${latin(from)}${latin(to)}`;
+}
+
+/** A row as commands have changed it. */
+export interface ChangedRow {
+  readonly sortKey: Uint8Array;
+  /** `undefined` = it is removed. */
+  readonly row: StoredRow | undefined;
+}
+
+/** One key, with what was read of it. */
+export class FetchedKey {
+  readonly hashKey: Uint8Array;
+  /** When its head was written, microseconds, 0 = there is none; `undefined` = nothing was read. */
+  version: number | undefined;
+  /** The same of rows that change without the head: those of groups of a stream, by their names. */
+  readonly others: Map<string, { readonly sortKey: Uint8Array; readonly version: number }> =
+    new Map();
+  /** Stored values by sort key; `undefined` = the row does not exist. */
+  readonly rows: Map<string, Uint8Array | undefined> = new Map();
+  readonly #ranges = new Map<string, ReadRange>();
+
+  constructor(hashKey: Uint8Array) {
+    this.hashKey = hashKey;
+  }
+
+  /** Rows whose versions a read has to tell beside that of the head: those known, and those that are read now. */
+  versioned({ single }: WantedRows): readonly Uint8Array[] {
+    const fresh = single.filter((sortKey) => {
+      return isGroupRow(sortKey) && !this.others.has(latin(sortKey));
+    });
+    return [...[...this.others.values()].map(({ sortKey }) => sortKey), ...fresh];
+  }
+
+  /** Takes the versions of a read. @returns False: something has changed since it was read before. */
+  takeVersions(
+    version: number,
+    sortKeys: readonly Uint8Array[],
+    others: readonly number[],
+  ): boolean {
+    let isSame = this.version === undefined || this.version === version;
+    this.version = version;
+    for (const [i, sortKey] of sortKeys.entries()) {
+      const before = this.others.get(latin(sortKey));
+      if (before !== undefined && before.version !== others[i]) isSame = false;
+      this.others.set(latin(sortKey), { sortKey, version: others[i]! });
+    }
+    return isSame;
+  }
+
+  /** @returns How many bytes it has more. */
+  take({ single, ranges }: WantedRows, found: FoundRows): number {
+    let bytes = 0;
+    for (const [i, sortKey] of single.entries()) {
+      const row = found.single[i];
+      this.rows.set(latin(sortKey), row && encodeValue(row.value, row.expireTs, 0, 0, slab));
+      bytes += ROW_COST + (row?.value.length ?? 0);
+    }
+    for (const [i, range] of ranges.entries()) {
+      const rows = found.ranges[i]!.map(({ sortKey, value }): RawRow => {
+        bytes += Math.max(ROW_COST, this.hashKey.length) + sortKey.length + value.length;
+        if (bytes > READ_BYTES_MAX) throw new BeyondTransaction("it reads more");
+        return [encodeKey(this.hashKey, sortKey, slab), encodeValue(value, 0, 0, 0, slab)];
+      });
+      this.#ranges.set(rangeName(range), { count: range.count, rows });
+    }
+    return bytes;
+  }
+
+  /** What was read of a range, whatever count is wanted now. */
+  range(wanted: WantedRange): ReadRange | undefined {
+    return this.#ranges.get(rangeName(wanted));
+  }
+}
+
+/** What was read for some commands, over all of their evaluations. */
+export class FetchedRows {
+  readonly #keys = new Map<string, FetchedKey>();
+  #bytes = 0;
+  /** Of all evaluations. */
+  steps = 0;
+  /** Whether rows were requested that the commands may not need (read_ahead.ts). */
+  hasReadAhead = false;
+  readonly #mayReadAhead: boolean;
+
+  constructor(mayReadAhead = true) {
+    this.#mayReadAhead = mayReadAhead;
+  }
+
+  /** Notes the wish to read ahead. @returns Whether that is allowed. */
+  readAhead(): boolean {
+    return this.hasReadAhead = this.#mayReadAhead;
+  }
+
+  get keys(): readonly FetchedKey[] {
+    return [...this.#keys.values()];
+  }
+
+  /** When the first of the keys that were read expires, in Unix ms. */
+  get earliestExpiryMs(): number {
+    return Math.min(...this.keys.map((key) => {
+      const head = key.rows.get("");
+      return (head && headExpiryMs(userDataOf(head), expireTsOf(head))) || Infinity;
+    }));
+  }
+
+  /** @throws {BeyondTransaction} */
+  key(hashKey: Uint8Array): FetchedKey {
+    const name = latin(hashKey);
+    let key = this.#keys.get(name);
+    if (key === undefined) {
+      checkKeys(this.#keys.size + 1);
+      this.#keys.set(name, key = new FetchedKey(new Uint8Array(hashKey)));
+    }
+    return key;
+  }
+
+  /** @throws {BeyondTransaction} */
+  take(key: FetchedKey, wanted: WantedRows, found: FoundRows): void {
+    this.#bytes += key.take(wanted, found);
+    if (this.#bytes > READ_BYTES_MAX) throw new BeyondTransaction("it reads more");
+  }
+}
+
+/** The result of an evaluation: replies and changes, or the rows to fetch before the next one. */
+export type Evaluation =
+  | {
+    readonly replies: readonly Reply[];
+    readonly changed: ReadonlyMap<FetchedKey, readonly ChangedRow[]>;
+  }
+  | { readonly wanted: ReadonlyMap<FetchedKey, WantedRows> };
+
+/**
+ * Evaluates commands on the rows that have been fetched.
+ *
+ * @param seed The same for all evaluations of a transaction, so that they need the same rows.
+ * @param generation Random, and above all generations that servers derive from their clocks.
+ * @throws {BeyondTransaction}
+ */
+export function evaluateFetched(
+  rows: FetchedRows,
+  calls: readonly CommandCall[],
+  evaluate: Evaluate,
+  { rules, nowMs, seed, generation }: {
+    readonly rules: StructureRules;
+    readonly nowMs: number;
+    readonly seed: string;
+    readonly generation: bigint;
+  },
+): Evaluation {
+  const source = new Overlay(rows);
+  const context = new EvaluationContext(source, {
+    rules,
+    isWhole: false,
+    mayPublish: true,
+    // The clock is an estimate. A key that its server reported as alive stays so here; if it has expired, its version check fails.
+    timestampUs: 1000 * Math.min(nowMs, rows.earliestExpiryMs - 1),
+    keys: undefined,
+    generation: { newest: generation },
+    draw: { seed },
+  });
+  context.steps = rows.steps;
+  try {
+    const replies = context.run(calls, evaluate);
+    return replies ? { replies, changed: source.changed() } : { wanted: source.wanted };
+  } catch (error) {
+    throw error instanceof TooMuchWork ? new BeyondTransaction(error.message) : error;
+  } finally {
+    rows.steps = context.steps;
+  }
+}
+
+/** The context for a key of another table. @param alias Stands for its hash key in `scene`. */
+export function inOtherTable(scene: Scene, rules: StructureRules, alias: Uint8Array): Scene {
+  return {
+    rules,
+    isWhole: false,
+    nowMs: scene.nowMs,
+    view: () => scene.view(alias),
+    nextGeneration: () => scene.nextGeneration(),
+    chance: () => scene.chance(),
+    pay: (steps) => scene.pay(steps),
+    attempt: (work) => scene.attempt(work),
+  };
+}
+
+/** A put, or a remove if `stored` is `null`. */
+interface Change {
+  readonly key: Uint8Array;
+  readonly stored: Uint8Array | null;
+  /** Of the sort key and the user data. */
+  readonly bytes: number;
+}
+
+/** The changes of one evaluation on top of the fetched rows. */
+class Overlay implements RowSource {
+  readonly wanted = new Map<FetchedKey, WantedRows>();
+  readonly ranges = { find: (range: RowRange): LoadedRange => this.#find(range) };
+  readonly #rows: FetchedRows;
+  /** The newest change of each row, by sort key. */
+  readonly #changes = new Map<FetchedKey, Map<string, Change>>();
+  readonly #undoLog: (() => void)[] = [];
+  readonly #requested = new Set<string>();
+  #bytes = 0;
+
+  constructor(rows: FetchedRows) {
+    this.#rows = rows;
+  }
+
+  #locate(raw: Uint8Array) {
+    const { hashKey, sortKey } = decodeKey(raw)!;
+    const owner = this.#rows.key(hashKey);
+    let changes = this.#changes.get(owner);
+    if (changes === undefined) this.#changes.set(owner, changes = new Map());
+    return { owner, changes, sortKey, name: latin(sortKey) };
+  }
+
+  #wantedOf(owner: FetchedKey): WantedRows {
+    if (!this.wanted.has(owner)) this.wanted.set(owner, { single: [], ranges: [] });
+    return this.wanted.get(owner)!;
+  }
+
+  mustLoad(key: Uint8Array): boolean {
+    const { owner, changes, sortKey, name } = this.#locate(key);
+    if (changes.has(name) || owner.rows.has(name)) return false;
+    if (this.#requested.has(latin(key))) return true;
+    const ahead = elementsAhead(sortKey, (other) => owner.rows.has(latin(other)));
+    for (
+      const one of ahead.length > 0 && this.#rows.readAhead() ? [sortKey, ...ahead] : [sortKey]
+    ) {
+      const id = latin(encodeKey(owner.hashKey, one, slab));
+      if (this.#requested.has(id) || owner.rows.has(latin(one))) continue;
+      this.#requested.add(id);
+      this.#wantedOf(owner).single.push(new Uint8Array(one));
+    }
+    return true;
+  }
+
+  get(key: Uint8Array): Uint8Array | undefined {
+    const { owner, changes, name } = this.#locate(key);
+    const change = changes.get(name);
+    return change === undefined ? owner.rows.get(name) : change.stored ?? undefined;
+  }
+
+  getNew(key: Uint8Array): Uint8Array | undefined {
+    return this.get(key);
+  }
+
+  /** A range is fetched again from its start, with more rows each time. */
+  #find({ from, to, reverse, count }: RowRange): LoadedRange {
+    const { owner, sortKey } = this.#locate(from);
+    const upper = new Uint8Array(decodeKey(to)!.sortKey);
+    const wanted = { from: new Uint8Array(sortKey), to: upper, isReverse: reverse, count };
+    const known = owner.range(wanted);
+    if (known !== undefined && (known.count >= count || known.rows.length < known.count)) {
+      return { rows: known.rows.slice(0, count), edge: undefined };
+    }
+    const more = rangeCountAhead(count, known?.count ?? 0);
+    if (more > count && this.#rows.readAhead()) wanted.count = more;
+    this.#wantedOf(owner).ranges.push(wanted);
+    return { rows: [], edge: reverse ? to : from };
+  }
+
+  /** `#find` has recorded it. */
+  want(): void {}
+
+  changesIn(from: Uint8Array, to: Uint8Array, take: Parameters<RowSource["changesIn"]>[2]): number {
+    const { changes } = this.#locate(from);
+    for (const { key, stored } of changes.values()) {
+      if (compareBytes(key, from) >= 0 && compareBytes(key, to) < 0) take(key, stored);
+    }
+    return changes.size;
+  }
+
+  put(key: Uint8Array, userData: Uint8Array | undefined, expireTs: number): void {
+    const { changes, sortKey, name } = this.#locate(key);
+    const before = changes.get(name);
+    const bytes = sortKey.length + (userData?.length ?? 0);
+    const growth = bytes - (before?.bytes ?? 0);
+    if (this.#bytes + growth > WRITE_BYTES_MAX) throw new BeyondTransaction("it writes more");
+    this.#bytes += growth;
+    const stored = userData === undefined ? null : encodeValue(userData, expireTs, 0, 0, slab);
+    changes.set(name, { key, stored, bytes });
+    this.#undoLog.push(() => {
+      this.#bytes -= growth;
+      if (before === undefined) changes.delete(name);
+      else changes.set(name, before);
+    });
+  }
+
+  remove(key: Uint8Array): void {
+    this.put(key, undefined, 0);
+  }
+
+  mark(): number {
+    return this.#undoLog.length;
+  }
+
+  undo(mark: number): void {
+    while (this.#undoLog.length > mark) this.#undoLog.pop()!();
+  }
+
+  /** Keys without changes are left out. */
+  changed(): ReadonlyMap<FetchedKey, readonly ChangedRow[]> {
+    const rowOf = ({ key, stored }: Change): ChangedRow => ({
+      sortKey: decodeKey(key)!.sortKey,
+      row: stored === null
+        ? undefined
+        : { value: userDataOf(stored), expireTs: expireTsOf(stored) },
+    });
+    return new Map(
+      [...this.#changes].filter(([, changes]) => changes.size > 0)
+        .map(([owner, changes]) => [owner, [...changes.values()].map(rowOf)]),
+    );
+  }
+}
