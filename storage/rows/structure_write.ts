@@ -18,44 +18,14 @@ import { INVALID } from "./evaluate.ts";
 
 /** A key that is not as it was watched is no error: the answer says so, and nothing is done. */
 export function evaluateStructure(op: StructureOp, context: WriteContext): Translation {
-  const { keys, commands, watched, want, mustFetch } = op;
+  const { keys, commands, watched } = op;
   if (keys.length === 0 || !keys.every(isUserKey)) return INVALID;
-  const { ops, pending, timestampUs, state } = context;
+  const { ops, timestampUs, state } = context;
   const first = ops.length;
   // A script may use keys that it does not declare, and no one has waited for their locks.
   let hasReadLocked = false;
   const isLocked = (key: Uint8Array) => !state.locks.isIdle && state.locks.isLocked(key);
-  const source: RowSource = {
-    get: (key) => {
-      hasReadLocked ||= isLocked(key);
-      return context.stored(key);
-    },
-    getNew: (key) => state.index.find(ops, key)?.value,
-    // Heads were fetched before the evaluation.
-    mustLoad: (key) =>
-      !isHeadKey(key) && state.engine.isCold?.(key) === true &&
-      state.index.find(ops, key) === undefined && pending.lookup(key) === undefined &&
-      mustFetch?.(key) === true,
-    changesIn: (from, to, take) => {
-      const places = state.groups.placesOf(ops, from);
-      for (let i = places.length - 1; i >= 0; i--) {
-        const { key, value = null } = ops[places[i]!]!;
-        if (compareBytes(key, from) >= 0 && compareBytes(key, to) < 0) take(key, value);
-      }
-      pending.within(from, to, take);
-    },
-    ranges: state.engine.kept,
-    want,
-    // Members live as long as their head, whatever the table's default.
-    put: (key, value, expireTs) => context.put(key, value, expireTs || EXPIRE_TS_MAX),
-    remove: (key) => context.remove(key),
-    mark: () => ops.length,
-    undo: (mark) => {
-      if (ops.length === mark) return;
-      ops.length = mark;
-      state.versions.forgetState();
-    },
-  };
+  const source = writeSource(op, context, (key) => hasReadLocked ||= isLocked(key));
   const { hasCollections, hasPlainExpiry, isSlotted, keyspaceEvents } = state.envs;
   const { defaultTtlSeconds } = state;
   const rules = { hasCollections, hasPlainExpiry, isSlotted, defaultTtlSeconds, keyspaceEvents };
@@ -89,4 +59,44 @@ export function evaluateStructure(op: StructureOp, context: WriteContext): Trans
     if (!(error instanceof TooMuchWork)) throw error;
     return { error: Err.INVALID_DATA, result: undefined, isLong: true };
   }
+}
+
+/** The rows of the engine, of the mutations in flight, and of the mutation that is being built. */
+function writeSource(
+  { want, mustFetch }: StructureOp,
+  context: WriteContext,
+  onRead: (key: Uint8Array) => void,
+): RowSource {
+  const { ops, pending, state } = context;
+  return {
+    get: (key) => {
+      onRead(key);
+      return context.stored(key);
+    },
+    getNew: (key) => state.index.find(ops, key)?.value,
+    // Heads were fetched before the evaluation.
+    mustLoad: (key) =>
+      !isHeadKey(key) && state.engine.isCold?.(key) === true &&
+      state.index.find(ops, key) === undefined && pending.lookup(key) === undefined &&
+      mustFetch?.(key) === true,
+    changesIn: (from, to, take) => {
+      const places = state.groups.placesOf(ops, from);
+      for (let i = places.length - 1; i >= 0; i--) {
+        const { key, value = null } = ops[places[i]!]!;
+        if (compareBytes(key, from) >= 0 && compareBytes(key, to) < 0) take(key, value);
+      }
+      pending.within(from, to, take);
+    },
+    ranges: state.engine.kept,
+    want,
+    // Members live as long as their head, whatever the table's default.
+    put: (key, value, expireTs) => context.put(key, value, expireTs || EXPIRE_TS_MAX),
+    remove: (key) => context.remove(key),
+    mark: () => ops.length,
+    undo: (mark) => {
+      if (ops.length === mark) return;
+      ops.length = mark;
+      state.versions.forgetState();
+    },
+  };
 }
