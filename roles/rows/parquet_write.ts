@@ -113,7 +113,8 @@ export class ParquetFile {
 
   #take({ hashKey, sortKey, value, expireTs = 0, timestampUs = 0 }: ParquetRow): void {
     const group = this.#group;
-    const cells = [hashKey, sortKey, value];
+    // The library keeps the least and the greatest key of each group for the footer. A view would keep its whole buffer.
+    const cells = [hashKey.slice(), sortKey.slice(), value];
     for (let i = 0; i < cells.length; i++) {
       const cell = cells[i]!;
       if (this.#isText) checkText(cell, BYTE_COLUMNS[i]!, this.rows + 1);
@@ -130,7 +131,7 @@ export class ParquetFile {
     const { bytes, ends, writes } = this.#group;
     this.#group = newGroup();
     const columnData = [
-      ...BYTE_COLUMNS.map((name, i) => ({ name, data: bytes[i]! })),
+      ...BYTE_COLUMNS.map((name, i) => ({ name, data: bytes[i]!, statistics: name !== "value" })),
       { name: "expire_ts", data: ends },
       { name: "write_ts", data: writes },
     ];

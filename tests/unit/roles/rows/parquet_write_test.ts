@@ -101,3 +101,16 @@ Deno.test("where the runtime has no zstd, gzip is written, and zstd is not promi
   assert.deepEqual(Object.keys(decompressors), ["GZIP", "BROTLI"]);
   assert.deepEqual(decompressors[written]!(compressors[written]!(utf8("row"))), utf8("row"));
 });
+
+Deno.test("the footer refers to no memory of the rows of a finished group", async () => {
+  const parts: Uint8Array[] = [];
+  const file = new ParquetFile((bytes) => Promise.resolve(void parts.push(bytes.slice())));
+  const buffer = new Uint8Array(8 * 1024 * 1024).fill(97);
+  const key = buffer.subarray(0, 2);
+  await file.add([{ hashKey: key, sortKey: key, value: buffer }]);
+  buffer.fill(98);
+  await file.finish();
+  const [hashKey, , value] = parquetMetadata(concatBytes(parts)).row_groups[0]!.columns
+    .map(({ meta_data }) => meta_data!.statistics);
+  assert.deepEqual([hashKey?.min_value, value?.min_value], ["aa", undefined]);
+});
