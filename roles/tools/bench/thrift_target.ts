@@ -2,8 +2,9 @@
 // same client measures both products. It keeps one connection per server and reads the routes once: a failover or a
 // move during the run shows up as failed operations.
 
-import { EMPTY, utf8 } from "../../../src/base/bytes.ts";
-import { encodeKey, partitionIndexOf } from "../../../src/schema/key_format.ts";
+import { utf8 } from "../../../src/base/bytes.ts";
+import { crc64 } from "../../../src/base/crc.ts";
+import { encodeKey } from "../../../src/schema/key_format.ts";
 import { unpacked } from "../../../src/thrift/addresses.ts";
 import { blob, type Conversation, META, OriginalLink } from "../../../src/thrift/clusters/link.ts";
 import { Status } from "../../../src/thrift/errors.ts";
@@ -88,7 +89,6 @@ const MULTI_GET = {
 interface Route {
   readonly tableId: number;
   readonly index: number;
-  readonly hash: bigint;
   readonly link: OriginalLink;
 }
 
@@ -124,7 +124,7 @@ export class ThriftTarget implements Target {
       throw error;
     }
     const routes = primaries.map((address, index) => {
-      return { tableId, index, hash: BigInt(index), link: links.get(address)! };
+      return { tableId, index, link: links.get(address)! };
     });
     return new ThriftTarget(routes, layout);
   }
@@ -203,8 +203,10 @@ export class ThriftTarget implements Target {
     hashKey: Uint8Array,
     request: Q,
   ): Promise<A> {
-    const route = this.#routes[partitionIndexOf(hashKey, EMPTY, this.#routes.length)]!;
-    const response = await route.link.call(conversation, route, request, TIMEOUT_MS);
+    // A server of Apache Pegasus aborts if the header of a write has any other hash.
+    const hash = crc64(hashKey);
+    const { tableId, index, link } = this.#routes[Number(hash % BigInt(this.#routes.length))]!;
+    const response = await link.call(conversation, { tableId, index, hash }, request, TIMEOUT_MS);
     if (response.error === Status.OK || response.error === Status.NOT_FOUND) return response;
     throw new Error(`${conversation.name} failed with storage status ${response.error}`);
   }
