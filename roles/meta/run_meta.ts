@@ -76,7 +76,7 @@ async function assemble(process: ServerProcess): Promise<string> {
   const openClient = (node: string) =>
     new TcpRpcClient({ ...network, identity: { ...identity, node }, dialMap, dial });
   let commands = processCommands({ role: "meta", ...process });
-  const users = new UserSource(book, coordinator, log.logger("meta"));
+  const users = new UserSource(book, coordinator);
   const audit = callAudit(process.audit);
   const server = new TcpRpcServer({
     ...network,

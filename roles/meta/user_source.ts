@@ -2,8 +2,8 @@
 // a standby, which must know the users as well, from the store. docs/internals/meta.md, "Users".
 
 import { crc64 } from "../../src/base/crc.ts";
-import type { Coordinator } from "../../src/coordination/coordinator.ts";
-import type { Logger } from "../../src/observe/logger.ts";
+import { reportFailure } from "../../src/observe/background.ts";
+import { type Coordinator, CoordinatorError } from "../../src/coordination/coordinator.ts";
 import type { MetaCore } from "../../src/meta/meta.ts";
 import { ROLES_PATH, USERS_PATH } from "../../src/meta/state/stored.ts";
 import { storedUsers, usersWithRoles } from "../../src/meta/tables/user_store.ts";
@@ -16,7 +16,6 @@ const LOOK_MS = 1000;
 export class UserSource {
   readonly #book: AccessBook;
   readonly #coordinator: Coordinator;
-  readonly #logger: Logger;
   #core: MetaCore | undefined;
   #timer: ReturnType<typeof setInterval> | undefined;
   /** What the book was told of the store last; "" = it was told by the leader. */
@@ -24,10 +23,9 @@ export class UserSource {
   #isLooking = false;
   #isClosed = false;
 
-  constructor(book: AccessBook, coordinator: Coordinator, logger: Logger) {
+  constructor(book: AccessBook, coordinator: Coordinator) {
     this.#book = book;
     this.#coordinator = coordinator;
-    this.#logger = logger;
   }
 
   /** Begins to look. */
@@ -69,7 +67,8 @@ export class UserSource {
       this.#book.update(usersWithRoles(storedUsers(...nodes)));
       this.#seen = digest;
     } catch (error) {
-      this.#logger.debug("Cannot read users from the metadata store", { error });
+      // The coordinator logs its own outages.
+      reportFailure("read_users", error, [(one) => one instanceof CoordinatorError]);
     } finally {
       this.#isLooking = false;
     }

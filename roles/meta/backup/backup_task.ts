@@ -2,6 +2,7 @@
 
 import type { Now } from "../../../src/base/clock.ts";
 import { Err, StoreError } from "../../../src/base/errors.ts";
+import { background } from "../../../src/observe/background.ts";
 import type { StoredNode } from "../../../src/coordination/coordinator.ts";
 import { BackupCore } from "../../../src/backup/backup.ts";
 import {
@@ -70,7 +71,7 @@ export class BackupTask implements LeaderTask {
   tick({ mono }: Now): void {
     if (mono >= this.#lookAt) {
       this.#lookAt = mono + LOOK_MS;
-      this.#worker.look().catch(() => {});
+      void background("list_repositories", () => this.#worker.look());
     }
     this.#deliver({ kind: "tick" });
   }

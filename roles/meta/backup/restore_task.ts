@@ -43,6 +43,8 @@ import { type Hold, notWhile } from "../../../src/meta/state/reserved.ts";
 import type { Reign } from "../../../src/meta/state/meta_state.ts";
 import { whyKept } from "../../../src/meta/tables/shared.ts";
 import { fromHex, fromUtf8 } from "../../../src/base/bytes.ts";
+import { StoreProblem } from "../../../storage/objects/object_store.ts";
+import { background, isTransient, reportFailure } from "../../../src/observe/background.ts";
 import type { Principal } from "../../../src/schema/access.ts";
 import { type BackupTable, isSameTable } from "../../../src/schema/backup_records.ts";
 import { RowBlock } from "../../../src/schema/codec/row_block.ts";
@@ -182,7 +184,7 @@ export class RestoreTask implements LeaderTask {
       return { op: "delete", path: `${ROOT}/${restore}`, version } as const;
     });
     // The next leader tries again.
-    reign.write(changes).catch(() => {});
+    void background("prune_restores", () => reign.write(changes), [isTransient]);
   }
 
   tick(): void {
@@ -424,7 +426,8 @@ export class RestoreTask implements LeaderTask {
       if (this.#reign !== reign || !this.#isKnown) return;
       const code = error instanceof StoreError ? error.code : Err.STORE_FAILED;
       const detail = error instanceof StoreError ? error.detail : String(error);
-      this.#host.logger.debug("Restore step is blocked", { step: action.kind, detail });
+      // The status of the restore shows the expected errors.
+      reportFailure("restore_step", error, [isReported], { step: action.kind });
       onFailed(run, action, { code, detail }, this.#view());
     });
   }
@@ -487,7 +490,11 @@ export class RestoreTask implements LeaderTask {
       this.#verifying.get(restore)?.resolve(state === "done" ? "" : detail);
       this.#verifying.delete(restore);
       // It ends by itself, later.
-      if (work === "restore") await this.#shelf.unpin(store, cluster, restore).catch(() => {});
+      if (work === "restore") {
+        await background("unpin_backup", () => this.#shelf.unpin(store, cluster, restore), [
+          isReported,
+        ]);
+      }
     }
     return version;
   }
@@ -547,4 +554,9 @@ export class RestoreTask implements LeaderTask {
 
 function isOpen({ phase }: { readonly phase: string }): boolean {
   return phase !== "over";
+}
+
+/** Whether an error is a refusal by a server or a failure of the repository, and not a bug. */
+function isReported(error: unknown): boolean {
+  return error instanceof StoreError || error instanceof StoreProblem;
 }

@@ -220,7 +220,7 @@ export class SecuredCluster {
     const kerberos = await openKerberos(security);
     const accept = acceptSecurity(security, this.#book, undefined, kerberos);
     const coordinator = await EmbeddedCoordinator.open({ files: new MemoryFiles(), dir: "/meta" });
-    this.#users = new UserSource(this.#book, coordinator, SILENT);
+    this.#users = new UserSource(this.#book, coordinator);
     const dial = serverDialSecurity(SECURITY);
     const server = { identity: { ...identity, node: "" }, accept, audit: this.#audit };
     this.#server = new TcpRpcServer(server);

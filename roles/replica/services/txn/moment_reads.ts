@@ -4,6 +4,8 @@
 import { EMPTY, equalBytes } from "../../../../src/base/bytes.ts";
 import { Err } from "../../../../src/base/errors.ts";
 import type { Decree } from "../../../../src/base/ids.ts";
+import { EngineError } from "../../../../storage/engine/engine.ts";
+import { reportFailure } from "../../../../src/observe/background.ts";
 import type { ReplicaMachine } from "../../../../src/replication/io.ts";
 import type { IncomingCall } from "../../../../src/rpc/contract.ts";
 import { ingestIn } from "../../../../src/schema/ingest_body.ts";
@@ -61,8 +63,9 @@ export function readMoment(
           row === undefined ? NO_ROW : { expireTs: expireTsOf(row), version: timestampUsOf(row) }
         ),
       });
-    } catch {
-      // A damaged replica is about to be replaced.
+    } catch (error) {
+      // The engine reports its own failures, and a corrupt replica is about to be replaced.
+      reportFailure("transaction_read", error, [(one) => one instanceof EngineError]);
       call.fail(Err.INVALID_STATE);
     }
   });

@@ -2,6 +2,7 @@
 // them. Users of a cluster that asks who its clients are belong to the cluster. docs/develop/redis.md, "Users".
 
 import { utf8 } from "../../../base/bytes.ts";
+import { background, isTransient } from "../../../observe/background.ts";
 import type { Client, ClientList } from "../client.ts";
 import type { Account, Keyspace, LoginResult } from "../host.ts";
 import { HiddenHash } from "./hidden_hash.ts";
@@ -55,7 +56,7 @@ class StoredUsers extends HiddenHash<UserRules> {
       const limited = [...clients.all()].filter(({ account }) => account?.limits !== undefined);
       if (limited.length === 0) return void this.#followed.delete(clients);
       // While the table does not answer, what was true last counts.
-      await this.look().catch(() => {});
+      await background("reload_redis_users", () => this.look(), [isTransient]);
       for (const client of limited) if (!mayStay(client)) client.hangUp();
     }
   }

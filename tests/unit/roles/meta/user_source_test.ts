@@ -3,7 +3,6 @@
 import assert from "node:assert/strict";
 import type { MetaCore } from "../../../../src/meta/meta.ts";
 import { usersValue } from "../../../../src/meta/state/stored.ts";
-import { SILENT } from "../../../../src/observe/logger.ts";
 import { AccessBook } from "../../../../src/rpc/identity/access_book.ts";
 import { makeVerifier } from "../../../../src/rpc/identity/scram.ts";
 import type { Coordinator } from "../../../../src/coordination/coordinator.ts";
@@ -23,7 +22,7 @@ Deno.test("A standby takes the users of a store that was made anew, though it co
     const value = usersValue([{ name, admin: false, verifier, createdAt: 0 }]);
     const node = { path: "/users", value, version: 3 };
     const store = { get: stored(node) } as unknown as Coordinator;
-    const source = new UserSource(book, store, SILENT);
+    const source = new UserSource(book, store);
     source.start(core);
     try {
       await waitFor(`${name} is known`, () => book.verifierOf(name).known);
