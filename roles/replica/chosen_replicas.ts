@@ -2,16 +2,16 @@
 
 import { parsePartition, type PartitionId, tableOf } from "../../src/base/ids.ts";
 import { wrong } from "../server/remote_commands.ts";
-import type { ReplicaDriver } from "./driver/replica_driver.ts";
+import type { Replica } from "./replica.ts";
 
 /** How the help shows these words. */
 export const WHICH = "[TABLE_ID|PARTITION ...]";
 
 /** @throws {StoreError} INVALID_ARGUMENT */
-export function chosenReplicas(
-  drivers: ReadonlyMap<PartitionId, ReplicaDriver>,
+export function chosenReplicas<R extends Replica>(
+  drivers: ReadonlyMap<PartitionId, R>,
   words: readonly string[],
-): ReplicaDriver[] {
+): R[] {
   const names = new Set<PartitionId>();
   const tables = new Set<number>();
   for (const word of words) {

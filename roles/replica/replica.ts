@@ -2,7 +2,12 @@
 // open or close it. docs/ARCHITECTURE.md, "Extension points".
 
 import type { Decree, PartitionId } from "../../src/base/ids.ts";
-import type { ReplicaEvent, ReplicaMachine, WriteRequest } from "../../src/replication/io.ts";
+import type {
+  ReplicaEffect,
+  ReplicaEvent,
+  ReplicaMachine,
+  WriteRequest,
+} from "../../src/replication/io.ts";
 import type { Engine } from "../../storage/engine/engine.ts";
 import type { PackedOps } from "../../storage/engine/packed_ops.ts";
 import type { ReplicaStore } from "../../storage/replicas/replica_store.ts";
@@ -10,6 +15,7 @@ import type { Locks } from "../../storage/rows/locks.ts";
 import type { Versions } from "../../storage/rows/versions.ts";
 import type { WriteOp } from "../../storage/rows/write_op.ts";
 import type { PartitionGuard } from "./driver/partition_guard.ts";
+import { StoreError } from "../../src/base/errors.ts";
 
 /** The outcome of a write that was committed and applied. */
 export interface Written {
@@ -26,6 +32,11 @@ export type ServiceEvent = Extract<
   ReplicaEvent,
   { kind: "hold" | "release" | "holdLog" | "partReady" | "ingest" | "checkpointDue" | "damaged" }
 >;
+
+/** The token of a cut is who hears of it. */
+export type CutToken = (
+  answer: Extract<ReplicaEffect, { kind: "held" | "released" }>,
+) => void;
 
 /** See the file comment. */
 export interface Replica {
@@ -67,4 +78,9 @@ export interface Replica {
   measure(): void;
   /** Records that the rows which a split gave to the other half have been removed. */
   foreignRowsGone(): Promise<void>;
+}
+
+/** Matches the failure of a proposal, which is routine during a failover, a split or a shortage of disk space. */
+export function isWriteFailure(error: unknown): boolean {
+  return error instanceof StoreError;
 }

@@ -3,7 +3,10 @@
 
 import { startBackups } from "./services/backup/backup_service.ts";
 import { startCuts } from "./services/backup/cut_handlers.ts";
-import { startDuplication } from "./services/duplication/duplication_service.ts";
+import {
+  DuplicationService,
+  startDuplication,
+} from "./services/duplication/duplication_service.ts";
 import { startFeeds } from "./services/feeds/feed_desk.ts";
 import { startRedis } from "./services/gateways/redis_service.ts";
 import { startThrift } from "./services/gateways/thrift_service.ts";
@@ -30,7 +33,8 @@ export const SERVICES: readonly StartService[] = [
   startScanBound,
   startMappingReport,
   startScrubber,
-  startSweeper,
+  startDuplication,
+  (host) => startSweeper(host, host.find(DuplicationService).duplication),
   startCompactions,
   startLogRetention,
   startSpaceReport,
@@ -39,7 +43,6 @@ export const SERVICES: readonly StartService[] = [
   startHotKeys,
   startTransactions,
   startRestores,
-  startDuplication,
   startLoads,
   startCuts,
   startBackups,

@@ -11,7 +11,7 @@ import type { RpcClient, RpcServer } from "../../src/rpc/contract.ts";
 import type { ClusterRecord } from "../../src/schema/dup_records.ts";
 import type { LeaseGate } from "../../roles/replica/link/control_link.ts";
 import type { ShardInbox } from "../../roles/replica/shard/shard_inbox.ts";
-import type { Sweeper } from "../../roles/replica/services/maintenance/sweeper.ts";
+import type { Retention } from "../../roles/replica/services/maintenance/sweeper.ts";
 import type { Chance } from "./chance.ts";
 import type { Coverage } from "./coverage.ts";
 import type { Network } from "./network.ts";
@@ -25,7 +25,6 @@ import type { Watch } from "./watch.ts";
 export interface ServerParts {
   readonly node: NodeId;
   readonly inbox: ShardInbox;
-  readonly sweeper: Sweeper;
   readonly server: RpcServer;
   readonly client: RpcClient;
   readonly clock: Clock;
@@ -37,7 +36,7 @@ export interface ServerParts {
 }
 
 /** What a whole server does beyond a shard. */
-export interface ServerExtension {
+export interface ServerExtension extends Retention {
   /** At each of the server's ticks. */
   tick(): void;
   /** Config sync has told which clusters there are. */

@@ -212,13 +212,13 @@ export class Region {
 
   /** A server ships and takes rows. */
   #join(parts: ServerParts): ServerExtension {
-    const { node, inbox, sweeper, server, client, clock, lease, logger, pause } = parts;
+    const { node, inbox, server, client, clock, lease, logger, pause } = parts;
     const { logBytesMax, hasMetas, asksRoutes } = this.#shared;
     const { drivers, admission, tables } = inbox;
     const own = { server, clock, lease, logger, pause, logBytesMax };
     const duplication = new Duplication({
       ...own,
-      ...{ drivers, admission, tables, sweeper },
+      ...{ drivers, admission, tables },
       openTable: ({ id }) => {
         const there = this.others.find((one) => one.id === id)!;
         return asksRoutes ? new PeerRoutes(parts, there.env.metas) : this.#peer(client, there);

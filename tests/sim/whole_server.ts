@@ -38,7 +38,7 @@ import { startCompactions } from "../../roles/replica/services/maintenance/compa
 import { startForeignRows } from "../../roles/replica/services/maintenance/foreign_rows.ts";
 import { startLogRetention } from "../../roles/replica/services/space/log_retention.ts";
 import { walkIn } from "../../roles/replica/services/maintenance/row_walk.ts";
-import { Sweeper } from "../../roles/replica/services/maintenance/sweeper.ts";
+import { type Retention, Sweeper } from "../../roles/replica/services/maintenance/sweeper.ts";
 import { between, heavyTail } from "./chance.ts";
 import { type Env, type ServerExtension, Violation, WALL_START } from "./env.ts";
 import { HashedEngine } from "./hashed_engine.ts";
@@ -458,8 +458,7 @@ export class WholeProcess implements SimProcess, WholeHome {
     this.#inbox = inbox;
     this.#control = control;
     this.#services = services;
-    const sweeper = services.find(Sweeper);
-    const parts = { ...common, inbox, sweeper, server, pause, files: this.#files };
+    const parts = { ...common, inbox, server, pause, files: this.#files };
     this.#more = env.extend?.(parts);
     this.disk.wasRead();
     for (const replica of opened) inbox.adopt(replica);
@@ -484,9 +483,16 @@ export class WholeProcess implements SimProcess, WholeHome {
     };
     const requestConfigSync = () => inbox.requestConfigSync();
     const own = { settings, shardCount: 1, drivers, admission, tables, requestConfigSync };
+    const retention: Retention = {
+      heldBack: (replica) => this.#more?.heldBack(replica),
+      onHeldBack: (replica, rows) => this.#more?.onHeldBack(replica, rows),
+    };
     // With little or no memory for its queue, the sweeper has to find expired rows by range scans.
     const startSweeper = (host: ShardHost) =>
-      new Sweeper(walkIn(host, extend === undefined ? 0 : 1000), draw.pick([0, 500, 1e6]));
+      new Sweeper(
+        { ...walkIn(host, extend === undefined ? 0 : 1000), retention },
+        draw.pick([0, 500, 1e6]),
+      );
     const all = [startSweeper, startCompactions, startForeignRows, startFeeds, startCuts];
     if (extend !== undefined || follows) all.push(startLogRetention);
     return new RunningServices(all, { ...around, ...own } as ShardHost);

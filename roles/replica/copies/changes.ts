@@ -6,9 +6,9 @@ import type { Decree } from "../../../src/base/ids.ts";
 import { olderPlaces } from "../../../src/replication/log_holds/older_log.ts";
 import type { LogBase, LogPosition } from "../../../src/schema/log_position.ts";
 import { decodeMutation, type Mutation } from "../../../src/schema/mutation.ts";
-import type { ReplicaDriver } from "../driver/replica_driver.ts";
+import type { Replica } from "../replica.ts";
 
-type Followed = Pick<ReplicaDriver, "core" | "store">;
+type Followed = Pick<Replica, "core" | "store">;
 
 /** How much to read at once; one mutation always is. */
 export interface ReadLimits {

@@ -4,10 +4,10 @@
 
 import type { Decree } from "../../../src/base/ids.ts";
 import type { LogHold } from "../../../src/schema/log_hold.ts";
-import type { ReplicaDriver } from "../driver/replica_driver.ts";
 import { isComing } from "./changes.ts";
+import type { Replica } from "../replica.ts";
 
-type Held = Pick<ReplicaDriver, "core" | "store" | "deliver">;
+type Held = Pick<Replica, "core" | "store" | "deliver">;
 
 /**
  * Holds the log from a decree on, or moves a hold forward; only its primary's word reaches the other members.

@@ -53,7 +53,7 @@ import type { PeerMessage } from "../../../src/schema/messages/replica_rpc.ts";
 import type { Mutation } from "../../../src/schema/mutation.ts";
 import type { LogRecord } from "../../../storage/wal/log.ts";
 import type { WriteOp } from "../../../storage/rows/write_op.ts";
-import type { Replica, WriteSession, Written } from "../replica.ts";
+import type { CutToken, Replica, WriteSession, Written } from "../replica.ts";
 import { Err, StoreError } from "../../../src/base/errors.ts";
 
 /** Effects that leave the replica: towards the network, the shared log and meta. */
@@ -121,11 +121,6 @@ export interface Pull {
 
 type DriverEvent = ReplicaEvent<WriteOp>;
 
-/** The token of a cut is who hears of it. */
-export type CutToken = (
-  answer: Extract<ReplicaEffect, { kind: "held" | "released" }>,
-) => void;
-
 /** There is room again, but the database refuses until it is opened anew; what it lacks is in the logs. */
 const HAD_NO_ROOM = "Its database had no room";
 
@@ -159,8 +154,7 @@ export class ReplicaDriver implements Replica {
   readonly absentKeys: AbsentKeys | undefined;
   /** Of transactions over several hash keys. */
   readonly locks: Locks | undefined;
-  /** Called when something may have been committed or applied; they must not throw. */
-  readonly followers = new Set<() => void>();
+  readonly #listeners = new Set<() => void>();
   readonly #batchListeners = new Set<(ops: PackedOps, decree: number) => void>();
   readonly #host: ReplicaDriverHost;
   readonly #translator: Pick<StorageTranslator, "describe"> | undefined;
@@ -275,8 +269,8 @@ export class ReplicaDriver implements Replica {
   }
 
   onApplied(listener: () => void): () => void {
-    this.followers.add(listener);
-    return () => void this.followers.delete(listener);
+    this.#listeners.add(listener);
+    return () => void this.#listeners.delete(listener);
   }
 
   onBatch(listener: (ops: PackedOps, decree: number) => void): () => void {
@@ -313,7 +307,7 @@ export class ReplicaDriver implements Replica {
       this.#queue.length = 0;
       this.#stepping = false;
     }
-    for (const follow of this.followers) follow();
+    for (const listener of this.#listeners) listener();
   }
 
   /** A heavy write became a mutation in this step. */

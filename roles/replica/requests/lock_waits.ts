@@ -40,7 +40,7 @@ export class LockWaits {
   readonly #clock: Clock;
   readonly #waiting = new Map<
     ReplicaDriver,
-    { all: Waiting[]; readonly follow: () => void }
+    { all: Waiting[]; readonly unsubscribe: () => void }
   >();
 
   /** @param flush Forms mutations of writes that went on. */
@@ -126,13 +126,12 @@ export class LockWaits {
     if (!this.#line.add(ms, refuse)) return refuse();
     const known = this.#waiting.get(driver);
     if (known !== undefined) return void known.all.push(one);
-    const follow = () => {
+    const unsubscribe = driver.onApplied(() => {
       const isDue = this.#waiting.get(driver)?.all.some(({ isFree }) => isFree()) === true;
       // Not in the middle of what the replica is doing.
       if (isDue) queueMicrotask(() => this.#release(driver));
-    };
-    this.#waiting.set(driver, { all: [one], follow });
-    driver.followers.add(follow);
+    });
+    this.#waiting.set(driver, { all: [one], unsubscribe });
   }
 
   #release(driver: ReplicaDriver): void {
@@ -143,7 +142,7 @@ export class LockWaits {
     waiting.all = waiting.all.filter(({ isOver }) => !isOver);
     if (waiting.all.length === 0) {
       this.#waiting.delete(driver);
-      driver.followers.delete(waiting.follow);
+      waiting.unsubscribe();
     }
     for (const { onEnd } of free) onEnd?.();
     for (const { go } of free) go();

@@ -232,12 +232,10 @@ export class SimCluster {
         if (server === undefined || this.#leading(tableId, index) !== driver) return;
         const op = {
           kind: "sweep",
-          keys: rows.map(([key]) => key),
+          keys: rows.map(([key]) => key).filter((key) => driver.guard.ownsKey(key)),
           nowSeconds: 2 ** 32 - 1,
         } as const;
-        const token = { reply: () => {}, fail: () => {} };
-        const write = { token, op, session: 0, sequence: 0, answeredBelow: 0, bytes: 64 };
-        this.env.scheduler.as(server.clock, () => server.inbox.admission.propose(driver, write));
+        this.env.scheduler.as(server.clock, () => void driver.propose(op, 64).catch(() => {}));
       }, () => {});
     }
   }

@@ -142,7 +142,7 @@ export function openServerSide(
   // What goes wrong there is judged by what users see.
   const logger = SILENT;
   const clock = wholeMs(parts.clock);
-  const { drivers, admission, tables } = inbox;
+  const { drivers, tables } = inbox;
   const { scheduler, objects, loaded, logBytesMax } = around;
   const store = new ProcessStore(objects, scheduler, process);
   const files: FolderFiles = new Map();
@@ -180,12 +180,7 @@ export function openServerSide(
     discard: () => Promise.resolve(),
   });
   restores.register(server);
-  const duplication = new Duplication({
-    ...{ drivers, admission, tables, sweeper: parts.sweeper, ...NO_ORIGINALS },
-    ...{ server, clock, lease, logger, pause, logBytesMax },
-    openTable: (cluster, self, table) =>
-      new PeerTable({ peers: peersOf(client), clock, self, cluster, table }),
-  });
+  const duplication = duplicationOf({ ...parts, clock, logger }, logBytesMax);
   server.handle(RemoteCommand, (_request, call) => call.reply({ output: STORE_FINE }));
   const loads = new PartOrders({
     ...{ clock, logger, reserveBytes: 0 },
@@ -195,12 +190,23 @@ export function openServerSide(
     disk: { files: diskFiles, makeShallow: () => Promise.resolve() },
   });
   loads.register(server);
-  const transactions = transactionsOf(parts, around);
-  const all = [archiver, copies, restores, duplication, loads, transactions];
+  const all = [archiver, copies, restores, duplication, loads, transactionsOf(parts, around)];
   return {
     tick: () => all.forEach((one) => one.tick()),
     learn: (clusters) => duplication.learn(clusters),
+    heldBack: (replica) => duplication.heldBack(replica),
+    onHeldBack: (replica, rows) => duplication.onHeldBack(replica, rows),
   };
+}
+
+/** As startDuplication. */
+function duplicationOf(parts: ServerParts, logBytesMax: number): Duplication {
+  const { inbox: { drivers, admission, tables }, server, client, clock, logger, pause } = parts;
+  return new Duplication({
+    ...{ drivers, admission, tables, ...NO_ORIGINALS, server, clock, logger, pause, logBytesMax },
+    openTable: (cluster, self, table) =>
+      new PeerTable({ peers: peersOf(client), clock, self, cluster, table }),
+  });
 }
 
 /** As startTransactions. */

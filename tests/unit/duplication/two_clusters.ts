@@ -142,15 +142,20 @@ export class Partition {
   #makeAdopter(): Adopter {
     const { engine, index: partition, count } = this;
     const guard = { ownsKey: () => true, count };
-    const driver = { partition, engine, guard, core: { ingested: { load: 1 }, ballot: 1 } };
+    const mayAdopt = () => this.#mayAdopt;
+    const driver = {
+      partition,
+      engine,
+      guard,
+      core: { ingested: { load: 1 }, ballot: 1 },
+      get isPrimary() {
+        return mayAdopt();
+      },
+      propose: (op: WriteOp) => Promise.resolve(assert.equal(this.run(op).error, Err.OK)),
+    };
     return new Adopter({
       clock: { now: () => ({ mono: 0, wall: this.wall() }) },
       drivers: new Map([[0, driver]]) as unknown as AdopterHost["drivers"],
-      leads: () => this.#mayAdopt,
-      propose: (_driver, { op, token }) => {
-        assert.equal(this.run(op).error, Err.OK);
-        (token as { reply: () => void }).reply();
-      },
       pause: () => {
         this.#mayAdopt = false;
         return Promise.resolve();

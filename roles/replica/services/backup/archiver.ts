@@ -28,8 +28,8 @@ import {
 } from "../../../../storage/objects/log_bundle.ts";
 import { isComing, positionOf } from "../../copies/changes.ts";
 import { heldAs, holdLog, releaseLog } from "../../copies/log_holds.ts";
-import type { ReplicaDriver } from "../../driver/replica_driver.ts";
 import type { UploadThread } from "./uploads.ts";
+import type { Replica } from "../../replica.ts";
 
 /** What an archiver needs of its shard. */
 export interface ArchiverOptions {
@@ -41,7 +41,7 @@ export interface ArchiverOptions {
   readonly intervalMs: number;
   /** A store that is away costs so much log of each replica. */
   readonly logBytesMax: number;
-  readonly drivers: ReadonlyMap<PartitionId, ReplicaDriver>;
+  readonly drivers: ReadonlyMap<PartitionId, Replica>;
   /** What meta says of a partition's table. */
   readonly tableOf: (partition: PartitionId) => TableInfo | undefined;
   readonly uploads: UploadThread;
@@ -64,7 +64,7 @@ export interface ArchiveView {
 }
 
 /** Up to where a bundle brings a partition. */
-type Reached = Map<ReplicaDriver, LogPosition>;
+type Reached = Map<Replica, LogPosition>;
 
 /** A partition that was led a moment ago. */
 interface Left {
@@ -214,14 +214,14 @@ export class Archiver {
   }
 
   /** @param archived The last mutation that the archive has; its time tells its history */
-  #hold(driver: ReplicaDriver, { decree, timestampUs }: LogPosition): void {
+  #hold(driver: Replica, { decree, timestampUs }: LogPosition): void {
     const bytesMax = this.#options.logBytesMax;
     const place = { name: ARCHIVE, from: decree + 1, bytesMax };
     holdLog(driver, timestampUs === 0 ? place : { ...place, timestampUs });
   }
 
   /** Whether what was archived last is lost here, so that others get its numbers: a new leader looks once. */
-  async #isOther(driver: ReplicaDriver, archived: Decree): Promise<boolean> {
+  async #isOther(driver: Replica, archived: Decree): Promise<boolean> {
     const { core, partition } = driver;
     if (archived === 0 || !core.readable || this.#compared.get(partition) === core.ballot) {
       return false;
@@ -236,7 +236,7 @@ export class Archiver {
   }
 
   /** Its table is not archived any more. The place is remembered: should it be again, what is missing is a hole. */
-  #release(driver: ReplicaDriver): void {
+  #release(driver: Replica): void {
     const { core, partition } = driver;
     const held = heldAs(driver, ARCHIVE);
     if (held === undefined || held.bytesMax === 0 || core.status !== "primary") return;
@@ -249,7 +249,7 @@ export class Archiver {
     return this.#options.tableOf(partition)?.envs.get(ARCHIVE_ENV) ?? "";
   }
 
-  #isLed(driver: ReplicaDriver | undefined): driver is ReplicaDriver {
+  #isLed(driver: Replica | undefined): driver is Replica {
     return driver?.core.status === "primary" && this.#storeOf(driver.partition) !== "";
   }
 
@@ -264,7 +264,7 @@ export class Archiver {
     return core.ballot === ballot + 1 && (core.others ?? []).length === 0;
   }
 
-  #missing(driver: ReplicaDriver | undefined): number {
+  #missing(driver: Replica | undefined): number {
     return driver === undefined ? 0 : driver.core.committed - archivedUpTo(driver);
   }
 
@@ -289,7 +289,7 @@ export class Archiver {
 
   async #bundle(
     store: string,
-    drivers: readonly ReplicaDriver[],
+    drivers: readonly Replica[],
     asked: ReadonlySet<PartitionId>,
   ): Promise<Stored> {
     const { clock, node, shard } = this.#options;
@@ -321,7 +321,7 @@ export class Archiver {
     if ((writer.isEmpty && !isAsked) || this.#end.signal.aborted) return NOTHING;
     const [over, others] = [true, false].map((isOver) =>
       whole.filter(({ partition }) => ended.has(partition) === isOver)
-    ) as [ReplicaDriver[], ReplicaDriver[]];
+    ) as [Replica[], Replica[]];
     writer.tell(at, [
       ...this.#wholeOf(others, committed),
       ...this.#wholeOf(over, committed).map((table) => ({ ...table, isOver: true })),
@@ -345,12 +345,12 @@ export class Archiver {
 
   /** As the index of a bundle has it, table by table. */
   #wholeOf(
-    drivers: readonly ReplicaDriver[],
-    committed: ReadonlyMap<ReplicaDriver, Decree>,
+    drivers: readonly Replica[],
+    committed: ReadonlyMap<Replica, Decree>,
   ): ArchiveWhole[] {
     const byTable = Map.groupBy(drivers, ({ partition }) => tableOf(partition));
     return [...byTable].map(([table, own]) => {
-      const [{ partition }] = own as [ReplicaDriver];
+      const [{ partition }] = own as [Replica];
       return {
         table,
         ...this.#madeAt(partition),
@@ -367,7 +367,7 @@ export class Archiver {
     return madeAt === 0 ? {} : { madeAt };
   }
 
-  async #add(driver: ReplicaDriver, writer: BundleWriter, reached: Reached): Promise<void> {
+  async #add(driver: Replica, writer: BundleWriter, reached: Reached): Promise<void> {
     const { core, store, partition } = driver;
     const { committed } = core;
     const archived = archivedUpTo(driver);
@@ -414,11 +414,11 @@ export class Archiver {
 }
 
 /** Behind this mutation there is something to archive: an archive begins where the log does. */
-function beginOf(driver: ReplicaDriver): Decree {
+function beginOf(driver: Replica): Decree {
   return archivedUpTo(driver) || driver.store.firstDecree - 1;
 }
 
-function archivedUpTo({ core }: ReplicaDriver): Decree {
+function archivedUpTo({ core }: Replica): Decree {
   return archivedIn(core.holds ?? []);
 }
 

@@ -2,19 +2,18 @@
 // every question is answered, at the latest when the time of the hold is over. docs/internals/backup-format.md, "The cut".
 
 import type { PartitionId } from "../../../../src/base/ids.ts";
-import type { ReplicaEvent } from "../../../../src/replication/io.ts";
 import type { RpcServer } from "../../../../src/rpc/contract.ts";
 import { HoldWrites, ReleaseWrites } from "../../../../src/schema/messages/backup_rpc.ts";
 import type { ResponseOf } from "../../../../src/schema/messages/rpc.ts";
-import type { CutToken } from "../../driver/replica_driver.ts";
 import type { ShardHost } from "../../service.ts";
+import type { CutToken, ServiceEvent } from "../../replica.ts";
 
 type Held = ResponseOf<typeof HoldWrites>["held"][number];
 
 /** What cuts need of a shard. */
 export interface CutHost {
   /** @returns False if the partition has no open replica here. */
-  readonly deliver: (partition: PartitionId, event: ReplicaEvent<never>) => boolean;
+  readonly deliver: (partition: PartitionId, event: ServiceEvent) => boolean;
   /** Partitions of its table, for one that has no own count. */
   readonly countOf: (partition: PartitionId) => number;
   /** Whether the lease is valid at this moment. */

@@ -10,10 +10,10 @@ import { ingestIn } from "../../../../src/schema/ingest_body.ts";
 import { decodeMutation } from "../../../../src/schema/mutation.ts";
 import { EngineError } from "../../../../storage/engine/engine.ts";
 import { mutationFrame } from "../../../../storage/objects/tail_format.ts";
-import type { ReplicaDriver } from "../../driver/replica_driver.ts";
 import type { Job } from "../../orders.ts";
 import { type FolderName, type FrozenPart, PartFolder } from "./part_folder.ts";
 import type { DamagedTable, Job as Upload, StoredTable, UploadThread } from "./uploads.ts";
+import type { Replica } from "../../replica.ts";
 
 export type Order = RequestOf<typeof BackupPartition>;
 export type Report = ResponseOf<typeof BackupPartition>;
@@ -21,7 +21,7 @@ export type Report = ResponseOf<typeof BackupPartition>;
 /** What a source needs of its shard. */
 export interface SourceHost {
   /** The open replica of a partition. */
-  readonly driver: (partition: number) => ReplicaDriver | undefined;
+  readonly driver: (partition: number) => Replica | undefined;
   readonly uploads: UploadThread;
   /** Resolves after `ms`. */
   readonly pause: (ms: number) => Promise<void>;
@@ -186,7 +186,7 @@ export class PartSource implements Job {
   }
 
   /** The member that is copied. @throws {Problem} It is none any more. */
-  #member(): ReplicaDriver {
+  #member(): Replica {
     if (this.#isOver || this.#state === "failed") throw new Problem("It was given up");
     const driver = this.#host.driver(this.#order.partition);
     if (driver === undefined || !driver.isMember || driver.engine === undefined) {

@@ -18,9 +18,9 @@ import type { TableRun } from "../../../../storage/leveldb/table_run.ts";
 import { keepPart, unfinishedPart } from "../../../../storage/replicas/part_dir.ts";
 import { readRole } from "../../../../storage/rows/dup_rows.ts";
 import { isAdopting } from "../duplication/adopter.ts";
-import type { ReplicaDriver } from "../../driver/replica_driver.ts";
 import { type Job, OrderTable } from "../../orders.ts";
 import type { FetchPart, PartProgress } from "./part_fetch.ts";
+import type { Replica } from "../../replica.ts";
 
 type Order = RequestOf<typeof TakePart>;
 type Report = ResponseOf<typeof TakePart>;
@@ -29,7 +29,7 @@ type Report = ResponseOf<typeof TakePart>;
 export interface PartOrdersOptions {
   readonly clock: Clock;
   readonly logger: Logger;
-  readonly driver: (partition: PartitionId) => ReplicaDriver | undefined;
+  readonly driver: (partition: PartitionId) => Replica | undefined;
   readonly fetch: FetchPart;
   readonly reserveBytes: number;
   /** Hears of bytes that came from stores. */
@@ -58,7 +58,7 @@ const WAITING: Report = {
 /** A load in one partition. */
 class Copy implements Job {
   readonly load: number;
-  readonly driver: ReplicaDriver;
+  readonly driver: Replica;
   report: Report = WAITING;
   isRunning = false;
   retryAt = 0;
@@ -71,7 +71,7 @@ class Copy implements Job {
   /** @param before Nothing of an earlier copy runs any more */
   constructor(
     options: PartOrdersOptions,
-    driver: ReplicaDriver,
+    driver: Replica,
     order: Order,
     before: Promise<void>,
   ) {
@@ -203,7 +203,7 @@ export class PartOrders {
     await this.#orders.close();
   }
 
-  #copy(driver: ReplicaDriver, order: Order): Report {
+  #copy(driver: Replica, order: Order): Report {
     const { partition } = driver;
     let copy = this.#orders.find(partition);
     if (copy === undefined || copy.load < order.load || copy.driver !== driver) {
@@ -219,7 +219,7 @@ export class PartOrders {
     return copy.report;
   }
 
-  #release(driver: ReplicaDriver, load: number): void {
+  #release(driver: Replica, load: number): void {
     const { partition } = driver;
     const isOver = (this.#orders.find(partition)?.load ?? Infinity) <= load;
     const ended = isOver ? this.#orders.end(partition, true) : Promise.resolve();
@@ -231,7 +231,7 @@ export class PartOrders {
 }
 
 /** The part is not wanted any more. @param ended Nothing is written into it */
-async function forget(driver: ReplicaDriver, load: number, ended: Promise<void>): Promise<void> {
+async function forget(driver: Replica, load: number, ended: Promise<void>): Promise<void> {
   if (driver.closed) return;
   // From now on its INGEST is not logged any more; if it was, the part stays.
   if (driver.core.part === load) driver.deliver({ kind: "partReady", load: 0 });
@@ -241,6 +241,6 @@ async function forget(driver: ReplicaDriver, load: number, ended: Promise<void>)
 }
 
 /** Rows of before that other clusters have are deleted one by one instead, or they would come back. */
-function replacesAll({ engine }: ReplicaDriver, { replace }: Order): boolean {
+function replacesAll({ engine }: Replica, { replace }: Order): boolean {
   return replace && (engine === undefined || readRole(engine) === undefined);
 }

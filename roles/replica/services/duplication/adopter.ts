@@ -4,29 +4,23 @@
 
 import { EMPTY } from "../../../../src/base/bytes.ts";
 import type { Clock } from "../../../../src/base/clock.ts";
-import { Err, StoreError } from "../../../../src/base/errors.ts";
 import { type Ballot, indexOf, type PartitionId } from "../../../../src/base/ids.ts";
-import { background, isTransient } from "../../../../src/observe/background.ts";
+import { background } from "../../../../src/observe/background.ts";
 import { sourcesFor } from "../../../../src/duplication/heard.ts";
-import type { WriteRequest } from "../../../../src/replication/io.ts";
-import type { WriteOp } from "../../../../storage/rows/write_op.ts";
 import { takesWrites } from "../../../../src/schema/dup_records.ts";
 import { USER_KEYS_END, USER_KEYS_START } from "../../../../src/schema/key_format.ts";
 import { secondsSince2016 } from "../../../../src/schema/value_format.ts";
 import { type Engine, isClosedOrFull } from "../../../../storage/engine/engine.ts";
 import { readRoleRow, type RoleRow } from "../../../../storage/rows/dup_rows.ts";
 import { dueFor } from "../../../../storage/rows/versions.ts";
-import type { ReplicaDriver } from "../../driver/replica_driver.ts";
-import type { WriteCall } from "../../driver/write_calls.ts";
 import { mergeOf } from "./dup_receiver.ts";
 import { heardSources } from "./heard_rows.ts";
+import { isWriteFailure, type Replica } from "../../replica.ts";
 
 /** What it needs of its shard. */
 export interface AdopterHost {
   readonly clock: Clock;
-  readonly drivers: ReadonlyMap<PartitionId, ReplicaDriver>;
-  readonly leads: (driver: ReplicaDriver) => boolean;
-  readonly propose: (driver: ReplicaDriver, request: WriteRequest<WriteOp>) => void;
+  readonly drivers: ReadonlyMap<PartitionId, Replica>;
   readonly pause: (ms: number) => Promise<void>;
 }
 
@@ -47,26 +41,10 @@ function hasWork({ loads, ended }: RoleRow): boolean {
   return loads.length + ended.length > 0;
 }
 
-/** Writes something of a shard's own. @throws {StoreError} */
-export function written(
-  propose: AdopterHost["propose"],
-  driver: ReplicaDriver,
-  op: WriteOp,
-  bytes: number,
-): Promise<void> {
-  return new Promise((resolve, reject) => {
-    const token: Pick<WriteCall, "reply" | "fail"> = {
-      reply: () => resolve(),
-      fail: (code, detail) => reject(new StoreError(code, detail)),
-    };
-    propose(driver, { token, op, session: 0, sequence: 0, answeredBelow: 0, bytes });
-  });
-}
-
 /** See the file comment. One per shard. */
 export class Adopter {
   readonly #host: AdopterHost;
-  readonly #busy = new Set<ReplicaDriver>();
+  readonly #busy = new Set<Replica>();
   /** Engines without such rows: what is taken in later makes another one. */
   readonly #through = new WeakSet<Engine>();
   /** In which reign the master was asked for all rows. */
@@ -81,22 +59,21 @@ export class Adopter {
     for (const driver of this.#host.drivers.values()) {
       const { engine, core } = driver;
       if (engine === undefined || (core.ingested?.load ?? 0) === 0) continue;
-      if (this.#through.has(engine) || this.#busy.has(driver) || !this.#host.leads(driver)) {
+      if (this.#through.has(engine) || this.#busy.has(driver) || !driver.isPrimary) {
         continue;
       }
       this.#busy.add(driver);
       // An engine that is being replaced, or a write that was refused: the next tick goes on.
-      background("adopt_loaded_rows", () => this.#adopt(driver, engine), [
-        isClosedOrFull,
-        isTransient,
-        Err.DISK_INSUFFICIENT,
-      ]).finally(() => this.#busy.delete(driver));
+      const expected = [isClosedOrFull, isWriteFailure];
+      background("adopt_loaded_rows", () => this.#adopt(driver, engine), expected).finally(() =>
+        this.#busy.delete(driver)
+      );
     }
   }
 
-  async #adopt(driver: ReplicaDriver, engine: Engine): Promise<void> {
-    const { clock, leads, pause, propose } = this.#host;
-    while (leads(driver) && driver.engine === engine) {
+  async #adopt(driver: Replica, engine: Engine): Promise<void> {
+    const { clock, pause } = this.#host;
+    while (driver.isPrimary && driver.engine === engine) {
       const own = readRoleRow(engine);
       if (own === undefined || !hasWork(own)) return void this.#through.add(engine);
       if (!takesWrites(own.role) && !await this.#isCompared(driver, engine, own)) return;
@@ -104,7 +81,7 @@ export class Adopter {
       const { keys, until, bytes } = await this.#next(driver, engine, own);
       const { adopted: after, loads } = own;
       const op = { kind: "adopt", keys, after, until, loads: loads.length } as const;
-      await written(propose, driver, op, bytes);
+      await driver.propose(op, bytes);
       await pause((clock.now().mono - since) * (1 / SHARE - 1));
     }
   }
@@ -114,7 +91,7 @@ export class Adopter {
    * reign: a comparison that was begun before may have passed some of them.
    */
   async #isCompared(
-    driver: ReplicaDriver,
+    driver: Replica,
     engine: Engine,
     { role: { masters, next }, ended }: RoleRow,
   ): Promise<boolean> {
@@ -133,14 +110,14 @@ export class Adopter {
       return sources.every(({ from }) => !from.isComparing && from.walks > 0);
     }
     for (const { source } of sources) {
-      await written(this.#host.propose, driver, mergeOf({ step: "again", source }), ROW_BYTES);
+      await driver.propose(mergeOf({ step: "again", source }), ROW_BYTES);
     }
     this.#asked.set(engine, ballot);
     return false;
   }
 
   /** The next rows to write again. Those that a split gave away are another partition's to write, until they are removed. */
-  async #next({ guard }: ReplicaDriver, engine: Engine, own: RoleRow) {
+  async #next({ guard }: Replica, engine: Engine, own: RoleRow) {
     const { adopted } = own;
     const nowSeconds = secondsSince2016(this.#host.clock.now().wall);
     const start = adopted.length === 0 ? { gte: USER_KEYS_START } : { gt: adopted };

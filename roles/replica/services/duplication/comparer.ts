@@ -5,22 +5,17 @@ import { equalBytes } from "../../../../src/base/bytes.ts";
 import type { Clock } from "../../../../src/base/clock.ts";
 import { Err, StoreError } from "../../../../src/base/errors.ts";
 import type { PartitionId } from "../../../../src/base/ids.ts";
-import type { WriteRequest } from "../../../../src/replication/io.ts";
 import type { RpcServer } from "../../../../src/rpc/contract.ts";
 import { CompareRows, type DifferingRow } from "../../../../src/schema/messages/dup_rpc.ts";
 import type { RequestOf, ResponseOf } from "../../../../src/schema/messages/rpc.ts";
-import type { ReplicaDriver } from "../../driver/replica_driver.ts";
-import { written } from "./adopter.ts";
 import { answerWith } from "./dup_receiver.ts";
 import type { StreamLink } from "./stream_link.ts";
-import type { WriteOp } from "../../../../storage/rows/write_op.ts";
+import type { Replica } from "../../replica.ts";
 
 /** What it needs of its shard. */
 export interface CompareHost {
   readonly clock: Clock;
-  readonly drivers: ReadonlyMap<PartitionId, ReplicaDriver>;
-  readonly leads: (driver: ReplicaDriver) => boolean;
-  readonly propose: (driver: ReplicaDriver, request: WriteRequest<WriteOp>) => void;
+  readonly drivers: ReadonlyMap<PartitionId, Replica>;
   /** The streams of a partition for a duplication; none while nothing is shipped. */
   readonly linksOf: (partition: PartitionId, dup: number) => readonly StreamLink[];
 }
@@ -46,7 +41,7 @@ export class Comparer {
   register(server: RpcServer): void {
     server.handle(CompareRows, (request, call) => {
       const driver = this.#host.drivers.get(request.partition);
-      if (driver === undefined || !this.#host.leads(driver)) return call.fail(Err.INVALID_STATE);
+      if (driver === undefined || !driver.isPrimary) return call.fail(Err.INVALID_STATE);
       answerWith(
         call,
         request.renew.length > 0 ? this.#renew(driver, request) : this.#look(request),
@@ -87,22 +82,21 @@ export class Comparer {
     }
   }
 
-  async #renew(driver: ReplicaDriver, { after, renew }: Request): Promise<Answer> {
-    const { propose } = this.#host;
+  async #renew(driver: Replica, { after, renew }: Request): Promise<Answer> {
     let rows: Request["renew"] = [];
     let bytes = 0;
     // What was given away since it was looked at is another partition's, which is compared anew.
     for (const row of renew.filter(({ key }) => driver.guard.ownsKey(key))) {
       const size = row.key.length + (driver.engine?.get(row.key)?.length ?? 0) + ROW_BYTES;
       if (rows.length > 0 && bytes + size > WRITE_BYTES) {
-        await written(propose, driver, { kind: "renew", rows }, bytes);
+        await driver.propose({ kind: "renew", rows }, bytes);
         rows = [];
         bytes = 0;
       }
       rows.push(row);
       bytes += size;
     }
-    if (rows.length > 0) await written(propose, driver, { kind: "renew", rows }, bytes);
+    if (rows.length > 0) await driver.propose({ kind: "renew", rows }, bytes);
     return { until: after, rows: renew.length, differing: [], count: driver.guard.count };
   }
 }

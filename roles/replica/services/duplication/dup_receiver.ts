@@ -9,8 +9,7 @@ import type { PartitionId } from "../../../../src/base/ids.ts";
 import type { Place } from "../../../../src/duplication/heard.ts";
 import { isAnother, type Question, RangeJudge } from "../../../../src/duplication/target.ts";
 import type { StoredRow } from "../../../../src/duplication/walk.ts";
-import type { WriteRequest } from "../../../../src/replication/io.ts";
-import type { MergeOp, WriteOp } from "../../../../storage/rows/write_op.ts";
+import type { MergeOp } from "../../../../storage/rows/write_op.ts";
 import type { IncomingCall, RpcServer } from "../../../../src/rpc/contract.ts";
 import { decode } from "../../../../src/schema/codec/codec.ts";
 import { type DupRole, takesWrites } from "../../../../src/schema/dup_records.ts";
@@ -35,10 +34,9 @@ import {
 } from "../../../../storage/rows/dup_rows.ts";
 import { type MergeResult, mergeResult } from "../../../../storage/rows/versions.ts";
 import { fetchCold } from "../../driver/cold_rows.ts";
-import type { ReplicaDriver } from "../../driver/replica_driver.ts";
-import type { WriteCall } from "../../driver/write_calls.ts";
 import { refusable } from "../../requests/admission.ts";
 import { checkedRows, unpackRows } from "./row_packing.ts";
+import type { Replica } from "../../replica.ts";
 
 /** What the receiver needs of its shard. */
 export interface ReceiverHost {
@@ -48,16 +46,13 @@ export interface ReceiverHost {
     partition: PartitionId,
     call: IncomingCall<never>,
     rights: number,
-  ) => ReplicaDriver | undefined;
-  /** It leads, and its lease is valid. */
-  readonly leads: (driver: ReplicaDriver) => boolean;
-  readonly propose: (driver: ReplicaDriver, request: WriteRequest<WriteOp>) => void;
+  ) => Replica | undefined;
   /** Nothing that was written here is still on its way to a cluster, or will be before a switch. */
   readonly isQuiet: (partition: PartitionId, cluster: number) => boolean;
   /** Deletes of a partition wait until others say that nothing older will come. */
   readonly wantsTime: (partition: PartitionId) => boolean;
   /** What was heard of a source may lack rows (shipper.ts). */
-  readonly isUnsure: (driver: ReplicaDriver, from: FromRow) => boolean;
+  readonly isUnsure: (driver: Replica, from: FromRow) => boolean;
   /** They wait for a cluster, for the table is duplicated to it. */
   readonly waitsFor: (partition: PartitionId, cluster: number) => boolean;
   /** A cluster has sent something for a partition. */
@@ -78,7 +73,7 @@ interface Head {
 
 /** A partition that may be changed now. */
 interface Target {
-  readonly driver: ReplicaDriver;
+  readonly driver: Replica;
   readonly engine: Engine;
   readonly role: DupRole;
 }
@@ -124,7 +119,7 @@ export class DupReceiver {
   }
 
   /** What this server has merged: rows that met newer ones, and what came after another cluster took the writes. */
-  fateOf({ partition, engine }: ReplicaDriver, cluster: number): Fate {
+  fateOf({ partition, engine }: Replica, cluster: number): Fate {
     const name = `${partition} ${cluster}`;
     const { conflicts = 0, conflictAt = 0 } = this.#conflicts.get(name) ?? {};
     const known = this.#late.get(name);
@@ -135,7 +130,7 @@ export class DupReceiver {
     return { late, outdated, conflicts, conflictAt };
   }
 
-  #countConflicts({ partition }: ReplicaDriver, { cluster }: DupSource, count: number): void {
+  #countConflicts({ partition }: Replica, { cluster }: DupSource, count: number): void {
     const name = `${partition} ${cluster}`;
     const { conflicts = 0 } = this.#conflicts.get(name) ?? {};
     const conflictAt = Math.floor(this.#host.clock.now().wall);
@@ -143,7 +138,7 @@ export class DupReceiver {
   }
 
   #countLate(
-    { partition, store: { engine } }: ReplicaDriver,
+    { partition, store: { engine } }: Replica,
     { cluster }: DupSource,
     { won, lost }: MergeResult,
   ): void {
@@ -193,7 +188,7 @@ export class DupReceiver {
     const { engine } = driver;
     // A child that is not born yet has no place of its own.
     const isHere = driver.partition === partition;
-    if (engine === undefined || !isHere || !this.#host.leads(driver)) {
+    if (engine === undefined || !isHere || !driver.isPrimary) {
       return void call.fail(Err.INVALID_STATE);
     }
     const { count } = driver.guard;
@@ -315,38 +310,21 @@ export class DupReceiver {
   }
 
   /** @throws {StoreError} */
-  #merge(
-    driver: ReplicaDriver,
-    op: Parameters<typeof mergeOf>[0],
-  ): Promise<MergeResult> {
+  async #merge(driver: Replica, op: Parameters<typeof mergeOf>[0]): Promise<MergeResult> {
     const { rows = [] } = op;
     const bytes = rows.reduce((sum, { key, value }) => sum + key.length + value.length, 0);
-    return new Promise((resolve, reject) => {
-      const token: Pick<WriteCall, "reply" | "fail"> = {
-        reply: ({ result }) => {
-          const merged = decode(mergeResult, result!, "merge");
-          if (merged.state === "taken" && rows.length > 0) {
-            this.#host.merged(merged.won, merged.lost);
-            this.#countLate(driver, op.source, merged);
-            if (merged.conflicts > 0) this.#countConflicts(driver, op.source, merged.conflicts);
-          }
-          resolve(merged);
-        },
-        fail: (code, detail) => reject(new StoreError(code, detail)),
-      };
-      this.#host.propose(driver, {
-        token,
-        op: mergeOf(op),
-        session: 0,
-        sequence: 0,
-        answeredBelow: 0,
-        bytes: bytes + WRITE_OVERHEAD_BYTES,
-      });
-    });
+    const { result } = await driver.propose(mergeOf(op), bytes + WRITE_OVERHEAD_BYTES);
+    const merged = decode(mergeResult, result!, "merge");
+    if (merged.state === "taken" && rows.length > 0) {
+      this.#host.merged(merged.won, merged.lost);
+      this.#countLate(driver, op.source, merged);
+      if (merged.conflicts > 0) this.#countConflicts(driver, op.source, merged.conflicts);
+    }
+    return merged;
   }
 
   #stateOf(
-    { partition, store: { engine } }: ReplicaDriver,
+    { partition, store: { engine } }: Replica,
     { cluster }: DupSource,
     from: FromRow | undefined,
   ): TargetRecord {

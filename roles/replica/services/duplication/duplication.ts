@@ -3,21 +3,16 @@
 
 import { BytePace } from "../../../../src/base/byte_pace.ts";
 import type { Clock } from "../../../../src/base/clock.ts";
-import { Err } from "../../../../src/base/errors.ts";
 import { type PartitionId, partitionId } from "../../../../src/base/ids.ts";
 import { heardUntil } from "../../../../src/duplication/heard.ts";
 import type { Logger } from "../../../../src/observe/logger.ts";
-import type { WriteRequest } from "../../../../src/replication/io.ts";
 import type { RpcServer } from "../../../../src/rpc/contract.ts";
 import type { ClusterRecord } from "../../../../src/schema/dup_records.ts";
 import { DupStatus } from "../../../../src/schema/messages/dup_rpc.ts";
 import type { TableInfo } from "../../../../src/schema/types.ts";
-import type { ReplicaDriver } from "../../driver/replica_driver.ts";
-import type { WriteCall } from "../../driver/write_calls.ts";
-import type { LeaseGate } from "../../link/control_link.ts";
 import type { Admission } from "../../requests/admission.ts";
 import { Forgetter } from "./forgetter.ts";
-import type { Sweeper } from "../maintenance/sweeper.ts";
+import type { Retention } from "../maintenance/sweeper.ts";
 import { Adopter } from "./adopter.ts";
 import { readRole } from "../../../../storage/rows/dup_rows.ts";
 import { Comparer } from "./comparer.ts";
@@ -26,17 +21,16 @@ import { RoleKeeper } from "./role_keeper.ts";
 import type { DupCounters } from "./stream_link.ts";
 import { Shipper, type ShipperOptions, type StreamSeries } from "./shipper.ts";
 import { type TakenSeries, type TakerHost, WriteTaker } from "./write_taker.ts";
-import type { WriteOp } from "../../../../storage/rows/write_op.ts";
+import type { RecentTombstone } from "../../../../storage/rows/versions.ts";
+import type { Replica } from "../../replica.ts";
 
 /** What it needs of its shard. */
 export interface DuplicationOptions {
   readonly clock: Clock;
   readonly logger: Logger;
-  readonly lease: LeaseGate;
   readonly server: RpcServer;
-  readonly drivers: ReadonlyMap<PartitionId, ReplicaDriver>;
+  readonly drivers: ReadonlyMap<PartitionId, Replica>;
   readonly admission: Admission;
-  readonly sweeper: Sweeper;
   readonly tables: { of(partition: PartitionId): TableInfo | undefined };
   readonly openTable: ShipperOptions["openTable"];
   readonly openOriginal: ShipperOptions["openOriginal"];
@@ -58,7 +52,7 @@ export interface DuplicationView {
 }
 
 /** See the file comment. One per shard. */
-export class Duplication {
+export class Duplication implements Retention {
   readonly #admission: Admission;
   readonly #roles: RoleKeeper;
   readonly #shipper: Shipper;
@@ -79,17 +73,8 @@ export class Duplication {
   };
 
   constructor(options: DuplicationOptions) {
-    const { clock, lease, admission, sweeper, tables, server } = options;
-    const shard = {
-      ...options,
-      tableOf: (partition: PartitionId) => tables.of(partition),
-      leads: ({ core }: ReplicaDriver) => core.readable && lease.heldAt(clock.now()),
-      propose: (driver: ReplicaDriver, write: WriteRequest<WriteOp>) => {
-        // Its rows were looked at, or sent, before the partition became two.
-        if (driver.guard.ownsWrite(write.op)) return admission.propose(driver, write);
-        (write.token as WriteCall).fail(Err.PARENT_PARTITION_MISUSED);
-      },
-    };
+    const { admission, tables, server } = options;
+    const shard = { ...options, tableOf: (partition: PartitionId) => tables.of(partition) };
     this.#admission = admission;
     const { pause } = options;
     this.#roles = new RoleKeeper({ ...shard, after: (ms, run) => void pause(ms).then(run) });
@@ -119,16 +104,8 @@ export class Duplication {
       spoke: (partition, cluster) => this.#shipper.spoke(partition, cluster),
       merged,
     });
-    this.#forgetter = new Forgetter({
-      ...shard,
-      mayWrite: () => lease.held,
-      // What it removes of the other half was to go anyway.
-      submit: (...write) => admission.propose(...write),
-      heard: (driver) => this.#shipper.heard(driver),
-    });
+    this.#forgetter = new Forgetter({ ...shard, heard: (driver) => this.#shipper.heard(driver) });
     this.#adopter = new Adopter(shard);
-    sweeper.heldBack = (driver) => this.#heldBack(driver);
-    sweeper.onHeldBack = ({ partition }, rows) => this.#forgetter.found(partition, rows);
     const linksOf: Shipper["linksOf"] = (partition, dup) => this.#shipper.linksOf(partition, dup);
     new Comparer({ ...shard, linksOf }).register(server);
     this.#receiver.register(server);
@@ -172,7 +149,11 @@ export class Duplication {
     this.#shipper.close();
   }
 
-  #heldBack(driver: ReplicaDriver): ((key: Uint8Array) => number) | undefined {
+  onHeldBack({ partition }: Replica, rows: RecentTombstone[]): void {
+    this.#forgetter.found(partition, rows);
+  }
+
+  heldBack(driver: Replica): ((key: Uint8Array) => number) | undefined {
     const { engine, partition, versions } = driver;
     // A partition may know it before its table has been described anew.
     const isShared = this.#shipper.dupsOf(partition)?.role !== undefined ||

@@ -6,14 +6,14 @@ import type { Metrics } from "../../../../src/observe/metrics.ts";
 import { callbackOf } from "../../../../src/observe/logger.ts";
 import { PeerClusters } from "../../../server/peer_clusters.ts";
 import type { ShardHost, ShardService } from "../../service.ts";
-import { Sweeper } from "../maintenance/sweeper.ts";
 import { Duplication, type DuplicationView } from "./duplication.ts";
 import { OriginalTable } from "./original_target.ts";
 import { PeerTable } from "./peer_table.ts";
 import { setAside } from "./set_aside.ts";
+import type { ShardCommand } from "../../link/control_link.ts";
 
 /** See the file comment. */
-export function startDuplication(host: ShardHost): ShardService {
+export function startDuplication(host: ShardHost): DuplicationService {
   const { clock, logger, node, dialMap, shardCount, settings } = host;
   const { dupLogBytesMax, dupBytesPerSecond } = settings.duplication;
   const log = callbackOf(logger);
@@ -22,7 +22,6 @@ export function startDuplication(host: ShardHost): ShardService {
   const here = { name: "", id: 0, metas: [...settings.replicaServer.meta], self: true };
   const duplication = new Duplication({
     ...host,
-    sweeper: host.find(Sweeper),
     openTable: (cluster, self, table) => new PeerTable({ peers, clock, self, cluster, table }),
     openOriginal: (cluster, self, table) => {
       return new OriginalTable({ peers, clock, self, cluster, table });
@@ -37,17 +36,29 @@ export function startDuplication(host: ShardHost): ShardService {
     // 0 = as it comes.
     bytesPerSecond: dupBytesPerSecond === 0 ? Infinity : dupBytesPerSecond / shardCount,
   });
-  return {
-    ticks: duplication.ticks,
-    command(command) {
-      if (command.kind === "clusters") duplication.learn(command.clusters);
-    },
-    collect: (metrics) => collect(metrics, duplication.view),
-    async close() {
-      duplication.close();
-      await peers.close();
-    },
-  };
+  return new DuplicationService(duplication, peers);
+}
+
+/** See the file comment. */
+export class DuplicationService implements ShardService {
+  readonly ticks: (() => void)[];
+
+  constructor(readonly duplication: Duplication, readonly peers: PeerClusters) {
+    this.ticks = duplication.ticks;
+  }
+
+  command(command: ShardCommand): void {
+    if (command.kind === "clusters") this.duplication.learn(command.clusters);
+  }
+
+  collect(metrics: Metrics): void {
+    collect(metrics, this.duplication.view);
+  }
+
+  async close(): Promise<void> {
+    this.duplication.close();
+    await this.peers.close();
+  }
 }
 
 function collect({ duplication }: Metrics, view: DuplicationView): void {

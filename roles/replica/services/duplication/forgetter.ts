@@ -7,15 +7,16 @@ import type { PartitionId } from "../../../../src/base/ids.ts";
 import { type Heard, heardUntil } from "../../../../src/duplication/heard.ts";
 import { secondsSince2016 } from "../../../../src/schema/value_format.ts";
 import type { RecentTombstone } from "../../../../storage/rows/versions.ts";
-import type { ReplicaDriver } from "../../driver/replica_driver.ts";
 import { KEY_OVERHEAD_BYTES, type WalkOptions } from "../maintenance/row_walk.ts";
+import { background } from "../../../../src/observe/background.ts";
+import { isWriteFailure, type Replica } from "../../replica.ts";
 
 /** What it needs of its shard. */
 export type ForgetOptions =
-  & Pick<WalkOptions, "clock" | "drivers" | "mayWrite" | "submit">
+  & Pick<WalkOptions, "clock" | "drivers">
   & {
     /** What is known of the other clusters of a table; `undefined` = there are none, or nothing is known yet. */
-    readonly heard: (driver: ReplicaDriver) => readonly Heard[] | undefined;
+    readonly heard: (driver: Replica) => readonly Heard[] | undefined;
   };
 
 /** Remembered by a shard: some 64 bytes and the key each. */
@@ -67,7 +68,7 @@ export class Forgetter {
     }
   }
 
-  #remember({ versions, partition }: ReplicaDriver): void {
+  #remember({ versions, partition }: Replica): void {
     if (versions === undefined || versions.recent.length === 0) return;
     const fresh = versions.recent.slice(0, Math.max(0, REMEMBERED_MAX - this.#count));
     versions.recent = [];
@@ -77,9 +78,9 @@ export class Forgetter {
     else for (const one of fresh) waiting.push(one);
   }
 
-  #forget(driver: ReplicaDriver): void {
+  #forget(driver: Replica): void {
     const waiting = this.#recent.get(driver.partition);
-    if (waiting === undefined || waiting.length === 0 || !this.#options.mayWrite()) return;
+    if (waiting === undefined || waiting.length === 0 || !driver.isPrimary) return;
     const others = this.#options.heard(driver);
     if (others === undefined) return;
     const { wall } = this.#options.clock.now();
@@ -95,9 +96,9 @@ export class Forgetter {
     if (rows.length === 0) return;
     waiting.splice(0, rows.length);
     this.#count -= rows.length;
-    // What is refused the sweeper finds.
-    const token = { reply: () => {}, fail: () => {} };
-    const op = { kind: "forget" as const, rows, nowSeconds: secondsSince2016(wall) };
-    this.#options.submit(driver, { token, op, session: 0, sequence: 0, answeredBelow: 0, bytes });
+    // The other half's rows are removed anyway after a split, and the sweeper finds what is refused.
+    const own = rows.filter(({ key }) => driver.guard.ownsKey(key));
+    const op = { kind: "forget" as const, rows: own, nowSeconds: secondsSince2016(wall) };
+    void background("forget_tombstones", () => driver.propose(op, bytes), [isWriteFailure]);
   }
 }

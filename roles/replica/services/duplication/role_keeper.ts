@@ -2,33 +2,29 @@
 // says, in the table's variables or by a message. Invariant: a larger term is never replaced by a smaller one, whichever cluster told
 // last. docs/internals/duplication.md, "Where state lives".
 
-import { Err, errorName } from "../../../../src/base/errors.ts";
+import { Err, errorName, StoreError } from "../../../../src/base/errors.ts";
 import { formatPartition, type PartitionId } from "../../../../src/base/ids.ts";
 import type { Logger } from "../../../../src/observe/logger.ts";
-import type { WriteRequest } from "../../../../src/replication/io.ts";
 import type { RpcServer } from "../../../../src/rpc/contract.ts";
 import { type DupRole, isLater, ROLE_ENV, tableDups } from "../../../../src/schema/dup_records.ts";
 import { TakeRole } from "../../../../src/schema/messages/dup_rpc.ts";
 import type { ResponseOf } from "../../../../src/schema/messages/rpc.ts";
 import type { TableInfo } from "../../../../src/schema/types.ts";
 import { readRole } from "../../../../storage/rows/dup_rows.ts";
-import type { ReplicaDriver } from "../../driver/replica_driver.ts";
-import type { WriteCall } from "../../driver/write_calls.ts";
-import type { WriteOp } from "../../../../storage/rows/write_op.ts";
+import { reportFailure } from "../../../../src/observe/background.ts";
+import { isWriteFailure, type Replica } from "../../replica.ts";
 
 /** What it needs of its shard. */
 export interface RoleHost {
   readonly logger: Logger;
-  readonly drivers: ReadonlyMap<PartitionId, ReplicaDriver>;
+  readonly drivers: ReadonlyMap<PartitionId, Replica>;
   readonly tableOf: (partition: PartitionId) => TableInfo | undefined;
-  readonly leads: (driver: ReplicaDriver) => boolean;
-  readonly propose: (driver: ReplicaDriver, request: WriteRequest<WriteOp>) => void;
   readonly after: (ms: number, run: () => void) => void;
 }
 
 /** What is known of a partition led here. */
 interface Kept {
-  readonly driver: ReplicaDriver;
+  readonly driver: Replica;
   readonly ballot: number;
   /** Of which its role row was compared with the variables. */
   info: TableInfo | undefined;
@@ -84,24 +80,24 @@ export class RoleKeeper {
 
   /** Time passes. A table that never lived in another cluster is read once in a reign. */
   tick(): void {
-    const { drivers, leads, tableOf } = this.#host;
+    const { drivers, tableOf } = this.#host;
     for (const [partition, { driver }] of this.#kept) {
-      if (drivers.get(partition) !== driver || !leads(driver)) this.#kept.delete(partition);
+      if (drivers.get(partition) !== driver || !driver.isPrimary) this.#kept.delete(partition);
     }
     for (const driver of drivers.values()) {
       const info = tableOf(driver.partition);
-      if (info === undefined || driver.core.status !== "primary" || !leads(driver)) continue;
+      if (info === undefined || !driver.isPrimary) continue;
       const kept = this.#keptOf(driver);
       if (kept.info === info || kept.isBusy || driver.engine === undefined) continue;
       const { role } = tableDups(info.envs);
       // Variables that have none may be older than what the log has.
       const isDue = role !== undefined && isLater(role, readRole(driver.engine));
-      if (isDue) this.#propose(kept, role, () => {});
+      if (isDue) void this.#propose(kept, role, () => {});
       else kept.info = info;
     }
   }
 
-  #keptOf(driver: ReplicaDriver): Kept {
+  #keptOf(driver: Replica): Kept {
     const { partition, core: { ballot, committed } } = driver;
     let kept = this.#kept.get(partition);
     if (kept === undefined || kept.ballot !== ballot || kept.driver !== driver) {
@@ -117,38 +113,35 @@ export class RoleKeeper {
     done: (decree: number, problem: string) => void,
   ): void {
     const driver = this.#host.drivers.get(partition);
-    if (driver?.engine === undefined || !this.#host.leads(driver)) {
+    if (driver?.engine === undefined || !driver.isPrimary) {
       return done(0, "It is not led here");
     }
     const kept = this.#keptOf(driver);
     const stored = readRole(driver.engine);
-    if (isLater(role, stored)) return this.#propose(kept, role, done);
+    if (isLater(role, stored)) return void this.#propose(kept, role, done);
     const isSame = stored !== undefined && stored.term === role.term;
     done(kept.decree, isSame ? "" : `It has heard of term ${stored?.term}`);
   }
 
-  #propose(
+  async #propose(
     kept: Kept,
     role: DupRole,
     done: (decree: number, problem: string) => void,
-  ): void {
+  ): Promise<void> {
     const { driver } = kept;
-    const partition = formatPartition(driver.partition);
     kept.isBusy = true;
-    const token: Pick<WriteCall, "reply" | "fail"> = {
-      reply: ({ decree }) => {
-        kept.isBusy = false;
-        kept.decree = decree;
-        driver.guard.takeRole(role);
-        this.#host.logger.info("Partition has a role", { partition, decree, ...role });
-        done(decree, "");
-      },
-      fail: (code) => {
-        kept.isBusy = false;
-        done(0, errorName(code));
-      },
-    };
-    const request = { session: 0, sequence: 0, answeredBelow: 0, bytes: ROLE_BYTES };
-    this.#host.propose(driver, { token, op: { kind: "role", role }, ...request });
+    try {
+      const { decree } = await driver.propose({ kind: "role", role }, ROLE_BYTES);
+      kept.decree = decree;
+      driver.guard.takeRole(role);
+      const partition = formatPartition(driver.partition);
+      this.#host.logger.info("Partition has a role", { partition, decree, ...role });
+      done(decree, "");
+    } catch (error) {
+      reportFailure("write_role", error, [isWriteFailure]);
+      done(0, errorName(error instanceof StoreError ? error.code : Err.INTERNAL));
+    } finally {
+      kept.isBusy = false;
+    }
   }
 }

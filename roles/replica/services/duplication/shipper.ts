@@ -7,19 +7,11 @@ import type { BytePace } from "../../../../src/base/byte_pace.ts";
 import type { Clock } from "../../../../src/base/clock.ts";
 import { Err, errorName, StoreError } from "../../../../src/base/errors.ts";
 import { indexOf, type PartitionId, type TableId, tableOf } from "../../../../src/base/ids.ts";
-import {
-  haveCommon,
-  type Heard,
-  type Place,
-  sourcesFor,
-} from "../../../../src/duplication/heard.ts";
-import { hasHadOld } from "../../../../src/duplication/target.ts";
+import { haveCommon, type Heard, type Place } from "../../../../src/duplication/heard.ts";
 import type { Logger } from "../../../../src/observe/logger.ts";
-import type { WriteRequest } from "../../../../src/replication/io.ts";
 import {
   type ClusterRecord,
   type DupRecord,
-  isFellow,
   type TableDups,
   tableDups,
   takesWrites,
@@ -39,8 +31,6 @@ import {
   readRole,
   readRoleRow,
 } from "../../../../storage/rows/dup_rows.ts";
-import type { ReplicaDriver } from "../../driver/replica_driver.ts";
-import { written } from "./adopter.ts";
 import { type DupReceiver, type Fate, mergeOf } from "./dup_receiver.ts";
 import { heardSources } from "./heard_rows.ts";
 import { heldAs, holdLog, reachesBack, releaseLog } from "../../copies/log_holds.ts";
@@ -48,13 +38,21 @@ import { positionOf } from "../../copies/changes.ts";
 import type { OriginalTable } from "./original_target.ts";
 import type { PeerPartitions } from "./peer_table.ts";
 import { type DupCounters, StreamLink } from "./stream_link.ts";
-import type { WriteOp } from "../../../../storage/rows/write_op.ts";
+import { background, reportFailure } from "../../../../src/observe/background.ts";
+import { isWriteFailure, type Replica } from "../../replica.ts";
+import {
+  heardOfClusters,
+  type PartitionFacts,
+  seenUntil,
+  sourcesIn,
+} from "../../../../src/duplication/tombstones.ts";
+import { isClosedOrFull } from "../../../../storage/engine/engine.ts";
 
 /** What a shipper needs of its shard. */
 export interface ShipperOptions {
   readonly clock: Clock;
   readonly logger: Logger;
-  readonly drivers: ReadonlyMap<PartitionId, ReplicaDriver>;
+  readonly drivers: ReadonlyMap<PartitionId, Replica>;
   readonly tableOf: (partition: PartitionId) => TableInfo | undefined;
   /** A table of another cluster. @param self Name of the own cluster */
   readonly openTable: (cluster: ClusterRecord, self: string, table: string) => PeerPartitions;
@@ -69,7 +67,6 @@ export interface ShipperOptions {
   readonly roleDecree: (partition: PartitionId) => number;
   readonly fateOf: DupReceiver["fateOf"];
   readonly counters: DupCounters;
-  readonly propose: (driver: ReplicaDriver, request: WriteRequest<WriteOp>) => void;
 }
 
 /** A table of another cluster, for all partitions that ship to it. */
@@ -84,7 +81,7 @@ interface Peer {
 
 /** The streams of one partition for one duplication; none while it is paused. */
 interface Shipment {
-  readonly driver: ReplicaDriver;
+  readonly driver: Replica;
   readonly dup: DupRecord;
   readonly peer: Peer;
   /** Partitions of the table there; none = they are not known yet. */
@@ -123,12 +120,6 @@ export interface StreamSeries {
   readonly keptRatio: number;
 }
 
-/** Moves the time of a partition on. */
-function emptyWrite(): WriteRequest<WriteOp> {
-  const token = { reply: () => {}, fail: () => {} };
-  return { token, op: { kind: "empty" }, session: 0, sequence: 0, answeredBelow: 0, bytes: 1 };
-}
-
 const NOWHERE: DupPosition = { decree: 0, timestampUs: 0 };
 /** Of a write that has hardly anything in it. */
 const WRITE_BYTES = 256;
@@ -136,16 +127,9 @@ const HOLD = "dup/";
 /** Partition counts there, and sources that were heard, are looked at so often, ms. */
 const LOOK_MS = 1000;
 const ASK_MS = 10_000;
-/**
- * A cluster of Apache Pegasus tells no time. What it repeats after a failure, and a row that was read there and is still to be
- * stored, is hours younger than this.
- */
-const REPEATS_US = 24 * 3600 * 1_000_000;
-/** A cluster that sends nothing for so long, not even a question, is away. */
-const AWAY_MS = 60_000;
 
 /** The mutation behind which a partition was split from another one, if that was since it ships. */
-function bornAt({ store }: ReplicaDriver, { createdAt }: DupRecord): number | undefined {
+function bornAt({ store }: Replica, { createdAt }: DupRecord): number | undefined {
   const { decree, timestampUs, isFirst = false } = store.base;
   return isFirst && decree > 0 && timestampUs > createdAt * 1000 ? decree : undefined;
 }
@@ -261,102 +245,51 @@ export class Shipper {
   }
 
   /** What is known of other clusters; `undefined` = the table lives here only, or nothing is known yet. */
-  heard(driver: ReplicaDriver): Heard[] | undefined {
+  heard(driver: Replica): Heard[] | undefined {
     const shipping = this.#partitions.get(driver.partition);
-    const { engine } = driver;
-    if (shipping === undefined || engine === undefined) return undefined;
-    const shipments = [...shipping.shipments.values()];
-    const role = readRole(engine);
-    const { role: told } = this.dupsOf(driver.partition)!;
-    // Its table has not been described since: there may be more clusters.
-    if (role !== undefined && (told?.term ?? 0) < role.term) return undefined;
-    // A table that lives here only, as the others have gone, waits for no cluster.
-    const others = this.#clustersOf(driver.partition);
-    // The next master, and one of several that is new, count before there is a duplication to them. One that was heard and has
-    // none has left.
-    const { self = 0, masters = [] } = role ?? {};
-    const mayCome = (master: number) =>
-      master !== self && (!masters.includes(self) || heardOf(shipping, master).length === 0);
-    if (others.size > 0) { for (const one of masters.filter(mayCome)) others.add(one); }
+    if (shipping === undefined || driver.engine === undefined) return undefined;
     const { mono, wall } = this.#options.clock.now();
-    const place = { index: indexOf(driver.partition), count: driver.guard.count };
-    return [...others].map((cluster) => {
-      if (this.takesFrom(driver.partition, cluster)) {
-        const from = [{ index: 0, count: 1, seenUs: wall * 1000 - REPEATS_US }];
-        return { from, to: [], shippedUs: Infinity };
-      }
-      const { beganAt, spokenAt } = shipping;
-      const isAbsent = mono >= (spokenAt.get(cluster) ?? beganAt) + AWAY_MS;
-      const sources = heardOf(shipping, cluster);
-      // As `seenOf()`, which says for all keys together what may come back by a comparison with a third cluster.
-      const times = sourcesFor(place, sources)?.map((one) =>
-        this.#readHeard(driver, one)?.seenUs ?? 0
-      );
-      const from = times === undefined ? [] : [{ index: 0, count: 1, seenUs: Math.min(...times) }];
-      const to = shipments.filter(({ dup }) => dup.cluster === cluster)
-        .flatMap(({ links }) =>
-          links.map((link) => {
-            const { confirmed, state } = link.view;
-            // Who is there and compares rows may still send one that was deleted here.
-            const isBroken = isAbsent && confirmed !== undefined &&
-              !reachesBack(driver, confirmed.decree + 1);
-            // What a third cluster deleted another follower may not know, and by force it takes writes at any moment: only the
-            // time that it tells counts, if it tells any.
-            const isFellows = role !== undefined && isFellow(role, cluster);
-            // While rows are compared it may still have one whose delete was never shipped.
-            const has = state === "following" ? confirmed?.timestampUs ?? 0 : 0;
-            const isSilent = shipping.sources !== undefined && sources.length === 0;
-            const confirmedUs = !isFellows ? has : isSilent ? Infinity : 0;
-            return { ...link.target, confirmedUs, isQuiet: link.isQuiet, isBroken };
-          })
-        );
-      const shipped = [...shipping.shipments].filter(([, { dup }]) => dup.cluster === cluster)
-        .map(([id, shipment]) => shippedUs(id, shipment));
-      return { from, to, shippedUs: Math.min(...shipped) };
+    const { beganAt, spokenAt, shipments } = shipping;
+    return heardOfClusters(this.#factsOf(driver, shipping), wall * 1000, (cluster) => {
+      const its = [...shipments].filter(([, { dup }]) => dup.cluster === cluster);
+      const streams = its.flatMap(([, { links }]) => links).map(({ target, isQuiet, view }) => {
+        const { confirmed, state } = view;
+        const isLogged = confirmed === undefined || reachesBack(driver, confirmed.decree + 1);
+        return { ...target, isQuiet, confirmed, isFollowing: state === "following", isLogged };
+      });
+      return {
+        streams,
+        silentMs: mono - (spokenAt.get(cluster) ?? beganAt),
+        shippedUs: Math.min(...its.map(([id, shipment]) => shippedUs(id, shipment))),
+      };
     });
   }
 
-  /**
-   * Until when everything that clients of other clusters wrote has been in a partition, as far as it has keys of one of
-   * theirs. With one master also of cluster 0: everything, or nothing.
-   *
-   * @throws {StoreError} If that is not known yet
-   */
+  /** See {@link seenUntil}. @throws {StoreError} If that is not known yet */
   seenOf(partition: PartitionId, other: Place): SeenUntil[] {
     const shipping = this.#partitions.get(partition);
     const driver = this.#options.drivers.get(partition);
-    const role = driver?.engine && readRole(driver.engine);
-    if (shipping?.sources === undefined || driver?.engine === undefined || role === undefined) {
-      throw new StoreError(Err.TRY_AGAIN, "It is not known yet what has come from other clusters");
-    }
-    const { engine, guard } = driver;
-    const place = { index: indexOf(partition), count: guard.count };
-    const rowsOf = (cluster: number) =>
-      sourcesFor(place, heardOf(shipping, cluster))
-        ?.filter((source) => haveCommon(source, other))
-        .map((source) => this.#readHeard(driver, source) ?? { seenUs: 0, walks: 0 });
-    const clusters = [...new Set(shipping.sources.map(({ cluster }) => cluster))];
-    const seen = clusters.flatMap((cluster) => {
-      const rows = rowsOf(cluster);
-      return rows === undefined
-        ? []
-        : [{ cluster, us: Math.min(...rows.map((row) => row.seenUs)) }];
-    });
-    const { self, masters } = role;
-    if (masters.length > 1) return seen;
-    const dups = [...this.dupsOf(partition)?.dups.values() ?? []];
-    const known = new Set([...dups.map(({ cluster }) => cluster), ...clusters, ...masters]);
-    known.delete(self);
-    const others = [...known].map((cluster) => ({
-      // A follower may have no duplication to its master.
-      begin: dups.find((dup) => dup.cluster === cluster)?.begin ?? "log",
-      heard: clusters.includes(cluster) ? rowsOf(cluster) : undefined,
-    }));
-    return [...seen, { cluster: 0, us: hasHadOld(others) ? readAppliedTimestamp(engine) : 0 }];
+    const seen = shipping && driver?.engine &&
+      seenUntil(this.#factsOf(driver, shipping), other, readAppliedTimestamp(driver.engine));
+    if (seen !== undefined) return seen;
+    throw new StoreError(Err.TRY_AGAIN, "It is not known yet what has come from other clusters");
+  }
+
+  #factsOf(driver: Replica, { sources }: Shipping): PartitionFacts {
+    const { partition, guard, engine } = driver;
+    const table = this.dupsOf(partition);
+    return {
+      place: { index: indexOf(partition), count: guard.count },
+      role: readRole(engine!),
+      tableTerm: table?.role?.term ?? 0,
+      dups: [...table?.dups.values() ?? []],
+      sources,
+      progressOf: (source) => this.#readHeard(driver, source),
+    };
   }
 
   /** How far a source has been heard, as far as that is sure. */
-  #readHeard(driver: ReplicaDriver, source: DupSource): FromRow | undefined {
+  #readHeard(driver: Replica, source: DupSource): FromRow | undefined {
     const from = readFrom(driver.engine!, source);
     if (from === undefined) return undefined;
     // It was split since the sources were looked at: what is heard of it now says nothing of its other half.
@@ -369,7 +302,7 @@ export class Shipper {
    * Whether a source may have passed over rows of the partition: an earlier version does not say by which count it chose them,
    * and began to leave those of a child out before the partition was split.
    */
-  isUnsure({ partition, core }: ReplicaDriver, { ownCount }: FromRow): boolean {
+  isUnsure({ partition, core }: Replica, { ownCount }: FromRow): boolean {
     if (ownCount > 0) return false;
     return core.committed >= CHILD_DECREE_GAP ||
       (this.#options.tableOf(partition)?.splitTo ?? 0) > 0;
@@ -410,7 +343,7 @@ export class Shipper {
     });
   }
 
-  #keep(driver: ReplicaDriver, { dups }: TableDups): void {
+  #keep(driver: Replica, { dups }: TableDups): void {
     const { partition } = driver;
     let shipping = this.#partitions.get(partition);
     if (shipping === undefined) {
@@ -439,19 +372,18 @@ export class Shipper {
   }
 
   /** Looks which clusters this partition has heard. */
-  #look(driver: ReplicaDriver, shipping: Shipping): void {
+  #look(driver: Replica, shipping: Shipping): void {
     const { mono } = this.#options.clock.now();
     if (shipping.isLooking || mono - shipping.lookedAt < LOOK_MS) return;
     shipping.isLooking = true;
     shipping.lookedAt = mono;
     heardSources(driver.engine!).then((heard) => {
       shipping.sources = heard.map(({ source }) => source);
-    }).catch(() => {
-      // An engine that is being replaced; it is looked at again.
-    }).finally(() => shipping.isLooking = false);
+    }).catch((error) => reportFailure("dup_sources", error, [isClosedOrFull]))
+      .finally(() => shipping.isLooking = false);
   }
 
-  #begin(driver: ReplicaDriver, id: number, dup: DupRecord): Shipment | undefined {
+  #begin(driver: Replica, id: number, dup: DupRecord): Shipment | undefined {
     const cluster = this.#clusters.find((one) => one.id === dup.cluster);
     const own = this.#clusters.find((one) => one.self);
     if (cluster === undefined || own === undefined) return undefined;
@@ -533,7 +465,8 @@ export class Shipper {
     shipment.isPlacing = true;
     // What is in no log any more shows when the stream reads on: then all rows are sent, too.
     positionOf(driver, from).then((at) => shipment.startsAt = at ?? NOWHERE)
-      .catch(() => {}).finally(() => shipment.isPlacing = false);
+      .catch((error) => reportFailure("dup_position", error, [() => driver.closed]))
+      .finally(() => shipment.isPlacing = false);
     return false;
   }
 
@@ -569,7 +502,7 @@ export class Shipper {
       if (same !== undefined) return same;
       const { begin, failMode } = dup;
       const back = (): DupSource | undefined => {
-        const [heard] = heardOf(shipping, dup.cluster);
+        const [heard] = sourcesIn(shipping.sources, dup.cluster);
         return heard && { ...heard, index, count };
       };
       const stream = {
@@ -606,15 +539,19 @@ export class Shipper {
           if (shipping.isLooking) throw new StoreError(Err.TRY_AGAIN);
           if (heard === undefined) return;
           const op = mergeOf({ step: "again", source: heard });
-          await written(this.#options.propose, driver, op, WRITE_BYTES);
+          await driver.propose(op, WRITE_BYTES);
         },
-        beat: () => this.#options.propose(driver, emptyWrite()),
+        // An empty write advances the time of the partition.
+        beat: () =>
+          void background("dup_heartbeat", () => driver.propose({ kind: "empty" }, 1), [
+            isWriteFailure,
+          ]),
       });
     });
   }
 
   /** Gives back the log of duplications that are no more. */
-  #release(driver: ReplicaDriver, { dups }: TableDups): void {
+  #release(driver: Replica, { dups }: TableDups): void {
     for (const { name } of driver.core.holds ?? []) {
       if (name.startsWith(HOLD) && !dups.has(Number(name.slice(HOLD.length)))) {
         releaseLog(driver, name);
@@ -641,13 +578,6 @@ function shippedUs(id: number, { driver, links }: Shipment): number {
   if (held === undefined || !reachesBack(driver, held.from)) return Infinity;
   // While it is paused there are none.
   return links.length === 0 ? 0 : Math.min(...links.map(({ view }) => view.reachedUs));
-}
-
-/** Partitions of another cluster's table that were heard: of the table that was made last. */
-function heardOf({ sources = [] }: Shipping, cluster: number): DupSource[] {
-  const all = sources.filter((source) => source.cluster === cluster);
-  const newest = Math.max(...all.map(({ table }) => table));
-  return all.filter(({ table }) => table === newest);
 }
 
 /** All streams of a shipment as one: the worst of each. */

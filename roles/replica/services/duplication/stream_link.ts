@@ -49,15 +49,15 @@ import {
   readRoleSince,
 } from "../../../../storage/rows/dup_rows.ts";
 import { isUnlogged } from "../../../../storage/rows/versions.ts";
-import type { ReplicaDriver } from "../../driver/replica_driver.ts";
 import { readChanges } from "../../copies/changes.ts";
 import type { PeerPartitions } from "./peer_table.ts";
 import { packRows } from "./row_packing.ts";
+import type { Replica } from "../../replica.ts";
 
 /** What a stream runs between. */
 export interface LinkOptions {
   readonly clock: Clock;
-  readonly driver: ReplicaDriver;
+  readonly driver: Replica;
   readonly source: DupSource;
   readonly peer: PeerPartitions;
   /** Id of the other cluster. */

@@ -8,7 +8,6 @@ import { type PartitionId, type TableId, tableOf } from "../../../../src/base/id
 import type { Place } from "../../../../src/duplication/heard.ts";
 import type { StoredRow } from "../../../../src/duplication/walk.ts";
 import type { Logger } from "../../../../src/observe/logger.ts";
-import type { WriteRequest } from "../../../../src/replication/io.ts";
 import type { IncomingCall, RpcServer } from "../../../../src/rpc/contract.ts";
 import { decode } from "../../../../src/schema/codec/codec.ts";
 import { takesWrites } from "../../../../src/schema/dup_records.ts";
@@ -30,14 +29,13 @@ import {
 import { readRole } from "../../../../storage/rows/dup_rows.ts";
 import { mergeResult } from "../../../../storage/rows/versions.ts";
 import { fetchCold } from "../../driver/cold_rows.ts";
-import type { ReplicaDriver } from "../../driver/replica_driver.ts";
-import type { WriteCall } from "../../driver/write_calls.ts";
 import { answerWith, WRITE_OVERHEAD_BYTES } from "./dup_receiver.ts";
 import type { PeerPartitions } from "./peer_table.ts";
 import { checkedRows } from "./row_packing.ts";
 import { refusedOf } from "./set_aside.ts";
 import type { Json } from "../../../rows/json_values.ts";
-import type { WriteOp } from "../../../../storage/rows/write_op.ts";
+import { withReply } from "../../../../src/rpc/with_reply.ts";
+import type { Replica } from "../../replica.ts";
 
 /** What the taker needs of its shard. */
 export interface TakerHost {
@@ -49,10 +47,7 @@ export interface TakerHost {
     partition: PartitionId,
     call: IncomingCall<never>,
     rights: number,
-  ) => ReplicaDriver | undefined;
-  /** It leads, and its lease is valid. */
-  readonly leads: (driver: ReplicaDriver) => boolean;
-  readonly propose: (driver: ReplicaDriver, request: WriteRequest<WriteOp>) => void;
+  ) => Replica | undefined;
   /** Whether the table of a partition takes writes of a cluster that speaks the other protocol. */
   readonly takesFrom: (partition: PartitionId, cluster: number) => boolean;
   /** Whether what can never be taken of that cluster is put aside, so that the rest comes. */
@@ -115,26 +110,22 @@ export class WriteTaker {
   }
 
   /** A sender without the right to ship comes again, too: that is counted and told as any other refusal. */
-  #find(request: Request, call: IncomingCall<Response>): ReplicaDriver | undefined {
-    const { deadline, peer, who } = call;
-    const judged: IncomingCall<never> = {
-      deadline,
-      peer,
-      ...who === undefined ? {} : { who },
+  #find(request: Request, call: IncomingCall<Response>): Replica | undefined {
+    const judged = withReply<never>(call, {
       reply: () => {},
       fail: (code, detail = "") => {
         if (code === Err.ACL_DENY) this.#refused(request, new StoreError(code, detail));
         call.fail(code, detail);
       },
-    };
+    });
     return this.#host.find(request.partition, judged, TakeWrites.rights);
   }
 
   /** Takes a message, but for writes that can never be taken, if those are to be put aside. */
   async #takeWhatCan(
-    driver: ReplicaDriver,
+    driver: Replica,
     request: Request,
-    find: () => ReplicaDriver | undefined,
+    find: () => Replica | undefined,
   ): Promise<Response> {
     const refused = refusedOf(request);
     if (refused === undefined) return await this.#take(driver, request, find);
@@ -161,9 +152,9 @@ export class WriteTaker {
   }
 
   async #take(
-    driver: ReplicaDriver,
+    driver: Replica,
     request: Request,
-    find: () => ReplicaDriver | undefined,
+    find: () => Replica | undefined,
   ): Promise<Response> {
     const { clock } = this.#host;
     const size = request.rows.length;
@@ -196,9 +187,9 @@ export class WriteTaker {
   }
 
   /** @throws {StoreError} If the partition cannot take such writes now */
-  #check(driver: ReplicaDriver, { cluster }: Request): void {
+  #check(driver: Replica, { cluster }: Request): void {
     const { engine, partition } = driver;
-    if (engine === undefined || !this.#host.leads(driver)) throw new StoreError(Err.INVALID_STATE);
+    if (engine === undefined || !driver.isPrimary) throw new StoreError(Err.INVALID_STATE);
     const role = readRole(engine);
     const isReady = role !== undefined && takesWrites(role) && role.self !== cluster;
     if (isReady && this.#host.takesFrom(partition, cluster)) return;
@@ -219,26 +210,12 @@ export class WriteTaker {
   }
 
   /** @throws {StoreError} */
-  #merge(driver: ReplicaDriver, rows: readonly StoredRow[]): Promise<Response> {
+  async #merge(driver: Replica, rows: readonly StoredRow[]): Promise<Response> {
     const bytes = rows.reduce((sum, { key, value }) => sum + key.length + value.length, 0);
-    return new Promise((resolve, reject) => {
-      const token: Pick<WriteCall, "reply" | "fail"> = {
-        reply: ({ result }) => {
-          const { won, lost } = decode(mergeResult, result!, "merge");
-          this.#host.merged(won, lost);
-          resolve({ won, lost });
-        },
-        fail: (code, detail) => reject(new StoreError(code, detail)),
-      };
-      this.#host.propose(driver, {
-        token,
-        op: { kind: "take", rows },
-        session: 0,
-        sequence: 0,
-        answeredBelow: 0,
-        bytes: bytes + WRITE_OVERHEAD_BYTES,
-      });
-    });
+    const { result } = await driver.propose({ kind: "take", rows }, bytes + WRITE_OVERHEAD_BYTES);
+    const { won, lost } = decode(mergeResult, result!, "merge");
+    this.#host.merged(won, lost);
+    return { won, lost };
   }
 
   /** Sends rows to the partitions that own them: the other cluster has other partitions, or this one was split since. */

@@ -18,12 +18,12 @@ import {
 } from "../../../../src/schema/messages/changes_rpc.ts";
 import type { RequestOf, ResponseOf } from "../../../../src/schema/messages/rpc.ts";
 import { oldestPosition, positionOf, readAgain, readChanges } from "../../copies/changes.ts";
-import type { ReplicaDriver } from "../../driver/replica_driver.ts";
 import type { ShardHost, ShardService } from "../../service.ts";
 import { type FeedMutation, feedMutation } from "./feed_mutation.ts";
 import { search } from "./found.ts";
 import { lagsOf, type Subscriber, type SubscriptionLag, Subscriptions } from "./subscriptions.ts";
 import { Tail } from "./tail.ts";
+import type { Replica } from "../../replica.ts";
 
 /** Starts the desk of a shard. */
 export function startFeeds(host: ShardHost): ShardService {
@@ -36,7 +36,7 @@ export function startFeeds(host: ShardHost): ShardService {
 export interface FeedHost {
   readonly clock: Clock;
   readonly logger: Logger;
-  readonly drivers: ReadonlyMap<PartitionId, ReplicaDriver>;
+  readonly drivers: ReadonlyMap<PartitionId, Replica>;
   /** Only while it holds a primary knows what is newest. */
   readonly lease: { readonly held: boolean };
   readonly tables: { nameOf(table: TableId): string | undefined };
@@ -108,7 +108,7 @@ class Follower {
 
 interface Entry {
   readonly tail: Tail<Follower>;
-  readonly follow: () => void;
+  readonly unsubscribe: () => void;
   /** Since then others hear sooner of what is new. */
   readonly isLeader: boolean;
   /** Monotonic ms. */
@@ -118,7 +118,7 @@ interface Entry {
 /** See the file comment. One per shard. */
 export class FeedDesk implements ShardService {
   readonly #host: FeedHost;
-  readonly #tails = new Map<ReplicaDriver, Entry>();
+  readonly #tails = new Map<Replica, Entry>();
   readonly #waiting = new Set<Follower>();
   readonly #turns = new Turns(READERS_MAX);
   readonly #subscriptions: Subscriptions;
@@ -303,7 +303,7 @@ export class FeedDesk implements ShardService {
   /** What passes of the mutations behind `after`, as much as fits into the answer. */
   #read(
     follower: Follower,
-    driver: ReplicaDriver,
+    driver: Replica,
     after: LogPosition,
     mutations: readonly FeedMutation[],
     taken: number,
@@ -332,14 +332,14 @@ export class FeedDesk implements ShardService {
   }
 
   /** Only who leads knows what is newest. */
-  async #newest(driver: ReplicaDriver, asked: AskedPlace): Promise<ReachedPlace> {
+  async #newest(driver: Replica, asked: AskedPlace): Promise<ReachedPlace> {
     const { core } = driver;
     const isSure = core.status === "primary" && core.readable && this.#host.lease.held;
     const after = isSure ? await positionOf(driver, core.applied) : undefined;
     return after === undefined ? unread(asked, "away") : { ...stateOf(driver), after };
   }
 
-  async #oldest(driver: ReplicaDriver, asked: AskedPlace): Promise<ReachedPlace> {
+  async #oldest(driver: Replica, asked: AskedPlace): Promise<ReachedPlace> {
     const oldest = await oldestPosition(driver);
     if (oldest === undefined) return unread(asked, "gone");
     const { decree, timestampUs, isFirst = false } = oldest;
@@ -365,23 +365,22 @@ export class FeedDesk implements ShardService {
     return timestampUs === undefined ? undefined : this.#open(driver, { decree, timestampUs });
   }
 
-  #open(driver: ReplicaDriver, place: LogPosition): Tail<Follower> {
+  #open(driver: Replica, place: LogPosition): Tail<Follower> {
     const tail = new Tail<Follower>(driver, place, (followers) => {
       for (const follower of followers) this.#answer(follower);
     });
-    const follow = () => {
+    const unsubscribe = driver.onApplied(() => {
       if (driver.core.applied > tail.place.decree && !tail.advance()) this.#forget(driver);
-    };
-    driver.followers.add(follow);
+    });
     const isLeader = driver.core.status === "primary";
-    this.#tails.set(driver, { tail, follow, isLeader, usedAt: this.#host.clock.now().mono });
+    this.#tails.set(driver, { tail, unsubscribe, isLeader, usedAt: this.#host.clock.now().mono });
     return tail;
   }
 
-  #forget(driver: ReplicaDriver): void {
-    const { tail, follow } = this.#tails.get(driver)!;
+  #forget(driver: Replica): void {
+    const { tail, unsubscribe } = this.#tails.get(driver)!;
     this.#tails.delete(driver);
-    driver.followers.delete(follow);
+    unsubscribe();
     tail.forget();
     for (const follower of tail.waiters) this.#answer(follower);
   }
@@ -409,13 +408,13 @@ export class FeedDesk implements ShardService {
 }
 
 /** Whether a replica has what its partition committed, and its table lets it tell. */
-function isMember({ core, guard }: ReplicaDriver): boolean {
+function isMember({ core, guard }: Replica): boolean {
   const { status } = core;
   return (status === "primary" || status === "secondary") && guard.denies("read") === undefined;
 }
 
 /** Of a place that was read, all but how far. */
-function stateOf({ partition, core, guard }: ReplicaDriver) {
+function stateOf({ partition, core, guard }: Replica) {
   return {
     partition,
     state: "read" as const,

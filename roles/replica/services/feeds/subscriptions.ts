@@ -22,7 +22,7 @@ import type { RequestOf, ResponseOf } from "../../../../src/schema/messages/rpc.
 import { readRoleRow, type RoleRow } from "../../../../storage/rows/dup_rows.ts";
 import { positionOf, readChanges } from "../../copies/changes.ts";
 import { heldAs, holdLog, releaseLog } from "../../copies/log_holds.ts";
-import type { ReplicaDriver } from "../../driver/replica_driver.ts";
+import type { Replica } from "../../replica.ts";
 
 /** Log that is kept for each, unless the table's `changes.keep` is more. */
 const LOG_BYTES = 1024 ** 3;
@@ -37,7 +37,7 @@ type Answer = ResponseOf<typeof Subscription>;
 /** What they need of their shard. */
 export interface SubscriptionHost {
   readonly clock: Clock;
-  readonly drivers: ReadonlyMap<PartitionId, ReplicaDriver>;
+  readonly drivers: ReadonlyMap<PartitionId, Replica>;
   readonly lease: { readonly held: boolean };
 }
 
@@ -56,7 +56,7 @@ interface Refusal {
 
 /** Something that every member must have on disk before it is answered. */
 interface Unkept {
-  readonly driver: ReplicaDriver;
+  readonly driver: Replica;
   /** Monotonic ms. */
   readonly until: number;
   /** @param isKept False: this server does not lead any more, or time is over. */
@@ -96,14 +96,14 @@ export class Subscriptions {
     this.#unkept.clear();
   }
 
-  #leads({ partition, core }: ReplicaDriver): boolean {
+  #leads({ partition, core }: Replica): boolean {
     const { drivers, lease } = this.#host;
     return drivers.get(partition)?.core === core && core.status === "primary" && core.readable &&
       lease.held;
   }
 
   /** The core may take what it was told a moment later, so this waits for the next tick at least. */
-  #untilKept(driver: ReplicaDriver, until: number): Promise<boolean> {
+  #untilKept(driver: Replica, until: number): Promise<boolean> {
     return new Promise((done) => this.#unkept.add({ driver, until, done }));
   }
 
@@ -138,7 +138,7 @@ export class Subscriptions {
       });
   }
 
-  async #look(driver: ReplicaDriver, { name, after }: Request): Promise<Answer> {
+  async #look(driver: Replica, { name, after }: Request): Promise<Answer> {
     const { count } = driver.guard;
     const known = heldAs(driver, SUBSCRIPTION + name);
     // Where another cluster takes the writes, followers of that one do not come.
@@ -153,7 +153,7 @@ export class Subscriptions {
 
   /** @returns `undefined` if this server does not lead any more @throws {string} TOO_MANY */
   async #set(
-    driver: ReplicaDriver,
+    driver: Replica,
     { name, after, taken, id }: Request,
     { who, deadline }: IncomingCall<Answer>,
   ): Promise<Answer | undefined> {
@@ -175,7 +175,7 @@ export class Subscriptions {
 
   /** @returns `undefined` if this server does not lead any more */
   async #end(
-    driver: ReplicaDriver,
+    driver: Replica,
     { name, after, id }: Request,
     { deadline }: IncomingCall<Answer>,
   ): Promise<Answer | undefined> {
@@ -206,7 +206,7 @@ export class Subscriptions {
   // ---- followers ------------------------------------------------------------------------------------------------------
 
   /** Why changes are not read any more on behalf of a subscription; `undefined` = they are. Only a primary knows. */
-  refusal(driver: ReplicaDriver, { name, id, who }: Subscriber): "ended" | Refusal | undefined {
+  refusal(driver: Replica, { name, id, who }: Subscriber): "ended" | Refusal | undefined {
     if (!this.#leads(driver)) return undefined;
     const hold = beginningOf(driver, name);
     if (hold !== undefined && isFormer(hold)) return "ended";
@@ -216,7 +216,7 @@ export class Subscriptions {
   }
 
   /** A follower that asks on behalf of a subscription has taken what was before. */
-  move(driver: ReplicaDriver, { name, id, who }: Subscriber, after: LogPosition): void {
+  move(driver: Replica, { name, id, who }: Subscriber, after: LogPosition): void {
     const begun = { id: id === 0 ? undefined : id, owner: who?.name };
     if (this.#leads(driver)) keepPlace(driver, name, after, begun);
   }
@@ -226,13 +226,13 @@ const UNHEARD = "The partition has not heard yet which cluster takes the writes 
 const TOO_MANY = `The table has ${SUBSCRIPTIONS_MAX} subscriptions already`;
 
 /** Whether a subscription is here: as it stands, or as one that has not begun in this partition. */
-function beginningOf(driver: ReplicaDriver, name: string): LogHold | undefined {
+function beginningOf(driver: Replica, name: string): LogHold | undefined {
   const other = name.endsWith(NOT_BEGUN) ? name.slice(0, -NOT_BEGUN.length) : name + NOT_BEGUN;
   return heldAs(driver, SUBSCRIPTION + name) ?? heldAs(driver, SUBSCRIPTION + other);
 }
 
 /** Whether the subscription of this name is of another generation; 0 = any. */
-function isAnother(driver: ReplicaDriver, name: string, id: number): boolean {
+function isAnother(driver: Replica, name: string, id: number): boolean {
   const known = heldAs(driver, SUBSCRIPTION + name);
   if (known === undefined || isFormer(known)) return false;
   return id !== 0 && known.id !== undefined && known.id !== id;
@@ -240,7 +240,7 @@ function isAnother(driver: ReplicaDriver, name: string, id: number): boolean {
 
 /** Why a user may neither move nor end a subscription; `undefined` if they may. */
 function refusalOf(
-  driver: ReplicaDriver,
+  driver: Replica,
   name: string,
   who: Principal | undefined,
 ): Refusal | undefined {
@@ -253,7 +253,7 @@ function refusalOf(
   return { error: Err.ACL_DENY, detail: text };
 }
 
-function* namesIn({ core }: Pick<ReplicaDriver, "core">): Iterable<string> {
+function* namesIn({ core }: Pick<Replica, "core">): Iterable<string> {
   for (const { name } of core.holds ?? []) {
     if (name.startsWith(SUBSCRIPTION) && !name.endsWith(NOT_BEGUN)) {
       yield name.slice(SUBSCRIPTION.length);
@@ -271,7 +271,7 @@ export interface SubscriptionLag {
 
 /** @param wall Unix ms. */
 export function* lagsOf(
-  drivers: Iterable<Pick<ReplicaDriver, "partition" | "core">>,
+  drivers: Iterable<Pick<Replica, "partition" | "core">>,
   wall: number,
 ): Iterable<SubscriptionLag> {
   for (const { partition, core } of drivers) {
@@ -288,17 +288,17 @@ export function* lagsOf(
 }
 
 /** Which clusters take the writes, as the partition has heard last. */
-function roleOf({ engine }: ReplicaDriver): RoleRow | undefined {
+function roleOf({ engine }: Replica): RoleRow | undefined {
   return engine === undefined ? undefined : readRoleRow(engine);
 }
 
 /** When the partition took the writes over from another cluster last, microseconds; 0 = it never did. */
-function ledSince(driver: ReplicaDriver): number {
+function ledSince(driver: Replica): number {
   return roleOf(driver)?.ledUs ?? 0;
 }
 
 /** Whether the log can be read on from a place. */
-async function stateAt(driver: ReplicaDriver, place: LogPosition): Promise<Answer["state"]> {
+async function stateAt(driver: Replica, place: LogPosition): Promise<Answer["state"]> {
   const { kind } = await readChanges(driver, place, { bytesMax: 0, mutationsMax: 0 });
   const isHere = kind === "mutations" || kind === "coming";
   return isHere ? "here" : kind === "gone" ? "gone" : "changed";
@@ -311,7 +311,7 @@ async function stateAt(driver: ReplicaDriver, place: LogPosition): Promise<Answe
  * @returns False if there are too many
  */
 function keepPlace(
-  driver: ReplicaDriver,
+  driver: Replica,
   name: string,
   { decree, timestampUs }: LogPosition,
   begun: { readonly id: number | undefined; readonly owner: string | undefined },

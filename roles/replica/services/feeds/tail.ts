@@ -6,10 +6,10 @@ import { threadMemory } from "../../../../src/base/memory_budget.ts";
 import type { LogPosition } from "../../../../src/schema/log_position.ts";
 import type { FeedFilter } from "../../../../src/schema/messages/changes_rpc.ts";
 import { decodeMutation } from "../../../../src/schema/mutation.ts";
-import type { ReplicaDriver } from "../../driver/replica_driver.ts";
 import { type FeedMutation, feedMutation } from "./feed_mutation.ts";
 import { FilterIndex } from "./filter_index.ts";
 import { Found } from "./found.ts";
+import type { Replica } from "../../replica.ts";
 
 /** Who has so much to hear is told before more is looked at. */
 const TELL_BYTES = 1024 * 1024;
@@ -28,7 +28,7 @@ interface Group<Waiter> {
 
 /** See the file comment. */
 export class Tail<Waiter> {
-  readonly driver: ReplicaDriver;
+  readonly driver: Replica;
   readonly #answer: (waiters: readonly Waiter[]) => void;
   readonly #groups = new FilterIndex<Group<Waiter>>((filter) => {
     return { filter, waiters: new Set(), found: undefined };
@@ -41,7 +41,7 @@ export class Tail<Waiter> {
 
   /** @param answer Called with who has news; it must take each of them out. */
   constructor(
-    driver: ReplicaDriver,
+    driver: Replica,
     place: LogPosition,
     answer: (waiters: readonly Waiter[]) => void,
   ) {

@@ -3,26 +3,15 @@
 // half is whole elsewhere; the replica counts as clean only when no start can apply an old write to such a row again.
 // docs/internals/replication.md, "Split" (§18.5).
 
-import type { Clock } from "../../../../src/base/clock.ts";
 import { formatPartition, type PartitionId } from "../../../../src/base/ids.ts";
 import { reportFailure } from "../../../../src/observe/background.ts";
-import type { Logger } from "../../../../src/observe/logger.ts";
 import { USER_KEYS_END, USER_KEYS_START } from "../../../../src/schema/key_format.ts";
 import { type BatchOp, type Engine, isClosedOrFull } from "../../../../storage/engine/engine.ts";
 import { Pieces } from "../../driver/long_work.ts";
-import type { ReplicaDriver } from "../../driver/replica_driver.ts";
 import type { ShardCommand } from "../../link/control_link.ts";
 import type { ShardHost, ShardService } from "../../service.ts";
-import { RowBudget, rowsBehind, walkIn } from "./row_walk.ts";
-
-/** What the removal works with. */
-export interface ForeignRowsOptions {
-  /** Rows looked at per second, over all replicas of the shard; 0 = none ever. */
-  readonly rowsPerSecond: number;
-  readonly clock: Clock;
-  readonly logger: Logger;
-  readonly drivers: ReadonlyMap<PartitionId, ReplicaDriver>;
-}
+import { RowBudget, rowsBehind, walkIn, type WalkOptions } from "./row_walk.ts";
+import type { Replica } from "../../replica.ts";
 
 /** A walk over all rows of one replica. */
 interface Pass {
@@ -51,13 +40,13 @@ export function startForeignRows(host: ShardHost): ShardService {
 
 /** See the file comment. One per shard. */
 class ForeignRows implements ShardService {
-  readonly #options: ForeignRowsOptions;
+  readonly #options: WalkOptions;
   readonly #passes = new Map<PartitionId, Pass | undefined>();
   readonly #budget: RowBudget;
   #step: Promise<void> | undefined;
   #closed = false;
 
-  constructor(options: ForeignRowsOptions) {
+  constructor(options: WalkOptions) {
     this.#options = options;
     this.#budget = new RowBudget(options.rowsPerSecond, options.clock.now().mono);
   }
@@ -91,7 +80,7 @@ class ForeignRows implements ShardService {
   }
 
   /** The replica in turn that is a member and not busy. */
-  #next(): ReplicaDriver | undefined {
+  #next(): Replica | undefined {
     for (const [partition, pass] of [...this.#passes]) {
       const driver = this.#options.drivers.get(partition);
       const isOurs = driver?.guard.hasForeignRows === true && driver.isMember &&
@@ -107,7 +96,7 @@ class ForeignRows implements ShardService {
     return undefined;
   }
 
-  async #take(driver: ReplicaDriver, rows: number): Promise<void> {
+  async #take(driver: Replica, rows: number): Promise<void> {
     const { partition, guard } = driver;
     let pass = this.#passes.get(partition);
     if (pass === undefined) {
@@ -152,7 +141,7 @@ class ForeignRows implements ShardService {
     await pass.engine.compact(start, end);
   }
 
-  async #finish(driver: ReplicaDriver, pass: Pass): Promise<void> {
+  async #finish(driver: Replica, pass: Pass): Promise<void> {
     await pass.engine.compact(pass.compactFrom, USER_KEYS_END);
     await pass.engine.flush();
     if (!isSame(pass, driver)) return;
@@ -168,6 +157,6 @@ class ForeignRows implements ShardService {
  * Whether what a pass has seen still holds. Tables from outside are joined to the rows as they were when that began: what is
  * removed meanwhile would be back in the new engine.
  */
-function isSame({ engine, count }: Pass, { store, guard, core }: ReplicaDriver): boolean {
+function isSame({ engine, count }: Pass, { store, guard, core }: Replica): boolean {
   return store.engine === engine && guard.count === count && core.takesIn !== true;
 }

@@ -4,12 +4,10 @@
 import type { Clock } from "../../../../src/base/clock.ts";
 import type { PartitionId } from "../../../../src/base/ids.ts";
 import type { Logger } from "../../../../src/observe/logger.ts";
-import type { WriteRequest } from "../../../../src/replication/io.ts";
 import { USER_KEYS_END, USER_KEYS_START } from "../../../../src/schema/key_format.ts";
 import type { Engine, Entry } from "../../../../storage/engine/engine.ts";
-import type { ReplicaDriver } from "../../driver/replica_driver.ts";
 import { type ShardHost, shareOf } from "../../service.ts";
-import type { WriteOp } from "../../../../storage/rows/write_op.ts";
+import type { Replica } from "../../replica.ts";
 
 /** What a walker is made from. */
 export interface WalkOptions {
@@ -17,29 +15,26 @@ export interface WalkOptions {
   readonly rowsPerSecond: number;
   readonly clock: Clock;
   readonly logger: Logger;
-  readonly drivers: ReadonlyMap<PartitionId, ReplicaDriver>;
+  readonly drivers: ReadonlyMap<PartitionId, Replica>;
   /** Whether writes may be proposed now: the lease holds, nothing stops. */
   readonly mayWrite: () => boolean;
-  /** Hands a write to a replica, as a client's. */
-  readonly submit: (driver: ReplicaDriver, request: WriteRequest<WriteOp>) => void;
 }
 
 /** What a walker finds in its shard. */
 type WalkHost = Pick<
   ShardHost,
-  "clock" | "logger" | "drivers" | "lease" | "admission" | "shardCount"
+  "clock" | "logger" | "drivers" | "lease" | "shardCount"
 >;
 
 /** For a walker in a shard. @param rowsPerSecond Of the whole server */
 export function walkIn(host: WalkHost, rowsPerSecond: number): WalkOptions {
-  const { clock, logger, drivers, lease, admission } = host;
+  const { clock, logger, drivers, lease } = host;
   return {
     rowsPerSecond: shareOf(rowsPerSecond, host),
     clock,
     logger,
     drivers,
     mayWrite: () => lease.held,
-    submit: (driver, request) => admission.propose(driver, request),
   };
 }
 
@@ -57,8 +52,6 @@ const ROW_BYTES = 1024;
 export const WALK_WRITE_BYTES = 64 * 1024;
 /** What a key costs beyond its bytes. */
 export const KEY_OVERHEAD_BYTES = 16;
-/** An answer that does not come: the replica was closed. */
-export const WALK_ANSWER_MS = 10_000;
 
 /** Rows that may be looked at, saved up for a second at most. */
 export class RowBudget {

@@ -12,7 +12,7 @@ import {
   type TableId,
   tableOf,
 } from "../../../../src/base/ids.ts";
-import { reportFailure } from "../../../../src/observe/background.ts";
+import { background, reportFailure } from "../../../../src/observe/background.ts";
 import type { Amendment } from "../../../../storage/rows/write_op.ts";
 import { decode } from "../../../../src/schema/codec/codec.ts";
 import { type RulePass, rulePass } from "../../../../src/schema/rule_pass.ts";
@@ -21,20 +21,18 @@ import { type Engine, isClosedOrFull } from "../../../../storage/engine/engine.t
 import { readRulePass } from "../../../../storage/rows/apply.ts";
 import { verdictOn } from "../../../../storage/rows/rule_verdict.ts";
 import { Pieces } from "../../driver/long_work.ts";
-import type { ReplicaDriver } from "../../driver/replica_driver.ts";
-import type { WriteCall } from "../../driver/write_calls.ts";
 import {
   KEY_OVERHEAD_BYTES,
   RowBudget,
   rowsBehind,
-  WALK_ANSWER_MS,
   WALK_WRITE_BYTES,
   type WalkOptions,
 } from "./row_walk.ts";
+import { isWriteFailure, type Replica } from "../../replica.ts";
 
 /** A pass that this server leads. */
 interface Walk {
-  readonly driver: ReplicaDriver;
+  readonly driver: Replica;
   readonly engine: Engine;
   readonly ballot: Ballot;
   /** As every member has it. */
@@ -44,8 +42,8 @@ interface Walk {
   examined: number;
   /** When `pass` was written, monotonic ms. */
   writtenAt: number;
-  /** Until when the answer to the last write is waited for, monotonic ms; 0 = none is. */
-  waitUntil: number;
+  /** A write is in flight. */
+  isWriting: boolean;
 }
 
 /** Time between two looks for passes that another primary has begun. */
@@ -165,7 +163,7 @@ export class RulePasses {
     const { rows } = this.#budget;
     if (this.#step !== undefined || rows === 0 || this.#closed || !mayWrite()) return;
     const now = clock.now();
-    const walk = this.#next(now);
+    const walk = this.#next();
     if (walk === undefined) return;
     this.#step = this.#take(walk, rows, now).catch((error) => {
       const partition = formatPartition(walk.driver.partition);
@@ -217,34 +215,35 @@ export class RulePasses {
     }
   }
 
-  #walk(driver: ReplicaDriver, pass: RulePass, now: Now): void {
+  #walk(driver: Replica, pass: RulePass, now: Now): void {
     const { after, examined } = pass;
     const { engine, core: { ballot } } = driver;
     if (engine === undefined) return;
-    const state = { pass, after, examined, writtenAt: now.mono, waitUntil: 0 };
+    const state = { pass, after, examined, writtenAt: now.mono, isWriting: false };
     this.#walks.set(driver.partition, { driver, engine, ballot, ...state });
   }
 
   /** The next look finds it in the replica's own row. */
-  #begin(driver: ReplicaDriver, request: RuleRequest): void {
-    if (!driver.core.readable || !this.#options.mayWrite()) return;
+  #begin(driver: Replica, request: RuleRequest): void {
+    if (!driver.isPrimary) return;
     const none = { after: EMPTY, isOver: false, examined: 0, removed: 0, changed: 0 };
     request.isAsked = true;
-    this.#submit(driver, { beganUs: 0, signature: signatureOf(driver), ...none }, [], 0, (pass) => {
-      request.isAsked = pass !== undefined;
-      this.#lookAt = 0;
-    });
+    void amend(driver, { beganUs: 0, signature: signatureOf(driver), ...none }, [], 0).then(
+      (pass) => {
+        request.isAsked = pass !== undefined;
+        this.#lookAt = 0;
+      },
+    );
   }
 
   /** The walk in turn that has no write on its way. */
-  #next(now: Now): Walk | undefined {
+  #next(): Walk | undefined {
     for (const [partition, walk] of this.#walks) {
-      const { driver, engine, ballot, waitUntil } = walk;
+      const { driver, engine, ballot } = walk;
       const isOurs = driver.core.readable && driver.engine === engine &&
         driver.core.ballot === ballot;
-      // Whether an unanswered write was done stands in the replica's own row.
-      if (!isOurs || (waitUntil > 0 && waitUntil <= now.mono)) this.#walks.delete(partition);
-      else if (waitUntil === 0) {
+      if (!isOurs) this.#walks.delete(partition);
+      else if (!walk.isWriting) {
         this.#walks.delete(partition);
         this.#walks.set(partition, walk);
         return walk;
@@ -281,56 +280,47 @@ export class RulePasses {
     const isOver = entries.length === 0;
     const isQuiet = rows.length === 0 && !isOver && now.mono - walk.writtenAt < NOTE_MS;
     if (isQuiet || driver.closed || this.#closed) return;
-    walk.waitUntil = now.mono + WALK_ANSWER_MS;
-    const { examined } = walk;
-    this.#submit(
-      driver,
-      { ...pass, after: walk.after, examined, isOver },
-      rows,
-      bytes,
-      (written) => {
-        if (this.#walks.get(driver.partition) !== walk) return;
-        // After a write that failed the next look goes on from the replica's own row.
-        if (written === undefined || written.isOver) this.#walks.delete(driver.partition);
-        if (written === undefined) return;
-        this.counters.removed += written.removed - pass.removed;
-        this.counters.changed += written.changed - pass.changed;
-        walk.pass = written;
-        walk.writtenAt = now.mono;
-        walk.waitUntil = 0;
-        this.#goOn();
-      },
-    );
+    walk.isWriting = true;
+    const next = { ...pass, after: walk.after, examined: walk.examined, isOver };
+    void amend(driver, next, rows, bytes).then((written) => {
+      if (this.#walks.get(driver.partition) !== walk) return;
+      // After a write that failed the next look goes on from the replica's own row.
+      if (written === undefined || written.isOver) this.#walks.delete(driver.partition);
+      if (written === undefined) return;
+      this.counters.removed += written.removed - pass.removed;
+      this.counters.changed += written.changed - pass.changed;
+      walk.pass = written;
+      walk.writtenAt = now.mono;
+      walk.isWriting = false;
+      this.#goOn();
+    });
   }
+}
 
-  /** @param done Gets the pass as it was written; nothing if it was not, or the outcome is open. */
-  #submit(
-    driver: ReplicaDriver,
-    pass: RulePass,
-    rows: readonly Amendment[],
-    bytes: number,
-    done: (pass: RulePass | undefined) => void,
-  ): void {
-    const token: Pick<WriteCall, "reply" | "fail"> = {
-      reply: ({ result }) => done(result && decode(rulePass, result, "rulePass")),
-      fail: () => done(undefined),
-    };
-    const head = { session: 0, sequence: 0, answeredBelow: 0 };
-    this.#options.submit(driver, { token, op: { kind: "amend", rows, pass }, ...head, bytes });
-  }
+/** @returns The pass as it was written; `undefined` if it was not, or the outcome is unknown. */
+function amend(
+  driver: Replica,
+  pass: RulePass,
+  rows: readonly Amendment[],
+  bytes: number,
+): Promise<RulePass | undefined> {
+  return background("rule_pass", async () => {
+    const { result } = await driver.propose({ kind: "amend", rows, pass }, bytes);
+    return result && decode(rulePass, result, "rulePass");
+  }, [isWriteFailure]);
 }
 
 /** 0 = there are none, or another cluster applies them and sends what follows. */
-function signatureOf({ guard }: ReplicaDriver): number {
+function signatureOf({ guard }: Replica): number {
   return guard.writesGoTo.length === 0 ? guard.envs.rowRules.signature : 0;
 }
 
-function hasRules(driver: ReplicaDriver | undefined): driver is ReplicaDriver {
+function hasRules(driver: Replica | undefined): driver is Replica {
   return driver !== undefined && signatureOf(driver) !== 0;
 }
 
 /** How far the rules have come, as the replica has it; `null` = that cannot be read. */
-function passOf({ engine }: ReplicaDriver): RulePass | undefined | null {
+function passOf({ engine }: Replica): RulePass | undefined | null {
   try {
     return engine && readRulePass(engine);
   } catch {

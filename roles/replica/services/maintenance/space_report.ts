@@ -3,14 +3,14 @@
 
 import { formatPartition } from "../../../../src/base/ids.ts";
 import { chosenReplicas, WHICH } from "../../chosen_replicas.ts";
-import type { ReplicaDriver } from "../../driver/replica_driver.ts";
 import type { ShardHost, ShardService } from "../../service.ts";
 import { Sweeper } from "./sweeper.ts";
+import type { Replica } from "../../replica.ts";
 
 /** Starts the report of a shard. */
 export function startSpaceReport(host: ShardHost): ShardService {
   const sweeper = host.find(Sweeper);
-  const usageOf = ({ partition, store, bytes }: ReplicaDriver) => {
+  const usageOf = ({ partition, store, bytes }: Replica) => {
     const { expiredBytes, deletedBytes, lagSeconds } = sweeper.reclaimable(partition);
     const reclaimable = Math.min(bytes, expiredBytes + deletedBytes);
     return {

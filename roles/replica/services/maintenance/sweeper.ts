@@ -17,8 +17,6 @@ import { type Backlog, nextEffort, stepsOf } from "../../../../src/space/sweep_e
 import { diskSpaceOf } from "../../../../storage/fs/disk_space.ts";
 import type { RecentTombstone } from "../../../../storage/rows/versions.ts";
 import type { RemoteCommands } from "../../../server/remote_commands.ts";
-import type { ReplicaDriver } from "../../driver/replica_driver.ts";
-import type { WriteCall } from "../../driver/write_calls.ts";
 import type { ShardHost, ShardService } from "../../service.ts";
 import { AutoCompaction, type AutoCompactionOptions } from "../space/auto_compaction.ts";
 import { ReplicaSpace } from "../space/replica_space.ts";
@@ -32,11 +30,12 @@ import {
 import {
   KEY_OVERHEAD_BYTES,
   RowBudget,
-  WALK_ANSWER_MS,
   WALK_WRITE_BYTES,
   walkIn,
   type WalkOptions,
 } from "./row_walk.ts";
+import { background } from "../../../../src/observe/background.ts";
+import { isWriteFailure, type Replica } from "../../replica.ts";
 
 /** Memory for the expiry queues of a shard: about 55,000 keys of 20 bytes. */
 const QUEUE_BYTES = 8 * 1024 * 1024;
@@ -64,8 +63,20 @@ export interface Reclaimable {
   readonly lagSeconds: number;
 }
 
+/** Decides how long deleted and expired rows must be kept for other clusters. */
+export interface Retention {
+  /** By key, the time in microseconds up to which versions may be removed; `undefined` = the table is not duplicated. */
+  heldBack(driver: Replica): ((key: Uint8Array) => number) | undefined;
+  /** Receives versions that have to stay for now. */
+  onHeldBack(driver: Replica, rows: RecentTombstone[]): void;
+}
+
+interface SweeperOptions extends WalkOptions, Pick<AutoCompactionOptions, "freeBytes"> {
+  readonly retention?: Retention;
+}
+
 /** Starts the one of a shard. */
-export function startSweeper(host: ShardHost): ShardService {
+export function startSweeper(host: ShardHost, retention: Retention): ShardService {
   const { disks } = host;
   const freeBytes = (partition: PartitionId) => {
     const dir = disks.dirOf(partition);
@@ -73,7 +84,11 @@ export function startSweeper(host: ShardHost): ShardService {
     // A total of 0 means that nothing is known.
     return space?.totalBytes ? space.freeBytes : Infinity;
   };
-  return new Sweeper({ ...walkIn(host, host.settings.expiry.sweepRowsPerSecond), freeBytes });
+  return new Sweeper({
+    ...walkIn(host, host.settings.expiry.sweepRowsPerSecond),
+    freeBytes,
+    retention,
+  });
 }
 
 /** See the file comment. */
@@ -85,14 +100,7 @@ export class Sweeper implements ShardService {
     },
   };
   readonly counters: SweepCounters = { examined: 0, deleted: 0, passes: 0, compactions: 0 };
-  /**
-   * For tables that live in several clusters: until when a version must stay there, microseconds, by key. `undefined` = the
-   * table is of this cluster alone.
-   */
-  heldBack: (driver: ReplicaDriver) => ((key: Uint8Array) => number) | undefined = () => undefined;
-  /** Hears of versions that have ended and must stay for others. */
-  onHeldBack: (driver: ReplicaDriver, rows: RecentTombstone[]) => void = () => {};
-  readonly #options: WalkOptions;
+  readonly #options: SweeperOptions;
   /** `undefined` if expired rows are never deleted. */
   readonly #memory: QueueMemory | undefined;
   readonly #budget: RowBudget;
@@ -103,19 +111,15 @@ export class Sweeper implements ShardService {
   /** After an error: until when, monotonic ms. */
   readonly #paused = new WeakMap<ReplicaSpace, number>();
   readonly #warned = new WeakSet<ReplicaSpace>();
-  readonly #steps = new Set<Promise<void>>();
-  /** Ends the wait for a write, with its deadline in monotonic ms. */
-  readonly #writes = new Map<() => void, number>();
+  /** Steps in progress, each with its reading part. */
+  readonly #steps = new Map<Promise<void>, Promise<Findings>>();
   #effort = 1;
   #backlog: Backlog = { bytes: 0, lagSeconds: 0 };
   #refreshedAt = -1;
   #turns = 0;
   #isClosed = false;
 
-  constructor(
-    options: WalkOptions & Pick<AutoCompactionOptions, "freeBytes">,
-    queueBytes = QUEUE_BYTES,
-  ) {
+  constructor(options: SweeperOptions, queueBytes = QUEUE_BYTES) {
     const { rowsPerSecond, clock } = this.#options = options;
     this.#memory = rowsPerSecond === 0 ? undefined : { bytes: 0, bytesMax: queueBytes };
     this.#budget = new RowBudget(rowsPerSecond, clock.now().mono);
@@ -132,7 +136,6 @@ export class Sweeper implements ShardService {
     if (this.#isClosed) return;
     const { mono, wall } = this.#options.clock.now();
     this.#budget.earn(mono);
-    for (const [giveUp, deadline] of this.#writes) if (deadline <= mono) giveUp();
     const now = secondsSince2016(wall);
     if (now !== this.#refreshedAt) this.#refresh(now, mono);
     this.#startSteps();
@@ -184,11 +187,10 @@ export class Sweeper implements ShardService {
     engine.sweepDeleted.child().value = this.counters.deleted;
   }
 
-  /** Begins nothing more; resolves when nothing runs. */
+  /** Begins nothing more; resolves when nothing reads an engine. */
   async close(): Promise<void> {
     this.#isClosed = true;
-    for (const giveUp of this.#writes.keys()) giveUp();
-    await Promise.all([...this.#steps, this.#compaction.close()]);
+    await Promise.all([Promise.allSettled(this.#steps.values()), this.#compaction.close()]);
   }
 
   #now(): number {
@@ -241,7 +243,7 @@ export class Sweeper implements ShardService {
         this.#steps.delete(step);
         if (goesOn) this.#startSteps();
       });
-      this.#steps.add(step);
+      this.#steps.set(step, finding);
     }
   }
 
@@ -251,7 +253,7 @@ export class Sweeper implements ShardService {
       space,
       size: { rows, bytes: rows * 1024 },
       now: () => this.#now(),
-      heardUntil: () => this.heldBack(space.driver),
+      heardUntil: () => this.#options.retention?.heldBack(space.driver),
     });
     const { rows } = stepsOf(this.#effort);
     const sources = [
@@ -295,7 +297,7 @@ export class Sweeper implements ShardService {
       const { examined, sweep, forget, heldBack } = await finding;
       this.counters.examined += examined.length;
       if (!space.isCurrent || this.#isClosed) return false;
-      if (heldBack.length > 0) this.onHeldBack(space.driver, heldBack);
+      if (heldBack.length > 0) this.#options.retention?.onHeldBack(space.driver, heldBack);
       const writes = [
         ...inWrites(sweep).map((rows) => this.#delete(space, "sweep", rows)),
         ...inWrites(forget).map((rows) => this.#delete(space, "forget", rows)),
@@ -311,36 +313,29 @@ export class Sweeper implements ShardService {
   }
 
   /** Proposes one write. If it does not delete all of its rows, they are checked again later. */
-  #delete(space: ReplicaSpace, kind: "sweep" | "forget", rows: RecentTombstone[]): Promise<void> {
-    const { clock, submit } = this.#options;
+  async #delete(
+    space: ReplicaSpace,
+    kind: "sweep" | "forget",
+    rows: RecentTombstone[],
+  ): Promise<void> {
     const nowSeconds = this.#now();
     const op: WriteOp = kind === "sweep"
       ? { kind, keys: rows.map(({ key }) => key), nowSeconds }
       : { kind, rows, nowSeconds };
-    return new Promise((resolve) => {
-      const end = (count = 0) => {
-        this.counters.deleted += count;
-        if (!this.#writes.delete(end)) return;
-        const now = this.#now();
-        for (const { key } of count < rows.length ? rows : []) {
-          const bytes = key.length + ROW_OVERHEAD_BYTES;
-          space.track({ key: latin(key), at: now + RETRY_SECONDS, bytes }, now);
-        }
-        resolve();
-      };
-      const token: Pick<WriteCall, "reply" | "fail"> = {
-        reply: ({ result }) =>
-          end(result && decode(multiRemoveResult, result, "multiRemoveResult").count),
-        fail: () => {
-          // Otherwise a partition that takes no writes would be scanned over and over at full speed.
-          this.#pause(space, RETRY_SECONDS * 1000);
-          end();
-        },
-      };
-      this.#writes.set(end, clock.now().mono + WALK_ANSWER_MS);
-      const bytes = rows.reduce((sum, { key }) => sum + key.length + KEY_OVERHEAD_BYTES, 0);
-      submit(space.driver, { token, op, session: 0, sequence: 0, answeredBelow: 0, bytes });
-    });
+    const bytes = rows.reduce((sum, { key }) => sum + key.length + KEY_OVERHEAD_BYTES, 0);
+    const written = await background("sweep", () => space.driver.propose(op, bytes), [
+      isWriteFailure,
+    ]);
+    // Otherwise a partition that takes no writes would be scanned over and over at full speed.
+    if (written === undefined) this.#pause(space, RETRY_SECONDS * 1000);
+    const { count = 0 } = written?.result ? decode(multiRemoveResult, written.result, "sweep") : {};
+    this.counters.deleted += count;
+    if (count >= rows.length || !space.isCurrent) return;
+    const now = this.#now();
+    for (const { key } of rows) {
+      const bytes = key.length + ROW_OVERHEAD_BYTES;
+      space.track({ key: latin(key), at: now + RETRY_SECONDS, bytes }, now);
+    }
   }
 
   #failed(message: string, space: ReplicaSpace, error: unknown): void {

@@ -4,8 +4,9 @@
 
 import { type Decree, formatPartition } from "../../../../src/base/ids.ts";
 import { DecreeAges, fairShare, LOG_SHARE } from "../../../../src/space/log_reserve.ts";
-import type { ReplicaDriver } from "../../driver/replica_driver.ts";
 import { type ShardHost, type ShardService, shareOf } from "../../service.ts";
+import { isWriteFailure, type Replica } from "../../replica.ts";
+import { reportFailure } from "../../../../src/observe/background.ts";
 
 const CHECK_MS = 2000;
 /** Replicas that one check trims at most; each takes some syncs. */
@@ -28,12 +29,12 @@ interface Tracked {
 
 type Host = Pick<
   ShardHost,
-  "clock" | "logger" | "drivers" | "lease" | "admission" | "settings" | "shardCount"
+  "clock" | "logger" | "drivers" | "settings" | "shardCount"
 >;
 
 /** Starts the service of a shard. */
 export function startLogRetention(host: Host): ShardService {
-  const tracked = new WeakMap<ReplicaDriver, Tracked>();
+  const tracked = new WeakMap<Replica, Tracked>();
   let checkAt = 0;
   return {
     tick() {
@@ -74,7 +75,7 @@ export function startLogRetention(host: Host): ShardService {
   };
 }
 
-function trim(host: Host, driver: ReplicaDriver, one: Tracked, now: number): void {
+function trim(host: Host, driver: Replica, one: Tracked, now: number): void {
   const { core, store, partition } = driver;
   one.trimmedAt = now;
   store.trimLog(core.ballot, () => core.holds ?? []).catch((error) => {
@@ -84,9 +85,10 @@ function trim(host: Host, driver: ReplicaDriver, one: Tracked, now: number): voi
   // The newest segment always stays. Once every member has taken a checkpoint, which ends its segment, one empty write
   // starts a small new one on all of them.
   const areSealed = now - one.changedAt >= 2 * host.settings.replication.checkpointIntervalMs;
-  if (!areSealed || !core.readable || !host.lease.held || one.emptyWrite === one.committed) return;
+  if (!areSealed || !driver.isPrimary || one.emptyWrite === one.committed) return;
   one.emptyWrite = one.committed + 1;
-  const token = { reply: () => {}, fail: () => void (one.emptyWrite = -1) };
-  const head = { session: 0, sequence: 0, answeredBelow: 0, bytes: 1 };
-  host.admission.propose(driver, { token, op: { kind: "empty" }, ...head });
+  driver.propose({ kind: "empty" }, 1).catch((error) => {
+    reportFailure("trim_log", error, [isWriteFailure]);
+    one.emptyWrite = -1;
+  });
 }

@@ -18,9 +18,9 @@ import { ExpiryRanges } from "../../../../src/space/expiry_ranges.ts";
 import { type Backlog, type Flow, weightOf } from "../../../../src/space/sweep_effort.ts";
 import type { Engine } from "../../../../storage/engine/engine.ts";
 import { type PackedOps, PLACE } from "../../../../storage/engine/packed_ops.ts";
-import type { ReplicaDriver } from "../../driver/replica_driver.ts";
 import { DeletedRows } from "./deleted_rows.ts";
 import { isMember, type Orphans, orphansOf } from "./orphan_members.ts";
+import type { Replica } from "../../replica.ts";
 
 /** Keys of one hash key to scan for orphans. */
 export interface OrphanScan {
@@ -51,7 +51,7 @@ export function keyBytes(key: string): Uint8Array {
 
 /** See the file comment. It belongs to one engine of one replica. */
 export class ReplicaSpace {
-  readonly driver: ReplicaDriver;
+  readonly driver: Replica;
   readonly engine: Engine;
   readonly deleted = new DeletedSpans();
   readonly queue: ExpiryQueue;
@@ -76,7 +76,7 @@ export class ReplicaSpace {
   readonly #deletedRows: DeletedRows;
 
   /** @param memory For the expiry queue; `undefined` if expired rows are never deleted. */
-  constructor(driver: ReplicaDriver, clock: Clock, memory: QueueMemory | undefined) {
+  constructor(driver: Replica, clock: Clock, memory: QueueMemory | undefined) {
     this.driver = driver;
     this.engine = driver.store.engine;
     this.#clock = clock;

@@ -37,10 +37,9 @@ import {
 } from "../../../../src/txn/resolver.ts";
 import type { Lock, Locks, OpenRecord } from "../../../../storage/rows/locks.ts";
 import type { RemoteCommands } from "../../../server/remote_commands.ts";
-import type { ReplicaDriver } from "../../driver/replica_driver.ts";
-import type { WriteCall } from "../../driver/write_calls.ts";
 import type { Admission } from "../../requests/admission.ts";
 import { TableRoutes, WithoutPrimary } from "./table_routes.ts";
+import type { Replica } from "../../replica.ts";
 
 const CALL_MS = 2000;
 /** How long a drained partition refuses new transactions, which is time for the drop to take effect, ms. */
@@ -58,8 +57,8 @@ export interface TransactionHost {
   readonly address: string;
   readonly metas: readonly string[];
   readonly client: RpcClient;
-  readonly drivers: ReadonlyMap<PartitionId, ReplicaDriver>;
-  readonly admission: Pick<Admission, "propose" | "driverOf">;
+  readonly drivers: ReadonlyMap<PartitionId, Replica>;
+  readonly admission: Pick<Admission, "driverOf">;
 }
 
 /** Commits or aborts a lock. With `user`, only a lock of that user. */
@@ -146,7 +145,7 @@ export class OpenTransactions {
     this.#routes.close();
   }
 
-  #startTasks(driver: ReplicaDriver): void {
+  #startTasks(driver: Replica): void {
     const locks = driver.locks!;
     if (!locks.tryLoad()) return;
     locks.trim(driver.appliedUs);
@@ -169,7 +168,7 @@ export class OpenTransactions {
     return this.#schedule.start(item, this.#host.clock.now().mono);
   }
 
-  async #recover(driver: ReplicaDriver, lock: Lock): Promise<void> {
+  async #recover(driver: Replica, lock: Lock): Promise<void> {
     const result = await this.#runFor(lock, driver, recoveryOf(lock));
     if (result.state === "failed" && result.error instanceof WithoutPrimary) {
       this.#waitsFor.set(lock, formatPartition(result.error.partition));
@@ -185,7 +184,7 @@ export class OpenTransactions {
   }
 
   /** Notifies the participants of a transaction that has just been committed. */
-  committed(driver: ReplicaDriver, name: TransactionName): void {
+  committed(driver: Replica, name: TransactionName): void {
     const record = [...driver.locks?.records ?? []].find((one) =>
       one.name.session === name.session && one.name.sequence === name.sequence
     );
@@ -194,7 +193,7 @@ export class OpenTransactions {
     if (this.#isDue(record)) void this.#notify(driver, record);
   }
 
-  async #notify(driver: ReplicaDriver, record: OpenRecord): Promise<void> {
+  async #notify(driver: Replica, record: OpenRecord): Promise<void> {
     const { name, parties: participants, isOver } = record;
     const task: Task = isOver
       ? { state: "close", name, isLazy: false }
@@ -204,7 +203,7 @@ export class OpenTransactions {
   }
 
   /** Runs the scheduled task of a lock or record. */
-  async #runFor(item: object, driver: ReplicaDriver, task: Task): Promise<Result> {
+  async #runFor(item: object, driver: Replica, task: Task): Promise<Result> {
     const result = await this.#run(driver, task);
     this.#schedule.finish(item, result, this.#host.clock.now().mono);
     if (result.state === "failed") {
@@ -215,7 +214,7 @@ export class OpenTransactions {
   }
 
   /** Never rejects. */
-  async #run(driver: ReplicaDriver, task: Task): Promise<Result> {
+  async #run(driver: Replica, task: Task): Promise<Result> {
     let next: Task | Result = task;
     while (!isResult(next)) {
       const replies = this.#perform(driver, effectOf(next));
@@ -224,7 +223,7 @@ export class OpenTransactions {
     return next;
   }
 
-  #perform(driver: ReplicaDriver, effect: Effect): Promise<Reply>[] {
+  #perform(driver: Replica, effect: Effect): Promise<Reply>[] {
     switch (effect.kind) {
       case "send":
         return effect.requests.map((request) => this.#send(request));
@@ -287,7 +286,7 @@ export class OpenTransactions {
     return answerOf(result);
   }
 
-  #needOwner(partition: PartitionId, hashKey: Uint8Array): ReplicaDriver {
+  #needOwner(partition: PartitionId, hashKey: Uint8Array): Replica {
     const driver = this.#host.admission.driverOf(partition);
     if (driver === undefined) throw new StoreError(Err.OBJECT_NOT_FOUND);
     if (!owns(driver, hashKey)) throw new StoreError(Err.PARENT_PARTITION_MISUSED);
@@ -295,19 +294,10 @@ export class OpenTransactions {
   }
 
   /** Replicates a step. @throws {StoreError} */
-  async #propose(driver: ReplicaDriver, step: TransactionStep, fence?: Fence): Promise<Reply> {
-    const result = await new Promise<Uint8Array>((resolve, reject) => {
-      const token: Pick<WriteCall, "reply" | "fail"> = {
-        reply: ({ result }) => resolve(result!),
-        fail: (code, detail) => reject(new StoreError(code, detail)),
-      };
-      const op = { kind: "transaction", step } as const;
-      // The partition may have been split while others were asked.
-      if (!driver.guard.ownsWrite(op)) return token.fail(Err.PARENT_PARTITION_MISUSED, "");
-      const head = { session: 0, sequence: 0, answeredBelow: 0, ...fence };
-      this.#host.admission.propose(driver, { token, op, ...head, bytes: STEP_BYTES });
-    });
-    const { state } = decode(transactionResult, result, "transaction");
+  async #propose(driver: Replica, step: TransactionStep, fence?: Fence): Promise<Reply> {
+    const session = { session: 0, sequence: 0, answeredBelow: 0, ...fence };
+    const { result } = await driver.propose({ kind: "transaction", step }, STEP_BYTES, session);
+    const { state } = decode(transactionResult, result!, "transaction");
     return state === "done" ? "yes" : state === "open" ? "undecided" : "no";
   }
 }
@@ -322,6 +312,6 @@ function toError(thrown: unknown): Error {
   return thrown instanceof Error ? thrown : new Error(String(thrown));
 }
 
-function owns({ guard }: ReplicaDriver, hashKey: Uint8Array): boolean {
+function owns({ guard }: Replica, hashKey: Uint8Array): boolean {
   return guard.ownsKey(encodeKey(hashKey, EMPTY));
 }

@@ -35,6 +35,7 @@ import { type Admission, refusable, userOf } from "../../requests/admission.ts";
 import type { ShardHost, ShardService } from "../../service.ts";
 import { readMoment } from "./moment_reads.ts";
 import { OpenTransactions } from "./open_transactions.ts";
+import { withReply } from "../../../../src/rpc/with_reply.ts";
 
 /** Estimated bytes that a step costs beyond its keys and values. */
 const OVERHEAD_BYTES = 256;
@@ -176,15 +177,7 @@ function partProblem({ hashKey, checks, changes }: TransactionPart): string | un
 
 /** The same call, whose answer is heard here first. */
 function hearing(call: WriteCall, hear: (result: TransactionResult) => void): WriteCall {
-  return {
-    deadline: call.deadline,
-    peer: call.peer,
-    ...(call.remote === undefined ? {} : { remote: call.remote }),
-    ...(call.openedAt === undefined ? {} : { openedAt: call.openedAt }),
-    ...(call.who === undefined ? {} : { who: call.who }),
-    ...(call.rpc === undefined ? {} : { rpc: call.rpc }),
-    ...(call.readAt === undefined ? {} : { readAt: call.readAt }),
-    ...(call.trace === undefined ? {} : { trace: call.trace, traceId: call.traceId ?? "" }),
+  return withReply(call, {
     reply: (response) => {
       call.reply(response);
       if (response.result !== undefined) {
@@ -192,5 +185,5 @@ function hearing(call: WriteCall, hear: (result: TransactionResult) => void): Wr
       }
     },
     fail: (code, detail) => call.fail(code, detail),
-  };
+  });
 }

@@ -2,13 +2,13 @@
 
 import assert from "node:assert/strict";
 import { fromUtf8, utf8 } from "../../../../../../src/base/bytes.ts";
-import type { WriteRequest } from "../../../../../../src/replication/io.ts";
 import { decodeKey, encodeKey } from "../../../../../../src/schema/key_format.ts";
 import { encodeValue } from "../../../../../../src/schema/value_format.ts";
 import { encodeRoleRow, ROLE_KEY } from "../../../../../../storage/rows/dup_rows.ts";
 import { Adopter } from "../../../../../../roles/replica/services/duplication/adopter.ts";
 import type { ReplicaDriver } from "../../../../../../roles/replica/driver/replica_driver.ts";
 import { MemoryEngine } from "../../../../../sim/memory_engine.ts";
+import type { WriteOp } from "../../../../../../storage/rows/write_op.ts";
 
 Deno.test("Adopter deletes no rows that a split has given away: others may have written them since", async () => {
   const engine = new MemoryEngine();
@@ -32,21 +32,24 @@ Deno.test("Adopter deletes no rows that a split has given away: others may have 
   const guard = {
     ownsKey: (key: Uint8Array) => fromUtf8(decodeKey(key)!.hashKey) !== "given away",
   };
-  const driver = { engine, guard, core: { ingested: { load: 7 } } } as unknown as ReplicaDriver;
-  const requests: WriteRequest[] = [];
+  const requests: WriteOp[] = [];
+  const driver = {
+    engine,
+    guard,
+    core: { ingested: { load: 7 } },
+    get isPrimary() {
+      return requests.length === 0;
+    },
+    propose: (op: WriteOp) => Promise.resolve(requests.push(op)),
+  } as unknown as ReplicaDriver;
   const adopter = new Adopter({
     clock: { now: () => ({ mono: 0, wall: 0 }) },
     drivers: new Map([[1, driver]]),
-    leads: () => requests.length === 0,
-    propose: (_driver, request) => {
-      requests.push(request);
-      (request.token as { reply: (answer: unknown) => void }).reply({});
-    },
     pause: () => Promise.resolve(),
   });
   adopter.tick();
   while (requests.length === 0) await new Promise((resolve) => setTimeout(resolve, 1));
-  const { op } = requests[0]!;
+  const op = requests[0]!;
   assert(op.kind === "adopt");
   assert.deepEqual(op.keys.map((key) => fromUtf8(decodeKey(key)!.hashKey)), ["own"]);
 });

@@ -23,13 +23,18 @@ Deno.test("A partition that has heard of a later role does not say that it has t
   const role: DupRole = { term: 258, self: 1, masters: [2] };
   const value = encodeRoleRow({ role, sinceUs: 1, ...NOTHING_LOADED });
   engine.writeNow([{ type: "put", key: ROLE_KEY, value }]);
-  const driver = { partition: 1, engine, core: { ballot: 3, committed: 7 }, guard: { count: 1 } };
+  const driver = {
+    partition: 1,
+    engine,
+    isPrimary: true,
+    propose: () => assert.fail("It has a later one"),
+    core: { ballot: 3, committed: 7 },
+    guard: { count: 1 },
+  };
   const keeper = new RoleKeeper({
     logger: SILENT,
     drivers: new Map([[1, driver as unknown as ReplicaDriver]]),
     tableOf: () => undefined,
-    leads: () => true,
-    propose: () => assert.fail("It has a later one"),
     after: () => {},
   });
   let handler: Handler | undefined;

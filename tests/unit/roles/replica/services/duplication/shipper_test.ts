@@ -74,6 +74,7 @@ function shipperOf(
     store: { engine, firstDecree: 5, logBytes: 0, older: { until: { decree: 0 } } },
     guard: { count: 1, ownsKey: () => true },
     deliver: () => {},
+    propose: () => Promise.resolve(),
   } as unknown as ReplicaDriver;
   const never = () => new Promise<never>(() => {});
   let answers = answer === undefined ? 0 : count;
@@ -98,7 +99,6 @@ function shipperOf(
     roleDecree: () => 1,
     fateOf: () => ({ late: 0, outdated: 0, conflicts: 0, conflictAt: 0 }),
     counters: { ...none, won: 0, lost: 0 },
-    propose: () => {},
   });
   const metas = ["m:1"];
   shipper.learn([{ name: "west", id: 1, metas, self: true }, {

@@ -48,8 +48,8 @@ function takerOf(denial?: string, skips = false) {
     key: ROLE_KEY,
     value: encodeRoleRow({ role, sinceUs: 1, ...NOTHING_LOADED }),
   }]);
-  const driver = { partition: REQUEST.partition, engine };
   const never = () => assert.fail("Nothing may be stored");
+  const driver = { partition: REQUEST.partition, engine, isPrimary: true, propose: never };
   const taker = new WriteTaker({
     clock: { now: () => ({ mono: 1, wall: 1 }) },
     logger,
@@ -58,8 +58,6 @@ function takerOf(denial?: string, skips = false) {
       if (denial !== undefined) return void call.fail(Err.ACL_DENY, denial);
       return driver as unknown as ReplicaDriver;
     },
-    leads: () => true,
-    propose: never,
     takesFrom: () => skips,
     skipsOf: () => skips,
     setAside(_partition, lines) {

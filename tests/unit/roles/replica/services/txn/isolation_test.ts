@@ -72,10 +72,10 @@ async function versionOf(shard, name, tracksAbsence = true) {
 /** Proposes a transaction step. Its state is filled in when the mutation has been applied. */
 function propose(shard, step) {
   const answer = {};
-  const reply = ({ result }) => answer.state = decode(transactionResult, result, "result").state;
-  const token = { reply, fail: (code) => answer.state = code };
-  const write = { token, op: { kind: "transaction", step }, ...WRITE_HEAD, bytes: 64 };
-  shard.inbox.admission.propose(shard.inbox.drivers.get(shard.partition), write);
+  shard.inbox.drivers.get(shard.partition).propose({ kind: "transaction", step }, 64).then(
+    ({ result }) => answer.state = decode(transactionResult, result, "result").state,
+    ({ code }) => answer.state = code,
+  );
   return answer;
 }
 

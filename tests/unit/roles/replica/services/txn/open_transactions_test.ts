@@ -3,7 +3,6 @@
 import assert from "node:assert/strict";
 import { utf8 } from "../../../../../../src/base/bytes.ts";
 import { Err, StoreError } from "../../../../../../src/base/errors.ts";
-import type { WriteRequest } from "../../../../../../src/replication/io.ts";
 import { decode, encode } from "../../../../../../src/schema/codec/codec.ts";
 import { transactionResult } from "../../../../../../src/schema/messages/transaction_records.ts";
 import { NOTHING_PENDING, StorageTranslator } from "../../../../../../storage/rows/translate.ts";
@@ -16,15 +15,16 @@ import {
 Deno.test("A partition that is split while it asks writes nothing for the other half", async () => {
   let isOwn = true;
   const proposed: string[] = [];
-  const driver = { guard: { ownsKey: () => isOwn, ownsWrite: () => isOwn } };
-  const propose = (_driver: unknown, { op, token }: WriteRequest) => {
-    proposed.push(op.kind === "transaction" ? op.step.kind : op.kind);
+  const propose = (op) => {
+    if (!isOwn) return Promise.reject(new StoreError(Err.PARENT_PARTITION_MISUSED));
+    proposed.push(op.step.kind);
     isOwn = false;
     const result = encode(transactionResult, { state: "givenUp", part: 0, index: 0, values: [] });
-    (token as { reply(answer: unknown): void }).reply({ result });
+    return Promise.resolve({ result });
   };
+  const driver = { guard: { ownsKey: () => isOwn }, propose };
   const open = new OpenTransactions({
-    admission: { driverOf: () => driver, propose },
+    admission: { driverOf: () => driver },
     clock: { now: () => ({ mono: 0, wall: 0 }) },
     metas: ["127.0.0.1:1"],
   } as unknown as TransactionHost);
@@ -42,14 +42,18 @@ function coordinator(tables) {
   const translator = new StorageTranslator(new MemoryEngine());
   const { locks } = translator;
   const now = { mono: 0, wall: 0 };
-  const guard = { ownsKey: () => true, ownsWrite: () => true };
-  const driver = { partition: 65536, locks, guard, core: { readable: true }, appliedUs: Infinity };
+  const guard = { ownsKey: () => true };
+  const driver = {
+    partition: 65536,
+    locks,
+    guard,
+    core: { readable: true },
+    appliedUs: Infinity,
+    propose: (op) => Promise.resolve(translate(op)),
+  };
   const translate = (op) => translator.translate(op, 1, NOTHING_PENDING, []);
   const open = new OpenTransactions({
-    admission: {
-      driverOf: () => driver,
-      propose: (_, { op, token }) => token.reply(translate(op)),
-    },
+    admission: { driverOf: () => driver },
     drivers: new Map([[driver.partition, driver]]),
     client: { start: (_to, _rpc, _request, _ms, done) => done(Err.OK, { tables }, "") },
     clock: { now: () => now },
