@@ -3,7 +3,7 @@
 // and `flush` returns only when LevelDB has proven that the memtable became a synced table: docs/internals/storage.md,
 // "Engine".
 
-import { compareBytes, EMPTY } from "../../src/base/bytes.ts";
+import { compareBytes, concatBytes, EMPTY } from "../../src/base/bytes.ts";
 import { EmptySpans, type FirstKey } from "../../src/space/empty_spans.ts";
 import { FORMAT_KEY } from "../rows/apply.ts";
 import {
@@ -366,14 +366,17 @@ class LevelEngine implements Engine {
 
   range(options: RangeOptions): EngineIterator {
     this.#assertOpen();
-    const { gte, lt } = options;
+    const { gt, lte, ...rest } = options;
     const open = (range: RangeOptions) =>
       this.#moment.read((now) => newIterator(this.#db, range, this.#check, now));
-    if (gte === undefined || lt === undefined || options.reverse === true) return open(options);
-    if (options.gt !== undefined || options.lte !== undefined) return open(options);
+    // With two bounds at one end, LevelDB's rules decide between them.
+    const isAmbiguous = (gt && rest.gte) || (lte && rest.lt);
+    if (isAmbiguous || options.reverse === true) return open(options);
+    const [gte, lt] = [gt ? successor(gt) : rest.gte, lte ? successor(lte) : rest.lt];
+    if (gte === undefined || lt === undefined) return open(options);
     const start = this.#empty.skip(gte);
     if (start !== gte && compareBytes(start, lt) >= 0) return NO_ROWS;
-    const iterator = open(start === gte ? options : { ...options, gte: start });
+    const iterator = open(start === gte ? options : { ...rest, gte: start, lt });
     if (this.#writes === 0) iterator.onFirstKey = this.#empty.probe(gte, lt);
     return iterator;
   }
@@ -484,6 +487,11 @@ class LevelEngine implements Engine {
     promise.then(done, done);
     return promise;
   }
+}
+
+/** The smallest key that is greater. */
+function successor(key: Uint8Array): Uint8Array {
+  return concatBytes([key, LOWEST]);
 }
 
 const NO_ROWS: EngineIterator = { next: () => Promise.resolve([]), close: () => Promise.resolve() };

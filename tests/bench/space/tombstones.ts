@@ -3,7 +3,7 @@
 
 import { openCluster, type Table } from "../../../src/client/mod.ts";
 import { withCluster } from "../../support/harness.ts";
-import { pause, SETTINGS, valueOf } from "./common.ts";
+import { bytesIn, MIB, pause, SETTINGS, valueOf } from "./common.ts";
 
 const QUEUE = "queue";
 const LIVE_ROWS = 1000;
@@ -11,8 +11,8 @@ const BATCH_ROWS = 1000;
 const VALUE_BYTES = 100;
 const READS = 50;
 const READING_MS_MAX = 1000;
-/** Seconds after the rows were deleted, or have expired. */
-const DELAYS = [0, 10, 45];
+/** Reclamation is over when less than this is left of the table. */
+const RECLAIMED_BYTES = 2 * MIB;
 
 const sortKeyOf = (i: number) => String(i).padStart(10, "0");
 
@@ -72,7 +72,7 @@ async function measure(table: Table, gone: number, pid: number): Promise<Record<
 /** See the file comment. */
 export async function measureTombstones(gone: number): Promise<void> {
   await withCluster({ replicas: 1, settings: SETTINGS }, async (cluster) => {
-    await using client = openCluster({ meta: cluster.metas, timeoutMs: 120_000 });
+    await using client = openCluster({ meta: cluster.metas, timeoutMs: 900_000 });
     const pid = cluster.pidOf("r1");
     const end = LIVE_ROWS + gone;
     const results: object[] = [];
@@ -83,18 +83,26 @@ export async function measureTombstones(gone: number): Promise<void> {
       await fill(table, end, end + LIVE_ROWS);
       return table;
     };
+    const report = (result: object) => {
+      results.push(result);
+      console.error(JSON.stringify(result));
+    };
     const watch = async (rows: string, table: Table) => {
-      const startedAt = performance.now();
-      for (const delay of DELAYS) {
-        await pause(startedAt + 1000 * delay - performance.now());
-        results.push({ rows, "after s": delay, ...await measure(table, gone, pid) });
-        console.error(JSON.stringify(results.at(-1)));
-      }
+      const { tableId } = await client.admin.tableConfig(rows);
+      const files = new RegExp(`^${tableId}\\.0/data\\.\\d+/`);
+      const before = cpuMsOf(pid);
+      report({ rows, when: "at once", ...await measure(table, gone, pid) });
+      while (bytesIn(`${cluster.dir}/r1/data/replicas`, files) > RECLAIMED_BYTES) await pause(500);
+      const reclaimed = {
+        rows,
+        when: `after ${((cpuMsOf(pid) - before) / 1000).toFixed(1)} s of CPU`,
+      };
+      report({ ...reclaimed, ...await measure(table, gone, pid) });
     };
 
     const fresh = await create("fresh");
     for (let warmUp = 0; warmUp < 3; warmUp++) await measure(fresh, gone, pid);
-    results.push({ rows: "none", ...await measure(fresh, gone, pid) });
+    report({ rows: "none", when: "", ...await measure(fresh, gone, pid) });
 
     const deleted = await create("deleted");
     const startedAt = performance.now();
@@ -105,7 +113,7 @@ export async function measureTombstones(gone: number): Promise<void> {
 
     // All of them expire in the same second, which is the worst case.
     const expired = await create("expired");
-    const expiresAt = Date.now() + 2 * fillMs;
+    const expiresAt = Date.now() + 1.2 * fillMs;
     await fill(
       expired,
       LIVE_ROWS,

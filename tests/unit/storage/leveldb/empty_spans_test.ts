@@ -44,13 +44,19 @@ Deno.test("The second read of a queue's head starts behind the deleted rows", ()
       await engine.write(numbers(0, 2000).map(put));
       await engine.write(numbers(0, 1000).map(del));
       assert.deepEqual([await head(engine), await head(engine)], [nameOf(1000), nameOf(1000)]);
+      const cursor = engine.range({ gt: keyOf(10), lte: keyOf(1001) });
+      assert.deepEqual(
+        (await cursor.next(5)).map(([key]) => fromUtf8(key)),
+        [1000, 1001].map(nameOf),
+      );
+      await cursor.close();
       await engine.write([put(500)]);
       assert.equal(await head(engine), nameOf(500));
       await engine.write(numbers(0, 2000).map(del));
       assert.deepEqual([await head(engine), await head(engine)], [undefined, undefined]);
       await engine.write([put(3000)]);
       assert.equal(await head(engine), nameOf(3000));
-      assert.deepEqual(starts, ["q", ...[1000, 500, 500, 3000].map(nameOf)]);
+      assert.deepEqual(starts, ["q", ...[1000, 1000, 500, 500, 3000].map(nameOf)]);
     } finally {
       ClassicLevel.prototype.iterator = iterator;
     }
