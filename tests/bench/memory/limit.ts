@@ -35,9 +35,8 @@ interface Place {
 }
 
 const ROW_BYTES = 100_000;
-const IDLE_SECONDS = 20;
-/** Time for the checkpoints that follow the last write. */
-const SETTLE_SECONDS = 75;
+const IDLE_SECONDS = 15;
+const SETTLE_SECONDS = 5;
 const TIMEOUT_MS = 60_000;
 
 const rowsOf = ({ megabytes }: LimitPlan) => megabytes * 1e6 / ROW_BYTES;
@@ -91,12 +90,14 @@ async function underLoad({ cluster, client }: Place, work: string) {
 }
 
 /** The open files and the CPU time of the replica server while no client sends anything. */
-async function idle({ cluster }: Place) {
+async function idle({ cluster, client }: Place) {
   const dir = `/proc/${cluster.pidOf("r1")}`;
   const cpuTicks = () => {
     const fields = Deno.readTextFileSync(`${dir}/stat`).split(") ")[1]!.split(" ");
     return Number(fields[11]) + Number(fields[12]);
   };
+  // The checkpoints that follow the last write are not part of being idle.
+  await client.admin.remoteCommand(cluster.addressOf("r1"), "checkpoint", []);
   await pause(1000 * SETTLE_SECONDS);
   const before = cpuTicks();
   await pause(1000 * IDLE_SECONDS);
