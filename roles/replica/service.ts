@@ -8,6 +8,7 @@ import type { Metrics } from "../../src/observe/metrics.ts";
 import type { RpcClient } from "../../src/rpc/contract.ts";
 import type { TlsBook } from "../../src/rpc/identity/tls_book.ts";
 import type { TcpRpcServer } from "../../src/rpc/rpc_server.ts";
+import { pacedPass } from "./shard/replica_pass.ts";
 import type { RemoteCommands } from "../server/remote_commands.ts";
 import type { RequestMetrics } from "../server/request_metrics.ts";
 import type { ReplicaDriver } from "./driver/replica_driver.ts";
@@ -23,7 +24,7 @@ export interface ShardService {
   readonly commands?: RemoteCommands;
   /** Time passes: every 100 ms. Longer work goes on in the background. */
   tick?(): void;
-  /** The same of several parts, which need not share a turn of the event loop. */
+  /** Passes over all replicas, each in a turn of its own: every 100 ms, and down to once a second on a large shard. */
   readonly ticks?: readonly (() => void)[];
   /** Hears what the control part says; most of it concerns others. */
   command?(command: ShardCommand): void;
@@ -93,9 +94,11 @@ export function shareOf(total: number, { shardCount }: Pick<ShardPlan, "shardCou
 /** The services of a shard: started in the order of the list, closed in the reverse one. */
 export class RunningServices {
   readonly #all: ShardService[] = [];
+  readonly #replicas: { readonly size: number };
 
   constructor(list: readonly StartService[], surroundings: Omit<ShardHost, "find">) {
     const host: ShardHost = { ...surroundings, find: (kind) => this.find(kind) };
+    this.#replicas = host.drivers;
     for (const start of list) {
       const service = start(host);
       if (service !== undefined) this.#all.push(service);
@@ -117,7 +120,7 @@ export class RunningServices {
   get ticks(): (() => void)[] {
     return this.#all.flatMap((one) => [
       ...(one.tick === undefined ? [] : [() => one.tick!()]),
-      ...one.ticks ?? [],
+      ...(one.ticks ?? []).map((pass) => pacedPass(this.#replicas, pass)),
     ]);
   }
 

@@ -58,7 +58,8 @@ export class OlderLogs {
   tick(): void {
     const { mono } = this.#options.clock.now();
     if (mono < this.#lookAt || this.#isClosed) return;
-    this.#lookAt = mono + LOOK_MS;
+    // Each replica adds a millisecond, which keeps a shard with many idle ones cheap.
+    this.#lookAt = mono + Math.max(LOOK_MS, this.#options.drivers.size);
     for (const driver of this.#options.drivers.values()) {
       if (!isMissing(driver)) continue;
       const isAnother = driver.store.older.lackedBy !== askedBy(driver);
