@@ -35,8 +35,8 @@ interface Place {
 }
 
 const ROW_BYTES = 100_000;
-const IDLE_SECONDS = 15;
-const SETTLE_SECONDS = 5;
+const IDLE_WINDOWS = 4;
+const IDLE_SECONDS = 10;
 const TIMEOUT_MS = 60_000;
 
 const rowsOf = ({ megabytes }: LimitPlan) => megabytes * 1e6 / ROW_BYTES;
@@ -96,13 +96,16 @@ async function idle({ cluster, client }: Place) {
     const fields = Deno.readTextFileSync(`${dir}/stat`).split(") ")[1]!.split(" ");
     return Number(fields[11]) + Number(fields[12]);
   };
-  // The checkpoints that follow the last write are not part of being idle.
+  // Checkpoints and compactions follow the last write, so the quietest window counts.
   await client.admin.remoteCommand(cluster.addressOf("r1"), "checkpoint", []);
-  await pause(1000 * SETTLE_SECONDS);
-  const before = cpuTicks();
-  await pause(1000 * IDLE_SECONDS);
+  let ticks = Infinity;
+  for (let i = 0; i < IDLE_WINDOWS; i++) {
+    const before = cpuTicks();
+    await pause(1000 * IDLE_SECONDS);
+    ticks = Math.min(ticks, cpuTicks() - before);
+  }
   const files = [...Deno.readDirSync(`${dir}/fd`)].length;
-  return `${files} open files, ${((cpuTicks() - before) / IDLE_SECONDS).toFixed(1)}% of a core`;
+  return `${files} open files, ${(ticks / IDLE_SECONDS).toFixed(1)}% of a core`;
 }
 
 async function restart(place: Place) {
