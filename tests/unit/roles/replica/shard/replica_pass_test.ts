@@ -1,3 +1,5 @@
+// How often a pass over all replicas runs.
+
 import assert from "node:assert/strict";
 import { pacedPass } from "../../../../../roles/replica/shard/replica_pass.ts";
 
