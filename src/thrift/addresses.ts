@@ -95,7 +95,7 @@ export class AddressBook {
     }
     if (host.ip >= 0 || problem === host.problem) return;
     host.problem = problem;
-    this.#options.logger.warn("Clients of Apache Pegasus cannot be told where a server is", {
+    this.#options.logger.warn("A server has no IPv4 address for Apache Pegasus clients", {
       host: name,
       reason: problem,
     });

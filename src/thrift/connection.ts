@@ -35,10 +35,10 @@ const REFUSAL_MS = 10;
 
 /** What is wrong with clients is told once, not for every request of every one of them. */
 const told = new Set<string>();
-const STRANGE = "With auth=required they have to say who they are, and this one did not";
+const STRANGE = "auth=required needs a Kerberos login, and this client did not log in";
 const WRONG_PARTITION =
-  "The Python and Node.js clients compute partitions of tables that have 2, 4, 8, ... of them; any client is late after " +
-  "that number has changed";
+  "The Python and Node.js clients need a partition count that is a power of two, and any client has stale routes " +
+  "right after a split";
 
 /** A request until it is answered. */
 interface Ticket extends Asked {
@@ -194,10 +194,10 @@ export class ThriftConnection implements ServedConnection, StreamOwner, Asker<Ti
     });
     if (typeof sent === "number" && sent > 0) return;
     if (error === Err.WRONG_CLUSTER) {
-      this.#tellOnce("A client of Apache Pegasus writes to a copy of a table", detail);
+      this.#tellOnce("An Apache Pegasus client writes to a follower cluster", detail);
     } else this.#copies.forget(ticket.tableId);
     if (error === Err.PARENT_PARTITION_MISUSED) {
-      this.#tellOnce("A client of Apache Pegasus names the wrong partition", WRONG_PARTITION);
+      this.#tellOnce("An Apache Pegasus client uses the wrong partition", WRONG_PARTITION);
     }
     const name = error === Err.WRONG_CLUSTER
       ? this.#copies.next(ticket.tableId, this.readAt)
@@ -235,9 +235,9 @@ export class ThriftConnection implements ServedConnection, StreamOwner, Asker<Ti
     try {
       isWritten = write(to);
     } catch (error) {
-      this.#context.log("error", "An answer cannot be written", { peer: this.peer, error });
+      this.#context.log("error", "Cannot encode a response", { peer: this.peer, error });
       to.out.end = at;
-      return "The answer cannot be written; see the server's log";
+      return "Cannot encode the response; see the server's log";
     }
     if (!isWritten) {
       to.out.end = at;

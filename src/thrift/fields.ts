@@ -162,7 +162,7 @@ export function map<K, V>(key: Kind<K>, value: Kind<V>): Kind<ReadonlyMap<K, V>>
 
 function bounded(count: number): number {
   if (count <= ELEMENTS_MAX) return count;
-  throw new ThriftError(`${count} elements, at most ${ELEMENTS_MAX} are taken`);
+  throw new ThriftError(`${count} elements, at most ${ELEMENTS_MAX} are allowed`);
 }
 
 /** A struct, which may be written without its stop byte. */

@@ -84,7 +84,7 @@ export class ThriftLogin {
 
   /** Why the connection has to end; `undefined` if it may stay. */
   ending(now: number): string | undefined {
-    return now < this.#until ? undefined : `The ticket of user "${this.who.name}" has ended`;
+    return now < this.#until ? undefined : `The ticket of user "${this.who.name}" has expired`;
   }
 
   /** The users have changed: what this one may do has, too. */

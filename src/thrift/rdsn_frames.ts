@@ -82,7 +82,7 @@ export class RdsnFraming extends Framing {
 
   protected override deliver(bytes: Uint8Array, at: number, total: number): Parsed {
     const context = u32(bytes, at + RdsnField.CONTEXT);
-    if ((context & RdsnBit.REQUEST) === 0) return this.#refuseFrame("It is an answer");
+    if ((context & RdsnBit.REQUEST) === 0) return this.#refuseFrame("It is a response");
     if ((context & RdsnBit.FORMAT) !== RdsnBit.THRIFT_BINARY) {
       return this.#refuseFrame("Its body is not in Thrift's binary protocol");
     }

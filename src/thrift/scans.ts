@@ -83,7 +83,7 @@ function readContext(from: ThriftReader, asked: Asked): number {
   const counts = upper >= COUNTS;
   const ours = counts ? upper - COUNTS : upper;
   if (ours < 0 || ours > UPPER_MAX) {
-    throw new Refused(Err.SCAN_CONTEXT_LOST, "The scan's context is none of this server");
+    throw new Refused(Err.SCAN_CONTEXT_LOST, "This server does not have the scan context");
   }
   asked.memo = counts;
   return ours * 2 ** 32 + lower;

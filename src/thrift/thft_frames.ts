@@ -53,7 +53,9 @@ export class ThftFraming extends Framing {
       if (i32(bytes, at + 4) === 0) this.#readHeader0(bytes, at);
       else this.#readHeader1(bytes, at);
       const begin = from.i32();
-      if (begin !== CALL && begin !== ONEWAY) throw new ThriftError("Not a strict call of Thrift");
+      if (begin !== CALL && begin !== ONEWAY) {
+        throw new ThriftError("Not a Thrift call in strict binary encoding");
+      }
       this.name = from.blob();
       if (this.name.length > NAME_BYTES_MAX) {
         throw new ThriftError("The function's name is too long");

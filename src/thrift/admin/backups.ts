@@ -52,7 +52,9 @@ const startBackup = adminMessage({
   hint: "hint",
   *talk({ store, tableId, path }) {
     if (path !== "") {
-      throw invalid(`No path of its own: store "${store}" has one, in the servers' file of stores`);
+      throw invalid(
+        `A backup path cannot be given: the servers' repository file sets the path of "${store}"`,
+      );
     }
     const { name } = yield* tableNumbered(tableId);
     const { backup } = yield* ask(StartBackup, { tables: [name], store, consistent: false });
@@ -193,7 +195,7 @@ const modifyPolicy = adminMessage({
     const isChanged = [...added, ...removed].length > 0 ||
       Object.values(change).some((one) => one !== undefined);
     if (isChanged === (isDisabled !== undefined)) {
-      throw invalid("Expected either changes of the policy, or that it is enabled or disabled");
+      throw invalid("Either modify the policy, or enable or disable it");
     }
     yield* ask(ChangeBackupPolicy, {
       ...UNSAID,

@@ -143,7 +143,9 @@ const controlMeta = adminMessage({
   *talk({ level: number }) {
     const level = LEVELS.find(([one]) => one === number)?.[1];
     if (level === undefined && number !== NO_LEVEL) {
-      throw invalid(`Level ${number}: expected 100 to 500 in hundreds, or ${NO_LEVEL} to be told`);
+      throw invalid(
+        `Level ${number}: expected 100 to 500 in hundreds, or ${NO_LEVEL} to query the level`,
+      );
     }
     const answer = yield* ask(ControlMeta, { level });
     const shown = level === undefined ? answer.level : answer.previous;
@@ -194,7 +196,7 @@ const propose = adminMessage({
       if (packed === NO_NODE_PACKED) return "";
       const found = nodeAt(nodes, packed, listener.by);
       if (found !== undefined) return found.node;
-      throw invalid(`Meta knows no server at ${unpacked(packed)}`);
+      throw invalid(`No server is registered at ${unpacked(packed)}`);
     };
     const steps = actions.map(({ target, node, type }): Action => {
       const change = CHANGES[type];
@@ -223,7 +225,9 @@ function moveOf(partition: PartitionId, steps: readonly Action[]): BalanceMove {
   const from = nodeOf("DOWNGRADE_TO_SECONDARY") ?? nodeOf("REMOVE", "DOWNGRADE_TO_INACTIVE");
   const to = leader ?? added;
   if (from === undefined || to === undefined) {
-    throw invalid(`${steps.map(({ change }) => change).join(", ")}: together they move no replica`);
+    throw invalid(
+      `${steps.map(({ change }) => change).join(", ")}: these steps do not move a replica`,
+    );
   }
   const copy = leader === undefined ? "copySecondary" : "copyPrimary";
   return { partition, kind: added === undefined ? "movePrimary" : copy, from, to };
@@ -316,7 +320,7 @@ const recover = adminMessage({
       ? [...names]
       : servers.map((packed) => nodeAt(known, packed, listener.by)?.node ?? unpacked(packed));
     const { state, detail } = yield* ask(Recover, { action: "start", nodes, ...skip });
-    return { hint: `${state}: ${detail}; recover --status of the shell tells how it ends` };
+    return { hint: `${state}: ${detail}; recover --status in pegasus shell shows the result` };
   },
 });
 

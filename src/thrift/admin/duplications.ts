@@ -74,7 +74,10 @@ const modifyDuplication = adminMessage({
     const action = stage === undefined ? FAIL_MODES[failMode ?? -1] : ACTIONS.get(stage);
     if (action === undefined) {
       // No mode ends a process here.
-      throw new Refused(Err.INVALID_ARGUMENT, `Neither stage ${stage} nor mode ${failMode} is one`);
+      throw new Refused(
+        Err.INVALID_ARGUMENT,
+        `Unsupported duplication status ${stage} or failure mode ${failMode}`,
+      );
     }
     yield* ask(ControlDup, { table, dup, action });
     return { tableId };

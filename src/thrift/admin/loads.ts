@@ -43,8 +43,7 @@ const startLoad = adminMessage({
   hint: "hint",
   *talk({ table, cluster, store, root, isBehind }) {
     if (isBehind) {
-      const text =
-        "Rows of a set take the place of those that are there: ingest_behind is not known";
+      const text = "ingest_behind is not supported: loaded rows replace existing rows";
       throw new Refused(Err.INVALID_ARGUMENT, text);
     }
     const folder = folderOf(root, cluster, table);
@@ -82,9 +81,12 @@ const clearLoad = adminMessage({
   *talk({ table }) {
     const { status } = yield* ask(QueryBulkLoad, { table });
     if (isRunning(status)) {
-      throw new Refused(Err.INVALID_STATE, `A load of table "${table}" runs: ${status.state}`);
+      throw new Refused(
+        Err.INVALID_STATE,
+        `A bulk load of table "${table}" is in progress: ${status.state}`,
+      );
     }
-    return { hint: "Nothing is to be cleared: the result stays until the next load" };
+    return { hint: "Nothing to clear: the result is kept until the next bulk load" };
   },
 });
 

@@ -224,10 +224,12 @@ const detectHotkey = adminMessage({
     }
     const partition = needPartition(request.pid);
     const { state, hashKey } = yield* ask(DetectHotkey, { partition, kind, action });
-    if (action !== "query") return { hint: `The search for ${kind}s is ${state}`, key: undefined };
+    if (action !== "query") {
+      return { hint: `Hot key detection for ${kind}s is in state ${state}`, key: undefined };
+    }
     // Tools take an answer without an error for a key.
     if (hashKey === undefined) {
-      throw new Refused(Err.BUSY, `No hot key is known; the search is ${state}`);
+      throw new Refused(Err.BUSY, `No hot key was found; detection is in state ${state}`);
     }
     return { hint: undefined, key: escaped(hashKey) };
   },

@@ -103,7 +103,9 @@ const createTable = adminMessage({
   *talk({ name, options }) {
     const { partitionCount, replicaCount, successIfExists, type, isStateful, envs } = options;
     if (!isStateful || type !== TABLE_TYPE) {
-      throw invalid(`A table of type "${type}": only stateful ones of type "${TABLE_TYPE}" exist`);
+      throw invalid(
+        `Table type "${type}" is not supported: expected a stateful table of type "${TABLE_TYPE}"`,
+      );
     }
     const counts = { partitionCount, maxReplicaCount: replicaCount };
     const request = { name, ...counts, envs: new Map(envs), successIfExists };
@@ -223,7 +225,7 @@ const updateEnvs = adminMessage({
     const none = new Map<string, string>();
     if (action === SET) {
       if (keys.length !== values.length) {
-        throw invalid(`${keys.length} variables and ${values.length} values: expected as many`);
+        throw invalid(`Got ${keys.length} setting names but ${values.length} values`);
       }
       const set = new Map(keys.map((key, i) => [key, values[i]!]));
       yield* ask(UpdateTableEnvs, { table, action: "set", set, keys: [] });
@@ -283,7 +285,9 @@ const setAtomic = adminMessage({
   hint: "hint",
   *talk({ table, isAtomic }) {
     yield* tableNamed(table);
-    if (!isAtomic) throw invalid("Atomic writes are replicated by their results here, always");
+    if (!isAtomic) {
+      throw invalid("Atomic writes are always idempotent: they are replicated by their results");
+    }
     return { isAtomic, hint: "" };
   },
 });

@@ -146,7 +146,7 @@ Deno.test("RDSN: what is no request says why", () => {
     [rdsnFrame({ headerBytes: 48 }, BODY), /A header of 48 bytes, expected 192/],
     [rdsnFrame({ bodyBytes: BYTES_MAX - 191 }, BODY), /1001 bytes, at most 1000/],
     [rdsnFrame({ bodyBytes: 0xffffffff }, BODY), /4294967487 bytes, at most 1000/],
-    [rdsnFrame({ context: 0x440n }, BODY), /It is an answer/],
+    [rdsnFrame({ context: 0x440n }, BODY), /It is a response/],
     [rdsnFrame({ context: 0x481n }, BODY), /not in Thrift's binary protocol/],
     [rdsnFrame({ name: "N".repeat(48) }, BODY), /name is too long/],
   ];

@@ -59,7 +59,7 @@ Deno.test("Administration: a table is backed up by its number into a store", () 
   assert.deepEqual(asked, [["start_backup", { tables: ["u"], store: "east", consistent: false }]]);
   const elsewhere = start(2, "/other");
   assert.equal(elsewhere.err, "ERR_INVALID_PARAMETERS");
-  assert.match(elsewhere.hint_message, /file of stores/);
+  assert.match(elsewhere.hint_message, /repository file/);
   assert.equal(start(7).err, "ERR_APP_NOT_EXIST");
   assert.equal(asked.length, 1);
   const refused = metaWith({ start_backup: 'There is no repository "east": west' });

@@ -123,7 +123,7 @@ Deno.test("Administration: variables of a table are set, deleted and cleared", (
   assert.deepEqual(envs(), [["business.info", "x"]]);
   const uneven = update({ op: 1, keys, values: ["5"] });
   assert.equal(uneven.err, "ERR_INVALID_PARAMETERS");
-  assert.match(uneven.hint, /3 variables and 1 values/);
+  assert.match(uneven.hint, /3 .* 1 /);
   assert.match(update({ op: 1, keys: ["no"], values: ["1"] }).hint, /Unknown table variable "no"/);
   assert.equal(update({ op: 9 }).err, "ERR_INVALID_PARAMETERS");
   assert.equal(update({ op: 3 }).err, "ERR_OK");
