@@ -98,7 +98,7 @@ export class MetaDriver {
   resign(): void {
     this.#stopTicking();
     this.#epoch = 0;
-    this.deliver({ kind: "lost", reason: "The server stops" });
+    this.deliver({ kind: "lost", reason: "The server is stopping" });
     this.#watchLives();
     this.#resigned = true;
   }
@@ -133,9 +133,9 @@ export class MetaDriver {
       while (this.#head < this.#inbox.length) this.#step(this.#inbox[this.#head++]!);
     } catch (error) {
       // A broken invariant: nothing this core says can be trusted any more.
-      this.#options.logger.error("Meta failed", { error });
+      this.#options.logger.error("Meta core failed", { error });
       this.stop();
-      this.#options.onFatal("A bug in this server; see its log");
+      this.#options.onFatal("Internal error; see the server's log");
     } finally {
       this.#inbox.length = 0;
       this.#head = 0;
@@ -204,7 +204,7 @@ export class MetaDriver {
       case "fail":
         return (effect.token as IncomingCall<unknown>).fail(effect.error, effect.detail);
       case "abdicate":
-        this.#options.logger.error("Meta cannot go on", { reason: effect.reason });
+        this.#options.logger.error("Meta server cannot continue", { reason: effect.reason });
         return this.#options.onFatal(effect.reason);
       case "note":
         this.#options.onNote?.(effect.event, effect.details);
@@ -233,7 +233,7 @@ export class MetaDriver {
       if (node !== undefined) {
         const reason = ownerMismatch(node.value, core.cluster);
         if (reason === undefined || this.#closed) return;
-        logger.error("Meta cannot go on", { reason });
+        logger.error("Meta server cannot continue", { reason });
         return onFatal(reason);
       }
       // The leader has only begun, or the store does not answer.
@@ -269,7 +269,7 @@ export class MetaDriver {
     try {
       nodes = await Promise.all(paths.map((path) => this.#options.coordinator.get(path)));
     } catch (error) {
-      this.#options.logger.warn("Store cannot be read", { error });
+      this.#options.logger.warn("Cannot read the metadata store", { error });
     }
     this.deliver({ kind: "readBack", write, nodes });
   }
@@ -279,10 +279,10 @@ export class MetaDriver {
       try {
         const nodes = await readTree(this.#options.coordinator);
         // The root is being deleted, or an import runs: soon it is one thing or the other.
-        if (isHalf(nodes) && half++ < HALF_MAX) throw new Error("Only a part of the tree is there");
+        if (isHalf(nodes) && half++ < HALF_MAX) throw new Error("The metadata tree is incomplete");
         return this.deliver({ kind: "loaded", epoch, nodes, newName: crypto.randomUUID() });
       } catch (error) {
-        this.#options.logger.warn("Store cannot be read", { error });
+        this.#options.logger.warn("Cannot read the metadata store", { error });
         await new Promise((resolve) => setTimeout(resolve, LOAD_RETRY_MS));
       }
     }
@@ -307,21 +307,22 @@ const NOTE_TEXT: Readonly<Record<MetaNote, string>> = {
   stopped: "Stopped leading",
   nodeAlive: "Server is alive",
   nodeDead: "Server is dead",
-  nodeLeft: "Server has ended, as it said it would",
+  nodeLeft: "Server shut down gracefully",
   nodeRestarted: "Server restarted",
-  detectorPaused: "This process was paused; no server is blamed for it",
-  staleBeacon: "Beacon of an older process ignored",
+  detectorPaused: "This process was paused; missed heartbeats are not counted against servers",
+  staleBeacon: "Ignored a heartbeat from an older process",
   config: "Configuration changed",
-  split: "Partition became two",
-  refusedChange: "Requested configuration refused",
-  cutOff: "A primary hears none of its members, which are alive: another one shall lead",
+  split: "Partition split",
+  refusedChange: "Requested configuration rejected",
+  cutOff: "A primary cannot reach any of its live members; choosing another primary",
   unknownReplica: "Server stores a partition that does not exist",
   oldStore:
-    "Server knows a newer state of meta's store than this one: it is an old copy; put the newest one back, or rebuild it",
-  noCandidate: "No server can lead the partition",
-  cureGivenUp: "Proposal brought nothing, trying another server",
-  storeUnknown: "Outcome of a write is unknown",
-  storeRefused: "The store refuses a change",
+    "Server has seen newer metadata, so this metadata store is an outdated copy; restore the " +
+    "newest one, or rebuild it",
+  noCandidate: "No server can become the partition's primary",
+  cureGivenUp: "Proposal had no effect; trying another server",
+  storeUnknown: "Outcome of a metadata write is unknown",
+  storeRefused: "The metadata store rejected a change",
   table: "Table changed",
   expiredEarly:
     "A dropped table can no longer be recalled, because a disk is nearly full and retention-bytes is exceeded",
@@ -330,16 +331,18 @@ const NOTE_TEXT: Readonly<Record<MetaNote, string>> = {
   drain: "Drained servers changed",
   users: "Users changed",
   foreignServer:
-    "Server holds data of another store and is not admitted: was the store of meta lost?",
+    "Server is not admitted because its data belongs to another metadata store; was the metadata " +
+    "store lost?",
   notListed: "Server is not in the allow list",
   leaseTooLong:
-    "Server is not admitted: its lease must be below the grace of meta; start both with the same settings",
-  nodeUnstable: "Server was restarted too often and gets nothing new for a while",
-  blackList: "Servers without new replicas changed",
+    "Server is not admitted: its lease must be shorter than the meta server's grace period; " +
+    "start both with the same settings",
+  nodeUnstable: "Server restarted too often and gets no new replicas for now",
+  blackList: "Blacklist changed",
   clusters: "Known clusters changed",
-  newestStore: "The servers know no newer store: changes begin",
+  newestStore: "No server has seen newer metadata; accepting changes",
   recovery: "Rebuilding tables from replica servers",
-  givesWay: "Another meta server is in touch with more replica servers, and shall lead",
+  givesWay: "Yielding leadership to a meta server that reaches more replica servers",
 };
 
 const NOTE_LEVEL: Readonly<Record<MetaNote, LogLevel>> = {

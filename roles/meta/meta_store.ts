@@ -48,7 +48,7 @@ function zooKeeperSecurity(settings: Settings["metaServer"]): ZkSecurity {
     try {
       return path === "" ? "" : readText(path);
     } catch (error) {
-      throw fileProblem("read", `the file "${path}" of --zookeeper-${flag}`, error);
+      throw fileProblem("read", `the --zookeeper-${flag} file "${path}"`, error);
     }
   };
   const credentials = read(settings.zookeeperAuthFile, "auth-file").trim();
@@ -75,7 +75,7 @@ function closeToOthers(dir: string, log: LogCallback): void {
     try {
       if (isFile && (Deno.statSync(path).mode ?? 0) & 0o077) Deno.chmodSync(path, 0o600);
     } catch (error) {
-      log("warn", "Others on this machine may read what meta stores", { path, error });
+      log("warn", "The metadata store is readable by other users of this machine", { path, error });
     }
   }
 }

@@ -44,8 +44,8 @@ import { VERSION } from "../process/version.ts";
 import { readText } from "../process/saved_text.ts";
 
 const STATE_HELP =
-  "With --export <file> or --import <file> it copies its state out of a store or into an " +
-  "empty one,\nand ends: see docs/operate/disaster-recovery.md.";
+  "With --export <file> or --import <file>, it exports the metadata or imports it into an empty " +
+  "store,\nthen exits: see docs/operate/disaster-recovery.md.";
 
 /** Runs the role. @returns The exit code, or `undefined` while it serves. */
 export function runMeta(brief: string, args: readonly string[]): Promise<number | undefined> {
@@ -70,7 +70,7 @@ async function assemble(process: ServerProcess): Promise<string> {
   const [metrics, changes] = [new MetaMetrics(registry.live.meta), new RecentChanges()];
   const dial = serverDialSecurity(security, process.certificates?.book);
   const lives = new LifeWatch({ ...network, identity, dial });
-  lifecycle.onStop("watch over processes", () => lives.close());
+  lifecycle.onStop("process monitor", () => lives.close());
   const storeLog = callbackOf(log.logger("meta.zookeeper"));
   const coordinator = await openCoordinator(settings, storeLog, lives);
   const openClient = (node: string) =>
@@ -167,7 +167,7 @@ function serveApi(
   };
   let api: ReturnType<typeof open> | undefined;
   http.addArea(API_PATH, async (visit) => await (await (api ??= open())).answer(visit));
-  lifecycle.onStop("operations over HTTP", async () => {
+  lifecycle.onStop("admin API", async () => {
     await (await api)?.close();
     await inside.client.close();
   });
@@ -206,7 +206,7 @@ function openThrift(
   return ({ address, core }) => {
     side.server = address;
     nodes = () => [...core.reign?.detector.nodes ?? []].map(({ node }) => node);
-    lifecycle.onStop("addresses of servers", () => side.close());
+    lifecycle.onStop("server addresses", () => side.close());
   };
 }
 
@@ -232,7 +232,7 @@ function openWatching(
   const logger = log.logger("meta.watching");
   const metrics = registry.live.meta;
   const watching = new Watching({ ask, address, openClient, settings, metrics, logger });
-  lifecycle.onStop("watch over load", () => watching.close());
+  lifecycle.onStop("load collector", () => watching.close());
   return watching;
 }
 

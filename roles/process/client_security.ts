@@ -50,16 +50,19 @@ function problemOf(flags: SecurityFlags): string {
   const { user, passwordFile, clusterSecretFile, tlsCert, tlsKey } = flags;
   const { kerberos, keytab, principal } = flags;
   if (kerberos !== "" && (user !== "" || clusterSecretFile !== "")) {
-    return "--kerberos and --user or --cluster-secret-file are two ways to log in: give one";
+    return "--kerberos cannot be combined with --user or --cluster-secret-file";
   }
   if (kerberos === "" && (keytab !== "" || principal !== "")) {
-    return "--keytab and --principal need --kerberos, which names the service: pegasus/HOST";
+    return "--keytab and --principal require --kerberos, which names the service: pegasus/HOST";
   }
   if (clusterSecretFile !== "" && user !== "") {
-    return "--user and --cluster-secret-file are two ways to log in: give one";
+    return "--user and --cluster-secret-file are mutually exclusive";
   }
-  if (passwordFile !== "" && user === "") return "--password-file needs --user";
-  if ((tlsCert === "") !== (tlsKey === "")) return "--tls-cert and --tls-key belong together";
+  if (passwordFile !== "" && user === "") return "--password-file requires --user";
+  if ((tlsCert === "") !== (tlsKey === "")) {
+    return "--tls-cert and --tls-key must be given " +
+      "together";
+  }
   return "";
 }
 
@@ -117,10 +120,10 @@ async function readCredentials(
   if (given !== undefined) return { user, password: given };
   if (ask === undefined) {
     throw new Error(
-      `The password of "${user}" is missing: give --password-file or the variable PEGASUS_PASSWORD`,
+      `The password of "${user}" is missing: use --password-file or set PEGASUS_PASSWORD`,
     );
   }
-  return { user, password: await ask(`Password of ${user}: `) };
+  return { user, password: await ask(`Password for ${user}: `) };
 }
 
 /** The password in a file, without the line end and empty lines behind it. @throws {Error} If there is none. */

@@ -18,7 +18,7 @@ export function readKerberos(settings: Settings["security"]): KerberosOptions | 
   try {
     Deno.openSync(keytab).close();
   } catch (error) {
-    throw fileProblem("read", `the key table "${keytab}" of --kerberos-keytab`, error);
+    throw fileProblem("read", `the keytab "${keytab}" of --kerberos-keytab`, error);
   }
   const rules = {
     service: kerberosService,
@@ -60,6 +60,6 @@ export async function openKerberos(
     return { rules, begin: () => acceptor.begin() };
   } catch (error) {
     const { message } = error as Error;
-    throw new Error(`Cannot use the key table "${keytab}" of --kerberos-keytab: ${message}`);
+    throw new Error(`Cannot use the keytab "${keytab}" of --kerberos-keytab: ${message}`);
   }
 }

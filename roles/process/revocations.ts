@@ -33,8 +33,8 @@ const BLOCK = /-----BEGIN X509 CRL-----([^-]*)-----END X509 CRL-----/g;
  */
 export async function readRevocations(pem: string, ca: string): Promise<Revocations> {
   const blocks = [...pem.matchAll(BLOCK)].map(([, digits]) => Buffer.from(digits!, "base64"));
-  if (blocks.length !== pem.split(BEGIN).length - 1) throw new Error("a list is cut off");
-  if (blocks.length === 0) throw new Error("it holds no list");
+  if (blocks.length !== pem.split(BEGIN).length - 1) throw new Error("a CRL is truncated");
+  if (blocks.length === 0) throw new Error("it contains no CRL");
   const authorities = certificatesOf(ca);
   const keys = new Set<string>();
   const strangers: string[] = [];
@@ -48,18 +48,18 @@ export async function readRevocations(pem: string, ca: string): Promise<Revocati
     }
   }
   if (strangers.length < blocks.length) return { keys, nextUpdate, strangers };
-  throw new Error(`it has no list of an authority in --tls-ca, only of ${strangers.join(" and ")}`);
+  throw new Error(`it has no CRL from a CA in --tls-ca, only from ${strangers.join(" and ")}`);
 }
 
 /** One list; without `serials` if its issuer is none of the authorities. */
 async function readList(der: Uint8Array, authorities: readonly X509Certificate[]) {
   if (der.length > LIST_BYTES_MAX) {
-    throw new Error(`a list has ${der.length} bytes: expected ${LIST_BYTES_MAX} at most`);
+    throw new Error(`a CRL has ${der.length} bytes: expected at most ${LIST_BYTES_MAX}`);
   }
   // Here, because few have lists, and it takes 0.1 s.
   const { asn1: { fromBER }, pki } = await import("./pki.ts");
   const { offset, result } = fromBER(Uint8Array.from(der), { maxNodes: NODES_MAX });
-  if (offset !== der.length) throw new Error("a list is damaged");
+  if (offset !== der.length) throw new Error("a CRL is corrupt");
   const list = new pki.CertificateRevocationList({ schema: result });
   const issuers = authorities.filter(({ raw }) =>
     pki.Certificate.fromBER(Uint8Array.from(raw)).subject.isEqual(list.issuer)
@@ -70,14 +70,14 @@ async function readList(der: Uint8Array, authorities: readonly X509Certificate[]
   }
   const issuer = issuers[0]!.subject;
   if (list.crlExtensions?.extensions.some(({ extnID }) => extnID === DELTA)) {
-    throw new Error(`the list of ${issuer} holds changes only: expected a whole one`);
+    throw new Error(`the CRL of ${issuer} is a delta CRL: expected a complete one`);
   }
   const isSigned = await Promise.all(
     issuers.map(({ raw }) =>
       list.verify({ issuerCertificate: pki.Certificate.fromBER(Uint8Array.from(raw)) })
     ),
   );
-  if (!isSigned.includes(true)) throw new Error(`the list of ${issuer} was not signed by it`);
+  if (!isSigned.includes(true)) throw new Error(`the CRL of ${issuer} was not signed by it`);
   const serials = (list.revokedCertificates ?? []).map(({ userCertificate }) =>
     Buffer.from(userCertificate.valueBlock.valueHexView).toString("hex")
   );

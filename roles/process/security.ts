@@ -39,8 +39,8 @@ export function loadSecurity(
   const { auth, clusterSecretFile, tlsServerName } = security;
   if (auth !== "off" && clusterSecretFile === "" && !canAskForCertificates()) {
     throw new Error(
-      "Servers could not know each other: this executable cannot ask callers for certificates " +
-        `(Deno ${Deno.version.deno}); give --cluster-secret-file`,
+      "Servers cannot authenticate each other: this executable cannot request client " +
+        `certificates (Deno ${Deno.version.deno}); set --cluster-secret-file`,
     );
   }
   return {
@@ -71,28 +71,28 @@ export function exposures(
   if (!isLoopback(listen)) {
     if (auth !== "required") {
       found.push(
-        `Everyone who reaches ${listen} can read, change and destroy all data: set --auth=required (see ` +
-          `docs/SECURITY.md), or listen on 127.0.0.1`,
+        `Anyone who can reach ${listen} can read, change and destroy all data: set ` +
+          "--auth=required (see docs/SECURITY.md), or listen on 127.0.0.1",
       );
     }
     if (isPlain) {
       found.push(
-        `What goes over ${listen} can be read and changed on the way: set --tls-cert, --tls-key and ` +
-          `--tls-ca, and no --tls-mode, unless the network is trusted`,
+        `Traffic on ${listen} can be read and modified in transit: set --tls-cert, --tls-key and ` +
+          "--tls-ca, and no --tls-mode, unless the network is trusted",
       );
     }
   }
   if (http.listen !== "none" && !isLoopback(http.listen)) {
     if (auth !== "required") {
       found.push(
-        `Everyone who reaches HTTP at ${http.listen} can read settings, metrics, table and server names: ` +
-          `set --auth=required, or listen on 127.0.0.1 unless that is wanted`,
+        `Anyone who can reach HTTP at ${http.listen} can read settings, metrics, table and ` +
+          "server names: set --auth=required, or listen on 127.0.0.1 unless that is intended",
       );
     }
     if ((http.hasToken || auth !== "off") && isPlain) {
       found.push(
-        `Passwords and the admin token go over ${http.listen} unencrypted: set --tls-cert and ` +
-          `--tls-key`,
+        `Passwords and the admin token are sent to ${http.listen} unencrypted: set --tls-cert ` +
+          "and --tls-key",
       );
     }
   }
@@ -105,7 +105,7 @@ export function looseMode(path: string): string {
   try {
     const { mode } = Deno.statSync(path);
     if (mode === null || (mode & 0o044) === 0) return "";
-    return `Others on this machine can read the secret in "${path}": chmod 600 "${path}"`;
+    return `Other users of this machine can read the secret in "${path}": chmod 600 "${path}"`;
   } catch {
     return "";
   }

@@ -81,7 +81,7 @@ export async function judgeTls(texts: TlsTexts, files: TlsSettings): Promise<Rea
     throw new Error(`Cannot use the file "${files.tlsCrl}" of --tls-crl: ${error.message}`);
   });
   const warnings = lists.strangers.map((name) =>
-    `The list of "${name}" in --tls-crl is left out: no authority of that name is in --tls-ca`
+    `The CRL of "${name}" in --tls-crl is ignored: no CA with that name is in --tls-ca`
   );
   const material = { cert, key, ca, ...mode, revoked: lists.keys };
   return { material, nextUpdate: lists.nextUpdate, warnings };
@@ -109,9 +109,8 @@ export function certificateEnds({ cert, ca }: TlsMaterial): CertificateEnds {
 /** A warning for each certificate that ends within 30 days. @param now Unix ms. */
 export function endingSoon(ends: CertificateEnds, now: number): string[] {
   return ends.filter(([, end]) => end - now < RENEW_MS).map(([setting, end]) =>
-    `The certificate of --${setting} ends on ${
-      new Date(end).toISOString().slice(0, 10)
-    }, and no client or server ` +
-    'can connect from then on: renew it (docs/operate/security/tls.md, "Renewing certificates")'
+    `The certificate of --${setting} expires on ${new Date(end).toISOString().slice(0, 10)}, ` +
+    "after which no client or server can connect: renew it (docs/operate/security/tls.md, " +
+    '"Renewing certificates")'
   );
 }

@@ -92,14 +92,16 @@ export class ChangeStreams {
     const [, written] = /^\/tables\/([^/]+)\/changes$/.exec(url.pathname) ?? [];
     if (written === undefined) return problem(404, `There is only ${TABLES_PATH}/NAME/changes`);
     const name = nameIn(written);
-    if (name === undefined) return problem(400, `"${written}" is no name in a URL`);
+    if (name === undefined) return problem(400, `"${written}" is not a valid URL-encoded name`);
     if (request.method !== "GET") return problem(405, "Changes are read with GET");
     const guest = await this.#options.gate.enter(visit);
     if (!("who" in guest)) return asking(guest);
     const shown = readBasic(request.headers.get("authorization") ?? "");
     // A session or a token of this proxy is unknown in the clusters.
     if (shown === undefined && guest.key !== "here") {
-      return asking(problem(401, "Changes are for users: give a name and password (curl --user)"));
+      return asking(
+        problem(401, "Change feeds require authentication: send a user and password (curl --user)"),
+      );
     }
     const options = optionsOf(request, url);
     if (typeof options === "string") return problem(400, options);

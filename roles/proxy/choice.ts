@@ -39,8 +39,8 @@ export function chooseCluster(
     // The other one may just have been made, to become a copy of this one.
     if (found.some(({ name }) => name === before)) return { cluster: before! };
     const names = found.map(({ name }) => name);
-    const detail = `Clusters ${names.join(" and ")} both have a table "${table}", and it is not ` +
-      `duplicated between them: say which one is meant with --pin ${table}=${names[0]}`;
+    const detail = `Clusters ${names.join(" and ")} both have a table "${table}" that is not ` +
+      `duplicated between them: choose one with --pin ${table}=${names[0]}`;
     return { error: Err.INVALID_STATE, detail };
   }
   const masters = newest(known).masters;
@@ -61,7 +61,7 @@ export function newest(roles: readonly DupRole[]): DupRole {
 function pinnedTo(cluster: string, clusters: readonly ClusterView[]): Choice {
   if (clusters.some(({ name }) => name === cluster)) return { cluster };
   const names = clusters.map(({ name }) => name).join(", ");
-  const detail = `The table is pinned to "${cluster}", which is none of the clusters ${names}`;
+  const detail = `The table is pinned to "${cluster}", which is not one of the clusters ${names}`;
   return { error: Err.INVALID_STATE, detail };
 }
 
@@ -74,8 +74,6 @@ function missing(table: string, clusters: readonly ClusterView[]): Choice {
       detail: `No cluster has a table "${table}": looked in ${names}`,
     };
   }
-  const detail = `Where table "${table}" is cannot be said: ${
-    silent.join(", ")
-  } did not answer yet`;
+  const detail = `Cannot locate table "${table}": ${silent.join(", ")} did not respond yet`;
   return { error: Err.SERVICE_NOT_ACTIVE, detail };
 }

@@ -38,7 +38,7 @@ export class ClusterBehind implements ClusterView {
   /** As the cluster lists them. */
   infos: readonly TableInfo[] = [];
   /** Why it does not answer; "" if it does. */
-  problem = "It has not answered yet";
+  problem = "It has not responded yet";
   /** Replica servers, "host:port". */
   nodes: readonly string[] = [];
   /** Who may log in there, if that is asked for. */
@@ -92,7 +92,7 @@ export class ClusterBehind implements ClusterView {
       problem = error instanceof StoreError ? error.message : String(error);
     }
     if ((problem === "") !== this.isUp) {
-      const message = problem === "" ? "Cluster answers" : "Cluster does not answer";
+      const message = problem === "" ? "Cluster is reachable" : "Cluster is unreachable";
       const facts = { cluster: this.name, ...(problem === "" ? {} : { reason: problem }) };
       this.#logger[problem === "" ? "info" : "warn"](message, facts);
     }

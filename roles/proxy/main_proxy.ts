@@ -111,7 +111,7 @@ export class Proxy {
     if (before !== choice.cluster) {
       this.#chosen.set(table, choice.cluster);
       const facts = { table, cluster: choice.cluster, ...(before === undefined ? {} : { before }) };
-      this.#options.logger.info("Clients of a table are sent to a cluster", facts);
+      this.#options.logger.info("Routing a table's clients to a cluster", facts);
     }
     return choice;
   }
@@ -200,9 +200,8 @@ export function serveProxy(server: RpcServer, proxy: Proxy, facts: ProxyFacts): 
   };
   const { address, version, startedAt, httpPort } = facts;
   const names = proxy.clusters.map(({ name, metas }) => `${name} at ${metas.join(",")}`);
-  const elsewhere = `${PROXY_REFUSAL} only says where tables are; ask a cluster itself: ${
-    names.join("; ")
-  }`;
+  const elsewhere = `${PROXY_REFUSAL} only routes tables; send this request to a cluster: ` +
+    `${names.join("; ")}`;
   for (const [code, rpc] of RPC_BY_CODE) {
     if (code < META_CODES) continue;
     // It touches nothing here. Administrators of a cluster are users here, and hear where to ask.

@@ -91,7 +91,8 @@ async function assemble(process: ServerProcess): Promise<string> {
   });
   http?.setReadiness(() => {
     const silent = proxy.clusters.filter(({ isUp }) => !isUp).map(({ name }) => name);
-    return silent.length < proxy.clusters.length ? "" : `No cluster answers: ${silent.join(", ")}`;
+    return silent.length < proxy.clusters.length ? "" : "No cluster is responding: " +
+      `${silent.join(", ")}`;
   });
   await looked;
   return address;
@@ -120,7 +121,7 @@ function openClusters({ settings, log, security, certificates }: ServerProcess) 
   }
   for (const name of [...secrets.keys(), ...[...pin.values()].flat()]) {
     if (!clusters.has(name)) {
-      throw new Error(`Cannot start: "${name}" is none of the clusters of --clusters`);
+      throw new Error(`Cannot start: "${name}" is not one of the clusters in --clusters`);
     }
   }
   return [...clusters].map(([name, metas]) => {

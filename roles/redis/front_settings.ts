@@ -33,8 +33,8 @@ export function frontSettings(
   const { redisPlainPasswords } = redisClients;
   if (auth !== "off" && isPlain && !isLoopback(listen) && !redisPlainPasswords) {
     throw new Error(
-      `Cannot take passwords on ${listen}, where others can read them on the way: set --tls-cert and ` +
-        "--tls-key, or --redis-plain-passwords if the network is trusted",
+      `Cannot accept passwords on ${listen}, where they can be read in transit: set --tls-cert ` +
+        "and --tls-key, or --redis-plain-passwords if the network is trusted",
     );
   }
   return {

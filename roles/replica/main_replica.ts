@@ -144,10 +144,12 @@ const ASK_MS = 10_000;
 function leaveGroup(client: TcpRpcClient, control: NodeDriver, node: string): RemoteCommandSpec {
   return {
     args: "PARTITION",
-    brief: "Ask meta to take a replica here out of its group; it is learned again",
+    brief: "Ask the meta server to remove a local replica from its group; it is then re-replicated",
     async run([word = ""]) {
       const partition = parsePartition(word);
-      if (partition === undefined) throw wrong(`"${word}" is no partition, expected e.g. 1.3`);
+      if (partition === undefined) {
+        throw wrong(`"${word}" is not a partition ID, expected e.g. 1.3`);
+      }
       const change = "DOWNGRADE_TO_INACTIVE";
       const request = { partition, change, target: "", node, force: false, empty: false } as const;
       await client.call(control.leader, Propose, request, LEAVE_MS);
@@ -215,7 +217,7 @@ class ReplicaServer implements RunningReplica {
     const { files, logger } = this.#options;
     for (const bad of this.#dirs.bad) logger.error("Data directory cannot be used", { ...bad });
     for (const tag of this.#dirs.unnamed) {
-      logger.warn("A data directory of the last start is not in the settings", { tag });
+      logger.warn("A previously used data directory is not in the settings", { tag });
     }
     for (let shard = 0; shard < this.#shardCount; shard++) {
       const link = await this.#startShard(shard);
@@ -242,10 +244,10 @@ class ReplicaServer implements RunningReplica {
     const isIncomplete = bad.length + unnamed.length > 0 && !plan.wasClean;
     try {
       const replicas = await keepAsideLogs(files, plan, isIncomplete);
-      if (replicas > 0) logger.info("Kept logs of replicas that were moved aside", { replicas });
+      if (replicas > 0) logger.info("Kept logs of quarantined replicas", { replicas });
     } catch (error) {
       // The others must start.
-      logger.error("Cannot keep logs of replicas that were moved aside", { error: String(error) });
+      logger.error("Cannot keep logs of quarantined replicas", { error: String(error) });
     }
   }
 
@@ -340,7 +342,7 @@ class ReplicaServer implements RunningReplica {
       "add-disk": this.#diskAdder(control).command,
       "leave-group": leaveGroup(client, control, this.address),
       disks: {
-        brief: "Data directories and their room, for programs",
+        brief: "Print the data directories and their free space, in machine-readable form",
         run: () => describe([]).map((disk) => JSON.stringify(disk)).join("\n"),
       },
     });
@@ -392,10 +394,12 @@ class ReplicaServer implements RunningReplica {
         this.#trouble = "";
         return control.tick();
       }
-      const trouble = `Shard ${health.shard} stands still`;
+      const trouble = `Shard ${health.shard} is stalled`;
       // No beacon while it lasts: the lease of all shards runs out, and meta gives their partitions to others.
       if (this.#trouble === "") {
-        this.#options.logger.error("A shard stands still; no beacons", { shard: health.shard });
+        this.#options.logger.error("A shard is stalled; heartbeats are suspended", {
+          shard: health.shard,
+        });
       }
       this.#trouble = trouble;
       if (health.kind === "lost") this.#onFault(new Error(`${trouble} for a minute`));
@@ -406,7 +410,7 @@ class ReplicaServer implements RunningReplica {
     if (`${this.#dirs.plan.logDir}/`.startsWith(`${path}/`)) {
       // No replica can go on without its shared log; the next start does without the directory.
       return this.#onFault(
-        new Error(`The data directory of the shared logs failed: ${path}. Start the server again`),
+        new Error(`The data directory of the shared logs failed: ${path}. Restart the server`),
       );
     }
     for (const shard of this.#shards) shard.command({ kind: "diskLost", tag });
@@ -416,8 +420,8 @@ class ReplicaServer implements RunningReplica {
   #onOutlived(incarnation: number): void {
     const end = (problem = "") => {
       const text =
-        `Others have heard of a later start of this server (${incarnation}): its disk is an ` +
-        `older copy. Start it again${problem}`;
+        `The cluster has seen a newer incarnation (${incarnation}) of this server, so its data ` +
+        `directory is an older copy. Restart the server${problem}`;
       this.#onFault(new Error(text));
     };
     this.#dirs.outlived(incarnation).then(() => end(), (error) => end(`: ${error}`));
@@ -501,8 +505,8 @@ class ReplicaServer implements RunningReplica {
     const startedAt = performance.now();
     const isDone = await this.#control.leave(handOverMs);
     const ms = Math.round(performance.now() - startedAt);
-    if (isDone) logger.info("Meta has nothing left to hand over", { ms });
-    else logger.warn("Ends without having heard that others lead what it led", { ms });
+    if (isDone) logger.info("No primaries are left to hand over", { ms });
+    else logger.warn("Exiting before the handover of all primaries was confirmed", { ms });
   }
 
   /** Closes what a failed start has reached. */

@@ -99,14 +99,14 @@ export function checkTogether(settings: Settings, role?: ServerRole): string[] {
   const problems = securityProblems(settings.security, role);
   if (graceMs <= leaseMs) {
     problems.push(
-      `"grace" (${graceMs}ms) must be longer than "lease" (${leaseMs}ms): a server has to stop ` +
-        `serving before meta gives its partitions away`,
+      `"grace" (${graceMs}ms) must be longer than "lease" (${leaseMs}ms), so that a server stops ` +
+        "serving before its partitions are reassigned",
     );
   }
   if (leaseMs < beaconIntervalMs * 2) {
     problems.push(
-      `"lease" (${leaseMs}ms) must be at least twice "beacon-interval" (${beaconIntervalMs}ms): ` +
-        `one lost beacon must not cost the lease`,
+      `"lease" (${leaseMs}ms) must be at least twice "beacon-interval" (${beaconIntervalMs}ms), ` +
+        "so that the lease survives one lost heartbeat",
     );
   }
   if (settings.contact.leaseSafetyMs * 2 > leaseMs) {
@@ -124,19 +124,20 @@ export function checkTogether(settings: Settings, role?: ServerRole): string[] {
     [zookeeperTlsCa, zookeeperTlsCert, zookeeperTlsKey].includes("")
   ) {
     problems.push(
-      `"zookeeper-tls-cert" and "zookeeper-tls-key" need each other and "zookeeper-tls-ca"`,
+      '"zookeeper-tls-cert" and "zookeeper-tls-key" must be set together, and require ' +
+        '"zookeeper-tls-ca"',
     );
   }
   const servers = [settings.metaServer, settings.replicaServer, settings.proxyServer];
   for (const { listen, advertise } of [...servers, settings.redisFront]) {
     if (advertise === "" && isWildcard(listen)) {
       problems.push(
-        `"listen" (${listen}) is every address of this machine, which no client can dial: name the ` +
-          `one that others use with "advertise", such as --advertise 10.0.0.1:34801`,
+        `"listen" (${listen}) is a wildcard address, which clients cannot connect to: set ` +
+          `"advertise" to this server's reachable address, such as --advertise 10.0.0.1:34801`,
       );
     }
     if (isWildcard(advertise)) {
-      problems.push(`"advertise" (${advertise}) must be an address that others can dial`);
+      problems.push(`"advertise" (${advertise}) must be an address that others can connect to`);
     }
   }
   return problems;

@@ -105,7 +105,7 @@ export class EmbeddedCoordinator implements Coordinator {
   campaign(_name: string, onEvent: (event: LeadershipEvent) => void): void {
     const previous = this.#onEvent;
     this.#onEvent = onEvent;
-    previous?.({ kind: "lost", reason: "A newer campaign on the same store began" });
+    previous?.({ kind: "lost", reason: "A newer election campaign started on the same store" });
     // The new reign is written like a change, so that every earlier reign is fenced even after a
     // restart.
     this.#submit([], "next").then(
@@ -193,7 +193,7 @@ export class EmbeddedCoordinator implements Coordinator {
   #apply(waiting: Waiting): number[] | undefined {
     if (waiting.epoch === "next") return [++this.#epoch];
     if (waiting.epoch !== this.#epoch) {
-      const text = `The write belongs to reign ${waiting.epoch}, the newest is ${this.#epoch}`;
+      const text = `The write belongs to epoch ${waiting.epoch}, but the newest is ${this.#epoch}`;
       waiting.reject(new CoordinatorError("notLeader", text));
       return undefined;
     }

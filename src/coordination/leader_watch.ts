@@ -70,7 +70,7 @@ export class LeaderWatch {
     // The place was made by the process that is watched now, or by an earlier one.
     if (name !== "") {
       this.#stopWatch = this.#options.lives?.watch(name, () => {
-        this.#repeat(place, () => this.#remove(place, "its process has ended"));
+        this.#repeat(place, () => this.#remove(place, "its process has exited"));
       });
     }
     this.#repeat(place, this.#signs(place));
@@ -105,7 +105,7 @@ export class LeaderWatch {
       } else if (mono >= overAt) {
         // A newer sign that this server of the store has not heard of yet keeps the leader.
         const isNewest: StoreOp = { op: "check", path: signPath, version: promise.version };
-        await this.#remove(place, "it gives no sign of life", own.version, [isNewest]);
+        await this.#remove(place, "it sends no heartbeats", own.version, [isNewest]);
       }
     };
   }

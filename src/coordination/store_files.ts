@@ -155,7 +155,11 @@ export class StoreFiles {
         if (!isNoSpace(error) || this.#isWaitingOver) throw error;
         const { dir, log } = this.#options;
         if (attempt === 0) {
-          log("error", "The disk of meta's store is full: changes wait for room", { dir, error });
+          log(
+            "error",
+            "The metadata store's disk is full: changes are blocked until space is freed",
+            { dir, error },
+          );
         }
         await new Promise((resolve) => setTimeout(resolve, FULL_RETRY_MS));
       }
@@ -241,8 +245,9 @@ function newestHistory(copies: readonly Copy[]): { base: Snapshot; blocks: Store
   return { base, blocks };
 }
 
-const REPAIRED = "A file of meta's store was damaged or short: it is made anew from its copy";
-const TORN = "The end of meta's store is cut off: a change that no copy holds is dropped";
+const REPAIRED = "A file of the metadata store was corrupt or truncated: it is rebuilt from its " +
+  "copy";
+const TORN = "The metadata store's log is truncated: a change that no copy holds is dropped";
 
 /** What is wrong with a copy, given the newest snapshot and the newest change that there are. */
 function flawsOf(
@@ -262,14 +267,14 @@ function flawsOf(
 
 function damaged(copies: readonly Copy[]): Error {
   const places = copies.flatMap(({ isSnapshotDamaged, snapshotPath, log, logPath }) => {
-    if (isSnapshotDamaged) return [`"${snapshotPath}": damaged at byte 0`];
+    if (isSnapshotDamaged) return [`"${snapshotPath}": corrupt at byte 0`];
     const at = log.holeAt < 0 ? log.tornAt : log.holeAt;
-    return at < 0 ? [] : [`"${logPath}": damaged at byte ${at}`];
+    return at < 0 ? [] : [`"${logPath}": corrupt at byte ${at}`];
   });
   const what = places.length > 0 ? places.join(", ") : `"${copies[0]!.logPath}": a part is missing`;
   return new Error(
-    `Cannot open ${what}; move the directory away and rebuild the tables from the replica servers ` +
-      '("recover" of the shell), not from an old copy',
+    `Cannot open ${what}; move the directory away and rebuild the tables from the replica ` +
+      'servers ("recover" in the shell), not from an old copy',
   );
 }
 

@@ -141,7 +141,11 @@ export class ZooKeeperCoordinator implements Coordinator {
     if (previous !== undefined) {
       // The place in the queue, or the reign, belongs to the old session.
       this.#isLeading = false;
-      previous.onEvent({ kind: "lost", reason: "A newer campaign on the same store began" });
+      previous.onEvent({
+        kind: "lost",
+        reason: "A newer election campaign started on the same " +
+          "store",
+      });
       this.#retire(this.#session, "A newer campaign began");
       this.#restart();
     } else if (this.#session.isReady) this.#session.campaign(name);

@@ -23,9 +23,8 @@ const BEAT_PART = 1 / 6;
 const SILENCE_PART = 1 / 3;
 /** A timer that runs late finds an answer still in the socket: the event loop reads that first, ms. */
 const LAST_LOOK_MS = 50;
-const TOO_LONG =
-  "Replica servers may stop serving before a meta leader that hangs is replaced: lower " +
-  "zookeeper-session, and the tickTime of ZooKeeper to half of it, or raise lease and grace";
+const TOO_LONG = "Replica servers may stop serving before a hung meta leader is replaced: lower " +
+  "zookeeper-session, and ZooKeeper's tickTime to half of it, or raise lease and grace";
 const NO_BYTES = new Uint8Array(0);
 
 /** What a session is opened with. */
@@ -250,7 +249,8 @@ export class ZooKeeperSession {
     }
     if (this.#options.security?.credentials && await this.#client.isPublic(`${root}/state`)) {
       const text =
-        "The nodes in ZooKeeper were created without credentials, and anybody may access them: set their ACLs";
+        "The nodes in ZooKeeper were created without credentials, so anyone can access them: set " +
+        "their ACLs";
       this.#options.log("warn", text, { root });
     }
     if (this.#isOver) return;

@@ -263,7 +263,7 @@ export class FrameStream implements WireEvents, Sender {
   #pause(): void {
     this.isPaused = true;
     this.#wire.pause();
-    this.#context.log("debug", "Reading paused: the peer does not drain its answers", {
+    this.#context.log("debug", "Reading paused: the peer is not reading its responses", {
       peer: this.remote,
       pendingBytes: this.pendingBytes,
     });

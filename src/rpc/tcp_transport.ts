@@ -279,7 +279,7 @@ function tellEnd(address: string, error: Error, failed: (error: Error) => void):
   socket.once("secureConnect", () => {
     const { valid_to: end, subject } = socket.getPeerCertificate();
     if (Date.parse(end) < Date.now()) {
-      reason = new Error(`The certificate of the server, "${subject.CN}", ended ${end}: renew it`);
+      reason = new Error(`The server's certificate, "${subject.CN}", expired ${end}: renew it`);
     }
     socket.destroy();
   });
@@ -309,7 +309,9 @@ function connect(
     ? net.connect({ ...target, noDelay: true })
     : tls.connect({ ...target, ...pemOf(book.material) });
   socket.once("connect", () => {
-    if (isSelfConnected(socket)) socket.destroy(new Error("No server listens there"));
+    if (isSelfConnected(socket)) {
+      socket.destroy(new Error("No server is listening at this address"));
+    }
   });
   const ready = book === undefined ? "connect" : "secureConnect";
   let over = false;
@@ -321,7 +323,7 @@ function connect(
   socket.on("error", onError);
   // A server that speaks TCP only, or dislikes our certificate, just goes away.
   socket.once("close", () => {
-    const error = new Error("The server closed the connection at once");
+    const error = new Error("The server closed the connection immediately");
     onError(Object.assign(error, { code: "ECONNRESET" }));
   });
   socket.once(ready, () => {

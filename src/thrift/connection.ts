@@ -311,7 +311,7 @@ export class ThriftConnection implements ServedConnection, StreamOwner, Asker<Ti
 
   onFault(reason: string): void {
     if (!this.isOpen) return;
-    this.#context.log("warn", "Connection closed for the peer's fault", {
+    this.#context.log("warn", "Connection closed after a protocol violation by the peer", {
       peer: this.peer,
       reason,
     });

@@ -169,7 +169,7 @@ Deno.test("The last copy comes back with its disk, and has what only the shared 
       Deno.renameSync(story.path("r1/disk2"), story.path("r1/away"));
       await waitFor(
         "no other server has them, and their logs are not kept",
-        () => /Kept the logs of replicas that were given up/.test(cluster.outputOf("r1")),
+        () => /Kept the logs of abandoned replicas/.test(cluster.outputOf("r1")),
         { intervalMs: 200 },
       );
       assert.equal(await lost(), PARTITIONS / 2, "meta does not hear of them");

@@ -57,7 +57,7 @@ Deno.test("An older copy of a disk that is back first after an outage costs no r
     await writer.verify();
     await writer.close();
     assert.ok(
-      !cluster.outputOf("r2").includes("is damaged and closed"),
+      !cluster.outputOf("r2").includes("is corrupt and was closed"),
       "A whole copy was given up",
     );
   });

@@ -213,7 +213,10 @@ Deno.test("onebox start is planned anew after one that failed before anything se
       const front = [...SMALL, "--redis=192.0.2.1:6379", "--dir", dir];
       const foreign = await place.onebox("start", ...front);
       assert.equal(foreign.code, 1);
-      assert.match(foreign.err, /Cannot start "f1": 192.0.2.1:6379 is no address .* this machine/);
+      assert.match(
+        foreign.err,
+        /Cannot start "f1": 192.0.2.1:6379 is not an address .* this machine/,
+      );
     });
     // Nothing of the two is left: no name, no second server, no front, no password.
     await place.done("start", ...SMALL, "--dir", dir);

@@ -55,7 +55,7 @@ async function dropAndMake(client: Cluster, table: Table): Promise<void> {
     "another table is there",
     () => table.set("h", "other", "v").then(() => true),
   );
-  assert.match(await next(table, position), /^POSITION_LOST: .* it is of another table/);
+  assert.match(await next(table, position), /^POSITION_LOST: .* it belongs to another table/);
 }
 
 /** As long as the log has it nothing is left out; then it is refused, and not passed over. */
@@ -69,7 +69,7 @@ async function outlive(table: Table): Promise<void> {
     said = await next(table, position);
     return said !== "first";
   });
-  assert.match(said, /^POSITION_LOST: .* the log does not reach back to it/);
+  assert.match(said, /^POSITION_LOST: .* the log no longer reaches back to it/);
   const later = await here(table);
   await table.set("h", "later", "v");
   assert.equal(await next(table, later), "later");

@@ -153,7 +153,7 @@ Deno.test("onebox starts, tells its status, kills, starts again, stops and clear
     const { address } = seen.servers[0];
     const elsewhere = await onebox(dir, "start", "--detach", "--port-base=1000");
     assert.equal(elsewhere.code, 1);
-    assert.match(elsewhere.err, /keeps its addresses, from port \d+ on: leave out --port-base/);
+    assert.match(elsewhere.err, /keeps its addresses, starting at port \d+: omit --port-base/);
     const repeated = await onebox(dir, "start", "--detach", "--replicas=2", "--port-base=0");
     assert.equal(repeated.code, 0, repeated.err);
     assert.match(

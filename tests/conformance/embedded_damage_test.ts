@@ -63,7 +63,7 @@ Deno.test("EmbeddedCoordinator repairs a flipped bit in its last change, and say
     flip(files, path, -12);
     const { value, told } = await valueIn(files);
     assert.equal(value, "4");
-    assert.match(told.join("\n"), /damaged or short: it is made anew from its copy.*store\.log/);
+    assert.match(told.join("\n"), /corrupt or truncated: it is rebuilt from its copy.*store\.log/);
     assert.deepEqual(await valueIn(files), { value: "4", told: [] }, "It is repaired once");
   }
 });
@@ -97,7 +97,7 @@ Deno.test("EmbeddedCoordinator drops a change that is cut off in both copies, sa
     cut(files, LOG, lost);
     cut(files, LOG_COPY, lost + 1);
     const { store, told } = await open(files);
-    assert.match(told.join("\n"), /cut off: a change that no copy holds is dropped/);
+    assert.match(told.join("\n"), /truncated: a change that no copy holds is dropped/);
     assert.equal((await store.get("/a"))?.version, 1);
     await store.multi([set("/a", "again", 1)], await elected(store));
     await store.close();
@@ -108,12 +108,12 @@ Deno.test("EmbeddedCoordinator drops a change that is cut off in both copies, sa
 Deno.test("EmbeddedCoordinator refuses what is damaged in both copies", async () => {
   const files = await filled(5);
   for (const path of [LOG, LOG_COPY]) flip(files, path, 20);
-  await assert.rejects(open(files), /store\.log": damaged at byte \d+, .*copy": damaged/);
+  await assert.rejects(open(files), /store\.log": corrupt at byte \d+, .*copy": corrupt/);
   for (const path of [LOG, LOG_COPY]) flip(files, path, 20);
   assert.equal((await valueIn(files)).value, "4");
   const folded = await filled(10, 100);
   for (const path of [SNAPSHOT, SNAPSHOT_COPY]) flip(folded, path, -1);
-  await assert.rejects(open(folded), /store\.snapshot": damaged at byte 0/);
+  await assert.rejects(open(folded), /store\.snapshot": corrupt at byte 0/);
 });
 
 Deno.test("EmbeddedCoordinator does without a file that the disk cannot give back", async () => {
@@ -183,7 +183,7 @@ Deno.test("EmbeddedCoordinator refuses a store of one copy that is damaged befor
   files.open(LOG, "create").close();
   files.overwrite(LOG, oldBlocks(1, 1, ["1", "2", "3"]));
   flip(files, LOG, 20);
-  await assert.rejects(open(files), /store\.log": damaged at byte 0/);
+  await assert.rejects(open(files), /store\.log": corrupt at byte 0/);
 });
 
 Deno.test("EmbeddedCoordinator does not believe a second copy that an older version left behind", async () => {

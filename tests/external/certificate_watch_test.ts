@@ -116,7 +116,7 @@ Deno.test(
       await spoil(files.tlsCa, ca + ca.slice(0, 200), /a certificate is truncated/);
       await spoil(files.tlsCert, "", /holds no certificate/);
       await spoil(files.tlsKey, undefined, /Cannot read the file ".*\.key" of --tls-key/);
-      await spoil(files.tlsCrl, "-----BEGIN X509 CRL-----\nAAAA", /a list is cut off/);
+      await spoil(files.tlsCrl, "-----BEGIN X509 CRL-----\nAAAA", /a CRL is truncated/);
       // It would work here, and no other server would talk to this one.
       const other = `${files.tlsCa}.other`;
       await makeAuthority(other);

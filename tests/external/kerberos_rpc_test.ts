@@ -359,7 +359,7 @@ Deno.test("Kerberos: what runs when a ticket ends is answered, if that does not 
     await waitFor("the call runs", () => slow.length === 1);
     timers.jump(lifeMs + 1000);
     timers.jump(5000);
-    assert.match(await endless, /^CONNECTION_LOST .*ticket of user "ada" has ended/);
+    assert.match(await endless, /^CONNECTION_LOST .*ticket of user "ada" has expired/);
     assert.equal(slow.pop()!.isGone, true);
   }, { timers });
 });

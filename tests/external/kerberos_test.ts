@@ -1,5 +1,5 @@
 // A cluster of real processes whose users come with Kerberos tickets: the shell as a person uses it, servers with wrong
-// key tables, and a program whose tickets end while it writes.
+// keytabs, and a program whose tickets end while it writes.
 
 import assert from "node:assert/strict";
 import { setTimeout as delay } from "node:timers/promises";
@@ -113,7 +113,7 @@ Deno.test(
 );
 
 Deno.test(
-  "Kerberos: a server whose key table is missing, unreadable or empty says so and does not start",
+  "Kerberos: a server whose keytab is missing, unreadable or empty says so and does not start",
   needs("kerberos"),
   async () => {
     await using centre = await KeyCentre.start();
@@ -127,9 +127,9 @@ Deno.test(
       );
     const realms = `--kerberos-realms=${REALM}`;
     const cases: [string[], number, RegExp][] = [
-      [["--kerberos-keytab=/nowhere/x", realms], 1, /key table .*nowhere.* No such file/],
-      [[`--kerberos-keytab=${centre.dir}`, realms], 1, /Cannot .*key table/],
-      [[`--kerberos-keytab=${centre.dir}/empty`, realms], 1, /Cannot use the key table/],
+      [["--kerberos-keytab=/nowhere/x", realms], 1, /keytab .*nowhere.* No such file/],
+      [[`--kerberos-keytab=${centre.dir}`, realms], 1, /Cannot .*keytab/],
+      [[`--kerberos-keytab=${centre.dir}/empty`, realms], 1, /Cannot use the keytab/],
       [
         ["--kerberos-keytab=/nowhere/x"],
         2,

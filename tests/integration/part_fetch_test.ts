@@ -106,13 +106,13 @@ Deno.test("Whatever is wrong with a part is told with the name of its file, and 
       assert.rejects(fetch(job), (error: Error) => {
         return error instanceof PartProblem && what.test(error.message);
       });
-    await refused({ ...job, sha256: "00" }, /set\/set.json" is not what it was/);
-    await refused({ ...job, count: 3 }, /2 parts, the table 3 partitions/);
+    await refused({ ...job, sha256: "00" }, /set\/set.json" has changed since/);
+    await refused({ ...job, count: 3 }, /2 parts, but the table has 3 partitions/);
     const table = tableIn(`${dir}/bulk/set/0`);
     const good = Deno.readFileSync(table);
     for (const bad of [good.subarray(0, 100), good.with(200, good[200]! ^ 1)]) {
       Deno.writeFileSync(table, bad);
-      await refused(job, /\.ldb" has a wrong checksum in the store/);
+      await refused(job, /\.ldb" has a wrong checksum in the repository/);
     }
     Deno.removeSync(table);
     await refused(job, /\.ldb/);

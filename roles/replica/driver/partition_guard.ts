@@ -247,7 +247,7 @@ export class PartitionGuard {
 
 const NOT_DESCRIBED = {
   error: Err.INVALID_STATE,
-  detail: "This server does not know yet who may use the table",
+  detail: "This server has not loaded the table's permissions yet",
 };
 
 const NO_TOKENS: Verdict = { kind: "reject", ms: 0 };

@@ -541,7 +541,7 @@ export class ReplicaDriver implements Replica {
           this.measure();
           const ms = Math.round(this.#host.clock.now().mono - since);
           const details = { partition: formatPartition(this.partition), load: effect.load, ms };
-          this.#host.logger.info("Tables from outside were taken in", details);
+          this.#host.logger.info("Bulk-loaded SST files ingested", details);
           this.#host.tookIn(this, ms);
           this.#onApplied({ kind: "applied", decree: effect.decree });
         },
@@ -617,7 +617,7 @@ export class ReplicaDriver implements Replica {
       await this.store.renewEngine();
       this.#readable = !this.#closed;
     } catch (error) {
-      this.finish(`Its database was not opened anew: ${error}`, "reopen");
+      this.finish(`Its database could not be reopened: ${error}`, "reopen");
     } finally {
       this.#paused = false;
       if (this.#closed) refuse(this.#queue, 0);
@@ -719,7 +719,7 @@ function logNote(
 ): void {
   const details = { partition: formatPartition(partition), ...note.details };
   if (note.event === "condemned") logger.error("Replica condemned", details);
-  else if (note.event === "readOnly") logger.error("Replica takes no writes", details);
+  else if (note.event === "readOnly") logger.error("Replica rejects writes", details);
   else if (note.event === "unreadable") logger.warn("Write failed", details);
   else if (note.event === "gap" || note.event === "duplicate") {
     logger.debug(`Replica ${note.event}`, details);

@@ -372,7 +372,7 @@ export class Admission {
     if (guard.writesGoTo.length > 0) {
       const names = guard.writesGoTo.map((id) => this.clusters.get(id) ?? `cluster ${id}`);
       return guard.isHandedOver
-        ? call.fail(Err.INVALID_STATE, `The table is being handed over to ${names.join(" and ")}`)
+        ? call.fail(Err.INVALID_STATE, `The table is being switched over to ${names.join(" and ")}`)
         : call.fail(Err.WRONG_CLUSTER, copyText(names));
     }
     if (this.#hasOldName(partition, guard, call, now)) return;
@@ -447,7 +447,7 @@ export class Admission {
   ): boolean {
     if (renamedAt === -Infinity || call.remote === undefined) return false;
     if (!this.#staleRoutes.hasOldName(partition, call, renamedAt, now.mono)) return false;
-    call.fail(Err.INVALID_STATE, "The table was renamed: ask meta which one has the name now");
+    call.fail(Err.INVALID_STATE, "The table was renamed: resolve its name again");
     return true;
   }
 
@@ -514,7 +514,8 @@ function shed(call: IncomingCall<never>, reason: Reason | undefined): boolean {
 }
 
 const HIDDEN_KEY =
-  "Redis' clients would not find this key: the table places theirs by slots. Write it as one of them does";
+  "Redis clients would not find this key, because the table places Redis keys by slot. Write it " +
+  "with a Redis client";
 
 /** Whether a row would be a string for Redis' clients, where they do not look for it. */
 function isHidden(key: Uint8Array): boolean {

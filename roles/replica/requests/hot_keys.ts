@@ -30,7 +30,7 @@ export function startHotKeys(
   requests.watch = hotKeys;
   server.handle(DetectHotkey, (request, call) => {
     if (!drivers.has(request.partition)) {
-      return call.fail(Err.OBJECT_NOT_FOUND, "The partition has no replica here");
+      return call.fail(Err.OBJECT_NOT_FOUND, "This server has no replica of the partition");
     }
     try {
       call.reply(hotKeys.ask(request));

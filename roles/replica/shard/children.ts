@@ -105,7 +105,7 @@ export class ShardChildren {
     this.#newborn.delete(partition);
     this.#options.stores.removeChild(partition).catch((error) => {
       const details = { child: formatPartition(partition), error: String(error) };
-      this.#options.logger.warn("What is left of a split cannot be removed", details);
+      this.#options.logger.warn("Cannot remove the leftovers of a split", details);
     });
   }
 }

@@ -75,7 +75,7 @@ export class DiskMoves implements ShardService {
     if (this.#replicas.drivers.get(partition)?.core.status === "primary") {
       throw new StoreError(
         Err.INVALID_STATE,
-        `${name} is primary here; pass the leadership on first`,
+        `${name} is primary here; move the primary to another server first`,
       );
     }
     if (this.#hasLeft(partition) && this.#replicas.move(partition, tag)) {

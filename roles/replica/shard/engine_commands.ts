@@ -32,12 +32,12 @@ export function engineCommands(
   return {
     checkpoint: {
       args: WHICH,
-      brief: "Make what replicas have applied durable in their engines now",
+      brief: "Flush applied writes to the storage engines now",
       run: (words) => checkpoint(chosen(words)),
     },
     "estimate-rows": {
       args: WHICH,
-      brief: "About how many rows replicas have, for programs",
+      brief: "Print the estimated row count of replicas, in machine-readable form",
       run: async (words) => {
         const lines: string[] = [];
         const now = secondsSince2016(clock.now().wall);
@@ -47,7 +47,7 @@ export function engineCommands(
     },
     "data-version": {
       args: WHICH,
-      brief: "In which format replicas store their rows",
+      brief: "Print the data format version of replicas",
       // A replica of another format is not opened.
       run: (words) =>
         chosen(words).map(({ partition }) => `${formatPartition(partition)} ${DATA_VERSION}`)

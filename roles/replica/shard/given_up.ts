@@ -122,7 +122,7 @@ export class GivenUpReplicas {
       await this.#options.stores.dropLog(log);
     } catch (error) {
       // It has all it claims to have, whichever start finds it.
-      this.#warn("Cannot remove the log of a replica that was given up", error);
+      this.#warn("Cannot remove the log of an abandoned replica", error);
     }
   }
 
@@ -139,10 +139,10 @@ export class GivenUpReplicas {
         // Others may have taken over meanwhile.
         if (this.#entries.get(entry.lost.report.partition) !== entry) this.#done.push(kept[i]!);
       }
-      logger.warn("Kept the logs of replicas that were given up", { replicas: due.length, bytes });
+      logger.warn("Kept the logs of abandoned replicas", { replicas: due.length, bytes });
       return due.length === waiting.length;
     } catch (error) {
-      this.#warn("Cannot keep the logs of replicas that were given up", error);
+      this.#warn("Cannot keep the logs of abandoned replicas", error);
       return false;
     }
   }

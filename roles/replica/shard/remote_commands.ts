@@ -29,21 +29,21 @@ export function shardCommands(
   const { drivers } = inbox;
   const replicas = {
     args: WHICH,
-    brief: "Status and decrees of replicas",
+    brief: "Print the status and decrees of replicas",
     run: (words: readonly string[]) => chosenReplicas(drivers, words).map(lineOf).join("\n"),
   };
   const envs = {
     args: WHICH,
-    brief: "Variables of the tables as this server knows them",
+    brief: "Print the table variables that this server uses",
     run: (words: readonly string[]) => envsOf(inbox, words),
   };
   const kill = {
     args: "TABLE_ID|PARTITION ...",
-    brief: "Close replicas; meta replaces them",
+    brief: "Close replicas; the meta server replaces them",
     run: (words: readonly string[]) => {
       if (words.length === 0) throw wrong("Expected table ids or partitions, as in 1 or 1.3");
       const closed = chosenReplicas(drivers, words);
-      for (const driver of closed) driver.finish("An operator closed it", "stays");
+      for (const driver of closed) driver.finish("Closed by an operator", "stays");
       return `${closed.length} replicas closed`;
     },
   };
@@ -57,7 +57,7 @@ export function shardCommands(
       run: () => inbox.syncLogs(true).then(() => "OK"),
     },
     "disk-replicas": {
-      brief: "In which data directory every replica is, for programs",
+      brief: "Print each replica's data directory, in machine-readable form",
       run: () => inbox.replicas.reports().map(diskLine).join("\n"),
     },
     tables: tablesCommand(inbox),
@@ -92,7 +92,7 @@ export function serverCommands(
   const own: RemoteCommands = {
     ...ofProcess,
     "server-state": {
-      brief: "Contact with meta",
+      brief: "Print the state of the meta server connection",
       run: () => `${control.state}, meta leader ${control.leader}`,
     },
   };
@@ -149,7 +149,7 @@ function diskLine({ partition, status, disk, bytes }: ReplicaReport): string {
 /** For programs: a line of JSON per table that has a replica here. */
 function tablesCommand({ drivers, tables }: ShardInbox): RemoteCommandSpec {
   return {
-    brief: "Tables of the replicas here as this server knows them, for programs",
+    brief: "Print the tables of this server's replicas, in machine-readable form",
     run() {
       const found = new Set([...drivers.keys()].map((partition) => tables.of(partition)));
       return [...found].filter((table) => table !== undefined)

@@ -241,15 +241,15 @@ export class Shard implements ShardLink {
       logger.warn("The shard holds more replicas than memory-limit allows for", details);
     }
     this.#kept = kept;
-    for (const found of damage) logger.warn("Shared log is damaged", { ...found });
+    for (const found of damage) logger.warn("Shared log is corrupt", { ...found });
     const torn = replicas.filter(({ recovery }) => recovery.tornTail);
     if (torn.length > 0) {
       const partitions = listNames(torn.map(({ dir }) => formatPartition(dir.manifest.partition)));
-      logger.warn("Logs end in bytes that are no records; they are kept as torn", { partitions });
+      logger.warn("Logs end in incomplete records; those bytes are kept as torn", { partitions });
     }
     for (const { partition, dataDir, reason } of condemned) {
       const details = { partition: formatPartition(partition), dataDir, reason };
-      logger.error("Replica moved aside", details);
+      logger.error("Replica quarantined", details);
       await this.#stores.moveAside(partition, "err", dataDir);
     }
   }

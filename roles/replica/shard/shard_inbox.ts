@@ -307,7 +307,10 @@ export class ShardInbox implements ReplicaDriverHost {
       case "proposal":
         return this.#onProposal(command.proposal);
       case "closeReplica":
-        return this.#drivers.get(command.partition)?.finish("Meta does not list it", "stays");
+        return this.#drivers.get(command.partition)?.finish(
+          "The meta server does not list it",
+          "stays",
+        );
       case "birth":
         return this.#children.bear(command.partition, command.isNewborn);
       case "garbage":

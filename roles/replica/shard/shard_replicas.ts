@@ -269,9 +269,9 @@ export class ShardReplicas {
     const { stores, logger, onChange } = this.#options;
     this.#open.delete(partition);
     const details = { partition: formatPartition(partition), reason };
-    if (fate === "damaged") logger.error("Replica is damaged and closed", details);
+    if (fate === "damaged") logger.error("Replica is corrupt and was closed", details);
     else if (fate === "ahead") {
-      logger.error("A replica holds more than its partition has, and is kept aside", details);
+      logger.error("A replica is ahead of its partition, and is quarantined", details);
     } else logger.info("Replica closed", details);
     const report: ClosedReport = { ...driver.core.report(), status: "inactive", bytes: 0 };
     if (report.ballot > 0) this.#begun.set(partition, report.committed);
@@ -355,9 +355,9 @@ export class ShardReplicas {
     try {
       await stores.moveAside(partition, reason);
       this.#stuck.delete(partition);
-      logger.info("Replica moved aside", details);
+      logger.info("Replica quarantined", details);
     } catch (error) {
-      logger.error("Cannot move a replica aside", { ...details, error: String(error) });
+      logger.error("Cannot quarantine a replica", { ...details, error: String(error) });
     }
   }
 
@@ -429,7 +429,7 @@ export class ShardReplicas {
       const { bytes, leftover } = await stores.move(partition, tag);
       logger.info("Replica moved to another disk", { ...details, bytes });
       if (leftover !== undefined) {
-        logger.warn("Cannot remove what was moved", { ...details, leftover });
+        logger.warn("Cannot remove the old copy of a moved replica", { ...details, leftover });
       }
     } catch (error) {
       logger.error("Cannot move a replica to another disk", { ...details, error: String(error) });
@@ -442,7 +442,9 @@ export class ShardReplicas {
   discard(partition: PartitionId): void {
     const driver = this.#open.get(partition);
     if (driver !== undefined) {
-      if (driver.core.status === "inactive") driver.finish("Meta has no use for it", "stays");
+      if (driver.core.status === "inactive") {
+        driver.finish("The meta server no longer needs it", "stays");
+      }
       return;
     }
     if (this.#opening.has(partition) || this.#closing.has(partition)) return;
@@ -565,12 +567,12 @@ export async function openStored(
   } catch (error) {
     const details = { partition: formatPartition(partition), reason: String(error) };
     if (isUnusable(error)) {
-      logger.error("Replica is damaged and stays closed", details);
+      logger.error("Replica is corrupt and stays closed", details);
       return "error";
     }
     const isRefused = error instanceof EngineError && error.kind === "io";
     if (!isRefused && !isShortOfRoom(error)) throw error;
-    logger.error("Replica cannot be opened yet; its data stays", details);
+    logger.error("Replica cannot be opened yet; its data is kept", details);
     return "inactive";
   }
 }

@@ -152,7 +152,7 @@ export class LocalCluster {
    */
   async start(name: string, isGivenUp = () => false): Promise<void> {
     const entry = this.entry(name);
-    if (this.isRunning(entry)) throw new Error(`"${name}" runs already (pid ${entry.pid})`);
+    if (this.isRunning(entry)) throw new Error(`"${name}" is already running (pid ${entry.pid})`);
     await awaitPorts([entry], { isGivenUp, note: this.#note });
     const paths = pathsOf(this.dir, name);
     const flags = [
@@ -189,7 +189,7 @@ export class LocalCluster {
     signal(pid, paths.dataDir, "SIGKILL");
     this.#forget(name);
     const last = outputFrom(paths, outputStart).trimEnd().split("\n").slice(-OUTPUT_TAIL_LINES);
-    const what = gone ? "ended while starting" : `did not listen within ${START_MS / 1000} s`;
+    const what = gone ? "exited during startup" : `did not listen within ${START_MS / 1000} s`;
     throw new Error(`"${name}" ${what}; the end of ${paths.outputFile}:\n${last.join("\n")}`);
   }
 

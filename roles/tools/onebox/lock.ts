@@ -65,7 +65,7 @@ function waitText(path: string, dir: string): string {
   } catch {
     // The directory was removed meanwhile.
   }
-  return `${holder || "Another onebox command"} is at work in "${dir}"; waiting for it`;
+  return `${holder || "Another onebox command"} is running in "${dir}"; waiting for it`;
 }
 
 /** Writes who holds the lock. */

@@ -220,7 +220,7 @@ async function bringUp(
     await probe.createTable(TABLE.name, TABLE.partitionCount, members);
     await createFrontTables(cluster, probe, members);
     if (!(await probe.waitForTable(TABLE.name, members, READY_MS, isInterrupted))) {
-      throw new Error(`Table "${TABLE.name}" does not serve; see the logs in "${options.dir}"`);
+      throw new Error(`Table "${TABLE.name}" is not available; see the logs in "${options.dir}"`);
     }
     await ensureAdmin(options.dir, cluster.metas);
     dashboard = await dashboardOf(probe, cluster);
@@ -288,7 +288,7 @@ async function status(options: Options): Promise<number> {
     console.log(JSON.stringify({ servers, cluster: seen }));
   } else {
     for (const line of table(servers)) console.log(line);
-    if (view instanceof Error) console.log(`meta does not answer: ${view.message}`);
+    if (view instanceof Error) console.log(`meta is not responding: ${view.message}`);
     else {
       console.log(`meta sees ${view.nodesAlive} of ${view.nodesKnown} replica servers alive`);
       for (const { name, partitionCount, healthy } of view.tables) {
@@ -321,7 +321,7 @@ async function recover(options: Options): Promise<number> {
 async function kill(options: Options, argument: string): Promise<number> {
   const cluster = existing(options);
   const { name, pid } = cluster.entry(nameOf(argument));
-  if (!(await cluster.kill(name))) throw new Error(`"${name}" does not run`);
+  if (!(await cluster.kill(name))) throw new Error(`"${name}" is not running`);
   tell(options, `Killed ${name} (pid ${pid})`, describeServer(cluster, cluster.entry(name)));
   return 0;
 }
@@ -329,7 +329,7 @@ async function kill(options: Options, argument: string): Promise<number> {
 async function stopOne(options: Options, argument: string): Promise<number> {
   const cluster = existing(options);
   const { name, pid } = cluster.entry(nameOf(argument));
-  if (!(await cluster.stop(name))) throw new Error(`"${name}" does not run`);
+  if (!(await cluster.stop(name))) throw new Error(`"${name}" is not running`);
   tell(options, `Stopped ${name} (pid ${pid})`, describeServer(cluster, cluster.entry(name)));
   return 0;
 }
@@ -353,7 +353,7 @@ async function startOne(options: Options, argument: string): Promise<number> {
   const { address, pid, role } = entry;
   tell(options, `Started ${name} at ${address} (pid ${pid})`, describeServer(cluster, entry));
   if (role === "meta" || await isSeen(cluster)) return 0;
-  console.error(`Meta does not see it; is meta running? See "onebox status"`);
+  console.error('The meta server does not see it; is the meta server running? See "onebox status"');
   return 1;
 }
 

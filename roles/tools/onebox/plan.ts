@@ -18,8 +18,8 @@ export function writePlan(cluster: LocalCluster, options: Options): void {
   if (old.length === 0) {
     if (options.metas > 1 && options.coordinator === COORDINATOR.default) {
       throw new Error(
-        `Cannot start ${options.metas} meta servers: they need a common ZooKeeper; add ` +
-          `--coordinator zookeeper://HOST:PORT/ROOT`,
+        `Cannot start ${options.metas} meta servers: they need a shared ZooKeeper; add ` +
+          "--coordinator zookeeper://HOST:PORT/ROOT",
       );
     }
     takeOverStore(dir, cluster.cluster);
@@ -40,16 +40,16 @@ function addedServers(cluster: LocalCluster, options: Options): readonly ServerE
   const count = old.filter(({ role }) => role === "replica").length;
   if (options.given.has("replicas") && options.replicas < count) {
     throw new Error(
-      `The onebox in "${options.dir}" has ${count} replica servers with data: leave out ` +
-        `--replicas, or begin anew with "onebox clear"`,
+      `The onebox in "${options.dir}" has ${count} replica servers with data: omit --replicas, ` +
+        'or start over with "onebox clear"',
     );
   }
   const base = Number(old.find(({ role }) => role === "meta")?.address.split(":")[1] ?? 0);
   // The same command again is fine, and so are ports of the kernel's choice: they were chosen.
   if (options.portBase !== base && options.portBase !== 0 && options.given.has("port-base")) {
     throw new Error(
-      `The onebox in "${options.dir}" keeps its addresses, from port ${base} on: leave out ` +
-        `--port-base, or begin anew with "onebox clear"`,
+      `The onebox in "${options.dir}" keeps its addresses, starting at port ${base}: omit ` +
+        '--port-base, or start over with "onebox clear"',
     );
   }
   const more = options.given.has("replicas") ? options.replicas - count : 0;
@@ -61,12 +61,12 @@ function addedServers(cluster: LocalCluster, options: Options): readonly ServerE
 function refuseOtherMetas({ metas, coordinator }: LocalCluster, options: Options): void {
   const { dir, given } = options;
   const other = given.has("metas") && options.metas !== metas.length
-    ? `${metas.length} meta servers: leave out --metas`
+    ? `${metas.length} meta servers: omit --metas`
     : given.has("coordinator") && options.coordinator !== coordinator
-    ? `its state in "${coordinator}": leave out --coordinator`
+    ? `its metadata in "${coordinator}": omit --coordinator`
     : "";
   if (other === "") return;
-  throw new Error(`The onebox in "${dir}" has ${other}, or begin anew with "onebox clear"`);
+  throw new Error(`The onebox in "${dir}" has ${other}, or start over with "onebox clear"`);
 }
 
 /** All servers of a plan serve: it stays. */

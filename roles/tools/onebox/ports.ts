@@ -70,7 +70,7 @@ function isFree(name: string, address: string): boolean {
     if (error instanceof Deno.errors.AddrInUse) return false;
     const reason = error instanceof Error ? error.message : String(error);
     throw new Error(
-      `Cannot start "${name}": ${address} is no address to listen at on this machine (${reason})`,
+      `Cannot start "${name}": ${address} is not an address of this machine (${reason})`,
     );
   }
 }

@@ -43,7 +43,7 @@ export async function waitForServers(
   const isThere = await waitFor(isDecided, READY_MS);
   if (isGivenUp()) throw new Error("The servers were not waited for: interrupted");
   if (warning !== "") throw new Error(`${warning}; for this onebox: onebox recover`);
-  if (!isThere) throw new Error(`The servers do not find each other; their logs are in "${dir}"`);
+  if (!isThere) throw new Error(`The servers cannot reach each other; their logs are in "${dir}"`);
 }
 
 /**
@@ -66,7 +66,7 @@ export async function recoverStore(
     const { admin } = client;
     const isLost = () => probe.warning().then((text) => text !== "", () => false);
     if (!(await waitFor(isLost, SHOWN_MS, 200))) {
-      print("Nothing is lost: the replica servers belong to the store of meta");
+      print("Nothing is lost: the replica servers match the metadata store");
       return true;
     }
     const { state, detail, lines } = await admin.recover({

@@ -46,7 +46,7 @@ export function readState(dir: string): OneboxState | undefined {
   const state = parseState(text);
   if (state !== undefined) return state;
   throw new Error(
-    `Cannot read "${path}": expected the state of a onebox; remove the directory to begin anew`,
+    `Cannot read "${path}": expected the state of a onebox; remove the directory to start over`,
   );
 }
 

@@ -114,7 +114,7 @@ async function watch(
       const before = seen.get(name);
       seen.set(name, now);
       if (before === undefined ? !now.startsWith("died") : before === now) continue;
-      if (now === "running") say(`${name} runs again (pid ${pid})`);
+      if (now === "running") say(`${name} is running again (pid ${pid})`);
       else if (now === "stopped") say(`${name} was stopped or killed by a command`);
       else {
         const { outputFile } = pathsOf(cluster.dir, name);

@@ -335,7 +335,7 @@ export class Executor {
     const route = map.routes[index]!;
     const address = this.#addressOf(call, route);
     if (address === NO_NODE) {
-      call.detail = `Partition ${formatPartition(route.partition)} has no primary at the moment`;
+      call.detail = `Partition ${formatPartition(route.partition)} currently has no primary`;
       return step(call, "noRoute", Err.INVALID_STATE, now);
     }
     call.address = address;
@@ -460,7 +460,7 @@ export class Executor {
       if (this.#hasMoved(call, now)) {
         this.#ended(call);
         this.#listen(call);
-        call.detail = `No answer for ${Math.round(now - call.sentAt)} ms`;
+        call.detail = `No response for ${Math.round(now - call.sentAt)} ms`;
         this.#perform(call, step(call, "moved", 0, now), now);
       } else if (now - table.lookedAt >= LOOK_MS) {
         table.lookedAt = now;
@@ -536,7 +536,7 @@ export class Executor {
       try {
         call.resolve(call.spec.result(call.response));
       } catch (cause) {
-        const error = new StoreError(Err.INTERNAL, "The answer cannot be decoded", { cause });
+        const error = new StoreError(Err.INTERNAL, "The response cannot be decoded", { cause });
         call.resolve(rejectAtCaller(error));
       }
     }

@@ -123,7 +123,7 @@ export function openFeed(
 
 function toFeedFilter({ hashKey, prefix }: ChangesOptions): FeedFilter {
   if (hashKey !== undefined && prefix !== undefined) {
-    const text = "Changes are of one hash key, or of those that begin so: give hashKey or prefix";
+    const text = "hashKey and prefix are mutually exclusive";
     throw new StoreError(Err.INVALID_ARGUMENT, text);
   }
   if (hashKey !== undefined) return { kind: "hashKey", key: toGroupKey(hashKey) };
@@ -191,15 +191,15 @@ const ANSWER_BYTES = 1024 * 1024;
 const ROUTES_MS = 30_000;
 
 const WHY: Readonly<Record<Loss | "otherTable", string>> = {
-  gone: "the log does not reach back to it any more",
-  changed: "it is of another history of the table, from before a restore or a loss",
-  loaded: "rows were loaded from outside, and are in no log",
-  otherTable: "it is of another table, or of one in another cluster",
+  gone: "the log no longer reaches back to it",
+  changed: "it belongs to another history of the table, from before a restore or a data loss",
+  loaded: "rows were bulk-loaded and are not in the log",
+  otherTable: "it belongs to another table, or to a table in another cluster",
 };
 
 /** @param name Of the subscription; "" = it has none */
 function lost(why: keyof typeof WHY, name: string): StoreError {
-  const place = name === "" ? "its position" : `the place of subscription "${name}"`;
+  const place = name === "" ? "its position" : `the position of subscription "${name}"`;
   const isEnded = name !== "" && why === "changed";
   const reason = isEnded
     ? `the subscription was ended, or ${WHY.otherTable}, or ${WHY[why]}`
@@ -207,8 +207,8 @@ function lost(why: keyof typeof WHY, name: string): StoreError {
   const first = name === "" ? "Begin" : "Call forget(), then begin";
   return new StoreError(
     Err.POSITION_LOST,
-    `The feed cannot go on from ${place}: ${reason}. ${first} with from: "rows", and remove ` +
-      "what has not come when it is ready",
+    `The feed cannot continue from ${place}: ${reason}. ${first} with from: "rows", and remove ` +
+      "the rows that have not arrived when it is ready",
   );
 }
 
@@ -363,7 +363,7 @@ class FeedRun {
       ? Math.abs(places.reduce((sum, { count }) => sum + 1 / count, 0) - 1) < 1e-9
       : places.some(({ index, count }) => indexOf(count) === index);
     if (!isWhole) {
-      const text = "The position is of a feed of one hash key: it does not say where others are";
+      const text = "The position belongs to a feed of one hash key and cannot be used for others";
       throw new StoreError(Err.INVALID_ARGUMENT, text);
     }
     this.#lines = Lines.from(places, indexOf, this.#source.name !== "");

@@ -30,7 +30,7 @@ function checkDegrees(name: string, degrees: unknown, max: number): void {
   if (typeof degrees === "number" && Math.abs(degrees) <= max) return;
   throw new StoreError(
     Err.INVALID_ARGUMENT,
-    `"${degrees}" is no ${name}: expected degrees from -${max} to ${max}`,
+    `"${degrees}" is not a ${name}: expected degrees from -${max} to ${max}`,
   );
 }
 

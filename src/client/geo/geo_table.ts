@@ -209,7 +209,7 @@ export class GeoTable {
   ): Promise<FoundPlace[]> {
     checkPosition(center);
     if (!(radiusMeters >= 0)) {
-      const text = `"${radiusMeters}" is no radius: expected metres, 0 or more`;
+      const text = `"${radiusMeters}" is not a radius: expected metres, 0 or more`;
       throw new StoreError(Err.INVALID_ARGUMENT, text);
     }
     const parts = cellsIn(center, radiusMeters);
@@ -273,9 +273,8 @@ export class GeoTable {
       const before = await this.get(key.hashKey, key.sortKey, options);
       if (await attempt(before, () => this.#now() - attemptAt < WRITE_MS)) return;
       if (this.#now() - startedAt < WRITE_MS) continue;
-      const text = `"${
-        fromUtf8(key.hashKey)
-      }" is changed by others all the time, or its tables are slow`;
+      const text = `"${fromUtf8(key.hashKey)}" is being changed concurrently too often, or its ` +
+        "tables are slow";
       throw new StoreError(Err.TIMEOUT, `${text}; nothing was changed`);
     }
   }

@@ -32,7 +32,7 @@ interface RouteOutcome {
 
 const NO_ANSWER: RouteOutcome = {
   code: Err.TIMEOUT,
-  detail: "No meta server told the routes of the table within the deadline",
+  detail: "No meta server returned the table's routes within the deadline",
 };
 
 /** Hears how a refresh ended: 0, or an error code and what was said. */

@@ -29,7 +29,7 @@ export function onConfigSync(
   const node = reign.detector.get(name);
   if (node === undefined || !node.alive || node.incarnation !== incarnation) {
     // It may be dead to us, its removal on the way; its next beacon settles who it is.
-    return fail(s, token, Err.BUSY, "Send a beacon first");
+    return fail(s, token, Err.BUSY, "Send a heartbeat first");
   }
   node.stats = request.stats;
   const reported = new Map(replicas.map((report) => [report.partition, report]));
@@ -66,7 +66,7 @@ export function onConfigSync(
     const isLeaving = inFlight !== undefined && isMember(config, name) &&
       !isMember(inFlight.next, name);
     if (inFlight?.node === name || isLeaving) {
-      return fail(s, token, Err.BUSY, "A change about the asker is being stored");
+      return fail(s, token, Err.BUSY, "A change that affects the requester is being stored");
     }
     if (report !== undefined && isGarbage(s, reign, table, partition, name, report)) {
       garbage.push(id);

@@ -80,7 +80,7 @@ export function onRecallTable(
   }
   if (status !== "dropped") return refuse(Err.INVALID_ARGUMENT, `Table ${tableId} is not dropped`);
   if (revision !== 0 && revision !== table.info.revision) {
-    return refuse(Err.CONFLICT, `Table ${tableId} has been changed since this was asked for`);
+    return refuse(Err.CONFLICT, `Table ${tableId} has been changed since this request was sent`);
   }
   if (s.now.wall >= expiresAt * 1000) {
     return refuse(Err.APP_NOT_EXIST, `Table ${tableId} expired; its data may be gone`);
@@ -90,7 +90,10 @@ export function onRecallTable(
   const problem = nameProblem(name);
   if (problem !== undefined) return refuse(Err.INVALID_ARGUMENT, problem);
   if (isTaken(reign, name)) {
-    return refuse(Err.INVALID_ARGUMENT, `Table "${name}" exists; recall under another name`);
+    return refuse(
+      Err.INVALID_ARGUMENT,
+      `Table "${name}" already exists; recall under another name`,
+    );
   }
   const unfit = capacityProblem(reign, table.info.partitionCount * table.info.maxReplicaCount);
   if (unfit !== undefined) return refuse(Err.INVALID_ARGUMENT, unfit);
@@ -132,7 +135,7 @@ export function onRenameTable(
   const problem = nameProblem(newName);
   if (problem !== undefined) return fail(s, token, Err.INVALID_ARGUMENT, problem);
   if (isTaken(reign, newName)) {
-    return fail(s, token, Err.INVALID_ARGUMENT, `Table "${newName}" exists`);
+    return fail(s, token, Err.INVALID_ARGUMENT, `Table "${newName}" already exists`);
   }
   const wait = whyNameWaits(s, reign, newName, table);
   if (wait !== undefined) return fail(s, token, Err.BUSY, wait);

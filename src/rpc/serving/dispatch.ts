@@ -235,7 +235,7 @@ export class Dispatch<T> {
       return this.#forbid(route.rpc, ticket, rankDenial(route.rpc, who, route.rpc.rank));
     }
     if (this.runningCount >= this.#context.settings.inflightMax) {
-      const detail = "Too many requests of this connection are running";
+      const detail = "Too many concurrent requests on this connection";
       return this.refuse(code, ticket, Err.BUSY, detail);
     }
     if (bytes >= BACKLOG_BYTES_MIN && (this.asker.waitedMs ?? 0) > BACKLOG_PART * timeoutMs) {
@@ -244,7 +244,12 @@ export class Dispatch<T> {
     }
     if (!this.#hasMemoryFor(bytes)) {
       shedCounts.request_memory++;
-      return this.refuse(code, ticket, Err.BUSY, "Requests of too many bytes are running");
+      return this.refuse(
+        code,
+        ticket,
+        Err.BUSY,
+        "The requests in progress exceed the server's size limit",
+      );
     }
     return route;
   }

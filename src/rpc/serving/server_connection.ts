@@ -211,11 +211,11 @@ export class ServerConnection implements ServedConnection, ConnectionOwner, Aske
   #onMessage(frame: FrameParser): void {
     const route: Route | undefined = this.#server.routes.get(frame.code);
     if (route !== undefined && route.rpc.rank > this.who.rank) {
-      const detail = "A message that only servers may send";
+      const detail = "Rejected a message that only servers may send";
       return this.#dispatch.audit(route.rpc, undefined, Err.ACL_DENY, detail);
     }
     if (route === undefined || route.rpc.kind !== "oneway") {
-      this.#context.log("warn", "Message without a handler dropped", {
+      this.#context.log("warn", "Dropped a message without a handler", {
         peer: this.peer,
         code: frame.code,
       });
@@ -227,7 +227,7 @@ export class ServerConnection implements ServedConnection, ConnectionOwner, Aske
     try {
       body = decode(route.rpc.request, frame.body, route.rpc.name);
     } catch (error) {
-      this.#context.log("warn", "Message that cannot be decoded dropped", {
+      this.#context.log("warn", "Dropped a message that cannot be decoded", {
         peer: this.peer,
         rpc: route.rpc.name,
         error,
@@ -268,7 +268,7 @@ export class ServerConnection implements ServedConnection, ConnectionOwner, Aske
       this.#isLeaving = true;
       return;
     }
-    const reason = `The ${this.#connection.admitted!.shown} of user "${this.who.name}" has ended`;
+    const reason = `The ${this.#connection.admitted!.shown} of user "${this.who.name}" has expired`;
     this.close(Err.UNAUTHENTICATED, reason);
   }
 
@@ -276,7 +276,7 @@ export class ServerConnection implements ServedConnection, ConnectionOwner, Aske
     const body = encodeShared(rpc.response, response);
     const { frameBytesMax } = this.#context.settings;
     if (body.length + HEADER_BYTES > frameBytesMax) {
-      return `The answer has ${body.length} bytes, a frame at most ${frameBytesMax}`;
+      return `The response has ${body.length} bytes, but the frame limit is ${frameBytesMax}`;
     }
     this.#connection.send(FrameKind.RESPONSE, rpc.code, id, Math.min(U32_MAX, servedUs), body);
     return body.length;

@@ -89,7 +89,7 @@ Deno.test("A flipped bit in the last change of meta's store costs no row", async
     await startRemovedFirst(story);
     await cluster.waitForTable("t", 3);
     await story.expectEveryRow();
-    assert.match(cluster.outputOf("m1"), /damaged or short: it is made anew from its copy/);
+    assert.match(cluster.outputOf("m1"), /corrupt or truncated: it is rebuilt from its copy/);
     await story.client.close();
   });
 });

@@ -199,11 +199,11 @@ Deno.test("loadSettings() takes paths as they are, and refuses what only a shell
 
 Deno.test("loadSettings() wants a name for a server that listens everywhere", () => {
   for (const listen of ["0.0.0.0:1", "[::]:1", "[0:0:0:0:0:0:0:0]:1"]) {
-    assert.match(problemsOf([`--listen=${listen}`]), /no client can dial.*--advertise/);
+    assert.match(problemsOf([`--listen=${listen}`]), /clients cannot connect to.*--advertise/);
     const given = [`--listen=${listen}`, "--advertise=db1.local:34801"];
     assert.equal(settingsOf(given).replicaServer.advertise, "db1.local:34801");
   }
-  assert.match(problemsOf(["--advertise=0.0.0.0:1"]), /"advertise".*others can dial/);
+  assert.match(problemsOf(["--advertise=0.0.0.0:1"]), /"advertise".*others can connect to/);
   assert.match(problemsOf(["--advertise=db1"]), /HOST:PORT/);
 });
 

@@ -42,7 +42,7 @@ Deno.test("dial() and probe() take a connection to itself for a port without a s
     await new Promise((resolve) => socket.once("connect", resolve));
     assert(isSelfConnected(socket));
     await new Promise((resolve) => socket.once("close", resolve).destroy());
-    assert.equal(await dialed(address), "No server listens there");
+    assert.equal(await dialed(address), "No server is listening at this address");
     assert.equal(await probe(address, 1000), "refused");
   });
   // The port is free again for its server.

@@ -78,11 +78,11 @@ export class PartSources {
     for (const source of this.#orders.jobs) {
       const { dataDir, partition } = source.name;
       if (source.isResting || !this.#options.isLow(dataDir)) continue;
-      this.#options.logger.warn("A backup gives way: the disk has no room for it", {
+      this.#options.logger.warn("Backup aborted: too little free disk space", {
         partition: formatPartition(partition),
         path: dataDir,
       });
-      source.fail(`The disk of "${dataDir}" has no room for links to tables`);
+      source.fail(`The disk of "${dataDir}" has too little free space for links to SST files`);
     }
   }
 

@@ -335,7 +335,7 @@ function deadline(ms: number, object: string): { passed: Promise<never>; end: ()
   const { promise, reject } = Promise.withResolvers<never>();
   // It may not be waited for when it is over.
   promise.catch(() => {});
-  const text = `The store has not answered for ${ms / 1000} s, asked for "${object}"`;
+  const text = `The repository has not responded for ${ms / 1000} s to a request for "${object}"`;
   const timer = setTimeout(() => reject(new StoreProblem("unreachable", text)), ms);
   return { passed: promise, end: () => clearTimeout(timer) };
 }

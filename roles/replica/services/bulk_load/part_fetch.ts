@@ -135,7 +135,9 @@ export async function fetchPart(
   const { freeBytes, totalBytes } = diskSpaceOf(job.to);
   // Twice: it may have to be made anew.
   if (totalBytes > 0 && freeBytes < 2 * part.bytes + job.reserveBytes) {
-    throw new PartProblem(`The disk has no room for ${part.bytes} bytes of tables`);
+    throw new PartProblem(
+      `The disk has too little free space for ${part.bytes} bytes of SST files`,
+    );
   }
   let done = 0;
   const more: OnMore = (bytes, fresh) => {
@@ -166,14 +168,14 @@ async function readPart(
     });
   const text = await read(SET_FILE);
   if (sha256Hex(text) !== job.sha256) {
-    throw new PartProblem(`"${job.folder}/${SET_FILE}" is not what it was when the load began`);
+    throw new PartProblem(`"${job.folder}/${SET_FILE}" has changed since the load started`);
   }
   try {
     const set = await readBulkSet(() => Promise.resolve(text));
     const parts = set.parts.length;
     if (job.count % parts !== 0) {
       throw new PartProblem(
-        `The set has ${parts} parts, the table ${job.count} partitions`,
+        `The dataset has ${parts} parts, but the table has ${job.count} partitions`,
       );
     }
     return { part: await readBulkPart(read, set, job.index % parts), parts };
@@ -207,7 +209,7 @@ async function fetchTable(
       throw final(error);
     });
     if (sum === `${table.bytes} ${table.crc32}`) return;
-    if (tries === TRIES) throw new PartProblem(`"${name}" has a wrong checksum in the store`);
+    if (tries === TRIES) throw new PartProblem(`"${name}" has a wrong checksum in the repository`);
     more(-table.bytes, 0);
   }
 }

@@ -120,13 +120,13 @@ export class AsideCleaner {
       this.#removing ??= removal(files, dir.path);
       for (let i = 0; i < STEPS; i++) {
         if (this.#removing.next().done !== true) continue;
-        logger.info("Removed a directory that was moved aside", { path: dir.path });
+        logger.info("Removed a quarantined directory", { path: dir.path });
         this.#next();
         break;
       }
     } catch (error) {
       // The disk has its own watchers; the next look finds the directory again.
-      logger.warn("Cannot remove a directory that was moved aside", { error: String(error) });
+      logger.warn("Cannot remove a quarantined directory", { error: String(error) });
       this.#next();
     }
     return STEP_PAUSE_MS;
@@ -147,7 +147,7 @@ export class AsideCleaner {
       const needed = await leaderless([...new Set(over.map(({ partition }) => partition))]);
       this.#doomed.push(...over.filter(({ partition }) => !needed.has(partition)));
     } catch (error) {
-      logger.warn("Cannot look for directories that were moved aside", { error: String(error) });
+      logger.warn("Cannot list quarantined directories", { error: String(error) });
     }
   }
 

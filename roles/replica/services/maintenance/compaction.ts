@@ -66,11 +66,11 @@ export function startCompactions(host: ShardHost): ShardService {
     commands: {
       compact: {
         args: WHICH,
-        brief: "Rewrite engines to give back space",
+        brief: "Compact replicas to reclaim space",
         run: (words) => `${compactor.start(compactable(host, words))} replicas queued`,
       },
       compaction: {
-        brief: "How far every replica is that was asked to compact",
+        brief: "Print the progress of manual compactions",
         run: () => compactor.report(),
       },
     },

@@ -195,8 +195,11 @@ export class RoomTeller {
     const paths = this.#room.fullPaths.join(", ");
     const reason = this.#room.fullReasons.join(", ");
     const { logger } = this.#host;
-    if (paths === "") logger.info("There is room again: writes go on");
-    else logger.error("No room: writes are refused until there is some", { paths, reason });
+    if (paths === "") logger.info("Disk space is available again: accepting writes");
+    else {logger.error("Out of disk space: writes are rejected until some is freed", {
+        paths,
+        reason,
+      });}
     for (const driver of this.#host.drivers.values()) {
       driver.deliver({ kind: "disk", full: this.isFull(driver.partition) });
     }

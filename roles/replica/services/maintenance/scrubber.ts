@@ -117,7 +117,7 @@ export class Scrubber implements ShardService {
       if (reason === undefined) continue;
       if (!this.#told.has(engine)) {
         this.#told.add(engine);
-        logger.error("Damaged data", { partition: formatPartition(partition), reason });
+        logger.error("Corrupt data", { partition: formatPartition(partition), reason });
       }
       driver.deliver({ kind: "damaged", reason });
       if (drivers.has(partition)) damaged++;
@@ -137,7 +137,7 @@ export class Scrubber implements ShardService {
         await this.#scrub(partition).catch((error) => {
           // Too many open files, or closed under our feet: the next pass looks again.
           const details = { partition: formatPartition(partition), error: String(error) };
-          logger.warn("A replica cannot be checked for damage", details);
+          logger.warn("A replica cannot be checked for corruption", details);
         });
       }
       if (!this.#closed) this.counters.passes++;

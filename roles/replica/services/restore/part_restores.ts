@@ -151,7 +151,7 @@ export class PartRestores {
     const [roomiest] = dataDirs().map((path) => ({ path, room: roomOf(path) }))
       .sort((a, b) => b.room - a.room);
     if (roomiest === undefined || roomiest.room <= 0) {
-      const detail = "No disk of this server has room for a part of a backup";
+      const detail = "No disk of this server has enough free space for a part of a backup";
       part.report = { ...part.report, state: "failed", detail };
       return;
     }

@@ -116,7 +116,7 @@ class PartWork {
   /** The last byte is there, so all are. */
   async #find({ object, bytes }: ObjectRef): Promise<void> {
     const { length } = await this.#tools.store.get(object, { offset: bytes - 1, length: 1 });
-    if (length !== 1) throw new StoreProblem("wrong", `"${object}" has not ${bytes} bytes`);
+    if (length !== 1) throw new StoreProblem("wrong", `"${object}" does not have ${bytes} bytes`);
   }
 
   async #read({ object, sha256, bytes, isTable }: ObjectRef & { isTable: boolean }): Promise<void> {
@@ -134,7 +134,7 @@ class PartWork {
       if (!isTableDamage(error)) throw error;
       throw new StoreProblem(
         "wrong",
-        `"${object}" was damaged when it was stored: ${error.message}`,
+        `"${object}" was already corrupt when it was stored: ${error.message}`,
       );
     }
   }
@@ -160,7 +160,7 @@ class PartWork {
       ...(openTables === undefined ? {} : { openTables }),
       onBytes: (done, all) => {
         if (all > roomBytes) {
-          throw new Error(`The part has ${all} bytes, and the disk has room for ${roomBytes}`);
+          throw new Error(`The part has ${all} bytes, but the disk has only ${roomBytes} free`);
         }
         this.#bytesAll = 2 * all;
         this.#advance(done - fetched, 0);

@@ -79,8 +79,8 @@ Deno.test("A value has its position in two fields of text, or is refused with a 
   const refused = [
     ["", /no longitude: expected it in field 4/],
     ["a|b|c|d|1", /no latitude: expected it in field 5/],
-    ["||||east|1", /"east" is no longitude/],
-    ["||||1|90.5", /"90.5" is no latitude: expected degrees from -90 to 90/],
+    ["||||east|1", /"east" is not a longitude/],
+    ["||||1|90.5", /"90.5" is not a latitude: expected degrees from -90 to 90/],
   ] as const;
   for (const [text, message] of refused) {
     assert.throws(() => positionIn(utf8(text), FIELDS), message);

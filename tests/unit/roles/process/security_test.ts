@@ -102,7 +102,7 @@ Deno.test("certificates tell when they end, and are warned about in the last 30 
     assert.deepEqual([ends.length, setting], [1, "tls-ca"]);
     assert.ok(Math.abs(end - Date.now() - 3650 * day) < day);
     assert.deepEqual(endingSoon(ends, end - 31 * day), []);
-    assert.match(endingSoon(ends, end - 29 * day).join(), /--tls-ca ends on \d{4}-\d\d-\d\d/);
+    assert.match(endingSoon(ends, end - 29 * day).join(), /--tls-ca expires on \d{4}-\d\d-\d\d/);
     assert.deepEqual(certificateEnds({ cert: "", key: "", ca: "" }), []);
   });
 });
@@ -116,7 +116,7 @@ Deno.test("exposures warn about what others can reach, and about nothing else", 
   );
   const required = { ...OPEN, auth: "required" as const };
   const [onlyTls] = exposures(required, "10.0.0.1:1", silent);
-  assert.match(onlyTls!, /can be read and changed on the way/);
+  assert.match(onlyTls!, /can be read and modified in transit/);
   const tls = { cert: "c", key: "k", ca: "a" };
   assert.deepEqual(exposures({ ...required, tls }, "10.0.0.1:1", silent), []);
   const http = { listen: "0.0.0.0:2", hasToken: true };
@@ -223,14 +223,14 @@ Deno.test("readClientSecurity takes secrets from files, the environment or the t
     assert.deepEqual(await read({ user: "ada", passwordFile }), { auth: ada });
     const typed = await read({ user: "ada" }, () => Promise.resolve("typed"));
     assert.equal(typed.auth!.password, "typed");
-    await assert.rejects(read({ user: "ada" }), /give --password-file or the variable/);
-    await assert.rejects(read({ passwordFile }), /needs --user/);
+    await assert.rejects(read({ user: "ada" }), /use --password-file or set/);
+    await assert.rejects(read({ passwordFile }), /requires --user/);
     await assert.rejects(
       read({ user: "ada", passwordFile: `${dir}/none` }),
       /Cannot read the password/,
     );
-    await assert.rejects(read({ user: "a", clusterSecretFile: "/x" }), /give one/);
-    await assert.rejects(read({ tlsCert: "/x" }), /belong together/);
+    await assert.rejects(read({ user: "a", clusterSecretFile: "/x" }), /mutually exclusive/);
+    await assert.rejects(read({ tlsCert: "/x" }), /must be given together/);
     Deno.env.set("PEGASUS_PASSWORD", "of the environment");
     try {
       assert.equal((await read({ user: "ada" })).auth!.password, "of the environment");

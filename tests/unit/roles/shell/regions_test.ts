@@ -173,10 +173,10 @@ Deno.test("What is not there, or was given in another's place, is told with what
   );
   assert.doesNotMatch(await run("add_dup t east -p 4"), /already/);
   assert.match(await run("add_dup t east --json"), /"users":\[\{"name":"app","there":"unknown"\}/);
-  const detail = "A proxy only says where tables are; ask a cluster itself: west at w1:1";
+  const detail = "A proxy only routes tables; send this request to a cluster: west at w1:1";
   const refusal = { before: Err.HANDLER_NOT_FOUND, detail };
   assert.match(
     await run("query_dup t", refusal),
-    /HANDLER_NOT_FOUND: A proxy only says .* west at w1:1/,
+    /HANDLER_NOT_FOUND: A proxy only routes .* west at w1:1/,
   );
 });

@@ -72,7 +72,7 @@ Deno.test("a compaction on a server that stops answering is not done", async () 
       if (name !== "remote_command") return undefined;
       if (request.command === "compact") return { answer: { output: "" } };
       if (address === "n2:1") {
-        return { before: Err.CONNECT_FAILED, detail: "No server listens there" };
+        return { before: Err.CONNECT_FAILED, detail: "No server is listening at this address" };
       }
       return { answer: { output: "shard 0: 1.0 finished 2 files\n" } };
     };
@@ -80,7 +80,7 @@ Deno.test("a compaction on a server that stops answering is not done", async () 
     const [one, two] = JSON.parse(printed.out);
     assert.deepEqual(one, { node: "n1:1", gpid: "1.0", state: "finished", detail: "2 files" });
     assert.deepEqual([two.node, two.gpid, two.state], ["n2:1", "", "no answer"]);
-    assert.match(two.detail, /No server listens there/);
+    assert.match(two.detail, /No server is listening at this address/);
   }
 });
 
@@ -146,7 +146,7 @@ Deno.test("a meta server that is away for a while ends no waiting, and a table t
       if (name !== "split_table") return undefined;
       if (request.action === "start") return { answer: state };
       if (performance.now() < backAt) {
-        return { before: Err.CONNECT_FAILED, detail: "No server listens there" };
+        return { before: Err.CONNECT_FAILED, detail: "No server is listening at this address" };
       }
       if (gone) return { before: Err.APP_NOT_EXIST, detail: "It was dropped" };
       return { answer: { ...state, partitionCount: 8, splitTo: 0 } };
@@ -154,7 +154,7 @@ Deno.test("a meta server that is away for a while ends no waiting, and a table t
     assert.equal(await runner.run("partition_split start t --wait", false), gone ? 1 : 0);
     assert.match(
       printed.err,
-      /^Waiting for a meta server; the operation continues\. .*No server listens/,
+      /^Waiting for a meta server; the operation continues\. .*No server is listening/,
     );
     assert.match(
       gone ? printed.err : printed.out,

@@ -303,7 +303,7 @@ Deno.test("auth: with TLS a certificate names the user", async () => {
       assert.equal(connections(), 2);
       timers.jump(3651 * DAY_MS);
       assert.equal(connections(), 1);
-      await waitFor("she is told why", () => log.has('The certificate of user "ada" has ended'));
+      await waitFor("she is told why", () => log.has('The certificate of user "ada" has expired'));
     }, timers);
     // Nothing is forbidden yet: a caller without the name of a user is a caller without a name.
     await withServer({ tls: server, auth: "optional" }, async ({ ask }) => {

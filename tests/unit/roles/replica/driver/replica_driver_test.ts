@@ -233,7 +233,7 @@ Deno.test("ReplicaDriver answers callers that wait for a write when it is ended 
       return [{ kind: "reply", token, error, decree: 0, result: undefined }];
     };
     if (isBroken) world.driver.deliver({ kind: "tick" });
-    else world.driver.finish("An operator closed it", "stays");
+    else world.driver.finish("Closed by an operator", "stays");
     assert.deepEqual(failed, [error]);
     assert.deepEqual(world.finished.map(({ fate }) => fate), ["stays"]);
   }

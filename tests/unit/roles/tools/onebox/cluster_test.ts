@@ -188,7 +188,7 @@ Deno.test("lockDirectory() lets one in at a time, and tells the others who is in
       isIn = true;
       return lock;
     });
-    const line = `"onebox start" (pid ${Deno.pid}) is at work in "${dir}/box"; waiting for it`;
+    const line = `"onebox start" (pid ${Deno.pid}) is running in "${dir}/box"; waiting for it`;
     assert.equal(await said.promise, line);
     assert(!isIn);
     // A command that removes it leaves nothing behind, and one that waits has a new one.

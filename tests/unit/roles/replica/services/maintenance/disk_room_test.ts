@@ -102,7 +102,7 @@ Deno.test("RoomTeller tells each replica how its own disk stands, newcomers too"
   teller.opened(driver(0));
   assert.deepEqual(heard.slice(2), ["0 true"]);
   assert.equal(teller.isFull(partitionId(1, 1)), false);
-  assert.match(lines.join(), /No room: writes are refused.*"\/a".*Too many open files/);
+  assert.match(lines.join(), /Out of disk space: writes are rejected.*"\/a".*Too many open files/);
   const none = new RoomTeller(undefined, { drivers, locate: () => "", logger: lines as never });
   none.refused(new Error("No space left"));
   assert.equal(none.isFull(partitionId(1, 0)), false);
