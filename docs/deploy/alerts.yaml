@@ -174,6 +174,13 @@ groups:
         annotations: {
           summary: "{{ $labels.instance }} is rejecting {{ $value }} requests/s because its queues are full",
         }
+      - alert: PegasusTaskFails
+        expr: sum by (job, instance, task) (rate(pegasus_background_errors_total[5m])) > 0
+        for: 10m
+        labels: { severity: ticket }
+        annotations: {
+          summary: "The background task {{ $labels.task }} keeps failing on {{ $labels.instance }}",
+        }
       - alert: PegasusMemoryHigh
         expr: process_resident_memory_bytes / pegasus_memory_limit_bytes > 0.95
         for: 10m

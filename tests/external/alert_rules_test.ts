@@ -238,3 +238,15 @@ Deno.test(
     await fires({ [lag]: "0+15x50 0x50" }, { "12m": "", "22m": "" });
   },
 );
+
+Deno.test(
+  "a task that keeps failing raises an alert, a single failure does not",
+  needs("prometheus"),
+  async () => {
+    const errors = (values: string) => ({
+      'pegasus_background_errors_total{instance="a",task="sweep"}': values,
+    });
+    await fires(errors("1+1x80"), { "15m": "PegasusTaskFails" });
+    await fires(errors("1x4 2x80"), { "12m": "", "15m": "" });
+  },
+);
