@@ -11,12 +11,12 @@ import type { TcpRpcServer } from "../../src/rpc/rpc_server.ts";
 import { pacedPass } from "./shard/replica_pass.ts";
 import type { RemoteCommands } from "../server/remote_commands.ts";
 import type { RequestMetrics } from "../server/request_metrics.ts";
-import type { ReplicaDriver } from "./driver/replica_driver.ts";
 import type { LeaseGate, ShardCommand } from "./link/control_link.ts";
 import type { ShardPlan } from "./link/shard_link.ts";
 import type { Admission } from "./requests/admission.ts";
 import type { ShardReplicas } from "./shard/shard_replicas.ts";
 import type { ShardTables } from "./shard/shard_tables.ts";
+import type { Replica } from "./replica.ts";
 
 /** A feature's part in one shard. It registers its handlers when it is started. */
 export interface ShardService {
@@ -70,8 +70,8 @@ export interface ShardHost extends ShardPlan {
   readonly client: RpcClient;
   /** Everything stored. */
   readonly replicas: ShardReplicas;
-  /** Open replicas. */
-  readonly drivers: ReadonlyMap<PartitionId, ReplicaDriver>;
+  /** Open replicas, through the view that services get. */
+  readonly drivers: ReadonlyMap<PartitionId, Replica>;
   readonly tables: ShardTables;
   readonly admission: Admission;
   readonly disks: ShardDisks;

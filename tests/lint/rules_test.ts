@@ -71,6 +71,17 @@ Deno.test("house rules: servers name their features in lists", () => {
   assert.equal(check("roles/replica/services/backup/a.ts", text), "");
 });
 
+Deno.test("house rules: services use the Replica interface, not the driver", () => {
+  const services = PRODUCT.filter(({ path }) => path.startsWith("roles/replica/services/"));
+  assert(services.length > 0);
+  assertNone(
+    services.filter((source) =>
+      importsOf(source).some((name) => name.endsWith("/replica_driver.ts"))
+    )
+      .map(({ path }) => `${path}: imports the driver: use Replica from roles/replica/replica.ts`),
+  );
+});
+
 Deno.test("house rules: fields are named where the compiler checks them", () => {
   assertNone(PRODUCT.flatMap(checkSpreads));
 });

@@ -64,5 +64,5 @@ export class ReplayBound implements ShardService {
 export const startReplayBound: StartService = (host) => {
   const auto = MEMTABLE_SHARES * threadMemory.accounts.memtables.limitBytes;
   const configured = shareOf(host.settings.logs.replayLogBytesMax, host);
-  return new ReplayBound(host.drivers, configured || Math.min(auto, AUTO_BYTES_MAX));
+  return new ReplayBound(host.replicas.drivers, configured || Math.min(auto, AUTO_BYTES_MAX));
 };

@@ -52,5 +52,5 @@ export class ScanBound implements ShardService {
 }
 
 /** Starts the service of a shard. */
-export const startScanBound: StartService = ({ drivers, clock }) =>
-  new ScanBound(drivers, threadMemory.accounts.scans, () => clock.now().mono);
+export const startScanBound: StartService = ({ replicas, clock }) =>
+  new ScanBound(replicas.drivers, threadMemory.accounts.scans, () => clock.now().mono);

@@ -11,8 +11,8 @@ import type { Logger } from "../../../../src/observe/logger.ts";
 import type { Metrics } from "../../../../src/observe/metrics.ts";
 import type { Engine } from "../../../../storage/engine/engine.ts";
 import { isTableDamage, tableCheck } from "../../../../storage/leveldb/level_tables.ts";
-import type { ReplicaDriver } from "../../driver/replica_driver.ts";
 import { type ShardHost, type ShardService, shareOf } from "../../service.ts";
+import type { Replica } from "../../replica.ts";
 
 /** What a scrubber is made from. */
 export interface ScrubberOptions {
@@ -22,7 +22,7 @@ export interface ScrubberOptions {
   readonly intervalMs: number;
   readonly clock: Clock;
   readonly logger: Logger;
-  readonly drivers: ReadonlyMap<PartitionId, ReplicaDriver>;
+  readonly drivers: ReadonlyMap<PartitionId, Replica>;
   /** 32 random bits: where the first pass begins, so that short lives of a process reach everything. */
   readonly chance: number;
 }
@@ -191,7 +191,7 @@ export class Scrubber implements ShardService {
 }
 
 /** Others have the data of a member, and meta counts on it; what is stored besides may be a last copy. */
-function isMember({ core }: ReplicaDriver): boolean {
+function isMember({ core }: Replica): boolean {
   return core.status === "primary" || core.status === "secondary";
 }
 
