@@ -291,8 +291,9 @@ export class DupStream {
       case "mutations":
         this.#isReading = false;
         if (this.#confirmed === undefined) break;
-        if (!this.#gather(event.mutations)) this.#break("Rows came in that no log has", out);
-        else if (!this.#isBehind) this.#behindSince = 0;
+        if (!this.#gather(event.mutations)) {
+          this.#break("Rows were bulk-loaded and are not in the log", out);
+        } else if (!this.#isBehind) this.#behindSince = 0;
         break;
       case "lost":
         this.#isReading = false;
@@ -388,7 +389,7 @@ export class DupStream {
     this.#isRefused = this.#refusals > 0;
     if (target.isKnown && target.position.decree > this.#committed) {
       this.#hasLost = true;
-      return this.#break("The target has more than was ever written here", out);
+      return this.#break("The target is ahead of this partition's log", out);
     }
     if (target.isKnown) return this.#follow(target);
     const hasRows = this.#options.begin === "log" && this.#breaks === 0 && !target.isNew;
@@ -429,7 +430,7 @@ export class DupStream {
     this.#isAwaited = target.wantsTime;
     if (state === "changed") {
       this.#hasLost = true;
-      return this.#break("The target has another history", out);
+      return this.#break("The target's history has diverged", out);
     }
     this.#failures = 0;
     if (state === "elsewhere") return target.isKnown ? this.#follow(target) : this.#beginAnew();

@@ -21,9 +21,9 @@ export function onCut(s: ReplicaState, event: HoldEvent | ReleaseEvent): void {
 }
 
 function onHold(s: ReplicaState, { cut, holdMs, token }: HoldEvent): void {
-  if (!leads(s)) return tell(s, token, "It does not lead the partition");
+  if (!leads(s)) return tell(s, token, "This server is not the partition's primary");
   // A question may come twice, or late.
-  if (cut <= s.lastCut) return tell(s, token, "The cut has been, or another one");
+  if (cut <= s.lastCut) return tell(s, token, "This cut or a later one has already been taken");
   endHold(s, "Another cut begins");
   s.lastCut = cut;
   const until = s.now + holdMs;
@@ -37,7 +37,7 @@ export function continueHold(s: ReplicaState): void {
   const { hold } = s;
   if (hold === undefined) return;
   if (s.now >= hold.until || !isSame(s)) {
-    endHold(s, "What was on its way was not committed in time");
+    endHold(s, "Writes in flight were not committed in time");
     return formMutations(s);
   }
   if (hold.drainsUntil > 0) {

@@ -382,7 +382,7 @@ export class Archiver {
     if (archived > 0 && from > archived + 1) {
       writer.miss(name, archived + 1, from - 1, about);
       const details = { partition: name, first: archived + 1, last: from - 1 };
-      this.#options.logger.error("The archive has a hole: only a new backup closes it", details);
+      this.#options.logger.error("The log archive has a gap; only a new backup closes it", details);
     }
     const room = Math.max(1, BUNDLE_BYTES - writer.bytes);
     const mutations: Mutation[] = [];

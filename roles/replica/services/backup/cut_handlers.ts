@@ -79,6 +79,6 @@ function registerCuts(server: RpcServer, host: CutHost): void {
 }
 
 function notHeld(partition: PartitionId): Held {
-  const problem = "There is no replica of it here";
+  const problem = "This server has no replica of the partition";
   return { partition, problem, decree: 0, timestampUs: 0, ballot: 0, count: 0 };
 }

@@ -115,7 +115,7 @@ export class PartSource implements Job {
   take(order: Order): Report {
     if (this.#isOfOtherCut(order)) {
       const detail =
-        `It was finished for mutation ${this.#frozen?.decree}, not for ${order.decree}`;
+        `The copy was finished for mutation ${this.#frozen?.decree}, not for ${order.decree}`;
       return { ...this.report, state: "failed", detail, object: "", sha256: "", bytes: 0 };
     }
     if (this.#working === undefined && this.#state !== "failed") {
@@ -187,7 +187,7 @@ export class PartSource implements Job {
 
   /** The member that is copied. @throws {Problem} It is none any more. */
   #member(): Replica {
-    if (this.#isOver || this.#state === "failed") throw new Problem("It was given up");
+    if (this.#isOver || this.#state === "failed") throw new Problem("The copy was abandoned");
     const driver = this.#host.driver(this.#order.partition);
     if (driver === undefined || !driver.isMember || driver.engine === undefined) {
       throw new Problem("This server has no member of the partition");
@@ -238,7 +238,9 @@ export class PartSource implements Job {
   /** What is applied now shall be in tables, by the replica's own way there. */
   async #checkpoint(wanted: Decree): Promise<void> {
     for (let waitedMs = 0; this.#member().core.durable < wanted; waitedMs += LOOK_MS) {
-      if (waitedMs > CHECKPOINT_MS) throw new Problem("The replica takes no checkpoint");
+      if (waitedMs > CHECKPOINT_MS) {
+        throw new Problem("Timed out waiting for a checkpoint of the replica");
+      }
       if (waitedMs % 1000 === 0) this.#member().deliver({ kind: "checkpointDue" });
       this.#detail = "waits for a checkpoint";
       await this.#host.pause(LOOK_MS);
@@ -298,7 +300,7 @@ export class PartSource implements Job {
     const isCopied = this.#state === "copied";
     this.#begin(async () => {
       if (!isCopied) {
-        if (this.#frozen === undefined) throw new Problem("This server knows nothing of the copy");
+        if (this.#frozen === undefined) throw new Problem("This server has no record of the copy");
         await this.#copy(order, false);
         this.#state = "working";
       }
@@ -316,7 +318,9 @@ export class PartSource implements Job {
       await this.#host.pause(LOOK_MS);
     }
     this.#detail = "";
-    if (this.#hasTakenIn(decree)) throw new Problem("Tables were taken in since it was copied");
+    if (this.#hasTakenIn(decree)) {
+      throw new Problem("A bulk load was ingested after the replica was copied");
+    }
     const name = `${backup}/${formatPartition(partition)}.${attempt}`;
     const { timestampUs, bytes: tailBytes } = decree === tablesDecree
       ? { timestampUs: this.#frozen!.timestampUs, bytes: 0 }
@@ -368,7 +372,7 @@ export class PartSource implements Job {
         const mutation = decodeMutation(encoded)!;
         // Its rows are in no log (replication.md, "Tables from outside").
         if (ingestIn(mutation.body) !== undefined) {
-          throw new Problem("It took in tables from outside after its own were copied");
+          throw new Problem("A bulk load was ingested after the replica's files were copied");
         }
         timestampUs = mutation.timestampUs;
         // From every writer, under every ballot: the same bytes.
@@ -378,7 +382,7 @@ export class PartSource implements Job {
       }
       next += found.length;
       if (bytes > TAIL_BYTES_MAX) {
-        throw new Problem("Too much was written since its tables were copied");
+        throw new Problem("Too much was written after the replica's files were copied");
       }
     }
     return { timestampUs, bytes };

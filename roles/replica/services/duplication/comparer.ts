@@ -56,7 +56,7 @@ export class Comparer {
     for (let rows = 0, until = after, count = 0;;) {
       const [first, ...others] = linksOf(partition, dup);
       if (first === undefined) {
-        throw new StoreError(Err.INVALID_STATE, "Nothing is shipped now: see query_dup");
+        throw new StoreError(Err.INVALID_STATE, "The duplication is not running; see query_dup");
       }
       // What has been looked at was of another number of keys.
       if (count !== 0 && first.ownCount !== count) return { until, rows, differing, count };

@@ -198,7 +198,7 @@ export class DupReceiver {
     }
     const role = readRole(engine);
     if (role === undefined) {
-      return void call.fail(Err.TRY_AGAIN, "The table does not live in several clusters yet");
+      return void call.fail(Err.TRY_AGAIN, "The table is not duplicated yet");
     }
     if (role.self !== to || source.cluster === to || source.cluster === 0) {
       const text =

@@ -55,7 +55,12 @@ export class RoleKeeper {
       const answer = () => {
         if (isAnswered) return;
         isAnswered = true;
-        const late = { term: 0, decree: 0, count: 0, problem: "It has not written the role yet" };
+        const late = {
+          term: 0,
+          decree: 0,
+          count: 0,
+          problem: "The partition has not written the role yet",
+        };
         call.reply({
           taken: partitions.map((partition) => taken.get(partition) ?? { partition, ...late }),
         });
@@ -114,13 +119,13 @@ export class RoleKeeper {
   ): void {
     const driver = this.#host.drivers.get(partition);
     if (driver?.engine === undefined || !driver.isPrimary) {
-      return done(0, "It is not led here");
+      return done(0, "This server is not the partition's primary");
     }
     const kept = this.#keptOf(driver);
     const stored = readRole(driver.engine);
     if (isLater(role, stored)) return void this.#propose(kept, role, done);
     const isSame = stored !== undefined && stored.term === role.term;
-    done(kept.decree, isSame ? "" : `It has heard of term ${stored?.term}`);
+    done(kept.decree, isSame ? "" : `The partition already has term ${stored?.term}`);
   }
 
   async #propose(

@@ -61,11 +61,11 @@ export function unpackRows({ packing, size, rows }: PackedRows): StoredRow[] | u
 /** @throws {StoreError} If they are not what rows of users can be */
 export function checkedRows(packed: PackedRows, wallMs: number): StoredRow[] {
   const rows = unpackRows(packed);
-  if (rows === undefined) throw new StoreError(Err.INVALID_DATA, "The rows are damaged");
+  if (rows === undefined) throw new StoreError(Err.INVALID_DATA, "The rows are corrupt");
   const latest = wallMs * 1000 + AHEAD_US_MAX;
   for (const { key, value } of rows) {
     if (!isUserKey(key) || value.length < VALUE_HEADER_BYTES) {
-      throw new StoreError(Err.INVALID_DATA, "Something that is no row was among the rows");
+      throw new StoreError(Err.INVALID_DATA, "The batch contains an entry that is not a valid row");
     }
     const us = timestampUsOf(value);
     if (us <= latest) continue;

@@ -95,7 +95,7 @@ export function startSweeper(host: ShardHost, retention: Retention): ShardServic
 export class Sweeper implements ShardService {
   readonly commands: RemoteCommands = {
     sweeper: {
-      brief: "Rows examined and deleted in the search for expired ones",
+      brief: "Show how many rows the TTL sweeper has examined and deleted",
       run: () => JSON.stringify(this.counters),
     },
   };

@@ -174,7 +174,10 @@ Deno.test("A copy goes on after a restart with its log, and once finished is of 
     await story.cluster.reconnect(0);
     const other = await story.order({ step: "finish", decree: decree + 1 });
     assert.deepEqual([other.state, other.object], ["failed", ""]);
-    assert.equal(other.detail, `It was finished for mutation ${decree}, not for ${decree + 1}`);
+    assert.equal(
+      other.detail,
+      `The copy was finished for mutation ${decree}, not for ${decree + 1}`,
+    );
     const same = await story.order({ step: "finish", decree });
     assert.deepEqual([same.state, same.object], ["finished", report.object]);
   }));

@@ -48,5 +48,5 @@ Deno.test("A partition that has heard of a later role does not say that it has t
     return said;
   };
   assert.deepEqual([ask(258)?.term, ask(258)?.problem], [258, ""]);
-  assert.deepEqual([ask(257)?.term, ask(257)?.problem], [0, "It has heard of term 258"]);
+  assert.deepEqual([ask(257)?.term, ask(257)?.problem], [0, "The partition already has term 258"]);
 });
