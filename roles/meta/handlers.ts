@@ -32,7 +32,7 @@ export function registerHandlers(
   for (const name of Object.keys(META_REQUESTS) as MetaRequestName[]) {
     const rpc: AnyRpc = META_REQUESTS[name];
     // To a new leader a thousand servers tell at once what they store: 1 ms of work each. Beacons must not wait for that.
-    const crowd = name === "beacon" ? "signs" : "requests";
+    const priority = name === "beacon" ? "heartbeat" : "request";
     server.handle(
       rpc,
       (body, call) => {
@@ -41,7 +41,7 @@ export function registerHandlers(
         const drop = () => driver.request(request, call);
         void drainThenDrop({ ...host, core: driver.core }, request.body.name, call, drop);
       },
-      crowd,
+      priority,
     );
   }
   server.handle(

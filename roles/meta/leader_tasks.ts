@@ -14,7 +14,7 @@ import type { MetaCore } from "../../src/meta/meta.ts";
 import type { StoreChange } from "../../src/meta/state/io.ts";
 import { whyLate } from "../../src/meta/tables/names.ts";
 import type { Logger } from "../../src/observe/logger.ts";
-import { everyBeat } from "../../src/rpc/beat.ts";
+import { everyBeat } from "../../src/runtime/beat.ts";
 import type { RpcClient, RpcServer } from "../../src/rpc/contract.ts";
 import type { Principal } from "../../src/schema/access.ts";
 import { toJson } from "../../src/schema/codec/json_record.ts";

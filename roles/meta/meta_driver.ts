@@ -25,11 +25,11 @@ import type { MetaCore } from "../../src/meta/meta.ts";
 import { CLUSTER_PATH, ownerMismatch, TABLES_PATH } from "../../src/meta/state/stored.ts";
 import { encodeState } from "./state_file.ts";
 import { readStableTree, readTree } from "./state_tree.ts";
-import { everyBeat } from "../../src/rpc/beat.ts";
+import { everyBeat } from "../../src/runtime/beat.ts";
 import type { IncomingCall, RpcClient } from "../../src/rpc/contract.ts";
 import type { EndedProcess, Lives } from "../../src/rpc/life_watch.ts";
-import { nextTurn } from "../../src/rpc/next_turn.ts";
-import { type Share, Turns } from "../../src/rpc/serving/turns.ts";
+import { type Scheduler, schedulerOf } from "../../src/runtime/scheduler.ts";
+import { afterSocketPoll } from "../../src/runtime/socket_poll.ts";
 import { ConfigProposal } from "../../src/schema/messages/meta_rpc.ts";
 
 /** The core's beat, ms. */
@@ -38,8 +38,6 @@ const TICK_MS = 100;
 const WATCHES_PER_TICK = 25;
 /** How often a tree without the cluster's own node is read again before it is refused. */
 const HALF_MAX = 20;
-/** ZooKeeper confirms a hundred writes at a time, and what follows from one is up to 1 ms of work. */
-const CONFIRMED: Share = { ms: 5, count: Infinity };
 /** Pause before the tree is read again after a failure, ms. */
 const LOAD_RETRY_MS = 500;
 
@@ -69,8 +67,7 @@ export class MetaDriver {
   readonly #watched = new Map<string, () => void>();
   /** The reign the tree is being read for; 0 = none. */
   #epoch = 0;
-  /** For what the store has confirmed. */
-  readonly #turns: Turns;
+  readonly #scheduler: Scheduler;
   #stopTicking: () => void = () => {};
   #resigned = false;
   #isFollowing = false;
@@ -78,7 +75,9 @@ export class MetaDriver {
 
   constructor(options: MetaDriverOptions) {
     this.#options = options;
-    this.#turns = new Turns(() => options.clock.now().mono, nextTurn, CONFIRMED);
+    this.#scheduler = schedulerOf(options.clock);
+    // Failover waits for the leader's long work, so this thread does not rest between slices.
+    this.#scheduler.nextIteration = afterSocketPoll;
   }
 
   get core(): MetaCore {
@@ -196,7 +195,7 @@ export class MetaDriver {
       case "giveWay":
         return coordinator.giveWay?.();
       case "goOn":
-        return nextTurn(() => this.deliver({ kind: "goOn" }));
+        return this.#scheduler.defer("maintenance", () => this.deliver({ kind: "goOn" }));
       case "send":
         return this.#options.client.send(effect.to, ConfigProposal, effect.message);
       case "reply":
@@ -260,8 +259,9 @@ export class MetaDriver {
       result = resultOf(error);
     }
     const take = () => this.deliver({ kind: "stored", write, result });
-    if (this.#turns.isOver) this.#turns.wait(take);
-    else this.#turns.run(take);
+    // ZooKeeper confirms a hundred writes at a time, and each causes up to 1 ms of work.
+    if (this.#scheduler.tryStart("request")) take();
+    else this.#scheduler.defer("request", take);
   }
 
   async #readBack(write: number, paths: readonly string[]): Promise<void> {

@@ -3,7 +3,7 @@
 
 import { crc32 } from "../../src/base/crc.ts";
 import { fromHex, fromUtf8, toHex, utf8 } from "../../src/base/bytes.ts";
-import { nextTurn } from "../../src/rpc/next_turn.ts";
+import { threadScheduler } from "../../src/runtime/scheduler.ts";
 
 const FORMAT = "pegasus meta state";
 const VERSION = 1;
@@ -45,7 +45,7 @@ export async function encodeState({ cluster, exportedAt, nodes }: StateFile): Pr
     sum = crc32(utf8(`${comma}${lines.join(",")}`), sum);
     // One node per line: made to be read, searched and compared.
     pieces.push(`${comma}\n    ${lines.join(",\n    ")}`);
-    await new Promise<void>(nextTurn);
+    await threadScheduler.yield();
   }
   const head = { format: FORMAT, version: VERSION, crc32: hex(crc32(utf8("]}"), sum)) };
   pieces[0] = `${JSON.stringify({ ...head, cluster, exportedAt }).slice(0, -1)},"nodes":[`;

@@ -2,7 +2,7 @@
 // docs/operate/disaster-recovery.md, "Moving the metadata store".
 
 import type { Coordinator, StoredNode, StoreOp } from "../../src/coordination/coordinator.ts";
-import { nextTurn } from "../../src/rpc/next_turn.ts";
+import { threadScheduler } from "../../src/runtime/scheduler.ts";
 import { CLUSTER_PATH, clusterMismatch, parsePath } from "../../src/meta/state/stored.ts";
 import { inParallel } from "./in_parallel.ts";
 import type { StateNode } from "./state_file.ts";
@@ -63,7 +63,7 @@ async function areSame(a: readonly StoredNode[], b: readonly StoredNode[]): Prom
   if (a.length !== b.length) return false;
   for (const [i, { path, version }] of a.entries()) {
     if (b[i]!.path !== path || b[i]!.version !== version) return false;
-    if (i % COMPARED_PER_TURN === 0) await new Promise<void>(nextTurn);
+    if (i % COMPARED_PER_TURN === 0) await threadScheduler.yield();
   }
   return true;
 }

@@ -14,7 +14,7 @@ import type { MetricRegistry } from "../../src/observe/metric.ts";
 import type { METRICS } from "../../src/observe/metrics.ts";
 import type { ReplicaSettings } from "../../src/replication/io.ts";
 import { NODE_DEFAULTS } from "../../src/replication/node/node_io.ts";
-import { everyBeat } from "../../src/rpc/beat.ts";
+import { everyBeat } from "../../src/runtime/beat.ts";
 import type { AccessBook } from "../../src/rpc/identity/access_book.ts";
 import { TcpRpcClient } from "../../src/rpc/rpc_client.ts";
 import { OPEN, type SecurityOptions, serverDialSecurity } from "../../src/rpc/identity/security.ts";

@@ -5,7 +5,7 @@
 import type { Logger } from "../../src/observe/logger.ts";
 import type { MetricRegistry } from "../../src/observe/metric.ts";
 import type { METRICS } from "../../src/observe/metrics.ts";
-import { everyBeat } from "../../src/rpc/beat.ts";
+import { everyBeat } from "../../src/runtime/beat.ts";
 import { certificatesOf, endOf, isAtHome } from "../../src/rpc/identity/certificates.ts";
 import { TlsBook } from "../../src/rpc/identity/tls_book.ts";
 import { canRenewCertificates } from "../../src/rpc/tcp_transport.ts";

@@ -3,8 +3,8 @@
 // that can shrink, and asks for garbage collection. Work always continues, because no share falls to zero.
 
 import { type MemoryBudget, threadMemory } from "../../src/base/memory_budget.ts";
-import { everyBeat } from "../../src/rpc/beat.ts";
-import { ExternalMemory, TOLD_AFTER_BYTES } from "../../storage/leveldb/external_memory.ts";
+import { everyBeat } from "../../src/runtime/beat.ts";
+import { ExternalMemory, TOLD_AFTER_BYTES } from "../../src/runtime/external_memory.ts";
 
 /** From a part of the limit on, the shares are multiplied by a factor. The first level that applies counts. */
 const LEVELS = [{ part: 0.85, scale: 0.1 }, { part: 0.72, scale: 0.4 }] as const;

@@ -7,7 +7,7 @@ import { AddressBook } from "../../src/thrift/addresses.ts";
 import { thriftFronts } from "../../src/thrift/fronts.ts";
 import type { Answerer } from "../../src/thrift/message.ts";
 import type { Logger } from "../../src/observe/logger.ts";
-import { everyBeat } from "../../src/rpc/beat.ts";
+import { everyBeat } from "../../src/runtime/beat.ts";
 import type { Front } from "../../src/rpc/serving/door.ts";
 
 /** What a server is to these clients. */

@@ -43,18 +43,17 @@ export interface IncomingCall<A> {
 /** Takes a request. A throw is logged and answered INTERNAL (unknown outcome). */
 export type Handler<Q, A> = (request: Q, call: IncomingCall<A>) => void;
 
-/** Signs of life, which are little work, and requests, which may be much. */
-export type Crowd = "signs" | "requests";
+/** A priority of src/runtime/scheduler.ts. */
+export type RequestPriority = "heartbeat" | "request";
 
 /** The listening side. */
 export interface RpcServer {
   /**
    * Registers the handler of an RPC; for one-way messages the call's reply goes nowhere.
    *
-   * @param crowd Such requests may come by the thousand at once: each crowd has its share of a turn of the event loop.
-   *   Absent: they begin as they come
+   * @param priority For requests that may arrive by the thousand: they start within the scheduler's budget. Others start at once.
    */
-  handle<Q, A>(rpc: Rpc<Q, A>, handler: Handler<Q, A>, crowd?: Crowd): void;
+  handle<Q, A>(rpc: Rpc<Q, A>, handler: Handler<Q, A>, priority?: RequestPriority): void;
   /** Called after each batch of frames of one socket read was dispatched: the place to flush batched work. */
   onBatchEnd: () => void;
   /** A connection ended; `peer` is the node's name if it has one, else its socket address. */

@@ -8,12 +8,11 @@
 import { Err } from "../base/errors.ts";
 import { decode, encodeShared } from "../schema/codec/codec.ts";
 import { ServerInfo } from "../schema/messages/client_rpc.ts";
-import { Rounds } from "./beat.ts";
 import type { Call } from "./calls.ts";
 import { ClientConnection, type ConnectionUser } from "./client_connection.ts";
 import { ExactWire } from "./exact_wire.ts";
 import { FrameKind, type FrameParser } from "./frame.ts";
-import { type RpcContext, rpcContext, type RpcOptions, TICK_MS } from "./options.ts";
+import { type RpcContext, rpcContext, type RpcOptions, TICK_MS, tickRounds } from "./options.ts";
 import { probe } from "./tcp_transport.ts";
 
 /** What is known of a process that has ended. */
@@ -51,7 +50,7 @@ export class LifeWatch implements Lives {
   constructor(options: RpcOptions) {
     this.#context = rpcContext(options);
     const { timers } = this.#context;
-    const rounds = new Rounds(timers);
+    const rounds = tickRounds(this.#context);
     this.#stopTicks = timers.every(TICK_MS, () => rounds.begin(this.#lines));
   }
 

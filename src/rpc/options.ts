@@ -6,10 +6,11 @@ import type { PartitionId } from "../base/ids.ts";
 import type { LogCallback } from "../observe/logger.ts";
 import type { ReadSums } from "../observe/read_sums.ts";
 import type { AnyRpc } from "../schema/messages/rpc.ts";
-import { BEAT_MS, everyBeat } from "./beat.ts";
+import { BEAT_MS, everyBeat } from "../runtime/beat.ts";
 import { RPC_DEFAULTS, type RpcSettings } from "./contract.ts";
 import type { AcceptSecurity, DialSecurity } from "./identity/security.ts";
 import type { Principal } from "../schema/access.ts";
+import { Rounds, Scheduler, threadScheduler } from "../runtime/scheduler.ts";
 
 /** Who speaks, as the other side gets to know it in the handshake. */
 export interface RpcIdentity {
@@ -111,6 +112,7 @@ export interface RpcContext {
   readonly settings: RpcSettings;
   readonly log: LogCallback;
   readonly timers: RpcTimers;
+  readonly scheduler: Scheduler;
   readonly observer: CallObserver | undefined;
   readonly dial: DialSecurity | undefined;
   readonly accept: AcceptSecurity | undefined;
@@ -130,9 +132,21 @@ export function rpcContext(options: RpcOptions): RpcContext {
     settings: { ...RPC_DEFAULTS, ...options.settings },
     log: options.log ?? (() => {}),
     timers: options.timers ?? systemTimers,
+    scheduler: options.timers ? new Scheduler(() => options.timers!.now()) : threadScheduler,
     observer: options.observer,
     dial: options.dial,
     accept: options.accept,
     audit: options.audit,
   };
+}
+
+/** A connection or a peer with deadlines. */
+export interface Ticking {
+  /** @param now Monotonic ms. */
+  tick(now: number): void;
+}
+
+/** Ticks connections in slices: closing or redialing one takes 0.2 ms, and the loss of a rack affects hundreds at once. */
+export function tickRounds({ scheduler, timers }: RpcContext): Rounds<Ticking> {
+  return new Rounds(scheduler, (one) => one.tick(timers.now()));
 }

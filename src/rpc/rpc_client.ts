@@ -6,11 +6,18 @@
 import { Err, StoreError } from "../base/errors.ts";
 import type { NodeId } from "../base/ids.ts";
 import type { AnyRpc, Rpc } from "../schema/messages/rpc.ts";
-import { Rounds } from "./beat.ts";
+import type { Rounds } from "../runtime/scheduler.ts";
 import type { Call } from "./calls.ts";
 import { ClientPeer } from "./client_peer.ts";
 import type { CallDone, CallTrace, RpcClient } from "./contract.ts";
-import { type RpcContext, rpcContext, type RpcOptions, TICK_MS } from "./options.ts";
+import {
+  type RpcContext,
+  rpcContext,
+  type RpcOptions,
+  TICK_MS,
+  type Ticking,
+  tickRounds,
+} from "./options.ts";
 
 /** Options of a client. */
 export interface RpcClientOptions extends RpcOptions {
@@ -27,14 +34,14 @@ export class TcpRpcClient implements RpcClient {
   readonly #dialMap: ReadonlyMap<string, string>;
   readonly #peers = new Map<string, ClientPeer>();
   readonly #wires = new Set<Promise<void>>();
-  readonly #rounds: Rounds;
+  readonly #rounds: Rounds<Ticking>;
   #stopTicks: (() => void) | undefined;
   #isClosed = false;
 
   constructor(options: RpcClientOptions) {
     this.#context = rpcContext(options);
     this.#dialMap = options.dialMap ?? new Map();
-    this.#rounds = new Rounds(this.#context.timers);
+    this.#rounds = tickRounds(this.#context);
   }
 
   start<Q, A>(

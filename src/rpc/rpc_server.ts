@@ -7,12 +7,18 @@ import { Err } from "../base/errors.ts";
 import type { Judge } from "../schema/access.ts";
 import { Get, Incr, Put, Remove, Ttl } from "../schema/messages/client_rpc.ts";
 import type { Rpc } from "../schema/messages/rpc.ts";
-import { Rounds } from "./beat.ts";
-import type { Crowd, Handler, RpcServer } from "./contract.ts";
+import type { Rounds } from "../runtime/scheduler.ts";
+import type { Handler, RequestPriority, RpcServer } from "./contract.ts";
 import type { Admitted } from "./identity/access_book.ts";
 import { type Credentials, isPassword } from "./identity/scram.ts";
-import { nextTurn } from "./next_turn.ts";
-import { type RpcContext, rpcContext, type RpcOptions, TICK_MS } from "./options.ts";
+import {
+  type RpcContext,
+  rpcContext,
+  type RpcOptions,
+  TICK_MS,
+  type Ticking,
+  tickRounds,
+} from "./options.ts";
 import type { Route } from "./serving/dispatch.ts";
 import { type Front, UndecidedConnection } from "./serving/door.ts";
 import { OwnConnection } from "./serving/own_connection.ts";
@@ -21,7 +27,6 @@ import {
   type ServedConnection,
   ServerConnection,
 } from "./serving/server_connection.ts";
-import { REQUESTS, type Share, SIGNS, Turns } from "./serving/turns.ts";
 import { listen, type Listening, type Wire } from "./tcp_transport.ts";
 
 /** Operations on one row, of which there are many: two looks at the clock are 1 % of a get. */
@@ -48,8 +53,7 @@ export class TcpRpcServer implements RpcServer, ConnectionServer {
   runningBytes = 0;
 
   readonly #context: RpcContext;
-  readonly #rounds: Rounds;
-  readonly #crowds: Readonly<Record<Crowd, Turns>>;
+  readonly #rounds: Rounds<Ticking>;
   readonly #connections = new Set<ServedConnection>();
   /** Those in their handshake or silent since they came, the one that has waited longest first. */
   readonly #pending = new Set<ServedConnection>();
@@ -73,9 +77,7 @@ export class TcpRpcServer implements RpcServer, ConnectionServer {
 
   constructor(options: RpcOptions) {
     this.#context = rpcContext(options);
-    this.#rounds = new Rounds(this.#context.timers);
-    const turns = (share: Share) => new Turns(() => this.#context.timers.now(), nextTurn, share);
-    this.#crowds = { signs: turns(SIGNS), requests: turns(REQUESTS) };
+    this.#rounds = tickRounds(this.#context);
   }
 
   /** Connections that stand, for metrics. */
@@ -92,9 +94,9 @@ export class TcpRpcServer implements RpcServer, ConnectionServer {
     return this.#turnNow;
   }
 
-  handle<Q, A>(rpc: Rpc<Q, A>, handler: Handler<Q, A>, crowd?: Crowd): void {
+  handle<Q, A>(rpc: Rpc<Q, A>, handler: Handler<Q, A>, priority?: RequestPriority): void {
     const isLight = LIGHT.has(rpc.code);
-    this.routes.set(rpc.code, { rpc, handler, turns: crowd && this.#crowds[crowd], isLight });
+    this.routes.set(rpc.code, { rpc, handler, priority, isLight });
   }
 
   async listen(address: string): Promise<string> {

@@ -13,6 +13,7 @@ import type { TlsMaterial } from "./identity/certificates.ts";
 import type { Certified } from "./identity/security.ts";
 import { certifiedBy, endWhenRevoked, REVOKED, Shown } from "./identity/shown.ts";
 import type { TlsBook } from "./identity/tls_book.ts";
+import { goOnReading, handleBelow, stopReading } from "../runtime/socket_pause.ts";
 
 /** What a wire reports. */
 export interface WireEvents {
@@ -84,36 +85,6 @@ export function parseAddress(address: string): { host: string; port: number } {
 /** The reverse of {@link parseAddress}. */
 export function formatAddress(host: string, port: number): string {
   return host.includes(":") ? `[${host}]:${port}` : `${host}:${port}`;
-}
-
-const isDeno = "Deno" in globalThis;
-
-/** What can be told to read or not. */
-interface Below {
-  readStop(): void;
-  readStart(): void;
-}
-
-/** The TCP handle below an encrypted socket of Deno; `undefined` for all others. */
-function handleBelow(socket: net.Socket): Below | undefined {
-  if (!isDeno || !(socket instanceof tls.TLSSocket)) return undefined;
-  const { _handle } = socket as unknown as { _handle?: { _parent?: Below } | null };
-  const below = _handle?._parent;
-  return below !== _handle && typeof below?.readStop === "function" ? below : undefined;
-}
-
-/**
- * Lets what comes wait in the kernel. A paused TLS socket of Deno 2.9 takes from its TCP connection what it can get
- * and keeps it, 70 MB/s, unless that one is stopped too; Node and Deno 2.4 do that themselves.
- */
-function stopReading(socket: net.Socket): void {
-  socket.pause();
-  handleBelow(socket)?.readStop();
-}
-
-function goOnReading(socket: net.Socket): void {
-  handleBelow(socket)?.readStart();
-  socket.resume();
 }
 
 class TcpWire implements Wire, Source {

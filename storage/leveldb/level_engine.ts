@@ -17,9 +17,9 @@ import {
   type RangeOptions,
 } from "../engine/engine.ts";
 import type { EngineLease } from "../engine/engine_memory.ts";
-import { othersTurn } from "../fs/event_loop.ts";
+import { threadScheduler } from "../../src/runtime/scheduler.ts";
 import { ColdReads } from "./cold_reads.ts";
-import { ExternalMemory } from "./external_memory.ts";
+import { ExternalMemory } from "../../src/runtime/external_memory.ts";
 import { type FilledBatch, KeptBatches, type NativeBatch } from "./level_batches.ts";
 import { closedError, engineError, openError } from "./level_errors.ts";
 import { forgetNotes, logFilesOf, manifestBytes, whyLogStayed, writeError } from "./level_files.ts";
@@ -299,7 +299,7 @@ class LevelEngine implements Engine {
       let bytes = 0;
       let rows = 0;
       for (const op of ops) {
-        if (++rows % PIECE_ROWS === 0) await othersTurn();
+        if (++rows % PIECE_ROWS === 0) await threadScheduler.yield();
         bytes += this.#add(native, op);
       }
       await before;

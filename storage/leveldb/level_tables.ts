@@ -9,7 +9,7 @@ import { EngineError } from "../engine/engine.ts";
 import { kindOf } from "./level_files.ts";
 import { type LevelInventory, takeInventory } from "./level_inventory.ts";
 import { type Cursor, maskedCrc, varint } from "./level_manifest.ts";
-import { othersTurn } from "../fs/event_loop.ts";
+import { threadScheduler } from "../../src/runtime/scheduler.ts";
 
 /** Bytes of rows that are checked when a database is opened; 0.8 GB/s, so 20 ms. */
 const ROW_BYTES_MAX = 16 * 1024 * 1024;
@@ -21,8 +21,6 @@ export const TRAILER_BYTES = 5;
 const SNAPPY = 1;
 /** Bytes of rows read at a time before a database is opened. */
 const BLOCK_READ_BYTES = 256 * 1024;
-/** After so long the event loop gets a turn: a learner opens its images while its server works. */
-const TURN_MS = 4;
 
 /** Where a block stands in its table. */
 export interface Handle {
@@ -57,11 +55,11 @@ export async function findDamage(
   if (!existsSync(dir)) return undefined;
   const { tables, problem } = inventoryOf(dir);
   if (problem !== "") return problem;
-  const pace = { since: performance.now() };
+  threadScheduler.begin("background");
   let left = rowBytesMax;
   for (const name of tables.toSorted((a, b) => parseInt(b) - parseInt(a))) {
     try {
-      left -= await checkTable(`${dir}/${name}`, left, pace);
+      left -= await checkTable(`${dir}/${name}`, left);
     } catch (error) {
       if ((error as { code?: unknown }).code === "ENOENT") return `SST file ${name} is missing`;
       if (!isTableDamage(error)) throw unreadable(`Cannot read SST file "${dir}/${name}"`, error);
@@ -89,17 +87,13 @@ function unreadable(what: string, cause: unknown): EngineError {
 async function checkTable(
   path: string,
   rowBytesMax: number,
-  pace: { since: number },
 ): Promise<number> {
   const descriptor = openSync(path, "r");
   try {
     const check = tableCheck(statSync(path).size, BLOCK_READ_BYTES, rowBytesMax);
     let step = check.next();
     while (!step.done) {
-      if (performance.now() - pace.since > TURN_MS) {
-        await othersTurn();
-        pace.since = performance.now();
-      }
+      await threadScheduler.pause();
       const { offset, length } = step.value;
       const bytes = new Uint8Array(length);
       step = check.next(bytes.subarray(0, readSync(descriptor, bytes, 0, length, offset)));

@@ -6,7 +6,7 @@
 import { compareBytes, EMPTY, fromHex, toHex } from "../../src/base/bytes.ts";
 import { isUserKey } from "../../src/schema/key_format.ts";
 import { readPages } from "../fs/broken_pages.ts";
-import { othersTurn } from "../fs/event_loop.ts";
+import { threadScheduler } from "../../src/runtime/scheduler.ts";
 import { diskFiles } from "../fs/disk_files.ts";
 import type { LevelTable } from "./level_manifest.ts";
 import { isTableDamage, tableCheck } from "./level_tables.ts";
@@ -103,7 +103,7 @@ export async function inspectSlowly(
   for (let step = steps.next();; step = steps.next()) {
     if (step.done) return step.value;
     onRows(step.value);
-    await othersTurn();
+    await threadScheduler.yield();
   }
 }
 

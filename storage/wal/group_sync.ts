@@ -5,7 +5,7 @@
 
 import type { FileHandle } from "../../src/base/files.ts";
 import { BusyCores } from "../fs/busy_cores.ts";
-import { atEndOfTurn, turnsAreFast } from "../fs/event_loop.ts";
+import { atEndOfTurn, turnsAreFast } from "../../src/runtime/event_loop.ts";
 
 /**
  * A segment grows by so many zero bytes at a time at most, ahead of what is written. 128 KiB sync as fast on average

@@ -58,6 +58,7 @@ const FLOORS: readonly (readonly [string, number])[] = [
   ["src/space/", 2],
   ["src/txn/", 2],
   ["src/backup/", 2.5], // a pure core that builds on the state of the meta core
+  ["src/runtime/", 2.75], // the event loop, for everything that does I/O
   ["src/rpc/", 3],
   ["src/coordination/", 3],
   ["storage/", 3],

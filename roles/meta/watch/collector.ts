@@ -6,7 +6,7 @@ import { formatPartition, indexOf, type TableId, tableOf } from "../../../src/ba
 import type { Logger } from "../../../src/observe/logger.ts";
 import type { RpcClient } from "../../../src/rpc/contract.ts";
 import { DetectHotkey, ReplicaLoad } from "../../../src/schema/messages/load_rpc.ts";
-import { nextTurn } from "../../../src/rpc/next_turn.ts";
+import { threadScheduler } from "../../../src/runtime/scheduler.ts";
 import {
   addLatencies,
   type Latencies,
@@ -97,7 +97,7 @@ class LoadRound {
   async end(): Promise<void> {
     for (const tableId of this.rates.tables) {
       this.tables.set(tableId, this.rates.sumOf(tableId));
-      if (this.tables.size % TABLES_PER_TURN === 0) await new Promise<void>(nextTurn);
+      if (this.tables.size % TABLES_PER_TURN === 0) await threadScheduler.yield();
     }
   }
 }
@@ -261,7 +261,7 @@ export class Collector {
       for (const kind of ["read", "write"] as const) {
         found.push(...this.#watchOf(tableId, kind).look(rates.requestsOf(tableId, kind)));
       }
-      await new Promise<void>(nextTurn);
+      await threadScheduler.yield();
       if (this.#closed) return;
     }
     for (const name of this.#watches.keys()) {

@@ -2,7 +2,7 @@
 // glibc keeps what each has freed for that thread's arena, so the resident size stays at the sum of their peaks.
 
 import type { Logger } from "../../../src/observe/logger.ts";
-import { everyBeat } from "../../../src/rpc/beat.ts";
+import { everyBeat } from "../../../src/runtime/beat.ts";
 
 /** Below this part of the limit, keeping freed memory is cheaper than faulting it in again. */
 const TRIM_FROM_PART = 0.6;

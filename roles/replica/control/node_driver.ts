@@ -26,6 +26,7 @@ import {
 import { OWN_VERSION } from "../../../src/schema/cluster_version.ts";
 import type { LeaseGate, ShardCommand, ShardReport } from "../link/control_link.ts";
 import { totalSpace } from "./disk_report.ts";
+import { schedulerOf } from "../../../src/runtime/scheduler.ts";
 
 /** Identity of the store of meta that this server's data belongs to. */
 export interface StoreIdentity {
@@ -81,10 +82,6 @@ export interface NodeDriverOptions {
   /** Sends a command to a shard. */
   readonly command: (shard: number, command: ShardCommand) => void;
 }
-
-/** What a turn of the event loop may take of the effects, ms; the clock is read once for so many. */
-const TURN_MS = 2;
-const EFFECTS_PER_LOOK = 8;
 
 /** A config change is asked again by its replica after a second; a late answer is matched by its attempt. */
 const UPDATE_CONFIG_TIMEOUT_MS = 3000;
@@ -234,12 +231,14 @@ export class NodeDriver {
   #work(): void {
     const { clock } = this.#options;
     const since = clock.now().mono;
+    const scheduler = schedulerOf(clock);
+    scheduler.begin("maintenance");
     this.#stepping = true;
     let isOver = true;
     // It has paused already if there are effects of before.
     let mayPause = true;
     try {
-      for (let done = 1;; done++) {
+      for (;;) {
         const effect = this.#effects[this.#performed++];
         if (effect === undefined) {
           const event = this.#queue.shift();
@@ -250,10 +249,10 @@ export class NodeDriver {
           continue;
         }
         this.#perform(effect);
-        if (!mayPause || done % EFFECTS_PER_LOOK !== 0) continue;
-        if (clock.now().mono - since < TURN_MS) continue;
+        const isLast = this.#performed === this.#effects.length && this.#queue.length === 0;
+        if (!mayPause || isLast || scheduler.leftMs("maintenance") >= 0) continue;
         isOver = false;
-        setTimeout(() => this.#goOn(), 0);
+        scheduler.defer("maintenance", () => this.#goOn());
         break;
       }
       longTurns.took("orders_of_meta", since, clock.now().mono);

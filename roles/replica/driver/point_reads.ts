@@ -4,7 +4,8 @@
 
 import { expireTsOf, isExpired, userDataOf } from "../../../src/schema/value_format.ts";
 import type { Engine, EngineSnapshot } from "../../../storage/engine/engine.ts";
-import { type Caller, nextPiece } from "./long_work.ts";
+import { type Caller, nextSlice } from "./long_work.ts";
+import type { Scheduler } from "../../../src/runtime/scheduler.ts";
 
 /** More keys than this are looked up in pieces: 256 warm rows take 0.6 ms. */
 export const POINTS_AT_ONCE = 256;
@@ -17,6 +18,7 @@ export interface PointsRequest {
   /** Monotonic ms. */
   readonly now: () => number;
   readonly caller?: Caller | undefined;
+  readonly scheduler?: Scheduler | undefined;
   readonly count: number;
   readonly keyAt: (i: number) => Uint8Array;
   readonly rowsMax: number;
@@ -42,7 +44,7 @@ async function readInPieces(request: PointsRequest): Promise<boolean> {
   const snapshot = await snapshotOf(request.engine);
   try {
     const walk = new Walk(request, snapshot);
-    while (!walk.go(await nextPiece(request.now, request.caller)));
+    while (!walk.go(await nextSlice(request)));
     return walk.complete;
   } finally {
     snapshot.close();

@@ -26,9 +26,10 @@ import type { Filter } from "../../../src/schema/types.ts";
 import { expireTsOf, isExpired, userDataOf } from "../../../src/schema/value_format.ts";
 import type { Engine, RangeOptions } from "../../../storage/engine/engine.ts";
 import { containsBytes, endsWithBytes, startsWithBytes } from "../../../storage/rows/match.ts";
-import { type Caller, hasLeft, nextPiece } from "./long_work.ts";
+import { type Caller, hasLeft, nextSlice } from "./long_work.ts";
 import { readPoints } from "./point_reads.ts";
 import { RangeReader } from "./range_reader.ts";
+import type { Scheduler } from "../../../src/runtime/scheduler.ts";
 
 /** Bounds of reads; a client's own limits can only be smaller. */
 export interface ReadLimits {
@@ -78,6 +79,8 @@ export interface ReadScope {
   readonly shows?: ((key: Uint8Array) => boolean) | undefined;
   /** Runs work at the end of the turn of the event loop. @default long reads do not wait for it */
   readonly endOfTurn?: ((work: () => void) => void) | undefined;
+  /** @default that of the thread */
+  readonly scheduler?: Scheduler | undefined;
   /** Whether short requests of others come lately. @default none do */
   readonly isShared?: (() => boolean) | undefined;
   /** The caller that it is read for. @default one without a name, which waits for ever */
@@ -225,7 +228,7 @@ export async function readSortKeyCount(
   { hashKey, from }: RequestOf<typeof SortKeyCount>,
 ): Promise<Answer<typeof SortKeyCount>> {
   if (hashKey.length > HASH_KEY_BYTES_MAX) return Err.INVALID_ARGUMENT;
-  const { engine, limits, nowSeconds, now, shows, caller } = scope;
+  const { engine, limits, nowSeconds, now, shows } = scope;
   const takesParts = from !== undefined;
   const until = now() + Math.min(limits.rangeTimeMsMax, takesParts ? COUNT_MS : Infinity);
   const range = { gte: encodeKey(hashKey, from ?? EMPTY), lt: nextHashKey(hashKey) };
@@ -238,7 +241,7 @@ export async function readSortKeyCount(
   let last = EMPTY;
   try {
     while (await reader.fill()) {
-      await nextPiece(now, caller);
+      await nextSlice(scope);
       for (let entry = reader.take(); entry !== undefined; entry = reader.take()) {
         last = entry[0];
         if (!isExpired(entry[1], nowSeconds)) count++;

@@ -48,6 +48,7 @@ import {
   readTtl,
 } from "../driver/reads.ts";
 import type { ScanClient } from "../driver/scans.ts";
+import { schedulerOf } from "../../../src/runtime/scheduler.ts";
 
 /** What the handlers need of their shard. */
 export interface ReadHost {
@@ -360,6 +361,7 @@ function scopeOf(
     nowSeconds,
     now: () => clock.now().mono,
     endOfTurn,
+    scheduler: schedulerOf(clock),
     isShared,
     shows,
     caller,

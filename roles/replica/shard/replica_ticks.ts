@@ -2,6 +2,7 @@
 // 256 idle partitions this is most of what a server does. Invariant: every replica is ticked once in SETTLED_TICKS.
 
 import type { ReplicaEvent } from "../../../src/replication/io.ts";
+import { Rounds, type Scheduler } from "../../../src/runtime/scheduler.ts";
 
 const TICK: ReplicaEvent = { kind: "tick" };
 
@@ -13,19 +14,6 @@ const IDLE_TICKS = 2;
 const SETTLED_TICKS = 10;
 /** So many (2^9) take their turn together, so that what they tell their groups shares packets; more would stall. */
 const TOGETHER_BITS = 9;
-
-/** What a turn of the event loop may take of them, ms: a thousand that are being made take 25. */
-const TURN_MS = 2;
-/** The clock is read once for so many. */
-const LOOKS_PER_CLOCK_READ = 8;
-
-/** What lets others have their turn. */
-interface Turns {
-  /** Monotonic ms. */
-  now(): number;
-  /** Resolves after so many ms, in another turn. */
-  pause(ms: number): Promise<void>;
-}
 
 /** What is ticked. */
 interface Replica {
@@ -45,13 +33,15 @@ interface Replica {
 /** See the file comment. */
 export class ReplicaTicks {
   readonly #replicas: ReadonlyMap<number, Replica>;
-  readonly #turns: Turns;
+  readonly #rounds: Rounds<Replica>;
   readonly #due = new Set<Replica>();
   #ticks = 0;
+  /** Of the last tick, monotonic ms. */
+  #now = 0;
 
-  constructor(replicas: ReadonlyMap<number, Replica>, turns: Turns) {
+  constructor(replicas: ReadonlyMap<number, Replica>, scheduler: Scheduler) {
     this.#replicas = replicas;
-    this.#turns = turns;
+    this.#rounds = new Rounds(scheduler, (replica) => this.#tickOne(replica));
   }
 
   /**
@@ -63,30 +53,23 @@ export class ReplicaTicks {
     // In between no replica is due, unless they are so many that they take turns.
     const isBetween = this.#ticks % IDLE_TICKS !== 0 && this.#replicas.size <= 1 << TOGETHER_BITS;
     if (isBetween && !isNews) return;
-    const isBehind = this.#due.size > 0;
+    this.#now = now;
     let i = 0;
     for (const replica of this.#replicas.values()) {
       const rare = replica.settled ? SETTLED_TICKS : IDLE_TICKS;
       const isDue = replica.busy || (this.#ticks + (i++ >> TOGETHER_BITS)) % rare === 0;
       if (isDue) this.#due.add(replica);
     }
-    if (!isBehind) this.#tickDue(now);
+    this.#rounds.begin(this.#due);
   }
 
-  /** @param since When this turn began, monotonic ms. */
-  #tickDue(since: number): void {
-    let looks = 0;
-    for (const replica of this.#due) {
-      this.#due.delete(replica);
-      if (replica.noticeFailure()) continue;
-      replica.busy = false;
-      replica.scans.expire(since);
-      replica.deliver(TICK);
-      replica.writeLog();
-      replica.settled = replica.core.settled ?? false;
-      if (++looks % LOOKS_PER_CLOCK_READ > 0 || this.#turns.now() - since < TURN_MS) continue;
-      if (this.#due.size === 0) return;
-      return void this.#turns.pause(0).then(() => this.#tickDue(this.#turns.now()));
-    }
+  #tickOne(replica: Replica): void {
+    this.#due.delete(replica);
+    if (replica.noticeFailure()) return;
+    replica.busy = false;
+    replica.scans.expire(this.#now);
+    replica.deliver(TICK);
+    replica.writeLog();
+    replica.settled = replica.core.settled ?? false;
   }
 }

@@ -13,7 +13,7 @@ import type { FamilyDump, MetricRegistry } from "../../../src/observe/metric.ts"
 import { type METRICS, openMetrics } from "../../../src/observe/metrics.ts";
 import type { ReplicaSettings } from "../../../src/replication/io.ts";
 import { AccessBook } from "../../../src/rpc/identity/access_book.ts";
-import { BEAT_MS, everyBeat } from "../../../src/rpc/beat.ts";
+import { BEAT_MS, everyBeat } from "../../../src/runtime/beat.ts";
 import { TcpRpcClient } from "../../../src/rpc/rpc_client.ts";
 import { TcpRpcServer } from "../../../src/rpc/rpc_server.ts";
 import { acceptSecurity, serverDialSecurity } from "../../../src/rpc/identity/security.ts";
@@ -32,7 +32,7 @@ import { LateEngine } from "../../../storage/engine/late_engine.ts";
 import { batchMsOf, WriteBehindEngine } from "../../../storage/engine/write_behind.ts";
 import { GenerationSource, sharedLogDir } from "../../../storage/replicas/replica_dir.ts";
 import { diskSpaceOf, isLow } from "../../../storage/fs/disk_space.ts";
-import { atEndOfTurn, turnsAreFast } from "../../../storage/fs/event_loop.ts";
+import { atEndOfTurn, turnsAreFast } from "../../../src/runtime/event_loop.ts";
 import { openKerberos } from "../../process/kerberos.ts";
 import { type AuditSink, callAudit } from "../../server/audit.ts";
 import { memoryLimit } from "../../server/memory_limit.ts";

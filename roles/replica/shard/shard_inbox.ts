@@ -57,6 +57,7 @@ import { TouchedReplicas } from "./touched_replicas.ts";
 import { registerStructures } from "../requests/structure_handlers.ts";
 import { registerWrites } from "../requests/write_handlers.ts";
 import type { AnyRpc } from "../../../src/schema/messages/rpc.ts";
+import { schedulerOf } from "../../../src/runtime/scheduler.ts";
 
 /**
  * While no segment of the shared log waits to be given back, private logs are synced when they have so much more: the syncs of
@@ -167,10 +168,7 @@ export class ShardInbox implements ReplicaDriverHost {
     });
     this.#drivers = this.replicas.drivers;
     this.#copies = this.#openCopies(options);
-    this.#ticks = new ReplicaTicks(this.#drivers, {
-      now: () => this.clock.now().mono,
-      pause: this.#hooks.pause,
-    });
+    this.#ticks = new ReplicaTicks(this.#drivers, schedulerOf(this.clock));
     this.#children = new ShardChildren({ ...options, replicas: this.replicas });
     this.#room = new RoomTeller(options.room, {
       drivers: this.#drivers,

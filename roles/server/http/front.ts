@@ -5,7 +5,7 @@
 // every state of a connection has an end. Numbers: docs/reference/limits.md, "HTTP".
 
 import type { Logger } from "../../../src/observe/logger.ts";
-import { everyBeat } from "../../../src/rpc/beat.ts";
+import { everyBeat } from "../../../src/runtime/beat.ts";
 import type { TlsBook } from "../../../src/rpc/identity/tls_book.ts";
 import { dial, listen, type Wire } from "../../../src/rpc/tcp_transport.ts";
 

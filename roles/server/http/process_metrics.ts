@@ -9,7 +9,7 @@ import { longTurns } from "../../../src/observe/long_turns.ts";
 import type { MetricRegistry } from "../../../src/observe/metric.ts";
 import type { METRICS, Metrics } from "../../../src/observe/metrics.ts";
 import { COMMIT } from "../../process/commit.ts";
-import { BEAT_MS, everyBeat } from "../../../src/rpc/beat.ts";
+import { BEAT_MS, everyBeat } from "../../../src/runtime/beat.ts";
 
 /** What identifies the process. */
 export interface ProcessIdentity {

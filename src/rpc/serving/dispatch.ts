@@ -13,10 +13,9 @@ import { longTurns } from "../../observe/long_turns.ts";
 import { traceIdOf } from "../../observe/trace/trace_context.ts";
 import type { Judge, Principal } from "../../schema/access.ts";
 import { type AnyRpc, rankDenial, refusalOf } from "../../schema/messages/rpc.ts";
-import type { Handler, IncomingCall } from "../contract.ts";
+import type { Handler, IncomingCall, RequestPriority } from "../contract.ts";
 import type { RpcContext } from "../options.ts";
 import { type Listed, RunningCalls } from "./running_calls.ts";
-import type { Turns } from "./turns.ts";
 
 /** Requests that run, over all connections of this thread. */
 const requests = threadMemory.accounts.requests;
@@ -32,8 +31,8 @@ export interface Route {
   readonly rpc: AnyRpc;
   // deno-lint-ignore no-explicit-any
   readonly handler: Handler<any, any>;
-  /** It comes from many at once, and waits for its turn. */
-  readonly turns?: Turns | undefined;
+  /** Set if its requests start within the scheduler's budget. */
+  readonly priority?: RequestPriority | undefined;
   /** Its handler does little: how long it has the thread is not looked at. */
   readonly isLight?: boolean;
 }

@@ -162,14 +162,16 @@ export class ServerConnection implements ServedConnection, ConnectionOwner, Aske
     if (deadline <= now) return void shedCounts.deadline++;
     const route = this.#dispatch.admit(code, id, body.length, deadline - now);
     if (route === undefined) return;
-    const { turns } = route;
-    if (turns === undefined) return this.#begin(route, id, deadline, body, trace);
-    if (!turns.isOver) return turns.run(() => this.#begin(route, id, deadline, body, trace));
+    const { priority } = route;
+    const { scheduler } = this.#context;
+    if (priority === undefined || scheduler.tryStart(priority)) {
+      return this.#begin(route, id, deadline, body, trace);
+    }
     // The frame is a view of what the socket delivered.
     const [bytes, context] = [body.slice(), trace?.slice()];
     const { readAt } = this.#connection;
     this.#dispatch.wait(bytes.length, 1);
-    turns.wait(() => {
+    scheduler.defer(priority, () => {
       this.#dispatch.wait(bytes.length, -1);
       if (!this.isOpen || deadline <= this.#context.timers.now()) return;
       this.#waitedSince = readAt;

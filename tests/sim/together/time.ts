@@ -69,7 +69,7 @@ export function wholeMs(clock: Clock): Clock {
   };
 }
 
-/** Runs something again and again in the process that asks for it, as everyBeat of src/rpc/beat.ts. */
+/** Runs something again and again in the process that asks for it, as everyBeat of src/runtime/beat.ts. */
 export function everySimulated(ms: number, run: () => void): () => void {
   const timer = setInterval(run, ms);
   return () => clearInterval(timer);

@@ -3,7 +3,6 @@
 import assert from "node:assert/strict";
 import { TcpRpcClient } from "../../../src/rpc/rpc_client.ts";
 import { TcpRpcServer } from "../../../src/rpc/rpc_server.ts";
-import { type Share, Turns } from "../../../src/rpc/serving/turns.ts";
 import { CLIENT, Echo, ManualTimers, optionsOf, SERVER, Unknown } from "./fixture.ts";
 import { waitFor } from "../../support/wait.ts";
 
@@ -22,7 +21,7 @@ async function ask(
     begun++;
     timers.jump(WORK_MS);
     call.reply(request);
-  }, "requests");
+  }, "request");
   server.handle(Unknown, (_request, call) => call.reply({}));
   const client = new TcpRpcClient(optionsOf(CLIENT));
   const address = await server.listen("127.0.0.1:0");
@@ -46,49 +45,4 @@ Deno.test("Requests that take turns let others pass, and are all answered", asyn
 Deno.test("A request whose caller has given up when its turn comes does not begin", async () => {
   const { begun } = await ask(10 * WORK_MS);
   assert.ok(begun < REQUESTS, String(begun));
-});
-
-/** Requests of 1 ms each that come all at once. @returns How many began in each turn. */
-function begun(requests: number, share: Share): number[] {
-  let now = 0;
-  let ends: (() => void)[] = [];
-  const turns = new Turns(() => now, (work) => ends.push(work), share);
-  const order: number[] = [];
-  for (let i = 0; i < requests; i++) {
-    const begin = () => {
-      now++;
-      order.push(i);
-    };
-    if (turns.isOver) turns.wait(begin);
-    else turns.run(begin);
-  }
-  const counts = [order.length];
-  while (ends.length > 0) {
-    const before = order.length;
-    const due = ends;
-    ends = [];
-    for (const end of due) end();
-    counts.push(order.length - before);
-  }
-  assert.deepEqual(order, Array.from({ length: requests }, (_, i) => i));
-  return counts.filter((count) => count > 0);
-}
-
-Deno.test("A crowd of requests begins in its order, and no turn has more than its share, in time or in number", () => {
-  assert.deepEqual(begun(25, { ms: 10, count: Infinity }), [10, 10, 5]);
-  assert.deepEqual(begun(10, { ms: 10, count: 4 }), [4, 4, 2]);
-});
-
-Deno.test("What a turn does beside a crowd's requests leaves less room for them", () => {
-  let now = 0;
-  const ends: (() => void)[] = [];
-  const turns = new Turns(() => now, (work) => ends.push(work), { ms: 5, count: Infinity });
-  now = 100;
-  assert.equal(turns.isOver, false, "the first one begins whenever it comes");
-  turns.run(() => {});
-  assert.equal(turns.isOver, false);
-  now += 5;
-  assert.equal(turns.isOver, true);
-  ends.shift()!();
-  assert.equal(turns.isOver, false);
 });

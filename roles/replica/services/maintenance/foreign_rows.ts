@@ -7,7 +7,7 @@ import { formatPartition, type PartitionId } from "../../../../src/base/ids.ts";
 import { reportFailure } from "../../../../src/observe/background.ts";
 import { USER_KEYS_END, USER_KEYS_START } from "../../../../src/schema/key_format.ts";
 import { type BatchOp, type Engine, isClosedOrFull } from "../../../../storage/engine/engine.ts";
-import { Pieces } from "../../driver/long_work.ts";
+import { schedulerOf } from "../../../../src/runtime/scheduler.ts";
 import type { ShardCommand } from "../../link/control_link.ts";
 import type { ShardHost, ShardService } from "../../service.ts";
 import { RowBudget, rowsBehind, walkIn, type WalkOptions } from "./row_walk.ts";
@@ -116,9 +116,10 @@ class ForeignRows implements ShardService {
     else {
       const entries = await rowsBehind(pass.engine, pass.after, rows);
       const foreign: BatchOp[] = [];
-      const pieces = new Pieces(() => this.#options.clock.now().mono);
+      const scheduler = schedulerOf(this.#options.clock);
+      scheduler.begin("background");
       for (const [key, stored] of entries) {
-        const pause = pieces.pause();
+        const pause = scheduler.pause();
         if (pause !== undefined) await pause;
         this.#budget.spend(stored);
         if (!guard.ownsKey(key)) foreign.push({ type: "del", key });

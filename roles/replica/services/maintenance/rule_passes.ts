@@ -20,7 +20,7 @@ import { timestampUsOf } from "../../../../src/schema/value_format.ts";
 import { type Engine, isClosedOrFull } from "../../../../storage/engine/engine.ts";
 import { readRulePass } from "../../../../storage/rows/apply.ts";
 import { verdictOn } from "../../../../storage/rows/rule_verdict.ts";
-import { Pieces } from "../../driver/long_work.ts";
+import { schedulerOf } from "../../../../src/runtime/scheduler.ts";
 import {
   KEY_OVERHEAD_BYTES,
   RowBudget,
@@ -260,9 +260,10 @@ export class RulePasses {
     const entries = isStopped ? [] : await rowsBehind(engine, after, rowsMax);
     const rows: Amendment[] = [];
     let bytes = 0;
-    const pieces = new Pieces(() => this.#options.clock.now().mono);
+    const scheduler = schedulerOf(this.#options.clock);
+    scheduler.begin("background");
     for (const [key, stored] of entries) {
-      const pause = pieces.pause();
+      const pause = scheduler.pause();
       if (pause !== undefined) await pause;
       this.#budget.spend(stored);
       this.counters.examined++;

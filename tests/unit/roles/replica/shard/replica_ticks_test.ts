@@ -2,6 +2,7 @@
 
 import assert from "node:assert/strict";
 import { ReplicaTicks } from "../../../../../roles/replica/shard/replica_ticks.ts";
+import { Scheduler } from "../../../../../src/runtime/scheduler.ts";
 
 function replica(settled: boolean) {
   const made = {
@@ -29,10 +30,7 @@ function many(count: number, settled: boolean) {
 }
 
 /** No tick takes any time. */
-const INSTANT = {
-  now: () => 7,
-  pause: () => Promise.reject(new Error("There is nothing to wait for")),
-};
+const INSTANT = new Scheduler(() => 7);
 
 Deno.test("ReplicaTicks ticks settled replicas every second, idle ones five times as often", () => {
   const replicas = new Map([[1, replica(true)], [2, replica(false)]]);
@@ -82,8 +80,12 @@ Deno.test("ReplicaTicks lets others have their turn when its replicas take long"
   let now = 7;
   let pauses = 0;
   // Each read of the clock finds 3 ms gone.
-  const turns = { now: () => now += 3, pause: () => Promise.resolve(void pauses++) };
-  const ticks = new ReplicaTicks(replicas, turns);
+  const scheduler = new Scheduler(() => now += 3);
+  scheduler.nextIteration = (task) => {
+    pauses++;
+    queueMicrotask(task);
+  };
+  const ticks = new ReplicaTicks(replicas, scheduler);
   ticks.tick(false, 7);
   ticks.tick(false, now);
   const sum = all().reduce((sum, one) => sum + one, 0);

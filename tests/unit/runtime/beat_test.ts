@@ -1,7 +1,7 @@
 // The shared timer: each at its own pace, none harmed by another, nothing left running.
 
 import assert from "node:assert/strict";
-import { BEAT_MS, everyBeat } from "../../../src/rpc/beat.ts";
+import { BEAT_MS, everyBeat } from "../../../src/runtime/beat.ts";
 import { waitFor } from "../../support/wait.ts";
 
 Deno.test("everyBeat() runs each at its pace and stops", async () => {

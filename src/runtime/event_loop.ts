@@ -22,11 +22,3 @@ export async function turnsAreFast(): Promise<boolean> {
 export function atEndOfTurn(work: () => void): void {
   setImmediate(work);
 }
-
-/**
- * Resolves when others have had their turn, for long work in pieces. Between two ends of a turn this runtime does not look
- * at its sockets, for up to 61 turns; beside a timer it does.
- */
-export function othersTurn(): Promise<void> {
-  return new Promise((resolve) => setTimeout(resolve, 0));
-}

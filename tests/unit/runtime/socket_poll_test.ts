@@ -1,10 +1,12 @@
 // Long work in pieces, beside a connection that is asked all the time.
 
 import assert from "node:assert/strict";
-import { nextTurn } from "../../../src/rpc/next_turn.ts";
+import { Socket } from "node:net";
+import { afterSocketPoll } from "../../../src/runtime/socket_poll.ts";
 import { TcpRpcClient } from "../../../src/rpc/rpc_client.ts";
 import { TcpRpcServer } from "../../../src/rpc/rpc_server.ts";
-import { CLIENT, optionsOf, SERVER, Unknown } from "./fixture.ts";
+import { waitFor } from "../../support/wait.ts";
+import { CLIENT, optionsOf, SERVER, Unknown } from "../rpc/fixture.ts";
 
 const PIECES = 120;
 const PIECE_MS = 5;
@@ -27,7 +29,7 @@ for (const works of [1, 3]) {
       for (let piece = 0; piece < PIECES / works; piece++) {
         const until = performance.now() + PIECE_MS;
         while (performance.now() < until);
-        await new Promise<void>(nextTurn);
+        await new Promise<void>(afterSocketPoll);
       }
     }));
     isOver = true;
@@ -37,3 +39,28 @@ for (const works of [1, 3]) {
     assert.ok(answers >= 8, String(answers));
   });
 }
+
+Deno.test("A stranger that connects to the loopback port first is not taken for the thread itself", async () => {
+  // A copy of the module, which has not dialed yet.
+  const { afterSocketPoll } = await import("../../../src/runtime/socket_poll.ts?stranger");
+  const { connect } = Socket.prototype;
+  const stranger = new Socket().on("error", () => {});
+  let [own, isDropped] = [undefined, false];
+  stranger.on("close", () => isDropped = true).resume();
+  Socket.prototype.connect = function (...target) {
+    Socket.prototype.connect = connect;
+    own = this;
+    stranger.connect(...target, () => own.connect(...target));
+    return own;
+  };
+  try {
+    await waitFor("a slice that waited for the byte", async () => {
+      await new Promise(afterSocketPoll);
+      return isDropped && own.bytesWritten > 0;
+    });
+  } finally {
+    Socket.prototype.connect = connect;
+    stranger.destroy();
+    own?.destroy();
+  }
+});
