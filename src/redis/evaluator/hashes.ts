@@ -144,7 +144,10 @@ export const HASH_COMMANDS: readonly Command[] = [
   command("hash", "hincrbyfloat", 4, "write denyoom fast", incrementByDecimal),
   command("hash", "hrandfield", -2, "read", random),
   command("hash", "hscan", -3, "read", scan),
-  read("hget", 3, "read fast", (hash, [field]) => bytes(hash.get(field!))),
+  // The most frequent one does not copy its arguments, as `read` does.
+  command("hash", "hget", 3, "read fast", (scene, args) => {
+    return bytes(new Hash(scene, args[0]!).get(args[1]!));
+  }),
   command("hash", "hmget", -3, "read fast", (scene, [name, ...fields]) => {
     const hash = new Hash(scene, name!);
     return array(fields.map((field) => bytes(held(scene, hash.get(field)))));

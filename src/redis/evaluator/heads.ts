@@ -408,8 +408,10 @@ const CLOSE = 0x7d;
  */
 export function hashKeyFor(key: Uint8Array, isSlotted = false): Uint8Array {
   if (isSlotted) return slottedHashKey(key, slab);
-  const open = key.indexOf(OPEN);
-  if (open >= 0) {
+  // For keys of ordinary length a loop is faster than the call of indexOf().
+  let open = 0;
+  while (open < key.length && key[open] !== OPEN) open++;
+  if (open < key.length) {
     const close = key.indexOf(CLOSE, open + 1);
     if (close > open + 1) return taggedHashKey(key, open + 1, close);
   }
