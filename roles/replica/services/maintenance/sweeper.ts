@@ -6,6 +6,7 @@
 
 import { latin } from "../../../../src/base/bytes.ts";
 import { formatPartition, type PartitionId } from "../../../../src/base/ids.ts";
+import { isClosedOrFull } from "../../../../storage/engine/engine.ts";
 import type { Metrics } from "../../../../src/observe/metrics.ts";
 import type { WriteOp } from "../../../../storage/rows/write_op.ts";
 import { decode } from "../../../../src/schema/codec/codec.ts";
@@ -34,7 +35,7 @@ import {
   walkIn,
   type WalkOptions,
 } from "./row_walk.ts";
-import { background } from "../../../../src/observe/background.ts";
+import { background, reportFailure } from "../../../../src/observe/background.ts";
 import { isWriteFailure, type Replica } from "../../replica.ts";
 
 /** Memory for the expiry queues of a shard: about 55,000 keys of 20 bytes. */
@@ -110,7 +111,6 @@ export class Sweeper implements ShardService {
   readonly #active = new Set<ReplicaSpace>();
   /** After an error: until when, monotonic ms. */
   readonly #paused = new WeakMap<ReplicaSpace, number>();
-  readonly #warned = new WeakSet<ReplicaSpace>();
   /** Steps in progress, each with its reading part. */
   readonly #steps = new Map<Promise<void>, Promise<Findings>>();
   #effort = 1;
@@ -127,7 +127,7 @@ export class Sweeper implements ShardService {
       clock,
       freeBytes: options.freeBytes,
       compacted: () => this.counters.compactions++,
-      failed: (space, error) => this.#failed("Cannot compact deleted rows", space, error),
+      failed: (space, error) => this.#failed("compact_deleted_rows", space, error),
     });
   }
 
@@ -307,7 +307,7 @@ export class Sweeper implements ShardService {
       await Promise.all(writes);
       return examined.length > 0;
     } catch (error) {
-      this.#failed("Cannot sweep expired rows", space, error);
+      this.#failed("sweep_expired_rows", space, error);
       return false;
     }
   }
@@ -338,14 +338,11 @@ export class Sweeper implements ShardService {
     }
   }
 
-  #failed(message: string, space: ReplicaSpace, error: unknown): void {
+  #failed(task: string, space: ReplicaSpace, error: unknown): void {
     // An engine that was closed or replaced meanwhile is no fault.
     if (space.driver.engine !== space.engine) return;
-    const { logger } = this.#options;
-    const details = { partition: formatPartition(space.driver.partition), error: String(error) };
-    if (this.#warned.has(space)) logger.debug(message, details);
-    else logger.warn(message, details);
-    this.#warned.add(space);
+    const partition = formatPartition(space.driver.partition);
+    reportFailure(task, error, [isClosedOrFull], { partition });
     this.#pause(space, ERROR_PAUSE_MS);
   }
 
