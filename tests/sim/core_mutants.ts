@@ -100,7 +100,7 @@ export const CORE_MUTANTS: readonly Mutant[] = [
     name: "M176 a switch passes over a partition that has heard of a later one",
     file: "roles/replica/services/duplication/role_keeper.ts",
     test: "tests/unit/roles/replica/services/duplication/role_keeper_test.ts",
-    edits: [['isSame ? "" : `It has', '!isSame || isSame ? "" : `It has']],
+    edits: [['isSame ? "" : `The', '!isSame || isSame ? "" : `The']],
   },
   {
     name: "M177 the backup before the window of an archive goes",

@@ -62,7 +62,7 @@ export interface ReplicaDriverHost {
   readonly logger: Logger;
   /** The core noted something; it is in the log already. */
   noted(event: NoteName): void;
-  /** Tables from outside were taken in; writes waited for so long. */
+  /** Bulk-load files were ingested; writes waited for so long. */
   tookIn(driver: ReplicaDriver, ms: number): void;
   /** Whether the server holds its lease now. */
   holdsLease(): boolean;
@@ -122,7 +122,7 @@ export interface Pull {
 type DriverEvent = ReplicaEvent<WriteOp>;
 
 /** There is room again, but the database refuses until it is opened anew; what it lacks is in the logs. */
-const HAD_NO_ROOM = "Its database had no room";
+const HAD_NO_ROOM = "The database ran out of disk space";
 
 /** Memory that recovery needs for each mutation even if it keeps only the header. */
 const REPLAYED_MUTATION_BYTES = 512;

@@ -411,13 +411,6 @@ export class Admission {
     this.#host.touch(driver);
   }
 
-  /** Hands over a write of the server's own, and turns it into a mutation at once. */
-  propose(driver: ReplicaDriver, request: WriteRequest<WriteOp>): void {
-    driver.deliver({ kind: "write", request });
-    this.#host.touch(driver);
-    this.#host.flush();
-  }
-
   /** The replica of a partition; of one that its parent has not brought forth yet, the parent's. */
   driverOf(partition: PartitionId): ReplicaDriver | undefined {
     return this.#host.drivers.get(partition) ?? this.#host.parentOf(partition);

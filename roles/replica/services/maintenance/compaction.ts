@@ -60,7 +60,7 @@ export function startCompactions(host: ShardHost): ShardService {
     const queued = compactor.start(
       [...drivers.keys()].filter((partition) => due.has(tableOf(partition))),
     );
-    logger.info("Compaction by table variable", { tables: [...due].join(), queued });
+    logger.info("Compaction triggered by a table setting", { tables: [...due].join(), queued });
   };
   return {
     commands: {

@@ -1,4 +1,4 @@
-// Compaction by table variables: once at a given time, or daily. Pure: it is asked from time to time and says which
+// Compaction triggered by a table settings: once at a given time, or daily. Pure: it is asked from time to time and says which
 // tables are due. A time that lay before the start of the process has passed: it is not known whether it was obeyed, and a
 // restart must not rewrite everything again. docs/reference/table-settings.md, "Table variables".
 

@@ -150,7 +150,10 @@ class ForeignRows implements ShardService {
     this.#passes.delete(driver.partition);
     const { removed } = pass;
     const partition = formatPartition(driver.partition);
-    this.#options.logger.info("Rows of the other half are removed", { partition, removed });
+    this.#options.logger.info("Removed the rows that a split moved to another partition", {
+      partition,
+      removed,
+    });
   }
 }
 

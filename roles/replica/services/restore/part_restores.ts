@@ -170,7 +170,7 @@ export class PartRestores {
   }
 
   #complain(error: unknown): void {
-    this.#options.logger.warn("What is left of a restore cannot be removed", {
+    this.#options.logger.warn("Cannot remove the temporary files of a restore", {
       error: String(error),
     });
   }

@@ -49,7 +49,10 @@ Deno.test("ReplicaDriver starts a replica anew whose database needs it after a f
   world.do({ kind: "apply", mutations: [mutation(1, 1)] });
   const contact = await world.until("metaContact");
   assert.deepEqual(contact, { kind: "metaContact", connected: false }, "its clients are answered");
-  assert.deepEqual(world.finished, [{ reason: "Its database had no room", fate: "reopen" }]);
+  assert.deepEqual(world.finished, [{
+    reason: "The database ran out of disk space",
+    fate: "reopen",
+  }]);
 });
 
 Deno.test("ReplicaDriver opens a database anew that refuses checkpoints when its disk has room again, without a write", async () => {
@@ -70,7 +73,10 @@ Deno.test("ReplicaDriver opens a database anew that refuses checkpoints when its
   assert.deepEqual([asked, world.full], [1, false], "its refusal says nothing about the disk");
   assert.equal(world.driver.noticeFailure(), true);
   assert.equal(world.core.kinds().at(-1), "metaContact");
-  assert.deepEqual(world.finished, [{ reason: "Its database had no room", fate: "reopen" }]);
+  assert.deepEqual(world.finished, [{
+    reason: "The database ran out of disk space",
+    fate: "reopen",
+  }]);
 });
 
 Deno.test("ReplicaDriver opens a database anew that refused a batch behind the answers for want of space", () => {
@@ -78,7 +84,10 @@ Deno.test("ReplicaDriver opens a database anew that refused a batch behind the a
   const failure = new EngineError("noSpace", "No space left on device");
   Object.defineProperty(world.store.engine, "failure", { value: failure });
   assert.equal(world.driver.noticeFailure(), true);
-  assert.deepEqual(world.finished, [{ reason: "Its database had no room", fate: "reopen" }]);
+  assert.deepEqual(world.finished, [{
+    reason: "The database ran out of disk space",
+    fate: "reopen",
+  }]);
 });
 
 Deno.test("ReplicaDriver stops while its engine waits for room", async () => {
