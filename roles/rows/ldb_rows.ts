@@ -4,7 +4,7 @@
 
 import { fromHex } from "../../src/base/bytes.ts";
 import { decodeKey } from "../../src/schema/key_format.ts";
-import { decodeValue, EPOCH_2016_SECONDS } from "../../src/schema/value_format.ts";
+import { decodeValue, EPOCH_2016_SECONDS, expireTsOf } from "../../src/schema/value_format.ts";
 import type { FileRecord } from "./fields.ts";
 import { linesOf, type TextSource } from "./text_source.ts";
 
@@ -83,7 +83,10 @@ function versionOf(cells: readonly (Cells | string | undefined)[]): 0 | 1 | unde
 
 function recordOf(line: number, { key, stored }: Cells, version: 0 | 1): FileRecord {
   const row = decodeKey(key);
-  const value = decodeValue(stored, version);
+  // Any bytes can follow the expiry in version 0, also those that look like a later version.
+  const value = version === 0 && stored.length >= 4
+    ? { expireTs: expireTsOf(stored), userData: stored.subarray(4) }
+    : decodeValue(stored, version);
   if (row === undefined || value === undefined) {
     const problem = "It is no row of Apache Pegasus: key and value have no such form";
     return { line, rows: [], problem };

@@ -125,12 +125,13 @@ export function isExpired(stored: Uint8Array, nowSeconds: number): boolean {
 /**
  * Takes a value of any known version apart.
  *
- * @param version What the replica's format row says; a first byte with the top bit set and a known version
- * in its low bits overrides it.
+ * @param version What the replica's format row says; the marker of version 2 overrides it.
  * @returns `undefined` if the value is too short for its version.
  */
 export function decodeValue(stored: Uint8Array, version: 0 | 1): StoredValue | undefined {
-  const tagged = stored[0] === 0x82;
+  // An expiry in 2085 starts with the same byte as the marker, so the position of the timetag decides.
+  const tagged = stored[0] === 0x82 && hasTimetag(stored, 1) &&
+    !(version === 1 && hasTimetag(stored, 0));
   const at = tagged ? 1 : 0;
   const head = tagged || version === 1 ? at + VALUE_HEADER_BYTES : 4;
   if (stored.length < head) return undefined;
@@ -143,6 +144,13 @@ export function decodeValue(stored: Uint8Array, version: 0 | 1): StoredValue | u
     clusterId: (stored[at + 11]!) >>> 1,
     userData,
   };
+}
+
+/** Whether a version 1 header at this offset would have a write time between 2016 and 2100. */
+function hasTimetag(stored: Uint8Array, at: number): boolean {
+  if (stored.length < at + VALUE_HEADER_BYTES) return false;
+  const seconds = timestampUsOf(stored.subarray(at)) / 1e6;
+  return seconds >= EPOCH_2016_SECONDS && seconds < 4_102_444_800;
 }
 
 /** Whole seconds since 2016 of a Unix time in milliseconds; 0 before 2016. */

@@ -36,10 +36,19 @@ Deno.test("decodeValue reads versions 0, 1 and 2", () => {
   }
 });
 
+Deno.test("decodeValue does not take an expiry in 2085 for the marker of version 2", () => {
+  const text = "a value of some length";
+  const hex = toHex(utf8(text));
+  for (const [header, version] of [["82000001", 0], ["82000001060a24181e400002", 1]] as const) {
+    const value = decodeValue(fromHex(header + hex)!, version)!;
+    assert.deepEqual([value.expireTs, fromUtf8(value.userData)], [0x8200_0001, text]);
+  }
+});
+
 Deno.test("decodeValue refuses values shorter than their header", () => {
   assert.equal(decodeValue(new Uint8Array(11), 1), undefined);
   assert.equal(decodeValue(new Uint8Array(3), 0), undefined);
-  assert.equal(decodeValue(new Uint8Array([0x82, 0, 0, 0, 0]), 0), undefined);
+  assert.equal(decodeValue(new Uint8Array([0x82, 0, 0, 0, 0]), 1), undefined);
 });
 
 Deno.test("expireTsOf and userDataOf agree with decodeValue", () => {
