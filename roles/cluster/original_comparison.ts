@@ -1,139 +1,249 @@
-// Compares a table with that of a cluster which speaks the protocol of Apache Pegasus, row by row, partition by partition of
-// the other one. Both are written meanwhile: what differs is looked at again, and counts if it still does.
+// Compares a table with its source in an Apache Pegasus cluster, row by row. A scan finds the suspects. Because writes may be
+// in transit, the caller chooses how they are checked again. Invariant: a comparison that finds no difference and was not
+// interrupted has read every row of the wanted partitions.
 
-import { compareBytes, EMPTY, equalBytes } from "../../src/base/bytes.ts";
+import { compareBytes, EMPTY, equalBytes, latin } from "../../src/base/bytes.ts";
+import { crc32 } from "../../src/base/crc.ts";
 import type { Table } from "../../src/client/mod.ts";
 import { haveCommon } from "../../src/duplication/heard.ts";
-import type { OriginalCluster, OriginalRow } from "../../src/thrift/clusters/original_cluster.ts";
+import type { OriginalRow } from "../../src/thrift/clusters/original_cluster.ts";
 import { decodeKey, encodeKey, partitionIndexOfKey } from "../../src/schema/key_format.ts";
 import { secondsSince2016 } from "../../src/schema/value_format.ts";
-import { batchesOf, type OnWait, patiently, pause } from "./original_copy.ts";
+import { batchesOf, patiently, pause, type TablePair } from "./original_copy.ts";
+import { LONG_EXPIRED } from "./original_probes.ts";
 
-/** The two tables. */
-export interface ComparisonOptions {
-  readonly source: OriginalCluster;
-  /** Name of the table there. */
-  readonly name: string;
-  readonly target: Table;
-  /** How many partitions it has. */
-  readonly targetCount: () => Promise<number>;
-  readonly isWanted: (index: number) => boolean;
-  readonly signal: AbortSignal;
-  readonly onProgress: (rows: number) => void;
-  readonly onWait: OnWait;
-}
-
-/** A row that the two do not have alike. */
+/** A row that is not the same in both tables. */
 export interface DifferingRow {
   readonly key: Uint8Array;
-  /** `missing`: it is only there. `extra`: it is only here. `other`: the value or the end differs. */
+  /** "missing": only the source has it. "extra": only this cluster has it. "other": the value or expiry differs. */
   readonly kind: "missing" | "extra" | "other";
 }
 
-const BATCH_ROWS = 1000;
-/** Looks at what differs, and the pause before each, ms: what was written there last is on its way. */
-const LOOKS = 4;
-const LOOK_MS = 3000;
-/** More differing rows than this are no matter of what is on its way. */
-const DIFFERING_MAX = 10_000;
-/** Rows that are looked at again at the same time. */
-const LOOK_WIDTH = 32;
-/** A life is told in whole seconds. */
-const END_SLACK = 2;
+/** Returns those of the suspects that really differ. */
+export type Recheck = (suspects: readonly DifferingRow[]) => Promise<readonly DifferingRow[]>;
 
-/** Partitions of the two tables. */
+export interface ComparisonOptions extends TablePair {
+  /** Returns the partition count of the table here. */
+  readonly targetCount: () => Promise<number>;
+  readonly isWanted: (index: number) => boolean;
+  /** The number of source partitions that are read in parallel. */
+  readonly width: number;
+  readonly recheck: Recheck;
+  readonly onProgress: (rows: number) => void;
+}
+
+export interface Compared {
+  readonly rows: number;
+  readonly differing: readonly DifferingRow[];
+  /** False after an interruption, or if it stopped at {@link SUSPECTS_MAX} differing rows. */
+  readonly isComplete: boolean;
+}
+
+const BATCH_ROWS = 1000;
+/** The number of suspects that are collected before they are checked again, which bounds memory. */
+const SUSPECTS_MAX = 10_000;
+/** The number of rows that are read again in parallel. */
+const LOOK_WIDTH = 32;
+const LIVE_ROUNDS = 3;
+const ROUND_MS = 500;
+/** Each cluster derives an expiry from default_ttl by its own clock and rounding. */
+const EXPIRY_SLACK_SECONDS = 2;
+
+/** The partition counts of the two tables. */
 interface Counts {
   readonly there: number;
   readonly here: number;
 }
 
-interface Compared {
-  readonly rows: number;
-  /** At most {@link DIFFERING_MAX}. */
-  readonly differing: readonly DifferingRow[];
+/** @throws {StoreError} */
+export async function compareTables(options: ComparisonOptions): Promise<Compared> {
+  const { targetCount, signal } = options;
+  const ask = async () => ({ there: await sourceCount(options), here: await targetCount() });
+  for (let counts = await ask();;) {
+    const compared = await compareAll(options, counts);
+    const now = await ask();
+    // A split moves half of the rows to partitions that were not read.
+    if (signal.aborted || (now.there === counts.there && now.here === counts.here)) return compared;
+    counts = now;
+  }
 }
 
-/** @returns Rows that were compared, and those that differ. @throws {StoreError} */
-export async function compareTables(options: ComparisonOptions): Promise<Compared> {
-  const { source, name, targetCount, signal } = options;
-  const ask = async () => ({ there: await source.partitionCount(name), here: await targetCount() });
-  let counts = await ask();
-  let { rows, differing } = await compareAll(options, counts);
-  while (!signal.aborted) {
-    const now = await ask();
-    if (now.there === counts.there && now.here === counts.here) break;
-    // Half of the rows of a table that was split meanwhile are elsewhere.
-    counts = now;
-    ({ rows, differing } = await compareAll(options, counts));
-  }
-  for (let look = 1; look < LOOKS && differing.length > 0 && !signal.aborted; look++) {
-    await pause(LOOK_MS, signal);
-    differing = await differingStill(options, differing);
-  }
-  return { rows, differing };
+/** Returns 0 after an interruption. */
+async function sourceCount({ source, name, signal, onWait }: TablePair): Promise<number> {
+  return await patiently(signal, () => source.partitionCount(name), onWait) ?? 0;
 }
 
 async function compareAll(options: ComparisonOptions, counts: Counts): Promise<Compared> {
-  const { isWanted, signal, onProgress } = options;
+  const { isWanted, width, recheck, onProgress } = options;
+  const stop = new AbortController();
+  const signal = AbortSignal.any([options.signal, stop.signal]);
+  const indexes = Array.from({ length: counts.there }, (_, index) => index).filter(isWanted);
+  const suspects: DifferingRow[] = [];
+  const differing = new Map<string, DifferingRow>();
+  let failure: unknown;
   let rows = 0;
-  const differing: DifferingRow[] = [];
-  for (let index = 0; index < counts.there && !signal.aborted; index++) {
-    if (!isWanted(index)) continue;
-    for await (const [there, here] of pairsOf(options, index, counts)) {
-      if (signal.aborted || differing.length >= DIFFERING_MAX) break;
-      rows++;
-      const kind = differenceOf(there, here);
-      if (kind !== undefined) differing.push({ key: (there ?? here)!.key.slice(), kind });
-      if (rows % BATCH_ROWS === 0) onProgress(rows);
+  const flush = async () => {
+    // The suspects of several partitions are at stake, so a failure must end the comparison.
+    const found = await recheck(suspects.splice(0)).catch((error) =>
+      void stop.abort(failure = error)
+    );
+    for (const row of found ?? []) differing.set(latin(row.key), row);
+    if (differing.size >= SUSPECTS_MAX) stop.abort();
+  };
+  const comparePartition = async (index: number) => {
+    let read = 0;
+    try {
+      for await (const [there, here] of pairsOf({ ...options, signal }, index, counts)) {
+        // The source's rows end early then, and the rest would look extra.
+        if (signal.aborted) return;
+        read++;
+        if (++rows % BATCH_ROWS === 0) onProgress(rows);
+        const kind = differenceOf(there, here);
+        if (kind !== undefined) suspects.push({ key: (there ?? here)!.key.slice(), kind });
+        if (suspects.length >= SUSPECTS_MAX) await flush();
+      }
+    } catch (error) {
+      // The partition is read again after an outage of this cluster.
+      rows -= read;
+      throw error;
     }
+  };
+  try {
+    await inParallel(
+      indexes,
+      width,
+      signal,
+      (index) => patiently(signal, () => comparePartition(index), options.onWait),
+    );
+    const isComplete = !signal.aborted;
+    if (suspects.length > 0 && isComplete) await flush();
+    if (failure !== undefined) throw failure;
+    return { rows, differing: [...differing.values()], isComplete };
+  } finally {
+    stop.abort();
   }
-  return { rows, differing };
 }
 
-async function differingStill(
-  options: ComparisonOptions,
-  rows: readonly DifferingRow[],
-): Promise<DifferingRow[]> {
-  const count = await options.source.partitionCount(options.name);
-  const still: DifferingRow[] = [];
-  for (let at = 0; at < rows.length && !options.signal.aborted; at += LOOK_WIDTH) {
-    const looks = rows.slice(at, at + LOOK_WIDTH).map(async ({ key }) => {
-      return { key, kind: await lookAgain(options, partitionIndexOfKey(key, count)!, key) };
-    });
-    for (const { key, kind } of await Promise.all(looks)) {
-      if (kind !== undefined) still.push({ key, kind });
+/** Runs `work` for the items, `width` at a time, until one fails or the signal is aborted. */
+async function inParallel<T>(
+  items: readonly T[],
+  width: number,
+  signal: AbortSignal,
+  work: (item: T) => Promise<void>,
+): Promise<void> {
+  let next = 0;
+  const worker = async () => {
+    try {
+      while (next < items.length && !signal.aborted) await work(items[next++]!);
+    } finally {
+      next = items.length;
     }
-  }
-  return still;
+  };
+  await Promise.all(Array.from({ length: width }, worker));
 }
 
-function differenceOf(
-  there: OriginalRow | undefined,
-  here: OriginalRow | undefined,
-  endSlack = 0,
-): DifferingRow["kind"] | undefined {
-  if (here === undefined) return there === undefined ? undefined : "missing";
-  if (there === undefined) return "extra";
+type Content = Pick<OriginalRow, "value" | "expireTs"> | undefined;
+
+function differenceOf(there: Content, here: Content): DifferingRow["kind"] | undefined {
+  if (there === undefined || here === undefined) {
+    const { expireTs } = there ?? here ?? { expireTs: LONG_EXPIRED };
+    // It expired between the two reads, or is about to.
+    const soon = secondsSince2016(Date.now()) + EXPIRY_SLACK_SECONDS;
+    if (expireTs !== 0 && expireTs <= soon) return undefined;
+    return there === undefined ? "extra" : "missing";
+  }
   const isSame = equalBytes(there.value, here.value) &&
     (there.expireTs === 0) === (here.expireTs === 0) &&
-    Math.abs(there.expireTs - here.expireTs) <= endSlack;
+    Math.abs(there.expireTs - here.expireTs) <= EXPIRY_SLACK_SECONDS;
   return isSame ? undefined : "other";
 }
 
-async function lookAgain(
-  { source, name, target, signal, onWait }: ComparisonOptions,
-  index: number,
-  key: Uint8Array,
-): Promise<DifferingRow["kind"] | undefined> {
-  const there = await patiently(signal, () => source.row(name, index, key), onWait);
+/** Reads the rows again from both tables. */
+async function forEachRow<T extends { readonly key: Uint8Array }>(
+  pair: TablePair,
+  rows: readonly T[],
+  visit: (row: T, there: Content, here: Content) => unknown,
+): Promise<void> {
+  const { source, name, target, signal, onWait } = pair;
+  const count = await sourceCount(pair);
+  await inParallel(rows, LOOK_WIDTH, signal, async (row) => {
+    const index = partitionIndexOfKey(row.key, count)!;
+    const there = await patiently(signal, () => source.row(name, index, row.key), onWait);
+    const here = await patiently(signal, () => rowHere(target, row.key), onWait);
+    if (!signal.aborted) await visit(row, there, here);
+  });
+}
+
+async function rowHere(table: Table, key: Uint8Array): Promise<Content> {
   const { hashKey, sortKey } = decodeKey(key)!;
-  const [value, ttl] = await Promise.all([
-    target.get(hashKey, sortKey),
-    target.ttl(hashKey, sortKey),
+  if (hashKey.length > 0) {
+    // Only a scan returns the expiry itself. An empty stop key would mean no limit.
+    const range = { start: sortKey, stop: new Uint8Array([...sortKey, 0]), returnExpireTs: true };
+    for await (const { value, expireTs = 0 } of table.scan(hashKey, range)) {
+      return { value, expireTs };
+    }
+    return undefined;
+  }
+  const [value, ttl = -1] = await Promise.all([
+    table.get(hashKey, sortKey),
+    table.ttl(hashKey, sortKey),
   ]);
-  const end = (ttl ?? -1) < 0 ? 0 : secondsSince2016(Date.now()) + ttl!;
-  const here = value === undefined ? undefined : { key, value, expireTs: end };
-  return differenceOf(there, here, END_SLACK);
+  return value && { value, expireTs: ttl < 0 ? 0 : secondsSince2016(Date.now()) + ttl };
+}
+
+/** Returns the rows that differ now. @throws {StoreError} */
+export async function recheckOnce(
+  pair: TablePair,
+  rows: readonly DifferingRow[],
+): Promise<DifferingRow[]> {
+  const still: DifferingRow[] = [];
+  await forEachRow(pair, rows, ({ key }, there, here) => {
+    const kind = differenceOf(there, here);
+    if (kind !== undefined) still.push({ key, kind });
+  });
+  return still;
+}
+
+/**
+ * Checks rows of tables that are being written. A row does not count if it becomes equal, or if it
+ * changes in both tables, which means that it is rewritten constantly and its writes do arrive.
+ *
+ * @param drain Waits for the writes that are in transit. @throws {StoreError}
+ */
+export async function recheckLive(
+  pair: TablePair,
+  rows: readonly DifferingRow[],
+  drain: () => Promise<void>,
+): Promise<DifferingRow[]> {
+  const digest = (row: Content) => row && `${crc32(row.value)} ${row.expireTs}`;
+  let suspects = rows.map((row) => ({ ...row, theres: new Set(), heres: new Set() }));
+  for (let round = 0; round <= LIVE_ROUNDS && suspects.length > 0; round++) {
+    if (round > 0) await Promise.all([drain(), pause(ROUND_MS, pair.signal)]);
+    const still: typeof suspects = [];
+    await forEachRow(pair, suspects, (row, there, here) => {
+      const kind = differenceOf(there, here);
+      const changes = Math.min(
+        row.theres.add(digest(there)).size,
+        row.heres.add(digest(here)).size,
+      );
+      if (kind !== undefined && changes < 2) still.push({ ...row, kind });
+    });
+    suspects = still;
+  }
+  return suspects.map(({ key, kind }) => ({ key, kind }));
+}
+
+/**
+ * Copies rows, or their absence, from a source that blocks writes. They count as new writes of the
+ * source, so they win over its writes in transit and are not shipped back. @throws {StoreError}
+ */
+export async function repairRows(pair: TablePair, rows: readonly DifferingRow[]): Promise<void> {
+  const { target, cluster, signal, onWait } = pair;
+  const from = { cluster, us: Date.now() * 1000 };
+  await forEachRow(pair, rows, ({ key }, there) => {
+    const { value, expireTs } = there ?? { value: EMPTY, expireTs: LONG_EXPIRED };
+    return patiently(signal, () => target.takeRows(from, [{ key, value, expireTs }]), onWait);
+  });
 }
 
 type Rows = AsyncGenerator<OriginalRow, void>;

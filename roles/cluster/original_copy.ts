@@ -2,7 +2,7 @@
 // next and how far it is, src/duplication/copying.ts decides.
 
 import { BytePace } from "../../src/base/byte_pace.ts";
-import { adviceOf, Err, StoreError } from "../../src/base/errors.ts";
+import { adviceOf, StoreError } from "../../src/base/errors.ts";
 import type { Table } from "../../src/client/mod.ts";
 import type { Copying } from "../../src/duplication/copying.ts";
 import type {
@@ -11,14 +11,20 @@ import type {
   RowBatch,
 } from "../../src/thrift/clusters/original_cluster.ts";
 
-/** What is copied, and how. */
-export interface CopyOptions {
+/** A table of an Apache Pegasus cluster, and its copy in this one. */
+export interface TablePair {
   readonly source: OriginalCluster;
-  /** Name of the table there. */
+  /** The name of the source table. */
   readonly name: string;
   readonly target: Table;
-  /** Id of the other cluster. */
+  /** The ID of the source cluster. */
   readonly cluster: number;
+  readonly signal: AbortSignal;
+  readonly onWait: OnWait;
+}
+
+/** What is copied, and how. */
+export interface CopyOptions extends TablePair {
   /** Partitions read at the same time. */
   readonly width: number;
   /** Bounds what is read there and written here together. */
@@ -26,9 +32,7 @@ export interface CopyOptions {
   readonly batchRows: number;
   /** Others are for another process. */
   readonly isWanted: (index: number) => boolean;
-  readonly signal: AbortSignal;
   readonly onProgress: () => void;
-  readonly onWait: OnWait;
 }
 
 /** Hears why a call is repeated, each time, after some refusals. */
@@ -41,6 +45,9 @@ const PAUSE_MS = 1000;
 const QUIET_REFUSALS = 5;
 /** A message is smaller than what one write may have. */
 const MESSAGE_BYTES = 512 * 1024;
+/** The size that a scan response should have. The source limits only its number of rows. */
+const BATCH_BYTES = 4 * 1024 * 1024;
+const FIRST_BATCH_ROWS = 32;
 
 /** Resolves when all wanted partitions are copied, or the signal says stop. @throws {StoreError} */
 export async function copyTable(copying: Copying, options: CopyOptions): Promise<void> {
@@ -102,19 +109,32 @@ export async function* batchesOf(
 ): AsyncGenerator<RowBatch, void> {
   let last = after;
   let next: bigint | undefined;
-  for (;;) {
-    const place = next;
-    // Each place is good for once, and the server may be another one now.
+  let size = Math.min(batchRows, FIRST_BATCH_ROWS);
+  const open = () =>
+    source.scan(name, index, last, size).catch((error) => {
+      // The response may have been too large to arrive.
+      size = Math.ceil(size / 4);
+      throw error;
+    });
+  const read = () => {
+    const context = next;
+    // A context is valid once, and only on the server that made it.
     next = undefined;
-    const open = () => source.scan(name, index, last, batchRows);
-    const batch: RowBatch | undefined = await patiently(signal, () => {
-      return place === undefined ? open() : source.next(name, index, place).catch(open);
-    }, onWait);
+    return context === undefined ? open() : source.next(name, index, context).catch(open);
+  };
+  for (;;) {
+    const batch = await patiently(signal, read, onWait);
     if (batch === undefined) return;
     yield batch;
     if (batch.isLast) return;
-    last = batch.rows.at(-1)?.key ?? last;
+    const { rows } = batch;
+    last = rows.at(-1)?.key ?? last;
     next = batch.next;
+    if (rows.length === 0) continue;
+    // A context keeps its batch size, so another size needs a new one.
+    const bytes = rows.reduce((sum, { key, value }) => sum + key.length + value.length, 0);
+    const fitting = Math.min(batchRows, Math.ceil(rows.length * BATCH_BYTES / bytes));
+    if (fitting > 2 * size || fitting < size / 2) [size, next] = [fitting, undefined];
   }
 }
 
@@ -130,13 +150,16 @@ export async function patiently<T>(
       return await run();
     } catch (error) {
       if (!(error instanceof StoreError)) throw error;
-      const isFinal = adviceOf(error.code) === "never" || error.code === Err.HANDLER_NOT_FOUND;
-      if (isFinal || performance.now() >= until) throw error;
+      if (isPermanent(error) || performance.now() >= until) throw error;
       if (refusals >= QUIET_REFUSALS) onWait(error);
       await pause(PAUSE_MS, signal);
     }
   }
   return undefined;
+}
+
+export function isPermanent({ code }: StoreError): boolean {
+  return adviceOf(code) === "never";
 }
 
 /** Rows in messages of a bounded size; a larger row goes alone. */

@@ -26,6 +26,8 @@ import type { OpenOther } from "./other_clusters.ts";
 const GROUPS: ReadonlySet<Command["group"]> = new Set<Command["group"]>([
   ...["cluster", "tables", "regions", "users", "stats", "data", "bulk"] as const,
 ]);
+/** These read and write another cluster without a login, so a server must not run them for its users. */
+const SHELL_ONLY: ReadonlySet<string> = new Set(["check_cutover", "finish_cutover"]);
 /** Larger results are for the shell, which writes them to a file as they come. */
 const RESULT_BYTES_MAX = 16 * 1024 * 1024;
 const TOO_LARGE =
@@ -75,7 +77,7 @@ function parameterOf(declared: Positional | Flag, isPositional: boolean): Parame
 }
 
 function operationOf(command: Command): Operation | undefined {
-  if (!GROUPS.has(command.group)) return undefined;
+  if (!GROUPS.has(command.group) || SHELL_ONLY.has(command.name)) return undefined;
   const parameters: Parameter[] = [];
   for (const positional of command.positionals) {
     if (positional.isResult === true) continue;

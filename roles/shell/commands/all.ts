@@ -22,6 +22,7 @@ import { ENV_COMMANDS } from "./envs.ts";
 import { ROW_RULE_COMMANDS } from "./row_rules.ts";
 import { meantLine } from "./habits.ts";
 import { HOT_COMMANDS } from "./hot.ts";
+import { CUTOVER_COMMANDS } from "./cutover.ts";
 import { IMPORT_CLUSTER_COMMANDS } from "./import_cluster.ts";
 import { LOCAL_EXPORT_COMMANDS } from "./local_export.ts";
 import { LOCAL_RESTORE_COMMANDS } from "./local_restore.ts";
@@ -143,6 +144,7 @@ export const COMMANDS: readonly Command[] = [
   ...CHANGES_COMMANDS,
   ...BULK_COMMANDS,
   ...IMPORT_CLUSTER_COMMANDS,
+  ...CUTOVER_COMMANDS,
   ...OFFLINE_COMMANDS,
   ...LOCAL_EXPORT_COMMANDS,
   ...LOCAL_RESTORE_COMMANDS,

@@ -2,33 +2,33 @@
 // docs/migrate/from-apache-pegasus.md.
 
 import { fromUtf8 } from "../../../src/base/bytes.ts";
-import { StoreError } from "../../../src/client/mod.ts";
+import { Err, StoreError } from "../../../src/client/mod.ts";
 import { type CopiedTable, Copying, type CopyNote } from "../../../src/duplication/copying.ts";
-import {
-  OriginalCluster,
-  type OriginalTableInfo,
-} from "../../../src/thrift/clusters/original_cluster.ts";
-import { type ClusterRecord, DUP_PREFIX } from "../../../src/schema/dup_records.ts";
-import { decodeKey } from "../../../src/schema/key_format.ts";
+import type { OriginalTableInfo } from "../../../src/thrift/clusters/original_cluster.ts";
+import { DUP_PREFIX } from "../../../src/schema/dup_records.ts";
 import { envProblem } from "../../../src/schema/table_envs.ts";
-import { compareTables } from "../../cluster/original_comparison.ts";
-import { copyTable, type OnWait, pause } from "../../cluster/original_copy.ts";
-import { jsonBytes } from "../../rows/json_values.ts";
+import { recheckLive } from "../../cluster/original_comparison.ts";
+import { copyTable, pause } from "../../cluster/original_copy.ts";
+import { writeBlockOf } from "../../cluster/original_probes.ts";
 import type { Context } from "../context.ts";
 import type { Args, Command } from "../declare.ts";
 import { counted, type Json } from "../render.ts";
 import { UsageProblem } from "../words.ts";
+import {
+  cannot,
+  type MigratedTable,
+  Migration,
+  NAME_THERE_FLAG,
+  POLL_MS,
+  WAIT_FLAG,
+  WIDTH_FLAG,
+} from "./migration.ts";
 import { boundedInt } from "./scan_flags.ts";
 
 const RATE = 20_000;
-const WIDTH = 8;
 const BATCH_ROWS = 500;
-/** So often it is noted how far the copy is, ms. */
+/** Interval between writes of the progress file. */
 const NOTE_MS = 2000;
-/** So often the other cluster is asked whether it ships, ms. */
-const ASK_MS = 2000;
-/** Differing rows that are named. */
-const NAMED_MAX = 100;
 
 const importCluster: Command = {
   name: "import_cluster",
@@ -37,10 +37,10 @@ const importCluster: Command = {
   group: "bulk",
   brief: "Migrate tables from a running Apache Pegasus cluster while it accepts writes",
   details: [
-    "The tables are created here with their variables and start to accept the source cluster's",
-    "writes. The source must duplicate its writes before rows are copied; the command prints",
-    "instructions and waits for that. A copied row never overwrites a newer row or restores a",
-    "deleted one. Finally, both clusters are compared.",
+    "The command checks the source's version and settings, and creates the tables here with their",
+    "variables. It then prints the command that makes the source duplicate its writes, and waits",
+    "until a probe write has arrived from every partition. A copied row never overwrites a newer",
+    "row or restores a deleted one. Finally, both clusters are compared.",
     "Progress is saved in the notes file, so the same command resumes after an interruption.",
     "Several processes can share the work, each with its own notes file and --partitions.",
     "See docs/migrate/from-apache-pegasus.md.",
@@ -64,24 +64,15 @@ const importCluster: Command = {
       brief: "Maximum number of rows to copy per second",
       default: `${RATE}`,
     },
-    {
-      name: "width",
-      type: "int",
-      brief: "Number of partitions to read in parallel",
-      default: `${WIDTH}`,
-    },
+    WIDTH_FLAG,
     {
       name: "partitions",
       type: "text",
       brief: "Only these source partitions, such as 0-31",
       default: "all",
     },
-    {
-      name: "name_there",
-      type: "text",
-      brief: "Name of this cluster in the source cluster",
-      default: "its local name",
-    },
+    NAME_THERE_FLAG,
+    WAIT_FLAG,
     {
       name: "no_dup",
       type: "bool",
@@ -98,113 +89,124 @@ const importCluster: Command = {
     if (args.has("compare") && args.has("no_compare")) {
       throw new UsageProblem("Choose one of --compare and --no_compare");
     }
-    const { self, other } = await clustersOf(context, args.needText("cluster"));
-    const source = new OriginalCluster(other.metas);
-    try {
-      const notes = await Notes.read(context, args.needText("notes"), other.name);
-      const tables = await wantedTables(source, args, notes);
-      const move = { context, args, source, other, notes };
-      const results: Json[] = [];
+    const range = partitionRange(args);
+    const rowsPerSecond = boundedInt(args, "rows_per_second", 1, 1e9) ?? RATE;
+    await Migration.run(context, args, async (migration) => {
+      const notes = await Notes.read(context, args.needText("notes"), migration.other.name);
+      const names = args.all("table").map(({ text }) => text);
+      const found = await migration.tables(
+        names.length === 0 && args.has("compare") ? notes.tables : names,
+      );
+      const tables = range === undefined ? found : tablesInRange(found, range, names.length > 0);
+      const plan = {
+        notes,
+        rowsPerSecond,
+        isWanted: (i: number) => range === undefined || (i >= range.first && i <= range.last),
+      };
+      tables.forEach(checkWritable);
+      const values: Json[] = [];
+      const lines: string[] = [];
       for (const table of tables) {
         if (context.signal.aborted) break;
-        results.push(await importTable(move, table, args.text("name_there") ?? self.name));
+        const { value, text } = await importTable(table, plan);
+        values.push(value);
+        lines.push(text);
       }
-      const lines = results.map((one) => (one as { text: string }).text);
       if (context.signal.aborted) {
         context.isNegative = true;
-        lines.push("Interrupted: the same command goes on from here");
+        lines.push("Interrupted. Run the same command again to resume.");
       }
-      const values = results.map((one) => {
-        const { text: _, ...value } = one as Record<string, Json>;
-        return value;
-      });
       context.answer({ tables: values, interrupted: context.signal.aborted }, lines.join("\n"));
-    } finally {
-      await source.close();
-    }
+    });
   },
 };
 
-/** What all tables have in common. */
-interface Move {
-  readonly context: Context;
-  readonly args: Args;
-  readonly source: OriginalCluster;
-  readonly other: ClusterRecord;
+/** What the copies of all tables have in common. */
+interface Plan {
   readonly notes: Notes;
+  readonly rowsPerSecond: number;
+  /** Whether a source partition is in the range of --partitions. */
+  readonly isWanted: (index: number) => boolean;
 }
 
-async function clustersOf(
-  context: Context,
-  name: string,
-): Promise<{ readonly self: ClusterRecord; readonly other: ClusterRecord }> {
-  const known = await context.admin.regions.list();
-  const self = known.find((one) => one.self);
-  if (self === undefined) {
-    throw new UsageProblem(
-      "This cluster has no id yet, which its rows will carry: add_cluster NAME ID --self",
-    );
+interface Range {
+  readonly first: number;
+  readonly last: number;
+}
+
+/** @throws {UsageProblem} */
+function partitionRange(args: Args): Range | undefined {
+  const text = args.text("partitions");
+  if (text === undefined) return undefined;
+  const [, first, last = first] = /^(\d{1,6})(?:-(\d{1,6}))?$/.exec(text) ?? [];
+  if (Number(first) <= Number(last)) return { first: Number(first), last: Number(last) };
+  throw new UsageProblem(`--partitions is "${text}", expected a range such as 0-31`);
+}
+
+/** Leaves out the tables that have no partition in the range, unless they were named. @throws {UsageProblem} */
+function tablesInRange(
+  tables: readonly MigratedTable[],
+  { first }: Range,
+  areNamed: boolean,
+): MigratedTable[] {
+  const inside = tables.filter(({ info }) => first < info.partitionCount);
+  for (const table of tables.filter((one) => !inside.includes(one))) {
+    const { name, partitionCount } = table.info;
+    const has = `has only the partitions 0-${partitionCount - 1}`;
+    if (!areNamed && inside.length > 0) table.report(`skipped, because it ${has}`);
+    else {throw new UsageProblem(
+        `--partitions starts at ${first}, but source table "${name}" ${has}`,
+      );}
   }
-  const other = known.find((one) => one.name === name && !one.self);
-  if (other !== undefined) return { self, other };
-  throw new UsageProblem(
-    `Cluster "${name}" is not known: add_cluster ${name} ID -m ITS_META_SERVERS, with the id ` +
-      "that its own configuration has in [duplication-group]",
+  return inside;
+}
+
+/** A probe is a write, so a duplication cannot be verified while writes are blocked. @throws {StoreError} */
+function checkWritable(table: MigratedTable): void {
+  const { info: { name, envs }, migration: { args, other } } = table;
+  if (args.has("compare") || args.has("no_dup") || writeBlockOf(envs) === undefined) return;
+  throw cannot(
+    `${other.name} blocks the writes of "${name}", so its duplication cannot be verified. ` +
+      `Add --no_dup, or run ${table.blockCommand("unblock")} in its shell`,
   );
 }
 
-/** Those that are named; to compare, without a name, those that were copied; otherwise all. @throws {UsageProblem} */
-async function wantedTables(
-  source: OriginalCluster,
-  args: Args,
-  notes: Notes,
-): Promise<OriginalTableInfo[]> {
-  const tables = await source.tables();
-  const names = args.all("table").map(({ text }) => text);
-  const missing = names.find((name) => tables.every((table) => table.name !== name));
-  if (missing !== undefined) throw new UsageProblem(`There is no table "${missing}" there`);
-  const wanted = names.length === 0 && args.has("compare") ? notes.tables : names;
-  return tables.filter(({ name }) => wanted.length === 0 || wanted.includes(name));
-}
-
-/** The partitions of --partitions. @throws {UsageProblem} */
-function wantedPartitions(args: Args): (index: number) => boolean {
-  const text = args.text("partitions");
-  if (text === undefined) return () => true;
-  const [, first, last = first] = /^(\d{1,6})(?:-(\d{1,6}))?$/.exec(text) ?? [];
-  if (first === undefined) throw new UsageProblem(`--partitions is "${text}", expected 0-31`);
-  return (index) => index >= Number(first) && index <= Number(last);
-}
-
 async function importTable(
-  move: Move,
-  table: OriginalTableInfo,
-  nameThere: string,
-): Promise<Json> {
-  const { context, args, other } = move;
-  const { name } = table;
-  const left = args.has("compare") ? [] : await makeTable(context, table);
-  if (!args.has("compare")) {
+  table: MigratedTable,
+  plan: Plan,
+): Promise<{ value: Json; text: string }> {
+  const { migration: { context, args, other }, info: { name } } = table;
+  const copies = !args.has("compare");
+  const left = copies ? await makeTable(context, table.info) : [];
+  if (copies) {
     await context.admin.regions.share(name, other.name, { thrift: "in" });
-    if (!args.has("no_dup") && !await untilShipping(move, table, nameThere)) {
-      return { table: name, rows: 0, text: `${name}: nothing was copied` };
+    if (!args.has("no_dup")) await untilShipping(table, plan);
+    if (context.signal.aborted) {
+      return { value: { table: name, rows: 0 }, text: `${name}: nothing was copied` };
     }
   }
-  const rows = args.has("compare") ? 0 : await copyRows(move, table);
-  const copied = { table: name, rows, left_variables: left };
-  const text = args.has("compare") ? name : `${name}: ${counted(rows, "row")} copied`;
-  if (args.has("no_compare") || context.signal.aborted) return { ...copied, text };
-  const compared = await compareRows(move, table);
-  return { ...copied, ...compared.value, text: `${text}, ${compared.text}` };
+  const rows = copies ? await copyRows(table, plan) : 0;
+  const value = { table: name, rows, left_variables: left };
+  const text = copies ? `${name}: ${counted(rows, "row")} copied` : name;
+  if (args.has("no_compare") || context.signal.aborted) return { value, text };
+  const drain = () => table.drainBoth(plan.isWanted);
+  const compared = await table.compare(
+    (rows) => recheckLive(table.pair, rows, drain),
+    plan.isWanted,
+  );
+  if (compared.differing.length > 0) context.isNegative = true;
+  const result = table.describe(compared);
+  return { value: { ...value, ...result.value }, text: `${text}, ${result.text}` };
 }
 
-/** @returns Variables that mean nothing here */
+/** Creates the table unless it exists, and returns the variables that are left out. */
 async function makeTable(context: Context, table: OriginalTableInfo): Promise<string[]> {
   const { name, partitionCount, maxReplicaCount } = table;
-  // Between clusters of ours these are told otherwise.
   const wanted = [...table.envs].filter(([key]) => !key.startsWith(DUP_PREFIX));
   const problems = wanted.flatMap(([key, value]) => {
-    const problem = envProblem(key, value);
+    const problem = key === "replica.deny_client_request"
+      ? `Table variable "${key}" would block the clients here too`
+      : envProblem(key, value);
     return problem === undefined ? [] : [[key, problem] as const];
   });
   const left = problems.map(([key]) => key);
@@ -219,54 +221,48 @@ async function makeTable(context: Context, table: OriginalTableInfo): Promise<st
   return left;
 }
 
-/** Waits until every partition there ships its writes. @returns False if that was interrupted */
-async function untilShipping(
-  { context, source }: Move,
-  { name, partitionCount }: OriginalTableInfo,
-  nameThere: string,
-): Promise<boolean> {
-  let isTold = false;
-  while (!context.signal.aborted) {
-    const count = await source.shipping(name, nameThere);
-    if (count === undefined) {
-      context.warn(
-        `The other cluster does not tell whether it ships the writes of "${name}": ` +
-          "what it does not ship and is written from now on is missing here",
-      );
-      return true;
-    }
-    if (count >= partitionCount) return true;
-    if (!isTold) {
-      context.warn(
-        `Waiting until the other cluster ships the writes of "${name}". In its own shell: ` +
-          `add_dup ${name} ${nameThere}`,
+/** Returns once every wanted partition provably ships its writes here, or after Ctrl-C. @throws {StoreError} */
+async function untilShipping(table: MigratedTable, { isWanted }: Plan): Promise<void> {
+  const { migration, info: { name, partitionCount }, pair: { signal } } = table;
+  const { other, nameThere } = migration;
+  // This wait is for the operator, so it has no timeout.
+  for (; !signal.aborted; await pause(2 * POLL_MS, signal)) {
+    const dup = await table.forward();
+    if (dup?.state === "shipping" || signal.aborted) break;
+    if (dup?.state === "checkpoint" && table.version !== undefined) {
+      throw cannot(
+        `Duplication ${dup.id} of ${other.name} waits to transfer a checkpoint, which this ` +
+          `cluster cannot load. In its shell, run "remove_dup ${name} ${dup.id}" and then ` +
+          `"add_dup ${name} ${nameThere}", without --sst`,
       );
     }
-    isTold = true;
-    await pause(ASK_MS, context.signal);
+    if (dup !== undefined && dup.state !== "paused") continue;
+    const command = dup ? `start_dup ${name} ${dup.id}` : `add_dup ${name} ${nameThere}`;
+    table.report(`waiting until ${other.name} ships its writes. In its shell, run: ${command}`);
   }
-  return false;
-}
-
-/** Says once for each reason why nothing goes on: partitions that are copied side by side have the same. */
-function waitsOf(context: Context, table: string): OnWait {
-  const told = new Set<string>();
-  return ({ message }) => {
-    if (!told.has(message)) context.warn(`${table}: waiting, and trying again: ${message}`);
-    told.add(message);
-  };
+  // The meta server reports the duplication as running before the primaries know of it.
+  if (!signal.aborted) await table.drainForward(isWanted);
+  // Until the meta server has a position, a new primary would skip what the old one has not shipped.
+  const deadline = migration.deadline();
+  await table.waiting(`${other.name} has stored the position of every partition`, async () => {
+    while (((await table.forward())?.confirmedCount ?? Infinity) < partitionCount) {
+      if (performance.now() >= deadline) {
+        const text = `${other.name} has no confirmed decree for some partitions of "${name}"`;
+        throw new StoreError(Err.TRY_AGAIN, `${text}. In its shell, see: query_dup ${name} -d`);
+      }
+      await pause(2 * POLL_MS, signal);
+    }
+  });
 }
 
 async function copyRows(
-  { context, args, source, other, notes }: Move,
-  table: OriginalTableInfo,
+  table: MigratedTable,
+  { notes, rowsPerSecond, isWanted }: Plan,
 ): Promise<number> {
-  const { tableId: hereId } = await context.admin.tableConfig(table.name);
-  let copying = notes.copying({ ...table, hereId });
-  const target = context.cluster.table(table.name, {
-    timeoutMs: Math.max(30_000, context.state.timeoutMs),
-  });
-  const progress = context.progress(table.partitionCount);
+  const { migration: { context, source, width }, info, pair } = table;
+  const { tableId: hereId } = await context.admin.tableConfig(info.name);
+  let copying = notes.copying({ ...info, hereId });
+  const progress = context.progress(info.partitionCount);
   let notedAt = performance.now();
   let noting = Promise.resolve();
   const onProgress = () => {
@@ -275,30 +271,16 @@ async function copyRows(
     notedAt = performance.now();
     noting = noting.then(() => notes.write()).catch((error) => context.warn(String(error)));
   };
-  const copy = () =>
-    copyTable(copying, {
-      source,
-      name: table.name,
-      target,
-      cluster: other.id,
-      width: boundedInt(args, "width", 1, 1000) ?? WIDTH,
-      rowsPerSecond: boundedInt(args, "rows_per_second", 1, 1e9) ?? RATE,
-      batchRows: BATCH_ROWS,
-      isWanted: wantedPartitions(args),
-      signal: context.signal,
-      onProgress,
-      onWait: waitsOf(context, table.name),
-    });
+  const options = { ...pair, width, rowsPerSecond, batchRows: BATCH_ROWS, isWanted, onProgress };
   try {
-    // What cannot be noted is not begun.
+    // A progress file that cannot be written fails before the copy starts.
     await notes.write();
-    await copy();
-    // The table may have been split there meanwhile.
     for (;;) {
-      const partitionCount = await source.partitionCount(table.name);
-      if (partitionCount === copying.partitionCount || context.signal.aborted) break;
-      copying = notes.copying({ ...table, hereId, partitionCount }, copying.note);
-      await copy();
+      await copyTable(copying, options);
+      // The source may have been split meanwhile.
+      const partitionCount = await table.retrying(() => source.partitionCount(info.name));
+      if (partitionCount === undefined || partitionCount === copying.partitionCount) break;
+      copying = notes.copying({ ...info, hereId, partitionCount }, copying.note);
     }
   } finally {
     progress.clear();
@@ -306,34 +288,6 @@ async function copyRows(
     await notes.write();
   }
   return copying.rows;
-}
-
-const IN_WORDS = { missing: "missing here", extra: "only here", other: "another value here" };
-
-async function compareRows({ context, args, source }: Move, table: OriginalTableInfo) {
-  const { name } = table;
-  const progress = context.progress(0);
-  const { rows, differing } = await compareTables({
-    source,
-    name,
-    target: context.cluster.table(name, { timeoutMs: Math.max(30_000, context.state.timeoutMs) }),
-    targetCount: async () => (await context.admin.tableConfig(name)).partitions.length,
-    isWanted: wantedPartitions(args),
-    signal: context.signal,
-    onProgress: (count) => progress.update(count, count),
-    onWait: waitsOf(context, name),
-  }).finally(() => progress.clear());
-  if (differing.length > 0) context.isNegative = true;
-  const named = differing.slice(0, NAMED_MAX).map(({ key, kind }) => {
-    const { hashKey, sortKey } = decodeKey(key)!;
-    context.note(`${name}: ${context.show(hashKey)} : ${context.show(sortKey)}  ${IN_WORDS[kind]}`);
-    return { hash_key: jsonBytes(hashKey), sort_key: jsonBytes(sortKey), here: kind };
-  });
-  const verb = differing.length === 1 ? "differs" : "differ";
-  return {
-    value: { compared: rows, differing: differing.length, rows_that_differ: named },
-    text: `${counted(rows, "row")} compared: ${differing.length} ${verb}`,
-  };
 }
 
 /** How far the copies of all tables are, in a file. */
@@ -375,7 +329,9 @@ class Notes {
     } catch {
       // It is none of ours.
     }
-    throw new UsageProblem(`"${path}" has no notes of a copy from ${cluster}: name another file`);
+    throw new UsageProblem(
+      `"${path}" is not a progress file of a copy from ${cluster}. Name another file`,
+    );
   }
 
   /** Names of the tables that were copied, or begun. */
@@ -388,7 +344,7 @@ class Notes {
     try {
       copying = Copying.from(table, noted, Date.now());
     } catch (error) {
-      throw new UsageProblem(`${this.#path}: ${(error as Error).message}: name another file`);
+      throw new UsageProblem(`${this.#path}: ${(error as Error).message}. Name another file`);
     }
     this.#tables.set(table.name, copying);
     return copying;

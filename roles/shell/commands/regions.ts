@@ -16,6 +16,7 @@ import {
 } from "../render.ts";
 import { UsageProblem } from "../words.ts";
 import { COMPARE_DUP, DUP, namedDup } from "./compare_dup.ts";
+import { checkReverseTarget } from "./migration.ts";
 import { readAddresses } from "../connections.ts";
 import { pause } from "../../cluster/original_copy.ts";
 
@@ -136,6 +137,9 @@ const addDup: Command = {
       remoteReplicas: args.int("remote_replica_count") ?? 0,
       remotePartitions: args.int("remote_partition_count") ?? 0,
     };
+    if (args.text("thrift") === "both") {
+      await checkReverseTarget(context, cluster, wished.remoteTable || table);
+    }
     const { dup, isOld, users, ...there } = await context.admin.regions.share(table, cluster, {
       ...wished,
       peer: args.has("peer"),
@@ -331,6 +335,12 @@ function notesOf(status: DupStatusOfTable): string[] {
   if (problem !== "") {
     notes.push(`${cluster} has not answered for ${formatSeconds(silentMs / 1000)}: ${problem}`);
   }
+  const stuck = status.streams.find(({ state, detail }) => state !== "following" && detail !== "");
+  if (stuck !== undefined) {
+    notes.push(`Partition ${stuck.partition % 65_536} to ${cluster}: ${stuck.detail}`);
+  }
+  const skipped = status.streams.reduce((rows, one) => rows + one.skipped, 0);
+  if (skipped > 0) notes.push(`Skipped and not sent to ${cluster}: ${counted(skipped, "row")}`);
   if (late > 0) {
     const some = outdated === 0 ? "" : `, ${outdated} of them older than what was here`;
     notes.push(`${cluster} sent ${counted(late, "late row")}${some}`);
@@ -524,7 +534,10 @@ async function warnOfShipping(
   const end = new AbortController();
   try {
     const ships = await Promise.race([
-      source.hasDuplication(remoteTable, self).catch(() => undefined),
+      source.duplications(remoteTable).then(
+        (all) => all.some((one) => one.cluster === self),
+        () => undefined,
+      ),
       pause(ASK_MS, end.signal).then(() => undefined),
     ]);
     if (ships === false) return;

@@ -62,7 +62,23 @@ function readEntries(from: ThriftReader): Entry[] {
       isSingle = true;
     } else from.skip(from.type);
   }
-  return isSingle ? [single] : entries;
+  return isSingle ? [single] : dated(entries);
+}
+
+/**
+ * A write that was in flight while the sender's replicas changed has lost its timestamp. The sender
+ * puts such writes first, so they are dated just before the others of their request. If there are no
+ * others, they stay at 0, and the partition chooses a version (write_taker.ts).
+ */
+function dated(entries: Entry[]): Entry[] {
+  const firstUs = entries.reduce(
+    (us, { timestampUs }) => Math.min(us, timestampUs || us),
+    Infinity,
+  );
+  if (firstUs === Infinity) return entries;
+  return entries.map((entry) =>
+    entry.timestampUs === 0 ? { ...entry, timestampUs: firstUs - 1 } : entry
+  );
 }
 
 const UPDATE = [0, STRUCT, STRUCT, I32, I32];
@@ -79,7 +95,7 @@ class Rows {
   readonly #cluster: number;
 
   constructor({ timestampUs, cluster }: Entry, ops: BodyOp[]) {
-    if (timestampUs <= 0 || cluster < 1 || cluster > CLUSTER_ID_MAX) {
+    if (timestampUs < 0 || cluster < 1 || cluster > CLUSTER_ID_MAX) {
       const text = `A write of cluster ${cluster} at ${timestampUs}: this is no version of a row`;
       throw new Refused(Err.INVALID_DATA, text);
     }

@@ -44,7 +44,9 @@ export class OriginalLink {
   isOpen = true;
   readonly #wire: Wire;
   readonly #waiting = new Map<number, Waiting>();
-  #held: Uint8Array = EMPTY;
+  /** The start of the next response, and the number of bytes that it is known to lack. */
+  #chunks: Uint8Array[] = [];
+  #missing = 0;
   #lastId = 0;
 
   private constructor(address: string, wire: Wire) {
@@ -57,7 +59,7 @@ export class OriginalLink {
         } catch (error) {
           if (!(error instanceof ThriftError)) throw error;
           wire.destroy();
-          this.#end(`An answer cannot be read: ${error.message}`);
+          this.#end(`Unreadable response: ${error.message}`);
         }
       },
       onClose: (reason) => this.#end(reason),
@@ -77,7 +79,7 @@ export class OriginalLink {
       }, failed);
       const timer = setTimeout(() => {
         cancel();
-        failed("no connection in time");
+        failed("the connection timed out");
       }, timeoutMs);
     });
   }
@@ -90,11 +92,11 @@ export class OriginalLink {
     timeoutMs: number,
   ): Promise<A> {
     return new Promise((resolve, reject) => {
-      if (!this.isOpen) return reject(this.#lost("The connection has ended"));
+      if (!this.isOpen) return reject(this.#lost("The connection is closed"));
       const id = this.#lastId = (this.#lastId + 1) & 0x7fff_ffff;
       const timer = setTimeout(() => {
         this.#waiting.delete(id);
-        reject(new StoreError(Err.TIMEOUT, `${this.address} does not answer ${name}`));
+        reject(new StoreError(Err.TIMEOUT, `${this.address} did not respond to ${name}`));
       }, timeoutMs);
       this.#waiting.set(id, { response, resolve: resolve as Waiting["resolve"], reject, timer });
       const bytes = frameOf(name, id, to, timeoutMs, (out) => {
@@ -125,15 +127,20 @@ export class OriginalLink {
   }
 
   #take(chunk: Uint8Array): void {
-    let held = this.#held.length === 0 ? chunk : concatBytes([this.#held, chunk]);
+    this.#chunks.push(chunk);
+    this.#missing -= chunk.length;
+    // A large response is joined once, not once per chunk.
+    if (this.#missing > 0) return;
+    let held = this.#chunks.length === 1 ? chunk : concatBytes(this.#chunks);
     while (held.length >= 4) {
       const length = new ThriftReader(held).i32();
       if (length < 4 || length > ANSWER_BYTES_MAX) throw new ThriftError(`${length} bytes`);
-      if (held.length < length) break;
+      this.#missing = length - held.length;
+      if (this.#missing > 0) break;
       this.#answer(new ThriftReader(held, 4, length));
       held = held.subarray(length);
     }
-    this.#held = held;
+    this.#chunks = held.length === 0 ? [] : [held];
   }
 
   #answer(from: ThriftReader): void {
@@ -144,31 +151,35 @@ export class OriginalLink {
     const waiting = this.#waiting.get(id);
     // It came after its deadline.
     if (waiting === undefined) return;
+    const { response, resolve, reject, timer } = waiting;
+    if (error !== "ERR_OK") reject(new RemoteError(error, `${this.address} refused ${name}`));
+    // If the response is unreadable, the call stays registered and fails with the connection.
+    else if (from.field() < 0 || from.type !== response.type) throw new ThriftError("No result");
+    else resolve(response.read(from));
     this.#waiting.delete(id);
-    clearTimeout(waiting.timer);
-    const { response, resolve, reject } = waiting;
-    if (error !== "ERR_OK") return reject(refusalOf(error, `${this.address} answers ${name}`));
-    if (from.field() < 0 || from.type !== response.type) {
-      return reject(refusalOf("ERR_INVALID_DATA", `${this.address} answers ${name} with nothing`));
-    }
-    resolve(response.read(from));
+    clearTimeout(timer);
   }
 }
 
-/** An error of the protocol as one of ours: what matters is whether asking again, and elsewhere, may help. */
-export function refusalOf(name: string, where: string): StoreError {
-  const detail = `${where}: ${name}`;
-  switch (name) {
-    case "ERR_ACL_DENY":
-      return new StoreError(Err.ACL_DENY, detail);
-    case "ERR_OBJECT_NOT_FOUND":
-    case "ERR_APP_NOT_EXIST":
-      return new StoreError(Err.APP_NOT_EXIST, detail);
-    case "ERR_HANDLER_NOT_FOUND":
-    case "ERR_NOT_IMPLEMENTED":
-      return new StoreError(Err.HANDLER_NOT_FOUND, detail);
-    default:
-      return new StoreError(Err.INVALID_STATE, detail);
+/** The errors that a retry cannot fix. Any other one becomes INVALID_STATE. */
+const PERMANENT: Readonly<Record<string, number>> = {
+  ERR_ACL_DENY: Err.ACL_DENY,
+  ERR_APP_NOT_EXIST: Err.APP_NOT_EXIST,
+  ERR_HANDLER_NOT_FOUND: Err.HANDLER_NOT_FOUND,
+  ERR_NOT_IMPLEMENTED: Err.HANDLER_NOT_FOUND,
+  // The response to a write that is larger than max_allowed_write_size.
+  ERR_INVALID_DATA: Err.INVALID_DATA,
+};
+
+/** An error that an Apache Pegasus server returned. */
+export class RemoteError extends StoreError {
+  /** Its name there, such as "ERR_BUSY". */
+  readonly remoteName: string;
+
+  constructor(remoteName: string, where: string, code?: number) {
+    const known = Object.hasOwn(PERMANENT, remoteName) ? PERMANENT[remoteName] : undefined;
+    super(code ?? known ?? Err.INVALID_STATE, `${where}: ${remoteName}`);
+    this.remoteName = remoteName;
   }
 }
 

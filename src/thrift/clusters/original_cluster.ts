@@ -1,118 +1,60 @@
-// A cluster that speaks the protocol of Apache Pegasus, as a client of it: its tables, where their partitions are, and their
-// rows; and writes of this cluster for it. Whatever is asked may be repeated. docs/internals/duplication.md, "Clusters of Apache
-// Pegasus".
+// A client of an Apache Pegasus cluster: its version, tables, duplications and rows, and the writes that are shipped to it.
+// Every request is safe to retry. docs/internals/duplication.md, "Clusters of Apache Pegasus".
 
-import { Err, StoreError } from "../../base/errors.ts";
-import { USER_KEYS_END, USER_KEYS_START } from "../../schema/key_format.ts";
-import { APP_INFO } from "../admin/tables.ts";
+import { EMPTY } from "../../base/bytes.ts";
+import { crc64 } from "../../base/crc.ts";
+import { adviceOf, Err, StoreError } from "../../base/errors.ts";
+import { decodeKey, USER_KEYS_END, USER_KEYS_START } from "../../schema/key_format.ts";
+import type { APP_INFO } from "../admin/tables.ts";
 import { unpacked } from "../addresses.ts";
 import { Status } from "../errors.ts";
+import type { Of } from "../fields.ts";
+import { type Conversation, META, OriginalLink, RemoteError } from "./link.ts";
 import {
-  bool,
-  errorName,
-  hostPort,
-  i32,
-  i64,
-  type Kind,
-  list,
-  map,
-  type Of,
-  optional,
-  struct,
-  text,
-} from "../fields.ts";
-import { CONFIG_FIELDS } from "../routing.ts";
-import { SHIP, writeOf } from "./shipping.ts";
-import { blob, type Conversation, META, OriginalLink, refusalOf } from "./link.ts";
-
-const LIST_TABLES = {
-  name: "RPC_CM_LIST_APPS",
-  request: struct({ status: [1, i32] }),
-  response: struct({ err: [1, errorName], tables: [2, list(APP_INFO)] }),
-};
-const AVAILABLE = 1;
-
-const ROUTES = {
-  name: "RPC_CM_QUERY_PARTITION_CONFIG_BY_INDEX",
-  request: struct({ table: [1, text], indices: [2, list(i32)] }),
-  response: struct({
-    err: [1, errorName],
-    tableId: [2, i32],
-    partitionCount: [3, i32],
-    isStateful: [4, bool],
-    partitions: [
-      5,
-      list(struct({
-        ...CONFIG_FIELDS,
-        // Newer servers tell names, too.
-        hostPrimary: [9, optional(hostPort)],
-        hostSecondaries: [10, list(hostPort)],
-        hostLastDrops: [11, list(hostPort)],
-      })),
-    ],
-  }),
-};
-
-const DUPLICATIONS = {
-  name: "RPC_CM_QUERY_DUPLICATION",
-  request: struct({ table: [1, text] }),
-  response: struct({
-    err: [1, errorName],
-    tableId: [3, i32],
-    entries: [
-      4,
-      list(struct({
-        id: [1, i32],
-        status: [2, i32],
-        cluster: [3, text],
-        createdAt: [4, i64],
-        confirmed: [5, map(i32, i64)],
-        failMode: [7, optional(i32)],
-        table: [8, optional(text)],
-      })),
-    ],
-  }),
-};
-/** The status of a duplication that ships the log, and of one that has ended. */
-const SHIPS_LOG = 3;
-const REMOVED = 5;
-
-const KEY_VALUE = struct({ key: [1, blob], value: [2, blob], expireTs: [3, optional(i32)] });
-/** Contexts are no numbers that must be safe. */
-const context: Kind<bigint> = {
-  ...i64,
-  absent: () => -1n,
-  read: (from) => from.i64(),
-  write: (to, value) => to.i64(value),
-};
-const BATCH = struct({ error: [1, i32], rows: [2, list(KEY_VALUE)], context: [3, context] });
-const OPEN_SCAN = {
-  name: "RPC_RRDB_RRDB_GET_SCANNER",
-  request: struct({
-    startKey: [1, blob],
-    stopKey: [2, blob],
-    startInclusive: [3, bool],
-    stopInclusive: [4, bool],
-    batchSize: [5, i32],
-    noValue: [6, bool],
-    hashKeyFilter: [7, i32],
-    hashKeyPattern: [8, blob],
-    sortKeyFilter: [9, i32],
-    sortKeyPattern: [10, blob],
-    /** Rows that belong to another partition since a split are left out. */
-    validates: [11, bool],
-    returnExpireTs: [12, bool],
-    fullScan: [13, bool],
-  }),
-  response: BATCH,
-};
-const SCAN = {
-  name: "RPC_RRDB_RRDB_SCAN",
-  request: struct({ context: [1, context] }),
-  response: BATCH,
-};
+  AVAILABLE,
+  type BATCH,
+  COMMAND,
+  DUPLICATIONS,
+  LIST_MECHANISMS,
+  LIST_TABLES,
+  MECHANISMS_LISTED,
+  NEGOTIATE,
+  OPEN_SCAN,
+  REMOVE,
+  ROUTES,
+  SCAN,
+} from "./requests.ts";
+import { SHIP, type ShippedRow, writeOf } from "./shipping.ts";
 
 export type OriginalTableInfo = Of<typeof APP_INFO>;
+
+/** A release of Apache Pegasus. */
+export interface OriginalVersion {
+  readonly major: number;
+  readonly minor: number;
+}
+
+/** Whether a server is older than 2.`minor`. One that reports no Apache Pegasus version is not. */
+export function isBefore(version: OriginalVersion | undefined, minor: number): boolean {
+  return version !== undefined && (version.major - 2 || version.minor - minor) < 0;
+}
+
+/** A duplication of a table in the Apache Pegasus cluster. */
+export interface OriginalDuplication {
+  readonly id: number;
+  /** The name of its target cluster. */
+  readonly cluster: string;
+  /** The name of its target table. */
+  readonly table: string;
+  /** "checkpoint" means that it is trying to transfer RocksDB files. */
+  readonly state: "starting" | "checkpoint" | "shipping" | "paused";
+  /** The number of partitions whose position would survive a failover. It is reported from 2.6 on. */
+  readonly confirmedCount: number | undefined;
+}
+
+/** Duplication states by number. Version 2.4 renumbered them, and the first number past a list means removed. */
+const STATES = ["starting", "checkpoint", "checkpoint", "shipping", "paused"] as const;
+const STATES_BEFORE_2_4 = ["starting", "shipping", "paused"] as const;
 
 /** A row as it is there. */
 export interface OriginalRow {
@@ -136,6 +78,7 @@ interface Routes {
   readonly partitionCount: number;
   /** "host:port" by partition; "" = it is served by none. */
   readonly primaries: readonly string[];
+  readonly ballots: readonly number[];
 }
 
 const CALL_MS = 10_000;
@@ -143,8 +86,10 @@ const CONNECT_MS = 3000;
 const PAUSE_MS = 200;
 /** Meta servers are asked in turn so often. */
 const ROUNDS = 5;
-/** The original takes 1 MiB at a time, unless told otherwise. */
+/** Well below the default max_allowed_write_size of 1 MiB. */
 const SHIP_BYTES = 128 * 1024;
+/** Any other context is valid. They are random, so half of all replicas return negative ones. */
+const SCAN_COMPLETED = -1n;
 const NO_ADDRESS = 0n;
 
 /** See the file comment. */
@@ -169,28 +114,75 @@ export class OriginalCluster {
   }
 
   /**
-   * How many partitions ship their log to the cluster that is called `name` there.
-   *
-   * @returns `undefined`: it does not tell.
+   * Returns the oldest version among the meta leader and the reachable primaries of a table, or
+   * `undefined` if none of them reports an Apache Pegasus version. @throws {StoreError}
    */
-  async shipping(table: string, name: string): Promise<number | undefined> {
+  async version(table: string): Promise<OriginalVersion | undefined> {
+    const { primaries } = await this.#freshRoutes(table);
+    const servers = [...new Set([this.#leader, ...primaries])].filter((one) => one !== "");
+    const found = await Promise.all(servers.map((address) => this.#versionOf(address)));
+    return found.filter((one) => one !== undefined)
+      .sort((a, b) => a.major - b.major || a.minor - b.minor)[0];
+  }
+
+  async #versionOf(address: string): Promise<OriginalVersion | undefined> {
+    const info = await this.#tryServer(address, COMMAND, { command: "server-info", args: [] });
+    // It is a sentence up to 2.5, and JSON later.
+    const match = /(?:Pegasus Server |"version":\s*")(\d+)\.(\d+)/.exec(info ?? "");
+    return match === null ? undefined : { major: Number(match[1]), minor: Number(match[2]) };
+  }
+
+  /** Whether a meta server offers a Kerberos login. If it requires one, it disconnects at any other request. */
+  async offersLogin(): Promise<boolean> {
+    const request = { status: LIST_MECHANISMS, message: EMPTY };
+    const responses = await Promise.all(
+      this.#metas.map((address) => this.#tryServer(address, NEGOTIATE, request)),
+    );
+    return responses.some((response) => response?.status === MECHANISMS_LISTED);
+  }
+
+  /** Returns `undefined` if the server is unreachable or refuses the request. */
+  async #tryServer<Q, A>(
+    address: string,
+    conversation: Conversation<Q, A>,
+    request: Q,
+  ): Promise<A | undefined> {
     try {
-      const { entries } = await this.#askMeta(DUPLICATIONS, { table });
-      const found = entries.find(({ cluster, status }) => cluster === name && status === SHIPS_LOG);
-      return found === undefined ? 0 : found.confirmed.size;
+      return await (await this.#linkTo(address)).call(conversation, META, request, CALL_MS);
     } catch (error) {
-      if (error instanceof StoreError && error.code === Err.HANDLER_NOT_FOUND) return undefined;
+      if (error instanceof StoreError) return undefined;
       throw error;
     }
   }
 
-  /**
-   * Whether the table has a duplication to the cluster that is called `name` there. One that is
-   * paused or still copies rows counts: it keeps the log, too. @throws {StoreError}
-   */
-  async hasDuplication(table: string, name: string): Promise<boolean> {
+  /** Returns the duplications of a table, without removed ones. @throws {StoreError} */
+  async duplications(table: string): Promise<OriginalDuplication[]> {
     const { entries } = await this.#askMeta(DUPLICATIONS, { table });
-    return entries.some(({ cluster, status }) => cluster === name && status !== REMOVED);
+    if (entries.length === 0) return [];
+    const states = isBefore(await this.#versionOf(this.#leader), 4) ? STATES_BEFORE_2_4 : STATES;
+    return entries.flatMap(({ id, cluster, status, table: target, partitions }) => {
+      const state = states[status];
+      const confirmedCount = partitions &&
+        [...partitions.values()].filter(({ confirmed }) => confirmed >= 0).length;
+      return state === undefined
+        ? []
+        : { id, cluster, table: target || table, state, confirmedCount };
+    });
+  }
+
+  /** Deletes a row, as a client does. @throws {StoreError} */
+  async remove(table: string, key: Uint8Array, timeoutMs = CALL_MS): Promise<void> {
+    const { hashKey, sortKey } = decodeKey(key)!;
+    // A primary aborts its process if a put or delete has any other hash than that of its key.
+    const hash = crc64(hashKey.length > 0 ? hashKey : sortKey);
+    const { error } = await this.#call(table, hash, REMOVE, key, timeoutMs);
+    if (error === Status.OK) return;
+    throw new StoreError(Err.TRY_AGAIN, `A delete failed with storage status ${error}`);
+  }
+
+  /** Returns the ballot of each partition, which changes with its members. @throws {StoreError} */
+  async ballots(table: string): Promise<readonly number[]> {
+    return (await this.#freshRoutes(table)).ballots;
   }
 
   /** Rows of a partition behind a key; empty = from the first one on. @throws {StoreError} */
@@ -227,36 +219,62 @@ export class OriginalCluster {
 
   /** How many partitions a table has. @throws {StoreError} */
   async partitionCount(table: string): Promise<number> {
-    this.#routes.delete(table);
-    return (await this.#routesOf(table)).partitionCount;
+    return (await this.#freshRoutes(table)).partitionCount;
   }
 
   /**
    * Ships rows to a partition, as the duplication of Apache Pegasus does.
    *
-   * @param self Id of this cluster.
-   * @throws {StoreError} Some may have been taken then: sending them again is harmless
+   * @param self The ID of this cluster.
+   * @param onTooLarge Is called for a row above the servers' size limit. Unless it throws, the row is left out.
+   * @throws {StoreError} Some rows may have been applied. Sending them again is harmless.
    */
   async ship(
     table: string,
     index: number,
-    rows: readonly { readonly key: Uint8Array; readonly value: Uint8Array }[],
+    rows: readonly ShippedRow[],
     self: number,
+    onTooLarge: (row: ShippedRow) => Promise<void>,
   ): Promise<void> {
+    let bytesMax = SHIP_BYTES;
     for (let at = 0; at < rows.length;) {
-      const entries = [writeOf(rows[at++]!, self)];
+      const entries = [writeOf(rows[at]!, self)];
       let bytes = entries[0]!.raw.length;
-      for (; at < rows.length; at++) {
-        const entry = writeOf(rows[at]!, self);
+      while (at + entries.length < rows.length) {
+        const entry = writeOf(rows[at + entries.length]!, self);
+        if (bytes + entry.raw.length > bytesMax) break;
         bytes += entry.raw.length;
-        if (bytes > SHIP_BYTES) break;
         entries.push(entry);
       }
-      const { error, hint } = await this.#call(table, index, SHIP, { entries });
-      if (error === Status.OK) continue;
-      const why = hint === "" ? `storage status ${error}` : hint;
-      throw new StoreError(Err.TRY_AGAIN, `The other cluster refuses writes: ${why}`);
+      if (await this.#shipEntries(table, index, entries)) at += entries.length;
+      else if (entries.length > 1) bytesMax = bytes / 2;
+      else await onTooLarge(rows[at++]!);
     }
+  }
+
+  /** Returns false if the request is above the servers' size limit. */
+  async #shipEntries(
+    table: string,
+    index: number,
+    entries: Of<typeof SHIP.request>["entries"],
+  ): Promise<boolean> {
+    let response: Of<typeof SHIP.response>;
+    try {
+      response = await this.#call(table, index, SHIP, { entries });
+    } catch (error) {
+      if (error instanceof RemoteError && error.code === Err.INVALID_DATA) return false;
+      throw error;
+    }
+    const { error, hint } = response;
+    if (error === Status.OK) return true;
+    const refusal = `Apache Pegasus refuses the writes: ${hint || `storage status ${error}`}`;
+    if (error !== Status.INVALID_ARGUMENT) throw new StoreError(Err.TRY_AGAIN, refusal);
+    // The configuration is at fault and not the rows, so the code is none that fail mode "skip" acts on.
+    throw new StoreError(
+      Err.OPERATION_DISABLED,
+      `${refusal}. It must run 2.4 or later, and its [duplication-group] must give this cluster ` +
+        `the ID ${entries[0]!.cluster}`,
+    );
   }
 
   async close(): Promise<void> {
@@ -274,24 +292,34 @@ export class OriginalCluster {
     return batchOf(await this.#call(table, index, conversation, request));
   }
 
+  /** @param place The index of a partition, or the hash of a key. */
   async #call<Q, A>(
     table: string,
-    index: number,
+    place: number | bigint,
     conversation: Conversation<Q, A>,
     request: Q,
+    timeoutMs = CALL_MS,
   ): Promise<A> {
     const routes = await this.#routesOf(table);
+    const index = typeof place === "number" ? place : Number(place % BigInt(routes.partitionCount));
     const primary = routes.primaries[index] ?? "";
     try {
-      if (primary === "") throw refusalOf("ERR_INVALID_STATE", `No server leads ${table}.${index}`);
+      if (primary === "") {
+        throw new StoreError(Err.INVALID_STATE, `${table}.${index} has no primary`);
+      }
       const link = await this.#linkTo(primary);
-      const to = { tableId: routes.tableId, index, hash: BigInt(index) };
-      return await link.call(conversation, to, request, CALL_MS);
+      const to = { tableId: routes.tableId, index, hash: BigInt(place) };
+      return await link.call(conversation, to, request, timeoutMs);
     } catch (error) {
       // It may have moved.
       this.#routes.delete(table);
       throw error;
     }
+  }
+
+  #freshRoutes(table: string): Promise<Routes> {
+    this.#routes.delete(table);
+    return this.#routesOf(table);
   }
 
   #routesOf(table: string): Promise<Routes> {
@@ -300,11 +328,13 @@ export class OriginalCluster {
       routes = this.#askMeta(ROUTES, { table, indices: [] }).then((answer) => {
         const { tableId, partitionCount, partitions } = answer;
         const primaries = Array<string>(partitionCount).fill("");
+        const ballots = Array<number>(partitionCount).fill(-1);
         for (const { pid, ballot, primary } of partitions) {
           // Below 0: the half of a split that does not exist yet.
           if (primary !== NO_ADDRESS && ballot >= 0) primaries[pid.index] = unpacked(primary);
+          ballots[pid.index] = ballot;
         }
-        return { tableId, partitionCount, primaries };
+        return { tableId, partitionCount, primaries, ballots };
       });
       routes.catch(() => this.#routes.delete(table));
       this.#routes.set(table, routes);
@@ -324,16 +354,11 @@ export class OriginalCluster {
         const answer = await (await this.#linkTo(address))
           .call(conversation, META, request, CALL_MS);
         if (answer.err === "ERR_OK") return answer;
-        last = refusalOf(answer.err, `${address} refuses ${conversation.name}`);
-        const isFinal = last.code !== Err.INVALID_STATE;
-        if (isFinal) throw last;
+        // From a replica server, the same error only means that the partition has moved.
+        const code = answer.err === "ERR_OBJECT_NOT_FOUND" ? Err.APP_NOT_EXIST : undefined;
+        throw new RemoteError(answer.err, `${address} refused ${conversation.name}`, code);
       } catch (error) {
-        if (!(error instanceof StoreError)) throw error;
-        if (
-          [Err.ACL_DENY, Err.APP_NOT_EXIST, Err.HANDLER_NOT_FOUND].includes(error.code as never)
-        ) {
-          throw error;
-        }
+        if (!(error instanceof StoreError) || adviceOf(error.code) === "never") throw error;
         last = error;
       }
       const next = (this.#metas.indexOf(address) + 1) % this.#metas.length;
@@ -364,13 +389,19 @@ function batchOf({ error, rows, context }: Of<typeof BATCH>): RowBatch {
   if (error === Status.NOT_FOUND) throw new StoreError(Err.SCAN_CONTEXT_LOST);
   // A limit stopped it: the rows are valid, and the scan goes on behind them.
   if (error !== Status.OK && error !== Status.INCOMPLETE) {
-    throw new StoreError(Err.INVALID_STATE, `A scan ends with the storage status ${error}`);
+    throw new StoreError(Err.INVALID_STATE, `A scan failed with storage status ${error}`);
   }
-  const all = rows.map(({ key, value, expireTs = 0 }) => ({
-    key,
-    value,
-    expireTs: expireTs >>> 0,
-  }));
-  if (context >= 0n) return { rows: all, next: context, isLast: false };
-  return { rows: all, isLast: error === Status.OK };
+  const all = rows.map(({ key, value, expireTs }) => {
+    if (expireTs !== undefined) return { key, value, expireTs: expireTs >>> 0 };
+    throw new StoreError(
+      Err.OPERATION_DISABLED,
+      "A server of the source cluster does not return expiry times, so TTLs would be lost. " +
+        "Upgrade all of its servers to Apache Pegasus 2.3 or later",
+    );
+  });
+  // An incomplete response leaves the context at 0, which may be another client's.
+  if (error === Status.INCOMPLETE) return { rows: all, isLast: false };
+  return context === SCAN_COMPLETED
+    ? { rows: all, isLast: true }
+    : { rows: all, next: context, isLast: false };
 }

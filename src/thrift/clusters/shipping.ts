@@ -2,7 +2,7 @@
 // (duplicate.ts). docs/internals/duplication.md, "Clusters of Apache Pegasus".
 
 import { OutBuffer } from "../../base/out_buffer.ts";
-import { expireTsOf, isTombstone, timestampUsOf, userDataOf } from "../../schema/value_format.ts";
+import { expireTsOf, timestampUsOf, userDataOf } from "../../schema/value_format.ts";
 import { ThriftWriter, Type } from "../binary.ts";
 import { bool, errorName, i32, i64, type Kind, list, type Of, struct, text } from "../fields.ts";
 import { blob } from "./link.ts";
@@ -30,26 +30,30 @@ export const SHIP = {
   response: struct({ error: [1, i32], hint: [2, text] }),
 };
 
-/** The write that leaves a row as it is stored. @param cluster Id of this cluster. */
-export function writeOf(
-  { key, value }: { readonly key: Uint8Array; readonly value: Uint8Array },
-  cluster: number,
-): Of<typeof ENTRY> {
+/** A row in its stored form, which may be a tombstone. */
+export interface ShippedRow {
+  readonly key: Uint8Array;
+  readonly value: Uint8Array;
+}
+
+/**
+ * Encodes a row as a put. Apache Pegasus applies a shipped delete without comparing versions, so a
+ * tombstone is sent as what it also is here: an empty row that expired in 2016.
+ *
+ * @param cluster The ID of this cluster.
+ */
+export function writeOf({ key, value }: ShippedRow, cluster: number): Of<typeof ENTRY> {
   const out = new OutBuffer();
   const to = new ThriftWriter(out);
-  const isRemoval = isTombstone(value);
   to.field(Type.STRUCT, 0);
-  if (isRemoval) to.blob(key);
-  else {
-    to.blobField(1, key);
-    to.blobField(2, userDataOf(value));
-    to.i32Field(3, expireTsOf(value) | 0);
-    to.stop();
-  }
+  to.blobField(1, key);
+  to.blobField(2, userDataOf(value));
+  to.i32Field(3, expireTsOf(value) | 0);
+  to.stop();
   to.stop();
   return {
     timestampUs: timestampUsOf(value),
-    task: `RPC_RRDB_RRDB_${isRemoval ? "REMOVE" : "PUT"}`,
+    task: "RPC_RRDB_RRDB_PUT",
     raw: out.take(),
     cluster,
     comparesVersions: true,

@@ -10,6 +10,7 @@ import type { Place } from "../../../../src/duplication/heard.ts";
 import type { StoredRow } from "../../../../src/duplication/walk.ts";
 import { OriginalCluster } from "../../../../src/thrift/clusters/original_cluster.ts";
 import type { ClusterRecord } from "../../../../src/schema/dup_records.ts";
+import { decodeKey } from "../../../../src/schema/key_format.ts";
 import {
   DupAsk,
   DupCompare,
@@ -19,9 +20,11 @@ import {
 } from "../../../../src/schema/messages/dup_rpc.ts";
 import type { RequestOf, ResponseOf, Rpc } from "../../../../src/schema/messages/rpc.ts";
 import { clusterIdOf } from "../../../../src/schema/value_format.ts";
+import { type Json, jsonBytes, jsonText } from "../../../rows/json_values.ts";
 import type { PeerClusters } from "../../../server/peer_clusters.ts";
 import type { PeerPartitions } from "./peer_table.ts";
 import { unpackRows } from "./row_packing.ts";
+import { lineOf } from "./set_aside.ts";
 
 /** Where the table is. */
 export interface OriginalTableOptions {
@@ -33,6 +36,16 @@ export interface OriginalTableOptions {
   /** Its name there. */
   readonly table: string;
 }
+
+/** The partition that a stream ships from. */
+export interface TargetOwner {
+  /** Whether the fail mode is "skip". */
+  readonly skips: boolean;
+  /** Saves a row that is skipped, durably. */
+  readonly setAside: (line: Json) => Promise<void>;
+}
+
+const TOO_LARGE = "is larger than max_allowed_write_size of the Apache Pegasus servers";
 
 /** A table of such a cluster, for all partitions that ship to it. */
 export class OriginalTable implements PeerPartitions {
@@ -60,16 +73,20 @@ export class OriginalTable implements PeerPartitions {
   }
 
   /** The target of one stream. */
-  target(): PeerPartitions {
-    return new OriginalTarget(this);
+  target(owner: TargetOwner): PeerPartitions {
+    return new OriginalTarget(this, owner);
   }
 
   /** @throws {StoreError} Some rows may have been taken then */
-  async ship(index: number, rows: readonly StoredRow[]): Promise<void> {
+  async ship(
+    index: number,
+    rows: readonly StoredRow[],
+    onTooLarge: (row: StoredRow) => Promise<void>,
+  ): Promise<void> {
     const { self, cluster, table } = this.#options;
     // It refuses its own versions, and has them.
     const others = rows.filter(({ value }) => clusterIdOf(value) !== cluster.id);
-    await this.#cluster.ship(table, index, others, self);
+    await this.#cluster.ship(table, index, others, self, onTooLarge);
   }
 
   close(): Promise<void> {
@@ -80,15 +97,18 @@ export class OriginalTable implements PeerPartitions {
 const NOWHERE = { decree: 0, timestampUs: 0 };
 
 class OriginalTarget implements PeerPartitions {
+  skipped = 0;
   readonly #table: OriginalTable;
+  readonly #owner: TargetOwner;
   #position: DupPosition = NOWHERE;
   #isKnown = false;
   #isComparing = false;
   #walk = 0;
   #compared: Uint8Array = EMPTY;
 
-  constructor(table: OriginalTable) {
+  constructor(table: OriginalTable, owner: TargetOwner) {
     this.#table = table;
+    this.#owner = owner;
   }
 
   get places(): readonly Place[] | undefined {
@@ -141,7 +161,7 @@ class OriginalTarget implements PeerPartitions {
     if (after.decree !== decree || after.timestampUs !== timestampUs) {
       return { state: "elsewhere", lost: 0, target: this.#state };
     }
-    await this.#table.ship(index, unpackRows(request)!);
+    await this.#table.ship(index, unpackRows(request)!, this.#onTooLarge);
     this.#position = upTo;
     return { state: "taken", lost: 0, target: this.#state };
   }
@@ -152,13 +172,27 @@ class OriginalTarget implements PeerPartitions {
     request: RequestOf<typeof DupCompare>,
   ): Promise<ResponseOf<typeof DupCompare>> {
     if (request.step === "rows") {
-      await this.#table.ship(index, unpackRows(request)!);
+      await this.#table.ship(index, unpackRows(request)!, this.#onTooLarge);
       this.#compared = request.until;
       this.#isComparing = request.until.length > 0;
     }
     const nothing = { isEqual: false, wanted: [], dropped: 0, others: [] };
     return { ...nothing, hasNone: true, target: this.#state };
   }
+
+  readonly #onTooLarge = async (row: StoredRow): Promise<void> => {
+    if (!this.#owner.skips) {
+      const { hashKey, sortKey } = decodeKey(row.key)!;
+      const key = [hashKey, sortKey].map((part) => jsonText(jsonBytes(part.subarray(0, 100))));
+      throw new StoreError(
+        Err.INVALID_DATA,
+        `Row ${key.join(" : ")} (${row.key.length + row.value.length} bytes) ${TOO_LARGE}. ` +
+          "Raise that limit, or let set_dup_fail_mode skip save the row to a file",
+      );
+    }
+    await this.#owner.setAside(lineOf(row, clusterIdOf(row.value), `The row ${TOO_LARGE}`));
+    this.skipped++;
+  };
 
   get #state(): TargetRecord {
     return {

@@ -34,6 +34,8 @@ const CALL_MS = 10_000;
 export interface PeerPartitions {
   /** Its partitions with their own counts, as was heard last: while it is split these differ. The same list until they do. */
   readonly places: readonly Place[] | undefined;
+  /** The number of rows that the target itself has set aside instead of sending them. */
+  readonly skipped?: number;
   /** Asks which partitions it has. @throws {StoreError} */
   look(): Promise<void>;
   /** Sends a request to the server that leads a partition. @throws {StoreError} */

@@ -1,5 +1,5 @@
 // Writes of a cluster of Apache Pegasus that can never be taken, as lines of JSON in a file beside the replicas: there a user
-// finds them. Invariant: what `setAside` has returned for stands on the disk. docs/migrate/from-apache-pegasus.md, "Watching it".
+// finds them. Invariant: what `setAside` has returned for stands on the disk. docs/migrate/from-apache-pegasus.md, "Refused writes".
 
 import { EMPTY, utf8 } from "../../../../src/base/bytes.ts";
 import { Err, StoreError } from "../../../../src/base/errors.ts";
@@ -45,7 +45,7 @@ export async function setAside(
     const size = file.size();
     const bytes = utf8(lines.map((line) => `${jsonText(line)}\n`).join(""));
     if (size + bytes.length > FILE_BYTES_MAX) {
-      throw new StoreError(Err.TRY_AGAIN, `${path} is full: move it away`);
+      throw new StoreError(Err.TRY_AGAIN, `${path} is full. Move it to another directory`);
     }
     file.write(bytes, size);
     await file.sync();
@@ -100,7 +100,8 @@ function timeOf(us: number): string {
   return new Date(Math.min(us / 1000, 8.64e15)).toISOString();
 }
 
-function lineOf({ key, value }: StoredRow, cluster: number, reason: string): Json {
+/** Describes a row for the file. */
+export function lineOf({ key, value }: StoredRow, cluster: number, reason: string): Json {
   const { hashKey, sortKey } = decodeKey(key) ?? { hashKey: key, sortKey: EMPTY };
   const ends = expireTsOf(value);
   return {

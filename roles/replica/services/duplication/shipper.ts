@@ -35,7 +35,7 @@ import { type DupReceiver, type Fate, mergeOf } from "./dup_receiver.ts";
 import { heardSources } from "./heard_rows.ts";
 import { heldAs, holdLog, reachesBack, releaseLog } from "../../copies/log_holds.ts";
 import { positionOf } from "../../copies/changes.ts";
-import type { OriginalTable } from "./original_target.ts";
+import type { OriginalTable, TargetOwner } from "./original_target.ts";
 import type { PeerPartitions } from "./peer_table.ts";
 import { type DupCounters, StreamLink } from "./stream_link.ts";
 import { background, reportFailure } from "../../../../src/observe/background.ts";
@@ -47,6 +47,7 @@ import {
   sourcesIn,
 } from "../../../../src/duplication/tombstones.ts";
 import { isClosedOrFull } from "../../../../storage/engine/engine.ts";
+import type { TakerHost } from "./write_taker.ts";
 
 /** What a shipper needs of its shard. */
 export interface ShipperOptions {
@@ -58,6 +59,7 @@ export interface ShipperOptions {
   readonly openTable: (cluster: ClusterRecord, self: string, table: string) => PeerPartitions;
   /** A table of a cluster of Apache Pegasus. @param self Id of the own cluster */
   readonly openOriginal: (cluster: ClusterRecord, self: number, table: string) => OriginalTable;
+  readonly setAside: TakerHost["setAside"];
   readonly pause: (ms: number) => Promise<void>;
   /** Of everything that is sent. */
   readonly pace: BytePace;
@@ -522,7 +524,7 @@ export class Shipper {
         clock,
         driver,
         source,
-        peer: peer.original?.target() ?? peer.table,
+        peer: peer.original?.target(this.#ownerOf(partition, dup)) ?? peer.table,
         to: dup.cluster,
         isFirst: dup.isFirst === true,
         stream,
@@ -548,6 +550,18 @@ export class Shipper {
           ]),
       });
     });
+  }
+
+  #ownerOf(partition: PartitionId, { failMode, table }: DupRecord): TargetOwner {
+    const { setAside, counters, logger } = this.#options;
+    return {
+      skips: failMode === "skip",
+      async setAside(line) {
+        const file = await setAside(partition, [line]);
+        counters.skipped++;
+        logger.error("A row that Apache Pegasus refuses was saved to a file", { table, file });
+      },
+    };
   }
 
   /** Gives back the log of duplications that are no more. */

@@ -150,8 +150,9 @@ export class StreamLink {
   }
 
   get view(): StreamView {
-    const { clock, driver } = this.#options;
-    const view = this.#core.view(clock.now().wall, driver.core.committed);
+    const { clock, driver, peer: { skipped = 0 } } = this.#options;
+    const own = this.#core.view(clock.now().wall, driver.core.committed);
+    const view = skipped === 0 ? own : { ...own, skipped: own.skipped + skipped };
     return this.#waitsForLoad && view.detail === "" ? { ...view, detail: WAITS_FOR_LOAD } : view;
   }
 

@@ -18,6 +18,7 @@ import { encodeBody } from "../../../../src/schema/mutation_body.ts";
 import type { TableInfo } from "../../../../src/schema/types.ts";
 import {
   clusterIdOf,
+  encodeTombstone,
   encodeValue,
   EXPIRE_TS_MAX,
   expireTsOf,
@@ -26,6 +27,7 @@ import {
   timestampUsOf,
   userDataOf,
 } from "../../../../src/schema/value_format.ts";
+import type { Engine } from "../../../../storage/engine/engine.ts";
 import { readRole } from "../../../../storage/rows/dup_rows.ts";
 import { mergeResult } from "../../../../storage/rows/versions.ts";
 import { fetchCold } from "../../driver/cold_rows.ts";
@@ -80,6 +82,8 @@ export interface TakenSeries {
 
 /** A reason is logged so often, ms: senders repeat what was refused each second, for ever. */
 const TELL_MS = 60_000;
+/** Less than the day by which copied rows are backdated, and more than a realistic replication lag. */
+const UNDATED_AGE_MS = 12 * 3600 * 1000;
 
 /** See the file comment. One per shard. */
 export class WriteTaker {
@@ -176,7 +180,10 @@ export class WriteTaker {
       this.#check(driver, request);
     }
     const { defaultTtlSeconds } = driver.guard.envs;
-    const rows = request.isExact ? own : own.map((row) => withEnd(row, defaultTtlSeconds));
+    const { wall } = clock.now();
+    const rows = request.isExact
+      ? own
+      : own.map((row) => withVersion(withEnd(row, defaultTtlSeconds, wall), driver.engine!, wall));
     const parts = await Promise.all([
       ...rows.length === 0 ? [] : [this.#merge(driver, rows)],
       ...others.length === 0 ? [] : [this.#handOn(driver.partition, request, others)],
@@ -270,6 +277,7 @@ export class WriteTaker {
     // What is copied was written at any time.
     if (request.isExact || rows.length === 0) return;
     const newestUs = rows.reduce((us, { value }) => Math.max(us, timestampUsOf(value)), 0);
+    if (newestUs === 0) return;
     series.lagMs = Math.max(0, this.#host.clock.now().wall - newestUs / 1000);
   }
 
@@ -291,12 +299,31 @@ export class WriteTaker {
 }
 
 /** A row without an end gets that of its table, as its own cluster has given it one: from the time of its version on. */
-function withEnd(row: StoredRow, ttlSeconds: number): StoredRow {
+function withEnd(row: StoredRow, ttlSeconds: number, wallMs: number): StoredRow {
   const { key, value } = row;
   if (ttlSeconds === 0 || isTombstone(value) || expireTsOf(value) !== 0) return row;
   const us = timestampUsOf(value);
-  const end = Math.min(nextSecondSince2016(us / 1000) + ttlSeconds, EXPIRE_TS_MAX);
+  const end = Math.min(nextSecondSince2016(us / 1000 || wallMs) + ttlSeconds, EXPIRE_TS_MAX);
   return { key, value: encodeValue(userDataOf(value), end, us, clusterIdOf(value)) };
+}
+
+/**
+ * Gives a write that has lost its timestamp the oldest version that wins over the stored row and over
+ * copied rows, so that the writes that followed it still win over it.
+ */
+function withVersion(row: StoredRow, engine: Pick<Engine, "get">, wallMs: number): StoredRow {
+  const { key, value } = row;
+  if (timestampUsOf(value) !== 0) return row;
+  const stored = engine.get(key);
+  const floorUs = Math.floor(wallMs - UNDATED_AGE_MS) * 1000;
+  const us = Math.max(floorUs, stored === undefined ? 0 : timestampUsOf(stored) + 1);
+  const cluster = clusterIdOf(value);
+  return {
+    key,
+    value: isTombstone(value)
+      ? encodeTombstone(us, cluster)
+      : encodeValue(userDataOf(value), expireTsOf(value), us, cluster),
+  };
 }
 
 /** Rows by the partition that has them; while a table is split these have two different counts. */

@@ -124,7 +124,6 @@ Deno.test("Thrift duplicate: what is no write goes on as it came, with the reaso
     [{ task_code: "" }, /"" is no write/],
     [{ raw_message: EMPTY }, /cut off/],
     [{ raw_message: utf8("garbage") }, /no arguments/],
-    [{ timestamp: 0 }, /at 0: this is no version/],
     [{ timestamp: -5 }, /at -5: this is no version/],
     [{ cluster_id: 0 }, /of cluster 0 /],
     [{ cluster_id: 200 }, /of cluster 200 /],

@@ -29,6 +29,10 @@ const SHELL_ALONE: Readonly<Record<string, readonly string[]>> = {
     ...["local_export", "local_restore", "local_partition_split"],
   ],
   "they take hours, and note in a file how far they are": ["import_cluster"],
+  "they are steps of a migration, which starts with import_cluster": [
+    "check_cutover",
+    "finish_cutover",
+  ],
   "they ask no server": ["key_to_hex", "hex_to_key", "hex_to_value"],
   "programs give the servers themselves, as servers": ["recover --file"],
 };
