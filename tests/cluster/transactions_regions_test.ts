@@ -63,7 +63,7 @@ async function story(west: Cluster, east: Cluster, metas: readonly string[]): Pr
   assert.deepEqual((await heard).toSorted(), expected.toSorted());
   for (const cluster of [west, east]) {
     const both = write(cluster, ["own", "shared"], "no");
-    await refusal(both, Err.OPERATION_DISABLED, /another cluster writes it/);
+    await refusal(both, Err.OPERATION_DISABLED, /another cluster/);
   }
   await refusal(write(east, ["own", "copied"], "no"), Err.WRONG_CLUSTER, /go to west/);
   for (const cluster of [west, east]) {

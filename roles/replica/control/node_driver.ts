@@ -5,6 +5,8 @@
 import type { Clock } from "../../../src/base/clock.ts";
 import { Err, errorName } from "../../../src/base/errors.ts";
 import type { NodeId, PartitionId, TableId } from "../../../src/base/ids.ts";
+import { isNoSpace } from "../../../src/base/files.ts";
+import { reportFailure } from "../../../src/observe/background.ts";
 import type { Logger } from "../../../src/observe/logger.ts";
 import { longTurns } from "../../../src/observe/long_turns.ts";
 import { NodeCore } from "../../../src/replication/node/node.ts";
@@ -370,7 +372,7 @@ export class NodeDriver {
 
   /** An old copy of the store will not know what this server has heard of. Told at once, and kept soon. */
   #hearMark(mark: StoreMark): void {
-    const { clock, settings, logger } = this.#options;
+    const { clock, settings } = this.#options;
     if (mark.reign !== "") this.#identity.mark = mark;
     const { revision } = this.#identity.mark;
     const now = clock.now().mono;
@@ -380,9 +382,7 @@ export class NodeDriver {
     // A disk without room is full for others as well, and they say so.
     Promise.resolve(this.#identity.keepMark()).then(
       () => void (this.#markKept = revision),
-      (error) => {
-        logger.debug("Cannot persist the metadata store's revision mark", { error: String(error) });
-      },
+      (error) => reportFailure("persist_store_mark", error, [isNoSpace]),
     );
   }
 
