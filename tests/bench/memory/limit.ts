@@ -135,7 +135,7 @@ export const STEPS: Readonly<Record<string, (place: Place) => Promise<unknown>>>
     ),
   async gateway({ cluster, groups }) {
     await cluster.createTable("strings", 8, 1);
-    const words = ["redis", `--meta=${cluster.metas}`, "--table=strings"];
+    const words = ["redis", `--meta=${cluster.metas}`, "--redis-tables=strings"];
     return await withRole(groups.get("gateway")!, words, redisReaders);
   },
   backup: (place) => underLoad(place, "backup"),

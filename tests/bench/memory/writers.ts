@@ -65,7 +65,7 @@ export const WRITERS: Readonly<Record<string, Writer>> = {
 
   /** A pool of connections to a gateway. A command that finds none free within the timeout is not sent. */
   async redis(cluster, table, use) {
-    await using gateway = await new Front(cluster, [`--table=${table}`]).start();
+    await using gateway = await new Front(cluster, [`--redis-tables=${table}`]).start();
     const connect = () => RespClient.connect(gateway.address);
     const all = await Promise.all(Array.from({ length: REDIS_CONNECTIONS }, connect));
     const free = [...all];
