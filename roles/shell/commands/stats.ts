@@ -29,7 +29,7 @@ const COLUMNS: readonly (readonly [string, readonly string[]])[] = [
   ["MGET", ["multi_get", "sortkey_count"]],
   ["BGET", ["batch_get"]],
   ["PUT", ["put", "expire"]],
-  ["MPUT", ["multi_put"]],
+  ["MPUT", ["multi_put", "batch_put"]],
   ["DEL", ["remove"]],
   ["MDEL", ["multi_remove"]],
   ["INCR", ["incr"]],
