@@ -5,6 +5,7 @@
 import { concatBytes, EMPTY, utf8 } from "../../base/bytes.ts";
 import { Err, StoreError } from "../../base/errors.ts";
 import { OutBuffer } from "../../base/out_buffer.ts";
+import { atTurnEnd } from "../../rpc/outbox.ts";
 import { dial, type Wire } from "../../rpc/tcp_transport.ts";
 import { ThriftError, ThriftReader, ThriftWriter, Type } from "../binary.ts";
 import type { Kind } from "../fields.ts";
@@ -42,7 +43,10 @@ interface Waiting {
 export class OriginalLink {
   readonly address: string;
   isOpen = true;
+  readonly writeMs = 0;
   readonly #wire: Wire;
+  /** The requests of one turn of the event loop, which are sent in one socket write. */
+  readonly #writer = new ThriftWriter(new OutBuffer());
   readonly #waiting = new Map<number, Waiting>();
   /** The start of the next response, and the number of bytes that it is known to lack. */
   #chunks: Uint8Array[] = [];
@@ -99,13 +103,24 @@ export class OriginalLink {
         reject(new StoreError(Err.TIMEOUT, `${this.address} did not respond to ${name}`));
       }, timeoutMs);
       this.#waiting.set(id, { response, resolve: resolve as Waiting["resolve"], reject, timer });
-      const bytes = frameOf(name, id, to, timeoutMs, (out) => {
+      if (this.queuedBytes === 0) atTurnEnd.add(this);
+      writeFrame(this.#writer, name, id, to, timeoutMs, (out) => {
         out.field(kind.type, 1);
         kind.write(out, request);
         out.stop();
       });
-      this.#wire.write(bytes, () => {});
     });
+  }
+
+  get queuedBytes(): number {
+    return this.#writer.out.end;
+  }
+
+  flush(): void {
+    if (!this.isOpen || this.queuedBytes === 0) return;
+    const { out } = this.#writer;
+    const bytes = out.take();
+    this.#wire.write(bytes, () => out.recycle(bytes));
   }
 
   close(): void {
@@ -183,16 +198,17 @@ export class RemoteError extends StoreError {
   }
 }
 
-/** A whole request, with the header of version 1. */
-function frameOf(
+/** Appends a request with the header of version 1, or nothing if `writeArgument` throws. */
+function writeFrame(
+  to: ThriftWriter,
   name: string,
   id: number,
   { tableId, index, hash }: Destination,
   timeoutMs: number,
   writeArgument: (to: ThriftWriter) => void,
-): Uint8Array {
-  const out = new OutBuffer();
-  const to = new ThriftWriter(out);
+): void {
+  const { out } = to;
+  const start = out.end;
   to.raw(MAGIC);
   to.i32(1);
   to.i32(0);
@@ -208,10 +224,14 @@ function frameOf(
   to.i32(CALL);
   to.text(name);
   to.i32(id);
-  writeArgument(to);
+  try {
+    writeArgument(to);
+  } catch (error) {
+    out.end = start;
+    throw error;
+  }
   to.patch(metaAt - 8, bodyAt - metaAt);
   to.patch(metaAt - 4, out.end - bodyAt);
-  return out.take();
 }
 
 /** Nothing but its bytes: declared as a struct, and none. */
