@@ -7,19 +7,6 @@
 export const YOUNG_GENERATION = "--max-semi-space-size=4";
 
 /**
- * Those of a meta server that may have a thousand replica servers: the whole heap is collected beside its work, and not in one
- * turn of the event loop (docs/internals/meta.md, "Long work"). Without each of them:
- *
- * - `--no-incremental-marking-task`: the leader marks as well, up to 60 ms in one turn.
- * - `--no-compact`: pages are moved together, 25 to 35 ms.
- * - `--no-memory-reducer`: memory is given back after quiet seconds, 61 ms.
- * - `--no-allocation-site-pretenuring`: what lasts a second is made among what is old, 300 instead of 146 MB in the 45 s after
- *   the loss of a rack. Gets of replica servers take 3 to 6 % longer with it, so only meta has it.
- */
-const META_HEAP =
-  `${YOUNG_GENERATION},--no-memory-reducer,--no-allocation-site-pretenuring,--no-compact,--no-incremental-marking-task`;
-
-/**
  * The runtime looks at its sockets, and at what threads have finished, in every turn of the event loop. While large work keeps
  * it awake it would look at sockets in every 61st turn only, and at a finished sync of the log in every 31st: gets and sets of
  * others then wait three times as long. This costs a busy server a twentieth of its operations.
@@ -29,9 +16,12 @@ export const RUNTIME_ENV: Readonly<Record<string, string>> = {
   DENO_TOKIO_GLOBAL_QUEUE_INTERVAL: "1",
 };
 
-/** The proxy and the Redis gateway have many responses in flight: a small young generation costs a pipelined SET a third more. */
+/**
+ * A compiled executable has one fixed set of V8 flags for all roles, so a role differs only for a large gain. The proxy and the
+ * Redis gateway have many responses in flight: a small young generation costs a pipelined SET a third more.
+ */
 const V8_FLAGS: Readonly<Record<string, string>> = {
-  meta: META_HEAP,
+  meta: YOUNG_GENERATION,
   replica: YOUNG_GENERATION,
   proxy: "",
   redis: "",
