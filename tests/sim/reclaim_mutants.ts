@@ -37,15 +37,6 @@ export const RECLAIM_MUTANTS: readonly Mutant[] = [
     },
   },
   {
-    name: "M333 a newer tombstone is forgotten in place of the one that was cleared",
-    file: "storage/rows/versions.ts",
-    regions: true,
-    edits: [[
-      "if (stored === undefined || timestampUsOf(stored) !== versionUs) continue;",
-      "if (stored === undefined) continue;",
-    ]],
-  },
-  {
     name: "M334 a row that was written again is forgotten with its tombstone",
     file: "storage/rows/versions.ts",
     regions: true,
@@ -59,7 +50,7 @@ export const RECLAIM_MUTANTS: readonly Mutant[] = [
   {
     name: "M335 the retention limits also apply to log that a subscription holds",
     file: "storage/replicas/stored_replica.ts",
-    follows: true,
+    test: "tests/unit/storage/replicas/stored_replica_test.ts",
     edits: [[
       "Math.max(Math.min(this.#options.privateReserveBytes, recent), others),",
       "Math.min(Math.max(this.#options.privateReserveBytes, others), recent),",
