@@ -48,7 +48,10 @@ export class MetaProcess {
         ...["--data-dir", `${dir}/${name}`, "--coordinator", coordinator],
         ...["--log-file", this.#path("log"), "--log-level", "warn", ...flags],
       ],
-      env: { ...runtimeEnvironment("meta", Deno.env.toObject()), PEGASUS_STEPS: this.#path("steps") },
+      env: {
+        ...runtimeEnvironment("meta", Deno.env.toObject()),
+        PEGASUS_STEPS: this.#path("steps"),
+      },
       stdout: "piped",
     }).spawn();
     this.#child = child;
