@@ -17,6 +17,7 @@ import type { Admission } from "./requests/admission.ts";
 import type { ShardReplicas } from "./shard/shard_replicas.ts";
 import type { ShardTables } from "./shard/shard_tables.ts";
 import type { Replica } from "./replica.ts";
+import type { RequestTraces } from "./requests/request_traces.ts";
 
 /** A feature's part in one shard. It registers its handlers when it is started. */
 export interface ShardService {
@@ -65,6 +66,7 @@ export interface ShardHost extends ShardPlan {
   readonly metrics: Metrics;
   /** Counts requests; `undefined` = nothing asks for metrics. */
   readonly requests: RequestMetrics | undefined;
+  readonly traces?: RequestTraces | undefined;
   readonly server: TcpRpcServer;
   /** To other servers of the cluster. */
   readonly client: RpcClient;

@@ -8,8 +8,8 @@ import {
   startDuplication,
 } from "./services/duplication/duplication_service.ts";
 import { startFeeds } from "./services/feeds/feed_desk.ts";
-import { startRedis } from "./services/gateways/redis_service.ts";
-import { startThrift } from "./services/gateways/thrift_service.ts";
+import { startRedis } from "./services/redis/redis_service.ts";
+import { startThrift } from "./services/thrift/thrift_service.ts";
 import { startLoads } from "./services/bulk_load/load_service.ts";
 import { startHotKeys } from "./requests/hot_keys.ts";
 import { startRestores } from "./services/restore/restore_service.ts";

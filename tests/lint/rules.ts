@@ -21,7 +21,8 @@ const FEATURE_ROOMS: readonly string[] = [
   "roles/replica/services/backup/",
   "roles/replica/services/duplication/",
   "roles/replica/services/feeds/",
-  "roles/replica/services/gateways/",
+  "roles/replica/services/redis/",
+  "roles/replica/services/thrift/",
   "roles/replica/services/bulk_load/",
   "roles/replica/services/restore/",
   "src/duplication/",
@@ -38,8 +39,6 @@ const SERVERS: readonly string[] = ["roles/meta/", "roles/replica/"];
 const NAMING_FEATURES: Readonly<Record<string, string>> = {
   "roles/replica/services.ts": "the list of a shard's features",
   "roles/replica/run_replica.ts": "refuses passwords in the clear before anything is opened",
-  "roles/replica/requests/direct_reads.ts": "reads for Redis clients",
-  "roles/replica/requests/structure_handlers.ts": "requests of Redis clients",
   "roles/replica/services/space/orphan_members.ts":
     "members of Redis' collections go when these have ended",
   "roles/meta/tasks.ts": "the list of what meta's leader does beside its core",

@@ -53,6 +53,7 @@ import { WatchedTranslator } from "./watched_translator.ts";
 import { DATA_DIR, ProcessFiles, type WholeDisk } from "./whole_disk.ts";
 import { WholeEngine } from "./whole_engine.ts";
 import { WatchedLog, WatchedStores, type WholeHome, WholeReplica } from "./whole_replica.ts";
+import { registerStructures } from "../../roles/replica/services/redis/structure_handlers.ts";
 
 const SETTINGS = defaultSettings();
 /** A disk that is never too full to take another replica. */
@@ -454,6 +455,7 @@ export class WholeProcess implements SimProcess, WholeHome {
       },
     });
     const pause = (ms: number) => this.#pause("pause", ms);
+    registerStructures(server, inbox);
     const services = this.#startServices(inbox, { ...common, server, pause });
     this.#inbox = inbox;
     this.#control = control;

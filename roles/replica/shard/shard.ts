@@ -457,6 +457,7 @@ export class Shard implements ShardLink {
       tls: this.#tls,
       metrics: (registry ?? openMetrics()).live,
       requests: this.#requests,
+      traces: inbox.traces,
       disks: this.#disks,
       pause: (ms) => new Promise((resolve) => setTimeout(resolve, ms)),
       requestConfigSync: () => inbox.requestConfigSync(),

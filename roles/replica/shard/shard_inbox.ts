@@ -54,7 +54,6 @@ import { ShardTables } from "./shard_tables.ts";
 import { awaitsOlderLog } from "../copies/changes.ts";
 import { MemberCopies } from "../copies/member_copies.ts";
 import { TouchedReplicas } from "./touched_replicas.ts";
-import { registerStructures } from "../requests/structure_handlers.ts";
 import { registerWrites } from "../requests/write_handlers.ts";
 import type { AnyRpc } from "../../../src/schema/messages/rpc.ts";
 import { schedulerOf } from "../../../src/runtime/scheduler.ts";
@@ -473,7 +472,6 @@ export class ShardInbox implements ReplicaDriverHost {
     const { traces } = this;
     const watch = registerReads(server, { clock, logger, admission, endOfTurn, traces });
     registerGets(server, { clock, admission, watch, observer, traces });
-    registerStructures(server, { clock, logger, admission, traces });
     if (traces !== undefined) {
       registerTraces(server, traces, (partition) => this.#drivers.get(partition)?.guard);
     }

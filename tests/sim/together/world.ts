@@ -3,7 +3,7 @@
 // docs/internals/testing.md, "Combined simulation".
 
 import { setImmediate } from "node:timers";
-import { loadCommands } from "../../../roles/replica/requests/structure_handlers.ts";
+import { loadCommands } from "../../../roles/replica/services/redis/structure_handlers.ts";
 import { withoutAmbient } from "../ambient.ts";
 import { Chance } from "../chance.ts";
 import { Coverage } from "../coverage.ts";

@@ -3,7 +3,7 @@
 
 import assert from "node:assert/strict";
 import { setImmediate } from "node:timers";
-import { loadCommands } from "../../../../roles/replica/requests/structure_handlers.ts";
+import { loadCommands } from "../../../../roles/replica/services/redis/structure_handlers.ts";
 import { fromUtf8 } from "../../../../src/base/bytes.ts";
 import { StoreError } from "../../../../src/base/errors.ts";
 import { tableOf } from "../../../../src/base/ids.ts";

@@ -23,6 +23,7 @@ import { RulePasses } from "../../../../roles/replica/services/maintenance/rule_
 import { Sweeper } from "../../../../roles/replica/services/maintenance/sweeper.ts";
 import { MemoryEngine } from "../../../sim/memory_engine.ts";
 import { FakeStore, NO_CHILDREN } from "./fake_store.ts";
+import { registerStructures } from "../../../../roles/replica/services/redis/structure_handlers.ts";
 
 export const NODE = "n1:1";
 /** No request is kept. */
@@ -131,11 +132,7 @@ export class LeadShard {
       settings: SETTINGS,
       stores: {
         create: () =>
-          Promise.resolve({
-            store: this.store,
-            recovered: NEW_REPLICA,
-            maxReplicaCount: 1,
-          }),
+          Promise.resolve({ store: this.store, recovered: NEW_REPLICA, maxReplicaCount: 1 }),
         reopen: () => Promise.resolve(undefined),
         moveAside: () => Promise.resolve(),
         ...NO_CHILDREN,
@@ -158,6 +155,7 @@ export class LeadShard {
         this.#isAsked ||= report.kind === "requestConfigSync";
       },
     });
+    registerStructures(this.#server, this.inbox);
     const { drivers, admission, tables } = this.inbox;
     const logger = options.logger ?? SILENT;
     const host = { clock, logger, drivers, admission, lease: this.#lease, shardCount: 1 };

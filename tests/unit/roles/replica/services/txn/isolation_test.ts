@@ -1,7 +1,7 @@
 // Isolation of reads on one primary: around expiry, for keys that do not exist, and for scans beside transactions.
 
 import assert from "node:assert/strict";
-import { DirectReads } from "../../../../../../roles/replica/requests/direct_reads.ts";
+import { DirectReads } from "../../../../../../roles/replica/services/redis/direct_reads.ts";
 import { EMPTY, fromUtf8, utf8 } from "../../../../../../src/base/bytes.ts";
 import { Err } from "../../../../../../src/base/errors.ts";
 import { TRUSTED } from "../../../../../../src/schema/access.ts";

@@ -1,14 +1,16 @@
-// The fronts of a shard for Redis clients, at ports of their own. A server that has none does not load their code.
-// docs/develop/redis.md, "Embedded gateway".
+// Redis in a shard: the handlers of its requests, and the embedded gateway, whose code is loaded only if it is configured.
+// docs/internals/redis-gateway.md.
 
 import type { ShardHost, ShardService } from "../../service.ts";
 import type { ShardFront } from "./shard_front.ts";
+import { registerStructures } from "./structure_handlers.ts";
 
 /** Running requests get so long to end when the server stops, ms. */
 const CLOSE_GRACE_MS = 1000;
 
 /** See the file comment. */
 export function startRedis(host: ShardHost): ShardService | undefined {
+  registerStructures(host.server, host);
   if (host.settings.redisListener.redisListen === "") return undefined;
   let front: ShardFront | undefined;
   return {

@@ -4,36 +4,36 @@
 // command begins again, checked in full. Semantics:
 // docs/internals/redis-format.md.
 
-import type { Clock, Now } from "../../../src/base/clock.ts";
-import { Err } from "../../../src/base/errors.ts";
-import type { Logger } from "../../../src/observe/logger.ts";
-import type { StructureOp } from "../../../storage/rows/write_op.ts";
-import type { Handler, IncomingCall, RpcServer } from "../../../src/rpc/contract.ts";
-import { withReply } from "../../../src/rpc/with_reply.ts";
-import { isHeadKey, isUserKey } from "../../../src/schema/key_format.ts";
-import type { RequestOf, ResponseOf } from "../../../src/schema/messages/rpc.ts";
+import type { Clock, Now } from "../../../../src/base/clock.ts";
+import { Err } from "../../../../src/base/errors.ts";
+import type { Logger } from "../../../../src/observe/logger.ts";
+import type { StructureOp } from "../../../../storage/rows/write_op.ts";
+import type { Handler, IncomingCall, RpcServer } from "../../../../src/rpc/contract.ts";
+import { withReply } from "../../../../src/rpc/with_reply.ts";
+import { isHeadKey, isUserKey } from "../../../../src/schema/key_format.ts";
+import type { RequestOf, ResponseOf } from "../../../../src/schema/messages/rpc.ts";
 import {
   Structure,
   StructureRead,
   structureRights,
   StructureWait,
-} from "../../../src/schema/messages/structure_rpc.ts";
+} from "../../../../src/schema/messages/structure_rpc.ts";
 import {
   sizeProblem,
   STRUCTURE_BYTES_MAX,
   structureBytes,
-} from "../../../src/schema/messages/write_size.ts";
+} from "../../../../src/schema/messages/write_size.ts";
 import {
   expireTsOf,
   isExpired,
   secondsSince2016,
   timestampUsOf,
   userDataOf,
-} from "../../../src/schema/value_format.ts";
-import { type Evaluate, TOGETHER_MAX } from "../../../src/redis/evaluator/command.ts";
-import { decodeHead } from "../../../src/redis/evaluator/heads.ts";
-import { KeptTexts } from "../../../src/redis/evaluator/scripts/texts.ts";
-import { expiryMsOf } from "../../../storage/rows/expiring_rows.ts";
+} from "../../../../src/schema/value_format.ts";
+import { type Evaluate, TOGETHER_MAX } from "../../../../src/redis/evaluator/command.ts";
+import { decodeHead } from "../../../../src/redis/evaluator/heads.ts";
+import { KeptTexts } from "../../../../src/redis/evaluator/scripts/texts.ts";
+import { expiryMsOf } from "../../../../storage/rows/expiring_rows.ts";
 import {
   type Draw,
   encodeAnswers,
@@ -41,8 +41,8 @@ import {
   type RowRange,
   type RowSource,
   TooMuchWork,
-} from "../../../src/redis/evaluator/context.ts";
-import type { WriteCall } from "../driver/write_calls.ts";
+} from "../../../../src/redis/evaluator/context.ts";
+import type { WriteCall } from "../../driver/write_calls.ts";
 import {
   type Admission,
   type Readable,
@@ -50,9 +50,9 @@ import {
   refusable,
   type Served,
   userOf,
-} from "./admission.ts";
-import { MissingRows } from "./pending_request.ts";
-import type { RequestTraces } from "./request_traces.ts";
+} from "../../requests/admission.ts";
+import { MissingRows } from "../../requests/pending_request.ts";
+import type { RequestTraces } from "../../requests/request_traces.ts";
 
 /** Estimated bytes that a write costs beyond its keys and arguments. */
 const WRITE_OVERHEAD_BYTES = 64;
@@ -88,13 +88,13 @@ const WAIT_MS_MAX = 10_000;
 /** So long before its deadline a request is answered, ms. */
 const ANSWER_MS = 500;
 
-type Commands = typeof import("../../../src/redis/evaluator/command_table.ts");
+type Commands = typeof import("../../../../src/redis/evaluator/command_table.ts");
 
 let known: Commands | undefined;
 
 /** The commands come with the first request: an idle server is 4 MB smaller without them. */
 export async function loadCommands(): Promise<Commands> {
-  return known = await import("../../../src/redis/evaluator/command_table.ts");
+  return known = await import("../../../../src/redis/evaluator/command_table.ts");
 }
 
 /** Registers the handlers. */

@@ -2,29 +2,29 @@
 // what succeeds is answered here, behind the same checks as a read of anybody; whatever is in the way - no replica, no lease,
 // rights, limits, rows that are not in memory - makes the front ask as others do, and there it hears why.
 
-import { ByteSlab } from "../../../src/base/byte_slab.ts";
-import { type Clock, monoOf, type Now } from "../../../src/base/clock.ts";
-import { EMPTY } from "../../../src/base/bytes.ts";
-import { Err } from "../../../src/base/errors.ts";
-import type { PartitionId } from "../../../src/base/ids.ts";
-import { headsOf } from "../../../src/client/redis/structures.ts";
-import type { CallObserver } from "../../../src/rpc/options.ts";
-import type { Principal } from "../../../src/schema/access.ts";
-import { encodeKey, HASH_KEY_BYTES_MAX } from "../../../src/schema/key_format.ts";
-import { Get } from "../../../src/schema/messages/client_rpc.ts";
-import type { AnyRpc } from "../../../src/schema/messages/rpc.ts";
-import { StructureRead } from "../../../src/schema/messages/structure_rpc.ts";
+import { ByteSlab } from "../../../../src/base/byte_slab.ts";
+import { type Clock, monoOf, type Now } from "../../../../src/base/clock.ts";
+import { EMPTY } from "../../../../src/base/bytes.ts";
+import { Err } from "../../../../src/base/errors.ts";
+import type { PartitionId } from "../../../../src/base/ids.ts";
+import { headsOf } from "../../../../src/client/redis/structures.ts";
+import type { CallObserver } from "../../../../src/rpc/options.ts";
+import type { Principal } from "../../../../src/schema/access.ts";
+import { encodeKey, HASH_KEY_BYTES_MAX } from "../../../../src/schema/key_format.ts";
+import { Get } from "../../../../src/schema/messages/client_rpc.ts";
+import type { AnyRpc } from "../../../../src/schema/messages/rpc.ts";
+import { StructureRead } from "../../../../src/schema/messages/structure_rpc.ts";
 import {
   EXPIRE_TS_MAX,
   expireTsOf,
   isExpired,
   secondsSince2016,
   userDataOf,
-} from "../../../src/schema/value_format.ts";
-import type { CommandCall } from "../../../src/redis/evaluator/command.ts";
-import { evaluate } from "../../../src/redis/evaluator/command_table.ts";
-import { decodeReply, encodeReply, type Reply } from "../../../src/redis/evaluator/reply.ts";
-import type { Admission } from "./admission.ts";
+} from "../../../../src/schema/value_format.ts";
+import type { CommandCall } from "../../../../src/redis/evaluator/command.ts";
+import { evaluate } from "../../../../src/redis/evaluator/command_table.ts";
+import { decodeReply, encodeReply, type Reply } from "../../../../src/redis/evaluator/reply.ts";
+import type { Admission } from "../../requests/admission.ts";
 import { readContext } from "./structure_handlers.ts";
 
 /** What the reads need of their shard. */

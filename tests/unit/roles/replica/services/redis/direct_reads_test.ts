@@ -1,25 +1,25 @@
 // Reads of a front in the shard: answered at once, or not at all.
 
 import assert from "node:assert/strict";
-import { DirectReads } from "../../../../../roles/replica/requests/direct_reads.ts";
-import { EMPTY, fromUtf8, utf8 } from "../../../../../src/base/bytes.ts";
-import { Err } from "../../../../../src/base/errors.ts";
-import { Prng } from "../../../../../src/base/prng.ts";
-import { Rank, TRUSTED } from "../../../../../src/schema/access.ts";
-import { encodeKey } from "../../../../../src/schema/key_format.ts";
+import { DirectReads } from "../../../../../../roles/replica/services/redis/direct_reads.ts";
+import { EMPTY, fromUtf8, utf8 } from "../../../../../../src/base/bytes.ts";
+import { Err } from "../../../../../../src/base/errors.ts";
+import { Prng } from "../../../../../../src/base/prng.ts";
+import { Rank, TRUSTED } from "../../../../../../src/schema/access.ts";
+import { encodeKey } from "../../../../../../src/schema/key_format.ts";
 import {
   CheckAndMutate,
   CheckAndSet,
   Incr,
   Put,
-} from "../../../../../src/schema/messages/client_rpc.ts";
-import { Structure, StructureRead } from "../../../../../src/schema/messages/structure_rpc.ts";
-import { encodeHead, hashKeyFor } from "../../../../../src/redis/evaluator/heads.ts";
-import { decodeReply } from "../../../../../src/redis/evaluator/reply.ts";
-import { WriteBehindEngine } from "../../../../../storage/engine/write_behind.ts";
-import { MemoryEngine } from "../../../../sim/memory_engine.ts";
-import { respOf, wordsOf } from "../../../redis/evaluator/resp.ts";
-import { LeadShard, WRITE_HEAD } from "../shard_fixture.ts";
+} from "../../../../../../src/schema/messages/client_rpc.ts";
+import { Structure, StructureRead } from "../../../../../../src/schema/messages/structure_rpc.ts";
+import { encodeHead, hashKeyFor } from "../../../../../../src/redis/evaluator/heads.ts";
+import { decodeReply } from "../../../../../../src/redis/evaluator/reply.ts";
+import { WriteBehindEngine } from "../../../../../../storage/engine/write_behind.ts";
+import { MemoryEngine } from "../../../../../sim/memory_engine.ts";
+import { respOf, wordsOf } from "../../../../redis/evaluator/resp.ts";
+import { LeadShard, WRITE_HEAD } from "../../shard_fixture.ts";
 
 const ENVS = { "redis.types": "all", "redis.slots": "true" };
 

@@ -14,7 +14,7 @@ import { TcpRpcClient } from "../../../../src/rpc/rpc_client.ts";
 import type { Opened } from "../../../redis/accounts.ts";
 import { Front } from "../../../redis/front.ts";
 import { frontSettings } from "../../../redis/front_settings.ts";
-import { DirectReads } from "../../requests/direct_reads.ts";
+import { DirectReads } from "./direct_reads.ts";
 import type { ShardHost } from "../../service.ts";
 
 /** So long a front that leads nothing any more goes on to send cluster clients away, ms. */
