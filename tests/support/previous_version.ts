@@ -5,7 +5,6 @@ import assert from "node:assert/strict";
 import { TEST_SETTINGS } from "./harness.ts";
 import { reserveAddress } from "./ports.ts";
 import { cached } from "./run_cache.ts";
-import { cacheFlags } from "../../roles/tools/onebox/processes.ts";
 
 /** Directory of this version. */
 export const ROOT = decodeURIComponent(new URL("../../", import.meta.url).pathname).replace(
@@ -87,13 +86,7 @@ export class Server {
     ];
     this.#process = new Deno.Command(Deno.execPath(), {
       args: [
-        ...[
-          "run",
-          ...PERMISSIONS,
-          ...cacheFlags(this.#role),
-          `${program}/roles/main.ts`,
-          this.#role,
-        ],
+        ...["run", ...PERMISSIONS, `${program}/roles/main.ts`, this.#role],
         ...[...common, ...own, ...flags],
       ],
       cwd: program,

@@ -5,7 +5,6 @@ import assert from "node:assert/strict";
 import { existsSync } from "node:fs";
 import { readState } from "../../roles/tools/onebox/state.ts";
 import { waitFor } from "./wait.ts";
-import { cacheFlags } from "../../roles/tools/onebox/processes.ts";
 
 export const ROOT = new URL("../..", import.meta.url).pathname.replace(/\/$/, "");
 
@@ -15,14 +14,13 @@ function wrapper(dir: string): string {
   return [
     "#!/bin/sh",
     `[ "$1" = task ] || exec ${Deno.execPath()} "$@"`,
-    "role=$2; flags=; shift 2",
+    "role=$2; shift 2",
     "case $role in",
     `  onebox) set -- "$@" --dir=${dir}/box; [ "$1" != start ] || set -- "$@" --port-base=0 ;;`,
-    `  meta) flags="${cacheFlags("meta").join(" ")}" ;;`,
-    "  replica) ;;",
+    "  meta | replica) ;;",
     `  *) case "$*" in *--meta*) ;; *) set -- --meta="$(${meta})" "$@" ;; esac ;;`,
     "esac",
-    `exec ${Deno.execPath()} run --quiet --no-prompt $flags -A ${ROOT}/roles/main.ts "$role" "$@"`,
+    `exec ${Deno.execPath()} run --quiet --no-prompt -A ${ROOT}/roles/main.ts "$role" "$@"`,
   ].join("\n");
 }
 

@@ -52,25 +52,14 @@ export function selfName(): string {
   return isNpx ? `npx -y deno@${Deno.version.deno} task` : "deno task";
 }
 
-/**
- * Flags of `deno run` for a role that shares a machine with others. V8 rejects cached code that was compiled with other
- * flags, so a meta server would replace the code of the replica servers at every start, and they would replace its code.
- */
-export function cacheFlags(role: string): string[] {
-  return role === "meta" ? ["--no-code-cache"] : [];
-}
-
 /** The command that runs this same program in another role, from sources or compiled. */
-function selfCommand(role: string): { command: string; args: string[] } {
+function selfCommand(): { command: string; args: string[] } {
   const packaged = Deno.env.get(PACKAGE_VARIABLE);
   if (packaged !== undefined) return { command: packaged, args: [] };
   const command = Deno.execPath();
   if (Deno.build.standalone) return { command, args: [] };
   const main = fileURLToPath(new URL("../../main.ts", import.meta.url));
-  return {
-    command,
-    args: ["run", "--quiet", "--no-prompt", "--allow-all", ...cacheFlags(role), main],
-  };
+  return { command, args: ["run", "--quiet", "--no-prompt", "--allow-all", main] };
 }
 
 /** With the runtime's variables already set, the server does not have to start twice. */
@@ -103,7 +92,7 @@ export async function launch(
   output.close();
   const descriptor = openSync(paths.outputFile, "a");
   try {
-    const self = selfCommand(args[0]!);
+    const self = selfCommand();
     const child = spawn("/bin/sh", [
       "-c",
       GATE,
