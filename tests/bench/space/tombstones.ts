@@ -120,7 +120,7 @@ export async function measureTombstones(gone: number): Promise<void> {
       end,
       () => Math.max(1, Math.ceil((expiresAt - Date.now()) / 1000)),
     );
-    await pause(expiresAt + 2000 - Date.now());
+    await pause(Math.max(0, expiresAt - Date.now()) + 2000);
     await watch("expired", expired);
     console.table(results);
   });
