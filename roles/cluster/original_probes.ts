@@ -154,26 +154,30 @@ export function blockableTarget({ target }: TablePair, ballots: Blockable["ballo
   };
 }
 
-/**
- * Returns the partitions that are not proven to block writes. A partition blocks them if it serves
- * reads before and after it refuses a write, because a failover would refuse both.
- */
-export async function unblockedPartitions(table: Blockable, count: number): Promise<number[]> {
+/** A partition that is not proven to block writes. */
+export interface Unblocked {
+  readonly index: number;
+  /** It accepted the probe. Otherwise a request failed, which proves nothing. */
+  readonly accepts: boolean;
+}
+
+/** A partition blocks writes if it serves reads before and after it refuses one, because a failover would refuse both. */
+export async function unblockedPartitions(table: Blockable, count: number): Promise<Unblocked[]> {
+  const isRefused = (key: Uint8Array) =>
+    table.remove(key).then(() => false, (error) => {
+      if (error instanceof StoreError && !isPermanent(error) && table.isBlock(error)) return true;
+      throw error;
+    });
   const results = await Promise.all(
     probeKeys(count).map(async (key, index) => {
       try {
         await table.read(index, key);
-        const isBlocked = await table.remove(key).then(() => false, (error) => {
-          if (error instanceof StoreError && !isPermanent(error) && table.isBlock(error)) {
-            return true;
-          }
-          throw error;
-        });
+        if (!await isRefused(key)) return [{ index, accepts: true }];
         await table.read(index, key);
-        return isBlocked ? [] : [index];
+        return [];
       } catch (error) {
         if (!(error instanceof StoreError) || isPermanent(error)) throw error;
-        return [index];
+        return [{ index, accepts: false }];
       }
     }),
   );

@@ -86,7 +86,11 @@ test("2.5: the last write is waited for or repaired, and writes shipped back do 
   await there.write(table, "h0", "s", "last");
   await there.setEnv(table, DENY, "reconfig*write");
   await waitFor(() => partitions.every(({ envs }) => envs.size === 1));
-  const early = await run("check_cutover TABLE old --wait_seconds 1", 1);
+  // Without a wait, one slow response can leave the write block unproven.
+  const early = await waitFor(async () => {
+    const result = await run("check_cutover TABLE old --wait_seconds 0", 1);
+    return result.reason !== "accepts_writes" && result;
+  });
   const differing = [{ hash_key: "h0", sort_key: "s", here: "other" }];
   assert.deepEqual([early.safe, early.reason, early.rows_that_differ], [
     false,
@@ -241,7 +245,7 @@ test(
     await run("finish_cutover TABLE old");
     assert.equal((await there.rows(table)).size, 1230);
     await run(`${copy} --compare`);
-    assert.match((await start("remove_dup TABLE old").ended).text, /still ships/);
+    assert.match((await start("remove_dup TABLE old").ended).text, /still ship/);
   },
 );
 

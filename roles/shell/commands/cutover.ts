@@ -14,6 +14,7 @@ import {
   type Blockable,
   blockableSource,
   blockableTarget,
+  type Unblocked,
   unblockedPartitions,
   writeBlockOf,
 } from "../../cluster/original_probes.ts";
@@ -254,28 +255,32 @@ async function compareFrozen(
 ): Promise<Verdict> {
   const { signal } = table.pair;
   const readBallots = async () => await table.retrying(() => frozen.ballots()) ?? [];
-  const accepts = (open: readonly number[]): Verdict => ({
+  const notBlocked = (open: readonly Unblocked[]): Verdict => ({
     reason: "accepts_writes",
-    advice: `Writes are not provably blocked in ${partitionsText(open)} of ${cluster}.`,
+    advice: `Writes are not provably blocked in ${
+      partitionsText(open.map(({ index }) => index))
+    } of ${cluster}.`,
   });
-  for (;;) {
-    const deadline = table.migration.deadline();
-    const { ballots, open } = await table.waiting(`${cluster} refuses writes`, async () => {
-      for (;; await pause(POLL_MS, signal)) {
+  /** Probes until every partition refuses writes, or one accepts a write although it must not. */
+  const probe = (mayAccept: boolean) =>
+    table.waiting(`${cluster} refuses writes`, async () => {
+      for (const deadline = table.migration.deadline();; await pause(POLL_MS, signal)) {
         const ballots = await readBallots();
         const open = await unblockedPartitions(frozen, ballots.length);
-        const isOver = open.length === 0 || performance.now() >= deadline || signal.aborted;
-        if (isOver) return { ballots, open };
+        const isDecided = open.length === 0 || (!mayAccept && open.some(({ accepts }) => accepts));
+        if (isDecided || performance.now() >= deadline || signal.aborted) return { ballots, open };
       }
     });
-    if (open.length > 0) return accepts(open);
+  for (;;) {
+    const before = await probe(true);
+    if (before.open.length > 0) return notBlocked(before.open);
     const refusal = await prepare();
     if (refusal !== undefined) return refusal;
     const compared = await table.compare(recheck);
     if (compared.differing.length > 0) return { reason: "rows_differ", advice: "", compared };
-    const reopened = await unblockedPartitions(frozen, ballots.length);
-    if (signal.aborted || `${await readBallots()}` === `${ballots}`) {
-      return reopened.length > 0 ? accepts(reopened) : { reason: "", advice: "", compared };
+    const after = await probe(false);
+    if (signal.aborted || `${await readBallots()}` === `${before.ballots}`) {
+      return after.open.length > 0 ? notBlocked(after.open) : { reason: "", advice: "", compared };
     }
     // A new primary may have accepted writes before it learned of the block.
     table.report(`the replicas of a partition changed in ${cluster}; comparing again`);

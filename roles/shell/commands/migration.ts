@@ -292,7 +292,8 @@ export class MigratedTable {
     const { error }: Stalled = stalled.find((one) => one.error !== "") ?? stalled[0]!;
     const cause = error !== "" ? `The last error was ${error}` : "Check that its replica servers " +
       `can reach this cluster, that this cluster runs with thrift = true, and that ${name} has ` +
-      `the ID ${id} in its [duplication-group]. A backlog may need a larger --wait_seconds`;
+      `the ID ${id} in its [duplication-group]. The logs of this cluster name refused writes. ` +
+      "A backlog may need a larger --wait_seconds";
     throw new StoreError(
       Err.TRY_AGAIN,
       `Writes of "${this.info.name}" do not arrive from ` +
