@@ -81,7 +81,7 @@ export class Thread<P extends Program<P>> implements Caller<P> {
 
   /** Ends all calls early, and then the thread. */
   async close(): Promise<void> {
-    this.#over ??= new Error(`The thread of ${this.#options.name} has ended`);
+    this.#over ??= new Error(`The thread of ${this.#options.name} has exited`);
     await this.#end();
   }
 

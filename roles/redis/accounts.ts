@@ -99,7 +99,7 @@ export class ClusterAccount implements Account {
   /** His password is another one now: who still uses this is told so. */
   async end(): Promise<void> {
     for (const one of [...this.keyspaces, this.#nodeKeyspace]) {
-      one?.end("The password is another one now");
+      one?.end("The password has changed");
     }
     await this.cluster.close();
   }

@@ -32,7 +32,7 @@ async function assemble(process: ServerProcess): Promise<string> {
   trimUnderPressure(threadMemory.plan.limitBytes, log.logger("replica"));
   const { cacheBytes } = settings.engine;
   if (cacheBytes > CACHE_BYTES_MAX) {
-    const text = "The cache of a replica has 4 GiB at most; engine-cache-bytes asks for more";
+    const text = "A replica's cache is limited to 4 GiB; engine-cache-bytes is set higher";
     log.logger("replica").warn(text, { cacheBytes });
   }
   if (settings.logs.fsync === "none" && CURRENT_BOOT === "") {

@@ -88,11 +88,11 @@ function recordOf(line: number, { key, stored }: Cells, version: 0 | 1): FileRec
     ? { expireTs: expireTsOf(stored), userData: stored.subarray(4) }
     : decodeValue(stored, version);
   if (row === undefined || value === undefined) {
-    const problem = "It is no row of Apache Pegasus: key and value have no such form";
+    const problem = "Not an Apache Pegasus row: the key or value has an invalid format";
     return { line, rows: [], problem };
   }
   if (version === 1 && momentOf(stored) === "none") {
-    const problem = "Its value has no moment of a write, unlike those of the rows before";
+    const problem = "The value has no write timestamp, unlike those of the preceding rows";
     return { line, rows: [], problem };
   }
   const { expireTs, userData } = value;

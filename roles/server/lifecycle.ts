@@ -6,8 +6,8 @@
 import type { Logger } from "../../src/observe/logger.ts";
 import { withoutEcho } from "../process/signals.ts";
 
-const HANGUP = "SIGHUP ignored: a log file that was moved away is opened anew without it, " +
-  "settings change with server_config or a restart";
+const HANGUP = "SIGHUP ignored: a rotated log file is reopened automatically, and settings " +
+"change with server_config or a restart";
 
 /** What the lifecycle needs from the runtime; tests pass their own. */
 export interface ProcessHooks {
@@ -79,7 +79,7 @@ export class Lifecycle {
   /** Ends the process with code 1 because it cannot do its work any more; stops what can be stopped. */
   fail(reason: string): void {
     if (this.#stopping) return;
-    this.#logger.error("Cannot go on", { reason });
+    this.#logger.error("Cannot continue", { reason });
     this.stop().then(() => this.#hooks.exit(1));
   }
 
@@ -88,7 +88,7 @@ export class Lifecycle {
    * written. A process that is gone is replaced within a moment, one that waits for a dead disk is not.
    */
   abandon(error: Error): void {
-    this.#logger.error("Cannot go on, ending at once", { reason: error.message, error });
+    this.#logger.error("Cannot continue, exiting immediately", { reason: error.message, error });
     this.#hooks.exit(1);
   }
 

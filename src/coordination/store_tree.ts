@@ -96,7 +96,7 @@ export class StoreTree {
   }
 
   #create(path: string, value: Uint8Array): void {
-    if (!/^(\/[^/]+)+$/.test(path)) throw failure("noNode", path, "it is no absolute path");
+    if (!/^(\/[^/]+)+$/.test(path)) throw failure("noNode", path, "it is not an absolute path");
     if (this.#nodes.has(path)) throw failure("nodeExists", path, "it exists");
     const parent = this.#nodes.get(parentOf(path));
     if (parent === undefined) throw failure("noNode", path, "its parent does not exist");

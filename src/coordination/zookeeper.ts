@@ -121,8 +121,8 @@ export class ZooKeeperCoordinator implements Coordinator {
     for (const op of ops) checkPath(op);
     const session = this.#session;
     if (epoch === 0 || session.epoch !== epoch) {
-      const now = session.epoch === 0 ? "this process does not lead" : `we are in ${session.epoch}`;
-      throw new CoordinatorError("notLeader", `The write belongs to reign ${epoch}: ${now}`);
+      const now = session.epoch === 0 ? "this process is not the leader" : `the current epoch is ${session.epoch}`;
+      throw new CoordinatorError("notLeader", `The write belongs to epoch ${epoch}: ${now}`);
     }
     let versions: number[] | undefined;
     try {
@@ -131,7 +131,7 @@ export class ZooKeeperCoordinator implements Coordinator {
       throw coordinatorError(error, ops);
     }
     if (versions !== undefined) return versions;
-    throw new CoordinatorError("notLeader", `Reign ${epoch} is over: a newer one has begun`);
+    throw new CoordinatorError("notLeader", `Epoch ${epoch} is over: a newer one has begun`);
   }
 
   campaign(name: string, onEvent: (event: LeadershipEvent) => void): void {
@@ -146,7 +146,7 @@ export class ZooKeeperCoordinator implements Coordinator {
         reason: "A newer election campaign started on the same " +
           "store",
       });
-      this.#retire(this.#session, "A newer campaign began");
+      this.#retire(this.#session, "A newer election campaign started");
       this.#restart();
     } else if (this.#session.isReady) this.#session.campaign(name);
   }
@@ -165,7 +165,7 @@ export class ZooKeeperCoordinator implements Coordinator {
   }
 
   giveWay(): void {
-    if (!this.#closed) this.#onEnd(this.#session, "Another candidate shall lead");
+    if (!this.#closed) this.#onEnd(this.#session, "Leadership was yielded to another candidate");
   }
 
   leaderUntil(): number {
@@ -290,7 +290,7 @@ function checkPath({ op, path }: StoreOp): void {
     throw new CoordinatorError("notEmpty", `Cannot change "/": it is the root`);
   }
   if (path !== "/" && !/^(\/[^/]+)+$/.test(path)) {
-    throw new CoordinatorError("noNode", `Cannot change "${path}": it is no absolute path`);
+    throw new CoordinatorError("noNode", `Cannot change "${path}": it is not an absolute path`);
   }
 }
 

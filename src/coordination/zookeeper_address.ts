@@ -29,7 +29,7 @@ export function parseZooKeeperAddress(text: string): ZooKeeperAddress {
   const servers = rest.slice(0, slash).split(",").map((part) => {
     const match = /^(?:\[([0-9a-fA-F:.]+)\]|([^\s:[\]/]+)):(\d{1,5})$/.exec(part);
     const port = Number(match?.[3]);
-    if (match === null || port < 1 || port > PORT_MAX) throw fail(`"${part}" is no HOST:PORT`);
+    if (match === null || port < 1 || port > PORT_MAX) throw fail(`"${part}" is not HOST:PORT`);
     return { host: (match[1] ?? match[2])!, port };
   });
   return { servers, root };

@@ -76,8 +76,8 @@ export class ZkClient extends ZkConnection {
   async multi(ops: readonly StoreOp[]): Promise<number[]> {
     const size = ops.reduce((sum, op) => sum + packets.sizeOf(op), 0);
     if (size > GROUP_BYTES_MAX) {
-      const text = `Cannot write a group of ${size} bytes: ZooKeeper takes ${GROUP_BYTES_MAX}; ` +
-        "write less at once";
+      const text = `Cannot write a group of ${size} bytes: ZooKeeper accepts at most ` +
+`${GROUP_BYTES_MAX}; write less at once`;
       throw new ZkError("refused", text);
     }
     const outcomes = await this.call(packets.multiRequest(ops, this.#isPrivate));

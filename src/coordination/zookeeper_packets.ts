@@ -322,7 +322,7 @@ function outcomesOf(ops: readonly StoreOp[], response: Buffer): ChangeOutcome[] 
         at += 4;
         return { version: -1, error: response.readInt32BE(at - 4) };
       default:
-        throw new Error(`A group was answered with type ${type}`);
+        throw new Error(`The response to a multi request has type ${type}`);
     }
   });
 }

@@ -157,7 +157,7 @@ export class ZooKeeperSession {
       if (error.opIndex >= fence.length) {
         throw new ZkError(error.code, error.message, error.opIndex - fence.length);
       }
-      this.#end("A newer reign has begun, or the root was deleted");
+      this.#end("A newer epoch has begun, or the root was deleted");
       return undefined;
     }
   }
@@ -269,7 +269,7 @@ export class ZooKeeperSession {
     while (!this.#isOver) {
       const queue = await this.#candidates();
       const place = queue.indexOf(this.#candidate);
-      if (place < 0) throw new Error("Own place in the queue is gone");
+      if (place < 0) throw new Error("This server's election node was deleted");
       if (place === 0) {
         this.#leaderWatch.stop();
         return await this.#reign(name);
@@ -354,7 +354,7 @@ export class ZooKeeperSession {
     } catch (error) {
       // A lost answer proves nothing, and the deadline knows. Anything else: not our reign, not our place.
       const isLost = error instanceof ZkError && error.code === "lost";
-      if (!isLost) return this.#end(`The place in the election is lost: ${textOf(error)}`);
+      if (!isLost) return this.#end(`The election node was lost: ${textOf(error)}`);
     } finally {
       if (--this.#asked === 0) clearTimeout(this.#silenceTimer);
     }
@@ -388,7 +388,7 @@ export class ZooKeeperSession {
       ]);
       if (!isThere) throw new Error("The root was deleted");
     } else if (!(await this.#client.exists(this.#candidate || "/")) && this.#epoch === 0) {
-      throw new Error("Own place in the queue is gone");
+      throw new Error("This server's election node was deleted");
     }
   }
 
@@ -408,7 +408,8 @@ export class ZooKeeperSession {
     }
     const silentMs = Math.round(this.#now().wall - this.#provenAt!.wall);
     this.#end(
-      `No answer from ZooKeeper for ${silentMs} ms; the session is ${this.#client.sessionMs} ms`,
+      `No response from ZooKeeper for ${silentMs} ms; the session timeout is ` +
+`${this.#client.sessionMs} ms`,
     );
   }
 }

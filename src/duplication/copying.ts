@@ -72,19 +72,20 @@ export class Copying {
     const { partitionCount } = table;
     if (tableId !== table.tableId) {
       throw new Error(
-        `What was noted is of table ${tableId}, and this one has the number ${table.tableId}`,
+        `The saved progress belongs to table ${tableId}, but this table has the id ` +
+`${table.tableId}`,
       );
     }
     const ratio = partitionCount / parts.length;
     if (!Number.isInteger(Math.log2(ratio)) || ratio < 1) {
-      throw new Error(`${parts.length} partitions were noted, and the table has ${partitionCount}`);
+      throw new Error(`The saved progress has ${parts.length} partitions, but the table has ${partitionCount}`);
     }
     // It was split since. A new partition begins anew: rows of it may have been left out since it was one.
     const all = Array.from({ length: partitionCount }, (_, i) => {
       const noted = parts[i];
       if (noted === undefined) return partFrom();
       const key = fromHex(noted.after);
-      if (key === undefined) throw new Error(`"${noted.after}" is no key`);
+      if (key === undefined) throw new Error(`"${noted.after}" is not a valid key`);
       return partFrom(key, noted.rows, noted.done);
     });
     return new Copying(us, table, all);

@@ -87,8 +87,8 @@ function waitingFor({ cut, primary }: ReplicaState): string {
   const { split, secondaries } = primary!;
   const late = [...secondaries.keys()].filter((node) => !split!.ready.has(node));
   if (cut?.isReady !== true) late.push("this server");
-  if (late.length === 0) return "the last answer came too late";
-  return `no answer in time of ${late.join(", ")}`;
+  if (late.length === 0) return "the last response arrived too late";
+  return `no response in time from ${late.join(", ")}`;
 }
 
 /** Asks again those who have not answered: nothing hangs on one message. */

@@ -93,7 +93,7 @@ async function upgradeBoth(west: Side, east: Side): Promise<void> {
   const isNotShared = async () =>
     assert.match(await share(west, east), /erver \S+ .*(does not know|duplication).*: upgrade/);
   const isNotFollowed = async () =>
-    assert.match(await follow(west), old("does not know changes of tables: upgrade it"));
+    assert.match(await follow(west), old("does not support change feeds: upgrade it"));
   for (const server of [west.meta, ...west.replicas]) {
     await isNotShared();
     await isNotFollowed();

@@ -51,7 +51,7 @@ Deno.test("Another number of shards at every start loses nothing, also after kil
 Deno.test("Servers with several shards answer as one, and stop cleanly", async () => {
   const settings = { shards: 2, http: "127.0.0.1:0", "engine-cache-bytes": "8GiB" };
   await withCluster({ settings }, async (cluster) => {
-    assert.match(cluster.outputOf("r1"), /WARN.*has 4 GiB at most; engine-cache-bytes/i);
+    assert.match(cluster.outputOf("r1"), /WARN.*is limited to 4 GiB; engine-cache-bytes/i);
     await cluster.createTable(TABLE, 8, 3);
     const writer = await Writer.open(cluster.metas, TABLE);
     try {

@@ -186,7 +186,7 @@ Deno.test("readBenchFlags() knows workloads by YCSB's names and refuses what can
     const [args, problem] of [
       [["--workload", "mixd"], /did you mean "mixed"/],
       [["--workload", "incr", "--against", "etcd"], /etcd: it has no increment/],
-      [["--against-address", "h:1"], /needs --against/],
+      [["--against-address", "h:1"], /requires --against/],
       [["--against", "mongo"], /"--against": expected/],
       [["--against", "pegasus"], /needs another table/],
       [["--against", "pegasus", "--against-table", "temp"], /needs another table/],
@@ -194,12 +194,12 @@ Deno.test("readBenchFlags() knows workloads by YCSB's names and refuses what can
       [["--against", "pegasus", "--against-address", "here"], /HOST:PORT.*got "here"/],
       [["--against", "redis", "--against-table", "t"], /"--against-table" needs/],
       [["--protocol", "thrift", "--workload", "transfer"], /over Thrift/],
-      [["--against-records", "5"], /"--against-records" needs/],
-      [["--memory", "100", "--skip-load"], /"--memory" cannot go with/],
+      [["--against-records", "5"], /"--against-records" requires/],
+      [["--memory", "100", "--skip-load"], /"--memory" cannot be combined with/],
       [["--compare", "a.json"], /"--compare": expected two files.*got "a.json"/],
       [["--compare", "a.json,"], /"--compare": expected two files/],
       [["--compare", "a.json,b.json,c.json"], /"--compare": expected two files/],
-      [["--compare", "a.json,b.json", "--out", "c.json"], /"--out" cannot go with --compare/],
+      [["--compare", "a.json,b.json", "--out", "c.json"], /"--out" cannot be combined with --compare/],
       [
         ["--workload", "fill", "--warm-up", "50"],
         /"--warm-up": expected none or 0 with workload "fill"/,
@@ -290,7 +290,7 @@ Deno.test("A comparison with a peer that did nothing has no ratio, and says that
   const none = { throughput: null, p50: null, p90: null, p99: null, p999: null };
   assert.deepEqual(ratiosOf(ours, theirs), none);
   const text = renderAgainst(ours, theirs);
-  assert.match(text, /^Workload get, in turns, interrupted;/);
+  assert.match(text, /^Workload get, in alternating rounds, interrupted;/);
   assert.match(text, /operations\/s +300 +- +-$/m);
   assert.match(text, /p99 us +50 +- +-$/m);
   assert.match(renderReport(ours), /, 0 errors, interrupted$/m);
@@ -309,8 +309,8 @@ Deno.test("compare() names the file that is no result, and says what is wrong wi
     );
     for (
       const [text, problem] of [
-        ["{", /bad\.json" is no result.*JSON/],
-        ["null", /bad\.json" is no result.*expected a string as "target"/],
+        ["{", /bad\.json" is not a benchmark result.*JSON/],
+        ["null", /bad\.json" is not a benchmark result.*expected a string as "target"/],
         ['{"target":"x","workload":"get","throughput":1,"errors":0}', /a number as "latency\.p50"/],
       ] as const
     ) {

@@ -98,7 +98,7 @@ function answerTask(context: Context, words: readonly Word[]): void {
 
 function needCommandProblem(words: readonly Word[]): UsageProblem {
   const typed = words.map(({ text }) => text).join(" ");
-  return new UsageProblem(`No command is about "${typed}"; "help" lists them`);
+  return new UsageProblem(`No command matches "${typed}"; "help" lists all commands`);
 }
 
 /** Commands that are about something; those whose name or first line has the word come alone if there are any. */
@@ -170,17 +170,17 @@ export function needCommand(name: string, line: readonly Word[] = []): Command {
   const found = findCommand(name);
   if (found !== undefined) return found;
   const absent = ABSENT.get(name.toLowerCase().replaceAll("-", "_"));
-  if (absent !== undefined) throw new UsageProblem(`There is no "${name}" here: ${absent}`);
+  if (absent !== undefined) throw new UsageProblem(`The command "${name}" is not supported: ${absent}`);
   const meant = meantLine(line);
   if (meant !== undefined) {
-    const more = `"help ${meant.split(" ", 1)[0]}" tells more`;
-    throw new UsageProblem(`There is no "${name}" here; what you mean is: ${meant}\n${more}`);
+    const more = `See "help ${meant.split(" ", 1)[0]}" for details`;
+    throw new UsageProblem(`The command "${name}" is not supported; the equivalent is: ${meant}\n${more}`);
   }
   const names = COMMANDS.flatMap((command) => [command.name, ...(command.aliases ?? [])]);
   const hint = nearest(name, names) !== undefined
     ? suggestion(name, names)
     : commandsAbout(name).length > 0
-    ? `; "help ${name}" lists those that are about it`
+    ? `; "help ${name}" lists related commands`
     : '; "help" lists them';
   throw new UsageProblem(`Unknown command "${name}"${hint}`);
 }

@@ -34,7 +34,7 @@ function readResult(file: string): Report {
     throw fileProblem("read", `the result "${file}"`, error);
   }
   const unusable = (reason: string) =>
-    new Error(`"${file}" is no result of a benchmark, as --out writes it: ${reason}`);
+    new Error(`"${file}" is not a benchmark result written by --out: ${reason}`);
   let result: unknown;
   try {
     result = JSON.parse(text);

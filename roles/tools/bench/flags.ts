@@ -161,7 +161,7 @@ export function readBenchFlags(args: readonly string[]): BenchRequest {
   const byKey = new Map(Object.entries(FLAGS).map(([name, f]) => [keyOf(name, f), f] as const));
   const flags = readFlags(byKey, args);
   if (flags.help) return { kind: "help" };
-  const problems = [...flags.problems, ...flags.words.map((word) => `Unexpected word "${word}"`)];
+  const problems = [...flags.problems, ...flags.words.map((word) => `Unexpected argument "${word}"`)];
   const options = Object.fromEntries(
     Object.entries<AnySetting>(FLAGS).map(([name, field]) => {
       const key = keyOf(name, field);
@@ -183,14 +183,15 @@ export function readBenchFlags(args: readonly string[]): BenchRequest {
     problems.push(`Unknown workload "${options.workload}"${hint}`);
   }
   if (options.againstAddress !== "" && options.against === "none") {
-    problems.push('Flag "--against-address" needs --against and a store');
+    problems.push('Flag "--against-address" requires --against with a database');
   }
   if (options.againstRecords !== 0 && options.against === "none") {
-    problems.push('Flag "--against-records" needs --against and a store');
+    problems.push('Flag "--against-records" requires --against with a database');
   }
   if (options.memory !== 0 && (options.againstAddress !== "" || options.skipLoad)) {
     problems.push(
-      'Flag "--memory" cannot go with --against-address or --skip-load: what a server holds already does not count',
+      'Flag "--memory" cannot be combined with --against-address or --skip-load, because memory ' +
+"that a server already uses is not counted",
     );
   }
   if (options.againstTable !== "" && options.against !== "pegasus") {
@@ -213,7 +214,8 @@ export function readBenchFlags(args: readonly string[]): BenchRequest {
   }
   if (options.compare !== "" && options.out !== "") {
     problems.push(
-      'Flag "--out" cannot go with --compare: use --json and send the output to a file',
+      'Flag "--out" cannot be combined with --compare: use --json and redirect the output to a ' +
+"file",
     );
   }
   if (workload?.mix.insert === 1 && options.warmUp > 0) {

@@ -72,7 +72,7 @@ async function backUp({ cluster: { admin: { backups } }, table, store }: Place):
   const backup = await backups.start({ store, tables: [table.name] });
   await until(async () => {
     const { state, detail } = (await backups.status(backup)).info;
-    if (state === "cancelled") throw new Error(`The backup was given up: ${detail}`);
+    if (state === "cancelled") throw new Error(`The backup failed: ${detail}`);
     return state === "done";
   });
 }
@@ -220,11 +220,11 @@ export const WORKS: readonly Work[] = [
     },
   },
   { name: "compaction", run: compact },
-  { name: "backup", needs: "a store for backups", run: backUp },
-  { name: "restore", needs: "a store for backups", prepare: backUp, run: restore },
+  { name: "backup", needs: "a backup repository", run: backUp },
+  { name: "restore", needs: "a backup repository", prepare: backUp, run: restore },
   {
     name: "bulk_load",
-    needs: "the file of the stores (--stores)",
+    needs: "the repository file (--stores)",
     prepare: makeRowSet,
     run: loadSet,
   },

@@ -63,7 +63,7 @@ export class MemoryLimits {
       const [, pid] = /\bpid (\d+)/.exec(await admin.remoteCommand(node, "server-info", [])) ?? [];
       const words = shell('cat "/proc/$1/cmdline"', pid ?? "")?.split("\0") ?? [];
       if (!/^(127\.|localhost:|\[::1\]:)/.test(node) || !words.includes("replica")) {
-        throw new Error(`Cannot limit the memory of ${node}: it is no process of this machine`);
+        throw new Error(`Cannot limit the memory of ${node}: it is not a process on this machine`);
       }
       this.take(Number(pid));
     }

@@ -86,8 +86,8 @@ function printTable(measured: ReadonlyMap<string, readonly Times[]>): void {
 async function findSurroundings(cluster: Cluster, { stores }: BenchOptions) {
   const [store = ""] = await cluster.admin.backups.stores();
   const lacks = new Set<Needs>();
-  if (store === "") lacks.add("a store for backups");
-  if (store === "" || !existsSync(stores)) lacks.add("the file of the stores (--stores)");
+  if (store === "") lacks.add("a backup repository");
+  if (store === "" || !existsSync(stores)) lacks.add("the repository file (--stores)");
   if ((await aliveNodes(cluster.admin)).length < 3) lacks.add("three servers");
   return { store, storesFile: stores, lacks };
 }
@@ -105,7 +105,7 @@ export async function measureNeighbours(
   const unknown = names.find((name) => !WORKS.some((work) => work.name === name));
   if (unknown !== undefined) {
     console.error(
-      `No work is called "${unknown}"; there are ${WORKS.map(({ name }) => name).join(", ")}`,
+      `Unknown operation "${unknown}"; available: ${WORKS.map(({ name }) => name).join(", ")}`,
     );
     return 2;
   }
@@ -121,7 +121,7 @@ export async function measureNeighbours(
     for (const work of WORKS) {
       if (names.length > 0 && !names.includes(work.name)) continue;
       if (work.needs === undefined || !lacks.has(work.needs)) works.push(work);
-      else console.log(`${work.name} is left out: it needs ${work.needs}`);
+      else console.log(`${work.name} is skipped: it needs ${work.needs}`);
     }
     // The client of the large work would have another machine: it must not take the servers' cores.
     await load.start();

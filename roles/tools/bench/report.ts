@@ -66,8 +66,8 @@ export function renderReport(report: Report): string {
     (report.interrupted ? ", interrupted" : ""),
     "latency in microseconds:",
     ...columns(rows),
-    `processor time per operation in microseconds: client ${format(report.clientCpu)}` +
-    (report.serverCpu === null ? "" : `, all servers ${format(report.serverCpu)}`),
+    "CPU time per operation in microseconds: client " +
+`${format(report.clientCpu)}${report.serverCpu === null ? "" : `, all servers ${format(report.serverCpu)}`}`,
     ...report.errorSamples.map((sample) => `error: ${sample}`),
   ];
   return lines.join("\n");
@@ -119,7 +119,7 @@ export function renderAgainst(ours: Report, theirs: Report): string {
   const latencies = (["p50", "p90", "p99", "p999"] as const).map((key) =>
     compared(`${key} us`, ours.latency[key], theirs.latency[key], ratios[key])
   );
-  const how = ours.interrupted ? "in turns, interrupted" : "in turns";
+  const how = ours.interrupted ? "in alternating rounds, interrupted" : "in alternating rounds";
   return [
     `Workload ${ours.workload}, ${how}; the peer: ${theirs.target}`,
     ...columns([

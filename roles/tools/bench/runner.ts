@@ -228,7 +228,7 @@ export class Runner {
     if (++this.#failedInARow < FAILED_TURNS_MAX * this.#options.concurrency || this.#stopped) {
       return;
     }
-    this.#errorSamples.add(`Ended early: the last ${this.#failedInARow} operations failed`);
+    this.#errorSamples.add(`Stopped early: the last ${this.#failedInARow} operations failed`);
     this.#stopped = true;
   }
 

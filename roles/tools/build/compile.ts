@@ -97,8 +97,8 @@ function checkStub(path: string, target: string): void {
   const isElf = head[0] === 0x7f && head[1] === 0x45 && head[2] === 0x4c && head[3] === 0x46;
   if (isElf && head[18] === MACHINES[target]) return;
   throw new Error(
-    `DENORT_BIN names "${path}", which is no runtime for ${target}: name one for that machine, ` +
-      "or unset it so that deno compile downloads it",
+    `DENORT_BIN names "${path}", which is not a runtime for ${target}: set it to one for that ` +
+"target, or unset it so that deno compile downloads it",
   );
 }
 
@@ -145,9 +145,10 @@ export async function compile(root: string, target: string, output: string): Pro
 }
 
 function explain(said: string, target: string): string {
-  if (!/denort|dl\.deno\.land/.test(said)) return "Cannot compile; the compiler says:";
-  return `There is no runtime stub for ${target}: deno compile takes it from DENORT_BIN, or from Deno's ` +
-    'download host, which does not answer; "deno task package" builds one file without it. It says:';
+  if (!/denort|dl\.deno\.land/.test(said)) return "Cannot compile; compiler output:";
+  return `There is no runtime stub for ${target}: deno compile reads it from DENORT_BIN, or from ` +
+`Deno's download host, which does not respond; "deno task package" builds one file without ` +
+"it. Compiler output:";
 }
 
 async function main(args: readonly string[]): Promise<number> {
@@ -158,7 +159,7 @@ async function main(args: readonly string[]): Promise<number> {
     return 0;
   }
   const target = given.get("target") ?? Deno.build.target;
-  const all = [...problems, ...words.map((word) => `Unexpected word "${word}"; see --help`)];
+  const all = [...problems, ...words.map((word) => `Unexpected argument "${word}"; see --help`)];
   if (!isTarget(target)) {
     all.push(
       `Bad value of --target: got "${target}", expected ${Object.keys(MACHINES).join(" or ")}`,

@@ -49,11 +49,11 @@ async function awaitPort(name: string, address: string, patience: Patience): Pro
   const isConnection = await probe(address, PROBE_MS) === "refused";
   if (isConnection) {
     const most = Math.ceil(connectionMs / 1000);
-    note?.(`${address} is the port of a connection that ends; waiting for it, at most ${most} s`);
+    note?.(`${address} is in use by a closing connection; waiting for it, at most ${most} s`);
     if (await waitFor(isOver, connectionMs)) return;
   }
   const holder = isConnection
-    ? "a connection has that port, and no program listens there; end the program it belongs to"
+    ? "a connection has that port, and no program listens there; stop the program it belongs to"
     : "stop what listens there";
   throw new Error(
     `Cannot start "${name}": ${address} is in use; ${holder}, or choose another --dir and --port-base`,

@@ -185,11 +185,11 @@ class Step implements CallTrace {
 export type Waiting = "routes" | "session" | "order" | "wave" | "pause";
 
 const CAUSES: Readonly<Record<Waiting, string>> = {
-  routes: "meta to tell who serves the partition",
-  session: "a session in the partition, for exactly-once",
-  order: "its turn behind earlier writes to the same hash key",
-  wave: "other writes of this client to be answered",
-  pause: "the pause before another attempt",
+  routes: "the meta server to return the partition's route",
+  session: "an exactly-once session in the partition",
+  order: "earlier writes to the same hash key",
+  wave: "responses to other writes of this client",
+  pause: "the backoff before a retry",
 };
 
 /** The steps of one operation: one begins where the one before ends. */
@@ -239,10 +239,10 @@ function addAttempt(to: Stage[], step: Step, startedAt: number, end: number): vo
   const ms = end - left;
   const isServed = servedUs / 1000 >= ms * SERVER_PART;
   const cause = isServed
-    ? `${where}, which had it for ${wholeUs(servedUs / 1000)} ms; its slow_requests tell why`
+    ? `${where}, which took ${wholeUs(servedUs / 1000)} ms; see its slow_requests`
     : servedUs > 0
-    ? `the way to ${where} and back: the network, or a busy process`
-    : `${where} to answer`;
+    ? `the round trip to ${where}: the network, or a busy process`
+    : `${where} to respond`;
   addStage(to, "server", left - startedAt, ms, cause);
 }
 

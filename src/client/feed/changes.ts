@@ -202,7 +202,7 @@ function lost(why: keyof typeof WHY, name: string): StoreError {
   const place = name === "" ? "its position" : `the position of subscription "${name}"`;
   const isEnded = name !== "" && why === "changed";
   const reason = isEnded
-    ? `the subscription was ended, or ${WHY.otherTable}, or ${WHY[why]}`
+    ? `the subscription was removed, or ${WHY.otherTable}, or ${WHY[why]}`
     : WHY[why];
   const first = name === "" ? "Begin" : "Call forget(), then begin";
   return new StoreError(
@@ -609,7 +609,7 @@ function finalOf(error: unknown, address: string): unknown {
   if (!(error instanceof StoreError)) return error;
   if (error.code === Err.HANDLER_NOT_FOUND) {
     const text =
-      `Server ${address} is of a version that does not know changes of tables: upgrade it`;
+      `Server ${address} runs a version that does not support change feeds: upgrade it`;
     return new StoreError(error.code, text, { cause: error });
   }
   return adviceOf(error.code) === "never" ? error : undefined;

@@ -191,7 +191,7 @@ export class MetaClient {
     if (adviceOf(outcome.code) === "backoff") return true;
     const next = (this.#addresses.indexOf(asked) + 1) % this.#addresses.length;
     this.#leader = this.#addresses[next]!;
-    this.#log("debug", "Meta server failed, asking the next", {
+    this.#log("debug", "Meta server failed, trying the next", {
       address: asked,
       code: outcome.code,
       next: this.#leader,

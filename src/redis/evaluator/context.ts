@@ -542,7 +542,7 @@ const REMEMBERED_BYTES_MAX = 16 * 1024;
 
 const FORGOTTEN = encodeReply({
   kind: "error",
-  text: "UNKNOWN the command was done, and its answer was too long to be kept",
+  text: "UNKNOWN the command was executed, but its reply was too long to be kept",
 });
 
 /** Answers to all commands as they travel, and what of them is remembered for a repetition of the write. */

@@ -161,7 +161,7 @@ export class RedisConnection implements StreamOwner {
     const { client } = this;
     if (client.isBrowser) {
       const { log } = this.#listener.context;
-      log("warn", "A web page sent its browser here; closed", { peer: client.remote });
+      log("warn", "Closed a connection that sent an HTTP request", { peer: client.remote });
       return this.drop();
     }
     this.#parser.isStranger = client.account === undefined;
@@ -193,7 +193,7 @@ export class RedisConnection implements StreamOwner {
   #endWith(fault: string): void {
     if (!this.#isOpen) return;
     const { log } = this.#listener.context;
-    log("debug", "Connection closed for the peer's fault", {
+    log("debug", "Connection closed after a protocol error", {
       peer: this.client.remote,
       reason: fault,
     });

@@ -59,7 +59,7 @@ export function failureReply(error: unknown, isWrite: boolean): Reply {
   if (error instanceof Refusal) return refusal(error.message);
   if (!(error instanceof StoreError)) {
     report(error);
-    return refusal("ERR internal error; see the front's log");
+    return refusal("ERR internal error; see the gateway's log");
   }
   const { code, detail } = error;
   const known = CODES.get(code);

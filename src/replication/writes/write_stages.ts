@@ -19,8 +19,8 @@ export interface WriteAsked {
 }
 
 const WAITS: Readonly<Record<Exclude<WriteWait["reason"], "window">, string>> = {
-  cut: "a backup or a split, which held the writes of the partition",
-  ingest: "tables from outside, which the partition was taking in",
+  cut: "a backup or a split, which paused the partition's writes",
+  ingest: "a bulk load, which the partition was ingesting",
   lead: "the partition's primary to change",
 };
 
@@ -31,7 +31,7 @@ export function writeStages(asked: WriteAsked, times: MutationTimes | undefined)
   addStage(stages, "throttle", 0, throttledMs, "the limits of its table");
   if (times === undefined) {
     const restMs = endAt - readAt - throttledMs;
-    addStage(stages, "queue", throttledMs, restMs, "the partition, which did not take it");
+    addStage(stages, "queue", throttledMs, restMs, "the partition, which did not accept it");
     return stages;
   }
   const first = times.earlier ?? times;
@@ -41,7 +41,7 @@ export function writeStages(asked: WriteAsked, times: MutationTimes | undefined)
     const ms = times.preparedAt - first.preparedAt;
     const cause = first.missed === ""
       ? "the members of the partition to change"
-      : `${first.missed}, which did not answer and was taken out of the partition`;
+      : `${first.missed}, which did not respond and was removed from the partition`;
     addStage(stages, "members", formed, ms, cause);
   }
   const prepared = times.preparedAt - readAt;
@@ -53,7 +53,7 @@ export function writeStages(asked: WriteAsked, times: MutationTimes | undefined)
     const isLate = isReadLate(answer, loggedMs);
     const ms = isLate ? loggedMs : answer.ms;
     const cause = isLate
-      ? `the answer of ${answer.node}, read when the log of ${self} was written`
+      ? `the response of ${answer.node}, read when the log of ${self} was written`
       : answerCause(answer);
     addStage(stages, "member", prepared, ms, cause);
     replicatedMs = Math.max(replicatedMs, answer.ms);
@@ -66,7 +66,8 @@ export function writeStages(asked: WriteAsked, times: MutationTimes | undefined)
 
 /** The cause of a wait for the thread of a server. */
 export function turnOn(node: string, busyWith: string | undefined): string {
-  return `a turn on ${node}, which was busy${busyWith === undefined ? "" : ` with ${busyWith}`}`;
+  return `the event loop of ${node}, which was ` +
+`busy${busyWith === undefined ? "" : ` with ${busyWith}`}`;
 }
 
 function queueCause(wait: WriteWait | undefined, { self, busyWith }: WriteAsked): string {
@@ -89,7 +90,7 @@ function isReadLate({ ms, logMs }: MemberAnswer, loggedMs: number): boolean {
 
 /** What the commit of a mutation waited for. */
 function slowest({ loggedUs, diskUs, answers = [], missed }: MutationTimes, self: string): string {
-  if (missed !== "") return `${missed}, which did not answer`;
+  if (missed !== "") return `${missed}, which did not respond`;
   const last = answers.toSorted((a, b) => b.ms - a.ms)[0];
   const loggedMs = loggedUs / 1000;
   return last === undefined || last.ms <= loggedMs || isReadLate(last, loggedMs)
@@ -108,6 +109,6 @@ function logCause(node: string, ms: number, diskMs: number, busyWith?: string): 
 function answerCause({ node, ms, logMs, diskMs }: MemberAnswer): string {
   if (logMs >= ms / 2) return logCause(node, logMs, diskMs);
   // From a server of before.
-  if (logMs === 0) return `the answer of ${node}: its disk, the network, or a busy server`;
-  return `the answer of ${node}: the network, or a busy server`;
+  if (logMs === 0) return `the response of ${node}: its disk, the network, or a busy server`;
+  return `the response of ${node}: the network, or a busy server`;
 }

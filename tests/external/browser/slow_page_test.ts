@@ -23,7 +23,7 @@ Deno.test(
         await page.getByLabel("Include sampled requests").check();
         const request = page.getByRole("row").filter({ hasText: "onerror" }).first();
         await request.click();
-        await page.getByText(/^for the (disk|log|answer) of /).first().waitFor();
+        await page.getByText(/^for the (disk|log|response|event loop) of /).first().waitFor();
         await page.getByText(/recorded by /).waitFor();
         await picture("slow_requests.png");
         await page.locator(".slow-choice").getByLabel("Table").selectOption("t");

@@ -547,9 +547,9 @@ Deno.test("ZooKeeperCoordinator refuses an address that is none", () => {
       ["zookeeper:/h:1/r", /does not start with/],
       ["zookeeper://h:1", /no root/],
       ["zookeeper://h:1/", /no root/],
-      ["zookeeper://h/r", /"h" is no HOST:PORT/],
-      ["zookeeper://h:1,/r", /"" is no HOST:PORT/],
-      ["zookeeper://h:70000/r", /no HOST:PORT/],
+      ["zookeeper://h/r", /"h" is not HOST:PORT/],
+      ["zookeeper://h:1,/r", /"" is not HOST:PORT/],
+      ["zookeeper://h:70000/r", /not HOST:PORT/],
       ["zookeeper://h:1/zookeeper/x", /reserves/],
       ["zookeeper://h:1/a/../b", /reserves/],
     ] as const

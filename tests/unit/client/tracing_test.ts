@@ -65,8 +65,8 @@ Deno.test("A slow operation names the server that had it, or the way there", asy
   servers.servedMs = 1;
   await table.ttl("h", "s");
   const [put, ttl] = told;
-  assert.match(put!.reason, /^waited 120 ms for n\d:1, which had it for 110 ms; its slow_requests/);
-  assert.match(ttl!.reason, /^waited 120 ms for the way to n\d:1 and back/);
+  assert.match(put!.reason, /^waited 120 ms for n\d:1, which took 110 ms; see its slow_requests/);
+  assert.match(ttl!.reason, /^waited 120 ms for the round trip to n\d:1/);
   assert.deepEqual([put!.operation, put!.table, put!.attempts, put!.error], ["put", "t", 1, ""]);
   await cluster.close();
 });

@@ -190,7 +190,7 @@ export class PartSource implements Job {
     if (this.#isOver || this.#state === "failed") throw new Problem("The copy was abandoned");
     const driver = this.#host.driver(this.#order.partition);
     if (driver === undefined || !driver.isMember || driver.engine === undefined) {
-      throw new Problem("This server has no member of the partition");
+      throw new Problem("This server has no replica of the partition");
     }
     return driver;
   }
@@ -311,7 +311,8 @@ export class PartSource implements Job {
   async #complete({ decree, count, backup, partition, attempt }: Order): Promise<void> {
     const { tablesDecree, store, tables, lastSequence, nextFile } = this.#frozen!;
     if (decree < tablesDecree) {
-      throw new Problem(`Its tables hold ${tablesDecree}, more than the cut at ${decree}`);
+      throw new Problem(`The replica's SST files contain mutation ${tablesDecree}, which is after the cut at ` +
+`${decree}`);
     }
     while (Math.min(this.#member().core.committed, this.#member().core.applied) < decree) {
       this.#detail = `waits for mutation ${decree}`;

@@ -152,7 +152,7 @@ export async function fetchPart(
   }
   const run = await inspect(job.to, names, part.index, parts, signal);
   if (run.rows !== part.rows) {
-    throw new PartProblem(`Part ${part.index} has ${run.rows} rows, and says ${part.rows}`);
+    throw new PartProblem(`Part ${part.index} has ${run.rows} rows, but declares ${part.rows}`);
   }
   return await made(job, run, parts, signal);
 }

@@ -142,7 +142,7 @@ class Copy implements Job {
     this.retryAt = this.#options.clock.now().mono + RETRY_MS;
     this.report = { ...this.report, state: name === "PartProblem" ? "failed" : "working", detail };
     const partition = formatPartition(this.driver.partition);
-    this.#options.logger.warn("A part of a load was not copied", { partition, detail });
+    this.#options.logger.warn("Cannot copy a part of a bulk load", { partition, detail });
   }
 }
 
@@ -181,7 +181,7 @@ export class PartOrders {
     // The table is new, or the server.
     if (count === 0) return call.reply({ ...WAITING, detail: "does not know the partitions yet" });
     if (count !== order.parts) {
-      const detail = `The table has ${count} partitions, the set ${order.parts} parts`;
+      const detail = `The table has ${count} partitions, but the dataset has ${order.parts} parts`;
       return call.reply({ ...WAITING, state: "failed", detail });
     }
     if (part === load) {
@@ -210,7 +210,7 @@ export class PartOrders {
       copy = new Copy(this.#options, driver, order, this.#orders.end(partition, true));
       this.#orders.add(partition, copy);
     }
-    if (copy.load > order.load) return { ...WAITING, state: "failed", detail: "A later load runs" };
+    if (copy.load > order.load) return { ...WAITING, state: "failed", detail: "A newer bulk load is running" };
     const isPausing = this.#options.clock.now().mono < copy.retryAt;
     if (copy.report.state === "failed" || copy.isRunning || isPausing) return copy.report;
     const running = this.#orders.jobs.filter(({ isRunning }) => isRunning);
@@ -225,7 +225,7 @@ export class PartOrders {
     const ended = isOver ? this.#orders.end(partition, true) : Promise.resolve();
     forget(driver, load, ended).catch((error) => {
       const about = { partition: formatPartition(partition), error: String(error) };
-      this.#options.logger.warn("A part cannot be removed", about);
+      this.#options.logger.warn("Cannot remove a part of a bulk load", about);
     });
   }
 }

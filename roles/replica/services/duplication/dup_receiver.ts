@@ -193,7 +193,8 @@ export class DupReceiver {
     }
     const { count } = driver.guard;
     if (ownCount !== 0 && ownCount !== count) {
-      const text = `The partition has the own count ${count}, and rows for ${ownCount} came`;
+      const text = `The partition belongs to a table of ${count} partitions, but the rows were ` +
+`sent for ${ownCount}`;
       return void call.fail(Err.PARENT_PARTITION_MISUSED, text);
     }
     const role = readRole(engine);
@@ -202,7 +203,7 @@ export class DupReceiver {
     }
     if (role.self !== to || source.cluster === to || source.cluster === 0) {
       const text =
-        `This is cluster ${role.self}, and a message of ${source.cluster} for ${to} came`;
+        `This is cluster ${role.self}, but it received a message from ${source.cluster} for ${to}`;
       return void call.fail(Err.INVALID_STATE, text);
     }
     // A master that begins to share its table may be answered before it has written down the other cluster.

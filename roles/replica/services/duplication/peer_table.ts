@@ -87,11 +87,11 @@ export class PeerTable implements PeerPartitions {
     const again = () => resolver.refresh(() => {});
     if (route === undefined) {
       again();
-      throw new StoreError(Err.PARENT_PARTITION_MISUSED, "The table there has other partitions");
+      throw new StoreError(Err.PARENT_PARTITION_MISUSED, "The remote table has a different partition count");
     }
     if (route.primary === "") {
       again();
-      throw new StoreError(Err.INVALID_STATE, "No server leads the partition there");
+      throw new StoreError(Err.INVALID_STATE, "The remote partition has no primary");
     }
     this.#check(route.primary);
     const ms = Math.max(1, deadline - this.#options.clock.now().mono);

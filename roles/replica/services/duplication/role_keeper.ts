@@ -49,7 +49,7 @@ export class RoleKeeper {
   register(server: RpcServer): void {
     server.handle(TakeRole, ({ partitions, role: text, waitMs }, call) => {
       const { role } = tableDups(new Map([[ROLE_ENV, text]]));
-      if (role === undefined) return call.fail(Err.INVALID_ARGUMENT, "That is no role");
+      if (role === undefined) return call.fail(Err.INVALID_ARGUMENT, "The duplication role is invalid");
       const taken = new Map<PartitionId, Taken>();
       let isAnswered = false;
       const answer = () => {
@@ -140,7 +140,7 @@ export class RoleKeeper {
       kept.decree = decree;
       driver.guard.takeRole(role);
       const partition = formatPartition(driver.partition);
-      this.#host.logger.info("Partition has a role", { partition, decree, ...role });
+      this.#host.logger.info("Partition's duplication role stored", { partition, decree, ...role });
       done(decree, "");
     } catch (error) {
       reportFailure("write_role", error, [isWriteFailure]);

@@ -184,7 +184,7 @@ export class StreamLink {
     const { confirmed, state, detail } = this.view;
     if (confirmed === undefined || state !== "following") {
       const why = detail === "" ? "" : `: ${detail}`;
-      throw new StoreError(Err.INVALID_STATE, `The other cluster does not follow yet${why}`);
+      throw new StoreError(Err.INVALID_STATE, `The remote cluster is not a follower yet${why}`);
     }
     const range = await this.#readRows(after, end, LOOK_ROWS, LOOK_BYTES);
     const question = { kind: "compare" as const, walk: LOOK, range, rows: [] };
@@ -300,11 +300,11 @@ export class StreamLink {
         return {
           kind: "lost",
           after,
-          reason: "The log does not reach back so far",
+          reason: "The log no longer reaches back to that position",
           isOther: false,
         };
       case "otherHistory":
-        return { kind: "lost", after, reason: "The partition has another history", isOther: true };
+        return { kind: "lost", after, reason: "The partition's history has diverged", isOther: true };
     }
   }
 

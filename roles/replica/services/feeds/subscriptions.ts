@@ -222,7 +222,7 @@ export class Subscriptions {
   }
 }
 
-const UNHEARD = "The partition has not heard yet which cluster takes the writes of its table";
+const UNHEARD = "The partition does not know yet which cluster accepts writes for its table";
 const TOO_MANY = `The table has ${SUBSCRIPTIONS_MAX} subscriptions already`;
 
 /** Whether a subscription is here: as it stands, or as one that has not begun in this partition. */
@@ -248,8 +248,8 @@ function refusalOf(
   if (who === undefined || mayContinue(owner, who.name)) return undefined;
   if (driver.guard.forbids(who, Right.ADMIN) === undefined) return undefined;
   const text =
-    `Subscription "${name.replace(NOT_BEGUN, "")}" belongs to user "${owner}": only that ` +
-    "user and administrators of the table may follow with it or end it; choose another name";
+    `Subscription "${name.replace(NOT_BEGUN, "")}" belongs to user "${owner}": only that user ` +
+"and administrators of the table may use or remove it; choose another name";
   return { error: Err.ACL_DENY, detail: text };
 }
 

@@ -97,7 +97,7 @@ export class RuleRequest {
     if (!this.hasRules) return undefined;
     if (this.pass === undefined) return this.isSettled ? "rules have not run" : "waits for rules";
     const { examined, removed, changed } = this.pass;
-    return `rules: ${examined} read, ${removed} deleted, ${changed} given another end`;
+    return `rules: ${examined} read, ${removed} deleted, ${changed} given a new TTL`;
   }
 }
 

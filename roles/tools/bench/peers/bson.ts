@@ -200,7 +200,7 @@ class BsonReader {
       case INT64:
         return this.#view.getBigInt64(this.#skip(8), true);
       default:
-        throw new Error(`MongoDB's answer has the field "${name}" of the unknown kind ${kind}`);
+        throw new Error(`MongoDB's response has a field "${name}" of unknown type ${kind}`);
     }
   }
 

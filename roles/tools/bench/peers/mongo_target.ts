@@ -38,7 +38,7 @@ export class MongoTarget implements Target {
     try {
       const { hosts, primary } = await client.command({ hello: 1, $db: "admin" });
       if (typeof primary !== "string") {
-        throw new Error(`MongoDB at ${addresses[0]} knows no primary of a replica set`);
+        throw new Error(`MongoDB at ${addresses[0]} reports no replica set primary`);
       }
       return new MongoTarget(hosts as readonly string[], primary, layout);
     } finally {

@@ -170,7 +170,7 @@ export class ReplyParser {
       case "*":
         return this.#readList(Number(line));
       default:
-        throw new Error(`Not an answer of Redis: it begins with "${kind}"`);
+        throw new Error(`Invalid Redis response: it begins with "${kind}"`);
     }
   }
 

@@ -29,7 +29,7 @@ export class LuaError extends Error {
   override readonly name = "LuaError";
 
   constructor(readonly value: LuaValue) {
-    super(typeof value === "string" ? value : "an error that is no text");
+    super(typeof value === "string" ? value : "an error that is not a string");
   }
 }
 

@@ -316,12 +316,12 @@ export function answerOf(
     return more.length === 0 ? reply : { kind: "sending", items: [reply, ...more] };
   } catch (error) {
     if (error instanceof ScriptTooLong) {
-      throw new Refusal(`ERR the script was ended after ${STEPS_MAX} steps, and nothing is done`);
+      throw new Refusal(`ERR the script was aborted after ${STEPS_MAX} steps, and nothing was written`);
     }
     if (error instanceof LuaError) throw refusalOf(error);
     // JavaScript's own limits, of calls within calls.
     if (error instanceof RangeError) {
-      throw new Refusal(`ERR the script was ended, and nothing is done: ${error.message}`);
+      throw new Refusal(`ERR the script was aborted, and nothing was written: ${error.message}`);
     }
     throw error;
   } finally {

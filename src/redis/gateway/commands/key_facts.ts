@@ -93,10 +93,9 @@ function report(client: Client): Reply {
   const { now, peak } = memoryOf(client);
   const mib = (bytes: number) => `${Math.ceil(bytes / 1024 / 1024)} MiB`;
   return textReply(
-    `This front has ${mib(now)} of memory, and had ${
-      mib(peak)
-    } at most. It keeps no keys: they are ` +
-      "on the disks of the cluster's servers, whose memory is in their metrics.",
+    `This gateway uses ${mib(now)} of memory, with a peak of ${mib(peak)}. It stores no keys: ` +
+"they are on the disks of the cluster's servers, which report their memory in their " +
+"metrics.",
   );
 }
 

@@ -158,7 +158,7 @@ const OPERATING: Readonly<Record<string, Reply>> = {
   save: OK,
   bgsave: {
     kind: "simple",
-    text: "Every write is on disk already; copies of tables are made by backup_app in the shell",
+    text: "Every write is on disk already; to back up tables, use backup_app in the shell",
   },
   bgrewriteaof: {
     kind: "simple",
@@ -166,7 +166,8 @@ const OPERATING: Readonly<Record<string, Reply>> = {
   },
   shutdown: refusal("ERR servers are stopped by their operators"),
   swapdb: refusal(
-    "ERR databases are tables here, which cannot change names at one moment for all clients: rename them in the shell",
+    "ERR databases are tables here, which cannot be swapped atomically for all clients: rename " +
+"them in the shell",
   ),
 };
 
@@ -175,7 +176,8 @@ function operating([name, reply]: readonly [string, Reply]): OwnCommand {
 }
 
 const NO_FOLLOWER = refusal(
-  "ERR a front follows no Redis; for copies in other clusters see docs/operate/cross-region-replication.md",
+  "ERR a gateway cannot replicate from Redis; for replication to other clusters see " +
+"docs/operate/cross-region-replication.md",
 );
 
 /** Only that it follows none is true. */
@@ -219,7 +221,8 @@ const MIGRATE: OwnCommand = {
   findKeys: migratedKeys,
   group: "generic",
   run: () =>
-    refusal("ERR a front calls no other server: read the key with DUMP, and write it with RESTORE"),
+    refusal("ERR a gateway does not connect to other servers: read the key with DUMP, and write it " +
+"with RESTORE"),
 };
 
 export const SERVER_COMMANDS: readonly OwnCommand[] = [

@@ -79,7 +79,8 @@ function histogram({ host: { counts } }: Client, names: Args): Reply {
 function doctor({ host: { counts: { settings, slowSeconds, slowestMs } } }: Client): Reply {
   if (settings.latencyMs === 0) {
     return textReply(
-      "Nothing is watched. CONFIG SET latency-monitor-threshold MILLISECONDS begins with it.",
+      "Latency monitoring is disabled. Enable it with CONFIG SET latency-monitor-threshold " +
+"MILLISECONDS.",
     );
   }
   if (slowSeconds.length === 0) {

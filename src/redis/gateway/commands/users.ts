@@ -44,7 +44,7 @@ const ELSEWHERE = refusal(
   "ERR users are made in the shell of the cluster, because clients have to log in: create_user, grant",
 );
 const NO_FILE = refusal(
-  "ERR there is no ACL file: users are kept by the cluster as soon as ACL SETUSER has answered",
+  "ERR there is no ACL file: the cluster has stored a user as soon as ACL SETUSER returns",
 );
 const ALL_POWERFUL = refusal(
   'ERR clients without a log-in may do everything while the cluster has auth = "off"; with ' +

@@ -124,10 +124,10 @@ Deno.test("A split tells what its next partition waits for, and since when", () 
   w.ok("splitTable", request("start"));
   w.run(2000);
   assert.deepEqual(standOf(w), [0, `${id}.0`, `its primary ${primary} to cut it`, 2000]);
-  const report = { status: "primary", splitProblem: "no answer in time of n9:1" } as const;
+  const report = { status: "primary", splitProblem: "no response in time from n9:1" } as const;
   w.node(primary).reports.set(w.stored(id).partition, w.report(w.stored(id).partition, 3, report));
   w.sync(w.node(primary));
-  const again = `its primary ${primary} to try again: no answer in time of n9:1`;
+  const again = `its primary ${primary} to try again: no response in time from n9:1`;
   assert.equal(query(w).waitsFor, again);
   const [victim] = secondaries;
   const old = w.report(w.stored(id).partition, 3, { splitProblem: undefined });

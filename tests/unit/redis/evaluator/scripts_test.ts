@@ -35,9 +35,9 @@ Deno.test("scripts: whatever does not end is ended, and cannot go on by itself",
     ]
   ) {
     const reply = run(script, "n");
-    assert.match(reply, /^-ERR .*(ended after|overflow|too complex)/, script);
+    assert.match(reply, /^-ERR .*(aborted after|overflow|too complex)/, script);
   }
-  assert.equal(run("return redis.call('exists', KEYS[1])", "n"), ":0", "nothing is done");
+  assert.equal(run("return redis.call('exists', KEYS[1])", "n"), ":0", "nothing was written");
 });
 
 Deno.test("scripts: long texts and large tables are paid for by every script that goes over them", () => {
@@ -56,7 +56,7 @@ Deno.test("scripts: long texts and large tables are paid for by every script tha
       "redis.call('set', KEYS[1], ('1'):rep(3000)) for i = 1, 20 do redis.call('lcs', KEYS[1], KEYS[1]) end",
       "return (('a'):rep(30000) .. 'b'):find('^(a*)%1c')",
     ]
-  ) assert.match(run(script, "n"), /^-ERR the script was ended/, script);
+  ) assert.match(run(script, "n"), /^-ERR the script was aborted/, script);
   assert.equal(run("return tonumber(('1'):rep(4000000))"), "$-1");
 });
 
@@ -83,7 +83,7 @@ Deno.test("scripts: functions within functions, and tables within tables, are bo
   assert.match(run("local t = {} t[1] = t return cjson.encode(t)"), /excessive depth/);
   const wide = `${"(".repeat(80)}f(n - 1)${"+ 1)".repeat(80)}`;
   const deep = `local function f(n) if n == 0 then return 0 end return ${wide} end return f(170)`;
-  assert.match(run(deep), /^-ERR the script was ended, and nothing is done/);
+  assert.match(run(deep), /^-ERR the script was aborted, and nothing was written/);
   assert.match(run("return cjson.decode(('['):rep(5000))"), /nested/);
 });
 

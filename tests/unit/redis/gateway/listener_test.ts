@@ -92,7 +92,7 @@ Deno.test("port: a fault is told to the client, and written down", async () => {
   using connection = await port.connect();
   await writeAll(connection, utf8("INFO\r\n"));
   const answer = await readUntil(connection, "\r\n");
-  assertEquals(answer, "-ERR internal error; see the front's log\r\n");
+  assertEquals(answer, "-ERR internal error; see the gateway's log\r\n");
   assertEquals(lines, [["error", "A command failed", { error: fault }]]);
 });
 

@@ -70,7 +70,7 @@ Deno.test("An answer that was long on its way is not blamed on the member's disk
   for (const [to, message] of late) group.inbox.push({ to, message });
   group.run();
   const reason = reasonOf(stagesOf(group, "w", readAt));
-  assert.equal(reason, "waited 52 ms for the answer of C: the network, or a busy server");
+  assert.equal(reason, "waited 52 ms for the response of C: the network, or a busy server");
 });
 
 Deno.test("A member of an older version does not tell how long its log took, and is not judged", () => {
@@ -85,7 +85,7 @@ Deno.test("A member of an older version does not tell how long its log took, and
   group.put("A", "w", "k", "v");
   slowLog(group, "B", 30, 30);
   const reason = reasonOf(stagesOf(group, "w", readAt));
-  assert.equal(reason, "waited 30 ms for the answer of B: its disk, the network, or a busy server");
+  assert.equal(reason, "waited 30 ms for the response of B: its disk, the network, or a busy server");
 });
 
 Deno.test("An answer that was read late because the own disk held the thread is not to blame", () => {
@@ -101,7 +101,7 @@ Deno.test("An answer that was read late because the own disk held the thread is 
   const stages = stagesOf(group, "w", readAt);
   assert.equal(reasonOf(stages), "waited 40 ms for the disk of A");
   assert(
-    stages.some(({ cause }) => cause === "the answer of B, read when the log of A was written"),
+    stages.some(({ cause }) => cause === "the response of B, read when the log of A was written"),
   );
 });
 
@@ -130,7 +130,7 @@ Deno.test("A member that does not answer until it is removed is named, although 
   const stages = stagesOf(group, "w", readAt);
   assert.match(
     reasonOf(stages),
-    /^waited 3\d+ ms for C, which did not answer and was taken out of/,
+    /^waited 3\d+ ms for C, which did not respond and was removed from/,
   );
 });
 
@@ -141,7 +141,7 @@ Deno.test("Writes that are held back for a backup say so", () => {
   group.put("A", "w", "k", "v");
   group.pass(250);
   const reason = reasonOf(stagesOf(group, "w", readAt));
-  assert.match(reason, /^waited 2\d\d ms for a backup or a split, which held the writes/);
+  assert.match(reason, /^waited 2\d\d ms for a backup or a split, which paused the partition's writes/);
 });
 
 Deno.test("Nothing is noted of members while no trace asks", () => {

@@ -37,7 +37,7 @@ Deno.test("Calls are answered, hear of progress, and fail as what they called ha
   assert.equal(await program.add(3, 4), 7);
   assert.equal(opened.workers, 1);
   await thread.close();
-  await assert.rejects(program.add(1, 2), /The thread of tests has ended/);
+  await assert.rejects(program.add(1, 2), /The thread of tests has exited/);
 });
 
 Deno.test("An aborted call ends alone, and a thread is closed when all its calls have ended", async () => {

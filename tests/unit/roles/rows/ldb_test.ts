@@ -28,7 +28,7 @@ Deno.test("lines of ldb that are no rows cost no other", async () => {
   const lines = [line("h", "s", "v"), "0x00 : 0x00", "0x0001 : nothing", line("h", "t", "w")];
   const read = await readAll(lines.join("\n"));
   assert.deepEqual([read[0], read[3]], [[1, "h|s|v"], [4, "h|t|w"]]);
-  assert.match(read[1]![1], /no row of Apache Pegasus/);
+  assert.match(read[1]![1], /Not an Apache Pegasus/);
   assert.match(read[2]![1], /Expected 0xKEY : 0xVALUE/);
 });
 
@@ -47,5 +47,5 @@ Deno.test("rows of a table from before 2.0 have no moments, and lose nothing of 
   const mixed = [line("h", "s", "v"), line("h", "t", "w"), old("u", "a value of some length")];
   const read = await readAll(mixed.join("\n"));
   assert.deepEqual(read.slice(0, 2), [[1, "h|s|v"], [2, "h|t|w"]]);
-  assert.match(read[2]![1], /no moment of a write/);
+  assert.match(read[2]![1], /no write/);
 });

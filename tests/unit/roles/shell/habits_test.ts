@@ -71,12 +71,12 @@ Deno.test("An unknown word names what is meant and does nothing; one that is kno
   assert.deepEqual(await run("DEL a"), [
     2,
     "",
-    'ERROR: There is no "DEL" here; what you mean is: del a \'\'\n"help del" tells more\n',
+    'ERROR: The command "DEL" is not supported; the equivalent is: del a \'\'\nSee "help del" for details\n',
   ]);
-  assert.match((await run("AUTH secret"))[2], /There is no "AUTH" here: log in when .*--user NAME/);
-  assert.match((await run("memtable"))[2], /Unknown command "memtable"; "help" lists them/);
-  assert.match((await run("idempotent"))[2], /"help idempotent" lists those that are about it/);
-  assert.match((await run("help HGETALL"))[2], /what you mean is: multi_get HASH_KEY/);
+  assert.match((await run("AUTH secret"))[2], /The command "AUTH" is not supported: log in when .*--user NAME/);
+  assert.match((await run("memtable"))[2], /Unknown command "memtable"; "help" lists all commands/);
+  assert.match((await run("idempotent"))[2], /"help idempotent" lists related commands/);
+  assert.match((await run("help HGETALL"))[2], /the equivalent is: multi_get HASH_KEY/);
   const [status, disks] = await run("help disk");
   assert.equal(status, 0);
   const [, moves] = await run("help move");
@@ -115,5 +115,5 @@ Deno.test("help finds the command for a task in several words, and the likeliest
   }
   const [status, , err] = await runOn(new FakeCluster(), "-e", "help xyzzy plugh");
   assert.equal(status, 2);
-  assert.match(err, /No command is about "xyzzy plugh"/);
+  assert.match(err, /No command matches "xyzzy plugh"/);
 });

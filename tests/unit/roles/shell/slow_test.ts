@@ -26,7 +26,7 @@ function put(key: string, ms: number, cause = DISK): RequestTrace {
     trace: "",
     isSlow: true,
     stages: [
-      { name: "queue", from: 0, ms: 1, cause: "a turn on n1:1, which was busy" },
+      { name: "queue", from: 0, ms: 1, cause: "the event loop of n1:1, which was busy" },
       { name: "member", from: 1, ms: ms - 1, cause },
     ],
   };
@@ -69,7 +69,7 @@ Deno.test("slow_requests tells all stages, programs get them as JSON, and flags 
   const cluster = new SlowCluster();
   const line = "slow_requests t -n 5 --min_ms 30";
   const [, out] = await runOn(new SlowCluster(), "-e", `${line} --stages`);
-  assert.match(out, /after +0 ms +1 ms for a turn on n1:1.*\n +after +1 ms +140 ms for the disk/);
+  assert.match(out, /after +0 ms +1 ms for the event loop of n1:1.*\n +after +1 ms +140 ms for the disk/);
   assert.match(out, /from app:1, recorded by n1:1/);
   const [, json] = await runOn(cluster, "--json", "-e", line);
   const [slowest] = JSON.parse(json);

@@ -61,7 +61,7 @@ Deno.test("What took long is kept with its key and its reason; the rest is not",
     "client:1",
     true,
   ]);
-  assert.equal(reasonOf(stages), "waited 110 ms for a turn on n1, which was busy");
+  assert.equal(reasonOf(stages), "waited 110 ms for the event loop of n1, which was busy");
 });
 
 Deno.test("The table's threshold counts more than the server's, and 0 keeps nothing", () => {

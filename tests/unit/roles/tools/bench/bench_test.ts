@@ -236,7 +236,7 @@ Deno.test("Runner ends when nothing but failures comes, and says so", async () =
   const result = await measured(one);
   assert.ok(result.errors >= 24 && result.errors < 24 + 8, `${result.errors} of 8 outstanding`);
   assert.equal(result.operations, 0);
-  const reason = "Ended early: the last 24 operations failed";
+  const reason = "Stopped early: the last 24 operations failed";
   assert.deepEqual(result.errorSamples, ["Error: refused", reason]);
   assert.deepEqual((await measured(one)).errorSamples, result.errorSamples, "no further slice");
 });

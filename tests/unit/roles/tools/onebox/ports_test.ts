@@ -75,7 +75,7 @@ Deno.test("awaitPorts() waits longer for the port of a connection, and says so",
     };
     await awaitPorts([entry], { listenerMs: 0, connectionMs: 60_000, note });
     assert.deepEqual(notes, [
-      `${entry.address} is the port of a connection that ends; waiting for it, at most 60 s`,
+      `${entry.address} is in use by a closing connection; waiting for it, at most 60 s`,
     ]);
   });
 });

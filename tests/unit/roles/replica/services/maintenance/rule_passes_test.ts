@@ -108,7 +108,7 @@ Deno.test("A pass deletes rows and moves ends, once", async () => {
   assert.deepEqual([...rows.keys()], [...names("for ever", 10), ...names("new", 300)]);
   assert.deepEqual(new Set(rows.values()), new Set([0, end + 1000]));
   assert.deepEqual(rules.counters, { examined: 610, removed: 300, changed: 300 });
-  assert.equal(request.standing, "rules: 610 read, 300 deleted, 300 given another end");
+  assert.equal(request.standing, "rules: 610 read, 300 deleted, 300 given a new TTL");
   await idle(shard);
   assert.equal(rules.counters.examined, 610, "it does not begin again by itself");
   const again = rules.request(shard.partition)!;
@@ -234,7 +234,7 @@ Deno.test("A follower that is told late names the pass that was over before", as
   shard.pass(1000);
   assert.equal(late.isSettled, false, "another pass may begin");
   await until(shard, () => late.isSettled, "none does");
-  assert.equal(late.standing, "rules: 30 read, 30 deleted, 0 given another end");
+  assert.equal(late.standing, "rules: 30 read, 30 deleted, 0 given a new TTL");
   await idle(shard);
   const lost = rules.request(shard.partition)!;
   await until(shard, () => lost.isSettled, "none does");
