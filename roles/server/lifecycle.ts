@@ -7,7 +7,7 @@ import type { Logger } from "../../src/observe/logger.ts";
 import { withoutEcho } from "../process/signals.ts";
 
 const HANGUP = "SIGHUP ignored: a rotated log file is reopened automatically, and settings " +
-"change with server_config or a restart";
+  "change with server_config or a restart";
 
 /** What the lifecycle needs from the runtime; tests pass their own. */
 export interface ProcessHooks {

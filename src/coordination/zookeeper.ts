@@ -121,7 +121,9 @@ export class ZooKeeperCoordinator implements Coordinator {
     for (const op of ops) checkPath(op);
     const session = this.#session;
     if (epoch === 0 || session.epoch !== epoch) {
-      const now = session.epoch === 0 ? "this process is not the leader" : `the current epoch is ${session.epoch}`;
+      const now = session.epoch === 0
+        ? "this process is not the leader"
+        : `the current epoch is ${session.epoch}`;
       throw new CoordinatorError("notLeader", `The write belongs to epoch ${epoch}: ${now}`);
     }
     let versions: number[] | undefined;

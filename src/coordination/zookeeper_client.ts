@@ -77,7 +77,7 @@ export class ZkClient extends ZkConnection {
     const size = ops.reduce((sum, op) => sum + packets.sizeOf(op), 0);
     if (size > GROUP_BYTES_MAX) {
       const text = `Cannot write a group of ${size} bytes: ZooKeeper accepts at most ` +
-`${GROUP_BYTES_MAX}; write less at once`;
+        `${GROUP_BYTES_MAX}; write less at once`;
       throw new ZkError("refused", text);
     }
     const outcomes = await this.call(packets.multiRequest(ops, this.#isPrivate));

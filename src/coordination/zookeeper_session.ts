@@ -409,7 +409,7 @@ export class ZooKeeperSession {
     const silentMs = Math.round(this.#now().wall - this.#provenAt!.wall);
     this.#end(
       `No response from ZooKeeper for ${silentMs} ms; the session timeout is ` +
-`${this.#client.sessionMs} ms`,
+        `${this.#client.sessionMs} ms`,
     );
   }
 }

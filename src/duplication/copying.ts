@@ -73,12 +73,14 @@ export class Copying {
     if (tableId !== table.tableId) {
       throw new Error(
         `The saved progress belongs to table ${tableId}, but this table has the id ` +
-`${table.tableId}`,
+          `${table.tableId}`,
       );
     }
     const ratio = partitionCount / parts.length;
     if (!Number.isInteger(Math.log2(ratio)) || ratio < 1) {
-      throw new Error(`The saved progress has ${parts.length} partitions, but the table has ${partitionCount}`);
+      throw new Error(
+        `The saved progress has ${parts.length} partitions, but the table has ${partitionCount}`,
+      );
     }
     // It was split since. A new partition begins anew: rows of it may have been left out since it was one.
     const all = Array.from({ length: partitionCount }, (_, i) => {

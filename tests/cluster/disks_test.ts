@@ -118,7 +118,10 @@ async function loseLog(story: Story): Promise<void> {
   await waitFor("it goes on without its shared log", () => !cluster.running().includes("r2"), {
     intervalMs: 100,
   });
-  assert.match(cluster.outputOf("r2"), /Cannot continue, exiting immediately.*shared logs failed.*Start/);
+  assert.match(
+    cluster.outputOf("r2"),
+    /Cannot continue, exiting immediately.*shared logs failed.*Start/,
+  );
   await cluster.start("r2");
   await cluster.waitForTable("t", 3);
   const disks = new Set((await story.replicasOf("r2")).map((r) => r.disk));

@@ -89,7 +89,7 @@ async function upgradeBoth(west: Side, east: Side): Promise<void> {
   const table = west.client.table(TABLE);
   await west.client.admin.createTable(TABLE, { partitionCount: 2, replicaCount: REPLICAS });
   await table.set("before", "s", "old");
-  const old = (what: string) => new RegExp(`erver \\S+ is of a version that ${what}`);
+  const old = (what: string) => new RegExp(`erver \\S+ runs a version that ${what}`);
   const isNotShared = async () =>
     assert.match(await share(west, east), /erver \S+ .*(does not know|duplication).*: upgrade/);
   const isNotFollowed = async () =>

@@ -199,7 +199,10 @@ Deno.test("readBenchFlags() knows workloads by YCSB's names and refuses what can
       [["--compare", "a.json"], /"--compare": expected two files.*got "a.json"/],
       [["--compare", "a.json,"], /"--compare": expected two files/],
       [["--compare", "a.json,b.json,c.json"], /"--compare": expected two files/],
-      [["--compare", "a.json,b.json", "--out", "c.json"], /"--out" cannot be combined with --compare/],
+      [
+        ["--compare", "a.json,b.json", "--out", "c.json"],
+        /"--out" cannot be combined with --compare/,
+      ],
       [
         ["--workload", "fill", "--warm-up", "50"],
         /"--warm-up": expected none or 0 with workload "fill"/,

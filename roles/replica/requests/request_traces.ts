@@ -130,10 +130,10 @@ export class RequestTraces implements WriteTraces, Timing {
     const { node } = this.#options;
     const { throttledMs = 0, rpc } = call;
     const stages: Stage[] = [];
-    addStage(stages, "throttle", 0, throttledMs, "the limits of its table");
+    addStage(stages, "throttle", 0, throttledMs, "the table's rate limit");
     const busyWith = longTurns.between(readAt, startAt);
     const turn = RANGE_READS.has(rpc?.name ?? "") && busyWith === undefined
-      ? `a turn among the range reads of ${node}`
+      ? `a slot in the range-read queue of ${node}`
       : turnOn(node, busyWith);
     addStage(stages, "queue", throttledMs, startAt - readAt - throttledMs, turn);
     addStage(stages, "engine", startAt - readAt, now - startAt, `the storage engine of ${node}`);
@@ -166,7 +166,7 @@ export class RequestTraces implements WriteTraces, Timing {
     if (!this.isOn || lateMs < Math.max(PAUSE_MS_MIN, this.#slowMs)) return;
     const stages: Stage[] = [];
     const busyWith = longTurns.between(now - lateMs, now);
-    const why = busyWith === undefined ? "stood still" : `was busy with ${busyWith}`;
+    const why = busyWith === undefined ? "was stalled" : `was busy with ${busyWith}`;
     const cause = `${this.#options.node}, which ${why}; requests of that time waited`;
     addStage(stages, "pause", 0, lateMs, cause);
     const about = { partition: 0, ms: lateMs, error: Err.OK, subject: undefined, stages };

@@ -170,17 +170,21 @@ export function needCommand(name: string, line: readonly Word[] = []): Command {
   const found = findCommand(name);
   if (found !== undefined) return found;
   const absent = ABSENT.get(name.toLowerCase().replaceAll("-", "_"));
-  if (absent !== undefined) throw new UsageProblem(`The command "${name}" is not supported: ${absent}`);
+  if (absent !== undefined) {
+    throw new UsageProblem(`The command "${name}" is not supported: ${absent}`);
+  }
   const meant = meantLine(line);
   if (meant !== undefined) {
     const more = `See "help ${meant.split(" ", 1)[0]}" for details`;
-    throw new UsageProblem(`The command "${name}" is not supported; the equivalent is: ${meant}\n${more}`);
+    throw new UsageProblem(
+      `The command "${name}" is not supported; the equivalent is: ${meant}\n${more}`,
+    );
   }
   const names = COMMANDS.flatMap((command) => [command.name, ...(command.aliases ?? [])]);
   const hint = nearest(name, names) !== undefined
     ? suggestion(name, names)
     : commandsAbout(name).length > 0
     ? `; "help ${name}" lists related commands`
-    : '; "help" lists them';
+    : '; "help" lists all commands';
   throw new UsageProblem(`Unknown command "${name}"${hint}`);
 }

@@ -147,9 +147,9 @@ const addDup: Command = {
       thrift: (args.text("thrift") ?? "no") as "no" | "in" | "both",
     });
     if (args.has("wait")) await untilFollowing(context, table, dup);
-    const state = args.has("wait") ? "has everything" : isOld ? "is there already" : "begins";
+    const state = args.has("wait") ? "has caught up" : isOld ? "already exists" : "begins";
     const text = args.text("thrift") === "in"
-      ? `OK, duplication ${dup}: writes of ${cluster} are taken`
+      ? `OK, duplication ${dup}: writes from ${cluster} are accepted`
       : `OK, duplication ${dup} to ${cluster} ${state}`;
     const remote = wished.remoteTable || table;
     const hints = [
@@ -167,9 +167,8 @@ async function othersText(context: Context, table: string, added: string): Promi
   const names = dups.filter((one) => one.cluster !== added && one.masters.includes(one.cluster))
     .map((one) => one.cluster);
   return names.length === 0 ? [] : [
-    `Each cluster that takes writes ships its own: give add_dup for ${added} in ${
-      listNames(names)
-    }, too`,
+    `Each cluster that accepts writes ships its own: run add_dup for ${added} in ` +
+    `${listNames(names)}, too`,
   ];
 }
 
@@ -193,9 +192,9 @@ function usersText(users: readonly UserThere[], table: string, cluster: string):
   const hints: Readonly<Record<UserThere["there"], string>> = {
     unknown: `Users that ${cluster} does not know: NAMES. After a switch it refuses them; there: ` +
       "create_user NAME",
-    barred: `Users without their right on the table in ${cluster}: NAMES. After a switch it ` +
-      `refuses them; there: grant NAME read,write ${table}`,
-    untold: `${cluster} does not tell its users: see that list_users there has NAMES`,
+    barred: `Users without their permissions on the table in ${cluster}: NAMES. After a switch ` +
+      `it refuses them; there: grant NAME read,write ${table}`,
+    untold: `${cluster} does not list its users: check that list_users there shows NAMES`,
   };
   return (["unknown", "barred", "untold"] as const).flatMap((there) => {
     const names = users.filter((one) => one.there === there).map(({ name }) => name);
@@ -217,7 +216,7 @@ async function untilFollowing(context: Context, table: string, dup: number): Pro
 
 /** Why a copy does not come along; "" = nothing is known to hold it up. */
 function hindranceOf({ table, dup, cluster, state, problem, streams }: DupStatusOfTable): string {
-  if (state === "paused") return `an operator: start_dup ${table} ${dup} goes on`;
+  if (state === "paused") return `an operator: start_dup ${table} ${dup} resumes it`;
   if (problem !== "") return `${cluster}: ${problem}`;
   const stuck = streams.find(({ detail }) => detail !== "");
   return stuck === undefined
@@ -313,17 +312,18 @@ const queryDup: Command = {
 /** Of a table without duplications: it may have been a copy, and still take no writes. */
 async function aloneText({ admin }: Context, table: string): Promise<string> {
   const { writesGoTo } = await admin.tableConfig(table);
-  if (writesGoTo.length === 0) return `Table "${table}" lives in this cluster only`;
+  if (writesGoTo.length === 0) return `Table "${table}" exists in this cluster only`;
   const self = (await admin.regions.list()).find((one) => one.self)?.name;
-  return `Table "${table}" was a copy, follows no cluster any more, and takes no writes: ` +
-    `switch_dup ${table} ${self} --force makes it a table of its own`;
+  return `Table "${table}" was a follower, no longer follows any cluster, and accepts no writes: ` +
+    `switch_dup ${table} ${self} --force makes it an independent table`;
 }
 
 /** What a table with several masters lacks here. */
 function unlinkedNotes([first]: readonly DupStatusOfTable[]): string[] {
   return (first?.unlinked ?? []).map(({ name }) =>
-    `${name} takes writes, too, and gets none from here, so deletes are kept for it: ` +
-    `add_dup ${first!.table} ${name} --peer, or, if it has left, remove_dup ${first!.table} ${name}`
+    `${name} also accepts writes but receives none from here, so deletes are kept for it: ` +
+    `add_dup ${first!.table} ${name} --peer, or, if it has left, remove_dup ${first!.table} ` +
+    `${name}`
   );
 }
 
@@ -333,7 +333,7 @@ function notesOf(status: DupStatusOfTable): string[] {
   const { late_rows: late, outdated_rows: outdated, conflicts } = sum;
   const notes: string[] = [];
   if (problem !== "") {
-    notes.push(`${cluster} has not answered for ${formatSeconds(silentMs / 1000)}: ${problem}`);
+    notes.push(`${cluster} has not responded for ${formatSeconds(silentMs / 1000)}: ${problem}`);
   }
   const stuck = status.streams.find(({ state, detail }) => state !== "following" && detail !== "");
   if (stuck !== undefined) {
@@ -369,7 +369,7 @@ function answerLines(
   const text = dups.length === 0 ? none : renderTable(head, rows);
   context.answer(dups.map(dataOf), [text, ...notes].join("\n"));
   if (first !== undefined && !head.includes("app_name")) {
-    context.note(`${masters} ${first.masters.length === 1 ? "takes" : "take"} the writes`);
+    context.note(`${masters} ${first.masters.length === 1 ? "accepts" : "accept"} the writes`);
   }
 }
 
@@ -448,7 +448,7 @@ const dups: Command = {
       return context.answer(found as unknown as Json, text);
     }
     const rows = found.map((status) => [status.table, ...lineOf(status)]);
-    const none = "No table lives in another cluster";
+    const none = "No table is duplicated to another cluster";
     answerLines(context, found, ["app_name", ...HEAD], rows, none);
   },
 };
@@ -543,9 +543,9 @@ async function warnOfShipping(
     if (ships === false) return;
     const verb = ships === undefined ? "may still ship" : "still ships";
     context.warn(
-      `${cluster} ${verb} the writes of "${remoteTable}" here, where they are refused from now on, ` +
-        `and then keeps its log for ever. In its own shell: query_dup ${remoteTable}, and remove_dup ` +
-        `${remoteTable} with the dup_id to ${self}`,
+      `${cluster} ${verb} the writes of "${remoteTable}" here, where they are refused from now ` +
+        `on, and then keeps its log indefinitely. In its own shell: query_dup ${remoteTable}, ` +
+        `and remove_dup ${remoteTable} with the dup_id to ${self}`,
     );
   } finally {
     end.abort();
@@ -583,7 +583,7 @@ const switchDup: Command = {
   }],
   confirm: (args) =>
     args.has("force")
-      ? "Writes that were not shipped yet are missing until the other cluster is back. Go on?"
+      ? "Writes that were not shipped yet are missing until the other cluster is back. Continue?"
       : undefined,
   async run(context, args) {
     const { regions } = context.admin;

@@ -67,7 +67,9 @@ export function renderReport(report: Report): string {
     "latency in microseconds:",
     ...columns(rows),
     "CPU time per operation in microseconds: client " +
-`${format(report.clientCpu)}${report.serverCpu === null ? "" : `, all servers ${format(report.serverCpu)}`}`,
+    `${format(report.clientCpu)}${
+      report.serverCpu === null ? "" : `, all servers ${format(report.serverCpu)}`
+    }`,
     ...report.errorSamples.map((sample) => `error: ${sample}`),
   ];
   return lines.join("\n");

@@ -98,7 +98,7 @@ function checkStub(path: string, target: string): void {
   if (isElf && head[18] === MACHINES[target]) return;
   throw new Error(
     `DENORT_BIN names "${path}", which is not a runtime for ${target}: set it to one for that ` +
-"target, or unset it so that deno compile downloads it",
+      "target, or unset it so that deno compile downloads it",
   );
 }
 
@@ -147,8 +147,8 @@ export async function compile(root: string, target: string, output: string): Pro
 function explain(said: string, target: string): string {
   if (!/denort|dl\.deno\.land/.test(said)) return "Cannot compile; compiler output:";
   return `There is no runtime stub for ${target}: deno compile reads it from DENORT_BIN, or from ` +
-`Deno's download host, which does not respond; "deno task package" builds one file without ` +
-"it. Compiler output:";
+    `Deno's download host, which does not respond; "deno task package" builds one file without ` +
+    "it. Compiler output:";
 }
 
 async function main(args: readonly string[]): Promise<number> {

@@ -608,8 +608,7 @@ class FeedRun {
 function finalOf(error: unknown, address: string): unknown {
   if (!(error instanceof StoreError)) return error;
   if (error.code === Err.HANDLER_NOT_FOUND) {
-    const text =
-      `Server ${address} runs a version that does not support change feeds: upgrade it`;
+    const text = `Server ${address} runs a version that does not support change feeds: upgrade it`;
     return new StoreError(error.code, text, { cause: error });
   }
   return adviceOf(error.code) === "never" ? error : undefined;

@@ -67,7 +67,7 @@ export function writeStages(asked: WriteAsked, times: MutationTimes | undefined)
 /** The cause of a wait for the thread of a server. */
 export function turnOn(node: string, busyWith: string | undefined): string {
   return `the event loop of ${node}, which was ` +
-`busy${busyWith === undefined ? "" : ` with ${busyWith}`}`;
+    `busy${busyWith === undefined ? "" : ` with ${busyWith}`}`;
 }
 
 function queueCause(wait: WriteWait | undefined, { self, busyWith }: WriteAsked): string {

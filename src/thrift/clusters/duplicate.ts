@@ -96,7 +96,7 @@ class Rows {
 
   constructor({ timestampUs, cluster }: Entry, ops: BodyOp[]) {
     if (timestampUs < 0 || cluster < 1 || cluster > CLUSTER_ID_MAX) {
-      const text = `A write of cluster ${cluster} at ${timestampUs}: this is no version of a row`;
+      const text = `A write of cluster ${cluster} at ${timestampUs} is not a valid row version`;
       throw new Refused(Err.INVALID_DATA, text);
     }
     this.#us = timestampUs;
@@ -113,7 +113,7 @@ class Rows {
   }
 
   #push(key: Uint8Array, value: Uint8Array): void {
-    if (!isUserKey(key)) throw new Refused(Err.INVALID_DATA, "A key that is no row's");
+    if (!isUserKey(key)) throw new Refused(Err.INVALID_DATA, "The key is not a valid row key");
     this.#ops.push({ key, value });
   }
 }
@@ -181,7 +181,7 @@ const WRITES: Readonly<Record<string, (from: ThriftReader, rows: Rows) => void>>
 function readWrite(entry: Entry, ops: BodyOp[]): void {
   const read = WRITES[entry.task];
   if (read === undefined) {
-    throw new Refused(Err.INVALID_DATA, `"${entry.task}" is no write that can be repeated`);
+    throw new Refused(Err.INVALID_DATA, `"${entry.task}" is not an idempotent write`);
   }
   const from = new ThriftReader(entry.raw);
   // Clients in C++ name it 0, others 1: there is one argument.

@@ -48,7 +48,7 @@ Deno.test("copying: notes of another table, and broken ones, are refused", () =>
   assert.throws(() => Copying.resume({ ...TABLE, partitionCount: 6 }, note), /4 partitions/);
   assert.throws(() => Copying.resume({ ...TABLE, partitionCount: 2 }, note), /4 partitions/);
   const parts = [{ after: "zz", rows: 0, done: false }, ...note.parts.slice(1)];
-  assert.throws(() => Copying.resume(TABLE, { ...note, parts }), /no key/);
+  assert.throws(() => Copying.resume(TABLE, { ...note, parts }), /not a valid key/);
 });
 
 Deno.test("copying: rows are older than whatever is written there meanwhile, and newer than those of an earlier copy", () => {

@@ -311,8 +311,10 @@ export class PartSource implements Job {
   async #complete({ decree, count, backup, partition, attempt }: Order): Promise<void> {
     const { tablesDecree, store, tables, lastSequence, nextFile } = this.#frozen!;
     if (decree < tablesDecree) {
-      throw new Problem(`The replica's SST files contain mutation ${tablesDecree}, which is after the cut at ` +
-`${decree}`);
+      throw new Problem(
+        `The replica's SST files contain mutation ${tablesDecree}, which is after the cut at ` +
+          `${decree}`,
+      );
     }
     while (Math.min(this.#member().core.committed, this.#member().core.applied) < decree) {
       this.#detail = `waits for mutation ${decree}`;

@@ -210,7 +210,9 @@ export class PartOrders {
       copy = new Copy(this.#options, driver, order, this.#orders.end(partition, true));
       this.#orders.add(partition, copy);
     }
-    if (copy.load > order.load) return { ...WAITING, state: "failed", detail: "A newer bulk load is running" };
+    if (copy.load > order.load) {
+      return { ...WAITING, state: "failed", detail: "A newer bulk load is running" };
+    }
     const isPausing = this.#options.clock.now().mono < copy.retryAt;
     if (copy.report.state === "failed" || copy.isRunning || isPausing) return copy.report;
     const running = this.#orders.jobs.filter(({ isRunning }) => isRunning);

@@ -194,7 +194,7 @@ export class DupReceiver {
     const { count } = driver.guard;
     if (ownCount !== 0 && ownCount !== count) {
       const text = `The partition belongs to a table of ${count} partitions, but the rows were ` +
-`sent for ${ownCount}`;
+        `sent for ${ownCount}`;
       return void call.fail(Err.PARENT_PARTITION_MISUSED, text);
     }
     const role = readRole(engine);

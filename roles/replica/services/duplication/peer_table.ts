@@ -87,7 +87,10 @@ export class PeerTable implements PeerPartitions {
     const again = () => resolver.refresh(() => {});
     if (route === undefined) {
       again();
-      throw new StoreError(Err.PARENT_PARTITION_MISUSED, "The remote table has a different partition count");
+      throw new StoreError(
+        Err.PARENT_PARTITION_MISUSED,
+        "The remote table has a different partition count",
+      );
     }
     if (route.primary === "") {
       again();

@@ -49,7 +49,9 @@ export class RoleKeeper {
   register(server: RpcServer): void {
     server.handle(TakeRole, ({ partitions, role: text, waitMs }, call) => {
       const { role } = tableDups(new Map([[ROLE_ENV, text]]));
-      if (role === undefined) return call.fail(Err.INVALID_ARGUMENT, "The duplication role is invalid");
+      if (role === undefined) {
+        return call.fail(Err.INVALID_ARGUMENT, "The duplication role is invalid");
+      }
       const taken = new Map<PartitionId, Taken>();
       let isAnswered = false;
       const answer = () => {

@@ -75,7 +75,7 @@ export function refusedOf(
   });
   if (!isLarge) return { reason: problem, lines, rows };
   const size =
-    `A message with rows of ${rows.length} bytes, at most ${UNPACKED_BYTES_MAX} are taken`;
+    `A message has ${rows.length} bytes of rows, at most ${UNPACKED_BYTES_MAX} are allowed`;
   const all: StoredRow[] = [];
   const isBody = readBody(rows, {
     session: () => {},

@@ -274,7 +274,10 @@ export class Shipper {
     const seen = shipping && driver?.engine &&
       seenUntil(this.#factsOf(driver, shipping), other, readAppliedTimestamp(driver.engine));
     if (seen !== undefined) return seen;
-    throw new StoreError(Err.TRY_AGAIN, "The positions of the writes received from other clusters are not known yet");
+    throw new StoreError(
+      Err.TRY_AGAIN,
+      "The positions of the writes received from other clusters are not known yet",
+    );
   }
 
   #factsOf(driver: Replica, { sources }: Shipping): PartitionFacts {

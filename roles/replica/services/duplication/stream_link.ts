@@ -304,7 +304,12 @@ export class StreamLink {
           isOther: false,
         };
       case "otherHistory":
-        return { kind: "lost", after, reason: "The partition's history has diverged", isOther: true };
+        return {
+          kind: "lost",
+          after,
+          reason: "The partition's history has diverged",
+          isOther: true,
+        };
     }
   }
 

@@ -138,14 +138,14 @@ export class WriteTaker {
     if (!this.#host.skipsOf(partition, cluster)) {
       const table = this.#host.tableOf(partition)?.name ?? "TABLE";
       const name = this.#host.nameOf(cluster) ?? "CLUSTER";
-      const hint = `set_dup_fail_mode ${table} ${name} skip puts it aside`;
+      const hint = `set_dup_fail_mode ${table} ${name} skip saves it to a file`;
       throw new StoreError(Err.INVALID_DATA, `${reason}; ${hint}`);
     }
     this.#check(driver, request);
     const taken = await this.#take(driver, { ...request, problem: "", unread: [], rows }, find);
     const file = await this.#host.setAside(partition, lines);
     this.#seriesOf(request).aside += lines.length;
-    this.#host.logger.error("Writes of a cluster of Apache Pegasus are put aside", {
+    this.#host.logger.error("Writes from Apache Pegasus were skipped and saved to a file", {
       table: this.#host.tableOf(partition)?.name,
       cluster,
       reason,
@@ -167,7 +167,7 @@ export class WriteTaker {
     if (sent.length === 0) return { won: 0, lost: 0 };
     this.#check(driver, request);
     if (sent.some(({ value }) => clusterIdOf(value) !== request.cluster)) {
-      throw new StoreError(Err.INVALID_DATA, "A row is of another cluster than the message");
+      throw new StoreError(Err.INVALID_DATA, "A row's cluster id differs from that of its message");
     }
     const [own, others]: [StoredRow[], StoredRow[]] = [[], []];
     for (const row of sent) (driver.guard.ownsKey(row.key) ? own : others).push(row);
@@ -208,12 +208,12 @@ export class WriteTaker {
   #whyNot(table: string, cluster: number, self: number | undefined): string {
     const ids = "clusters have the same ids in [duplication-group] there as in add_cluster here";
     if (cluster === self) {
-      return `Writes come with the id ${cluster}, which is this cluster's: ${ids}`;
+      return `Writes arrive with the id ${cluster}, which is this cluster's: ${ids}`;
     }
     const name = this.#host.nameOf(cluster);
     const known = name === undefined ? `; none has this id here: ${ids}` : "";
-    return `Table "${table}" takes no writes of a cluster of Apache Pegasus with the id ${cluster}: ` +
-      `add_dup ${table} ${name ?? "CLUSTER"} --thrift in${known}`;
+    return `Table "${table}" does not accept writes from an Apache Pegasus cluster with the id ` +
+      `${cluster}: add_dup ${table} ${name ?? "CLUSTER"} --thrift in${known}`;
   }
 
   /** @throws {StoreError} */
@@ -290,7 +290,7 @@ export class WriteTaker {
     const key = `${tableOf(request.partition)} ${request.cluster} ${code}`;
     if (mono - (this.#toldAt.get(key) ?? -Infinity) < TELL_MS) return;
     this.#toldAt.set(key, mono);
-    this.#host.logger.warn("Writes of a cluster of Apache Pegasus are refused; it repeats them", {
+    this.#host.logger.warn("Writes from Apache Pegasus are refused; it retries them", {
       table: this.#host.tableOf(request.partition)?.name,
       cluster: request.cluster,
       reason: detail,

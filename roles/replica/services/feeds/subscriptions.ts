@@ -249,7 +249,7 @@ function refusalOf(
   if (driver.guard.forbids(who, Right.ADMIN) === undefined) return undefined;
   const text =
     `Subscription "${name.replace(NOT_BEGUN, "")}" belongs to user "${owner}": only that user ` +
-"and administrators of the table may use or remove it; choose another name";
+    "and administrators of the table may use or remove it; choose another name";
   return { error: Err.ACL_DENY, detail: text };
 }
 

@@ -316,7 +316,9 @@ export function answerOf(
     return more.length === 0 ? reply : { kind: "sending", items: [reply, ...more] };
   } catch (error) {
     if (error instanceof ScriptTooLong) {
-      throw new Refusal(`ERR the script was aborted after ${STEPS_MAX} steps, and nothing was written`);
+      throw new Refusal(
+        `ERR the script was aborted after ${STEPS_MAX} steps, and nothing was written`,
+      );
     }
     if (error instanceof LuaError) throw refusalOf(error);
     // JavaScript's own limits, of calls within calls.

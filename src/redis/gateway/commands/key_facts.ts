@@ -94,8 +94,8 @@ function report(client: Client): Reply {
   const mib = (bytes: number) => `${Math.ceil(bytes / 1024 / 1024)} MiB`;
   return textReply(
     `This gateway uses ${mib(now)} of memory, with a peak of ${mib(peak)}. It stores no keys: ` +
-"they are on the disks of the cluster's servers, which report their memory in their " +
-"metrics.",
+      "they are on the disks of the cluster's servers, which report their memory in their " +
+      "metrics.",
   );
 }
 

@@ -167,7 +167,7 @@ const OPERATING: Readonly<Record<string, Reply>> = {
   shutdown: refusal("ERR servers are stopped by their operators"),
   swapdb: refusal(
     "ERR databases are tables here, which cannot be swapped atomically for all clients: rename " +
-"them in the shell",
+      "them in the shell",
   ),
 };
 
@@ -177,7 +177,7 @@ function operating([name, reply]: readonly [string, Reply]): OwnCommand {
 
 const NO_FOLLOWER = refusal(
   "ERR a gateway cannot replicate from Redis; for replication to other clusters see " +
-"docs/operate/cross-region-replication.md",
+    "docs/operate/cross-region-replication.md",
 );
 
 /** Only that it follows none is true. */
@@ -221,8 +221,10 @@ const MIGRATE: OwnCommand = {
   findKeys: migratedKeys,
   group: "generic",
   run: () =>
-    refusal("ERR a gateway does not connect to other servers: read the key with DUMP, and write it " +
-"with RESTORE"),
+    refusal(
+      "ERR a gateway does not connect to other servers: read the key with DUMP, and write it " +
+        "with RESTORE",
+    ),
 };
 
 export const SERVER_COMMANDS: readonly OwnCommand[] = [

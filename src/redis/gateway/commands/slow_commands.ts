@@ -80,7 +80,7 @@ function doctor({ host: { counts: { settings, slowSeconds, slowestMs } } }: Clie
   if (settings.latencyMs === 0) {
     return textReply(
       "Latency monitoring is disabled. Enable it with CONFIG SET latency-monitor-threshold " +
-"MILLISECONDS.",
+        "MILLISECONDS.",
     );
   }
   if (slowSeconds.length === 0) {

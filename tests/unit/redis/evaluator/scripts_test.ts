@@ -37,7 +37,7 @@ Deno.test("scripts: whatever does not end is ended, and cannot go on by itself",
     const reply = run(script, "n");
     assert.match(reply, /^-ERR .*(aborted after|overflow|too complex)/, script);
   }
-  assert.equal(run("return redis.call('exists', KEYS[1])", "n"), ":0", "nothing was written");
+  assert.equal(run("return redis.call('exists', KEYS[1])", "n"), ":0", "nothing is done");
 });
 
 Deno.test("scripts: long texts and large tables are paid for by every script that goes over them", () => {

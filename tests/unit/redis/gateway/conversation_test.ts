@@ -447,7 +447,10 @@ Deno.test("conversation: operators of a Redis are told where their work is done 
     await talk.say("BGSAVE"),
     "+Every write is on disk already; to back up tables, use backup_app in the shell",
   );
-  assertMatch(await talk.say("REPLICAOF 10.0.0.1 6379"), /^-ERR a gateway cannot replicate from Redis/);
+  assertMatch(
+    await talk.say("REPLICAOF 10.0.0.1 6379"),
+    /^-ERR a gateway cannot replicate from Redis/,
+  );
   assertEquals(
     await talk.say("MULTI", "SET a 1", "SHUTDOWN", "EXEC", "GET a"),
     [
@@ -495,7 +498,10 @@ Deno.test("conversation: MEMORY tells of the process that answers", async () => 
   const host = new MapHost();
   host.facts = () => ({ memory: { used_memory: 3 << 20, used_memory_peak: 5 << 20 } });
   const talk = new Talk(host);
-  assertMatch(await talk.say("MEMORY DOCTOR"), /gateway uses 3 MiB of memory, with a peak of 5 MiB/);
+  assertMatch(
+    await talk.say("MEMORY DOCTOR"),
+    /gateway uses 3 MiB of memory, with a peak of 5 MiB/,
+  );
   assertMatch(await talk.say("MEMORY STATS"), /^\*54 \$14 peak.allocated :5242880 .*:3145728/);
   await talk.say("HELLO 3");
   assertMatch(await talk.say("MEMORY STATS"), /^%27 \$14 peak.allocated :5242880 /);

@@ -85,7 +85,10 @@ Deno.test("A member of an older version does not tell how long its log took, and
   group.put("A", "w", "k", "v");
   slowLog(group, "B", 30, 30);
   const reason = reasonOf(stagesOf(group, "w", readAt));
-  assert.equal(reason, "waited 30 ms for the response of B: its disk, the network, or a busy server");
+  assert.equal(
+    reason,
+    "waited 30 ms for the response of B: its disk, the network, or a busy server",
+  );
 });
 
 Deno.test("An answer that was read late because the own disk held the thread is not to blame", () => {
@@ -141,7 +144,10 @@ Deno.test("Writes that are held back for a backup say so", () => {
   group.put("A", "w", "k", "v");
   group.pass(250);
   const reason = reasonOf(stagesOf(group, "w", readAt));
-  assert.match(reason, /^waited 2\d\d ms for a backup or a split, which paused the partition's writes/);
+  assert.match(
+    reason,
+    /^waited 2\d\d ms for a backup or a split, which paused the partition's writes/,
+  );
 });
 
 Deno.test("Nothing is noted of members while no trace asks", () => {

@@ -47,5 +47,5 @@ Deno.test("rows of a table from before 2.0 have no moments, and lose nothing of 
   const mixed = [line("h", "s", "v"), line("h", "t", "w"), old("u", "a value of some length")];
   const read = await readAll(mixed.join("\n"));
   assert.deepEqual(read.slice(0, 2), [[1, "h|s|v"], [2, "h|t|w"]]);
-  assert.match(read[2]![1], /no write/);
+  assert.match(read[2]![1], /no write timestamp/);
 });

@@ -73,7 +73,10 @@ Deno.test("An unknown word names what is meant and does nothing; one that is kno
     "",
     'ERROR: The command "DEL" is not supported; the equivalent is: del a \'\'\nSee "help del" for details\n',
   ]);
-  assert.match((await run("AUTH secret"))[2], /The command "AUTH" is not supported: log in when .*--user NAME/);
+  assert.match(
+    (await run("AUTH secret"))[2],
+    /The command "AUTH" is not supported: log in when .*--user NAME/,
+  );
   assert.match((await run("memtable"))[2], /Unknown command "memtable"; "help" lists all commands/);
   assert.match((await run("idempotent"))[2], /"help idempotent" lists related commands/);
   assert.match((await run("help HGETALL"))[2], /the equivalent is: multi_get HASH_KEY/);

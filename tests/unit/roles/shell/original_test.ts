@@ -120,7 +120,10 @@ Deno.test("flags of the original are taken as they are typed there, or say what 
 Deno.test("a command of the original that is not here says what to do instead", async () => {
   const [status, , err] = await runOn(cluster(), "-e", "table_migrator t east");
   assert.equal(status, 2);
-  assert.match(err, /The command "table_migrator" is not supported: use add_dup to replicate a table to/);
+  assert.match(
+    err,
+    /The command "table_migrator" is not supported: use add_dup to replicate a table to/,
+  );
   assert.match(
     (await runOn(cluster(), "-e", "help nodes-migrator"))[2],
     /drain to move all replicas off /,

@@ -42,7 +42,7 @@ Deno.test("query_dup and dups tell people and programs how far a copy is", async
   assert.match(await run("query_dup t", { ...STATUS, streams: [STREAM] }), /DS_INIT/);
   const cut = { ...STATUS, problem: "the line is cut", silentMs: 12_000 };
   const told = await run("query_dup t", cut);
-  assert.match(told, /east has not answered for 12 s: the line is cut/);
+  assert.match(told, /east has not responded for 12 s: the line is cut/);
   assert.match(told, /east sent 6 late rows, 2 of them older than what was here/);
   assert.match(told, /4 rows of east met a newer version here, the last one \d+ s ago/);
 });
@@ -60,7 +60,7 @@ Deno.test("add_dup that waits says why the copy does not come along, and ends wh
     return name === "query_dup" ? { answer: { dups: [{ ...STATUS, streams }] } } : undefined;
   };
   const [code, out, err] = await runOn(fake, "-e", "add_dup t east --wait");
-  assert.deepEqual([code, out], [0, "OK, duplication 1 to east has everything\n"]);
+  assert.deepEqual([code, out], [0, "OK, duplication 1 to east has caught up\n"]);
   assert.equal(err, "Waits: partition 0 (refused): no right there\n");
 });
 
@@ -141,7 +141,7 @@ Deno.test("remove_dup tells what the other cluster lacks, and that one of Apache
   const quiet = [{ ...STREAM, lagBytes: 0 }];
   assert.doesNotMatch(await run({ streams: quiet }), /lacks|ship/);
   const original = await run({ streams: quiet, thrift: "in" });
-  assert.match(original, /east may still ship .*keeps its log for ever.*the dup_id to west/s);
+  assert.match(original, /east may still ship .*keeps its log indefinitely.*the dup_id to west/s);
   listener.close();
   await silence;
 });
@@ -160,8 +160,11 @@ Deno.test("What is not there, or was given in another's place, is told with what
     fake.fault = ({ name }) => refusal ?? (name in answers ? { answer: answers[name] } : undefined);
     return (await runOn(fake, "-e", text)).join("\n");
   };
-  assert.match(await run("query_dup t"), /Table "t" lives in this cluster only/);
-  assert.match(await run("query_dup left"), /takes no writes: switch_dup left west --force makes/);
+  assert.match(await run("query_dup t"), /Table "t" exists in this cluster only/);
+  assert.match(
+    await run("query_dup left"),
+    /accepts no writes: switch_dup left west --force makes/,
+  );
   assert.match(await run("pause_dup t east"), /^2\n.*no duplication .*"east".*not duplicated/s);
   assert.match(await run("compare_dup t"), /<dup_id> is missing: query_dup shows it/);
   const added = await run("add_dup t east -a u");

@@ -69,7 +69,10 @@ Deno.test("slow_requests tells all stages, programs get them as JSON, and flags 
   const cluster = new SlowCluster();
   const line = "slow_requests t -n 5 --min_ms 30";
   const [, out] = await runOn(new SlowCluster(), "-e", `${line} --stages`);
-  assert.match(out, /after +0 ms +1 ms for the event loop of n1:1.*\n +after +1 ms +140 ms for the disk/);
+  assert.match(
+    out,
+    /after +0 ms +1 ms for the event loop of n1:1.*\n +after +1 ms +140 ms for the disk/,
+  );
   assert.match(out, /from app:1, recorded by n1:1/);
   const [, json] = await runOn(cluster, "--json", "-e", line);
   const [slowest] = JSON.parse(json);

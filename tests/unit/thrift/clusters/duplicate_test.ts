@@ -78,7 +78,7 @@ Deno.test("Thrift duplicate: recorded messages without rows, and with a write th
   const incr = DUPLICATE.read(new ThriftReader(fromHex(DUPLICATED_INCR)!), ASKED);
   // What can be read is there, for an operator who gives the rest up.
   assert.deepEqual([rowsOf(incr).length, incr.unread.length, incr.cluster], [1, 1, 2]);
-  assert.match(incr.problem, /^"RPC_RRDB_RRDB_INCR" is no write that can be repeated$/);
+  assert.match(incr.problem, /^"RPC_RRDB_RRDB_INCR" is not an idempotent write$/);
 });
 
 /** The status in the answer to a failure; `undefined`: the frame tells it. */
@@ -120,11 +120,11 @@ Deno.test("Thrift duplicate: what is no write goes on as it came, with the reaso
   const longKey = "0c0001" + "0c0001" + "0000ffff" + "61".repeat(0xffff) +
     "0f0002" + "0c" + "00000001" + "00000000" + "00" + "00";
   const bad: [Partial<DuplicateEntry>, RegExp][] = [
-    [{ task_code: "RPC_RRDB_RRDB_INCR" }, /"RPC_RRDB_RRDB_INCR" is no write/],
-    [{ task_code: "" }, /"" is no write/],
+    [{ task_code: "RPC_RRDB_RRDB_INCR" }, /"RPC_RRDB_RRDB_INCR" is not an idempotent write/],
+    [{ task_code: "" }, /"" is not an idempotent write/],
     [{ raw_message: EMPTY }, /cut off/],
     [{ raw_message: utf8("garbage") }, /no arguments/],
-    [{ timestamp: -5 }, /at -5: this is no version/],
+    [{ timestamp: -5 }, /at -5 is not a valid row version/],
     [{ cluster_id: 0 }, /of cluster 0 /],
     [{ cluster_id: 200 }, /of cluster 200 /],
     [

@@ -127,7 +127,7 @@ Deno.test("A thread that stood still says so", () => {
     operation,
     reasonOf(stages),
   ]);
-  const words = "waited 2000 ms for n1, which stood still; requests of that time waited";
+  const words = "waited 2000 ms for n1, which was stalled; requests of that time waited";
   assert.deepEqual(reasons, [["pause", words]]);
 });
 
@@ -146,8 +146,8 @@ Deno.test("Requests that a limit of their table held up say so, whether they wer
   const traces = { slowRequestMs: 100, traceOneIn: 0 };
   for (
     const [limit, error, cause] of [
-      ["0*delay*200", 0, "the limits of its table"],
-      ["1*reject*200", Err.BUSY, "the limits of its table, and was refused"],
+      ["0*delay*200", 0, "the table's rate limit"],
+      ["1*reject*200", Err.BUSY, "the table's rate limit, and was refused"],
     ] as const
   ) {
     const shard = await LeadShard.start({ envs: { "replica.write_throttling": limit }, traces });

@@ -25,5 +25,8 @@ Deno.test("a set fits once the table's partitions are known, and is refused only
   assert.equal(ask().state, "working");
   guard.count = 4;
   const { state, detail } = ask();
-  assert.deepEqual([state, detail], ["failed", "The table has 4 partitions, but the dataset has 2 parts"]);
+  assert.deepEqual([state, detail], [
+    "failed",
+    "The table has 4 partitions, but the dataset has 2 parts",
+  ]);
 });

@@ -81,8 +81,8 @@ function takerOf(denial?: string, skips = false) {
 
 Deno.test("What cannot be read of another cluster's writes is counted and logged with its reason", async () => {
   const { taker, take, logged } = takerOf();
-  const problem = '"RPC_NO_SUCH" is no write that can be repeated';
-  const reason = `${problem}; set_dup_fail_mode ${tableInfo().name} old skip puts it aside`;
+  const problem = '"RPC_NO_SUCH" is not an idempotent write';
+  const reason = `${problem}; set_dup_fail_mode ${tableInfo().name} old skip saves it to a file`;
   assert.deepEqual(await take({ problem }), { code: Err.INVALID_DATA, detail: reason });
   await take({ problem });
   assert.equal(taker.series[0]!.refused, 2);
@@ -91,7 +91,7 @@ Deno.test("What cannot be read of another cluster's writes is counted and logged
 
 Deno.test("What cannot be read is put aside as it came, where the fail mode says so", async () => {
   const { taker, take, logged, aside } = takerOf(undefined, true);
-  const reason = '"RPC_NO_SUCH" is no write that can be repeated';
+  const reason = '"RPC_NO_SUCH" is not an idempotent write';
   const write = { reason, task: "RPC_NO_SUCH", message: utf8("m"), us: 1_700_000_000_000_000 };
   assert.deepEqual(await take({ problem: reason, unread: [write] }), { won: 0, lost: 0 });
   assert.deepEqual(aside, [{
