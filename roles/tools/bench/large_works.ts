@@ -31,7 +31,7 @@ export interface Place {
 }
 
 /** What not every cluster has. */
-export type Needs = "a store for backups" | "the file of the stores (--stores)" | "three servers";
+export type Needs = "a backup repository" | "the repository file (--stores)" | "three servers";
 
 /** One kind of large work. */
 export interface Work {
