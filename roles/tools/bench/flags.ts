@@ -161,10 +161,7 @@ export function readBenchFlags(args: readonly string[]): BenchRequest {
   const byKey = new Map(Object.entries(FLAGS).map(([name, f]) => [keyOf(name, f), f] as const));
   const flags = readFlags(byKey, args);
   if (flags.help) return { kind: "help" };
-  const problems = [
-    ...flags.problems,
-    ...flags.words.map((word) => `Unexpected argument "${word}"`),
-  ];
+  const problems = [...flags.problems, ...flags.words.map((w) => `Unexpected argument "${w}"`)];
   const options = Object.fromEntries(
     Object.entries<AnySetting>(FLAGS).map(([name, field]) => {
       const key = keyOf(name, field);
@@ -193,8 +190,7 @@ export function readBenchFlags(args: readonly string[]): BenchRequest {
   }
   if (options.memory !== 0 && (options.againstAddress !== "" || options.skipLoad)) {
     problems.push(
-      'Flag "--memory" cannot be combined with --against-address or --skip-load, because memory ' +
-        "that a server already uses is not counted",
+      'Flag "--memory" cannot be combined with --against-address or --skip-load, because memory already in use is not counted',
     );
   }
   if (options.againstTable !== "" && options.against !== "pegasus") {
@@ -216,10 +212,7 @@ export function readBenchFlags(args: readonly string[]): BenchRequest {
     );
   }
   if (options.compare !== "" && options.out !== "") {
-    problems.push(
-      'Flag "--out" cannot be combined with --compare: use --json and redirect the output to a ' +
-        "file",
-    );
+    problems.push('Flag "--out" cannot be combined with --compare: redirect the output of --json');
   }
   if (workload?.mix.insert === 1 && options.warmUp > 0) {
     problems.push(
