@@ -270,6 +270,7 @@ test(
     // A request with no timestamp at all.
     for (const sortKey of ["a", "s", "new"]) await write(sortKey, "undated", true);
     await write("b", undefined, true);
+    for (const value of ["9", undefined, "1"]) await write("twice", value, true);
     await shipBatch();
     await both.assertEqual();
     await write("c", "undated", true);
@@ -277,6 +278,12 @@ test(
     await write("a", "later");
     await shipBatch();
     await run(`${copy} --compare`);
+    // A client that has already moved writes the row while the old write is in transit.
+    await write("c", "in transit", true);
+    await both.fresh.write(table, "h0", "c", "written here");
+    const before = await both.fresh.rows(table);
+    await shipBatch();
+    assert.deepEqual(await both.fresh.rows(table), before);
   },
 );
 

@@ -2,14 +2,14 @@
 // argument" never leaves, because the sender's process ends at it; every other failure makes it send the same again.
 // docs/internals/duplication.md, "Clusters of Apache Pegasus".
 
-import { EMPTY, fromUtf8 } from "../../base/bytes.ts";
+import { EMPTY, fromUtf8, latin } from "../../base/bytes.ts";
 import { Err } from "../../base/errors.ts";
 import { CLUSTER_ID_MAX } from "../../schema/dup_records.ts";
 import { encodeKey, HASH_KEY_BYTES_MAX, isUserKey } from "../../schema/key_format.ts";
 import { TakeWrites, type UnreadWrite } from "../../schema/messages/dup_rpc.ts";
 import type { RequestOf, ResponseOf } from "../../schema/messages/rpc.ts";
 import { type BodyOp, encodeBody } from "../../schema/mutation_body.ts";
-import { encodeTombstone, encodeValue } from "../../schema/value_format.ts";
+import { encodeTombstone, encodeValue, timestampUsOf } from "../../schema/value_format.ts";
 import { ThriftError, ThriftReader, type ThriftWriter, Type } from "../binary.ts";
 import { blobOf, listOf, nextField, partitionOf } from "../data_message.ts";
 import { Status } from "../errors.ts";
@@ -189,6 +189,12 @@ function readWrite(entry: Entry, ops: BodyOp[]): void {
   read(from, new Rows(entry, ops));
 }
 
+/** Of the writes to one key with the same timestamp, keeps the last. Their values would decide otherwise. */
+function lastOfEachVersion(ops: readonly BodyOp[]): BodyOp[] {
+  const nameOf = ({ key, value }: BodyOp) => `${timestampUsOf(value!)} ${latin(key)}`;
+  return [...new Map(ops.map((op) => [nameOf(op), op])).values()];
+}
+
 /** @throws {unknown} What is no fault of the write */
 function unreadOf({ task, raw: message, timestampUs }: Entry, error: unknown): UnreadWrite {
   if (!(error instanceof Refused) && !(error instanceof ThriftError)) throw error;
@@ -224,7 +230,8 @@ export const DUPLICATE: Message<Request, ResponseOf<typeof TakeWrites>> = {
       }
     }
     const rest = { isExact: false, isChosen: false, problem: unread[0]?.reason ?? "", unread };
-    return { partition, cluster: entries[0]?.cluster ?? 0, rows: encodeBody([], ops), ...rest };
+    const rows = encodeBody([], lastOfEachVersion(ops));
+    return { partition, cluster: entries[0]?.cluster ?? 0, rows, ...rest };
   },
   write(to) {
     writeResponse(to, Status.OK, "");

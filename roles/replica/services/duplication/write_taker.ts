@@ -308,16 +308,17 @@ function withEnd(row: StoredRow, ttlSeconds: number, wallMs: number): StoredRow 
 }
 
 /**
- * Gives a write that has lost its timestamp the oldest version that wins over the stored row and over
- * copied rows, so that the writes that followed it still win over it.
+ * Gives a write that has lost its timestamp the oldest version that wins over its own cluster's stored row and over
+ * copied rows, so that the writes that followed it, in either cluster, still win over it.
  */
 function withVersion(row: StoredRow, engine: Pick<Engine, "get">, wallMs: number): StoredRow {
   const { key, value } = row;
   if (timestampUsOf(value) !== 0) return row;
   const stored = engine.get(key);
   const floorUs = Math.floor(wallMs - UNDATED_AGE_MS) * 1000;
-  const us = Math.max(floorUs, stored === undefined ? 0 : timestampUsOf(stored) + 1);
   const cluster = clusterIdOf(value);
+  const isOwn = stored !== undefined && clusterIdOf(stored) === cluster;
+  const us = Math.max(floorUs, isOwn ? timestampUsOf(stored) + 1 : 0);
   return {
     key,
     value: isTombstone(value)

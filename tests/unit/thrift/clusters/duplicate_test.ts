@@ -116,7 +116,7 @@ Deno.test("Thrift duplicate: what is no write goes on as it came, with the reaso
   };
   const bytesOf = (entry: DuplicateEntry) =>
     written((to) => DUPLICATE_REQUEST.write(to, { entries: [good, entry] }));
-  assert.equal(rowsOf(read(bytesOf(good))).length, 2);
+  assert.equal(rowsOf(read(bytesOf({ ...good, timestamp: DUPLICATED_US + 1 }))).length, 2);
   const longKey = "0c0001" + "0c0001" + "0000ffff" + "61".repeat(0xffff) +
     "0f0002" + "0c" + "00000001" + "00000000" + "00" + "00";
   const bad: [Partial<DuplicateEntry>, RegExp][] = [
