@@ -359,6 +359,19 @@ Deno.test("structures: who waits for a key hears when it is there, or after a wh
   await shard.close();
 });
 
+Deno.test("structures: a wait for a cold key whose row cannot be read is refused", async () => {
+  const rows = new ColdEngine();
+  const shard = await start(undefined, undefined, rows);
+  await write(shard, "set other 1");
+  rows.isCold = () => true;
+  rows.get = () => {
+    throw new Error("planted read error");
+  };
+  const waiting = shard.call(StructureWait, { ...WAIT, keys: asked("llen one").keys });
+  await shard.settle(() => waiting.error !== undefined);
+  assert.equal(waiting.error, Err.INVALID_STATE);
+});
+
 Deno.test("structures: a client that waits for a stream gets the entry that the next write trims", async () => {
   const shard = await start();
   const [{ keys }, { commands }] = [asked("xlen s"), asked("xread streams s 0")];

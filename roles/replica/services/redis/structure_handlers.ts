@@ -243,7 +243,12 @@ class StructureDesk {
         const stored = engine.get(key);
         return lives(stored, now.wall) && timestampUsOf(stored!) !== versions[i];
       });
-    if (isThere()) return call.reply({ isThere: true, replies: undefined });
+    try {
+      if (isThere()) return call.reply({ isThere: true, replies: undefined });
+    } catch (error) {
+      this.#host.logger.warn("Read failed", { rpc: StructureWait.name, error: String(error) });
+      return call.fail(Err.INVALID_STATE);
+    }
     if (engine.kept === undefined || this.#waiting >= WAITING_MAX) {
       return call.fail(Err.BUSY, "Too many requests wait for a key");
     }
