@@ -6,6 +6,7 @@ import type { BytePace } from "../../../../src/base/byte_pace.ts";
 import type { Clock } from "../../../../src/base/clock.ts";
 import { EMPTY } from "../../../../src/base/bytes.ts";
 import { Err, StoreError } from "../../../../src/base/errors.ts";
+import { isTransient, reportFailure } from "../../../../src/observe/background.ts";
 import type { Place } from "../../../../src/duplication/heard.ts";
 import { differingRows } from "../../../../src/duplication/look.ts";
 import {
@@ -344,7 +345,8 @@ export class StreamLink {
     while (!this.#isClosed) {
       try {
         return await bringBack();
-      } catch {
+      } catch (error) {
+        reportFailure("dup_bring_back", error, [isTransient, Err.DISK_INSUFFICIENT]);
         await pause(RETRY_MS);
       }
     }
