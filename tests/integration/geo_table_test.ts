@@ -215,7 +215,7 @@ Deno.test("GeoTable finds rows within a circle, the nearest first, and not those
   );
   assert.equal(index.rows.size, 4);
   await assert.rejects(() => geo.search(PLACES[0]!, 1e6), /too large for one search/);
-  await assert.rejects(() => geo.set("d", "", "no position"), /not a longitude/);
+  await assert.rejects(() => geo.set("d", "", "no position"), { codeName: "INVALID_ARGUMENT" });
 });
 
 Deno.test("GeoTable finds a place once in every search while many writers move it", async () => {
