@@ -55,6 +55,8 @@ export class LocalCluster {
   readonly #note: (line: string) => void;
   /** Process ids of servers that are about to end: the state has forgotten them. */
   readonly #ending = new Map<string, number>();
+  /** Whether each process that this object started has exited, which is cheaper to ask than its command line. */
+  readonly #children = new Map<number, () => boolean>();
 
   /** @param options Where and how. The state file has to exist, or `plan` has to be called first. */
   constructor(options: LocalClusterOptions) {
@@ -173,6 +175,7 @@ export class LocalCluster {
       { env: this.#envOf(name), through: this.#through(name) },
       (pid) => this.#update(name, { pid }),
     );
+    this.#children.set(pid, hasExited);
     let address: string | undefined;
     let gone = false;
     await waitFor(() => {
@@ -227,12 +230,13 @@ export class LocalCluster {
     this.#forget(name);
     if (!signal(pid, dataDir, first)) return false;
     this.#ending.set(name, pid);
-    const isGone = () => !isRunning(pid, dataDir);
+    const isGone = this.#children.get(pid) ?? (() => !isRunning(pid, dataDir));
     if (!(await waitFor(isGone, STOP_MS))) {
       signal(pid, dataDir, "SIGKILL");
       await waitFor(isGone, STOP_MS);
     }
     this.#ending.delete(name);
+    this.#children.delete(pid);
     return true;
   }
 
