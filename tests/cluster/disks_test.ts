@@ -120,7 +120,7 @@ async function loseLog(story: Story): Promise<void> {
   });
   assert.match(
     cluster.outputOf("r2"),
-    /Cannot continue, exiting immediately.*shared logs failed.*Start/,
+    / ERROR .*shared logs.*r2\/data/,
   );
   await cluster.start("r2");
   await cluster.waitForTable("t", 3);

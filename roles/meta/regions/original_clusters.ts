@@ -30,11 +30,11 @@ export async function takeFromOriginal(
   const table = tables.named(name);
   const remote = remoteTable === "" ? name : remoteTable;
   if (table.role !== undefined && !takesWrites(table.role)) {
-    refuse("Another cluster takes the writes of this table: add_dup is for that one");
+    refuse("Another cluster is the master of this table; run add_dup there");
   }
   const known = [...table.dups].find(([, dup]) => dup.cluster === peer.id);
   if (known !== undefined && known[1].thrift === undefined) {
-    refuse(`Table "${name}" is duplicated to ${cluster} as to a cluster of its own kind`);
+    refuse(`Table "${name}" is already duplicated to ${cluster} over the native protocol`);
   }
   refuseTakenTarget(tables, table, peer, remote);
   await servers.checkVersions();

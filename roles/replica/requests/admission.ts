@@ -487,7 +487,7 @@ export class Admission {
     const ms = Math.min(verdict.ms, Math.max(0, call.deadline - now.mono) / 2);
     const refuse = () => {
       call.fail(Err.BUSY, TABLE_LIMIT_REACHED);
-      const cause = "the limits of its table, and was refused";
+      const cause = "the table's rate limit, and was refused";
       traces?.failed(call, partition, clock.now().mono, Err.BUSY, cause);
     };
     const goOn = () => {

@@ -94,7 +94,7 @@ async function compare(
   for (const { hashKey, sortKey, there, isUnseen, isMended } of differing) {
     const keys = { hash_key: jsonBytes(hashKey), sort_key: jsonBytes(sortKey) };
     const unseen = isUnseen ? ", newer, and never seen by this cluster" : "";
-    const state = `${IN_WORDS[there]}${unseen}${isMended ? ", mended" : ""}`;
+    const state = `${IN_WORDS[there]}${unseen}${isMended ? ", repaired" : ""}`;
     const text = `${context.show(hashKey)} : ${context.show(sortKey)}  ${state}`;
     await writer.item({ ...keys, there, unseen: isUnseen, mended: isMended }, text);
   }

@@ -147,7 +147,7 @@ const addDup: Command = {
       thrift: (args.text("thrift") ?? "no") as "no" | "in" | "both",
     });
     if (args.has("wait")) await untilFollowing(context, table, dup);
-    const state = args.has("wait") ? "has caught up" : isOld ? "already exists" : "begins";
+    const state = args.has("wait") ? "has caught up" : isOld ? "already exists" : "has started";
     const text = args.text("thrift") === "in"
       ? `OK, duplication ${dup}: writes from ${cluster} are accepted`
       : `OK, duplication ${dup} to ${cluster} ${state}`;
@@ -207,7 +207,7 @@ async function untilFollowing(context: Context, table: string, dup: number): Pro
   for (;;) {
     const all = await context.look(() => context.admin.regions.status(table));
     const status = all.find((one) => one.dup === dup);
-    if (status === undefined) throw new Error(`Duplication ${dup} of "${table}" is gone`);
+    if (status === undefined) throw new Error(`Duplication ${dup} of "${table}" no longer exists`);
     if (stateOf(status) === "DS_LOG") return;
     progress.waitsFor(hindranceOf(status));
     await new Promise((resolve) => setTimeout(resolve, POLL_MS));
@@ -348,7 +348,9 @@ function notesOf(status: DupStatusOfTable): string[] {
   // Late rows have been told.
   if (conflicts > outdated) {
     notes.push(
-      `${counted(conflicts, "row")} of ${cluster} met a newer version here, the last one ` +
+      `${
+        counted(conflicts, "row")
+      } of ${cluster} conflicted with a newer version here, the last one ` +
         `${agoOf(sum.last_conflict_at)}: query_dup ${status.table} -d has the partitions`,
     );
   }

@@ -28,7 +28,7 @@ const WAITS: Readonly<Record<Exclude<WriteWait["reason"], "window">, string>> = 
 export function writeStages(asked: WriteAsked, times: MutationTimes | undefined): Stage[] {
   const { readAt, endAt, throttledMs, self } = asked;
   const stages: Stage[] = [];
-  addStage(stages, "throttle", 0, throttledMs, "the limits of its table");
+  addStage(stages, "throttle", 0, throttledMs, "the table's rate limit");
   if (times === undefined) {
     const restMs = endAt - readAt - throttledMs;
     addStage(stages, "queue", throttledMs, restMs, "the partition, which did not accept it");

@@ -28,7 +28,7 @@ export const StartBackup = defineRpc({
   access: "user",
   touches: ({ tables }) =>
     tables.length === 1 ? [{ table: tables[0]!, right: "admin" }] : ["admin"],
-  also: "the store, where it only adds",
+  also: "Writes to the repository, but only adds objects",
   audited: true,
   request: {
     /** Names; none = all tables. */

@@ -140,7 +140,7 @@ export const SlowRequests = defineRpc({
   code: 152,
   name: "slow_requests",
   access: "user",
-  also: "keys, of tables that the caller may read",
+  also: "Shows keys only for tables that the caller may read",
   audited: false,
   request: {
     /** At most so many, the newest. */

@@ -497,7 +497,7 @@ export const RemoteCommand = defineRpc({
   name: "remote_command",
   access: "user",
   touches: ({ command }) => OPEN_COMMANDS.has(command) ? [] : ["admin"],
-  also: "commands that tell what every user sees are for users",
+  also: "Any user may run the commands that show public cluster information",
   audited: true,
   request: { command: str, args: list(str, 1000) },
   response: { output: str },

@@ -103,7 +103,7 @@ export const ControlDup = defineTableChange({
   name: "control_dup",
   access: "user",
   touches: ({ table }) => [{ table, right: "admin" }],
-  also: "the table's copy in the other cluster, which `add_dup` has opened",
+  also: "Also acts on the table's copy in the other cluster, as `add_dup` authorized",
   audited: true,
   changedTable: ({ table }) => table,
   request: {
@@ -163,7 +163,7 @@ export const SwitchDup = defineTableChange({
   name: "switch_dup",
   access: "user",
   touches: ({ table }) => [{ table, right: "admin" }],
-  also: "the table's copy in the other cluster, which `add_dup` has opened",
+  also: "Also acts on the table's copy in the other cluster, as `add_dup` authorized",
   audited: true,
   changedTable: ({ table }) => table,
   request: {
@@ -212,7 +212,7 @@ export const CompareDup = defineRpc({
   access: "user",
   // Its answer has keys.
   touches: ({ table, renew }) => [{ table, right: renew.length === 0 ? "read" : "admin" }],
-  also: "the table's copy in the other cluster, which `add_dup` has opened",
+  also: "Also acts on the table's copy in the other cluster, as `add_dup` authorized",
   audited: true,
   changes: ({ renew }) => renew.length > 0,
   request: { table: str, dup: u32, /** Number of the partition. */ index: u32, ...lookFields },

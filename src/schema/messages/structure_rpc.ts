@@ -45,7 +45,7 @@ export const Structure = defineRpc({
   code: 109,
   name: "structure",
   access: "read and write",
-  also: "only `write` for commands of Redis that answer with numbers",
+  also: "Redis commands that return only numbers need only `write`",
   request: {
     ...writeHead,
     keys,

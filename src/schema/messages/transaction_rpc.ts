@@ -14,7 +14,7 @@ import {
 import { LIST_MAX, readHead, readTail, writeHead, writeResponse, writeTail } from "./client_rpc.ts";
 import { defineRpc } from "./rpc.ts";
 
-const BLIND = "only `write` if it only stores and deletes rows";
+const BLIND = "A transaction that only sets and deletes rows needs only `write`";
 
 /** The permissions that a step needs. A step whose result reveals nothing of the stored rows needs only `write`. */
 export function transactionRights(parts: readonly TransactionPart[]): number {

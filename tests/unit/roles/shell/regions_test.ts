@@ -44,7 +44,7 @@ Deno.test("query_dup and dups tell people and programs how far a copy is", async
   const told = await run("query_dup t", cut);
   assert.match(told, /east has not responded for 12 s: the line is cut/);
   assert.match(told, /east sent 6 late rows, 2 of them older than what was here/);
-  assert.match(told, /4 rows of east met a newer version here, the last one \d+ s ago/);
+  assert.match(told, /4 rows of east conflicted with a newer version here, the last one \d+ s ago/);
 });
 
 Deno.test("add_dup that waits says why the copy does not come along, and ends when it does", async () => {
