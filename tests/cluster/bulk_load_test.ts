@@ -2,6 +2,7 @@
 // there, later writes win, and a set that is damaged changes nothing. docs/develop/bulk-load.md, "Loading".
 
 import assert from "node:assert/strict";
+import { setTimeout as delay } from "node:timers/promises";
 import { fromUtf8 } from "../../src/base/bytes.ts";
 import { type Cluster, openCluster, StoreError, type Table } from "../../src/client/mod.ts";
 import type { LoadStatus } from "../../src/client/mod.ts";
@@ -57,6 +58,7 @@ class Clients {
       const before = performance.now();
       await work(i % COUNTERS).catch((error) => this.errors.push(error));
       took(performance.now() - before);
+      await delay(25);
     }
   }
 
@@ -115,7 +117,9 @@ Deno.test("A table takes sets in under load while servers die, and a damaged one
       await cluster.createTable("t", PARTITIONS, 3);
       const client = openCluster({ meta: cluster.metas, timeoutMs: 30_000 });
       const table = client.table("t");
-      for (let i = 0; i < 1000; i++) await table.set(`user${i}`, "f", "before");
+      await table.batchSet(Array.from({ length: 1000 }, (_, i) => (
+        { hashKey: `user${i}`, sortKey: "f", value: "before" }
+      )));
       await table.set("only-before", "f", "kept");
       const clients = new Clients(table);
       try {

@@ -351,44 +351,47 @@ Deno.test("Two clusters: a copy leaves room on the line", async () => {
   });
 });
 
-Deno.test("Two clusters: the largest writes arrive whole", async () => {
-  await withTwo(async (west, east) => {
-    await waitForEqual(west, east);
-    const orders = west.client.table(TABLE);
-    // So many rows, or so many bytes, are the most that one write may have.
-    const rows = Array.from({ length: 100_000 }, (_, i) => ({ sortKey: String(i), value: "" }));
-    await orders.multiSet("many", rows);
-    await orders.set("large", "s", "x".repeat(2 ** 20 - 1000));
-    await waitForEqual(west, east);
-    assert.equal((await east.rows()).size, 100_501);
-  });
-});
+async function largestWrites(west: Side, east: Side): Promise<void> {
+  await waitForEqual(west, east);
+  const orders = west.client.table(TABLE);
+  // So many rows, or so many bytes, are the most that one write may have.
+  const rows = Array.from({ length: 100_000 }, (_, i) => ({ sortKey: String(i), value: "" }));
+  await orders.multiSet("many", rows);
+  await orders.set("large", "s", "x".repeat(2 ** 20 - 1000));
+  await waitForEqual(west, east);
+  assert.equal((await east.rows()).size, 100_501);
+}
 
-Deno.test("Two clusters: groups of a stream come along, with what they have given", async () => {
-  await withTwo(async (west, east) => {
-    for (const { client } of [west, east]) {
-      await client.admin.updateEnvs(TABLE, { set: { "redis.types": "all" } });
-    }
-    const flags = [`--redis-tables=${TABLE}`, "--redis-timeout=60s"];
-    await using here = await new Front(west.cluster, flags).start();
-    await using there = await new Front(east.cluster, flags).start();
-    using writer = await RawClient.connect(here.address);
-    using reader = await RawClient.connect(there.address);
-    assert.equal(await writer.say("XGROUP CREATE s g $ MKSTREAM"), "+OK");
-    for (let i = 1; i <= 8; i++) await writer.say(`XADD s ${i}-0 n ${i}`);
-    assert.match(await writer.say("XREADGROUP GROUP g a COUNT 5 STREAMS s >"), / 5-0 /);
-    assert.equal(await writer.say("XACK s g 1-0 4-0"), ":2");
-    for (const question of ["XPENDING s g", "XPENDING s g - + 9 a", "XLEN s"]) {
-      const [expected, told] = [await writer.say(question), { last: "" }];
-      const isThere = async () => {
-        told.last = await reader.say(question);
-        // Since when an entry is pending counts on.
-        return told.last.replace(/ :\d+ :1\b/g, "") === expected.replace(/ :\d+ :1\b/g, "");
-      };
-      await waitFor(() => `${question}: ${told.last}, not ${expected}`, isThere, {
-        timeoutMs: WAIT_MS,
-      });
-    }
-    assert.match(await reader.say("XREADGROUP GROUP g a STREAMS s >"), /^-READONLY /);
-  });
-});
+async function consumerGroups(west: Side, east: Side): Promise<void> {
+  for (const { client } of [west, east]) {
+    await client.admin.updateEnvs(TABLE, { set: { "redis.types": "all" } });
+  }
+  const flags = [`--redis-tables=${TABLE}`, "--redis-timeout=60s"];
+  await using here = await new Front(west.cluster, flags).start();
+  await using there = await new Front(east.cluster, flags).start();
+  using writer = await RawClient.connect(here.address);
+  using reader = await RawClient.connect(there.address);
+  assert.equal(await writer.say("XGROUP CREATE s g $ MKSTREAM"), "+OK");
+  for (let i = 1; i <= 8; i++) await writer.say(`XADD s ${i}-0 n ${i}`);
+  assert.match(await writer.say("XREADGROUP GROUP g a COUNT 5 STREAMS s >"), / 5-0 /);
+  assert.equal(await writer.say("XACK s g 1-0 4-0"), ":2");
+  for (const question of ["XPENDING s g", "XPENDING s g - + 9 a", "XLEN s"]) {
+    const [expected, told] = [await writer.say(question), { last: "" }];
+    const isThere = async () => {
+      told.last = await reader.say(question);
+      // Since when an entry is pending counts on.
+      return told.last.replace(/ :\d+ :1\b/g, "") === expected.replace(/ :\d+ :1\b/g, "");
+    };
+    await waitFor(() => `${question}: ${told.last}, not ${expected}`, isThere, {
+      timeoutMs: WAIT_MS,
+    });
+  }
+  assert.match(await reader.say("XREADGROUP GROUP g a STREAMS s >"), /^-READONLY /);
+}
+
+Deno.test("Two clusters without faults", (t) =>
+  withTwo(async (west, east) => {
+    await t.step("the largest writes are replicated", () => largestWrites(west, east));
+    await t.step("consumer groups are replicated with their pending entries", () =>
+      consumerGroups(west, east));
+  }));

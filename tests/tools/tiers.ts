@@ -7,7 +7,7 @@ export const ROOT = fileURLToPath(new URL("../../", import.meta.url));
 
 export const TIERS: Readonly<Record<string, readonly string[]>> = {
   default: ["tests/lint", "tests/smoke", "tests/unit", "tests/conformance", "tests/scenario"],
-  cluster: ["tests/integration", "tests/cluster"],
+  cluster: ["tests/cluster", "tests/integration"],
   external: ["tests/external"],
   long: ["tests/long"],
 };
