@@ -2,13 +2,13 @@
 // project, and on Deno with none. Nothing is sent: what is tried is whether it is there.
 
 import assert from "node:assert/strict";
+import { npmPackage } from "../../support/npm_package.ts";
 
 const ROOT = new URL("../../..", import.meta.url).pathname.replace(/\/$/, "");
 const QUIET = ["--silent", "--no-audit", "--no-fund"];
 
 const PROGRAM = `import { openCluster } from "@pegasus/client";
 import { GeoTable } from "@pegasus/client/geo";
-import { npmPackage } from "../../support/npm_package.ts";
 
 console.log(typeof GeoTable);
 const cluster = openCluster({ meta: ["127.0.0.1:34601"] });
