@@ -29,7 +29,7 @@ const COMMON_JS = `import client = require("@pegasus/client");
 import geo = require("@pegasus/client/geo");
 
 declare const require: { cache: object };
-const hasRedis = () => Object.keys(require.cache).some((path) => path.includes("/redis/"));
+const hasRedis = () => Object.keys(require.cache).some((path) => path.includes("/redis/evaluator/"));
 const cluster = client.openCluster({ meta: ["127.0.0.1:34601"] });
 console.log(typeof geo.GeoTable, hasRedis());
 const signal = AbortSignal.abort();
