@@ -19,7 +19,7 @@ const USAGE: Usage = {
     "--memory": { value: "N", help: "memory limit of a server in MiB (512)" },
     "--partitions": { value: "N", help: "partitions of the wide table (256)" },
     "--megabytes": { value: "N", help: "data written to the wide table (600)" },
-    "--no-restart": { help: "do not kill and restart the server after each step" },
+    "--no-restart": { value: "", help: "do not kill and restart the server after each step" },
     "--factors": { value: "A,B", help: "multiples of the capacity that are offered (2,5,10)" },
     "--clients": { value: "A,B", help: `who offers the load: ${CLIENTS.join(", ")} (all)` },
     "--cpu": { value: "N", help: "percent of a core for each overloaded server (25)" },
