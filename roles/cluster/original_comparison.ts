@@ -23,8 +23,8 @@ export interface DifferingRow {
 export type Recheck = (suspects: readonly DifferingRow[]) => Promise<readonly DifferingRow[]>;
 
 export interface ComparisonOptions extends TablePair {
-  /** Returns the partition count of the table here. */
-  readonly targetCount: () => Promise<number>;
+  /** Returns the ID and partition count of the table that has the name here. */
+  readonly targetTable: () => Promise<{ readonly id: number; readonly count: number }>;
   readonly isWanted: (index: number) => boolean;
   /** The number of source partitions that are read in parallel. */
   readonly width: number;
@@ -57,13 +57,17 @@ interface Counts {
 
 /** @throws {StoreError} */
 export async function compareTables(options: ComparisonOptions): Promise<Compared> {
-  const { targetCount, signal } = options;
-  const ask = async () => ({ there: await sourceCount(options), here: await targetCount() });
+  const { targetTable, signal } = options;
+  const ask = async () => {
+    const { id, count } = await targetTable();
+    return { there: await sourceCount(options), here: count, id };
+  };
   for (let counts = await ask();;) {
     const compared = await compareAll(options, counts);
     const now = await ask();
-    // A split moves half of the rows to partitions that were not read.
-    if (signal.aborted || (now.there === counts.there && now.here === counts.here)) return compared;
+    // A split moves rows to partitions that were not read, and a restore gives the name to another table.
+    const isSame = now.there === counts.there && now.here === counts.here && now.id === counts.id;
+    if (signal.aborted || isSame) return compared;
     counts = now;
   }
 }

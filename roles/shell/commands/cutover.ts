@@ -312,7 +312,9 @@ const finishCutover: Command = {
           `${cluster} blocks writes. In its shell, run ${table.blockCommand("unblock")}`,
         );
       }
-      if ((await table.forward())?.state !== "shipping") {
+      const forward = await table.forward();
+      if (context.signal.aborted) throw new Error("Interrupted");
+      if (forward?.state !== "shipping") {
         throw cannot(
           `${cluster} does not ship the writes of "${name}" to "${migration.nameThere}". If it ` +
             `never did, only resume the duplication to it: start_dup ${name} ${cluster}`,

@@ -108,7 +108,9 @@ const importCluster: Command = {
       const lines: string[] = [];
       for (const table of tables) {
         if (context.signal.aborted) break;
-        const { value, text } = await importTable(table, plan);
+        // If the source splits meanwhile, a new partition belongs to the range of its parent.
+        const isWanted = (index: number) => plan.isWanted(index % table.info.partitionCount);
+        const { value, text } = await importTable(table, { ...plan, isWanted });
         values.push(value);
         lines.push(text);
       }

@@ -347,13 +347,15 @@ export class MigratedTable {
     const { context, width } = this.migration;
     const { name } = this.info;
     const progress = context.progress(0);
-    const targetCount = async () =>
-      (await context.look(() => context.admin.tableConfig(name))).partitions.length;
+    const targetTable = async () => {
+      const { tableId, partitions } = await context.look(() => context.admin.tableConfig(name));
+      return { id: tableId, count: partitions.length };
+    };
     const onProgress = (rows: number) => progress.update(rows, rows);
     try {
       return await compareTables({
         ...this.pair,
-        targetCount,
+        targetTable,
         isWanted,
         width,
         recheck,

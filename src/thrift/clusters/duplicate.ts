@@ -1,6 +1,6 @@
 // Writes that a cluster of Apache Pegasus ships here, as its duplication does. Invariants: the storage status "invalid
 // argument" never leaves, because the sender's process ends at it; every other failure makes it send the same again.
-// docs/internals/duplication.md, "Clusters of Apache Pegasus".
+// docs/internals/duplication.md, "Apache Pegasus clusters".
 
 import { EMPTY, fromUtf8, latin } from "../../base/bytes.ts";
 import { Err } from "../../base/errors.ts";
@@ -190,7 +190,8 @@ function readWrite(entry: Entry, ops: BodyOp[]): void {
 }
 
 /** Of the writes to one key with the same timestamp, keeps the last. Their values would decide otherwise. */
-function lastOfEachVersion(ops: readonly BodyOp[]): BodyOp[] {
+function lastOfEachVersion(ops: readonly BodyOp[]): readonly BodyOp[] {
+  if (ops.length < 2) return ops;
   const nameOf = ({ key, value }: BodyOp) => `${timestampUsOf(value!)} ${latin(key)}`;
   return [...new Map(ops.map((op) => [nameOf(op), op])).values()];
 }

@@ -1,6 +1,6 @@
 // One connection to a server that speaks the protocol of Apache Pegasus, from the client's side: requests in the Java client's
 // framing, which every such server understands, and answers in any order. Invariant: a call ends, with an answer, at its
-// deadline or with the connection. docs/internals/clients.md, "Frames of Apache Pegasus".
+// deadline or with the connection. docs/internals/clients.md, "Thrift frames".
 
 import { concatBytes, EMPTY, utf8 } from "../../base/bytes.ts";
 import { Err, StoreError } from "../../base/errors.ts";

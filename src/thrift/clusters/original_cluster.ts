@@ -1,5 +1,5 @@
 // A client of an Apache Pegasus cluster: its version, tables, duplications and rows, and the writes that are shipped to it.
-// Every request is safe to retry. docs/internals/duplication.md, "Clusters of Apache Pegasus".
+// Every request is safe to retry. docs/internals/duplication.md, "Apache Pegasus clusters".
 
 import { EMPTY } from "../../base/bytes.ts";
 import { crc64 } from "../../base/crc.ts";

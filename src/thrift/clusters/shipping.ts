@@ -1,5 +1,5 @@
 // Rows of ours as the writes that the duplication of Apache Pegasus ships: the same message that clusters of it send here
-// (duplicate.ts). docs/internals/duplication.md, "Clusters of Apache Pegasus".
+// (duplicate.ts). docs/internals/duplication.md, "Apache Pegasus clusters".
 
 import { OutBuffer } from "../../base/out_buffer.ts";
 import { expireTsOf, timestampUsOf, userDataOf } from "../../schema/value_format.ts";

@@ -22,8 +22,8 @@ import { type Json, jsonBytes, jsonText } from "../../../rows/json_values.ts";
 import { UNPACKED_BYTES_MAX } from "./row_packing.ts";
 
 const FOLDER = "refused_writes";
-/** Beyond that nothing more is put aside: it would fill the disk. */
-const FILE_BYTES_MAX = 1024 * 1024 * 1024;
+/** The limit for all files in one data directory. Beyond it, writes are refused instead of saved. */
+const FOLDER_BYTES_MAX = 1024 * 1024 * 1024;
 
 /**
  * Appends lines to the file of a partition.
@@ -44,8 +44,11 @@ export async function setAside(
   try {
     const size = file.size();
     const bytes = utf8(lines.map((line) => `${jsonText(line)}\n`).join(""));
-    if (size + bytes.length > FILE_BYTES_MAX) {
-      throw new StoreError(Err.TRY_AGAIN, `${path} is full. Move it to another directory`);
+    const sizes = [...Deno.readDirSync(folder)].map(({ name }) =>
+      Deno.statSync(`${folder}/${name}`).size
+    );
+    if (sizes.reduce((sum, one) => sum + one, bytes.length) > FOLDER_BYTES_MAX) {
+      throw new StoreError(Err.TRY_AGAIN, `${folder} is full. Move its files to another directory`);
     }
     file.write(bytes, size);
     await file.sync();

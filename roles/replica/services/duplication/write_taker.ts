@@ -1,6 +1,6 @@
 // Takes the writes of clusters that speak the protocol of Apache Pegasus, and rows that are copied from them. Invariants: they
 // may come in any order and any number of times; those of other partitions are handed on; an answer that is no failure
-// comes when all of them are committed. docs/internals/duplication.md, "Clusters of Apache Pegasus".
+// comes when all of them are committed. docs/internals/duplication.md, "Apache Pegasus clusters".
 
 import type { Clock } from "../../../../src/base/clock.ts";
 import { Err, StoreError } from "../../../../src/base/errors.ts";
@@ -309,7 +309,7 @@ function withEnd(row: StoredRow, ttlSeconds: number, wallMs: number): StoredRow 
 
 /**
  * Gives a write that has lost its timestamp the oldest version that wins over its own cluster's stored row and over
- * copied rows, so that the writes that followed it, in either cluster, still win over it.
+ * copied rows, so that a recent write of another cluster, and those that arrive later, win over it.
  */
 function withVersion(row: StoredRow, engine: Pick<Engine, "get">, wallMs: number): StoredRow {
   const { key, value } = row;

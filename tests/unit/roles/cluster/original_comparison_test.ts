@@ -17,7 +17,7 @@ function options(there: unknown[], here: unknown[]) {
   return {
     source: { partitionCount: () => 1, scan: () => Promise.resolve({ rows: there, isLast: true }) },
     target: { fullScan: () => here },
-    targetCount: () => 1,
+    targetTable: () => ({ id: 1, count: 1 }),
     isWanted: () => true,
     width: 2,
     signal: new AbortController().signal,
@@ -44,6 +44,14 @@ Deno.test("comparison: values, presence and expiry times count, with slack for d
     "other",
     "other",
   ]);
+});
+
+Deno.test("comparison: it starts again if another table has taken the name meanwhile", async () => {
+  let id = 1;
+  const target = { fullScan: () => id++ === 1 ? [row(1)] : [] };
+  const targetTable = () => ({ id: Math.min(id, 2), count: 1 });
+  const { differing } = await compareTables({ ...options([row(1)], []), target, targetTable });
+  assert.deepEqual(differing.map(({ kind }) => kind), ["missing"]);
 });
 
 Deno.test("comparison: any number of rows in transit does not hide a difference behind them", async () => {
