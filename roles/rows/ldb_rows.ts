@@ -20,7 +20,7 @@ export async function* ldbRecords(
   source: TextSource,
 ): AsyncGenerator<readonly FileRecord[], void> {
   let line = 0;
-  let version: 0 | 1 | undefined;
+  let version: 0 | 1 | 2 | undefined;
   for await (const lines of linesOf(source)) {
     const cells = lines.map(({ text, problem }) => problem !== "" ? problem : cellsOf(text));
     version ??= versionOf(cells);
@@ -59,8 +59,8 @@ const WRITTEN_MIN_US = EPOCH_2016_SECONDS * 1_000_000;
 const DAY_MS = 86_400_000;
 
 /** What stands where version 1 has the moment of the write; a bulk load there leaves it 0. */
-function momentOf(stored: Uint8Array): "none" | "zero" | "some" {
-  const value = decodeValue(stored, 1);
+function momentOf(stored: Uint8Array, version: 1 | 2): "none" | "zero" | "some" {
+  const value = decodeValue(stored, version);
   if (value === undefined) return "none";
   const { timestampUs, clusterId } = value;
   if (timestampUs === 0 && clusterId === 0) return "zero";
@@ -72,16 +72,18 @@ function momentOf(stored: Uint8Array): "none" | "zero" | "some" {
  * Values of a replica have one version, which its first rows show: tables that were made before Apache Pegasus 2.0 keep 0,
  * without the moment of the write. The wrong one would cut every value, or add to it.
  */
-function versionOf(cells: readonly (Cells | string | undefined)[]): 0 | 1 | undefined {
+function versionOf(cells: readonly (Cells | string | undefined)[]): 0 | 1 | 2 | undefined {
   const rows = cells.filter((one) => typeof one === "object")
     .filter(({ key, stored }) => decodeKey(key) !== undefined && stored.length >= 4);
   if (rows.length === 0) return undefined;
-  const moments = rows.map(({ stored }) => momentOf(stored));
+  const isTagged = ({ stored }: Cells) => stored[0] === 0x82 && momentOf(stored, 2) !== "none";
+  if (rows.every(isTagged)) return 2;
+  const moments = rows.map(({ stored }) => momentOf(stored, 1));
   const without = moments.filter((one) => one === "none").length;
   return without > moments.length / 2 ? 0 : 1;
 }
 
-function recordOf(line: number, { key, stored }: Cells, version: 0 | 1): FileRecord {
+function recordOf(line: number, { key, stored }: Cells, version: 0 | 1 | 2): FileRecord {
   const row = decodeKey(key);
   // Any bytes can follow the expiry in version 0, also those that look like a later version.
   const value = version === 0 && stored.length >= 4
@@ -91,7 +93,7 @@ function recordOf(line: number, { key, stored }: Cells, version: 0 | 1): FileRec
     const problem = "Not an Apache Pegasus row: the key or value has an invalid format";
     return { line, rows: [], problem };
   }
-  if (version === 1 && momentOf(stored) === "none") {
+  if (version !== 0 && momentOf(stored, version) === "none") {
     const problem = "The value has no write timestamp, unlike those of the preceding rows";
     return { line, rows: [], problem };
   }

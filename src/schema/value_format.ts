@@ -128,12 +128,12 @@ export function isExpired(stored: Uint8Array, nowSeconds: number): boolean {
  * @param version What the replica's format row says; the marker of version 2 overrides it.
  * @returns `undefined` if the value is too short for its version.
  */
-export function decodeValue(stored: Uint8Array, version: 0 | 1): StoredValue | undefined {
+export function decodeValue(stored: Uint8Array, version: 0 | 1 | 2): StoredValue | undefined {
   // An expiry in 2085 starts with the same byte as the marker, so the position of the timetag decides.
-  const tagged = stored[0] === 0x82 && hasTimetag(stored, 1) &&
-    !(version === 1 && hasTimetag(stored, 0));
+  const tagged = stored[0] === 0x82 &&
+    (version === 2 || (hasTimetag(stored, 1) && !(version === 1 && hasTimetag(stored, 0))));
   const at = tagged ? 1 : 0;
-  const head = tagged || version === 1 ? at + VALUE_HEADER_BYTES : 4;
+  const head = tagged || version > 0 ? at + VALUE_HEADER_BYTES : 4;
   if (stored.length < head) return undefined;
   const expireTs = getU32(stored, at);
   const userData = stored.subarray(head);

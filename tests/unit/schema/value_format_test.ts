@@ -28,6 +28,7 @@ Deno.test("decodeValue reads versions 0, 1 and 2", () => {
       ["11e1a300060a24181e400002616263", 1],
       ["8211e1a300060a24181e400002616263", 1],
       ["8211e1a300060a24181e400002616263", 0],
+      ["8211e1a300060a24181e400002616263", 2],
     ] as const
   ) {
     const value = decodeValue(fromHex(hex)!, version)!;
@@ -43,6 +44,11 @@ Deno.test("decodeValue does not take an expiry in 2085 for the marker of version
     const value = decodeValue(fromHex(header + hex)!, version)!;
     assert.deepEqual([value.expireTs, fromUtf8(value.userData)], [0x8200_0001, text]);
   }
+});
+
+Deno.test("decodeValue reads a version 2 value that would also be valid in version 1", () => {
+  const value = decodeValue(fromHex("8211e1a307060a24181e400002616263")!, 2)!;
+  assert.deepEqual([value.expireTs, fromUtf8(value.userData)], [300_000_007, "abc"]);
 });
 
 Deno.test("decodeValue refuses values shorter than their header", () => {
