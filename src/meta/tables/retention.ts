@@ -11,7 +11,7 @@ import { writeTable } from "./tables.ts";
 /** A dropped table can be recalled for this long whatever its size. */
 const RECALL_SECONDS_MIN = 3600;
 
-/** Expires the oldest dropped table on a nearly full disk, if the server's dropped tables exceed `retention-bytes`. */
+/** Expires the oldest dropped table on a nearly full disk, if the dropped tables on such disks exceed `retention-bytes`. */
 export function limitDropped(
   s: MetaState,
   reign: Reign,
@@ -31,9 +31,11 @@ export function limitDropped(
     if (table?.info.status !== "dropped" || table.info.expiresAt <= now) continue;
     // It is being recalled or expired, so the total is about to change.
     if (table.busy) return;
+    const { droppedAt } = table.info;
+    // Only what may expire counts, or one large table would cost all the others their recall period.
+    if (droppedAt >= now - RECALL_SECONDS_MIN || !lowDisks.includes(report.disk)) continue;
     bytes += report.bytes;
-    const isOlder = table.info.droppedAt < (oldest?.info.droppedAt ?? now - RECALL_SECONDS_MIN);
-    if (isOlder && lowDisks.includes(report.disk)) oldest = table;
+    if (droppedAt < (oldest?.info.droppedAt ?? Infinity)) oldest = table;
   }
   if (oldest === undefined || bytes <= s.settings.retentionBytes) return;
   const { tableId, name } = oldest.info;

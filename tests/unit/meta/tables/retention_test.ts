@@ -34,3 +34,23 @@ Deno.test("Dropped tables expire early only beyond the size limit, on a nearly f
   assert.equal(w.ask("recallTable", { tableId: ids[1]!, newName: "" })?.error, Err.APP_NOT_EXIST);
   w.ok("recallTable", { tableId: ids[2]!, newName: "" });
 });
+
+Deno.test("A large table in its first hour, or on another disk, does not expire older small tables", () => {
+  const w = new World(3, { retentionBytes: 1500 });
+  const node = [...w.nodes.values()][0]!;
+  const drop = (name: string, bytes: number, disk: string) => {
+    const id = w.table(name);
+    w.ok("dropTable", { name, reserveSeconds: 0, successIfNotExists: false });
+    const { partition, ballot } = w.stored(id, 0);
+    node.reports.set(partition, w.report(partition, ballot, { bytes, disk }));
+    return id;
+  };
+  const small = drop("small", 10, "d1");
+  drop("elsewhere", 5000, "d2");
+  w.wall += 3_700_000;
+  w.run(10_000);
+  drop("recent", 5000, "d1");
+  node.disks = [disk("low")];
+  for (let i = 0; i < 5; i++) w.sync(node);
+  w.ok("recallTable", { tableId: small, newName: "" });
+});
