@@ -137,7 +137,7 @@ export class Admission {
     call: IncomingCall<never>,
     rights: number,
   ): ReplicaDriver | undefined {
-    const driver = this.#host.drivers.get(partition) ?? this.#host.parentOf(partition);
+    const driver = this.driverOf(partition);
     if (driver === undefined) return void call.fail(Err.OBJECT_NOT_FOUND);
     const forbidden = driver.guard.forbids(call.who, rights);
     if (forbidden !== undefined) return void call.fail(forbidden.error, forbidden.detail);
@@ -305,7 +305,7 @@ export class Admission {
     who: Principal | undefined,
     rights: number,
   ): Served | undefined {
-    const driver = this.#host.drivers.get(partition) ?? this.#host.parentOf(partition);
+    const driver = this.driverOf(partition);
     if (driver === undefined) return undefined;
     const { core, engine, guard } = driver;
     const isFree = guard.forbids(who, rights) === undefined &&
@@ -363,7 +363,11 @@ export class Admission {
     if (driver === undefined) return;
     const { guard } = driver;
     const denied = guard.denies("write");
-    if (denied !== undefined) return void deny(denied, call);
+    if (denied !== undefined) {
+      // One mode sends no response, which would otherwise release them.
+      pending.missing?.release();
+      return void deny(denied, call);
+    }
     const now = this.#host.clock.now();
     this.#shortAt = now.mono;
     if (!this.#host.lease.heldAt(now) || this.#host.isStopping()) {
