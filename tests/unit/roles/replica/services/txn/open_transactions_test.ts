@@ -11,6 +11,7 @@ import {
   OpenTransactions,
   type TransactionHost,
 } from "../../../../../../roles/replica/services/txn/open_transactions.ts";
+import { backgroundErrors } from "../../../../../../src/observe/background.ts";
 
 Deno.test("A partition that is split while it asks writes nothing for the other half", async () => {
   let isOwn = true;
@@ -75,6 +76,7 @@ function coordinator(tables) {
       now.mono += ms;
       open.tick();
       await new Promise((resolve) => setTimeout(resolve, 0));
+      assert.equal(backgroundErrors.get("resolve_transaction"), undefined);
     },
   };
 }
