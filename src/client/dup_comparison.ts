@@ -1,6 +1,6 @@
 // Compares a table with its copy in another cluster, and has written again what differs. Servers compare: rows do not travel
 // here. Invariant: what differs counts only if it still does a while later, for the newest writes are on their way.
-// docs/internals/duplication.md, "Looking".
+// docs/internals/duplication.md, "Verifying consistency".
 
 import { EMPTY, equalBytes, toHex } from "../base/bytes.ts";
 import { Err, StoreError } from "../base/errors.ts";

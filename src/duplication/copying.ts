@@ -1,7 +1,7 @@
 // How far the copy of a table of another cluster is: which partition is read next, and what is noted so that another process
 // goes on. Pure: roles/cluster/original_copy.ts reads and stores. Invariants: a place is noted when all rows up to it are
 // stored here; one table is copied with one version, older than whatever is written there while it is copied.
-// docs/internals/duplication.md, "Clusters of Apache Pegasus".
+// docs/internals/duplication.md, "Apache Pegasus clusters".
 
 import { EMPTY, fromHex, toHex } from "../base/bytes.ts";
 

@@ -1,5 +1,5 @@
 // Until when a tombstone, or a row that has ended, must be kept: as long as another cluster may send something older for its
-// key. docs/internals/duplication.md, "Which version wins".
+// key. docs/internals/duplication.md, "Conflict resolution".
 
 import { partitionIndexOfKey } from "../schema/key_format.ts";
 

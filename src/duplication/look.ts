@@ -1,5 +1,5 @@
 // What two clusters do not have alike, found without changing a row: the target of a range tells which rows it has otherwise,
-// and the source judges what that means. Pure. docs/internals/duplication.md, "Looking".
+// and the source judges what that means. Pure. docs/internals/duplication.md, "Verifying consistency".
 
 import { equalBytes, toHex } from "../base/bytes.ts";
 import type { DifferingRow, OtherRow } from "../schema/messages/dup_rpc.ts";

@@ -1,6 +1,6 @@
 // Which version of a row wins where several clusters write it. What a row becomes depends on the versions that came, not on
 // their order, their repetition or their way. Pure, over values as they are stored (src/schema/value_format.ts).
-// docs/internals/duplication.md, "Which version wins".
+// docs/internals/duplication.md, "Conflict resolution".
 
 import { compareBytes } from "../base/bytes.ts";
 import { clusterIdOf, timestampUsOf } from "../schema/value_format.ts";

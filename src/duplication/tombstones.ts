@@ -1,6 +1,6 @@
 // The safety rule for tombstones: what a partition may conclude about each other cluster of its table. Invariant: a time is
 // reported only when no older version of a row can still arrive, or a deleted row could return. docs/internals/duplication.md,
-// "Which version wins".
+// "Conflict resolution".
 
 import { type DupRecord, type DupRole, isFellow } from "../schema/dup_records.ts";
 import type { DupPosition, DupSource, SeenUntil } from "../schema/messages/dup_rpc.ts";

@@ -1,6 +1,6 @@
 // Tables from outside become rows of a partition, on all members at one decree. Invariants: a member logs INGEST only if it
 // has the part that it names, whole and durable; a load is taken in once; no mutation is formed between INGEST and the
-// moment when its rows can be read. Rules: docs/internals/replication.md, "Tables from outside" (§20).
+// moment when its rows can be read. Rules: docs/internals/replication.md, "§20 Bulk load" (§20).
 
 import { type Ingest, ingestIn } from "../schema/ingest_body.ts";
 import type { GroupCheckReplyMessage } from "../schema/messages/replica_rpc.ts";

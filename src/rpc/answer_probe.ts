@@ -1,7 +1,7 @@
 // A second connection beside one that owes an answer and says nothing: if the server answers there, the first
 // connection is dead and its server is not, which no waiting would have told apart from a server that stands still.
 // So a half-open connection is left after half a second, and a slow server never is. Invariant: at most one
-// attempt per address. docs/internals/wire-protocol.md, "When a connection ends".
+// attempt per address. docs/internals/wire-protocol.md, "Closing and reconnecting".
 
 import { ClientConnection, type ConnectionUser } from "./client_connection.ts";
 import type { Connection } from "./connection.ts";

@@ -3,7 +3,7 @@
 // stopped to serve, or (2) the end in order of a connection that it had accepted, which only its system sends, when
 // the process is gone, together with a refusal afterwards. The latter counts only where no proxy stands in between
 // whose end would look the same: both ends must name this end of the connection alike. Everything else - resets,
-// silence, time-outs - proves nothing. Rules: docs/internals/meta.md, "Proof of an end".
+// silence, time-outs - proves nothing. Rules: docs/internals/meta.md, "Proof of process exit".
 
 import { Err } from "../base/errors.ts";
 import { decode, encodeShared } from "../schema/codec/codec.ts";

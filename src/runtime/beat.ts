@@ -1,6 +1,5 @@
-// One timer for everything in a process that has to look at the clock now and then. Every timer of its own wakes an
-// idle process on its own: a replica server had five of 20 to 50 ms, was woken 190 times a second, and used 1.3 %
-// of a core for doing nothing. Invariant: the timer runs only while it has listeners, and keeps no process alive.
+// One timer for everything in a process that has to look at the clock now and then. Separate timers would each wake
+// an idle process. Invariant: the timer runs only while it has listeners, and keeps no process alive.
 
 import { clearInterval, setInterval } from "node:timers";
 import { Rounds, threadScheduler } from "./scheduler.ts";

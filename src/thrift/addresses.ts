@@ -1,5 +1,5 @@
 // From "host:port" to an address of the original, which has room for IPv4 alone. Numbers are packed at once; the address
-// behind a name comes out of a book that is filled and brought up to date apart from requests. docs/internals/clients.md, "Routes of Apache Pegasus".
+// behind a name comes out of a book that is filled and brought up to date apart from requests. docs/internals/clients.md, "Thrift routes".
 
 import type { Logger } from "../observe/logger.ts";
 

@@ -1,5 +1,5 @@
 // What a connection needs to know of the frames around the messages of Apache Pegasus: there are two kinds, and the
-// messages in them are the same. thft_frames.ts, rdsn_frames.ts; docs/internals/clients.md, "Frames of Apache Pegasus".
+// messages in them are the same. thft_frames.ts, rdsn_frames.ts; docs/internals/clients.md, "Thrift frames".
 
 import { EMPTY } from "../base/bytes.ts";
 import { Cutter } from "../rpc/cutter.ts";

@@ -3,7 +3,7 @@
 // ends at its first zero byte. The list is therefore written twice. The last element of the first list ends with an
 // empty host_port, which is seven zero bytes. An old client reads them as the ends of that field, of the enclosing
 // structs and of the message. A new client continues with the second list, which replaces the first.
-// docs/internals/clients.md, "Routes of Apache Pegasus".
+// docs/internals/clients.md, "Thrift routes".
 
 import { unpacked } from "./addresses.ts";
 import { type ThriftWriter, Type } from "./binary.ts";

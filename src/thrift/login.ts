@@ -1,5 +1,5 @@
 // Who a client of Apache Pegasus is: the messages of its negotiation on one connection, one at a time, and what it may do
-// until its ticket ends. The steps themselves: src/rpc/identity/negotiation.ts. Page: docs/internals/clients.md, "Log-in".
+// until its ticket ends. The steps themselves: src/rpc/identity/negotiation.ts. Page: docs/internals/clients.md, "Thrift authentication".
 
 import { EMPTY } from "../base/bytes.ts";
 import { type Principal, TRUSTED } from "../schema/access.ts";

@@ -1,6 +1,6 @@
 // Frames of the C++ client of Apache Pegasus, and of what is linked with it: a header of 192 bytes that begins with
 // "RDSN", the same both ways. It is a struct as it lies in memory, little-endian; the body behind it is Thrift's.
-// docs/internals/clients.md, "Frames of Apache Pegasus".
+// docs/internals/clients.md, "Thrift frames".
 
 import { toHex, utf8 } from "../base/bytes.ts";
 import type { Parsed } from "../rpc/cutter.ts";

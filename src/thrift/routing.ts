@@ -1,5 +1,5 @@
 // Which server leads which partition of a table: what every client of Apache Pegasus asks meta when it opens a table, and
-// again whenever a server refuses it. docs/internals/clients.md, "Routes of Apache Pegasus".
+// again whenever a server refuses it. docs/internals/clients.md, "Thrift routes".
 
 import { Err } from "../base/errors.ts";
 import { indexOf, NO_NODE, type NodeId, tableOf } from "../base/ids.ts";

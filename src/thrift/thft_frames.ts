@@ -1,5 +1,5 @@
 // Frames of the Java, Go, Python and Node.js clients of Apache Pegasus: requests that begin with "THFT" in both
-// versions of their header, and the answers to them. docs/internals/clients.md, "Frames of Apache Pegasus".
+// versions of their header, and the answers to them. docs/internals/clients.md, "Thrift frames".
 
 import { utf8 } from "../base/bytes.ts";
 import type { Parsed } from "../rpc/cutter.ts";

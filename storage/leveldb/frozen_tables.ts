@@ -1,7 +1,7 @@
 // A copy of a LevelDB by hard links to its tables. Tables never change once they are named, and a manifest is a log of
 // small records, so a second database can be made of the same files without copying a row. Invariant: a copy is complete
 // when CURRENT is there, and it holds exactly what was in tables when `freezeLevel` began: flush before. The first database
-// may be written and compacted meanwhile. docs/internals/storage.md, "Copies by links".
+// may be written and compacted meanwhile. docs/internals/storage.md, "Hard-link copies".
 
 import { compareBytes, equalBytes, utf8 } from "../../src/base/bytes.ts";
 import type { Decree } from "../../src/base/ids.ts";

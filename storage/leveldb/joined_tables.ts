@@ -1,6 +1,6 @@
 // A database and a run of tables from outside become one database: links to both, with a manifest of ours. Invariant:
 // reads by key, ranges and compactions agree, because the run is above everything older in both orders that LevelDB
-// has: by level, and by sequence. docs/internals/storage.md, "Tables from outside".
+// has: by level, and by sequence. docs/internals/storage.md, "Bulk-load ingestion".
 
 import { compareBytes } from "../../src/base/bytes.ts";
 import { diskFiles } from "../fs/disk_files.ts";

@@ -1,6 +1,6 @@
 // Which files of a directory are a LevelDB, told before it is opened. LevelDB takes the end of its manifest for the end of
 // what it wrote, and a directory without CURRENT for a new database; then it deletes every table that it does not know.
-// So whether something is missing is found out first. Page: docs/internals/storage.md, "Damage".
+// So whether something is missing is found out first. Page: docs/internals/storage.md, "Corruption detection".
 
 import { readdirSync, statSync } from "node:fs";
 import { type LevelVersion, readVersion, tableFileName } from "./level_manifest.ts";

@@ -1,7 +1,7 @@
 // A run: LevelDB tables that were made elsewhere, sorted, not overlapping, each key once, for a database to take in
 // (joined_tables.ts). Invariant: what `inspectRun` has passed hides no row and is hidden by none: the order of all keys,
 // the place of each row and its checksum are proven row by row, because LevelDB looks at none of them.
-// docs/internals/storage.md, "Tables from outside".
+// docs/internals/storage.md, "Bulk-load ingestion".
 
 import { compareBytes, EMPTY, fromHex, toHex } from "../../src/base/bytes.ts";
 import { isUserKey } from "../../src/schema/key_format.ts";

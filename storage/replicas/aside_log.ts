@@ -1,7 +1,7 @@
 // What shared logs have of replicas that a server gave up: their private logs may lack the end of it. Before shared logs
 // of an earlier start are given back it is copied into a log beside those replicas, from where it comes back with them
 // (replica_restore.ts). Invariant: such a copy has its name when it is whole and on stable storage, and is not made
-// twice. docs/internals/storage.md, "Moved aside".
+// twice. docs/internals/storage.md, "Quarantined replicas".
 
 import type { Files } from "../../src/base/files.ts";
 import { formatPartition, type PartitionId } from "../../src/base/ids.ts";

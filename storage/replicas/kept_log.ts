@@ -2,7 +2,7 @@
 // their own logs may lack the end. It is kept beside the other replicas as long as no other server holds it, so that the shared
 // log need not be, and so that a replica whose disk comes back is whole again. Invariants: such a directory has its name
 // when everything in it is on stable storage; a replica counts as whole only with every record up to the one it names.
-// docs/internals/storage.md, "Given up".
+// docs/internals/storage.md, "Abandoned replicas".
 
 import { fromUtf8, utf8 } from "../../src/base/bytes.ts";
 import { type Files, isNoFile } from "../../src/base/files.ts";

@@ -1,5 +1,5 @@
 // A copy of what shared logs have of one replica, in a directory of its own. Invariant: it has its name when it is whole
-// and on stable storage. docs/internals/storage.md, "Moved aside".
+// and on stable storage. docs/internals/storage.md, "Quarantined replicas".
 
 import type { Files } from "../../src/base/files.ts";
 import { makeDirDurable, parentOf } from "../fs/durable_dir.ts";

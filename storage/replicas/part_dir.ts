@@ -1,6 +1,6 @@
 // Tables from outside that wait in a replica's directory until the log says when they are taken in. Invariants: a part
 // under its plain name `part.LOAD` is whole, inspected and durable; it goes only after the manifest names the engine that
-// has it, so a start in between takes it in again. docs/internals/storage.md, "Tables from outside".
+// has it, so a start in between takes it in again. docs/internals/storage.md, "Bulk-load ingestion".
 
 import type { Files } from "../../src/base/files.ts";
 import type { Decree } from "../../src/base/ids.ts";

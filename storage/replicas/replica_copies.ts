@@ -1,6 +1,6 @@
 // What every copy of a partition on the disks of a stopped server holds: the one in use, and those that were moved
 // aside. Each is its private log and whatever shared logs have behind the end of it. Nothing is changed that a start of
-// the server would not change as well. docs/internals/storage.md, "Moved aside".
+// the server would not change as well. docs/internals/storage.md, "Quarantined replicas".
 
 import type { Files } from "../../src/base/files.ts";
 import { type Ballot, type Decree, formatPartition, type PartitionId } from "../../src/base/ids.ts";

@@ -1,7 +1,7 @@
 // Brings replicas of a stopped server back that were moved aside. Whether such a copy still counts is decided as after
 // any restart (replication.md, §12.6). Each begins a new generation, because shared logs may still speak of the old one.
 // Invariants: of all copies of a partition one with the most history is in use afterwards; no copy is removed; a run that
-// ends in the middle can be repeated. docs/internals/storage.md, "Moved aside".
+// ends in the middle can be repeated. docs/internals/storage.md, "Quarantined replicas".
 
 import type { Files } from "../../src/base/files.ts";
 import type { Ballot, PartitionId } from "../../src/base/ids.ts";

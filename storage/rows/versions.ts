@@ -1,6 +1,6 @@
 // What writes become in a table that lives in several clusters: versions that win over what they replace, tombstones instead
 // of deletes, rows of other clusters, and who may write at all. Invariant: all of it follows from rows of the partition, so
-// that the next primary goes on where this one was. docs/internals/duplication.md, "Which version wins".
+// that the next primary goes on where this one was. docs/internals/duplication.md, "Conflict resolution".
 
 import { EMPTY, equalBytes } from "../../src/base/bytes.ts";
 import { Err } from "../../src/base/errors.ts";

@@ -1,7 +1,7 @@
 // The log of one replica: the same records as in the shared log, synced behind everybody's back,
 // kept for learners. Invariants: sequences are consecutive over all segments; `syncedSequence`
 // never claims a record whose bytes or directory entry a power loss could take. docs/internals/log-format.md,
-// "Writing" and "Collecting".
+// "Writing" and "Segment deletion".
 
 import { assert } from "../../src/base/assert.ts";
 import { type Files, FilesError, isNoFile, isNoSpace } from "../../src/base/files.ts";

@@ -1,7 +1,7 @@
 // The log a prepare waits for: one writer per shard, one fdatasync per group of records of all its
 // replicas. Invariants: a position is reported durable only after the bytes of every record up to
 // it, and the directory entry of their file, are on stable storage; after one failure nothing is
-// reported any more (§13), want of room apart, which is waited for. docs/internals/log-format.md, "Writing" and "Collecting".
+// reported any more (§13), want of room apart, which is waited for. docs/internals/log-format.md, "Writing" and "Segment deletion".
 
 import { type Files, isNoFile, isNoSpace } from "../../src/base/files.ts";
 import type { PartitionId } from "../../src/base/ids.ts";
@@ -355,7 +355,7 @@ interface Entry {
 /**
  * Highest sequence by replica and generation: what a segment holds. Invariant: never less than what was written, because
  * a segment may go only when all of it is safe elsewhere, and the table of the next segment is made of it. Rules:
- * docs/internals/log-format.md, "Segment" and "Collecting".
+ * docs/internals/log-format.md, "Segment" and "Segment deletion".
  */
 class HighSequences {
   readonly #entries = new Map<PartitionId, Entry>();

@@ -1,5 +1,5 @@
 // Positions in the changes of a table that are older than what became of it: they go on without a hole, or are refused and
-// say why. docs/internals/clients.md, "Following changes".
+// say why. docs/internals/clients.md, "Change feeds".
 
 import assert from "node:assert/strict";
 import { fromUtf8 } from "../../src/base/bytes.ts";

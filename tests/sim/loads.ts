@@ -1,6 +1,6 @@
 // Tables from outside for simulated partitions: parts reach the servers early, late or never, meta asks for them again
 // and again, as meta does, and what a load writes stands in the history of every key as one more write of unknown end.
-// docs/internals/replication.md, "Tables from outside" (§20).
+// docs/internals/replication.md, "§20 Bulk load" (§20).
 
 import { type PartitionId, partitionId } from "../../src/base/ids.ts";
 import type { Prng } from "../../src/base/prng.ts";

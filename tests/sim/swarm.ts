@@ -102,7 +102,7 @@ export interface LoadRates {
 export interface Swarm {
   readonly servers: number;
   /**
-   * Metas hear of ended processes (docs/internals/meta.md, "Proof of an end"), and cuts of a tcp network refuse connections in the
+   * Metas hear of ended processes (docs/internals/meta.md, "Proof of process exit"), and cuts of a tcp network refuse connections in the
    * name of who lives behind them, as firewalls do.
    */
   readonly ends: boolean;

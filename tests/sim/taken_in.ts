@@ -1,5 +1,5 @@
 // What becomes of a partition's rows when it takes in tables from outside, as the judge computes it: with `replace` the others
-// go, but those of a table in several clusters stay until the log has deleted them. docs/internals/duplication.md, "Rows that no log has".
+// go, but those of a table in several clusters stay until the log has deleted them. docs/internals/duplication.md, "Bulk-loaded rows".
 
 import { EMPTY } from "../../src/base/bytes.ts";
 import type { PhysicalOp } from "../../src/replication/io.ts";

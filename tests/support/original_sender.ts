@@ -1,6 +1,6 @@
 // A cluster of Apache Pegasus as the sender of its duplication: writes of clients in batches, sent to the partition of the last
 // one, side by side and again until they are taken. Written from the description of the protocol.
-// docs/internals/duplication.md, "Clusters of Apache Pegasus".
+// docs/internals/duplication.md, "Apache Pegasus clusters".
 
 import assert from "node:assert/strict";
 import { EMPTY, utf8 } from "../../src/base/bytes.ts";

@@ -1,5 +1,5 @@
 // Frames of the C++ client of Apache Pegasus as it writes and reads them, made from the description of its header and of
-// nothing in src/: field by field, little-endian. docs/internals/clients.md, "Frames of Apache Pegasus".
+// nothing in src/: field by field, little-endian. docs/internals/clients.md, "Thrift frames".
 
 import { concatBytes, fromUtf8, utf8 } from "../../src/base/bytes.ts";
 

@@ -1,5 +1,5 @@
 // How a table begins to take the writes of a cluster that speaks the protocol of Apache Pegasus. That cluster is asked for
-// nothing: an operator tells it to ship, once this has been answered. docs/internals/duplication.md, "Clusters of Apache Pegasus".
+// nothing: an operator tells it to ship, once this has been answered. docs/internals/duplication.md, "Apache Pegasus clusters".
 
 import { Err, StoreError } from "../../../src/base/errors.ts";
 import { termAbove } from "../../../src/meta/regions/handover.ts";

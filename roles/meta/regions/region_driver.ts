@@ -1,6 +1,6 @@
 // Leads what concerns tables of several clusters while this process leads the metas: who writes them, and how that goes
 // over to another cluster. Invariants: a role is stored before anybody hears of it; a larger term is taken over from
-// each cluster that tells it, before that one is answered. Decisions: src/meta/regions/handover.ts; rules: docs/internals/duplication.md, "The master of a table".
+// each cluster that tells it, before that one is answered. Decisions: src/meta/regions/handover.ts; rules: docs/internals/duplication.md, "Switching the master".
 
 import { adviceOf, Err, StoreError } from "../../../src/base/errors.ts";
 import { indexOf, type TableId } from "../../../src/base/ids.ts";

@@ -2,7 +2,7 @@
 // they are refused, and only then: after a rename they would write to the former table for ever, under a name that another
 // one has by now. After a split they repeat what was refused to the old partition, also when they know the new ones. So
 // they are refused now and then, and what belongs to another partition of this shard is done there.
-// docs/internals/clients.md, "Routes of Apache Pegasus".
+// docs/internals/clients.md, "Thrift routes".
 
 import { type PartitionId, tableOf } from "../../../src/base/ids.ts";
 import type { IncomingCall } from "../../../src/rpc/contract.ts";

@@ -1,7 +1,7 @@
 // Replicas that a shard gave up while it ran: their disk or log failed, or their rows are damaged. One of them may have
 // been the last copy, and its disk may come back. Invariants: what the shared log has of a replica stays, there or in a log
 // of its own, until another server leads its partition, or a new replica here is a member of it; meta hears of the replica
-// as long. docs/internals/storage.md, "Given up".
+// as long. docs/internals/storage.md, "Abandoned replicas".
 
 import { NO_NODE, type NodeId, type PartitionId } from "../../../src/base/ids.ts";
 import type { Logger } from "../../../src/observe/logger.ts";

@@ -1,4 +1,4 @@
-// Proves a set: everything that a server looks at before it takes a part in, row by row. docs/internals/storage.md, "Tables from outside"
+// Proves a set: everything that a server looks at before it takes a part in, row by row. docs/internals/storage.md, "Bulk-load ingestion"
 
 import type { BulkSet } from "../../../src/schema/bulk_records.ts";
 import { partitionIndexOfKey } from "../../../src/schema/key_format.ts";

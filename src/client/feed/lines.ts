@@ -1,7 +1,7 @@
 // Which partitions a feed follows, and how far each is: the pure core of a subscription. It says which server to ask for what, takes
 // the answers, and follows the table when its partitions become more. Invariants: a line moves on only when its changes were
 // taken by the application; the half that a partition gives away is followed from its first change on, and not before
-// everything from before the split was taken, so that changes of a hash key stay in order. docs/internals/clients.md, "Following changes".
+// everything from before the split was taken, so that changes of a hash key stay in order. docs/internals/clients.md, "Change feeds".
 
 import { NO_NODE, type NodeId, partitionId } from "../../base/ids.ts";
 import { partitionIndexOfKey } from "../../schema/key_format.ts";

@@ -1,5 +1,5 @@
 // A place in the changes of a whole table, as text that programs keep: behind which mutation each partition was followed.
-// Invariant: text that was cut or changed is refused, and so is one of another table. docs/internals/clients.md, "Following changes".
+// Invariant: text that was cut or changed is refused, and so is one of another table. docs/internals/clients.md, "Change feeds".
 
 import { crc32 } from "../../base/crc.ts";
 import { utf8 } from "../../base/bytes.ts";

@@ -1,5 +1,5 @@
 // Cells of the sphere: in which one a place lies, and which ones a circle meets. Cells are those of S2, in the text that
-// the original's geo client stores. Vectors and limits: docs/internals/clients.md, "Index of places".
+// the original's geo client stores. Vectors and limits: docs/internals/clients.md, "Geospatial index".
 
 import { S1Angle, S2Cap, S2Cell, S2CellId, S2LatLng } from "npm:nodes2ts@4.0.2";
 

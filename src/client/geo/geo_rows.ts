@@ -1,4 +1,4 @@
-// The rows of an index of places, and the text in which the table of data keeps a position. Formats: docs/internals/clients.md, "Index of places".
+// The rows of an index of places, and the text in which the table of data keeps a position. Formats: docs/internals/clients.md, "Geospatial index".
 
 import { concatBytes, fromUtf8, utf8 } from "../../base/bytes.ts";
 import { Err, StoreError } from "../../base/errors.ts";

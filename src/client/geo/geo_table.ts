@@ -1,6 +1,6 @@
 // A table whose values have a position, and a second table that finds them by it. Invariants: the row of the data is the
 // truth, and what is there is found, at its place or at one it had a moment ago. Both rows are written in one transaction; tables that take
-// part in none are written one after the other. The order that keeps the promise: docs/internals/clients.md, "Index of places".
+// part in none are written one after the other. The order that keeps the promise: docs/internals/clients.md, "Geospatial index".
 
 import { fromUtf8, toHex } from "../../base/bytes.ts";
 import { Err, StoreError } from "../../base/errors.ts";

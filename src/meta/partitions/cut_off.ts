@@ -1,6 +1,6 @@
 // A primary hears nothing of a member that meta hears: who of the two is cut off? A machine that fails slowly loses its
 // peers first, and as a primary it would take out one living member after the other, and be the only one that may lead
-// when it is gone itself. Rules: docs/internals/meta.md, "Cut off".
+// when it is gone itself. Rules: docs/internals/meta.md, "Isolated primaries".
 
 import type { NodeId } from "../../base/ids.ts";
 import type { PartitionState } from "../state/cluster_state.ts";

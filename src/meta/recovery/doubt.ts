@@ -1,6 +1,6 @@
 // Is the store that a new leader has read the newest there is? More than half of the servers it names must say so,
 // before this leader changes anything: a leader that made changes that this store lacks had at least half of them alive, so
-// one of these knows. Rules: docs/internals/meta.md, "The newest store".
+// one of these knows. Rules: docs/internals/meta.md, "Detecting a stale metadata store".
 
 import { Err } from "../../base/errors.ts";
 import { formatPartition, type NodeId } from "../../base/ids.ts";
@@ -55,7 +55,7 @@ export function onlyAsks({ name, body }: MetaRequest): boolean {
     case "clusterInfo":
     case "dddDiagnose":
     case "syncUsers":
-    // These have rules of their own: docs/internals/meta.md, "The newest store", "Recovery", "Function levels".
+    // These have rules of their own: docs/internals/meta.md, "Detecting a stale metadata store", "Recovery", "Function levels".
     case "configSync":
     case "reportStored":
     case "recover":

@@ -1,7 +1,7 @@
 // How the right to write a table goes over to another cluster, step by step. Pure. Each step is stored before it is taken,
 // so that a new leader goes on where the last one was. Invariants: a term is one cluster's to give, so that two never mean
 // different things; once the other cluster was asked to lead this one does not go back by itself, because it may lead already.
-// Rules: docs/internals/duplication.md, "The master of a table".
+// Rules: docs/internals/duplication.md, "Switching the master".
 
 import { CLUSTER_ID_MAX, type DupRole } from "../../schema/dup_records.ts";
 

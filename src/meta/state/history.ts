@@ -1,7 +1,7 @@
 // Which states the store has been through: its reigns, each with a random name and the number of its last group of
 // changes. Replica servers remember the newest state they have heard of, so an older copy of the store, or one that
 // went another way, shows itself by not knowing it. Invariants: the number grows with every group, in the same write;
-// a server hears only of what is stored. Rules: docs/internals/meta.md, "The newest store".
+// a server hears only of what is stored. Rules: docs/internals/meta.md, "Detecting a stale metadata store".
 
 import { NO_MARK, type StoreMark } from "../../schema/types.ts";
 import type { StoreChange } from "./io.ts";

@@ -186,7 +186,7 @@ export type MetaEvent =
   /** Answer to the askRivals effect: the most servers that another candidate is in touch with. */
   | { readonly kind: "rivals"; readonly servers: number }
   /**
-   * It is proven that a process of a server has ended, or serves nothing any more (docs/internals/meta.md, "Proof of an end").
+   * It is proven that a process of a server has ended, or serves nothing any more (docs/internals/meta.md, "Proof of process exit").
    * `ranAt`: monotonic ms at which it ran still; `incarnation`: which one it was, 0 = it did not say.
    */
   | {

@@ -122,7 +122,7 @@ export class NodeCore implements Core<NodeEvent, NodeEffect> {
     }
   }
 
-  /** Asks meta to give away what this server leads, until meta says that nothing is left (meta.md, "Leaving"). */
+  /** Asks meta to give away what this server leads, until meta says that nothing is left (meta.md, "Graceful shutdown"). */
   #leave(now: Now, out: NodeEffect[]): void {
     this.#leaving = true;
     // Without meta no other can take over.

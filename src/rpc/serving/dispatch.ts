@@ -21,7 +21,7 @@ import { type Listed, RunningCalls } from "./running_calls.ts";
 const requests = threadMemory.accounts.requests;
 /** Heartbeats and other small requests are admitted for longer when memory is short. */
 const SMALL_BYTES = 4096;
-/** Smaller requests cannot fill socket buffers, because a client has at most `inflightMax` outstanding. */
+/** Smaller requests are not shed for backlog. A native client has too few outstanding to build one; a Thrift client can. */
 const BACKLOG_BYTES_MIN = 1024;
 /** A request may spend this part of its timeout in socket buffers. */
 const BACKLOG_PART = 0.6;

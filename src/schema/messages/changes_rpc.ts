@@ -1,6 +1,6 @@
 // Following the changes of a table: one long poll for all partitions that a client follows at one shard, and where named
 // subscriptions stand. Codes 170-172.
-// docs/internals/clients.md, "Following changes".
+// docs/internals/clients.md, "Change feeds".
 
 import {
   bool,

@@ -1,5 +1,5 @@
 // How tables from outside reach the members of a partition, and what operators say about it. Codes 420-429.
-// docs/develop/bulk-load.md, "Loading"; docs/internals/replication.md, "Tables from outside" (§20).
+// docs/develop/bulk-load.md, "Loading"; docs/internals/replication.md, "§20 Bulk load" (§20).
 
 import {
   bool,

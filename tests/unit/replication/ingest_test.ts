@@ -1,4 +1,4 @@
-// Stories of a group that takes in tables from outside, told through group.ts. docs/internals/replication.md, "Tables from outside"
+// Stories of a group that takes in tables from outside, told through group.ts. docs/internals/replication.md, "§20 Bulk load"
 // (§20).
 
 import assert from "node:assert/strict";

@@ -1,5 +1,5 @@
 // What rights mean where more than one request is concerned: gets that travel together, messages between servers, sessions and
-// scans. All requests of all callers at every door: rights/walk_test.ts.
+// scans. All requests of all callers at every door: tests/external/permissions_test.ts.
 
 import assert from "node:assert/strict";
 import { utf8 } from "../../../src/base/bytes.ts";

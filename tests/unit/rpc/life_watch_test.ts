@@ -1,5 +1,5 @@
 // What proves that a process has ended, on real sockets: its death and its word do; a death behind a proxy that stands
-// in between does not. Firewalls are in tests/cluster/cuts_test.ts. docs/internals/meta.md, "Proof of an end".
+// in between does not. Firewalls are in tests/external/cuts_test.ts. docs/internals/meta.md, "Proof of process exit".
 
 import assert from "node:assert/strict";
 import net from "node:net";

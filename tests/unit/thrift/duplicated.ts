@@ -1,5 +1,5 @@
 // A message of the duplication of Apache Pegasus, byte by byte: what the server puts behind the header of its frame, without
-// the field around the request. Its own generated classes write DUPLICATED the same. docs/internals/duplication.md, "Clusters of Apache Pegasus".
+// the field around the request. Its own generated classes write DUPLICATED the same. docs/internals/duplication.md, "Apache Pegasus clusters".
 
 /** Microseconds of the two mutations, which differ in their last byte. */
 export const DUPLICATED_US = 0x0006_0a24_181e_4000;

@@ -373,7 +373,7 @@ export class PartSource implements Job {
       }
       for (const encoded of found) {
         const mutation = decodeMutation(encoded)!;
-        // Its rows are in no log (replication.md, "Tables from outside").
+        // Its rows are in no log (replication.md, "§20 Bulk load").
         if (ingestIn(mutation.body) !== undefined) {
           throw new Problem("A bulk load was ingested after the replica's files were copied");
         }

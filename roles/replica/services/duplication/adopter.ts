@@ -1,6 +1,6 @@
 // Rows of tables from outside are in no log, so those of a table that lives in several clusters are written again by the one that
 // leads their partition: the log brings them to the other clusters, as versions that are newer than what they replaced.
-// Invariant: a row that a client has written since is left alone. docs/internals/duplication.md, "Rows that no log has".
+// Invariant: a row that a client has written since is left alone. docs/internals/duplication.md, "Bulk-loaded rows".
 
 import { EMPTY } from "../../../../src/base/bytes.ts";
 import type { Clock } from "../../../../src/base/clock.ts";

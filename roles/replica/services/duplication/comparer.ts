@@ -1,5 +1,5 @@
 // Compares rows of partitions led here with those of another cluster on request, and writes again what differs.
-// Invariants: looking changes nothing; a look, and a write, is small, whatever is asked for. docs/internals/duplication.md, "Looking".
+// Invariants: looking changes nothing; a look, and a write, is small, whatever is asked for. docs/internals/duplication.md, "Verifying consistency".
 
 import { equalBytes } from "../../../../src/base/bytes.ts";
 import type { Clock } from "../../../../src/base/clock.ts";

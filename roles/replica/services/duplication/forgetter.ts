@@ -1,7 +1,7 @@
 // Removes tombstones as soon as no cluster can send anything older: those that were written lately are remembered, so that no
 // search is needed for them. What is more than that, or was written under another primary, the sweeper finds; what it has to
 // leave is remembered here too, so that others are asked how late it is there. Invariant: the translator looks at each of
-// them again. docs/internals/duplication.md, "Which version wins".
+// them again. docs/internals/duplication.md, "Conflict resolution".
 
 import type { PartitionId } from "../../../../src/base/ids.ts";
 import { type Heard, heardUntil } from "../../../../src/duplication/heard.ts";

@@ -1,6 +1,6 @@
 // A partition of a cluster of Apache Pegasus as the target of a stream. That cluster takes writes in any order and tells no
 // position, so the position is kept here: in memory, and by the log that is held behind it. Invariant: a position is only
-// moved on when everything before it was taken. docs/internals/duplication.md, "Clusters of Apache Pegasus".
+// moved on when everything before it was taken. docs/internals/duplication.md, "Apache Pegasus clusters".
 
 import { EMPTY } from "../../../../src/base/bytes.ts";
 import { Err, StoreError } from "../../../../src/base/errors.ts";

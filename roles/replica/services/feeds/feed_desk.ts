@@ -1,6 +1,6 @@
 // Answers those who follow the changes of partitions here: from memory, from the log, or when something comes. Invariants:
 // only what can be read is told, in the order of decrees and never from before the position that was asked for; a follower that
-// waits is answered when the server stops; who is far behind takes turns with his like. docs/internals/clients.md, "Following changes".
+// waits is answered when the server stops; who is far behind takes turns with his like. docs/internals/clients.md, "Change feeds".
 
 import { EMPTY } from "../../../../src/base/bytes.ts";
 import type { Clock } from "../../../../src/base/clock.ts";

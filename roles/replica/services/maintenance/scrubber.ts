@@ -3,7 +3,7 @@
 // only when their last good copy is gone. Also tells a replica what its reads ran into. What follows from damage the
 // core decides. Invariant: a table is judged only while the database has it in use: an unfinished or removed one is
 // no damage. It reads through the system's cache: a block whose copy in memory is whole is whole for it.
-// docs/internals/storage.md, "Damage".
+// docs/internals/storage.md, "Corruption detection".
 
 import type { Clock } from "../../../../src/base/clock.ts";
 import { formatPartition, type PartitionId } from "../../../../src/base/ids.ts";

@@ -1,4 +1,4 @@
-// Stories of primaries that do not hear members which meta hears (docs/internals/meta.md, "Cut off").
+// Stories of primaries that do not hear members which meta hears (docs/internals/meta.md, "Isolated primaries").
 
 import assert from "node:assert/strict";
 import { Err } from "../../../../src/base/errors.ts";

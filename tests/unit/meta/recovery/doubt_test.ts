@@ -1,5 +1,4 @@
-// A new leader finds out whether the store it has read is the newest, before it changes anything. docs/internals/meta.md, "The
-// newest store".
+// A new leader finds out whether the store it has read is the newest, before it changes anything. docs/internals/meta.md, "Detecting a stale metadata store".
 
 import assert from "node:assert/strict";
 import type { StoredValue } from "../../../../src/meta/state/io.ts";

@@ -1,5 +1,5 @@
 // A leader that does not know whether its store is the newest changes nothing, whatever it is asked: every request of meta
-// is tried, also one that is added later. docs/internals/meta.md, "The newest store".
+// is tried, also one that is added later. docs/internals/meta.md, "Detecting a stale metadata store".
 
 import assert from "node:assert/strict";
 import {

@@ -1,6 +1,6 @@
 // Writing, rolling, collecting and reading back of the private log, against a plain model where it
 // pays. What it calls synced must survive every power loss. docs/internals/log-format.md, "Writing" and
-// "Collecting".
+// "Segment deletion".
 
 import assert from "node:assert/strict";
 import fc from "fast-check";
