@@ -32,6 +32,11 @@ export function sleptMs(now: Now, since: Now): number {
   return ms < SLEEP_MS_MIN ? 0 : ms;
 }
 
+/** Exponential backoff: `minMs` for retry 0, doubled for each further retry, and at most `maxMs`. */
+export function backoffMs(retry: number, minMs: number, maxMs: number): number {
+  return Math.min(maxMs, minMs * 2 ** retry);
+}
+
 /** The clocks of the operating system. */
 export const systemClock: Clock = {
   now: () => ({ mono: performance.now(), wall: Date.now() }),

@@ -333,3 +333,8 @@ export class StoreError extends Error {
     return this.#isPartlyDone || adviceOf(this.code) === "unknownOutcome" ? "unknown" : "not done";
   }
 }
+
+/** The message of a caught value, which need not be an Error. */
+export function messageOf(error: unknown): string {
+  return error instanceof Error ? error.message : String(error);
+}

@@ -4,7 +4,7 @@
 // version 1 only. Vectors: docs/internals/data-encoding.md, "Encodings".
 
 import { assert } from "../base/assert.ts";
-import { getU32, putU32 } from "../base/big_endian.ts";
+import { getU32BE, putU32BE } from "../base/integers.ts";
 import type { ByteSlab } from "../base/byte_slab.ts";
 
 /** The version new replicas write. */
@@ -61,21 +61,21 @@ export function putValue(
   clusterId = 0,
 ): number {
   // The 64-bit timetag in two halves: the low one holds the low 24 bits of the timestamp.
-  putU32(target, at, expireTs);
-  putU32(target, at + 4, Math.floor(timestampUs / 0x100_0000));
-  putU32(target, at + 8, (timestampUs % 0x100_0000) * 0x100 + clusterId * 2);
+  putU32BE(target, at, expireTs);
+  putU32BE(target, at + 4, Math.floor(timestampUs / 0x100_0000));
+  putU32BE(target, at + 8, (timestampUs % 0x100_0000) * 0x100 + clusterId * 2);
   target.set(userData, at + VALUE_HEADER_BYTES);
   return at + VALUE_HEADER_BYTES + userData.length;
 }
 
 /** Expiry of a version 1 value, seconds since 2016; 0 = never. */
 export function expireTsOf(stored: Uint8Array): number {
-  return getU32(stored, 0);
+  return getU32BE(stored, 0);
 }
 
 /** When a version 1 value was written, microseconds. */
 export function timestampUsOf(stored: Uint8Array): number {
-  return getU32(stored, 4) * 0x100_0000 + (getU32(stored, 8) >>> 8);
+  return getU32BE(stored, 4) * 0x100_0000 + (getU32BE(stored, 8) >>> 8);
 }
 
 /** Where a version 1 value was written; 0 = before its cluster had an id. */
@@ -118,7 +118,7 @@ export function userDataOf(stored: Uint8Array): Uint8Array {
 
 /** Whether a version 1 value is expired at `nowSeconds` (since 2016). */
 export function isExpired(stored: Uint8Array, nowSeconds: number): boolean {
-  const expireTs = getU32(stored, 0);
+  const expireTs = getU32BE(stored, 0);
   return expireTs > 0 && (expireTs <= nowSeconds || expireTs === TOMBSTONE_EXPIRE_TS);
 }
 
@@ -135,7 +135,7 @@ export function decodeValue(stored: Uint8Array, version: 0 | 1 | 2): StoredValue
   const at = tagged ? 1 : 0;
   const head = tagged || version > 0 ? at + VALUE_HEADER_BYTES : 4;
   if (stored.length < head) return undefined;
-  const expireTs = getU32(stored, at);
+  const expireTs = getU32BE(stored, at);
   const userData = stored.subarray(head);
   if (head === 4) return { expireTs, timestampUs: 0, clusterId: 0, userData };
   return {

@@ -71,6 +71,7 @@ const PURE_FLOOR_MAX = 2.5;
 
 // What a file of the pure floors may use all the same, each with its reason.
 const PURE_EXCEPTIONS: Readonly<Record<string, readonly string[]>> = {
+  "src/base/async.ts": ["Promise", "async", "await", "setTimeout"], // drivers only
   "src/base/crc.ts": ["node:zlib", "node:process", "process"], // the runtime's CRC-32; no state
   "src/base/sha1.ts": ["node:crypto"], // the runtime's SHA-1; no state
   "src/base/clock.ts": ["Date", "performance"], // the clock that drivers pass down

@@ -3,7 +3,7 @@
 // one row. Invariant: members of another generation than the head's are nothing; the sweeper deletes them. Format and
 // vectors: docs/internals/redis-format.md.
 
-import { getBigU64, getU32, putBigU64, putU32 } from "../../base/big_endian.ts";
+import { getBigU64BE, getU32BE, putBigU64BE, putU32BE } from "../../base/integers.ts";
 import { ByteSlab } from "../../base/byte_slab.ts";
 import { EMPTY } from "../../base/bytes.ts";
 import { slottedHashKey, taggedHashKey, taggedName } from "../../schema/key_format.ts";
@@ -110,20 +110,20 @@ export function decodeHead(stored: Uint8Array, expireTs: number): Head | string 
   }
   if (letter === STRING) {
     if (stored.length < STRING_HEAD_BYTES) return "its first row is cut off";
-    const expireMs = Number(getBigU64(stored, 3));
+    const expireMs = Number(getBigU64BE(stored, 3));
     return { type: "string", expireMs, value: stored.subarray(STRING_HEAD_BYTES) };
   }
   if (stored.length !== (letter === LIST ? LIST_HEAD_BYTES : COLLECTION_HEAD_BYTES)) {
     return "its first row has another length than that of a structure";
   }
   // Most live for ever, and a number of 64 bits costs an allocation.
-  const lives = getU32(stored, 3) === 0 && getU32(stored, 7) === 0;
-  const expireMs = lives ? 0 : Number(getBigU64(stored, 3));
-  const generation = getBigU64(stored, 11);
+  const lives = getU32BE(stored, 3) === 0 && getU32BE(stored, 7) === 0;
+  const expireMs = lives ? 0 : Number(getBigU64BE(stored, 3));
+  const generation = getBigU64BE(stored, 11);
   if (collection !== undefined) {
-    return { type: collection, expireMs, generation, members: getU32(stored, 19) };
+    return { type: collection, expireMs, generation, members: getU32BE(stored, 19) };
   }
-  const [first, next] = [getBigU64(stored, 19), getBigU64(stored, 27)];
+  const [first, next] = [getBigU64BE(stored, 19), getBigU64BE(stored, 27)];
   return { type: "list", expireMs, generation, first, next };
 }
 
@@ -134,12 +134,12 @@ function decodeStream(stored: Uint8Array): StreamHead | string {
   }
   return {
     type: "stream",
-    expireMs: Number(getBigU64(stored, 3)),
-    generation: getBigU64(stored, 11),
-    length: getU32(stored, 19),
+    expireMs: Number(getBigU64BE(stored, 3)),
+    generation: getBigU64BE(stored, 11),
+    length: getU32BE(stored, 19),
     last: entryNameFrom(stored, 23),
     deleted: entryNameFrom(stored, 39),
-    added: getBigU64(stored, 55),
+    added: getBigU64BE(stored, 55),
     groups,
   };
 }
@@ -151,7 +151,7 @@ function groupsIn(stored: Uint8Array): readonly GroupName[] | undefined {
   while (at + GROUP_BYTES <= stored.length) {
     const end = at + GROUP_BYTES + ((stored[at + 8]! << 8) | stored[at + 9]!);
     const name = stored.subarray(at + GROUP_BYTES, end);
-    groups.push({ name, life: getBigU64(stored, at) });
+    groups.push({ name, life: getBigU64BE(stored, at) });
     at = end;
   }
   return at === stored.length ? groups : undefined;
@@ -170,14 +170,14 @@ function encodeStream(head: StreamHead): Uint8Array {
   const { groups } = head;
   const stored = marked(LIST, STREAM_HEAD_BYTES + groupsBytes(groups), head.expireMs);
   stored[2] = groups.length === 0 ? STREAM_VERSION : GROUPED_VERSION;
-  putBigU64(stored, 11, head.generation);
-  putU32(stored, 19, head.length);
+  putBigU64BE(stored, 11, head.generation);
+  putU32BE(stored, 19, head.length);
   stored.set(entryNameBytes(head.last), 23);
   stored.set(entryNameBytes(head.deleted), 39);
-  putBigU64(stored, 55, head.added);
+  putBigU64BE(stored, 55, head.added);
   let at = STREAM_HEAD_BYTES;
   for (const { name, life } of groups) {
-    putBigU64(stored, at, life);
+    putBigU64BE(stored, at, life);
     stored[at + 8] = name.length >> 8;
     stored[at + 9] = name.length;
     stored.set(name, at + GROUP_BYTES);
@@ -189,13 +189,13 @@ function encodeStream(head: StreamHead): Uint8Array {
 /** The name of an entry of a stream as 16 bytes that sort as it does. */
 export function entryNameBytes(name: bigint): Uint8Array {
   const bytes = slab.take(16);
-  putBigU64(bytes, 0, name >> 64n);
-  putBigU64(bytes, 8, name);
+  putBigU64BE(bytes, 0, name >> 64n);
+  putBigU64BE(bytes, 8, name);
   return bytes;
 }
 
 export function entryNameFrom(bytes: Uint8Array, at = 0): bigint {
-  return (getBigU64(bytes, at) << 64n) | getBigU64(bytes, at + 8);
+  return (getBigU64BE(bytes, at) << 64n) | getBigU64BE(bytes, at + 8);
 }
 
 /** @param hasPlainExpiry Strings keep whole seconds only, and native readers see their value. */
@@ -213,11 +213,11 @@ export function encodeHead(head: Head, hasPlainExpiry = false): Uint8Array {
   const stored = isList
     ? marked(LIST, LIST_HEAD_BYTES, expireMs)
     : marked(LETTERS[head.type], COLLECTION_HEAD_BYTES, expireMs);
-  putBigU64(stored, 11, head.generation);
+  putBigU64BE(stored, 11, head.generation);
   if (isList) {
-    putBigU64(stored, 19, head.first);
-    putBigU64(stored, 27, head.next);
-  } else putU32(stored, 19, head.members);
+    putBigU64BE(stored, 19, head.first);
+    putBigU64BE(stored, 27, head.next);
+  } else putU32BE(stored, 19, head.members);
   return stored;
 }
 
@@ -226,7 +226,7 @@ function marked(letter: number, length: number, expireMs: number): Uint8Array {
   stored[0] = MARK;
   stored[1] = letter;
   stored[2] = VERSION;
-  if (expireMs !== 0) putBigU64(stored, 3, BigInt(expireMs));
+  if (expireMs !== 0) putBigU64BE(stored, 3, BigInt(expireMs));
   return stored;
 }
 
@@ -238,7 +238,7 @@ function marked(letter: number, length: number, expireMs: number): Uint8Array {
 export function headExpiryMs(value: Uint8Array, expireTs: number): number {
   if (expireTs === 0) return 0;
   if (value[0] === MARK && value.length >= STRING_HEAD_BYTES) {
-    const expireMs = getU32(value, 3) * 2 ** 32 + getU32(value, 7);
+    const expireMs = getU32BE(value, 3) * 2 ** 32 + getU32BE(value, 7);
     if (rowExpiryOf(expireMs) === expireTs) return expireMs;
   }
   return (expireTs + EPOCH_2016_SECONDS) * 1000;
@@ -287,7 +287,7 @@ const generationBytes = new Uint8Array(8);
 export function memberKey(generation: bigint, kind: MemberKind, rest: Uint8Array): Uint8Array {
   if (generation !== lastGeneration) {
     lastGeneration = generation;
-    putBigU64(generationBytes, 0, generation);
+    putBigU64BE(generationBytes, 0, generation);
   }
   const key = slab.take(MEMBER_HEAD_BYTES + rest.length);
   key[0] = MARK;
@@ -323,7 +323,7 @@ export function restOf(sortKey: Uint8Array): Uint8Array {
 /** The generation that a sort key names; `undefined` if it is none of a member. */
 export function generationOf(sortKey: Uint8Array): bigint | undefined {
   if (sortKey.length < MEMBER_HEAD_BYTES || sortKey[0] !== MARK) return undefined;
-  return getBigU64(sortKey, 1);
+  return getBigU64BE(sortKey, 1);
 }
 
 /**
@@ -342,14 +342,14 @@ export function isLeftOver(sortKey: Uint8Array, head: Uint8Array | undefined): b
     return found.type !== "stream" || found.groups.every(({ life }) => life !== generation);
   }
   if (found.type !== "list" || sortKey.length !== MEMBER_HEAD_BYTES + 8) return false;
-  const position = getBigU64(sortKey, MEMBER_HEAD_BYTES);
+  const position = getBigU64BE(sortKey, MEMBER_HEAD_BYTES);
   return position < found.first || position >= found.next;
 }
 
 /** A position as 8 bytes. */
 export function positionBytes(position: bigint): Uint8Array {
   const bytes = slab.take(8);
-  putBigU64(bytes, 0, position);
+  putBigU64BE(bytes, 0, position);
   return bytes;
 }
 

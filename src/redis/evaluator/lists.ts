@@ -1,7 +1,7 @@
 // Commands on lists. Elements have positions without a gap, so both ends and every index are single rows; what changes in
 // the middle moves the shorter side.
 
-import { getBigU64 } from "../../base/big_endian.ts";
+import { getBigU64BE } from "../../base/integers.ts";
 import { equalBytes } from "../../base/bytes.ts";
 import {
   checkRows,
@@ -75,7 +75,7 @@ class List {
     const range = { ...this.#rangeOf(from, to), having: element };
     return this.key.members(generation, "element", range)
       .filter(({ value }) => equalBytes(value, element))
-      .map(({ sortKey }) => Number(getBigU64(restOf(sortKey), 0) - first));
+      .map(({ sortKey }) => Number(getBigU64BE(restOf(sortKey), 0) - first));
   }
 
   /**

@@ -3,7 +3,7 @@
 // failover. Invariant: a row is noted only once the engine has it, so a scan or a lookup that follows the note finds the row.
 // docs/internals/storage.md, "Reclamation".
 
-import { getU32 } from "../../../../src/base/big_endian.ts";
+import { getU32BE } from "../../../../src/base/integers.ts";
 import { latin } from "../../../../src/base/bytes.ts";
 import type { Clock } from "../../../../src/base/clock.ts";
 import { REMOVED } from "../../../../src/schema/mutation_body.ts";
@@ -198,7 +198,7 @@ export class ReplicaSpace {
         // The replica's own rows.
         if (hashKeyLength === 0xffff) continue;
         const length = places[n + 3]!;
-        const at = length === REMOVED ? 0 : getU32(body, places[n + 2]!);
+        const at = length === REMOVED ? 0 : getU32BE(body, places[n + 2]!);
         const isMarked = !this.hasMembers && body[keyAt + 2 + hashKeyLength] === 0xff;
         this.hasTtl ||= at > 0;
         if (length === REMOVED) this.#flow.deleted += weightOf(this.#deletedRows.averageBytes);
@@ -232,5 +232,5 @@ export function expiringRow(key: Uint8Array, stored: Uint8Array, now: number): E
   // Duplication removes recent tombstones by itself (forgetter.ts); a background scan finds those it leaves.
   if (isTombstone(stored)) return { key: latin(key), at: now + HELD_BACK_SECONDS, bytes: 0 };
   const bytes = key.length + stored.length + ROW_OVERHEAD_BYTES;
-  return { key: latin(key), at: Math.max(now, getU32(stored, 0)), bytes };
+  return { key: latin(key), at: Math.max(now, getU32BE(stored, 0)), bytes };
 }

@@ -1,7 +1,7 @@
 // Read-ahead for commands that a client evaluates (fetched_rows.ts). They start again after each round of reads, so a script that
 // pops one member at a time would take quadratic time. Instead, each round doubles the rows that such a script has.
 
-import { getBigU64 } from "../../../base/big_endian.ts";
+import { getBigU64BE } from "../../../base/integers.ts";
 import { equalBytes } from "../../../base/bytes.ts";
 import { ROWS_READ_MAX } from "../command.ts";
 import { generationOf, memberKey, positionBytes, restOf } from "../heads.ts";
@@ -21,7 +21,7 @@ export function elementsAhead(
   const generation = generationOf(sortKey);
   const rest = restOf(sortKey);
   if (generation === undefined || rest.length !== POSITION_BYTES) return [];
-  const position = getBigU64(rest, 0);
+  const position = getBigU64BE(rest, 0);
   const elementAt = (offset: number): Uint8Array =>
     memberKey(generation, "element", positionBytes(position + BigInt(offset)));
   if (!equalBytes(elementAt(0), sortKey)) return [];

@@ -1,7 +1,7 @@
 // Entries of streams: their names, as text and as numbers, and their fields as bytes. A name is a number of 128 bits,
 // milliseconds and a number within them, so that the order of names is the order of rows.
 
-import { getU32, putU32 } from "../../../base/big_endian.ts";
+import { getU32BE, putU32BE } from "../../../base/integers.ts";
 import { fromUtf8, utf8 } from "../../../base/bytes.ts";
 import { Refusal, type Row } from "../command.ts";
 import { entryNameFrom, restOf } from "../heads.ts";
@@ -86,7 +86,7 @@ export function encodeFields(fields: readonly Uint8Array[]): Uint8Array {
   const stored = new Uint8Array(fields.reduce((sum, { length }) => sum + 4 + length, 0));
   let at = 0;
   for (const field of fields) {
-    putU32(stored, at, field.length);
+    putU32BE(stored, at, field.length);
     stored.set(field, at + 4);
     at += 4 + field.length;
   }
@@ -97,7 +97,7 @@ export function encodeFields(fields: readonly Uint8Array[]): Uint8Array {
 export function decodeFields(stored: Uint8Array): Uint8Array[] {
   const fields: Uint8Array[] = [];
   for (let at = 0; at < stored.length;) {
-    const end = at + 4 + getU32(stored, at);
+    const end = at + 4 + getU32BE(stored, at);
     fields.push(stored.subarray(at + 4, end));
     at = end;
   }

@@ -2,7 +2,7 @@
 // Invariants: an entry is pending for one consumer at most; the counts in the rows of the group and of its consumers are those
 // of the rows of pending entries. docs/internals/redis-format.md.
 
-import { getBigU64, getU32, putBigU64, putU32 } from "../../../base/big_endian.ts";
+import { getBigU64BE, getU32BE, putBigU64BE, putU32BE } from "../../../base/integers.ts";
 import { compareBytes, concatBytes, EMPTY, equalBytes, toHex } from "../../../base/bytes.ts";
 import { Refusal, type Scene } from "../command.ts";
 import {
@@ -57,9 +57,9 @@ function encodeState({ last, top, read, pending, consumers }: State): Uint8Array
   const stored = new Uint8Array(48);
   stored.set(entryNameBytes(last));
   stored.set(entryNameBytes(top), 16);
-  putBigU64(stored, 32, BigInt(read));
-  putU32(stored, 40, pending);
-  putU32(stored, 44, consumers);
+  putBigU64BE(stored, 32, BigInt(read));
+  putU32BE(stored, 40, pending);
+  putU32BE(stored, 44, consumers);
   return stored;
 }
 
@@ -67,35 +67,38 @@ function decodeState(stored: Uint8Array): State {
   return {
     last: entryNameFrom(stored),
     top: entryNameFrom(stored, 16),
-    read: Number(BigInt.asIntN(64, getBigU64(stored, 32))),
-    pending: getU32(stored, 40),
-    consumers: getU32(stored, 44),
+    read: Number(BigInt.asIntN(64, getBigU64BE(stored, 32))),
+    pending: getU32BE(stored, 40),
+    consumers: getU32BE(stored, 44),
   };
 }
 
 function encodeConsumer({ seenMs, activeMs, pending }: Consumer): Uint8Array {
   const stored = new Uint8Array(20);
-  putBigU64(stored, 0, BigInt(seenMs));
-  putBigU64(stored, 8, BigInt(activeMs));
-  putU32(stored, 16, pending);
+  putBigU64BE(stored, 0, BigInt(seenMs));
+  putBigU64BE(stored, 8, BigInt(activeMs));
+  putU32BE(stored, 16, pending);
   return stored;
 }
 
 function decodeConsumer(name: Uint8Array, stored: Uint8Array): Consumer {
-  const [seenMs, activeMs] = [0, 8].map((at) => Number(getBigU64(stored, at))) as [number, number];
-  return { name, seenMs, activeMs, pending: getU32(stored, 16) };
+  const [seenMs, activeMs] = [0, 8].map((at) => Number(getBigU64BE(stored, at))) as [
+    number,
+    number,
+  ];
+  return { name, seenMs, activeMs, pending: getU32BE(stored, 16) };
 }
 
 function encodeDelivery({ atMs, times, consumer }: Delivery): Uint8Array {
   const stored = new Uint8Array(16 + consumer.length);
-  putBigU64(stored, 0, BigInt(atMs));
-  putBigU64(stored, 8, BigInt(times));
+  putBigU64BE(stored, 0, BigInt(atMs));
+  putBigU64BE(stored, 8, BigInt(times));
   stored.set(consumer, 16);
   return stored;
 }
 
 function decodeDelivery(stored: Uint8Array): Delivery {
-  const [atMs, times] = [0, 8].map((at) => Number(getBigU64(stored, at))) as [number, number];
+  const [atMs, times] = [0, 8].map((at) => Number(getBigU64BE(stored, at))) as [number, number];
   return { atMs, times, consumer: stored.subarray(16) };
 }
 
