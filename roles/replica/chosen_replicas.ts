@@ -22,7 +22,7 @@ export function chosenReplicas<R extends Replica>(
     }
     if (!/^[1-9]\d{0,9}$/.test(word)) {
       throw wrong(
-        `"${word}" names nothing: expected a table id such as 2, or a partition such as 2.5`,
+        `"${word}" is invalid: expected a table ID such as 2, or a partition such as 2.5`,
       );
     }
     tables.add(Number(word));

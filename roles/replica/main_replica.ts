@@ -198,7 +198,7 @@ class ReplicaServer implements RunningReplica {
   get #shard(): Shard {
     const [first] = this.#shards;
     if (first instanceof Shard) return first;
-    throw new Error("The replicas live in the threads of the shards");
+    throw new Error("The replicas are in the shard threads");
   }
 
   get inbox(): ShardInbox {

@@ -54,7 +54,7 @@ export class OrderTable<Key, J extends Job> {
     if (job === undefined) return before;
     this.#entries.delete(key);
     const stopping = job.stop(isWanted).catch((error) => {
-      this.#logger.warn("What is left of an order cannot be removed", { error: String(error) });
+      this.#logger.warn("Cannot remove the files of a finished task", { error: String(error) });
     });
     const ending = Promise.all([before, stopping]).then(() => {
       if (this.#ending.get(key) === ending) this.#ending.delete(key);

@@ -68,7 +68,7 @@ export class Lifecycle {
 
   #onSignal(signal: string, exitCode: number): void {
     if (this.#stopping) {
-      this.#logger.warn("Second signal, ending at once", { signal });
+      this.#logger.warn("Second signal, exiting immediately", { signal });
       this.#hooks.exit(exitCode);
       return;
     }
@@ -99,7 +99,7 @@ export class Lifecycle {
     let timer: ReturnType<typeof setTimeout> | undefined;
     const deadline = new Promise<boolean>((resolve) => {
       timer = setTimeout(() => {
-        this.#logger.error("Stopping took too long", { deadlineMs });
+        this.#logger.error("Graceful shutdown timed out", { deadlineMs });
         resolve(false);
       }, deadlineMs);
     });

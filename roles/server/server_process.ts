@@ -219,7 +219,7 @@ async function openHttp(
     auth,
     book,
   });
-  logger.info("HTTP listens", { address: http.address, readOnly: adminToken === "" });
+  logger.info("HTTP server started", { address: http.address, readOnly: adminToken === "" });
   return http;
 }
 

@@ -270,7 +270,7 @@ export function errorName(code: number): string {
 
 /** Meaning of a code in words. */
 export function errorMeaning(code: number): string {
-  return BY_CODE.get(code)?.meaning ?? "An error this version does not know";
+  return BY_CODE.get(code)?.meaning ?? "Unknown error code from a newer version";
 }
 
 /** What a caller may conclude from a code. A code we do not know proves nothing. */

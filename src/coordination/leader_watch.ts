@@ -117,7 +117,7 @@ export class LeaderWatch {
     conditions: readonly StoreOp[] = [],
   ): Promise<void> {
     if (this.#place !== place) return;
-    this.#options.log("info", "The leader is replaced", { reason });
+    this.#options.log("info", "Replacing the meta leader", { reason });
     await this.#options.client.multi([...conditions, { op: "delete", path: place, version }]);
   }
 

@@ -15,14 +15,14 @@ const PORT_MAX = 65_535;
 export function parseZooKeeperAddress(text: string): ZooKeeperAddress {
   const fail = (why: string) =>
     new Error(
-      `Bad coordinator address "${text}": ${why}; ` +
+      `Invalid coordinator address "${text}": ${why}; ` +
         "expected zookeeper://HOST:PORT,HOST:PORT/ROOT",
     );
   if (!text.startsWith(SCHEME)) throw fail(`it does not start with ${SCHEME}`);
   const rest = text.slice(SCHEME.length);
   const slash = rest.indexOf("/");
   const root = slash < 0 ? "" : rest.slice(slash).replace(/\/$/, "");
-  if (!/^(\/[^/\s]+)+$/.test(root)) throw fail("it has no root, the node to keep everything below");
+  if (!/^(\/[^/\s]+)+$/.test(root)) throw fail("it has no root path for the cluster's nodes");
   if (/\/\.{1,2}(\/|$)/.test(root) || /^\/zookeeper(\/|$)/.test(root)) {
     throw fail("ZooKeeper reserves this root");
   }

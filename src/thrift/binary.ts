@@ -158,7 +158,7 @@ export class ThriftReader {
   }
 
   #need(count: number): void {
-    if (this.at + count > this.end) throw new ThriftError("The message is cut off");
+    if (this.at + count > this.end) throw new ThriftError("The message is truncated");
   }
 }
 

@@ -264,7 +264,7 @@ export class ThriftConnection implements ServedConnection, StreamOwner, Asker<Ti
     const { name, mark } = this.#framing;
     const text = fromUtf8(name);
     if (text === NEGOTIATION) return this.#negotiate(mark);
-    this.#tellOnce("Clients of Apache Pegasus are refused", STRANGE);
+    this.#tellOnce("Apache Pegasus clients are refused", STRANGE);
     const served = findMessage(name);
     if (served === undefined) return this.#refuse(text, "ERR_ACL_DENY", mark);
     const about = { tableId: 0, partitionIndex: 0, isBackup: false, memo: undefined };

@@ -14,7 +14,7 @@ Deno.test("the commands of the getting-started page work", async () => {
   ].map((section) => blocksOf("docs/start/getting-started.md", section).join(""));
   await inTerminal(async (terminal) => {
     const started = await terminal.paste(start!);
-    const [, dashboard] = /The cluster serves .*browser: (http:[^ ]*)\/\n/s.exec(started) ?? [];
+    const [, dashboard] = /The cluster is ready .*Dashboard: (http:[^ ]*)\/\n/s.exec(started) ?? [];
     assert.ok(dashboard, started);
     assert.match(await terminal.paste(data!), /"Ada".*10000 rows stored.*10002 rows.*"row 7"/s);
     assert.match(await terminal.paste(failure!), /Killed r2.*"Grace".*Started r2/s);

@@ -91,7 +91,10 @@ async function upgradeBoth(west: Side, east: Side): Promise<void> {
   await table.set("before", "s", "old");
   const old = (what: string) => new RegExp(`erver \\S+ runs a version that ${what}`);
   const isNotShared = async () =>
-    assert.match(await share(west, east), /erver \S+ .*(does not know|duplication).*: upgrade/);
+    assert.match(
+      await share(west, east),
+      /erver \S+ .*(does not (know|support)|duplication).*: upgrade/,
+    );
   const isNotFollowed = async () =>
     assert.match(await follow(west), old("does not support change feeds: upgrade it"));
   for (const server of [west.meta, ...west.replicas]) {

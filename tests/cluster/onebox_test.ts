@@ -101,7 +101,7 @@ Deno.test("onebox starts its servers once when it is started twice at a time", a
     const said = await Promise.all([start(), start()]);
     assert.deepEqual(said.map(({ code }) => code).sort(), [0, 1], JSON.stringify(said));
     const refused = said.find(({ code }) => code === 1)!;
-    assert.match(refused.err, /^A onebox runs in ".*box" \(m1, r1\)/m);
+    assert.match(refused.err, /^A onebox is running in ".*box" \(m1, r1\)/m);
     const known = readState(place.dir)!.servers.map(({ pid }) => pid);
     assert.deepEqual(place.servers().sort(), known.sort());
     // Both want the same server: one starts it.
@@ -156,7 +156,7 @@ Deno.test("onebox starts its servers with the disks that they were given", async
       for (const key of keys) assert.equal(fromUtf8((await table.get(key, "s"))!), key);
       await place.done("stop", "--dir", place.dir);
       const said = await place.done("clear", "--dir", place.dir);
-      assert.ok(said.includes(`what add_disk gave it stays: ${listed},ssd3:`), said);
+      assert.ok(said.includes(`the directories from add_disk are kept: ${listed},ssd3:`), said);
     } finally {
       await client.close();
     }
@@ -276,7 +276,7 @@ async function interruptStart(words: readonly string[], exitCode: number): Promi
     const { code, stdout, stderr } = await child.output();
     const said = new TextDecoder().decode(stdout) + new TextDecoder().decode(stderr);
     assert.equal(code, exitCode, said);
-    assert.match(said, /^Stopped; the data stays$/m);
+    assert.match(said, /^Stopped; the data is kept$/m);
     assert.deepEqual(place.servers(), []);
     // It never served, so it may become another one.
     await place.done("start", ...SMALL, "--cluster=other", "--dir", place.dir);

@@ -75,9 +75,9 @@ const MANY = Array.from({ length: 101 }, (_, i) => `k${i} v`).join(" ");
 const TOO_MUCH: Lines = [
   [`HSET big f1 ${LARGE}`, ":1"],
   [`HSET big f2 ${LARGE}`, ":1"],
-  ["RENAME big bigger", /^-CROSSSLOT nothing is done: .* 100 keys, write 1 MiB.*same \{tag\}/],
+  ["RENAME big bigger", /^-CROSSSLOT not executed: .* 100 keys, write 1 MiB.*same \{tag\}/],
   ["EXISTS big bigger", ":1"],
-  [`MSETNX ${MANY}`, /^-CROSSSLOT nothing is done/],
+  [`MSETNX ${MANY}`, /^-CROSSSLOT not executed/],
   ["EXISTS k0 k100", ":0"],
   [`MSET ${MANY}`, "+OK"],
   ["EXISTS k0 k100", ":2"],

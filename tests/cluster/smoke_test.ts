@@ -127,7 +127,7 @@ Deno.test("onebox starts, tells its status, kills, starts again, stops and clear
   try {
     const started = await onebox(dir, "start", "--detach", "--replicas=2", "--port-base=0");
     assert.equal(started.code, 0, started.err);
-    assert.match(started.out, /The cluster serves/);
+    assert.match(started.out, /The cluster is ready/);
 
     const status = await onebox(dir, "status", "--json");
     assert.equal(status.code, 0, status.out + status.err);
@@ -142,7 +142,7 @@ Deno.test("onebox starts, tells its status, kills, starts again, stops and clear
 
     const again = await onebox(dir, "start", "--detach");
     assert.equal(again.code, 1);
-    assert.match(again.err, /A onebox runs in/);
+    assert.match(again.err, /A onebox is running in/);
     assert.equal((await onebox(dir, "clear")).code, 1);
 
     assert.match((await onebox(dir, "kill", "2")).out, /Killed r2/);
@@ -181,7 +181,10 @@ Deno.test("a onebox goes on with the backups of the one that was cleared in its 
     assert.equal(code, 0, out + err);
     assert.equal((await onebox(dir, "stop")).code, 0);
     const cleared = await onebox(dir, "clear");
-    assert(cleared.out.includes(`its backups stay in "${dir}/backup"`), cleared.out + cleared.err);
+    assert(
+      cleared.out.includes(`its backups are kept in "${dir}/backup"`),
+      cleared.out + cleared.err,
+    );
     return out;
   };
   try {

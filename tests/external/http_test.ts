@@ -14,7 +14,8 @@ const TOKEN = "a-token-for-tests-only";
 
 /** Where a server said its HTTP is, in its log. */
 function httpOf(cluster: TestCluster, name: string): string {
-  const found = [...cluster.outputOf(name).matchAll(/HTTP listens address=(\S+)/g)].at(-1)?.[1];
+  const found = [...cluster.outputOf(name).matchAll(/HTTP server started address=(\S+)/g)].at(-1)
+    ?.[1];
   assert.ok(found !== undefined, `${name} does not tell its HTTP address`);
   return `http://${found}`;
 }

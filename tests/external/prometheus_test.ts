@@ -69,7 +69,7 @@ Deno.test(
       await using root = openCluster({ meta: cluster.metas, tls: { ca }, auth });
       await root.admin.users.create("prometheus", { password: WORD });
       const https = SERVERS.map((name) =>
-        /HTTP listens address=(\S+)/.exec(cluster.outputOf(name))![1]!
+        /HTTP server started address=(\S+)/.exec(cluster.outputOf(name))![1]!
       );
       Deno.writeTextFileSync(`${dir}/prometheus.yml`, settingsFor(dir, https));
       Deno.writeTextFileSync(`${dir}/alerts.yaml`, read("alerts.yaml"));

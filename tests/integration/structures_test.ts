@@ -325,7 +325,7 @@ Deno.test("structures: answers that are too long together are refused, and each 
   assert.equal((await read(shard, ...gets.slice(0, 9))).length, 9);
   // One alone hears what is wrong with it, before it has read everything.
   const all = `mget ${Array<string>(10_000).fill("a").join(" ")}`;
-  assert.deepEqual(await read(shard, all), ["-ERR More than a second of work: do less at once"]);
+  assert.deepEqual(await read(shard, all), ["-ERR The request needs over a second: split it up"]);
   await shard.close();
 });
 
@@ -637,7 +637,7 @@ Deno.test("structures: a script that changes and reads in turn pays for what eac
     const commands = [{ name: "eval", args: [script, utf8("1"), utf8("z")] }];
     return shard.must(Structure, { ...HEAD, keys, commands, watched: [] });
   };
-  assert.match(texts((await pop(10_000)).result)[0]!, /^-ERR More than a second of work/);
+  assert.match(texts((await pop(10_000)).result)[0]!, /^-ERR The request needs over a second/);
   assert.deepEqual(await read(shard, "zcard z"), [":10000"], "nothing is done");
   assert.deepEqual(texts((await pop(500)).result), [":1"]);
   assert.deepEqual(await read(shard, "zcard z"), [":9500"]);

@@ -73,13 +73,13 @@ export async function takeFromOriginal(
   };
   await wait(
     () => driver.adopt(tableId, term, masters),
-    "do not keep versions yet: repeat this before the other cluster ships",
+    "do not store row versions yet: retry before the other cluster ships writes",
   );
   if (thrift !== "in") {
     // What is written before a partition holds its log for the other cluster is never shipped there.
     await wait(
       () => servers.isShipping(tableId, dup),
-      "do not ship yet: repeat this before clients write here",
+      "do not ship writes yet: retry before clients write here",
     );
   }
   return { dup, isOld };

@@ -198,7 +198,7 @@ export class Admission {
     if (!missing.hasRanges) return void run();
     // The queue must not drop it at its deadline, because it has to release its rows.
     const turn = this.#rangeLoads.take(Infinity, () => this.load(partition, pending));
-    if (turn === "full") pending.fail(Err.BUSY, "Too many range reads wait for their turn");
+    if (turn === "full") pending.fail(Err.BUSY, "Too many range reads are queued");
     else if (turn === "run") this.#rangeLoads.hold(run);
   }
 

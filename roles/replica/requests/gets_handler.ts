@@ -119,7 +119,9 @@ class GetsDesk {
       replica.sums.add(key.length, Math.max(0, bytes));
       if (observer?.seesKeys === true) seen.push([partition, key]);
     }
-    if (at !== gets.length) return call.fail(Err.INVALID_ARGUMENT, "The gets are cut off");
+    if (at !== gets.length) {
+      return call.fail(Err.INVALID_ARGUMENT, "The batch of gets is truncated");
+    }
     if (cold.size > 0) return this.#fetch(cold, gets, call);
     for (const [partition, key] of seen) observer!.sawRead(Get, partition, key);
     call.reply({ answers: this.#out.subarray(0, this.#used) });

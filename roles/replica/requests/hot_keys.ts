@@ -60,10 +60,10 @@ export class HotKeys implements KeyWatch {
     const search = this.#searches.get(name);
     if (action === "start") {
       if (search !== undefined) {
-        throw new StoreError(Err.BUSY, `A search is ${search.state}: stop it before a new start`);
+        throw new StoreError(Err.BUSY, `A hot key detection is ${search.state}: stop it first`);
       }
       if (this.#searches.size >= SEARCHES_MAX) {
-        throw new StoreError(Err.BUSY, `${SEARCHES_MAX} searches are kept here: stop one`);
+        throw new StoreError(Err.BUSY, `${SEARCHES_MAX} hot key detections exist here: stop one`);
       }
       this.#searches.set(name, new HotKeySearch(this.#now()));
     }

@@ -163,7 +163,7 @@ class ReadDesk {
       traces?.failed(refusable(call), request.partition, clock.now().mono, Err.TIMEOUT, cause);
     };
     const turn = turns.take(call.deadline, pending.retry, late);
-    if (turn === "full") return call.fail(Err.BUSY, "Too many range reads wait for their turn");
+    if (turn === "full") return call.fail(Err.BUSY, "Too many range reads are queued");
     if (turn === "run") turns.hold(read);
   }
 

@@ -67,7 +67,7 @@ async function checkpoint(replicas: readonly StoredReplica[]): Promise<string> {
   }
   return wanted.map((one) => {
     const { partition, core, closed } = one.replica;
-    const state = closed ? "is closed" : isDone(one) ? "" : ` of ${one.applied}, goes on`;
+    const state = closed ? "is closed" : isDone(one) ? "" : ` of ${one.applied}, in progress`;
     return `${formatPartition(partition)} ${closed ? state : `durable ${core.durable}${state}`}`;
   }).join("\n");
 }

@@ -391,7 +391,7 @@ export class Shard implements ShardLink {
   }
 
   #needRunning(): Running {
-    if (this.#running === undefined) throw new Error("The shard does not listen yet");
+    if (this.#running === undefined) throw new Error("The shard is not listening yet");
     return this.#running;
   }
 

@@ -203,7 +203,10 @@ export class ShardReplicas {
         },
         (error) => {
           this.#opening.delete(partition);
-          logger.error("Cannot open a child", { ...nameOf(partition), error: String(error) });
+          logger.error("Cannot open a child replica", {
+            ...nameOf(partition),
+            error: String(error),
+          });
           // It has its plain name: from now on it is stored like any other.
           this.#options.onChange();
         },

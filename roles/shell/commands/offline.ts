@@ -53,7 +53,8 @@ const localInfo: Command = {
     const rows = replicasIn(args.needText("dir")).map((replica): Json[] => {
       const { manifest, aside, problem, name, engineBytes, logBytes } = replica;
       const of = (key: string) => (manifest?.[key] ?? null) as Json;
-      const state = problem || (aside === "" ? "in use" : `moved aside: ${aside}`);
+      const quarantined = context.json ? "moved aside" : "quarantined";
+      const state = problem || (aside === "" ? "in use" : `${quarantined}: ${aside}`);
       const sizes = [engineBytes, logBytes].map((n) => context.json ? n : formatBytes(n));
       return [
         name,

@@ -212,7 +212,7 @@ function lostText(
     const has = report === undefined
       ? collected ? "no replica" : "has not reported"
       : `${
-        report.status === "error" ? "damaged, " : ""
+        report.status === "error" ? "corrupt, " : ""
       }ballot ${report.ballot}, committed ${report.committed}, prepared ${report.maxPrepared}, ` +
         `newest mutation of ballot ${report.mutationBallot}`;
     return `  ${node} ${alive ? "alive" : "dead"}: ${has}`;

@@ -257,7 +257,7 @@ async function askSetting(
 ): Promise<Reply<string>[]> {
   const replies = await askAll(targets, async ({ address }) => {
     const found = JSON.parse(await context.admin.remoteCommand(address, "config", [name]));
-    const mutable = found.mutable ? "can be changed" : "only at a start";
+    const mutable = found.mutable ? "can be changed" : "requires a restart";
     return `${found.value} (default ${found.default}; ${found.allowed}; ${mutable})`;
   });
   return known(args, replies, UNKNOWN_SETTING);

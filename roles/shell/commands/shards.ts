@@ -21,6 +21,13 @@ const HEAD = [
   ...["errors", "state"],
 ];
 
+/** The states of a shard. Scripts match the JSON values, so those do not change. */
+const STATES = {
+  serving: { text: "serving", json: "serves" },
+  full: { text: "disk full", json: "no room for writes" },
+  failed: { text: "log failed", json: "its log has failed" },
+} as const;
+
 const shards: Command = {
   name: "shards",
   group: "cluster",
@@ -63,7 +70,9 @@ const shards: Command = {
             ...[size(sum(({ bytes }) => bytes)), size(logBytes), size(heapBytes)],
             sum(({ requests }) => requests.reduce((all, count) => all + count, 0)),
             sum(({ errors }) => errors),
-            logFailed ? "its log has failed" : diskFull ? "no room for writes" : "serves",
+            STATES[logFailed ? "failed" : diskFull ? "full" : "serving"][
+              context.json ? "json" : "text"
+            ],
           ];
         } catch (error) {
           if (!(error instanceof StoreError)) throw error;

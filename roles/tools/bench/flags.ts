@@ -241,7 +241,7 @@ export function benchHelp(): string {
     "Measures throughput and latency of a cluster.",
     "",
     "Usage: pegasus bench [flags]",
-    "       pegasus bench neighbours [works] [--meta, --table, --partitions, --records, --stores]",
+    "       pegasus bench neighbours [operations] [--meta, --table, --partitions, --records, --stores]",
     "",
     "The neighbours mode measures get and set latency while another client runs a heavy operation.",
     "",

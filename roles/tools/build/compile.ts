@@ -37,7 +37,7 @@ const WORKERS = [
 const FLAGS = {
   target: choice(Object.keys(MACHINES), {
     default: Deno.build.target,
-    doc: "Machine to compile for; a foreign one needs its stub from DENORT_BIN or Deno's host",
+    doc: "Target platform; cross-compiling needs a runtime stub from DENORT_BIN or Deno's host",
   }),
   output: text({ default: "dist/pegasus", pattern: /./, expected: "a path", doc: "File to write" }),
 } as const;
@@ -162,7 +162,7 @@ async function main(args: readonly string[]): Promise<number> {
   const all = [...problems, ...words.map((word) => `Unexpected argument "${word}"; see --help`)];
   if (!isTarget(target)) {
     all.push(
-      `Bad value of --target: got "${target}", expected ${Object.keys(MACHINES).join(" or ")}`,
+      `Invalid value for --target: got "${target}", expected ${Object.keys(MACHINES).join(" or ")}`,
     );
   }
   if (all.length > 0) {

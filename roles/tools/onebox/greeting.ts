@@ -26,7 +26,7 @@ export function greeting(
   const where = options.given.has("dir") ? ` --dir ${shellWord(options.dir)}` : "";
   const self = selfName();
   return [
-    `The cluster serves (${seconds} s): meta ${metas}, replica servers ${
+    `The cluster is ready (${seconds} s): meta ${metas}, replica servers ${
       cluster.replicas.join(", ")
     }`,
     `Table "${table.name}" has ${table.partitionCount} partitions. Data and logs: ${options.dir}`,
@@ -35,8 +35,8 @@ export function greeting(
     `  ${self} shell${flag}`,
     `  ${self} shell${flag} -e "use ${table.name}; set h s v; get h s"`,
     ...frontHint(cluster),
-    ...(dashboard === "" ? [] : [`Look at it in a browser: ${dashboard}${loginHint(options.dir)}`]),
+    ...(dashboard === "" ? [] : [`Dashboard: ${dashboard}${loginHint(options.dir)}`]),
     "",
-    options.detach ? `Stop it: ${self} onebox stop${where}` : "Ctrl-C stops it; the data stays.",
+    options.detach ? `Stop it: ${self} onebox stop${where}` : "Ctrl-C stops it and keeps the data.",
   ].join("\n");
 }

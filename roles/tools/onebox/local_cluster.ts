@@ -188,7 +188,7 @@ export class LocalCluster {
       if (entry.role === "replica") spread(pid, this.replicas.indexOf(address));
       return;
     }
-    if (!gone && isGivenUp()) throw new Error(`"${name}" was not waited for: interrupted`);
+    if (!gone && isGivenUp()) throw new Error(`Interrupted while waiting for "${name}"`);
     signal(pid, paths.dataDir, "SIGKILL");
     this.#forget(name);
     const last = outputFrom(paths, outputStart).trimEnd().split("\n").slice(-OUTPUT_TAIL_LINES);

@@ -83,7 +83,7 @@ export async function runOnebox(args: readonly string[]): Promise<number> {
     const hint = suggestion(name, Object.keys(COMMANDS)) || "; see --help";
     problems.push(`Unknown onebox command "${name}"${hint}`);
   } else if (command.argument !== "" && argument === "") {
-    problems.push(`"${name}" needs the server: write onebox ${name} 2`);
+    problems.push(`"${name}" requires a server, as in: onebox ${name} 2`);
   } else if (rest.length > 0 || (command.argument === "" && argument !== "")) {
     problems.push(
       `Unexpected argument "${command.argument === "" ? argument : rest[0]}"; see --help`,
@@ -196,7 +196,9 @@ function refuseRunning(cluster: LocalCluster): void {
   const running = cluster.running();
   if (running.length === 0) return;
   throw new Error(
-    `A onebox runs in "${cluster.dir}" (${running.join(", ")}): use "onebox status", "onebox ` +
+    `A onebox is running in "${cluster.dir}" (${
+      running.join(", ")
+    }): use "onebox status", "onebox ` +
       `start-one" or "onebox stop"`,
   );
 }
@@ -361,17 +363,17 @@ function clear(options: Options): Promise<number> {
   const cluster = existing(options);
   const running = cluster.running();
   if (running.length > 0) {
-    throw new Error(`Stop the onebox first: ${running.join(", ")} still run`);
+    throw new Error(`Stop the onebox first: ${running.join(", ")} still running`);
   }
   const { coordinator } = cluster;
   const disks = cluster.state.servers.map(({ name }) => cluster.addedDirs(name))
     .filter((added) => added !== "");
   const backups = removeServers(options.dir, cluster.state.servers);
   removeLock(options.dir);
-  const left = `Its tables are still known at ${coordinator}: take another root next time`;
+  const left = `Its metadata remains at ${coordinator}: use another root next time`;
   const text = `Removed the onebox in "${options.dir}"` +
-    (backups === "" ? "" : `; its backups stay in "${backups}"`) +
-    (disks.length === 0 ? "" : `; what add_disk gave it stays: ${disks.join(",")}`) +
+    (backups === "" ? "" : `; its backups are kept in "${backups}"`) +
+    (disks.length === 0 ? "" : `; the directories from add_disk are kept: ${disks.join(",")}`) +
     (coordinator === COORDINATOR.default ? "" : `\n${left}`);
   tell(options, text, { removed: options.dir, coordinator });
   return Promise.resolve(0);

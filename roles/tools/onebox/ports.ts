@@ -54,7 +54,7 @@ async function awaitPort(name: string, address: string, patience: Patience): Pro
   }
   const holder = isConnection
     ? "a connection has that port, and no program listens there; stop the program it belongs to"
-    : "stop what listens there";
+    : "stop the program that listens there";
   throw new Error(
     `Cannot start "${name}": ${address} is in use; ${holder}, or choose another --dir and --port-base`,
   );

@@ -41,7 +41,7 @@ export async function waitForServers(
     return await probe.waitForNodes(nodes, 0);
   };
   const isThere = await waitFor(isDecided, READY_MS);
-  if (isGivenUp()) throw new Error("The servers were not waited for: interrupted");
+  if (isGivenUp()) throw new Error("Interrupted while waiting for the servers");
   if (warning !== "") throw new Error(`${warning}; for this onebox: onebox recover`);
   if (!isThere) throw new Error(`The servers cannot reach each other; their logs are in "${dir}"`);
 }

@@ -71,7 +71,7 @@ export function runForeground(cluster: Supervised, hooks = DENO_HOOKS): Foregrou
       if (interrupts > 0) await stopAlone(cluster);
       await killing;
       forget();
-      say("Stopped; the data stays");
+      say("Stopped; the data is kept");
       return killing === undefined ? 0 : INTERRUPTED;
     },
   };

@@ -215,11 +215,11 @@ const FILTER_TYPES: readonly KeyFilter["type"][] = ["anywhere", "prefix", "postf
 /** A filter as it travels; absent = everything passes. */
 export function toFilter(filter: KeyFilter | undefined): Filter {
   if (filter === undefined) return { type: "none", pattern: EMPTY };
-  needOptions("A filter of keys", filter, FILTER);
+  needOptions("A key filter", filter, FILTER);
   if (!FILTER_TYPES.includes(filter.type)) {
     throw new StoreError(
       Err.INVALID_ARGUMENT,
-      `Unknown type of filter "${filter.type}", expected one of ${FILTER_TYPES.join(", ")}`,
+      `Unknown filter type "${filter.type}", expected one of ${FILTER_TYPES.join(", ")}`,
       { argument: "type" },
     );
   }

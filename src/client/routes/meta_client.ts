@@ -203,7 +203,7 @@ export class MetaClient {
     const code = last?.code ?? Err.CANCELLED;
     // A proxy says what it does not do, and who does.
     if (code === Err.HANDLER_NOT_FOUND && !last!.detail.startsWith(PROXY_REFUSAL)) {
-      const text = `Meta server ${this.#leader} is of a version that does not know "${name}"`;
+      const text = `Meta server ${this.#leader} runs a version that does not support "${name}"`;
       return new StoreError(code, `${text}: upgrade it`);
     }
     const detail = last === undefined || last.detail === "" ? errorMeaning(code) : last.detail;

@@ -53,7 +53,7 @@ export async function write(
       const outcome = await transactor.commit(parts, scope.deadline, attempt, scope.beginCommit);
       if (outcome.state === "failed") {
         const { sortKey } = outcome.part!.part.checks[outcome.index]!;
-        const text = (row: string) => `Nothing was done: the check of ${row} did not hold`;
+        const text = (row: string) => `Nothing was written: the check of ${row} did not hold`;
         throw rowError(Err.CONFLICT, keyOfPart(outcome.part!), sortKey, text);
       }
       if (isCommitted(outcome, scope)) return;

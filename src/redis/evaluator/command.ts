@@ -91,7 +91,7 @@ const ROWS_MAX = 100_000;
 /** Refuses what would go over more. @param rows So many there are, or were found @throws {Refusal} */
 export function checkRows(rows: number): void {
   if (rows <= ROWS_MAX) return;
-  throw new Refusal(`ERR the command would go over more than ${ROWS_MAX} members`);
+  throw new Refusal(`ERR the command would examine more than ${ROWS_MAX} members`);
 }
 
 /** So many are enough to find out that they are too many. */

@@ -216,7 +216,7 @@ export class EvaluationContext implements Scene {
 
   pay(steps: number): void {
     if ((this.steps += steps) > TOGETHER_MAX.steps) {
-      throw new TooMuchWork("More than a second of work: do less at once");
+      throw new TooMuchWork("The request needs over a second: split it up");
     }
   }
 
@@ -311,7 +311,7 @@ export class EvaluationContext implements Scene {
     let { from, to } = range;
     if (compareBytes(from, to) >= 0) return [];
     const ranges = this.#isNew(sortKey) ? NO_ROWS : this.#source.ranges;
-    if (ranges === undefined) throw new Refusal("ERR this server reads no ranges");
+    if (ranges === undefined) throw new Refusal("ERR this server cannot read ranges");
     const changed: Changed[] = [];
     const steps = this.#source.changesIn(from, to, (key, value) => changed.push([key, value]));
     this.pay(steps ?? this.#changes * STEPS_PER_CHANGE);

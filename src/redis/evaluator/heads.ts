@@ -109,12 +109,12 @@ export function decodeHead(stored: Uint8Array, expireTs: number): Head | string 
     return `its format is version ${stored[2]}, which a later version of the servers wrote`;
   }
   if (letter === STRING) {
-    if (stored.length < STRING_HEAD_BYTES) return "its first row is cut off";
+    if (stored.length < STRING_HEAD_BYTES) return "its first row is truncated";
     const expireMs = Number(getBigU64BE(stored, 3));
     return { type: "string", expireMs, value: stored.subarray(STRING_HEAD_BYTES) };
   }
   if (stored.length !== (letter === LIST ? LIST_HEAD_BYTES : COLLECTION_HEAD_BYTES)) {
-    return "its first row has another length than that of a structure";
+    return "its first row has the wrong length for a structure";
   }
   // Most live for ever, and a number of 64 bits costs an allocation.
   const lives = getU32BE(stored, 3) === 0 && getU32BE(stored, 7) === 0;
@@ -130,7 +130,7 @@ export function decodeHead(stored: Uint8Array, expireTs: number): Head | string 
 function decodeStream(stored: Uint8Array): StreamHead | string {
   const groups = groupsIn(stored);
   if (groups === undefined || (groups.length === 0) !== (stored[2] === STREAM_VERSION)) {
-    return "its first row has another length than a stream's";
+    return "its first row has the wrong length for a stream";
   }
   return {
     type: "stream",

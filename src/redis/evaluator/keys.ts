@@ -154,7 +154,7 @@ function copy(scene: Scene, [from, to, ...options]: Args): Reply {
     const [word, database] = [wordOf(option), options[i + 1]];
     if (word === "DB" && database !== undefined) {
       int64Arg(database);
-      throw new Refusal("ERR a key is not copied to another table together with other commands");
+      throw new Refusal("ERR COPY to another table cannot be combined with other commands");
     }
     if (word !== "REPLACE") throw new Refusal(SYNTAX_ERROR);
     replaces = true;

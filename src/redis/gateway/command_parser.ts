@@ -175,9 +175,9 @@ export class CommandParser {
     this.#length = length;
     this.#kept += length + ARGUMENT_COST;
     if (length > WRITE_BYTES_MAX && !this.#isDump()) {
-      this.#forget(`ERR value is larger than a write may be (${WRITE_BYTES_MAX} bytes)`);
+      this.#forget(`ERR value exceeds the size limit of a write (${WRITE_BYTES_MAX} bytes)`);
     } else if (this.#kept > COMMAND_BYTES_MAX) {
-      this.#forget(`ERR command is larger than it may be (${COMMAND_BYTES_MAX} bytes)`);
+      this.#forget(`ERR command exceeds the size limit (${COMMAND_BYTES_MAX} bytes)`);
     }
     return "on";
   }

@@ -42,9 +42,9 @@ const BROWSER = /^(post|host:)$/;
 /** A queued command takes about so many bytes beside its arguments. */
 const COMMAND_COST = 200;
 const TOO_LARGE = refusal(
-  `ERR the commands of a transaction are larger than they may be (${COMMAND_BYTES_MAX} bytes)`,
+  `ERR the commands of a transaction exceed the size limit (${COMMAND_BYTES_MAX} bytes)`,
 );
-const ONE_TABLE = refusal("ERR a transaction is about one table: SELECT it before MULTI");
+const ONE_TABLE = refusal("ERR a transaction can use only one table: SELECT it before MULTI");
 const PEXPIRETIME = COMMANDS.get("pexpiretime")!;
 const QUEUED: Reply = { kind: "simple", text: "QUEUED" };
 

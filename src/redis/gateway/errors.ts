@@ -31,7 +31,7 @@ export function unknownSubcommand(name: string, word: Uint8Array): Reply {
   return refusal(`ERR unknown subcommand '${text}'. Try ${name.toUpperCase()} HELP.`);
 }
 
-const MAKE_TABLE = 'make it with "create NAME -e redis.types=all" in the shell of pegasus';
+const MAKE_TABLE = 'create it with "create NAME -e redis.types=all" in pegasus shell';
 
 const CODES: ReadonlyMap<number, string> = new Map<number, string>([
   [Err.ACL_DENY, "NOPERM"],
@@ -74,7 +74,7 @@ export function failureReply(error: unknown, isWrite: boolean): Reply {
     case "refreshRoute":
       return refusal(`TRYAGAIN ${detail}`);
     case "unknownOutcome":
-      if (isWrite) return refusal(`UNKNOWN the write may have been done: ${detail}`);
+      if (isWrite) return refusal(`UNKNOWN the write may have been applied: ${detail}`);
       return refusal(code === Err.TIMEOUT ? `ERR timeout: ${detail}` : `ERR ${detail}`);
     default:
       return refusal(`ERR ${detail}`);

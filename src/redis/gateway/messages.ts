@@ -133,7 +133,7 @@ async function publishAll(messages: Messages, items: readonly Reply[]): Promise<
 function notSent(why: string): Reply {
   return {
     kind: "error",
-    text: `UNKNOWN the script was done, but not all that it published: ${why}`,
+    text: `UNKNOWN the script ran, but some of its messages were not published: ${why}`,
   };
 }
 

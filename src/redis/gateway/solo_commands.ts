@@ -73,7 +73,7 @@ async function runListing(client: Client, command: Command, args: Args): Promise
     touched = touched.concat(keysListed(listed));
   }
   return refusal(
-    `ERR a script may call KEYS and SCAN ${LISTINGS_MAX} times at most; nothing is done`,
+    `ERR a script may call KEYS and SCAN ${LISTINGS_MAX} times at most; nothing was written`,
   );
 }
 

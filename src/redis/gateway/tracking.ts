@@ -208,13 +208,13 @@ class Tracker {
     this.#keyspace = keyspace;
   }
 
-  /** Tells a client from now on. @throws {StoreError} If changes cannot be followed now */
+  /** Tells a client from now on. @throws {StoreError} If the change feed is unavailable */
   async add(follower: Follower): Promise<void> {
     const starting = this.#add(follower);
     if (this.#isLive) return;
     let timer: ReturnType<typeof setTimeout> | undefined;
     const late = new Promise<never>((_, fail) => {
-      const error = new StoreError(Err.NOT_ENOUGH_MEMBER, "changes cannot be followed now");
+      const error = new StoreError(Err.NOT_ENOUGH_MEMBER, "the change feed is unavailable");
       timer = setTimeout(() => fail(error), START_MS);
     });
     try {

@@ -58,7 +58,7 @@ const startBackup = adminMessage({
     }
     const { name } = yield* tableNumbered(tableId);
     const { backup } = yield* ask(StartBackup, { tables: [name], store, consistent: false });
-    return { hint: `Table "${name}" is backed up into store "${store}"`, backup };
+    return { hint: `Table "${name}" is being backed up to repository "${store}"`, backup };
   },
 });
 

@@ -11,7 +11,8 @@ import { waitFor } from "../../support/wait.ts";
 
 /** Where the meta server said its HTTP is, in its log. */
 function httpOf(cluster: TestCluster, name: string): string {
-  const found = [...cluster.outputOf(name).matchAll(/HTTP listens address=(\S+)/g)].at(-1)?.[1];
+  const found = [...cluster.outputOf(name).matchAll(/HTTP server started address=(\S+)/g)].at(-1)
+    ?.[1];
   assert.ok(found !== undefined, `${name} does not tell its HTTP address`);
   return `http://${found}`;
 }

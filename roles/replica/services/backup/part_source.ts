@@ -242,7 +242,7 @@ export class PartSource implements Job {
         throw new Problem("Timed out waiting for a checkpoint of the replica");
       }
       if (waitedMs % 1000 === 0) this.#member().deliver({ kind: "checkpointDue" });
-      this.#detail = "waits for a checkpoint";
+      this.#detail = "waiting for a checkpoint";
       await this.#host.pause(LOOK_MS);
     }
     this.#detail = "";
@@ -317,7 +317,7 @@ export class PartSource implements Job {
       );
     }
     while (Math.min(this.#member().core.committed, this.#member().core.applied) < decree) {
-      this.#detail = `waits for mutation ${decree}`;
+      this.#detail = `waiting for mutation ${decree}`;
       await this.#host.pause(LOOK_MS);
     }
     this.#detail = "";

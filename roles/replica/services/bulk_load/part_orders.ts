@@ -179,7 +179,7 @@ export class PartOrders {
     }
     const { count } = driver.guard;
     // The table is new, or the server.
-    if (count === 0) return call.reply({ ...WAITING, detail: "does not know the partitions yet" });
+    if (count === 0) return call.reply({ ...WAITING, detail: "partition count not known yet" });
     if (count !== order.parts) {
       const detail = `The table has ${count} partitions, but the dataset has ${order.parts} parts`;
       return call.reply({ ...WAITING, state: "failed", detail });
@@ -216,7 +216,7 @@ export class PartOrders {
     const isPausing = this.#options.clock.now().mono < copy.retryAt;
     if (copy.report.state === "failed" || copy.isRunning || isPausing) return copy.report;
     const running = this.#orders.jobs.filter(({ isRunning }) => isRunning);
-    if (running.length >= FETCHES_MAX) return { ...WAITING, detail: "waits for its turn" };
+    if (running.length >= FETCHES_MAX) return { ...WAITING, detail: "queued" };
     void copy.run();
     return copy.report;
   }

@@ -95,7 +95,7 @@ export class RuleRequest {
   /** For people; `undefined` = there are no rules. */
   get standing(): string | undefined {
     if (!this.hasRules) return undefined;
-    if (this.pass === undefined) return this.isSettled ? "rules have not run" : "waits for rules";
+    if (this.pass === undefined) return this.isSettled ? "rules have not run" : "waiting for rules";
     const { examined, removed, changed } = this.pass;
     return `rules: ${examined} read, ${removed} deleted, ${changed} given a new TTL`;
   }

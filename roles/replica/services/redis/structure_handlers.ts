@@ -58,7 +58,7 @@ import type { RequestTraces } from "../../requests/request_traces.ts";
 const WRITE_OVERHEAD_BYTES = 64;
 
 const MIB = 1024 * 1024;
-const TOO_MUCH_WORK = `nothing is done: a transaction may write ${
+const TOO_MUCH_WORK = `not executed: a transaction may write ${
   TOGETHER_MAX.changedBytes / MIB
 } MiB, reply with ${TOGETHER_MAX.answerBytes / MIB} MiB, and take about a second`;
 
@@ -130,7 +130,9 @@ export function registerStructures(server: RpcServer, host: StructureHost): void
     const rights = structureRights(sent);
     if (hasTexts && !host.admission.find(sent.partition, refusable(call), rights)) return;
     const request = texts.wholeOf(sent);
-    if (request === undefined) return call.fail(Err.INVALID_ARGUMENT, "A script is not here");
+    if (request === undefined) {
+      return call.fail(Err.INVALID_ARGUMENT, "This server has not cached the script");
+    }
     const problem = keysProblem(request);
     if (problem !== undefined) return call.fail(Err.INVALID_ARGUMENT, problem);
     const tooLong = sizeProblem(structureBytes(request), STRUCTURE_BYTES_MAX);
@@ -167,7 +169,7 @@ function keysProblem({ keys }: Pick<ReadRequest, "keys">): string | undefined {
 
 function readProblem({ commands }: ReadRequest, { COMMANDS }: Commands): string | undefined {
   const write = commands.find(({ name }) => COMMANDS.get(name.toLowerCase())?.access === "write");
-  return write === undefined ? undefined : `"${write.name}" changes something: send it as a write`;
+  return write === undefined ? undefined : `"${write.name}" modifies data: send it as a write`;
 }
 
 /** See the file comment. */
@@ -250,7 +252,7 @@ class StructureDesk {
       return call.fail(Err.INVALID_STATE);
     }
     if (engine.kept === undefined || this.#waiting >= WAITING_MAX) {
-      return call.fail(Err.BUSY, "Too many requests wait for a key");
+      return call.fail(Err.BUSY, "Too many requests are blocked on keys");
     }
     this.#waiting++;
     const end = (isThere: boolean) => {
@@ -352,7 +354,7 @@ class ReadSource implements RowSource {
   }
 
   put(): never {
-    throw new Error("A read changes nothing");
+    throw new Error("A read cannot write");
   }
 
   remove(): never {

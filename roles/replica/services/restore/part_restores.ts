@@ -55,7 +55,7 @@ class PartRestore implements Job {
   readonly order: Order;
   report: Report = {
     state: "working",
-    detail: "waits for other parts",
+    detail: "waiting for other parts",
     rows: 0,
     bytesAll: 0,
     bytesDone: 0,

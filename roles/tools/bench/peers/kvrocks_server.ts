@@ -17,7 +17,7 @@ export async function startKvrocks(
   memoryMebibytes = 0,
 ): Promise<PeerProcesses> {
   if (setup === "replicated") {
-    throw new Error("kvrocks is one server here, without replicas: --against-setup single");
+    throw new Error("kvrocks runs only without replicas: use --against-setup single");
   }
   const group = new PeerGroup("kvrocks");
   const version = versionOf("kvrocks", ["--version"], /version (\S+)/);
@@ -35,7 +35,7 @@ export async function startKvrocks(
       client.close();
       return true;
     }, signal);
-    const description = `kvrocks ${version}, one process, its log written and not synced`;
+    const description = `kvrocks ${version}, one process, with an unsynced log`;
     return { addresses: [address], description, pids: group.pids, stop: () => group.stop() };
   } catch (error) {
     await group.stop();

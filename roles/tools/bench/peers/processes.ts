@@ -37,7 +37,7 @@ export class PeerGroup {
     } catch (error) {
       if (!(error instanceof Deno.errors.NotFound)) throw error;
       throw new Error(
-        `"${program}" is not installed: apt-get install ${aptPackage}, or name a server that runs ` +
+        `"${program}" is not installed: apt-get install ${aptPackage}, or name a running server ` +
           "with --against-address",
       );
     }

@@ -34,7 +34,7 @@ const READ_BYTES_MAX = 2 * TOGETHER_MAX.answerBytes;
 const ROW_COST = 100;
 
 const MIB = 1024 * 1024;
-const LIMITS = "nothing is done: a cross-partition command may touch " +
+const LIMITS = "not executed: a cross-partition command may touch " +
   `${TRANSACTION_KEYS_MAX} keys, write ${WRITE_BYTES_MAX / MIB} MiB, read ` +
   `${READ_BYTES_MAX / MIB} MiB and take about a second`;
 
@@ -49,7 +49,7 @@ export class BeyondTransaction extends Error {
 
 /** Refuses too many keys before any is read. @throws {BeyondTransaction} */
 export function checkKeys(count: number): void {
-  if (count > TRANSACTION_KEYS_MAX) throw new BeyondTransaction(`these are ${count} keys or more`);
+  if (count > TRANSACTION_KEYS_MAX) throw new BeyondTransaction(`it has at least ${count} keys`);
 }
 
 const slab = new ByteSlab();

@@ -133,7 +133,7 @@ function textScore(reader: DumpReader): number {
 
 function notServed(form: number): Refusal {
   const what = MODULES.includes(form) ? "a value of a module" : `of form ${form}`;
-  return new Refusal(`ERR the dumped value is ${what}, which is not served here`);
+  return new Refusal(`ERR the dumped value is ${what}, which is not supported`);
 }
 
 export function encodePayload(content: Content): Uint8Array {

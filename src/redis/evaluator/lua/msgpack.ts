@@ -113,7 +113,7 @@ class Reader {
 
   next(depth = 0): LuaValue {
     this.#run.pay(1);
-    if (depth > UNPACK_DEPTH_MAX) this.#run.fail("Too many tables within tables.");
+    if (depth > UNPACK_DEPTH_MAX) this.#run.fail("Too many nested tables.");
     const first = this.#take(1).charCodeAt(0);
     if (first < 0x80) return first;
     if (first >= 0xe0) return first - 0x100;

@@ -79,7 +79,7 @@ export class Run {
   pay(steps: number): void {
     this.#steps -= steps;
     // NaN is no number of steps to go on with either.
-    if (!(this.#steps >= 0)) throw new ScriptTooLong("The script does too much");
+    if (!(this.#steps >= 0)) throw new ScriptTooLong("The script exceeded its step limit");
   }
 
   /** Pays for a text that is made or gone over. @throws {LuaError} If it is too long */

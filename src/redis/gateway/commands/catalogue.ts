@@ -205,7 +205,7 @@ function isCommand(name: string): boolean {
     (word === undefined || fullNameOf(command!, utf8(word)) === name);
 }
 
-const NO_DOCS = refusal("ERR name the commands: COMMAND LIST has all of them");
+const NO_DOCS = refusal("ERR specify command names; COMMAND LIST lists them");
 
 const named = (all: (names: readonly string[]) => Reply) => ({
   arity: -2,

@@ -99,7 +99,7 @@ async function configSet(client: Client, args: readonly Uint8Array[]): Promise<R
     const key = CHANGING.get(name);
     if (key === undefined) {
       if (fromUtf8(args[i + 1]!) === now) continue;
-      return problem(`it is always "${now}" here; servers have settings of their own`);
+      return problem(`it is always "${now}" here; see server_config in pegasus shell`);
     }
     const max = key === "slowMax" ? SLOW_MAX : Number.MAX_SAFE_INTEGER;
     const value = integerOf(args[i + 1], key === "slowMicros" ? -1 : 0, max);
@@ -164,7 +164,7 @@ const OPERATING: Readonly<Record<string, Reply>> = {
     kind: "simple",
     text: "Every write is on disk already; servers rewrite their logs by themselves",
   },
-  shutdown: refusal("ERR servers are stopped by their operators"),
+  shutdown: refusal("ERR SHUTDOWN is not supported: stop the process"),
   swapdb: refusal(
     "ERR databases are tables here, which cannot be swapped atomically for all clients: rename " +
       "them in the shell",

@@ -41,13 +41,13 @@ export interface CommandBook extends Vocabulary {
 }
 
 const ELSEWHERE = refusal(
-  "ERR users are made in the shell of the cluster, because clients have to log in: create_user, grant",
+  "ERR the cluster requires authentication, so manage users in pegasus shell: create_user, grant",
 );
 const NO_FILE = refusal(
   "ERR there is no ACL file: the cluster has stored a user as soon as ACL SETUSER returns",
 );
 const ALL_POWERFUL = refusal(
-  'ERR clients without a log-in may do everything while the cluster has auth = "off"; with ' +
+  'ERR unauthenticated clients have full access while the cluster has auth = "off"; with ' +
     'auth = "required" they have to log in',
 );
 const BAD_BITS = refusal(
@@ -125,7 +125,7 @@ async function setUser(client: Client, args: Args, book: CommandBook): Promise<R
       : ALL_POWERFUL;
   }
   if (before.has(name!) && !(await stored.look()).has(name!)) {
-    return refusal(`ERR "${name}" is a user of the cluster: its shell changes those`);
+    return refusal(`ERR "${name}" is a cluster user: change it in pegasus shell`);
   }
   const problem = await stored.change((all) => {
     const next = rulesWith(all.get(name!) ?? NEW_USER, rules, book);

@@ -88,7 +88,7 @@ function gather(command: Command, replies: readonly Reply[], done: number, total
   const failure = replies.find((reply) => reply.kind === "error");
   if (failure !== undefined) {
     if (command.access === "read") return failure;
-    return refusal(`${failure.text} (${done} of ${total} keys were done)`);
+    return refusal(`${failure.text} (${done} of ${total} keys were processed)`);
   }
   switch (command.joining) {
     case "sum":

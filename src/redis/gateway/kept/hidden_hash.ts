@@ -78,7 +78,7 @@ export class HiddenHash<T> {
       let bytes = 0;
       for (const entry of next.values()) bytes += write(entry).length;
       if (bytes > bytesMax) {
-        return refusal(`ERR ${what} together are larger than they may be (${bytesMax} bytes)`);
+        return refusal(`ERR ${what} together exceed the size limit (${bytesMax} bytes)`);
       }
       const replies = await this.#keyspace.run(key, calls, [{ key, seen }]);
       if (replies === undefined) continue;
@@ -89,7 +89,7 @@ export class HiddenHash<T> {
       }
       return problem;
     }
-    return refusal(`TRYAGAIN other clients change ${what} at the same time`);
+    return refusal(`TRYAGAIN other clients are changing ${what} concurrently`);
   }
 
   #changes(before: Entries<T>, after: Entries<T>): CommandCall[] {

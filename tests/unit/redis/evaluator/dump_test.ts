@@ -106,7 +106,7 @@ Deno.test("dump: a field that is there twice, and a value of a module, are refus
     kind: "error",
     text: "ERR Bad data format",
   });
-  assert.match((refusalOf([7, 0]) as { text: string }).text, /a module, which is not served/);
+  assert.match((refusalOf([7, 0]) as { text: string }).text, /a module, which is not supported/);
 });
 
 Deno.test("dump: a small payload that becomes millions of elements is refused", () => {

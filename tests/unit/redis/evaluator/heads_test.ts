@@ -102,7 +102,7 @@ Deno.test("heads: rows of a stream's groups live as long as the stream names the
   ]);
   assert.equal(isOver(6n, { ...stream, groups: [] }), true);
   const cut = encodeHead(stream).subarray(0, 73);
-  assert.match(decodeHead(cut, 0) as string, /another length/);
+  assert.match(decodeHead(cut, 0) as string, /wrong length/);
 });
 
 Deno.test("heads: what others stored is a string, or an error that names the cause", () => {
@@ -110,9 +110,9 @@ Deno.test("heads: what others stored is a string, or an error that names the cau
   assert.deepEqual(decodeHead(jpeg, 0), { type: "string", expireMs: 0, value: jpeg });
   const expireMs = (1_451_606_400 + 10) * 1000;
   assert.deepEqual(decodeHead(utf8("x"), 10), { type: "string", expireMs, value: utf8("x") });
-  assert.match(decodeHead(fromHex("ff6800ab")!, 0) as string, /another length/);
-  assert.match(decodeHead(fromHex("ff6c")!, 0) as string, /another length/);
-  assert.match(decodeHead(fromHex("ff7300ab")!, 0) as string, /cut off/);
+  assert.match(decodeHead(fromHex("ff6800ab")!, 0) as string, /wrong length/);
+  assert.match(decodeHead(fromHex("ff6c")!, 0) as string, /wrong length/);
+  assert.match(decodeHead(fromHex("ff7300ab")!, 0) as string, /truncated/);
   assert.match(decodeHead(fromHex("ff7301ab")!, 0) as string, /version 1/);
   fc.assert(fc.property(fc.uint8Array({ maxLength: 40 }), (tail) => {
     decodeHead(new Uint8Array([0xff, ...tail]), 0);

@@ -96,7 +96,7 @@ Deno.test("work: what is more than a command goes over is refused before it is r
     ]
   ) {
     const [name, ...args] = line.split(" ");
-    assert.match(run(name!, ...args), /^-ERR the command would go over more than 100000/, line);
+    assert.match(run(name!, ...args), /^-ERR the command would examine more than 100000/, line);
   }
   for (
     const line of ["zcount z -inf +inf", "zlexcount z - +", "zremrangebyrank z 0 -1"]

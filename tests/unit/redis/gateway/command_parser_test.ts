@@ -75,7 +75,7 @@ Deno.test("commands: what is larger than a write is read, refused and followed b
   const text = `*3\r\n$3\r\nSET\r\n$1\r\nk\r\n$${value.length}\r\n${value}\r\nPING\r\n`;
   const { commands, problems, fault } = parse(text, 65_536);
   assertEquals(commands, [["SET"], ["PING"]]);
-  assertEquals(problems, ["ERR value is larger than a write may be (1048576 bytes)", ""]);
+  assertEquals(problems, ["ERR value exceeds the size limit of a write (1048576 bytes)", ""]);
   assertEquals(fault, "");
 });
 

@@ -81,7 +81,7 @@ Deno.test("conversation: a command on many keys is a request per partition, in i
   const several = (name: string) => Array<string>(4).fill(name);
   assertEquals(names, [...several("exists"), "del", ...several("touch"), ...several("del"), "get"]);
   table.failure = new StoreError(Err.TIMEOUT, "no answer");
-  assertMatch(await talk.say(`DEL ${all}`), /^-UNKNOWN .*\(0 of 200 keys were done\)$/);
+  assertMatch(await talk.say(`DEL ${all}`), /^-UNKNOWN .*\(0 of 200 keys were processed\)$/);
 });
 
 Deno.test("conversation: a command on many keys goes on where they are when partitions become two", async () => {
@@ -102,7 +102,7 @@ Deno.test("conversation: a write whose outcome is open is UNKNOWN, and the next 
   const talk = new Talk();
   const [table] = talk.host.tables;
   table!.failure = new StoreError(Err.TIMEOUT, "no answer");
-  const unknown = "-UNKNOWN the write may have been done: no answer";
+  const unknown = "-UNKNOWN the write may have been applied: no answer";
   assertEquals(await talk.say("INCR a", "GET b"), `${unknown} -ERR timeout: no answer`);
   assertEquals(await talk.say("MSET a 1 b 2"), unknown);
   table!.failure = new StoreError(Err.NOT_ENOUGH_MEMBER, "too few");
@@ -111,7 +111,7 @@ Deno.test("conversation: a write whose outcome is open is UNKNOWN, and the next 
 
   assertMatch(
     await talk.say("GET a"),
-    /^-ERR Table "a" does not exist: make it with "create NAME -e redis.types=all"/,
+    /^-ERR Table "a" does not exist: create it with "create NAME -e redis.types=all"/,
   );
   table!.failure = new StoreError(Err.ACL_DENY, "ada may not write");
   assertEquals(await talk.say("INCR a", "FLUSHDB"), "-NOPERM ada may not write +OK");
@@ -149,7 +149,7 @@ Deno.test("conversation: a transaction may scan, and select the table that it is
   );
   assertEquals(
     await talk.say("MULTI", "SELECT 1", "SET a 2", "EXEC", "GET a"),
-    "+OK +QUEUED -ERR a transaction is about one table: SELECT it before MULTI " +
+    "+OK +QUEUED -ERR a transaction can use only one table: SELECT it before MULTI " +
       "-EXECABORT Transaction discarded because of previous errors. $1 1",
   );
   assertEquals(
@@ -350,7 +350,7 @@ Deno.test("conversation: what is too much for a transaction is refused, or done 
   );
   assertEquals(await talk.say("EXISTS a b", "MSET a 1 b 2", "MGET a b"), ":0 +OK *2 $1 1 $1 2");
   table!.transactionFailure = new StoreError(Err.TIMEOUT, "no answer");
-  assertMatch(await talk.say("MSET a 3 b 3"), /^-UNKNOWN the write may have been done/);
+  assertMatch(await talk.say("MSET a 3 b 3"), /^-UNKNOWN the write may have been applied/);
   assertMatch(await talk.say("MULTI", "SET a 3", "SET b 3", "EXEC"), /QUEUED -UNKNOWN the write/);
   assertEquals(await talk.say("MGET a b"), "*2 $1 1 $1 2");
 });
@@ -716,7 +716,7 @@ Deno.test("conversation: what waits for EXEC is bounded, and then nothing of it 
   const value = "x".repeat(1_000_000);
   await talk.say("MULTI");
   const answers = await talk.say(...Array<string>(20).fill(`SET k ${value}`));
-  assertMatch(answers, /^(\+QUEUED ){16}(-ERR the commands of a transaction are larger [^-]*){4}$/);
+  assertMatch(answers, /^(\+QUEUED ){16}(-ERR the commands of a transaction exceed [^-]*){4}$/);
   assertEquals(talk.client.transaction!.commands.length, 0);
   assertMatch(await talk.say("EXEC"), /^-EXECABORT/);
   assertEquals(await talk.say("EXISTS k", "MULTI", "SET k v", "EXEC"), ":0 +OK +QUEUED *1 +OK");

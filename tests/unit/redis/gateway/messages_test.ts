@@ -65,7 +65,7 @@ Deno.test("messages: what a script publishes is sent when it is done, or not at 
   assertMatch(await talk.say(`EVAL_RO ${script} 1 k never`), /^-ERR Write commands are not/);
   const [first] = talk.host.tables;
   first!.failure = new StoreError(Err.ACL_DENY, "no");
-  assertMatch(await talk.say("DEL k", `EVAL ${script} 1 k b`), /^:1 -UNKNOWN the script was done/);
+  assertMatch(await talk.say("DEL k", `EVAL ${script} 1 k b`), /^:1 -UNKNOWN the script ran/);
   first!.failure = undefined;
   const twice = "redis.call('publish','n','d')return{redis.call('publish','n','e')}";
   const said = await talk.say("MULTI", `EVAL ${script} 1 k c`, `EVAL ${twice} 1 k`, "EXEC");

@@ -104,7 +104,7 @@ test("ACL: rules are shown as they were given, and those that are wrong change n
       "remove from the user does not exist",
       "ACL SETUSER bob allkeys ~x -> /^-ERR Error in ACL SETUSER modifier '~x': Adding a pattern after",
       "ACL SETUSER default on -> +OK",
-      "ACL SETUSER default off -> /^-ERR clients without a log-in may do everything",
+      "ACL SETUSER default off -> /^-ERR unauthenticated clients have full access",
       "ACL GETUSER mallory -> $-1",
       "ACL DELUSER default -> -ERR The 'default' user cannot be removed",
       "ACL DELUSER bob mallory -> :1",
@@ -144,7 +144,7 @@ test("ACL: where clients have to log in, users are made in the shell", async () 
   const talk = new Talk(new MapHost({ password: "pw" }));
   await says(talk, [
     "AUTH pw -> +OK",
-    "ACL SETUSER eve on -> /^-ERR users are made in the shell of the cluster.*create_user",
-    "ACL DELUSER eve -> /^-ERR users are made in the shell",
+    "ACL SETUSER eve on -> /^-ERR the cluster requires authentication.*create_user",
+    "ACL DELUSER eve -> /^-ERR the cluster requires authentication",
   ]);
 });

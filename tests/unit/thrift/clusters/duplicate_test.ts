@@ -122,7 +122,7 @@ Deno.test("Thrift duplicate: what is no write goes on as it came, with the reaso
   const bad: [Partial<DuplicateEntry>, RegExp][] = [
     [{ task_code: "RPC_RRDB_RRDB_INCR" }, /"RPC_RRDB_RRDB_INCR" is not an idempotent write/],
     [{ task_code: "" }, /"" is not an idempotent write/],
-    [{ raw_message: EMPTY }, /cut off/],
+    [{ raw_message: EMPTY }, /truncated/],
     [{ raw_message: utf8("garbage") }, /no arguments/],
     [{ timestamp: -5 }, /at -5 is not a valid row version/],
     [{ cluster_id: 0 }, /of cluster 0 /],

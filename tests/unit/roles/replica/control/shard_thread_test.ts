@@ -35,7 +35,7 @@ async function withThread(
 
 Deno.test("ShardThread takes its steps, shows life, answers and closes", () =>
   withThread(async (thread, faults, memory) => {
-    await assert.rejects(thread.view(), /does not listen yet/);
+    await assert.rejects(thread.view(), /is not listening yet/);
     await thread.recover();
     assert.equal(await thread.open(), 0);
     assert.match(await thread.listen("127.0.0.1:1"), /^127\.0\.0\.1:\d+$/);

@@ -149,7 +149,7 @@ Deno.test("Waits for a cluster end when they are given up", async () => {
   // No program listens there.
   const probe = new Probe("test", ["127.0.0.1:1"]);
   try {
-    await assert.rejects(waitForServers(probe, 1, "/nowhere", () => true), /interrupted/);
+    await assert.rejects(waitForServers(probe, 1, "/nowhere", () => true), /Interrupted/);
     assert.equal(await probe.waitForTable("t", 1, WAIT_MS, () => true), false);
   } finally {
     await probe.close();

@@ -32,7 +32,9 @@ Deno.test("awaitPorts() names the server and the address that stays taken", asyn
     for (const taken of [entry, http]) {
       await assert.rejects(
         awaitPorts([taken], { listenerMs: 30 }),
-        new RegExp(`Cannot start "r1": ${entry.address} is in use; stop what listens there`),
+        new RegExp(
+          `Cannot start "r1": ${entry.address} is in use; stop the program that listens there`,
+        ),
       );
     }
   } finally {

@@ -216,7 +216,7 @@ Deno.test("A compaction waits for the rules, but not for ever for a primary that
   const [driver] = drivers.values();
   driver!.deliver = () => {};
   const request = rules.request(shard.partition)!;
-  await until(shard, () => request.standing === "waits for rules", "it knows the rules");
+  await until(shard, () => request.standing === "waiting for rules", "it knows the rules");
   await until(shard, () => request.isSettled, "it is given up");
   assert.equal(request.standing, "rules have not run");
   await shard.close();
