@@ -8,6 +8,7 @@ import type {
   ReplicaMachine,
   WriteRequest,
 } from "../../src/replication/io.ts";
+import type { SkippedRows } from "../../src/space/empty_spans.ts";
 import type { Engine } from "../../storage/engine/engine.ts";
 import type { PackedOps } from "../../storage/engine/packed_ops.ts";
 import type { ReplicaStore } from "../../storage/replicas/replica_store.ts";
@@ -61,6 +62,8 @@ export interface Replica {
   /** Row versions of a duplicated table, and transaction locks, as the primary tracks them. */
   readonly versions: Versions | undefined;
   readonly locks: Locks | undefined;
+  /** Long runs of expired rows that reads have met. The sweeper takes them out. */
+  readonly skipped: SkippedRows[];
   /**
    * Replicates a write of the server's own. It is not throttled or shed. The promise settles at the latest when the replica
    * is closed.

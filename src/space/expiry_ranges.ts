@@ -4,6 +4,7 @@
 // a scan has covered its key; urgent scans read about four bytes per byte that came due, at most.
 // docs/internals/storage.md, "Reclamation".
 
+import type { SkippedRows } from "./empty_spans.ts";
 import type { ExpiringRow } from "./expiry_queue.ts";
 
 /** `urgent`: as fast as possible. `survey`: the contents are unknown. `background`: little is due. */
@@ -86,6 +87,12 @@ export class ExpiryRanges {
     const range = this.#ranges[this.#indexOf(row.key)]!;
     this.#count(range, row, now);
     if (range === this.#scan?.range) this.#scan.added.push(row);
+  }
+
+  /** Counts expired rows that a read has passed over as due, so that a range becomes urgent before reads waste much on it. */
+  addSkipped({ key, bytes }: SkippedRows, now: number): void {
+    const isUrgent = kindOf(this.#ranges[this.#indexOf(key)]!) === "urgent";
+    if (!isUrgent) this.add({ key, at: now, bytes }, now);
   }
 
   /** Makes every range urgent that may hold an expired row. */

@@ -5,6 +5,7 @@
 import { ByteSlab } from "../../src/base/byte_slab.ts";
 import { isNoSpace } from "../../src/base/files.ts";
 import type { PhysicalOp } from "../../src/replication/io.ts";
+import type { LiveRead } from "../../src/space/empty_spans.ts";
 
 /** One operation of a batch. */
 export type BatchOp =
@@ -44,6 +45,8 @@ export interface RangeOptions {
   readonly reverse?: boolean;
   /** Leave values out: `next` then yields empty values. @default true */
   readonly values?: boolean;
+  /** The engine may leave out rows that have expired. Only for ranges of user rows with their values. */
+  readonly live?: LiveRead;
 }
 
 /** Key and value. They may be Node buffers: take parts with `subarray`, `slice` would not copy. */

@@ -3,8 +3,8 @@
 // and `flush` returns only when LevelDB has proven that the memtable became a synced table: docs/internals/storage.md,
 // "Engine".
 
-import { compareBytes, concatBytes, EMPTY } from "../../src/base/bytes.ts";
-import { EmptySpans, type FirstKey } from "../../src/space/empty_spans.ts";
+import { compareBytes, EMPTY, successor } from "../../src/base/bytes.ts";
+import { EmptySpans, type KeyRange, type Probe } from "../../src/space/empty_spans.ts";
 import { FORMAT_KEY } from "../rows/apply.ts";
 import {
   type BatchOp,
@@ -366,18 +366,18 @@ class LevelEngine implements Engine {
 
   range(options: RangeOptions): EngineIterator {
     this.#assertOpen();
-    const { gt, lte, ...rest } = options;
+    const { gt, gte, lt, lte, ...rest } = options;
     const open = (range: RangeOptions) =>
       this.#moment.read((now) => newIterator(this.#db, range, this.#check, now));
     // With two bounds at one end, LevelDB's rules decide between them.
-    const isAmbiguous = (gt && rest.gte) || (lte && rest.lt);
-    if (isAmbiguous || options.reverse === true) return open(options);
-    const [gte, lt] = [gt ? successor(gt) : rest.gte, lte ? successor(lte) : rest.lt];
-    if (gte === undefined || lt === undefined) return open(options);
-    const start = this.#empty.skip(gte);
-    if (start !== gte && compareBytes(start, lt) >= 0) return NO_ROWS;
-    const iterator = open(start === gte ? options : { ...rest, gte: start, lt });
-    if (this.#writes === 0) iterator.onFirstKey = this.#empty.probe(gte, lt);
+    const isAmbiguous = (gt && gte) || (lte && lt);
+    const [start, end] = [gt ? successor(gt) : gte, lte ? successor(lte) : lt];
+    if (isAmbiguous || start === undefined || end === undefined) return open(options);
+    const range = { start, end, reverse: options.reverse ?? false };
+    const left = this.#empty.skip(range, options.live);
+    if (left !== range && compareBytes(left.start, left.end) >= 0) return NO_ROWS;
+    const iterator = open(left === range ? options : { ...rest, ...boundsOf(left) });
+    if (this.#writes === 0) iterator.probe = this.#empty.probe(range, options.live);
     return iterator;
   }
 
@@ -489,15 +489,15 @@ class LevelEngine implements Engine {
   }
 }
 
-/** The smallest key that is greater. */
-function successor(key: Uint8Array): Uint8Array {
-  return concatBytes([key, LOWEST]);
+/** A reverse range first seeks forward from its bound, so an inclusive bound on a row saves the tombstones behind that row. */
+function boundsOf({ start, end }: KeyRange): RangeOptions {
+  return end.at(-1) === 0 ? { gte: start, lte: end.subarray(0, -1) } : { gte: start, lt: end };
 }
 
 const NO_ROWS: EngineIterator = { next: () => Promise.resolve([]), close: () => Promise.resolve() };
 
 class LevelIterator implements EngineIterator {
-  onFirstKey: FirstKey | undefined;
+  probe: Probe | undefined;
   readonly #iterator: DbIterator;
   readonly #check: RowCheck;
   /** Bytes of the last native read and room for its rows: the addon keeps them until this is collected. */
@@ -516,8 +516,6 @@ class LevelIterator implements EngineIterator {
       while (entries.length < count && bytes < bytesMax) {
         const wanted = count - entries.length;
         const part = await this.#iterator.nextv(wanted) as Entry[];
-        this.#firstKey(part[0]?.[0] ?? null);
-        if (part.length === 0) break;
         const before = bytes;
         for (let i = 0; i < part.length; i++) {
           const [key, value] = part[i]!;
@@ -529,6 +527,8 @@ class LevelIterator implements EngineIterator {
           }
           bytes += key.length;
         }
+        this.#show(part);
+        if (part.length === 0) break;
         this.#heldBytes = bytes - before + wanted * ROOM_BYTES;
         entries = entries.length === 0 ? part : [...entries, ...part];
       }
@@ -541,13 +541,12 @@ class LevelIterator implements EngineIterator {
     return entries;
   }
 
-  #firstKey(key: Uint8Array | null | undefined): void {
-    this.onFirstKey?.(key);
-    this.onFirstKey = undefined;
+  #show(rows: readonly Entry[] | undefined): void {
+    if (this.probe?.(rows) === false) this.probe = undefined;
   }
 
   async close(): Promise<void> {
-    this.#firstKey(undefined);
+    this.#show(undefined);
     await this.#iterator.close();
     garbage.abandon(this.#heldBytes);
     this.#heldBytes = 0;

@@ -2,7 +2,7 @@
 // reads are synchronous, between two bytes of the socket; ranges and long lists of keys wait. Invariant: no answer exceeds the
 // limits, whatever was asked for, and rows of the replica itself are never shown. docs/reference/data-operations.md, "Reads".
 
-import { compareBytes, EMPTY, equalBytes } from "../../../src/base/bytes.ts";
+import { compareBytes, EMPTY, equalBytes, successor } from "../../../src/base/bytes.ts";
 import { Err, type ErrorCode } from "../../../src/base/errors.ts";
 import type {
   BatchGet,
@@ -24,6 +24,7 @@ import { RowBlock } from "../../../src/schema/codec/row_block.ts";
 import type { RequestOf, ResponseOf } from "../../../src/schema/messages/rpc.ts";
 import type { Filter } from "../../../src/schema/types.ts";
 import { expireTsOf, isExpired, userDataOf } from "../../../src/schema/value_format.ts";
+import type { LiveRead } from "../../../src/space/empty_spans.ts";
 import type { Engine, RangeOptions } from "../../../storage/engine/engine.ts";
 import { containsBytes, endsWithBytes, startsWithBytes } from "../../../storage/rows/match.ts";
 import { type Caller, hasLeft, nextSlice } from "./long_work.ts";
@@ -68,7 +69,7 @@ export const READ_DEFAULTS: ReadLimits = {
 };
 
 /** What reads share: the rows, the bounds and the moment. */
-export interface ReadScope {
+export interface ReadScope extends LiveRead {
   readonly engine: Engine;
   readonly limits: ReadLimits;
   /** Seconds since 2016 (src/schema/value_format.ts); rows that expire now or earlier are gone. */
@@ -182,7 +183,7 @@ export async function readMultiGetRange(
   let last: Uint8Array | undefined;
   let stopped = false;
   let complete = false;
-  const reader = new RangeReader(scope.engine.range({ ...range, reverse }), scope);
+  const reader = new RangeReader(scope.engine.range({ ...range, reverse, live: scope }), scope);
   try {
     // One row more than wanted: only a row behind the limit makes the answer incomplete. And as many as were looked at so
     // far: 3000 expired rows in front of 10 wanted ones are fetched in 17 blocks instead of 273.
@@ -232,7 +233,7 @@ export async function readSortKeyCount(
   const takesParts = from !== undefined;
   const until = now() + Math.min(limits.rangeTimeMsMax, takesParts ? COUNT_MS : Infinity);
   const range = { gte: encodeKey(hashKey, from ?? EMPTY), lt: nextHashKey(hashKey) };
-  const reader = new RangeReader(engine.range(range), {
+  const reader = new RangeReader(engine.range({ ...range, live: scope }), {
     shows,
     readsAhead: true,
     atOnce: () => COUNTED_AT_ONCE,
@@ -248,19 +249,12 @@ export async function readSortKeyCount(
       }
       if (now() <= until) continue;
       if (!takesParts) return { count: -1, isPart: false, rest: undefined };
-      return { count, isPart: true, rest: keyBehind(last.subarray(2 + hashKey.length)) };
+      return { count, isPart: true, rest: successor(last.subarray(2 + hashKey.length)) };
     }
   } finally {
     await reader.close();
   }
   return { count, isPart: takesParts, rest: undefined };
-}
-
-/** The first key that may follow another one. */
-function keyBehind(key: Uint8Array): Uint8Array {
-  const next = new Uint8Array(key.length + 1);
-  next.set(key);
-  return next;
 }
 
 /** Whether a key passes a filter. The empty pattern is in every key, but only the empty key is exactly that. */

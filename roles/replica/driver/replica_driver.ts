@@ -14,6 +14,7 @@ import type {
 } from "../../../src/replication/io.ts";
 import type { TableEnvs } from "../../../src/schema/table_envs.ts";
 import type { TableInfo } from "../../../src/schema/types.ts";
+import type { SkippedRows } from "../../../src/space/empty_spans.ts";
 import { applyOps } from "../../../storage/rows/apply.ts";
 import type { AbsentKeys } from "../../../storage/rows/absent_keys.ts";
 import type { ExpiringRows } from "../../../storage/rows/expiring_rows.ts";
@@ -154,6 +155,7 @@ export class ReplicaDriver implements Replica {
   readonly absentKeys: AbsentKeys | undefined;
   /** Of transactions over several hash keys. */
   readonly locks: Locks | undefined;
+  readonly skipped: SkippedRows[] = [];
   readonly #listeners = new Set<() => void>();
   readonly #batchListeners = new Set<(ops: PackedOps, decree: number) => void>();
   readonly #host: ReplicaDriverHost;

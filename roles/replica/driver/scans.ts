@@ -137,9 +137,10 @@ export class ScanContexts {
     if (pattern.length > HASH_KEY_BYTES_MAX && type !== "none") return Err.INVALID_ARGUMENT;
     this.expire(scope.now());
     if (this.size >= scope.limits.scanContextsMax && !this.giveWay()) return Err.BUSY;
-    const range = scanRange(request);
-    if (range === undefined) return { context: 0, rows: new RowBlock(), count: 0 };
-    const { engine, nowSeconds, endOfTurn, isShared, shows } = scope;
+    const bounds = scanRange(request);
+    if (bounds === undefined) return { context: 0, rows: new RowBlock(), count: 0 };
+    const { engine, nowSeconds, skipped, endOfTurn, isShared, shows } = scope;
+    const range = { ...bounds, live: { nowSeconds, skipped } };
     const isExact = !request.stale && spansHashKeys(request.startKey, request.stopKey);
     const atOnce = (): BlockSize => {
       if (isShared?.() === true) return SHARED_BLOCK;

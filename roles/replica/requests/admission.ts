@@ -32,6 +32,7 @@ import type { WriteCall } from "../driver/write_calls.ts";
 import type { PartitionGuard } from "../driver/partition_guard.ts";
 import type { ScanContexts } from "../driver/scans.ts";
 import type { Verdict } from "../driver/throttle.ts";
+import type { SkippedRows } from "../../../src/space/empty_spans.ts";
 import type { Engine } from "../../../storage/engine/engine.ts";
 
 /** What a read may use of one replica. */
@@ -39,6 +40,7 @@ export interface Readable {
   readonly engine: Engine;
   readonly guard: PartitionGuard;
   readonly scans: ScanContexts;
+  readonly skipped: SkippedRows[];
 }
 
 /** Who answers linearizable gets of a partition. */
@@ -214,7 +216,7 @@ export class Admission {
     if (driver === undefined) return undefined;
     if (this.shedsRead(call, now)) return undefined;
     if (followsKey === true) this.#shortAt = now.mono;
-    const { engine, guard, scans } = driver;
+    const { engine, guard, scans, skipped } = driver;
     const denied = guard.denies("read");
     if (denied !== undefined) return deny(denied, call);
     if (engine === undefined || !this.#mayRead(driver.core, head, now)) {
@@ -242,7 +244,7 @@ export class Admission {
         return undefined;
       }
     }
-    return { engine, guard, scans };
+    return { engine, guard, scans, skipped };
   }
 
   /** Whether a read was refused because its deadline has passed or there is no memory for its response. */

@@ -348,7 +348,7 @@ function toldCount({ count }: { readonly count: number }): number {
 
 function scopeOf(
   { clock, endOfTurn, admission: { isShared } }: ReadHost,
-  { engine, guard }: Readable,
+  { engine, guard, skipped }: Readable,
   now: Now,
   caller: Caller,
 ): ReadScope {
@@ -359,6 +359,7 @@ function scopeOf(
     engine,
     limits,
     nowSeconds,
+    skipped,
     now: () => clock.now().mono,
     endOfTurn,
     scheduler: schedulerOf(clock),

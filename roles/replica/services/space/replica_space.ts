@@ -104,9 +104,10 @@ export class ReplicaSpace {
 
   /** Follows changes of the replica's role and of its table. Call it once a second. */
   refresh(now: number): void {
-    const { core, guard } = this.driver;
+    const { core, guard, skipped } = this.driver;
     this.#deletedRows.nextSecond();
     this.notePending(now);
+    for (const rows of skipped.splice(0)) if (this.isLeading) this.ranges.addSkipped(rows, now);
     if (core.status === "primary") this.#ledAt = now;
     // A primary is inactive for a moment whenever its group changes, and misses no batch meanwhile.
     const isPaused = this.isLeading && core.status === "inactive" &&

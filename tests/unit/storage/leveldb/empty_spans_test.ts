@@ -1,16 +1,22 @@
-// Ranges skip the tombstones in front of a queue, and never a row.
+// Ranges skip the tombstones and the expired rows in front of a queue, and never a live row.
 
 import assert from "node:assert/strict";
 import { fromUtf8, utf8 } from "../../../../src/base/bytes.ts";
 import { Prng } from "../../../../src/base/prng.ts";
-import { EmptySpans } from "../../../../src/space/empty_spans.ts";
-import type { BatchOp, Engine } from "../../../../storage/engine/engine.ts";
+import { encodeValue, isExpired } from "../../../../src/schema/value_format.ts";
+import { EmptySpans, type SkippedRows } from "../../../../src/space/empty_spans.ts";
+import type { BatchOp, Engine, Entry, RangeOptions } from "../../../../storage/engine/engine.ts";
 import { ClassicLevel } from "../../../../storage/leveldb/addon/level_library.ts";
 import { openLevelEngine } from "../../../../storage/leveldb/level_engine.ts";
 
 const nameOf = (i: number) => `q${String(i).padStart(6, "0")}`;
 const keyOf = (i: number) => utf8(nameOf(i));
 const put = (i: number): BatchOp => ({ type: "put", key: keyOf(i), value: utf8("v") });
+const expiring = (i: number, at: number): BatchOp => ({
+  type: "put",
+  key: keyOf(i),
+  value: encodeValue(utf8("v"), at, 1),
+});
 const del = (i: number): BatchOp => ({ type: "del", key: keyOf(i) });
 const numbers = (from: number, to: number) => Array.from({ length: to - from }, (_, i) => from + i);
 
@@ -82,22 +88,103 @@ Deno.test("No row is skipped, whichever writes overlap the reads", () =>
     }
   }));
 
-Deno.test("A range that was not read, or that passed few deletes, leaves no span", () => {
+/** The first row that is live at a time, and how many rows the engine returned before it. */
+async function firstLive(engine: Engine, nowSeconds: number, more: RangeOptions = {}) {
+  const iterator = engine.range({ gte: utf8("q"), lt: utf8("r"), live: { nowSeconds }, ...more });
+  try {
+    for (let passed = 0;;) {
+      const rows = await iterator.next(100);
+      const at = rows.findIndex(([, stored]) => !isExpired(stored, nowSeconds));
+      if (at >= 0) return { name: fromUtf8(rows[at]![0]), passed: passed + at };
+      if (rows.length === 0) return { name: undefined, passed };
+      passed += rows.length;
+    }
+  } finally {
+    await iterator.close();
+  }
+}
+
+Deno.test("Expired rows are read once, in either direction, and stay visible to other ranges", () =>
+  withEngine(async (engine) => {
+    await engine.write(numbers(0, 2001).map((i) => expiring(i, i === 1000 ? 0 : 50)));
+    for (const reverse of [false, true]) {
+      for (const passed of [1000, 0]) {
+        assert.deepEqual(await firstLive(engine, 50, { reverse }), { name: nameOf(1000), passed });
+      }
+    }
+    assert.equal(await head(engine), nameOf(0));
+    assert.equal((await firstLive(engine, 49)).name, nameOf(0));
+    await engine.write([expiring(300, 60), expiring(1700, 60)]);
+    assert.deepEqual(await firstLive(engine, 50), { name: nameOf(300), passed: 0 });
+    assert.equal((await firstLive(engine, 50, { reverse: true })).name, nameOf(1700));
+  }));
+
+Deno.test("A read that gives up in expired rows is continued by the next, and reports them", () =>
+  withEngine(async (engine) => {
+    await engine.write(numbers(0, 1001).map((i) => expiring(i, i === 1000 ? 0 : 50)));
+    const skipped: SkippedRows[] = [];
+    const live = { nowSeconds: 50, skipped };
+    for (const start of [{ gte: utf8("q") }, { gt: keyOf(398) }]) {
+      const iterator = engine.range({ ...start, lt: utf8("r"), live });
+      await iterator.next(400);
+      await iterator.close();
+    }
+    assert.deepEqual(await firstLive(engine, 50), { name: nameOf(1000), passed: 202 });
+    assert.deepEqual(skipped.map(({ key }) => key), [0, 399].map(nameOf));
+  }));
+
+Deno.test("No live row is skipped, whichever writes and deletes overlap the reads", () =>
+  withEngine(async (engine) => {
+    const seed = String(Math.random());
+    const random = new Prng(seed);
+    const expiry = new Map<number, number>();
+    let now = 10;
+    const change = () => {
+      const [from, kind] = [random.below(1500), random.below(4)];
+      const all = numbers(from, from + (kind === 0 ? 1 + random.below(3) : 600));
+      const at = kind === 0 ? now + 5 : now - 2 + random.below(4);
+      for (const i of all) kind === 1 ? expiry.delete(i) : expiry.set(i, at);
+      const ops = all.map((i) => kind === 1 ? del(i) : expiring(i, at));
+      return random.chance(0.5) ? engine.write(ops) : engine.apply(ops);
+    };
+    const read = async (isChecked: boolean) => {
+      const from = random.chance(0.6) ? 0 : random.below(1000);
+      const to = random.chance(0.6) ? 3000 : 1000 + random.below(1000);
+      const [reverse, at] = [random.chance(0.5), now - random.below(2)];
+      const { name } = await firstLive(engine, at, { gte: keyOf(from), lt: keyOf(to), reverse });
+      const live = numbers(from, to).filter((i) => (expiry.get(i) ?? 0) > at).map(nameOf);
+      if (isChecked) assert.equal(name, live.at(reverse ? -1 : 0), `seed ${seed}`);
+    };
+    for (let round = 0; round < 60; round++, now++) {
+      await Promise.all(numbers(0, 3).map(() => random.chance(0.4) ? change() : read(false)));
+      await read(true);
+      await read(true);
+    }
+  }));
+
+const QUEUE = { start: keyOf(0), end: keyOf(9000), reverse: false };
+const rowOf = (i: number, at = 0): Entry => [keyOf(i), encodeValue(utf8("v"), at, 1)];
+
+Deno.test("A range that was not read, or that passed few deletes or expired rows, leaves no span", () => {
   const spans = new EmptySpans();
-  assert.equal(spans.probe(keyOf(0), keyOf(9000)), undefined);
+  const live = { nowSeconds: 50 };
+  assert.equal(spans.probe(QUEUE), undefined);
   for (const i of numbers(1000, 2000)) spans.deleting(keyOf(i));
-  spans.probe(keyOf(0), keyOf(9000))!(undefined);
-  spans.probe(keyOf(0), keyOf(9000))!(keyOf(1005));
-  assert.deepEqual(spans.skip(keyOf(0)), keyOf(0));
+  spans.probe(QUEUE)!(undefined);
+  spans.probe(QUEUE)!([rowOf(1005)]);
+  spans.probe(QUEUE, live)!([rowOf(1, 50), rowOf(2)]);
+  assert.equal(spans.skip(QUEUE, live), QUEUE);
 });
 
 Deno.test("A span is forgotten after a while, and learned again by the next range", () => {
   const spans = new EmptySpans();
   for (const i of numbers(0, 1000)) spans.deleting(keyOf(i));
-  for (const now of [60_000, 120_000]) {
-    spans.probe(keyOf(0), keyOf(9000))!(keyOf(1000));
-    assert.deepEqual(spans.skip(keyOf(0)), keyOf(1000));
+  const live = { nowSeconds: 50 };
+  const expired = numbers(0, 1000).map((i) => rowOf(i, 50));
+  for (const [now, before] of [[100_000, []], [200_000, []], [300_000, expired]] as const) {
+    spans.probe(QUEUE, live)!([...before, rowOf(1000)]);
+    assert.deepEqual(spans.skip(QUEUE, live).start, keyOf(1000));
     spans.tick(now);
-    assert.deepEqual(spans.skip(keyOf(0)), keyOf(0));
+    assert.equal(spans.skip(QUEUE, live), QUEUE);
   }
 });

@@ -3,7 +3,12 @@
 import assert from "node:assert/strict";
 import { fromUtf8, utf8 } from "../../../../../../src/base/bytes.ts";
 import { Err } from "../../../../../../src/base/errors.ts";
-import { MultiPut, MultiRemove, Put } from "../../../../../../src/schema/messages/client_rpc.ts";
+import {
+  MultiPut,
+  MultiRemove,
+  Put,
+  SortKeyCount,
+} from "../../../../../../src/schema/messages/client_rpc.ts";
 import {
   decodeKey,
   USER_KEYS_END,
@@ -121,6 +126,28 @@ Deno.test("Many due rows are deleted whatever the background rate is", async () 
   await shard.settle(() => shard.sweeper.counters.deleted === 9000);
   await shard.close();
 });
+
+Deno.test("Expired rows that reads pass over are deleted before their range comes due", () =>
+  withLevel(async (engine) => {
+    const shard = await LeadShard.start({ sweepRowsPerSecond: 1, sweepQueueBytes: 0, engine });
+    await pass(shard);
+    // Ranges round this expiry time up to a multiple of 2 ** 16 seconds.
+    const ttl = 2 ** 19 + 2 ** 16 - shard.seconds % 2 ** 16 + 1;
+    await fill(shard, names("a", 5000), shard.seconds + ttl);
+    await seconds(shard, 2);
+    await seconds(shard, 1, ttl * 1000);
+    await seconds(shard, 3);
+    assert.equal(shard.sweeper.counters.deleted, 0);
+    const { count } = await shard.must(SortKeyCount, {
+      stale: false,
+      stalenessMaxMs: 0,
+      hashKey: utf8("h"),
+      from: undefined,
+    });
+    assert.equal(count, 0);
+    await until(shard, "the sweep", () => shard.sweeper.counters.deleted === 5000);
+    await shard.close();
+  }));
 
 Deno.test("A survey keeps to its rate, in which a row of several KiB counts as several", async () => {
   for (const [bytes, least, most] of [[10, 100, 300], [10_000, 5, 40]] as const) {
