@@ -2,6 +2,7 @@
 // in transit, the caller chooses how they are checked again. Invariant: a comparison that finds no difference and was not
 // interrupted has read every row of the wanted partitions.
 
+import { inParallel, sleep } from "../../src/base/async.ts";
 import { compareBytes, EMPTY, equalBytes, latin } from "../../src/base/bytes.ts";
 import { crc32 } from "../../src/base/crc.ts";
 import type { Table } from "../../src/client/mod.ts";
@@ -9,7 +10,7 @@ import { haveCommon } from "../../src/duplication/heard.ts";
 import type { OriginalRow } from "../../src/thrift/clusters/original_cluster.ts";
 import { decodeKey, encodeKey, partitionIndexOfKey } from "../../src/schema/key_format.ts";
 import { secondsSince2016 } from "../../src/schema/value_format.ts";
-import { batchesOf, patiently, pause, type TablePair } from "./original_copy.ts";
+import { batchesOf, patiently, type TablePair } from "./original_copy.ts";
 import { LONG_EXPIRED } from "./original_probes.ts";
 
 /** A row that is not the same in both tables. */
@@ -116,8 +117,12 @@ async function compareAll(options: ComparisonOptions, counts: Counts): Promise<C
     await inParallel(
       indexes,
       width,
-      signal,
-      (index) => patiently(signal, () => comparePartition(index), options.onWait),
+      (index) =>
+        patiently(signal, () => comparePartition(index), options.onWait).catch((error) => {
+          // The other partitions need not be read to their end.
+          stop.abort();
+          throw error;
+        }),
     );
     const isComplete = !signal.aborted;
     if (suspects.length > 0 && isComplete) await flush();
@@ -126,24 +131,6 @@ async function compareAll(options: ComparisonOptions, counts: Counts): Promise<C
   } finally {
     stop.abort();
   }
-}
-
-/** Runs `work` for the items, `width` at a time, until one fails or the signal is aborted. */
-async function inParallel<T>(
-  items: readonly T[],
-  width: number,
-  signal: AbortSignal,
-  work: (item: T) => Promise<void>,
-): Promise<void> {
-  let next = 0;
-  const worker = async () => {
-    try {
-      while (next < items.length && !signal.aborted) await work(items[next++]!);
-    } finally {
-      next = items.length;
-    }
-  };
-  await Promise.all(Array.from({ length: width }, worker));
 }
 
 type Content = Pick<OriginalRow, "value" | "expireTs"> | undefined;
@@ -170,7 +157,8 @@ async function forEachRow<T extends { readonly key: Uint8Array }>(
 ): Promise<void> {
   const { source, name, target, signal, onWait } = pair;
   const count = await sourceCount(pair);
-  await inParallel(rows, LOOK_WIDTH, signal, async (row) => {
+  await inParallel(rows, LOOK_WIDTH, async (row) => {
+    if (signal.aborted) return;
     const index = partitionIndexOfKey(row.key, count)!;
     const there = await patiently(signal, () => source.row(name, index, row.key), onWait);
     const here = await patiently(signal, () => rowHere(target, row.key), onWait);
@@ -222,7 +210,7 @@ export async function recheckLive(
   const digest = (row: Content) => row && `${crc32(row.value)} ${row.expireTs}`;
   let suspects = rows.map((row) => ({ ...row, theres: new Set(), heres: new Set() }));
   for (let round = 0; round <= LIVE_ROUNDS && suspects.length > 0; round++) {
-    if (round > 0) await Promise.all([drain(), pause(ROUND_MS, pair.signal)]);
+    if (round > 0) await Promise.all([drain(), sleep(ROUND_MS, pair.signal)]);
     const still: typeof suspects = [];
     await forEachRow(pair, suspects, (row, there, here) => {
       const kind = differenceOf(there, here);

@@ -1,6 +1,7 @@
 // Copies a table of a cluster that speaks the protocol of Apache Pegasus: partitions side by side, no faster than told. What is
 // next and how far it is, src/duplication/copying.ts decides.
 
+import { sleep } from "../../src/base/async.ts";
 import { BytePace } from "../../src/base/byte_pace.ts";
 import { adviceOf, StoreError } from "../../src/base/errors.ts";
 import type { Table } from "../../src/client/mod.ts";
@@ -91,7 +92,8 @@ async function copyPart(
     }
     copying.stored(index, rows.length, rows.at(-1)?.key.slice(), isLast);
     onProgress();
-    await pause(pace.take(rows.length, performance.now()), signal);
+    const waitMs = pace.take(rows.length, performance.now());
+    if (waitMs > 0) await sleep(waitMs, signal);
   }
 }
 
@@ -152,7 +154,7 @@ export async function patiently<T>(
       if (!(error instanceof StoreError)) throw error;
       if (isPermanent(error) || performance.now() >= until) throw error;
       if (refusals >= QUIET_REFUSALS) onWait(error);
-      await pause(PAUSE_MS, signal);
+      await sleep(PAUSE_MS, signal);
     }
   }
   return undefined;
@@ -176,18 +178,4 @@ function messagesOf(rows: readonly OriginalRow[]): OriginalRow[][] {
     bytes += size;
   }
   return messages;
-}
-
-/** Ends early when the signal says stop. */
-export function pause(ms: number, signal: AbortSignal): Promise<void> {
-  if (ms <= 0 || signal.aborted) return Promise.resolve();
-  return new Promise((resolve) => {
-    const end = () => {
-      clearTimeout(timer);
-      signal.removeEventListener("abort", end);
-      resolve();
-    };
-    const timer = setTimeout(end, ms);
-    signal.addEventListener("abort", end, { once: true });
-  });
 }

@@ -2,11 +2,12 @@
 // delete of a key that never existed, so no client of either cluster sees a row come or go.
 // docs/internals/duplication.md, "Probes".
 
+import { sleep } from "../../src/base/async.ts";
 import { EMPTY, utf8 } from "../../src/base/bytes.ts";
 import { Err, StoreError } from "../../src/base/errors.ts";
 import { decodeKey, encodeKey, partitionIndexOfKey } from "../../src/schema/key_format.ts";
 import { RemoteError } from "../../src/thrift/clusters/link.ts";
-import { isPermanent, patiently, pause, type TablePair } from "./original_copy.ts";
+import { isPermanent, patiently, type TablePair } from "./original_copy.ts";
 
 /** An expiry time in 2016. Such a row has a version, but reads do not return it. */
 export const LONG_EXPIRED = 1;
@@ -89,7 +90,7 @@ async function probe(
     try {
       // It is repeated because, up to 2.5, a write ships only when another one follows it.
       await source.remove(name, key);
-      await pause(POLL_MIN_MS, signal);
+      await sleep(POLL_MIN_MS, signal);
       // A request that the client retried can also lose to its own first attempt.
       if (await loses() && await loses()) return undefined;
     } catch (error) {
@@ -97,7 +98,7 @@ async function probe(
       problem = error.message;
     }
     if (signal.aborted || performance.now() >= deadline) return problem;
-    await pause(ms, signal);
+    await sleep(ms, signal);
   }
 }
 

@@ -4,7 +4,7 @@
 
 import type { CallAudit } from "../../src/rpc/options.ts";
 import type { Clock, Now } from "../../src/base/clock.ts";
-import { Err, StoreError } from "../../src/base/errors.ts";
+import { Err, messageOf, StoreError } from "../../src/base/errors.ts";
 import {
   type Coordinator,
   CoordinatorError,
@@ -223,7 +223,7 @@ class Life {
       return await run();
     } catch (error) {
       if (error instanceof StoreError) throw error;
-      const text = error instanceof Error ? error.message : String(error);
+      const text = messageOf(error);
       // A bug may have done something; other errors are about what was asked.
       throw new StoreError(error instanceof TypeError ? Err.INTERNAL : Err.INVALID_ARGUMENT, text);
     }
@@ -312,7 +312,7 @@ class Life {
       if (!this.#hasRoot) await this.#makeRoot(reign, changes);
       return await coordinator.multi(changes, reign.epoch);
     } catch (error) {
-      const text = `Metadata store: ${error instanceof Error ? error.message : String(error)}`;
+      const text = `Metadata store: ${messageOf(error)}`;
       if (error instanceof CoordinatorError && error.kind === "refused") {
         throw new StoreError(Err.INVALID_STATE, text);
       }

@@ -3,9 +3,10 @@
 // hears of a changed leadership deadline before anything else; nothing here decides. See
 // docs/internals/meta.md, "Driver".
 
+import { sleep } from "../../src/base/async.ts";
 import { longTurns } from "../../src/observe/long_turns.ts";
 import type { Clock } from "../../src/base/clock.ts";
-import { Err, StoreError } from "../../src/base/errors.ts";
+import { Err, messageOf, StoreError } from "../../src/base/errors.ts";
 import {
   type Coordinator,
   CoordinatorError,
@@ -236,7 +237,7 @@ export class MetaDriver {
         return onFatal(reason);
       }
       // The leader has only begun, or the store does not answer.
-      await new Promise((resolve) => setTimeout(resolve, LOAD_RETRY_MS));
+      await sleep(LOAD_RETRY_MS);
     }
   }
 
@@ -283,7 +284,7 @@ export class MetaDriver {
         return this.deliver({ kind: "loaded", epoch, nodes, newName: crypto.randomUUID() });
       } catch (error) {
         this.#options.logger.warn("Cannot read the metadata store", { error });
-        await new Promise((resolve) => setTimeout(resolve, LOAD_RETRY_MS));
+        await sleep(LOAD_RETRY_MS);
       }
     }
   }
@@ -295,7 +296,7 @@ function isHalf(nodes: readonly StoredNode[]): boolean {
 
 /** What a failed write means. Whatever is not certainly refused may have happened. */
 export function resultOf(error: unknown): StoreResult {
-  const reason = error instanceof Error ? error.message : String(error);
+  const reason = messageOf(error);
   if (!(error instanceof CoordinatorError) || error.kind === "unknown") {
     return { kind: "unknown", reason };
   }

@@ -1,6 +1,7 @@
 // `pegasus meta --export FILE` and `--import FILE`: the state of meta out of a store and into another one, while
 // no meta server runs on it. See docs/operate/disaster-recovery.md, "Moving the metadata store".
 
+import { messageOf } from "../../src/base/errors.ts";
 import { loadSettings } from "../../src/config/load.ts";
 import type { Settings } from "../../src/config/settings.ts";
 import { CLUSTER_PATH } from "../../src/meta/state/stored.ts";
@@ -48,7 +49,7 @@ export async function runStateAction({ kind, file, rest }: StateAction): Promise
     console.log(await run(loaded.settings, file));
     return 0;
   } catch (error) {
-    console.error(`Cannot ${kind}: ${error instanceof Error ? error.message : String(error)}`);
+    console.error(`Cannot ${kind}: ${messageOf(error)}`);
     return 1;
   }
 }

@@ -73,6 +73,6 @@ function positionalAt(command: Command, words: readonly string[]) {
     if (flag === undefined) position++;
     else if (flag.type !== "bool") i++;
   }
-  const last = command.positionals.at(-1);
-  return command.positionals[position] ?? (last?.rest === true ? last : undefined);
+  const last = command.positionals?.at(-1);
+  return command.positionals?.[position] ?? (last?.rest === true ? last : undefined);
 }

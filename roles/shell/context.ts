@@ -1,11 +1,22 @@
 // What a running command sees: the cluster, the current table, and an output for its result and progress.
 
+import { sleep } from "../../src/base/async.ts";
+import { backoffMs } from "../../src/base/clock.ts";
 import { type Admin, type Cluster, Err, StoreError, type Table } from "../../src/client/mod.ts";
 import type { Connections } from "./connections.ts";
 import { escapeBytes, quote, UsageProblem } from "./words.ts";
 import type { OpenTransaction } from "./open_transaction.ts";
 import type { CommandFiles } from "./io.ts";
-import { type Json, Progress, renderPairs, renderWithin, rowObjects, visible } from "./render.ts";
+import {
+  formatBytes,
+  type Json,
+  jsonKeys,
+  Progress,
+  renderPairs,
+  renderWithin,
+  rowObjects,
+  visible,
+} from "./render.ts";
 import { jsonBytes } from "../rows/json_values.ts";
 
 /** What lasts from one command to the next. */
@@ -52,7 +63,9 @@ const AWAY: ReadonlySet<number> = new Set([
 ]);
 /** So long a command waits for a leader of meta, ms. */
 const SILENCE_MS = 60_000;
-const LOOK_AGAIN_MS = 500;
+/** The bounds of the interval between two polls. */
+const POLL_MIN_MS = 100;
+const POLL_MAX_MS = 500;
 
 /** See the file comment. */
 export class Context {
@@ -170,7 +183,7 @@ export class Context {
     this.output.note(visible(text));
   }
 
-  /** A progress line on the terminal, unless the file that is written stands there. `total`: see {@link Progress}. */
+  /** A progress line on the terminal until the next output, unless the file that is written stands there. `total`: see {@link Progress}. */
   progress(total: number, file = ""): Progress {
     const write = this.output.progress(file);
     return new Progress(write, total, () => performance.now(), (text) => this.note(text));
@@ -204,8 +217,27 @@ export class Context {
           this.note(`Waiting for a meta server; the operation continues. ${error.message}`);
         }
       }
-      await new Promise((resolve) => setTimeout(resolve, LOOK_AGAIN_MS));
+      await sleep(POLL_MAX_MS);
     }
+  }
+
+  /** Repeats {@link look} until `isDone` accepts a result, or until Ctrl-C. @returns The last result. */
+  async poll<T>(ask: () => Promise<T>, isDone: (result: T) => boolean): Promise<T> {
+    for (let round = 0;; round++) {
+      const result = await this.look(ask);
+      if (isDone(result) || this.signal.aborted) return result;
+      await sleep(backoffMs(round, POLL_MIN_MS, POLL_MAX_MS), this.signal);
+    }
+  }
+
+  /** A size as a cell of a result: a number for programs, and text with a unit for people. */
+  size(bytes: number): Json {
+    return this.json ? bytes : formatBytes(bytes);
+  }
+
+  /** The keys of a row, as in `"hash key" : "sort key"`. */
+  showKeys({ hashKey, sortKey }: ShownRow): string {
+    return `${this.show(hashKey)} : ${this.show(sortKey)}`;
   }
 
   /** Bytes in quotes. */
@@ -244,16 +276,13 @@ class RowWriter {
 
   /** One row of the table. */
   async row(row: ShownRow): Promise<void> {
-    const name = `${this.#context.show(row.hashKey)} : ${this.#context.show(row.sortKey)}`;
+    const name = this.#context.showKeys(row);
     if (!this.#context.json) {
       const text = row.value === undefined ? name : `${name} => ${this.#context.show(row.value)}`;
       return await this.item(null, text);
     }
-    await this.item({
-      hash_key: jsonBytes(row.hashKey),
-      sort_key: jsonBytes(row.sortKey),
-      ...(row.value === undefined ? {} : { value: jsonBytes(row.value) }),
-    }, "");
+    const value = row.value === undefined ? {} : { value: jsonBytes(row.value) };
+    await this.item({ ...jsonKeys(row), ...value }, "");
   }
 
   /** Any element. */

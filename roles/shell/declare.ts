@@ -82,8 +82,8 @@ export interface Command {
   readonly details?: readonly string[];
   /** Whole lines that work, with a comment where one helps. */
   readonly examples?: readonly string[];
-  readonly positionals: readonly Positional[];
-  readonly flags: readonly Flag[];
+  readonly positionals?: readonly Positional[];
+  readonly flags?: readonly Flag[];
   /** Options of the original that are not here, without their dashes, and what to do instead. */
   readonly others?: Readonly<Record<string, string>>;
   /** For programs; with some options there is more. @default anything */
@@ -140,7 +140,7 @@ const WATCHED: readonly Command["group"][] = ["cluster", "tables", "stats", "dat
 
 /** Flags that the command itself declares, or has because of what it is. */
 export function ownFlags(command: Command): readonly Flag[] {
-  const flags = [...command.flags];
+  const flags = [...command.flags ?? []];
   if (command.needsTable === true) flags.push(TABLE_FLAG);
   if (command.hasValues === true) flags.push(ZSTD_FLAG);
   if (command.confirm !== undefined) flags.push(besides(flags, YES_FLAG));
@@ -186,6 +186,11 @@ export class Args {
 
   has(name: string): boolean {
     return this.#values.has(name);
+  }
+
+  /** The values of a rest or repeated name, as text. */
+  texts(name: string): string[] {
+    return this.all(name).map(({ text }) => text);
   }
 
   /** Values of a rest or repeated name. */
@@ -248,7 +253,7 @@ export function parseArgs(command: Command, words: readonly Word[]): Args {
       if (command.changes === true && (word.text === "--yes" || word.text === "-y")) continue;
       throw new UsageProblem(unknownFlag(command, name));
     }
-    const positional = command.positionals[position];
+    const positional = command.positionals?.[position];
     if (positional === undefined) throw new UsageProblem(unexpected(command, word));
     args.add(positional.name, checked(`<${positional.name}>`, positional, word));
     if (positional.rest !== true) position++;
@@ -257,7 +262,7 @@ export function parseArgs(command: Command, words: readonly Word[]): Args {
   return args;
 }
 
-function unexpected({ name, needsTable, positionals }: Command, { text }: Word): string {
+function unexpected({ name, needsTable, positionals = [] }: Command, { text }: Word): string {
   const mayBeTable = needsTable === true && positionals.length === 0;
   const where = mayBeTable ? `: ${name} works on the table selected with use or --table` : "";
   return `Unexpected "${text}"${where}`;
@@ -269,7 +274,7 @@ function shownText(command: string | undefined): string {
 
 /** @throws {UsageProblem} If one is missing */
 function needPositionals(command: Command, args: Args): void {
-  const missing = command.positionals.find((p) => p.optional !== true && !args.has(p.name));
+  const missing = command.positionals?.find((p) => p.optional !== true && !args.has(p.name));
   if (missing === undefined) return;
   const { name, choices, shownBy } = missing;
   const which = choices === undefined ? shownText(shownBy) : `: one of ${choices.join(", ")}`;

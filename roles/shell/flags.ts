@@ -44,9 +44,9 @@ The help command lists all commands, and "help WORD" searches them, as in -e "he
 /** What was asked for. */
 export interface Flags {
   meta: string;
-  clusters: string | undefined;
-  cluster: string | undefined;
-  table: string | undefined;
+  clusters?: string;
+  cluster?: string;
+  table?: string;
   execute: string[];
   security: SecurityFlags;
   json: boolean;
@@ -64,18 +64,21 @@ export const SECURITY_NAMES: ReadonlyMap<string, string> = new Map(
     name,
   ]),
 );
+/** Flags whose value is stored as it is, in the field of the same name. */
+const TEXTS = ["meta", "cluster", "clusters", "table"] as const;
+/** Flags without a value, and the fields that they set. */
+const SWITCHES = new Map<string, "json" | "yes" | "keepGoing" | "stopAtMissing" | "help">([
+  ["--json", "json"],
+  ["--yes", "yes"],
+  ["--keep-going", "keepGoing"],
+  ["--stop-at-missing", "stopAtMissing"],
+  ["--help", "help"],
+]);
 /** Flags that take a value. */
-export const VALUE_FLAGS = [
-  "--meta",
-  "--cluster",
-  "--clusters",
-  "--table",
-  "--execute",
-  "--timeout",
-  ...SECURITY_NAMES.keys(),
-];
+export const VALUE_FLAGS = [...TEXTS, "execute", "timeout"].map((name) => `--${name}`)
+  .concat([...SECURITY_NAMES.keys()]);
 /** Flags that take none. */
-export const BOOLEAN_FLAGS = ["--json", "--yes", "--keep-going", "--stop-at-missing", "--help"];
+export const BOOLEAN_FLAGS = [...SWITCHES.keys()];
 const SHORT: Readonly<Record<string, string>> = {
   "-e": "--execute",
   "-h": "--help",
@@ -86,9 +89,6 @@ const SHORT: Readonly<Record<string, string>> = {
 export function parseFlags(args: readonly string[], environment: Environment = {}): Flags | string {
   const flags: Flags = {
     meta: DEFAULT_META,
-    clusters: undefined,
-    cluster: undefined,
-    table: undefined,
     execute: [],
     security: NO_SECURITY_FLAGS,
     json: false,
@@ -109,15 +109,12 @@ export function parseFlags(args: readonly string[], environment: Environment = {
   for (let i = 0; i < args.length; i++) {
     const [given, inline] = splitFlag(args[i]!);
     const name = SHORT[given] ?? given;
-    if (BOOLEAN_FLAGS.includes(name) && inline === undefined) {
-      if (name === "--json") flags.json = true;
-      if (name === "--yes") flags.yes = true;
-      if (name === "--keep-going") flags.keepGoing = true;
-      if (name === "--stop-at-missing") flags.stopAtMissing = true;
-      if (name === "--help") flags.help = true;
+    const field = SWITCHES.get(name);
+    if (field !== undefined) {
+      if (inline !== undefined) return `${given} takes no value`;
+      flags[field] = true;
       continue;
     }
-    if (BOOLEAN_FLAGS.includes(name)) return `${given} takes no value`;
     if (!VALUE_FLAGS.includes(name)) {
       const hint = name === "--password"
         ? ": a password on the command line is visible to other users; use --password-file"
@@ -139,30 +136,11 @@ function splitFlag(word: string): [name: string, inline: string | undefined] {
 
 function takeValue(flags: Flags, name: string, value: string): string | undefined {
   const secured = SECURITY_NAMES.get(name);
-  if (secured !== undefined) {
-    flags.security = { ...flags.security, [secured]: value };
-    return undefined;
-  }
-  switch (name) {
-    case "--meta":
-      flags.meta = value;
-      return undefined;
-    case "--clusters":
-      flags.clusters = value;
-      return undefined;
-    case "--cluster":
-      flags.cluster = value;
-      return undefined;
-    case "--table":
-      flags.table = value;
-      return undefined;
-    case "--execute":
-      flags.execute.push(value);
-      return undefined;
-    default:
-      flags.timeoutMs = Number(value);
-      return /^[1-9]\d{0,8}$/.test(value)
-        ? undefined
-        : `--timeout is "${value}", expected milliseconds above 0`;
-  }
+  const field = TEXTS.find((one) => `--${one}` === name);
+  if (secured !== undefined) flags.security = { ...flags.security, [secured]: value };
+  else if (field !== undefined) flags[field] = value;
+  else if (name === "--execute") flags.execute.push(value);
+  else if (/^[1-9]\d{0,8}$/.test(value)) flags.timeoutMs = Number(value);
+  else return `--timeout is "${value}", expected milliseconds above 0`;
+  return undefined;
 }

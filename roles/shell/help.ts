@@ -21,7 +21,7 @@ export function usageLine(command: Command): string {
   return [command.name, ...places(command), "[options]"].join(" ");
 }
 
-function places({ positionals }: Command): string[] {
+function places({ positionals = [] }: Command): string[] {
   return positionals.map((p) => {
     const name = p.rest === true ? `${p.name}...` : p.name;
     return p.optional === true ? `[${name}]` : `<${name}>`;
@@ -61,8 +61,8 @@ function wrapped(head: string, words: readonly string[]): string {
 /** An argument or option as a line of help: what is typed, and what it does. */
 type Described = readonly [name: string, brief: string];
 
-function describedArguments(command: Command): Described[] {
-  return command.positionals.map((p) => [p.name, p.brief + valueNotes(p)]);
+function describedArguments({ positionals = [] }: Command): Described[] {
+  return positionals.map((p) => [p.name, p.brief + valueNotes(p)]);
 }
 
 function describedFlags(flags: readonly Flag[]): Described[] {

@@ -7,7 +7,8 @@ import { environment } from "./io.ts";
 import { complete, type KnownNames } from "./complete.ts";
 import { searchHistory } from "./history_search.ts";
 import type { Screen } from "./pager.ts";
-import { COMMANDS, type Runner } from "./runner.ts";
+import { COMMANDS } from "./commands/all.ts";
+import type { Runner } from "./runner.ts";
 
 const HISTORY_LINES_MAX = 1000;
 

@@ -1,8 +1,8 @@
 // Two looks at the load of the whole cluster, and what happened in between. Every shard of every living replica
 // server is asked; one that does not answer is left out and named.
 
-import { StoreError } from "../../src/client/mod.ts";
-import type { NodeInfo } from "../../src/client/mod.ts";
+import { sleep } from "../../src/base/async.ts";
+import { type NodeInfo, StoreError } from "../../src/client/mod.ts";
 import type { LoadPair } from "../cluster/load_rates.ts";
 import { type LoadAnswer, PackedLoad } from "../cluster/packed_load.ts";
 import { shardAddresses } from "../../src/schema/shard_address.ts";
@@ -28,7 +28,7 @@ export async function sampleLoad(
   const before = intervalMs === 0
     ? new Map<string, LoadAnswer | string>()
     : await lookAt(context, nodes);
-  if (intervalMs > 0) await pause(intervalMs, context.signal);
+  if (intervalMs > 0) await sleep(intervalMs, context.signal);
   const after = await lookAt(context, nodes);
   return nodes.map((node) => {
     const pairs: LoadPair[] = [];
@@ -63,14 +63,4 @@ async function lookAt(
     }
   }));
   return new Map(addresses.map((address, i) => [address, answers[i]!]));
-}
-
-function pause(ms: number, signal: AbortSignal): Promise<void> {
-  return new Promise((resolve) => {
-    const timer = setTimeout(resolve, ms);
-    signal.addEventListener("abort", () => {
-      clearTimeout(timer);
-      resolve();
-    }, { once: true });
-  });
 }

@@ -1,5 +1,6 @@
 // The shell role: flags, then commands from -e, from standard input, or from the prompt.
 
+import { messageOf } from "../../src/base/errors.ts";
 import { suggestion } from "../../src/config/suggest.ts";
 import {
   type ClientSecurityOptions,
@@ -67,7 +68,7 @@ export async function runShell(
     }
     connections = connect(flags, known, security, options.open ?? openCluster);
   } catch (error) {
-    io.err(`${error instanceof Error ? error.message : String(error)}\n`);
+    io.err(`${messageOf(error)}\n`);
     return STATUS_USAGE;
   }
   const runner = new Runner(flags.execute.length > 0 ? io : withoutInput(io), connections, {

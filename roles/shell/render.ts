@@ -2,7 +2,7 @@
 // The only importer of the table library, which aligns wide characters.
 
 import Table from "cli-table3";
-import { type Json, jsonText } from "../rows/json_values.ts";
+import { type Json, jsonBytes, jsonText } from "../rows/json_values.ts";
 import { hexEscape } from "./words.ts";
 
 export type { Json };
@@ -37,6 +37,11 @@ const COLOURS: Readonly<Record<string, string>> = {
   unreadable: "31",
   dead: "31",
 };
+
+/** The keys of a row, as fields of a JSON object. */
+export function jsonKeys(row: Record<"hashKey" | "sortKey", Uint8Array>): Record<string, Json> {
+  return { hash_key: jsonBytes(row.hashKey), sort_key: jsonBytes(row.sortKey) };
+}
 
 /** Rows as objects with the names of the head. */
 export function rowObjects(head: readonly string[], rows: readonly (readonly Json[])[]): Json {

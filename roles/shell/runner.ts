@@ -2,15 +2,16 @@
 // again and again, and turns whatever happens into output and an exit status. Invariant: no command and no error
 // ends the shell; only `exit` does.
 
+import { sleep } from "../../src/base/async.ts";
 import { fromUtf8 } from "../../src/base/bytes.ts";
-import { errorName } from "../../src/base/errors.ts";
+import { errorName, messageOf } from "../../src/base/errors.ts";
 import { TerminalOutput } from "./terminal_output.ts";
 import { META_SERVERS } from "../../src/client/routes/meta_client.ts";
 import { TLS_MISMATCH } from "../../src/rpc/frame.ts";
 import { Err, StoreError } from "../../src/client/mod.ts";
 import { lookalikeHint } from "../../src/config/lookalikes.ts";
 import { suggestion } from "../../src/config/suggest.ts";
-import { COMMANDS, needCommand } from "./commands/all.ts";
+import { needCommand } from "./commands/all.ts";
 import { meantLine } from "./commands/habits.ts";
 import { runOf } from "./commands/begin.ts";
 import type { Connections } from "./connections.ts";
@@ -120,13 +121,14 @@ export class Runner {
     let first = STATUS_OK;
     for (const [index, words] of commands.entries()) {
       this.#isMissing = false;
-      const { status, isInterrupted } = await this.#runOne(words);
+      const { signal } = this.#abort = new AbortController();
+      const status = await this.#call(words, signal).finally(() => this.#abort = undefined);
       if (first === STATUS_OK) first = status;
       // A transaction without one of its changes is not what was meant.
       const isWhole = !CHOOSING.has(words[0]!.text) && this.state.transaction === undefined;
       const mayGoOn = status === STATUS_OK || (keepGoing && isWhole) ||
         (this.#isMissing && !this.state.stopAtMissing);
-      if (mayGoOn && !this.state.isLeaving && !isInterrupted) continue;
+      if (mayGoOn && !this.state.isLeaving && !signal.aborted) continue;
       if (!this.state.isLeaving) this.#tellRest(words, commands.length - index - 1);
       return first;
     }
@@ -137,23 +139,8 @@ export class Runner {
   /** What is left out must not look as if it was done. */
   #tellRest(words: readonly Word[], count: number): void {
     if (count === 0) return;
-    const what = `${counted(count, "command")} behind "${words[0]!.text}" ${
-      count === 1 ? "was" : "were"
-    }`;
-    this.#io.err(`${what} not run\n`);
-  }
-
-  async #runOne(
-    words: readonly Word[],
-  ): Promise<{ status: number; isInterrupted: boolean }> {
-    const abort = new AbortController();
-    this.#abort = abort;
-    try {
-      const status = await this.#call(words, abort.signal);
-      return { status, isInterrupted: abort.signal.aborted };
-    } finally {
-      this.#abort = undefined;
-    }
+    const verb = count === 1 ? "was" : "were";
+    this.#io.err(`${counted(count, "command")} behind "${words[0]!.text}" ${verb} not run\n`);
   }
 
   async #call(words: readonly Word[], signal: AbortSignal): Promise<number> {
@@ -258,7 +245,7 @@ export class Runner {
       return new StoreError(error.code, error.detail + hint);
     }
     if (error.code !== Err.APP_NOT_EXIST) return error;
-    const places = [...command.positionals, ...flagsOf(command)];
+    const places = [...command.positionals ?? [], ...flagsOf(command)];
     const given = places.filter(({ type }) => type === "table").map(({ name }) => args.text(name));
     const wanted = given.find((name) => name !== undefined) ?? context.state.tableName ?? "";
     const { tables } = await this.names();
@@ -284,7 +271,8 @@ export class Runner {
       round?.show(`${call.command.name}, every ${everyMs / 1000} s`);
       status = last;
       if (status === STATUS_USAGE) return status;
-      if (await pauseUnlessAborted(everyMs, signal)) return status;
+      await sleep(everyMs, signal);
+      if (signal.aborted) return status;
     }
   }
 
@@ -295,7 +283,7 @@ export class Runner {
     io = this.#io,
   ): number {
     const isUsage = error instanceof UsageProblem || error instanceof SyntaxProblem;
-    const said = error instanceof Error ? error.message : String(error);
+    const said = messageOf(error);
     const message = isUsage ? said + lookalikeHint(said) : said;
     if (json) {
       const code = error instanceof StoreError
@@ -305,11 +293,8 @@ export class Runner {
         : "FAILED";
       const outcome = isUnknown(error, command) ? "unknown" : "not done";
       // The code stands beside it.
-      const text = `${
-        jsonText({
-          error: { code, outcome, message: error instanceof StoreError ? error.detail : message },
-        })
-      }\n`;
+      const detail = error instanceof StoreError ? error.detail : message;
+      const text = `${jsonText({ error: { code, outcome, message: detail } })}\n`;
       if (hasAnswered) io.err(text);
       else io.out(text);
     } else {
@@ -317,8 +302,7 @@ export class Runner {
         ? `\nUsage: ${usageLine(command)}; see "help ${command.name}" for details`
         : "";
       const note = isUnknown(error, command)
-        ? "\nThe outcome is unknown: the command may have " +
-          "taken effect"
+        ? "\nThe outcome is unknown: the command may have taken effect"
         : "";
       io.err(`${this.#red("ERROR:")} ${visible(message)}${note}${hint}\n`);
     }
@@ -349,9 +333,6 @@ class ScreenRound {
     this.#real.out(`\x1b[H\x1b[2J${title}, ${time} UTC; Ctrl-C to stop\n\n${this.#text}`);
   }
 }
-
-/** All commands, for pages that show them. */
-export { COMMANDS };
 
 /** `set --help` is `help set`. */
 function wantsHelp(words: readonly Word[]): boolean {
@@ -404,20 +385,5 @@ function unlessAborted<T>(promise: Promise<T>, signal: AbortSignal, graceMs: num
       clearTimeout(timer);
       signal.removeEventListener("abort", stop);
     });
-  });
-}
-
-/** @returns True as soon as Ctrl-C is pressed. */
-function pauseUnlessAborted(ms: number, signal: AbortSignal): Promise<boolean> {
-  return new Promise((resolve) => {
-    const timer = setTimeout(() => end(false), ms);
-    const stop = () => end(true);
-    const end = (aborted: boolean) => {
-      clearTimeout(timer);
-      signal.removeEventListener("abort", stop);
-      resolve(aborted);
-    };
-    signal.addEventListener("abort", stop, { once: true });
-    if (signal.aborted) stop();
   });
 }

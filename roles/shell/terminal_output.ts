@@ -15,6 +15,7 @@ export class TerminalOutput implements Output {
   readonly #io: ShellIo;
   readonly #forFile: Written[] = [];
   #isAbandoned = false;
+  #showsProgress = false;
 
   constructor(io: ShellIo, json: boolean) {
     this.#io = io;
@@ -45,34 +46,46 @@ export class TerminalOutput implements Output {
   }
 
   note(text: string): void {
+    this.#drawProgress("");
     if (!this.#isAbandoned) this.#io.err(`${text}\n`);
   }
 
   progress(file = ""): ((line: string) => void) | undefined {
     if (!this.#io.errIsTerminal || (file === "-" && this.#io.outIsTerminal)) return undefined;
-    return (line) => this.#isAbandoned ? undefined : this.#io.err(progressText(line));
+    return (line) => this.#drawProgress(line);
+  }
+
+  /** Replaces the progress line, or removes it if `line` is "". All other output removes it first. */
+  #drawProgress(line: string): void {
+    if (this.#isAbandoned || (line === "" && !this.#showsProgress)) return;
+    this.#showsProgress = line !== "";
+    this.#io.err(progressText(line));
   }
 
   /** Writes the result to the file of --output, if there is one. */
   async finish(): Promise<void> {
+    this.#drawProgress("");
     for (const text of this.#forFile.splice(0)) await this.sink?.write(text);
     await this.sink?.close();
   }
 
   /** Drops all further output of a failed command, and leaves the file of --output unchanged. */
   async abandon(): Promise<void> {
+    this.#drawProgress("");
     this.#isAbandoned = true;
     await this.sink?.discard();
   }
 
   #out(text: Written): void {
     if (this.#isAbandoned) return;
+    this.#drawProgress("");
     if (this.sink === undefined) this.#io.out(text);
     else this.#forFile.push(text);
   }
 
   async #stream(text: string): Promise<void> {
     if (this.#isAbandoned) return;
+    this.#drawProgress("");
     if (this.sink !== undefined) return await this.sink.write(text);
     this.#io.out(text);
     await this.#io.ready?.();

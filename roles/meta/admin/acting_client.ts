@@ -4,7 +4,7 @@
 // that the same user could not ask over the network; only servers of this cluster are dialed; what changes something
 // is in the audit with the user's name. docs/reference/admin-api.md, "Permissions".
 
-import { adviceOf, Err } from "../../../src/base/errors.ts";
+import { adviceOf, Err, messageOf } from "../../../src/base/errors.ts";
 import { type PartitionId, tableOf } from "../../../src/base/ids.ts";
 import type { MetaCore } from "../../../src/meta/meta.ts";
 import type { CallDone, IncomingCall, RpcClient } from "../../../src/rpc/contract.ts";
@@ -204,7 +204,7 @@ export class ActingClient extends BorrowedClient {
     try {
       received = decode(route.rpc.request, encode(rpc.request, request), rpc.name) as Q;
     } catch (error) {
-      const reason = error instanceof Error ? error.message : String(error);
+      const reason = messageOf(error);
       return end(Err.INVALID_DATA, undefined, reason);
     }
     try {

@@ -4,7 +4,7 @@
 
 import { createHash } from "node:crypto";
 import { utf8 } from "../../../src/base/bytes.ts";
-import { adviceOf, Err, errorName, StoreError } from "../../../src/base/errors.ts";
+import { adviceOf, Err, errorName, messageOf, StoreError } from "../../../src/base/errors.ts";
 import { Cluster } from "../../../src/client/cluster.ts";
 import { suggestion } from "../../../src/config/suggest.ts";
 import type { Logger } from "../../../src/observe/logger.ts";
@@ -330,7 +330,7 @@ export class AdminApi {
     if (conditional !== undefined && conditional.ifMatch.problem !== "") {
       return conditional.ifMatch.error;
     }
-    const message = error instanceof Error ? error.message : String(error);
+    const message = messageOf(error);
     if (error instanceof UsageProblem || error instanceof SyntaxProblem) {
       return { code: "USAGE", outcome: "not done", message };
     }

@@ -118,8 +118,8 @@ function forPrograms(text: string, { parameters }: Operation): string {
 
 function postOf(operation: Operation): Schema {
   const { command } = operation;
-  const { name, brief, details = [], examples = [], group, confirm } = command;
-  const left = command.flags.filter(({ name }) =>
+  const { name, brief, details = [], examples = [], flags = [], group, confirm } = command;
+  const left = flags.filter(({ name }) =>
     !operation.parameters.some(({ declared }) => declared.name === name)
   );
   const lines = [

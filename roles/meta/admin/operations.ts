@@ -79,7 +79,7 @@ function parameterOf(declared: Positional | Flag, isPositional: boolean): Parame
 function operationOf(command: Command): Operation | undefined {
   if (!GROUPS.has(command.group) || SHELL_ONLY.has(command.name)) return undefined;
   const parameters: Parameter[] = [];
-  for (const positional of command.positionals) {
+  for (const positional of command.positionals ?? []) {
     if (positional.isResult === true) continue;
     const parameter = parameterOf(positional, true);
     if (parameter !== undefined) parameters.push(parameter);
@@ -115,7 +115,9 @@ export function readArguments(
   given: Readonly<Record<string, unknown>>,
 ): Given {
   let content: Uint8Array | undefined;
-  const values: GivenValue[] = command.positionals.filter(({ isResult }) => isResult === true)
+  const values: GivenValue[] = (command.positionals ?? []).filter(({ isResult }) =>
+    isResult === true
+  )
     .map((declared) => ({ declared, words: [INLINE] }));
   for (const [name, value] of Object.entries(given)) {
     const parameter = parameters.find((one) => one.name === name);

@@ -1,7 +1,7 @@
 // Does what the core of backups wants done at stores: one operation after its description. Records become text with
 // their hash, and are checked when they come back.
 
-import { errorName, StoreError } from "../../../src/base/errors.ts";
+import { errorName, messageOf, StoreError } from "../../../src/base/errors.ts";
 import type { ListedName, ObjectOp, ObjectResults, Trouble } from "../../../src/backup/io.ts";
 import { readBundleIndex } from "../../../storage/objects/log_bundle.ts";
 import { type ObjectStore, StoreProblem } from "../../../storage/objects/object_store.ts";
@@ -119,5 +119,5 @@ export function troubleOf(error: unknown): Trouble {
     const kind = errorName(error.code);
     return { kind, detail: error.detail || kind };
   }
-  return { kind: "unreachable", detail: error instanceof Error ? error.message : String(error) };
+  return { kind: "unreachable", detail: messageOf(error) };
 }

@@ -12,38 +12,34 @@ import { BALANCE_COMMANDS } from "./balance.ts";
 import { BEGIN_COMMANDS } from "./begin.ts";
 import { BULK_COMMANDS } from "./bulk.ts";
 import { BULK_LOAD_COMMANDS } from "./bulk_load.ts";
-import { CHANGES_COMMANDS } from "./changes.ts";
+import { CHANGES_COMMAND } from "./changes.ts";
 import { CHECK_COMMANDS } from "./checks.ts";
 import { CLUSTER_COMMANDS } from "./cluster.ts";
 import { COMPACTION_COMMANDS } from "./compaction.ts";
 import { DATA_COMMANDS } from "./data.ts";
 import { DISK_COMMANDS } from "./disks.ts";
 import { ENV_COMMANDS } from "./envs.ts";
-import { ROW_RULE_COMMANDS } from "./row_rules.ts";
-import { meantLine } from "./habits.ts";
+import { ROW_RULE_COMMAND } from "./row_rules.ts";
+import { ABSENT, meantLine } from "./habits.ts";
 import { HOT_COMMANDS } from "./hot.ts";
 import { CUTOVER_COMMANDS } from "./cutover.ts";
-import { IMPORT_CLUSTER_COMMANDS } from "./import_cluster.ts";
-import { LOCAL_EXPORT_COMMANDS } from "./local_export.ts";
-import { LOCAL_RESTORE_COMMANDS } from "./local_restore.ts";
+import { IMPORT_CLUSTER_COMMAND } from "./import_cluster.ts";
 import { OFFLINE_COMMANDS } from "./offline.ts";
 import { RANGE_COMMANDS } from "./ranges.ts";
 import { RECOVERY_COMMANDS } from "./recovery.ts";
 import { REGION_COMMANDS } from "./regions.ts";
 import { RESTORE_COMMANDS } from "./restore.ts";
-import { ROLE_COMMANDS } from "./roles.ts";
+import { USER_COMMANDS } from "./users.ts";
 import { SESSION_COMMANDS } from "./session.ts";
-import { PAGE_COMMANDS } from "./page.ts";
-import { SHARD_COMMANDS } from "./shards.ts";
+import { PAGE_COMMAND } from "./page.ts";
+import { SHARD_COMMAND } from "./shards.ts";
 import { PARTITION_SPLIT_COMMANDS } from "./partition_split.ts";
-import { SLOW_COMMANDS } from "./slow.ts";
-import { SPLIT_COMMANDS } from "./split.ts";
+import { SLOW_COMMAND } from "./slow.ts";
+import { SPLIT_COMMAND } from "./split.ts";
 import { STATS_COMMANDS } from "./stats.ts";
 import { SUPPORT_BUNDLE_COMMAND } from "./support_bundle.ts";
-import { ABSENT } from "./absent.ts";
 import { TABLE_COMMANDS } from "./tables.ts";
 import { TRANSACTION_COMMANDS } from "./transactions.ts";
-import { USER_COMMANDS } from "./users.ts";
 
 const help: Command = {
   name: "help",
@@ -57,7 +53,6 @@ const help: Command = {
     rest: true,
     optional: true,
   }],
-  flags: [],
   run(context, args) {
     const words = args.all("command");
     if (words.length > 1) return answerTask(context, words);
@@ -91,14 +86,12 @@ function answerTask(context: Context, words: readonly Word[]): void {
   for (const line of lines) count(findCommand(line.split(" ", 1)[0]!), 2);
   for (const { text } of telling) for (const command of commandsAbout(text)) count(command, 1);
   const found = [...counts].toSorted(([, a], [, b]) => b - a).map(([command]) => command);
-  if (found.length === 0) throw needCommandProblem(words);
+  if (found.length === 0) {
+    const typed = words.map(({ text }) => text).join(" ");
+    throw new UsageProblem(`No command matches "${typed}"; "help" lists all commands`);
+  }
   const text = commandList(found.slice(0, TASK_COMMANDS_MAX), undefined);
   context.answer(text, text);
-}
-
-function needCommandProblem(words: readonly Word[]): UsageProblem {
-  const typed = words.map(({ text }) => text).join(" ");
-  return new UsageProblem(`No command matches "${typed}"; "help" lists all commands`);
 }
 
 /** Commands that are about something; those whose name or first line has the word come alone if there are any. */
@@ -120,7 +113,7 @@ export const COMMANDS: readonly Command[] = [
   ...CLUSTER_COMMANDS,
   SUPPORT_BUNDLE_COMMAND,
   ...BALANCE_COMMANDS,
-  ...SHARD_COMMANDS,
+  SHARD_COMMAND,
   ...DISK_COMMANDS,
   ...RECOVERY_COMMANDS,
   ...TABLE_COMMANDS,
@@ -129,28 +122,25 @@ export const COMMANDS: readonly Command[] = [
   ...BACKUP_STORE_COMMANDS,
   ...RESTORE_COMMANDS,
   ...USER_COMMANDS,
-  ...ROLE_COMMANDS,
   ...ENV_COMMANDS,
-  ...ROW_RULE_COMMANDS,
+  ROW_RULE_COMMAND,
   ...COMPACTION_COMMANDS,
   ...STATS_COMMANDS,
   ...HOT_COMMANDS,
-  ...SLOW_COMMANDS,
+  SLOW_COMMAND,
   ...DATA_COMMANDS,
   ...CHECK_COMMANDS,
   ...TRANSACTION_COMMANDS,
   ...RANGE_COMMANDS,
-  ...PAGE_COMMANDS,
-  ...CHANGES_COMMANDS,
+  PAGE_COMMAND,
+  CHANGES_COMMAND,
   ...BULK_COMMANDS,
-  ...IMPORT_CLUSTER_COMMANDS,
+  IMPORT_CLUSTER_COMMAND,
   ...CUTOVER_COMMANDS,
   ...OFFLINE_COMMANDS,
-  ...LOCAL_EXPORT_COMMANDS,
-  ...LOCAL_RESTORE_COMMANDS,
   ...PARTITION_SPLIT_COMMANDS,
   ...BULK_LOAD_COMMANDS,
-  ...SPLIT_COMMANDS,
+  SPLIT_COMMAND,
   ...REGION_COMMANDS,
 ];
 

@@ -17,8 +17,6 @@ export const STORE: Flag = {
   default: "the only repository",
 };
 const BACKUP: Positional = { name: "backup", type: "text", brief: "Backup ID" };
-/** Pause between two looks at a backup, ms. */
-const POLL_MS = 500;
 
 /**
  * The store that was named, or the only one there is.
@@ -81,7 +79,7 @@ const backupApp: Command = {
     },
   ],
   async run(context, args) {
-    const names = args.all("table").map(({ text }) => text);
+    const names = args.texts("table");
     const tables = names.includes("*") ? [] : names;
     const store = await storeOf(context, args, tables.length === 1 ? tables[0] : "");
     const { backups } = context.admin;
@@ -103,17 +101,11 @@ function cutText({ cut }: BackupInfo): string {
 /** Waits for the end of a run, or for Ctrl-C. */
 async function ended(context: Context, backup: number, table: string): Promise<BackupProgress> {
   const progress = context.progress(1000);
-  try {
-    for (;;) {
-      const status = await context.look(() => context.admin.backups.status(backup, false, table));
-      progress.update(status.progress, 0);
-      progress.waitsFor(status.info.detail);
-      if (status.phase === "over" || context.signal.aborted) return status;
-      await new Promise((resolve) => setTimeout(resolve, POLL_MS));
-    }
-  } finally {
-    progress.clear();
-  }
+  return await context.poll(() => context.admin.backups.status(backup, false, table), (status) => {
+    progress.update(status.progress, 0);
+    progress.waitsFor(status.info.detail);
+    return status.phase === "over";
+  });
 }
 
 /** A backup as JSON. */
@@ -143,7 +135,6 @@ const lsBackup: Command = {
   group: "tables",
   brief: "List the backups in a repository, newest first",
   examples: ["ls_backup", "ls_backup -b east -a users --all"],
-  positionals: [],
   flags: [
     STORE,
     { name: "app_name", short: "a", type: "table", brief: "Only backups of this table" },
@@ -167,8 +158,6 @@ const backupStores: Command = {
   name: "backup_stores",
   group: "tables",
   brief: "List the backup repositories",
-  positionals: [],
-  flags: [],
   result: ["text"],
   async run(context) {
     const stores = await context.admin.backups.stores();
@@ -231,7 +220,6 @@ const cancelBackup: Command = {
   brief: "Cancel a running backup",
   examples: ["cancel_backup 1797818400123"],
   positionals: [BACKUP],
-  flags: [],
   async run(context, args) {
     const backup = numberOf(args);
     await context.admin.backups.cancel(backup);

@@ -119,7 +119,6 @@ const addPolicy: Command = {
     "add_backup_policy -p nightly -b east -a '*' --archive 7d",
     "add_backup_policy -p often -b east -a users,orders -i 3600 -s 00:30 -c 24 --keep_daily 30",
   ],
-  positionals: [],
   flags: [
     POLICY,
     STORE,
@@ -144,7 +143,6 @@ const modifyPolicy: Command = {
   group: "tables",
   brief: "Change a backup policy",
   examples: ["modify_backup_policy -p often -a logs -r users -s 03:00 --keep_monthly 12"],
-  positionals: [],
   flags: [
     POLICY,
     { ...STORE, default: "unchanged" },
@@ -178,7 +176,6 @@ function simple(action: "enable" | "disable" | "remove", brief: string): Command
     group: "tables",
     brief,
     examples: [`${name} -p nightly`],
-    positionals: [],
     flags: [POLICY],
     async run(context, args) {
       tell(context, await context.admin.backups.changePolicy(needFlag(args, POLICY), action));
@@ -226,8 +223,6 @@ const lsPolicies: Command = {
   group: "tables",
   brief: "List the backup policies and their status",
   examples: ["ls_backup_policy"],
-  positionals: [],
-  flags: [],
   async run(context) {
     const policies = await context.admin.backups.policies();
     const head = [
@@ -291,7 +286,6 @@ const queryPolicy: Command = {
     'See docs/operate/point-in-time-recovery.md, "The log archive".',
   ],
   examples: ["query_backup_policy -p nightly", "query_backup_policy -p nightly,often -b 3"],
-  positionals: [],
   flags: [
     { name: "policy_name", short: "p", type: "text", brief: "Comma-separated policy names" },
     {

@@ -1,24 +1,14 @@
 // Commands for the backup repositories that are stored in the cluster.
 
 import { STORE_FINE } from "../../../src/schema/messages/backup_admin_rpc.ts";
-import type { Context } from "../context.ts";
 import type { Command, Positional } from "../declare.ts";
-import { askAll, targetsOf } from "./targets.ts";
+import { askAll, askLeader, targetsOf } from "./targets.ts";
 
 const NAME: Positional = {
   name: "name",
   type: "text",
   brief: "Name of the repository",
 };
-
-/** Runs a maintenance command on meta's leader. */
-export async function askLeader(
-  { admin }: Context,
-  command: string,
-  words: readonly string[],
-): Promise<string> {
-  return await admin.remoteCommand((await admin.clusterInfo()).primaryMeta, command, words);
-}
 
 const addBackupStore: Command = {
   name: "add_backup_store",
@@ -40,10 +30,9 @@ const addBackupStore: Command = {
     { name: "url", type: "text", brief: "file:///PATH, s3://BUCKET or webhdfs://HOST:PORT/PATH" },
     { name: "option", type: "text", brief: "KEY=VALUE", rest: true, optional: true },
   ],
-  flags: [],
   async run(context, args) {
     const name = args.needText("name");
-    const options = args.all("option").map(({ text }) => text);
+    const options = args.texts("option");
     await askLeader(context, "store-repository", [name, `url=${args.needText("url")}`, ...options]);
     const replies = await askAll(
       await targetsOf(context, args),
@@ -67,7 +56,6 @@ const removeBackupStore: Command = {
   details: ["Backup policies that use it fail until it is added again."],
   examples: ["remove_backup_store nfs"],
   positionals: [NAME],
-  flags: [],
   async run(context, args) {
     const name = args.needText("name");
     await askLeader(context, "store-repository", [name]);
@@ -80,8 +68,6 @@ const storedConfig: Command = {
   group: "cluster",
   brief: "List the settings and backup repositories that are stored in the cluster",
   result: [{ kind: "text", name: "text", value: "text" }],
-  positionals: [],
-  flags: [],
   async run(context) {
     const stored: Record<string, Record<string, string | object>> = JSON.parse(
       await askLeader(context, "stored-config", []),

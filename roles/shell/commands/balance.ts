@@ -3,30 +3,21 @@
 
 import { formatPartition, parsePartition } from "../../../src/base/ids.ts";
 import type { BalanceState } from "../../../src/client/admin.ts";
-import { pause } from "../../../src/client/routes/meta_client.ts";
 import type { Admin, NodeInfo } from "../../../src/client/mod.ts";
 import { placeOf } from "../../../src/meta/state/domains.ts";
 import { deadMetasOf } from "../../../src/schema/messages/meta_rpc.ts";
 import type { Context } from "../context.ts";
-import type { Args, Command, Flag } from "../declare.ts";
-import { absenceOf, MAY_STOP_COMMANDS } from "./may_stop.ts";
+import type { Args, Command } from "../declare.ts";
+import { absenceOf, MAY_STOP_COMMAND } from "./may_stop.ts";
 import { UsageProblem } from "../words.ts";
-import { counted, formatSeconds, type Json } from "../render.ts";
-
-/** How often the progress is looked at, ms. */
-const POLL_MS = 500;
+import { counted, formatSeconds, type Json, rowObjects } from "../render.ts";
+import { NO_WAIT, NODE } from "./common.ts";
 
 /** Looks in a row that must show no progress possible before a drain is called finished. */
 const STILL_LOOKS = 20;
 
 /** Rows of a plan that people are shown. */
 const SHOWN_MAX = 30;
-
-const NO_WAIT: Flag = {
-  name: "no_wait",
-  type: "bool",
-  brief: "Return without waiting for completion",
-};
 
 /** The original's names of moves. */
 const MOVE_KINDS = {
@@ -55,7 +46,6 @@ const balance: Command = {
     "balance --dry_run",
     "balance -g 1.3 -p move_pri -f 10.0.0.1:34801 -t 10.0.0.2:34801",
   ],
-  positionals: [],
   flags: [
     { name: "dry_run", type: "bool", brief: "Only print the plan" },
     { name: "stop", type: "bool", brief: "Stop the current rebalancing run" },
@@ -120,13 +110,8 @@ async function moveOne(context: Context, args: Args): Promise<void> {
   await context.admin.moveReplica({ partition, kind, from: from!, to: to! });
   const value = { partition: gpid!, move: kind, from: from!, to: to! };
   if (args.has("no_wait")) return context.answer(value, `OK, ${gpid} is moving`);
-  const isMoving = async () =>
-    (await context.look(() => context.admin.balance("status"))).moving > 0;
-  let isDone = !await isMoving();
-  while (!isDone && !context.signal.aborted) {
-    await pause(POLL_MS);
-    isDone = !await isMoving();
-  }
+  const isIdle = async () => (await context.admin.balance("status")).moving === 0;
+  const isDone = await context.poll(isIdle, (idle) => idle);
   context.isNegative = !isDone;
   const text = isDone ? `OK, ${gpid} has moved` : `Interrupted; ${gpid} is still moving`;
   context.answer({ ...value, done: isDone }, `${text}; app -d shows where it is`);
@@ -145,10 +130,8 @@ function sharesOf({ next }: BalanceState, nodes: readonly NodeInfo[]): Json[][] 
     counts.replicas += replicas;
   };
   for (const { kind, from, to } of next) {
-    const [primaries, replicas] = [
-      Number(kind !== "copySecondary"),
-      Number(kind !== "movePrimary"),
-    ];
+    const primaries = Number(kind !== "copySecondary");
+    const replicas = Number(kind !== "movePrimary");
     add(from, -primaries, -replicas);
     add(to, primaries, replicas);
   }
@@ -168,7 +151,7 @@ function planJson({ next, waitsFor, isMore }: BalanceState, shares: readonly Jso
     })),
     is_more: isMore,
     waits_for: waitsFor,
-    servers: shares.map((row) => Object.fromEntries(SHARE_HEAD.map((name, i) => [name, row[i]!]))),
+    servers: rowObjects(SHARE_HEAD, shares),
   };
 }
 
@@ -178,16 +161,11 @@ function planText(
   shares: readonly Json[][],
 ): string {
   const wait = waitsFor === "" ? [] : [`Nothing can move now: ${waitsFor}`];
-  if (next.length === 0) {
-    return [...wait, ...(waitsFor === "" ? ["Nothing to move: the cluster is balanced"] : [])].join(
-      "\n",
-    );
-  }
-  const rows = next.slice(0, SHOWN_MAX).map(({ partition, kind, from, to }) => [
-    ...[formatPartition(partition), kind, from, to],
-  ]);
+  if (next.length === 0) return wait[0] ?? "Nothing to move: the cluster is balanced";
+  const rows = next.slice(0, SHOWN_MAX)
+    .map(({ partition, kind, from, to }) => [formatPartition(partition), kind, from, to]);
   const rest = next.length - rows.length;
-  const kinds = ["movePrimary", "copyPrimary", "copySecondary"].map((kind) =>
+  const kinds = Object.values(MOVE_KINDS).map((kind) =>
     [kind, next.filter((move) => move.kind === kind).length] as const
   ).filter(([, count]) => count > 0).map(([kind, count]) => `${count} ${kind}`);
   return [
@@ -204,12 +182,12 @@ function planText(
 async function watchBalance(context: Context): Promise<{ started: number; isDone: boolean }> {
   const startedAt = performance.now();
   let shown = "";
-  for (;;) {
-    const state = await context.look(() => context.admin.balance("status"));
-    const { running, moving, started, waitsFor, remaining, isMore } = state;
-    const isEven = moving === 0 && waitsFor === "" && remaining === 0;
-    // At level lively it never stops running: equal shares end the wait.
-    if (!running || isEven) return { started, isDone: true };
+  // At level lively it never stops running: equal shares end the wait.
+  const isDone = ({ running, moving, waitsFor, remaining }: BalanceState) =>
+    !running || (moving === 0 && waitsFor === "" && remaining === 0);
+  const last = await context.poll(() => context.admin.balance("status"), (state) => {
+    if (isDone(state)) return true;
+    const { moving, started, waitsFor, remaining, isMore } = state;
     const done = started - moving;
     const rate = done / ((performance.now() - startedAt) / 1000);
     const left = moving + remaining;
@@ -220,9 +198,9 @@ async function watchBalance(context: Context): Promise<{ started: number; isDone
       "remaining";
     if (figures + wait !== shown) context.note(`${figures}${speed}${time}${wait}`);
     shown = figures + wait;
-    if (context.signal.aborted) return { started, isDone: false };
-    await pause(POLL_MS);
-  }
+    return false;
+  });
+  return { started: last.started, isDone: isDone(last) };
 }
 
 const drain: Command = {
@@ -306,13 +284,13 @@ async function watchDrain(
   const startedAt = performance.now();
   let shown = "";
   let first = -1;
-  for (let still = 0;; still++) {
-    const nodes = await context.look(() => context.admin.listNodes());
-    const found = nodes.find((info) => info.node === node);
-    const { replicas, primaries } = found ?? { replicas: 0, primaries: 0 };
-    const { moving, waitsFor, running, remaining } = await context.look(() =>
-      context.admin.balance("status")
-    );
+  let still = 0;
+  const look = async () => {
+    const found = (await context.admin.listNodes()).find((info) => info.node === node);
+    const { replicas = 0, primaries = 0 } = found ?? {};
+    return { ...await context.admin.balance("status"), replicas, primaries };
+  };
+  return await context.poll(look, ({ replicas, primaries, moving, running, remaining }) => {
     // What it had is spread evenly in the end.
     const isDone = replicas === 0 && (!running || (moving === 0 && remaining === 0));
     if (first < 0) first = replicas;
@@ -327,11 +305,8 @@ async function watchDrain(
     if (text !== shown) context.note(`${text}${time}`);
     if (text !== shown || moving > 0) still = 0;
     shown = text;
-    if (isDone || still >= STILL_LOOKS || context.signal.aborted) {
-      return { replicas, primaries, waitsFor };
-    }
-    await pause(POLL_MS);
-  }
+    return isDone || still++ >= STILL_LOOKS;
+  });
 }
 
 const undrain: Command = {
@@ -340,8 +315,7 @@ const undrain: Command = {
   group: "cluster",
   brief: "Allow a drained server to receive replicas again",
   examples: ["undrain 10.0.0.1:34801"],
-  positionals: [{ name: "node", type: "node", brief: "Server address (host:port)" }],
-  flags: [],
+  positionals: [NODE],
   async run(context, args) {
     const node = args.needText("node");
     const drained = await context.admin.drain(node, false);
@@ -360,8 +334,7 @@ const forgetNode: Command = {
     "treated as a new server. A dead meta server is removed in the same way.",
   ],
   examples: ["forget_node 10.0.0.4:34801"],
-  positionals: [{ name: "node", type: "node", brief: "Server address (host:port)" }],
-  flags: [],
+  positionals: [NODE],
   async run(context, args) {
     const node = args.needText("node");
     const { admin } = context;
@@ -378,6 +351,6 @@ export const BALANCE_COMMANDS: readonly Command[] = [
   balance,
   drain,
   undrain,
-  ...MAY_STOP_COMMANDS,
+  MAY_STOP_COMMAND,
   forgetNode,
 ];

@@ -118,8 +118,6 @@ const begin: Command = {
     "changed, commit fails with CONFLICT and writes nothing. For example:",
     "  begin; get ada balance; incr ada balance -10; incr bob balance 10; commit",
   ],
-  positionals: [],
-  flags: [],
   run(context) {
     if (context.state.transaction !== undefined) {
       throw new UsageProblem(
@@ -136,8 +134,6 @@ const commit: Command = {
   group: "session",
   changes: true,
   brief: "Commit the open transaction atomically",
-  positionals: [],
-  flags: [],
   async run(context) {
     const writes = writesOf(take(context));
     const { timeoutMs } = context.state;
@@ -150,8 +146,6 @@ const rollback: Command = {
   name: "rollback",
   group: "session",
   brief: "Discard the open transaction",
-  positionals: [],
-  flags: [],
   run(context) {
     take(context);
     context.answer("OK", "OK");

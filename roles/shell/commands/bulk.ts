@@ -9,9 +9,9 @@ import { isFolder, type TextSink } from "../io.ts";
 import { endOf, lifeLeft } from "../life.ts";
 import { counted } from "../render.ts";
 import { COPY_COMMANDS } from "./copy.ts";
-import { COUNT_COMMANDS } from "./count.ts";
+import { COUNT_COMMAND } from "./count.ts";
 import { IMPORT_COMMAND } from "./import.ts";
-import { TOP_ROWS_COMMANDS } from "./top_rows.ts";
+import { TOP_ROWS_COMMAND } from "./top_rows.ts";
 
 /** How rows are written. */
 export const FORMAT: Flag = {
@@ -196,6 +196,6 @@ export const BULK_COMMANDS: readonly Command[] = [
   IMPORT_COMMAND,
   exportCommand,
   ...COPY_COMMANDS,
-  ...COUNT_COMMANDS,
-  ...TOP_ROWS_COMMANDS,
+  COUNT_COMMAND,
+  TOP_ROWS_COMMAND,
 ];

@@ -5,13 +5,11 @@ import type { Context } from "../context.ts";
 import { type Args, type Command, eitherText, type Flag } from "../declare.ts";
 import { counted, formatBytes, formatSeconds } from "../render.ts";
 import { UsageProblem } from "../words.ts";
+import { actionOf, alternative, OPTIONAL_TABLE } from "./common.ts";
 
 const ACTIONS = ["start", "query", "pause", "restart", "cancel"] as const;
 type Action = typeof ACTIONS[number];
-/** Pause between two looks with --wait, ms. */
-const POLL_MS = 300;
 
-const TABLE = { name: "table", type: "table", brief: "Name of the table", optional: true } as const;
 const SET = {
   name: "set",
   type: "text",
@@ -19,12 +17,7 @@ const SET = {
     "With start: the dataset as STORE/NAME, which is the directory bulk/NAME in backup repository STORE",
   optional: true,
 } as const;
-const TABLE_NAME: Flag = {
-  name: "app_name",
-  short: "a",
-  type: "table",
-  brief: "The table, as an alternative to the argument",
-};
+const TABLE_NAME = alternative("app_name", "a", "table", "table");
 const REPLACE: Flag = {
   name: "replace",
   type: "bool",
@@ -62,8 +55,8 @@ const bulkLoad: Command = {
     "bulk_load query users",
   ],
   positionals: [
-    { name: "action", type: "text", brief: "Action to perform", choices: ACTIONS },
-    TABLE,
+    actionOf(ACTIONS),
+    OPTIONAL_TABLE,
     SET,
   ],
   flags: [TABLE_NAME, REPLACE, WAIT],
@@ -119,7 +112,7 @@ function inOneWord([name, action, brief]: typeof NAMES[number]): Command {
     ...(name === "clear_bulk_load" ? {} : { standsFor: bulkLoad.name }),
     group: "tables",
     brief,
-    positionals: isStart ? [TABLE, SET] : [TABLE],
+    positionals: isStart ? [OPTIONAL_TABLE, SET] : [OPTIONAL_TABLE],
     flags: isStart ? [TABLE_NAME, REPLACE, WAIT] : [TABLE_NAME],
     others: OTHERS[name] ?? {},
     run: (context, args) => load(context, args, action),
@@ -146,15 +139,10 @@ async function load(context: Context, args: Args, action: Action): Promise<void>
   let status = await context.admin.bulkLoad(table, action, from);
   if (args.has("wait")) {
     const progress = context.progress(1000);
-    try {
-      while (isRunning(status)) {
-        await new Promise((resolve) => setTimeout(resolve, POLL_MS));
-        status = await context.look(() => context.admin.bulkLoad(table, "query"));
-        progress.update(shareOf(status), 0);
-      }
-    } finally {
-      progress.clear();
-    }
+    status = await context.poll(() => context.admin.bulkLoad(table, "query"), (now) => {
+      progress.update(shareOf(now), 0);
+      return !isRunning(now);
+    });
     if (status.state !== "succeeded") context.isNegative = true;
   }
   context.answer({ ...status }, textOf(table, status));

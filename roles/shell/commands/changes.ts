@@ -26,7 +26,7 @@ function shown(context: Context, change: Exclude<Change, { kind: "progress" | "r
   return [changeJson(change), text.join(" ")] as const;
 }
 
-const changes: Command = {
+export const CHANGES_COMMAND: Command = {
   name: "changes",
   hasValues: true,
   isLong: true,
@@ -41,7 +41,6 @@ const changes: Command = {
     "changes -x user:",
     "changes --from rows -n 100  # all rows first",
   ],
-  positionals: [],
   flags: [
     {
       name: "from",
@@ -130,5 +129,3 @@ function againText(
   if (hashKey !== undefined) words.push("-k", context.show(hashKey));
   return words.join(" ");
 }
-
-export const CHANGES_COMMANDS: readonly Command[] = [changes];

@@ -1,16 +1,16 @@
 // Commands on the cluster and its servers.
 
-import { formatPartition, parsePartition } from "../../../src/base/ids.ts";
+import { formatPartition } from "../../../src/base/ids.ts";
 import { Err, type FunctionLevel, StoreError } from "../../../src/client/mod.ts";
 import type { ConfigChange } from "../../../src/schema/types.ts";
 import { balanceSummary } from "../../../src/meta/balance/balance_summary.ts";
 import type { Context } from "../context.ts";
 import { type Command, eitherText } from "../declare.ts";
-import { UsageProblem } from "../words.ts";
 import type { Json } from "../render.ts";
-import { namesOf, RESOLVE } from "./host_names.ts";
+import { namesOf, RESOLVE } from "./targets.ts";
 import { NODES_COMMAND } from "./nodes.ts";
 import { SERVER_COMMANDS } from "./servers.ts";
+import { alternative, partitionOf } from "./common.ts";
 
 const LEVELS: readonly FunctionLevel[] = ["stopped", "blind", "freezed", "steady", "lively"];
 const CHANGES: readonly ConfigChange[] = [
@@ -27,7 +27,6 @@ const clusterInfo: Command = {
   group: "cluster",
   brief: "Describe the cluster",
   examples: ["cluster_info -j"],
-  positionals: [],
   flags: [RESOLVE],
   async run(context, args) {
     const { admin } = context;
@@ -65,8 +64,6 @@ const getMetaLevel: Command = {
   group: "cluster",
   brief: "Print the meta server's effective function level, and why it is lower than the level set",
   result: "text",
-  positionals: [],
-  flags: [],
   async run(context) {
     const { level, details } = await context.admin.clusterInfo();
     context.answer(level, level);
@@ -88,7 +85,6 @@ const setMetaLevel: Command = {
   ],
   examples: ["set_meta_level lively"],
   positionals: [{ name: "level", type: "text", brief: "Function level", choices: LEVELS }],
-  flags: [],
   async run(context, args) {
     const level = args.needText("level") as FunctionLevel;
     const previous = await context.admin.setMetaLevel(level);
@@ -113,25 +109,9 @@ const propose: Command = {
     { name: "server", type: "node", brief: "Server that the change applies to", optional: true },
   ],
   flags: [
-    {
-      name: "gpid",
-      short: "g",
-      type: "text",
-      brief: "The partition, as an alternative to the argument",
-    },
-    {
-      name: "type",
-      short: "p",
-      type: "text",
-      brief: "The change, as an alternative to the argument",
-      choices: CHANGES,
-    },
-    {
-      name: "node",
-      short: "n",
-      type: "node",
-      brief: "The server, as an alternative to the argument",
-    },
+    alternative("gpid", "g", "text", "partition"),
+    { ...alternative("type", "p", "text", "change"), choices: CHANGES },
+    alternative("node", "n", "node", "server"),
     {
       name: "target",
       short: "t",
@@ -158,11 +138,7 @@ const propose: Command = {
     return `Permanently discard all rows of partition ${eitherText(args, "partition", "gpid")}?`;
   },
   async run(context, args) {
-    const gpid = eitherText(args, "partition", "gpid");
-    const partition = parsePartition(gpid);
-    if (partition === undefined) {
-      throw new UsageProblem(`"${gpid}" is not a partition ID, expected e.g. 1.3`);
-    }
+    const partition = partitionOf(eitherText(args, "partition", "gpid"));
     await context.admin.propose(partition, eitherText(args, "change", "type") as ConfigChange, {
       node: eitherText(args, "server", "node"),
       target: args.text("target") ?? "",
@@ -183,7 +159,6 @@ const metaLevel: Command = {
   positionals: [
     { name: "level", type: "text", brief: "Function level", choices: LEVELS, optional: true },
   ],
-  flags: [],
   run: (context, args) => (args.has("level") ? setMetaLevel : getMetaLevel).run(context, args),
 };
 

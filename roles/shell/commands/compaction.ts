@@ -3,7 +3,6 @@
 import { parsePartition } from "../../../src/base/ids.ts";
 import { StoreError } from "../../../src/client/mod.ts";
 import type { Context } from "../context.ts";
-import { utf8 } from "../../../src/base/bytes.ts";
 import {
   aliveNodes,
   compactionsOf,
@@ -11,12 +10,11 @@ import {
   type ReplicaCompaction,
   startCompaction,
 } from "../../cluster/table_compaction.ts";
-import { Args, type Command, eitherText } from "../declare.ts";
-import { counted, type Json } from "../render.ts";
+import { type Command, eitherText } from "../declare.ts";
+import { counted, type Progress } from "../render.ts";
+import { actionOf, alternative, NO_WAIT, OPTIONAL_TABLE, TABLE } from "./common.ts";
 
-const POLL_MS = 500;
-
-const HEAD = ["node", "gpid", "state", "detail"];
+const HEAD = ["node", "gpid", "state", "detail"] as const;
 
 /** State of a server that is asked in vain: it is not known how far its replicas are. */
 const NO_ANSWER = "no answer";
@@ -33,30 +31,38 @@ const manualCompact: Command = {
     "status is 1.",
   ],
   examples: ["manual_compact users", "manual_compact users --query"],
-  positionals: [{ name: "table", type: "table", brief: "Name of the table" }],
+  positionals: [TABLE],
   flags: [
     { name: "query", short: "q", type: "bool", brief: "Only print the progress" },
-    { name: "no_wait", type: "bool", brief: "Return without waiting for completion" },
+    NO_WAIT,
   ],
-  async run(context, args) {
-    const name = args.needText("table");
-    const { tableId } = await context.admin.tableConfig(name);
-    const nodes = await aliveNodes(context.admin);
-    if (!args.has("query")) await startCompaction(context.admin, nodes, tableId);
-    const waits = !args.has("query") && !args.has("no_wait");
-    const states = waits
-      ? await watch(context, nodes, tableId)
-      : await look(context, nodes, tableId);
-    context.isNegative = states.some(({ state }) => state === "failed" || state === NO_ANSWER);
-    context.answerTable(
-      HEAD,
-      states.map(({ node, gpid, state, detail }): Json[] => [node, gpid, state, detail]),
-    );
-    const open = states.filter(isOpen).length;
-    const known = states.filter(({ state }) => state !== NO_ANSWER).length;
-    context.note(`${counted(known, "replica")}, ${open} of them queued or running`);
+  run(context, args) {
+    const mode = args.has("query") ? "query" : args.has("no_wait") ? "start" : "wait";
+    return compact(context, args.needText("table"), mode);
   },
 };
+
+async function compact(
+  context: Context,
+  table: string,
+  mode: "start" | "wait" | "query",
+): Promise<void> {
+  const { tableId } = await context.admin.tableConfig(table);
+  const nodes = await aliveNodes(context.admin);
+  if (mode !== "query") await startCompaction(context.admin, nodes, tableId);
+  let progress: Progress | undefined;
+  const states = await context.poll(() => look(context, nodes, tableId), (states) => {
+    if (mode !== "wait") return true;
+    const done = states.filter((state) => !isOpen(state)).length;
+    (progress ??= context.progress(states.length)).update(done, done, "replicas");
+    return done === states.length;
+  });
+  context.isNegative = states.some(({ state }) => state === "failed" || state === NO_ANSWER);
+  context.answerTable(HEAD, states.map((one) => HEAD.map((column) => one[column])));
+  const open = states.filter(isOpen).length;
+  const known = states.filter(({ state }) => state !== NO_ANSWER).length;
+  context.note(`${counted(known, "replica")}, ${open} of them queued or running`);
+}
 
 async function look(
   context: Context,
@@ -76,27 +82,6 @@ async function look(
   );
 }
 
-/** Until every replica is done that can be asked for, or Ctrl-C. */
-async function watch(
-  context: Context,
-  nodes: readonly string[],
-  tableId: number,
-): Promise<ReplicaCompaction[]> {
-  let progress: ReturnType<Context["progress"]> | undefined;
-  try {
-    for (;;) {
-      const states = await look(context, nodes, tableId);
-      const done = states.filter((state) => !isOpen(state)).length;
-      progress ??= context.progress(states.length);
-      progress.update(done, done, "replicas");
-      if (done === states.length || context.signal.aborted) return states;
-      await new Promise((resolve) => setTimeout(resolve, POLL_MS));
-    }
-  } finally {
-    progress?.clear();
-  }
-}
-
 /** The same, as admin-cli has it. */
 const manualCompaction: Command = {
   name: "manual_compaction",
@@ -105,21 +90,13 @@ const manualCompaction: Command = {
   brief: "Run manual_compact in two steps: start and query",
   examples: ["manual_compaction start -a users", "manual_compaction query -a users"],
   positionals: [
-    { name: "action", type: "text", brief: "Action to perform", choices: ["start", "query"] },
-    { name: "table", type: "table", brief: "Name of the table", optional: true },
+    actionOf(["start", "query"]),
+    OPTIONAL_TABLE,
   ],
-  flags: [{
-    name: "app_name",
-    short: "a",
-    type: "table",
-    brief: "The table, as an alternative to the argument",
-  }],
+  flags: [alternative("app_name", "a", "table", "table")],
   run(context, args) {
-    const given = new Args();
-    const text = eitherText(args, "table", "app_name");
-    given.add("table", { bytes: utf8(text), text, quoted: true });
-    given.set(args.text("action") === "query" ? "query" : "no_wait");
-    return manualCompact.run(context, given);
+    const mode = args.text("action") === "query" ? "query" : "start";
+    return compact(context, eitherText(args, "table", "app_name"), mode);
   },
 };
 

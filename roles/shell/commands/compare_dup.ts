@@ -1,11 +1,11 @@
 // compare_dup: do two clusters hold the same rows of a table? Their servers compare, range by range.
 
 import type { DupDifference } from "../../../src/client/mod.ts";
-import { jsonBytes } from "../../rows/json_values.ts";
 import type { Context } from "../context.ts";
 import type { Args, Command, Positional } from "../declare.ts";
-import { counted } from "../render.ts";
+import { counted, jsonKeys } from "../render.ts";
 import { UsageProblem } from "../words.ts";
+import { TABLE } from "./common.ts";
 
 /** Which duplication of a table. */
 export const DUP: Positional = {
@@ -51,7 +51,7 @@ export const COMPARE_DUP: Command = {
   ],
   examples: ["compare_dup orders 1", "compare_dup orders 1 --repair"],
   positionals: [
-    { name: "table", type: "table", brief: "Name of the table" },
+    TABLE,
     DUP,
   ],
   result: [{ hash_key: "bytes", sort_key: "bytes", there: "text", unseen: "bool", mended: "bool" }],
@@ -88,15 +88,14 @@ async function compare(
   const { signal } = context;
   const onRows = (count: number) => progress.update(seen += count, 0);
   const { rows, differing, mended, left, isCut } = await context.admin.regions
-    .compare(table, dup, { ...how, onRows, signal })
-    .finally(() => progress.clear());
+    .compare(table, dup, { ...how, onRows, signal });
   const writer = context.openRows();
-  for (const { hashKey, sortKey, there, isUnseen, isMended } of differing) {
-    const keys = { hash_key: jsonBytes(hashKey), sort_key: jsonBytes(sortKey) };
+  for (const row of differing) {
+    const { there, isUnseen, isMended } = row;
     const unseen = isUnseen ? ", newer, and never seen by this cluster" : "";
     const state = `${IN_WORDS[there]}${unseen}${isMended ? ", repaired" : ""}`;
-    const text = `${context.show(hashKey)} : ${context.show(sortKey)}  ${state}`;
-    await writer.item({ ...keys, there, unseen: isUnseen, mended: isMended }, text);
+    const value = { ...jsonKeys(row), there, unseen: isUnseen, mended: isMended };
+    await writer.item(value, `${context.showKeys(row)}  ${state}`);
   }
   context.isNegative = left > 0;
   const found = `${isCut ? "at least " : ""}${left} differ${left === 1 ? "s" : ""}`;

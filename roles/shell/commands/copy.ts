@@ -25,6 +25,7 @@ import {
   valueFilter,
   WALK_FLAGS,
 } from "./scan_flags.ts";
+import { alternative } from "./common.ts";
 
 const GEO = "copy the two geo tables like any other table, one after the other";
 
@@ -62,12 +63,7 @@ const copyData: Command = {
       brief: "Target cluster: a name that cc accepts, or comma-separated host:port addresses",
       default: "this cluster",
     },
-    {
-      name: "target_app",
-      short: "a",
-      type: "table",
-      brief: "The target table, as an alternative to the argument",
-    },
+    alternative("target_app", "a", "table", "target table"),
     {
       name: "no_overwrite",
       short: "n",
@@ -233,7 +229,6 @@ const clearData: Command = {
     "keys close to 512 KiB, it is rechecked and deleted in two steps, not atomically.",
   ],
   examples: ["clear_data -h prefix -x tmp:  # only count", "clear_data -h prefix -x tmp: -f"],
-  positionals: [],
   flags: [...WALK_FLAGS, {
     name: "force",
     short: "f",
@@ -333,12 +328,9 @@ async function forRows(
     }
   } catch (error) {
     if (how.done !== undefined && rows > 0 && !context.signal.aborted) {
-      progress.clear();
       context.warn(`Failed after at least ${counted(rows, "row")} had been ${how.done}`);
     }
     throw error;
-  } finally {
-    progress.clear();
   }
   return rows;
 }

@@ -1,11 +1,11 @@
 // count_data: how many rows there are, and, with options, what they look like.
 
+import { inParallel } from "../../../src/base/async.ts";
 import { formatPartition } from "../../../src/base/ids.ts";
 import { Err, type PartitionConfig, StoreError, type TableRow } from "../../../src/client/mod.ts";
 import type { Context } from "../context.ts";
 import type { Args, Command } from "../declare.ts";
-import { counted, formatBytes, type Json, renderPairs } from "../render.ts";
-import { jsonBytes } from "../../rows/json_values.ts";
+import { counted, formatBytes, type Json, jsonKeys, renderPairs } from "../render.ts";
 import { boundedInt, filtersValues, tableScan, valueFilter, WALK_FLAGS } from "./scan_flags.ts";
 import { outputLines } from "./targets.ts";
 import { Ranking, TOP_MAX } from "./top_rows.ts";
@@ -68,7 +68,7 @@ class Findings {
   }
 }
 
-const countData: Command = {
+export const COUNT_COMMAND: Command = {
   name: "count_data",
   isLong: true,
   group: "bulk",
@@ -85,7 +85,6 @@ const countData: Command = {
     "count_data -c",
     "count_data -d -a -n 5",
   ],
-  positionals: [],
   flags: [
     ...WALK_FLAGS,
     { name: "precise", short: "c", type: "bool", brief: "Count exactly" },
@@ -110,7 +109,7 @@ const countData: Command = {
     const walks = filtersValues(args) ||
       ["diff_hash_key", "stat_size", "top_count", "run_seconds"].some((name) => args.has(name));
     if (walks) return await walk(context, args);
-    if (countData.flags.every(({ name }) => !args.has(name))) return await estimate(context);
+    if (COUNT_COMMAND.flags!.every(({ name }) => !args.has(name))) return await estimate(context);
     const scan = await tableScan(context, args, { noValue: true });
     const rows = await context.unlessInterrupted(scan.count());
     context.answer({ rows, exact: true }, counted(rows, "row"));
@@ -125,17 +124,14 @@ async function estimate(context: Context): Promise<void> {
   const { partitions } = await context.admin.tableConfig(context.tableName);
   const nodes = new Set(partitions.flatMap(({ primary }) => primary === "" ? [] : [primary]));
   const progress = context.progress(partitions.length);
-  let [rows, exact, next, done] = [0, true, 0, 0];
-  const ask = async () => {
-    while (next < partitions.length && !context.signal.aborted) {
-      const part = await estimateOf(context, partitions[next++]!);
-      rows += part.rows;
-      exact &&= part.exact;
-      progress.update(++done, done, "partitions");
-    }
-  };
-  const width = Math.min(ASKED_MAX, partitions.length, Math.max(1, nodes.size));
-  await Promise.all(Array.from({ length: width }, ask)).finally(() => progress.clear());
+  let [rows, exact, done] = [0, true, 0];
+  await inParallel(partitions, Math.min(ASKED_MAX, Math.max(1, nodes.size)), async (config) => {
+    if (context.signal.aborted) return;
+    const part = await estimateOf(context, config);
+    rows += part.rows;
+    exact &&= part.exact;
+    progress.update(++done, done, "partitions");
+  });
   if (context.signal.aborted) throw new Error("Interrupted");
   const digits = 10 ** Math.max(0, String(rows).length - 3);
   const text = exact
@@ -182,20 +178,16 @@ async function walk(context: Context, args: Args): Promise<void> {
   const progress = context.progress(0);
   const endsAt = performance.now() + seconds * 1000;
   let complete = true;
-  try {
-    for await (const batch of (await tableScan(context, args, { noValue })).batches()) {
-      for (const row of batch) {
-        if (!passes(row)) continue;
-        found.rows++;
-        if (args.has("diff_hash_key")) found.hashKeys.add(context.escape(row.hashKey));
-        if (measures) found.top.add(row, found.measure(row));
-      }
-      progress.update(found.rows, found.rows);
-      complete = !context.signal.aborted && performance.now() < endsAt;
-      if (!complete) break;
+  for await (const batch of (await tableScan(context, args, { noValue })).batches()) {
+    for (const row of batch) {
+      if (!passes(row)) continue;
+      found.rows++;
+      if (args.has("diff_hash_key")) found.hashKeys.add(context.escape(row.hashKey));
+      if (measures) found.top.add(row, found.measure(row));
     }
-  } finally {
-    progress.clear();
+    progress.update(found.rows, found.rows);
+    complete = !context.signal.aborted && performance.now() < endsAt;
+    if (!complete) break;
   }
   context.isNegative = context.signal.aborted;
   answer(context, args, found, complete);
@@ -220,20 +212,8 @@ function answer(context: Context, args: Args, found: Findings, complete: boolean
   }
   const largest = found.top.rows;
   if (largest.length > 0) {
-    const top = largest.map(({ hashKey, sortKey, score }) => ({
-      hash_key: jsonBytes(hashKey),
-      sort_key: jsonBytes(sortKey),
-      bytes: score,
-    }));
-    pairs.push(["top", top]);
-    texts.push(
-      ...largest.map(({ hashKey, sortKey, score }) =>
-        `${context.show(hashKey)} : ${context.show(sortKey)}, ${score} bytes`
-      ),
-    );
+    pairs.push(["top", largest.map((row) => ({ ...jsonKeys(row), bytes: row.score }))]);
+    texts.push(...largest.map((row) => `${context.showKeys(row)}, ${row.score} bytes`));
   }
   context.answer(Object.fromEntries(pairs), texts.join("\n"));
 }
-
-/** See the file comment. */
-export const COUNT_COMMANDS: readonly Command[] = [countData];

@@ -1,6 +1,7 @@
 // check_cutover and finish_cutover: the steps before and after clients move between an Apache Pegasus cluster and this one.
 // docs/migrate/from-apache-pegasus.md, and docs/internals/duplication.md, "Cutover".
 
+import { sleep } from "../../../src/base/async.ts";
 import {
   type Compared,
   type DifferingRow,
@@ -9,7 +10,6 @@ import {
   recheckOnce,
   repairRows,
 } from "../../cluster/original_comparison.ts";
-import { pause } from "../../cluster/original_copy.ts";
 import {
   type Blockable,
   blockableSource,
@@ -199,7 +199,7 @@ function recheckFrozen(table: MigratedTable, counts: { repaired: number }): Rech
         if (repairs) await repairRows(pair, rows);
         rows = await recheckOnce(pair, rows);
         if (rows.length === 0 || performance.now() >= deadline) break;
-        await pause(4 * POLL_MS, pair.signal);
+        await sleep(4 * POLL_MS, pair.signal);
       }
     };
     await (repairs ? settle() : table.waiting(what, settle));
@@ -264,7 +264,7 @@ async function compareFrozen(
   /** Probes until every partition refuses writes, or one accepts a write although it must not. */
   const probe = (mayAccept: boolean) =>
     table.waiting(`${cluster} refuses writes`, async () => {
-      for (const deadline = table.migration.deadline();; await pause(POLL_MS, signal)) {
+      for (const deadline = table.migration.deadline();; await sleep(POLL_MS, signal)) {
         const ballots = await readBallots();
         const open = await unblockedPartitions(frozen, ballots.length);
         const isDecided = open.length === 0 || (!mayAccept && open.some(({ accepts }) => accepts));

@@ -47,8 +47,9 @@ export function incrementOf(args: Args): bigint {
   throw new UsageProblem(`<increment> is "${increment}", expected a whole number`);
 }
 
-function done(context: Context): void {
-  context.answer("OK", "OK");
+/** The hash key and the sort key that a command names. */
+function keysOf(args: Args): [hashKey: Uint8Array, sortKey: Uint8Array] {
+  return [args.needBytes("hash_key"), args.needBytes("sort_key")];
 }
 
 /** What the commands of this file have in common. */
@@ -66,15 +67,9 @@ const set: Command = {
   ],
   result: "text",
   positionals: [HASH_KEY, SORT_KEY, VALUE, TTL],
-  flags: [],
   async run(context, args) {
-    const [h, s, v] = [
-      args.needBytes("hash_key"),
-      args.needBytes("sort_key"),
-      args.needBytes("value"),
-    ];
-    await context.table.set(h, s, v, ttlOf(args));
-    done(context);
+    await context.table.set(...keysOf(args), args.needBytes("value"), ttlOf(args));
+    context.answer("OK", "OK");
   },
 };
 
@@ -90,7 +85,7 @@ const get: Command = {
   async run(context, args) {
     const isRaw = args.has("raw");
     if (isRaw && context.json) throw new UsageProblem("Choose one of --raw and --json");
-    const value = await context.table.get(args.needBytes("hash_key"), args.needBytes("sort_key"));
+    const value = await context.table.get(...keysOf(args));
     context.isMissing = value === undefined;
     // A program that wants bytes would take these words for them.
     if (isRaw && value === undefined) throw new Error("Not found");
@@ -108,10 +103,9 @@ const del: Command = {
   examples: ["del user:1 name"],
   result: "text",
   positionals: [HASH_KEY, SORT_KEY],
-  flags: [],
   async run(context, args) {
-    await context.table.del(args.needBytes("hash_key"), args.needBytes("sort_key"));
-    done(context);
+    await context.table.del(...keysOf(args));
+    context.answer("OK", "OK");
   },
 };
 
@@ -122,10 +116,8 @@ const exist: Command = {
   examples: ["exist user:1 name"],
   result: "bool",
   positionals: [HASH_KEY, SORT_KEY],
-  flags: [],
   async run(context, args) {
-    const [h, s] = [args.needBytes("hash_key"), args.needBytes("sort_key")];
-    const exists = await context.table.exist(h, s);
+    const exists = await context.table.exist(...keysOf(args));
     context.isMissing = !exists;
     context.answer(exists, exists ? "True" : "False");
   },
@@ -137,9 +129,8 @@ const ttl: Command = {
   brief: "Print the remaining TTL of a row in seconds, Infinite, or Not found",
   examples: ["ttl user:1 name"],
   positionals: [HASH_KEY, SORT_KEY],
-  flags: [],
   async run(context, args) {
-    const seconds = await context.table.ttl(args.needBytes("hash_key"), args.needBytes("sort_key"));
+    const seconds = await context.table.ttl(...keysOf(args));
     context.isMissing = seconds === undefined;
     const text = seconds === undefined ? "Not found" : seconds < 0 ? "Infinite" : String(seconds);
     context.answer(seconds ?? null, text);
@@ -164,14 +155,12 @@ const expire: Command = {
     type: "int",
     brief: "New TTL in seconds, at least 1",
   }],
-  flags: [],
   async run(context, args) {
-    const [h, s] = [args.needBytes("hash_key"), args.needBytes("sort_key")];
     const seconds = args.int("ttl")!;
     if (seconds < 1) {
       throw new UsageProblem(`<ttl> is ${seconds}, expected at least 1; "persist" removes a TTL`);
     }
-    reportTtlChange(context, await context.table.expire(h, s, seconds));
+    reportTtlChange(context, await context.table.expire(...keysOf(args), seconds));
   },
 };
 
@@ -183,10 +172,8 @@ const persist: Command = {
   examples: ["persist user:1 name"],
   result: "bool",
   positionals: [HASH_KEY, SORT_KEY],
-  flags: [],
   async run(context, args) {
-    const [h, s] = [args.needBytes("hash_key"), args.needBytes("sort_key")];
-    reportTtlChange(context, await context.table.persist(h, s));
+    reportTtlChange(context, await context.table.persist(...keysOf(args)));
   },
 };
 
@@ -209,8 +196,7 @@ const incr: Command = {
     default: "0",
   }],
   async run(context, args) {
-    const [h, s] = [args.needBytes("hash_key"), args.needBytes("sort_key")];
-    const sum = await context.table.incr(h, s, incrementOf(args), ttlOf(args));
+    const sum = await context.table.incr(...keysOf(args), incrementOf(args), ttlOf(args));
     const isSafe = Number.isSafeInteger(Number(sum));
     context.answer(isSafe ? Number(sum) : String(sum), String(sum));
   },
@@ -238,7 +224,7 @@ const multiSet: Command = {
       rows.push({ sortKey: words[i]!.bytes, value: words[i + 1]!.bytes });
     }
     await context.table.multiSet(args.needBytes("hash_key"), rows, ttlOf(args));
-    done(context);
+    context.answer("OK", "OK");
   },
 };
 
@@ -249,7 +235,6 @@ const multiGet: Command = {
   brief: "Print the rows of a hash key that have the given sort keys, or all of its rows",
   examples: ["multi_get user:1 name mail", "multi_get user:1"],
   positionals: [HASH_KEY, { ...SORT_KEYS, optional: true }],
-  flags: [],
   async run(context, args) {
     const hashKey = args.needBytes("hash_key");
     const sortKeys = args.all("sort_keys").map((word) => word.bytes);
@@ -257,13 +242,8 @@ const multiGet: Command = {
     const { rows, complete } = await context.table.multiGet(hashKey, which);
     const writer = await context.openRows();
     for (const { sortKey, value } of rows) await writer.row({ hashKey, sortKey, value });
-    await writer.end(
-      `${counted(rows.length, "row")}${
-        complete ? "" : "; stopped at a limit, use scan for the " +
-          "rest"
-      }`,
-      complete,
-    );
+    const rest = complete ? "" : "; stopped at a limit, use scan for the rest";
+    await writer.end(`${counted(rows.length, "row")}${rest}`, complete);
   },
 };
 
@@ -274,7 +254,6 @@ const multiDel: Command = {
   brief: "Delete several rows of a hash key atomically",
   examples: ["multi_del user:1 name mail"],
   positionals: [HASH_KEY, SORT_KEYS],
-  flags: [],
   async run(context, args) {
     const sortKeys = args.all("sort_keys").map((word) => word.bytes);
     const count = await context.table.multiDel(args.needBytes("hash_key"), sortKeys);
@@ -290,7 +269,6 @@ const count: Command = {
   examples: ["count user:1"],
   result: "int",
   positionals: [HASH_KEY],
-  flags: [],
   async run(context, args) {
     const rows = await context.table.sortKeyCount(args.needBytes("hash_key"));
     context.isNegative = rows < 0;

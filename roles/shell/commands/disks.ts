@@ -1,15 +1,16 @@
 // Commands on the data directories of replica servers: how full they are, what is where, moves between the directories
 // of one server, and more of them. See docs/operate/disks.md, "Disks".
 
+import { sleep } from "../../../src/base/async.ts";
 import { formatPartition, parsePartition, tableOf } from "../../../src/base/ids.ts";
 import { DISK_MOVE_BLOCKED } from "../../../src/base/frozen_texts.ts";
-import { pause } from "../../../src/client/routes/meta_client.ts";
 import type { DiskInfo } from "../../../src/schema/types.ts";
 import type { Context } from "../context.ts";
 import { type Command, eitherText, type Flag } from "../declare.ts";
 import { UsageProblem } from "../words.ts";
-import { counted, formatBytes, type Json } from "../render.ts";
+import { counted, type Json } from "../render.ts";
 import { outputLines } from "./targets.ts";
+import { alternative, NODE, partitionOf } from "./common.ts";
 
 /** How often a move is looked at, ms, and for how long without any change. */
 const POLL_MS = 500;
@@ -56,7 +57,6 @@ const diskCapacity: Command = {
     primaries: "int",
     path: "text",
   }],
-  positionals: [],
   flags: [NODE_FLAG, DETAILED],
   async run(context, args) {
     const only = args.text("node");
@@ -83,8 +83,7 @@ const CAPACITY_HEAD = [
 
 function diskCells(context: Context, disk: DiskInfo): Json[] {
   const { tag, path, state, freeBytes, totalBytes, replicas, primaries } = disk;
-  const bytes = (count: number): Json =>
-    totalBytes === 0 ? null : context.json ? count : formatBytes(count);
+  const bytes = (count: number): Json => totalBytes === 0 ? null : context.size(count);
   const percent = totalBytes === 0 ? null : Math.round(100 * freeBytes / totalBytes);
   return [tag, state, bytes(freeBytes), bytes(totalBytes), percent, replicas, primaries, path];
 }
@@ -95,7 +94,6 @@ const diskReplica: Command = {
   brief: "List the data directory of each replica",
   examples: ["disk_replica -n 127.0.0.1:34801 --table temp"],
   result: [{ node: "text", disk: "text", partition: "text", status: "text", bytes: "int" }],
-  positionals: [],
   flags: [NODE_FLAG, {
     name: "table",
     short: "a",
@@ -113,10 +111,7 @@ const diskReplica: Command = {
     const answers = await Promise.all(nodes.map(({ node }) => replicasOf(context, node)));
     const rows = nodes.flatMap(({ node }, i) =>
       answers[i]!.filter((replica) => table === undefined || tableIdOf(replica) === table)
-        .map(({ disk, partition, status, bytes }) => [
-          ...[node, disk, partition, status],
-          context.json ? bytes : formatBytes(bytes),
-        ])
+        .map((one) => [node, one.disk, one.partition, one.status, context.size(one.bytes)])
     );
     rows.sort((a, b) => String(a) < String(b) ? -1 : 1);
     context.answerTable(["node", "disk", "partition", "status", "bytes"], rows);
@@ -159,32 +154,14 @@ const diskMigrate: Command = {
     },
   ],
   flags: [
-    {
-      name: "gpid",
-      short: "g",
-      type: "text",
-      brief: "The partition, as an alternative to the argument",
-    },
-    {
-      name: "node",
-      short: "n",
-      type: "node",
-      brief: "The server, as an alternative to the argument",
-    },
+    alternative("gpid", "g", "text", "partition"),
+    alternative("node", "n", "node", "server"),
     { name: "from", short: "f", type: "text", brief: "Fail unless the replica is on this disk" },
-    {
-      name: "to",
-      short: "t",
-      type: "text",
-      brief: "The destination disk, as an alternative to the argument",
-    },
+    alternative("to", "t", "text", "destination disk"),
   ],
   async run(context, args) {
     const gpid = eitherText(args, "partition", "gpid");
-    const partition = parsePartition(gpid);
-    if (partition === undefined) {
-      throw new UsageProblem(`"${gpid}" is not a partition ID, expected e.g. 1.3`);
-    }
+    const partition = partitionOf(gpid);
     const [node, to] = [eitherText(args, "server", "node"), eitherText(args, "disk", "to")];
     const from = args.text("from");
     const held = from === undefined
@@ -232,7 +209,7 @@ async function migrate(
     }
     shown = text;
     if (context.signal.aborted) return false;
-    await pause(POLL_MS);
+    await sleep(POLL_MS);
   }
   return false;
 }
@@ -245,7 +222,7 @@ const diskBalance: Command = {
   brief: "Move replicas between a server's data directories until their replica counts are even",
   details: ["Moves one replica at a time, as disk_migrate does. Only secondaries are moved."],
   examples: ["disk_balance 127.0.0.1:34801 --dry_run"],
-  positionals: [{ name: "node", type: "node", brief: "Server address (host:port)" }],
+  positionals: [NODE],
   flags: [{ name: "dry_run", type: "bool", brief: "Only print the moves" }],
   async run(context, args) {
     const node = args.needText("node");
@@ -318,18 +295,8 @@ const addDisk: Command = {
     { name: "disks", type: "text", brief: "Comma-separated list of [TAG:]PATH", optional: true },
   ],
   flags: [
-    {
-      name: "node",
-      short: "n",
-      type: "node",
-      brief: "The server, as an alternative to the argument",
-    },
-    {
-      name: "disk",
-      short: "d",
-      type: "text",
-      brief: "The directories, as an alternative to the argument",
-    },
+    alternative("node", "n", "node", "server"),
+    alternative("disk", "d", "text", "directories"),
   ],
   async run(context, args) {
     const node = eitherText(args, "server", "node");
@@ -342,12 +309,7 @@ const addDisk: Command = {
     const names = disks.map(({ tag, path }) => `${tag} (${path})`).join(", ");
     const text = `OK, ${node} uses ${names}\nTo keep it after a restart, add to the settings: ` +
       `data-dir = ${JSON.stringify(setting)}`;
-    context.answer({
-      node,
-      disks: disks.map((disk) => ({ ...disk })),
-      data_dir: setting,
-      shared: [...shared],
-    }, text);
+    context.answer({ node, disks, data_dir: setting, shared }, text);
   },
 };
 

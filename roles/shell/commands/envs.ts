@@ -4,11 +4,12 @@ import type { Admin } from "../../../src/client/mod.ts";
 import { RIGHT_ENVS, tableRights } from "../../../src/schema/access.ts";
 import type { Context } from "../context.ts";
 import { ROW_RULES } from "../../../src/schema/table_envs.ts";
-import { Args, type Command } from "../declare.ts";
+import type { Command } from "../declare.ts";
 import { UsageProblem } from "../words.ts";
 import { SOON } from "./users.ts";
+import { actionOf } from "./common.ts";
 
-async function answerEnvs(context: Context, envs: Map<string, string>): Promise<void> {
+function answerEnvs(context: Context, envs: Map<string, string>): void {
   context.answerPairs([...envs].sort(([a], [b]) => a < b ? -1 : 1));
   if (envs.size === 0) context.note("No variables are set");
 }
@@ -41,7 +42,7 @@ export async function changeEnvs(
   const keys = "set" in action ? Object.keys(action.set) : "delete" in action ? action.delete : [];
   const before = keys.some((key) => key in RIGHT_ENVS) ? await envsOf(context) : undefined;
   const envs = await context.admin.updateEnvs(context.tableName, action);
-  await answerEnvs(context, envs);
+  answerEnvs(context, envs);
   if (before !== undefined && tableRights(before).restricted && !tableRights(envs).restricted) {
     context.warn(`Every user can now read and write table "${context.tableName}"`);
   }
@@ -60,10 +61,8 @@ const getAppEnvs: Command = {
   name: "get_app_envs",
   brief: "Print the table variables (per-table settings)",
   examples: ["get_app_envs --table users"],
-  positionals: [],
-  flags: [],
   async run(context) {
-    await answerEnvs(context, await envsOf(context));
+    answerEnvs(context, await envsOf(context));
   },
 };
 
@@ -83,15 +82,15 @@ const setAppEnvs: Command = {
     brief: "key value key value ...",
     rest: true,
   }],
-  flags: [],
-  async run(context, args: Args) {
-    const words = args.all("keys_and_values").map((word) => word.text);
-    if (words.length % 2 !== 0) throw new UsageProblem("The last key has no value");
-    const set: Record<string, string> = {};
-    for (let i = 0; i < words.length; i += 2) set[words[i]!] = words[i + 1]!;
-    await changeEnvs(context, { set });
-  },
+  run: (context, args) => setEnvs(context, args.texts("keys_and_values")),
 };
+
+async function setEnvs(context: Context, words: readonly string[]): Promise<void> {
+  if (words.length % 2 !== 0) throw new UsageProblem("The last key has no value");
+  const set: Record<string, string> = {};
+  for (let i = 0; i < words.length; i += 2) set[words[i]!] = words[i + 1]!;
+  await changeEnvs(context, { set });
+}
 
 const delAppEnvs: Command = {
   ...envCommand,
@@ -100,11 +99,7 @@ const delAppEnvs: Command = {
   brief: "Remove table variables",
   examples: ["del_app_envs default_ttl"],
   positionals: [{ name: "keys", type: "env", brief: "Names of the variables", rest: true }],
-  flags: [],
-  async run(context, args) {
-    const keys = args.all("keys").map((word) => word.text);
-    await changeEnvs(context, { delete: keys });
-  },
+  run: (context, args) => changeEnvs(context, { delete: args.texts("keys") }),
 };
 
 function clearingAll(context: Context): string {
@@ -117,7 +112,6 @@ const clearAppEnvs: Command = {
   changes: true,
   brief: "Remove all table variables except permissions, or those with a prefix",
   examples: ["clear_app_envs -p replica", "clear_app_envs -a --yes"],
-  positionals: [],
   flags: [
     {
       name: "all",
@@ -156,12 +150,7 @@ const tableEnv: Command = {
     "table_env clear replica  # all that start with replica.",
   ],
   positionals: [
-    {
-      name: "action",
-      type: "text",
-      brief: "Action to perform",
-      choices: ["list", "set", "delete", "clear"],
-    },
+    actionOf(["list", "set", "delete", "clear"]),
     {
       name: "words",
       type: "env",
@@ -171,36 +160,23 @@ const tableEnv: Command = {
       optional: true,
     },
   ],
-  flags: [],
   confirm(args, context) {
     if (args.text("action") !== "clear") return undefined;
     const prefix = args.text("words");
     return prefix === undefined ? clearingAll(context) : confirmClearing(context, prefix);
   },
   async run(context, args) {
-    const words = args.all("words");
-    const given = new Args();
-    const take = (name: string) => words.forEach((word) => given.add(name, word));
+    const words = args.texts("words");
     const action = args.needText("action");
     if (words.length === 0 && (action === "set" || action === "delete")) {
       throw new UsageProblem(
         `Expected "table_env ${action} KEY${action === "set" ? " VALUE" : ""}"`,
       );
     }
-    switch (action) {
-      case "set":
-        take("keys_and_values");
-        return await setAppEnvs.run(context, given);
-      case "delete":
-        take("keys");
-        return await delAppEnvs.run(context, given);
-      case "clear":
-        if (words.length === 0) given.set("all");
-        else take("prefix");
-        return await clearAppEnvs.run(context, given);
-      default:
-        return await getAppEnvs.run(context, given);
-    }
+    if (action === "set") await setEnvs(context, words);
+    else if (action === "delete") await changeEnvs(context, { delete: words });
+    else if (action === "clear") await changeEnvs(context, { clear: words.slice(-1) });
+    else answerEnvs(context, await envsOf(context));
   },
 };
 

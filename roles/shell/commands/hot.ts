@@ -1,5 +1,6 @@
 // Commands on what the meta leader watches, and the search for hot keys.
 
+import { sleep } from "../../../src/base/async.ts";
 import { partitionId } from "../../../src/base/ids.ts";
 import type { Context } from "../context.ts";
 import type { Args, Command } from "../declare.ts";
@@ -7,12 +8,8 @@ import { UsageProblem } from "../words.ts";
 import { shardAddresses } from "../../../src/schema/shard_address.ts";
 import { counted, type Json } from "../render.ts";
 import { jsonBytes } from "../../rows/json_values.ts";
-
-/** Asks the meta leader; the answer is JSON. */
-async function askLeader(context: Context, command: string): Promise<unknown> {
-  const { primaryMeta } = await context.admin.clusterInfo();
-  return JSON.parse(await context.admin.remoteCommand(primaryMeta, command, []));
-}
+import { askLeader } from "./targets.ts";
+import { OPTIONAL_TABLE } from "./common.ts";
 
 const hotspots: Command = {
   name: "hotspots",
@@ -23,10 +20,8 @@ const hotspots: Command = {
     "samples the load every load-interval. Use detect_hotkey to find the hot key.",
     'See docs/operate/monitoring.md, "Hot partitions".',
   ],
-  positionals: [],
-  flags: [],
   async run(context) {
-    const found = await askLeader(context, "hotspots") as Record<string, Json>[];
+    const found: Record<string, Json>[] = JSON.parse(await askLeader(context, "hotspots"));
     const head = ["app_name", "gpid", "kind", "rate", "score", "looks", "primary"];
     context.answerTable(head, found.map((row) => head.map((name) => row[name] ?? null)));
     context.note(
@@ -44,10 +39,10 @@ const availability: Command = {
     "(setting probe-table). Probes run only if that table exists: create __stat -p 8.",
     'See docs/operate/monitoring.md, "Availability probes".',
   ],
-  positionals: [],
-  flags: [],
   async run(context) {
-    const shares = await askLeader(context, "availability") as Record<string, number | null>;
+    const shares: Record<string, number | null> = JSON.parse(
+      await askLeader(context, "availability"),
+    );
     const text = (share: number | null) =>
       share === null ? "no probes" : `${(share * 100).toFixed(4)} %`;
     context.answerPairs(
@@ -79,7 +74,7 @@ const detectHotkey: Command = {
     "detect_hotkey -a 1 -p 3 -t write -c start",
   ],
   positionals: [
-    { name: "table", type: "table", brief: "Name of the table", optional: true },
+    OPTIONAL_TABLE,
     { name: "partition", type: "int", brief: "Partition index", optional: true },
   ],
   flags: [
@@ -129,16 +124,12 @@ type State = Awaited<ReturnType<Context["admin"]["detectHotkey"]>>;
 /** Until the search ends, or Ctrl-C. */
 async function watch(context: Context, query: () => Promise<State>): Promise<State> {
   const progress = context.progress(0);
-  try {
-    for (;;) {
-      const state = await query();
-      if (state.state !== "coarse" && state.state !== "fine") return state;
-      if (context.signal.aborted) throw new Error("Interrupted; the detection was stopped");
-      progress.update(state.captured, state.captured);
-      await new Promise((resolve) => setTimeout(resolve, POLL_MS));
-    }
-  } finally {
-    progress.clear();
+  for (;;) {
+    const state = await query();
+    if (state.state !== "coarse" && state.state !== "fine") return state;
+    if (context.signal.aborted) throw new Error("Interrupted; the detection was stopped");
+    progress.update(state.captured, state.captured);
+    await sleep(POLL_MS);
   }
 }
 

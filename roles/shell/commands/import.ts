@@ -1,7 +1,7 @@
 // import: the rows of a file of any program into the table. Invariant: every line that is not stored is counted,
 // and the summary says so, whatever ends the reading.
 
-import { Err, StoreError } from "../../../src/base/errors.ts";
+import { Err, messageOf, StoreError } from "../../../src/base/errors.ts";
 import type { BatchRow, Table } from "../../../src/client/mod.ts";
 import { type FileRecord, type FileRow, type PlacedFile, renamesOf } from "../../rows/fields.ts";
 import { readAhead } from "../../rows/read_ahead.ts";
@@ -75,7 +75,7 @@ class ImportState {
   }
 
   failWrite(line: number, error: unknown): void {
-    this.fail(line, error instanceof Error ? error.message : String(error));
+    this.fail(line, messageOf(error));
     // That a row is too large, say, tells nothing about the next one.
     if (error instanceof StoreError && ROW_ERRORS.has(error.code)) return;
     if (++this.#failedInARow >= this.#failedInARowMax) this.hasGivenUp = this.shouldStop = true;
@@ -245,7 +245,7 @@ async function importFile(
     return true;
   };
   const failReading = (error: unknown) => {
-    state.unread = error instanceof Error ? error.message : String(error);
+    state.unread = messageOf(error);
   };
   const storeEach = async (some: Records) => {
     for await (const record of some) {

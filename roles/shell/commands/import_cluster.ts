@@ -1,6 +1,7 @@
 // import_cluster: the tables of a running cluster of Apache Pegasus, with their variables and rows, while it ships its writes here.
 // docs/migrate/from-apache-pegasus.md.
 
+import { sleep } from "../../../src/base/async.ts";
 import { fromUtf8 } from "../../../src/base/bytes.ts";
 import { Err, StoreError } from "../../../src/client/mod.ts";
 import { type CopiedTable, Copying, type CopyNote } from "../../../src/duplication/copying.ts";
@@ -8,7 +9,7 @@ import type { OriginalTableInfo } from "../../../src/thrift/clusters/original_cl
 import { DUP_PREFIX } from "../../../src/schema/dup_records.ts";
 import { envProblem } from "../../../src/schema/table_envs.ts";
 import { recheckLive } from "../../cluster/original_comparison.ts";
-import { copyTable, pause } from "../../cluster/original_copy.ts";
+import { copyTable } from "../../cluster/original_copy.ts";
 import { writeBlockOf } from "../../cluster/original_probes.ts";
 import type { Context } from "../context.ts";
 import type { Args, Command } from "../declare.ts";
@@ -30,7 +31,7 @@ const BATCH_ROWS = 500;
 /** Interval between writes of the progress file. */
 const NOTE_MS = 2000;
 
-const importCluster: Command = {
+export const IMPORT_CLUSTER_COMMAND: Command = {
   name: "import_cluster",
   changes: true,
   isLong: true,
@@ -93,7 +94,7 @@ const importCluster: Command = {
     const rowsPerSecond = boundedInt(args, "rows_per_second", 1, 1e9) ?? RATE;
     await Migration.run(context, args, async (migration) => {
       const notes = await Notes.read(context, args.needText("notes"), migration.other.name);
-      const names = args.all("table").map(({ text }) => text);
+      const names = args.texts("table");
       const found = await migration.tables(
         names.length === 0 && args.has("compare") ? notes.tables : names,
       );
@@ -228,7 +229,7 @@ async function untilShipping(table: MigratedTable, { isWanted }: Plan): Promise<
   const { migration, info: { name, partitionCount }, pair: { signal } } = table;
   const { other, nameThere } = migration;
   // This wait is for the operator, so it has no timeout.
-  for (; !signal.aborted; await pause(2 * POLL_MS, signal)) {
+  for (; !signal.aborted; await sleep(2 * POLL_MS, signal)) {
     const dup = await table.forward();
     if (dup?.state === "shipping" || signal.aborted) break;
     if (dup?.state === "checkpoint" && table.version !== undefined) {
@@ -252,7 +253,7 @@ async function untilShipping(table: MigratedTable, { isWanted }: Plan): Promise<
         const text = `${other.name} has no confirmed decree for some partitions of "${name}"`;
         throw new StoreError(Err.TRY_AGAIN, `${text}. In its shell, see: query_dup ${name} -d`);
       }
-      await pause(2 * POLL_MS, signal);
+      await sleep(2 * POLL_MS, signal);
     }
   });
 }
@@ -285,7 +286,6 @@ async function copyRows(
       copying = notes.copying({ ...info, hereId, partitionCount }, copying.note);
     }
   } finally {
-    progress.clear();
     await noting;
     await notes.write();
   }
@@ -360,6 +360,3 @@ class Notes {
     await sink.close();
   }
 }
-
-/** See the file comment. */
-export const IMPORT_CLUSTER_COMMANDS: readonly Command[] = [importCluster];

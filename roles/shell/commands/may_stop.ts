@@ -101,7 +101,7 @@ function lackOf(stopped: readonly HeldPartition[]): string {
     : `Without it, ${counted(stopped.length, "partition")} cannot be written: restart it`;
 }
 
-const mayStop: Command = {
+export const MAY_STOP_COMMAND: Command = {
   name: "may_stop",
   group: "cluster",
   brief: "Check whether a replica server is safe to stop, and what its drain is waiting for",
@@ -126,7 +126,6 @@ const mayStop: Command = {
     type: "node",
     brief: "Server address (host:port), as listed by nodes",
   }],
-  flags: [],
   async run(context, args) {
     const { admin } = context;
     const node = args.needText("node");
@@ -157,6 +156,3 @@ const mayStop: Command = {
     }, texts.join("\n"));
   },
 };
-
-/** See the file comment. */
-export const MAY_STOP_COMMANDS: readonly Command[] = [mayStop];

@@ -1,6 +1,8 @@
 // What the commands of a migration from Apache Pegasus share: the checks of the old cluster, the waits for both directions
 // of duplication, and the report of a comparison. docs/migrate/from-apache-pegasus.md.
 
+import { sleep, withTimeout } from "../../../src/base/async.ts";
+import { messageOf } from "../../../src/base/errors.ts";
 import { type DupStatusOfTable, Err, StoreError } from "../../../src/client/mod.ts";
 import { indexOf } from "../../../src/base/ids.ts";
 import type { ClusterRecord } from "../../../src/schema/dup_records.ts";
@@ -13,12 +15,11 @@ import {
   type OriginalVersion,
 } from "../../../src/thrift/clusters/original_cluster.ts";
 import { type Compared, compareTables, type Recheck } from "../../cluster/original_comparison.ts";
-import { patiently, pause, type TablePair } from "../../cluster/original_copy.ts";
+import { patiently, type TablePair } from "../../cluster/original_copy.ts";
 import { drainSource, type Stalled, writeBlockOf } from "../../cluster/original_probes.ts";
-import { jsonBytes } from "../../rows/json_values.ts";
 import type { Context } from "../context.ts";
 import type { Args, Flag } from "../declare.ts";
-import { counted, type Json } from "../render.ts";
+import { counted, type Json, jsonKeys } from "../render.ts";
 import { UsageProblem } from "../words.ts";
 import { boundedInt } from "./scan_flags.ts";
 
@@ -179,25 +180,19 @@ export async function checkReverseTarget(
   const metas = known.find(({ name, self }) => name === cluster && !self)?.metas ?? [];
   if (metas.length === 0) return;
   const source = new OriginalCluster(metas);
-  const end = new AbortController();
-  const unknown = (reason: string) =>
-    void context.warn(`The version of ${cluster} was not checked: ${reason}`);
   try {
-    const version = await Promise.race([
-      source.version(table).catch((error) =>
-        end.signal.aborted ? undefined : unknown(error.message)
-      ),
-      pause(VERSION_MS, end.signal).then(() =>
-        end.signal.aborted ? undefined : unknown("it did not respond")
-      ),
-    ]);
+    const asked = source.version(table).then((version) => ({ version }), messageOf);
+    const response = await withTimeout(asked, VERSION_MS) ?? "it did not respond";
+    if (typeof response === "string") {
+      return context.warn(`The version of ${cluster} was not checked: ${response}`);
+    }
+    const { version } = response;
     if (!isBefore(version, 4)) return;
     throw cannot(
       `Cluster "${cluster}" has a server of Apache Pegasus ${versionText(version)}, and writes ` +
         "can be shipped only to 2.4 or later. Upgrade it, or migrate without a rollback",
     );
   } finally {
-    end.abort();
     await source.close();
   }
 }
@@ -310,7 +305,7 @@ export class MigratedTable {
     const { signal } = this.pair;
     const goals = new Map<number, number>();
     return this.waiting(`${this.migration.other.name} has received all writes`, async () => {
-      for (;; await pause(POLL_MS, signal)) {
+      for (;; await sleep(POLL_MS, signal)) {
         const status = await this.reverse();
         if (status?.state !== "running") return "the duplication is not running";
         const { streams, partitions } = status;
@@ -352,18 +347,7 @@ export class MigratedTable {
       return { id: tableId, count: partitions.length };
     };
     const onProgress = (rows: number) => progress.update(rows, rows);
-    try {
-      return await compareTables({
-        ...this.pair,
-        targetTable,
-        isWanted,
-        width,
-        recheck,
-        onProgress,
-      });
-    } finally {
-      progress.clear();
-    }
+    return await compareTables({ ...this.pair, targetTable, isWanted, width, recheck, onProgress });
   }
 
   /** Lists the first differing rows for people, and returns the result for both kinds of output. */
@@ -372,10 +356,9 @@ export class MigratedTable {
   ): { value: Record<string, Json>; text: string } {
     const { context } = this.migration;
     const named = differing.slice(0, NAMED_MAX).map(({ key, kind }) => {
-      const { hashKey, sortKey } = decodeKey(key)!;
-      const row = `${context.show(hashKey)} : ${context.show(sortKey)}`;
-      context.note(`${this.info.name}: ${row}  ${IN_WORDS[kind]}`);
-      return { hash_key: jsonBytes(hashKey), sort_key: jsonBytes(sortKey), here: kind };
+      const row = decodeKey(key)!;
+      context.note(`${this.info.name}: ${context.showKeys(row)}  ${IN_WORDS[kind]}`);
+      return { ...jsonKeys(row), here: kind };
     });
     const verb = differing.length === 1 ? "differs" : "differ";
     return {

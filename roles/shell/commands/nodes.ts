@@ -5,7 +5,7 @@ import type { Context } from "../context.ts";
 import type { Args, Command } from "../declare.ts";
 import { type NodeLoad, sampleLoad } from "../load_sample.ts";
 import { counted, formatBytes, type Json } from "../render.ts";
-import { namesOf, RESOLVE } from "./host_names.ts";
+import { namesOf, RESOLVE } from "./targets.ts";
 import { INTERVAL, intervalOf, serverCells, tellMissing } from "./stats.ts";
 
 /** A group of columns: its head, and the cells of a server. */
@@ -82,7 +82,6 @@ export const NODES_COMMAND: Command = {
   ],
   examples: ["nodes -d", "nodes -u -q --watch 2"],
   result: [{ address: "text", status: "text" }],
-  positionals: [],
   flags: [
     {
       name: "detailed",

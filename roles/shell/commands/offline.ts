@@ -2,7 +2,7 @@
 // its logs and manifests can be read.
 
 import { fromHex, toHex } from "../../../src/base/bytes.ts";
-import { formatPartition, parsePartition } from "../../../src/base/ids.ts";
+import { formatPartition } from "../../../src/base/ids.ts";
 import { decodeKey, encodeKey } from "../../../src/schema/key_format.ts";
 import {
   decodeValue,
@@ -14,10 +14,12 @@ import type { Context } from "../context.ts";
 import type { Command, Positional } from "../declare.ts";
 import { UsageProblem } from "../words.ts";
 import type { LoggedRecord } from "../../offline/offline.ts";
-import { counted, formatBytes, formatTime, type Json } from "../render.ts";
+import { counted, formatBytes, formatTime, type Json, jsonKeys } from "../render.ts";
 import { jsonBytes } from "../../rows/json_values.ts";
 import { HASH_KEY, SORT_KEY } from "./data.ts";
 import { boundedInt, MAX_COUNT, NO_VALUE } from "./scan_flags.ts";
+import { FORMAT, writeRows } from "./bulk.ts";
+import { partitionFlag } from "./common.ts";
 
 const group = "offline";
 const DIR: Positional = {
@@ -46,7 +48,6 @@ const localInfo: Command = {
   details: ["The server may be running. Sizes are file sizes."],
   examples: ["local_info data/replica"],
   positionals: [{ name: "dir", type: "file", brief: "A data directory or a replica directory" }],
-  flags: [],
   async run(context, args) {
     const { replicasIn } = await import("../../offline/offline.ts");
     const head = ["replica", "table", "generation", "ballot", "durable", "engine", "log", "state"];
@@ -55,7 +56,7 @@ const localInfo: Command = {
       const of = (key: string) => (manifest?.[key] ?? null) as Json;
       const quarantined = context.json ? "moved aside" : "quarantined";
       const state = problem || (aside === "" ? "in use" : `${quarantined}: ${aside}`);
-      const sizes = [engineBytes, logBytes].map((n) => context.json ? n : formatBytes(n));
+      const sizes = [engineBytes, logBytes].map((n) => context.size(n));
       return [
         name,
         of("tableName"),
@@ -75,7 +76,6 @@ const localGet: Command = {
   brief: "Read a row from the storage engine of a stopped server",
   examples: ["local_get data/replica/replicas/1.3 user:1 name  # from this replica"],
   positionals: [DIR, HASH_KEY, SORT_KEY],
-  flags: [],
   async run(context, args) {
     const { openOffline, shownIn } = await import("../../offline/offline.ts");
     const dir = args.needText("dir");
@@ -114,8 +114,8 @@ const localScan: Command = {
         const key = decodeKey(raw);
         if (key === undefined) continue;
         const { value, text } = storedValue(context, stored);
-        const json = { hash_key: jsonBytes(key.hashKey), sort_key: jsonBytes(key.sortKey) };
-        const name = `${context.show(key.hashKey)} : ${context.show(key.sortKey)}`;
+        const json = jsonKeys(key);
+        const name = context.showKeys(key);
         if (args.has("no_value")) await writer.item(json, name);
         else await writer.item({ ...json, ...value as object }, `${name} => ${text}`);
         if (writer.count >= max || context.signal.aborted) break;
@@ -134,7 +134,6 @@ const sstDump: Command = {
   details: ["Prints LevelDB's file counts and sizes per level, and the key range of each file."],
   examples: ["sst_dump data/replica/replicas/1.3"],
   positionals: [DIR],
-  flags: [],
   async run(context, args) {
     const { describeOffline } = await import("../../offline/offline.ts");
     const { stats, tables, bytes } = await describeOffline(args.needText("dir"));
@@ -169,10 +168,7 @@ const mlogDump: Command = {
   async run(context, args) {
     const { segmentsAt, recordsOf } = await import("../../offline/offline.ts");
     const given = args.text("partition");
-    const only = given === undefined ? undefined : parsePartition(given);
-    if (given !== undefined && only === undefined) {
-      throw new UsageProblem(`--partition is "${given}", expected e.g. 1.3`);
-    }
+    const only = given === undefined ? undefined : partitionFlag(given);
     const max = boundedInt(args, "max_count", 1, 1e15) ?? Infinity;
     const segments = segmentsAt(args.needText("path"));
     const writer = context.openRows();
@@ -214,9 +210,7 @@ function recordText(context: Context, record: LoggedRecord, detailed: boolean): 
     head,
     ...ops.map(({ key, value }) => {
       const row = decodeKey(key);
-      const shown = row === undefined
-        ? `(own row ${toHex(key)})`
-        : `${context.show(row.hashKey)} : ${context.show(row.sortKey)}`;
+      const shown = row === undefined ? `(own row ${toHex(key)})` : context.showKeys(row);
       return value === undefined
         ? `  del ${shown}`
         : `  put ${shown} => ${
@@ -266,7 +260,6 @@ const keyToHex: Command = {
   brief: "Encode a row's key in its stored form, as hexadecimal",
   examples: ["key_to_hex user:1 name"],
   positionals: [HASH_KEY, SORT_KEY],
-  flags: [],
   run(context, args) {
     const hex = toHex(encodeKey(args.needBytes("hash_key"), args.needBytes("sort_key")));
     context.answer(hex, hex);
@@ -280,7 +273,6 @@ const hexToKey: Command = {
   brief: "Decode a stored key from hexadecimal into its hash key and sort key",
   examples: ["hex_to_key 0006757365723a316e616d65"],
   positionals: [{ name: "hex", type: "text", brief: "Stored key in hexadecimal" }],
-  flags: [],
   run(context, args) {
     const key = decodeKey(hexOf(args.needText("hex")));
     if (key === undefined) throw new UsageProblem("This is not a row key");
@@ -302,12 +294,115 @@ const hexToValue: Command = {
     type: "text",
     brief: "Stored value in hexadecimal, including its header",
   }],
-  flags: [],
   run(context, args) {
     const stored = hexOf(args.needText("hex"));
     if (decodeValue(stored, 1) === undefined) throw new UsageProblem("This is not a stored value");
     const { value, text } = storedValue(context, stored);
     context.answer(value, text);
+  },
+};
+
+// local_export: the rows of a replica's files, also of damaged ones.
+
+const PLACES_SHOWN_MAX = 20;
+
+const localExport: Command = {
+  group,
+  name: "local_export",
+  isLong: true,
+  brief: "Export all readable rows of a replica to a file, even if the replica is corrupt",
+  details: [
+    "Use this command on a quarantined replica, a replica of a stopped server, or one that no",
+    "longer accepts writes. Load the file with import.",
+    "Unreadable ranges are reported, and the exit status is 1. A row whose latest version was in",
+    "such a range is missing or has an older value. hex_to_key decodes the reported keys.",
+    'See docs/operate/disaster-recovery.md, "The last replica is corrupt".',
+  ],
+  examples: ["local_export data/replica/replicas/1.3.err.1795000000 rows.jsonl"],
+  positionals: [
+    { name: "dir", type: "file", brief: "Replica directory (.../replicas/1.3)" },
+    { name: "file", type: "file", brief: "Output file, which is overwritten" },
+  ],
+  flags: [FORMAT],
+  async run(context, args) {
+    const { ReplicaRescue } = await import("../../offline/offline_rescue.ts");
+    const rescue = new ReplicaRescue(args.needText("dir"));
+    const rows = await writeRows(context, args, 0, rescue.batches());
+    const { damage } = rescue;
+    for (const place of damage.slice(0, PLACES_SHOWN_MAX)) context.note(place);
+    if (damage.length > PLACES_SHOWN_MAX) {
+      context.note(`... and ${damage.length - PLACES_SHOWN_MAX} more`);
+    }
+    context.isNegative = damage.length > 0;
+    const path = args.needText("file");
+    const rest = damage.length > 0 ? `, ${counted(damage.length, "place")} cannot be read` : "";
+    context.answerFile(
+      path,
+      { rows, damaged: damage.length, places: damage, file: path },
+      `${counted(rows, "row")} written to ${path}${rest}`,
+    );
+  },
+};
+
+// local_restore: replicas of a stopped server that were moved aside are used again.
+
+const localRestore: Command = {
+  group,
+  name: "local_restore",
+  isOnce: true,
+  brief: "Return the quarantined replicas (1.3.err.TIME) of a stopped server to service",
+  details: [
+    "List all data directories of the server. If a partition has several copies, the one with the",
+    "most history is chosen; an active replica with as much history is kept. The other copies stay",
+    "quarantined. After it starts, the server asks the cluster whether each copy is still valid.",
+    "The exit status is 1 if some replicas are unusable; local_export can read their rows.",
+    'See docs/operate/disks.md, "Quarantined replicas".',
+  ],
+  examples: [
+    "local_restore data/replica",
+    "local_restore /mnt/ssd1 /mnt/ssd2 -l /mnt/log  # two data disks and a shared-log disk",
+    "local_restore data/replica -p 1.3  # even if meta discarded it (1.3.gar.TIME)",
+  ],
+  positionals: [{ name: "dir", type: "file", brief: "Data directories of the server", rest: true }],
+  flags: [
+    {
+      name: "log_dir",
+      short: "l",
+      type: "file",
+      brief: "Directory of the shared logs",
+      default: "their previous location",
+    },
+    {
+      name: "partition",
+      short: "p",
+      type: "text",
+      brief: "Only these partitions, such as 1.3,1.4",
+    },
+  ],
+  async run(context, args) {
+    const only = args.text("partition")?.split(",").map(partitionFlag);
+    const { restoreOffline } = await import("../../offline/offline_restore.ts");
+    const outcomes = await restoreOffline({
+      dirs: args.texts("dir"),
+      logDir: args.text("log_dir") ?? "",
+      ...(only === undefined ? {} : { only: new Set(only) }),
+    });
+    const rows = outcomes.map(({ copy, left }): Json[] => {
+      const [table, last] = "held" in copy
+        ? [copy.manifest.tableName, copy.lastDecree]
+        : [null, null];
+      const name = copy.path.slice(copy.path.lastIndexOf("/") + 1);
+      return [formatPartition(copy.partition), table, name, last, left || "in use again"];
+    });
+    context.answerTable(["replica", "table", "directory", "last_decree", "state"], rows);
+    const restored = outcomes.filter(({ left }) => left === "").length;
+    context.isNegative = outcomes.some(({ isUnusable }) => isUnusable);
+    context.note(
+      outcomes.length === 0
+        ? "There are no quarantined replicas"
+        : `${counted(restored, "replica")} restored, ${outcomes.length - restored} still ` +
+          "quarantined",
+    );
   },
 };
 
@@ -321,4 +416,6 @@ export const OFFLINE_COMMANDS: readonly Command[] = [
   keyToHex,
   hexToKey,
   hexToValue,
+  localExport,
+  localRestore,
 ];

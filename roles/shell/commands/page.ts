@@ -9,7 +9,7 @@ import { fromBase64, jsonBytes, toBase64 } from "../../rows/json_values.ts";
 import type { Context } from "../context.ts";
 import type { Args, Command } from "../declare.ts";
 import { lifeLeft } from "../life.ts";
-import { counted, type Json } from "../render.ts";
+import { counted, type Json, jsonKeys } from "../render.ts";
 import { UsageProblem } from "../words.ts";
 import { HASH_KEY } from "./data.ts";
 import { boundedInt, START, STOP } from "./scan_flags.ts";
@@ -136,7 +136,7 @@ function beginningOf(value: Uint8Array, most: number): Uint8Array {
   return value.subarray(0, end);
 }
 
-const rows: Command = {
+export const PAGE_COMMAND: Command = {
   name: "rows",
   hasValues: true,
   isOnce: true,
@@ -234,23 +234,12 @@ async function readPage(
 }
 
 /** A row in both forms. */
-function describe(
-  context: Context,
-  { hashKey, sortKey, value, expireTs = 0, shown }: PageRow,
-): readonly [Json, string] {
+function describe(context: Context, row: PageRow): readonly [Json, string] {
+  const { value, expireTs = 0, shown } = row;
   const ttl = lifeLeft(expireTs) || -1;
-  const json = {
-    hash_key: jsonBytes(hashKey),
-    sort_key: jsonBytes(sortKey),
-    value: jsonBytes(shown),
-    bytes: value.length,
-    ttl,
-  };
+  const json = { ...jsonKeys(row), value: jsonBytes(shown), bytes: value.length, ttl };
   const rest = shown.length < value.length ? "..." : "";
-  const name = `${context.show(hashKey)} : ${context.show(sortKey)}`;
+  const name = context.showKeys(row);
   const life = ttl < 0 ? "" : `, ttl ${ttl}`;
   return [json, `${name} => ${context.show(shown)}${rest}, ${value.length} bytes${life}`];
 }
-
-/** See the file comment. */
-export const PAGE_COMMANDS: readonly Command[] = [rows];

@@ -6,19 +6,12 @@ import { type Args, type Command, eitherText, type Flag } from "../declare.ts";
 import type { Context } from "../context.ts";
 import { counted, formatSeconds } from "../render.ts";
 import { UsageProblem } from "../words.ts";
+import { actionOf, alternative, OPTIONAL_TABLE } from "./common.ts";
 
 const ACTIONS = ["start", "query", "pause", "restart", "cancel"] as const;
 type Action = typeof ACTIONS[number];
-/** Pause between two looks with --wait, ms. */
-const POLL_MS = 500;
 
-const TABLE = { name: "table", type: "table", brief: "Name of the table", optional: true } as const;
-const TABLE_NAME: Flag = {
-  name: "table_name",
-  short: "a",
-  type: "table",
-  brief: "The table, as an alternative to the argument",
-};
+const TABLE_NAME = alternative("table_name", "a", "table", "table");
 const COUNT: Flag = {
   name: "partition_count",
   short: "p",
@@ -57,8 +50,8 @@ const partitionSplit: Command = {
     "partition_split pause users -i 3",
   ],
   positionals: [
-    { name: "action", type: "text", brief: "Action to perform", choices: ACTIONS },
-    TABLE,
+    actionOf(ACTIONS),
+    OPTIONAL_TABLE,
   ],
   flags: [TABLE_NAME, COUNT, PARENT, WAIT],
   run: (context, args) => split(context, args, args.needText("action") as Action),
@@ -88,7 +81,7 @@ function inOneWord(action: Action): Command {
     standsFor: partitionSplit.name,
     group: "tables",
     brief: BRIEFS[action],
-    positionals: [TABLE],
+    positionals: [OPTIONAL_TABLE],
     flags: [TABLE_NAME, ...FLAGS[action]],
     run: (context, args) => split(context, args, action),
   };
@@ -108,16 +101,11 @@ async function split(context: Context, args: Args, action: Action): Promise<void
   if (args.has("wait")) {
     const { splitTo, partitionCount } = state;
     const progress = context.progress(partitionCount);
-    try {
-      while (state.splitTo !== 0) {
-        await new Promise((resolve) => setTimeout(resolve, POLL_MS));
-        state = await context.look(() => admin.splitTable(table, "query"));
-        progress.update(state.splitTo === 0 ? partitionCount : state.done, 0);
-        progress.waitsFor(hindranceOf(state));
-      }
-    } finally {
-      progress.clear();
-    }
+    state = await context.poll(() => admin.splitTable(table, "query"), (now) => {
+      progress.update(now.splitTo === 0 ? partitionCount : now.done, 0);
+      progress.waitsFor(hindranceOf(now));
+      return now.splitTo === 0;
+    });
     if (state.partitionCount !== splitTo) context.isNegative = true;
   }
   context.answer({ ...state }, textOf(table, state));

@@ -1,12 +1,12 @@
 // Commands on ranges of rows: reading and removing many.
 
 import type { MultiGetRange, Scan, TableRow } from "../../../src/client/mod.ts";
-import type { Context } from "../context.ts";
+import type { Context, ShownRow } from "../context.ts";
 import { readDuration } from "../../../src/config/field.ts";
 import { secondsSince2016 } from "../../../src/schema/value_format.ts";
 import type { Args, Command, Flag } from "../declare.ts";
 import { UsageProblem } from "../words.ts";
-import { counted } from "../render.ts";
+import { counted, type Json, jsonKeys } from "../render.ts";
 import { jsonBytes } from "../../rows/json_values.ts";
 import { lifeLeft } from "../life.ts";
 import { HASH_KEY } from "./data.ts";
@@ -96,7 +96,7 @@ async function printScan(
       if (context.signal.aborted) break;
       if (!passes(row) || !isChosen(row)) continue;
       const shown = { ...row, value: noValue ? undefined : row.value };
-      if (detailed) await writer.item(...detailedRow(context, shown));
+      if (detailed) await writer.item(...detailedRow(context, shown, row.expireTs));
       else await writer.row(shown);
       if (writer.count >= max) break;
     }
@@ -108,20 +108,15 @@ async function printScan(
 }
 
 /** A row with its life left, in both forms. */
-function detailedRow(
-  context: Context,
-  { hashKey, sortKey, value, expireTs = 0 }: Omit<TableRow, "value"> & {
-    readonly value: Uint8Array | undefined;
-  },
-): Parameters<ReturnType<Context["openRows"]>["item"]> {
+function detailedRow(context: Context, row: ShownRow, expireTs = 0): [Json, string] {
+  const { value } = row;
   const ttl = lifeLeft(expireTs) || -1;
   const json = {
-    hash_key: jsonBytes(hashKey),
-    sort_key: jsonBytes(sortKey),
+    ...jsonKeys(row),
     ...(value === undefined ? {} : { value: jsonBytes(value) }),
     ttl,
   };
-  const name = `${context.show(hashKey)} : ${context.show(sortKey)}`;
+  const name = context.showKeys(row);
   const data = value === undefined ? "" : ` => ${context.show(value)}`;
   return [json, `${name}${data}, ttl ${ttl < 0 ? "Infinite" : ttl}`];
 }
@@ -227,7 +222,7 @@ const multiDelRange: Command = {
         if (!args.has("silent")) progress.update(removed, removed);
         if (context.signal.aborted) throw new Error(`Interrupted after ${counted(removed, "row")}`);
       },
-    }).finally(() => progress.clear());
+    });
     context.answer(total, `OK, ${counted(total, "row")} removed`);
   },
 };
@@ -265,7 +260,6 @@ const fullScan: Command = {
     "full_scan --older_than 30d -i",
   ],
   result: [{ hash_key: "bytes", sort_key: "bytes", value: "bytes" }],
-  positionals: [],
   flags: [...TABLE_FILTERS, ...PRINT_FLAGS, ...TIME_FILTERS],
   needsTable: true,
   async run(context, args) {

@@ -1,6 +1,7 @@
 // Commands for what meta cannot decide or has lost: lost stores, lost partitions, and servers to be left
 // alone. See docs/internals/meta.md, "Recovery" and "Cure".
 
+import { withTimeout } from "../../../src/base/async.ts";
 import { formatPartition } from "../../../src/base/ids.ts";
 import type { LostPartition } from "../../../src/schema/messages/operator_rpc.ts";
 import type { RecoveryState } from "../../../src/client/admin.ts";
@@ -12,6 +13,7 @@ import type { Json } from "../render.ts";
 import { boundedInt } from "./scan_flags.ts";
 import { outputLines } from "./targets.ts";
 import { readText } from "../../process/saved_text.ts";
+import { actionOf, OPTIONAL_NODE } from "./common.ts";
 
 /** Servers named by -s or -f. */
 function namedNodes(list: string | undefined, file: string | undefined): string[] {
@@ -43,7 +45,6 @@ const recover: Command = {
     'See docs/operate/disaster-recovery.md, "The metadata store is lost".',
   ],
   examples: ["recover", "recover -s 10.0.0.1:34801,10.0.0.2:34801 -b"],
-  positionals: [],
   flags: [
     {
       name: "servers",
@@ -104,11 +105,8 @@ async function endOrState(
   seconds: number | undefined,
 ): Promise<RecoveryState> {
   if (seconds === undefined) return await end;
-  let timer: ReturnType<typeof setTimeout> | undefined;
-  const isOver = new Promise<void>((resolve) => timer = setTimeout(resolve, seconds * 1000));
-  const ended = await Promise.race([end, isOver]).finally(() => clearTimeout(timer));
+  const ended = await withTimeout(end, seconds * 1000);
   if (ended !== undefined) return ended;
-  end.catch(() => {});
   context.note("The recovery continues; recover --status shows its progress");
   return await context.admin.recoveryState();
 }
@@ -127,7 +125,6 @@ const dddDiagnose: Command = {
     'See docs/operate/disaster-recovery.md, "A partition without a primary".',
   ],
   examples: ["ddd_diagnose", "ddd_diagnose -g 2.3 -a"],
-  positionals: [],
   flags: [
     {
       name: "gpid",
@@ -268,16 +265,9 @@ const blackList: Command = {
   ],
   examples: ["black_list", "black_list add 10.0.0.1:34801"],
   positionals: [
-    {
-      name: "action",
-      type: "text",
-      brief: "Action to perform",
-      choices: ["show", "add", "remove"],
-      optional: true,
-    },
-    { name: "node", type: "node", brief: "Server address (host:port)", optional: true },
+    { ...actionOf(["show", "add", "remove"]), optional: true },
+    OPTIONAL_NODE,
   ],
-  flags: [],
   async run(context, args) {
     const action = (args.text("action") ?? "show") as "show" | "add" | "remove";
     const node = args.text("node") ?? "";
@@ -308,7 +298,6 @@ const metaExport: Command = {
     brief: "Output file, which must not exist; - for standard output",
     isResult: true,
   }],
-  flags: [],
   async run(context, args) {
     const file = args.needText("file");
     const text = await context.admin.exportState();

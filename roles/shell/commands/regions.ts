@@ -1,6 +1,7 @@
 // Commands on tables that live in several clusters. docs/operate/cross-region-replication.md.
 
-import type { DupStatusOfTable, UserThere } from "../../../src/client/mod.ts";
+import { withTimeout } from "../../../src/base/async.ts";
+import { type DupStatusOfTable, Err, StoreError, type UserThere } from "../../../src/client/mod.ts";
 import { listNames } from "../../../src/base/name_list.ts";
 import { OriginalCluster } from "../../../src/thrift/clusters/original_cluster.ts";
 import { decisionOf } from "../../../src/meta/regions/handover.ts";
@@ -18,14 +19,11 @@ import { UsageProblem } from "../words.ts";
 import { COMPARE_DUP, DUP, namedDup } from "./compare_dup.ts";
 import { checkReverseTarget } from "./migration.ts";
 import { readAddresses } from "../connections.ts";
-import { pause } from "../../cluster/original_copy.ts";
+import { matchesName, TABLE } from "./common.ts";
 
-/** Pause between two looks with --wait, ms. */
-const POLL_MS = 500;
 /** For so long another cluster is asked whether it ships, ms. */
 const ASK_MS = 5000;
 
-const TABLE: Positional = { name: "table", type: "table", brief: "Name of the table" };
 const CLUSTER: Positional = { name: "cluster", type: "text", brief: "Remote cluster" };
 
 const addCluster: Command = {
@@ -204,13 +202,14 @@ function usersText(users: readonly UserThere[], table: string, cluster: string):
 
 async function untilFollowing(context: Context, table: string, dup: number): Promise<void> {
   const progress = context.progress(1);
-  for (;;) {
-    const all = await context.look(() => context.admin.regions.status(table));
+  await context.poll(() => context.admin.regions.status(table), (all) => {
     const status = all.find((one) => one.dup === dup);
     if (status === undefined) throw new Error(`Duplication ${dup} of "${table}" no longer exists`);
-    if (stateOf(status) === "DS_LOG") return;
     progress.waitsFor(hindranceOf(status));
-    await new Promise((resolve) => setTimeout(resolve, POLL_MS));
+    return stateOf(status) === "DS_LOG";
+  });
+  if (context.signal.aborted) {
+    throw new StoreError(Err.OUTCOME_UNKNOWN, "Interrupted; the duplication continues");
   }
 }
 
@@ -375,29 +374,28 @@ function answerLines(
   }
 }
 
+const STREAM_HEAD = [
+  "partition",
+  "state",
+  "confirmed",
+  "committed",
+  "lag_ms",
+  "retries",
+  "skipped",
+  "conflicts",
+  "last_conflict",
+  "detail",
+];
+
 function detailOf(status: DupStatusOfTable): string {
   const { dup, cluster, term, masters, failMode, streams } = status;
-  const head = [
-    "partition",
-    "state",
-    "confirmed",
-    "committed",
-    "lag_ms",
-    "retries",
-    "skipped",
-    "conflicts",
-    "last_conflict",
-    "detail",
-  ];
   const rows = streams.map((one) => [
     one.partition % 65_536,
     ...[one.state, one.confirmed, one.committed, one.lagMs, one.retries, one.skipped],
     ...[one.conflicts, agoOf(one.conflictAt), one.detail],
   ]).sort((a, b) => Number(a[0]) - Number(b[0]));
-  return `${dup} to ${cluster}: ${masters.join(" and ")} by decision ${
-    decisionOf(term)
-  }, fail mode ${failMode}\n` +
-    renderTable(head, rows);
+  const role = `${masters.join(" and ")} by decision ${decisionOf(term)}`;
+  return `${dup} to ${cluster}: ${role}, fail mode ${failMode}\n${renderTable(STREAM_HEAD, rows)}`;
 }
 
 const MATCH: Flag = {
@@ -414,7 +412,6 @@ const dups: Command = {
   group: "regions",
   brief: "List the tables that are duplicated to other clusters",
   examples: ["dups", "dups -a orders -m prefix"],
-  positionals: [],
   flags: [
     {
       name: "app_name_pattern",
@@ -443,7 +440,7 @@ const dups: Command = {
     const gapOf = ({ streams }: DupStatusOfTable) =>
       Math.max(0, ...streams.map(({ committed, confirmed }) => committed - confirmed));
     const found = (await context.admin.regions.status()).filter((status) =>
-      matches(status.table, pattern, args.text("match_type")) && gapOf(status) >= gap
+      matchesName(status.table, pattern, args.text("match_type")) && gapOf(status) >= gap
     );
     if (args.has("list_partitions")) {
       const text = found.map((one) => `${one.table}: ${detailOf(one)}`).join("\n\n");
@@ -454,15 +451,6 @@ const dups: Command = {
     answerLines(context, found, ["app_name", ...HEAD], rows, none);
   },
 };
-
-function matches(name: string, pattern: string | undefined, how = "anywhere"): boolean {
-  if (pattern === undefined || how === "all") {
-    return pattern === undefined || name.includes(pattern);
-  }
-  if (how === "prefix") return name.startsWith(pattern);
-  if (how === "postfix") return name.endsWith(pattern);
-  return how === "exact" ? name === pattern : name.includes(pattern);
-}
 
 /** A change of one duplication. */
 function change(
@@ -477,7 +465,6 @@ function change(
     group: "regions",
     brief,
     positionals: [TABLE, DUP],
-    flags: [],
     ...more,
     async run(context, args) {
       const [table, dup] = await namedDup(context, args);
@@ -533,15 +520,9 @@ async function warnOfShipping(
   const self = known.find((one) => one.self)?.name;
   if (metas.length === 0 || self === undefined) return;
   const source = new OriginalCluster(metas);
-  const end = new AbortController();
   try {
-    const ships = await Promise.race([
-      source.duplications(remoteTable).then(
-        (all) => all.some((one) => one.cluster === self),
-        () => undefined,
-      ),
-      pause(ASK_MS, end.signal).then(() => undefined),
-    ]);
+    const all = await withTimeout(source.duplications(remoteTable).catch(() => undefined), ASK_MS);
+    const ships = all?.some((one) => one.cluster === self);
     if (ships === false) return;
     const verb = ships === undefined ? "may still ship" : "still ships";
     context.warn(
@@ -550,7 +531,6 @@ async function warnOfShipping(
         `and remove_dup ${remoteTable} with the dup_id to ${self}`,
     );
   } finally {
-    end.abort();
     await source.close();
   }
 }

@@ -12,9 +12,6 @@ import { counted, formatBytes, type Json } from "../render.ts";
 import { parseTimestamp } from "../timestamps.ts";
 import { UsageProblem } from "../words.ts";
 
-/** Pause between two looks, ms. */
-const POLL_MS = 300;
-
 const PARTIAL_TRANSACTIONS =
   "Warning: multi-partition transactions that were in progress at that time may be restored only " +
   "partially.";
@@ -218,33 +215,26 @@ async function dryRun(context: Context, options: RestoreOptions): Promise<void> 
 /** Shows how far one is until it ends. */
 async function waitFor(context: Context, begun: RestoreInfo): Promise<RestoreInfo> {
   const progress = context.progress(Math.max(1, begun.bytesAll), begun.target);
-  let info = begun;
-  try {
-    while (info.state === "working") {
-      await new Promise((resolve) => setTimeout(resolve, POLL_MS));
-      if (context.signal.aborted) {
-        context.note(
-          `The restore continues: see query_restore_status ${begun.restore}, or cancel_restore ` +
-            `${begun.restore}`,
-        );
-        return info;
-      }
-      const status = await context.look(() => context.admin.restores.status(begun.restore));
-      if (status === undefined) {
-        throw new Error(
-          "The meta leader has changed, and the new leader has no record of this operation",
-        );
-      }
-      info = status.info;
-      progress.update(info.bytesDone, info.rows);
-      progress.waitsFor(
-        info.detail.startsWith(RESTORE_BLOCKED) ? info.detail.slice(RESTORE_BLOCKED.length) : "",
-      );
-    }
-  } finally {
-    progress.clear();
+  if (begun.state !== "working") return begun;
+  const look = async () => {
+    const status = await context.admin.restores.status(begun.restore);
+    if (status !== undefined) return status.info;
+    throw new Error(
+      "The meta leader has changed, and the new leader has no record of this operation",
+    );
+  };
+  const last = await context.poll(look, (info) => {
+    progress.update(info.bytesDone, info.rows);
+    progress.waitsFor(
+      info.detail.startsWith(RESTORE_BLOCKED) ? info.detail.slice(RESTORE_BLOCKED.length) : "",
+    );
+    return info.state !== "working";
+  });
+  const { restore: id, state } = last;
+  if (state === "working") {
+    context.note(`The restore continues: see query_restore_status ${id}, or cancel_restore ${id}`);
   }
-  return info;
+  return last;
 }
 
 function answerInfos(context: Context, infos: readonly RestoreInfo[]): void {
@@ -363,7 +353,6 @@ const cancelRestore: Command = {
   brief: "Cancel a restore and delete its incomplete table",
   examples: ["cancel_restore 1797818400123"],
   positionals: [ID],
-  flags: [],
   async run(context, args) {
     await context.admin.restores.cancel(args.int("restore")!);
     context.answer(true, "OK");

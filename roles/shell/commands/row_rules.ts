@@ -23,7 +23,7 @@ interface Part {
   readonly params: string;
 }
 
-function actionOf(args: Args): Part {
+function operationOf(args: Args): Part {
   const end = args.text("ttl_type");
   const seconds = args.int("time_value");
   if (args.text("operation_type") === "delete") {
@@ -62,7 +62,7 @@ function rulesOf(args: Args): Part[] {
   );
 }
 
-const addCompactionOperation: Command = {
+export const ROW_RULE_COMMAND: Command = {
   name: "add_compaction_operation",
   changes: true,
   group: "tables",
@@ -78,7 +78,6 @@ const addCompactionOperation: Command = {
     "add_compaction_operation -o delete --hashkey_pattern tmp_ --hashkey_match prefix --table users",
     "add_compaction_operation -o update-ttl -u from-now -v 86400 --start_ttl 0 --stop_ttl 0",
   ],
-  positionals: [],
   flags: [
     {
       name: "operation_type",
@@ -127,12 +126,9 @@ const addCompactionOperation: Command = {
     if (args.text("operation_type") === undefined) {
       throw new UsageProblem("Choose an action for the rows: -o delete or -o update-ttl");
     }
-    const operation = { ...actionOf(args), rules: rulesOf(args) };
+    const operation = { ...operationOf(args), rules: rulesOf(args) };
     const before = (await envsOf(context)).get(ROW_RULES) ?? '{"ops":[]}';
     const ops = [...(JSON.parse(before) as { ops: unknown[] }).ops, operation];
     await changeEnvs(context, { set: { [ROW_RULES]: JSON.stringify({ ops }) } });
   },
 };
-
-/** See the file comment. */
-export const ROW_RULE_COMMANDS: readonly Command[] = [addCompactionOperation];

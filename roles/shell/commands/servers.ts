@@ -7,8 +7,7 @@ import { Args, type Command } from "../declare.ts";
 import { UsageProblem } from "../words.ts";
 import { counted, type Json } from "../render.ts";
 import { Err, StoreError } from "../../../src/client/mod.ts";
-import { askLeader } from "./backup_stores.ts";
-import { askAll, type Reply, type Target, TARGET_FLAGS, targetsOf } from "./targets.ts";
+import { askAll, askLeader, type Reply, type Target, TARGET_FLAGS, targetsOf } from "./targets.ts";
 
 const HEAD = ["address", "role", "version", "commit", "started", "shards", "http_port", "error"];
 
@@ -27,7 +26,6 @@ const serverInfo: Command = {
     http_port: "any",
     error: "text",
   }],
-  positionals: [],
   flags: TARGET_FLAGS,
   async run(context, args) {
     const type = args.text("type") ?? "all";
@@ -36,30 +34,19 @@ const serverInfo: Command = {
     const rows = replies.map(({ target: { shown: address }, value, error }): Json[] => {
       if (value === undefined) return [address, "", "", "", "", "", "", error];
       const { role, version, commit, startedAt, shardCount, httpPort } = value;
-      return [
-        address,
-        role,
-        version,
-        commit,
-        new Date(startedAt).toISOString(),
-        shardCount,
-        httpPort,
-        "",
-      ];
+      const started = new Date(startedAt).toISOString();
+      return [address, role, version, commit, started, shardCount, httpPort, ""];
     });
     const shown = rows.filter(([, role]) =>
       type === "all" || role === "" || type.startsWith(String(role))
     );
     context.answerTable(HEAD, shown);
-    finish(context, shown.length, shown.filter((row) => row.at(-1) !== "").length);
+    // A silent server is a negative answer.
+    const silent = shown.filter((row) => row.at(-1) !== "").length;
+    context.isNegative = silent > 0;
+    context.note(`${counted(shown.length, "server")}, ${silent} not responding`);
   },
 };
-
-/** A silent server is a negative answer. */
-function finish(context: Context, servers: number, silent: number): void {
-  context.isNegative = silent > 0;
-  context.note(`${counted(servers, "server")}, ${silent} not responding`);
-}
 
 /** One value for each server: its output, or its error. */
 function answerReplies(context: Context, replies: readonly Reply<string>[]): void {
@@ -158,7 +145,6 @@ const flushLog: Command = {
     "the shared log.",
   ],
   examples: ["flush_log", "flush_log -l 10.0.0.1:34801"],
-  positionals: [],
   flags: TARGET_FLAGS,
   async run(context, args) {
     const targets = await targetsOf(context, args);

@@ -6,13 +6,12 @@ import { VERSION } from "../../process/version.ts";
 import type { Command } from "../declare.ts";
 import type { Json } from "../render.ts";
 import { HASH_KEY, SORT_KEY } from "./data.ts";
+import { OPTIONAL_TABLE } from "./common.ts";
 
 const version: Command = {
   name: "version",
   group: "session",
   brief: "Print the version of the shell",
-  positionals: [],
-  flags: [],
   run(context) {
     context.answer(VERSION, VERSION);
   },
@@ -23,8 +22,6 @@ const exit: Command = {
   aliases: ["quit"],
   group: "session",
   brief: "Exit the shell",
-  positionals: [],
-  flags: [],
   run(context) {
     context.state.isLeaving = true;
     context.hasAnswered = true;
@@ -36,8 +33,7 @@ const use: Command = {
   group: "session",
   brief: "Select the table for data commands, or print the selected table",
   examples: ["use users"],
-  positionals: [{ name: "table", type: "table", brief: "Name of the table", optional: true }],
-  flags: [],
+  positionals: [OPTIONAL_TABLE],
   async run(context, args) {
     const name = args.text("table");
     if (name !== undefined) {
@@ -67,7 +63,6 @@ const cc: Command = {
     brief: "Cluster name, or comma-separated meta server addresses (host:port)",
     optional: true,
   }],
-  flags: [],
   async run(context, args) {
     const { connections } = context;
     const wanted = args.text("cluster");
@@ -97,7 +92,6 @@ const timeout: Command = {
   brief: "Set or print the operation timeout",
   examples: ["timeout 10000"],
   positionals: [{ name: "ms", type: "int", brief: "Timeout in milliseconds", optional: true }],
-  flags: [],
   run(context, args) {
     const ms = args.int("ms");
     if (ms !== undefined && ms <= 0) {
@@ -120,7 +114,6 @@ const escapeAll: Command = {
     choices: ["true", "false"],
     optional: true,
   }],
-  flags: [],
   run(context, args) {
     if (args.has("value")) context.state.escapeAll = args.isTrue("value", false);
     context.answer(context.state.escapeAll, String(context.state.escapeAll));
@@ -144,7 +137,6 @@ const pager: Command = {
     choices: ["on", "off"],
     optional: true,
   }],
-  flags: [],
   run(context, args) {
     if (args.has("value")) context.state.usesPager = args.text("value") === "on";
     const isOn = context.state.usesPager !== false;

@@ -3,23 +3,24 @@
 import { shardAddresses } from "../../../src/schema/shard_address.ts";
 import { StoreError } from "../../../src/client/mod.ts";
 import type { Command } from "../declare.ts";
-import { formatBytes, type Json } from "../render.ts";
+import type { Json } from "../render.ts";
 import { UsageProblem } from "../words.ts";
+import { NODE } from "./common.ts";
 
-const HEAD = [
-  ...[
-    "shard",
-    "address",
-    "primaries",
-    "secondaries",
-    "learners",
-    "data",
-    "log",
-    "heap",
-    "requests",
-  ],
-  ...["errors", "state"],
-];
+const COLUMNS = {
+  shard: "int",
+  address: "text",
+  primaries: "int?",
+  secondaries: "int?",
+  learners: "int?",
+  data: "int?",
+  log: "int?",
+  heap: "int?",
+  requests: "int?",
+  errors: "int?",
+  state: "text",
+} as const;
+const HEAD = Object.keys(COLUMNS);
 
 /** The states of a shard. Scripts match the JSON values, so those do not change. */
 const STATES = {
@@ -28,46 +29,30 @@ const STATES = {
   failed: { text: "log failed", json: "its log has failed" },
 } as const;
 
-const shards: Command = {
+export const SHARD_COMMAND: Command = {
   name: "shards",
   group: "cluster",
   brief:
     "Describe a replica server's shards (threads): partitions, data, log, memory and request totals",
   examples: ["shards 10.0.0.1:34801"],
-  result: [{
-    shard: "int",
-    address: "text",
-    primaries: "int?",
-    secondaries: "int?",
-    learners: "int?",
-    data: "int?",
-    log: "int?",
-    heap: "int?",
-    requests: "int?",
-    errors: "int?",
-    state: "text",
-  }],
-  positionals: [{ name: "node", type: "node", brief: "Server address (host:port)" }],
-  flags: [],
+  result: [COLUMNS],
+  positionals: [NODE],
   async run(context, args) {
     const name = args.needText("node");
     const node = (await context.admin.listNodes()).find((one) => one.node === name);
     if (node === undefined) throw new UsageProblem(`There is no server "${name}"; see nodes`);
-    const size = (bytes: number): Json => context.json ? bytes : formatBytes(bytes);
     const rows = await Promise.all(
       shardAddresses(node).map(async (address, i): Promise<Json[]> => {
         try {
-          const { partitions, logBytes, logFailed, heapBytes, diskFull } = await context.admin
-            .replicaLoad(
-              address,
-            );
+          const load = await context.admin.replicaLoad(address);
+          const { partitions, logBytes, logFailed, heapBytes, diskFull } = load;
           const having = (status: string) =>
             partitions.filter((one) => one.status === status).length;
           const sum = (of: (one: (typeof partitions)[number]) => number) =>
             partitions.reduce((all, one) => all + of(one), 0);
           return [
             ...[i, address, having("primary"), having("secondary"), having("learner")],
-            ...[size(sum(({ bytes }) => bytes)), size(logBytes), size(heapBytes)],
+            ...[sum(({ bytes }) => bytes), logBytes, heapBytes].map((bytes) => context.size(bytes)),
             sum(({ requests }) => requests.reduce((all, count) => all + count, 0)),
             sum(({ errors }) => errors),
             STATES[logFailed ? "failed" : diskFull ? "full" : "serving"][
@@ -83,6 +68,3 @@ const shards: Command = {
     context.answerTable(HEAD, rows);
   },
 };
-
-/** See the file comment. */
-export const SHARD_COMMANDS: readonly Command[] = [shards];

@@ -25,7 +25,7 @@ import { type Target, TARGET_FLAGS, targetsOf } from "./targets.ts";
 /** Causes that are named below the requests. */
 const CAUSES_SHOWN = 3;
 
-const slowRequests: Command = {
+export const SLOW_COMMAND: Command = {
   name: "slow_requests",
   aliases: ["slowlog"],
   group: "stats",
@@ -176,6 +176,3 @@ function tell(context: Context, { requests, causes, missed, silent }: ClusterTra
     context.note(`${missed} more exceeded the per-second limit and were only counted`);
   }
 }
-
-/** See the file comment. */
-export const SLOW_COMMANDS: readonly Command[] = [slowRequests];

@@ -5,7 +5,7 @@ import type { Command } from "../declare.ts";
 import { UsageProblem } from "../words.ts";
 import { counted } from "../render.ts";
 
-const localPartitionSplit: Command = {
+export const SPLIT_COMMAND: Command = {
   group: "offline",
   name: "local_partition_split",
   brief: "Split the replicas of a stopped server into a new table with more partitions",
@@ -27,7 +27,6 @@ const localPartitionSplit: Command = {
     },
     { name: "new_name", type: "text", brief: "Name of the new table" },
   ],
-  flags: [],
   async run(context, args) {
     const number = (name: string, max: number) => {
       const given = args.int(name)!;
@@ -52,11 +51,8 @@ const localPartitionSplit: Command = {
       args.needText("dir"),
       request,
       (done) => progress.update(done, done),
-    ).finally(() => progress.clear());
+    );
     const text = `OK, ${counted(replicas, "replica")} with ${counted(rows, "row")}`;
     context.answer({ replicas, rows }, text);
   },
 };
-
-/** See the file comment. */
-export const SPLIT_COMMANDS: readonly Command[] = [localPartitionSplit];

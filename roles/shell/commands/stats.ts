@@ -1,6 +1,6 @@
 // Commands on load and sizes: rates of tables, partitions and servers, taken from two looks.
 
-import { formatPartition, indexOf, tableOf } from "../../../src/base/ids.ts";
+import { formatPartition, indexOf, parsePartition, tableOf } from "../../../src/base/ids.ts";
 import { SERVER_FIELDS } from "../../../src/base/frozen_texts.ts";
 import {
   addRates,
@@ -18,10 +18,17 @@ import type { Context } from "../context.ts";
 import type { Args, Command, Flag } from "../declare.ts";
 import { type NodeLoad, sampleLoad } from "../load_sample.ts";
 import { formatBytes, type Json } from "../render.ts";
-import { diskUsage } from "./disk_usage.ts";
 import { boundedInt } from "./scan_flags.ts";
-import { namesOf, RESOLVE } from "./host_names.ts";
-import { askAll, outputLines, type Target, TARGET_FLAGS, targetsOf } from "./targets.ts";
+import {
+  askAll,
+  askReplicaServers,
+  namesOf,
+  outputLines,
+  RESOLVE,
+  TARGET_FLAGS,
+  targetsOf,
+} from "./targets.ts";
+import { alternative } from "./common.ts";
 
 /** Head of a column and the operations it counts; the names are the original's. */
 const COLUMNS: readonly (readonly [string, readonly string[]])[] = [
@@ -93,12 +100,7 @@ const appStat: Command = {
     optional: true,
   }],
   flags: [
-    {
-      name: "app_name",
-      short: "a",
-      type: "table",
-      brief: "The table, as an alternative to the argument",
-    },
+    alternative("app_name", "a", "table", "table"),
     { name: "only_qps", short: "q", type: "bool", brief: "Only requests and latencies" },
     { name: "only_usage", short: "u", type: "bool", brief: "Only capacity units and sizes" },
     INTERVAL,
@@ -115,12 +117,9 @@ const appStat: Command = {
       ? tableLines(pairs, names)
       : partitionLines(pairs, tables.find(({ name }) => name === table)?.tableId ?? 0);
     const head = [table === undefined ? "app_name" : "pidx", ...headOf(args)];
-    const rows = lines.map((
-      line,
-    ) => [line.name, ...cellsOf(line, latencies, args, table !== undefined)]);
-    if (lines.length > 1) {
-      rows.push(["(total)", ...cellsOf(totalOf(lines), latencies, args, table !== undefined)]);
-    }
+    if (lines.length > 1) lines.push(totalOf(lines));
+    const byPartition = table !== undefined;
+    const rows = lines.map((line) => [line.name, ...cellsOf(line, latencies, args, byPartition)]);
     context.answerWideTable(head, rows);
     tellMissing(context, loads);
   },
@@ -160,7 +159,7 @@ function totalOf(lines: readonly Line[]): Line {
   const rates = noRates();
   for (const line of lines) addRates(rates, line.rates);
   const sum = (name: "bytes" | "replicas") => lines.reduce((total, line) => total + line[name], 0);
-  return { name: "", rates, bytes: sum("bytes"), replicas: sum("replicas"), tableId: 0 };
+  return { name: "(total)", rates, bytes: sum("bytes"), replicas: sum("replicas"), tableId: 0 };
 }
 
 function tableLines(pairs: readonly LoadPair[], names: ReadonlyMap<number, string>): Line[] {
@@ -259,7 +258,6 @@ const serverStat: Command = {
     "and hotspots to identify the partition.",
   ],
   examples: ["server_stat -t replica-server --watch 2"],
-  positionals: [],
   flags: [...TARGET_FLAGS, INTERVAL],
   async run(context, args) {
     const targets = await targetsOf(context, args);
@@ -308,21 +306,14 @@ const appDisk: Command = {
     tellMissing(context, loads);
     if (args.has("detailed")) {
       const named = await namesOf(context, args, replicas.map(({ node }) => node));
-      const rows = replicas.map(({ partition, node, status, bytes }): Json[] => [
-        ...[
-          formatPartition(partition),
-          named(node),
-          status,
-          context.json ? bytes : formatBytes(bytes),
-        ],
-      ]);
+      const rows = replicas.map((
+        { partition, node, status, bytes },
+      ) => [formatPartition(partition), named(node), status, context.size(bytes)]);
       return context.answerTable(["gpid", "node", "status", "size"], rows);
     }
     const primaries = replicas.filter(({ status }) => status === "primary");
-    const sum = (list: readonly { bytes: number }[]) =>
-      list.reduce((all, one) => all + one.bytes, 0);
     const size = (list: readonly { bytes: number }[]) =>
-      context.json ? sum(list) : formatBytes(sum(list));
+      context.size(list.reduce((all, one) => all + one.bytes, 0));
     context.answerPairs([
       ["app_name", name],
       ["partition_count", partitionCount],
@@ -340,18 +331,9 @@ const dataVersion: Command = {
   brief: "Print the data format version of a table on each server",
   examples: ["data_version users"],
   positionals: [{ name: "name", type: "table", brief: "Name of the table" }],
-  flags: [],
   async run(context, args) {
     const { tableId } = await context.admin.tableConfig(args.needText("name"));
-    const nodes = (await context.admin.listNodes()).filter(({ alive }) => alive)
-      .toSorted((a, b) => a.node < b.node ? -1 : 1);
-    const targets = nodes.map((node): Target => {
-      return { address: node.node, shown: node.node, role: "replica", node };
-    });
-    const replies = await askAll(
-      targets,
-      ({ address }) => context.admin.remoteCommand(address, "data-version", [String(tableId)]),
-    );
+    const replies = await askReplicaServers(context, "data-version", [String(tableId)]);
     const rows = replies.map(({ target: { address }, value, error }): Json[] => {
       if (value === undefined) return [address, null, error];
       // A server need not have a replica of the table.
@@ -360,6 +342,61 @@ const dataVersion: Command = {
     });
     context.isNegative = rows.some((row) => row[1] === null);
     context.answerTable(["address", "data_version", "error"], rows);
+  },
+};
+
+// How much of a table's disk space is live data, reclaimable data and log.
+
+const SIZES = ["live_bytes", "reclaimable_bytes", "log_bytes"] as const;
+
+/** One line of the remote command `disk-usage`, and its server. */
+type ReplicaUsage =
+  & { readonly table: string; readonly gpid: string; readonly node: string }
+  & Readonly<Record<(typeof SIZES)[number] | "lag_seconds", number>>;
+
+const diskUsage: Command = {
+  name: "disk_usage",
+  group: "stats",
+  brief: "Print the live, reclaimable and log bytes of tables, summed over all replicas",
+  details: [
+    "Live and reclaimable bytes add up to the size of the table files at the last checkpoint or",
+    "compaction. Reclaimable bytes are an estimate of expired and deleted rows. lag_seconds is how",
+    "long reclamation has been overdue. If a server does not respond, the exit status is 1.",
+  ],
+  examples: ["disk_usage", "disk_usage users -d"],
+  positionals: [{ name: "table", type: "table", brief: "Only this table", optional: true }],
+  flags: [{ name: "detailed", short: "d", type: "bool", brief: "Print every replica" }],
+  async run(context, args) {
+    const { admin } = context;
+    const table = args.text("table");
+    const words = table === undefined ? [] : [String((await admin.tableConfig(table)).tableId)];
+    const replies = await askReplicaServers(context, "disk-usage", words);
+    const replicas = replies.flatMap(({ target, value = "" }) =>
+      outputLines(value).filter((line) => line.startsWith("{"))
+        .map((line): ReplicaUsage => ({ ...JSON.parse(line), node: target.address }))
+    ).sort((a, b) =>
+      parsePartition(a.gpid)! - parsePartition(b.gpid)! || a.node.localeCompare(b.node)
+    );
+    for (const { target, error } of replies.filter(({ error }) => error !== "")) {
+      context.note(`Without ${target.address}: ${error}`);
+      context.isNegative = true;
+    }
+    const totals = (all: readonly ReplicaUsage[]): Json[] => [
+      ...SIZES.map((name) => all.reduce((sum, one) => sum + one[name], 0))
+        .map((bytes) => context.size(bytes)),
+      Math.max(...all.map((one) => one.lag_seconds)),
+    ];
+    const columns = ["live", "reclaimable", "log", "lag_seconds"];
+    if (args.has("detailed")) {
+      const rows = replicas.map((one) => [one.table, one.gpid, one.node, ...totals([one])]);
+      return context.answerTable(["table", "gpid", "node", ...columns], rows);
+    }
+    // By id, because a dropped table that still has replicas may have the name of a newer one.
+    const tables = [...Map.groupBy(replicas, ({ gpid }) => Number.parseInt(gpid))];
+    context.answerTable(
+      ["table", "id", "replicas", ...columns],
+      tables.map(([id, all]) => [all[0]!.table, id, all.length, ...totals(all)]),
+    );
   },
 };
 

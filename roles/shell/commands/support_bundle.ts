@@ -1,6 +1,8 @@
 // support_bundle: the state of a cluster in one JSON document, for a bug report. It holds no secrets and no user data,
 // because everything that could is filtered by an allow list: the details of log lines, and the values of table settings.
 
+import { inParallel } from "../../../src/base/async.ts";
+import { messageOf } from "../../../src/base/errors.ts";
 import { formatPartition } from "../../../src/base/ids.ts";
 import type { Admin } from "../../../src/client/mod.ts";
 import type { Command } from "../declare.ts";
@@ -53,7 +55,7 @@ async function attempt(collect: () => Promise<unknown>): Promise<Json> {
         : value;
     return JSON.parse(JSON.stringify(await collect(), plain));
   } catch (error) {
-    return { error: error instanceof Error ? error.message : String(error) };
+    return { error: messageOf(error) };
   }
 }
 
@@ -98,7 +100,6 @@ export const SUPPORT_BUNDLE_COMMAND: Command = {
     "If meta is down, name the servers with -l.",
   ],
   examples: ["support_bundle -o support.json"],
-  positionals: [],
   flags: [{
     name: "list",
     short: "l",
@@ -108,13 +109,11 @@ export const SUPPORT_BUNDLE_COMMAND: Command = {
   async run(context, args) {
     const { admin } = context;
     const targets = await targetsOf(context, args);
-    const servers: Json[] = [];
-    for (let at = 0; at < targets.length; at += PARALLEL) {
-      const some = targets.slice(at, at + PARALLEL);
-      servers.push(
-        ...await Promise.all(some.map(({ address, role }) => serverOf(admin, address, role))),
-      );
-    }
+    const servers = await inParallel(
+      targets,
+      PARALLEL,
+      (one) => serverOf(admin, one.address, one.role),
+    );
     const [cluster, nodes, tables] = await Promise.all([
       attempt(() => admin.clusterInfo()),
       attempt(() => admin.listNodes()),

@@ -7,10 +7,11 @@ import {
   StoreError,
   type TableStatus,
 } from "../../../src/client/mod.ts";
-import type { Args, Command, Flag, Positional } from "../declare.ts";
+import type { Command, Flag, Positional } from "../declare.ts";
 import { UsageProblem } from "../words.ts";
 import { counted, formatTime, type Json, renderPairs, rowObjects } from "../render.ts";
-import { namesOf, RESOLVE } from "./host_names.ts";
+import { namesOf, RESOLVE } from "./targets.ts";
+import { matchesName } from "./common.ts";
 
 const NAME: Positional = { name: "name", type: "table", brief: "Name of the table" };
 const DETAILED: Flag = { name: "detailed", short: "d", type: "bool", brief: "Print more detail" };
@@ -18,23 +19,17 @@ const STATUSES = ["all", "available", "creating", "dropping", "dropped", "recall
 
 const MATCHES = ["all", "exact", "anywhere", "prefix", "postfix"];
 
-/** Whether the name passes --pattern and --match_type. */
-function matches(name: string, args: Args): boolean {
-  const pattern = args.text("pattern");
-  if (pattern === undefined) return true;
-  switch (args.text("match_type") ?? "anywhere") {
-    case "exact":
-      return name === pattern;
-    case "prefix":
-      return name.startsWith(pattern);
-    case "postfix":
-      return name.endsWith(pattern);
-    case "all":
-      return true;
-    default:
-      return name.includes(pattern);
-  }
-}
+const LS_COLUMNS = {
+  app_id: "int",
+  status: "text",
+  app_name: "text",
+  partition_count: "int",
+  replica_count: "int",
+  create_time: "text",
+  drop_time: "text",
+  drop_expire: "text",
+  envs_count: "int",
+} as const;
 
 const ls: Command = {
   name: "ls",
@@ -42,18 +37,7 @@ const ls: Command = {
   group: "tables",
   brief: "List the tables",
   examples: ["ls -d", "ls -s dropped", "ls -p user -m prefix"],
-  result: [{
-    app_id: "int",
-    status: "text",
-    app_name: "text",
-    partition_count: "int",
-    replica_count: "int",
-    create_time: "text",
-    drop_time: "text",
-    drop_expire: "text",
-    envs_count: "int",
-  }],
-  positionals: [],
+  result: [LS_COLUMNS],
   flags: [
     { ...DETAILED, brief: "Also print the health of the partitions" },
     {
@@ -84,18 +68,11 @@ const ls: Command = {
     const wanted = args.has("all") ? "all" : args.text("status") ?? "available";
     const status = wanted === "all" ? undefined : wanted as TableStatus;
     const { tables: all, health } = await context.admin.listTables(status);
-    const tables = all.filter(({ name }) => matches(name, args));
-    const head = [
-      "app_id",
-      "status",
-      "app_name",
-      "partition_count",
-      "replica_count",
-      "create_time",
-      "drop_time",
-      "drop_expire",
-      "envs_count",
-    ];
+    const how = args.text("match_type");
+    const tables = all.filter(({ name }) =>
+      how === "all" || matchesName(name, args.text("pattern"), how)
+    );
+    const head = Object.keys(LS_COLUMNS);
     const healthHead = ["fully_healthy", "unhealthy", "write_unhealthy", "read_unhealthy"];
     const rows = tables.map((table): Json[] => {
       const row: Json[] = [
@@ -169,7 +146,7 @@ const app: Command = {
     };
     const nodeRows = nodes.map((
       [node, primary, secondary],
-    ): Json[] => [named(node), primary, secondary, primary + secondary]);
+    ) => [named(node), primary, secondary, primary + secondary]);
     const text = [
       renderPairs(pairs),
       context.renderTable(head, rows),
@@ -258,7 +235,7 @@ const create: Command = {
       envs: parseEnvs(args.text("envs")),
       failIfExists: args.has("fail_if_exist"),
       onProgress: (ready) => progress.update(ready, ready, "partitions"),
-    }).finally(() => progress.clear());
+    });
     context.answer({ app_name: name, app_id: tableId }, `OK, table ${tableId}`);
   },
 };
@@ -321,13 +298,12 @@ const recall: Command = {
     { name: "app_id", type: "int", brief: "Table ID, as listed by ls -s dropped" },
     { name: "new_name", type: "text", brief: "New name for the table", optional: true },
   ],
-  flags: [],
   async run(context, args) {
     const name = args.text("new_name") ?? "";
     const progress = context.progress(0);
     const table = await context.admin.recallTable(args.int("app_id")!, name, {
       onProgress: (ready) => progress.update(ready, ready, "partitions"),
-    }).finally(() => progress.clear());
+    });
     context.answer({ app_name: table.name, app_id: table.tableId }, `OK, table "${table.name}"`);
   },
 };
@@ -340,7 +316,6 @@ const rename: Command = {
   examples: ["rename users people"],
   result: "text",
   positionals: [{ ...NAME, name: "old_name" }, { ...NAME, name: "new_name", type: "text" }],
-  flags: [],
   async run(context, args) {
     const [before, after] = [args.needText("old_name"), args.needText("new_name")];
     await context.admin.renameTable(before, after);
@@ -357,7 +332,6 @@ const getReplicaCount: Command = {
   examples: ["get_replica_count users"],
   result: "int",
   positionals: [NAME],
-  flags: [],
   async run(context, args) {
     const { partitions } = await context.admin.tableConfig(args.needText("name"));
     const wanted = partitions[0]?.maxReplicaCount ?? 0;
@@ -377,7 +351,6 @@ const setReplicaCount: Command = {
     type: "int",
     brief: "Number of replicas per partition",
   }],
-  flags: [],
   confirm: (args) =>
     `Change table "${args.needText("name")}" to ${args.int("replica_count")} replicas per ` +
     "partition?",
@@ -402,7 +375,6 @@ function idempotent(action: "get" | "enable" | "disable", brief: string): Comman
     brief,
     examples: [`${name} users`],
     positionals: [NAME],
-    flags: [],
     changes: action !== "get",
     async run(context, args) {
       const table = args.needText("name");
@@ -411,11 +383,8 @@ function idempotent(action: "get" | "enable" | "disable", brief: string): Comman
         throw new StoreError(Err.OPERATION_DISABLED, `It cannot be disabled: ${ALWAYS_IDEMPOTENT}`);
       }
       const value = { app_name: table, atomic_idempotent: true };
-      context.answer(
-        value,
-        action === "get" ? "true" : "OK, it is always enabled: " +
-          `${ALWAYS_IDEMPOTENT}`,
-      );
+      const text = action === "get" ? "true" : `OK, it is always enabled: ${ALWAYS_IDEMPOTENT}`;
+      context.answer(value, text);
     },
   };
 }

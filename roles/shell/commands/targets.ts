@@ -4,9 +4,17 @@
 import { SHARD_PREFIX } from "../../../src/base/frozen_texts.ts";
 import { type NodeInfo, StoreError } from "../../../src/client/mod.ts";
 import { deadMetasOf } from "../../../src/schema/messages/meta_rpc.ts";
+import { aliveNodes } from "../../cluster/table_compaction.ts";
 import type { Context } from "../context.ts";
 import type { Args, Flag } from "../declare.ts";
-import { namesOf, RESOLVE } from "./host_names.ts";
+
+/** Switches {@link namesOf} on. */
+export const RESOLVE: Flag = {
+  name: "resolve_ip",
+  short: "r",
+  type: "bool",
+  brief: "Show host names instead of IP addresses, where known",
+};
 
 /** Flags that choose servers; {@link targetsOf} reads them. */
 export const TARGET_FLAGS: readonly Flag[] = [
@@ -90,8 +98,53 @@ export function askAll<T>(
   }));
 }
 
+/** Runs a maintenance command on every live replica server. The replies are sorted by address. */
+export async function askReplicaServers(
+  { admin }: Context,
+  command: string,
+  words: readonly string[],
+): Promise<Reply<string>[]> {
+  const targets = (await aliveNodes(admin))
+    .map((address): Target => ({ address, shown: address, role: "replica", node: undefined }));
+  return await askAll(targets, ({ address }) => admin.remoteCommand(address, command, words));
+}
+
+/** Runs a maintenance command on meta's leader. */
+export async function askLeader(
+  { admin }: Context,
+  command: string,
+  words: readonly string[] = [],
+): Promise<string> {
+  return await admin.remoteCommand((await admin.clusterInfo()).primaryMeta, command, words);
+}
+
 /** Lines of a server's output; each of several shards marks its own. */
 export function outputLines(output: string): string[] {
   return output.split("\n").map((line) => line.replace(SHARD_PREFIX, ""))
     .filter((line) => line !== "");
+}
+
+// Host names instead of IP addresses, for people: -r of the commands that list servers.
+
+/** What to show for "host:port": without -r, or where no name is known, itself. */
+export async function namesOf(
+  { io }: Pick<Context, "io">,
+  args: Args,
+  addresses: readonly string[],
+): Promise<(address: string) => string> {
+  const { hostNameOf } = io;
+  if (!args.has(RESOLVE.name) || hostNameOf === undefined) return (address) => address;
+  const hosts = [...new Set(addresses.map(hostOf))];
+  const names = new Map(
+    await Promise.all(hosts.map(async (host) => [host, await hostNameOf(host)] as const)),
+  );
+  return (address) => {
+    const name = names.get(hostOf(address));
+    return name === undefined ? address : name + address.slice(address.lastIndexOf(":"));
+  };
+}
+
+/** Without the port, and without the brackets of IPv6. */
+function hostOf(address: string): string {
+  return address.slice(0, address.lastIndexOf(":")).replace(/^\[(.*)\]$/, "$1");
 }

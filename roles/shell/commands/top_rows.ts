@@ -3,10 +3,9 @@
 
 import type { TableRow } from "../../../src/client/mod.ts";
 import { EPOCH_2016_SECONDS, secondsSince2016 } from "../../../src/schema/value_format.ts";
-import { jsonBytes } from "../../rows/json_values.ts";
 import type { Context } from "../context.ts";
 import type { Command } from "../declare.ts";
-import { counted, formatSeconds, formatTime, type Json } from "../render.ts";
+import { counted, formatSeconds, formatTime, type Json, jsonKeys } from "../render.ts";
 import { boundedInt, filtersValues, tableScan, valueFilter, WALK_FLAGS } from "./scan_flags.ts";
 
 /** The most rows that are ranked. */
@@ -79,7 +78,7 @@ const ORDERS: Readonly<Record<string, Order>> = {
   },
 };
 
-const topRows: Command = {
+export const TOP_ROWS_COMMAND: Command = {
   name: "top_rows",
   isLong: true,
   group: "bulk",
@@ -118,19 +117,15 @@ const topRows: Command = {
     const ranking = new Ranking(boundedInt(args, "max_count", 1, TOP_MAX) ?? USUAL);
     const progress = context.progress(0);
     let seen = 0;
-    try {
-      const scan = await tableScan(context, args, { ...order.asks, noValue });
-      for await (const rows of scan.batches()) {
-        for (const row of rows) {
-          const score = passes(row) ? order.score(row) : undefined;
-          if (score !== undefined) ranking.add(row, score);
-        }
-        seen += rows.length;
-        progress.update(seen, seen);
-        if (context.signal.aborted) break;
+    const scan = await tableScan(context, args, { ...order.asks, noValue });
+    for await (const rows of scan.batches()) {
+      for (const row of rows) {
+        const score = passes(row) ? order.score(row) : undefined;
+        if (score !== undefined) ranking.add(row, score);
       }
-    } finally {
-      progress.clear();
+      seen += rows.length;
+      progress.update(seen, seen);
+      if (context.signal.aborted) break;
     }
     answer(context, order, ranking);
     const isWhole = !context.signal.aborted;
@@ -143,15 +138,9 @@ const topRows: Command = {
 
 function answer(context: Context, order: Order, { rows }: Ranking): void {
   const now = secondsSince2016(Date.now());
-  const told = rows.map(({ hashKey, sortKey, score }) => {
-    const [text, name, value] = order.tell(score, now);
-    return {
-      text: `${context.show(hashKey)} : ${context.show(sortKey)}, ${text}`,
-      json: { hash_key: jsonBytes(hashKey), sort_key: jsonBytes(sortKey), [name]: value },
-    };
+  const told = rows.map((row) => {
+    const [text, name, value] = order.tell(row.score, now);
+    return { text: `${context.showKeys(row)}, ${text}`, json: { ...jsonKeys(row), [name]: value } };
   });
   context.answer(told.map(({ json }) => json), told.map(({ text }) => text).join("\n"));
 }
-
-/** See the file comment. */
-export const TOP_ROWS_COMMANDS: readonly Command[] = [topRows];

@@ -76,7 +76,6 @@ const transact: Command = {
   ],
   result: "text",
   positionals: [{ name: "changes", type: "text", brief: "Changes and checks", rest: true }],
-  flags: [],
   async run(context, args) {
     await context.cluster.write(args.all("changes").map(({ text }) => writeOf(text)), {
       timeoutMs: context.state.timeoutMs,
@@ -93,7 +92,6 @@ const getTogether: Command = {
   details: ["Each row is a quoted line: TABLE HASH_KEY SORT_KEY"],
   examples: ['get_together "accounts ada balance" "accounts bob balance"'],
   positionals: [{ name: "rows", type: "text", brief: "Rows to read", rest: true }],
-  flags: [],
   async run(context, args) {
     const rows = args.all("rows").map(({ text: line }): TransactionRows => {
       const [table, hash, sort, ...rest] = wordsOf(line);

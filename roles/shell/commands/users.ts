@@ -1,8 +1,8 @@
-// Commands on users and their rights. docs/SECURITY.md explains the rights.
+// Commands on users, roles and their rights. docs/SECURITY.md explains the rights.
 
 import { listNames } from "../../../src/base/name_list.ts";
 import type { RightName } from "../../../src/client/mod.ts";
-import { RIGHT_BY_NAME, tableRights } from "../../../src/schema/access.ts";
+import { RIGHT_BY_NAME, roleKey, tableRights } from "../../../src/schema/access.ts";
 import { tableDups } from "../../../src/schema/dup_records.ts";
 import { readPassword } from "../../process/client_security.ts";
 import type { Context } from "../context.ts";
@@ -12,7 +12,7 @@ import { counted, formatTime, type Json } from "../render.ts";
 import type { TableInfo } from "../../../src/schema/types.ts";
 
 /** A user by name. */
-export const USER: Positional = { name: "user", type: "text", brief: "Name of the user" };
+const USER: Positional = { name: "user", type: "text", brief: "Name of the user" };
 const PASSWORD_FILE: Flag = {
   name: "password_file",
   type: "file",
@@ -25,6 +25,11 @@ const PASSWORD_FILE: Flag = {
 /** Said after every change. */
 export const SOON = "The change reaches all servers within a few seconds";
 const USER_OR_ROLE: Positional = { name: "user", type: "text", brief: "A user, or role:NAME" };
+
+function answerChanged(context: Context, text = "OK"): void {
+  context.answer("OK", text);
+  context.note(SOON);
+}
 
 /** The password of the file, or what is typed twice. */
 async function passwordOf(context: Context, args: Args, user: string): Promise<string> {
@@ -69,8 +74,7 @@ const createUser: Command = {
       password: await passwordOf(context, args, user),
     };
     await context.admin.users.create(user, { admin: args.has("admin"), ...password });
-    context.answer("OK", `OK, user "${user}" created`);
-    context.note(SOON);
+    answerChanged(context, `OK, user "${user}" created`);
   },
 };
 
@@ -88,8 +92,7 @@ const setPassword: Command = {
     const password = await passwordOf(context, args, user);
     await context.admin.users.setPassword(user, password);
     await context.connections.changedPassword(user, password);
-    context.answer("OK", "OK");
-    context.note(SOON);
+    answerChanged(context);
   },
 };
 
@@ -101,12 +104,10 @@ const dropUser: Command = {
   examples: ["drop_user ada"],
   result: "text",
   positionals: [USER],
-  flags: [],
   confirm: (args) => `Remove user "${args.needText("user")}"?`,
   async run(context, args) {
     await context.admin.users.drop(args.needText("user"));
-    context.answer("OK", "OK");
-    context.note(SOON);
+    answerChanged(context);
   },
 };
 
@@ -115,8 +116,6 @@ const listUsers: Command = {
   group: "users",
   brief: "List the users and their table permissions",
   result: [{ user: "text", admin: "bool", password: "bool", create_time: "text", roles: ["text"] }],
-  positionals: [],
-  flags: [],
   async run(context) {
     const [users, { tables }] = await Promise.all([
       context.admin.users.list(),
@@ -140,7 +139,7 @@ const listUsers: Command = {
 };
 
 /** What tables allow a user or role. */
-export function rightsOn(tables: readonly TableInfo[], key: string, json: boolean): Json {
+function rightsOn(tables: readonly TableInfo[], key: string, json: boolean): Json {
   const rights = tables
     .map(({ name, envs }) => [name, namesOfBits(tableRights(envs).users.get(key))] as const)
     .filter(([, names]) => names.length > 0);
@@ -189,12 +188,10 @@ const grant: Command = {
   examples: ["grant ada write users", "grant role:readers read users"],
   result: "text",
   positionals: [USER_OR_ROLE, RIGHTS, TABLE],
-  flags: [],
   async run(context, args) {
     const table = args.text("table") ?? "";
     await context.admin.users.grant(args.needText("user"), rightsOf(args), table);
-    context.answer("OK", "OK");
-    context.note(SOON);
+    answerChanged(context);
     if (table !== "" && !context.json) await tellOfCopies(context, table);
   },
 };
@@ -219,12 +216,105 @@ const revoke: Command = {
   examples: ["revoke ada write users"],
   result: "text",
   positionals: [USER_OR_ROLE, RIGHTS, TABLE],
-  flags: [],
   async run(context, args) {
     const table = args.text("table") ?? "";
     await context.admin.users.revoke(args.needText("user"), rightsOf(args), table);
-    context.answer("OK", "OK");
-    context.note(SOON);
+    answerChanged(context);
+  },
+};
+
+// Commands on roles: names that rights are given to, for all who have them. docs/operate/security/authorization.md, "Permissions".
+
+const ROLE: Positional = { name: "role", type: "text", brief: "Name of the role" };
+
+const createRole: Command = {
+  name: "create_role",
+  changes: true,
+  group: "users",
+  brief: "Create a role; permissions granted to role:NAME apply to all its members",
+  details: [
+    "Then grant permissions to the role and assign it to users, for example with grant",
+    "role:readers read orders and grant_role readers ada.",
+    'See docs/operate/security/authorization.md, "Permissions".',
+  ],
+  examples: ["create_role readers", "create_role operators --admin"],
+  positionals: [ROLE],
+  flags: [{ name: "admin", type: "bool", brief: "Make the role's members cluster administrators" }],
+  async run(context, args) {
+    const role = args.needText("role");
+    await context.admin.users.createRole(role, { admin: args.has("admin") });
+    answerChanged(context, `OK, role "${role}" created`);
+  },
+};
+
+const dropRole: Command = {
+  name: "drop_role",
+  changes: true,
+  group: "users",
+  brief: "Delete a role that has no table permissions left, and remove it from its members",
+  examples: ["drop_role readers"],
+  positionals: [ROLE],
+  confirm: (args) => `Remove role "${args.needText("role")}"?`,
+  async run(context, args) {
+    await context.admin.users.dropRole(args.needText("role"));
+    answerChanged(context);
+  },
+};
+
+const grantRole: Command = {
+  name: "grant_role",
+  changes: true,
+  group: "users",
+  brief: "Grant a user a role, or a permission on a repository, a cluster or table names",
+  details: [
+    "A role must be created first, but these permissions need not be: store:NAME allows loads from",
+    "that repository, cluster:NAME allows duplicating and copying tables to that cluster, and",
+    "name:NAME allows renaming a table to that name. NAME may end in *.",
+    'See docs/operate/security/authorization.md, "Stores, clusters and names".',
+  ],
+  examples: [
+    "grant_role readers ada",
+    "grant_role store:nightly ada",
+    "grant_role name:shop_* ada",
+  ],
+  positionals: [ROLE, USER],
+  async run(context, args) {
+    await context.admin.users.grantRole(args.needText("role"), args.needText("user"));
+    answerChanged(context);
+  },
+};
+
+const revokeRole: Command = {
+  name: "revoke_role",
+  changes: true,
+  group: "users",
+  brief: "Revoke what grant_role granted; the user's own table permissions are kept",
+  examples: ["revoke_role readers ada"],
+  positionals: [ROLE, USER],
+  async run(context, args) {
+    await context.admin.users.revokeRole(args.needText("role"), args.needText("user"));
+    answerChanged(context);
+  },
+};
+
+const listRoles: Command = {
+  name: "list_roles",
+  group: "users",
+  brief: "List the roles with their members and table permissions",
+  async run(context) {
+    const [roles, { tables }] = await Promise.all([
+      context.admin.users.listRoles(),
+      context.admin.listTables("available"),
+    ]);
+    const rows = roles.map(({ name, admin, createdAt, members }): Json[] => [
+      name,
+      admin,
+      formatTime(createdAt),
+      rightsOn(tables, roleKey(name), context.json),
+      context.json ? [...members] : members.join(","),
+    ]);
+    context.answerTable(["role", "admin", "create_time", "rights", "users"], rows);
+    context.note(counted(roles.length, "role"));
   },
 };
 
@@ -236,4 +326,9 @@ export const USER_COMMANDS: readonly Command[] = [
   listUsers,
   grant,
   revoke,
+  createRole,
+  dropRole,
+  grantRole,
+  revokeRole,
+  listRoles,
 ];

@@ -3,7 +3,7 @@
 import { type Command, GROUPS, ownFlags } from "../../shell/declare.ts";
 import { USAGE } from "../../shell/flags.ts";
 import { GROUP_TITLES, usageLine } from "../../shell/help.ts";
-import { COMMANDS } from "../../shell/runner.ts";
+import { COMMANDS } from "../../shell/commands/all.ts";
 import { code, escaped, pageHeader, table } from "./markdown.ts";
 
 const INTRODUCTION = `\
@@ -94,10 +94,10 @@ function fenced(lines: readonly string[]): string[] {
 }
 
 function entryOf(command: Command): string[] {
-  const { name, aliases = [], brief, details = [], examples = [] } = command;
+  const { name, aliases = [], brief, details = [], examples = [], positionals = [] } = command;
   const also = aliases.length === 0 ? "" : ` Also called ${aliases.map(code).join(", ")}.`;
   const rows = [
-    ...command.positionals.map((item) => [code(`<${item.name}>`), "", describe(item)]),
+    ...positionals.map((item) => [code(`<${item.name}>`), "", describe(item)]),
     ...ownFlags(command).map((flag) => [
       (flag.short === undefined ? "" : `${code(`-${flag.short}`)}, `) +
       code(`--${flag.name}${flag.type === "bool" ? "" : ` <${flag.type}>`}`),

@@ -2,6 +2,7 @@
 // They are read at the first request and kept. Text imports would do the same, but the oldest supported
 // runtime does not have them. Invariant: the page loads nothing from anywhere else, its policy forbids it.
 
+import { messageOf } from "../../../../src/base/errors.ts";
 import { type Answer, problem } from "../../../server/http/route.ts";
 import type { Area } from "../../../server/http/server.ts";
 
@@ -59,7 +60,7 @@ async function read(path: string, place: () => URL): Promise<Answer> {
       return problem(404, "There is no such page");
     }
     // A program compiled into one executable carries only what it was told to.
-    const reason = error instanceof Error ? error.message : String(error);
+    const reason = messageOf(error);
     return problem(
       501,
       `This executable does not include the dashboard (${reason}): compile it with "--include ` +

@@ -8,7 +8,7 @@ import { RowBlock } from "../../../../src/schema/codec/row_block.ts";
 import type { ShellIo } from "../../../../roles/shell/io.ts";
 import { shellPage } from "../../../../roles/tools/build/shell_page.ts";
 import { runShell } from "../../../../roles/shell/main_shell.ts";
-import { COMMANDS } from "../../../../roles/shell/runner.ts";
+import { COMMANDS } from "../../../../roles/shell/commands/all.ts";
 import { FakeCluster } from "../../client/fake_cluster.ts";
 
 /** A shell, its cluster and its files in memory. */
@@ -309,7 +309,7 @@ Deno.test("shell helps, suggests and tells usage errors from failures", async ()
     const [status, out] = await shell.run("-e", `help ${command.name}`);
     assert.equal(status, 0);
     assert.ok(out.includes(command.brief), command.name);
-    for (const flag of command.flags) assert.ok(out.includes(`--${flag.name}`), flag.name);
+    for (const flag of command.flags ?? []) assert.ok(out.includes(`--${flag.name}`), flag.name);
   }
   assert.match(
     (await shell.run("-e", "gett h s"))[2],
@@ -418,7 +418,7 @@ Deno.test("shell says when the fate of a write is unknown, and only then", async
 
 Deno.test("shell page documents every command", () => {
   const page = shellPage();
-  for (const { name, flags } of COMMANDS) {
+  for (const { name, flags = [] } of COMMANDS) {
     const entry = page.split(`\n### ${name}\n`)[1]?.split("\n### ")[0];
     assert.ok(entry, name);
     for (const flag of flags) {

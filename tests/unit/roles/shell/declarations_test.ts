@@ -15,9 +15,10 @@ Deno.test("every command has names of its own, and options that cannot be mistak
     const short = flags.map((flag) => flag.short).filter((letter) => letter !== undefined);
     assert.equal(new Set(long).size, long.length, `${command.name}: two options have one name`);
     assert.equal(new Set(short).size, short.length, `${command.name}: two options have one letter`);
-    const places = [...command.positionals.map(({ name }) => name), ...long];
+    const { positionals = [] } = command;
+    const places = [...positionals.map(({ name }) => name), ...long];
     assert.equal(new Set(places).size, places.length, `${command.name}: an argument is an option`);
-    const optional = command.positionals.map((positional) => positional.optional === true);
+    const optional = positionals.map((positional) => positional.optional === true);
     assert.deepEqual(
       optional,
       optional.toSorted(),
@@ -28,7 +29,7 @@ Deno.test("every command has names of its own, and options that cannot be mistak
 
 Deno.test("every command that needs arguments shows an example, and every example is right", () => {
   for (const command of COMMANDS) {
-    const { name, positionals, examples = [] } = command;
+    const { name, positionals = [], examples = [] } = command;
     const needs = positionals.some(({ optional }) => optional !== true);
     assert.ok(!needs || examples.length > 0, `${name} shows no example`);
     for (const example of examples) {

@@ -41,7 +41,9 @@ Deno.test("Whatever the shell can do has a path, or a reason to have none", () =
   const without = COMMANDS.flatMap((command) => {
     const parameters = OPERATIONS.get(command.name)?.parameters;
     if (parameters === undefined) return [command.name];
-    return command.flags.filter((flag) => parameters.every(({ declared }) => declared !== flag))
+    return (command.flags ?? []).filter((flag) =>
+      parameters.every(({ declared }) => declared !== flag)
+    )
       .map((flag) => `${command.name} --${flag.name}`);
   });
   assert.deepEqual(without.toSorted(), Object.values(SHELL_ALONE).flat().toSorted());
