@@ -49,6 +49,28 @@ export interface Flag {
   readonly content?: { readonly name: string; readonly brief: string };
 }
 
+/** Declares an argument. @param spelling As in a usage line: "<table>" is required, "[ttl]" is optional, "<keys...>" takes the rest. */
+export function argument(
+  spelling: string,
+  type: ValueType,
+  brief: string,
+  more: Pick<Positional, "choices" | "shownBy" | "content" | "isResult"> = {},
+): Positional {
+  const [, open, name, dots] = /^([<[])(\w+)(\.{3})?[>\]]$/.exec(spelling)!;
+  return { name: name!, type, brief, optional: open === "[", rest: dots !== undefined, ...more };
+}
+
+/** Declares an option. @param spelling As in the help: "--dry_run", or "-d, --detailed" with a short name. */
+export function option(
+  spelling: string,
+  type: Flag["type"],
+  brief: string,
+  more: Pick<Flag, "choices" | "default" | "content"> = {},
+): Flag {
+  const [, short, name] = /^(?:-(\w), )?--(\w+)$/.exec(spelling)!;
+  return { name: name!, ...(short === undefined ? {} : { short }), type, brief, ...more };
+}
+
 /** What --json prints: a value, a list of what is in brackets, or names and values; "?" = or null. */
 export type Shape =
   | `${"text" | "int" | "number" | "bool" | "bytes"}${"" | "?"}`
@@ -104,37 +126,28 @@ export interface Command {
 }
 
 /** Flag of every command that works on a table. */
-const TABLE_FLAG: Flag = {
-  name: "table",
-  type: "table",
-  brief: "Table to use",
+const TABLE_FLAG = option("--table", "table", "Table to use", {
   default: "the table selected with use",
-};
+});
 
 /** Flag of commands that ask before they run. */
-const YES_FLAG: Flag = {
-  name: "yes",
-  short: "y",
-  type: "bool",
-  brief: "Skip the confirmation prompt; required in scripts",
-};
+const YES_FLAG = option("-y, --yes", "bool", "Skip the confirmation prompt; required in scripts");
 
 /** Flags of every command; the runner obeys them (runner.ts). */
 const RESULT_FLAGS: readonly Flag[] = [
-  { name: "output", short: "o", type: "file", brief: "Write the result to this file" },
-  { name: "json", short: "j", type: "bool", brief: "Print the result as JSON" },
+  option("-o, --output", "file", "Write the result to this file"),
+  option("-j, --json", "bool", "Print the result as JSON"),
 ];
-const WATCH_FLAG: Flag = {
-  name: "watch",
-  short: "w",
-  type: "int",
-  brief: "Repeat the command at this interval, in seconds, until Ctrl-C",
-};
-const ZSTD_FLAG: Flag = {
-  name: "zstd",
-  type: "bool",
-  brief: "Compress and decompress values with zstd, as the Apache Pegasus Java client does",
-};
+const WATCH_FLAG = option(
+  "-w, --watch",
+  "int",
+  "Repeat the command at this interval, in seconds, until Ctrl-C",
+);
+const ZSTD_FLAG = option(
+  "--zstd",
+  "bool",
+  "Compress and decompress values with zstd, as the Apache Pegasus Java client does",
+);
 /** Groups in which a command that changes nothing can be watched. */
 const WATCHED: readonly Command["group"][] = ["cluster", "tables", "stats", "data"];
 

@@ -2,7 +2,7 @@
 
 import { nearest, suggestion } from "../../../src/config/suggest.ts";
 import type { Context } from "../context.ts";
-import type { Command } from "../declare.ts";
+import { argument, type Command } from "../declare.ts";
 import { UsageProblem, type Word } from "../words.ts";
 import { commandHelp, commandList, overview } from "../help.ts";
 import { BACKUP_COMMANDS } from "./backup.ts";
@@ -46,13 +46,7 @@ const help: Command = {
   group: "session",
   brief: "List the commands, describe one, or search them by topic",
   examples: ["help set", "help disk", "help why was it slow"],
-  positionals: [{
-    name: "command",
-    type: "command",
-    brief: "A command name, or words to search for",
-    rest: true,
-    optional: true,
-  }],
+  positionals: [argument("[command...]", "command", "A command name, or words to search for")],
   run(context, args) {
     const words = args.all("command");
     if (words.length > 1) return answerTask(context, words);

@@ -4,19 +4,18 @@ import type { BackupInfo } from "../../../src/client/mod.ts";
 import { formatPartition } from "../../../src/base/ids.ts";
 import type { BackupProgress } from "../../../src/client/backups.ts";
 import type { Context } from "../context.ts";
-import type { Args, Command, Flag, Positional } from "../declare.ts";
+import { type Args, argument, type Command, type Flag, option } from "../declare.ts";
 import { counted, formatBytes, formatTime, type Json } from "../render.ts";
 import { UsageProblem } from "../words.ts";
 
 /** The store of backups. */
-export const STORE: Flag = {
-  name: "backup_provider_type",
-  short: "b",
-  type: "text",
-  brief: "Backup repository, as listed by backup_stores",
-  default: "the only repository",
-};
-const BACKUP: Positional = { name: "backup", type: "text", brief: "Backup ID" };
+export const STORE: Flag = option(
+  "-b, --backup_provider_type",
+  "text",
+  "Backup repository, as listed by backup_stores",
+  { default: "the only repository" },
+);
+const BACKUP = argument("<backup>", "text", "Backup ID");
 
 /**
  * The store that was named, or the only one there is.
@@ -63,20 +62,11 @@ const backupApp: Command = {
     '"partition"). Ctrl-C stops waiting but does not cancel the backup.',
   ],
   examples: ["backup_app users", "backup_app '*' -b east --no_wait"],
-  positionals: [{
-    name: "table",
-    type: "table",
-    brief: "Tables to back up, or * for all",
-    rest: true,
-  }],
+  positionals: [argument("<table...>", "table", "Tables to back up, or * for all")],
   flags: [
     STORE,
-    { name: "no_wait", type: "bool", brief: "Start the backup and print its ID without waiting" },
-    {
-      name: "consistent",
-      type: "bool",
-      brief: "Fail if a single consistent snapshot cannot be taken",
-    },
+    option("--no_wait", "bool", "Start the backup and print its ID without waiting"),
+    option("--consistent", "bool", "Fail if a single consistent snapshot cannot be taken"),
   ],
   async run(context, args) {
     const names = args.texts("table");
@@ -137,8 +127,8 @@ const lsBackup: Command = {
   examples: ["ls_backup", "ls_backup -b east -a users --all"],
   flags: [
     STORE,
-    { name: "app_name", short: "a", type: "table", brief: "Only backups of this table" },
-    { name: "all", type: "bool", brief: "Include running and failed backups" },
+    option("-a, --app_name", "table", "Only backups of this table"),
+    option("--all", "bool", "Include running and failed backups"),
   ],
   async run(context, args) {
     const table = args.text("app_name") ?? "";
@@ -175,13 +165,12 @@ const queryBackupStatus: Command = {
   examples: ["query_backup_status 1797818400123 -d"],
   positionals: [BACKUP],
   flags: [
-    { name: "detailed", short: "d", type: "bool", brief: "Also show each partition" },
-    {
-      name: "app_name",
-      short: "a",
-      type: "table",
-      brief: "The backup's only table; required if you administer only that table",
-    },
+    option("-d, --detailed", "bool", "Also show each partition"),
+    option(
+      "-a, --app_name",
+      "table",
+      "The backup's only table; required if you administer only that table",
+    ),
   ],
   async run(context, args) {
     const isDetailed = args.has("detailed");
@@ -254,7 +243,7 @@ const restorePoint: Command = {
   brief:
     "Create a named restore point across all tables, for point-in-time recovery of archived tables",
   examples: ["restore_point before-release -b east"],
-  positionals: [{ name: "name", type: "text", brief: "Name of the restore point" }],
+  positionals: [argument("<name>", "text", "Name of the restore point")],
   flags: [STORE],
   async run(context, args) {
     const name = args.needText("name");

@@ -4,46 +4,37 @@ import { listNames } from "../../../src/base/name_list.ts";
 import type { BackupPolicy } from "../../../src/client/mod.ts";
 import type { PolicyChange, PolicyState } from "../../../src/client/backups.ts";
 import type { Context } from "../context.ts";
-import type { Args, Command, Flag } from "../declare.ts";
+import { type Args, type Command, type Flag, option } from "../declare.ts";
 import { counted, formatSeconds, formatTime, type Json } from "../render.ts";
 import { UsageProblem } from "../words.ts";
 import { backupRows, needFlag, STORE, storeOf } from "./backup.ts";
 
-const POLICY: Flag = { name: "policy_name", short: "p", type: "text", brief: "Name of the policy" };
-const INTERVAL: Flag = {
-  name: "backup_interval_seconds",
-  short: "i",
-  type: "int",
-  brief: "Interval between backups in seconds, at least 300",
-};
-const START: Flag = {
-  name: "start_time",
-  short: "s",
-  type: "text",
-  brief: "Time of day as HH:MM, in the time zone of the meta servers",
-};
+const POLICY = option("-p, --policy_name", "text", "Name of the policy");
+const INTERVAL = option(
+  "-i, --backup_interval_seconds",
+  "int",
+  "Interval between backups in seconds, at least 300",
+);
+const START = option(
+  "-s, --start_time",
+  "text",
+  "Time of day as HH:MM, in the time zone of the meta servers",
+);
 const KEEP: readonly Flag[] = [
-  {
-    name: "keep_daily",
-    type: "int",
-    brief: "Number of days for which the newest backup of each day is kept",
-  },
-  {
-    name: "keep_monthly",
-    type: "int",
-    brief: "Number of months for which the newest backup of each month is kept",
-  },
-  {
-    name: "archive",
-    type: "text",
-    brief: "Point-in-time recovery window, such as 7d or 12h; 0 disables the log archive",
-  },
-  {
-    name: "verify",
-    type: "text",
+  option("--keep_daily", "int", "Number of days for which the newest backup of each day is kept"),
+  option(
+    "--keep_monthly",
+    "int",
+    "Number of months for which the newest backup of each month is kept",
+  ),
+  option(
+    "--archive",
+    "text",
+    "Point-in-time recovery window, such as 7d or 12h; 0 disables the log archive",
+  ),
+  option("--verify", "text", "Verify that each backup can be restored, as verify_backup does", {
     choices: ["no", "files", "bytes", "rows"],
-    brief: "Verify that each backup can be restored, as verify_backup does",
-  },
+  }),
 ];
 
 /** What the units of durations are, seconds. */
@@ -122,10 +113,10 @@ const addPolicy: Command = {
   flags: [
     POLICY,
     STORE,
-    { name: "app_ids", short: "a", type: "text", brief: "Table names or IDs, or * for all" },
+    option("-a, --app_ids", "text", "Table names or IDs, or * for all"),
     INTERVAL,
     START,
-    { name: "backup_history_cnt", short: "c", type: "int", brief: "Number of backups to keep" },
+    option("-c, --backup_history_cnt", "int", "Number of backups to keep"),
     ...KEEP,
   ],
   async run(context, args) {
@@ -146,12 +137,12 @@ const modifyPolicy: Command = {
   flags: [
     POLICY,
     { ...STORE, default: "unchanged" },
-    { name: "add_app", short: "a", type: "text", brief: "Tables to add, by name or ID" },
-    { name: "remove_app", short: "r", type: "text", brief: "Tables to remove" },
+    option("-a, --add_app", "text", "Tables to add, by name or ID"),
+    option("-r, --remove_app", "text", "Tables to remove"),
     INTERVAL,
     START,
-    { name: "backup_history_cnt", short: "c", type: "int", brief: "Number of backups to keep" },
-    { name: "backup_history_count", type: "int", brief: "Same as --backup_history_cnt" },
+    option("-c, --backup_history_cnt", "int", "Number of backups to keep"),
+    option("--backup_history_count", "int", "Same as --backup_history_cnt"),
     ...KEEP,
   ],
   async run(context, args) {
@@ -287,14 +278,8 @@ const queryPolicy: Command = {
   ],
   examples: ["query_backup_policy -p nightly", "query_backup_policy -p nightly,often -b 3"],
   flags: [
-    { name: "policy_name", short: "p", type: "text", brief: "Comma-separated policy names" },
-    {
-      name: "backup_info_cnt",
-      short: "b",
-      type: "int",
-      brief: "Number of backups to show",
-      default: "5",
-    },
+    option("-p, --policy_name", "text", "Comma-separated policy names"),
+    option("-b, --backup_info_cnt", "int", "Number of backups to show", { default: "5" }),
   ],
   async run(context, args) {
     const names = needFlag(args, POLICY).split(",");

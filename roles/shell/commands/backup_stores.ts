@@ -1,14 +1,10 @@
 // Commands for the backup repositories that are stored in the cluster.
 
 import { STORE_FINE } from "../../../src/schema/messages/backup_admin_rpc.ts";
-import type { Command, Positional } from "../declare.ts";
+import { argument, type Command } from "../declare.ts";
 import { askAll, askLeader, targetsOf } from "./targets.ts";
 
-const NAME: Positional = {
-  name: "name",
-  type: "text",
-  brief: "Name of the repository",
-};
+const NAME = argument("<name>", "text", "Name of the repository");
 
 const addBackupStore: Command = {
   name: "add_backup_store",
@@ -27,8 +23,8 @@ const addBackupStore: Command = {
   ],
   positionals: [
     NAME,
-    { name: "url", type: "text", brief: "file:///PATH, s3://BUCKET or webhdfs://HOST:PORT/PATH" },
-    { name: "option", type: "text", brief: "KEY=VALUE", rest: true, optional: true },
+    argument("<url>", "text", "file:///PATH, s3://BUCKET or webhdfs://HOST:PORT/PATH"),
+    argument("[option...]", "text", "KEY=VALUE"),
   ],
   async run(context, args) {
     const name = args.needText("name");

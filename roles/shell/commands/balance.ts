@@ -7,7 +7,7 @@ import type { Admin, NodeInfo } from "../../../src/client/mod.ts";
 import { placeOf } from "../../../src/meta/state/domains.ts";
 import { deadMetasOf } from "../../../src/schema/messages/meta_rpc.ts";
 import type { Context } from "../context.ts";
-import type { Args, Command } from "../declare.ts";
+import { type Args, argument, type Command, option } from "../declare.ts";
 import { absenceOf, MAY_STOP_COMMAND } from "./may_stop.ts";
 import { UsageProblem } from "../words.ts";
 import { counted, formatSeconds, type Json, rowObjects } from "../render.ts";
@@ -47,23 +47,17 @@ const balance: Command = {
     "balance -g 1.3 -p move_pri -f 10.0.0.1:34801 -t 10.0.0.2:34801",
   ],
   flags: [
-    { name: "dry_run", type: "bool", brief: "Only print the plan" },
-    { name: "stop", type: "bool", brief: "Stop the current rebalancing run" },
-    { name: "gpid", short: "g", type: "text", brief: "Partition for a single move, such as 1.3" },
-    {
-      name: "type",
-      short: "p",
-      type: "text",
-      brief: "Transfer the primary role to a member, or copy a primary or a secondary",
-      choices: Object.keys(MOVE_KINDS),
-    },
-    {
-      name: "from",
-      short: "f",
-      type: "node",
-      brief: "Source server",
-    },
-    { name: "to", short: "t", type: "node", brief: "Destination server" },
+    option("--dry_run", "bool", "Only print the plan"),
+    option("--stop", "bool", "Stop the current rebalancing run"),
+    option("-g, --gpid", "text", "Partition for a single move, such as 1.3"),
+    option(
+      "-p, --type",
+      "text",
+      "Transfer the primary role to a member, or copy a primary or a secondary",
+      { choices: Object.keys(MOVE_KINDS) },
+    ),
+    option("-f, --from", "node", "Source server"),
+    option("-t, --to", "node", "Destination server"),
     NO_WAIT,
   ],
   async run(context, args) {
@@ -216,11 +210,7 @@ const drain: Command = {
     "Ctrl-C or --no_wait.",
   ],
   examples: ["drain 10.0.0.1:34801"],
-  positionals: [{
-    name: "node",
-    type: "node",
-    brief: "Server address (host:port), as listed by nodes",
-  }],
+  positionals: [argument("<node>", "node", "Server address (host:port), as listed by nodes")],
   flags: [NO_WAIT],
   async run(context, args) {
     const node = args.needText("node");

@@ -4,7 +4,7 @@ import type { TableRow } from "../../../src/client/mod.ts";
 import { type Format, FORMATS } from "../../rows/read_rows.ts";
 import { CSV_HEAD, formatOf, writeRow } from "../../rows/write_rows.ts";
 import type { Context } from "../context.ts";
-import type { Args, Command, Flag } from "../declare.ts";
+import { type Args, argument, type Command, type Flag, option } from "../declare.ts";
 import { isFolder, type TextSink } from "../io.ts";
 import { endOf, lifeLeft } from "../life.ts";
 import { counted } from "../render.ts";
@@ -14,21 +14,17 @@ import { IMPORT_COMMAND } from "./import.ts";
 import { TOP_ROWS_COMMAND } from "./top_rows.ts";
 
 /** How rows are written. */
-export const FORMAT: Flag = {
-  name: "format",
-  short: "f",
-  type: "text",
-  brief: "File format",
+export const FORMAT: Flag = option("-f, --format", "text", "File format", {
   choices: FORMATS,
   default: "from the file extension, otherwise jsonl",
-};
+});
 
 /** For {@link writeRows}. */
-export const TEXT: Flag = {
-  name: "text",
-  type: "bool",
-  brief: "Parquet: write text columns instead of binary ones; fails at a row that is not text",
-};
+export const TEXT: Flag = option(
+  "--text",
+  "bool",
+  "Parquet: write text columns instead of binary ones; fails at a row that is not text",
+);
 
 const exportCommand: Command = {
   name: "export",
@@ -52,18 +48,16 @@ const exportCommand: Command = {
     "export lake/ -f parquet  # duckdb -c \"from 'lake/**/*.parquet'\"",
   ],
   result: "bytes",
-  positionals: [{
-    name: "file",
-    type: "file",
-    brief: "Output file, which is overwritten; - for standard output",
-    isResult: true,
-  }],
-  flags: [FORMAT, TEXT, {
-    name: "parallel",
-    type: "int",
-    brief: "Number of partitions to read in parallel",
-    default: "4",
-  }],
+  positionals: [
+    argument("<file>", "file", "Output file, which is overwritten; - for standard output", {
+      isResult: true,
+    }),
+  ],
+  flags: [
+    FORMAT,
+    TEXT,
+    option("--parallel", "int", "Number of partitions to read in parallel", { default: "4" }),
+  ],
   needsTable: true,
   async run(context, args) {
     const { table } = context;

@@ -2,7 +2,7 @@
 
 import type { LoadStatus } from "../../../src/client/mod.ts";
 import type { Context } from "../context.ts";
-import { type Args, type Command, eitherText, type Flag } from "../declare.ts";
+import { type Args, argument, type Command, eitherText, option } from "../declare.ts";
 import { counted, formatBytes, formatSeconds } from "../render.ts";
 import { UsageProblem } from "../words.ts";
 import { actionOf, alternative, OPTIONAL_TABLE } from "./common.ts";
@@ -10,25 +10,18 @@ import { actionOf, alternative, OPTIONAL_TABLE } from "./common.ts";
 const ACTIONS = ["start", "query", "pause", "restart", "cancel"] as const;
 type Action = typeof ACTIONS[number];
 
-const SET = {
-  name: "set",
-  type: "text",
-  brief:
-    "With start: the dataset as STORE/NAME, which is the directory bulk/NAME in backup repository STORE",
-  optional: true,
-} as const;
-const TABLE_NAME = alternative("app_name", "a", "table", "table");
-const REPLACE: Flag = {
-  name: "replace",
-  type: "bool",
-  brief: "With start: replace all rows of the table with those of the dataset",
-};
-const WAIT: Flag = {
-  name: "wait",
-  short: "w",
-  type: "bool",
-  brief: "With start: wait for completion",
-};
+const SET = argument(
+  "[set]",
+  "text",
+  "With start: the dataset as STORE/NAME, which is the directory bulk/NAME in backup repository STORE",
+);
+const TABLE_NAME = alternative("-a, --app_name", "table", "table");
+const REPLACE = option(
+  "--replace",
+  "bool",
+  "With start: replace all rows of the table with those of the dataset",
+);
+const WAIT = option("-w, --wait", "bool", "With start: wait for completion");
 
 const bulkLoad: Command = {
   name: "bulk_load",

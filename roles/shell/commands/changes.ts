@@ -3,7 +3,7 @@
 import { utf8 } from "../../../src/base/bytes.ts";
 import type { Change } from "../../../src/client/mod.ts";
 import type { Context } from "../context.ts";
-import type { Command } from "../declare.ts";
+import { type Command, option } from "../declare.ts";
 import { UsageProblem } from "../words.ts";
 import { counted } from "../render.ts";
 import { changeJson } from "../../rows/change_json.ts";
@@ -42,28 +42,22 @@ export const CHANGES_COMMAND: Command = {
     "changes --from rows -n 100  # all rows first",
   ],
   flags: [
-    {
-      name: "from",
-      type: "text",
-      brief: "Starting point: now, rows (existing rows, then changes), or a position",
-      default: "now",
-    },
-    { name: "prefix", short: "x", type: "bytes", brief: "Only hash keys with this prefix" },
-    { name: "hash_key", short: "k", type: "bytes", brief: "Only this hash key" },
-    {
-      name: "name",
-      type: "text",
-      brief: "Subscription name: the servers store its position and retain the log from there on",
-    },
-    { name: "forget", type: "bool", brief: "Delete the named subscription" },
-    { name: "old", type: "bool", brief: "Also print the previous value, if the table records it" },
-    {
-      name: "max_count",
-      short: "n",
-      type: "int",
-      brief: "Stop after this many changes",
-      default: "no limit",
-    },
+    option(
+      "--from",
+      "text",
+      "Starting point: now, rows (existing rows, then changes), or a position",
+      { default: "now" },
+    ),
+    option("-x, --prefix", "bytes", "Only hash keys with this prefix"),
+    option("-k, --hash_key", "bytes", "Only this hash key"),
+    option(
+      "--name",
+      "text",
+      "Subscription name: the servers store its position and retain the log from there on",
+    ),
+    option("--forget", "bool", "Delete the named subscription"),
+    option("--old", "bool", "Also print the previous value, if the table records it"),
+    option("-n, --max_count", "int", "Stop after this many changes", { default: "no limit" }),
   ],
   needsTable: true,
   async run(context, args) {

@@ -5,29 +5,17 @@ import { utf8 } from "../../../src/base/bytes.ts";
 import type { Check, CheckOutcome, CheckType, Mutate } from "../../../src/client/mod.ts";
 import { CHECK_TYPES } from "../../../src/schema/messages/client_rpc.ts";
 import type { Context } from "../context.ts";
-import type { Args, Command, Flag } from "../declare.ts";
+import { type Args, argument, type Command, type Flag, option } from "../declare.ts";
 import { parseLine, SyntaxProblem, UsageProblem, type Word } from "../words.ts";
 import type { Json } from "../render.ts";
 import { jsonBytes } from "../../rows/json_values.ts";
 import { HASH_KEY, row, TTL_FLAG, ttlOf } from "./data.ts";
 
 const CHECK_FLAGS: readonly Flag[] = [
-  { name: "check_sort_key", short: "c", type: "bytes", brief: "Sort key of the row to check" },
-  {
-    name: "check_type",
-    short: "t",
-    type: "text",
-    brief: "Condition to check",
-    choices: CHECK_TYPES,
-  },
-  {
-    name: "check_operand",
-    short: "o",
-    type: "bytes",
-    brief: "Operand of the comparison",
-    default: "''",
-  },
-  { name: "return_check_value", short: "r", type: "bool", brief: "Print the checked row's value" },
+  option("-c, --check_sort_key", "bytes", "Sort key of the row to check"),
+  option("-t, --check_type", "text", "Condition to check", { choices: CHECK_TYPES }),
+  option("-o, --check_operand", "bytes", "Operand of the comparison", { default: "''" }),
+  option("-r, --return_check_value", "bool", "Print the checked row's value"),
 ];
 
 function checkOf(args: Args): Check {
@@ -68,14 +56,10 @@ const checkAndSet: Command = {
   positionals: [HASH_KEY],
   flags: [
     ...CHECK_FLAGS,
-    {
-      name: "set_sort_key",
-      short: "s",
-      type: "bytes",
-      brief: "Sort key of the row to write",
+    option("-s, --set_sort_key", "bytes", "Sort key of the row to write", {
       default: "the checked row",
-    },
-    { name: "set_value", short: "v", type: "bytes", brief: "Value to write" },
+    }),
+    option("-v, --set_value", "bytes", "Value to write"),
     { ...TTL_FLAG, short: "l" },
   ],
   async run(context, args) {
@@ -155,13 +139,10 @@ const checkAndMutate: Command = {
   ],
   examples: ["check_and_mutate cart:7 -c state -t bytes_equal -o open put state closed del lock"],
   result: { passed: "bool", check_value: "bytes?" },
-  positionals: [HASH_KEY, {
-    name: "mutations",
-    type: "bytes",
-    brief: "put SORT_KEY VALUE or del SORT_KEY, repeated",
-    rest: true,
-    optional: true,
-  }],
+  positionals: [
+    HASH_KEY,
+    argument("[mutations...]", "bytes", "put SORT_KEY VALUE or del SORT_KEY, repeated"),
+  ],
   flags: [...CHECK_FLAGS, {
     ...TTL_FLAG,
     short: "l",

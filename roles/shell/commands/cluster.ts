@@ -5,7 +5,7 @@ import { Err, type FunctionLevel, StoreError } from "../../../src/client/mod.ts"
 import type { ConfigChange } from "../../../src/schema/types.ts";
 import { balanceSummary } from "../../../src/meta/balance/balance_summary.ts";
 import type { Context } from "../context.ts";
-import { type Command, eitherText } from "../declare.ts";
+import { argument, type Command, eitherText, option } from "../declare.ts";
 import type { Json } from "../render.ts";
 import { namesOf, RESOLVE } from "./targets.ts";
 import { NODES_COMMAND } from "./nodes.ts";
@@ -84,7 +84,7 @@ const setMetaLevel: Command = {
     "lively: replicas are also moved to rebalance the servers",
   ],
   examples: ["set_meta_level lively"],
-  positionals: [{ name: "level", type: "text", brief: "Function level", choices: LEVELS }],
+  positionals: [argument("<level>", "text", "Function level", { choices: LEVELS })],
   async run(context, args) {
     const level = args.needText("level") as FunctionLevel;
     const previous = await context.admin.setMetaLevel(level);
@@ -104,34 +104,27 @@ const propose: Command = {
     "propose 1.3 ASSIGN_PRIMARY 10.0.0.3:34801 --empty --yes",
   ],
   positionals: [
-    { name: "partition", type: "text", brief: "Partition, such as 1.3", optional: true },
-    { name: "change", type: "text", brief: "Type of change", choices: CHANGES, optional: true },
-    { name: "server", type: "node", brief: "Server that the change applies to", optional: true },
+    argument("[partition]", "text", "Partition, such as 1.3"),
+    argument("[change]", "text", "Type of change", { choices: CHANGES }),
+    argument("[server]", "node", "Server that the change applies to"),
   ],
   flags: [
-    alternative("gpid", "g", "text", "partition"),
-    { ...alternative("type", "p", "text", "change"), choices: CHANGES },
-    alternative("node", "n", "node", "server"),
-    {
-      name: "target",
-      short: "t",
-      type: "node",
-      brief: "Server that executes the change",
+    alternative("-g, --gpid", "text", "partition"),
+    { ...alternative("-p, --type", "text", "change"), choices: CHANGES },
+    alternative("-n, --node", "node", "server"),
+    option("-t, --target", "node", "Server that executes the change", {
       default: "the current primary",
-    },
-    {
-      name: "force",
-      short: "f",
-      type: "bool",
-      brief:
-        "Replace pending proposals; with ASSIGN_PRIMARY, drop members that cannot become primary",
-    },
-    {
-      name: "empty",
-      type: "bool",
-      brief:
-        "With ASSIGN_PRIMARY: recreate the partition empty when no replica is left; its rows are lost",
-    },
+    }),
+    option(
+      "-f, --force",
+      "bool",
+      "Replace pending proposals; with ASSIGN_PRIMARY, drop members that cannot become primary",
+    ),
+    option(
+      "--empty",
+      "bool",
+      "With ASSIGN_PRIMARY: recreate the partition empty when no replica is left; its rows are lost",
+    ),
   ],
   confirm(args) {
     if (!args.has("empty")) return undefined;
@@ -157,7 +150,7 @@ const metaLevel: Command = {
   brief: "Print or set the function level; combines get_meta_level and set_meta_level",
   examples: ["meta_level", "meta_level steady"],
   positionals: [
-    { name: "level", type: "text", brief: "Function level", choices: LEVELS, optional: true },
+    argument("[level]", "text", "Function level", { choices: LEVELS }),
   ],
   run: (context, args) => (args.has("level") ? setMetaLevel : getMetaLevel).run(context, args),
 };

@@ -1,27 +1,23 @@
 // Arguments and options that several commands declare, and the functions that read them.
 
 import { parsePartition, type PartitionId } from "../../../src/base/ids.ts";
-import type { Flag, Positional, ValueType } from "../declare.ts";
+import { argument, type Flag, option, type Positional, type ValueType } from "../declare.ts";
 import { UsageProblem } from "../words.ts";
 
-export const TABLE: Positional = { name: "table", type: "table", brief: "Name of the table" };
+export const TABLE: Positional = argument("<table>", "table", "Name of the table");
 export const OPTIONAL_TABLE: Positional = { ...TABLE, optional: true };
-export const NODE: Positional = { name: "node", type: "node", brief: "Server address (host:port)" };
+export const NODE: Positional = argument("<node>", "node", "Server address (host:port)");
 export const OPTIONAL_NODE: Positional = { ...NODE, optional: true };
-export const NO_WAIT: Flag = {
-  name: "no_wait",
-  type: "bool",
-  brief: "Return without waiting for completion",
-};
+export const NO_WAIT: Flag = option("--no_wait", "bool", "Return without waiting for completion");
 
 /** The first argument of a command that has several actions. */
 export function actionOf(choices: readonly string[]): Positional {
-  return { name: "action", type: "text", brief: "Action to perform", choices };
+  return argument("<action>", "text", "Action to perform", { choices });
 }
 
 /** The option with which Apache Pegasus passes what is an argument here. `eitherText` reads both. */
-export function alternative(name: string, short: string, type: ValueType, what: string): Flag {
-  return { name, short, type, brief: `The ${what}, as an alternative to the argument` };
+export function alternative(spelling: string, type: ValueType, what: string): Flag {
+  return option(spelling, type, `The ${what}, as an alternative to the argument`);
 }
 
 /** Parses a partition ID that is an argument. @throws {UsageProblem} */

@@ -10,7 +10,7 @@ import {
   type ReplicaCompaction,
   startCompaction,
 } from "../../cluster/table_compaction.ts";
-import { type Command, eitherText } from "../declare.ts";
+import { type Command, eitherText, option } from "../declare.ts";
 import { counted, type Progress } from "../render.ts";
 import { actionOf, alternative, NO_WAIT, OPTIONAL_TABLE, TABLE } from "./common.ts";
 
@@ -33,7 +33,7 @@ const manualCompact: Command = {
   examples: ["manual_compact users", "manual_compact users --query"],
   positionals: [TABLE],
   flags: [
-    { name: "query", short: "q", type: "bool", brief: "Only print the progress" },
+    option("-q, --query", "bool", "Only print the progress"),
     NO_WAIT,
   ],
   run(context, args) {
@@ -93,7 +93,7 @@ const manualCompaction: Command = {
     actionOf(["start", "query"]),
     OPTIONAL_TABLE,
   ],
-  flags: [alternative("app_name", "a", "table", "table")],
+  flags: [alternative("-a, --app_name", "table", "table")],
   run(context, args) {
     const mode = args.text("action") === "query" ? "query" : "start";
     return compact(context, eitherText(args, "table", "app_name"), mode);

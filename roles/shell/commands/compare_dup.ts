@@ -2,18 +2,18 @@
 
 import type { DupDifference } from "../../../src/client/mod.ts";
 import type { Context } from "../context.ts";
-import type { Args, Command, Positional } from "../declare.ts";
+import { type Args, argument, type Command, option, type Positional } from "../declare.ts";
 import { counted, jsonKeys } from "../render.ts";
 import { UsageProblem } from "../words.ts";
 import { TABLE } from "./common.ts";
 
 /** Which duplication of a table. */
-export const DUP: Positional = {
-  name: "dup_id",
-  type: "text",
-  brief: "Duplication ID, as shown by query_dup, or the name of the remote cluster",
-  shownBy: "query_dup",
-};
+export const DUP: Positional = argument(
+  "<dup_id>",
+  "text",
+  "Duplication ID, as shown by query_dup, or the name of the remote cluster",
+  { shownBy: "query_dup" },
+);
 
 /** The table and the number of the duplication that a command names. */
 export async function namedDup(
@@ -56,12 +56,12 @@ export const COMPARE_DUP: Command = {
   ],
   result: [{ hash_key: "bytes", sort_key: "bytes", there: "text", unseen: "bool", mended: "bool" }],
   flags: [
-    { name: "repair", type: "bool", brief: "Repair the differences" },
-    {
-      name: "drop_unseen",
-      type: "bool",
-      brief: "With --repair: also overwrite or delete remote rows that this cluster never received",
-    },
+    option("--repair", "bool", "Repair the differences"),
+    option(
+      "--drop_unseen",
+      "bool",
+      "With --repair: also overwrite or delete remote rows that this cluster never received",
+    ),
   ],
   run: async (context, args) => {
     const [repair, dropUnseen] = [args.has("repair"), args.has("drop_unseen")];

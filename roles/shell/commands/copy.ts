@@ -14,7 +14,7 @@ import {
 } from "../../../src/client/mod.ts";
 import { counted } from "../render.ts";
 import type { Context } from "../context.ts";
-import type { Args, Command } from "../declare.ts";
+import { type Args, argument, type Command, option } from "../declare.ts";
 import { UsageProblem } from "../words.ts";
 import { lifeLeft } from "../life.ts";
 import {
@@ -48,42 +48,28 @@ const copyData: Command = {
     "copy_data users_copy -h prefix -x user: -n",
     "copy_data users_copy -u -m 10",
   ],
-  positionals: [{
-    name: "target",
-    type: "table",
-    brief: "Target table; defaults to the same name in the target cluster",
-    optional: true,
-  }],
+  positionals: [
+    argument("[target]", "table", "Target table; defaults to the same name in the target cluster"),
+  ],
   flags: [
     ...WALK_FLAGS,
-    {
-      name: "target_cluster",
-      short: "c",
-      type: "cluster",
-      brief: "Target cluster: a name that cc accepts, or comma-separated host:port addresses",
-      default: "this cluster",
-    },
-    alternative("target_app", "a", "table", "target table"),
-    {
-      name: "no_overwrite",
-      short: "n",
-      type: "bool",
-      brief: "Skip rows that already exist in the target",
-    },
-    { name: "no_ttl", short: "e", type: "bool", brief: "Write the rows without a TTL" },
-    {
-      name: "use_multi_set",
-      short: "u",
-      type: "bool",
-      brief: "Write the rows of a hash key together; cannot be combined with -n",
-    },
-    {
-      name: "max_concurrency",
-      short: "m",
-      type: "int",
-      brief: "Maximum number of concurrent writes",
+    option(
+      "-c, --target_cluster",
+      "cluster",
+      "Target cluster: a name that cc accepts, or comma-separated host:port addresses",
+      { default: "this cluster" },
+    ),
+    alternative("-a, --target_app", "table", "target table"),
+    option("-n, --no_overwrite", "bool", "Skip rows that already exist in the target"),
+    option("-e, --no_ttl", "bool", "Write the rows without a TTL"),
+    option(
+      "-u, --use_multi_set",
+      "bool",
+      "Write the rows of a hash key together; cannot be combined with -n",
+    ),
+    option("-m, --max_concurrency", "int", "Maximum number of concurrent writes", {
       default: "500, or 20 with -u",
-    },
+    }),
   ],
   others: { g: GEO, geo_data: GEO },
   changes: true,
@@ -229,12 +215,7 @@ const clearData: Command = {
     "keys close to 512 KiB, it is rechecked and deleted in two steps, not atomically.",
   ],
   examples: ["clear_data -h prefix -x tmp:  # only count", "clear_data -h prefix -x tmp: -f"],
-  flags: [...WALK_FLAGS, {
-    name: "force",
-    short: "f",
-    type: "bool",
-    brief: "Delete the rows instead of counting them",
-  }],
+  flags: [...WALK_FLAGS, option("-f, --force", "bool", "Delete the rows instead of counting them")],
   changes: true,
   needsTable: true,
   async run(context, args) {

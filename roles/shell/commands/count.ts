@@ -4,7 +4,7 @@ import { inParallel } from "../../../src/base/async.ts";
 import { formatPartition } from "../../../src/base/ids.ts";
 import { Err, type PartitionConfig, StoreError, type TableRow } from "../../../src/client/mod.ts";
 import type { Context } from "../context.ts";
-import type { Args, Command } from "../declare.ts";
+import { type Args, type Command, option } from "../declare.ts";
 import { counted, formatBytes, type Json, jsonKeys, renderPairs } from "../render.ts";
 import { boundedInt, filtersValues, tableScan, valueFilter, WALK_FLAGS } from "./scan_flags.ts";
 import { outputLines } from "./targets.ts";
@@ -87,22 +87,11 @@ export const COUNT_COMMAND: Command = {
   ],
   flags: [
     ...WALK_FLAGS,
-    { name: "precise", short: "c", type: "bool", brief: "Count exactly" },
-    { name: "diff_hash_key", short: "d", type: "bool", brief: "Also count distinct hash keys" },
-    { name: "stat_size", short: "a", type: "bool", brief: "Also report key and value sizes" },
-    {
-      name: "top_count",
-      short: "n",
-      type: "int",
-      brief: "Also list this many of the largest rows",
-    },
-    {
-      name: "run_seconds",
-      short: "r",
-      type: "int",
-      brief: "Stop after this many seconds",
-      default: "no limit",
-    },
+    option("-c, --precise", "bool", "Count exactly"),
+    option("-d, --diff_hash_key", "bool", "Also count distinct hash keys"),
+    option("-a, --stat_size", "bool", "Also report key and value sizes"),
+    option("-n, --top_count", "int", "Also list this many of the largest rows"),
+    option("-r, --run_seconds", "int", "Stop after this many seconds", { default: "no limit" }),
   ],
   needsTable: true,
   async run(context, args) {

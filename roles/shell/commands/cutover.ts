@@ -18,7 +18,7 @@ import {
   unblockedPartitions,
   writeBlockOf,
 } from "../../cluster/original_probes.ts";
-import type { Command, Positional } from "../declare.ts";
+import { argument, type Command, option, type Positional } from "../declare.ts";
 import { counted, type Json } from "../render.ts";
 import { UsageProblem } from "../words.ts";
 import {
@@ -36,12 +36,8 @@ import {
 const LOCAL_WRITES_MS = 15_000;
 
 const POSITIONALS: readonly Positional[] = [
-  { name: "table", type: "table", brief: "Table that import_cluster has copied" },
-  {
-    name: "cluster",
-    type: "text",
-    brief: "Apache Pegasus cluster, as registered with add_cluster",
-  },
+  argument("<table>", "table", "Table that import_cluster has copied"),
+  argument("<cluster>", "text", "Apache Pegasus cluster, as registered with add_cluster"),
 ];
 
 /** The result of a check. The reason is "" if the clients may move. */
@@ -79,12 +75,8 @@ const checkCutover: Command = {
   ],
   positionals: POSITIONALS,
   flags: [
-    {
-      name: "repair",
-      type: "bool",
-      brief: "Make rows that differ equal to those of Apache Pegasus",
-    },
-    { name: "rollback", type: "bool", brief: "Check the move back to Apache Pegasus instead" },
+    option("--repair", "bool", "Make rows that differ equal to those of Apache Pegasus"),
+    option("--rollback", "bool", "Check the move back to Apache Pegasus instead"),
     WIDTH_FLAG,
     WAIT_FLAG,
     NAME_THERE_FLAG,

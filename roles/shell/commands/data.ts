@@ -1,38 +1,37 @@
 // Commands on single rows and on the rows of one hash key.
 
 import type { Context } from "../context.ts";
-import type { Args, Command, Flag, Positional } from "../declare.ts";
+import {
+  type Args,
+  argument,
+  type Command,
+  type Flag,
+  option,
+  type Positional,
+} from "../declare.ts";
 import { UsageProblem } from "../words.ts";
 import { counted } from "../render.ts";
 import { jsonBytes } from "../../rows/json_values.ts";
 
 /** The first key of a row. */
-export const HASH_KEY: Positional = {
-  name: "hash_key",
-  type: "bytes",
-  brief: "Hash key; rows with the same hash key are stored together",
-};
+export const HASH_KEY: Positional = argument(
+  "<hash_key>",
+  "bytes",
+  "Hash key; rows with the same hash key are stored together",
+);
 /** The second key of a row. */
-export const SORT_KEY: Positional = {
-  name: "sort_key",
-  type: "bytes",
-  brief: "Sort key, which identifies the row within its hash key; '' for an empty one",
-};
-const VALUE: Positional = { name: "value", type: "bytes", brief: "Value" };
+export const SORT_KEY: Positional = argument(
+  "<sort_key>",
+  "bytes",
+  "Sort key, which identifies the row within its hash key; '' for an empty one",
+);
+const VALUE = argument("<value>", "bytes", "Value");
 const SORT_KEYS: Positional = { ...SORT_KEY, name: "sort_keys", rest: true };
-const TTL: Positional = {
-  name: "ttl",
-  type: "int",
-  brief: "TTL in seconds; 0 means no expiry",
-  optional: true,
-};
+const TTL = argument("[ttl]", "int", "TTL in seconds; 0 means no expiry");
 /** Life of what is stored. */
-export const TTL_FLAG: Flag = {
-  name: "ttl",
-  type: "int",
-  brief: "TTL in seconds; 0 means no expiry",
+export const TTL_FLAG: Flag = option("--ttl", "int", "TTL in seconds; 0 means no expiry", {
   default: "0",
-};
+});
 
 /** The option of {@link TTL_FLAG}. */
 export function ttlOf(args: Args): { ttl?: number } {
@@ -81,7 +80,7 @@ const get: Command = {
   examples: ["get user:1 name", "get user:1 photo --raw -o photo.png"],
   result: "bytes?",
   positionals: [HASH_KEY, SORT_KEY],
-  flags: [{ name: "raw", type: "bool", brief: "Print the raw bytes, without a trailing newline" }],
+  flags: [option("--raw", "bool", "Print the raw bytes, without a trailing newline")],
   async run(context, args) {
     const isRaw = args.has("raw");
     if (isRaw && context.json) throw new UsageProblem("Choose one of --raw and --json");
@@ -150,11 +149,7 @@ const expire: Command = {
   brief: "Set the TTL of a row and keep its value; print OK or Not found",
   examples: ["expire user:1 name 3600"],
   result: "bool",
-  positionals: [HASH_KEY, SORT_KEY, {
-    name: "ttl",
-    type: "int",
-    brief: "New TTL in seconds, at least 1",
-  }],
+  positionals: [HASH_KEY, SORT_KEY, argument("<ttl>", "int", "New TTL in seconds, at least 1")],
   async run(context, args) {
     const seconds = args.int("ttl")!;
     if (seconds < 1) {
@@ -183,18 +178,16 @@ const incr: Command = {
   changes: true,
   brief: "Increment an integer that is stored as text, and print the new value",
   examples: ["incr user:1 visits", "incr user:1 visits -5"],
-  positionals: [HASH_KEY, SORT_KEY, {
-    name: "increment",
-    type: "text",
-    brief: "Amount to add; may be negative",
-    optional: true,
-  }],
-  flags: [{
-    name: "ttl",
-    type: "int",
-    brief: "TTL in seconds; 0 keeps the current TTL and -1 removes it",
-    default: "0",
-  }],
+  positionals: [
+    HASH_KEY,
+    SORT_KEY,
+    argument("[increment]", "text", "Amount to add; may be negative"),
+  ],
+  flags: [
+    option("--ttl", "int", "TTL in seconds; 0 keeps the current TTL and -1 removes it", {
+      default: "0",
+    }),
+  ],
   async run(context, args) {
     const sum = await context.table.incr(...keysOf(args), incrementOf(args), ttlOf(args));
     const isSafe = Number.isSafeInteger(Number(sum));
@@ -209,12 +202,10 @@ const multiSet: Command = {
   changes: true,
   brief: "Write several rows of a hash key atomically",
   examples: ["multi_set user:1 name Ada mail ada@example.org"],
-  positionals: [HASH_KEY, {
-    name: "sort_keys_and_values",
-    type: "bytes",
-    brief: "Sort key, value, sort key, value, ...",
-    rest: true,
-  }],
+  positionals: [
+    HASH_KEY,
+    argument("<sort_keys_and_values...>", "bytes", "Sort key, value, sort key, value, ..."),
+  ],
   flags: [TTL_FLAG],
   async run(context, args) {
     const words = args.all("sort_keys_and_values");

@@ -6,7 +6,7 @@ import { formatPartition, parsePartition, tableOf } from "../../../src/base/ids.
 import { DISK_MOVE_BLOCKED } from "../../../src/base/frozen_texts.ts";
 import type { DiskInfo } from "../../../src/schema/types.ts";
 import type { Context } from "../context.ts";
-import { type Command, eitherText, type Flag } from "../declare.ts";
+import { argument, type Command, eitherText, option } from "../declare.ts";
 import { UsageProblem } from "../words.ts";
 import { counted, type Json } from "../render.ts";
 import { outputLines } from "./targets.ts";
@@ -16,12 +16,7 @@ import { alternative, NODE, partitionOf } from "./common.ts";
 const POLL_MS = 500;
 const STILL_MS = 60_000;
 
-const NODE_FLAG: Flag = {
-  name: "node",
-  short: "n",
-  type: "node",
-  brief: "Only this server",
-};
+const NODE_FLAG = option("-n, --node", "node", "Only this server");
 
 /** One replica as its server tells it. */
 interface StoredReplica {
@@ -31,12 +26,7 @@ interface StoredReplica {
   readonly bytes: number;
 }
 
-const DETAILED: Flag = {
-  name: "detailed",
-  short: "d",
-  type: "bool",
-  brief: "Has no effect; the output is always detailed",
-};
+const DETAILED = option("-d, --detailed", "bool", "Has no effect; the output is always detailed");
 
 const diskCapacity: Command = {
   name: "disk_capacity",
@@ -94,12 +84,7 @@ const diskReplica: Command = {
   brief: "List the data directory of each replica",
   examples: ["disk_replica -n 127.0.0.1:34801 --table temp"],
   result: [{ node: "text", disk: "text", partition: "text", status: "text", bytes: "int" }],
-  flags: [NODE_FLAG, {
-    name: "table",
-    short: "a",
-    type: "table",
-    brief: "Only replicas of this table",
-  }],
+  flags: [NODE_FLAG, option("-a, --table", "table", "Only replicas of this table")],
   async run(context, args) {
     const only = args.text("node");
     const name = args.text("table");
@@ -144,20 +129,15 @@ const diskMigrate: Command = {
     "disk_migrate -g 1.3 -n 127.0.0.1:34801 -t data2",
   ],
   positionals: [
-    { name: "partition", type: "text", brief: "Partition, such as 1.3", optional: true },
-    { name: "server", type: "node", brief: "Server address (host:port)", optional: true },
-    {
-      name: "disk",
-      type: "text",
-      brief: "Destination disk, as listed by disk_capacity",
-      optional: true,
-    },
+    argument("[partition]", "text", "Partition, such as 1.3"),
+    argument("[server]", "node", "Server address (host:port)"),
+    argument("[disk]", "text", "Destination disk, as listed by disk_capacity"),
   ],
   flags: [
-    alternative("gpid", "g", "text", "partition"),
-    alternative("node", "n", "node", "server"),
-    { name: "from", short: "f", type: "text", brief: "Fail unless the replica is on this disk" },
-    alternative("to", "t", "text", "destination disk"),
+    alternative("-g, --gpid", "text", "partition"),
+    alternative("-n, --node", "node", "server"),
+    option("-f, --from", "text", "Fail unless the replica is on this disk"),
+    alternative("-t, --to", "text", "destination disk"),
   ],
   async run(context, args) {
     const gpid = eitherText(args, "partition", "gpid");
@@ -223,7 +203,7 @@ const diskBalance: Command = {
   details: ["Moves one replica at a time, as disk_migrate does. Only secondaries are moved."],
   examples: ["disk_balance 127.0.0.1:34801 --dry_run"],
   positionals: [NODE],
-  flags: [{ name: "dry_run", type: "bool", brief: "Only print the moves" }],
+  flags: [option("--dry_run", "bool", "Only print the moves")],
   async run(context, args) {
     const node = args.needText("node");
     const found = (await context.admin.listNodes()).find((info) => info.node === node);
@@ -291,12 +271,12 @@ const addDisk: Command = {
     "add_disk 127.0.0.1:34801 ssd3:/mnt/ssd3,ssd4:/mnt/ssd4  # ssd3 and ssd4 are tags",
   ],
   positionals: [
-    { name: "server", type: "node", brief: "Server address (host:port)", optional: true },
-    { name: "disks", type: "text", brief: "Comma-separated list of [TAG:]PATH", optional: true },
+    argument("[server]", "node", "Server address (host:port)"),
+    argument("[disks]", "text", "Comma-separated list of [TAG:]PATH"),
   ],
   flags: [
-    alternative("node", "n", "node", "server"),
-    alternative("disk", "d", "text", "directories"),
+    alternative("-n, --node", "node", "server"),
+    alternative("-d, --disk", "text", "directories"),
   ],
   async run(context, args) {
     const node = eitherText(args, "server", "node");

@@ -4,7 +4,7 @@ import type { Admin } from "../../../src/client/mod.ts";
 import { RIGHT_ENVS, tableRights } from "../../../src/schema/access.ts";
 import type { Context } from "../context.ts";
 import { ROW_RULES } from "../../../src/schema/table_envs.ts";
-import type { Command } from "../declare.ts";
+import { argument, type Command, option } from "../declare.ts";
 import { UsageProblem } from "../words.ts";
 import { SOON } from "./users.ts";
 import { actionOf } from "./common.ts";
@@ -76,12 +76,7 @@ const setAppEnvs: Command = {
     "set_app_envs replica.write_throttling 1000*delay*100 --table users",
   ],
   details: ["JSON values do not need to be quoted."],
-  positionals: [{
-    name: "keys_and_values",
-    type: "env",
-    brief: "key value key value ...",
-    rest: true,
-  }],
+  positionals: [argument("<keys_and_values...>", "env", "key value key value ...")],
   run: (context, args) => setEnvs(context, args.texts("keys_and_values")),
 };
 
@@ -98,7 +93,7 @@ const delAppEnvs: Command = {
   changes: true,
   brief: "Remove table variables",
   examples: ["del_app_envs default_ttl"],
-  positionals: [{ name: "keys", type: "env", brief: "Names of the variables", rest: true }],
+  positionals: [argument("<keys...>", "env", "Names of the variables")],
   run: (context, args) => changeEnvs(context, { delete: args.texts("keys") }),
 };
 
@@ -113,18 +108,8 @@ const clearAppEnvs: Command = {
   brief: "Remove all table variables except permissions, or those with a prefix",
   examples: ["clear_app_envs -p replica", "clear_app_envs -a --yes"],
   flags: [
-    {
-      name: "all",
-      short: "a",
-      type: "bool",
-      brief: "Remove all variables except the access control lists",
-    },
-    {
-      name: "prefix",
-      short: "p",
-      type: "text",
-      brief: "Remove the variables that start with PREFIX.",
-    },
+    option("-a, --all", "bool", "Remove all variables except the access control lists"),
+    option("-p, --prefix", "text", "Remove the variables that start with PREFIX."),
   ],
   confirm(args, context) {
     const prefix = args.text("prefix");
@@ -151,14 +136,11 @@ const tableEnv: Command = {
   ],
   positionals: [
     actionOf(["list", "set", "delete", "clear"]),
-    {
-      name: "words",
-      type: "env",
-      brief:
-        "set: key value ...; delete: keys; clear: a prefix, or nothing for all except permissions",
-      rest: true,
-      optional: true,
-    },
+    argument(
+      "[words...]",
+      "env",
+      "set: key value ...; delete: keys; clear: a prefix, or nothing for all except permissions",
+    ),
   ],
   confirm(args, context) {
     if (args.text("action") !== "clear") return undefined;

@@ -3,7 +3,7 @@
 import { sleep } from "../../../src/base/async.ts";
 import { partitionId } from "../../../src/base/ids.ts";
 import type { Context } from "../context.ts";
-import type { Args, Command } from "../declare.ts";
+import { type Args, argument, type Command, option } from "../declare.ts";
 import { UsageProblem } from "../words.ts";
 import { shardAddresses } from "../../../src/schema/shard_address.ts";
 import { counted, type Json } from "../render.ts";
@@ -75,33 +75,21 @@ const detectHotkey: Command = {
   ],
   positionals: [
     OPTIONAL_TABLE,
-    { name: "partition", type: "int", brief: "Partition index", optional: true },
+    argument("[partition]", "int", "Partition index"),
   ],
   flags: [
-    { name: "app_id", short: "a", type: "text", brief: "Table ID or name" },
-    { name: "partition_index", short: "p", type: "int", brief: "Partition index" },
-    {
-      name: "hotkey_type",
-      short: "t",
-      type: "text",
-      brief: "Type of requests to sample",
+    option("-a, --app_id", "text", "Table ID or name"),
+    option("-p, --partition_index", "int", "Partition index"),
+    option("-t, --hotkey_type", "text", "Type of requests to sample", {
       choices: ["read", "write"],
       default: "read",
-    },
-    {
-      name: "detect_action",
-      short: "c",
-      type: "text",
-      brief: "Run a single step instead of a complete detection",
+    }),
+    option("-c, --detect_action", "text", "Run a single step instead of a complete detection", {
       choices: ["start", "stop", "query"],
-    },
-    {
-      name: "address",
-      short: "d",
-      type: "node",
-      brief: "Server that runs the detection",
+    }),
+    option("-d, --address", "node", "Server that runs the detection", {
       default: "the primary's server",
-    },
+    }),
   ],
   async run(context, args) {
     const { partition, address } = await placeOf(context, args);

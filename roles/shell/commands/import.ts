@@ -7,7 +7,7 @@ import { type FileRecord, type FileRow, type PlacedFile, renamesOf } from "../..
 import { readAhead } from "../../rows/read_ahead.ts";
 import { openRows, READ_FORMATS, type ReadFormat, type ReadOptions } from "../../rows/read_rows.ts";
 import type { Context } from "../context.ts";
-import type { Args, Command } from "../declare.ts";
+import { type Args, argument, type Command, option } from "../declare.ts";
 import { lifeUntil } from "../life.ts";
 import { counted, type Json } from "../render.ts";
 import { UsageProblem } from "../words.ts";
@@ -123,73 +123,43 @@ export const IMPORT_COMMAND: Command = {
     "import features.parquet --columns user_id=hash_key,features=value",
     "import old.csv --encoding windows-1252 --ignore_columns remarks",
   ],
-  positionals: [{
-    name: "file",
-    type: "file",
-    brief: "Input file or directory; - for standard input",
-    content: { name: "rows", brief: "The rows, as JSON or CSV text" },
-  }],
+  positionals: [
+    argument("<file>", "file", "Input file or directory; - for standard input", {
+      content: { name: "rows", brief: "The rows, as JSON or CSV text" },
+    }),
+  ],
   flags: [
-    {
-      name: "format",
-      short: "f",
-      type: "text",
-      brief: "File format",
+    option("-f, --format", "text", "File format", {
       choices: READ_FORMATS,
       default: "detected from the content",
-    },
-    {
-      name: "encoding",
-      type: "text",
-      brief: "Text encoding, such as windows-1252 or gb18030",
+    }),
+    option("--encoding", "text", "Text encoding, such as windows-1252 or gb18030", {
       default: "UTF-8, or UTF-16 if detected",
-    },
-    {
-      name: "separator",
-      type: "text",
-      brief: "CSV field separator, such as ',' or \\t",
+    }),
+    option("--separator", "text", "CSV field separator, such as ',' or \\t", {
       default: "detected from the first lines",
-    },
-    {
-      name: "key",
-      short: "k",
-      type: "text",
-      brief:
-        "Column that holds the hash key; every other cell becomes a row, with its column name as sort key",
-    },
-    { name: "no_header", type: "bool", brief: "Treat the first line as data, not as a header" },
-    {
-      name: "columns",
-      type: "text",
-      brief: "Map the file's column names, as in user=hash_key,features=value",
-    },
-    {
-      name: "ignore_columns",
-      type: "text",
-      brief: "Comma-separated columns to skip; may be repeated",
-    },
-    {
-      name: "default_ttl",
-      type: "bool",
-      brief: "Apply the table's default_ttl to rows that have no expiry time",
-    },
-    {
-      name: "concurrency",
-      short: "c",
-      type: "int",
-      brief: "Maximum number of concurrent writes; up to 64 times as many for single-row writes",
-      default: "128",
-    },
-    {
-      name: "unfinished",
-      type: "bool",
-      brief: "Accept a Spark output directory that has no _SUCCESS file",
-    },
-    {
-      name: "stop_on_error",
-      type: "bool",
-      brief: "Stop at the first invalid line or failed write",
-    },
+    }),
+    option(
+      "-k, --key",
+      "text",
+      "Column that holds the hash key; every other cell becomes a row, with its column name as sort key",
+    ),
+    option("--no_header", "bool", "Treat the first line as data, not as a header"),
+    option("--columns", "text", "Map the file's column names, as in user=hash_key,features=value"),
+    option("--ignore_columns", "text", "Comma-separated columns to skip; may be repeated"),
+    option(
+      "--default_ttl",
+      "bool",
+      "Apply the table's default_ttl to rows that have no expiry time",
+    ),
+    option(
+      "-c, --concurrency",
+      "int",
+      "Maximum number of concurrent writes; up to 64 times as many for single-row writes",
+      { default: "128" },
+    ),
+    option("--unfinished", "bool", "Accept a Spark output directory that has no _SUCCESS file"),
+    option("--stop_on_error", "bool", "Stop at the first invalid line or failed write"),
   ],
   needsTable: true,
   async run(context, args) {

@@ -12,7 +12,7 @@ import { recheckLive } from "../../cluster/original_comparison.ts";
 import { copyTable } from "../../cluster/original_copy.ts";
 import { writeBlockOf } from "../../cluster/original_probes.ts";
 import type { Context } from "../context.ts";
-import type { Args, Command } from "../declare.ts";
+import { type Args, argument, type Command, option } from "../declare.ts";
 import { counted, type Json } from "../render.ts";
 import { UsageProblem } from "../words.ts";
 import {
@@ -53,38 +53,27 @@ export const IMPORT_CLUSTER_COMMAND: Command = {
     "import_cluster old move.json --compare",
   ],
   positionals: [
-    { name: "cluster", type: "text", brief: "Source cluster, as registered with add_cluster" },
-    { name: "notes", type: "file", brief: "Progress file; created if it does not exist" },
-    { name: "table", type: "text", brief: "Only these tables", rest: true, optional: true },
+    argument("<cluster>", "text", "Source cluster, as registered with add_cluster"),
+    argument("<notes>", "file", "Progress file; created if it does not exist"),
+    argument("[table...]", "text", "Only these tables"),
   ],
   flags: [
-    {
-      name: "rows_per_second",
-      short: "r",
-      type: "int",
-      brief: "Maximum number of rows to copy per second",
+    option("-r, --rows_per_second", "int", "Maximum number of rows to copy per second", {
       default: `${RATE}`,
-    },
+    }),
     WIDTH_FLAG,
-    {
-      name: "partitions",
-      type: "text",
-      brief: "Only these source partitions, such as 0-31",
+    option("--partitions", "text", "Only these source partitions, such as 0-31", {
       default: "all",
-    },
+    }),
     NAME_THERE_FLAG,
     WAIT_FLAG,
-    {
-      name: "no_dup",
-      type: "bool",
-      brief: "Copy without duplication; writes made to the source during the copy are missed",
-    },
-    {
-      name: "compare",
-      type: "bool",
-      brief: "Only compare the named tables, or those that were copied",
-    },
-    { name: "no_compare", type: "bool", brief: "Skip the final comparison" },
+    option(
+      "--no_dup",
+      "bool",
+      "Copy without duplication; writes made to the source during the copy are missed",
+    ),
+    option("--compare", "bool", "Only compare the named tables, or those that were copied"),
+    option("--no_compare", "bool", "Skip the final comparison"),
   ],
   async run(context, args) {
     if (args.has("compare") && args.has("no_compare")) {

@@ -5,7 +5,7 @@ import { formatPartition } from "../../../src/base/ids.ts";
 import { listNames } from "../../../src/base/name_list.ts";
 import { type Admin, Err, type NodeInfo, StoreError } from "../../../src/client/mod.ts";
 import { minMembers } from "../../../src/schema/partition_config.ts";
-import type { Command } from "../declare.ts";
+import { argument, type Command } from "../declare.ts";
 import { counted } from "../render.ts";
 
 /** A partition of which a server has a copy. */
@@ -121,11 +121,7 @@ export const MAY_STOP_COMMAND: Command = {
     would_stop: ["any"],
     drain: "text",
   },
-  positionals: [{
-    name: "node",
-    type: "node",
-    brief: "Server address (host:port), as listed by nodes",
-  }],
+  positionals: [argument("<node>", "node", "Server address (host:port), as listed by nodes")],
   async run(context, args) {
     const { admin } = context;
     const node = args.needText("node");

@@ -18,7 +18,7 @@ import { type Compared, compareTables, type Recheck } from "../../cluster/origin
 import { patiently, type TablePair } from "../../cluster/original_copy.ts";
 import { drainSource, type Stalled, writeBlockOf } from "../../cluster/original_probes.ts";
 import type { Context } from "../context.ts";
-import type { Args, Flag } from "../declare.ts";
+import { type Args, type Flag, option } from "../declare.ts";
 import { counted, type Json, jsonKeys } from "../render.ts";
 import { UsageProblem } from "../words.ts";
 import { boundedInt } from "./scan_flags.ts";
@@ -34,24 +34,24 @@ const QUIET_MS = 3000;
 /** The number of differing rows that are listed. */
 const NAMED_MAX = 100;
 
-export const WIDTH_FLAG: Flag = {
-  name: "width",
-  type: "int",
-  brief: "Number of partitions to read in parallel",
-  default: `${WIDTH}`,
-};
-export const WAIT_FLAG: Flag = {
-  name: "wait_seconds",
-  type: "int",
-  brief: "Timeout for each wait for one of the clusters, such as for writes in transit",
-  default: `${WAIT_SECONDS}`,
-};
-export const NAME_THERE_FLAG: Flag = {
-  name: "name_there",
-  type: "text",
-  brief: "Name of this cluster in the Apache Pegasus cluster",
-  default: "its local name",
-};
+export const WIDTH_FLAG: Flag = option(
+  "--width",
+  "int",
+  "Number of partitions to read in parallel",
+  { default: `${WIDTH}` },
+);
+export const WAIT_FLAG: Flag = option(
+  "--wait_seconds",
+  "int",
+  "Timeout for each wait for one of the clusters, such as for writes in transit",
+  { default: `${WAIT_SECONDS}` },
+);
+export const NAME_THERE_FLAG: Flag = option(
+  "--name_there",
+  "text",
+  "Name of this cluster in the Apache Pegasus cluster",
+  { default: "its local name" },
+);
 
 /** The connection to the old cluster for one command. */
 export class Migration {

@@ -2,7 +2,7 @@
 
 import type { NodeInfo } from "../../../src/client/mod.ts";
 import type { Context } from "../context.ts";
-import type { Args, Command } from "../declare.ts";
+import { type Args, type Command, option } from "../declare.ts";
 import { type NodeLoad, sampleLoad } from "../load_sample.ts";
 import { counted, formatBytes, type Json } from "../render.ts";
 import { namesOf, RESOLVE } from "./targets.ts";
@@ -83,27 +83,13 @@ export const NODES_COMMAND: Command = {
   examples: ["nodes -d", "nodes -u -q --watch 2"],
   result: [{ address: "text", status: "text" }],
   flags: [
-    {
-      name: "detailed",
-      short: "d",
-      type: "bool",
-      brief: "Also show replicas, disks and heartbeats",
-    },
-    {
-      name: "resource_usage",
-      short: "u",
-      type: "bool",
-      brief: "Also show memory, data size and disks",
-    },
-    { name: "qps", short: "q", type: "bool", brief: "Also show CPU, request rates and latencies" },
-    {
-      name: "status",
-      short: "s",
-      type: "text",
-      brief: "Only servers in this state",
+    option("-d, --detailed", "bool", "Also show replicas, disks and heartbeats"),
+    option("-u, --resource_usage", "bool", "Also show memory, data size and disks"),
+    option("-q, --qps", "bool", "Also show CPU, request rates and latencies"),
+    option("-s, --status", "text", "Only servers in this state", {
       choices: ["all", "alive", "unalive"],
       default: "all",
-    },
+    }),
     INTERVAL,
     RESOLVE,
   ],

@@ -11,7 +11,7 @@ import {
   secondsSince2016,
 } from "../../../src/schema/value_format.ts";
 import type { Context } from "../context.ts";
-import type { Command, Positional } from "../declare.ts";
+import { argument, type Command, option } from "../declare.ts";
 import { UsageProblem } from "../words.ts";
 import type { LoggedRecord } from "../../offline/offline.ts";
 import { counted, formatBytes, formatTime, type Json, jsonKeys } from "../render.ts";
@@ -22,11 +22,11 @@ import { FORMAT, writeRows } from "./bulk.ts";
 import { partitionFlag } from "./common.ts";
 
 const group = "offline";
-const DIR: Positional = {
-  name: "dir",
-  type: "file",
-  brief: "Replica directory (.../replicas/1.3) or its engine directory (.../data.N)",
-};
+const DIR = argument(
+  "<dir>",
+  "file",
+  "Replica directory (.../replicas/1.3) or its engine directory (.../data.N)",
+);
 
 /** A stored value for people. */
 function storedValue(context: Context, stored: Uint8Array): { value: Json; text: string } {
@@ -47,7 +47,7 @@ const localInfo: Command = {
   brief: "List the replicas in a data directory, with their manifests",
   details: ["The server may be running. Sizes are file sizes."],
   examples: ["local_info data/replica"],
-  positionals: [{ name: "dir", type: "file", brief: "A data directory or a replica directory" }],
+  positionals: [argument("<dir>", "file", "A data directory or a replica directory")],
   async run(context, args) {
     const { replicasIn } = await import("../../offline/offline.ts");
     const head = ["replica", "table", "generation", "ballot", "durable", "engine", "log", "state"];
@@ -155,14 +155,16 @@ const mlogDump: Command = {
     "mlog_dump data/replica/shared.0 -p 1.3  # from a shared log",
     "mlog_dump data/replica/replicas/1.3 -d",
   ],
-  positionals: [{
-    name: "path",
-    type: "file",
-    brief: "A segment (log.0000000001), a directory of segments, or a replica directory",
-  }],
+  positionals: [
+    argument(
+      "<path>",
+      "file",
+      "A segment (log.0000000001), a directory of segments, or a replica directory",
+    ),
+  ],
   flags: [
-    { name: "partition", short: "p", type: "text", brief: "Only this partition, such as 1.3" },
-    { name: "detailed", short: "d", type: "bool", brief: "Also print keys and values" },
+    option("-p, --partition", "text", "Only this partition, such as 1.3"),
+    option("-d, --detailed", "bool", "Also print keys and values"),
     MAX_COUNT,
   ],
   async run(context, args) {
@@ -272,7 +274,7 @@ const hexToKey: Command = {
   aliases: ["rdb_key_hex2str"],
   brief: "Decode a stored key from hexadecimal into its hash key and sort key",
   examples: ["hex_to_key 0006757365723a316e616d65"],
-  positionals: [{ name: "hex", type: "text", brief: "Stored key in hexadecimal" }],
+  positionals: [argument("<hex>", "text", "Stored key in hexadecimal")],
   run(context, args) {
     const key = decodeKey(hexOf(args.needText("hex")));
     if (key === undefined) throw new UsageProblem("This is not a row key");
@@ -289,11 +291,7 @@ const hexToValue: Command = {
   aliases: ["rdb_value_hex2str"],
   brief: "Decode a stored value from hexadecimal into its value and expiry time",
   examples: ["hex_to_value 000000000000000000000000416461"],
-  positionals: [{
-    name: "hex",
-    type: "text",
-    brief: "Stored value in hexadecimal, including its header",
-  }],
+  positionals: [argument("<hex>", "text", "Stored value in hexadecimal, including its header")],
   run(context, args) {
     const stored = hexOf(args.needText("hex"));
     if (decodeValue(stored, 1) === undefined) throw new UsageProblem("This is not a stored value");
@@ -320,8 +318,8 @@ const localExport: Command = {
   ],
   examples: ["local_export data/replica/replicas/1.3.err.1795000000 rows.jsonl"],
   positionals: [
-    { name: "dir", type: "file", brief: "Replica directory (.../replicas/1.3)" },
-    { name: "file", type: "file", brief: "Output file, which is overwritten" },
+    argument("<dir>", "file", "Replica directory (.../replicas/1.3)"),
+    argument("<file>", "file", "Output file, which is overwritten"),
   ],
   flags: [FORMAT],
   async run(context, args) {
@@ -363,21 +361,12 @@ const localRestore: Command = {
     "local_restore /mnt/ssd1 /mnt/ssd2 -l /mnt/log  # two data disks and a shared-log disk",
     "local_restore data/replica -p 1.3  # even if meta discarded it (1.3.gar.TIME)",
   ],
-  positionals: [{ name: "dir", type: "file", brief: "Data directories of the server", rest: true }],
+  positionals: [argument("<dir...>", "file", "Data directories of the server")],
   flags: [
-    {
-      name: "log_dir",
-      short: "l",
-      type: "file",
-      brief: "Directory of the shared logs",
+    option("-l, --log_dir", "file", "Directory of the shared logs", {
       default: "their previous location",
-    },
-    {
-      name: "partition",
-      short: "p",
-      type: "text",
-      brief: "Only these partitions, such as 1.3,1.4",
-    },
+    }),
+    option("-p, --partition", "text", "Only these partitions, such as 1.3,1.4"),
   ],
   async run(context, args) {
     const only = args.text("partition")?.split(",").map(partitionFlag);

@@ -7,7 +7,7 @@ import type { FullScanOptions, Table, TableRow } from "../../../src/client/mod.t
 import { encodeKey } from "../../../src/schema/key_format.ts";
 import { fromBase64, jsonBytes, toBase64 } from "../../rows/json_values.ts";
 import type { Context } from "../context.ts";
-import type { Args, Command } from "../declare.ts";
+import { type Args, type Command, option } from "../declare.ts";
 import { lifeLeft } from "../life.ts";
 import { counted, type Json, jsonKeys } from "../render.ts";
 import { UsageProblem } from "../words.ts";
@@ -157,26 +157,16 @@ export const PAGE_COMMAND: Command = {
   },
   positionals: [{ ...HASH_KEY, optional: true }, START, STOP],
   flags: [
-    {
-      name: "hash_key_prefix",
-      short: "x",
-      type: "bytes",
-      brief: "If no hash key is given: only hash keys with this prefix",
-    },
-    {
-      name: "max_count",
-      short: "n",
-      type: "int",
-      brief: `Rows per page, 1 to ${MOST}`,
-      default: String(USUAL),
-    },
-    { name: "after", type: "text", brief: "Cursor returned with the previous page" },
-    {
-      name: "value_bytes",
-      type: "int",
-      brief: "Maximum number of bytes to print per value",
+    option(
+      "-x, --hash_key_prefix",
+      "bytes",
+      "If no hash key is given: only hash keys with this prefix",
+    ),
+    option("-n, --max_count", "int", `Rows per page, 1 to ${MOST}`, { default: String(USUAL) }),
+    option("--after", "text", "Cursor returned with the previous page"),
+    option("--value_bytes", "int", "Maximum number of bytes to print per value", {
       default: "all",
-    },
+    }),
   ],
   needsTable: true,
   async run(context, args) {

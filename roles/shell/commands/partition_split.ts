@@ -2,7 +2,7 @@
 
 import { SPLIT_PROCEEDS } from "../../../src/base/frozen_texts.ts";
 import type { SplitState } from "../../../src/client/mod.ts";
-import { type Args, type Command, eitherText, type Flag } from "../declare.ts";
+import { type Args, type Command, eitherText, type Flag, option } from "../declare.ts";
 import type { Context } from "../context.ts";
 import { counted, formatSeconds } from "../render.ts";
 import { UsageProblem } from "../words.ts";
@@ -11,26 +11,19 @@ import { actionOf, alternative, OPTIONAL_TABLE } from "./common.ts";
 const ACTIONS = ["start", "query", "pause", "restart", "cancel"] as const;
 type Action = typeof ACTIONS[number];
 
-const TABLE_NAME = alternative("table_name", "a", "table", "table");
-const COUNT: Flag = {
-  name: "partition_count",
-  short: "p",
-  type: "int",
-  brief: "With start: twice the current count; with cancel: the count before the split",
-};
-const PARENT: Flag = {
-  name: "parent",
-  short: "i",
-  type: "int",
-  brief: "With pause and restart: only the partition with this index; the split stops before it",
-  default: "all",
-};
-const WAIT: Flag = {
-  name: "wait",
-  short: "w",
-  type: "bool",
-  brief: "With start: wait for completion",
-};
+const TABLE_NAME = alternative("-a, --table_name", "table", "table");
+const COUNT = option(
+  "-p, --partition_count",
+  "int",
+  "With start: twice the current count; with cancel: the count before the split",
+);
+const PARENT = option(
+  "-i, --parent",
+  "int",
+  "With pause and restart: only the partition with this index; the split stops before it",
+  { default: "all" },
+);
+const WAIT = option("-w, --wait", "bool", "With start: wait for completion");
 
 const partitionSplit: Command = {
   name: "partition_split",

@@ -4,7 +4,7 @@ import type { MultiGetRange, Scan, TableRow } from "../../../src/client/mod.ts";
 import type { Context, ShownRow } from "../context.ts";
 import { readDuration } from "../../../src/config/field.ts";
 import { secondsSince2016 } from "../../../src/schema/value_format.ts";
-import type { Args, Command, Flag } from "../declare.ts";
+import { type Args, type Command, type Flag, option } from "../declare.ts";
 import { UsageProblem } from "../words.ts";
 import { counted, type Json, jsonKeys } from "../render.ts";
 import { jsonBytes } from "../../rows/json_values.ts";
@@ -35,16 +35,12 @@ function shownOptions(args: Args): { noValue: boolean; returnExpireTs: boolean }
 
 /** Flags that choose rows by their times; a scan tells one of these. */
 const TIME_FILTERS: readonly Flag[] = [
-  {
-    name: "older_than",
-    type: "text",
-    brief: "Only rows last written at least this long ago, such as 12h or 30d",
-  },
-  {
-    name: "ends_within",
-    type: "text",
-    brief: "Only rows that expire within this time, such as 10m",
-  },
+  option(
+    "--older_than",
+    "text",
+    "Only rows last written at least this long ago, such as 12h or 30d",
+  ),
+  option("--ends_within", "text", "Only rows that expire within this time, such as 10m"),
 ];
 
 /** What {@link TIME_FILTERS} ask of the servers, and which rows they let pass. @throws {UsageProblem} */
@@ -137,12 +133,7 @@ const multiGetRange: Command = {
     ...RANGE_FLAGS,
     MAX_COUNT,
     NO_VALUE,
-    {
-      name: "reverse",
-      short: "r",
-      type: "bool",
-      brief: "Apply the limit from the end of the range",
-    },
+    option("-r, --reverse", "bool", "Apply the limit from the end of the range"),
   ],
   needsTable: true,
   async run(context, args) {
@@ -202,12 +193,7 @@ const multiDelRange: Command = {
   brief: "Delete a sort key range of a hash key, 100 rows at a time (not atomic)",
   examples: ["multi_del_range log:1 '' 2026-01-01"],
   positionals: [HASH_KEY, START, STOP],
-  flags: [...RANGE_FLAGS, {
-    name: "silent",
-    short: "i",
-    type: "bool",
-    brief: "Do not print progress",
-  }],
+  flags: [...RANGE_FLAGS, option("-i, --silent", "bool", "Do not print progress")],
   needsTable: true,
   confirm: (args, context) =>
     takesAll(args)

@@ -6,7 +6,7 @@ import { formatPartition } from "../../../src/base/ids.ts";
 import type { LostPartition } from "../../../src/schema/messages/operator_rpc.ts";
 import type { RecoveryState } from "../../../src/client/admin.ts";
 import type { Context } from "../context.ts";
-import type { Command } from "../declare.ts";
+import { argument, type Command, option } from "../declare.ts";
 import { UsageProblem } from "../words.ts";
 import { fileProblem } from "../../process/file_problem.ts";
 import type { Json } from "../render.ts";
@@ -46,35 +46,23 @@ const recover: Command = {
   ],
   examples: ["recover", "recover -s 10.0.0.1:34801,10.0.0.2:34801 -b"],
   flags: [
-    {
-      name: "servers",
-      short: "s",
-      type: "text",
-      brief: "Servers to query, as host:port,host:port",
+    option("-s, --servers", "text", "Servers to query, as host:port,host:port", {
       default: "all that have contacted the meta server",
-    },
-    { name: "file", short: "f", type: "file", brief: "File that lists the servers to query" },
-    {
-      name: "skip_bad_nodes",
-      short: "b",
-      type: "bool",
-      brief: "Continue without servers that do not respond",
-    },
-    {
-      name: "skip_lost_partitions",
-      short: "l",
-      type: "bool",
-      brief:
-        "Recreate partitions that no server holds as empty, and omit tables that no server describes",
-    },
-    {
-      name: "wait_seconds",
-      short: "w",
-      type: "int",
-      brief: "Maximum wait in seconds; the recovery continues in the background",
-      default: "until completion",
-    },
-    { name: "status", type: "bool", brief: "Only print the progress" },
+    }),
+    option("-f, --file", "file", "File that lists the servers to query"),
+    option("-b, --skip_bad_nodes", "bool", "Continue without servers that do not respond"),
+    option(
+      "-l, --skip_lost_partitions",
+      "bool",
+      "Recreate partitions that no server holds as empty, and omit tables that no server describes",
+    ),
+    option(
+      "-w, --wait_seconds",
+      "int",
+      "Maximum wait in seconds; the recovery continues in the background",
+      { default: "until completion" },
+    ),
+    option("--status", "bool", "Only print the progress"),
   ],
   confirm(args) {
     if (args.has("status")) return undefined;
@@ -126,20 +114,10 @@ const dddDiagnose: Command = {
   ],
   examples: ["ddd_diagnose", "ddd_diagnose -g 2.3 -a"],
   flags: [
-    {
-      name: "gpid",
-      short: "g",
-      type: "text",
-      brief: "Only this table or partition, such as 2 or 2.3",
-    },
-    { name: "diagnose", short: "d", type: "bool", brief: "Only diagnose, which is the default" },
-    {
-      name: "assign",
-      short: "a",
-      type: "bool",
-      brief: "Propose the replica that loses the least data as primary",
-    },
-    { name: "skip_prompt", short: "s", type: "bool", brief: "Same as --yes" },
+    option("-g, --gpid", "text", "Only this table or partition, such as 2 or 2.3"),
+    option("-d, --diagnose", "bool", "Only diagnose, which is the default"),
+    option("-a, --assign", "bool", "Propose the replica that loses the least data as primary"),
+    option("-s, --skip_prompt", "bool", "Same as --yes"),
   ],
   confirm(args) {
     if (!args.has("assign") || args.has("skip_prompt")) return undefined;
@@ -292,12 +270,11 @@ const metaExport: Command = {
   ],
   examples: ["meta_export state.json"],
   result: "text",
-  positionals: [{
-    name: "file",
-    type: "file",
-    brief: "Output file, which must not exist; - for standard output",
-    isResult: true,
-  }],
+  positionals: [
+    argument("<file>", "file", "Output file, which must not exist; - for standard output", {
+      isResult: true,
+    }),
+  ],
   async run(context, args) {
     const file = args.needText("file");
     const text = await context.admin.exportState();

@@ -6,7 +6,7 @@ import { listNames } from "../../../src/base/name_list.ts";
 import { OriginalCluster } from "../../../src/thrift/clusters/original_cluster.ts";
 import { decisionOf } from "../../../src/meta/regions/handover.ts";
 import type { Context } from "../context.ts";
-import type { Args, Command, Flag, Positional } from "../declare.ts";
+import { type Args, argument, type Command, option } from "../declare.ts";
 import {
   counted,
   formatBytes,
@@ -24,7 +24,7 @@ import { matchesName, TABLE } from "./common.ts";
 /** For so long another cluster is asked whether it ships, ms. */
 const ASK_MS = 5000;
 
-const CLUSTER: Positional = { name: "cluster", type: "text", brief: "Remote cluster" };
+const CLUSTER = argument("<cluster>", "text", "Remote cluster");
 
 const addCluster: Command = {
   name: "add_cluster",
@@ -37,18 +37,16 @@ const addCluster: Command = {
   ],
   examples: ["add_cluster west 1 --self", "add_cluster east 2 -m e1:34601,e2:34601"],
   positionals: [
-    { name: "name", type: "text", brief: "Name of the cluster", optional: true },
-    { name: "id", type: "int", brief: "Cluster ID", optional: true },
+    argument("[name]", "text", "Name of the cluster"),
+    argument("[id]", "int", "Cluster ID"),
   ],
   flags: [
-    { name: "self", type: "bool", brief: "Register this cluster itself" },
-    {
-      name: "meta",
-      short: "m",
-      type: "text",
-      brief:
-        "Comma-separated meta server addresses (host:port); with --self, as other clusters reach them",
-    },
+    option("--self", "bool", "Register this cluster itself"),
+    option(
+      "-m, --meta",
+      "text",
+      "Comma-separated meta server addresses (host:port); with --self, as other clusters reach them",
+    ),
   ],
   async run(context, args) {
     const name = args.text("name");
@@ -80,52 +78,29 @@ const addDup: Command = {
   examples: ["add_dup orders east", "add_dup orders east -p 64 -w"],
   positionals: [TABLE, CLUSTER],
   flags: [
-    {
-      name: "sst",
-      short: "s",
-      type: "bool",
-      brief: "Has no effect; existing rows are copied by default",
-    },
-    {
-      name: "remote_app_name",
-      short: "a",
-      type: "text",
-      brief: "Table name in the remote cluster",
+    option("-s, --sst", "bool", "Has no effect; existing rows are copied by default"),
+    option("-a, --remote_app_name", "text", "Table name in the remote cluster", {
       default: "the same name",
-    },
-    {
-      name: "remote_replica_count",
-      short: "r",
-      type: "int",
-      brief: "Replica count in the remote cluster",
+    }),
+    option("-r, --remote_replica_count", "int", "Replica count in the remote cluster", {
       default: "the local count",
-    },
-    {
-      name: "remote_partition_count",
-      short: "p",
-      type: "int",
-      brief: "Partition count in the remote cluster",
+    }),
+    option("-p, --remote_partition_count", "int", "Partition count in the remote cluster", {
       default: "the local count",
-    },
-    { name: "peer", type: "bool", brief: "Accept writes in both clusters (active-active)" },
-    {
-      name: "no_copy",
-      type: "bool",
-      brief: "Skip the initial copy because the remote cluster already has the rows",
-    },
-    {
-      name: "thrift",
-      type: "text",
-      brief:
-        "The remote cluster runs Apache Pegasus. in: accept the writes that its add_dup sends. both: also send writes to it",
-      choices: ["in", "both"],
-    },
-    {
-      name: "wait",
-      short: "w",
-      type: "bool",
-      brief: "Wait until the remote cluster has caught up",
-    },
+    }),
+    option("--peer", "bool", "Accept writes in both clusters (active-active)"),
+    option(
+      "--no_copy",
+      "bool",
+      "Skip the initial copy because the remote cluster already has the rows",
+    ),
+    option(
+      "--thrift",
+      "text",
+      "The remote cluster runs Apache Pegasus. in: accept the writes that its add_dup sends. both: also send writes to it",
+      { choices: ["in", "both"] },
+    ),
+    option("-w, --wait", "bool", "Wait until the remote cluster has caught up"),
   ],
   async run(context, args) {
     const table = args.needText("table");
@@ -296,7 +271,7 @@ const queryDup: Command = {
   brief: "Show a table's duplications and their replication lag",
   examples: ["query_dup orders", "query_dup orders -d"],
   positionals: [TABLE],
-  flags: [{ name: "detail", short: "d", type: "bool", brief: "Also show each partition" }],
+  flags: [option("-d, --detail", "bool", "Also show each partition")],
   async run(context, args) {
     const table = args.needText("table");
     const dups = await context.admin.regions.status(table);
@@ -398,14 +373,10 @@ function detailOf(status: DupStatusOfTable): string {
   return `${dup} to ${cluster}: ${role}, fail mode ${failMode}\n${renderTable(STREAM_HEAD, rows)}`;
 }
 
-const MATCH: Flag = {
-  name: "match_type",
-  short: "m",
-  type: "text",
-  brief: "How the pattern is matched against names",
+const MATCH = option("-m, --match_type", "text", "How the pattern is matched against names", {
   choices: ["anywhere", "prefix", "postfix", "exact", "all"],
   default: "all",
-};
+});
 
 const dups: Command = {
   name: "dups",
@@ -413,26 +384,15 @@ const dups: Command = {
   brief: "List the tables that are duplicated to other clusters",
   examples: ["dups", "dups -a orders -m prefix"],
   flags: [
-    {
-      name: "app_name_pattern",
-      short: "a",
-      type: "text",
-      brief: "Only tables whose name matches this pattern",
-    },
+    option("-a, --app_name_pattern", "text", "Only tables whose name matches this pattern"),
     MATCH,
-    { name: "list_partitions", short: "p", type: "bool", brief: "Also show each partition" },
-    {
-      name: "progress_gap",
-      short: "g",
-      type: "int",
-      brief: "Only duplications with a partition that lags by at least this many decrees",
-    },
-    {
-      name: "show_unfinishing_only",
-      short: "u",
-      type: "bool",
-      brief: "Only duplications that are lagging",
-    },
+    option("-p, --list_partitions", "bool", "Also show each partition"),
+    option(
+      "-g, --progress_gap",
+      "int",
+      "Only duplications with a partition that lags by at least this many decrees",
+    ),
+    option("-u, --show_unfinishing_only", "bool", "Only duplications that are lagging"),
   ],
   async run(context, args) {
     const pattern = args.text("app_name_pattern");
@@ -535,13 +495,12 @@ async function warnOfShipping(
   }
 }
 
-const FAIL_MODE: Positional = {
-  name: "fail_mode",
-  type: "text",
-  brief:
-    "slow: retry forever. skip: retry ten times in a minute, then skip and count the rows; writes from Apache Pegasus that can never be applied are saved to a file",
-  choices: ["slow", "skip"],
-};
+const FAIL_MODE = argument(
+  "<fail_mode>",
+  "text",
+  "slow: retry forever. skip: retry ten times in a minute, then skip and count the rows; writes from Apache Pegasus that can never be applied are saved to a file",
+  { choices: ["slow", "skip"] },
+);
 
 const switchDup: Command = {
   name: "switch_dup",
@@ -558,11 +517,7 @@ const switchDup: Command = {
   ],
   examples: ["switch_dup orders east", "switch_dup orders east --force --yes"],
   positionals: [TABLE, { ...CLUSTER, brief: "Cluster that is to accept the writes" }],
-  flags: [{
-    name: "force",
-    type: "bool",
-    brief: "Fail over although the current master does not respond",
-  }],
+  flags: [option("--force", "bool", "Fail over although the current master does not respond")],
   confirm: (args) =>
     args.has("force")
       ? "Writes that were not shipped yet are missing until the other cluster is back. Continue?"

@@ -5,7 +5,7 @@ import { listNames } from "../../../src/base/name_list.ts";
 import { RESTORE_BLOCKED } from "../../../src/base/frozen_texts.ts";
 import type { RestoreInfo, RestoreOptions } from "../../../src/client/mod.ts";
 import type { Context } from "../context.ts";
-import { type Args, type Command, eitherText, type Flag } from "../declare.ts";
+import { type Args, argument, type Command, eitherText, type Flag, option } from "../declare.ts";
 import { STORE, storeOf } from "./backup.ts";
 import { endOf } from "../life.ts";
 import { counted, formatBytes, type Json } from "../render.ts";
@@ -16,52 +16,31 @@ const PARTIAL_TRANSACTIONS =
   "Warning: multi-partition transactions that were in progress at that time may be restored only " +
   "partially.";
 
-const TABLE: Flag = {
-  name: "old_app_name",
-  short: "a",
-  type: "text",
-  brief: "Name of the table in the backup",
-};
-const NUMBER: Flag = {
-  name: "timestamp",
-  short: "t",
-  type: "int",
-  brief: "Backup ID",
-  default: "the latest backup",
-};
+const TABLE = option("-a, --old_app_name", "text", "Name of the table in the backup");
+const NUMBER = option("-t, --timestamp", "int", "Backup ID", { default: "the latest backup" });
 /** What a backup is looked for by, but its number. */
 const BACKUP_FLAGS: readonly Flag[] = [
   STORE,
-  {
-    name: "time",
-    type: "text",
-    brief:
-      "Restore the last consistent snapshot before this time: 2026-12-21 22:15 (local time) or ISO 8601",
-  },
-  {
-    name: "exact",
-    type: "bool",
-    brief:
-      "With --time: restore to exactly that time by each server's clock; requires a log archive",
-  },
-  {
-    name: "point",
-    type: "text",
-    brief: "Restore to this restore point; requires a log archive",
-  },
-  {
-    name: "old_cluster_name",
-    short: "c",
-    type: "text",
-    brief: "Cluster that created the backup",
+  option(
+    "--time",
+    "text",
+    "Restore the last consistent snapshot before this time: 2026-12-21 22:15 (local time) or ISO 8601",
+  ),
+  option(
+    "--exact",
+    "bool",
+    "With --time: restore to exactly that time by each server's clock; requires a log archive",
+  ),
+  option("--point", "text", "Restore to this restore point; requires a log archive"),
+  option("-c, --old_cluster_name", "text", "Cluster that created the backup", {
     default: "this cluster",
-  },
+  }),
 ];
-const NO_WAIT: Flag = {
-  name: "no_wait",
-  type: "bool",
-  brief: "Start the restore without waiting; query_restore_status shows the progress",
-};
+const NO_WAIT = option(
+  "--no_wait",
+  "bool",
+  "Start the restore without waiting; query_restore_status shows the progress",
+);
 
 const restoreApp: Command = {
   name: "restore_app",
@@ -83,79 +62,50 @@ const restoreApp: Command = {
     'restore_app orders -b local --time "2026-12-21 22:15" --replace',
     "restore_app '*' -b local  # all tables of the latest backup",
   ],
-  positionals: [{
-    name: "table",
-    type: "text",
-    brief: "Name of the table in the backup, or * for all",
-    optional: true,
-  }],
+  positionals: [argument("[table]", "text", "Name of the table in the backup, or * for all")],
   flags: [
     { ...TABLE, brief: "The table, as an alternative to the argument (Apache Pegasus syntax)" },
-    {
-      name: "new_app_name",
-      short: "n",
-      type: "text",
-      brief: "Name of the new table",
-      default: "as in the backup",
-    },
+    option("-n, --new_app_name", "text", "Name of the new table", { default: "as in the backup" }),
     NUMBER,
     ...BACKUP_FLAGS,
-    {
-      name: "partition_count",
-      type: "int",
-      brief: "Partition count of the new table",
+    option("--partition_count", "int", "Partition count of the new table", {
       default: "as in the backup",
-    },
-    {
-      name: "replica_count",
-      type: "int",
-      brief: "Replica count of the new table",
+    }),
+    option("--replica_count", "int", "Replica count of the new table", {
       default: "as in the backup",
-    },
-    {
-      name: "hash_keys",
-      type: "file",
-      brief: "Restore only the hash keys listed in this file, one per line",
+    }),
+    option("--hash_keys", "file", "Restore only the hash keys listed in this file, one per line", {
       content: { name: "hash_keys", brief: "Restore only these hash keys, one per line" },
-    },
-    {
-      name: "ttl",
-      type: "text",
-      choices: ["keep", "shift", "none"],
-      brief: "Expiry times: keep them, shift them by the age of the backup, or remove them",
-      default: "keep",
-    },
-    { name: "replace", type: "bool", brief: "Take over the name from an existing table" },
-    {
-      name: "skip_bad_partition",
-      short: "s",
-      type: "bool",
-      brief: "Skip corrupt partitions and list them in the result",
-    },
-    {
-      name: "dry_run",
-      type: "bool",
-      brief: "Only print the plan and check that all objects exist",
-    },
+    }),
+    option(
+      "--ttl",
+      "text",
+      "Expiry times: keep them, shift them by the age of the backup, or remove them",
+      { choices: ["keep", "shift", "none"], default: "keep" },
+    ),
+    option("--replace", "bool", "Take over the name from an existing table"),
+    option(
+      "-s, --skip_bad_partition",
+      "bool",
+      "Skip corrupt partitions and list them in the result",
+    ),
+    option("--dry_run", "bool", "Only print the plan and check that all objects exist"),
     NO_WAIT,
-    {
-      name: "old_policy_name",
-      short: "p",
-      type: "text",
-      brief: "Not needed; accepted for compatibility with Apache Pegasus",
-    },
-    {
-      name: "old_app_id",
-      short: "i",
-      type: "int",
-      brief: "Table ID at that time, if the name passed from one table to another around --time",
-    },
-    {
-      name: "restore_path",
-      short: "r",
-      type: "text",
-      brief: "Apache Pegasus option; here the repository's configuration determines the path",
-    },
+    option(
+      "-p, --old_policy_name",
+      "text",
+      "Not needed; accepted for compatibility with Apache Pegasus",
+    ),
+    option(
+      "-i, --old_app_id",
+      "int",
+      "Table ID at that time, if the name passed from one table to another around --time",
+    ),
+    option(
+      "-r, --restore_path",
+      "text",
+      "Apache Pegasus option; here the repository's configuration determines the path",
+    ),
   ],
   async run(context, args) {
     if (args.text("restore_path")) {
@@ -317,11 +267,7 @@ async function hashKeysOf(context: Context, path: string | undefined): Promise<U
   return keys.map((key) => new TextEncoder().encode(key));
 }
 
-const ID = {
-  name: "restore",
-  type: "int",
-  brief: "Restore ID, as printed by restore_app",
-} as const;
+const ID = argument("<restore>", "int", "Restore ID, as printed by restore_app");
 
 const queryRestoreStatus: Command = {
   name: "query_restore_status",
@@ -329,12 +275,7 @@ const queryRestoreStatus: Command = {
   brief: "Show the progress of a restore, or all restores of the last week",
   examples: ["query_restore_status", "query_restore_status 1797818400123"],
   positionals: [{ ...ID, optional: true }],
-  flags: [{
-    name: "detailed",
-    short: "d",
-    type: "bool",
-    brief: "Has no effect; the output is always detailed",
-  }],
+  flags: [option("-d, --detailed", "bool", "Has no effect; the output is always detailed")],
   async run(context, args) {
     const id = args.int("restore");
     const all = await context.admin.restores.list();
@@ -370,21 +311,13 @@ const verifyBackup: Command = {
     "status is 1 if the backup is incomplete or corrupt.",
   ],
   examples: ["verify_backup -b local", "verify_backup 1797818400123 -b local --level rows"],
-  positionals: [{
-    name: "backup",
-    type: "int",
-    brief: "Backup ID; defaults to the latest backup",
-    optional: true,
-  }],
+  positionals: [argument("[backup]", "int", "Backup ID; defaults to the latest backup")],
   flags: [
     { ...TABLE, default: "all tables in the backup" },
-    {
-      name: "level",
-      type: "text",
+    option("--level", "text", "Verification level", {
       choices: ["files", "bytes", "rows"],
-      brief: "Verification level",
       default: "bytes",
-    },
+    }),
     ...BACKUP_FLAGS,
     NO_WAIT,
   ],
@@ -410,8 +343,8 @@ const backupGet: Command = {
   ],
   examples: ["backup_get -b local -a orders user:1", "backup_get -b local -a orders user:1 name"],
   positionals: [
-    { name: "hash_key", type: "bytes", brief: "Hash key" },
-    { name: "sort_key", type: "bytes", brief: "Only the row with this sort key", optional: true },
+    argument("<hash_key>", "bytes", "Hash key"),
+    argument("[sort_key]", "bytes", "Only the row with this sort key"),
   ],
   flags: [TABLE, NUMBER, ...BACKUP_FLAGS],
   async run(context, args) {

@@ -2,7 +2,7 @@
 // users need not write JSON inside of JSON. What the rules do: docs/operate/tables.md, "Compaction rules".
 
 import { ROW_RULES } from "../../../src/schema/table_envs.ts";
-import type { Args, Command } from "../declare.ts";
+import { type Args, type Command, option } from "../declare.ts";
 import { UsageProblem } from "../words.ts";
 import { changeEnvs, envsOf } from "./envs.ts";
 
@@ -79,48 +79,29 @@ export const ROW_RULE_COMMAND: Command = {
     "add_compaction_operation -o update-ttl -u from-now -v 86400 --start_ttl 0 --stop_ttl 0",
   ],
   flags: [
-    {
-      name: "operation_type",
-      short: "o",
-      type: "text",
-      brief: "Operation to apply to matching rows",
+    option("-o, --operation_type", "text", "Operation to apply to matching rows", {
       choices: ["delete", "update-ttl"],
-    },
-    {
-      name: "ttl_type",
-      short: "u",
-      type: "text",
-      brief: "Reference point of the new expiry time",
+    }),
+    option("-u, --ttl_type", "text", "Reference point of the new expiry time", {
       choices: Object.keys(ENDS),
-    },
-    {
-      name: "time_value",
-      short: "v",
-      type: "int",
-      brief: "Seconds, or a Unix time in seconds for timestamp",
-    },
-    { name: "hashkey_pattern", type: "text", brief: "Pattern to match in the hash key" },
-    {
-      name: "hashkey_match",
-      type: "text",
-      brief: "Where the hash key pattern must match",
+    }),
+    option("-v, --time_value", "int", "Seconds, or a Unix time in seconds for timestamp"),
+    option("--hashkey_pattern", "text", "Pattern to match in the hash key"),
+    option("--hashkey_match", "text", "Where the hash key pattern must match", {
       choices: Object.keys(MATCHES),
       default: "anywhere",
-    },
-    { name: "sortkey_pattern", type: "text", brief: "Pattern to match in the sort key" },
-    {
-      name: "sortkey_match",
-      type: "text",
-      brief: "Where the sort key pattern must match",
+    }),
+    option("--sortkey_pattern", "text", "Pattern to match in the sort key"),
+    option("--sortkey_match", "text", "Where the sort key pattern must match", {
       choices: Object.keys(MATCHES),
       default: "anywhere",
-    },
-    { name: "start_ttl", type: "int", brief: "Minimum remaining TTL in seconds" },
-    {
-      name: "stop_ttl",
-      type: "int",
-      brief: "Maximum remaining TTL in seconds; if both bounds are 0, rows without a TTL match",
-    },
+    }),
+    option("--start_ttl", "int", "Minimum remaining TTL in seconds"),
+    option(
+      "--stop_ttl",
+      "int",
+      "Maximum remaining TTL in seconds; if both bounds are 0, rows without a TTL match",
+    ),
   ],
   async run(context, args) {
     if (args.text("operation_type") === undefined) {

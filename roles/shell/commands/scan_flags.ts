@@ -11,23 +11,21 @@ import type {
 } from "../../../src/client/mod.ts";
 import { checkCondition } from "../../../storage/rows/conditions.ts";
 import type { Context } from "../context.ts";
-import type { Args, Flag, Positional } from "../declare.ts";
+import { type Args, argument, type Flag, option, type Positional } from "../declare.ts";
 import { UsageProblem } from "../words.ts";
 
 /** First sort key of a range. */
-export const START: Positional = {
-  name: "start",
-  type: "bytes",
-  brief: "Start sort key; '' starts at the first row",
-  optional: true,
-};
+export const START: Positional = argument(
+  "[start]",
+  "bytes",
+  "Start sort key; '' starts at the first row",
+);
 /** Last sort key of a range. */
-export const STOP: Positional = {
-  name: "stop",
-  type: "bytes",
-  brief: "Stop sort key; '' continues to the last row",
-  optional: true,
-};
+export const STOP: Positional = argument(
+  "[stop]",
+  "bytes",
+  "Stop sort key; '' continues to the last row",
+);
 const FILTER_TYPES = ["anywhere", "prefix", "postfix", "exact"] as const;
 const BOOLEANS = ["true", "false"];
 
@@ -55,52 +53,34 @@ const VALUE_FILTER = filterFlags("value", "vz");
 
 /** Flags of a range of sort keys. */
 export const RANGE_FLAGS: readonly Flag[] = [
-  {
-    name: "start_inclusive",
-    short: "a",
-    type: "text",
-    brief: "Whether the range includes the start key",
+  option("-a, --start_inclusive", "text", "Whether the range includes the start key", {
     choices: BOOLEANS,
     default: "true",
-  },
-  {
-    name: "stop_inclusive",
-    short: "b",
-    type: "text",
-    brief: "Whether the range includes the stop key",
+  }),
+  option("-b, --stop_inclusive", "text", "Whether the range includes the stop key", {
     choices: BOOLEANS,
     default: "false",
-  },
+  }),
   ...SORT_FILTER,
 ];
 /** Ends an answer early. */
-export const MAX_COUNT: Flag = {
-  name: "max_count",
-  short: "n",
-  type: "int",
-  brief: "Stop after this many rows",
+export const MAX_COUNT: Flag = option("-n, --max_count", "int", "Stop after this many rows", {
   default: "no limit",
-};
+});
 /** Leaves values out. */
-export const NO_VALUE: Flag = {
-  name: "no_value",
-  short: "i",
-  type: "bool",
-  brief: "Print only keys",
-};
-const TIMEOUT: Flag = {
-  name: "timeout",
-  short: "t",
-  type: "int",
-  brief: "Timeout for an unresponsive partition, in milliseconds",
-  default: "30000",
-};
+export const NO_VALUE: Flag = option("-i, --no_value", "bool", "Print only keys");
+const TIMEOUT = option(
+  "-t, --timeout",
+  "int",
+  "Timeout for an unresponsive partition, in milliseconds",
+  { default: "30000" },
+);
 /** Flags of what is printed of a scan. */
 export const PRINT_FLAGS: readonly Flag[] = [
   ...VALUE_FILTER,
   MAX_COUNT,
   NO_VALUE,
-  { name: "detailed", short: "d", type: "bool", brief: "Also print the remaining TTL in seconds" },
+  option("-d, --detailed", "bool", "Also print the remaining TTL in seconds"),
   TIMEOUT,
 ];
 
@@ -108,13 +88,7 @@ export const PRINT_FLAGS: readonly Flag[] = [
 export const TABLE_FILTERS: readonly Flag[] = [
   ...filterFlags("hash_key", "hx"),
   ...SORT_FILTER,
-  {
-    name: "partition",
-    short: "p",
-    type: "int",
-    brief: "Only this partition",
-    default: "all",
-  },
+  option("-p, --partition", "int", "Only this partition", { default: "all" }),
 ];
 
 /** {@link TABLE_FILTERS}, and the filter on values. */
@@ -123,13 +97,7 @@ const FILTER_FLAGS: readonly Flag[] = [...TABLE_FILTERS, ...VALUE_FILTER, TIMEOU
 /** {@link FILTER_FLAGS}, and how much is read at once. */
 export const WALK_FLAGS: readonly Flag[] = [
   ...FILTER_FLAGS,
-  {
-    name: "max_batch_count",
-    short: "b",
-    type: "int",
-    brief: "Rows per batch, 1 to 1000",
-    default: "500",
-  },
+  option("-b, --max_batch_count", "int", "Rows per batch, 1 to 1000", { default: "500" }),
 ];
 
 /** A number flag that must be within bounds. @throws {UsageProblem} */

@@ -3,7 +3,7 @@
 import type { Context } from "../context.ts";
 import { utf8 } from "../../../src/base/bytes.ts";
 import { UNKNOWN_COMMAND, UNKNOWN_SETTING } from "../../../src/base/frozen_texts.ts";
-import { Args, type Command } from "../declare.ts";
+import { Args, argument, type Command } from "../declare.ts";
 import { UsageProblem } from "../words.ts";
 import { counted, type Json } from "../render.ts";
 import { Err, StoreError } from "../../../src/client/mod.ts";
@@ -117,14 +117,8 @@ const remoteCommand: Command = {
     "remote_command checkpoint 2  # make all replicas of table 2 durable now",
   ],
   positionals: [
-    { name: "command", type: "text", brief: "Command to run; help lists them" },
-    {
-      name: "arguments",
-      type: "text",
-      brief: "Arguments of the command",
-      rest: true,
-      optional: true,
-    },
+    argument("<command>", "text", "Command to run; help lists them"),
+    argument("[arguments...]", "text", "Arguments of the command"),
   ],
   flags: TARGET_FLAGS,
   async run(context, args) {
@@ -173,14 +167,11 @@ const serverConfig: Command = {
     "server_config cure-interval reset",
   ],
   positionals: [
-    {
-      name: "words",
-      type: "text",
-      brief:
-        "[meta|replica] [list | NAME [get | set VALUE | reset]]; NAME as in docs/reference/configuration.md",
-      rest: true,
-      optional: true,
-    },
+    argument(
+      "[words...]",
+      "text",
+      "[meta|replica] [list | NAME [get | set VALUE | reset]]; NAME as in docs/reference/configuration.md",
+    ),
   ],
   flags: TARGET_FLAGS,
   async run(context, args) {

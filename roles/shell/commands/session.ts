@@ -3,7 +3,7 @@
 import { crc64 } from "../../../src/base/crc.ts";
 import { partitionIndexOf, placingPart, slotOfHashKey } from "../../../src/schema/key_format.ts";
 import { VERSION } from "../../process/version.ts";
-import type { Command } from "../declare.ts";
+import { argument, type Command, option } from "../declare.ts";
 import type { Json } from "../render.ts";
 import { HASH_KEY, SORT_KEY } from "./data.ts";
 import { OPTIONAL_TABLE } from "./common.ts";
@@ -57,12 +57,13 @@ const cc: Command = {
     "current one.",
   ],
   examples: ["cc", "cc east", "cc 10.0.0.1:34601,10.0.0.2:34601  # by its meta servers"],
-  positionals: [{
-    name: "cluster",
-    type: "cluster",
-    brief: "Cluster name, or comma-separated meta server addresses (host:port)",
-    optional: true,
-  }],
+  positionals: [
+    argument(
+      "[cluster]",
+      "cluster",
+      "Cluster name, or comma-separated meta server addresses (host:port)",
+    ),
+  ],
   async run(context, args) {
     const { connections } = context;
     const wanted = args.text("cluster");
@@ -91,7 +92,7 @@ const timeout: Command = {
   group: "session",
   brief: "Set or print the operation timeout",
   examples: ["timeout 10000"],
-  positionals: [{ name: "ms", type: "int", brief: "Timeout in milliseconds", optional: true }],
+  positionals: [argument("[ms]", "int", "Timeout in milliseconds")],
   run(context, args) {
     const ms = args.int("ms");
     if (ms !== undefined && ms <= 0) {
@@ -107,13 +108,7 @@ const escapeAll: Command = {
   group: "session",
   brief: "Set or print whether all non-ASCII bytes are shown as \\xHH",
   examples: ["escape_all true"],
-  positionals: [{
-    name: "value",
-    type: "text",
-    brief: "true or false",
-    choices: ["true", "false"],
-    optional: true,
-  }],
+  positionals: [argument("[value]", "text", "true or false", { choices: ["true", "false"] })],
   run(context, args) {
     if (args.has("value")) context.state.escapeAll = args.isTrue("value", false);
     context.answer(context.state.escapeAll, String(context.state.escapeAll));
@@ -130,13 +125,7 @@ const pager: Command = {
     "scripts, pipes and --json is never paged.",
   ],
   examples: ["pager off"],
-  positionals: [{
-    name: "value",
-    type: "text",
-    brief: "on or off",
-    choices: ["on", "off"],
-    optional: true,
-  }],
+  positionals: [argument("[value]", "text", "on or off", { choices: ["on", "off"] })],
   run(context, args) {
     if (args.has("value")) context.state.usesPager = args.text("value") === "on";
     const isOn = context.state.usesPager !== false;
@@ -157,7 +146,7 @@ const hash: Command = {
     secondaries: "text",
   },
   positionals: [HASH_KEY, SORT_KEY],
-  flags: [{ name: "table", type: "table", brief: "Table to use" }],
+  flags: [option("--table", "table", "Table to use")],
   async run(context, args) {
     const [hashKey, sortKey] = [args.needBytes("hash_key"), args.needBytes("sort_key")];
     const hashed = hashKey.length > 0 ? placingPart(hashKey) : sortKey;

@@ -16,7 +16,7 @@ import {
   tracesValue,
 } from "../../cluster/slow_requests.ts";
 import type { Context } from "../context.ts";
-import type { Args, Command } from "../declare.ts";
+import { type Args, argument, type Command, option } from "../declare.ts";
 import { counted, type Json, renderTable } from "../render.ts";
 import { UsageProblem } from "../words.ts";
 import { boundedInt } from "./scan_flags.ts";
@@ -42,28 +42,15 @@ export const SLOW_COMMAND: Command = {
     "slow_requests --stages -n 1  # all stages of the latest request",
     "slow_requests --trace 4bf92f3577b34da6a3ce929d0e0e4736",
   ],
-  positionals: [{
-    name: "table",
-    type: "table",
-    brief: "Only requests to this table",
-    optional: true,
-  }],
+  positionals: [argument("[table]", "table", "Only requests to this table")],
   flags: [
-    {
-      name: "max_count",
-      short: "n",
-      type: "int",
-      brief: `Number of requests to print, 1 to ${SHOWN_MAX}`,
+    option("-n, --max_count", "int", `Number of requests to print, 1 to ${SHOWN_MAX}`, {
       default: String(SHOWN),
-    },
-    { name: "min_ms", short: "m", type: "int", brief: "Minimum latency in milliseconds" },
-    { name: "stages", short: "s", type: "bool", brief: "Print every stage of each request" },
-    { name: "all", short: "a", type: "bool", brief: "Include sampled requests that were not slow" },
-    {
-      name: "trace",
-      type: "text",
-      brief: "Only requests with this trace ID (32 hexadecimal digits)",
-    },
+    }),
+    option("-m, --min_ms", "int", "Minimum latency in milliseconds"),
+    option("-s, --stages", "bool", "Print every stage of each request"),
+    option("-a, --all", "bool", "Include sampled requests that were not slow"),
+    option("--trace", "text", "Only requests with this trace ID (32 hexadecimal digits)"),
     TARGET_FLAGS.find(({ name }) => name === "list")!,
   ],
   async run(context, args) {

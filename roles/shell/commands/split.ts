@@ -1,7 +1,7 @@
 // local_partition_split: more partitions for a table whose servers are stopped.
 
 import { PARTITION_INDEX_END } from "../../../src/base/ids.ts";
-import type { Command } from "../declare.ts";
+import { argument, type Command } from "../declare.ts";
 import { UsageProblem } from "../words.ts";
 import { counted } from "../render.ts";
 
@@ -17,15 +17,15 @@ export const SPLIT_COMMAND: Command = {
   ],
   examples: ["local_partition_split data/replica 3 103 16 users_16"],
   positionals: [
-    { name: "dir", type: "file", brief: "Data directory" },
-    { name: "app_id", type: "int", brief: "ID of the table to split" },
-    { name: "new_app_id", type: "int", brief: "ID of the new table; it must never have been used" },
-    {
-      name: "partition_count",
-      type: "int",
-      brief: "Partition count of the new table, a multiple of the old count",
-    },
-    { name: "new_name", type: "text", brief: "Name of the new table" },
+    argument("<dir>", "file", "Data directory"),
+    argument("<app_id>", "int", "ID of the table to split"),
+    argument("<new_app_id>", "int", "ID of the new table; it must never have been used"),
+    argument(
+      "<partition_count>",
+      "int",
+      "Partition count of the new table, a multiple of the old count",
+    ),
+    argument("<new_name>", "text", "Name of the new table"),
   ],
   async run(context, args) {
     const number = (name: string, max: number) => {

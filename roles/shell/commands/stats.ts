@@ -15,7 +15,7 @@ import {
 } from "../../cluster/load_rates.ts";
 import { PartitionRates } from "../../cluster/partition_rates.ts";
 import type { Context } from "../context.ts";
-import type { Args, Command, Flag } from "../declare.ts";
+import { type Args, argument, type Command, type Flag, option } from "../declare.ts";
 import { type NodeLoad, sampleLoad } from "../load_sample.ts";
 import { formatBytes, type Json } from "../render.ts";
 import { boundedInt } from "./scan_flags.ts";
@@ -46,13 +46,12 @@ const COLUMNS: readonly (readonly [string, readonly string[]])[] = [
 ];
 
 /** How long rates are measured. */
-export const INTERVAL: Flag = {
-  name: "sample_interval_ms",
-  short: "i",
-  type: "int",
-  brief: "Sampling interval, 100 to 60000 ms",
-  default: "1000",
-};
+export const INTERVAL: Flag = option(
+  "-i, --sample_interval_ms",
+  "int",
+  "Sampling interval, 100 to 60000 ms",
+  { default: "1000" },
+);
 
 /** The value of {@link INTERVAL}. */
 export function intervalOf(args: Args): number {
@@ -93,16 +92,11 @@ const appStat: Command = {
     "replicas, as of their last checkpoints.",
   ],
   examples: ["app_stat", "app_stat users -q -i 5000"],
-  positionals: [{
-    name: "table",
-    type: "table",
-    brief: "Show the partitions of this table",
-    optional: true,
-  }],
+  positionals: [argument("[table]", "table", "Show the partitions of this table")],
   flags: [
-    alternative("app_name", "a", "table", "table"),
-    { name: "only_qps", short: "q", type: "bool", brief: "Only requests and latencies" },
-    { name: "only_usage", short: "u", type: "bool", brief: "Only capacity units and sizes" },
+    alternative("-a, --app_name", "table", "table"),
+    option("-q, --only_qps", "bool", "Only requests and latencies"),
+    option("-u, --only_usage", "bool", "Only capacity units and sizes"),
     INTERVAL,
   ],
   async run(context, args) {
@@ -288,9 +282,9 @@ const appDisk: Command = {
   brief: "Print the size of a table on disk",
   details: ["Sizes are those of the storage engines at their last checkpoints, and exclude logs."],
   examples: ["app_disk users -d"],
-  positionals: [{ name: "name", type: "table", brief: "Name of the table" }],
+  positionals: [argument("<name>", "table", "Name of the table")],
   flags: [
-    { name: "detailed", short: "d", type: "bool", brief: "Also print every replica" },
+    option("-d, --detailed", "bool", "Also print every replica"),
     RESOLVE,
   ],
   async run(context, args) {
@@ -330,7 +324,7 @@ const dataVersion: Command = {
   group: "stats",
   brief: "Print the data format version of a table on each server",
   examples: ["data_version users"],
-  positionals: [{ name: "name", type: "table", brief: "Name of the table" }],
+  positionals: [argument("<name>", "table", "Name of the table")],
   async run(context, args) {
     const { tableId } = await context.admin.tableConfig(args.needText("name"));
     const replies = await askReplicaServers(context, "data-version", [String(tableId)]);
@@ -364,8 +358,8 @@ const diskUsage: Command = {
     "long reclamation has been overdue. If a server does not respond, the exit status is 1.",
   ],
   examples: ["disk_usage", "disk_usage users -d"],
-  positionals: [{ name: "table", type: "table", brief: "Only this table", optional: true }],
-  flags: [{ name: "detailed", short: "d", type: "bool", brief: "Print every replica" }],
+  positionals: [argument("[table]", "table", "Only this table")],
+  flags: [option("-d, --detailed", "bool", "Print every replica")],
   async run(context, args) {
     const { admin } = context;
     const table = args.text("table");

@@ -5,7 +5,7 @@ import { inParallel } from "../../../src/base/async.ts";
 import { messageOf } from "../../../src/base/errors.ts";
 import { formatPartition } from "../../../src/base/ids.ts";
 import type { Admin } from "../../../src/client/mod.ts";
-import type { Command } from "../declare.ts";
+import { type Command, option } from "../declare.ts";
 import type { Json } from "../render.ts";
 import { targetsOf } from "./targets.ts";
 
@@ -100,12 +100,7 @@ export const SUPPORT_BUNDLE_COMMAND: Command = {
     "If meta is down, name the servers with -l.",
   ],
   examples: ["support_bundle -o support.json"],
-  flags: [{
-    name: "list",
-    short: "l",
-    type: "node",
-    brief: "Only these servers, separated by commas",
-  }],
+  flags: [option("-l, --list", "node", "Only these servers, separated by commas")],
   async run(context, args) {
     const { admin } = context;
     const targets = await targetsOf(context, args);

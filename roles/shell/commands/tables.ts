@@ -7,14 +7,14 @@ import {
   StoreError,
   type TableStatus,
 } from "../../../src/client/mod.ts";
-import type { Command, Flag, Positional } from "../declare.ts";
+import { argument, type Command, option } from "../declare.ts";
 import { UsageProblem } from "../words.ts";
 import { counted, formatTime, type Json, renderPairs, rowObjects } from "../render.ts";
 import { namesOf, RESOLVE } from "./targets.ts";
 import { matchesName } from "./common.ts";
 
-const NAME: Positional = { name: "name", type: "table", brief: "Name of the table" };
-const DETAILED: Flag = { name: "detailed", short: "d", type: "bool", brief: "Print more detail" };
+const NAME = argument("<name>", "table", "Name of the table");
+const DETAILED = option("-d, --detailed", "bool", "Print more detail");
 const STATUSES = ["all", "available", "creating", "dropping", "dropped", "recalling"];
 
 const MATCHES = ["all", "exact", "anywhere", "prefix", "postfix"];
@@ -40,29 +40,16 @@ const ls: Command = {
   result: [LS_COLUMNS],
   flags: [
     { ...DETAILED, brief: "Also print the health of the partitions" },
-    {
-      name: "status",
-      short: "s",
-      type: "text",
-      brief: "Only tables with this status",
+    option("-s, --status", "text", "Only tables with this status", {
       choices: STATUSES,
       default: "available",
-    },
-    { name: "all", short: "a", type: "bool", brief: "Include tables of every status" },
-    {
-      name: "pattern",
-      short: "p",
-      type: "text",
-      brief: "Only tables whose name matches this pattern",
-    },
-    {
-      name: "match_type",
-      short: "m",
-      type: "text",
-      brief: "How the pattern is matched against names",
+    }),
+    option("-a, --all", "bool", "Include tables of every status"),
+    option("-p, --pattern", "text", "Only tables whose name matches this pattern"),
+    option("-m, --match_type", "text", "How the pattern is matched against names", {
       choices: MATCHES,
       default: "anywhere",
-    },
+    }),
   ],
   async run(context, args) {
     const wanted = args.has("all") ? "all" : args.text("status") ?? "available";
@@ -197,33 +184,15 @@ const create: Command = {
   result: { app_name: "text", app_id: "int" },
   positionals: [{ ...NAME, type: "text" }],
   flags: [
-    {
-      name: "partition_count",
-      short: "p",
-      type: "int",
-      brief: "Number of partitions",
-      default: "8",
-    },
-    {
-      name: "replica_count",
-      short: "r",
-      type: "int",
-      brief: "Number of replicas per partition",
-      default: "3",
-    },
-    {
-      name: "envs",
-      short: "e",
-      type: "text",
-      brief: "Table variables, as key=value,key=value",
-    },
-    { name: "fail_if_exist", short: "f", type: "bool", brief: "Fail if the table exists" },
-    {
-      name: "atomic_idempotent",
-      short: "i",
-      type: "bool",
-      brief: "Has no effect; atomic operations are always idempotent",
-    },
+    option("-p, --partition_count", "int", "Number of partitions", { default: "8" }),
+    option("-r, --replica_count", "int", "Number of replicas per partition", { default: "3" }),
+    option("-e, --envs", "text", "Table variables, as key=value,key=value"),
+    option("-f, --fail_if_exist", "bool", "Fail if the table exists"),
+    option(
+      "-i, --atomic_idempotent",
+      "bool",
+      "Has no effect; atomic operations are always idempotent",
+    ),
   ],
   async run(context, args) {
     const name = args.needText("name");
@@ -270,13 +239,11 @@ const drop: Command = {
   result: { expires_at: "int" },
   positionals: [NAME],
   confirm: (args) => `Drop table "${args.needText("name")}"?`,
-  flags: [{
-    name: "reserve_seconds",
-    short: "r",
-    type: "int",
-    brief: "Retention period of the data, in seconds",
-    default: "the cluster's setting",
-  }],
+  flags: [
+    option("-r, --reserve_seconds", "int", "Retention period of the data, in seconds", {
+      default: "the cluster's setting",
+    }),
+  ],
   async run(context, args) {
     const reserveSeconds = args.int("reserve_seconds") ?? 0;
     const expiresAt = await context.admin.dropTable(args.needText("name"), { reserveSeconds });
@@ -295,8 +262,8 @@ const recall: Command = {
   examples: ["recall 3", "recall 3 users_of_yesterday"],
   result: { app_name: "text", app_id: "int" },
   positionals: [
-    { name: "app_id", type: "int", brief: "Table ID, as listed by ls -s dropped" },
-    { name: "new_name", type: "text", brief: "New name for the table", optional: true },
+    argument("<app_id>", "int", "Table ID, as listed by ls -s dropped"),
+    argument("[new_name]", "text", "New name for the table"),
   ],
   async run(context, args) {
     const name = args.text("new_name") ?? "";
@@ -346,11 +313,7 @@ const setReplicaCount: Command = {
   brief: "Change a table's number of replicas per partition",
   examples: ["set_replica_count users 2 --yes"],
   result: { previous: "int" },
-  positionals: [NAME, {
-    name: "replica_count",
-    type: "int",
-    brief: "Number of replicas per partition",
-  }],
+  positionals: [NAME, argument("<replica_count>", "int", "Number of replicas per partition")],
   confirm: (args) =>
     `Change table "${args.needText("name")}" to ${args.int("replica_count")} replicas per ` +
     "partition?",

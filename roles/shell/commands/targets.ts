@@ -6,32 +6,22 @@ import { type NodeInfo, StoreError } from "../../../src/client/mod.ts";
 import { deadMetasOf } from "../../../src/schema/messages/meta_rpc.ts";
 import { aliveNodes } from "../../cluster/table_compaction.ts";
 import type { Context } from "../context.ts";
-import type { Args, Flag } from "../declare.ts";
+import { type Args, type Flag, option } from "../declare.ts";
 
 /** Switches {@link namesOf} on. */
-export const RESOLVE: Flag = {
-  name: "resolve_ip",
-  short: "r",
-  type: "bool",
-  brief: "Show host names instead of IP addresses, where known",
-};
+export const RESOLVE: Flag = option(
+  "-r, --resolve_ip",
+  "bool",
+  "Show host names instead of IP addresses, where known",
+);
 
 /** Flags that choose servers; {@link targetsOf} reads them. */
 export const TARGET_FLAGS: readonly Flag[] = [
-  {
-    name: "type",
-    short: "t",
-    type: "text",
-    brief: "Only servers of this type",
+  option("-t, --type", "text", "Only servers of this type", {
     choices: ["all", "meta-server", "replica-server"],
     default: "all",
-  },
-  {
-    name: "list",
-    short: "l",
-    type: "node",
-    brief: "Only these servers, as comma-separated host:port addresses",
-  },
+  }),
+  option("-l, --list", "node", "Only these servers, as comma-separated host:port addresses"),
   RESOLVE,
 ];
 

@@ -4,7 +4,7 @@
 import type { TableRow } from "../../../src/client/mod.ts";
 import { EPOCH_2016_SECONDS, secondsSince2016 } from "../../../src/schema/value_format.ts";
 import type { Context } from "../context.ts";
-import type { Command } from "../declare.ts";
+import { argument, type Command, option } from "../declare.ts";
 import { counted, formatSeconds, formatTime, type Json, jsonKeys } from "../render.ts";
 import { boundedInt, filtersValues, tableScan, valueFilter, WALK_FLAGS } from "./scan_flags.ts";
 
@@ -92,21 +92,12 @@ export const TOP_ROWS_COMMAND: Command = {
     "top_rows oldest -n 100 -h prefix -x user:",
     "top_rows ending",
   ],
-  positionals: [{
-    name: "order",
-    type: "text",
-    brief: "Ranking criterion",
-    choices: Object.keys(ORDERS),
-  }],
+  positionals: [argument("<order>", "text", "Ranking criterion", { choices: Object.keys(ORDERS) })],
   flags: [
     ...WALK_FLAGS,
-    {
-      name: "max_count",
-      short: "n",
-      type: "int",
-      brief: `Number of rows to print, 1 to ${TOP_MAX}`,
+    option("-n, --max_count", "int", `Number of rows to print, 1 to ${TOP_MAX}`, {
       default: String(USUAL),
-    },
+    }),
   ],
   needsTable: true,
   async run(context, args) {

@@ -3,7 +3,7 @@
 import { CHECK_TYPES, type CheckType } from "../../../src/schema/messages/client_rpc.ts";
 import type { TransactionRows, TransactionWrite } from "../../../src/client/mod.ts";
 import { jsonBytes } from "../../rows/json_values.ts";
-import type { Command } from "../declare.ts";
+import { argument, type Command } from "../declare.ts";
 import { parseLine, SyntaxProblem, UsageProblem, type Word } from "../words.ts";
 
 const FORMS = [
@@ -75,7 +75,7 @@ const transact: Command = {
     'transact "check jobs new j1 exist" "del jobs new j1" "set jobs running j1 \'\'"',
   ],
   result: "text",
-  positionals: [{ name: "changes", type: "text", brief: "Changes and checks", rest: true }],
+  positionals: [argument("<changes...>", "text", "Changes and checks")],
   async run(context, args) {
     await context.cluster.write(args.all("changes").map(({ text }) => writeOf(text)), {
       timeoutMs: context.state.timeoutMs,
@@ -91,7 +91,7 @@ const getTogether: Command = {
   brief: "Read rows across hash keys and tables from one consistent snapshot",
   details: ["Each row is a quoted line: TABLE HASH_KEY SORT_KEY"],
   examples: ['get_together "accounts ada balance" "accounts bob balance"'],
-  positionals: [{ name: "rows", type: "text", brief: "Rows to read", rest: true }],
+  positionals: [argument("<rows...>", "text", "Rows to read")],
   async run(context, args) {
     const rows = args.all("rows").map(({ text: line }): TransactionRows => {
       const [table, hash, sort, ...rest] = wordsOf(line);

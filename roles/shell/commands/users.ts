@@ -6,25 +6,27 @@ import { RIGHT_BY_NAME, roleKey, tableRights } from "../../../src/schema/access.
 import { tableDups } from "../../../src/schema/dup_records.ts";
 import { readPassword } from "../../process/client_security.ts";
 import type { Context } from "../context.ts";
-import type { Args, Command, Flag, Positional } from "../declare.ts";
+import { type Args, argument, type Command, option } from "../declare.ts";
 import { UsageProblem } from "../words.ts";
 import { counted, formatTime, type Json } from "../render.ts";
 import type { TableInfo } from "../../../src/schema/types.ts";
 
 /** A user by name. */
-const USER: Positional = { name: "user", type: "text", brief: "Name of the user" };
-const PASSWORD_FILE: Flag = {
-  name: "password_file",
-  type: "file",
-  brief: "File that contains the password; without it, the shell prompts for one",
-  content: {
-    name: "password",
-    brief: "At least 8 characters; omit it for certificate or Kerberos authentication",
+const USER = argument("<user>", "text", "Name of the user");
+const PASSWORD_FILE = option(
+  "--password_file",
+  "file",
+  "File that contains the password; without it, the shell prompts for one",
+  {
+    content: {
+      name: "password",
+      brief: "At least 8 characters; omit it for certificate or Kerberos authentication",
+    },
   },
-};
+);
 /** Said after every change. */
 export const SOON = "The change reaches all servers within a few seconds";
-const USER_OR_ROLE: Positional = { name: "user", type: "text", brief: "A user, or role:NAME" };
+const USER_OR_ROLE = argument("<user>", "text", "A user, or role:NAME");
 
 function answerChanged(context: Context, text = "OK"): void {
   context.answer("OK", text);
@@ -57,13 +59,13 @@ const createUser: Command = {
   result: "text",
   positionals: [USER],
   flags: [
-    { name: "admin", type: "bool", brief: "Make the user a cluster administrator" },
+    option("--admin", "bool", "Make the user a cluster administrator"),
     PASSWORD_FILE,
-    {
-      name: "no_password",
-      type: "bool",
-      brief: "Allow authentication only with a certificate or Kerberos ticket for this name",
-    },
+    option(
+      "--no_password",
+      "bool",
+      "Allow authentication only with a certificate or Kerberos ticket for this name",
+    ),
   ],
   async run(context, args) {
     const user = args.needText("user");
@@ -152,17 +154,16 @@ function namesOfBits(bits = 0): RightName[] {
   return names.filter((name) => (bits & RIGHT_BY_NAME[name]) !== 0);
 }
 
-const RIGHTS: Positional = {
-  name: "rights",
-  type: "text",
-  brief: "Comma-separated permissions: read, write, admin, duplicate",
-};
-const TABLE: Positional = {
-  name: "table",
-  type: "table",
-  brief: "Name of the table; without it, admin applies to the whole cluster",
-  optional: true,
-};
+const RIGHTS = argument(
+  "<rights>",
+  "text",
+  "Comma-separated permissions: read, write, admin, duplicate",
+);
+const TABLE = argument(
+  "[table]",
+  "table",
+  "Name of the table; without it, admin applies to the whole cluster",
+);
 
 function rightsOf(args: Args): RightName[] {
   const words = args.needText("rights").split(",").map((word) => word.trim());
@@ -225,7 +226,7 @@ const revoke: Command = {
 
 // Commands on roles: names that rights are given to, for all who have them. docs/operate/security/authorization.md, "Permissions".
 
-const ROLE: Positional = { name: "role", type: "text", brief: "Name of the role" };
+const ROLE = argument("<role>", "text", "Name of the role");
 
 const createRole: Command = {
   name: "create_role",
@@ -239,7 +240,7 @@ const createRole: Command = {
   ],
   examples: ["create_role readers", "create_role operators --admin"],
   positionals: [ROLE],
-  flags: [{ name: "admin", type: "bool", brief: "Make the role's members cluster administrators" }],
+  flags: [option("--admin", "bool", "Make the role's members cluster administrators")],
   async run(context, args) {
     const role = args.needText("role");
     await context.admin.users.createRole(role, { admin: args.has("admin") });
