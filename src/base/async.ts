@@ -48,3 +48,33 @@ export async function inParallel<T, R>(
   if (errors.length > 0) throw errors[0];
   return results;
 }
+
+/** Limits the total weight of running work. Work starts in the order of the calls, and work above the limit runs alone. */
+export class Semaphore {
+  readonly #limit: number;
+  readonly #waiting: { readonly weight: number; readonly start: () => void }[] = [];
+  #used = 0;
+
+  constructor(limit: number) {
+    this.#limit = limit;
+  }
+
+  async run<T>(work: () => Promise<T>, weight = 1): Promise<T> {
+    if (this.#waiting.length === 0 && this.#fits(weight)) this.#used += weight;
+    else await new Promise<void>((start) => this.#waiting.push({ weight, start }));
+    try {
+      return await work();
+    } finally {
+      this.#used -= weight;
+      while (this.#waiting[0] !== undefined && this.#fits(this.#waiting[0].weight)) {
+        const next = this.#waiting.shift()!;
+        this.#used += next.weight;
+        next.start();
+      }
+    }
+  }
+
+  #fits(weight: number): boolean {
+    return this.#used === 0 || this.#used + weight <= this.#limit;
+  }
+}

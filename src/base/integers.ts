@@ -9,10 +9,14 @@ const HIGH_MAX = 0x1f_ffff;
 
 const number = new DataView(new ArrayBuffer(8));
 
-/** The unsigned number of the 4 bytes at a place. */
+/** Reads 4 bytes, signed. */
+export function getI32BE(bytes: Uint8Array, at: number): number {
+  return (bytes[at]! << 24) | (bytes[at + 1]! << 16) | (bytes[at + 2]! << 8) | bytes[at + 3]!;
+}
+
+/** Reads 4 bytes, unsigned. */
 export function getU32BE(bytes: Uint8Array, at: number): number {
-  return ((bytes[at]! << 24) | (bytes[at + 1]! << 16) | (bytes[at + 2]! << 8) | bytes[at + 3]!) >>>
-    0;
+  return getI32BE(bytes, at) >>> 0;
 }
 
 /** Writes the lowest 32 bits of a number. */

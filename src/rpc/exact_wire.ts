@@ -1,6 +1,7 @@
 // A dialed socket that knows how it ended. The sockets of node:tls do not: with them a reset, which any firewall on
 // the way can send, looks like the end that only the other system gives. Servers alone use it, so it may be Deno's.
 
+import { messageOf } from "../base/errors.ts";
 import type { TlsBook } from "./identity/tls_book.ts";
 import {
   formatAddress,
@@ -89,7 +90,7 @@ export class ExactWire implements Wire {
       }
       this.hasEnded = await this.#takesMore();
     } catch (error) {
-      reason = error instanceof Error ? error.message : String(error);
+      reason = messageOf(error);
       // The stream ended below TLS, which was not told: so does a process that was killed.
       if (error instanceof Deno.errors.UnexpectedEof) this.hasEnded = await this.#takesMore();
     }

@@ -6,6 +6,7 @@
 import { assert } from "../base/assert.ts";
 import { EMPTY } from "../base/bytes.ts";
 import { crc32 } from "../base/crc.ts";
+import { getU32LE, putU32LE } from "../base/integers.ts";
 import { OutBuffer } from "../base/out_buffer.ts";
 import { TRACE_BYTES } from "../observe/trace/trace_context.ts";
 import { Cutter, type Parsed } from "./cutter.ts";
@@ -67,7 +68,7 @@ export class FrameParser extends Cutter {
   }
 
   protected override measure(bytes: Uint8Array, at: number, have: number): number {
-    if (have < HEADER_BYTES || getU32(bytes, at) !== MAGIC) {
+    if (have < HEADER_BYTES || getU32LE(bytes, at) !== MAGIC) {
       // Byte by byte, so that the first wrong one is enough: no waiting for the rest of a foreign
       // HTTP.
       for (let i = 0; i < 4 && i < have; i++) {
@@ -87,11 +88,11 @@ export class FrameParser extends Cutter {
     if (flags !== 0) {
       const isTraced = flags === FrameFlag.TRACED && isRequest(kind);
       if (!isTraced) return this.break(`Unknown frame flags ${flags}`);
-      if (getU32(bytes, at + 20) < TRACE_BYTES) {
+      if (getU32LE(bytes, at + 20) < TRACE_BYTES) {
         return this.break("The frame's trace context is missing");
       }
     }
-    const total = HEADER_BYTES + getU32(bytes, at + 20);
+    const total = HEADER_BYTES + getU32LE(bytes, at + 20);
     if (total > this.frameBytesMax) {
       return this.break(`Frame of ${total} bytes, at most ${this.frameBytesMax} are allowed`);
     }
@@ -101,14 +102,14 @@ export class FrameParser extends Cutter {
   protected override deliver(bytes: Uint8Array, at: number, total: number): Parsed {
     const end = at + total;
     const sum = crc32(bytes.subarray(at + 8, end));
-    if (sum !== getU32(bytes, at + 4)) {
-      this.break(`Frame checksum is ${getU32(bytes, at + 4)}, but its content has ${sum}`);
+    if (sum !== getU32LE(bytes, at + 4)) {
+      this.break(`Frame checksum is ${getU32LE(bytes, at + 4)}, but its content has ${sum}`);
       return "broken";
     }
     this.kind = bytes[at + 8]!;
     this.code = bytes[at + 10]! | (bytes[at + 11]! << 8);
-    this.id = getU32(bytes, at + 12);
-    this.word = getU32(bytes, at + 16);
+    this.id = getU32LE(bytes, at + 12);
+    this.word = getU32LE(bytes, at + 16);
     const isTraced = bytes[at + 9] === FrameFlag.TRACED;
     const bodyAt = at + HEADER_BYTES + (isTraced ? TRACE_BYTES : 0);
     this.trace = isTraced ? bytes.subarray(at + HEADER_BYTES, bodyAt) : undefined;
@@ -145,17 +146,17 @@ export class FrameWriter {
     assert(code >= 0 && code <= 0xffff, "Frame code out of range", { code });
     out.reserve(end - at);
     const { bytes } = out;
-    putU32(bytes, at, MAGIC);
+    putU32LE(bytes, at, MAGIC);
     bytes[at + 8] = kind;
     bytes[at + 9] = trace === undefined ? 0 : FrameFlag.TRACED;
     bytes[at + 10] = code & 0xff;
     bytes[at + 11] = code >>> 8;
-    putU32(bytes, at + 12, id);
-    putU32(bytes, at + 16, word);
-    putU32(bytes, at + 20, end - at - HEADER_BYTES);
+    putU32LE(bytes, at + 12, id);
+    putU32LE(bytes, at + 16, word);
+    putU32LE(bytes, at + 20, end - at - HEADER_BYTES);
     if (trace !== undefined) bytes.set(trace, at + HEADER_BYTES);
     bytes.set(body, bodyAt);
-    putU32(bytes, at + 4, crc32(bytes.subarray(at + 8, end)));
+    putU32LE(bytes, at + 4, crc32(bytes.subarray(at + 8, end)));
     out.end = end;
   }
 }
@@ -163,18 +164,6 @@ export class FrameWriter {
 /** Whether a frame of this kind is a call. */
 function isRequest(kind: number): boolean {
   return kind === FrameKind.REQUEST || kind === FrameKind.REQUEST_BY;
-}
-
-function getU32(bytes: Uint8Array, at: number): number {
-  return (bytes[at]! | (bytes[at + 1]! << 8) | (bytes[at + 2]! << 16) | (bytes[at + 3]! << 24)) >>>
-    0;
-}
-
-function putU32(bytes: Uint8Array, at: number, value: number): void {
-  bytes[at] = value & 0xff;
-  bytes[at + 1] = (value >>> 8) & 0xff;
-  bytes[at + 2] = (value >>> 16) & 0xff;
-  bytes[at + 3] = value >>> 24;
 }
 
 /** Part of the error when TLS bytes arrive on a plaintext connection. */

@@ -5,6 +5,7 @@
 // whose end would look the same: both ends must name this end of the connection alike. Everything else - resets,
 // silence, time-outs - proves nothing. Rules: docs/internals/meta.md, "Proof of process exit".
 
+import { sleep } from "../base/async.ts";
 import { Err } from "../base/errors.ts";
 import { decode, encodeShared } from "../schema/codec/codec.ts";
 import { ServerInfo } from "../schema/messages/client_rpc.ts";
@@ -155,7 +156,7 @@ class LifeLine implements ConnectionUser {
 
   async #askListener(told: Told): Promise<void> {
     for (const pauseMs of PROBE_PAUSES_MS) {
-      await new Promise((resolve) => setTimeout(resolve, pauseMs));
+      await sleep(pauseMs);
       if (this.#isClosed) return;
       const verdict = await probe(this.#address, this.#context.settings.connectTimeoutMs);
       if (verdict === "refused") return this.#ended(told);

@@ -6,8 +6,8 @@
 // The body is made of physical operations only (mutation_body.ts): applying it twice, or over a newer
 // state, is harmless, and every replica computes the same bytes from it.
 
-import { assert } from "../base/assert.ts";
 import type { Ballot, Decree } from "../base/ids.ts";
+import { getU64LE, putU64LE } from "../base/integers.ts";
 
 /** Bytes before the body. */
 export const MUTATION_HEAD_BYTES = 32;
@@ -45,49 +45,24 @@ export function sealMutation(bytes: Uint8Array, head: Omit<Mutation, "body">): M
 }
 
 function putHead(bytes: Uint8Array, head: Omit<Mutation, "body">): void {
-  putU64(bytes, 0, head.ballot);
-  putU64(bytes, 8, head.decree);
-  putU64(bytes, 16, head.lastCommitted);
-  putU64(bytes, 24, head.timestampUs);
+  putU64LE(bytes, 0, head.ballot);
+  putU64LE(bytes, 8, head.decree);
+  putU64LE(bytes, 16, head.lastCommitted);
+  putU64LE(bytes, 24, head.timestampUs);
 }
 
 /** Ballot of an encoded mutation. */
 export function ballotIn(encoded: Uint8Array): Ballot {
-  return getU64(encoded, 0);
+  return getU64LE(encoded, 0);
 }
 
 /** Decodes a mutation; `undefined` if the bytes are too short or a number is not a safe integer. The body is a view. */
 export function decodeMutation(bytes: Uint8Array): Mutation | undefined {
   if (bytes.length < MUTATION_HEAD_BYTES) return undefined;
-  const ballot = getU64(bytes, 0);
-  const decree = getU64(bytes, 8);
-  const lastCommitted = getU64(bytes, 16);
-  const timestampUs = getU64(bytes, 24);
+  const ballot = getU64LE(bytes, 0);
+  const decree = getU64LE(bytes, 8);
+  const lastCommitted = getU64LE(bytes, 16);
+  const timestampUs = getU64LE(bytes, 24);
   if (!(ballot >= 0 && decree >= 1 && lastCommitted >= 0 && timestampUs >= 0)) return undefined;
   return { ballot, decree, lastCommitted, timestampUs, body: bytes.subarray(MUTATION_HEAD_BYTES) };
-}
-
-// Byte by byte: a DataView is an allocation per mutation.
-function putU64(bytes: Uint8Array, at: number, value: number): void {
-  assert(Number.isSafeInteger(value) && value >= 0, "Not an unsigned safe integer", { value });
-  putU32(bytes, at, value % 0x1_0000_0000);
-  putU32(bytes, at + 4, Math.floor(value / 0x1_0000_0000));
-}
-
-/** NaN if the value exceeds the safe integers. */
-function getU64(bytes: Uint8Array, at: number): number {
-  const high = getU32(bytes, at + 4);
-  return high > 0x1fffff ? NaN : high * 0x1_0000_0000 + getU32(bytes, at);
-}
-
-function putU32(bytes: Uint8Array, at: number, value: number): void {
-  bytes[at] = value;
-  bytes[at + 1] = value >>> 8;
-  bytes[at + 2] = value >>> 16;
-  bytes[at + 3] = value >>> 24;
-}
-
-function getU32(bytes: Uint8Array, at: number): number {
-  const low = bytes[at]! | (bytes[at + 1]! << 8) | (bytes[at + 2]! << 16);
-  return (low | (bytes[at + 3]! << 24)) >>> 0;
 }

@@ -11,6 +11,7 @@
 
 import { assert } from "../base/assert.ts";
 import type { ByteSlab } from "../base/byte_slab.ts";
+import { getU32LE, putU32LE } from "../base/integers.ts";
 
 /**
  * The outcome of one exactly-once write; sequence 0 opens the session named by the mutation's decree, and its result is
@@ -136,11 +137,7 @@ function putFingerprints(
   bytes[start + 3] = 0;
   let at = putVarint(bytes, start + 4, 4 * sessions.length + 1);
   for (let i = 0; i < sessions.length; i++, at += 4) {
-    const { fingerprint } = sessions[i]!;
-    bytes[at] = fingerprint;
-    bytes[at + 1] = fingerprint >>> 8;
-    bytes[at + 2] = fingerprint >>> 16;
-    bytes[at + 3] = fingerprint >>> 24;
+    putU32LE(bytes, at, sessions[i]!.fingerprint);
   }
   return at;
 }
@@ -218,7 +215,7 @@ class Cursor {
         continue;
       }
       const result = length === 0 ? undefined : this.bytes.subarray(start, this.at);
-      const fingerprint = printsAt + 4 <= printsEnd ? this.#u32(printsAt) : 0;
+      const fingerprint = printsAt + 4 <= printsEnd ? getU32LE(this.bytes, printsAt) : 0;
       printsAt += 4;
       visitor.session({ session, sequence, answeredBelow, error, result, fingerprint });
     }
@@ -268,12 +265,6 @@ class Cursor {
     }
     this.ok = false;
     return 0;
-  }
-
-  #u32(at: number): number {
-    const { bytes } = this;
-    const low = bytes[at]! | (bytes[at + 1]! << 8) | (bytes[at + 2]! << 16);
-    return (low | (bytes[at + 3]! << 24)) >>> 0;
   }
 
   /** @returns Where the part begins that is passed over. */

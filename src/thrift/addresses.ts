@@ -1,6 +1,7 @@
 // From "host:port" to an address of the original, which has room for IPv4 alone. Numbers are packed at once; the address
 // behind a name comes out of a book that is filled and brought up to date apart from requests. docs/internals/clients.md, "Thrift routes".
 
+import { messageOf } from "../base/errors.ts";
 import type { Logger } from "../observe/logger.ts";
 
 /** Names that are kept; more make room by forgetting all, which costs one look-up each. */
@@ -91,7 +92,7 @@ export class AddressBook {
       // Several: the same one as before, so that clients keep their connections.
       if (!numbers.includes(host.ip)) host.ip = numbers[0] ?? host.ip;
     } catch (error) {
-      problem = error instanceof Error ? error.message : String(error);
+      problem = messageOf(error);
     }
     if (host.ip >= 0 || problem === host.problem) return;
     host.problem = problem;

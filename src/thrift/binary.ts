@@ -2,6 +2,7 @@
 // Five types of the original are declared as structs and are none on the wire (docs/internals/clients.md, "Types"): blob,
 // error_code, rpc_address, gpid and host_port; a reader that does not know such a field cannot skip it.
 
+import { getI32BE, putU32BE } from "../base/integers.ts";
 import type { OutBuffer } from "../base/out_buffer.ts";
 import { fromUtf8, utf8 } from "../base/bytes.ts";
 
@@ -62,9 +63,8 @@ export class ThriftReader {
 
   i32(): number {
     this.#need(4);
-    const { bytes, at } = this;
-    this.at = at + 4;
-    return (bytes[at]! << 24) | (bytes[at + 1]! << 16) | (bytes[at + 2]! << 8) | bytes[at + 3]!;
+    this.at += 4;
+    return getI32BE(this.bytes, this.at - 4);
   }
 
   i64(): bigint {
@@ -192,11 +192,7 @@ export class ThriftWriter {
 
   /** Overwrites an integer at a place that was written. */
   patch(at: number, value: number): void {
-    const { bytes } = this.out;
-    bytes[at] = value >>> 24;
-    bytes[at + 1] = value >>> 16;
-    bytes[at + 2] = value >>> 8;
-    bytes[at + 3] = value;
+    putU32BE(this.out.bytes, at, value);
   }
 
   /** A signed 64-bit integer; a number must be a safe integer. */
@@ -271,11 +267,5 @@ export class ThriftWriter {
   blobField(id: number, value: Uint8Array): void {
     this.field(Type.STRUCT, id);
     this.blob(value);
-  }
-
-  /** So is an error's name. */
-  errorField(id: number, name: string): void {
-    this.field(Type.STRUCT, id);
-    this.text(name);
   }
 }

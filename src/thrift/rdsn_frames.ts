@@ -3,6 +3,7 @@
 // docs/internals/clients.md, "Thrift frames".
 
 import { toHex, utf8 } from "../base/bytes.ts";
+import { getU32LE, putU32LE } from "../base/integers.ts";
 import type { Parsed } from "../rpc/cutter.ts";
 import { type ThriftWriter, Type } from "./binary.ts";
 import { Framing, type Mark, NAME_BYTES_MAX } from "./framing.ts";
@@ -70,18 +71,20 @@ export class RdsnFraming extends Framing {
 
   protected override measure(bytes: Uint8Array, at: number, have: number): number {
     if (have < HEAD_BYTES) return 0;
-    if (u32(bytes, at) !== MAGIC) return this.break('Not a request: it does not begin with "RDSN"');
-    const version = u32(bytes, at + RdsnField.VERSION);
+    if (getU32LE(bytes, at) !== MAGIC) {
+      return this.break('Not a request: it does not begin with "RDSN"');
+    }
+    const version = getU32LE(bytes, at + RdsnField.VERSION);
     if (version !== 0) return this.break(`Unknown header version ${version}`);
-    const header = u32(bytes, at + RdsnField.HEADER_BYTES);
+    const header = getU32LE(bytes, at + RdsnField.HEADER_BYTES);
     if (header !== RDSN_HEADER_BYTES) {
       return this.break(`A header of ${header} bytes, expected ${RDSN_HEADER_BYTES}`);
     }
-    return this.bounded(RDSN_HEADER_BYTES + u32(bytes, at + RdsnField.BODY_BYTES));
+    return this.bounded(RDSN_HEADER_BYTES + getU32LE(bytes, at + RdsnField.BODY_BYTES));
   }
 
   protected override deliver(bytes: Uint8Array, at: number, total: number): Parsed {
-    const context = u32(bytes, at + RdsnField.CONTEXT);
+    const context = getU32LE(bytes, at + RdsnField.CONTEXT);
     if ((context & RdsnBit.REQUEST) === 0) return this.#refuseFrame("It is a response");
     if ((context & RdsnBit.FORMAT) !== RdsnBit.THRIFT_BINARY) {
       return this.#refuseFrame("Its body is not in Thrift's binary protocol");
@@ -92,9 +95,9 @@ export class RdsnFraming extends Framing {
       return this.#refuseFrame("The function's name is too long");
     }
     this.name = bytes.subarray(nameAt, nameEnd);
-    this.tableId = u32(bytes, at + RdsnField.TABLE) | 0;
-    this.partitionIndex = u32(bytes, at + RdsnField.PARTITION_INDEX) | 0;
-    this.timeoutMs = u32(bytes, at + RdsnField.TIMEOUT) | 0;
+    this.tableId = getU32LE(bytes, at + RdsnField.TABLE) | 0;
+    this.partitionIndex = getU32LE(bytes, at + RdsnField.PARTITION_INDEX) | 0;
+    this.timeoutMs = getU32LE(bytes, at + RdsnField.TIMEOUT) | 0;
     this.isBackup = (context & RdsnBit.BACKUP) !== 0;
     // A copy: a request that is never answered would keep all that came with it.
     this.mark = bytes.slice(at, at + RDSN_HEADER_BYTES);
@@ -124,7 +127,7 @@ export class RdsnFraming extends Framing {
 
   endAnswer(to: ThriftWriter, at: number): number {
     const { bytes, end } = to.out;
-    putU32(bytes, at + RdsnField.BODY_BYTES, end - at - RDSN_HEADER_BYTES);
+    putU32LE(bytes, at + RdsnField.BODY_BYTES, end - at - RDSN_HEADER_BYTES);
     return end - at;
   }
 
@@ -134,7 +137,9 @@ export class RdsnFraming extends Framing {
 
   forward(to: ThriftWriter, leader: bigint, mark: Mark): boolean {
     const request = mark as Uint8Array;
-    if (leader === 0n || (u32(request, RdsnField.CONTEXT) & RdsnBit.FORWARD) === 0) return false;
+    if (leader === 0n || (getU32LE(request, RdsnField.CONTEXT) & RdsnBit.FORWARD) === 0) {
+      return false;
+    }
     const at = this.#begin(to, FORWARD_TO_OTHERS, request);
     to.field(Type.STRUCT, 0);
     to.i64(leader);
@@ -150,7 +155,7 @@ export class RdsnFraming extends Framing {
     const { bytes } = to.out;
     const { HEADER_CRC, BODY_BYTES, BODY_CRC, CODE, CONTEXT, ERROR_CODE } = RdsnField;
     for (const field of [HEADER_CRC, BODY_BYTES, BODY_CRC, CODE, CODE + 4]) {
-      putU32(bytes, at + field, 0);
+      putU32LE(bytes, at + field, 0);
     }
     const nameAt = at + RdsnField.NAME;
     const ackAt = bytes.indexOf(0, nameAt);
@@ -159,22 +164,10 @@ export class RdsnFraming extends Framing {
     bytes.fill(0, Math.min(ackAt + ACK.length, nameEnd), nameEnd + 1);
     bytes[at + CONTEXT]! &= ~RdsnBit.REQUEST;
     const from = this.#from();
-    putU32(bytes, at + RdsnField.FROM, Number(BigInt.asUintN(32, from)));
-    putU32(bytes, at + RdsnField.FROM + 4, Number(from >> 32n));
+    putU32LE(bytes, at + RdsnField.FROM, Number(BigInt.asUintN(32, from)));
+    putU32LE(bytes, at + RdsnField.FROM + 4, Number(from >> 32n));
     bytes.fill(0, at + RdsnField.ERROR, at + ERROR_CODE + 8);
     bytes.set(error, at + RdsnField.ERROR);
     return at;
   }
-}
-
-function u32(bytes: Uint8Array, at: number): number {
-  return (bytes[at]! | (bytes[at + 1]! << 8) | (bytes[at + 2]! << 16) | (bytes[at + 3]! << 24)) >>>
-    0;
-}
-
-function putU32(bytes: Uint8Array, at: number, value: number): void {
-  bytes[at] = value;
-  bytes[at + 1] = value >>> 8;
-  bytes[at + 2] = value >>> 16;
-  bytes[at + 3] = value >>> 24;
 }

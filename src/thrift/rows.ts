@@ -1,6 +1,7 @@
 // Rows of range reads, from the block that the engine filled straight into what leaves on the socket: nothing is made
 // for a row. One of 24 + 100 bytes takes 55 ns (tests/bench/thrift_bench.ts).
 
+import { putU32BE } from "../base/integers.ts";
 import type { OutBuffer } from "../base/out_buffer.ts";
 import type { RowBlock } from "../schema/codec/row_block.ts";
 import { type ThriftWriter, Type } from "./binary.ts";
@@ -56,10 +57,7 @@ function putHead(target: Uint8Array, at: number, type: number, id: number, value
   target[at] = type;
   target[at + 1] = 0;
   target[at + 2] = id;
-  target[at + 3] = value >>> 24;
-  target[at + 4] = value >>> 16;
-  target[at + 5] = value >>> 8;
-  target[at + 6] = value;
+  putU32BE(target, at + 3, value);
   return at + 7;
 }
 

@@ -1,9 +1,10 @@
 // Frames of the Java, Go, Python and Node.js clients of Apache Pegasus: requests that begin with "THFT" in both
 // versions of their header, and the answers to them. docs/internals/clients.md, "Thrift frames".
 
-import { utf8 } from "../base/bytes.ts";
+import { getI32BE } from "../base/integers.ts";
+import { OutBuffer } from "../base/out_buffer.ts";
 import type { Parsed } from "../rpc/cutter.ts";
-import { ThriftError, type ThriftWriter, Type } from "./binary.ts";
+import { ThriftError, ThriftWriter, Type } from "./binary.ts";
 import { Framing, type Mark, NAME_BYTES_MAX } from "./framing.ts";
 
 const MAGIC = 0x54484654;
@@ -31,15 +32,17 @@ export class ThftFraming extends Framing {
 
   protected override measure(bytes: Uint8Array, at: number, have: number): number {
     if (have < HEAD_BYTES) return 0;
-    if (i32(bytes, at) !== MAGIC) return this.break('Not a request: it does not begin with "THFT"');
-    const version = i32(bytes, at + 4);
+    if (getI32BE(bytes, at) !== MAGIC) {
+      return this.break('Not a request: it does not begin with "THFT"');
+    }
+    const version = getI32BE(bytes, at + 4);
     if (version !== 0 && version !== 1) return this.break(`Unknown header version ${version}`);
-    const second = i32(bytes, at + 8) >>> 0;
+    const second = getI32BE(bytes, at + 8) >>> 0;
     if (version === 0 && second !== HEADER_0_BYTES) {
       return this.break(`A header of ${second} bytes, expected ${HEADER_0_BYTES}`);
     }
     const head = version === 0 ? HEADER_0_BYTES : HEADER_1_BYTES + second;
-    const total = head + (i32(bytes, at + (version === 0 ? 16 : 12)) >>> 0);
+    const total = head + (getI32BE(bytes, at + (version === 0 ? 16 : 12)) >>> 0);
     // The beginning of a message is in every body, and a stop byte in every header of version 1.
     return this.bounded(Math.max(total, HEAD_BYTES));
   }
@@ -50,7 +53,7 @@ export class ThftFraming extends Framing {
     from.end = at + total;
     this.size = total;
     try {
-      if (i32(bytes, at + 4) === 0) this.#readHeader0(bytes, at);
+      if (getI32BE(bytes, at + 4) === 0) this.#readHeader0(bytes, at);
       else this.#readHeader1(bytes, at);
       const begin = from.i32();
       if (begin !== CALL && begin !== ONEWAY) {
@@ -70,8 +73,8 @@ export class ThftFraming extends Framing {
   }
 
   #readHeader0(bytes: Uint8Array, at: number): void {
-    this.tableId = i32(bytes, at + 24);
-    this.partitionIndex = i32(bytes, at + 28);
+    this.tableId = getI32BE(bytes, at + 24);
+    this.partitionIndex = getI32BE(bytes, at + 28);
     // This version tells a wrong time, or none.
     this.timeoutMs = 0;
     this.isBackup = false;
@@ -81,9 +84,9 @@ export class ThftFraming extends Framing {
   #readHeader1(bytes: Uint8Array, at: number): void {
     const from = this.arguments;
     if (isUsualHeader(bytes, at)) {
-      this.tableId = i32(bytes, at + 19);
-      this.partitionIndex = i32(bytes, at + 26);
-      this.timeoutMs = i32(bytes, at + 33);
+      this.tableId = getI32BE(bytes, at + 19);
+      this.partitionIndex = getI32BE(bytes, at + 26);
+      this.timeoutMs = getI32BE(bytes, at + 33);
       this.isBackup = bytes[at + 51] !== 0;
       from.at = at + HEADER_1_BYTES + USUAL_FIELDS_BYTES;
       return;
@@ -98,7 +101,7 @@ export class ThftFraming extends Framing {
       else if (id === 5 && from.type === Type.BOOL) this.isBackup = from.bool();
       else from.skip(from.type);
     }
-    from.at = at + HEADER_1_BYTES + i32(bytes, at + 8);
+    from.at = at + HEADER_1_BYTES + getI32BE(bytes, at + 8);
   }
 
   beginAnswer(to: ThriftWriter, head: Uint8Array, sequence: Mark): number {
@@ -129,7 +132,7 @@ export class ThftFraming extends Framing {
  * they take 70 ns less of the 430 that a get takes in its connection.
  */
 function isUsualHeader(bytes: Uint8Array, at: number): boolean {
-  return i32(bytes, at + 8) === USUAL_FIELDS_BYTES && i24(bytes, at + 16) === 0x080001 &&
+  return getI32BE(bytes, at + 8) === USUAL_FIELDS_BYTES && i24(bytes, at + 16) === 0x080001 &&
     i24(bytes, at + 23) === 0x080002 && i24(bytes, at + 30) === 0x080003 &&
     i24(bytes, at + 37) === 0x0a0004 && i24(bytes, at + 48) === 0x020005 && bytes[at + 52] === 0;
 }
@@ -139,19 +142,11 @@ function isUsualHeader(bytes: Uint8Array, at: number): boolean {
  * outcome.
  */
 export function answerHead(name: string, error: string): Uint8Array {
-  const [outcome, answer] = [utf8(error), utf8(`${name}_ACK`)];
-  const head = new Uint8Array(12 + outcome.length + answer.length);
-  const view = new DataView(head.buffer);
-  view.setInt32(0, outcome.length);
-  head.set(outcome, 4);
-  view.setInt32(4 + outcome.length, REPLY);
-  view.setInt32(8 + outcome.length, answer.length);
-  head.set(answer, 12 + outcome.length);
-  return head;
-}
-
-function i32(bytes: Uint8Array, at: number): number {
-  return (bytes[at]! << 24) | (bytes[at + 1]! << 16) | (bytes[at + 2]! << 8) | bytes[at + 3]!;
+  const to = new ThriftWriter(new OutBuffer(128));
+  to.text(error);
+  to.i32(REPLY);
+  to.text(`${name}_ACK`);
+  return to.out.take();
 }
 
 function i24(bytes: Uint8Array, at: number): number {

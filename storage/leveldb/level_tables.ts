@@ -104,6 +104,21 @@ async function checkTable(
   }
 }
 
+/** Checks a table file that is in memory, and returns what is corrupt in it, if anything. */
+export function corruptionIn(table: Uint8Array): string | undefined {
+  try {
+    const check = tableCheck(table.length, BLOCK_READ_BYTES);
+    for (let step = check.next(); !step.done;) {
+      const { offset, length } = step.value;
+      step = check.next(table.subarray(offset, offset + length));
+    }
+    return undefined;
+  } catch (error) {
+    if (isTableDamage(error)) return error.message;
+    throw error;
+  }
+}
+
 /** A piece of a table file that a check wants to see. */
 export interface TablePiece {
   readonly offset: number;

@@ -18,7 +18,7 @@ import {
   type RestoreCut,
 } from "../../src/schema/backup_records.ts";
 import { bundlePrefix, bundleTime, readBundleIndex, readSection } from "./log_bundle.ts";
-import { type ListedObject, type ObjectStore, StoreProblem } from "./object_store.ts";
+import { isMissingOrCorrupt, type ListedObject, type ObjectStore } from "./object_store.ts";
 import { cutTransactions, type Split } from "./transaction_cut.ts";
 import { TransactionHistory } from "./transaction_history.ts";
 
@@ -235,8 +235,7 @@ class ArchiveWindow {
     try {
       return await reading;
     } catch (error) {
-      const isCorrupt = error instanceof StoreProblem && ["wrong", "absent"].includes(error.kind);
-      if (!isCorrupt) throw error;
+      if (!isMissingOrCorrupt(error)) throw error;
       this.hasGaps = true;
       return undefined;
     }

@@ -1,16 +1,19 @@
 // Objects as files of a directory that all servers see. An object is written under `new~/`, synced, renamed and its
 // folder synced. Waits never hold the thread: the directory may be a network's. docs/operate/backup-restore.md, "Backup repositories".
 
+import { messageOf } from "../../src/base/errors.ts";
 import { parentOf } from "../fs/durable_dir.ts";
 import { walkNames } from "./name_walk.ts";
 import {
+  type ByteRange,
   checkName,
+  inTime,
   type ListedObject,
   type ObjectStore,
   StoreProblem,
   type StoreProblemKind,
 } from "./object_store.ts";
-import { sha256Hex } from "./record_text.ts";
+import { checkPut } from "./record_text.ts";
 
 /** A folder that is not mounted is empty, and on the system's own disk: this file tells it from the store. */
 export const MARK = "pegasus-store";
@@ -45,10 +48,7 @@ export class DirectoryStore implements ObjectStore {
   }
 
   async put(name: string, body: Uint8Array, sha256: string): Promise<void> {
-    checkName(name);
-    if (sha256Hex(body) !== sha256) {
-      throw new StoreProblem("wrong", `The content of "${name}" does not match what was declared`);
-    }
+    checkPut(name, body, sha256);
     await this.#inTime(this.#put(name, body), body.length / SLOWEST_BYTES_PER_MS);
   }
 
@@ -68,19 +68,13 @@ export class DirectoryStore implements ObjectStore {
     }
   }
 
-  async get(
-    name: string,
-    range?: { readonly offset: number; readonly length: number },
-  ): Promise<Uint8Array> {
+  async get(name: string, range?: ByteRange): Promise<Uint8Array> {
     checkName(name);
     const bytes = range?.length ?? (await this.#inTime(this.#look(name)))?.bytes ?? 0;
     return await this.#inTime(this.#get(name, range), bytes / SLOWEST_BYTES_PER_MS);
   }
 
-  async #get(
-    name: string,
-    range: { readonly offset: number; readonly length: number } | undefined,
-  ): Promise<Uint8Array> {
+  async #get(name: string, range: ByteRange | undefined): Promise<Uint8Array> {
     await this.#mustBeMounted();
     const path = `${this.#root}/${name}`;
     try {
@@ -176,17 +170,8 @@ export class DirectoryStore implements ObjectStore {
     }
   }
 
-  /** What hangs may still be done later. */
-  async #inTime<T>(work: Promise<T>, moreMs = 0): Promise<T> {
-    let timer: ReturnType<typeof setTimeout> | undefined;
-    const silence = new Promise<never>((_, reject) => {
-      const problem = new StoreProblem(
-        "unreachable",
-        `Directory "${this.#base}" is not responding`,
-      );
-      timer = setTimeout(() => reject(problem), this.#silenceMs + moreMs);
-    });
-    return await Promise.race([work, silence]).finally(() => clearTimeout(timer));
+  #inTime<T>(work: Promise<T>, moreMs = 0): Promise<T> {
+    return inTime(work, this.#silenceMs + moreMs, `Directory "${this.#base}" is not responding`);
   }
 
   /** Gives a file its name, for good. */
@@ -267,7 +252,7 @@ const KINDS: Readonly<Record<string, StoreProblemKind>> = {
 
 function toProblem(verb: string, path: string, error: unknown): StoreProblem {
   if (error instanceof StoreProblem) return error;
-  const text = error instanceof Error ? error.message : String(error);
+  const text = messageOf(error);
   const kind = KINDS[String((error as { code?: unknown } | null)?.code)] ??
     (error instanceof Deno.errors.NotFound ? "absent" : "unreachable");
   return new StoreProblem(kind, `Cannot ${verb} "${path}": ${text}`, { cause: error });

@@ -2,7 +2,9 @@
 // given up. Invariant: no text of an error holds more than the host, the object and a word of the store, because headers
 // and answers hold signatures and keys. docs/operate/backup-restore.md, "Backup repositories".
 
+import { sleep } from "../../src/base/async.ts";
 import { concatBytes } from "../../src/base/bytes.ts";
+import { messageOf } from "../../src/base/errors.ts";
 import { StoreProblem } from "./object_store.ts";
 
 /** A question, made anew for every try: signatures are only good for some minutes. */
@@ -75,7 +77,7 @@ export async function ask(
     }
     // All servers of a cluster were refused at the same moment.
     const pauseMs = patience.firstPauseMs * 2 ** (tries - 1) * (0.5 + Math.random());
-    await new Promise((resolve) => setTimeout(resolve, pauseMs));
+    await sleep(pauseMs);
   }
 }
 
@@ -105,6 +107,6 @@ async function exchange(question: Question, silenceMs: number): Promise<Answer> 
 function reasonOf(error: unknown): string {
   let inner = error;
   while (inner instanceof Error && inner.cause !== undefined) inner = inner.cause;
-  const text = inner instanceof Error ? inner.message : String(inner);
+  const text = messageOf(inner);
   return text.replace(/^.*: (?=[^:]+$)/s, "").replace(/ \(os error \d+\)$/, "");
 }

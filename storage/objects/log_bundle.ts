@@ -3,6 +3,7 @@
 
 import { concatBytes, equalBytes, utf8 } from "../../src/base/bytes.ts";
 import type { Decree } from "../../src/base/ids.ts";
+import { getU32LE, putU32LE } from "../../src/base/integers.ts";
 import type {
   ArchiveHole,
   ArchiveIndex,
@@ -109,7 +110,7 @@ export class BundleWriter {
     };
     const text = recordText(index);
     const length = new Uint8Array(4);
-    new DataView(length.buffer).setUint32(0, text.length, true);
+    putU32LE(length, 0, text.length);
     return concatBytes([...this.#parts, text, length, MAGIC]);
   }
 }
@@ -123,8 +124,7 @@ export async function readBundleIndex(
   let end = await store.get(name, { offset: bytes - look, length: look });
   const isWhole = end.length >= END_BYTES && equalBytes(end.subarray(-MAGIC.length), MAGIC);
   if (!isWhole) throw new StoreProblem("wrong", `"${name}" is not a complete log archive bundle`);
-  const view = new DataView(end.buffer, end.byteOffset, end.length);
-  const length = view.getUint32(end.length - END_BYTES, true) + END_BYTES;
+  const length = getU32LE(end, end.length - END_BYTES) + END_BYTES;
   if (length > bytes) {
     throw new StoreProblem("wrong", `"${name}" is corrupt: its index is too long`);
   }

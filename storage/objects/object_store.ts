@@ -1,6 +1,8 @@
 // A store of objects outside the servers. Invariant: an object is there whole or not at all, and has one content for
 // ever. docs/internals/backup-format.md, "Objects"; back ends pass tests/conformance/object_store_suite.ts.
 
+import { withTimeout } from "../../src/base/async.ts";
+
 /** What a caller does about a failure differs only by this. */
 export type StoreProblemKind =
   /** There is no such object. */
@@ -25,6 +27,24 @@ export class StoreProblem extends Error {
     super(message, options);
     this.kind = kind;
   }
+}
+
+/** Whether an object is missing or corrupt, which no retry will change. */
+export function isMissingOrCorrupt(error: unknown): error is StoreProblem {
+  return error instanceof StoreProblem && (error.kind === "absent" || error.kind === "wrong");
+}
+
+/** Settles like `work`, or fails as `unreachable` after `ms`. The work may still complete later. */
+export async function inTime<T>(work: Promise<T>, ms: number, message: string): Promise<T> {
+  const done = await withTimeout(work.then((value) => ({ value })), ms);
+  if (done === undefined) throw new StoreProblem("unreachable", message);
+  return done.value;
+}
+
+/** A part of an object. */
+export interface ByteRange {
+  readonly offset: number;
+  readonly length: number;
 }
 
 /** One object in a listing. */
@@ -56,10 +76,7 @@ export interface ObjectStore {
   /** Whole or not at all; doing it again changes nothing. @param sha256 Of the body, hex */
   put(name: string, body: Uint8Array, sha256: string): Promise<void>;
   /** @param range What of it lies beyond the object's end is left out. */
-  get(
-    name: string,
-    range?: { readonly offset: number; readonly length: number },
-  ): Promise<Uint8Array>;
+  get(name: string, range?: ByteRange): Promise<Uint8Array>;
   /** In the order of names. @param after Only names beyond this one */
   list(prefix: string, after?: string): AsyncIterable<ListedObject>;
   /** What is absent counts as done. */

@@ -3,6 +3,7 @@
 // names; after a failure the folder can be given again, and what is whole in it is not fetched twice; memory holds a few
 // tables and the tail. docs/internals/backup-format.md, "Restoring".
 
+import { inParallel, sleep } from "../../src/base/async.ts";
 import { compareBytes, fromHex, utf8 } from "../../src/base/bytes.ts";
 import { type Decree, indexOf, parsePartition } from "../../src/base/ids.ts";
 import {
@@ -112,7 +113,7 @@ export async function fetchObject(
       const isFinal = !(error instanceof StoreProblem) ||
         error.kind === "absent" || error.kind === "denied";
       if (isFinal || attempt === TRIES) throw error;
-      await new Promise((resolve) => setTimeout(resolve, RETRY_MS * attempt));
+      await sleep(RETRY_MS * attempt);
     }
   }
 }
@@ -263,35 +264,12 @@ async function fetchTables(order: PartOrder, files: readonly BackupTableFile[]):
   const all = files.reduce((sum, { bytes }) => sum + bytes, 0);
   let done = 0;
   order.onBytes?.(0, all);
-  await forEachOf(files, FETCHES, async (file) => {
+  await inParallel(files, FETCHES, async (file) => {
     order.signal?.throwIfAborted();
     await order.pause?.(file.bytes);
     await fetchTable(order, file);
     order.onBytes?.(done += file.bytes, all);
   });
-}
-
-/**
- * Does something with each item, several at a time. Once one has failed no other begins, and when this throws nothing runs
- * any more.
- */
-export async function forEachOf<T>(
-  items: readonly T[],
-  width: number,
-  run: (item: T) => Promise<void>,
-): Promise<void> {
-  const rest = [...items];
-  const work = async () => {
-    try {
-      for (let next = rest.shift(); next !== undefined; next = rest.shift()) await run(next);
-    } catch (error) {
-      rest.length = 0;
-      throw error;
-    }
-  };
-  const ends = await Promise.allSettled(Array.from({ length: width }, work));
-  const failed = ends.find((end) => end.status === "rejected");
-  if (failed !== undefined) throw failed.reason;
 }
 
 async function fetchTable({ store, dir }: PartOrder, file: BackupTableFile): Promise<void> {

@@ -4,7 +4,7 @@
 import { createHash } from "node:crypto";
 import { fromUtf8, utf8 } from "../../src/base/bytes.ts";
 import { BACKUP_VERSION } from "../../src/schema/backup_records.ts";
-import { StoreProblem } from "./object_store.ts";
+import { checkName, StoreProblem } from "./object_store.ts";
 
 /** What a reader must know of before it may use a record. */
 interface Versioned {
@@ -18,6 +18,13 @@ const KNOWN: ReadonlySet<string> = new Set();
 /** SHA-256 in hex, as objects are declared and named. */
 export function sha256Hex(body: Uint8Array): string {
   return createHash("sha256").update(body).digest("hex");
+}
+
+/** Checks the arguments of a put, because not every store does. @throws {StoreProblem} `wrong` */
+export function checkPut(name: string, body: Uint8Array, sha256: string): void {
+  checkName(name);
+  if (sha256Hex(body) === sha256) return;
+  throw new StoreProblem("wrong", `The content of "${name}" does not match what was declared`);
 }
 
 /** A record as it is stored. */

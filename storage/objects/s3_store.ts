@@ -7,6 +7,7 @@ import { AwsV4Signer } from "aws4fetch";
 import { fromUtf8, utf8 } from "../../src/base/bytes.ts";
 import { type Answer, ask, type Patience, type Question, USUAL_PATIENCE } from "./http_exchange.ts";
 import {
+  type ByteRange,
   checkName,
   type ListedObject,
   type ObjectStore,
@@ -15,7 +16,7 @@ import {
   type StoreProblemKind,
 } from "./object_store.ts";
 import { walkNames } from "./name_walk.ts";
-import { sha256Hex } from "./record_text.ts";
+import { checkPut, sha256Hex } from "./record_text.ts";
 
 /** Where objects are, and who asks. */
 export interface S3Place {
@@ -66,11 +67,7 @@ export class S3Store implements ObjectStore {
   }
 
   async put(name: string, body: Uint8Array, sha256: string): Promise<void> {
-    checkName(name);
-    // Not every store compares.
-    if (sha256Hex(body) !== sha256) {
-      throw new StoreProblem("wrong", `The content of "${name}" does not match what was declared`);
-    }
+    checkPut(name, body, sha256);
     // Buckets with Object Lock take nothing without it.
     const headers = { "content-md5": md5Of(body) };
     const sent = { body, sha256, headers };
@@ -78,10 +75,7 @@ export class S3Store implements ObjectStore {
     if (answer.status !== 200) throw problemOf(`write ${name}`, answer);
   }
 
-  async get(
-    name: string,
-    range?: { readonly offset: number; readonly length: number },
-  ): Promise<Uint8Array> {
+  async get(name: string, range?: ByteRange): Promise<Uint8Array> {
     checkName(name);
     // A range of nothing cannot be asked for; the first byte tells whether there is an object.
     const [offset, length] = range === undefined ? [0, Infinity] : [range.offset, range.length];

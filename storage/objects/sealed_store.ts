@@ -5,8 +5,14 @@
 import { createCipheriv, createDecipheriv, createHmac } from "node:crypto";
 import { concatBytes, equalBytes, fromHex, toHex } from "../../src/base/bytes.ts";
 import { tableObject } from "../../src/schema/backup_records.ts";
-import { checkName, type ListedObject, type ObjectStore, StoreProblem } from "./object_store.ts";
-import { sha256Hex } from "./record_text.ts";
+import {
+  type ByteRange,
+  checkName,
+  type ListedObject,
+  type ObjectStore,
+  StoreProblem,
+} from "./object_store.ts";
+import { checkPut, sha256Hex } from "./record_text.ts";
 import {
   type BackupKey,
   contentBytes,
@@ -45,10 +51,7 @@ export class PlainStore implements ObjectStore {
     await this.#store.put(name, body, sha256);
   }
 
-  async get(
-    name: string,
-    range?: { readonly offset: number; readonly length: number },
-  ): Promise<Uint8Array> {
+  async get(name: string, range?: ByteRange): Promise<Uint8Array> {
     await this.#check();
     return await this.#store.get(name, range);
   }
@@ -100,10 +103,7 @@ export class SealedStore implements ObjectStore {
   }
 
   async put(name: string, body: Uint8Array, sha256: string): Promise<void> {
-    checkName(name);
-    if (sha256Hex(body) !== sha256) {
-      throw new StoreProblem("wrong", `The content of "${name}" does not match what was declared`);
-    }
+    checkPut(name, body, sha256);
     const { names } = await this.#open();
     await this.#sign();
     if (name === OWNER) return await this.#store.put(name, body, sha256);
@@ -111,10 +111,7 @@ export class SealedStore implements ObjectStore {
     await this.#store.put(names.toStored(name), sealed, sha256Hex(sealed));
   }
 
-  async get(
-    name: string,
-    range?: { readonly offset: number; readonly length: number },
-  ): Promise<Uint8Array> {
+  async get(name: string, range?: ByteRange): Promise<Uint8Array> {
     checkName(name);
     const stored = (await this.#open()).names.toStored(name);
     if (name === OWNER) return await this.#store.get(name, range);
@@ -146,11 +143,7 @@ export class SealedStore implements ObjectStore {
     for (const name of names) this.#heads.delete(name);
   }
 
-  async #getPart(
-    name: string,
-    stored: string,
-    range: { readonly offset: number; readonly length: number },
-  ): Promise<Uint8Array> {
+  async #getPart(name: string, stored: string, range: ByteRange): Promise<Uint8Array> {
     let head = this.#heads.get(name);
     if (head === undefined) {
       head = await this.#store.get(stored, { offset: 0, length: HEAD_BYTES });

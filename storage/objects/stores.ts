@@ -3,6 +3,7 @@
 // docs/operate/backup-restore.md, "Backup repositories".
 
 import { fromHex } from "../../src/base/bytes.ts";
+import { messageOf } from "../../src/base/errors.ts";
 import { readToml } from "../../src/config/load.ts";
 import { suggestion } from "../../src/config/suggest.ts";
 import { type ObjectStore, StoreProblem } from "./object_store.ts";
@@ -215,7 +216,7 @@ function readNamed(key: string, file: string, readText: ReadText): string {
   try {
     return readText(file);
   } catch (error) {
-    const reason = error instanceof Error ? error.message : String(error);
+    const reason = messageOf(error);
     throw new StoreProblem("denied", `Cannot read the "${key}" "${file}": ${reason}`);
   }
 }
@@ -227,7 +228,7 @@ function readEntries(file: string, readText: ReadText): ReadonlyMap<string, Stor
     text = readText(file);
     tables = readToml(text);
   } catch (error) {
-    const reason = error instanceof Error ? error.message : String(error);
+    const reason = messageOf(error);
     throw new StoreProblem("denied", `Cannot read the repository file "${file}": ${reason}`, {
       cause: error,
     });

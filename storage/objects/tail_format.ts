@@ -5,6 +5,7 @@
 import { concatBytes } from "../../src/base/bytes.ts";
 import { crc32 } from "../../src/base/crc.ts";
 import type { Decree } from "../../src/base/ids.ts";
+import { getU32LE, putU32LE } from "../../src/base/integers.ts";
 import { decodeMutation, encodeMutation, type Mutation } from "../../src/schema/mutation.ts";
 import { StoreProblem } from "./object_store.ts";
 
@@ -14,9 +15,8 @@ const HEAD_BYTES = 8;
 export function mutationFrame(mutation: Mutation): Uint8Array {
   const encoded = encodeMutation(mutation);
   const head = new Uint8Array(HEAD_BYTES);
-  const view = new DataView(head.buffer);
-  view.setUint32(0, encoded.length, true);
-  view.setUint32(4, crc32(encoded), true);
+  putU32LE(head, 0, encoded.length);
+  putU32LE(head, 4, crc32(encoded));
   return concatBytes([head, encoded]);
 }
 
@@ -32,13 +32,12 @@ export function* mutationsIn(
   object: string,
   first: Decree,
 ): Generator<Mutation, void> {
-  const view = new DataView(frames.buffer, frames.byteOffset, frames.length);
   let expected = first;
   for (let at = 0; at < frames.length;) {
     const start = at + HEAD_BYTES;
-    const end = start <= frames.length ? start + view.getUint32(at, true) : Infinity;
+    const end = start <= frames.length ? start + getU32LE(frames, at) : Infinity;
     const encoded = end <= frames.length ? frames.subarray(start, end) : undefined;
-    const isWhole = encoded !== undefined && crc32(encoded) === view.getUint32(at + 4, true);
+    const isWhole = encoded !== undefined && crc32(encoded) === getU32LE(frames, at + 4);
     const mutation = isWhole ? decodeMutation(encoded) : undefined;
     if (mutation === undefined) {
       throw new StoreProblem("wrong", `"${object}" is corrupt: no mutation at byte ${at}`);

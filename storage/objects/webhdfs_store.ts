@@ -5,6 +5,7 @@
 import { fromUtf8 } from "../../src/base/bytes.ts";
 import { type Answer, ask, type Patience, type Question, USUAL_PATIENCE } from "./http_exchange.ts";
 import {
+  type ByteRange,
   checkName,
   type ListedObject,
   type ObjectStore,
@@ -13,7 +14,7 @@ import {
   type StoreProblemKind,
 } from "./object_store.ts";
 import { walkNames } from "./name_walk.ts";
-import { sha256Hex } from "./record_text.ts";
+import { checkPut } from "./record_text.ts";
 
 /** Where objects are, and who asks. */
 export interface WebHdfsPlace {
@@ -76,10 +77,7 @@ export class WebHdfsStore implements ObjectStore {
   }
 
   async put(name: string, body: Uint8Array, sha256: string): Promise<void> {
-    checkName(name);
-    if (sha256Hex(body) !== sha256) {
-      throw new StoreProblem("wrong", `The content of "${name}" does not match what was declared`);
-    }
+    checkPut(name, body, sha256);
     if (!this.#isTidy) await this.#removeLeftOvers();
     this.#isTidy = true;
     const what = `write ${name}`;
@@ -94,10 +92,7 @@ export class WebHdfsStore implements ObjectStore {
     }
   }
 
-  async get(
-    name: string,
-    range?: { readonly offset: number; readonly length: number },
-  ): Promise<Uint8Array> {
+  async get(name: string, range?: ByteRange): Promise<Uint8Array> {
     checkName(name);
     const what = `read ${name}`;
     const query: Query = range === undefined

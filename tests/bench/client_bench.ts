@@ -1,10 +1,11 @@
 // What the client library itself costs per operation: calls go to a cluster that answers at once, without sockets.
 // Run: deno bench -A tests/bench/client_bench.ts
 
+import { putU32LE } from "../../src/base/integers.ts";
 import { Cluster } from "../../src/client/cluster.ts";
 import { partitionId } from "../../src/base/ids.ts";
 import type { CallDone, RpcClient } from "../../src/rpc/contract.ts";
-import { ANSWER_HEAD_BYTES, GETS_MAX, putU32 } from "../../src/schema/codec/point_gets.ts";
+import { ANSWER_HEAD_BYTES, GETS_MAX } from "../../src/schema/codec/point_gets.ts";
 import type { Rpc } from "../../src/schema/messages/rpc.ts";
 
 /** Operations that are on their way together. */
@@ -13,7 +14,7 @@ const PARTITIONS = 8;
 
 /** As many as a message may ask for: the client reads those that it needs. */
 const answers = new Uint8Array(GETS_MAX * (ANSWER_HEAD_BYTES + 100));
-for (let at = 0; at < answers.length; at += ANSWER_HEAD_BYTES + 100) putU32(answers, at, 100);
+for (let at = 0; at < answers.length; at += ANSWER_HEAD_BYTES + 100) putU32LE(answers, at, 100);
 
 const ANSWERS: Readonly<Record<string, unknown>> = {
   query_config: {

@@ -7,6 +7,7 @@ import { EMPTY } from "../../../src/base/bytes.ts";
 import type { Clock } from "../../../src/base/clock.ts";
 import { Err } from "../../../src/base/errors.ts";
 import { PARTITION_INDEX_END } from "../../../src/base/ids.ts";
+import { getI32LE, putU32LE } from "../../../src/base/integers.ts";
 import { ReadSums } from "../../../src/observe/read_sums.ts";
 import type { IncomingCall, RpcServer } from "../../../src/rpc/contract.ts";
 import type { CallObserver } from "../../../src/rpc/options.ts";
@@ -14,10 +15,8 @@ import {
   ANSWER_HEAD_BYTES,
   ASK_ALONE,
   GET_HEAD_BYTES,
-  getI32,
   GETS_MAX,
   NO_ROW,
-  putU32,
 } from "../../../src/schema/codec/point_gets.ts";
 import { isUserKey } from "../../../src/schema/key_format.ts";
 import { Get, Gets } from "../../../src/schema/messages/client_rpc.ts";
@@ -85,10 +84,10 @@ class GetsDesk {
     let count = 0;
     let at = 0;
     while (at + GET_HEAD_BYTES <= gets.length && count < GETS_MAX) {
-      const tableId = getI32(gets, at) >>> 0;
+      const tableId = getI32LE(gets, at) >>> 0;
       const index = gets[at + 4]! | (gets[at + 5]! << 8);
       const start = at + GET_HEAD_BYTES;
-      at = start + (getI32(gets, at + 6) >>> 0);
+      at = start + (getI32LE(gets, at + 6) >>> 0);
       if (at > gets.length) break;
       count++;
       const key = gets.subarray(start, at);
@@ -192,7 +191,7 @@ class GetsDesk {
       larger.set(this.#out.subarray(0, this.#used));
       this.#out = larger;
     }
-    putU32(this.#out, this.#used, length);
+    putU32LE(this.#out, this.#used, length);
     this.#used += ANSWER_HEAD_BYTES;
     return length;
   }
@@ -204,10 +203,10 @@ class FirstGet {
 
   get partition(): number {
     const { gets } = this;
-    return (getI32(gets, 0) >>> 0) * PARTITION_INDEX_END + (gets[4]! | (gets[5]! << 8));
+    return (getI32LE(gets, 0) >>> 0) * PARTITION_INDEX_END + (gets[4]! | (gets[5]! << 8));
   }
 
   get key(): Uint8Array {
-    return this.gets.subarray(GET_HEAD_BYTES, GET_HEAD_BYTES + getI32(this.gets, 6));
+    return this.gets.subarray(GET_HEAD_BYTES, GET_HEAD_BYTES + getI32LE(this.gets, 6));
   }
 }

@@ -6,13 +6,13 @@
 
 import { Err } from "../../base/errors.ts";
 import { NO_NODE } from "../../base/ids.ts";
+import { getI32LE } from "../../base/integers.ts";
 import type { RpcClient } from "../../rpc/contract.ts";
 import { atTurnEnd, type Sender, soon } from "../../rpc/outbox.ts";
 import {
   ANSWER_HEAD_BYTES,
   ASK_ALONE,
   GET_HEAD_BYTES,
-  getI32,
   GETS_MAX,
   NO_ROW,
   putGetHead,
@@ -153,7 +153,7 @@ export class GetMessages {
   #answer(gets: readonly WaitingGet[], startedAt: number, answers: Uint8Array): void {
     let at = 0;
     for (const get of gets) {
-      const length = at + ANSWER_HEAD_BYTES > answers.length ? ASK_ALONE : getI32(answers, at);
+      const length = at + ANSWER_HEAD_BYTES > answers.length ? ASK_ALONE : getI32LE(answers, at);
       at += ANSWER_HEAD_BYTES;
       if (length >= 0 && at + length <= answers.length) {
         // Memory of its own: applications read `value.buffer`, and keep one value of many.

@@ -2,6 +2,7 @@
 // docs/operate/security/tls.md, "Renewing certificates".
 
 import { createPrivateKey, createPublicKey, X509Certificate } from "node:crypto";
+import { messageOf } from "../../base/errors.ts";
 
 /** What the connections of a process use, certificates as PEM texts. Plain data. */
 export interface TlsMaterial {
@@ -49,7 +50,7 @@ export function tlsProblem({ cert, key, ca }: TlsMaterial, nowMs: number): strin
     const isOwn = ofKey === own.publicKey.export(format);
     return isOwn ? undefined : "the key does not match the certificate";
   } catch (error) {
-    return error instanceof Error ? error.message : String(error);
+    return messageOf(error);
   }
 }
 

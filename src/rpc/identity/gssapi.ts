@@ -5,6 +5,7 @@
 // docs/operate/security/authentication.md, "Kerberos".
 
 import { fromUtf8, utf8 } from "../../base/bytes.ts";
+import { messageOf } from "../../base/errors.ts";
 import { choiceOf, type GssAccepting, type GssOpened, readChoice } from "./sasl_gssapi.ts";
 import type { Ticket } from "./sasl_gssapi.ts";
 
@@ -192,7 +193,7 @@ function load(): Library {
     try {
       return library = new Library(ffi!.dlopen(folder + FILE, SYMBOLS).symbols);
     } catch (error) {
-      failures.push(error instanceof Error ? error.message : String(error));
+      failures.push(messageOf(error));
     }
   }
   throw new Error(

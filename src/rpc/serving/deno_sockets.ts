@@ -2,6 +2,7 @@
 // every wire (tcp_transport.ts); one read at most is under way, so that a wire that is paused reads nothing more by itself.
 
 import { setImmediate } from "node:timers";
+import { sleep } from "../../base/async.ts";
 import { readBudget, type Source } from "../read_budget.ts";
 import {
   formatAddress,
@@ -209,7 +210,7 @@ async function acceptAll(
       connection = await listener.accept();
     } catch (error) {
       if (isClosing() || isClientGone(error)) continue;
-      await new Promise((resolve) => setTimeout(resolve, ACCEPT_PAUSE_MS));
+      await sleep(ACCEPT_PAUSE_MS);
       continue;
     }
     accepted(connection);

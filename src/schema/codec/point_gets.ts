@@ -1,6 +1,8 @@
 // Gets of one turn of a client's event loop towards one server, as bytes in one message, and their answers in the same
 // order. Written by hand, because it is all there is to a get beside the lookup. docs/internals/wire-protocol.md, "Gets in one frame".
 
+import { putU32LE } from "../../base/integers.ts";
+
 /** Bytes before the raw key of a get: table id u32, partition index u16, length of the key u32, little-endian. */
 export const GET_HEAD_BYTES = 10;
 /** Bytes before the value of an answer: its length i32, little-endian, or what is below. */
@@ -13,19 +15,6 @@ export const NO_ROW = -1;
 /** Instead of a length: the server says nothing here; the get is to be sent by itself. */
 export const ASK_ALONE = -2;
 
-/** Writes 32 bits, signed or not. */
-export function putU32(bytes: Uint8Array, at: number, value: number): void {
-  bytes[at] = value;
-  bytes[at + 1] = value >>> 8;
-  bytes[at + 2] = value >>> 16;
-  bytes[at + 3] = value >>> 24;
-}
-
-/** Reads 32 bits, signed. */
-export function getI32(bytes: Uint8Array, at: number): number {
-  return bytes[at]! | (bytes[at + 1]! << 8) | (bytes[at + 2]! << 16) | (bytes[at + 3]! << 24);
-}
-
 /** Writes what stands before the key of a get. */
 export function putGetHead(
   bytes: Uint8Array,
@@ -34,8 +23,8 @@ export function putGetHead(
   index: number,
   keyBytes: number,
 ): void {
-  putU32(bytes, at, tableId);
+  putU32LE(bytes, at, tableId);
   bytes[at + 4] = index;
   bytes[at + 5] = index >>> 8;
-  putU32(bytes, at + 6, keyBytes);
+  putU32LE(bytes, at + 6, keyBytes);
 }

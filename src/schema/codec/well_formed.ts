@@ -4,6 +4,8 @@
 // to more than any memory, and writes out whatever came when a byte follows it. Strangers may send all
 // of that before they have said who they are. Format: the msgpack specification, "Formats".
 
+import { getU32BE } from "../../base/integers.ts";
+
 /** Messages of ours are nested up to 6 deep. */
 export const NESTING_MAX = 32;
 
@@ -51,9 +53,9 @@ function childrenOf(bytes: Uint8Array, at: number, head: number): number {
   if (head < 0x90) return (head & 0x0f) * 2;
   if (head < 0xa0) return head & 0x0f;
   if (head === 0xdc) return u16(bytes, at + 1);
-  if (head === 0xdd) return u32(bytes, at + 1);
+  if (head === 0xdd) return getU32BE(bytes, at + 1);
   if (head === 0xde) return u16(bytes, at + 1) * 2;
-  return head === 0xdf ? u32(bytes, at + 1) * 2 : 0;
+  return head === 0xdf ? getU32BE(bytes, at + 1) * 2 : 0;
 }
 
 /** Bytes to the next value: of a list or map only its head. */
@@ -69,7 +71,7 @@ function sizeOf(bytes: Uint8Array, at: number, head: number): number {
       return 3 + u16(bytes, at + 1);
     case 0xc6: // bin 32
     case 0xdb: // str 32
-      return 5 + u32(bytes, at + 1);
+      return 5 + getU32BE(bytes, at + 1);
     default:
       return SIZES[head - 0xc0]!;
   }
@@ -83,8 +85,4 @@ const SIZES = [
 
 function u16(bytes: Uint8Array, at: number): number {
   return ((bytes[at] ?? 0) << 8) | (bytes[at + 1] ?? 0);
-}
-
-function u32(bytes: Uint8Array, at: number): number {
-  return u16(bytes, at) * 0x10000 + u16(bytes, at + 2);
 }

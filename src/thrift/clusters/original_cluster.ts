@@ -1,6 +1,7 @@
 // A client of an Apache Pegasus cluster: its version, tables, duplications and rows, and the writes that are shipped to it.
 // Every request is safe to retry. docs/internals/duplication.md, "Apache Pegasus clusters".
 
+import { sleep } from "../../base/async.ts";
 import { EMPTY } from "../../base/bytes.ts";
 import { crc64 } from "../../base/crc.ts";
 import { adviceOf, Err, StoreError } from "../../base/errors.ts";
@@ -363,7 +364,7 @@ export class OriginalCluster {
       }
       const next = (this.#metas.indexOf(address) + 1) % this.#metas.length;
       this.#leader = this.#metas[next]!;
-      if (next === 0) await new Promise((resolve) => setTimeout(resolve, PAUSE_MS));
+      if (next === 0) await sleep(PAUSE_MS);
     }
     throw last!;
   }

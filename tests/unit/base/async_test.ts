@@ -1,7 +1,7 @@
 // The shared helpers for waiting and bounded concurrency.
 
 import assert from "node:assert/strict";
-import { inParallel, sleep, withTimeout } from "../../../src/base/async.ts";
+import { inParallel, Semaphore, sleep, withTimeout } from "../../../src/base/async.ts";
 import { backoffMs } from "../../../src/base/clock.ts";
 import { messageOf } from "../../../src/base/errors.ts";
 
@@ -44,4 +44,18 @@ Deno.test("Backoff doubles up to its limit", () => {
 
 Deno.test("Any thrown value has a message", () => {
   assert.deepEqual([new Error("a"), "b", 1].map(messageOf), ["a", "b", "1"]);
+});
+
+Deno.test("A semaphore starts work in order, and work above its limit alone", async () => {
+  const semaphore = new Semaphore(3);
+  const events: string[] = [];
+  const run = (name: string, weight: number) =>
+    semaphore.run(async () => {
+      events.push(name);
+      await sleep(0);
+      events.push(name.toUpperCase());
+      if (name === "b") throw new RangeError();
+    }, weight);
+  await Promise.allSettled([run("a", 1), run("b", 1), run("c", 9), run("d", 1)]);
+  assert.equal(events.join(""), "abABcCdD");
 });

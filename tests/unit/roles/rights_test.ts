@@ -4,10 +4,10 @@
 import assert from "node:assert/strict";
 import { utf8 } from "../../../src/base/bytes.ts";
 import { indexOf, tableOf } from "../../../src/base/ids.ts";
+import { getI32LE } from "../../../src/base/integers.ts";
 import {
   ASK_ALONE,
   GET_HEAD_BYTES,
-  getI32,
   NO_ROW,
   putGetHead,
 } from "../../../src/schema/codec/point_gets.ts";
@@ -44,7 +44,7 @@ Deno.test("Gets that travel together tell nothing of a table that the caller may
       for (const caller of CALLERS.filter((name) => ALL.split(" ").includes(name))) {
         const { answers } = await cluster.as(caller).call(replica, client.Gets, { gets }, 5000);
         const expected = readers.split(" ").includes(caller) ? NO_ROW : ASK_ALONE;
-        assert.equal(getI32(answers, 0), expected, `${caller} of ${table}`);
+        assert.equal(getI32LE(answers, 0), expected, `${caller} of ${table}`);
       }
     }
   });

@@ -39,7 +39,8 @@ Deno.test("Thrift: a struct is written as the original writes it", () => {
     to.i32Field(1, 0);
     to.blobField(2, new TextEncoder().encode("value"));
     to.boolField(4, true);
-    to.errorField(5, "ERR_OK");
+    to.field(Type.STRUCT, 5);
+    to.text("ERR_OK");
     to.stop();
   });
   assert.equal(

@@ -2,6 +2,7 @@
 // Invariants: only committed mutations are written; a partition counts as archived up to a mutation only when the store has
 // confirmed it; whatever a store does costs room for logs up to a bound, and nothing else. docs/internals/backup-format.md, "The archive".
 
+import { sleep } from "../../../../src/base/async.ts";
 import type { Clock } from "../../../../src/base/clock.ts";
 import {
   type Ballot,
@@ -149,7 +150,7 @@ export class Archiver {
    */
   async flush(partitions: readonly PartitionId[], wall: number): Promise<PartitionId[]> {
     const early = wall - this.#options.clock.now().wall;
-    if (early > 0 && early < CLOCK_MS) await new Promise((end) => setTimeout(end, early + 1));
+    if (early > 0 && early < CLOCK_MS) await sleep(early + 1);
     while (this.#running !== undefined) await this.#running;
     if (this.#end.signal.aborted) return [];
     this.#look(this.#options.clock.now().mono);

@@ -2,6 +2,7 @@
 // is committed; tables and tail meet without a gap; whatever a store does costs the attempt and nothing else. Rules:
 // docs/internals/backup-format.md, "The source of a partition".
 
+import { messageOf } from "../../../../src/base/errors.ts";
 import { type Decree, formatPartition } from "../../../../src/base/ids.ts";
 import { BACKUP_VERSION, type BackupPart } from "../../../../src/schema/backup_records.ts";
 import type { BackupPartition } from "../../../../src/schema/messages/backup_rpc.ts";
@@ -178,7 +179,7 @@ export class PartSource implements Job {
     this.#working = this.#before.then(work).catch((error) => {
       if (this.#isOver || this.#state === "failed") return;
       if (error instanceof EngineError && error.kind === "corruption") this.#damaged(error.message);
-      this.fail(error instanceof Error ? error.message : String(error));
+      this.fail(messageOf(error));
     }).finally(() => {
       this.#working = undefined;
       if (this.#state === "failed") this.#folder.clear();

@@ -3,14 +3,19 @@
 // are and whatever a store does, memory holds a few tables of each store, or one tail. docs/internals/backup-format.md, "The
 // source of a partition".
 
+import { inParallel, Semaphore, sleep } from "../../../../src/base/async.ts";
 import { BytePace } from "../../../../src/base/byte_pace.ts";
 import {
   type BackupPart,
   type ObjectRef,
   tableObject,
 } from "../../../../src/schema/backup_records.ts";
-import { isTableDamage, tableCheck } from "../../../../storage/leveldb/level_tables.ts";
-import { type ObjectStore, StoreProblem } from "../../../../storage/objects/object_store.ts";
+import { corruptionIn } from "../../../../storage/leveldb/level_tables.ts";
+import {
+  inTime,
+  isMissingOrCorrupt,
+  type ObjectStore,
+} from "../../../../storage/objects/object_store.ts";
 import { readRecord, recordText, sha256Hex } from "../../../../storage/objects/record_text.ts";
 import { type CallContext, endsWith, type Running, Thread } from "../../../process/thread.ts";
 
@@ -135,14 +140,12 @@ export class Uploads {
   readonly #options: UploadsOptions;
   readonly #pace: BytePace;
   readonly #files: JobFiles;
-  readonly #callMs: number;
   /** By name of the store: one that hangs is no burden to the others. */
-  readonly #gates = new Map<string, Gate>();
+  readonly #limits = new Map<string, Limits>();
 
   constructor(options: UploadsOptions) {
     this.#options = options;
     this.#pace = new BytePace(options.bytesPerSecond);
-    this.#callMs = options.callMs ?? CALL_MS;
     this.#files = options.files ?? {
       table: (file) => this.#read(file),
       tail: (path) => Deno.readFile(path),
@@ -183,22 +186,13 @@ export class Uploads {
   ): Promise<void> {
     const names = new Set(stored);
     for (const name of await this.#namesIn(store, previous)) names.add(name);
-    const waiting = [...tables];
-    const work = async () => {
-      for (let next = waiting.shift(); next !== undefined; next = waiting.shift()) {
-        signal.throwIfAborted();
-        const { number, bytes } = next;
-        const { name, isNew } = await this.#table(store, next, names, signal);
-        names.add(name);
-        if (!signal.aborted) onStored({ number, bytes, name, isNew });
-      }
-    };
-    const working = Array.from({ length: TABLES_AT_ONCE }, () =>
-      work().catch((error) => {
-        waiting.length = 0;
-        throw error;
-      }));
-    await Promise.all(working);
+    await inParallel(tables, TABLES_AT_ONCE, async (table) => {
+      signal.throwIfAborted();
+      const { number, bytes } = table;
+      const { name, isNew } = await this.#table(store, table, names, signal);
+      names.add(name);
+      if (!signal.aborted) onStored({ number, bytes, name, isNew });
+    });
   }
 
   /** Tables that a part of an earlier backup needs: they are stored as long as it is. */
@@ -209,7 +203,7 @@ export class Uploads {
       return readRecord<BackupPart>(text, previous).files.map(({ name }) => name);
     } catch (error) {
       // Everything is stored anew then.
-      if (error instanceof StoreProblem && ["absent", "wrong"].includes(error.kind)) return [];
+      if (isMissingOrCorrupt(error)) return [];
       throw error;
     }
   }
@@ -234,7 +228,7 @@ export class Uploads {
       const range = { offset: Math.max(0, bytes - 1), length: 1 };
       return (await store.get(tableObject(name), range)).length > 0;
     } catch (error) {
-      if (error instanceof StoreProblem && ["absent", "wrong"].includes(error.kind)) return false;
+      if (isMissingOrCorrupt(error)) return false;
       throw error;
     }
   }
@@ -245,13 +239,14 @@ export class Uploads {
     let at = 0;
     while (at < bytes) {
       const waitMs = this.#pace.take(Math.min(PIECE_BYTES, bytes - at), performance.now());
-      if (waitMs > 0) await pause(waitMs);
+      if (waitMs > 0) await sleep(waitMs);
       const got = await file.read(body.subarray(at, at + PIECE_BYTES));
       if (got === null) break;
       at += got;
     }
     const whole = body.subarray(0, at);
-    checkTable(number, whole);
+    const corruption = corruptionIn(whole);
+    if (corruption !== undefined) throw new DamagedTable(number, corruption);
     return whole;
   }
 
@@ -262,12 +257,23 @@ export class Uploads {
   }
 
   #guarded(name: string, store: ObjectStore): Store {
-    const gate = this.#gates.get(name) ?? new Gate(this.#callMs);
-    this.#gates.set(name, gate);
+    const limits = this.#limits.get(name) ??
+      { calls: new Semaphore(CALLS_MAX), memory: new Semaphore(HELD_BYTES_MAX) };
+    this.#limits.set(name, limits);
+    const ms = this.#options.callMs ?? CALL_MS;
+    const call = <T>(object: string, run: () => Promise<T>): Promise<T> => {
+      const text = `The repository has not responded for ${
+        ms / 1000
+      } s to a request for "${object}"`;
+      // A call that times out in the queue is dropped with its body.
+      let start: typeof run | undefined = run;
+      const running = limits.calls.run(async () => await start?.() as T);
+      return inTime(running, ms, text).finally(() => start = undefined);
+    };
     return {
-      put: (object, body, sha256) => gate.call(object, () => store.put(object, body, sha256)),
-      get: (object, range) => gate.call(object, () => store.get(object, range)),
-      hold: (bytes, run) => gate.hold(bytes, run),
+      put: (object, body, sha256) => call(object, () => store.put(object, body, sha256)),
+      get: (object, range) => call(object, () => store.get(object, range)),
+      hold: (bytes, run) => limits.memory.run(run, bytes),
     };
   }
 }
@@ -278,83 +284,8 @@ interface Store extends Pick<ObjectStore, "put" | "get"> {
   readonly hold: <T>(bytes: number, run: () => Promise<T>) => Promise<T>;
 }
 
-/** A call that never ends keeps its place: a store that hangs gets no more of them, and costs no more memory. */
-class Gate {
-  readonly #callMs: number;
-  #calls = 0;
-  #waiting: (() => void)[] = [];
-  #heldBytes = 0;
-  /** In the order in which they came, so that a large one has its turn. */
-  readonly #comers: { readonly bytes: number; readonly enter: () => void }[] = [];
-
-  constructor(callMs: number) {
-    this.#callMs = callMs;
-  }
-
-  async hold<T>(bytes: number, run: () => Promise<T>): Promise<T> {
-    await new Promise<void>((enter) => {
-      this.#comers.push({ bytes, enter });
-      this.#admit();
-    });
-    try {
-      return await run();
-    } finally {
-      this.#heldBytes -= bytes;
-      this.#admit();
-    }
-  }
-
-  #admit(): void {
-    for (let next = this.#comers[0]; next !== undefined; next = this.#comers[0]) {
-      if (this.#heldBytes > 0 && this.#heldBytes + next.bytes > HELD_BYTES_MAX) return;
-      this.#comers.shift();
-      this.#heldBytes += next.bytes;
-      next.enter();
-    }
-  }
-
-  async call<T>(object: string, run: () => Promise<T>): Promise<T> {
-    const late = deadline(this.#callMs, object);
-    try {
-      while (this.#calls >= CALLS_MAX) {
-        await Promise.race([late.passed, new Promise<void>((free) => this.#waiting.push(free))]);
-      }
-      this.#calls++;
-      const running = run().finally(() => {
-        this.#calls--;
-        for (const free of this.#waiting.splice(0)) free();
-      });
-      return await Promise.race([late.passed, running]);
-    } finally {
-      late.end();
-    }
-  }
-}
-
-function deadline(ms: number, object: string): { passed: Promise<never>; end: () => void } {
-  const { promise, reject } = Promise.withResolvers<never>();
-  // It may not be waited for when it is over.
-  promise.catch(() => {});
-  const text = `The repository has not responded for ${ms / 1000} s to a request for "${object}"`;
-  const timer = setTimeout(() => reject(new StoreProblem("unreachable", text)), ms);
-  return { passed: promise, end: () => clearTimeout(timer) };
-}
-
-/** @throws {DamagedTable} */
-function checkTable(number: number, body: Uint8Array): void {
-  try {
-    const check = tableCheck(body.length, PIECE_BYTES);
-    let step = check.next();
-    while (!step.done) {
-      const { offset, length } = step.value;
-      step = check.next(body.subarray(offset, offset + length));
-    }
-  } catch (error) {
-    if (isTableDamage(error)) throw new DamagedTable(number, error.message);
-    throw error;
-  }
-}
-
-function pause(ms: number): Promise<void> {
-  return new Promise((resolve) => setTimeout(resolve, ms));
+/** The limits of one store. A call that never ends keeps its permit, so a store that hangs gets no more calls or memory. */
+interface Limits {
+  readonly calls: Semaphore;
+  readonly memory: Semaphore;
 }

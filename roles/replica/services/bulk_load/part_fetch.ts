@@ -2,6 +2,7 @@
 // every row. Invariant: what comes out may be taken in as it is; whatever is wrong is told with the name of its file.
 // docs/develop/bulk-load.md, "Loading".
 
+import { sleep } from "../../../../src/base/async.ts";
 import { crc32 } from "../../../../src/base/crc.ts";
 import type { BulkPart, BulkTable } from "../../../../src/schema/bulk_records.ts";
 import { diskFiles } from "../../../../storage/fs/disk_files.ts";
@@ -14,7 +15,7 @@ import {
   readBulkSet,
   SET_FILE,
 } from "../../../../storage/objects/bulk_set.ts";
-import { type ObjectStore, StoreProblem } from "../../../../storage/objects/object_store.ts";
+import { isMissingOrCorrupt, type ObjectStore } from "../../../../storage/objects/object_store.ts";
 import { sha256Hex } from "../../../../storage/objects/record_text.ts";
 import type { BytePace } from "../../../../src/base/byte_pace.ts";
 import { type CallContext, endsWith, Thread } from "../../../process/thread.ts";
@@ -186,9 +187,8 @@ async function readPart(
 
 /** What a store says of wrong content does not change. */
 function final(error: unknown): unknown {
-  const isWrong = error instanceof StoreProblem &&
-    (error.kind === "wrong" || error.kind === "absent");
-  return isWrong ? new PartProblem(error.message, { cause: error }) : error;
+  if (!isMissingOrCorrupt(error)) return error;
+  return new PartProblem(error.message, { cause: error });
 }
 
 async function fetchTable(
@@ -231,7 +231,7 @@ async function copy(
     while (at < bytes) {
       const length = Math.min(PIECE_BYTES, bytes - at);
       const waitMs = pace.take(length, performance.now());
-      if (waitMs > 0) await new Promise((resolve) => setTimeout(resolve, waitMs));
+      if (waitMs > 0) await sleep(waitMs);
       const piece = await store.get(name, { offset: at, length });
       if (piece.length === 0) break;
       file.write(piece, at);

@@ -2,6 +2,7 @@
 // only what can be read is told, in the order of decrees and never from before the position that was asked for; a follower that
 // waits is answered when the server stops; who is far behind takes turns with his like. docs/internals/clients.md, "Change feeds".
 
+import { Semaphore } from "../../../../src/base/async.ts";
 import { EMPTY } from "../../../../src/base/bytes.ts";
 import type { Clock } from "../../../../src/base/clock.ts";
 import { Err } from "../../../../src/base/errors.ts";
@@ -120,7 +121,7 @@ export class FeedDesk implements ShardService {
   readonly #host: FeedHost;
   readonly #tails = new Map<Replica, Entry>();
   readonly #waiting = new Set<Follower>();
-  readonly #turns = new Turns(READERS_MAX);
+  readonly #readers = new Semaphore(READERS_MAX);
   readonly #subscriptions: Subscriptions;
   #rightsAt = 0;
   #changes = 0;
@@ -291,7 +292,7 @@ export class FeedDesk implements ShardService {
     const first = Math.min(after.decree + (taken > 0 ? 0 : 1), core.applied);
     const isCached = core.timestampOf?.(first) !== undefined;
     const look = () => taken > 0 ? readAgain(driver, after) : readChanges(driver, after, limits);
-    const read = isCached ? await look() : await this.#turns.run(look);
+    const read = isCached ? await look() : await this.#readers.run(look);
     if (read.kind === "otherHistory") return unread(asked, "changed");
     // Soon it can be told.
     if (read.kind === "coming") return unread(asked, "ahead");
@@ -433,27 +434,4 @@ function unread(
 ): ReachedPlace {
   const rest = { count: 0, isLeader: false, behind: 0, isFirst: false, changes: EMPTY };
   return { partition, state, after, taken, ...rest };
-}
-
-/** Lets so much run at a time, in the order in which it came. */
-class Turns {
-  readonly #max: number;
-  readonly #waiting: (() => void)[] = [];
-  #running = 0;
-
-  constructor(max: number) {
-    this.#max = max;
-  }
-
-  async run<T>(work: () => Promise<T>): Promise<T> {
-    if (this.#running >= this.#max) await new Promise<void>((go) => this.#waiting.push(go));
-    else this.#running++;
-    try {
-      return await work();
-    } finally {
-      const next = this.#waiting.shift();
-      if (next === undefined) this.#running--;
-      else next();
-    }
-  }
 }

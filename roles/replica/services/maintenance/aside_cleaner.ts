@@ -4,6 +4,7 @@
 // without a primary stay, for they may be the last copy.
 // docs/internals/storage.md, "Directories".
 
+import { sleep } from "../../../../src/base/async.ts";
 import type { Files } from "../../../../src/base/files.ts";
 import type { PartitionId } from "../../../../src/base/ids.ts";
 import type { Settings } from "../../../../src/config/settings.ts";
@@ -172,7 +173,7 @@ async function sizeOf(files: Files, path: string): Promise<number> {
       } catch {
         // A file that cannot be read counts as empty; the age limit still removes it.
       }
-      if (++count % SIZE_STEPS === 0) await new Promise((resolve) => setTimeout(resolve, 0));
+      if (++count % SIZE_STEPS === 0) await sleep(0);
     }
   }
   return bytes;

@@ -2,6 +2,7 @@
 // written as it stood, with its own end; an object that is missing or damaged ends the work, and is named; memory holds a
 // few tables and some batches of rows, the folder the tables once. docs/internals/backup-format.md, "Restoring".
 
+import { inParallel, sleep } from "../../../../src/base/async.ts";
 import type { BatchRow } from "../../../../src/client/mod.ts";
 import {
   type BackupPart,
@@ -13,12 +14,11 @@ import type { RestorePartition } from "../../../../src/schema/messages/backup_rp
 import type { RequestOf } from "../../../../src/schema/messages/rpc.ts";
 import { decodeKey } from "../../../../src/schema/key_format.ts";
 import { EXPIRE_TS_MAX, secondsSince2016 } from "../../../../src/schema/value_format.ts";
-import { isTableDamage, tableCheck } from "../../../../storage/leveldb/level_tables.ts";
+import { corruptionIn } from "../../../../storage/leveldb/level_tables.ts";
 import type { ArchiveReader } from "../../../../storage/objects/archive_reader.ts";
 import { type ObjectStore, StoreProblem } from "../../../../storage/objects/object_store.ts";
 import {
   fetchObject,
-  forEachOf,
   type OpenTables,
   type PartRow,
   readPart,
@@ -66,7 +66,6 @@ const LOOKS = 8;
 const READS = 2;
 /** What a `read` answers at most; more is an error. */
 const FOUND_BYTES_MAX = 4 * 1024 * 1024;
-const PIECE_BYTES = 1024 * 1024;
 
 /** Does it. @returns Rows that were asked for. @throws {Error} With what is wrong, and where */
 export function doPart(order: PartOrder, tools: PartTools): Promise<RowBlock> {
@@ -106,7 +105,7 @@ class PartWork {
     const refs = [...tables, ...tail];
     const width = reads ? READS : LOOKS;
     this.#bytesAll = refs.reduce((sum, { bytes }) => sum + bytes, 0);
-    await forEachOf(refs, width, async (ref) => {
+    await inParallel(refs, width, async (ref) => {
       this.#tools.signal.throwIfAborted();
       await (reads ? this.#read(ref) : this.#find(ref));
       this.#advance(ref.bytes, 0);
@@ -122,21 +121,10 @@ class PartWork {
   async #read({ object, sha256, bytes, isTable }: ObjectRef & { isTable: boolean }): Promise<void> {
     await this.#wait(bytes);
     const body = await fetchObject(this.#tools.store, object, sha256);
-    if (!isTable) return;
-    try {
-      const check = tableCheck(body.length, PIECE_BYTES);
-      let step = check.next();
-      while (!step.done) {
-        const { offset, length } = step.value;
-        step = check.next(body.subarray(offset, offset + length));
-      }
-    } catch (error) {
-      if (!isTableDamage(error)) throw error;
-      throw new StoreProblem(
-        "wrong",
-        `"${object}" was already corrupt when it was stored: ${error.message}`,
-      );
-    }
+    const corruption = isTable ? corruptionIn(body) : undefined;
+    if (corruption === undefined) return;
+    const text = `"${object}" was already corrupt when it was stored: ${corruption}`;
+    throw new StoreProblem("wrong", text);
   }
 
   async #rebuild(): Promise<RowBlock> {
@@ -216,7 +204,7 @@ class PartWork {
       ).finally(() => writing.delete(done));
       writing.add(done);
       while (writing.size >= window.width) await Promise.race(writing);
-      if (pauseMs > 0) await pause(pauseMs);
+      if (pauseMs > 0) await sleep(pauseMs);
       if (failure !== undefined) break;
     }
     await Promise.all(writing);
@@ -246,12 +234,8 @@ class PartWork {
 
   async #wait(bytes: number): Promise<void> {
     const ms = this.#tools.pace(bytes);
-    if (ms > 0) await pause(ms);
+    if (ms > 0) await sleep(ms);
   }
-}
-
-function pause(ms: number): Promise<void> {
-  return new Promise((resolve) => setTimeout(resolve, ms));
 }
 
 function sizeOf(rows: readonly PartRow[]): number {

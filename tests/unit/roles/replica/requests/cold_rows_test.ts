@@ -4,10 +4,10 @@
 import assert from "node:assert/strict";
 import { EMPTY, fromUtf8, utf8 } from "../../../../../src/base/bytes.ts";
 import { Err } from "../../../../../src/base/errors.ts";
+import { getI32LE } from "../../../../../src/base/integers.ts";
 import {
   ANSWER_HEAD_BYTES,
   GET_HEAD_BYTES,
-  getI32,
   putGetHead,
 } from "../../../../../src/schema/codec/point_gets.ts";
 import { Get, Gets, Incr, Put } from "../../../../../src/schema/messages/client_rpc.ts";
@@ -94,8 +94,8 @@ Deno.test("Gets of one message are answered together when their rows are there",
   gets.fill(0);
   await engine.answer();
   const { answers } = answer.response!;
-  assert.equal(getI32(answers, 0), 1);
-  assert.equal(getI32(answers, ANSWER_HEAD_BYTES + 1), 2);
+  assert.equal(getI32LE(answers, 0), 1);
+  assert.equal(getI32LE(answers, ANSWER_HEAD_BYTES + 1), 2);
   assert.deepEqual(engine.fetched, ["a", "b"]);
   await shard.close();
 });

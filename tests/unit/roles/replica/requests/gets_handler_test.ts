@@ -2,11 +2,11 @@
 
 import assert from "node:assert/strict";
 import { utf8 } from "../../../../../src/base/bytes.ts";
+import { getI32LE } from "../../../../../src/base/integers.ts";
 import {
   ANSWER_HEAD_BYTES,
   ASK_ALONE,
   GET_HEAD_BYTES,
-  getI32,
   NO_ROW,
   putGetHead,
 } from "../../../../../src/schema/codec/point_gets.ts";
@@ -26,7 +26,7 @@ function lengthsOf(shard: LeadShard, names: readonly string[]): number[] {
   const { answers } = shard.call(Gets, { gets: new Uint8Array(gets) }).response!;
   const lengths = [];
   for (let at = 0; at < answers.length;) {
-    const length = getI32(answers, at);
+    const length = getI32LE(answers, at);
     lengths.push(length);
     at += ANSWER_HEAD_BYTES + Math.max(0, length);
   }
