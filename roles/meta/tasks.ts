@@ -1,5 +1,5 @@
 // All work that meta's leader does beside its core, and what of the settings it needs: a new feature is a line here.
-// docs/ARCHITECTURE.md, "Work of meta's leader".
+// docs/ARCHITECTURE.md, "Extension points".
 
 import { systemClock } from "../../src/base/clock.ts";
 import { BACKUP_DEFAULTS } from "../../src/backup/io.ts";

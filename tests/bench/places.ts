@@ -1,4 +1,4 @@
-// What searches by position cost among many points: docs/develop/geospatial.md, "Speed". The points are put as rows of both tables, because
+// What searches by position cost among many points: docs/develop/geospatial.md, "Performance". The points are put as rows of both tables, because
 // a million calls of `set` would take an hour.
 // Run beside a onebox: deno run -A tests/bench/places.ts META [points] [process ids of its servers, for their processor time]
 

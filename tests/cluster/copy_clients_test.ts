@@ -1,5 +1,5 @@
 // A table that follows another cluster, as all kinds of clients meet it: writes are refused at once, however patient the
-// client is, and messages of Redis' clients are passed on. docs/operate/cross-region-replication.md, "A copy in another region"; docs/develop/redis.md.
+// client is, and messages of Redis' clients are passed on. docs/operate/cross-region-replication.md, "Setting up replication"; docs/develop/redis.md.
 
 import assert from "node:assert/strict";
 import { EMPTY, utf8 } from "../../src/base/bytes.ts";

@@ -1,6 +1,6 @@
 // Makes a set of files of rows, in two passes: every row goes to its partition, then every partition is sorted and becomes
 // tables. Invariants: nothing stands at the output's name before the set is whole; memory is bounded, whatever the files
-// are. docs/develop/bulk-load.md, "Making a set".
+// are. docs/develop/bulk-load.md, "Building a dataset".
 
 import type { BulkPartRef, BulkSet } from "../../../src/schema/bulk_records.ts";
 import { toHex } from "../../../src/base/bytes.ts";

@@ -1,6 +1,6 @@
 // The trace that a request belongs to, as it travels: 16 bytes that name the trace, 8 that name the span of the caller,
 // and one of flags. In HTTP the same is the header `traceparent` (W3C Trace Context, level 1). Pure: chance is passed in.
-// docs/operate/tracing.md, "Programs that trace already".
+// docs/operate/tracing.md, "Distributed tracing".
 
 import { fromHex, toHex } from "../../base/bytes.ts";
 
