@@ -128,7 +128,21 @@ async function measureBoth(
   signal.addEventListener("abort", () => sides.forEach(({ runner }) => runner.stop()));
   const prepared: Prepared[] = [];
   for (const side of sides) {
-    prepared.push(await prepare(options, workload, side, show, signal));
+    prepared.push({ settled: await fill(options, workload, side, show, signal), warmedUp: 0 });
+  }
+  // The warm-up alternates too. A store that waited for all of its peer's would be measured cold.
+  const warmUp = warmUpOf(options, workload);
+  const rounds = turnsOf({ ...options, operations: warmUp.operations });
+  for (const operations of rounds) {
+    for (const [i, { runner, label }] of sides.entries()) {
+      if (operations === 0 || signal.aborted) break;
+      const durationMs = warmUp.durationMs / rounds.length;
+      prepared[i]!.warmedUp += await runner.warmUp(
+        operations,
+        durationMs,
+        show(`warm up ${label}`),
+      );
+    }
   }
   for (const [i, operations] of turns.entries()) {
     if (signal.aborted) break;
@@ -146,26 +160,19 @@ async function measureBoth(
 }
 
 /** What happened before the measuring. */
-type Prepared = Pick<Report, "settled" | "warmedUp">;
+type Prepared = { settled: boolean; warmedUp: number };
 
-/** Loads, settles, warms up. */
-async function prepare(
+/** Loads the records if the workload needs them. @returns Whether the store was compacted afterwards. */
+async function fill(
   options: BenchOptions,
   workload: Workload,
-  { label, target, records, mustLoad, runner }: Side,
+  { label, target, records, mustLoad }: Side,
   show: Show,
   signal: AbortSignal,
-): Promise<Prepared> {
-  let settled = false;
-  if (mustLoad) {
-    await load(target, records, workload.rowsPerHashKey, show(`load ${label}`), signal);
-    settled = options.settle && !signal.aborted &&
-      await settle(target, show(`settle ${label}`), signal);
-  }
-  const { operations, durationMs } = warmUpOf(options, workload);
-  if (operations === 0 || signal.aborted) return { settled, warmedUp: 0 };
-  const progress = show(`warm up ${label}`);
-  return { settled, warmedUp: await runner.warmUp(operations, durationMs, progress) };
+): Promise<boolean> {
+  if (!mustLoad) return false;
+  await load(target, records, workload.rowsPerHashKey, show(`load ${label}`), signal);
+  return options.settle && !signal.aborted && await settle(target, show(`settle ${label}`), signal);
 }
 
 async function settle(target: Target, progress: Progress, signal: AbortSignal): Promise<boolean> {
