@@ -5,6 +5,7 @@
 // median, gets 2 to 11 % and sets 1 to 3 % more per second at 32 outstanding.
 
 import { setImmediate } from "node:timers";
+import { clear } from "../base/arrays.ts";
 
 /** A connection with something to send. */
 export interface Sender {
@@ -54,7 +55,7 @@ export class Outbox {
     this.#spare = senders;
     if (senders.length > 1) senders.sort(byWriteMs);
     for (const sender of senders) sender.flush();
-    senders.length = 0;
+    clear(senders);
   };
 
   /** Whether the last round of microtasks brought more. */

@@ -3,6 +3,7 @@
 // one that grew with it would copy everything again and again. Writer's half of docs/internals/log-format.md; the reader's is
 // log_reader.ts.
 
+import { clear } from "../../src/base/arrays.ts";
 import { blocks, grown } from "../../src/base/block_pool.ts";
 import type { FileHandle } from "../../src/base/files.ts";
 import { BLOCK_HEAD_BYTES, putRecord, recordBytes, sealBlock, viewOf } from "./log_format.ts";
@@ -96,7 +97,7 @@ export class BlockBuffer {
   /** Forgets what was queued. */
   clear(): void {
     if (this.#full.length > 0) this.#keepFirst();
-    this.#blocks.length = 0;
+    clear(this.#blocks);
     this.#used = 0;
     if (this.#bytes.length > GROWTH_KEPT * this.#startBytes) this.#resize(this.#startBytes);
   }

@@ -3,6 +3,7 @@
 // record is reported durable only for the generation that a restart would read; the engine is never read while it is
 // being replaced or closed. Rules: docs/internals/log-format.md, and docs/internals/replication.md, "Durable decree" (§15).
 
+import { clear } from "../../../src/base/arrays.ts";
 import { FilesError, isNoSpace } from "../../../src/base/files.ts";
 import { formatPartition, type NodeId, type PartitionId } from "../../../src/base/ids.ts";
 import type {
@@ -294,7 +295,7 @@ export class ReplicaDriver implements Replica {
     let i = 0;
     try {
       for (; i < this.#queue.length; i++) {
-        this.#effects.length = 0;
+        clear(this.#effects);
         const now = this.#host.clock.now();
         this.#stepAt = now.mono;
         this.core.step(this.#queue[i]!, now, this.#effects);
@@ -306,7 +307,7 @@ export class ReplicaDriver implements Replica {
       refuse(this.#queue, i + 1);
       this.#onBroken(error);
     } finally {
-      this.#queue.length = 0;
+      clear(this.#queue);
       this.#stepping = false;
     }
     for (const listener of this.#listeners) listener();

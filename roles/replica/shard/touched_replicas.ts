@@ -2,6 +2,7 @@
 // of the turn of the event loop, once for what all sockets delivered: a mutation then holds the writes of several
 // clients, and one message to a peer those of several partitions.
 
+import { clear } from "../../../src/base/arrays.ts";
 import type { ReplicaEvent } from "../../../src/replication/io.ts";
 
 const FLUSH: ReplicaEvent = { kind: "flush" };
@@ -60,7 +61,7 @@ export class TouchedReplicas {
       replica.touched = false;
       replica.deliver(FLUSH);
     }
-    this.#list.length = 0;
+    clear(this.#list);
   }
 
   readonly #onTurnEnd = () => {

@@ -78,6 +78,8 @@ const EXPIRED: Known = { kind: "expired" };
 export class SessionWindow {
   /** In order of last use: the first is the first to go. */
   readonly #sessions = new Map<number, Session>();
+  /** The last entry of `#sessions`, if it is known. It need not be moved to the end again. */
+  #newest: Session | undefined;
   readonly #sessionsMax: number;
   readonly #resultsMax: number;
   #results = 0;
@@ -137,13 +139,15 @@ export class SessionWindow {
     if (record.sequence === 0) {
       if (session === undefined) {
         const owner = record.result === undefined ? "" : fromUtf8(record.result);
-        this.#sessions.set(record.session, { owner, floor: 1, outcomes: new Map() });
+        this.#sessions.set(record.session, this.#newest = { owner, floor: 1, outcomes: new Map() });
       }
     } else {
       // A session evicted while its write was in flight: the write counts, but is not remembered.
       if (session === undefined) return;
-      this.#sessions.delete(record.session);
-      this.#sessions.set(record.session, session);
+      if (session !== this.#newest) {
+        this.#sessions.delete(record.session);
+        this.#sessions.set(record.session, this.#newest = session);
+      }
       this.#forgetBelow(session, record.answeredBelow);
       if (record.sequence >= session.floor && !session.outcomes.has(record.sequence)) {
         // The result is a view into the mutation: copy it, the mutation will go.

@@ -6,6 +6,7 @@
 // A protocol's connection calls `admit`, decodes the request, and calls `start`; what the handler answers comes back
 // to it as the request's response, with the `ticket` it gave. Its first bytes: door.ts.
 
+import { clear } from "../../base/arrays.ts";
 import { Err } from "../../base/errors.ts";
 import { threadMemory } from "../../base/memory_budget.ts";
 import { shedCounts } from "../../base/shed_counts.ts";
@@ -327,7 +328,7 @@ export class Dispatch<T> {
     const { observer, timers } = this.#context;
     const ms = timers.now() - this.asker.readAt;
     for (let i = 0; i < tags.length; i++) observer!.took(tags[i]!, ms);
-    tags.length = 0;
+    clear(tags);
   }
 
   /** Forgets what is not waited for any more. */
