@@ -2,18 +2,19 @@
 // delete of a key that never existed, so no client of either cluster sees a row come or go.
 // docs/internals/duplication.md, "Probes".
 
+import { backoffMs } from "../../src/base/clock.ts";
 import { sleep } from "../../src/base/async.ts";
 import { EMPTY, utf8 } from "../../src/base/bytes.ts";
 import { Err, StoreError } from "../../src/base/errors.ts";
 import { decodeKey, encodeKey, partitionIndexOfKey } from "../../src/schema/key_format.ts";
+import { CLOCK_SLACK_MS } from "../../src/duplication/copying.ts";
+import { type DenyRule, parseDeny } from "../../src/schema/table_envs.ts";
 import { RemoteError } from "../../src/thrift/clusters/link.ts";
 import { isPermanent, patiently, type TablePair } from "./original_copy.ts";
 
 /** An expiry time in 2016. Such a row has a version, but reads do not return it. */
 export const LONG_EXPIRED = 1;
 
-/** A row this old loses to any new write of the source, as copied rows do. */
-const OLD_MS = 24 * 3600 * 1000;
 const POLL_MIN_MS = 25;
 const POLL_MAX_MS = 1000;
 /** A blocked write gets no response in some modes. A healthy server responds well within this time. */
@@ -79,13 +80,14 @@ async function probe(
   key: Uint8Array,
   deadline: number,
 ): Promise<string | undefined> {
-  let us = (Date.now() - OLD_MS) * 1000;
+  // A row this old loses to any new write of the source, as copied rows do.
+  let us = (Date.now() - CLOCK_SLACK_MS) * 1000;
   // An old version loses only to the tombstone of the probe.
   const loses = async () => {
     const row = { key, value: EMPTY, expireTs: LONG_EXPIRED };
     return (await target.takeRows({ cluster, us: us++ }, [row])).won === 0;
   };
-  for (let ms = POLL_MIN_MS;; ms = Math.min(2 * ms, POLL_MAX_MS)) {
+  for (let round = 0;; round++) {
     let problem = "";
     try {
       // It is repeated because, up to 2.5, a write ships only when another one follows it.
@@ -98,19 +100,16 @@ async function probe(
       problem = error.message;
     }
     if (signal.aborted || performance.now() >= deadline) return problem;
-    await sleep(ms, signal);
+    await sleep(backoffMs(round, POLL_MIN_MS, POLL_MAX_MS), signal);
   }
 }
 
 /** How a table's settings block writes: with an error, without a response, or not at all. */
-export function writeBlockOf(
-  envs: ReadonlyMap<string, string>,
-): "reconfig" | "timeout" | undefined {
+export function writeBlockOf(envs: ReadonlyMap<string, string>): DenyRule["mode"] | undefined {
   // The setting of Apache Pegasus 2.3.
   if (envs.get("replica.deny_client_write") === "true") return "timeout";
-  const [mode, what] = (envs.get("replica.deny_client_request") ?? "").split("*");
-  if (what !== "write" && what !== "all") return undefined;
-  return mode === "reconfig" ? "reconfig" : "timeout";
+  const rule = parseDeny(envs.get("replica.deny_client_request"));
+  return rule?.what === "write" || rule?.what === "all" ? rule.mode : undefined;
 }
 
 /** One of the two tables, as far as the check of a write block needs it. */
@@ -125,7 +124,7 @@ export interface Blockable {
 
 export function blockableSource(
   { source, name }: TablePair,
-  mode: "reconfig" | "timeout",
+  mode: DenyRule["mode"],
 ): Blockable {
   return {
     ballots: () => source.ballots(name),

@@ -37,7 +37,7 @@ export interface CopyNote extends CopiedTable {
 /**
  * The clocks of the servers there may be so far behind, ms: what they write while rows are copied must be newer than these.
  */
-const CLOCK_SLACK_MS = 24 * 3600 * 1000;
+export const CLOCK_SLACK_MS: number = 24 * 3600 * 1000;
 
 /** See the file comment. */
 export class Copying {

@@ -291,7 +291,8 @@ function parseTimesOfDay(value: string | undefined): number[] {
   });
 }
 
-function parseDeny(value: string | undefined): DenyRule | undefined {
+/** Parses a value of `replica.deny_client_request`. */
+export function parseDeny(value: string | undefined): DenyRule | undefined {
   if (value === undefined) return undefined;
   const [mode, what] = value.split("*") as [DenyRule["mode"], DenyRule["what"]];
   return { mode, what };

@@ -35,6 +35,9 @@ import {
 /** A write that the blocked old cluster has not confirmed within this time was made by a client here. */
 const LOCAL_WRITES_MS = 15_000;
 
+/** A comparison is repeated after a failover in the blocked cluster, but runs at most this many times. */
+const COMPARISONS_MAX = 3;
+
 const POSITIONALS: readonly Positional[] = [
   argument("<table>", "table", "Table that import_cluster has copied"),
   argument("<cluster>", "text", "Apache Pegasus cluster, as registered with add_cluster"),
@@ -263,7 +266,7 @@ async function compareFrozen(
         if (isDecided || performance.now() >= deadline || signal.aborted) return { ballots, open };
       }
     });
-  for (;;) {
+  for (let comparisons = 1;; comparisons++) {
     const before = await probe(true);
     if (before.open.length > 0) return notBlocked(before.open);
     const refusal = await prepare();
@@ -275,6 +278,12 @@ async function compareFrozen(
       return after.open.length > 0 ? notBlocked(after.open) : { reason: "", advice: "", compared };
     }
     // A new primary may have accepted writes before it learned of the block.
+    if (comparisons === COMPARISONS_MAX) {
+      const advice =
+        `Writes are not provably blocked, because the replicas of a partition changed in ${cluster} ` +
+        `during each of ${comparisons} comparisons. Check again when its servers are stable.`;
+      return { reason: "accepts_writes", advice };
+    }
     table.report(`the replicas of a partition changed in ${cluster}; comparing again`);
   }
 }

@@ -7,6 +7,7 @@ import { Err, StoreError } from "../../../src/client/mod.ts";
 import { type CopiedTable, Copying, type CopyNote } from "../../../src/duplication/copying.ts";
 import type { OriginalTableInfo } from "../../../src/thrift/clusters/original_cluster.ts";
 import { DUP_PREFIX } from "../../../src/schema/dup_records.ts";
+import { WRITE_BYTES_MAX } from "../../../src/schema/messages/write_size.ts";
 import { envProblem } from "../../../src/schema/table_envs.ts";
 import { recheckLive } from "../../cluster/original_comparison.ts";
 import { copyTable } from "../../cluster/original_copy.ts";
@@ -94,12 +95,14 @@ export const IMPORT_CLUSTER_COMMAND: Command = {
         isWanted: (i: number) => range === undefined || (i >= range.first && i <= range.last),
       };
       tables.forEach(checkWritable);
+      if (!args.has("compare")) { for (const table of tables) await checkWriteSize(table); }
       const values: Json[] = [];
       const lines: string[] = [];
       for (const table of tables) {
         if (context.signal.aborted) break;
         // If the source splits meanwhile, a new partition belongs to the range of its parent.
-        const isWanted = (index: number) => plan.isWanted(index % table.info.partitionCount);
+        const count = notes.firstPartitionCount(table.info);
+        const isWanted = (index: number) => plan.isWanted(index % count);
         const { value, text } = await importTable(table, { ...plan, isWanted });
         values.push(value);
         lines.push(text);
@@ -145,10 +148,9 @@ function tablesInRange(
   for (const table of tables.filter((one) => !inside.includes(one))) {
     const { name, partitionCount } = table.info;
     const has = `has only the partitions 0-${partitionCount - 1}`;
+    const refusal = `--partitions starts at ${first}, but source table "${name}" ${has}`;
     if (!areNamed && inside.length > 0) table.report(`skipped, because it ${has}`);
-    else {throw new UsageProblem(
-        `--partitions starts at ${first}, but source table "${name}" ${has}`,
-      );}
+    else throw new UsageProblem(refusal);
   }
   return inside;
 }
@@ -161,6 +163,28 @@ function checkWritable(table: MigratedTable): void {
     `${other.name} blocks the writes of "${name}", so its duplication cannot be verified. ` +
       `Add --no_dup, or run ${table.blockCommand("unblock")} in its shell`,
   );
+}
+
+/** Warns if one cluster accepts larger writes than the other. */
+async function checkWriteSize(table: MigratedTable): Promise<void> {
+  const { migration: { source, other }, info: { name } } = table;
+  const limits = await table.retrying(() => source.writeSizeLimits(name));
+  if (limits === undefined) return;
+  const setting = `max_allowed_write_size of ${other.name}`;
+  if (limits.length === 0) return table.report(`${setting} could not be read, and was not checked`);
+  const [least, most] = [Math.min(...limits), Math.max(...limits)];
+  if (most > WRITE_BYTES_MAX) {
+    table.report(
+      `${setting} is ${most === Infinity ? "unlimited" : `${most} bytes`}. After the cutover, ` +
+        `clients cannot make writes of more than ${WRITE_BYTES_MAX} bytes`,
+    );
+  }
+  if (least < WRITE_BYTES_MAX) {
+    table.report(
+      `${setting} is ${least} bytes, but this cluster accepts ${WRITE_BYTES_MAX}. A larger row ` +
+        "cannot be shipped back, so raise that setting if you want a rollback",
+    );
+  }
 }
 
 async function importTable(
@@ -281,24 +305,27 @@ async function copyRows(
   return copying.rows;
 }
 
+/** The content of a progress file. */
+interface NotesFile {
+  readonly cluster: string;
+  readonly tables: Readonly<Record<string, CopyNote>>;
+  /** The partition count of each source table when its copy began. Earlier versions do not write it. */
+  readonly firstCounts?: Readonly<Record<string, number>>;
+}
+
 /** How far the copies of all tables are, in a file. */
 class Notes {
   readonly #context: Context;
   readonly #path: string;
-  readonly #cluster: string;
-  readonly #read: Readonly<Record<string, CopyNote>>;
+  readonly #read: NotesFile;
   readonly #tables = new Map<string, Copying>();
+  readonly #firstCounts: Map<string, number>;
 
-  private constructor(
-    context: Context,
-    path: string,
-    cluster: string,
-    read: Readonly<Record<string, CopyNote>>,
-  ) {
+  private constructor(context: Context, path: string, read: NotesFile) {
     this.#context = context;
     this.#path = path;
-    this.#cluster = cluster;
     this.#read = read;
+    this.#firstCounts = new Map(Object.entries(read.firstCounts ?? {}));
   }
 
   /** @throws {UsageProblem} If the file is something else */
@@ -311,11 +338,11 @@ class Notes {
       if (error instanceof StoreError) throw error;
       // There is none yet; whether it can be made shows when it is written.
     }
-    if (text === "") return new Notes(context, path, cluster, {});
+    if (text === "") return new Notes(context, path, { cluster, tables: {} });
     try {
-      const notes = JSON.parse(text) as { cluster?: unknown; tables?: Record<string, CopyNote> };
+      const notes: NotesFile = JSON.parse(text);
       if (notes.cluster === cluster && notes.tables !== undefined) {
-        return new Notes(context, path, cluster, notes.tables);
+        return new Notes(context, path, notes);
       }
     } catch {
       // It is none of ours.
@@ -327,10 +354,18 @@ class Notes {
 
   /** Names of the tables that were copied, or begun. */
   get tables(): string[] {
-    return Object.keys(this.#read);
+    return Object.keys(this.#read.tables);
   }
 
-  copying(table: OriginalTableInfo & CopiedTable, noted = this.#read[table.name]): Copying {
+  /** The partition count to which --partitions refers. It stays the same if a copy resumes after a split. */
+  firstPartitionCount({ name, partitionCount }: OriginalTableInfo): number {
+    const count = this.#firstCounts.get(name) ?? this.#read.tables[name]?.parts?.length ??
+      partitionCount;
+    this.#firstCounts.set(name, count);
+    return count;
+  }
+
+  copying(table: OriginalTableInfo & CopiedTable, noted = this.#read.tables[table.name]): Copying {
     let copying: Copying;
     try {
       copying = Copying.from(table, noted, Date.now());
@@ -343,9 +378,10 @@ class Notes {
 
   async write(): Promise<void> {
     const copied = [...this.#tables].map(([name, { note }]) => [name, note]);
-    const tables = { ...this.#read, ...Object.fromEntries(copied) };
+    const tables = { ...this.#read.tables, ...Object.fromEntries(copied) };
+    const firstCounts = Object.fromEntries(this.#firstCounts);
     const sink = await this.#context.io.createFile(this.#path);
-    await sink.write(`${JSON.stringify({ cluster: this.#cluster, tables })}\n`);
+    await sink.write(`${JSON.stringify({ ...this.#read, tables, firstCounts })}\n`);
     await sink.close();
   }
 }

@@ -6,6 +6,7 @@ import { messageOf } from "../../../src/base/errors.ts";
 import { type DupStatusOfTable, Err, StoreError } from "../../../src/client/mod.ts";
 import { indexOf } from "../../../src/base/ids.ts";
 import type { ClusterRecord } from "../../../src/schema/dup_records.ts";
+import { parseDeny } from "../../../src/schema/table_envs.ts";
 import { decodeKey } from "../../../src/schema/key_format.ts";
 import {
   isBefore,
@@ -133,7 +134,8 @@ export class Migration {
           "Upgrade it to 2.3 or later, or migrate from backup files",
       );
     }
-    if (/\*(read|all)$/.test(envs.get("replica.deny_client_request") ?? "")) {
+    const blocked = parseDeny(envs.get("replica.deny_client_request"))?.what;
+    if (blocked === "read" || blocked === "all") {
       throw cannot(
         `Cluster "${this.other.name}" blocks reads of "${name}". ` +
           "Set its replica.deny_client_request to reconfig*write, or delete that setting",

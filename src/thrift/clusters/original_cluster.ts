@@ -133,6 +133,21 @@ export class OriginalCluster {
     return match === null ? undefined : { major: Number(match[1]), minor: Number(match[2]) };
   }
 
+  /**
+   * Returns the distinct values of max_allowed_write_size among the reachable primaries of a table, in
+   * bytes. A server without a limit counts as `Infinity`. @throws {StoreError}
+   */
+  async writeSizeLimits(table: string): Promise<number[]> {
+    const servers = new Set((await this.#freshRoutes(table)).primaries.filter((one) => one !== ""));
+    const limits = await Promise.all([...servers].map(async (address) => {
+      // With an argument, this command would write a file on the server.
+      const ini = await this.#tryServer(address, COMMAND, { command: "config-dump", args: [] });
+      const [, bytes] = /^max_allowed_write_size = (0x[\da-f]+|\d+)\s*$/im.exec(ini ?? "") ?? [];
+      return bytes === undefined ? [] : [Number(bytes) || Infinity];
+    }));
+    return [...new Set(limits.flat())];
+  }
+
   /** Whether a meta server offers a Kerberos login. If it requires one, it disconnects at any other request. */
   async offersLogin(): Promise<boolean> {
     const request = { status: LIST_MECHANISMS, message: EMPTY };

@@ -85,6 +85,22 @@ export class StandIn {
     for (const partition of all) if (partition.server === victim) partition.failOver(3 - victim);
   }
 
+  /** Doubles the partition count of a table at once. The new partitions take their rows with them. */
+  split(name: string): void {
+    const { partitions } = this.tables.get(name)!;
+    const count = partitions.length;
+    for (const parent of partitions.slice()) {
+      const child = new Partition(this.#facts, name, parent.server);
+      for (const [key, row] of parent.rows) {
+        if (hashOf(key) % BigInt(2 * count) < count) continue;
+        child.rows.set(key, row);
+        parent.rows.delete(key);
+      }
+      parent.ballot++;
+      partitions.push(child);
+    }
+  }
+
   async [Symbol.asyncDispose](): Promise<void> {
     this.#timers.forEach(clearInterval);
     this.tables.clear();
@@ -170,7 +186,7 @@ export class StandIn {
       : partition.envs.get("replica.deny_client_write");
     if (block === "reconfig*write") throw new Refusal("ERR_INVALID_STATE");
     if (block === "timeout*write" || block === "true") return SILENCE;
-    if (raw.length > this.maxAllowedWriteSize) throw new Refusal("ERR_INVALID_DATA");
+    if (raw.length > (this.maxAllowedWriteSize || Infinity)) throw new Refusal("ERR_INVALID_DATA");
     if (name === "RPC_RRDB_RRDB_DUPLICATE") return partition.duplicate(request.entries);
     const hash = BigInt.asUintN(64, header.hash);
     // A real primary aborts here. The uncaught error fails the test.
@@ -189,6 +205,11 @@ export class StandIn {
       case "RPC_NEGOTIATION":
         return this.#options.requiresKerberos ? { status: 2, data: "GSSAPI" } : { status: 9 };
       case "RPC_CLI_CLI_CALL":
+        if (request.command === "config-dump") {
+          assert.deepEqual(request.args, [], "an argument makes a real server write a file");
+          const limit = `max_allowed_write_size = ${this.maxAllowedWriteSize}`;
+          return `[replication]\n; for batches\ndup_max_allowed_write_size = 4096\n\n; for writes\n${limit}\n\n`;
+        }
         return minor >= 6
           ? JSON.stringify({ build_type: "Release", version: "2.6.0-SNAPSHOT" })
           : `Pegasus Server 2.${minor}.0 (0123abc) Release, Started at 2024-01-01 00:00:00`;
