@@ -77,6 +77,8 @@ export interface WriteRequest<Op extends Operation = Operation> {
   readonly user?: string;
   /** The sequence that must be decided before this one; absent or 0 = none. */
   readonly follows?: number;
+  /** The revision of the table that the client resolved; absent or 0 = any. Only admission reads it. */
+  readonly revision?: number | undefined;
   /** Approximate bytes, for bounding queues and mutations. */
   readonly bytes: number;
   /** Set when a client's write is admitted. The server's own writes have none, and are never dropped. */

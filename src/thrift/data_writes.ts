@@ -36,7 +36,8 @@ const { BOOL, I32, I64, LIST, STRUCT } = Type;
 type Answer = ResponseOf<typeof Put>;
 
 function writeHead(asked: Asked) {
-  return { partition: partitionOf(asked), session: 0, sequence: 0, answeredBelow: 0, follows: 0 };
+  const partition = partitionOf(asked);
+  return { partition, session: 0, sequence: 0, answeredBelow: 0, follows: 0, revision: 0 };
 }
 
 const nothing = (): Answer => ({ decree: 0, result: undefined });

@@ -23,6 +23,7 @@ import {
   partitionIndexOf,
 } from "../../../src/schema/key_format.ts";
 import { NO_ENVS, type TableEnvs } from "../../../src/schema/table_envs.ts";
+import type { TableInfo } from "../../../src/schema/types.ts";
 import { READ_DEFAULTS, type ReadLimits } from "./reads.ts";
 import { RateThrottle, TokenBucket, type Verdict } from "./throttle.ts";
 
@@ -36,6 +37,8 @@ interface KeyRange {
   readonly startKey: Uint8Array;
   readonly stopKey: Uint8Array;
 }
+
+type TableRevision = Pick<TableInfo, "name" | "status" | "revision">;
 
 /** See the file comment. One per replica. */
 export class PartitionGuard {
@@ -53,6 +56,10 @@ export class PartitionGuard {
   #tableName = "";
   /** When the table got another name, monotonic ms; -Infinity = not since this server knows it. */
   renamedAt = -Infinity;
+  /** The last description of the table. */
+  #table: TableRevision | undefined;
+  /** The table has certainly not been dropped since this revision. */
+  #availableSince = 0;
   /** Rows of the other half are stored here, from before the partition became two. */
   hasForeignRows = false;
   #isSplitting = false;
@@ -108,6 +115,24 @@ export class PartitionGuard {
     this.slowReadMs = envs.slowReadMs ?? SLOW_READ_MS;
     const { rangeTimeMs = READ_DEFAULTS.rangeTimeMsMax } = envs;
     this.limits = { ...READ_DEFAULTS, rangeTimeMsMax: rangeTimeMs === 0 ? Infinity : rangeTimeMs };
+  }
+
+  /** Follows the table's revisions. A change of name across several of them may have been a drop and a recall. */
+  noteRevision(table: TableRevision): void {
+    const before = this.#table;
+    const isContinuous = before?.status === "available" &&
+      (table.name === before.name || table.revision === before.revision + 1);
+    // A metadata store that was rebuilt may count from an earlier revision.
+    this.#availableSince = Math.min(isContinuous ? this.#availableSince : Infinity, table.revision);
+    this.#table = table;
+  }
+
+  /**
+   * Whether the table may have been dropped and recalled since a client resolved its name. A drop frees the name at once, so
+   * the client may have meant the table that got it next.
+   */
+  isRecalledSince(revision = 0): boolean {
+    return revision !== 0 && revision < this.#availableSince;
   }
 
   /** Who may write from now on. */

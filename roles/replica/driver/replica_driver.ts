@@ -212,6 +212,7 @@ export class ReplicaDriver implements Replica {
     const now = this.#host.clock.now().mono;
     const isSplitting = table.splitTo !== 0;
     this.guard.configure(table.partitionCount, envs, now, table.name, isSplitting);
+    this.guard.noteRevision(table);
     keepChanges(this.store, envs);
     // Only the primary translates, so all replicas agree whatever they know.
     this.#translator?.describe(envs);

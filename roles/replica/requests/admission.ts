@@ -382,6 +382,9 @@ export class Admission {
         : call.fail(Err.WRONG_CLUSTER, copyText(names));
     }
     if (this.#hasOldName(partition, guard, call, now)) return;
+    if (guard.isRecalledSince(request.revision)) {
+      return call.fail(Err.INVALID_STATE, "The table has changed: resolve its name again");
+    }
     if (!guard.ownsWrite(request.op)) {
       const heir = this.#heirOf(partition, call, now, (one) => one.ownsWrite(request.op));
       if (heir === undefined) return call.fail(Err.PARENT_PARTITION_MISUSED);

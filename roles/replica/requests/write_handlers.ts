@@ -44,6 +44,7 @@ interface WriteHead {
   readonly sequence: number;
   readonly answeredBelow: number;
   readonly follows: number;
+  readonly revision: number | undefined;
 }
 
 type WriteRpc<Q> = Rpc<Q, { readonly decree: number; readonly result: Uint8Array | undefined }>;
@@ -80,6 +81,7 @@ export function registerWrites(server: RpcServer, submit: SubmitWrite): void {
           answeredBelow: request.answeredBelow,
           user: userOf(call),
           follows: request.follows,
+          revision: request.revision,
           bytes: decoded.bytes + WRITE_OVERHEAD_BYTES,
           times: undefined,
         },

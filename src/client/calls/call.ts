@@ -115,6 +115,7 @@ export interface RequestHead {
   sequence?: number;
   answeredBelow?: number;
   follows?: number;
+  revision?: number;
   /** Partitions of the table; only in requests that name them. */
   count?: number;
 }

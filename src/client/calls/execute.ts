@@ -341,6 +341,7 @@ export class Executor {
     call.address = address;
     // A write is checked when its turn has come.
     if (call.kind === "read" && !maySend(call, route.partition, now)) return overloaded(call, now);
+    if (call.kind !== "read") (call.request as RequestHead).revision = resolver.revision;
     if (call.spec.namesCount === true) (call.request as RequestHead).count = map.partitionCount;
     return step(call, "route", route.partition, now);
   }

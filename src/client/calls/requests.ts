@@ -46,7 +46,7 @@ export function rejecting<T>(start: () => Promise<T>): Promise<T> {
 
 /** Head of a write; the executor fills it in before each attempt. */
 export function writeHead() {
-  return { partition: 0, session: 0, sequence: 0, answeredBelow: 0, follows: 0 };
+  return { partition: 0, session: 0, sequence: 0, answeredBelow: 0, follows: 0, revision: 0 };
 }
 
 /** The partition of one row. */

@@ -52,6 +52,7 @@ export class Resolver {
   /** As of when {@link #map} is, by the leader of meta that told it. */
   #asOf: RouteAnswer["asOf"];
   #version = 0;
+  #revision = 0;
   #listeners: RouteListener[] = [];
   /** They wait for the name alone. */
   #nameListeners: RouteListener[] = [];
@@ -83,6 +84,11 @@ export class Resolver {
   /** Grows with every answer of meta; 0 = none yet. */
   get version(): number {
     return this.#version;
+  }
+
+  /** The table's revision in the last response that resolved its name; 0 = unknown. Writes carry it. */
+  get revision(): number {
+    return this.#revision;
   }
 
   /**
@@ -171,6 +177,7 @@ export class Resolver {
     const next = updateRoutes(this.#map, answer);
     if (this.#map !== undefined && this.#map.moves !== next.moves) this.#former = this.#map;
     this.#map = next;
+    this.#revision = answer.revision;
     this.#isLost = false;
     this.#version++;
   }
@@ -196,7 +203,10 @@ export class Resolver {
       this.#confirmedAt = -Infinity;
       return await this.#ask();
     }
-    if (answer !== undefined) this.#confirmedAt = askedAt;
+    if (answer !== undefined) {
+      this.#confirmedAt = askedAt;
+      this.#revision = answer.revision;
+    }
     this.#isAsking = false;
     const listeners = this.#nameListeners;
     this.#nameListeners = [];

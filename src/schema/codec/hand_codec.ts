@@ -24,8 +24,8 @@ function writeHeadOf(out: Packer, head: WriteHead): void {
   out.uint(head.answeredBelow);
 }
 
-/** Reads the last field of a write, which older clients do not send. */
-function followsOf(from: Unpacker, isSent: boolean): number {
+/** Reads an appended field of a write, which older clients do not send. */
+function appended(from: Unpacker, isSent: boolean): number {
   return isSent ? from.uint() : 0;
 }
 
@@ -34,20 +34,22 @@ type PutRequest = WriteHead & {
   readonly value: Uint8Array;
   readonly expireTs: number;
   readonly follows: number;
+  readonly revision: number | undefined;
 };
 
 export const putRequest: HandCodec<PutRequest> = {
   write(out, value) {
-    out.array(8);
+    out.array(9);
     writeHeadOf(out, value);
     out.bin(value.key);
     out.bin(value.value);
     out.uint(value.expireTs);
     out.uint(value.follows);
+    out.uint(value.revision ?? 0);
   },
   read(from) {
     const fields = from.array();
-    if (fields !== 8 && fields !== 7) return undefined;
+    if (fields < 7 || fields > 9) return undefined;
     const partition = from.uint();
     const session = from.uint();
     const sequence = from.uint();
@@ -55,9 +57,10 @@ export const putRequest: HandCodec<PutRequest> = {
     const key = from.bin();
     const value = from.bin();
     const expireTs = from.uint(U32_MAX);
-    const follows = followsOf(from, fields === 8);
+    const follows = appended(from, fields > 7);
+    const revision = appended(from, fields > 8);
     if (!from.whole) return undefined;
-    return { partition, session, sequence, answeredBelow, key, value, expireTs, follows };
+    return { partition, session, sequence, answeredBelow, key, value, expireTs, follows, revision };
   },
 };
 
@@ -66,6 +69,7 @@ type MultiPutRequest = WriteHead & {
   readonly rows: readonly { readonly sortKey: Uint8Array; readonly value: Uint8Array }[];
   readonly expireTs: number;
   readonly follows: number;
+  readonly revision: number | undefined;
 };
 
 /** Rows above this are refused by the general way. */
@@ -75,7 +79,7 @@ export const multiPutRequest: HandCodec<
   MultiPutRequest & { rows: { readonly sortKey: Uint8Array; readonly value: Uint8Array }[] }
 > = {
   write(out, value) {
-    out.array(8);
+    out.array(9);
     writeHeadOf(out, value);
     out.bin(value.hashKey);
     const { rows } = value;
@@ -87,10 +91,11 @@ export const multiPutRequest: HandCodec<
     }
     out.uint(value.expireTs);
     out.uint(value.follows);
+    out.uint(value.revision ?? 0);
   },
   read(from) {
     const fields = from.array();
-    if (fields !== 8 && fields !== 7) return undefined;
+    if (fields < 7 || fields > 9) return undefined;
     const partition = from.uint();
     const session = from.uint();
     const sequence = from.uint();
@@ -105,9 +110,20 @@ export const multiPutRequest: HandCodec<
       rows.push({ sortKey, value: from.bin() });
     }
     const expireTs = from.uint(U32_MAX);
-    const follows = followsOf(from, fields === 8);
+    const follows = appended(from, fields > 7);
+    const revision = appended(from, fields > 8);
     if (!from.whole) return undefined;
-    return { partition, session, sequence, answeredBelow, hashKey, rows, expireTs, follows };
+    return {
+      partition,
+      session,
+      sequence,
+      answeredBelow,
+      hashKey,
+      rows,
+      expireTs,
+      follows,
+      revision,
+    };
   },
 };
 

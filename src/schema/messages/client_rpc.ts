@@ -19,7 +19,7 @@ import {
   withDefault,
 } from "../codec/field.ts";
 import * as hand from "../codec/hand_codec.ts";
-import { defineRpc } from "./rpc.ts";
+import { defineRpc, seenRevision } from "./rpc.ts";
 import { rowBlock } from "../codec/row_block.ts";
 import { filter } from "../types.ts";
 
@@ -33,11 +33,13 @@ export const LIST_MAX = 100_000;
  */
 export const writeHead = { partition: u53, session: u53, sequence: u53, answeredBelow: u53 };
 
-/**
- * The sequence after which the write may take effect, of the same session; 0 = at once. Added after version 1, so it is
- * the last field of every write.
- */
-export const writeTail = { follows: withDefault(u53, 0) };
+/** Fields that were appended to every write after version 1. */
+export const writeTail = {
+  /** The sequence after which the write may take effect, of the same session; 0 = at once. */
+  follows: withDefault(u53, 0),
+  /** The table's revision when the client last resolved its name. A table that was recalled since refuses the write. */
+  revision: seenRevision,
+};
 
 /** Answer to every write: its decree, and what the operation returned, if it returns anything. */
 export const writeResponse = { decree: u53, result: optional(bytes) };

@@ -52,11 +52,12 @@ export const Structure = defineRpc({
     commands,
     /** `version` as {@link StructureRead} gave it. */
     watched: list(struct({ key: bytes, version: u53 }), LIST_MAX),
-    ...writeTail,
+    follows: writeTail.follows,
     /** Scripts may publish: the client sends what their answers begin with (`sending` of src/redis/evaluator/reply.ts). */
     mayPublish: withDefault(bool, false),
     /** What commands name in place of texts (src/redis/evaluator/scripts/texts.ts). */
     scripts: withDefault(list(struct({ name: str, text: bytes }), LIST_MAX), []),
+    revision: writeTail.revision,
   },
   response: writeResponse,
 });

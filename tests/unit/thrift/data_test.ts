@@ -133,6 +133,7 @@ const WRITE = {
   sequence: 0,
   answeredBelow: 0,
   follows: 0,
+  revision: 0,
 };
 const CHECK = { hash_key: utf8("h"), check_sort_key: utf8("c"), check_type: 17 };
 const CHECKED = {

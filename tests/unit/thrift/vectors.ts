@@ -38,7 +38,7 @@ const SCANNED = {
 };
 
 const READ = { stale: false, stalenessMaxMs: 0 };
-const WRITE = { session: 0, sequence: 0, answeredBelow: 0, follows: 0 };
+const WRITE = { session: 0, sequence: 0, answeredBelow: 0, follows: 0, revision: 0 };
 const NO_FILTER = { type: "none", pattern: EMPTY };
 const RANGE = {
   noValue: false,

@@ -272,14 +272,14 @@ class StructureDesk {
   }
 
   write(request: WriteRequest, call: WriteCall, evaluate: Evaluate): void {
-    const { partition, session, sequence, answeredBelow, follows } = request;
+    const { partition, session, sequence, answeredBelow, follows, revision } = request;
     const missing = new MissingRows();
     const { keys, commands, watched, mayPublish } = request;
     const { want, mustFetch } = missing;
     const asked = { keys, commands, watched, mayPublish };
     const op: StructureOp = { kind: "structure", ...asked, evaluate, want, mustFetch, draw: {} };
     const bytes = structureBytes(request) + WRITE_OVERHEAD_BYTES;
-    const head = { session, sequence, answeredBelow, follows, user: userOf(call) };
+    const head = { session, sequence, answeredBelow, follows, revision, user: userOf(call) };
     const token: WriteCall = withReply(call, {
       reply: (response) => call.reply(response),
       // The replication core passes on only the code of a failed evaluation.

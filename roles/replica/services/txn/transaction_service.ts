@@ -133,6 +133,7 @@ interface WriteHead {
   readonly sequence: number;
   readonly answeredBelow: number;
   readonly follows: number;
+  readonly revision: number | undefined;
 }
 
 /** Has a step of a client written, or says what is wrong with it. */
@@ -148,14 +149,14 @@ function submit(
   const bytes = parts.reduce((sum, part) => sum + transactionPartBytes(part), 0);
   const tooLong = sizeProblem(bytes);
   if (tooLong !== undefined) return call.fail(Err.INVALID_DATA, tooLong);
-  const { partition, session, sequence, answeredBelow, follows } = head;
+  const { partition, session, sequence, answeredBelow, follows, revision } = head;
   const isAlone = step.kind === "commit" && step.parties.length === 0;
   const guard = admission.driverOf(partition)?.guard;
   // If writes go to another cluster, or are being switched, the step gets the same retryable error as any other write.
   if (!isAlone && guard?.isOneOfSeveral === true && guard.writesGoTo.length === 0) {
     return call.fail(Err.OPERATION_DISABLED, SEVERAL_CLUSTERS);
   }
-  const request = { session, sequence, answeredBelow, follows, user: userOf(call) };
+  const request = { session, sequence, answeredBelow, follows, revision, user: userOf(call) };
   const op = { kind: "transaction", step } as const;
   const write = { token: call, op, ...request, bytes: bytes + OVERHEAD_BYTES };
   admission.write(partition, write, call, transactionRights(parts));

@@ -35,8 +35,8 @@ export interface Simulated {
   readonly client: Cluster;
   /** A second client. */
   readonly other: Cluster;
-  /** Decides the fate of each request of the client under test: delivered (`undefined`), lost, or refused with an error code. */
-  intercept(decide: (request: Request) => number | "lost" | undefined): void;
+  /** Decides the fate of each request of the client under test: delivered (`undefined`), lost, refused with an error code, or delayed until a promise resolves. */
+  intercept(decide: (request: Request) => number | "lost" | Promise<void> | undefined): void;
 }
 
 export interface Request {
@@ -54,6 +54,7 @@ function interceptor(network: Network): Simulated["intercept"] {
       const table = partition === undefined ? undefined : TABLES[tableOf(partition) - 1];
       const error = decide({ name: envelope.rpc.name, table });
       if (error === undefined) send(from, to, envelope);
+      else if (error instanceof Promise) void error.then(() => send(from, to, envelope));
       else if (error !== "lost") {
         send(to, from, { ...envelope, kind: "response", error, detail: "", body: undefined });
       }

@@ -47,6 +47,7 @@ const writeHead = {
   sequence: anyNumber,
   answeredBelow: anyNumber,
   follows: anyNumber,
+  revision: anyNumber,
 };
 const peerHead = {
   partition: anyNumber,
