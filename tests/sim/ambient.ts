@@ -3,15 +3,13 @@
 
 import { Prng } from "../../src/base/prng.ts";
 
-type Ambient = { [name: string]: unknown };
-
-const FORBIDDEN: readonly (readonly [holder: () => Ambient, name: string])[] = [
-  [() => Date as unknown as Ambient, "now"],
-  [() => Math as unknown as Ambient, "random"],
-  [() => performance as unknown as Ambient, "now"],
-  [() => globalThis as unknown as Ambient, "setTimeout"],
-  [() => globalThis as unknown as Ambient, "setInterval"],
-];
+const FORBIDDEN = [
+  [Date, "now"],
+  [Math, "random"],
+  [performance, "now"],
+  [globalThis, "setTimeout"],
+  [globalThis, "setInterval"],
+] as const;
 
 /** Runs `work` in a world without clocks, timers and chance of its own. */
 export async function withoutAmbient<T>(seed: string, work: () => Promise<T>): Promise<T> {
@@ -21,12 +19,12 @@ export async function withoutAmbient<T>(seed: string, work: () => Promise<T>): P
     for (let i = 0; i < view.length; i++) view[i] = chance.below(256);
     return bytes;
   };
-  const restore = FORBIDDEN.map(([holderOf, name]) =>
-    replace(holderOf(), name, () => {
+  const restore = FORBIDDEN.map(([holder, name]) =>
+    replace(holder, name, () => {
       throw new Error(`Simulated code used ${name}(), which no seed decides`);
     })
   );
-  restore.push(replace(crypto as unknown as Ambient, "getRandomValues", fill));
+  restore.push(replace(crypto, "getRandomValues", fill));
   try {
     return await work();
   } finally {
@@ -34,12 +32,15 @@ export async function withoutAmbient<T>(seed: string, work: () => Promise<T>): P
   }
 }
 
-/** @returns What puts the old value back. */
-function replace(holder: Ambient, name: string, value: unknown): () => void {
-  const own = Object.getOwnPropertyDescriptor(holder, name);
-  Object.defineProperty(holder, name, { value, configurable: true, writable: true });
-  return () => {
-    if (own === undefined) delete holder[name];
-    else Object.defineProperty(holder, name, own);
-  };
+/**
+ * Replaces a function of the runtime. It assigns, because redefining a property would make V8 discard the optimized code that
+ * uses it, with every seed.
+ *
+ * @returns What puts the old value back.
+ */
+export function replace(holder: object, name: string, value: unknown): () => void {
+  const own = holder as { [name: string]: unknown };
+  const before = own[name];
+  own[name] = value;
+  return () => void (own[name] = before);
 }

@@ -85,6 +85,8 @@ export interface Env {
   readonly extend?: (server: ServerParts) => ServerExtension;
   /** Meta servers do more than their core does. */
   readonly extendMeta?: (meta: MetaParts) => void;
+  /** Is called when the core of a meta server has taken an event, or its process has ended. */
+  readonly onMetaChange?: () => void;
   /** Another cluster makes the table. @default false */
   readonly isCopy?: boolean;
   /** Until then nothing new may go wrong: a plot counts on it, ms of virtual time. */

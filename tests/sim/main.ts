@@ -28,6 +28,7 @@ const USAGE: Usage = {
     "--seeds": { value: "N", help: "how many seeds (50)" },
     "--minutes": { value: "M", help: "until the time is over, instead of a number of seeds" },
     "--first": { value: "N", help: "number of the first seed (1)" },
+    "--try": { value: "N", help: "number of a seed that runs before the others" },
     "--jobs": { value: "N", help: "threads (one per core; one with less than 100 seeds)" },
     "--keep-going": { value: "", help: "also after a violation" },
     "--seed": { value: "S", help: "one seed, by name" },
@@ -64,6 +65,8 @@ interface Flags extends Bend {
   world: WorldName;
   seeds: number;
   first: number;
+  /** Number of the seed that runs before the others. */
+  tried: number | undefined;
   seed: string | undefined;
   minutes: number | undefined;
   jobs: number;
@@ -90,7 +93,7 @@ function readFlags(): Flags {
     const other = flags.has(flag) ? others.find((name) => flags.has(name)) : undefined;
     if (other !== undefined) exitUsage(USAGE, `${flag} and ${other} exclude each other`);
   };
-  clash("--seed", ["--seeds", "--minutes", "--first", "--keep-going", "--jobs"]);
+  clash("--seed", ["--seeds", "--minutes", "--first", "--try", "--keep-going", "--jobs"]);
   clash("--minutes", ["--seeds"]);
   if (flags.has("--trace") && seed === undefined) exitUsage(USAGE, "--trace needs --seed");
   const shrinkMs = 1000 * number("--shrink", 20);
@@ -99,6 +102,7 @@ function readFlags(): Flags {
   const isShort = minutes === undefined && seeds < 100;
   return {
     ...{ world, seeds, seed, shrinkMs, first: number("--first", 1) },
+    tried: flags.has("--try") ? number("--try", 0) : undefined,
     minutes: minutes === undefined ? undefined : Number(minutes),
     jobs: number("--jobs", isShort ? 1 : navigator.hardwareConcurrency),
     trace: flags.has("--trace"),
@@ -156,18 +160,25 @@ class Totals {
   }
 }
 
+function* seedNumbers({ first, tried }: Flags): Generator<number, never> {
+  if (tried !== undefined) yield tried;
+  for (let number = first;; number++) if (number !== tried) yield number;
+}
+
 async function runMany(world: SimWorld, flags: Flags): Promise<Totals> {
   const totals = new Totals();
   const startedAt = performance.now();
-  let next = flags.first;
+  const numbers = seedNumbers(flags);
+  let started = 0;
   const isOver = () => {
     if (totals.failed.length > 0 && !flags.keepGoing) return true;
-    if (flags.minutes === undefined) return next - flags.first >= flags.seeds;
+    if (flags.minutes === undefined) return started >= flags.seeds;
     return performance.now() - startedAt > flags.minutes * 60_000;
   };
   const work = async (run: (order: SeedOrder) => Promise<SeedReport>) => {
     while (!isOver()) {
-      const report = await run(orderOf(flags, world.seedOf(next++)));
+      started++;
+      const report = await run(orderOf(flags, world.seedOf(numbers.next().value)));
       totals.add(report);
       if (totals.seeds % PROGRESS_SEEDS === 0) console.error(`... ${totals.seeds} seeds`);
       if (report.failure === undefined) continue;

@@ -3,17 +3,20 @@
 
 import { exitUsage, flagsOrExit, type Usage } from "../support/flags.ts";
 import { type Mutant, numberOf, type Planting, plantingsOf } from "./mutant.ts";
-import { type Outcome, writeOutcomes } from "./mutant_outcomes.ts";
+import { type Outcome, readOutcomes, writeOutcomes } from "./mutant_outcomes.ts";
 import { MUTANTS } from "./mutants.ts";
-import { type Feature, FEATURES } from "./seed_report.ts";
+import { type Feature, FEATURES, type WorldName } from "./seed_report.ts";
 
 const USAGE: Usage = {
   task: "sim:mutants",
   summary:
-    "Plants known bugs in a copy of the tree, one at a time, and counts the seeds until each is found.",
+    "Plants known bugs in a copy of the tree, one at a time, and runs seeds until each is found.",
   flags: {
     "--seeds": { value: "N", help: "give up after N seeds (2000)" },
-    "--only": { value: "TEXT", help: "mutants whose name contains TEXT" },
+    "--only": {
+      value: "A,B",
+      help: "mutants with these numbers (M8), or with this text in their name",
+    },
     "--list": { value: "", help: "their names, and files of tests that find them; run nothing" },
     "--check": { value: "", help: "only check that the text of each is still in the tree" },
     "--write": { value: "", help: "put the results into tests/sim/README.md" },
@@ -24,6 +27,10 @@ const USAGE: Usage = {
 };
 
 const ROOT = new URL("../../", import.meta.url).pathname;
+const PAGE = `${ROOT}tests/sim/README.md`;
+/** Those of `deno task sim`. */
+const V8_FLAGS =
+  "--v8-flags=--min-semi-space-size=64,--max-semi-space-size=64,--no-parallel-scavenge";
 const COPIED = [
   "src",
   "storage",
@@ -64,7 +71,7 @@ function outOfDate(chosen: readonly Mutant[]): string[] {
 
 /** @returns What a file of tests says of the tree; its name stands for who found the bug. */
 async function tryTest(test: string, dir: string): Promise<Outcome> {
-  const output = await run(Deno.execPath(), ["test", "-A", "--no-check", test], dir);
+  const output = await run(Deno.execPath(), ["test", "-A", "--no-check", "--fail-fast", test], dir);
   const by = test.slice(test.lastIndexOf("/") + 1);
   // An endless loop ends so.
   if (output.includes("JavaScript out of memory")) return { seeds: 0, found: true, by };
@@ -73,44 +80,61 @@ async function tryTest(test: string, dir: string): Promise<Outcome> {
   return { seeds: 0, found: summary[2] !== "0", by };
 }
 
-async function tryMutant(mutant: Mutant, dir: string, seeds: number): Promise<Outcome> {
-  const plantings = plantingsOf(mutant);
-  for (const { file, edits } of plantings) {
-    let text = Deno.readTextFileSync(`${dir}/${file}`);
-    for (const [from, to] of edits) text = text.replace(from, () => to);
-    Deno.writeTextFileSync(`${dir}/${file}`, text);
-  }
+/** @param last The seed that found it last time. It injects the same kinds of faults even if the code has changed since. */
+async function trySeeds(mutant: Mutant, dir: string, seeds: number, last = 1): Promise<Outcome> {
   const permissions = ["--no-prompt", "--no-check", "--allow-read", "--allow-env", "--allow-ffi"];
   const features = (Object.keys(FEATURES) as Feature[]).filter((name) => mutant[name] === true);
-  const limits = ["--seeds", String(seeds)];
-  const world = (["backups", "regions", "together"] as const).find((name) => mutant[name] === true);
   const options = [
-    "--world",
-    world ?? "replication",
-    "--jobs",
-    "1",
-    "--shrink",
-    "0",
+    ...["--world", worldOf(mutant), "--jobs", "1", "--shrink", "0"],
+    ...["--seeds", String(seeds), "--try", String(last)],
     ...features.map((name) => `--${name}`),
   ];
-  const program = ["tests/sim/main.ts", ...options];
-  const what = ["run", ...permissions, ...program, ...limits];
-  const { test } = mutant;
-  const tested = test === undefined ? undefined : await tryTest(test, dir);
-  const output = tested === undefined ? await run(Deno.execPath(), what, dir) : "";
-  for (const { file } of plantings) Deno.copyFileSync(`${ROOT}${file}`, `${dir}/${file}`);
-  if (tested !== undefined) return tested;
-  const summary = /^(\d+) seeds, .* (\d+) failed$/m.exec(output);
-  if (summary === null) throw new Error(`"${mutant.name}" did not run: ${output.slice(-2000)}`);
-  const by = /^seed \S+: (\S+) at event/m.exec(output)?.[1] ?? "";
-  return { seeds: Number(summary[1]), found: summary[2] !== "0", by };
+  const args = ["run", V8_FLAGS, ...permissions, "tests/sim/main.ts", ...options];
+  const output = await run(Deno.execPath(), args, dir);
+  if (!/^\d+ seeds, .* \d+ failed$/m.test(output)) {
+    throw new Error(`"${mutant.name}" did not run: ${output.slice(-2000)}`);
+  }
+  const [, number, by = ""] = /^seed \S*?(\d+): (\S+) at event/m.exec(output) ?? [];
+  return { seeds: Number(number ?? seeds), found: number !== undefined, by };
+}
+
+function worldOf(mutant: Mutant): WorldName {
+  const others = ["backups", "regions", "together"] as const;
+  return others.find((name) => mutant[name] === true) ?? "replication";
+}
+
+/** Runs `attempt` while the copy of the tree has the bug. */
+async function withPlanted<T>(mutant: Mutant, dir: string, attempt: () => Promise<T>): Promise<T> {
+  const originals = plantingsOf(mutant).map(({ file, edits }) => {
+    const path = `${dir}/${file}`;
+    const original = Deno.readTextFileSync(path);
+    const planted = edits.reduce((text, [from, to]) => text.replace(from, () => to), original);
+    Deno.writeTextFileSync(path, planted);
+    return { path, original };
+  });
+  try {
+    return await attempt();
+  } finally {
+    for (const { path, original } of originals.reverse()) Deno.writeTextFileSync(path, original);
+  }
+}
+
+function isChosen(mutant: Mutant, only: string): boolean {
+  return only.split(",").some((text) =>
+    /^M\d+$/.test(text) ? numberOf(mutant) === text : mutant.name.includes(text)
+  );
+}
+
+function describe({ found, seeds, by }: Outcome): string {
+  if (!found) return seeds === 0 ? `NOT FOUND by ${by}` : `NOT FOUND in ${seeds} seeds`;
+  return seeds === 0 ? `found by ${by}` : `found by ${by} in seed ${seeds}`;
 }
 
 async function main(): Promise<void> {
   const { flags } = flagsOrExit(USAGE);
   const seeds = Number(flags.get("--seeds") ?? 2000);
   const only = flags.get("--only") ?? "";
-  const chosen = MUTANTS.filter(({ name }) => name.includes(only));
+  const chosen = MUTANTS.filter((mutant) => isChosen(mutant, only));
   if (chosen.length === 0) exitUsage(USAGE, `No mutant's name contains "${only}"`);
   if (flags.has("--list")) {
     for (const { name, test } of chosen) {
@@ -125,23 +149,30 @@ async function main(): Promise<void> {
   }
   if (flags.has("--check")) return;
   const dir = Deno.makeTempDirSync({ prefix: "mutants_" });
-  const results = new Map<string, Outcome>();
+  const before = readOutcomes(Deno.readTextFileSync(PAGE));
+  const lastSeed = (mutant: Mutant) => before.get(numberOf(mutant))?.seeds || 1;
   let missed = 0;
   try {
     await copyTree(dir);
-    for (const mutant of chosen) {
-      const { found, seeds: used, by } = await tryMutant(mutant, dir, seeds);
-      if (!found) missed++;
-      const text = found ? `found by ${by} after ${used} seeds` : `NOT FOUND in ${used} seeds`;
-      console.log(`${mutant.name.padEnd(62)} ${text}`);
-      results.set(numberOf(mutant), { found, seeds: used, by });
+    // Those that may take hundreds of seeds come last, so that an interrupted run has covered most.
+    for (const mutant of chosen.sort((a, b) => lastSeed(a) - lastSeed(b))) {
+      const startedAt = performance.now();
+      const { name, test } = mutant;
+      const outcome = await withPlanted(
+        mutant,
+        dir,
+        () =>
+          test === undefined ? trySeeds(mutant, dir, seeds, lastSeed(mutant)) : tryTest(test, dir),
+      );
+      if (!outcome.found) missed++;
+      const seconds = Math.round((performance.now() - startedAt) / 1000);
+      console.log(`${name.padEnd(62)} ${describe(outcome)} (${seconds} s)`);
+      if (!flags.has("--write")) continue;
+      const result = new Map([[numberOf(mutant), outcome]]);
+      Deno.writeTextFileSync(PAGE, writeOutcomes(Deno.readTextFileSync(PAGE), MUTANTS, result));
     }
   } finally {
     Deno.removeSync(dir, { recursive: true });
-  }
-  if (flags.has("--write")) {
-    const page = `${ROOT}tests/sim/README.md`;
-    Deno.writeTextFileSync(page, writeOutcomes(Deno.readTextFileSync(page), MUTANTS, results));
   }
   Deno.exit(missed === 0 ? 0 : 1);
 }

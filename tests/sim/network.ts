@@ -87,6 +87,8 @@ export class Network {
   #rates: NetworkRates;
   readonly #endpoints = new Map<NodeId, Endpoint>();
   readonly #links = new Map<string, Link>();
+  /** The same links by sender and receiver, which spares each message the building of a key. */
+  readonly #linksFrom = new Map<NodeId, Map<NodeId, Link>>();
   /** Extra delay of everything to and from a node, ms. */
   readonly #slow = new Map<NodeId, number>();
   #nextId = 1;
@@ -366,12 +368,14 @@ export class Network {
   }
 
   #link(from: NodeId, to: NodeId): Link {
-    const key = `${from}>${to}`;
-    let link = this.#links.get(key);
+    let own = this.#linksFrom.get(from);
+    if (own === undefined) this.#linksFrom.set(from, own = new Map());
+    let link = own.get(to);
     if (link === undefined) {
       const free = { quota: undefined, detain: undefined };
       link = { earliest: 0, epoch: 0, cut: false, cloggedUntil: 0, ...free };
-      this.#links.set(key, link);
+      own.set(to, link);
+      this.#links.set(`${from}>${to}`, link);
     }
     return link;
   }

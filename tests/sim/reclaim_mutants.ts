@@ -50,7 +50,7 @@ export const RECLAIM_MUTANTS: readonly Mutant[] = [
   {
     name: "M335 the retention limits also apply to log that a subscription holds",
     file: "storage/replicas/stored_replica.ts",
-    test: "tests/unit/storage/replicas/stored_replica_test.ts",
+    follows: true,
     edits: [[
       "Math.max(Math.min(this.#options.privateReserveBytes, recent), others),",
       "Math.min(Math.max(this.#options.privateReserveBytes, others), recent),",

@@ -153,9 +153,10 @@ export class SimRpc implements Endpoint {
 
 /** Freezes what travels, so that a core that keeps changing what it sent is found out. */
 export function freeze<T>(value: T): T {
-  if (typeof value !== "object" || value === null || Object.isFrozen(value)) return value;
-  if (ArrayBuffer.isView(value) || value instanceof Map) return value;
+  if (typeof value !== "object" || value === null || ArrayBuffer.isView(value)) return value;
+  if (value instanceof Map || Object.isFrozen(value)) return value;
   Object.freeze(value);
-  for (const inner of Object.values(value)) freeze(inner);
+  if (Array.isArray(value)) value.forEach(freeze);
+  else for (const name in value) freeze(value[name]);
   return value;
 }

@@ -21,7 +21,7 @@ export function rpcServerOf(
   return {
     handle(declared, handler) {
       rpc.handle(declared as AnyRpc, (from, body, responder) => {
-        const call = incoming(declared as AnyRpc, from, body, responder, onAnswer);
+        const call = new Incoming(declared as AnyRpc, from, body, responder, onAnswer);
         (handler as (request: unknown, call: IncomingCall<unknown>) => void)(body, call);
         onBatch();
       });
@@ -32,27 +32,35 @@ export function rpcServerOf(
   };
 }
 
-function incoming(
-  rpc: AnyRpc,
-  peer: NodeId,
-  request: unknown,
-  responder: Responder,
-  onAnswer: AnswerObserver,
-): IncomingCall<unknown> {
-  const reply = (response: unknown) => {
-    onAnswer(rpc, request, response);
-    responder.reply(response);
-  };
-  return {
-    deadline: Infinity,
-    peer,
-    // Only changes of the cluster hear of it: for the others a lost answer is the harder case.
-    get isGone() {
-      return rpc.audited && responder.hasLeft?.() === true;
-    },
-    reply,
-    fail: (code, detail) => responder.fail(code, detail),
-  };
+class Incoming implements IncomingCall<unknown> {
+  readonly deadline = Infinity;
+  readonly peer: NodeId;
+  readonly reply: (response: unknown) => void;
+  readonly fail: Responder["fail"];
+  readonly #rpc: AnyRpc;
+  readonly #responder: Responder;
+
+  constructor(
+    rpc: AnyRpc,
+    peer: NodeId,
+    request: unknown,
+    responder: Responder,
+    onAnswer: AnswerObserver,
+  ) {
+    this.peer = peer;
+    this.reply = (response) => {
+      onAnswer(rpc, request, response);
+      responder.reply(response);
+    };
+    this.fail = (code, detail) => responder.fail(code, detail);
+    this.#rpc = rpc;
+    this.#responder = responder;
+  }
+
+  /** Only changes of the cluster hear of it: for the others a lost answer is the harder case. */
+  get isGone(): boolean {
+    return this.#rpc.audited && this.#responder.hasLeft?.() === true;
+  }
 }
 
 /** A caller that uses its requests again when they are sent, as the client library does. */

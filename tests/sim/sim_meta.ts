@@ -114,6 +114,7 @@ class MetaProcess {
   /** The process is gone. */
   die(): void {
     this.#store.died(this.#session);
+    this.#env.onMetaChange?.();
     this.#env.scheduler.cancelOwner(this);
     this.#env.network.detach(this.rpc.address);
   }
@@ -127,6 +128,7 @@ class MetaProcess {
       const now = this.#clock.now();
       this.core.step({ kind: "leaderUntil", mono: this.#leaderUntil(now) }, now, out);
       this.core.step(next, now, out);
+      this.#env.onMetaChange?.();
       if (next.kind !== "tick" || out.length > 0) {
         const { rpc: { address }, core: { role } } = this;
         const details = { role, event: next, out };

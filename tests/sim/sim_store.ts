@@ -180,9 +180,15 @@ export class SimStore implements MetaStore {
     const finish = (answer: T | undefined) => {
       if (isOver) return;
       isOver = true;
+      scheduler.cancel(timeout);
       done(answer);
     };
-    scheduler.after(CALL_TIMEOUT_MS, "store timeout", session.owner, () => finish(undefined));
+    const timeout = scheduler.after(
+      CALL_TIMEOUT_MS,
+      "store timeout",
+      session.owner,
+      () => finish(undefined),
+    );
     if (network.isCut(session.node, STORE_ID) || this.#chance.chance(this.lossy)) return;
     const late = this.slowMs * this.#chance.float();
     const arrival = Math.max(session.earliest, scheduler.now + late + this.#delay());

@@ -1,6 +1,7 @@
 // Rule S22: reclamation removes only rows that nobody can read any more. Each committed `sweep` and `forget` write is checked
 // against the committed history, not against what its primary believed. Whether other clusters could still send an older
-// version of a forgotten row is rule D7 (regions_watch.ts). Feeds read deletes from the log, and need no stored tombstone.
+// version of a forgotten row is rule D7 (regions_watch.ts). Feeds read deletes from the log, and need no stored tombstone;
+// rule S23 (watch_holds.ts) protects that log.
 
 import { EMPTY, equalBytes, toHex } from "../../src/base/bytes.ts";
 import { Err } from "../../src/base/errors.ts";

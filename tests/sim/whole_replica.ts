@@ -24,6 +24,7 @@ import type {
 } from "../../storage/replicas/replica_store.ts";
 import { countReplicaStep } from "./census.ts";
 import type { Env } from "./env.ts";
+import { HoldWatch } from "./watch_holds.ts";
 import type { WatchedReplica, WatchedServer } from "./watched.ts";
 import type { WholeDisk } from "./whole_disk.ts";
 import type { HashedEngine } from "./hashed_engine.ts";
@@ -44,6 +45,7 @@ export class WholeReplica implements Required<ReplicaMachine>, WatchedReplica {
   readonly core: ReplicaCore;
   readonly #env: Env;
   readonly #store: ReplicaStore;
+  readonly #holds: HoldWatch;
   engineAhead: number;
   statusSeen = "new";
   commitsChecked: number;
@@ -53,6 +55,7 @@ export class WholeReplica implements Required<ReplicaMachine>, WatchedReplica {
     this.server = server;
     this.core = core;
     this.#store = opened.store;
+    this.#holds = new HoldWatch(opened.store, (name) => env.coverage.hit(name));
     this.commitsChecked = opened.recovered.applied;
     // The engine may hold everything that the log proves to be committed.
     this.engineAhead = opened.recovered.committed;
@@ -170,7 +173,9 @@ export class WholeReplica implements Required<ReplicaMachine>, WatchedReplica {
       }
       if (event.kind === "logFetched" && event.done) coverage.hit("learn.log");
       const freshBefore = this.core.freshAt;
+      this.#holds.look(this.core.holds);
       this.core.step(event, now, out);
+      this.#holds.look(this.core.holds);
       if (this.core.freshAt > freshBefore) {
         const { count = 0 } = watch.ghost(this.partition).configs.get(this.core.ballot) ?? {};
         watch.splits.freshHeard(this, count);

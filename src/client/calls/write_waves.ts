@@ -15,7 +15,7 @@
 // Invariants: a process with few writes on their way never waits; no write waits for more than HOLD_MS_MAX, timer
 // precision apart, whatever the others do; writes leave in the order in which they came.
 
-import { setImmediate } from "node:timers";
+import timers from "node:timers";
 import type { Clock } from "../../base/clock.ts";
 import { type Sleeper, Wakeups } from "./wakeups.ts";
 
@@ -126,7 +126,8 @@ export class WriteWaves<W extends WaveMember> implements Sleeper {
     this.#isDue = true;
     if (this.#isLooking) return;
     this.#isLooking = true;
-    setImmediate(() => {
+    // Called through the module object, where the simulator replaces it.
+    timers.setImmediate(() => {
       this.#isLooking = false;
       if (!this.#isDue) return;
       if (this.#areBack()) this.#vain = 0;

@@ -64,6 +64,9 @@ export class SimCluster {
   readonly #processes = new Map<MetaCore, object>();
   readonly #regions = new Map<string, RegionDriver>();
   readonly #servers = new Map<string, ServerParts>();
+  #hasMetaChanged = true;
+  /** Whether a running meta server led at the last look. */
+  #isLed = false;
 
   constructor(readonly id: number, readonly name: string, around: Around) {
     const { seed, scheduler, coverage } = around;
@@ -101,6 +104,7 @@ export class SimCluster {
         const process = parts.clock;
         return scheduler.as(process, () => openServerSide(parts, disk, process, beside));
       },
+      onMetaChange: () => this.#hasMetaChanged = true,
       extendMeta: (parts) => {
         this.#cores.set(parts.rpc.address, parts.core);
         const { address, process } = parts.rpc;
@@ -126,7 +130,6 @@ export class SimCluster {
   /** The core that leads. */
   get leader(): MetaCore | undefined {
     let leader: MetaCore | undefined;
-    // Asked after each happening.
     for (const core of this.#cores.values()) {
       const { reign } = core;
       if (reign?.started === true && reign.epoch > (leader?.reign?.epoch ?? -1)) leader = core;
@@ -148,10 +151,14 @@ export class SimCluster {
 
   /** Notes whose the names are. */
   look(): void {
-    const { leader, env: { scheduler } } = this;
-    const process = leader && this.#processes.get(leader);
-    if (process === undefined || scheduler.isGone(process)) return;
-    this.names.look(scheduler.now, leader!);
+    const { scheduler } = this.env;
+    if (this.#hasMetaChanged) {
+      this.#hasMetaChanged = false;
+      const { leader } = this;
+      this.#isLed = leader !== undefined && !scheduler.isGone(this.#processes.get(leader)!);
+      if (this.#isLed) this.names.look(scheduler.now, leader!);
+    }
+    if (this.#isLed) this.names.noteLeader(scheduler.now);
   }
 
   /** Tables that can be used. */

@@ -32,11 +32,15 @@ export class NameBook {
   readonly #silences: { readonly from: number; readonly until: number }[] = [];
   #heardAt = 0;
 
+  /** A meta server leads now. */
+  noteLeader(now: number): void {
+    if (now > this.#heardAt + SILENCE_MS) this.#silences.push({ from: this.#heardAt, until: now });
+    this.#heardAt = now;
+  }
+
   /** Looks at the tables of now. @returns Whether anything has changed */
   look(now: number, { reign }: MetaCore): boolean {
     if (reign?.started !== true) return false;
-    if (now > this.#heardAt + SILENCE_MS) this.#silences.push({ from: this.#heardAt, until: now });
-    this.#heardAt = now;
     let hasChanged = false;
     for (const [id, open] of this.#open) {
       // Its maker lost the lead before the table was stored.

@@ -1,11 +1,13 @@
 // Timers and clocks of the runtime, made of a world's own time: production code that knows no others runs in it unchanged. What
 // a process has planned ends with it.
 
+import { nextTick } from "node:process";
+import nodeTimers from "node:timers";
 import type { Clock } from "../../../src/base/clock.ts";
+import { replace } from "../ambient.ts";
 import { WALL_START } from "../env.ts";
 import type { Planned, Scheduler } from "../scheduler.ts";
 
-type Holder = { [name: string]: unknown };
 /** No timer of a runtime is shorter. */
 const LEAST_MS = 0.001;
 
@@ -43,20 +45,20 @@ export function simulateTime(scheduler: Scheduler): () => void {
     [globalThis, "setInterval", begin(true)],
     [globalThis, "clearTimeout", end],
     [globalThis, "clearInterval", end],
+    [nodeTimers, "setImmediate", (run: Run) => plan(++last, 0, false, run, [])],
     [Date, "now", () => Math.floor(WALL_START + scheduler.now)],
     [performance, "now", () => scheduler.now],
   ] as const;
-  const undo = all.map(([holder, name, value]) => replace(holder as Holder, name, value));
+  const undo = all.map(([holder, name, value]) => replace(holder, name, value));
   return () => undo.forEach((one) => one());
 }
 
-function replace(holder: Holder, name: string, value: unknown): () => void {
-  const own = Object.getOwnPropertyDescriptor(holder, name);
-  Object.defineProperty(holder, name, { value, configurable: true, writable: true });
-  return () => {
-    if (own === undefined) delete holder[name];
-    else Object.defineProperty(holder, name, own);
-  };
+/**
+ * Resolves when every chain of promises has ended, if it is called from a microtask: the runtime empties that queue before it
+ * runs the next tick. An iteration of the event loop would cost more than most events do.
+ */
+export function microtasksDone(): Promise<void> {
+  return new Promise((resolve) => nextTick(resolve));
 }
 
 /** A clock whose wall shows whole milliseconds, as that of the runtime. */

@@ -2,7 +2,6 @@
 // split, while programs write and servers fail. In the end each row must be where its program was told that it is.
 // docs/internals/testing.md, "Combined simulation".
 
-import { setImmediate } from "node:timers";
 import { loadCommands } from "../../../roles/replica/services/redis/structure_handlers.ts";
 import { withoutAmbient } from "../ambient.ts";
 import { Chance } from "../chance.ts";
@@ -24,7 +23,7 @@ import { ReaderProgram } from "./readers.ts";
 import { REDIS_TABLE, RedisPrograms } from "./redis_programs.ts";
 import { FORCED, SHARED } from "./shared.ts";
 import { TABLES } from "./tables.ts";
-import { simulateTime } from "./time.ts";
+import { microtasksDone, simulateTime } from "./time.ts";
 import { User } from "./users.ts";
 
 export interface TogetherOptions {
@@ -122,7 +121,7 @@ class World {
     this.#isolation?.start(!isSkewed);
     if (!isOnly) { for (const operator of this.#operators) operator.begin(); }
     const until = scheduler.now + this.#plan.busyMs;
-    while (scheduler.now < until) await this.#next();
+    await this.#runWhile(() => scheduler.now < until);
     for (const operator of this.#operators) operator.stop();
     for (const cluster of clusters) cluster.heal();
     this.#network.heal();
@@ -235,7 +234,7 @@ class World {
         throw new Violation("shared", "Clusters do not have what was acknowledged", problem);
       }
       const until = this.scheduler.now + 500;
-      while (this.scheduler.now < until) await this.#next();
+      await this.#runWhile(() => this.scheduler.now < until);
     }
   }
 
@@ -248,12 +247,10 @@ class World {
     let isOver = false;
     promise.then(() => isOver = true, () => isOver = true);
     const deadline = this.scheduler.now + ms;
-    while (!isOver) {
-      if (this.scheduler.now > deadline) {
-        const waiting = this.#operators.flatMap(({ waitsFor }) => waitsFor ?? []);
-        throw new Violation("liveness", `Not in time: ${stage}`, waiting);
-      }
-      await this.#next();
+    await this.#runWhile(() => !isOver && this.scheduler.now <= deadline);
+    if (!isOver) {
+      const waiting = this.#operators.flatMap(({ waitsFor }) => waitsFor ?? []);
+      throw new Violation("liveness", `Not in time: ${stage}`, waiting);
     }
     return await promise;
   }
@@ -267,20 +264,22 @@ class World {
         throw new Violation("liveness", `Not in time: ${stage}`, what);
       }
       const until = this.scheduler.now + 100;
-      while (this.scheduler.now < until) await this.#next();
+      await this.#runWhile(() => this.scheduler.now < until);
     }
   }
 
-  async #next(): Promise<void> {
-    if (this.scheduler.next() === undefined) {
-      throw new Violation("liveness", "Nothing is planned any more", {});
-    }
-    // Every chain of promises ends first: what is left would plan its timers in the name of the next process, and lose them
-    // with that one.
-    await new Promise<void>((resolve) => setImmediate(resolve));
-    for (const cluster of this.clusters) {
-      if (cluster.env.fatal !== undefined) throw cluster.env.fatal;
-      cluster.look();
+  async #runWhile(goesOn: () => boolean): Promise<void> {
+    while (goesOn()) {
+      if (this.scheduler.next() === undefined) {
+        throw new Violation("liveness", "Nothing is planned any more", {});
+      }
+      // Every chain of promises ends first: what is left would plan its timers in the name of the next process, and lose them
+      // with that one.
+      await microtasksDone();
+      for (const cluster of this.clusters) {
+        if (cluster.env.fatal !== undefined) throw cluster.env.fatal;
+        cluster.look();
+      }
     }
   }
 }
