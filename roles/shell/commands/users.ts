@@ -271,7 +271,7 @@ const grantRole: Command = {
     "A role must be created first, but these permissions need not be: store:NAME allows loads from",
     "that repository, cluster:NAME allows duplicating and copying tables to that cluster, and",
     "name:NAME allows renaming a table to that name. NAME may end in *.",
-    'See docs/operate/security/authorization.md, "Stores, clusters and names".',
+    'See docs/operate/security/authorization.md, "Repositories, clusters and names".',
   ],
   examples: [
     "grant_role readers ada",
