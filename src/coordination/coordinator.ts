@@ -45,11 +45,23 @@ export type StoreErrorKind =
 export class CoordinatorError extends Error {
   override readonly name = "CoordinatorError";
   readonly kind: StoreErrorKind;
+  /** The operation of a group that failed; -1 if unknown or no group. */
+  readonly opIndex: number;
 
-  constructor(kind: StoreErrorKind, message: string, options?: { cause?: unknown }) {
+  constructor(
+    kind: StoreErrorKind,
+    message: string,
+    options?: ErrorOptions & { opIndex?: number },
+  ) {
     super(message, options);
     this.kind = kind;
+    this.opIndex = options?.opIndex ?? -1;
   }
+}
+
+/** Whether a call failed for this reason. */
+export function failedWith(kind: StoreErrorKind, error: unknown): boolean {
+  return error instanceof CoordinatorError && error.kind === kind;
 }
 
 /** What a candidate learns about the leadership. */

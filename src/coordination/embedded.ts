@@ -3,6 +3,8 @@
 // is ever read; after a failed write nothing is accepted any more (the files' state is unknown); only the newest
 // reign writes. See docs/internals/meta.md, "Embedded store".
 
+import { dirname } from "node:path";
+import { messageOf } from "../base/errors.ts";
 import type { Files } from "../base/files.ts";
 import { reportFailure } from "../observe/background.ts";
 import type { LogCallback } from "../observe/logger.ts";
@@ -68,8 +70,8 @@ export class EmbeddedCoordinator implements Coordinator {
     const { files, dir, log = () => {} } = options;
     // Directories that get an entry on the way to ours: synced before anything is promised.
     const newDirs: string[] = [];
-    for (let at = dir; at !== "/" && !files.exists(at); at = parentOf(at)) {
-      newDirs.push(parentOf(at));
+    for (let at = dir; at !== "/" && !files.exists(at); at = dirname(at)) {
+      newDirs.push(dirname(at));
     }
     files.makeDir(dir);
     const lock = files.lockDir(dir);
@@ -209,7 +211,7 @@ export class EmbeddedCoordinator implements Coordinator {
   /** After a failed write or sync the disk's content is unknown: no second try on the same file. */
   #fail(error: unknown): void {
     if (this.#poison !== undefined) return;
-    this.#poison = error instanceof Error ? error.message : String(error);
+    this.#poison = messageOf(error);
     this.#onEvent?.({ kind: "lost", reason: `The store failed: ${this.#poison}` });
   }
 
@@ -232,7 +234,3 @@ export class EmbeddedCoordinator implements Coordinator {
 }
 
 const NO_BYTES = new Uint8Array(0);
-
-function parentOf(path: string): string {
-  return path.slice(0, Math.max(1, path.lastIndexOf("/")));
-}

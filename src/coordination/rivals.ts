@@ -2,10 +2,11 @@
 // per candidate that has something to tell, below a node of its own beside the queue. Rules: docs/internals/meta.md,
 // "Deaf leaders".
 
+import { sleep } from "../base/async.ts";
 import { fromUtf8, utf8 } from "../base/bytes.ts";
 import { reportFailure } from "../observe/background.ts";
 import type { ZkClient } from "./zookeeper_client.ts";
-import { isZkTransient, ZkError } from "./zookeeper_errors.ts";
+import { isZkTransient, resultIf } from "./zookeeper_errors.ts";
 
 const RETRY_MS = 100;
 
@@ -13,30 +14,32 @@ const RETRY_MS = 100;
 export class Rivals {
   readonly #client: ZkClient;
   readonly #path: string;
+  readonly #isOver: () => boolean;
   /** Own node; "" = there is none. */
   #own = "";
   #wanted = 0;
   #told = 0;
   #isTelling = false;
 
-  constructor(client: ZkClient, root: string) {
+  constructor(client: ZkClient, root: string, isOver: () => boolean) {
     this.#client = client;
+    this.#isOver = isOver;
     this.#path = `${root}/in-touch`;
   }
 
   /** Tells the others a number, 0 = nothing. Repeated until it is told, or the session is over. */
-  async tell(servers: number, isOver: () => boolean): Promise<void> {
+  async tell(servers: number): Promise<void> {
     this.#wanted = servers;
     if (this.#isTelling) return;
     this.#isTelling = true;
-    while (this.#told !== this.#wanted && !isOver()) {
+    while (this.#told !== this.#wanted && !this.#isOver()) {
       const next = this.#wanted;
       try {
         await this.#write(next);
         this.#told = next;
       } catch (error) {
         reportFailure("report_contacts", error, [isZkTransient]);
-        await new Promise((resolve) => setTimeout(resolve, RETRY_MS));
+        await sleep(RETRY_MS);
       }
     }
     this.#isTelling = false;
@@ -45,12 +48,16 @@ export class Rivals {
   async #write(servers: number): Promise<void> {
     const value = utf8(String(servers));
     if (servers === 0) {
-      if (this.#own !== "") await this.#client.remove(this.#own).catch(unlessGone);
+      if (this.#own !== "") {
+        await this.#client.remove(this.#own).catch(resultIf("noNode", undefined));
+      }
       this.#own = "";
     } else if (this.#own !== "") await this.#client.set(this.#own, value);
     else {
       if (!(await this.#client.exists(this.#path))) {
-        await this.#client.create(this.#path, new Uint8Array(0), false).catch(unlessThere);
+        await this.#client.create(this.#path, new Uint8Array(0), false).catch(
+          resultIf("nodeExists", ""),
+        );
       }
       this.#own = await this.#client.create(`${this.#path}/of-`, value, true);
     }
@@ -58,18 +65,9 @@ export class Rivals {
 
   /** The largest number that another candidate tells; 0 = none has told one. */
   async most(): Promise<number> {
-    if (!(await this.#client.exists(this.#path))) return 0;
     const names = await this.#client.children(this.#path);
     const nodes = await Promise.all(names.map((name) => this.#client.get(`${this.#path}/${name}`)));
     const others = nodes.filter((node) => node !== undefined && node.path !== this.#own);
     return Math.max(0, ...others.map((node) => Number(fromUtf8(node!.value))));
   }
-}
-
-function unlessGone(error: unknown): void {
-  if (!(error instanceof ZkError) || error.code !== "noNode") throw error;
-}
-
-function unlessThere(error: unknown): void {
-  if (!(error instanceof ZkError) || error.code !== "nodeExists") throw error;
 }

@@ -3,8 +3,7 @@
 // fence and a sync. Invariant: the store sees all groups in the order in which they came, and each is applied as a whole or
 // fails by itself.
 
-import type { StoreOp } from "./coordinator.ts";
-import { ZkError } from "./zookeeper_errors.ts";
+import { CoordinatorError, type StoreOp } from "./coordinator.ts";
 
 /** Changes of one packet: what follows from their answer is one step of the event loop. */
 const CHANGES_MAX = 200;
@@ -16,7 +15,7 @@ interface Group {
   readonly failed: (error: unknown) => void;
 }
 
-/** Writes changes as one group. @returns Their versions; `undefined` if the reign is over. @throws {ZkError} */
+/** Writes changes as one group. @returns Their versions; `undefined` if the reign is over. @throws {CoordinatorError} */
 export type WriteGroup = (ops: readonly StoreOp[]) => Promise<number[] | undefined>;
 
 /** See the file comment. */
@@ -63,7 +62,7 @@ export class SharedWrites {
       let at = 0;
       for (const { ops, done } of groups) done(versions?.slice(at, at += ops.length));
     } catch (error) {
-      if (groups.length === 1 || !(error instanceof ZkError) || error.code === "lost") {
+      if (groups.length === 1 || !(error instanceof CoordinatorError) || error.kind === "unknown") {
         for (const { failed } of groups) failed(error);
         return;
       }

@@ -4,21 +4,20 @@
 // the root: `lock` the queue, `epoch` whose version counts the reigns, `state` the tree. See docs/internals/meta.md,
 // "ZooKeeper".
 
-import { type Clock, systemClock } from "../base/clock.ts";
+import { sleep } from "../base/async.ts";
+import { backoffMs, type Clock, systemClock } from "../base/clock.ts";
 import type { LogCallback } from "../observe/logger.ts";
 import {
   type Coordinator,
   CoordinatorError,
   type LeadershipEvent,
   type StoredNode,
-  type StoreErrorKind,
   type StoreOp,
 } from "./coordinator.ts";
 import type { Lives } from "./leader_watch.ts";
-import { parseZooKeeperAddress, type ZooKeeperAddress } from "./zookeeper_address.ts";
+import { parseZooKeeperAddress } from "./zookeeper_address.ts";
 import type { ZkSecurity } from "./zookeeper_connection.ts";
-import { ZkError, type ZkErrorCode } from "./zookeeper_errors.ts";
-import { ZooKeeperSession } from "./zookeeper_session.ts";
+import { type SessionSettings, ZooKeeperSession } from "./zookeeper_session.ts";
 
 /** Options of {@link ZooKeeperCoordinator}. */
 export interface ZooKeeperOptions {
@@ -39,19 +38,10 @@ export interface ZooKeeperOptions {
   readonly log?: LogCallback;
 }
 
-const SESSION_MS = 4_000;
+const DEFAULTS = { sessionMs: 4_000, sessionMsMax: Infinity, clock: systemClock, log: () => {} };
 /** Pause before a new session; doubles while sessions end before they bring an election's result. */
 const RESTART_MIN_MS = 50;
 const RESTART_MAX_MS = 5000;
-
-const KINDS: Readonly<Record<ZkErrorCode, StoreErrorKind>> = {
-  noNode: "noNode",
-  nodeExists: "nodeExists",
-  badVersion: "badVersion",
-  notEmpty: "notEmpty",
-  refused: "refused",
-  lost: "unknown",
-};
 
 interface Campaign {
   readonly name: string;
@@ -61,13 +51,7 @@ interface Campaign {
 /** See the file comment. */
 export class ZooKeeperCoordinator implements Coordinator {
   readonly description: string;
-  readonly #address: ZooKeeperAddress;
-  readonly #sessionMs: number;
-  readonly #sessionMsMax: number;
-  readonly #security: ZkSecurity | undefined;
-  readonly #clock: Clock;
-  readonly #log: LogCallback;
-  readonly #lives: ZooKeeperOptions["lives"];
+  readonly #options: SessionSettings;
   /** The newest session; replaced when it ends. */
   #session: ZooKeeperSession;
   #restartTimer: ReturnType<typeof setTimeout> | undefined;
@@ -80,8 +64,8 @@ export class ZooKeeperCoordinator implements Coordinator {
   #isLeading = false;
   /** What the other candidates are told. */
   #told = 0;
-  /** Reads that wait for a session; called when there is one, or when there never will be. */
-  readonly #waiting = new Set<() => void>();
+  /** Reads wait for it; aborted when there is a session, or when there never will be. */
+  #waiting = new AbortController();
   #closed = false;
 
   /**
@@ -91,13 +75,7 @@ export class ZooKeeperCoordinator implements Coordinator {
    */
   constructor(options: ZooKeeperOptions) {
     this.description = options.address;
-    this.#address = parseZooKeeperAddress(options.address);
-    this.#sessionMs = options.sessionMs ?? SESSION_MS;
-    this.#sessionMsMax = options.sessionMsMax ?? Infinity;
-    this.#security = options.security;
-    this.#clock = options.clock ?? systemClock;
-    this.#log = options.log ?? (() => {});
-    this.#lives = options.lives;
+    this.#options = { ...DEFAULTS, ...options, ...parseZooKeeperAddress(options.address) };
     this.#session = this.#openSession();
   }
 
@@ -130,7 +108,7 @@ export class ZooKeeperCoordinator implements Coordinator {
     try {
       versions = await session.write(ops.map((op) => ({ ...op, path: this.#inside(op.path) })));
     } catch (error) {
-      throw coordinatorError(error, ops);
+      throw coordinatorError(error);
     }
     if (versions !== undefined) return versions;
     throw new CoordinatorError("notLeader", `Epoch ${epoch} is over: a newer one has begun`);
@@ -145,8 +123,7 @@ export class ZooKeeperCoordinator implements Coordinator {
       this.#isLeading = false;
       previous.onEvent({
         kind: "lost",
-        reason: "A newer election campaign started on the same " +
-          "store",
+        reason: "A newer election campaign started on the same store",
       });
       this.#retire(this.#session, "A newer election campaign started");
       this.#restart();
@@ -159,11 +136,11 @@ export class ZooKeeperCoordinator implements Coordinator {
 
   tellRivals(number: number): void {
     this.#told = number;
-    if (this.#session.isReady) this.#session.tellRivals(number);
+    if (this.#session.isReady) void this.#session.rivals.tell(number);
   }
 
   askRivals(): Promise<number> {
-    return this.#read((session) => session.askRivals());
+    return this.#read((session) => session.rivals.most());
   }
 
   giveWay(): void {
@@ -180,23 +157,18 @@ export class ZooKeeperCoordinator implements Coordinator {
       this.#campaign = undefined;
       clearTimeout(this.#restartTimer);
       this.#retire(this.#session, "The coordinator was closed");
-      for (const wake of this.#waiting) wake();
+      this.#waiting.abort();
     }
     await Promise.all(this.#ending);
   }
 
   #openSession(): ZooKeeperSession {
     const session: ZooKeeperSession = new ZooKeeperSession({
-      ...this.#address,
-      sessionMs: this.#sessionMs,
-      sessionMsMax: this.#sessionMsMax,
-      security: this.#security,
-      clock: this.#clock,
-      log: this.#log,
-      lives: this.#lives,
+      ...this.#options,
       onReady: () => {
-        for (const wake of this.#waiting) wake();
-        session.tellRivals(this.#told);
+        this.#waiting.abort();
+        this.#waiting = new AbortController();
+        void session.rivals.tell(this.#told);
         if (this.#campaign !== undefined) session.campaign(this.#campaign.name);
       },
       onElected: (epoch) => {
@@ -215,7 +187,7 @@ export class ZooKeeperCoordinator implements Coordinator {
   }
 
   #onEnd(session: ZooKeeperSession, reason: string): void {
-    this.#log("warn", "ZooKeeper session ended", { reason });
+    this.#options.log("warn", "ZooKeeper session ended", { reason });
     this.#retire(session, reason);
     this.#restart();
     const campaign = this.#campaign;
@@ -239,7 +211,7 @@ export class ZooKeeperCoordinator implements Coordinator {
 
   #restart(): void {
     clearTimeout(this.#restartTimer);
-    const pauseMs = Math.min(RESTART_MAX_MS, RESTART_MIN_MS * 2 ** Math.min(this.#restarts++, 10));
+    const pauseMs = backoffMs(this.#restarts++, RESTART_MIN_MS, RESTART_MAX_MS);
     this.#restartTimer = setTimeout(() => this.#session = this.#openSession(), pauseMs);
   }
 
@@ -249,32 +221,21 @@ export class ZooKeeperCoordinator implements Coordinator {
       return await read(await this.#readySession());
     } catch (error) {
       this.#refuseIfClosed();
-      throw coordinatorError(error, []);
+      throw coordinatorError(error);
     }
   }
 
   /** Waits for a session, no longer than one would live. */
   async #readySession(): Promise<ZooKeeperSession> {
-    const until = this.#clock.now().mono + this.#sessionMs;
+    const { clock, sessionMs } = this.#options;
+    const until = clock.now().mono + sessionMs;
     while (!this.#session.isReady) {
-      const leftMs = until - this.#clock.now().mono;
-      if (leftMs <= 0) throw new ZkError("lost", "ZooKeeper cannot be reached");
-      await this.#woken(leftMs);
+      const leftMs = until - clock.now().mono;
+      if (leftMs <= 0) throw new CoordinatorError("unknown", "ZooKeeper cannot be reached");
+      await sleep(Math.ceil(leftMs), this.#waiting.signal);
       this.#refuseIfClosed();
     }
     return this.#session;
-  }
-
-  #woken(limitMs: number): Promise<void> {
-    return new Promise((resolve) => {
-      const wake = () => {
-        clearTimeout(timer);
-        this.#waiting.delete(wake);
-        resolve();
-      };
-      const timer = setTimeout(wake, Math.ceil(limitMs));
-      this.#waiting.add(wake);
-    });
   }
 
   #refuseIfClosed(): void {
@@ -282,7 +243,7 @@ export class ZooKeeperCoordinator implements Coordinator {
   }
 
   #inside(path: string): string {
-    return `${this.#address.root}/state${path === "/" ? "" : path}`;
+    return `${this.#options.root}/state${path === "/" ? "" : path}`;
   }
 }
 
@@ -296,12 +257,7 @@ function checkPath({ op, path }: StoreOp): void {
   }
 }
 
-function coordinatorError(error: unknown, ops: readonly StoreOp[]): CoordinatorError {
+function coordinatorError(error: unknown): CoordinatorError {
   if (error instanceof CoordinatorError) return error;
-  if (!(error instanceof ZkError)) {
-    return new CoordinatorError("unknown", "The store failed", { cause: error });
-  }
-  const op = ops[error.opIndex];
-  const text = op === undefined ? error.message : `Cannot change "${op.path}": ${error.message}`;
-  return new CoordinatorError(KINDS[error.code], text, { cause: error });
+  return new CoordinatorError("unknown", "The store failed", { cause: error });
 }

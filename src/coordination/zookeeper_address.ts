@@ -1,9 +1,12 @@
 // Where a ZooKeeper ensemble is and where in its tree we live: "zookeeper://host:port,host:port/root".
 // Checked as a whole before anything connects; see docs/internals/meta.md, "ZooKeeper".
 
+/** One server of the ensemble. */
+export type ZkServer = { readonly host: string; readonly port: number };
+
 /** A parsed address. */
 export interface ZooKeeperAddress {
-  readonly servers: readonly { readonly host: string; readonly port: number }[];
+  readonly servers: readonly ZkServer[];
   /** Absolute path without a slash at its end, not "/". */
   readonly root: string;
 }

@@ -1,9 +1,9 @@
-// The operations of one ZooKeeper session, with promises. Each of them can fail with a ZkError.
+// The operations of one ZooKeeper session, with promises. Each of them can fail with a CoordinatorError.
 // docs/internals/meta.md, "ZooKeeper".
 
-import type { StoredNode, StoreOp } from "./coordinator.ts";
+import { CoordinatorError, failedWith, type StoredNode, type StoreOp } from "./coordinator.ts";
 import { ZkConnection, type ZkOptions } from "./zookeeper_connection.ts";
-import { errorOf, ZkError } from "./zookeeper_errors.ts";
+import { errorOf, resultIf } from "./zookeeper_errors.ts";
 import * as packets from "./zookeeper_packets.ts";
 
 /** A packet of 1 MiB makes a server drop the connection (jute.maxbuffer). */
@@ -44,7 +44,7 @@ export class ZkClient extends ZkConnection {
 
   /** The node, or `undefined`. */
   get(path: string): Promise<StoredNode | undefined> {
-    return this.call(packets.getRequest(path)).catch(ifAbsent(undefined));
+    return this.call(packets.getRequest(path)).catch(resultIf("noNode", undefined));
   }
 
   /** The nodes that exist, in the order of the paths. */
@@ -53,7 +53,7 @@ export class ZkClient extends ZkConnection {
       try {
         return await this.call(packets.multiReadRequest(paths));
       } catch (error) {
-        if (!(error instanceof ZkError) || error.code !== "refused") throw error;
+        if (!failedWith("refused", error)) throw error;
         // ZooKeeper 3.5 does not know this request.
         this.#readsGroups = false;
       }
@@ -64,12 +64,17 @@ export class ZkClient extends ZkConnection {
   /** Whether the node exists. `onChange` is called at most once, when it may have been created, changed or deleted. */
   exists(path: string, onChange?: () => void): Promise<boolean> {
     if (onChange !== undefined) this.watch(path, onChange);
-    return this.call(packets.existsRequest(path, onChange !== undefined)).catch(ifAbsent(false));
+    return this.call(packets.existsRequest(path, onChange !== undefined)).catch(
+      resultIf("noNode", false),
+    );
   }
 
   /** Names of the children, sorted; empty if there is no such node. */
   children(path: string): Promise<string[]> {
-    return this.call(packets.childrenRequest(path)).then((names) => names.sort(), ifAbsent([]));
+    return this.call(packets.childrenRequest(path)).then(
+      (names) => names.sort(),
+      resultIf("noNode", []),
+    );
   }
 
   /** Applies all operations or none. @returns The version of each node afterwards, -1 for a removed one. */
@@ -78,19 +83,13 @@ export class ZkClient extends ZkConnection {
     if (size > GROUP_BYTES_MAX) {
       const text = `Cannot write a group of ${size} bytes: ZooKeeper accepts at most ` +
         `${GROUP_BYTES_MAX}; write less at once`;
-      throw new ZkError("refused", text);
+      throw new CoordinatorError("refused", text);
     }
     const outcomes = await this.call(packets.multiRequest(ops, this.#isPrivate));
-    const index = outcomes.findIndex(({ error }) => error !== 0 && error !== NOT_TRIED);
-    if (index >= 0) throw errorOf(outcomes[index]!.error, index);
+    const opIndex = outcomes.findIndex(({ error }) => error !== 0 && error !== NOT_TRIED);
+    if (opIndex >= 0) {
+      throw errorOf(outcomes[opIndex]!.error, { path: ops[opIndex]!.path, opIndex });
+    }
     return outcomes.map(({ version }) => version);
   }
-}
-
-/** Turns the error for a missing node into a result. */
-function ifAbsent<T>(result: T): (error: unknown) => T {
-  return (error) => {
-    if (error instanceof ZkError && error.code === "noNode") return result;
-    throw error;
-  };
 }

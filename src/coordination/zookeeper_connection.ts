@@ -7,7 +7,11 @@ import { Buffer } from "node:buffer";
 import net from "node:net";
 import { nextTick } from "node:process";
 import tls from "node:tls";
-import { errorOf, ZkError } from "./zookeeper_errors.ts";
+import { backoffMs } from "../base/clock.ts";
+import { messageOf } from "../base/errors.ts";
+import { CoordinatorError } from "./coordinator.ts";
+import type { ZkServer } from "./zookeeper_address.ts";
+import { errorOf } from "./zookeeper_errors.ts";
 import {
   authRequest,
   closeRequest,
@@ -19,12 +23,6 @@ import {
   type SessionTicket,
   watchedPath,
 } from "./zookeeper_packets.ts";
-
-/** One server of the ensemble. */
-export interface ZkServer {
-  readonly host: string;
-  readonly port: number;
-}
 
 /** PEM texts; `cert` and `key` are "" without a client certificate. */
 export interface ZkTls {
@@ -62,7 +60,7 @@ interface Call {
   readonly xid: number;
   readonly request: PacketRequest<unknown>;
   readonly resolve: (result: unknown) => void;
-  readonly reject: (error: ZkError) => void;
+  readonly reject: (error: CoordinatorError) => void;
 }
 
 const NO_BYTES = Buffer.alloc(0);
@@ -117,9 +115,11 @@ export class ZkConnection {
     return this.#ticket.timeoutMs;
   }
 
-  /** Sends a request, as soon as there is a connection. @throws {ZkError} */
+  /** Sends a request, as soon as there is a connection. @throws {CoordinatorError} */
   call<T>(request: PacketRequest<T>): Promise<T> {
-    if (this.#endReason !== undefined) return Promise.reject(new ZkError("lost", this.#endReason));
+    if (this.#endReason !== undefined) {
+      return Promise.reject(new CoordinatorError("unknown", this.#endReason));
+    }
     return new Promise<unknown>((resolve, reject) => {
       const xid = this.#xid = this.#xid % XID_MAX + 1;
       this.#calls.set(xid, { xid, request, resolve, reject });
@@ -181,7 +181,7 @@ export class ZkConnection {
     const { servers } = this.#options;
     const server = servers[this.#nextServer++ % servers.length]!;
     const round = Math.floor(this.#dials++ / servers.length);
-    const pauseMs = Math.min(DIAL_PAUSE_MAX_MS, DIAL_PAUSE_MIN_MS * 2 ** Math.min(round, 10));
+    const pauseMs = backoffMs(round, DIAL_PAUSE_MIN_MS, DIAL_PAUSE_MAX_MS);
     this.#after(round === 0 ? 0 : pauseMs * (0.5 + Math.random() / 2), () => this.#dial(server));
   }
 
@@ -189,7 +189,7 @@ export class ZkConnection {
     const { security, sessionMs, onDialFailed } = this.#options;
     const failed = (error: unknown): void => {
       if (this.#confirmed !== undefined || this.#endReason !== undefined) return;
-      onDialFailed?.(`${server.host}:${server.port}`, textOf(error));
+      onDialFailed?.(`${server.host}:${server.port}`, messageOf(error));
     };
     const isTls = security?.tls !== undefined;
     let socket: net.Socket;
@@ -209,7 +209,7 @@ export class ZkConnection {
       try {
         rest = this.#receive(socket, rest.length === 0 ? chunk : Buffer.concat([rest, chunk]));
       } catch (error) {
-        const reason = `ZooKeeper sent an invalid response: ${textOf(error)}`;
+        const reason = `ZooKeeper sent an invalid response: ${messageOf(error)}`;
         failed(reason);
         if (this.#confirmed !== undefined) this.#fail(reason);
         socket.destroy();
@@ -290,7 +290,7 @@ export class ZkConnection {
   }
 
   #rejectCalls(reason: string): void {
-    for (const { reject } of this.#calls.values()) reject(new ZkError("lost", reason));
+    for (const { reject } of this.#calls.values()) reject(new CoordinatorError("unknown", reason));
     this.#calls.clear();
   }
 
@@ -303,8 +303,4 @@ export class ZkConnection {
 
 function connectTls({ host, port }: ZkServer, { ca, cert, key }: ZkTls): net.Socket {
   return tls.connect({ host, port, ca, ...cert === "" ? {} : { cert, key } });
-}
-
-function textOf(error: unknown): string {
-  return error instanceof Error ? error.message : String(error);
 }

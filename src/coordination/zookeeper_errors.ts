@@ -1,39 +1,23 @@
 // The errors of calls to ZooKeeper, and what its error codes mean for the caller.
 
-/**
- * Why a call failed: a condition did not hold; the store does not accept it (`refused`, nothing changed); or
- * it is not known whether it happened (`lost`).
- */
-export type ZkErrorCode =
-  | "noNode"
-  | "nodeExists"
-  | "badVersion"
-  | "notEmpty"
-  | "refused"
-  | "lost";
-
-/** A failed call. */
-export class ZkError extends Error {
-  override readonly name = "ZkError";
-  readonly code: ZkErrorCode;
-  /** The operation of a group that failed; -1 if unknown or no group. */
-  readonly opIndex: number;
-
-  constructor(code: ZkErrorCode, message: string, opIndex = -1) {
-    super(message);
-    this.code = code;
-    this.opIndex = opIndex;
-  }
-}
+import { CoordinatorError, failedWith, type StoreErrorKind } from "./coordinator.ts";
 
 /** Whether a call failed because of a lost connection or a race with another candidate, so that a retry may succeed. */
 export function isZkTransient(error: unknown): boolean {
-  return error instanceof ZkError && error.code !== "refused";
+  return error instanceof CoordinatorError && error.kind !== "refused";
+}
+
+/** Turns one kind of failure into a result. */
+export function resultIf<T>(kind: StoreErrorKind, result: T): (error: unknown) => T {
+  return (error) => {
+    if (failedWith(kind, error)) return result;
+    throw error;
+  };
 }
 
 /** Codes that are not listed leave the outcome unknown. */
-const ERRORS: Readonly<Record<number, readonly [ZkErrorCode, string]>> = {
-  [-4]: ["lost", "the connection was lost"],
+const ERRORS: Readonly<Record<number, readonly [StoreErrorKind, string]>> = {
+  [-4]: ["unknown", "the connection was lost"],
   [-5]: ["refused", "the request is malformed"],
   [-6]: ["refused", "the request is not supported"],
   [-8]: ["refused", "the arguments are invalid"],
@@ -43,12 +27,12 @@ const ERRORS: Readonly<Record<number, readonly [ZkErrorCode, string]>> = {
   [-108]: ["refused", "an ephemeral node cannot have children"],
   [-110]: ["nodeExists", "the node already exists"],
   [-111]: ["notEmpty", "the node has children"],
-  [-112]: ["lost", "the session has expired"],
+  [-112]: ["unknown", "the session has expired"],
   [-114]: ["refused", "the ACL is invalid"],
   [-115]: ["refused", "authentication failed"],
-  [-118]: ["lost", "the session has moved to another server"],
+  [-118]: ["unknown", "the session has moved to another server"],
   [-119]: ["refused", "the server is read-only"],
-  [-122]: ["lost", "the request timed out"],
+  [-122]: ["unknown", "the request timed out"],
   [-125]: [
     "refused",
     "the quota of the root, or of a node above it, is exceeded (listquota, setquota)",
@@ -56,8 +40,12 @@ const ERRORS: Readonly<Record<number, readonly [ZkErrorCode, string]>> = {
   [-127]: ["refused", "the server is overloaded"],
 };
 
-/** The error for one of ZooKeeper's codes. */
-export function errorOf(number: number, opIndex = -1): ZkError {
-  const [code, text] = ERRORS[number] ?? ["lost", "unknown error"];
-  return new ZkError(code, `ZooKeeper error ${number}: ${text}`, opIndex);
+/** The error for one of ZooKeeper's codes. @param failed The operation of a group that it belongs to. */
+export function errorOf(
+  number: number,
+  failed?: { readonly path: string; readonly opIndex: number },
+): CoordinatorError {
+  const [kind, text] = ERRORS[number] ?? ["unknown", "unknown error"];
+  const subject = failed === undefined ? "" : `Cannot change "${failed.path}": `;
+  return new CoordinatorError(kind, `${subject}ZooKeeper error ${number}: ${text}`, failed);
 }

@@ -6,14 +6,16 @@
 import { assert } from "../base/assert.ts";
 import { fromUtf8, utf8 } from "../base/bytes.ts";
 import { type Clock, type Now, sleptMs } from "../base/clock.ts";
+import { messageOf } from "../base/errors.ts";
 import type { LogCallback } from "../observe/logger.ts";
-import type { StoredNode, StoreOp } from "./coordinator.ts";
+import { CoordinatorError, failedWith, type StoredNode, type StoreOp } from "./coordinator.ts";
 import { LeaderWatch, type LeaderWatchOptions, promiseOf } from "./leader_watch.ts";
 import { Rivals } from "./rivals.ts";
 import { SharedWrites } from "./shared_writes.ts";
+import type { ZooKeeperAddress } from "./zookeeper_address.ts";
 import { ZkClient } from "./zookeeper_client.ts";
 import type { ZkSecurity } from "./zookeeper_connection.ts";
-import { ZkError } from "./zookeeper_errors.ts";
+import { resultIf } from "./zookeeper_errors.ts";
 
 /** A reign ends when the store was not heard for this part of the session's length. (docs/internals/meta.md, "Leadership") */
 const PROOF_PART = 2 / 3;
@@ -27,20 +29,21 @@ const TOO_LONG = "Replica servers may stop serving before a hung meta leader is 
   "zookeeper-session, and ZooKeeper's tickTime to half of it, or raise lease and grace";
 const NO_BYTES = new Uint8Array(0);
 
-/** What a session is opened with. */
-export interface SessionOptions {
-  readonly servers: readonly { readonly host: string; readonly port: number }[];
-  /** Absolute path of the node everything is kept below. */
-  readonly root: string;
+/** What all sessions of a candidate share. */
+export interface SessionSettings extends ZooKeeperAddress {
   readonly sessionMs: number;
   readonly sessionMsMax: number;
   readonly security?: ZkSecurity | undefined;
   readonly clock: Clock;
   readonly log: LogCallback;
+  readonly lives?: LeaderWatchOptions["lives"];
+}
+
+/** What a session is opened with. */
+export interface SessionOptions extends SessionSettings {
   /** The nodes below the root exist; reads and `campaign` work. */
   readonly onReady: () => void;
   readonly onElected: (epoch: number) => void;
-  readonly lives: LeaderWatchOptions["lives"];
   /** Who leads; "" if not yet known. */
   readonly onFollowing: (leader: string) => void;
   /** The session is over, and with it the reign. Called once; not after `close`. */
@@ -49,6 +52,7 @@ export interface SessionOptions {
 
 /** See the file comment. */
 export class ZooKeeperSession {
+  readonly rivals: Rivals;
   readonly #options: SessionOptions;
   readonly #client: ZkClient;
   readonly #lockPath: string;
@@ -69,7 +73,6 @@ export class ZooKeeperSession {
   /** How long a reign lasts after a proof; never longer than what was promised to others. */
   #reignMs = Infinity;
   readonly #leaderWatch: LeaderWatch;
-  readonly #rivals: Rivals;
   readonly #writes = new SharedWrites((ops) => this.#writeGroup(ops));
   readonly #dialErrors = new Map<string, string>();
   #isReady = false;
@@ -83,9 +86,7 @@ export class ZooKeeperSession {
     this.#lockPath = `${options.root}/lock`;
     this.#epochPath = `${options.root}/epoch`;
     this.#client = new ZkClient({
-      servers: options.servers,
-      sessionMs: options.sessionMs,
-      security: options.security,
+      ...options,
       onConnected: () => this.#onConnected(),
       onDisconnected: () => options.log("warn", "Connection to ZooKeeper lost"),
       onDialFailed: (server, reason) => {
@@ -99,7 +100,7 @@ export class ZooKeeperSession {
     });
     const { clock, log, lives } = options;
     const [client, signPath] = [this.#client, this.#lockPath];
-    this.#rivals = new Rivals(this.#client, options.root);
+    this.rivals = new Rivals(client, options.root, () => this.#isOver);
     this.#leaderWatch = new LeaderWatch({ client, signPath, clock, log, lives });
   }
 
@@ -120,16 +121,16 @@ export class ZooKeeperSession {
 
   /** Queues for the lock under `name`. Call once, when ready. */
   campaign(name: string): void {
-    this.#queue(name).catch((error) => this.#end(`The election failed: ${textOf(error)}`));
+    this.#queue(name).catch((error) => this.#end(`The election failed: ${messageOf(error)}`));
   }
 
-  /** The nodes that exist, in the order of the paths. @throws {ZkError} */
+  /** The nodes that exist, in the order of the paths. @throws {CoordinatorError} */
   async getAll(paths: readonly string[]): Promise<(StoredNode | undefined)[]> {
     await this.#settle();
     return await this.#client.getAll(paths);
   }
 
-  /** Names of the children, sorted. @throws {ZkError} */
+  /** Names of the children, sorted. @throws {CoordinatorError} */
   async children(path: string): Promise<string[]> {
     await this.#settle();
     return await this.#client.children(path);
@@ -139,7 +140,7 @@ export class ZooKeeperSession {
    * Applies all or nothing, in the name of the current reign.
    *
    * @returns The versions afterwards, or `undefined` if a newer reign has begun; then this one has ended.
-   * @throws {ZkError}
+   * @throws {CoordinatorError}
    */
   write(ops: readonly StoreOp[]): Promise<number[] | undefined> {
     return this.#writes.write(ops);
@@ -151,12 +152,9 @@ export class ZooKeeperSession {
     try {
       return (await this.#client.multi([...fence, ...ops])).slice(fence.length);
     } catch (error) {
-      if (!(error instanceof ZkError)) throw error;
-      if (error.code === "lost") this.#isUncertain = true;
-      if (error.opIndex < 0) throw error;
-      if (error.opIndex >= fence.length) {
-        throw new ZkError(error.code, error.message, error.opIndex - fence.length);
-      }
+      if (!(error instanceof CoordinatorError)) throw error;
+      if (error.kind === "unknown") this.#isUncertain = true;
+      if (error.opIndex < 0 || error.opIndex >= fence.length) throw error;
       this.#end("A newer epoch has begun, or the root was deleted");
       return undefined;
     }
@@ -175,20 +173,10 @@ export class ZooKeeperSession {
     ];
   }
 
-  /** Names of everybody in the queue. @throws {ZkError} */
+  /** Names of everybody in the queue. @throws {CoordinatorError} */
   async candidates(): Promise<string[]> {
     const nodes = await Promise.all((await this.#candidates()).map((at) => this.#client.get(at)));
     return nodes.filter((node) => node !== undefined).map(({ value }) => fromUtf8(value));
-  }
-
-  /** See src/coordination/rivals.ts. */
-  tellRivals(number: number): void {
-    void this.#rivals.tell(number, () => this.#isOver);
-  }
-
-  /** The largest number that another candidate tells. @throws {ZkError} */
-  askRivals(): Promise<number> {
-    return this.#rivals.most();
   }
 
   /** Ends the session, so that the next candidate leads at once. No event follows. */
@@ -231,7 +219,7 @@ export class ZooKeeperSession {
     this.#watchDeadline();
     this.#beatLater();
     this.#prepare().catch((error) =>
-      this.#end(`Cannot prepare "${this.#options.root}": ${textOf(error)}`)
+      this.#end(`Cannot prepare "${this.#options.root}": ${messageOf(error)}`)
     );
   }
 
@@ -245,7 +233,7 @@ export class ZooKeeperSession {
       if (await this.#client.exists(path)) continue;
       // Other clusters, with other credentials, may keep their roots below the same parents.
       const isShared = path.length < root.length;
-      await this.#client.create(path, NO_BYTES, false, isShared).catch(ignore("nodeExists"));
+      await this.#client.create(path, NO_BYTES, false, isShared).catch(resultIf("nodeExists", ""));
     }
     if (this.#options.security?.credentials && await this.#client.isPublic(`${root}/state`)) {
       const text =
@@ -291,7 +279,7 @@ export class ZooKeeperSession {
       const node = await this.#client.get(path);
       if (node === undefined || fromUtf8(node.value) !== name) continue;
       this.#options.log("info", "Removing an earlier candidate of this name", { path, name });
-      await this.#client.remove(path).catch(ignore("noNode"));
+      await this.#client.remove(path).catch(resultIf("noNode", undefined));
     }
   }
 
@@ -353,8 +341,9 @@ export class ZooKeeperSession {
       if (epoch === this.#epoch && sentAt.mono > this.#provenAt!.mono) this.#provenAt = sentAt;
     } catch (error) {
       // A lost answer proves nothing, and the deadline knows. Anything else: not our reign, not our place.
-      const isLost = error instanceof ZkError && error.code === "lost";
-      if (!isLost) return this.#end(`The election node was lost: ${textOf(error)}`);
+      if (!failedWith("unknown", error)) {
+        this.#end(`The election node was lost: ${messageOf(error)}`);
+      }
     } finally {
       if (--this.#asked === 0) clearTimeout(this.#silenceTimer);
     }
@@ -412,15 +401,4 @@ export class ZooKeeperSession {
         `${this.#client.sessionMs} ms`,
     );
   }
-}
-
-/** Makes one kind of failure none. */
-function ignore(code: "nodeExists" | "noNode"): (error: unknown) => void {
-  return (error) => {
-    if (!(error instanceof ZkError) || error.code !== code) throw error;
-  };
-}
-
-function textOf(error: unknown): string {
-  return error instanceof Error ? error.message : String(error);
 }

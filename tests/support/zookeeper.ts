@@ -3,7 +3,7 @@
 // (setpriv), so that a killed test run leaves no server behind.
 
 import { ZkClient } from "../../src/coordination/zookeeper_client.ts";
-import { ZkError } from "../../src/coordination/zookeeper_errors.ts";
+import { failedWith } from "../../src/coordination/coordinator.ts";
 import { reservePort } from "./ports.ts";
 
 const JARS = ["zookeeper", "zookeeper-jute", "slf4j-nop"].map((name) =>
@@ -197,7 +197,7 @@ export class TestZooKeeper {
       for (const name of await client.children(at)) await remove(`${at}/${name}`);
       // Who is watching makes it anew meanwhile: whatever is made below it now is of a new tree.
       await client.remove(at).catch((error) => {
-        if (!(error instanceof ZkError) || !/noNode|notEmpty/.test(error.code)) throw error;
+        if (!failedWith("noNode", error) && !failedWith("notEmpty", error)) throw error;
       });
     };
     await remove(path);

@@ -338,7 +338,7 @@ function registerReconnects(shared: TestZooKeeper): void {
     } finally {
       await client.end("done");
     }
-    await assert.rejects(client.get("/"), { code: "lost" });
+    await assert.rejects(client.get("/"), { kind: "unknown" });
   });
 }
 

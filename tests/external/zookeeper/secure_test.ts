@@ -36,7 +36,7 @@ async function read(port: number, security: ZkSecurity, path: string): Promise<s
     sessionMs: 20_000,
     security,
     onConnected: () =>
-      client.get(path).then((node) => resolve(node ? "ok" : "noNode"), ({ code }) => resolve(code)),
+      client.get(path).then((node) => resolve(node ? "ok" : "noNode"), ({ kind }) => resolve(kind)),
     onDialFailed: () => resolve("unreachable"),
     onDisconnected() {},
     onEnd: resolve,

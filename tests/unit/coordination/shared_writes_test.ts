@@ -1,21 +1,24 @@
 // Which groups share a packet to ZooKeeper, and what becomes of the others when one of them is refused.
 
 import assert from "node:assert/strict";
-import type { StoreOp } from "../../../src/coordination/coordinator.ts";
+import {
+  CoordinatorError,
+  type StoreErrorKind,
+  type StoreOp,
+} from "../../../src/coordination/coordinator.ts";
 import { SharedWrites } from "../../../src/coordination/shared_writes.ts";
-import { ZkError, type ZkErrorCode } from "../../../src/coordination/zookeeper_errors.ts";
 
 function set(name: string): StoreOp {
   return { op: "set", path: `/${name}`, value: new Uint8Array(0), version: -1 };
 }
 
 /** A store that writes down its packets, and refuses those with a bad name. */
-function storeOf(code: ZkErrorCode = "badVersion") {
+function storeOf(code: StoreErrorKind = "badVersion") {
   const packets: string[][] = [];
   const writes = new SharedWrites(async (ops) => {
     await Promise.resolve();
     packets.push(ops.map(({ path }) => path.slice(1)));
-    if (ops.some(({ path }) => path.includes("bad"))) throw new ZkError(code, "refused");
+    if (ops.some(({ path }) => path.includes("bad"))) throw new CoordinatorError(code, "refused");
     return ops.map((_, i) => i);
   });
   return { packets, writes };
@@ -42,7 +45,7 @@ Deno.test("A group that the store refuses fails alone, and nothing is written tw
 });
 
 Deno.test("The outcome of every group of a packet is open when its answer was lost", async () => {
-  const { packets, writes } = storeOf("lost");
+  const { packets, writes } = storeOf("unknown");
   const outcomes = await Promise.allSettled(["a", "bad"].map((name) => writes.write([set(name)])));
   assert.deepEqual(outcomes.map(({ status }) => status), ["rejected", "rejected"]);
   assert.equal(packets.length, 1);
