@@ -6,8 +6,7 @@ import { type AnySetting, keyOf, path, text } from "../../src/config/field.ts";
 import { CLUSTER_USER } from "../../src/schema/access.ts";
 import type { ClientSecurityOptions } from "../../src/client/mod.ts";
 import { processEnvironment } from "./environment.ts";
-import { fileProblem } from "./file_problem.ts";
-import { readText } from "./saved_text.ts";
+import { readNamed } from "./saved_text.ts";
 import { readSecret } from "./security.ts";
 import { readTls } from "./tls_files.ts";
 
@@ -60,8 +59,7 @@ function problemOf(flags: SecurityFlags): string {
   }
   if (passwordFile !== "" && user === "") return "--password-file requires --user";
   if ((tlsCert === "") !== (tlsKey === "")) {
-    return "--tls-cert and --tls-key must be given " +
-      "together";
+    return "--tls-cert and --tls-key must be given together";
   }
   return "";
 }
@@ -128,12 +126,7 @@ async function readCredentials(
 
 /** The password in a file, without the line end and empty lines behind it. @throws {Error} If there is none. */
 export function readPassword(path: string): string {
-  let password: string;
-  try {
-    password = readText(path).replace(/[\r\n]\s*$/, "");
-  } catch (error) {
-    throw fileProblem("read", `the password file "${path}"`, error);
-  }
+  const password = readNamed(path, `the password file "${path}"`).replace(/[\r\n]\s*$/, "");
   if (password !== "") return password;
   throw new Error(`The password file "${path}" is empty`);
 }

@@ -1,6 +1,7 @@
 // Kerberos from the settings of a server: what the key table and the map are, read once and checked, and the library,
 // which a server without a key table never looks for. docs/operate/security/authentication.md, "Kerberos".
 
+import { messageOf } from "../../src/base/errors.ts";
 import type { Settings } from "../../src/config/settings.ts";
 import { GssAcceptor } from "../../src/rpc/identity/gssapi.ts";
 import type { KerberosOptions, SecurityOptions } from "../../src/rpc/identity/security.ts";
@@ -8,7 +9,7 @@ import type { KerberosEnd } from "../../src/rpc/identity/ticket_login.ts";
 import { readPrincipalMap } from "../../src/schema/principal_map.ts";
 import { fileProblem } from "./file_problem.ts";
 import { absolutePath } from "./paths.ts";
-import { readText } from "./saved_text.ts";
+import { readNamed } from "./saved_text.ts";
 
 /** Reads what the settings name; `undefined` without a key table. @throws {Error} If a file cannot be used. */
 export function readKerberos(settings: Settings["security"]): KerberosOptions | undefined {
@@ -30,18 +31,11 @@ export function readKerberos(settings: Settings["security"]): KerberosOptions | 
 }
 
 function readMap(path: string): ReadonlyMap<string, string> {
-  if (path === "") return new Map();
-  let text: string;
-  try {
-    text = readText(path);
-  } catch (error) {
-    throw fileProblem("read", `the file "${path}" of --kerberos-map`, error);
-  }
+  const text = readNamed(path, `the file "${path}" of --kerberos-map`);
   try {
     return readPrincipalMap(text);
   } catch (error) {
-    const { message } = error as Error;
-    throw new Error(`Cannot use the file "${path}" of --kerberos-map: ${message}`);
+    throw new Error(`Cannot use the file "${path}" of --kerberos-map: ${messageOf(error)}`);
   }
 }
 
@@ -59,7 +53,6 @@ export async function openKerberos(
     const acceptor = await GssAcceptor.open(keytab);
     return { rules, begin: () => acceptor.begin() };
   } catch (error) {
-    const { message } = error as Error;
-    throw new Error(`Cannot use the keytab "${keytab}" of --kerberos-keytab: ${message}`);
+    throw new Error(`Cannot use the keytab "${keytab}" of --kerberos-keytab: ${messageOf(error)}`);
   }
 }

@@ -1,6 +1,8 @@
 // Text as it was saved: UTF-8, with or without a byte-order mark, or UTF-16 as Windows writes it. Every file that
 // people write for the product is read here.
 
+import { fileProblem } from "./file_problem.ts";
+
 /** How the first bytes of a file say that the others are to be read. */
 export interface Saved {
   /** A label of TextDecoder. */
@@ -40,4 +42,13 @@ export function textOf(bytes: Uint8Array, isStrict = false): string {
 /** {@link textOf} a file, with \n at the end of each line that old Macs end with \r. @throws {Error} If it cannot be read */
 export function readText(path: string): string {
   return textOf(Deno.readFileSync(path)).replace(/\r(?!\n)/g, "\n");
+}
+
+/** {@link readText} of a file that a setting names; "" if the path is. @param what As for {@link fileProblem} */
+export function readNamed(path: string, what: string): string {
+  try {
+    return path === "" ? "" : readText(path);
+  } catch (error) {
+    throw fileProblem("read", what, error);
+  }
 }

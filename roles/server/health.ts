@@ -2,13 +2,12 @@
 // managers and scripts on machines without other tools. Exit code 0: yes; 1: no, with the reason; 2: wrong
 // usage. Paths: docs/reference/http.md.
 
-import { type AnySetting, bool, duration, text } from "../../src/config/field.ts";
+import { messageOf } from "../../src/base/errors.ts";
+import { bool, duration, text, type Values } from "../../src/config/field.ts";
 import { fromEnvironment } from "../../src/config/environment.ts";
-import { readFlags } from "../../src/config/flags.ts";
+import { refuseWords, runCommand, UsageError } from "../process/command_line.ts";
 import { processEnvironment } from "../process/environment.ts";
-import { fileProblem } from "../process/file_problem.ts";
-import { flagLines } from "../../src/config/help.ts";
-import { readText } from "../process/saved_text.ts";
+import { readNamed } from "../process/saved_text.ts";
 
 /** The flags of `pegasus health`. */
 export const FLAGS = {
@@ -28,15 +27,10 @@ export const FLAGS = {
   }),
 } as const;
 
-function healthHelp(): string {
-  return [
-    "Checks whether a server is ready. Exit code: 0 if it is, 1 if not, 2 for a usage error.",
-    "",
-    "Usage: pegasus health [flags]",
-    "",
-    ...flagLines(Object.entries<AnySetting>(FLAGS)),
-  ].join("\n");
-}
+const USAGE =
+  `Checks whether a server is ready. Exit code: 0 if it is, 1 if not, 2 for a usage error.
+
+Usage: pegasus health [flags]`;
 
 /** What a server said. */
 export interface Health {
@@ -65,11 +59,7 @@ export async function askHealth(
     const timedOut = error instanceof DOMException && error.name === "TimeoutError";
     // What went wrong in the network is the cause of what fetch throws.
     const cause = error instanceof Error && error.cause !== undefined ? error.cause : error;
-    const reason = timedOut
-      ? `no response within ${timeoutMs} ms`
-      : cause instanceof Error
-      ? cause.message
-      : String(cause);
+    const reason = timedOut ? `no response within ${timeoutMs} ms` : messageOf(cause);
     // What a server says that was greeted without TLS.
     const hint = base.startsWith("http:") && /invalid HTTP version/.test(reason)
       ? "; if the server uses TLS, use https:// and pass its CA certificate with --tls-ca"
@@ -79,41 +69,22 @@ export async function askHealth(
 }
 
 /** Runs the role. @returns The exit code. */
-export async function runHealth(args: readonly string[]): Promise<number> {
-  const fields = new Map<string, AnySetting>(Object.entries(FLAGS));
-  const { given, words, help, problems } = readFlags(fields, args);
-  if (help) {
-    console.log(healthHelp());
-    return 0;
-  }
-  const all = [...problems, ...words.map((word) => `Unexpected argument "${word}"; see --help`)];
-  const values = new Map<string, unknown>();
-  for (const [name, field] of fields) {
-    const written = given.get(name) ??
-      (name === "http" || name === "tls-ca"
-        ? fromEnvironment(processEnvironment(), name)
-        : undefined);
-    const parsed = written === undefined ? undefined : field.parse(written);
-    if (parsed?.ok === false) {
-      all.push(`Invalid value for --${name}: got "${written}", expected ${parsed.expected}`);
-    }
-    values.set(name, parsed?.ok === true ? parsed.value : field.default);
-  }
-  if (all.length > 0) {
-    console.error(all.join("\n"));
-    return 2;
-  }
-  const path = values.get("live") === true ? "/healthz" : "/readyz";
-  const file = String(values.get("tls-ca"));
+export function runHealth(args: readonly string[]): Promise<number> {
+  const variable = (name: string): string | undefined =>
+    name === "http" || name === "tls-ca" ? fromEnvironment(processEnvironment(), name) : undefined;
+  return runCommand(USAGE, FLAGS, args, check, variable);
+}
+
+async function check(flags: Values<typeof FLAGS>, words: readonly string[]): Promise<void> {
+  refuseWords(words);
+  const { http, live, timeout, "tls-ca": file } = flags;
   let authority: string;
   try {
-    authority = file === "" ? "" : readText(file);
+    authority = readNamed(file, `the --tls-ca file "${file}"`);
   } catch (error) {
-    console.error(fileProblem("read", `the --tls-ca file "${file}"`, error).message);
-    return 2;
+    throw new UsageError(messageOf(error));
   }
-  const timeoutMs = Number(values.get("timeout"));
-  const health = await askHealth(String(values.get("http")), path, timeoutMs, authority);
-  (health.healthy ? console.log : console.error)(health.reason);
-  return health.healthy ? 0 : 1;
+  const health = await askHealth(http, live ? "/healthz" : "/readyz", timeout, authority);
+  if (!health.healthy) throw new Error(health.reason);
+  console.log(health.reason);
 }

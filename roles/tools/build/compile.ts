@@ -2,27 +2,20 @@
 // addon inside. Invariant: what is written under the final name has been started once, if this machine
 // can start it at all. How to use the file: docs/start/install.md, "Install".
 
-import { fileURLToPath } from "node:url";
-import { type AnySetting, choice, text } from "../../../src/config/field.ts";
-import { readFlags } from "../../../src/config/flags.ts";
-import { flagLines } from "../../../src/config/help.ts";
+import { dirname, resolve } from "node:path";
+import { choice, text, type Values } from "../../../src/config/field.ts";
+import { refuseWords, runCommand } from "../../process/command_line.ts";
 import { YOUNG_GENERATION } from "../../process/runtime_flags.ts";
-import { withCommit } from "./commit_mark.ts";
+import { ROOT, run, sizeOf, withCommit } from "./steps.ts";
 
-/** What can be compiled for, by ELF machine. */
-const MACHINES: Readonly<Record<string, number>> = {
-  "x86_64-unknown-linux-gnu": 0x3e,
-  "aarch64-unknown-linux-gnu": 0xb7,
+/** What can be compiled for, with its ELF machine and the folder of the compiled addon in classic-level. */
+const TARGETS: Readonly<Record<string, { readonly machine: number; readonly prebuild: string }>> = {
+  "x86_64-unknown-linux-gnu": { machine: 0x3e, prebuild: "linux-x64" },
+  "aarch64-unknown-linux-gnu": { machine: 0xb7, prebuild: "linux-arm64" },
 };
 
 /** Deno 2.4 overflows the stack of its own threads while it packs node_modules; 64 MiB is plenty. */
 const STACK_BYTES = 64 * 1024 * 1024;
-
-/** Folder of the compiled addon in classic-level, by target. */
-const PREBUILDS: Readonly<Record<string, string>> = {
-  "x86_64-unknown-linux-gnu": "linux-x64",
-  "aarch64-unknown-linux-gnu": "linux-arm64",
-};
 
 /** Modules that are started as Workers. */
 const WORKERS = [
@@ -35,24 +28,12 @@ const WORKERS = [
 ];
 
 const FLAGS = {
-  target: choice(Object.keys(MACHINES), {
+  target: choice(Object.keys(TARGETS), {
     default: Deno.build.target,
     doc: "Target platform; cross-compiling needs a runtime stub from DENORT_BIN or Deno's host",
   }),
   output: text({ default: "dist/pegasus", pattern: /./, expected: "a path", doc: "File to write" }),
 } as const;
-
-/** Runs a program in `cwd`. @returns Its exit code and what it said. */
-async function run(
-  command: string,
-  args: readonly string[],
-  options: { readonly cwd?: string; readonly env?: Record<string, string> } = {},
-): Promise<{ code: number; said: string }> {
-  const child = new Deno.Command(command, { args: [...args], ...options });
-  const { code, stdout, stderr } = await child.output();
-  const decoder = new TextDecoder();
-  return { code, said: decoder.decode(stdout) + decoder.decode(stderr) };
-}
 
 /** Files below `dir` that are no modules of ours, such as pages. Paths from `root`. */
 function assetsIn(root: string, dir: string): string[] {
@@ -70,7 +51,7 @@ export function unusedIn(root: string, target: string): string[] {
   const engine = Deno.realPathSync(`${root}/node_modules/classic-level`);
   const unused = [`${engine}/deps`];
   for (const { name } of Deno.readDirSync(`${engine}/prebuilds`)) {
-    if (name !== PREBUILDS[target]) unused.push(`${engine}/prebuilds/${name}`);
+    if (name !== TARGETS[target]?.prebuild) unused.push(`${engine}/prebuilds/${name}`);
   }
   // The upgrade tests start earlier releases, which import node-zookeeper-client.
   for (const tool of ["fast-check", "ioredis", "node-zookeeper-client", "playwright-core"]) {
@@ -86,7 +67,7 @@ export function unusedIn(root: string, target: string): string[] {
 
 /** Whether the program can be compiled for that machine. */
 export function isTarget(target: string): boolean {
-  return Object.hasOwn(MACHINES, target);
+  return Object.hasOwn(TARGETS, target);
 }
 
 /** @throws {Error} If `path` is no runtime for `target`: the result would start nowhere. */
@@ -95,7 +76,7 @@ function checkStub(path: string, target: string): void {
   using file = Deno.openSync(path);
   file.readSync(head);
   const isElf = head[0] === 0x7f && head[1] === 0x45 && head[2] === 0x4c && head[3] === 0x46;
-  if (isElf && head[18] === MACHINES[target]) return;
+  if (isElf && head[18] === TARGETS[target]!.machine) return;
   throw new Error(
     `DENORT_BIN names "${path}", which is not a runtime for ${target}: set it to one for that ` +
       "target, or unset it so that deno compile downloads it",
@@ -129,17 +110,13 @@ function compilerArgs(root: string, target: string, output: string): string[] {
 export async function compile(root: string, target: string, output: string): Promise<void> {
   const stub = Deno.env.get("DENORT_BIN");
   if (stub !== undefined) checkStub(stub, target);
-  Deno.mkdirSync(output.replace(/\/[^/]*$/, ""), { recursive: true });
+  Deno.mkdirSync(dirname(output), { recursive: true });
   const part = `${output}.part`;
   const env = { RUST_MIN_STACK: String(STACK_BYTES), NO_COLOR: "1", DENO_NO_UPDATE_CHECK: "1" };
-  await withCommit(root, async () => {
-    const args = compilerArgs(root, target, part);
-    const { code, said } = await run(Deno.execPath(), args, { cwd: root, env });
-    if (code !== 0) throw new Error(`${explain(said, target)}\n${said.trim()}`);
-  });
+  const compiler = [Deno.execPath(), ...compilerArgs(root, target, part)];
+  await withCommit(root, () => run(compiler, { cwd: root, env }, (said) => explain(said, target)));
   if (target === Deno.build.target) {
-    const started = await run(part, ["--version"]);
-    if (started.code !== 0) throw new Error(`The executable does not start:\n${started.said}`);
+    await run([part, "--version"], {}, () => "The executable does not start:");
   }
   Deno.renameSync(part, output);
 }
@@ -151,36 +128,15 @@ function explain(said: string, target: string): string {
     "it. Compiler output:";
 }
 
-async function main(args: readonly string[]): Promise<number> {
-  const fields = new Map<string, AnySetting>(Object.entries(FLAGS));
-  const { given, words, help, problems } = readFlags(fields, args);
-  if (help) {
-    console.log(["Usage: deno task compile [flags]", "", ...flagLines([...fields])].join("\n"));
-    return 0;
-  }
-  const target = given.get("target") ?? Deno.build.target;
-  const all = [...problems, ...words.map((word) => `Unexpected argument "${word}"; see --help`)];
-  if (!isTarget(target)) {
-    all.push(
-      `Invalid value for --target: got "${target}", expected ${Object.keys(MACHINES).join(" or ")}`,
-    );
-  }
-  if (all.length > 0) {
-    console.error(all.join("\n"));
-    return 2;
-  }
-  const root = fileURLToPath(new URL("../../..", import.meta.url)).replace(/\/$/, "");
-  const name = given.get("output") ?? FLAGS.output.default;
-  const output = name.startsWith("/") ? name : `${Deno.cwd()}/${name}`;
-  try {
-    await compile(root, target, output);
-  } catch (error) {
-    console.error(error instanceof Error ? error.message : String(error));
-    return 1;
-  }
-  const mebibytes = (Deno.statSync(output).size / 2 ** 20).toFixed(0);
-  console.log(`${output}: ${mebibytes} MiB for ${target}`);
-  return 0;
+async function main(
+  { target, output }: Values<typeof FLAGS>,
+  words: readonly string[],
+): Promise<void> {
+  refuseWords(words);
+  await compile(ROOT, target, resolve(output));
+  console.log(`${resolve(output)}: ${sizeOf(output)} for ${target}`);
 }
 
-if (import.meta.main) Deno.exit(await main(Deno.args));
+if (import.meta.main) {
+  Deno.exit(await runCommand("Usage: deno task compile [flags]", FLAGS, Deno.args, main));
+}

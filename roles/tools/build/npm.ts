@@ -2,8 +2,9 @@
 // package.json, how it is compiled in npm_prepare.js, which npm runs. It is made of a copy, because npm must not touch
 // the packages that Deno has installed. Page: docs/develop/client-typescript.md, "Node.js".
 
-import { fileURLToPath } from "node:url";
-import { markCommit } from "./commit_mark.ts";
+import { resolve } from "node:path";
+import { runCommand } from "../../process/command_line.ts";
+import { markCommit, ROOT, run } from "./steps.ts";
 
 /** What npm needs of the project. */
 const PARTS = ["package.json", "LICENSE", "deno.json", "deno.lock", "src", "storage", "roles"];
@@ -19,33 +20,18 @@ export async function buildPackage(root: string, dir: string): Promise<string> {
   const staging = Deno.realPathSync(Deno.makeTempDirSync({ prefix: "pegasus-npm-" }));
   try {
     const sources = PARTS.map((part) => `${root}/${part}`);
-    await run(["cp", "-r", ...sources, staging], root);
+    await run(["cp", "-r", ...sources, staging]);
     markCommit(staging);
     Deno.copyFileSync(`${root}/src/client/README.md`, `${staging}/README.md`);
     Deno.mkdirSync(dir, { recursive: true });
     const args = ["npm", "pack", "--silent", "--pack-destination", dir];
-    return `${dir}/${(await run(args, staging)).trim().split("\n").at(-1)}`;
+    return `${dir}/${(await run(args, { cwd: staging })).trim().split("\n").at(-1)}`;
   } finally {
     Deno.removeSync(staging, { recursive: true });
   }
 }
 
-/** @returns What it printed. @throws {Error} If it failed, with what it said. */
-async function run(words: readonly string[], cwd: string): Promise<string> {
-  const [command, ...args] = words;
-  const { code, stdout, stderr } = await new Deno.Command(command!, { args, cwd }).output();
-  const decoder = new TextDecoder();
-  if (code === 0) return decoder.decode(stdout);
-  const said = `${decoder.decode(stdout)}${decoder.decode(stderr)}`.trim();
-  throw new Error(`"${words.join(" ")}" failed:\n${said}`);
-}
-
 if (import.meta.main) {
-  const root = fileURLToPath(new URL("../../..", import.meta.url)).replace(/\/$/, "");
-  try {
-    console.log(await buildPackage(root, `${Deno.cwd()}/dist/npm`));
-  } catch (error) {
-    console.error(error instanceof Error ? error.message : String(error));
-    Deno.exit(1);
-  }
+  const main = async () => console.log(await buildPackage(ROOT, resolve("dist/npm")));
+  Deno.exit(await runCommand("Usage: deno task npm", {}, Deno.args, main));
 }

@@ -4,9 +4,10 @@
 // all, and its name tells its content, so that starts at the same time and other versions do no harm; only the
 // user who starts it can have put it there.
 
-import { fileURLToPath } from "node:url";
-import { markCommit } from "./commit_mark.ts";
+import { dirname, resolve } from "node:path";
+import { runCommand } from "../../process/command_line.ts";
 import { unusedIn } from "./compile.ts";
+import { markCommit, ROOT, run, sha256, sizeOf } from "./steps.ts";
 
 /** Parts of the project that the program consists of. */
 const PARTS = ["deno.json", "deno.lock", "package.json", "roles", "src", "storage", "node_modules"];
@@ -41,12 +42,6 @@ export function launcher(key: string): string {
   return lines.join("\n").replace("@FIRST@", String(lines.length + 1)) + "\n";
 }
 
-function run(command: string, args: readonly string[]): void {
-  const { code, stderr } = new Deno.Command(command, { args: [...args] }).outputSync();
-  if (code === 0) return;
-  throw new Error(`"${command}" failed: ${new TextDecoder().decode(stderr).trim()}`);
-}
-
 /**
  * Packs the project in `root`, whose packages must be installed, with the running Deno.
  *
@@ -54,12 +49,12 @@ function run(command: string, args: readonly string[]): void {
  * @throws {Error} If a part is missing, or if the file does not start.
  */
 export async function pack(root: string, output: string): Promise<void> {
-  Deno.mkdirSync(output.replace(/\/[^/]*$/, ""), { recursive: true });
+  Deno.mkdirSync(dirname(output), { recursive: true });
   const dir = Deno.makeTempDirSync({ prefix: "pegasus-package-" });
   try {
     const app = `${dir}/content/app`;
     Deno.mkdirSync(app, { recursive: true });
-    run("cp", ["-a", ...PARTS.map((part) => `${root}/${part}`), app]);
+    await run(["cp", "-a", ...PARTS.map((part) => `${root}/${part}`), app]);
     markCommit(app);
     for (const path of unusedIn(app, Deno.build.target)) {
       // Test tools stay: Deno checks that every package of the lock file is there.
@@ -67,30 +62,23 @@ export async function pack(root: string, output: string): Promise<void> {
     }
     Deno.copyFileSync(Deno.execPath(), `${dir}/content/deno`);
     Deno.chmodSync(`${dir}/content/deno`, 0o755);
-    run("tar", ["czf", `${dir}/content.tar.gz`, "-C", `${dir}/content`, "deno", "app"]);
+    await run(["tar", "czf", `${dir}/content.tar.gz`, "-C", `${dir}/content`, "deno", "app"]);
     const archive = Deno.readFileSync(`${dir}/content.tar.gz`);
-    const digest = new Uint8Array(await crypto.subtle.digest("SHA-256", archive));
-    const key = [...digest.subarray(0, 8)].map((b) => b.toString(16).padStart(2, "0")).join("");
     const part = `${output}.part`;
-    Deno.writeTextFileSync(part, launcher(key));
+    Deno.writeTextFileSync(part, launcher(sha256(archive).slice(0, 16)));
     Deno.writeFileSync(part, archive, { append: true });
     Deno.chmodSync(part, 0o755);
-    run("env", [`PEGASUS_HOME=${dir}/try`, part, "--version"]);
+    await run(["env", `PEGASUS_HOME=${dir}/try`, part, "--version"]);
     Deno.renameSync(part, output);
   } finally {
     Deno.removeSync(dir, { recursive: true });
   }
 }
 
-if (import.meta.main) {
-  const root = fileURLToPath(new URL("../../..", import.meta.url)).replace(/\/$/, "");
-  const output = `${Deno.cwd()}/dist/pegasus`;
-  try {
-    await pack(root, output);
-  } catch (error) {
-    console.error(error instanceof Error ? error.message : String(error));
-    Deno.exit(1);
-  }
-  const mebibytes = (Deno.statSync(output).size / 2 ** 20).toFixed(0);
-  console.log(`${output}: ${mebibytes} MiB, self-extracting, for ${Deno.build.target}`);
+async function main(): Promise<void> {
+  const output = resolve("dist/pegasus");
+  await pack(ROOT, output);
+  console.log(`${output}: ${sizeOf(output)}, self-extracting, for ${Deno.build.target}`);
 }
+
+if (import.meta.main) Deno.exit(await runCommand("Usage: deno task package", {}, Deno.args, main));

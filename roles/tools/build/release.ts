@@ -2,11 +2,12 @@
 // the image is made of, and SHA256SUMS, which `sha256sum -c` reads. Words after the task name the machines; without
 // words, this one. Invariant: SHA256SUMS names exactly what this run made. Page: docs/start/install.md, "Install".
 
-import { fileURLToPath } from "node:url";
+import { resolve } from "node:path";
+import { runCommand, UsageError } from "../../process/command_line.ts";
 import { VERSION } from "../../process/version.ts";
-import { withCommit } from "./commit_mark.ts";
 import { compile, isTarget } from "./compile.ts";
 import { buildPackage } from "./npm.ts";
+import { ROOT, run, sha256, withCommit } from "./steps.ts";
 
 /** What the Dockerfile copies, and the file itself. */
 const IMAGE_PARTS = [
@@ -17,11 +18,7 @@ const IMAGE_PARTS = [
 /** An archive for `docker build - < FILE`. @returns Its name. */
 async function packImage(root: string, dir: string): Promise<string> {
   const name = `pegasus-${VERSION}-image.tar.gz`;
-  await withCommit(root, async () => {
-    const args = ["czf", `${dir}/${name}`, "-C", root, ...IMAGE_PARTS];
-    const { code, stderr } = await new Deno.Command("tar", { args }).output();
-    if (code !== 0) throw new Error(`"tar" failed: ${new TextDecoder().decode(stderr).trim()}`);
-  });
+  await withCommit(root, () => run(["tar", "czf", `${dir}/${name}`, "-C", root, ...IMAGE_PARTS]));
   return name;
 }
 
@@ -35,33 +32,22 @@ export async function release(root: string, targets: readonly string[], dir: str
     names.push(name);
   }
   names.push((await buildPackage(root, dir)).slice(dir.length + 1), await packImage(root, dir));
-  const sums: string[] = [];
-  for (const name of names) {
-    const bytes = Deno.readFileSync(`${dir}/${name}`);
-    const digest = new Uint8Array(await crypto.subtle.digest("SHA-256", bytes));
-    const sum = [...digest].map((byte) => byte.toString(16).padStart(2, "0")).join("");
-    sums.push(`${sum}  ${name}\n`);
-  }
+  const sums = names.map((name) => `${sha256(Deno.readFileSync(`${dir}/${name}`))}  ${name}\n`);
   Deno.writeTextFileSync(`${dir}/SHA256SUMS`, sums.join(""));
   return sums;
 }
 
-if (import.meta.main) {
-  const root = fileURLToPath(new URL("../../..", import.meta.url)).replace(/\/$/, "");
-  if (Deno.args.includes("--help")) {
-    console.log("Usage: deno task release [target ...]\n\nTargets: see deno task compile --help");
-    Deno.exit(0);
-  }
-  const targets = Deno.args.length > 0 ? Deno.args : [Deno.build.target];
+const USAGE = "Usage: deno task release [target ...]\n\nTargets: see deno task compile --help";
+
+async function main(_flags: unknown, words: readonly string[]): Promise<void> {
+  const targets = words.length > 0 ? words : [Deno.build.target];
   const unknown = targets.filter((target) => !isTarget(target));
   if (unknown.length > 0) {
-    console.error(`Cannot compile for "${unknown.join('", "')}"; see deno task compile --help`);
-    Deno.exit(2);
+    throw new UsageError(
+      `Cannot compile for "${unknown.join('", "')}"; see deno task compile --help`,
+    );
   }
-  try {
-    console.log((await release(root, targets, `${Deno.cwd()}/dist`)).join("").trimEnd());
-  } catch (error) {
-    console.error(error instanceof Error ? error.message : String(error));
-    Deno.exit(1);
-  }
+  console.log((await release(ROOT, targets, resolve("dist"))).join("").trimEnd());
 }
+
+if (import.meta.main) Deno.exit(await runCommand(USAGE, {}, Deno.args, main));

@@ -5,7 +5,7 @@ import { bool, int, type Values } from "../../../src/config/field.ts";
 import { suggestion } from "../../../src/config/suggest.ts";
 import { renderTable } from "../../shell/render.ts";
 import { CERTIFICATE_DAYS, ClusterDirectory, DIR_FLAG, type Plan } from "./cluster_directory.ts";
-import { runCommand, UsageError } from "./command_line.ts";
+import { runCommand, UsageError } from "../../process/command_line.ts";
 
 /** The flags of `pegasus cert`. */
 export const FLAGS = {

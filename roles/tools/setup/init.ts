@@ -2,14 +2,14 @@
 // Page: docs/operate/deploy-systemd.md.
 
 import { isIP } from "node:net";
-import { fileURLToPath } from "node:url";
 import { text, type Values } from "../../../src/config/field.ts";
 import { loadSettings } from "../../../src/config/load.ts";
 import { pack } from "../build/package.ts";
+import { ROOT } from "../build/steps.ts";
 import { shellWord } from "../onebox/secured.ts";
 import { readText } from "../../process/saved_text.ts";
 import { CERTIFICATE_DAYS, ClusterDirectory, DIR_FLAG, type Plan } from "./cluster_directory.ts";
-import { runCommand, UsageError } from "./command_line.ts";
+import { runCommand, UsageError } from "../../process/command_line.ts";
 import { hostFiles, META_PORT, settingsFile, storesFile } from "./host_bundle.ts";
 
 const COORDINATORS = 3;
@@ -104,7 +104,7 @@ async function writeExecutable(target: string, given: string): Promise<void> {
   const source = given || (Deno.build.standalone ? Deno.execPath() : "");
   if (source === "") {
     console.error("Packing the executable...");
-    return await pack(fileURLToPath(new URL("../../..", import.meta.url)), target);
+    return await pack(ROOT, target);
   }
   Deno.copyFileSync(source, `${target}.part`);
   Deno.chmodSync(`${target}.part`, 0o755);

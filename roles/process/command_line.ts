@@ -1,31 +1,44 @@
-// The command line and the exit codes that `pegasus init` and `pegasus cert` share.
+// The command line and the exit codes of the small commands and of the build tasks.
 
-import type { AnySetting, Values } from "../../../src/config/field.ts";
-import { readFlags } from "../../../src/config/flags.ts";
-import { flagLines } from "../../../src/config/help.ts";
+import { messageOf } from "../../src/base/errors.ts";
+import type { AnySetting, Values } from "../../src/config/field.ts";
+import { readFlags } from "../../src/config/flags.ts";
+import { flagLines } from "../../src/config/help.ts";
 
 /** The command was called wrongly: exit code 2. */
 export class UsageError extends Error {
   override readonly name = "UsageError";
 }
 
-/** Parses the flags and runs `act`. @returns The exit code. */
+/** @throws {UsageError} If there are arguments other than flags. */
+export function refuseWords(words: readonly string[]): void {
+  if (words.length === 0) return;
+  throw new UsageError(words.map((word) => `Unexpected argument "${word}"; see --help`).join("\n"));
+}
+
+/**
+ * Parses the flags and runs `act`.
+ *
+ * @param fallback The value of a flag that was not given, if it is not the default.
+ * @returns The exit code.
+ */
 export async function runCommand<Flags extends Readonly<Record<string, AnySetting>>>(
   usage: string,
   flags: Flags,
   args: readonly string[],
   act: (values: Values<Flags>, words: readonly string[]) => Promise<void>,
+  fallback: (name: string) => string | undefined = () => undefined,
 ): Promise<number> {
   const fields = Object.entries<AnySetting>(flags);
   const { given, words, help, problems } = readFlags(new Map(fields), args);
   if (help) {
-    console.log([usage, "", ...flagLines(fields)].join("\n"));
+    console.log([usage, "", ...flagLines(fields)].join("\n").trimEnd());
     return 0;
   }
   try {
     if (problems.length > 0) throw new UsageError(problems.join("\n"));
     const values = fields.map(([name, field]) => {
-      const text = given.get(name);
+      const text = given.get(name) ?? fallback(name);
       if (text === undefined) return [name, field.default];
       const parsed = field.parse(text);
       if (parsed.ok) return [name, parsed.value];
@@ -36,7 +49,7 @@ export async function runCommand<Flags extends Readonly<Record<string, AnySettin
     await act(Object.fromEntries(values), words);
     return 0;
   } catch (error) {
-    console.error(error instanceof Error ? error.message : String(error));
+    console.error(messageOf(error));
     return error instanceof UsageError ? 2 : 1;
   }
 }
