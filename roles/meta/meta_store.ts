@@ -9,9 +9,8 @@ import { tlsProblem } from "../../src/rpc/identity/certificates.ts";
 import type { LogCallback } from "../../src/observe/logger.ts";
 import type { Lives } from "../../src/rpc/life_watch.ts";
 import { diskFiles } from "../../storage/fs/disk_files.ts";
-import { fileProblem } from "../process/file_problem.ts";
 import { absolutePath } from "../process/paths.ts";
-import { readText } from "../process/saved_text.ts";
+import { readNamed } from "../process/saved_text.ts";
 
 /**
  * @param lives Tells of the ends of other meta servers. @default the end of a session is waited for
@@ -44,13 +43,8 @@ export async function openCoordinator(
 
 /** @throws {Error} If a file cannot be used. */
 function zooKeeperSecurity(settings: Settings["metaServer"]): ZkSecurity {
-  const read = (path: string, flag: string): string => {
-    try {
-      return path === "" ? "" : readText(path);
-    } catch (error) {
-      throw fileProblem("read", `the --zookeeper-${flag} file "${path}"`, error);
-    }
-  };
+  const read = (path: string, flag: string) =>
+    readNamed(path, `the --zookeeper-${flag} file "${path}"`);
   const credentials = read(settings.zookeeperAuthFile, "auth-file").trim();
   if (settings.zookeeperAuthFile !== "" && !/^[^\s:]+:.+$/.test(credentials)) {
     throw new Error(`Cannot use "${settings.zookeeperAuthFile}": expected one line USER:PASSWORD`);

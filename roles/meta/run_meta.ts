@@ -7,20 +7,13 @@ import { callbackOf } from "../../src/observe/logger.ts";
 import { META_DEFAULTS, type MetaSettings } from "../../src/meta/state/io.ts";
 import type { RpcClient } from "../../src/rpc/contract.ts";
 import { TcpRpcClient } from "../../src/rpc/rpc_client.ts";
-import { TcpRpcServer } from "../../src/rpc/rpc_server.ts";
-import {
-  acceptSecurity,
-  type SecurityOptions,
-  serverDialSecurity,
-} from "../../src/rpc/identity/security.ts";
-import type { KerberosEnd } from "../../src/rpc/identity/ticket_login.ts";
+import { serverDialSecurity } from "../../src/rpc/identity/security.ts";
 import { LifeWatch } from "../../src/rpc/life_watch.ts";
 import { compactionCommands } from "../cluster/table_compaction.ts";
 import { callAudit } from "../server/audit.ts";
 import { dashboardHandlers } from "./pages/dashboard/handlers.ts";
 import { PAGE_AREAS } from "./pages/dashboard/page.ts";
 import { RecentChanges } from "./pages/dashboard/recent_changes.ts";
-import { readDialMap } from "../server/dial_map.ts";
 import type { Home } from "./admin/acting_client.ts";
 import type { ApiOptions } from "./admin/api.ts";
 import { metaHandlers, type MetaPathOptions, metaReadiness, refused } from "./pages/meta_paths.ts";
@@ -33,15 +26,12 @@ import { UserSource } from "./user_source.ts";
 import { MetaMetrics } from "./meta_metrics.ts";
 import { taskSettings } from "./tasks.ts";
 import { Watching } from "./watch/watching.ts";
+import { openListener } from "../server/listener.ts";
 import { PeerClusters } from "../server/peer_clusters.ts";
 import { absolutePath } from "../process/paths.ts";
-import { openKerberos } from "../process/kerberos.ts";
 import { processCommands } from "../server/remote_commands.ts";
-import { RequestMetrics } from "../server/request_metrics.ts";
-import { ThriftSide } from "../server/thrift.ts";
 import { runServer, type ServerProcess } from "../server/server_process.ts";
 import { VERSION } from "../process/version.ts";
-import { readText } from "../process/saved_text.ts";
 
 const STATE_HELP =
   "With --export <file> or --import <file>, it exports the metadata or imports it into an empty " +
@@ -54,17 +44,10 @@ export function runMeta(brief: string, args: readonly string[]): Promise<number 
   return runServer("meta", `${brief}\n\n${STATE_HELP}`, args, assemble);
 }
 
-/** Opening the library of Kerberos is the last thing for which meta needs native code. */
-async function openTickets(security: SecurityOptions): Promise<KerberosEnd | undefined> {
-  const opened = await openKerberos(security);
-  Deno.permissions.revokeSync({ name: "ffi" });
-  return opened;
-}
-
 async function assemble(process: ServerProcess): Promise<string> {
-  const { settings, live, log, lifecycle, http, metrics: registry, security, book } = process;
+  const { settings, live, log, lifecycle, http, metrics: registry, security, book, dialMap } =
+    process;
   const { metaServer: { listen, advertise }, process: { cluster } } = settings;
-  const dialMap = readDialMap(settings.process.dialMap, readText);
   const network = { settings: settings.rpc, log: callbackOf(log.logger("meta.rpc")) };
   const identity = { cluster, role: "meta", node: "" };
   const [metrics, changes] = [new MetaMetrics(registry.live.meta), new RecentChanges()];
@@ -78,15 +61,9 @@ async function assemble(process: ServerProcess): Promise<string> {
   let commands = processCommands({ role: "meta", ...process });
   const users = new UserSource(book, coordinator);
   const audit = callAudit(process.audit);
-  const server = new TcpRpcServer({
-    ...network,
-    identity,
-    observer: new RequestMetrics(registry.live.requests),
-    accept: acceptSecurity(security, book, dial.tls, await openTickets(security)),
-    audit,
-  });
-  const understood = openThrift(process, server);
-  const peers = openPeers(process, dialMap);
+  let nodes = (): string[] => [];
+  const { server, named } = await openListener(process, identity, () => nodes());
+  const peers = openPeers(process);
   const meta = await startMeta({
     listen,
     advertise,
@@ -112,13 +89,13 @@ async function assemble(process: ServerProcess): Promise<string> {
     },
   });
   lifecycle.onStop("meta server", () => meta.close());
-  understood(meta);
+  named(meta.address);
+  nodes = () => [...meta.core.reign?.detector.nodes ?? []].map(({ node }) => node);
   if (security.auth !== "off") users.start(meta.core);
   lifecycle.onStop("users", () => users.stop());
   const watching = openWatching(process, meta, () => openClient(meta.address));
   commands = { ...commands, ...watching.commands, ...compactionCommands(serversOf(meta)) };
   registry.onScrape(async () => {
-    registry.live.requests.connections.child().set(server.connectionCount);
     meta.tasks.collect();
     await metrics.collect(meta);
     await watching.collect();
@@ -175,8 +152,7 @@ function serveApi(
 
 /** The way to other clusters, for tables that live there, too. */
 function openPeers(
-  { settings: { peers: { dir, plain } }, log, lifecycle }: ServerProcess,
-  dialMap: ReadonlyMap<string, string>,
+  { settings: { peers: { dir, plain } }, log, lifecycle, dialMap }: ServerProcess,
 ): PeerClusters {
   const settings = { plain, dir: dir && absolutePath(dir) };
   const peers = new PeerClusters({
@@ -188,26 +164,6 @@ function openPeers(
   });
   lifecycle.onStop("connections to other clusters", () => peers.close());
   return peers;
-}
-
-/** Clients of Apache Pegasus, if they are served. @returns To be told of the server when it listens. */
-function openThrift(
-  { settings, log, lifecycle, http }: ServerProcess,
-  server: TcpRpcServer,
-): (meta: RunningMeta) => void {
-  if (!settings.process.thrift) return () => {};
-  let nodes = (): string[] => [];
-  const side = new ThriftSide({
-    logger: log.logger("meta"),
-    httpPort: http?.port ?? 0,
-    expected: () => nodes(),
-  });
-  server.fronts.push(...side.fronts);
-  return ({ address, core }) => {
-    side.server = address;
-    nodes = () => [...core.reign?.detector.nodes ?? []].map(({ node }) => node);
-    lifecycle.onStop("server addresses", () => side.close());
-  };
 }
 
 /** Replica servers as meta itself asks them. */

@@ -9,7 +9,7 @@ const OPTIONAL: readonly Optional[] = ["run", "ffi", "sys"];
 
 /**
  * What roles keep. LevelDB is an addon, which the shell needs for files of a stopped server. Servers ask the system how
- * full disks are, and for a profile of themselves. Meta gives "ffi" back when it has read its settings (run_meta.ts):
+ * full disks are, and for a profile of themselves. Meta gives "ffi" back when it has read its settings (listener.ts):
  * they may ask for Kerberos. The onebox starts servers, the bench those it compares with.
  */
 const KEPT: Readonly<Record<string, readonly Optional[]>> = {

@@ -4,19 +4,13 @@ import { toHex } from "../../src/base/bytes.ts";
 import { systemClock } from "../../src/base/clock.ts";
 import { callbackOf } from "../../src/observe/logger.ts";
 import { TcpRpcClient } from "../../src/rpc/rpc_client.ts";
-import { TcpRpcServer } from "../../src/rpc/rpc_server.ts";
 import type { AccessBook } from "../../src/rpc/identity/access_book.ts";
-import { acceptSecurity, serverDialSecurity } from "../../src/rpc/identity/security.ts";
+import { serverDialSecurity } from "../../src/rpc/identity/security.ts";
 import type { KnownUser } from "../../src/schema/access.ts";
-import { callAudit } from "../server/audit.ts";
-import { readDialMap } from "../server/dial_map.ts";
 import { PROXY_ROUTES } from "../server/http/routes.ts";
+import { openListener } from "../server/listener.ts";
 import { nodeName } from "../server/node_name.ts";
-import { RequestMetrics } from "../server/request_metrics.ts";
 import { runServer, type ServerProcess } from "../server/server_process.ts";
-import { ThriftSide } from "../server/thrift.ts";
-import { openKerberos } from "../process/kerberos.ts";
-import { readText } from "../process/saved_text.ts";
 import { readSecret } from "../process/security.ts";
 import { VERSION } from "../process/version.ts";
 import { ChangeStreams, STREAMS_MAX, TABLES_PATH } from "./change_streams.ts";
@@ -25,6 +19,8 @@ import { Proxy, serveProxy } from "./main_proxy.ts";
 
 /** Requests that run when the proxy stops get so long to end. */
 const CLOSE_GRACE_MS = 500;
+/** Any cluster may be meant: a client that names one is let in, and its own servers refuse it if it is another. */
+const IDENTITY = { cluster: "", node: "", role: "proxy" };
 
 /** Runs the role. @returns The exit code, or `undefined` while it serves. */
 export function runProxy(brief: string, args: readonly string[]): Promise<number | undefined> {
@@ -32,23 +28,10 @@ export function runProxy(brief: string, args: readonly string[]): Promise<number
 }
 
 async function assemble(process: ServerProcess): Promise<string> {
-  const { settings, live, log, lifecycle, http, metrics: registry, security, book } = process;
+  const { settings, live, log, lifecycle, http, security, book } = process;
   const { listen, advertise } = settings.proxyServer;
   const logger = log.logger("proxy");
-  const network = { settings: settings.rpc, log: callbackOf(log.logger("proxy.rpc")) };
   const clusters = openClusters(process);
-  // Any cluster may be meant: a client that names one is let in, and its own servers refuse it if it is another.
-  const identity = { cluster: "", node: "", role: "proxy" };
-  const tls = process.certificates?.book;
-  const tickets = await openKerberos(security);
-  Deno.permissions.revokeSync({ name: "ffi" });
-  const server = new TcpRpcServer({
-    ...network,
-    identity,
-    observer: new RequestMetrics(registry.live.requests),
-    accept: acceptSecurity(security, book, tls, tickets),
-    audit: callAudit(process.audit),
-  });
   const proxy = new Proxy({
     clusters: clusters.map(({ behind }) => behind),
     pinned: () => live.settings.proxyServer.pin,
@@ -56,19 +39,19 @@ async function assemble(process: ServerProcess): Promise<string> {
     now: () => systemClock.now().mono,
     ...(security.auth === "off" ? {} : { onUsers: takeUsers(book) }),
   });
-  const side = openThrift(process, proxy);
-  if (side !== undefined) server.fronts.push(...side.fronts);
+  const nodes = () => proxy.clusters.flatMap(({ nodes }) => nodes);
+  const { server, named } = await openListener(process, IDENTITY, nodes);
   let address = "";
   const httpPort = http?.port ?? 0;
   const startedAt = Math.floor(systemClock.now().wall);
   serveProxy(server, proxy, { address: () => address, version: VERSION, startedAt, httpPort });
   const looked = proxy.start();
   address = nodeName({ listen, advertise }, await server.listen(listen));
-  if (side !== undefined) side.server = address;
+  named(address);
   const streams = http && new ChangeStreams({
     clock: systemClock,
     address: () => address,
-    tls,
+    tls: process.certificates?.book,
     gate: http.gate,
   });
   // After a restart all come back at once, and browsers take a refusal for the end.
@@ -78,9 +61,6 @@ async function assemble(process: ServerProcess): Promise<string> {
     await streams?.close();
     await server.close(CLOSE_GRACE_MS);
     await Promise.all(clusters.map(({ rpc }) => rpc.close()));
-  });
-  registry.onScrape(() => {
-    registry.live.requests.connections.child().set(server.connectionCount);
   });
   http?.add(PROXY_ROUTES, {
     "/proxy/tables": () => ({ json: proxy.places() }),
@@ -112,10 +92,9 @@ function takeUsers(book: AccessBook): (users: readonly KnownUser[]) => void {
 }
 
 /** Each cluster has a client of its own: they may have different secrets. */
-function openClusters({ settings, log, security, certificates }: ServerProcess) {
+function openClusters({ settings, log, security, certificates, dialMap }: ServerProcess) {
   const { clusters, secrets, pin } = settings.proxyServer;
   const network = { settings: settings.rpc, log: callbackOf(log.logger("proxy.rpc")) };
-  const dialMap = readDialMap(settings.process.dialMap, readText);
   if (clusters.size === 0) {
     throw new Error("Cannot start without clusters: name them, as in --clusters west=w1:34601");
   }
@@ -128,24 +107,8 @@ function openClusters({ settings, log, security, certificates }: ServerProcess) 
     const [file] = secrets.get(name) ?? [];
     const clusterSecret = file === undefined ? security.clusterSecret : readSecret(file, "secrets");
     const dial = serverDialSecurity({ ...security, clusterSecret }, certificates?.book);
-    const identity = { cluster: "", node: "", role: "proxy" };
-    const rpc = new TcpRpcClient({ ...network, identity, dialMap, dial });
+    const rpc = new TcpRpcClient({ ...network, identity: IDENTITY, dialMap, dial });
     const logger = log.logger("proxy.clusters");
     return { behind: new ClusterBehind(name, metas, rpc, systemClock, logger), rpc };
   });
-}
-
-/** Clients of Apache Pegasus, if they are served. */
-function openThrift(
-  { settings, log, lifecycle, http }: ServerProcess,
-  proxy: Proxy,
-): ThriftSide | undefined {
-  if (!settings.process.thrift) return undefined;
-  const side = new ThriftSide({
-    logger: log.logger("proxy"),
-    httpPort: http?.port ?? 0,
-    expected: () => proxy.clusters.flatMap(({ nodes }) => nodes),
-  });
-  lifecycle.onStop("server addresses", () => side.close());
-  return side;
 }

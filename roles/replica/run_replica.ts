@@ -3,7 +3,6 @@
 import { threadMemory } from "../../src/base/memory_budget.ts";
 import { trimUnderPressure } from "./control/malloc_trim.ts";
 import type { Settings } from "../../src/config/settings.ts";
-import { readDialMap } from "../server/dial_map.ts";
 import { replicaHandlers } from "./replica_paths.ts";
 import { REPLICA_ROUTES } from "../server/http/routes.ts";
 import { processCommands } from "../server/remote_commands.ts";
@@ -18,7 +17,6 @@ import { frontSettings } from "../redis/front_settings.ts";
 import { runServer, type ServerProcess } from "../server/server_process.ts";
 import { storesFileOf } from "../server/stored_config.ts";
 import { VERSION } from "../process/version.ts";
-import { readText } from "../process/saved_text.ts";
 
 /** Runs the role. @returns The exit code, or `undefined` while it serves. */
 export function runReplica(brief: string, args: readonly string[]): Promise<number | undefined> {
@@ -27,7 +25,7 @@ export function runReplica(brief: string, args: readonly string[]): Promise<numb
 
 async function assemble(process: ServerProcess): Promise<string> {
   const { settings, live, log, lifecycle, http, metrics: registry, security, audit } = process;
-  const { book, certificates } = process;
+  const { book, certificates, dialMap } = process;
   // It runs until the process ends: recovery and shutdown need memory too.
   trimUnderPressure(threadMemory.plan.limitBytes, log.logger("replica"));
   const { cacheBytes } = settings.engine;
@@ -40,7 +38,7 @@ async function assemble(process: ServerProcess): Promise<string> {
       'Cannot read the boot id (it needs Linux and --allow-all): with fsync = "none", a crash of this process will count as a loss of its replicas',
     );
   }
-  const { redisListener: { redisListen }, process: { dialMap } } = settings;
+  const { redisListen } = settings.redisListener;
   // What cannot be served is refused before anything is opened.
   if (redisListen !== "") frontSettings(redisListen, settings, security);
   const replica = await startReplica({
@@ -49,7 +47,7 @@ async function assemble(process: ServerProcess): Promise<string> {
     tls: certificates?.book,
     book,
     audit,
-    dialMap: readDialMap(dialMap, readText),
+    dialMap,
     httpPort: http?.port ?? 0,
     version: VERSION,
     boot: CURRENT_BOOT,

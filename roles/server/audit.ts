@@ -112,13 +112,16 @@ function entryOf({ who, peer, rpc, request, error, detail }: AuditedCall): Audit
   };
 }
 
+/** A replacer for maps, big integers and bytes in JSON. It shows only the length of bytes. */
+export function plainJson(_key: string, value: unknown): unknown {
+  if (value instanceof Map) return Object.fromEntries(value);
+  if (typeof value === "bigint") return value.toString();
+  return value instanceof Uint8Array ? `${value.length} bytes` : value;
+}
+
 /** A request in words: no bytes, hence no keys, values or verifiers. */
 function summary(request: unknown): string {
-  const text = JSON.stringify(request, (_key, value: unknown) => {
-    if (value instanceof Uint8Array) return `${value.length} bytes`;
-    if (value instanceof Map) return Object.fromEntries(value);
-    return typeof value === "bigint" ? value.toString() : value;
-  });
+  const text = JSON.stringify(request, plainJson);
   return text.length <= REQUEST_CHARACTERS_MAX
     ? text
     : `${text.slice(0, REQUEST_CHARACTERS_MAX)}... (${text.length} characters)`;

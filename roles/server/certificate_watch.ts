@@ -2,6 +2,7 @@
 // copies files and sends no signals. Invariants: files are used together or not at all; what was read once only may be
 // half written, and is not judged; what cannot be used is told once, and the old ones stay. docs/SECURITY.md.
 
+import { messageOf } from "../../src/base/errors.ts";
 import type { Logger } from "../../src/observe/logger.ts";
 import type { MetricRegistry } from "../../src/observe/metric.ts";
 import type { METRICS } from "../../src/observe/metrics.ts";
@@ -114,10 +115,8 @@ export class CertificateWatch {
       if (texts === undefined) throw problem;
       await this.#take(texts);
     } catch (error) {
-      const reason = error instanceof Error ? error.message : String(error);
-      this.#output.warnings.error("Changed certificates were rejected; the old ones stay in use", {
-        reason,
-      });
+      const text = "Changed certificates were rejected; the old ones stay in use";
+      this.#output.warnings.error(text, { reason: messageOf(error) });
     }
   }
 

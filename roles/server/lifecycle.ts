@@ -3,6 +3,7 @@
 // uncaught exception is a bug: it is logged and the process ends with code 1, because its state is unknown and
 // recovery starts from what is durable.
 
+import { withTimeout } from "../../src/base/async.ts";
 import type { Logger } from "../../src/observe/logger.ts";
 import { withoutEcho } from "../process/signals.ts";
 
@@ -96,16 +97,9 @@ export class Lifecycle {
   async stop(): Promise<boolean> {
     this.#stopping = true;
     const deadlineMs = this.#deadlineMs();
-    let timer: ReturnType<typeof setTimeout> | undefined;
-    const deadline = new Promise<boolean>((resolve) => {
-      timer = setTimeout(() => {
-        this.#logger.error("Graceful shutdown timed out", { deadlineMs });
-        resolve(false);
-      }, deadlineMs);
-    });
-    const clean = await Promise.race([this.#stopAll(), deadline]);
-    clearTimeout(timer);
-    return clean;
+    const isClean = await withTimeout(this.#stopAll(), deadlineMs);
+    if (isClean === undefined) this.#logger.error("Graceful shutdown timed out", { deadlineMs });
+    return isClean ?? false;
   }
 
   async #stopAll(): Promise<boolean> {

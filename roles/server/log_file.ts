@@ -3,6 +3,8 @@
 // lost. A file that was moved away by another program (logrotate) is opened anew within a second. A file that cannot be
 // put aside (a directory that may not be written, a mounted file) grows on.
 
+import { existsSync } from "node:fs";
+
 /** How much is kept. */
 export interface LogFileOptions {
   readonly path: string;
@@ -109,7 +111,7 @@ export class LogFile {
     const name = (number: number) => number === 0 ? path : `${path}.${number}`;
     // Up to the first free name: what an attempt that failed has moved is not moved again and again, and out.
     let free = 1;
-    while (free < filesMax && exists(name(free))) free++;
+    while (free < filesMax && existsSync(name(free))) free++;
     for (let number = Math.min(free, filesMax); number > 0; number--) {
       try {
         Deno.renameSync(name(number - 1), name(number));
@@ -120,14 +122,5 @@ export class LogFile {
     }
     if (filesMax === 0) Deno.removeSync(path);
     this.#reopen();
-  }
-}
-
-function exists(path: string): boolean {
-  try {
-    Deno.lstatSync(path);
-    return true;
-  } catch {
-    return false;
   }
 }

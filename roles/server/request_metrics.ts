@@ -92,6 +92,11 @@ export interface KeyWatch {
 
 /** See the file comment. */
 export class RequestMetrics implements CallObserver {
+  /** Where names of tables come from; before, every table is "unknown". */
+  tableName: TableName = () => undefined;
+  /** Which partitions are here; requests for others are counted without their partition. */
+  holds: (partition: PartitionId) => boolean = () => true;
+  watch: KeyWatch | undefined;
   readonly #metrics: Metrics["requests"];
   readonly #now: () => number;
   readonly #kinds: Kind[] = [];
@@ -104,28 +109,11 @@ export class RequestMetrics implements CallObserver {
   readonly #names = new Map<number, string>();
   /** Requests for what is not here: one place, whatever a client makes up. */
   readonly #nowhere = newPlace(0);
-  #tableName: TableName = () => undefined;
-  #holds: (partition: PartitionId) => boolean = () => true;
-  #watch: KeyWatch | undefined;
 
   /** @param now Monotonic ms. */
   constructor(metrics: Metrics["requests"], now: () => number = () => performance.now()) {
     this.#metrics = metrics;
     this.#now = now;
-  }
-
-  /** Where names of tables come from; before, every table is "unknown". */
-  set tableName(tableName: TableName) {
-    this.#tableName = tableName;
-  }
-
-  /** Which partitions are here; requests for others are counted without their partition. */
-  set holds(holds: (partition: PartitionId) => boolean) {
-    this.#holds = holds;
-  }
-
-  set watch(watch: KeyWatch) {
-    this.#watch = watch;
   }
 
   /** Sums of a partition; `undefined` if it was never asked. */
@@ -153,14 +141,14 @@ export class RequestMetrics implements CallObserver {
   tablesChanged(): void {
     const served = new Set<string>();
     for (const [partition, place] of this.#places) {
-      const name = this.#tableName(place.tableId);
-      const isServed = name !== undefined && this.#holds(partition);
+      const name = this.tableName(place.tableId);
+      const isServed = name !== undefined && this.holds(partition);
       if (isServed) served.add(name);
       if (!isServed || this.#names.get(place.tableId) !== name) this.#retire(place);
     }
     const gone = new Set<string>();
     for (const [tableId, name] of this.#names) {
-      if (served.has(name) && this.#tableName(tableId) === name) continue;
+      if (served.has(name) && this.tableName(tableId) === name) continue;
       this.#names.delete(tableId);
       if (!served.has(name)) gone.add(name);
     }
@@ -192,7 +180,7 @@ export class RequestMetrics implements CallObserver {
     const data = this.#kinds[index]!.data!;
     data.requestBytes.value += bytes;
     place.counts.requests[slot]!++;
-    const watch = this.#watch;
+    const watch = this.watch;
     if (watch !== undefined && !watch.isIdle) watch.see(partition, rpc, request, data.isWrite);
     if (!data.isWrite) return index << UNIT_BITS;
     place.counts.writeBytes += bytes;
@@ -225,11 +213,11 @@ export class RequestMetrics implements CallObserver {
   }
 
   get seesKeys(): boolean {
-    return this.#watch !== undefined && !this.#watch.isIdle;
+    return this.watch !== undefined && !this.watch.isIdle;
   }
 
   sawRead(rpc: AnyRpc, partition: PartitionId, key: Uint8Array): void {
-    this.#watch!.see(partition, rpc, { partition, key }, false);
+    this.watch!.see(partition, rpc, { partition, key }, false);
   }
 
   readTogether(rpc: AnyRpc, partition: PartitionId, sums: ReadSums, ms: number): void {
@@ -261,7 +249,7 @@ export class RequestMetrics implements CallObserver {
 
   #placeOf(partition: PartitionId): Place {
     const tableId = tableOf(partition);
-    if (this.#tableName(tableId) === undefined || !this.#holds(partition)) return this.#nowhere;
+    if (this.tableName(tableId) === undefined || !this.holds(partition)) return this.#nowhere;
     const place = newPlace(tableId);
     this.#places.set(partition, place);
     return place;
@@ -275,7 +263,7 @@ export class RequestMetrics implements CallObserver {
   }
 
   #addOperation(rpc: AnyRpc, { tableId, counts }: Place): number {
-    const name = this.#tableName(tableId);
+    const name = this.tableName(tableId);
     const labels = [rpc.name, name ?? UNKNOWN_TABLE] as const;
     const isWrite = isWriteOperation(rpc.name);
     const units = FREE.has(rpc.code)

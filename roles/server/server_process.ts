@@ -3,6 +3,7 @@
 //   pegasus replica ready at 127.0.0.1:34801            (--log-format text)
 //   {"ready":"replica","address":"127.0.0.1:34801"}     (--log-format json)
 
+import { messageOf } from "../../src/base/errors.ts";
 import { threadMemory } from "../../src/base/memory_budget.ts";
 import { AssertionError } from "../../src/base/assert.ts";
 import type { ServerRole } from "../../src/config/group.ts";
@@ -17,13 +18,13 @@ import { type METRICS, openMetrics } from "../../src/observe/metrics.ts";
 import type { Logger } from "../../src/observe/logger.ts";
 import { AccessBook } from "../../src/rpc/identity/access_book.ts";
 import type { SecurityOptions } from "../../src/rpc/identity/security.ts";
-import type { TlsBook } from "../../src/rpc/identity/tls_book.ts";
 import { type AuditSink, openAudit } from "./audit.ts";
 import { CertificateWatch } from "./certificate_watch.ts";
+import { readDialMap } from "./dial_map.ts";
 import { environmentWarnings, processEnvironment } from "../process/environment.ts";
 import { fileProblem } from "../process/file_problem.ts";
 import { awaitFreePort } from "./free_port.ts";
-import { type HttpSide, startHttp } from "./http/main_http.ts";
+import { type HttpOptions, type HttpSide, startHttp } from "./http/main_http.ts";
 import { Lifecycle } from "./lifecycle.ts";
 import { LogFile } from "./log_file.ts";
 import { memoryLimit } from "./memory_limit.ts";
@@ -51,6 +52,8 @@ export interface ServerProcess {
   readonly book: AccessBook;
   /** Where changes and refused callers are kept. */
   readonly audit: AuditSink;
+  /** Addresses to dial instead of those of other servers (dial_map.ts). */
+  readonly dialMap: ReadonlyMap<string, string>;
   readonly lifecycle: Lifecycle;
   readonly metrics: MetricRegistry<typeof METRICS>;
   /** Absent with `--http none`. */
@@ -88,7 +91,7 @@ export async function runServer(
     log = openProcessLog(settings, recentLines);
   } catch (error) {
     // There is no log yet that could say it.
-    console.error(error instanceof Error ? error.message : String(error));
+    console.error(messageOf(error));
     return 1;
   }
   const logger = log.logger(role);
@@ -107,13 +110,21 @@ export async function runServer(
     warnOfExposure(role, settings, security, warnings);
     const book = new AccessBook(security.clusterSecret);
     const tls = certificates?.book;
-    const http = await openHttp(role, live, log, metrics, { ...security, tls, book }, audit);
+    const http = await openHttp(role, log, {
+      live,
+      registry: metrics,
+      auth: security.auth,
+      tls,
+      book,
+      audit,
+    });
     // Stops last, so that the end of the process can be watched.
     if (http !== undefined) lifecycle.onStop("HTTP", () => http.close());
     certificates?.start();
     lifecycle.onStop("certificate watcher", async () => await certificates?.stop());
     const shared = { settings, live, log, recentLines, lifecycle, metrics, certificates };
-    const address = await assemble({ ...shared, http, security, book, audit });
+    const dialMap = readDialMap(settings.process.dialMap, readText);
+    const address = await assemble({ ...shared, dialMap, http, security, book, audit });
     announce(role, address, settings.process.logFormat);
     // Readiness comes later, and /readyz reports it: it needs meta, or ZooKeeper.
     logger.info("Listening", {
@@ -189,36 +200,19 @@ function isExpected(error: unknown): error is Error {
 
 async function openHttp(
   role: ServerRole,
-  live: LiveSettings,
   log: Log,
-  registry: MetricRegistry<typeof METRICS>,
-  { tls, auth, book }: Pick<SecurityOptions, "auth"> & {
-    readonly tls: TlsBook | undefined;
-    readonly book: AccessBook;
-  },
-  audit: AuditSink,
+  parts: Pick<HttpOptions, "live" | "registry" | "auth" | "tls" | "book" | "audit">,
 ): Promise<HttpSide | undefined> {
-  const { http: listen, adminTokenFile } = live.settings.process;
+  const { settings } = parts.live;
+  const { http: listen, adminTokenFile } = settings.process;
   if (listen === "none") return undefined;
   const adminToken = adminTokenFile === "" ? "" : readText(adminTokenFile).trim();
   if (adminTokenFile !== "" && adminToken === "") {
     throw new Error(`The admin token file "${adminTokenFile}" is empty`);
   }
   const logger = log.logger(`${role}.http`);
-  const http = await startHttp({
-    listen,
-    adminToken,
-    role,
-    cluster: clusterOf(role, live.settings),
-    version: VERSION,
-    live,
-    registry,
-    logger,
-    audit,
-    tls,
-    auth,
-    book,
-  });
+  const identity = { role, cluster: clusterOf(role, settings), version: VERSION };
+  const http = await startHttp({ ...parts, ...identity, listen, adminToken, logger });
   logger.info("HTTP server started", { address: http.address, readOnly: adminToken === "" });
   return http;
 }

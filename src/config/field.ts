@@ -49,7 +49,7 @@ function setting<T>(
   value: T,
   bounds: string,
   parse: (input: unknown) => Parsed<T>,
-  format: (value: T) => string,
+  format: (value: T) => string = String,
 ): Setting<T> {
   const declared: Setting<T> = {
     kind,
@@ -88,7 +88,7 @@ export function int(
     const value = typeof text === "string" && /^-?\d+$/.test(text) ? Number(text) : NaN;
     return value >= options.min && value <= max ? yes(value) : no(`a whole number, ${bounds}`);
   };
-  return setting("int", options, options.default, bounds, parse, String);
+  return setting("int", options, options.default, bounds, parse);
 }
 
 const DURATION_UNITS: readonly (readonly [string, number])[] = [
@@ -175,7 +175,7 @@ export function bool(options: Common & { default: boolean }): Setting<boolean> {
     if (input === true || input === "true") return yes(true);
     return input === false || input === "false" ? yes(false) : no(`"true" or "false"`);
   };
-  return setting("bool", options, options.default, "", parse, String);
+  return setting("bool", options, options.default, "", parse);
 }
 
 /** One of several words. */
@@ -188,7 +188,7 @@ export function choice<const Word extends string>(
     const word = words.find((candidate) => candidate === input);
     return word === undefined ? no(`one of: ${bounds}`) : yes(word);
   };
-  return setting<Word>("choice", options, options.default, bounds, parse, (value) => value);
+  return setting<Word>("choice", options, options.default, bounds, parse);
 }
 
 /** Any text, or one that matches `pattern`, which `expected` puts into words. */
@@ -200,7 +200,7 @@ export function text(
     const fits = typeof input === "string" && (options.pattern?.test(input) ?? true);
     return fits ? yes(input) : no(expected);
   };
-  return setting("text", options, options.default, options.expected ?? "", parse, (value) => value);
+  return setting("text", options, options.default, options.expected ?? "", parse);
 }
 
 const HOST_PORT = /^(?:\[[0-9a-fA-F:.]+\]|[^\s:,[\]]+):(\d{1,5})$/;
@@ -220,42 +220,34 @@ export function hostPort(
     isHostPort(input) || (options.optional === true && input === "")
       ? yes(String(input))
       : no(`${bounds}, such as 127.0.0.1:34601`);
-  return setting("address", options, options.default, bounds, parse, (value) => value);
+  return setting("address", options, options.default, bounds, parse);
 }
 
-/** One or more addresses: comma-separated in a flag, an array in the file. */
-export function hostPorts(
-  options: Common & { default: readonly string[] },
-): Setting<readonly string[]> {
-  const parse = (input: unknown): Parsed<readonly string[]> => {
-    const items = typeof input === "string" ? input.split(",").map((item) => item.trim()) : input;
-    return Array.isArray(items) && items.length > 0 && items.every(isHostPort)
-      ? yes([...new Set(items)])
-      : no("HOST:PORT,HOST:PORT,... such as 10.0.0.1:34601,10.0.0.2:34601");
-  };
-  return setting(
-    "addresses",
-    options,
-    options.default,
-    "one or more HOST:PORT",
-    parse,
-    (value) => value.join(","),
-  );
+/** The items of a list, which is comma-separated in a flag and an array in the file; `undefined` unless all of them fit. */
+function itemsOf(input: unknown, fits: (item: unknown) => boolean): readonly string[] | undefined {
+  const items = typeof input === "string" ? input.split(",").map((item) => item.trim()) : input;
+  return Array.isArray(items) && items.length > 0 && items.every(fits) ? items : undefined;
 }
 
-/** One or more names: comma-separated in a flag, an array in the file. */
-export function names(
-  options: Common & { default: readonly string[] },
-): Setting<readonly string[]> {
+type ListOptions = Common & { default: readonly string[] };
+
+/** One or more addresses. */
+export function hostPorts(options: ListOptions): Setting<readonly string[]> {
+  const expected = "HOST:PORT,HOST:PORT,... such as 10.0.0.1:34601,10.0.0.2:34601";
   const parse = (input: unknown): Parsed<readonly string[]> => {
-    const items = typeof input === "string" ? input.split(",").map((item) => item.trim()) : input;
-    const isName = (item: unknown) => typeof item === "string" && /^[^\s,]+$/.test(item);
-    return Array.isArray(items) && items.length > 0 && items.every(isName)
-      ? yes(items)
-      : no("NAME,NAME,...");
+    const items = itemsOf(input, isHostPort);
+    return items === undefined ? no(expected) : yes([...new Set(items)]);
   };
-  const bounds = "one or more names";
-  return setting("names", options, options.default, bounds, parse, (value) => value.join(","));
+  return setting("addresses", options, options.default, "one or more HOST:PORT", parse);
+}
+
+/** One or more names. */
+export function names(options: ListOptions): Setting<readonly string[]> {
+  const parse = (input: unknown): Parsed<readonly string[]> => {
+    const items = itemsOf(input, (item) => typeof item === "string" && /^[^\s,]+$/.test(item));
+    return items === undefined ? no("NAME,NAME,...") : yes(items);
+  };
+  return setting("names", options, options.default, "one or more names", parse);
 }
 
 const LABEL = /^([a-z]+)=[0-9A-Za-z._:-]{1,64}$/;
@@ -326,7 +318,7 @@ export function path(options: Common & { default: string }): Setting<string> {
     if (typeof input !== "string" || (input === "" && options.default !== "")) return no(bounds);
     return UNEXPANDED.test(input) ? no(`${bounds}, ${WRITTEN_OUT}`) : yes(input);
   };
-  return setting("text", options, options.default, bounds, parse, (value) => value);
+  return setting("text", options, options.default, bounds, parse);
 }
 
 /** A directory and the name of its disk. */

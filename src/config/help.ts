@@ -42,11 +42,5 @@ export function flagLines(flags: readonly (readonly [string, AnySetting])[]): st
 
 /** The settings of a role, or of all roles, in the order of their groups. */
 export function settingsByGroup(role?: ServerRole): [keyof typeof GROUPS, Declared[]][] {
-  const groups = new Map<keyof typeof GROUPS, Declared[]>();
-  for (const declared of declaredSettings(role)) {
-    const list = groups.get(declared.group) ?? [];
-    list.push(declared);
-    groups.set(declared.group, list);
-  }
-  return [...groups];
+  return [...Map.groupBy(declaredSettings(role), ({ group }) => group)];
 }

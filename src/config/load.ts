@@ -5,6 +5,7 @@
 // the only importer of the TOML library.
 
 import { parse as parseToml, TomlError } from "smol-toml";
+import { messageOf } from "../base/errors.ts";
 import { type Environment, fromEnvironment, serverValue, variableOf } from "./environment.ts";
 import { type AnySetting, path } from "./field.ts";
 import { readFlags } from "./flags.ts";
@@ -99,8 +100,7 @@ function takeFile(
   try {
     table = readToml(readFile(path));
   } catch (error) {
-    const reason = error instanceof Error ? error.message : String(error);
-    problems.push(`Cannot read the settings file "${path}": ${reason}`);
+    problems.push(`Cannot read the settings file "${path}": ${messageOf(error)}`);
     return;
   }
   const others = declaredSettings();

@@ -3,6 +3,7 @@
 // anew comes from whole blocks only; a second copy that an older version has left behind says nothing. Rules:
 // docs/internals/meta.md, "Embedded store".
 
+import { sleep } from "../base/async.ts";
 import { equalBytes } from "../base/bytes.ts";
 import { type FileHandle, type Files, isDamaged, isNoSpace } from "../base/files.ts";
 import type { LogCallback, LogDetails } from "../observe/logger.ts";
@@ -31,6 +32,7 @@ const NO_BYTES = new Uint8Array(0);
 const UNREADABLE = new Uint8Array(1);
 /** Pause before a full disk is tried again, ms. */
 const FULL_RETRY_MS = 200;
+const DISK_FULL = "The metadata store's disk is full: changes are blocked until space is freed";
 
 /** One pair of files as read. */
 interface Copy {
@@ -154,14 +156,8 @@ export class StoreFiles {
       } catch (error) {
         if (!isNoSpace(error) || this.#isWaitingOver) throw error;
         const { dir, log } = this.#options;
-        if (attempt === 0) {
-          log(
-            "error",
-            "The metadata store's disk is full: changes are blocked until space is freed",
-            { dir, error },
-          );
-        }
-        await new Promise((resolve) => setTimeout(resolve, FULL_RETRY_MS));
+        if (attempt === 0) log("error", DISK_FULL, { dir, error });
+        await sleep(FULL_RETRY_MS);
       }
     }
   }

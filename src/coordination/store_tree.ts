@@ -2,7 +2,13 @@
 // root has a parent; a group of operations happens as a whole or leaves no trace. Its rules are
 // ZooKeeper's, so that both stores pass tests/conformance/coordinator_suite.ts.
 
-import { CoordinatorError, type StoredNode, type StoreOp } from "./coordinator.ts";
+import { basename, dirname } from "node:path";
+import {
+  CoordinatorError,
+  type StoredNode,
+  type StoreErrorKind,
+  type StoreOp,
+} from "./coordinator.ts";
 
 interface TreeNode {
   value: Uint8Array;
@@ -89,7 +95,7 @@ export class StoreTree {
     if (op.path === "/") throw failure("notEmpty", op.path, "it is the root");
     undo.push(() => {
       this.#nodes.set(op.path, node);
-      this.#nodes.get(parentOf(op.path))!.children.add(nameOf(op.path));
+      this.#nodes.get(dirname(op.path))!.children.add(basename(op.path));
     });
     this.#remove(op.path);
     return -1;
@@ -98,34 +104,22 @@ export class StoreTree {
   #create(path: string, value: Uint8Array): void {
     if (!/^(\/[^/]+)+$/.test(path)) throw failure("noNode", path, "it is not an absolute path");
     if (this.#nodes.has(path)) throw failure("nodeExists", path, "it exists");
-    const parent = this.#nodes.get(parentOf(path));
+    const parent = this.#nodes.get(dirname(path));
     if (parent === undefined) throw failure("noNode", path, "its parent does not exist");
-    parent.children.add(nameOf(path));
+    parent.children.add(basename(path));
     this.#nodes.set(path, { value, version: 0, children: new Set() });
   }
 
   #remove(path: string): void {
     this.#nodes.delete(path);
-    this.#nodes.get(parentOf(path))!.children.delete(nameOf(path));
+    this.#nodes.get(dirname(path))!.children.delete(basename(path));
   }
 }
 
-function failure(
-  kind: "noNode" | "nodeExists" | "badVersion" | "notEmpty",
-  path: string,
-  why: string,
-): CoordinatorError {
+function failure(kind: StoreErrorKind, path: string, why: string): CoordinatorError {
   return new CoordinatorError(kind, `Cannot change "${path}": ${why}`);
 }
 
 function join(parent: string, name: string): string {
   return parent === "/" ? `/${name}` : `${parent}/${name}`;
-}
-
-function parentOf(path: string): string {
-  return path.slice(0, Math.max(1, path.lastIndexOf("/")));
-}
-
-function nameOf(path: string): string {
-  return path.slice(path.lastIndexOf("/") + 1);
 }

@@ -5,6 +5,7 @@
 
 import { Buffer } from "node:buffer";
 import { createHash, timingSafeEqual } from "node:crypto";
+import { sleep } from "../../../src/base/async.ts";
 import { fromUtf8, toHex, utf8 } from "../../../src/base/bytes.ts";
 import { AccessBook, type Admitted, type AuthMode } from "../../../src/rpc/identity/access_book.ts";
 import { isPassword, randomPlain, sameBytes } from "../../../src/rpc/identity/scram.ts";
@@ -139,7 +140,7 @@ export class HttpLogin {
     if (waitMs === undefined) return false;
     let isRight = false;
     try {
-      if (waitMs > 0) await new Promise((resolve) => setTimeout(resolve, waitMs));
+      if (waitMs > 0) await sleep(waitMs);
       isRight = await this.#inTurn(prove);
     } finally {
       throttle.end(claim, isRight, performance.now());
@@ -160,7 +161,7 @@ export class HttpLogin {
 
   async #prove(hash: string, verifier: Verifier, password: string): Promise<boolean> {
     const waitMs = this.#proofAt + PROOF_MS - performance.now();
-    if (waitMs > 0) await new Promise((resolve) => setTimeout(resolve, waitMs));
+    if (waitMs > 0) await sleep(waitMs);
     this.#proofAt = performance.now();
     if (!await isPassword(verifier, password)) return false;
     if (this.#proven.size >= PROVEN_MAX) this.#proven.clear();

@@ -153,7 +153,9 @@ function commonHandlers(
     "/configs": () => ({ json: allSettings(live) }),
     "/updateConfig": (ask) => {
       const answer = updateConfig(live, ask);
-      if (answer.status === undefined) logger.warn("Setting changed over HTTP", logged(answer));
+      if (answer.status === undefined) {
+        logger.warn("Setting changed over HTTP", { ...answer.json! });
+      }
       return answer;
     },
     "/metrics": async () => ({ body: await registry.text(), contentType: registry.contentType }),
@@ -166,10 +168,6 @@ function commonHandlers(
 /** Every setting by its name. */
 function allSettings(live: LiveSettings): Record<string, unknown> {
   return Object.fromEntries(live.list().map((setting) => [setting.name, setting]));
-}
-
-function logged({ json }: Answer): Record<string, unknown> {
-  return json as Record<string, unknown>;
 }
 
 function updateConfig(live: LiveSettings, { args }: Ask): Answer {

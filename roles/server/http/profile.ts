@@ -3,7 +3,10 @@
 // for it slows the server down.
 
 import { Session } from "node:inspector";
+import { promisify } from "node:util";
 import { getHeapSnapshot } from "node:v8";
+import { sleep } from "../../../src/base/async.ts";
+import { messageOf } from "../../../src/base/errors.ts";
 import { type Answer, type Handler, problem } from "./route.ts";
 
 const SECONDS_DEFAULT = 10;
@@ -36,10 +39,11 @@ export function profileHandlers(): { readonly heap: Handler; readonly cpu: Handl
 
 /** Older runtimes have the names but not the functions. */
 function unable(error: unknown): Answer {
-  const reason = error instanceof Error ? error.message : String(error);
   return problem(
     501,
-    `This runtime cannot profile itself (${reason}): start the server with "deno run --inspect" ` +
+    `This runtime cannot profile itself (${
+      messageOf(error)
+    }): start the server with "deno run --inspect" ` +
       "and connect Chrome's developer tools",
   );
 }
@@ -68,24 +72,16 @@ async function cpuProfile(seconds: number): Promise<Answer> {
   } catch (error) {
     return unable(error);
   }
+  const post = promisify<string, unknown>(session.post).bind(session);
   try {
-    await post(session, "Profiler.enable");
-    await post(session, "Profiler.start");
-    await new Promise((resolve) => setTimeout(resolve, seconds * 1000));
-    const { profile } = await post(session, "Profiler.stop") as { profile: unknown };
+    await post("Profiler.enable");
+    await post("Profiler.start");
+    await sleep(seconds * 1000);
+    const { profile } = await post("Profiler.stop") as { profile: unknown };
     return file(JSON.stringify(profile), "cpu.cpuprofile");
   } finally {
     session.disconnect();
   }
-}
-
-function post(session: Session, method: string): Promise<unknown> {
-  return new Promise((resolve, reject) => {
-    session.post(method, (error: Error | null, result?: unknown) => {
-      if (error === null || error === undefined) resolve(result);
-      else reject(error);
-    });
-  });
 }
 
 function file(body: string | ReadableStream<Uint8Array>, name: string): Answer {

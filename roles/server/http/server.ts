@@ -4,6 +4,7 @@
 
 import type { Logger } from "../../../src/observe/logger.ts";
 import type { TlsBook } from "../../../src/rpc/identity/tls_book.ts";
+import { plainJson } from "../audit.ts";
 import { type Front, type FrontLimits, openFront } from "./front.ts";
 import type { Gate, Visit } from "./gate.ts";
 import { type Answer, problem, type Router } from "./route.ts";
@@ -113,7 +114,7 @@ function withoutPrompt(answer: Answer): Answer {
 /** An answer as HTTP. */
 function respond({ status = 200, json, body, contentType, headers }: Answer): Response {
   const isJson = body === undefined;
-  const text = isJson ? JSON.stringify(json ?? {}, plain, 2) + "\n" : body;
+  const text = isJson ? JSON.stringify(json ?? {}, plainJson, 2) + "\n" : body;
   return new Response(text, {
     status,
     headers: {
@@ -124,11 +125,4 @@ function respond({ status = 200, json, body, contentType, headers }: Answer): Re
       ...headers,
     },
   });
-}
-
-/** Maps, big integers and bytes in JSON. */
-function plain(_key: string, value: unknown): unknown {
-  if (value instanceof Map) return Object.fromEntries(value);
-  if (typeof value === "bigint") return value.toString();
-  return value instanceof Uint8Array ? `${value.length} bytes` : value;
 }

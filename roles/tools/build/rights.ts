@@ -75,9 +75,6 @@ export function rightsTables(): string[] {
 
 /** Requests that take the same stand together. @param rows Request and what it takes */
 function byNeed(rows: readonly string[][]): string[][] {
-  const requests = new Map<string, string[]>();
-  for (const [request, need] of rows) {
-    requests.set(need!, [...requests.get(need!) ?? [], request!]);
-  }
-  return [...requests].map(([need, names]) => [need, names.join(", ")]);
+  return [...Map.groupBy(rows, ([, need]) => need!)]
+    .map(([need, same]) => [need, same.map(([request]) => request).join(", ")]);
 }
