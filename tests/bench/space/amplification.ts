@@ -1,6 +1,8 @@
 // One server and one kvrocks each take the same rows in scattered order, then as many random overwrites. Bytes written (as the
 // kernel counts them, less writes that were cancelled) and bytes on disk are divided by the bytes of keys and values.
+// For pegasus they are also broken down by the kind of file.
 
+import { readdirSync, statSync } from "node:fs";
 import { startKvrocks } from "../../../roles/tools/bench/peers/kvrocks_server.ts";
 import { RespClient } from "../../../roles/tools/bench/peers/resp_client.ts";
 import { Prng } from "../../../src/base/prng.ts";
@@ -15,6 +17,8 @@ interface Store {
   /** Writes what is in memory to table files, so that neither store is measured with work left over. */
   flush(): Promise<unknown>;
   write(rows: readonly (readonly [key: string, value: Uint8Array])[]): Promise<unknown>;
+  /** Bytes that were written so far, by kind of file. */
+  parts?(): Record<string, number>;
 }
 
 const WRITERS = 8;
@@ -27,9 +31,11 @@ export async function measureAmplification(rows: number, valueBytes: number): Pr
     await cluster.createTable("t", PARTITIONS, 1);
     const client = openCluster({ meta: cluster.metas, timeoutMs: 120_000 });
     const table = client.table("t");
+    using files = watchFiles(`${cluster.dir}/r1`);
     try {
       const store: Store = {
         name: "pegasus",
+        parts: files.parts,
         pid: cluster.pidOf("r1"),
         dir: `${cluster.dir}/r1/data`,
         flush: () => client.admin.remoteCommand(cluster.addressOf("r1"), "checkpoint", []),
@@ -66,7 +72,7 @@ async function measure(store: Store, rows: number, valueBytes: number): Promise<
   const ratio = (bytes: number) => Number((bytes / (rows * (KEY_BYTES + valueBytes))).toFixed(2));
   const results = [];
   for (const phase of ["fill", "overwrite"]) {
-    const before = writtenBy(store.pid);
+    const [before, partsBefore] = [writtenBy(store.pid), store.parts?.() ?? {}];
     let next = 0;
     await Promise.all(Array.from({ length: WRITERS }, async () => {
       while (next < rows) {
@@ -83,16 +89,53 @@ async function measure(store: Store, rows: number, valueBytes: number): Promise<
     for (let last = -Infinity; writtenBy(store.pid) - last > MIB; await pause(5000)) {
       last = writtenBy(store.pid);
     }
+    const parts = Object.entries(store.parts?.() ?? {})
+      .map(([name, bytes]) => [name, bytes - partsBefore[name]!] as const);
+    // The kernel never writes the pages of a LevelDB log that is deleted in time, so its share is what remains.
+    const rest = parts.reduce((rest, [, bytes]) => rest - bytes, writtenBy(store.pid) - before);
+    if (parts.length > 0) parts.push(["LevelDB log", rest]);
     results.push({
       store: store.name,
       phase,
       written: ratio(writtenBy(store.pid) - before),
+      ...Object.fromEntries(parts.map(([name, bytes]) => [name, ratio(bytes)])),
       "table files": ratio(bytesIn(store.dir, /\.(ldb|sst)$/)),
       "all files": ratio(bytesIn(store.dir)),
     });
     console.error(JSON.stringify(results.at(-1)));
   }
   return results;
+}
+
+/** Follows the sizes of log segments, which come and go, and reads what LevelDB reports of its tables. */
+function watchFiles(dir: string) {
+  const sizes = new Map<string, number>();
+  const paths = (pattern: RegExp) =>
+    readdirSync(dir, { recursive: true, encoding: "utf8" }).filter((path) => pattern.test(path));
+  const look = () => {
+    for (const path of paths(/\/log\.\d+$/)) {
+      const size = statSync(`${dir}/${path}`, { throwIfNoEntry: false })?.size;
+      if (size !== undefined) sizes.set(path, size);
+    }
+  };
+  const timer = setInterval(look, 200);
+  const sum = (numbers: number[]) => numbers.reduce((a, b) => a + b, 0);
+  const parts = () => {
+    look();
+    const logs = (isPrivate: boolean) =>
+      sum(
+        [...sizes].filter(([path]) => path.includes("replicas/") === isPrivate).map(([, n]) => n),
+      );
+    const notes = paths(/\/LOG$/).map((path) => Deno.readTextFileSync(`${dir}/${path}`)).join("");
+    const tables = (pattern: RegExp) => sum([...notes.matchAll(pattern)].map(([, n]) => Number(n)));
+    return {
+      "shared log": logs(false),
+      "private logs": logs(true),
+      flushes: tables(/Level-0 table #\d+: (\d+) bytes/g),
+      compactions: tables(/Generated table #.* (\d+) bytes/g),
+    };
+  };
+  return { parts, [Symbol.dispose]: () => clearInterval(timer) };
 }
 
 function writtenBy(pid: number): number {

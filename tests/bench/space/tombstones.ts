@@ -91,7 +91,11 @@ export async function measureTombstones(gone: number): Promise<void> {
       const { tableId } = await client.admin.tableConfig(rows);
       const files = new RegExp(`^${tableId}\\.0/data\\.\\d+/`);
       const before = cpuMsOf(pid);
-      report({ rows, when: "at once", ...await measure(table, gone, pid) });
+      const startedAt = performance.now();
+      await readsOf(table, gone).head!();
+      const when = `first read, ${((performance.now() - startedAt) / 1000).toFixed(1)} s`;
+      report({ rows, when, "head, ms": Math.round(cpuMsOf(pid) - before) });
+      report({ rows, when: "next reads", ...await measure(table, gone, pid) });
       while (bytesIn(`${cluster.dir}/r1/data/replicas`, files) > RECLAIMED_BYTES) await pause(500);
       const reclaimed = {
         rows,
