@@ -30,18 +30,10 @@ RUN useradd --uid 10001 --no-create-home --shell /usr/sbin/nologin --home-dir /d
 COPY --from=build /usr/local/bin/deno-runtime /usr/local/bin/deno
 COPY --from=build /deno /deno
 COPY --from=build /app /app
-# Deno finds the limit of a container's memory (DENO_USE_CGROUPS), but not on hosts with the first version of cgroups.
 RUN printf '%s\n' '#!/bin/sh' \
-  'limit=$(cat /sys/fs/cgroup/memory/memory.limit_in_bytes 2>/dev/null)' \
-  'case "$limit" in' \
-  '  "" | 9223372*) ;;' \
-  '  *) export DENO_V8_FLAGS=--max-old-space-size=$((limit / 2097152))${DENO_V8_FLAGS:+,$DENO_V8_FLAGS} ;;' \
-  'esac' \
   'exec deno run --quiet --no-prompt --cached-only --allow-all /app/roles/main.ts "$@"' \
   > /usr/local/bin/pegasus && chmod 755 /usr/local/bin/pegasus
-# The JavaScript heap keeps to half of the container's memory, and leaves the rest to the storage engine.
-ENV DENO_DIR=/deno DENO_NO_UPDATE_CHECK=1 DENO_USE_CGROUPS=1 \
-  OTEL_EXPORTER_OTLP_TIMEOUT=2000
+ENV DENO_DIR=/deno DENO_NO_UPDATE_CHECK=1 OTEL_EXPORTER_OTLP_TIMEOUT=2000
 USER pegasus
 # Relative defaults such as data/replica are then below /data.
 WORKDIR /

@@ -1,5 +1,5 @@
 // The one launcher. Deno reads its V8 flags and scheduler variables before any program runs, so a server that was started
-// without those of its role (runtime_flags.ts) replaces itself with the same command line in the right environment. The
+// without those of runtime_flags.ts replaces itself with the same command line in the right environment. The
 // process id stays the same. Every packaging therefore only has to run `deno run --allow-all roles/main.ts ROLE`.
 
 import { isServerRole, runtimeEnvironment } from "./runtime_flags.ts";

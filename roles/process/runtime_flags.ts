@@ -1,10 +1,14 @@
-// How the runtime is set up, for each server role. This is the only definition; launcher.ts applies it.
+// How the runtime of a server is set up. This is the only definition: launcher.ts applies it, and `deno task compile` builds
+// the V8 flags in. A compiled executable cannot change those, so all roles share them.
+
+import { EVERY } from "../../src/config/group.ts";
 
 /**
  * A young generation of 4 MiB at most: 3 to 19 MB less than with 8 while a server works, at rates that differ no more than
- * two runs do. With 1 MiB there are 0.97x to 0.99x the sets and 0.90x to 1.02x the gets.
+ * two runs do. With 1 MiB there are 0.97x to 0.99x the sets and 0.90x to 1.02x the gets. A separate Redis gateway has more
+ * responses in flight, and needs a third more CPU time for a pipelined SET than with 16 MiB.
  */
-export const YOUNG_GENERATION = "--max-semi-space-size=4";
+export const V8_FLAGS = "--max-semi-space-size=4";
 
 /**
  * The runtime looks at its sockets, and at what threads have finished, in every turn of the event loop. While large work keeps
@@ -16,20 +20,9 @@ export const RUNTIME_ENV: Readonly<Record<string, string>> = {
   DENO_TOKIO_GLOBAL_QUEUE_INTERVAL: "1",
 };
 
-/**
- * A compiled executable has one fixed set of V8 flags for all roles, so a role differs only for a large gain. The proxy and the
- * Redis gateway have many responses in flight: a small young generation costs a pipelined SET a third more.
- */
-const V8_FLAGS: Readonly<Record<string, string>> = {
-  meta: YOUNG_GENERATION,
-  replica: YOUNG_GENERATION,
-  proxy: "",
-  redis: "",
-};
-
 /** Whether a command of the executable runs a server. */
 export function isServerRole(role: string): boolean {
-  return Object.hasOwn(V8_FLAGS, role);
+  return (EVERY as readonly string[]).includes(role);
 }
 
 /** The variables that `role` needs and `current` lacks. Values that are already set take precedence. */
@@ -39,7 +32,7 @@ export function runtimeEnvironment(
 ): Record<string, string> {
   if (!isServerRole(role)) return {};
   const missing = Object.entries(RUNTIME_ENV).filter(([name]) => current[name] === undefined);
-  const [own, given = ""] = [V8_FLAGS[role]!, current["DENO_V8_FLAGS"]];
-  if (!given.includes(own)) missing.push(["DENO_V8_FLAGS", given === "" ? own : `${own},${given}`]);
+  const given = current["DENO_V8_FLAGS"] ?? "";
+  if (!given.includes(V8_FLAGS)) missing.push(["DENO_V8_FLAGS", V8_FLAGS + (given && `,${given}`)]);
   return Object.fromEntries(missing);
 }

@@ -5,7 +5,7 @@
 import { dirname, resolve } from "node:path";
 import { choice, text, type Values } from "../../../src/config/field.ts";
 import { refuseWords, runCommand } from "../../process/command_line.ts";
-import { YOUNG_GENERATION } from "../../process/runtime_flags.ts";
+import { V8_FLAGS } from "../../process/runtime_flags.ts";
 import { ROOT, run, sizeOf, withCommit } from "./steps.ts";
 
 /** What can be compiled for, with its ELF machine and the folder of the compiled addon in classic-level. */
@@ -88,8 +88,8 @@ function compilerArgs(root: string, target: string, output: string): string[] {
     ...["compile", "--no-check", "--no-code-cache", "--no-prompt", "--frozen"],
     // Each role gives up what it does not need (roles/process/permissions.ts).
     "--allow-all",
-    // The runtime of a compiled program ignores DENO_V8_FLAGS, so the flag that matters most is built in.
-    `--v8-flags=${YOUNG_GENERATION}`,
+    // The runtime of a compiled program ignores DENO_V8_FLAGS.
+    `--v8-flags=${V8_FLAGS}`,
     ...["--target", target, "--output", output],
     ...unusedIn(root, target).flatMap((path) => ["--exclude", path]),
     ...assetsIn(root, "roles").filter((path) => !path.startsWith("roles/tools/build/"))

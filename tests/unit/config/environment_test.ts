@@ -2,7 +2,7 @@
 
 import assert from "node:assert/strict";
 import { NO_SECURITY_FLAGS, withEnvironment } from "../../../roles/process/client_security.ts";
-import { runtimeEnvironment } from "../../../roles/process/runtime_flags.ts";
+import { runtimeEnvironment, V8_FLAGS } from "../../../roles/process/runtime_flags.ts";
 import { parseFlags } from "../../../roles/shell/flags.ts";
 import { type Environment, unknownVariables } from "../../../src/config/environment.ts";
 import type { ServerRole } from "../../../src/config/group.ts";
@@ -87,6 +87,8 @@ Deno.test("A server is relaunched at most once, and keeps the operator's V8 flag
     const next = { ...given, ...runtimeEnvironment(role, given) };
     assert(next.DENO_V8_FLAGS.endsWith(given.DENO_V8_FLAGS));
     assert.deepEqual(runtimeEnvironment(role, next), {});
+    // A compiled executable has these flags for every role.
+    assert.equal(runtimeEnvironment(role, {}).DENO_V8_FLAGS, V8_FLAGS);
   }
   assert.deepEqual(runtimeEnvironment("shell", {}), {});
 });
