@@ -125,15 +125,7 @@ export async function runServer(
     const shared = { settings, live, log, recentLines, lifecycle, metrics, certificates };
     const dialMap = readDialMap(settings.process.dialMap, readText);
     const address = await assemble({ ...shared, dialMap, http, security, book, audit });
-    announce(role, address, settings.process.logFormat);
-    // Readiness comes later, and /readyz reports it: it needs meta, or ZooKeeper.
-    logger.info("Listening", {
-      address,
-      cluster: clusterOf(role, settings),
-      pid: Deno.pid,
-      version: VERSION,
-      commit: COMMIT,
-    });
+    announce(role, address, settings, logger);
     return undefined;
   } catch (error) {
     logger.error("Cannot start", isExpected(error) ? { reason: error.message } : { error });
@@ -217,12 +209,19 @@ async function openHttp(
   return http;
 }
 
-function announce(role: ServerRole, address: string, format: "text" | "json"): void {
+function announce(role: ServerRole, address: string, settings: Settings, logger: Logger): void {
+  const isJson = settings.process.logFormat === "json";
   console.log(
-    format === "json"
-      ? JSON.stringify({ ready: role, address })
-      : `pegasus ${role} ready at ${address}`,
+    isJson ? JSON.stringify({ ready: role, address }) : `pegasus ${role} ready at ${address}`,
   );
+  // Readiness comes later, and /readyz reports it: it needs meta, or ZooKeeper.
+  logger.info("Listening", {
+    address,
+    cluster: clusterOf(role, settings),
+    pid: Deno.pid,
+    version: VERSION,
+    commit: COMMIT,
+  });
 }
 
 /** So many of the latest lines are remembered, and twice as many for a while; the rest of a long one is not. */
