@@ -13,6 +13,7 @@ import {
 import { Get, Gets, Incr, Put } from "../../../../../src/schema/messages/client_rpc.ts";
 import { encodeKey } from "../../../../../src/schema/key_format.ts";
 import { Structure, StructureRead } from "../../../../../src/schema/messages/structure_rpc.ts";
+import { KeptRanges } from "../../../../../storage/engine/kept_ranges.ts";
 import { MemoryEngine } from "../../../../sim/memory_engine.ts";
 import { hashKeyFor } from "../../../../../src/redis/evaluator/heads.ts";
 import { decodeReply } from "../../../../../src/redis/evaluator/reply.ts";
@@ -150,4 +151,33 @@ Deno.test("Commands of Redis wait for their members together, and see what was w
   while (answer.error === undefined) await engine.answer();
   assert.match(text(answer.response!.replies), /^\*1 \*3 \$1 1 \$\d+ 2+ \$1 3$/);
   await shard.close();
+});
+
+Deno.test("A write that the table denies after its rows were loaded releases them", async () => {
+  for (const mode of ["timeout", "reconfig"]) {
+    const envs = { "redis.types": "all" };
+    const { shard, engine } = await start(envs);
+    engine.isBeyondMemory = false;
+    const command = (name, ...words) => ({
+      ...{ mayPublish: false, scripts: [], watched: [], ...WRITE_HEAD },
+      keys: [encodeKey(hashKeyFor(utf8("z")), EMPTY)],
+      commands: [{ name, args: ["z", ...words].map(utf8) }],
+    });
+    await shard.must(Structure, command("zadd", "1", "a", "2", "b"));
+    engine.kept = new KeptRanges((options) => engine.range(options));
+    const load = engine.kept.load.bind(engine.kept);
+    const counts = { loaded: 0, released: 0 };
+    engine.kept.load = async (range) => {
+      const { bytes, release } = await load(range);
+      shard.setEnvs({ ...envs, "replica.deny_client_request": `${mode}*write` });
+      counts.loaded++;
+      return { bytes, release: () => (counts.released++, release()) };
+    };
+    const response = shard.call(Structure, command("zpopmin"));
+    await shard.settle(() => counts.loaded > 0);
+    await shard.settle();
+    assert.deepEqual(counts, { loaded: 1, released: 1 }, mode);
+    assert.equal(response.error, mode === "timeout" ? undefined : Err.INVALID_STATE);
+    await shard.close();
+  }
 });
