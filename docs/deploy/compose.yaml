@@ -1,17 +1,17 @@
-# Three ZooKeepers, three meta servers and three replica servers, for trying out how they work together; on one
-# machine they share its fate, so this is no production. From the project's root:
+# Three ZooKeepers, three meta servers and three replica servers, as a trial cluster. It runs on one
+# machine, so it is not suitable for production. From the project's root:
 #
 #   docker build -t pegasus .
 #   docker compose -p pegasus -f docs/deploy/compose.yaml up -d
 #   docker compose -p pegasus -f docs/deploy/compose.yaml exec r1 pegasus shell -e "create temp; create_user root --admin"
 #
-# The dashboard is at https://localhost:34900. It takes logins only over TLS, so the service "setup" writes certificates.
+# The dashboard is at https://localhost:34900. It accepts logins only over TLS, so the service "setup" writes certificates.
 
 x-zookeeper: &zookeeper
   image: zookeeper:3.8
   restart: unless-stopped
 
-# Without an interval, in hours, its logs are kept for ever.
+# Without this interval, in hours, ZooKeeper never purges its logs.
 x-purge: &purge
   ZOO_AUTOPURGE_PURGEINTERVAL: "1"
   ZOO_AUTOPURGE_SNAPRETAINCOUNT: "3"

@@ -1,8 +1,8 @@
-# Prometheus for a cluster with authentication and TLS (docs/SECURITY.md). It reads every meta and replica server; the
-# name of the job is that of the cluster in Grafana (grafana.json). A cluster without either needs no "scheme",
+# Prometheus for a cluster with authentication and TLS (docs/SECURITY.md). It scrapes every meta and replica server. The
+# job name is the cluster's name in Grafana (grafana.json). A cluster without either needs no "scheme",
 # "tls_config" and "basic_auth".
 #
-# The user needs no rights on any table:  create_user prometheus
+# The user needs no table permissions:  create_user prometheus
 
 global:
   scrape_interval: 15s
@@ -23,6 +23,6 @@ scrape_configs:
         labels: { component: meta }
       - targets: ["10.0.0.1:34911", "10.0.0.2:34911", "10.0.0.3:34911"]
         labels: { component: replica }
-      # Proxies, and servers for Redis clients:
+      # Proxies and Redis gateways:
       # - targets: ["10.0.0.4:34921"]
       #   labels: { component: proxy }

@@ -1,4 +1,4 @@
-// Places near a point, and a courier who moves: an index of places beside the table of the application.
+// Finds places near a point and tracks a moving courier, with a spatial index in a second table.
 //
 //   deno run -NE docs/examples/places.ts [META,...]   # default: $PEGASUS_META, or 127.0.0.1:34601
 

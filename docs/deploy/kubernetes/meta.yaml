@@ -6,14 +6,14 @@ metadata:
   labels: { app: pegasus-meta }
 spec:
   clusterIP: None
-  # A server's address is its name, also while it starts.
+  # A server is identified by its DNS name, which must resolve before it is ready.
   publishNotReadyAddresses: true
   selector: { app: pegasus-meta }
   ports:
     - { name: clients, port: 34601 }
     - { name: http, port: 34900 }
 ---
-# The dashboard and the HTTP API, from any meta server that works.
+# The dashboard and the HTTP API, from any ready meta server.
 apiVersion: v1
 kind: Service
 metadata:

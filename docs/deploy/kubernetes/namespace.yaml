@@ -3,5 +3,5 @@ kind: Namespace
 metadata:
   name: pegasus
   labels:
-    # The servers need no rights on their nodes.
+    # The servers need no privileges on their nodes.
     pod-security.kubernetes.io/enforce: restricted

@@ -1,4 +1,4 @@
-# Three replica servers, each with a disk of its own: they hold the rows.
+# Three replica servers, each with its own volume, which store the rows.
 apiVersion: v1
 kind: Service
 metadata:
@@ -6,14 +6,14 @@ metadata:
   labels: { app: pegasus-replica }
 spec:
   clusterIP: None
-  # A server's address is its name, also while it starts.
+  # A server is identified by its DNS name, which must resolve before it is ready.
   publishNotReadyAddresses: true
   selector: { app: pegasus-replica }
   ports:
     - { name: clients, port: 34801 }
     - { name: http, port: 34900 }
 ---
-# One replica server at a time may be away for work on its node.
+# Node maintenance may evict only one replica server at a time.
 apiVersion: policy/v1
 kind: PodDisruptionBudget
 metadata:
@@ -43,7 +43,7 @@ spec:
         runAsNonRoot: true
         runAsUser: 10001
         fsGroup: 10001
-        # Without it the owner of every file is set again at each start.
+        # Without this policy, the owner of every file is set again at each start.
         fsGroupChangePolicy: OnRootMismatch
         seccompProfile: { type: RuntimeDefault }
       affinity:
@@ -91,7 +91,7 @@ spec:
             httpGet: { path: /readyz, port: http }
             periodSeconds: 5
             timeoutSeconds: 3
-          # A start applies what the logs hold, which may take minutes.
+          # Startup replays the logs, which may take minutes.
           startupProbe:
             httpGet: { path: /healthz, port: http }
             periodSeconds: 5

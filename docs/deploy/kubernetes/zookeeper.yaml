@@ -1,4 +1,4 @@
-# Three ZooKeepers, which hold tables and memberships, and no rows.
+# Three ZooKeeper servers, which store the cluster's metadata but no rows.
 apiVersion: v1
 kind: Service
 metadata:
@@ -6,7 +6,7 @@ metadata:
   labels: { app: pegasus-zookeeper }
 spec:
   clusterIP: None
-  # They find each other before they are ready.
+  # The servers must resolve each other before they are ready.
   publishNotReadyAddresses: true
   selector: { app: pegasus-zookeeper }
   ports:
@@ -55,7 +55,7 @@ spec:
       containers:
         - name: zookeeper
           image: zookeeper:3.9
-          # Its number is that of the pod, from 1.
+          # The server ID is the pod's ordinal plus 1.
           command: [
             sh,
             -c,
@@ -67,10 +67,10 @@ spec:
                 server.1=pegasus-zookeeper-0.pegasus-zookeeper:2888:3888;2181
                 server.2=pegasus-zookeeper-1.pegasus-zookeeper:2888:3888;2181
                 server.3=pegasus-zookeeper-2.pegasus-zookeeper:2888:3888;2181
-            # A server whose leader is gone notices after two ticks of a second.
+            # A follower detects the loss of its leader after two ticks of one second.
             - { name: ZOO_TICK_TIME, value: "1000" }
             - { name: ZOO_SYNC_LIMIT, value: "2" }
-            # Without an interval, in hours, its logs are kept for ever.
+            # Without this interval, in hours, ZooKeeper never purges its logs.
             - { name: ZOO_AUTOPURGE_PURGEINTERVAL, value: "1" }
             - { name: ZOO_AUTOPURGE_SNAPRETAINCOUNT, value: "3" }
           ports:

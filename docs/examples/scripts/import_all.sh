@@ -1,6 +1,6 @@
 #!/bin/sh
 # Creates the tables of a directory that export_all.sh wrote, where they are missing, and stores their rows. Rows that
-# exist are replaced; importing again after a failure is harmless. A table that is missing is created with the rights
+# exist are replaced; importing again after a failure is harmless. A table that is missing is created with the permissions
 # it had, so that it is never open to others; one that exists keeps its own.
 #
 #   META=10.0.0.1:34601 docs/examples/scripts/import_all.sh /backup/2030-01-02
@@ -11,7 +11,7 @@ dir=${1:?"write the directory to import from"}
 
 while read -r table partitions replicas; do
   { read -r rights; read -r others; } < "$dir/$table.envs"
-  # The other variables come last: a limit on writes would hold the import up.
+  # The other variables come last: a write rate limit would slow down the import.
   $pegasus shell --meta "$meta" -e "
     create $table -p $partitions -r $replicas -e '$rights'
     use $table

@@ -199,7 +199,7 @@ const mlogDump: Command = {
 function recordText(context: Context, record: LoggedRecord, detailed: boolean): string {
   const { file, offset, partition, sequence, kind, ballot, decree, committed, ops } = record;
   const place = `${file}:${offset}`;
-  if (kind === "damage") return `${place} DAMAGED: ${record.problem}`;
+  if (kind === "damage") return `${place} CORRUPT: ${record.problem}`;
   const name = `${place} ${formatPartition(partition)} #${sequence}`;
   if (kind === "ballot") {
     return `${name} ballot ${ballot}, reconcile end ${committed < 0 ? "none" : committed}`;

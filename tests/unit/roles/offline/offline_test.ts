@@ -63,7 +63,7 @@ async function showsDamage(dir: ReplicaDir, segment: string, bytes: Uint8Array):
   Deno.writeFileSync(next, bytes);
   for (const only of ["", "-p 1.3", "-p 1.4"]) {
     const [status, out] = await run("-e", `mlog_dump ${dir.path} ${only}`);
-    assert.match(out, /log\.0000000001:\d+ DAMAGED: /, only);
+    assert.match(out, /log\.0000000001:\d+ CORRUPT: /, only);
     assert.equal(status, 1, only);
   }
   Deno.removeSync(next);
