@@ -106,6 +106,7 @@ export const REQUIRED: readonly string[] = [
   "feed.stopInside",
   "feed.lost",
   "feed.comeBack",
+  "feed.logHeld",
   "feed.beginAgain",
   // Lease and servers.
   "lease.lost",

@@ -2,6 +2,7 @@
 // that from the log that a lost disk takes with it, so the rule is checked at each replica, around every step of its core.
 
 import { type Decree, formatPartition } from "../../src/base/ids.ts";
+import type { ReplicaCore } from "../../src/replication/replica.ts";
 import { type LogHold, SUBSCRIPTION } from "../../src/schema/log_hold.ts";
 import type { ReplicaStore } from "../../storage/replicas/replica_store.ts";
 import { Violation } from "./env.ts";
@@ -20,8 +21,8 @@ export class HoldWatch {
     this.#count = count;
   }
 
-  /** @param holds What the replica's core knows now. @throws {Violation} */
-  look(holds: readonly LogHold[]): void {
+  /** @throws {Violation} */
+  look({ holds, committed }: Pick<ReplicaCore, "holds" | "committed">): void {
     if (this.#reached.length === 0 && !holds.some(isSubscription)) return;
     const { partition, generation, firstDecree: first } = this.#store;
     // A snapshot starts a new log, and the replica then fetches the older one from other members.
@@ -30,8 +31,8 @@ export class HoldWatch {
         const hold = holds.find((one) => one.name === name && one.id === id);
         if (hold === undefined) continue;
         this.#count("feed.logHeld");
-        // The last mutation that a consumer has taken proves its position.
-        if (first <= Math.max(1, hold.from)) continue;
+        // The last mutation that a consumer has taken proves its position. A learner may not have got that far.
+        if (first <= Math.max(1, hold.from) || committed < hold.from) continue;
         const details = { partition: formatPartition(partition), hold, before: this.#first, first };
         throw new Violation("S23", "Log that a subscription holds was removed", details);
       }

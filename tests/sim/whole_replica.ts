@@ -173,9 +173,9 @@ export class WholeReplica implements Required<ReplicaMachine>, WatchedReplica {
       }
       if (event.kind === "logFetched" && event.done) coverage.hit("learn.log");
       const freshBefore = this.core.freshAt;
-      this.#holds.look(this.core.holds);
+      this.#holds.look(this.core);
       this.core.step(event, now, out);
-      this.#holds.look(this.core.holds);
+      this.#holds.look(this.core);
       if (this.core.freshAt > freshBefore) {
         const { count = 0 } = watch.ghost(this.partition).configs.get(this.core.ballot) ?? {};
         watch.splits.freshHeard(this, count);
