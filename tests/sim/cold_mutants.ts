@@ -22,6 +22,7 @@ export const COLD_MUTANTS: readonly Mutant[] = [
     name: "M205 members that are on the disk count as missing",
     file: "src/redis/evaluator/context.ts",
     test: "tests/integration/structures_test.ts",
+    filter: "while rows have to be fetched from the disk",
     edits: [[
       "if (this.#misses > 0) throw ROWS_MISSING;",
       "if (this.#misses < 0) throw ROWS_MISSING;",

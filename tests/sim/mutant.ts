@@ -32,6 +32,8 @@ export interface Mutant extends Planting {
   readonly cuts?: boolean;
   /** A file of unit tests finds it, where no world of the simulator goes. */
   readonly test?: string;
+  /** Text in the name of the test that finds it, if the others in the file take long. */
+  readonly filter?: string;
 }
 
 /** As "M1". */

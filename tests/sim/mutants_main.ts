@@ -70,8 +70,16 @@ function outOfDate(chosen: readonly Mutant[]): string[] {
 }
 
 /** @returns What a file of tests says of the tree; its name stands for who found the bug. */
-async function tryTest(test: string, dir: string): Promise<Outcome> {
-  const output = await run(Deno.execPath(), ["test", "-A", "--no-check", "--fail-fast", test], dir);
+async function tryTest(test: string, filter: string, dir: string): Promise<Outcome> {
+  const output = await run(Deno.execPath(), [
+    "test",
+    "-A",
+    "--no-check",
+    "--fail-fast",
+    "--filter",
+    filter,
+    test,
+  ], dir);
   const by = test.slice(test.lastIndexOf("/") + 1);
   // An endless loop ends so.
   if (output.includes("JavaScript out of memory")) return { seeds: 0, found: true, by };
@@ -157,12 +165,14 @@ async function main(): Promise<void> {
     // Those that may take hundreds of seeds come last, so that an interrupted run has covered most.
     for (const mutant of chosen.sort((a, b) => lastSeed(a) - lastSeed(b))) {
       const startedAt = performance.now();
-      const { name, test } = mutant;
+      const { name, test, filter = "" } = mutant;
       const outcome = await withPlanted(
         mutant,
         dir,
         () =>
-          test === undefined ? trySeeds(mutant, dir, seeds, lastSeed(mutant)) : tryTest(test, dir),
+          test === undefined
+            ? trySeeds(mutant, dir, seeds, lastSeed(mutant))
+            : tryTest(test, filter, dir),
       );
       if (!outcome.found) missed++;
       const seconds = Math.round((performance.now() - startedAt) / 1000);

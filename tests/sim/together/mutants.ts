@@ -78,6 +78,7 @@ export const TOGETHER_MUTANTS: readonly Mutant[] = [
     name: "M251 a party's vote leaves the place of its prepare free",
     file: "src/txn/resolver.ts",
     together: true,
+    transactions: true,
     edits: [[
       'if (task.state === "checkLock") return { kind: "propose", step };',
       'if (task.voter.sequence >= 0) return { kind: "propose", step };',
