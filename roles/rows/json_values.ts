@@ -1,5 +1,9 @@
 // Values of rows, and answers about them, as JSON.
 
+import { Buffer, isUtf8 } from "node:buffer";
+
+const decoder = new TextDecoder("utf-8", { ignoreBOM: true });
+
 /** Anything JSON can say. */
 export type Json = string | number | boolean | null | readonly Json[] | {
   readonly [k: string]: Json;
@@ -7,11 +11,7 @@ export type Json = string | number | boolean | null | readonly Json[] | {
 
 /** Bytes as JSON: text if they are UTF-8, else {"base64": ...}. The same form as import and export use. */
 export function jsonBytes(bytes: Uint8Array): Json {
-  try {
-    return new TextDecoder("utf-8", { fatal: true, ignoreBOM: true }).decode(bytes);
-  } catch {
-    return { base64: toBase64(bytes) };
-  }
+  return isUtf8(bytes) ? decoder.decode(bytes) : { base64: toBase64(bytes) };
 }
 
 /** JSON in which no character has a meaning for a terminal: JSON.stringify leaves some control characters. */
@@ -22,17 +22,16 @@ export function jsonText(value: Json): string {
   );
 }
 
-/** Standard base64. */
+/** Standard base64. A string that is built byte by byte would take 32 bytes of heap for each byte. */
 export function toBase64(bytes: Uint8Array): string {
-  let binary = "";
-  for (const byte of bytes) binary += String.fromCharCode(byte);
-  return btoa(binary);
+  return Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length).toString("base64");
 }
 
 /** Bytes of base64 text; `undefined` if it is not. */
 export function fromBase64(text: string): Uint8Array | undefined {
   try {
-    return Uint8Array.from(atob(text), (char) => char.charCodeAt(0));
+    // Unlike Buffer, atob refuses invalid text.
+    return new Uint8Array(Buffer.from(atob(text), "latin1"));
   } catch {
     return undefined;
   }
