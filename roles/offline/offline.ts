@@ -7,9 +7,9 @@ import { ownsKey, USER_KEYS_END, USER_KEYS_START } from "../../src/schema/key_fo
 import { ingestIn } from "../../src/schema/ingest_body.ts";
 import { decodeMutation } from "../../src/schema/mutation.ts";
 import { readBody } from "../../src/schema/mutation_body.ts";
-import { diskFiles } from "../../storage/fs/disk_files.ts";
+import { diskFiles, isDirLocked } from "../../storage/fs/disk_files.ts";
 import { type Engine, EngineError } from "../../storage/engine/engine.ts";
-import { LateEngine } from "../../storage/engine/late_engine.ts";
+import { LazyEngine } from "../../storage/engine/lazy_engine.ts";
 import { describeLevel, openLevelEngine } from "../../storage/leveldb/level_engine.ts";
 import { RecordKind } from "../../storage/wal/log.ts";
 import { decodeBallot, RECONCILE_END_NONE } from "../../storage/wal/log_format.ts";
@@ -123,10 +123,17 @@ export function shownIn(given: string): (key: Uint8Array) => boolean {
   return foreign === true ? (key) => ownsKey(key, indexOf(partition), partitionCount) : () => true;
 }
 
-/** Opens the engine of a stopped server. Close it. @throws {Error} If a server has it open */
-export async function openOffline(given: string): Promise<Engine> {
+/**
+ * Opens the engine of a stopped server. Close it.
+ *
+ * @param holdsLock The caller has locked the data directory.
+ * @throws {Error} If a server has it open
+ */
+export async function openOffline(given: string, holdsLock = false): Promise<Engine> {
   const open = (dir: string) => openLevelEngine(dir, { createIfMissing: false });
-  return isUnmade(given) ? new LateEngine(() => open(given)) : await unlocked(given, open);
+  return isUnmade(given)
+    ? new LazyEngine(() => open(given))
+    : await unlocked(given, open, holdsLock);
 }
 
 /** Whether it is a replica that has no row of a user, and no database yet. */
@@ -145,13 +152,22 @@ export async function describeOffline(
   return { ...await unlocked(given, describeLevel), bytes };
 }
 
-async function unlocked<T>(given: string, open: (dir: string) => Promise<T>): Promise<T> {
+async function unlocked<T>(
+  given: string,
+  open: (dir: string) => Promise<T>,
+  holdsLock = false,
+): Promise<T> {
   const dir = engineDirOf(given);
+  const inUse = new Error(
+    `A server has "${dir}" open: stop it, or inspect a copy of the directory`,
+  );
+  // A server closes the database of an idle replica, and must be able to reopen it at any time.
+  const dataDir = /^(.*)\/replicas\/\d+\.\d+\/[^/]+$/.exec(Deno.realPathSync(dir))?.[1];
+  if (!holdsLock && dataDir !== undefined && await isDirLocked(dataDir)) throw inUse;
   try {
     return await open(dir);
   } catch (error) {
-    if (!(error instanceof EngineError) || error.kind !== "locked") throw error;
-    throw new Error(`A server has "${dir}" open: stop it, or inspect a copy of the directory`);
+    throw error instanceof EngineError && error.kind === "locked" ? inUse : error;
   }
 }
 

@@ -152,7 +152,7 @@ interface Source {
 /** @throws {Error} If its log has changes of rows that the engine lacks, which would be lost */
 async function wholeSource(dir: ReplicaDir): Promise<Source> {
   const { path, manifest } = dir;
-  const engine = await openOffline(path);
+  const engine = await openOffline(path, true);
   let applied: number;
   try {
     applied = readApplied(engine);
@@ -198,7 +198,7 @@ async function splitOne(
   request: SplitRequest,
   onRows: (rows: number) => void,
 ): Promise<number> {
-  const engine = await openOffline(source.dir.path);
+  const engine = await openOffline(source.dir.path, true);
   const parts = new Map<number, Part>();
   let rows: number;
   try {

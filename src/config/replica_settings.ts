@@ -318,6 +318,13 @@ export const ENGINE = group("Storage engine", ["replica"], {
     max: 100_000,
     doc: "Maximum number of open SST files per replica; other files are reopened for each read",
   }),
+  databasesKeptOpen: int({
+    default: 128,
+    min: 0,
+    max: 100_000,
+    doc: "While a shard has more LevelDB databases open than this, it closes those that have not " +
+      "been used for 30 s; they reopen on demand",
+  }),
   compression: bool({ default: true, doc: "Compress blocks with Snappy" }),
 }, "engine");
 

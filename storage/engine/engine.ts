@@ -124,6 +124,9 @@ export interface RowMemory {
   recall(name: Uint8Array): Uint8Array | undefined;
 }
 
+/** What can be read from the files of a database without opening it. */
+export type ClosedDatabase = Pick<Engine, "get" | "tableFiles" | "damage" | "isUnsealed">;
+
 /** See the file comment. All methods but `close` may throw an {@link EngineError}. */
 export interface Engine {
   /** Value of `key` as of the last completed write; `undefined` if absent. Synchronous: 400-500 k/s warm. */
@@ -198,6 +201,11 @@ export interface Engine {
   readonly isWordy?: boolean;
   /** Operations that wait for room on a full disk are refused, now and from now on. Absent: none ever waits for it. */
   stopWaiting?(): void;
+  /**
+   * A reader that stays valid after `close`, until the database is written again; `undefined` while a write is not flushed,
+   * or an operation, iterator or snapshot is open. Absent: the database cannot be read once it is closed.
+   */
+  closedReader?(): ClosedDatabase | undefined;
   /** Waits for running operations, then releases everything. Idempotent. */
   close(): Promise<void>;
 }

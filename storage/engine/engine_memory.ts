@@ -69,6 +69,10 @@ export class EngineMemory {
     this.#caches = accounts.block_cache;
   }
 
+  get openDatabases(): number {
+    return this.#open.size;
+  }
+
   /** @param databases How many databases the thread is expected to hold, including this one. */
   lease(databases: number, fixed: FixedSizes = {}): EngineLease {
     const writeBufferBytes = fixed.writeBufferBytes ||

@@ -124,6 +124,19 @@ export const diskFiles: Files = {
   },
 };
 
+/** Whether a process holds {@link Files.lockDir} of a directory. It creates no file, and keeps no lock. */
+export async function isDirLocked(path: string): Promise<boolean> {
+  if (!diskFiles.exists(`${path}/${LOCK_NAME}`)) return false;
+  const file = await Deno.open(`${path}/${LOCK_NAME}`);
+  if (Reflect.has(file, "tryLockSync")) {
+    using _ = file;
+    return !lockExclusively(file);
+  }
+  // Deno before 2.5 can only wait for a lock.
+  const taken = file.lock(true).then(() => false).finally(() => file.close());
+  return await Promise.race([taken, new Promise<boolean>((late) => setTimeout(late, 1000, true))]);
+}
+
 // An advisory lock of the kernel: it goes with the process, however that ends, and leaves nothing
 // stale. Deno before 2.5 can only wait for it, which keeps a second process out as well, without
 // telling it why.

@@ -3,10 +3,9 @@
 // when CURRENT is there, and it holds exactly what was in tables when `freezeLevel` began: flush before. The first database
 // may be written and compacted meanwhile. docs/internals/storage.md, "Hard-link copies".
 
-import { compareBytes, equalBytes, utf8 } from "../../src/base/bytes.ts";
+import { utf8 } from "../../src/base/bytes.ts";
 import type { Decree } from "../../src/base/ids.ts";
 import { diskFiles } from "../fs/disk_files.ts";
-import { EngineError } from "../engine/engine.ts";
 import { APPLIED_KEY, readApplied, readAppliedTimestamp } from "../rows/apply.ts";
 import {
   type LevelVersion,
@@ -15,7 +14,7 @@ import {
   readVersion,
   tableFileName,
 } from "./level_manifest.ts";
-import { type Version, versionsInTable } from "./level_versions.ts";
+import { newestStored } from "./closed_level.ts";
 import { ROW_CHECKSUM_BYTES, RowCheck } from "./row_checksum.ts";
 
 /** Links made at a time: each takes 50 us in a thread, and the event loop turns in between. */
@@ -24,8 +23,6 @@ const LINKS_AT_ONCE = 32;
 const LOOKS_MAX = 100;
 /** Where links are not possible, tables are copied: on another disk, or without support for links. */
 const NO_LINKS = new Set(["EXDEV", "EPERM", "EMLINK", "ENOTSUP", "ENOSYS"]);
-/** Behind a key in a manifest: LevelDB's sequence and type. */
-const TAG_BYTES = 8;
 
 /**
  * Links the tables that a database has now into `to`, so that {@link freezeLevel} has little left to do. What is compacted
@@ -106,19 +103,8 @@ export function appliedIn(
   dir: string,
   { tables }: LevelVersion,
 ): { readonly decree: Decree; readonly timestampUs: number } {
-  const damaged = (place: string) => {
-    throw new EngineError("corruption", `Cannot read the applied decree in "${dir}": ${place}`);
-  };
-  let newest: Version | undefined;
-  for (const entry of tables.values()) {
-    const { number, largest } = readLevelTable(entry);
-    // The replica's own rows are the last ones: few tables reach so far.
-    if (compareBytes(largest.subarray(0, -TAG_BYTES), APPLIED_KEY) < 0) continue;
-    const [found] = versionsInTable(`${dir}/${tableFileName(number)}`, APPLIED_KEY, damaged);
-    if (found === undefined || !equalBytes(found.key, APPLIED_KEY)) continue;
-    if (found.sequence > (newest?.sequence ?? -1)) newest = found;
-  }
-  const stored = newest?.stored;
+  const described = [...tables.values()].map(readLevelTable);
+  const stored = newestStored(dir, described, APPLIED_KEY, "Cannot read the applied decree");
   // Numbers of 8 bytes each, and behind them a checksum in all but the oldest databases.
   const check = new RowCheck((stored?.length ?? 0) % 8 === ROW_CHECKSUM_BYTES);
   const source = { get: () => check.open(APPLIED_KEY, stored) };

@@ -8,6 +8,7 @@ import { EmptySpans, type KeyRange, type Probe } from "../../src/space/empty_spa
 import { FORMAT_KEY } from "../rows/apply.ts";
 import {
   type BatchOp,
+  type ClosedDatabase,
   type Engine,
   EngineError,
   type EngineIterator,
@@ -18,6 +19,7 @@ import {
 } from "../engine/engine.ts";
 import type { EngineLease } from "../engine/engine_memory.ts";
 import { threadScheduler } from "../../src/runtime/scheduler.ts";
+import { ClosedLevel } from "./closed_level.ts";
 import { ColdReads } from "./cold_reads.ts";
 import { ExternalMemory } from "../../src/runtime/external_memory.ts";
 import { type FilledBatch, KeptBatches, type NativeBatch } from "./level_batches.ts";
@@ -176,6 +178,10 @@ class LevelEngine implements Engine {
   #tail: Promise<void> = Promise.resolve();
   /** Writes in that chain. */
   #writes = 0;
+  /** Batches since the database was opened, which empties its log, and how many of them are known to be in SST files. */
+  #batches = 0;
+  #flushedBatches = 0;
+  readonly #iterators = new Set<LevelIterator>();
   readonly #empty = new EmptySpans();
   /** Operations that must end before the native database may be freed. */
   readonly #running = new Set<Promise<unknown>>();
@@ -313,6 +319,7 @@ class LevelEngine implements Engine {
   /** Makes a write the end of the chain. */
   #queued(written: Promise<void>): Promise<void> {
     this.#writes++;
+    this.#batches++;
     const done = () => void this.#writes--;
     this.#tail = written.then(done, done);
     return this.#track(written.catch((error) => {
@@ -367,8 +374,10 @@ class LevelEngine implements Engine {
   range(options: RangeOptions): EngineIterator {
     this.#assertOpen();
     const { gt, gte, lt, lte, ...rest } = options;
-    const open = (range: RangeOptions) =>
-      this.#moment.read((now) => newIterator(this.#db, range, this.#check, now));
+    const open = (range: RangeOptions) => {
+      const native = this.#moment.read((now) => newIterator(this.#db, range, now));
+      return new LevelIterator(native, this.#check, this.#iterators);
+    };
     // With two bounds at one end, LevelDB's rules decide between them.
     const isAmbiguous = (gt && gte) || (lte && lt);
     const [start, end] = [gt ? successor(gt) : gte, lte ? successor(lte) : lt];
@@ -401,6 +410,8 @@ class LevelEngine implements Engine {
 
   async flush(): Promise<void> {
     this.#assertOpen();
+    // The probe below counts as flushed, because it changes no row.
+    const batches = this.#batches + 1;
     await this.#tail;
     const before = logFilesOf(this.#dir);
     // compactRange on a range without tables switches the memtable, waits until it is a table, syncs table,
@@ -415,7 +426,14 @@ class LevelEngine implements Engine {
       const what = `Cannot flush "${this.#dir}": log file "${kept ?? ""}" was not removed`;
       throw new EngineError(whyLogStayed(this.#dir), what);
     }
+    this.#flushedBatches = batches;
     forgetNotes(this.#dir);
+  }
+
+  closedReader(): ClosedDatabase | undefined {
+    const isInUse = this.#running.size > 0 || this.#iterators.size > 0 || this.#moment.isHeld;
+    if (isInUse || this.#flushedBatches !== this.#batches) return undefined;
+    return new ClosedLevel(this.#dir, this.#check);
   }
 
   #flushMemtable(): Promise<void> {
@@ -500,10 +518,13 @@ class LevelIterator implements EngineIterator {
   probe: Probe | undefined;
   readonly #iterator: DbIterator;
   readonly #check: RowCheck;
+  readonly #open: Set<LevelIterator>;
   /** Bytes of the last native read and room for its rows: the addon keeps them until this is collected. */
   #heldBytes = 0;
 
-  constructor(iterator: DbIterator, check: RowCheck) {
+  /** @param open The open iterators of the database, to which this one belongs until it is closed. */
+  constructor(iterator: DbIterator, check: RowCheck, open: Set<LevelIterator>) {
+    this.#open = open.add(this);
     this.#iterator = iterator;
     this.#check = check;
   }
@@ -547,20 +568,16 @@ class LevelIterator implements EngineIterator {
 
   async close(): Promise<void> {
     this.#show(undefined);
+    this.#open.delete(this);
     await this.#iterator.close();
     garbage.abandon(this.#heldBytes);
     this.#heldBytes = 0;
   }
 }
 
-function newIterator(
-  db: Db,
-  options: RangeOptions,
-  check: RowCheck,
-  snapshot: DbSnapshot,
-): LevelIterator {
+function newIterator(db: Db, options: RangeOptions, snapshot: DbSnapshot): DbIterator {
   try {
-    return new LevelIterator(makeIterator(db, options, snapshot), check);
+    return makeIterator(db, options, snapshot);
   } catch (error) {
     throw engineError("Cannot open a range", error);
   }

@@ -26,6 +26,11 @@ export class LevelMoment<S> {
     this.#db = db;
   }
 
+  /** Whether a snapshot is open. */
+  get isHeld(): boolean {
+    return this.#holds > 0;
+  }
+
   /** Makes an iterator of the rows as they are now. */
   read<T>(make: (snapshot: S) => T): T {
     this.#snapshot ??= this.#db.snapshot();

@@ -32,7 +32,7 @@ export interface Version {
 export type Report = (place: string) => void;
 
 /** Behind a key: u64 little-endian, the sequence and one byte that is 1 for a value. */
-const TAG_BYTES = 8;
+export const TAG_BYTES = 8;
 /** The block that names the filter of a table has this key, or nothing in it. */
 const FILTER_NAME = "filter.leveldb.BuiltinBloomFilter2";
 /** An empty block: one restart, and their number. */

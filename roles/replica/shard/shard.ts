@@ -26,9 +26,9 @@ import { joinAnyTables } from "../../../storage/leveldb/joined_tables.ts";
 import { openLevelEngine } from "../../../storage/leveldb/level_engine.ts";
 import type { SharedLog } from "../../../storage/wal/log.ts";
 import { type RecoveredReplica, recoverShard } from "../../../storage/replicas/recover_shard.ts";
-import { EngineError } from "../../../storage/engine/engine.ts";
+import { type Engine, EngineError } from "../../../storage/engine/engine.ts";
 import { EngineMemory } from "../../../storage/engine/engine_memory.ts";
-import { LateEngine } from "../../../storage/engine/late_engine.ts";
+import { LazyEngine } from "../../../storage/engine/lazy_engine.ts";
 import { batchMsOf, WriteBehindEngine } from "../../../storage/engine/write_behind.ts";
 import { GenerationSource, sharedLogDir } from "../../../storage/replicas/replica_dir.ts";
 import { diskSpaceOf, isLow } from "../../../storage/fs/disk_space.ts";
@@ -46,6 +46,7 @@ import { longTurns } from "../../../src/observe/long_turns.ts";
 import { RequestTraces } from "../requests/request_traces.ts";
 import { DiskRoom } from "../services/maintenance/disk_room.ts";
 import { ReplicaPlaces } from "../../../storage/replicas/replica_places.ts";
+import type { EngineState } from "../../../storage/replicas/stored_replica.ts";
 import { StoredReplicas } from "../../../storage/replicas/stored_replicas.ts";
 import { registerLoad } from "./load_handlers.ts";
 import { registerCommands, shardCommands } from "./remote_commands.ts";
@@ -141,7 +142,7 @@ export class Shard implements ShardLink {
     this.#plan = plan;
     this.#around = around;
     const { files, clock, registry } = around;
-    const { logs, engine: engineSettings, replicaServer, backupSource } = plan.settings;
+    const { logs, replicaServer, backupSource } = plan.settings;
     const { clusterSecret, tls } = plan.security;
     const limitBytes = memoryLimit(plan.settings.memory.limit).bytes;
     threadMemory.configure({ limitBytes, threads: plan.shardCount, kind: "storage" });
@@ -157,27 +158,7 @@ export class Shard implements ShardLink {
       generations: new GenerationSource(plan.storage.incarnation),
       boot: plan.storage.boot,
       wasUnsynced: logs.fsync === "none" && !plan.storage.wasClean,
-      openEngine: async (dir, state) => {
-        const written = (rows: number, ms: number) => this.#metrics?.applied(rows, ms);
-        const batchMs = batchMsOf(this.#engines++);
-        const open = () =>
-          openLevelEngine(dir, {
-            ...engineSettings,
-            memory: this.#engineMemory.lease(this.#expectedEngines, engineSettings),
-            isInUse: state !== "stored",
-            createIfMissing: state === "new",
-          });
-        // A process may have ended after it made the database, and before the first checkpoint.
-        const isNone = state === "new" && !files.exists(`${dir}/CURRENT`);
-        const make = async () => {
-          // In the place of a disk that is gone LevelDB would make directories.
-          if (!files.exists(dir)) throw new EngineError("io", `The directory "${dir}" is gone`);
-          return await open();
-        };
-        const engine = isNone ? new LateEngine(make) : await open();
-        const [room, memory] = [this.#room.of(dir), threadMemory.accounts.write_behind];
-        return new WriteBehindEngine(engine, { written, batchMs, room, memory });
-      },
+      openEngine: (dir, state) => this.#openEngine(dir, state),
       copyEngine: async (from, to, isLast) => {
         if (isLast) await freezeLevel(from, to);
         else await linkTables(from, to);
@@ -196,6 +177,35 @@ export class Shard implements ShardLink {
     if (registry === undefined) return;
     this.#requests = new RequestMetrics(registry.live.requests);
     this.#metrics = new ReplicaMetrics(registry.live, clock);
+  }
+
+  async #openEngine(dir: string, state: EngineState): Promise<Engine> {
+    const { files } = this.#around;
+    const settings = this.#plan.settings.engine;
+    const batchMs = batchMsOf(this.#engines++);
+    const room = this.#room.of(dir);
+    const open = (state: EngineState): Promise<Engine> =>
+      openLevelEngine(dir, {
+        ...settings,
+        memory: this.#engineMemory.lease(this.#expectedEngines, settings),
+        isInUse: state !== "stored",
+        createIfMissing: state === "new",
+      });
+    const openLater = async (isNew: boolean): Promise<Engine> => {
+      // In the place of a disk that is gone LevelDB would make directories.
+      if (!files.exists(dir)) throw new EngineError("io", `The directory "${dir}" is gone`);
+      return await open(isNew ? "new" : "inUse");
+    };
+    // A process may have ended after it made the database, and before the first checkpoint.
+    const isNone = state === "new" && !files.exists(`${dir}/CURRENT`);
+    const engine = new LazyEngine(openLater, isNone ? undefined : await open(state), {
+      mayClose: () => this.#engineMemory.openDatabases > settings.databasesKeptOpen,
+      // Opening writes files, and a full disk must not prevent scans.
+      mustBeOpen: () => room.isScarce,
+    });
+    const written = (rows: number, ms: number): void => this.#metrics?.applied(rows, ms);
+    const memory = threadMemory.accounts.write_behind;
+    return new WriteBehindEngine(engine, { written, batchMs, room, memory });
   }
 
   /** The number of replicas that are stored, or were found at the start. */

@@ -132,6 +132,11 @@ Deno.test("an engine that is open, or no engine, is refused with what to do", as
     assert.equal(status, 1);
     assert.match(err, /A server has .* open: stop it/);
     await engine.close();
+    // A server has closed the database because it is idle.
+    const lock = diskFiles.lockDir(dataDir);
+    assert.equal((await run("-e", `local_get ${dir.path} h s`))[2], err);
+    lock.release();
+    assert.equal((await run("-e", `local_get ${dir.path} h s`))[0], 0);
     assert.match((await run("-e", `sst_dump ${dataDir}`))[2], /neither an engine .* nor/);
     assert.match((await run("-e", "mlog_dump /nowhere"))[2], /There is no file or directory/);
   } finally {

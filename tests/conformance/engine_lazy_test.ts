@@ -4,7 +4,7 @@
 import assert from "node:assert/strict";
 import { fromUtf8, utf8 } from "../../src/base/bytes.ts";
 import { type BatchOp, EngineError } from "../../storage/engine/engine.ts";
-import { LateEngine } from "../../storage/engine/late_engine.ts";
+import { LazyEngine } from "../../storage/engine/lazy_engine.ts";
 import { openLevelEngine } from "../../storage/leveldb/level_engine.ts";
 import { appliedOp, ensureFormat, FORMAT_KEY, readApplied } from "../../storage/rows/apply.ts";
 import { MemoryEngine } from "../sim/memory_engine.ts";
@@ -14,15 +14,15 @@ const ROOT = Deno.makeTempDirSync({ prefix: "pegasus_late_" });
 globalThis.addEventListener("unload", () => Deno.removeSync(ROOT, { recursive: true }));
 
 engineSuite({
-  name: "LateEngine over LevelEngine",
+  name: "LazyEngine over LevelEngine",
   open: () =>
     Promise.resolve(
-      new LateEngine(() => openLevelEngine(Deno.makeTempDirSync({ dir: ROOT }))),
+      new LazyEngine(() => openLevelEngine(Deno.makeTempDirSync({ dir: ROOT }))),
     ),
 });
 engineSuite({
-  name: "LateEngine over MemoryEngine",
-  open: () => Promise.resolve(new LateEngine(() => Promise.resolve(new MemoryEngine()))),
+  name: "LazyEngine over MemoryEngine",
+  open: () => Promise.resolve(new LazyEngine(() => Promise.resolve(new MemoryEngine()))),
 });
 
 const put = (key: string, value: string): BatchOp => ({
@@ -35,7 +35,7 @@ const put = (key: string, value: string): BatchOp => ({
 function counted(failures = 0) {
   const inner = new MemoryEngine();
   const seen = { made: 0 };
-  const engine = new LateEngine(async () => {
+  const engine = new LazyEngine(async () => {
     seen.made++;
     if (seen.made <= failures) throw new EngineError("noSpace", "The disk is full");
     return inner;

@@ -1,0 +1,291 @@
+// A database that is open only while it is needed, because a server may have a thousand and each holds at least four files.
+// That of a new replica is created with the first user row or checkpoint, which halves the CPU time of creating a replica;
+// until then the replica's own few rows are in memory. One that is idle and flushed is closed, and reopened by its next use.
+// Invariants: writes, ranges and snapshots reach the database in the order of their calls; `get` never has to wait; what is
+// lost with this process is in the logs. docs/internals/storage.md, "Idle databases".
+
+import { compareBytes } from "../../src/base/bytes.ts";
+import { background } from "../../src/observe/background.ts";
+import {
+  type BatchOp,
+  type ClosedDatabase,
+  copiesOf,
+  copyOf,
+  type Engine,
+  EngineError,
+  type EngineIterator,
+  type EngineSnapshot,
+  META_KEY_PREFIX,
+  type RangeOptions,
+} from "./engine.ts";
+import { LateIterator, OverlaidIterator } from "./late_ranges.ts";
+
+/** With more rows of its own the database is made, too. */
+const ROWS_MAX = 16;
+const VALUE_BYTES_MAX = 4096;
+
+/** A database counts as idle when it has not been used for this long. */
+export const IDLE_MS = 30_000;
+
+/** Decides whether an idle database is open. */
+export interface IdlePolicy {
+  mayClose(): boolean;
+  /** Takes precedence, and also reopens a closed database. */
+  mustBeOpen(): boolean;
+}
+
+type Row = Extract<BatchOp, { readonly type: "put" }>;
+
+/** What the database has while there is none. */
+const NOTHING: EngineIterator = { next: () => Promise.resolve([]), close: () => Promise.resolve() };
+
+/** See the file comment. */
+export class LazyEngine implements Engine {
+  readonly #open: (isNew: boolean) => Promise<Engine>;
+  readonly #policy: IdlePolicy | undefined;
+  /** The rows before the database is created: one for each key; their bytes do not change. */
+  #rows: readonly Row[] = [];
+  /** Set while the database is open. */
+  #engine: Engine | undefined;
+  /** Set from the start of an idle close until the database is open again. */
+  #idle: ClosedDatabase | undefined;
+  /** The database is opening or open. */
+  #opening: Promise<Engine> | undefined;
+  /** The last idle close; never rejects. */
+  #closing: Promise<void> | undefined;
+  /** Calls that wait for the database to open. */
+  #waiting = 0;
+  #wasUsed = true;
+  /** Monotonic ms of the last tick that found it used. */
+  #usedAt = 0;
+  /** Corruption that was found before the database was last opened, or by opening it. */
+  #damage: string | undefined;
+  #isClosed = false;
+
+  /**
+   * @param open Creates an empty database, or reopens it. If that fails, the next use calls it again.
+   * @param opened The database, if it exists.
+   * @param policy Without one, the database stays open.
+   */
+  constructor(open: (isNew: boolean) => Promise<Engine>, opened?: Engine, policy?: IdlePolicy) {
+    this.#open = open;
+    this.#engine = opened;
+    this.#opening = opened && Promise.resolve(opened);
+    this.#policy = policy;
+  }
+
+  get #exists(): boolean {
+    return this.#engine !== undefined || this.#idle !== undefined;
+  }
+
+  /** Notes a use. @returns The database, if the call may go straight to it. */
+  #use(): Engine | undefined {
+    this.#wasUsed = true;
+    return this.#waiting === 0 ? this.#engine : undefined;
+  }
+
+  get(key: Uint8Array): Uint8Array | undefined {
+    this.#wasUsed = true;
+    if (this.#engine !== undefined) return this.#engine.get(key);
+    this.#checkOpen();
+    if (this.#idle === undefined) return find(this.#rows, key);
+    void this.#wake();
+    return this.#idle.get(key);
+  }
+
+  isCold(): boolean {
+    return this.#idle !== undefined || this.#engine?.isCold?.() === true;
+  }
+
+  async fetch(keys: readonly Uint8Array[]): Promise<void> {
+    this.#wasUsed = true;
+    if (this.#idle !== undefined) await this.#wake();
+    await this.#engine?.fetch?.(keys);
+  }
+
+  write(ops: Iterable<BatchOp>): Promise<void> {
+    return this.#put(ops, (engine, all) => engine.write(all));
+  }
+
+  apply(ops: Iterable<BatchOp>): Promise<void> {
+    return this.#put(ops, async (engine, all) => await engine.apply(all));
+  }
+
+  async #put(
+    ops: Iterable<BatchOp>,
+    put: (engine: Engine, ops: Iterable<BatchOp>) => Promise<void>,
+  ): Promise<void> {
+    const ready = this.#use();
+    if (ready !== undefined) return await put(ready, ops);
+    this.#checkOpen();
+    const copies = copiesOf(ops);
+    const isUnmade = !this.#exists && this.#opening === undefined;
+    if (isUnmade && copies.length <= ROWS_MAX && copies.every(isOwn)) {
+      const rows = withOps(this.#rows, copies.map(copyOf));
+      if (rows.length <= ROWS_MAX) return void (this.#rows = rows);
+    }
+    await this.#whenOpen((engine) => put(engine, copies));
+  }
+
+  /** Runs a call on the open database, after all earlier ones. */
+  async #whenOpen<T>(run: (engine: Engine) => T | Promise<T>): Promise<T> {
+    const ready = this.#use();
+    if (ready !== undefined) return await run(ready);
+    this.#opening ??= this.#begin().catch((error) => {
+      // Perhaps for lack of space: the next use tries again.
+      this.#opening = undefined;
+      if (error instanceof EngineError && error.kind === "corruption") {
+        this.#damage ??= error.message;
+      }
+      throw error;
+    });
+    this.#waiting++;
+    let engine: Engine;
+    try {
+      engine = await this.#opening;
+    } finally {
+      this.#waiting--;
+    }
+    return await run(engine);
+  }
+
+  /** Reopens the database for later calls. Those that cannot do without it report a failure. */
+  #wake(): Promise<void> {
+    return this.makeFiles().catch(() => {});
+  }
+
+  async #begin(): Promise<Engine> {
+    this.#checkOpen();
+    if (this.#closing !== undefined) await this.#closing;
+    const engine = await this.#open(!this.#exists);
+    try {
+      if (this.#rows.length > 0) await engine.write(this.#rows);
+    } catch (error) {
+      await engine.close();
+      throw error;
+    }
+    this.#damage = this.damage;
+    this.#rows = [];
+    this.#idle = undefined;
+    return this.#engine = engine;
+  }
+
+  /** An idle database is reopened too, so that no other use replaces its manifest while the caller reads it. */
+  makeFiles(): Promise<void> {
+    return this.#whenOpen(() => {});
+  }
+
+  range(options: RangeOptions): EngineIterator {
+    const ready = this.#use();
+    if (ready !== undefined) return ready.range(options);
+    this.#checkOpen();
+    if (!this.#exists) return new OverlaidIterator(NOTHING, this.#rows, options);
+    return new LateIterator(this.#whenOpen((engine) => engine.range(options)));
+  }
+
+  snapshot(): EngineSnapshot {
+    const ready = this.#use();
+    if (ready !== undefined) return ready.snapshot();
+    this.#checkOpen();
+    if (this.#exists) return this.#laterSnapshot();
+    const rows = this.#rows;
+    return { get: (key) => find(rows, key), close: () => {} };
+  }
+
+  /** The rows cannot change before the database is open, and its snapshot is taken before any later write. */
+  #laterSnapshot(): EngineSnapshot {
+    let source: Pick<Engine, "get"> = { get: (key) => this.get(key) };
+    const taken = this.#whenOpen((engine) => source = engine.snapshot()).catch((error) => {
+      source = {
+        get: () => {
+          throw error;
+        },
+      };
+    });
+    return {
+      get: (key) => source.get(key),
+      close: () => void taken.then((snapshot) => snapshot?.close()),
+    };
+  }
+
+  exclusive(take: () => void): void {
+    take();
+  }
+
+  flush(): Promise<void> {
+    return this.#whenOpen((engine) => engine.flush());
+  }
+
+  async compact(start: Uint8Array, end: Uint8Array): Promise<void> {
+    if (this.#exists) await this.#whenOpen((engine) => engine.compact(start, end));
+  }
+
+  async approximateSize(start: Uint8Array, end: Uint8Array): Promise<number> {
+    return this.#exists ? await this.#whenOpen((engine) => engine.approximateSize(start, end)) : 0;
+  }
+
+  tick(now: number): Promise<unknown> | undefined {
+    if (this.#wasUsed) this.#usedAt = now;
+    this.#wasUsed = false;
+    const engine = this.#engine;
+    const policy = now - this.#usedAt < IDLE_MS || this.#isClosed ? undefined : this.#policy;
+    if (policy?.mustBeOpen() === true) {
+      if (this.#idle !== undefined) return this.#wake();
+    } else if (engine !== undefined && this.#waiting === 0 && policy?.mayClose() === true) {
+      this.#idle = engine.closedReader?.();
+      if (this.#idle !== undefined) return this.#closeIdle(engine);
+    }
+    return engine?.tick?.(now);
+  }
+
+  #closeIdle(engine: Engine): Promise<void> {
+    this.#engine = this.#opening = undefined;
+    return this.#closing = background("close_idle_database", () => engine.close(), []);
+  }
+
+  tableFiles(): string[] {
+    return (this.#engine ?? this.#idle)?.tableFiles?.() ?? [];
+  }
+
+  get damage(): string | undefined {
+    return this.#damage ?? (this.#engine ?? this.#idle)?.damage;
+  }
+
+  get isUnsealed(): boolean {
+    return (this.#engine ?? this.#idle)?.isUnsealed ?? false;
+  }
+
+  get isWordy(): boolean {
+    return this.#engine?.isWordy ?? false;
+  }
+
+  async close(): Promise<void> {
+    this.#isClosed = true;
+    await this.#closing;
+    const engine = await this.#opening?.catch(() => undefined);
+    await engine?.close();
+  }
+
+  #checkOpen(): void {
+    if (this.#isClosed) throw new EngineError("closed", "The database is closed");
+  }
+}
+
+/** Whether it needs no database yet: a small row that the replica has for itself, or a removal. */
+function isOwn(op: BatchOp): boolean {
+  if (op.type === "del") return true;
+  return compareBytes(op.key, META_KEY_PREFIX) >= 0 && op.value.length <= VALUE_BYTES_MAX;
+}
+
+function withOps(rows: readonly Row[], ops: readonly BatchOp[]): readonly Row[] {
+  let all = rows;
+  for (const op of ops) {
+    const others = all.filter(({ key }) => compareBytes(key, op.key) !== 0);
+    all = op.type === "put" ? [...others, op] : others;
+  }
+  return all;
+}
+
+function find(rows: readonly Row[], key: Uint8Array): Uint8Array | undefined {
+  return rows.find((row) => compareBytes(row.key, key) === 0)?.value;
+}
