@@ -1,6 +1,7 @@
 // `pegasus backup`: what is in a store of backups, whether it is whole, and its rows, without a cluster: for the day on
 // which there is none, and for machines beside it. It only reads. docs/operate/backup-restore.md, "Without a cluster".
 
+import { messageOf } from "../../src/base/errors.ts";
 import { utf8 } from "../../src/base/bytes.ts";
 import { type AnySetting, choice, path, text } from "../../src/config/field.ts";
 import { readFlags } from "../../src/config/flags.ts";
@@ -230,8 +231,7 @@ class BackupReader {
           });
         } catch (error) {
           damaged++;
-          const reason = error instanceof Error ? error.message : String(error);
-          console.error(`Table "${table.name}", partition ${index}: ${reason}`);
+          console.error(`Table "${table.name}", partition ${index}: ${messageOf(error)}`);
         }
         await Deno.remove(dir, { recursive: true }).catch(() => {});
       }

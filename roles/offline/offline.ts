@@ -2,7 +2,9 @@
 // need it, so that other commands do not wait for the storage engine. Invariant: nothing is changed that a start of
 // the server would not change as well; an engine that a server has open is refused. docs/internals/storage.md.
 
-import { formatPartition, indexOf, type PartitionId } from "../../src/base/ids.ts";
+import { basename, dirname } from "node:path";
+import { messageOf } from "../../src/base/errors.ts";
+import { indexOf, type PartitionId } from "../../src/base/ids.ts";
 import { ownsKey, USER_KEYS_END, USER_KEYS_START } from "../../src/schema/key_format.ts";
 import { ingestIn } from "../../src/schema/ingest_body.ts";
 import { decodeMutation } from "../../src/schema/mutation.ts";
@@ -21,6 +23,7 @@ import {
   listReplicas,
   readChecked,
   readManifest,
+  replicaPath,
   replicasDir,
 } from "../../storage/replicas/replica_dir.ts";
 
@@ -75,20 +78,20 @@ export function replicasIn(given: string): ReplicaFiles[] {
     throw new Error(`"${given}" is neither a data directory nor a replica directory`);
   }
   const used = listReplicas(diskFiles, path).map((partition) =>
-    replicaAt(`${replicasDir(path)}/${formatPartition(partition)}`, "")
+    replicaAt(replicaPath(path, partition), "")
   );
   const aside = listAside(diskFiles, path).map((dir) => replicaAt(dir.path, dir.reason));
   return [...used, ...aside];
 }
 
 function replicaAt(path: string, aside: string): ReplicaFiles {
-  const name = path.slice(path.lastIndexOf("/") + 1);
+  const name = basename(path);
   let manifest: Record<string, unknown> | undefined;
   let problem = "";
   try {
     manifest = readChecked(diskFiles, `${path}/manifest`);
   } catch (error) {
-    problem = error instanceof Error ? error.message : String(error);
+    problem = messageOf(error);
   }
   const generation = manifest?.["generation"];
   const engine = manifest?.["engine"] ?? generation;
@@ -117,7 +120,7 @@ function engineDirOf(given: string): string {
 /** Which rows of an engine belong to its partition: what it holds of another one since a split is not shown. */
 export function shownIn(given: string): (key: Uint8Array) => boolean {
   const dir = engineDirOf(given);
-  const manifest = `${dir.slice(0, dir.lastIndexOf("/"))}/manifest`;
+  const manifest = `${dirname(dir)}/manifest`;
   if (!diskFiles.exists(manifest)) return () => true;
   const { foreign, partition, partitionCount } = readManifest(diskFiles, manifest);
   return foreign === true ? (key) => ownsKey(key, indexOf(partition), partitionCount) : () => true;
@@ -232,14 +235,13 @@ export function segmentsAt(given: string): string[] {
 /** Records of one segment, and what is damaged. */
 export function recordsOf(path: string, isLast: boolean): LoggedRecord[] {
   const found: LoggedRecord[] = [];
-  const base = { generation: 0, sequence: 0, ballot: 0, decree: 0, committed: 0, timestampUs: 0 };
-  const file = path.slice(path.lastIndexOf("/") + 1);
+  const file = basename(path);
   const bytes = diskFiles.readFile(path);
   const { head } = readSegment({ bytes, path, last: isLast, headSyncedFirst: true }, {
     block: (records, _path, offset) => {
       for (const { partition, generation, sequence, kind, decree, payload } of records) {
-        const common = {
-          ...base,
+        const meaning = kind === RecordKind.BALLOT ? ballotOf(payload) : mutationOf(payload);
+        found.push({
           file,
           offset,
           partition,
@@ -247,13 +249,20 @@ export function recordsOf(path: string, isLast: boolean): LoggedRecord[] {
           sequence,
           decree,
           problem: "",
-        };
-        if (kind === RecordKind.BALLOT) found.push({ ...common, ...ballotOf(payload) });
-        else found.push({ ...common, ...mutationOf(payload) });
+          ...meaning,
+        });
       }
     },
     damage: ({ offset, reason }) => {
-      const common = { ...base, file, offset, partition: 0, ops: [] };
+      const common = {
+        ...UNKNOWN,
+        file,
+        offset,
+        partition: 0,
+        generation: 0,
+        sequence: 0,
+        decree: 0,
+      };
       found.push({ ...common, kind: "damage", problem: reason });
     },
   });

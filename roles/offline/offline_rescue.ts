@@ -2,6 +2,7 @@
 // them what only its log has. Nothing is changed. Invariant: the log is read first, so that what a server that runs moves
 // from there into the engine meanwhile is not missed.
 
+import { messageOf } from "../../src/base/errors.ts";
 import { decodeKey, USER_KEYS_END, USER_KEYS_START } from "../../src/schema/key_format.ts";
 import {
   expireTsOf,
@@ -127,7 +128,7 @@ class LoggedMutations {
           return kind === "ballot" || decree > this.#remains.durable;
         });
       } catch (error) {
-        this.damage.push(`Replica's ${name}: ${error instanceof Error ? error.message : error}`);
+        this.damage.push(`Replica's ${name}: ${messageOf(error)}`);
         return [];
       }
     });

@@ -1,6 +1,7 @@
 // What is left of a replica's directory, whatever of it is missing: where its rows and its log are, also when the manifest
 // does not say so any more. Part of offline_rescue.ts.
 
+import { messageOf } from "../../src/base/errors.ts";
 import { indexOf } from "../../src/base/ids.ts";
 import { diskFiles } from "../../storage/fs/disk_files.ts";
 import {
@@ -75,6 +76,6 @@ function manifestAt(path: string): Manifest | string {
   try {
     return readManifest(diskFiles, `${path}/manifest`);
   } catch (error) {
-    return error instanceof Error ? error.message : String(error);
+    return messageOf(error);
   }
 }

@@ -47,7 +47,7 @@ import { type AskMeta, leaderless } from "./services/maintenance/leaderless.ts";
 import { NodeDriver } from "./control/node_driver.ts";
 import { Shard, TICK_MS } from "./shard/shard.ts";
 import type { ShardInbox } from "./shard/shard_inbox.ts";
-import { ShardThread } from "./control/shard_thread.ts";
+import { startShardThread } from "./control/shard_thread.ts";
 import { makeMemory, Watch } from "./link/shared_memory.ts";
 
 /** What a replica server is started with. */
@@ -266,7 +266,7 @@ class ReplicaServer implements RunningReplica {
     }
     const onFault = (error: Error) => this.#onFault(error);
     const own = { plan, memory: this.#memory, logger, report, audit, remote };
-    return await ShardThread.start({ ...own, onFault });
+    return await startShardThread({ ...own, onFault });
   }
 
   #planOf(shard: number): ShardPlan {

@@ -3,6 +3,7 @@
 
 import { pipeline, Readable } from "node:stream";
 import * as zlib from "node:zlib";
+import { messageOf } from "../../src/base/errors.ts";
 import { hasZstd } from "./parquet_codecs.ts";
 
 type Chunks = AsyncIterable<Uint8Array>;
@@ -57,8 +58,9 @@ async function* through(
   try {
     for await (const chunk of change) yield chunk;
   } catch (error) {
-    const why = error instanceof Error ? error.message : String(error);
-    throw new Error(`The compressed data is corrupt or truncated: ${why}`, { cause: error });
+    throw new Error(`The compressed data is corrupt or truncated: ${messageOf(error)}`, {
+      cause: error,
+    });
   }
 }
 

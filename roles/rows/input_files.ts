@@ -1,5 +1,7 @@
 // Which files an input means. Invariant: of a job that writes many files and died, none is taken without a word.
 
+import { existsSync } from "node:fs";
+import { basename, dirname } from "node:path";
 import { fileProblem } from "../process/file_problem.ts";
 import { commonFolder, type FolderColumn, folderColumns } from "./folder_columns.ts";
 
@@ -14,7 +16,7 @@ export interface FoundFile {
 /** Spark and other programs of Hadoop call their files so. */
 const JOB_FILE = /^part-\d+/;
 /** What they write when all files are there. */
-const DONE = "_SUCCESS";
+export const DONE = "_SUCCESS";
 
 /**
  * The files of folders and single ones, each once.
@@ -50,19 +52,15 @@ export function inputFiles(inputs: readonly string[], takesUnfinished: boolean):
 
 /** Whether a job that writes many files wrote this one. */
 export function isJobFile(path: string): boolean {
-  return JOB_FILE.test(nameOf(path));
+  return JOB_FILE.test(basename(path));
 }
 
 /** It cannot be known whether these are all files. */
 export function unfinishedProblem(input: string, path: string): Error {
   return new Error(
-    `"${input}" contains job output, such as "${nameOf(path)}", but no "${DONE}": the job is ` +
+    `"${input}" contains job output, such as "${basename(path)}", but no "${DONE}": the job is ` +
       "still running or has failed; --unfinished reads it anyway",
   );
-}
-
-function nameOf(path: string): string {
-  return path.slice(path.lastIndexOf("/") + 1);
 }
 
 function collect(path: string, folder: string, files: FoundFile[]): void {
@@ -78,13 +76,8 @@ function collect(path: string, folder: string, files: FoundFile[]): void {
 /** Whether a job wrote the file, and no folder around it says that the job has ended. */
 function isUnfinished(path: string): boolean {
   if (!isJobFile(path)) return false;
-  for (let end = path.lastIndexOf("/"); end >= 0; end = path.lastIndexOf("/", end - 1)) {
-    try {
-      Deno.statSync(`${path.slice(0, end)}/${DONE}`);
-      return false;
-    } catch {
-      if (end === 0) return true;
-    }
+  for (let dir = dirname(path); !existsSync(`${dir}/${DONE}`); dir = dirname(dir)) {
+    if (dir === "/") return true;
   }
-  return true;
+  return false;
 }

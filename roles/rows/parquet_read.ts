@@ -9,6 +9,7 @@ import {
   parquetScan,
   type SchemaElement,
 } from "hyparquet";
+import { messageOf } from "../../src/base/errors.ts";
 import { EMPTY, utf8 } from "../../src/base/bytes.ts";
 import {
   type Cell,
@@ -95,7 +96,7 @@ export async function openParquet(
         try {
           data.push(await scan.readColumn({ column: name, rowStart: from, rowEnd: to }));
         } catch (error) {
-          const why = error instanceof Error ? error.message : String(error);
+          const why = messageOf(error);
           throw new Error(`Column "${name}" cannot be read from row ${from + 1} onward: ${why}`);
         }
       }
@@ -119,7 +120,7 @@ function recordOf(
   try {
     return { line, rows: make(data, at), problem: "" };
   } catch (error) {
-    return { line, rows: [], problem: error instanceof Error ? error.message : String(error) };
+    return { line, rows: [], problem: messageOf(error) };
   }
 }
 
@@ -138,7 +139,7 @@ async function metadataOf(
     return await parquetMetadataAsync(buffer, { geoparquet: false });
   } catch (error) {
     throw new Error(
-      `The file's footer is corrupt: ${error instanceof Error ? error.message : error}`,
+      `The file's footer is corrupt: ${messageOf(error)}`,
     );
   }
 }

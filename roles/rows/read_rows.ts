@@ -2,6 +2,7 @@
 // the file begins with. Every record is a row, rows of one hash key, or a problem with its line: nothing is left out
 // without a word.
 
+import { messageOf } from "../../src/base/errors.ts";
 import { type CsvLayout, csvLayout, type CsvOptions } from "./csv_layout.ts";
 import { CsvRecord } from "./csv_record.ts";
 import {
@@ -97,7 +98,7 @@ function recordOf(line: number, read: () => FileRow[]): FileRecord {
   try {
     return { line, rows: read(), problem: "" };
   } catch (error) {
-    return badRecord(line, error instanceof Error ? error.message : String(error));
+    return badRecord(line, messageOf(error));
   }
 }
 

@@ -62,6 +62,12 @@ export interface EngineIterator {
   close(): Promise<void>;
 }
 
+/** The iterator of an empty range. */
+export const NO_ROWS: EngineIterator = {
+  next: () => Promise.resolve([]),
+  close: () => Promise.resolve(),
+};
+
 /** Rows as of one moment, by key. Close it always, and soon: writes to the database wait for it. */
 export interface EngineSnapshot {
   get(key: Uint8Array): Uint8Array | undefined;
@@ -235,6 +241,11 @@ export class EngineError extends Error {
     super(message, options);
     this.kind = kind;
   }
+}
+
+/** The error of a database that is closed. */
+export function closedError(): EngineError {
+  return new EngineError("closed", "The database is closed");
 }
 
 /** Whether an engine call failed because its disk is full. */

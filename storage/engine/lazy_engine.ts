@@ -9,6 +9,7 @@ import { background } from "../../src/observe/background.ts";
 import {
   type BatchOp,
   type ClosedDatabase,
+  closedError,
   copiesOf,
   copyOf,
   type Engine,
@@ -16,6 +17,7 @@ import {
   type EngineIterator,
   type EngineSnapshot,
   META_KEY_PREFIX,
+  NO_ROWS,
   type RangeOptions,
 } from "./engine.ts";
 import { LateIterator, OverlaidIterator } from "./late_ranges.ts";
@@ -35,9 +37,6 @@ export interface IdlePolicy {
 }
 
 type Row = Extract<BatchOp, { readonly type: "put" }>;
-
-/** What the database has while there is none. */
-const NOTHING: EngineIterator = { next: () => Promise.resolve([]), close: () => Promise.resolve() };
 
 /** See the file comment. */
 export class LazyEngine implements Engine {
@@ -179,7 +178,7 @@ export class LazyEngine implements Engine {
     const ready = this.#use();
     if (ready !== undefined) return ready.range(options);
     this.#checkOpen();
-    if (!this.#exists) return new OverlaidIterator(NOTHING, this.#rows, options);
+    if (!this.#exists) return new OverlaidIterator(NO_ROWS, this.#rows, options);
     return new LateIterator(this.#whenOpen((engine) => engine.range(options)));
   }
 
@@ -267,7 +266,7 @@ export class LazyEngine implements Engine {
   }
 
   #checkOpen(): void {
-    if (this.#isClosed) throw new EngineError("closed", "The database is closed");
+    if (this.#isClosed) throw closedError();
   }
 }
 

@@ -11,6 +11,7 @@ import type { MemoryAccount } from "../../src/base/memory_budget.ts";
 import { spread } from "../../src/base/prng.ts";
 import {
   type BatchOp,
+  closedError,
   copiesOf,
   type Engine,
   EngineError,
@@ -477,8 +478,4 @@ function later(run: () => void, ms: number): () => void {
 
 function fullError(): EngineError {
   return new EngineError("noSpace", "Buffered rows are waiting for free disk space");
-}
-
-function closedError(): EngineError {
-  return new EngineError("closed", "The database is closed");
 }

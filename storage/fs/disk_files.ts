@@ -3,6 +3,8 @@
 // operation that returned did all of it, and every failure is a FilesError that says which file.
 // Proven equal to its twin (tests/sim/memory_files.ts) by tests/conformance/files_suite.ts.
 
+import { withTimeout } from "../../src/base/async.ts";
+import { messageOf } from "../../src/base/errors.ts";
 import { type FileHandle, type Files, FilesError, RAISE_FILE_LIMIT } from "../../src/base/files.ts";
 import { parentOf } from "./durable_dir.ts";
 
@@ -134,7 +136,7 @@ export async function isDirLocked(path: string): Promise<boolean> {
   }
   // Deno before 2.5 can only wait for a lock.
   const taken = file.lock(true).then(() => false).finally(() => file.close());
-  return await Promise.race([taken, new Promise<boolean>((late) => setTimeout(late, 1000, true))]);
+  return await withTimeout(taken, 1000) ?? true;
 }
 
 // An advisory lock of the kernel: it goes with the process, however that ends, and leaves nothing
@@ -239,7 +241,7 @@ function attempt<T>(verb: string, path: string, action: () => T): T {
 }
 
 function toFilesError(verb: string, path: string, error: unknown): FilesError {
-  const text = error instanceof Error ? error.message : String(error);
+  const text = messageOf(error);
   const code = (error as { code?: unknown } | null)?.code;
   const kind = error instanceof Deno.errors.NotFound
     ? "notFound"

@@ -3,8 +3,14 @@
 
 import { compareBytes, equalBytes } from "../../src/base/bytes.ts";
 import { type ClosedDatabase, EngineError } from "../engine/engine.ts";
-import { type LevelTable, readLevelTable, readVersion, tableFileName } from "./level_manifest.ts";
-import { TAG_BYTES, type Version, versionsInTable } from "./level_versions.ts";
+import {
+  type LevelTable,
+  readVersion,
+  tableFileName,
+  tablesOf,
+  userKey,
+} from "./level_manifest.ts";
+import { type Version, versionsInTable } from "./level_versions.ts";
 import type { RowCheck } from "./row_checksum.ts";
 
 /** While a database opens or closes, it replaces its manifest and may compact, so a file can vanish under a reader. */
@@ -32,7 +38,7 @@ export class ClosedLevel implements ClosedDatabase {
 
   get(key: Uint8Array): Uint8Array | undefined {
     const stored = this.#retrying(() => {
-      this.#tables ??= [...readVersion(this.#dir).tables.values()].map(readLevelTable);
+      this.#tables ??= tablesOf(readVersion(this.#dir));
       return newestStored(this.#dir, this.#tables, key, "Cannot read a row");
     });
     return this.#check.open(key, stored);
@@ -70,7 +76,7 @@ export function newestStored(
   const corrupt = (place: string): never => {
     throw new EngineError("corruption", `${what} in "${dir}": ${place}`);
   };
-  const compare = (bound: Uint8Array): number => compareBytes(bound.subarray(0, -TAG_BYTES), key);
+  const compare = (bound: Uint8Array): number => compareBytes(userKey(bound), key);
   let newest: Version | undefined;
   for (const { number, smallest, largest } of tables) {
     if (compare(smallest) > 0 || compare(largest) < 0) continue;

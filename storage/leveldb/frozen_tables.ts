@@ -3,6 +3,7 @@
 // when CURRENT is there, and it holds exactly what was in tables when `freezeLevel` began: flush before. The first database
 // may be written and compacted meanwhile. docs/internals/storage.md, "Hard-link copies".
 
+import { inParallel } from "../../src/base/async.ts";
 import { utf8 } from "../../src/base/bytes.ts";
 import type { Decree } from "../../src/base/ids.ts";
 import { diskFiles } from "../fs/disk_files.ts";
@@ -10,15 +11,15 @@ import { APPLIED_KEY, readApplied, readAppliedTimestamp } from "../rows/apply.ts
 import {
   type LevelVersion,
   manifestOf,
-  readLevelTable,
   readVersion,
   tableFileName,
+  tablesOf,
 } from "./level_manifest.ts";
 import { newestStored } from "./closed_level.ts";
 import { ROW_CHECKSUM_BYTES, RowCheck } from "./row_checksum.ts";
 
 /** Links made at a time: each takes 50 us in a thread, and the event loop turns in between. */
-const LINKS_AT_ONCE = 32;
+export const LINKS_AT_ONCE = 32;
 /** Tables may be compacted away between reading the manifest and linking; so often it is read again. */
 const LOOKS_MAX = 100;
 /** Where links are not possible, tables are copied: on another disk, or without support for links. */
@@ -35,13 +36,10 @@ export async function linkTables(from: string, to: string): Promise<LevelVersion
     const missing = [...version.tables.keys()].map(tableFileName).filter((name) =>
       !there.has(name)
     );
-    let isWhole = true;
-    for (let at = 0; at < missing.length; at += LINKS_AT_ONCE) {
-      const names = missing.slice(at, at + LINKS_AT_ONCE);
-      const linked = await Promise.all(names.map((name) => linkTable(from, to, name)));
-      names.forEach((name, i) => linked[i] ? there.add(name) : isWhole = false);
-    }
-    if (isWhole) return version;
+    await inParallel(missing, LINKS_AT_ONCE, async (name) => {
+      if (await linkTable(from, to, name)) there.add(name);
+    });
+    if (missing.every((name) => there.has(name))) return version;
   }
   throw new Error(`The SST files of "${from}" change faster than they can be linked`);
 }
@@ -101,10 +99,14 @@ async function copyTable(from: string, to: string): Promise<boolean> {
  */
 export function appliedIn(
   dir: string,
-  { tables }: LevelVersion,
+  version: LevelVersion,
 ): { readonly decree: Decree; readonly timestampUs: number } {
-  const described = [...tables.values()].map(readLevelTable);
-  const stored = newestStored(dir, described, APPLIED_KEY, "Cannot read the applied decree");
+  const stored = newestStored(
+    dir,
+    tablesOf(version),
+    APPLIED_KEY,
+    "Cannot read the applied decree",
+  );
   // Numbers of 8 bytes each, and behind them a checksum in all but the oldest databases.
   const check = new RowCheck((stored?.length ?? 0) % 8 === ROW_CHECKSUM_BYTES);
   const source = { get: () => check.open(APPLIED_KEY, stored) };

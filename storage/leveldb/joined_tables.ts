@@ -2,17 +2,19 @@
 // reads by key, ranges and compactions agree, because the run is above everything older in both orders that LevelDB
 // has: by level, and by sequence. docs/internals/storage.md, "Bulk-load ingestion".
 
+import { inParallel, sleep } from "../../src/base/async.ts";
 import { compareBytes } from "../../src/base/bytes.ts";
 import { diskFiles } from "../fs/disk_files.ts";
 import type { Engine } from "../engine/engine.ts";
-import { linkTable, linkTables, writeVersion } from "./frozen_tables.ts";
+import { LINKS_AT_ONCE, linkTable, linkTables, writeVersion } from "./frozen_tables.ts";
 import {
   type LevelTable,
   levelTableEntry,
   type LevelVersion,
-  readLevelTable,
   readVersion,
   tableFileName,
+  tablesOf,
+  userKey,
 } from "./level_manifest.ts";
 import { renewRun } from "./run_writer.ts";
 import { describeRun, inspectSlowly, type TableRun } from "./table_run.ts";
@@ -21,7 +23,6 @@ import { describeRun, inspectSlowly, type TableRun } from "./table_run.ts";
 const LEVEL_MAX = 6;
 /** Bytes that level 1 holds before LevelDB moves some on; each next one holds ten times as many. */
 const LEVEL_BYTES = 10 * 1024 * 1024;
-const LINKS_AT_ONCE = 32;
 
 /** All rows, and the replica's own. */
 const ALL = [new Uint8Array([0x00]), new Uint8Array([0xff, 0xff, 0xff])] as const;
@@ -85,7 +86,7 @@ const SLICE_PAUSE_MS = 100;
 
 /** Merges a database that has too many levels for {@link joinAnyTables} to be quick, slice by slice; it goes on. */
 export async function makeShallow({ path, engine }: OldTables): Promise<void> {
-  const tables = [...readVersion(path).tables.values()].map(readLevelTable);
+  const tables = tablesOf(readVersion(path));
   const levels = Map.groupBy(tables.filter(({ level }) => level > 0), ({ level }) => level);
   if (levels.size <= LEVELS_MAX) return;
   const [largest] = [...levels.values()].sort((a, b) => b.length - a.length);
@@ -95,7 +96,7 @@ export async function makeShallow({ path, engine }: OldTables): Promise<void> {
   for (let at = SLICE_TABLES; at < starts.length; at += SLICE_TABLES) {
     await engine.compact(from, starts[at]!);
     from = starts[at]!;
-    await new Promise((resolve) => setTimeout(resolve, SLICE_PAUSE_MS));
+    await sleep(SLICE_PAUSE_MS);
   }
   await engine.compact(from, ALL[1]);
 }
@@ -127,13 +128,10 @@ export async function joinTables(
     const level = levels[i]!;
     for (const table of one) tables.set(table.number, levelTableEntry({ ...table, level }));
   });
-  for (let at = 0; at < run.tables.length; at += LINKS_AT_ONCE) {
-    const part = run.tables.slice(at, at + LINKS_AT_ONCE);
-    await Promise.all(part.map(async ({ name }, i) => {
-      const isThere = await linkTable(runDir, to, name, tableFileName(nextFile + at + i));
-      if (!isThere) throw new Error(`SST file "${runDir}/${name}" is missing`);
-    }));
-  }
+  await inParallel(run.tables, LINKS_AT_ONCE, async ({ name }, i) => {
+    const isThere = await linkTable(runDir, to, name, tableFileName(nextFile + i));
+    if (!isThere) throw new Error(`SST file "${runDir}/${name}" is missing`);
+  });
   await writeVersion(to, {
     tables,
     lastSequence: Math.max(lastSequence, run.lastSequence),
@@ -142,26 +140,14 @@ export async function joinTables(
   return undefined;
 }
 
-/** A key without LevelDB's tag of 8 bytes. */
-function userKey(internal: Uint8Array): Uint8Array {
-  return internal.subarray(0, -8);
-}
-
 function bytesOf(run: readonly LevelTable[]): number {
   return run.reduce((sum, { bytes }) => sum + bytes, 0);
 }
 
 /** The sorted runs of a database, newest first: each table of level 0, then each level. */
-function runsOf({ tables }: LevelVersion): LevelTable[][] {
-  const runs = new Map<number, LevelTable[]>();
-  for (const entry of tables.values()) {
-    const table = readLevelTable(entry);
-    // Of level 0 the table with the largest number counts first.
-    const place = table.level === 0 ? -table.number : table.level;
-    const run = runs.get(place);
-    if (run === undefined) runs.set(place, [table]);
-    else run.push(table);
-  }
+function runsOf(version: LevelVersion): LevelTable[][] {
+  // Of level 0 the table with the largest number counts first.
+  const runs = Map.groupBy(tablesOf(version), ({ level, number }) => level === 0 ? -number : level);
   return [...runs].sort(([a], [b]) => a - b).map(([, run]) => run);
 }
 

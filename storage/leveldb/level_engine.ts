@@ -9,12 +9,14 @@ import { FORMAT_KEY } from "../rows/apply.ts";
 import {
   type BatchOp,
   type ClosedDatabase,
+  closedError,
   type Engine,
   EngineError,
   type EngineIterator,
   type EngineSnapshot,
   type Entry,
   META_KEY_PREFIX,
+  NO_ROWS,
   type RangeOptions,
 } from "../engine/engine.ts";
 import type { EngineLease } from "../engine/engine_memory.ts";
@@ -23,7 +25,7 @@ import { ClosedLevel } from "./closed_level.ts";
 import { ColdReads } from "./cold_reads.ts";
 import { ExternalMemory } from "../../src/runtime/external_memory.ts";
 import { type FilledBatch, KeptBatches, type NativeBatch } from "./level_batches.ts";
-import { closedError, engineError, openError } from "./level_errors.ts";
+import { engineError, openError } from "./level_errors.ts";
 import { forgetNotes, logFilesOf, manifestBytes, whyLogStayed, writeError } from "./level_files.ts";
 import { ClassicLevel } from "./addon/level_library.ts";
 import { LevelMoment } from "./level_moment.ts";
@@ -375,8 +377,12 @@ class LevelEngine implements Engine {
     this.#assertOpen();
     const { gt, gte, lt, lte, ...rest } = options;
     const open = (range: RangeOptions) => {
-      const native = this.#moment.read((now) => newIterator(this.#db, range, now));
-      return new LevelIterator(native, this.#check, this.#iterators);
+      try {
+        const native = this.#moment.read((now) => makeIterator(this.#db, range, now));
+        return new LevelIterator(native, this.#check, this.#iterators);
+      } catch (error) {
+        throw engineError("Cannot open a range", error);
+      }
     };
     // With two bounds at one end, LevelDB's rules decide between them.
     const isAmbiguous = (gt && gte) || (lte && lt);
@@ -512,8 +518,6 @@ function boundsOf({ start, end }: KeyRange): RangeOptions {
   return end.at(-1) === 0 ? { gte: start, lte: end.subarray(0, -1) } : { gte: start, lt: end };
 }
 
-const NO_ROWS: EngineIterator = { next: () => Promise.resolve([]), close: () => Promise.resolve() };
-
 class LevelIterator implements EngineIterator {
   probe: Probe | undefined;
   readonly #iterator: DbIterator;
@@ -572,14 +576,6 @@ class LevelIterator implements EngineIterator {
     await this.#iterator.close();
     garbage.abandon(this.#heldBytes);
     this.#heldBytes = 0;
-  }
-}
-
-function newIterator(db: Db, options: RangeOptions, snapshot: DbSnapshot): DbIterator {
-  try {
-    return makeIterator(db, options, snapshot);
-  } catch (error) {
-    throw engineError("Cannot open a range", error);
   }
 }
 

@@ -3,11 +3,6 @@
 import { RAISE_FILE_LIMIT } from "../../src/base/files.ts";
 import { EngineError, type EngineErrorKind } from "../engine/engine.ts";
 
-/** The error of a database that is closed. */
-export function closedError(): EngineError {
-  return new EngineError("closed", "The database is closed");
-}
-
 /** What LevelDB says, as an error of an engine. @param what Says what failed. */
 export function engineError(what: string, error: unknown): EngineError {
   if (error instanceof EngineError) return error;

@@ -64,6 +64,23 @@ export interface LevelTable {
   readonly largest: Uint8Array;
 }
 
+/** Behind a key in an SST file or a manifest: a little-endian u64 of the sequence and one byte that is 1 for a value. */
+export const TAG_BYTES = 8;
+
+/** A key without its tag. */
+export function userKey(internal: Uint8Array): Uint8Array {
+  return internal.subarray(0, -TAG_BYTES);
+}
+
+/** The sequence in the tag of a key. */
+export function sequenceOf(internal: Uint8Array): number {
+  let sequence = 0;
+  for (let at = internal.length - 1; at > internal.length - TAG_BYTES; at--) {
+    sequence = sequence * 256 + internal[at]!;
+  }
+  return sequence;
+}
+
 /** Takes apart what {@link LevelVersion} has of a table. @throws {RangeError} */
 export function readLevelTable(entry: Uint8Array): LevelTable {
   const cursor = { at: 0 };
@@ -77,6 +94,11 @@ export function readLevelTable(entry: Uint8Array): LevelTable {
     return entry.slice(cursor.at, cursor.at += length);
   };
   return { level, number, bytes, smallest: key(), largest: key() };
+}
+
+/** The SST files of a version. @throws {RangeError} */
+export function tablesOf({ tables }: LevelVersion): LevelTable[] {
+  return [...tables.values()].map(readLevelTable);
 }
 
 /** The inverse of {@link readLevelTable}. */

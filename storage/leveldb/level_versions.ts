@@ -1,12 +1,14 @@
 // The versions of rows in the files of a LevelDB, as far as they can still be read, without LevelDB: part of
 // level_rescue.ts. Invariant: a block counts only if its checksum is right, or it is reported.
 
+import { basename } from "node:path";
+import { getU64LE } from "../../src/base/integers.ts";
 import { compareBytes, EMPTY, fromUtf8, toHex } from "../../src/base/bytes.ts";
 import { nextCrc32c } from "../../src/base/crc.ts";
 import { type FileHandle, FilesError } from "../../src/base/files.ts";
 import { readPages } from "../fs/broken_pages.ts";
 import { diskFiles } from "../fs/disk_files.ts";
-import { maskedCrc, recordsOf, varint } from "./level_manifest.ts";
+import { maskedCrc, recordsOf, sequenceOf, TAG_BYTES, userKey, varint } from "./level_manifest.ts";
 import {
   contentOf,
   Damage,
@@ -31,8 +33,6 @@ export interface Version {
 /** Hears of a place that cannot be read, in words that are the same each time. */
 export type Report = (place: string) => void;
 
-/** Behind a key: u64 little-endian, the sequence and one byte that is 1 for a value. */
-export const TAG_BYTES = 8;
 /** The block that names the filter of a table has this key, or nothing in it. */
 const FILTER_NAME = "filter.leveldb.BuiltinBloomFilter2";
 /** An empty block: one restart, and their number. */
@@ -44,7 +44,7 @@ export function* versionsInTable(
   from: Uint8Array,
   report: Report,
 ): Generator<Version, void> {
-  const name = path.slice(path.lastIndexOf("/") + 1);
+  const name = basename(path);
   const file = opened(path);
   if (file === undefined) return report(`SST file ${name}: it is missing`);
   try {
@@ -90,7 +90,7 @@ class TableFile {
     if (typeof handles === "string") return yield* this.#blocksInRow(handles);
     let before = "the first";
     for (const handle of handles) {
-      const last = handle.last.subarray(0, -TAG_BYTES);
+      const last = userKey(handle.last);
       const name = toHex(last);
       if (compareBytes(last, from) >= 0) {
         const block = this.#content(handle, ` (rows from ${before} to ${name})`);
@@ -193,7 +193,7 @@ function* versionsIn(block: Uint8Array): Generator<Version, void> {
     before = key;
     yield {
       key: key.subarray(0, tagAt),
-      sequence: littleEndian(key, tagAt + 1, TAG_BYTES - 1),
+      sequence: sequenceOf(key),
       stored: key[tagAt] === 1 ? block.subarray(valueAt, cursor.at) : undefined,
     };
   }
@@ -202,12 +202,12 @@ function* versionsIn(block: Uint8Array): Generator<Version, void> {
 /** Versions in a write-ahead log of LevelDB, in the same order. */
 export function versionsInLog(path: string, report: Report): Version[] {
   const versions: Version[] = [];
-  const name = path.slice(path.lastIndexOf("/") + 1);
+  const name = basename(path);
   const file = diskFiles.open(path, "read");
   const log = readPages(file, 0, file.size());
   file.close();
   for (const batch of recordsOf(log, (at) => report(`Log ${name}: wrong checksum at ${at}`))) {
-    let sequence = littleEndian(batch, 0, 8);
+    let sequence = getU64LE(batch, 0);
     // Behind it their number, in 4 bytes.
     const cursor = { at: 12 };
     const part = () => {
@@ -220,10 +220,4 @@ export function versionsInLog(path: string, report: Report): Version[] {
     }
   }
   return versions.sort((a, b) => compareBytes(a.key, b.key) || b.sequence - a.sequence);
-}
-
-function littleEndian(bytes: Uint8Array, at: number, length: number): number {
-  let value = 0;
-  for (let i = length - 1; i >= 0; i--) value = value * 256 + bytes[at + i]!;
-  return value;
 }

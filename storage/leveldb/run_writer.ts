@@ -6,10 +6,16 @@ import { diskFiles } from "../fs/disk_files.ts";
 import { type BatchOp, EngineError } from "../engine/engine.ts";
 import { writeVersion } from "./frozen_tables.ts";
 import { openLevelEngine } from "./level_engine.ts";
-import { type LevelTable, readLevelTable, readVersion, tableFileName } from "./level_manifest.ts";
+import {
+  type LevelTable,
+  readVersion,
+  tableFileName,
+  tablesOf,
+  userKey,
+} from "./level_manifest.ts";
 import { versionsInTable } from "./level_versions.ts";
 import { RowCheck } from "./row_checksum.ts";
-import { type TableRun, TAG_BYTES } from "./table_run.ts";
+import type { TableRun } from "./table_run.ts";
 
 /** Memory in which sorted rows are gathered: what it holds becomes a table. */
 const BUFFER_BYTES = 16 * 1024 * 1024;
@@ -49,9 +55,8 @@ export async function writeTables(
   } finally {
     await engine.close();
   }
-  const tables = [...readVersion(dir).tables.values()].map(readLevelTable);
-  const startOf = ({ smallest }: LevelTable) => smallest.subarray(0, -TAG_BYTES);
-  tables.sort((a, b) => compareBytes(startOf(a), startOf(b)));
+  const tables = tablesOf(readVersion(dir));
+  tables.sort((a, b) => compareBytes(userKey(a.smallest), userKey(b.smallest)));
   const names = new Set(tables.map(({ number }) => tableFileName(number)));
   for (const name of diskFiles.list(dir)) {
     if (!names.has(name)) diskFiles.remove(`${dir}/${name}`);

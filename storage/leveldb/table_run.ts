@@ -8,7 +8,7 @@ import { isUserKey } from "../../src/schema/key_format.ts";
 import { readPages } from "../fs/broken_pages.ts";
 import { threadScheduler } from "../../src/runtime/scheduler.ts";
 import { diskFiles } from "../fs/disk_files.ts";
-import type { LevelTable } from "./level_manifest.ts";
+import { type LevelTable, TAG_BYTES } from "./level_manifest.ts";
 import { isTableDamage, tableCheck } from "./level_tables.ts";
 import { versionsInTable } from "./level_versions.ts";
 import { RowCheck } from "./row_checksum.ts";
@@ -40,8 +40,6 @@ export class RunProblem extends Error {
 const ROWS_AT_ONCE = 2000;
 /** Blocks of rows are read apart from the ends of a table. */
 const ROW_PIECE_BYTES = 256 * 1024;
-/** Sequence and type behind a user's key. */
-export const TAG_BYTES = 8;
 
 /**
  * Reads every row of a run.

@@ -7,7 +7,6 @@ import type { Files } from "../../src/base/files.ts";
 import {
   type Ballot,
   type Decree,
-  formatPartition,
   indexOf,
   parsePartition,
   type PartitionId,
@@ -32,6 +31,7 @@ import {
   type Manifest,
   readManifest,
   type ReplicaDir,
+  replicaPath,
   replicasDir,
   writeManifest,
 } from "./replica_dir.ts";
@@ -64,10 +64,6 @@ export interface UnbornChild {
   readonly count: number;
 }
 
-function pathOf(dataDir: string, partition: PartitionId): string {
-  return `${replicasDir(dataDir)}/${formatPartition(partition)}`;
-}
-
 /** Makes the children of one replica, one after the other. */
 export class ChildMaker {
   readonly #files: Files;
@@ -92,7 +88,7 @@ export class ChildMaker {
     const files = this.#files;
     const { partition: own, tableName, info, boot } = parent.manifest;
     const partition = partitionId(tableOf(own), indexOf(own) + cut.count / 2);
-    const place = pathOf(parent.dataDir, partition);
+    const place = replicaPath(parent.dataDir, partition);
     const stage = this.#stage ?? await this.#begin(`${place}${SUFFIX}.new`);
     const to = enginePath(stage.path, stage.generation);
     if (cut.decree === 0) {
@@ -185,7 +181,7 @@ export async function bearChild(
   dataDir: string,
   partition: PartitionId,
 ): Promise<boolean> {
-  const place = pathOf(dataDir, partition);
+  const place = replicaPath(dataDir, partition);
   if (!files.exists(`${place}${SUFFIX}`) || files.exists(place)) return false;
   files.rename(`${place}${SUFFIX}`, place);
   await files.syncDir(replicasDir(dataDir));
@@ -194,7 +190,7 @@ export async function bearChild(
 
 /** Removes a child that came to nothing. */
 export function removeChild(files: Files, dataDir: string, partition: PartitionId): Promise<void> {
-  return files.discard(`${pathOf(dataDir, partition)}${SUFFIX}`);
+  return files.discard(`${replicaPath(dataDir, partition)}${SUFFIX}`);
 }
 
 /**

@@ -5,6 +5,7 @@
 // the shared logs that a start needs stay noted until one has replayed them, however many fail before.
 // docs/internals/storage.md, "Directories".
 
+import { messageOf } from "../../src/base/errors.ts";
 import { fromUtf8 } from "../../src/base/bytes.ts";
 import { type Files, FilesError } from "../../src/base/files.ts";
 import type { PartitionId } from "../../src/base/ids.ts";
@@ -52,6 +53,14 @@ export interface StoragePlan {
   readonly wasClean: boolean;
   /** This start of the operating system; "" = not known. */
   readonly boot: string;
+}
+
+/** See {@link DataDirs.open}. */
+interface OpenOptions {
+  readonly logDir: string;
+  readonly nowSeconds: number;
+  readonly leap?: number;
+  readonly boot?: string;
 }
 
 type Lock = ReturnType<Files["lockDir"]>;
@@ -109,17 +118,12 @@ export class DataDirs {
   static async open(
     files: Files,
     dirs: readonly DataDir[],
-    options: {
-      readonly logDir: string;
-      readonly nowSeconds: number;
-      readonly leap?: number;
-      readonly boot?: string;
-    },
+    options: OpenOptions,
   ): Promise<DataDirs> {
     const opening = new Opening(files, dirs, options);
     try {
       await opening.take();
-      const plan = await opening.begin(options.logDir);
+      const plan = await opening.begin();
       return new DataDirs(files, plan, opening);
     } catch (error) {
       opening.release();
@@ -269,9 +273,7 @@ export class DataDirs {
 class Opening {
   readonly #files: Files;
   readonly #dirs: readonly DataDir[];
-  readonly #nowSeconds: number;
-  readonly #leap: number;
-  readonly #boot: string;
+  readonly #options: OpenOptions;
   readonly good: Candidate[] = [];
   readonly bad: BadDir[] = [];
   version = 0;
@@ -281,20 +283,10 @@ class Opening {
   #newest: NodeRecord | undefined;
   #firstError: unknown;
 
-  constructor(
-    files: Files,
-    dirs: readonly DataDir[],
-    { nowSeconds, leap = 1, boot = "" }: {
-      readonly nowSeconds: number;
-      readonly leap?: number;
-      readonly boot?: string;
-    },
-  ) {
+  constructor(files: Files, dirs: readonly DataDir[], options: OpenOptions) {
     this.#files = files;
     this.#dirs = dirs;
-    this.#nowSeconds = nowSeconds;
-    this.#leap = leap;
-    this.#boot = boot;
+    this.#options = options;
   }
 
   get store(): string {
@@ -335,10 +327,11 @@ class Opening {
   }
 
   /** Starts the incarnation. */
-  async begin(wantedLogDir: string): Promise<StoragePlan> {
+  async begin(): Promise<StoragePlan> {
+    const { logDir: wantedLogDir, nowSeconds, leap = 1 } = this.#options;
     const records = this.good.map(({ record }) => record?.incarnation ?? 0);
     const last = Math.max(0, ...records);
-    const incarnation = this.#nowSeconds > last ? this.#nowSeconds : last + this.#leap;
+    const incarnation = nowSeconds > last ? nowSeconds : last + leap;
     this.version = (this.#newest?.version ?? 0) + 1;
     for (;;) {
       const logDir = wantedLogDir === "" ? this.good[0]!.path : wantedLogDir;
@@ -374,7 +367,7 @@ class Opening {
     );
     const { clean, logDir: lastLogDir } = this.logs;
     const lostLog = clean || lastLogDir === "" || found !== "" ? "" : lostText(lastLogDir);
-    const boot = this.#boot || bootId(this.#files);
+    const boot = this.#options.boot || bootId(this.#files);
     return { incarnation, dataDirs, logDir, formerLogDirs, lostLog, wasClean: clean, boot };
   }
 
@@ -391,8 +384,7 @@ class Opening {
 
   #reject({ tag, path }: DataDir, error: unknown): void {
     this.#firstError ??= error;
-    const reason = error instanceof Error ? error.message : String(error);
-    this.bad.push({ tag, path, reason });
+    this.bad.push({ tag, path, reason: messageOf(error) });
   }
 
   #look(dir: DataDir): Promise<void> {
@@ -443,7 +435,7 @@ class Opening {
    * end is kept elsewhere, because no other server has it.
    */
   async #setAside({ path }: Candidate): Promise<void> {
-    const timestamp = this.#nowSeconds;
+    const timestamp = this.#options.nowSeconds;
     const kept = this.#found.flatMap((dir) => {
       try {
         return listKept(this.#files, [dir.path]);

@@ -4,6 +4,7 @@
 // when everything in it is on stable storage; a replica counts as whole only with every record up to the one it names.
 // docs/internals/storage.md, "Abandoned replicas".
 
+import { dirname } from "node:path";
 import { fromUtf8, utf8 } from "../../src/base/bytes.ts";
 import { type Files, isNoFile } from "../../src/base/files.ts";
 import { formatPartition, type PartitionId, tableOf } from "../../src/base/ids.ts";
@@ -158,7 +159,7 @@ export async function dropKept(files: Files, { path }: KeptLog): Promise<void> {
   // Half of it must not be found.
   files.remove(`${path}.new`);
   files.rename(path, `${path}.new`);
-  await files.syncDir(path.slice(0, path.lastIndexOf("/")));
+  await files.syncDir(dirname(path));
   await files.discard(`${path}.new`);
 }
 

@@ -2,12 +2,13 @@
 // under its plain name `part.LOAD` is whole, inspected and durable; it goes only after the manifest names the engine that
 // has it, so a start in between takes it in again. docs/internals/storage.md, "Bulk-load ingestion".
 
+import { userKey } from "../leveldb/level_manifest.ts";
 import type { Files } from "../../src/base/files.ts";
 import type { Decree } from "../../src/base/ids.ts";
 import { fromHex } from "../../src/base/bytes.ts";
 import { timestampUsOf } from "../../src/schema/value_format.ts";
 import type { BatchOp, Engine } from "../engine/engine.ts";
-import { type TableRun, TAG_BYTES } from "../leveldb/table_run.ts";
+import type { TableRun } from "../leveldb/table_run.ts";
 import { appliedOp, ensureFormat, sessionsOp } from "../rows/apply.ts";
 import { encodeRoleRow, readAhead, readRoleRow, ROLE_KEY, type RoleRow } from "../rows/dup_rows.ts";
 import { encodeChecked, isPart, readChecked, type ReplicaDir } from "./replica_dir.ts";
@@ -130,7 +131,7 @@ function loadedOps(
   at: TakeIn,
 ): BatchOp[] {
   // All rows of a set have one version, and each of its tables has a row.
-  const first = tables[0] && joined.get(fromHex(tables[0].smallest)!.subarray(0, -TAG_BYTES));
+  const first = tables[0] && joined.get(userKey(fromHex(tables[0].smallest)!));
   const loads = [...own.loads, first === undefined ? 0 : timestampUsOf(first)];
   const clearsUs = at.replace ? at.timestampUs : own.clearsUs;
   // What they replace may be from the future.

@@ -24,24 +24,16 @@ import {
   savedLogOf,
   sharedLogDir,
 } from "./replica_dir.ts";
-import { type GroupObserver, openSharedLog } from "../wal/shared_log.ts";
+import { openSharedLog, type SharedLogOptions } from "../wal/shared_log.ts";
 
-export interface RecoverShardOptions {
-  readonly files: Files;
+/** Options that the shared log has too are passed on to it. */
+export interface RecoverShardOptions extends Omit<SharedLogOptions, "dir" | "segmentBytes"> {
   /** Every good data directory, and where shared logs are and were. */
   readonly storage: Omit<StoragePlan, "incarnation">;
   readonly shard: number;
   readonly shardCount: number;
-  readonly incarnation: number;
-  readonly fsync: "group" | "none";
   readonly sharedSegmentBytes?: number;
   readonly privateSegmentBytes?: number;
-  /** See {@link SharedLogOptions.inlineSyncMsMax}. @default 0 */
-  readonly inlineSyncMsMax?: number;
-  /** See {@link SharedLogOptions.pause}. */
-  readonly pause?: (ms: number) => Promise<void>;
-  /** Sees the groups of the shared log. */
-  readonly groups?: GroupObserver;
   /** Mutations beyond so many bytes are not kept in memory, but read again when a replica opens. @default all are */
   readonly keptBytesMax?: number;
 }
@@ -304,16 +296,10 @@ async function readSharedLogs(
     if (other !== shard && concernsOthers(options, dir)) await readForeign(dir);
   }
   const { log } = await openSharedLog({
-    files,
+    ...options,
     dir: sharedLogDir(logDir, shard),
-    incarnation: options.incarnation,
-    fsync: options.fsync,
-    shardCount: options.shardCount,
     observer,
     ...(sharedSegmentBytes === undefined ? {} : { segmentBytes: sharedSegmentBytes }),
-    inlineSyncMsMax: options.inlineSyncMsMax ?? 0,
-    ...(options.groups === undefined ? {} : { groups: options.groups }),
-    ...(options.pause === undefined ? {} : { pause: options.pause }),
   }, onRecord);
   end();
   return { sharedLog: log, isAlone };

@@ -2,8 +2,9 @@
 // aside. Each is its private log and whatever shared logs have behind the end of it. Nothing is changed that a start of
 // the server would not change as well. docs/internals/storage.md, "Quarantined replicas".
 
+import { messageOf } from "../../src/base/errors.ts";
 import type { Files } from "../../src/base/files.ts";
-import { type Ballot, type Decree, formatPartition, type PartitionId } from "../../src/base/ids.ts";
+import type { Ballot, Decree, PartitionId } from "../../src/base/ids.ts";
 import { sharedLogsOf } from "./aside_log.ts";
 import type { StoragePlan } from "./data_dir.ts";
 import type { LogRecord } from "../wal/log.ts";
@@ -18,7 +19,7 @@ import {
   logPath,
   type Manifest,
   readManifest,
-  replicasDir,
+  replicaPath,
 } from "./replica_dir.ts";
 import { imageBallotOf } from "./stored_info.ts";
 
@@ -50,8 +51,7 @@ export interface BrokenCopy extends ReplicaPlace {
 export function listPlaces(files: Files, dataDirs: readonly string[]): ReplicaPlace[] {
   return dataDirs.flatMap((dataDir) => [
     ...listReplicas(files, dataDir).map((partition) => {
-      const path = `${replicasDir(dataDir)}/${formatPartition(partition)}`;
-      return { partition, dataDir, path, aside: "" };
+      return { partition, dataDir, path: replicaPath(dataDir, partition), aside: "" };
     }),
     ...listAside(files, dataDir).map(({ partition, path, reason }) => {
       return { partition, dataDir, path, aside: reason };
@@ -115,6 +115,6 @@ export async function readCopy(
     const lastDecree = held.mutations.at(-1)?.decree ?? durable;
     return { ...place, manifest, held, mutationBallot, lastDecree };
   } catch (error) {
-    return { ...place, problem: error instanceof Error ? error.message : String(error) };
+    return { ...place, problem: messageOf(error) };
   }
 }

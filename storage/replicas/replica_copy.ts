@@ -5,7 +5,7 @@
 import type { FileHandle, Files } from "../../src/base/files.ts";
 import type { PartitionId } from "../../src/base/ids.ts";
 import { makeDirDurable } from "../fs/durable_dir.ts";
-import { isPart, ReplicaDir, replicasDir } from "./replica_dir.ts";
+import { isPart, ReplicaDir, replicaPath, replicasDir } from "./replica_dir.ts";
 
 /** Bytes read and written at a time, between two turns of the event loop. */
 const CHUNK_BYTES = 1024 * 1024;
@@ -34,7 +34,7 @@ export async function copyReplica(
   onBytes: (bytes: number) => void = () => {},
 ): Promise<unknown> {
   const source = ReplicaDir.open(files, dirs.from, partition);
-  const target = `${replicasDir(dirs.to)}/${source.path.slice(source.path.lastIndexOf("/") + 1)}`;
+  const target = replicaPath(dirs.to, partition);
   const unborn = `${target}.new`;
   files.remove(unborn);
   try {

@@ -178,7 +178,7 @@ export class ReplicaDir {
   private constructor(files: Files, dataDir: string, manifest: Manifest) {
     this.#files = files;
     this.dataDir = dataDir;
-    this.path = pathOf(dataDir, manifest.partition);
+    this.path = replicaPath(dataDir, manifest.partition);
     this.#manifest = manifest;
   }
 
@@ -188,7 +188,7 @@ export class ReplicaDir {
    * @throws {FilesError} `exists` if there is one.
    */
   static async create(files: Files, dataDir: string, manifest: Manifest): Promise<ReplicaDir> {
-    const path = pathOf(dataDir, manifest.partition);
+    const path = replicaPath(dataDir, manifest.partition);
     if (files.exists(path)) {
       throw new FilesError("exists", `Cannot create "${path}": a replica already exists`);
     }
@@ -211,7 +211,7 @@ export class ReplicaDir {
    * @throws {LayoutError | FilesError} See {@link readChecked}.
    */
   static open(files: Files, dataDir: string, partition: PartitionId): ReplicaDir {
-    const path = `${pathOf(dataDir, partition)}/manifest`;
+    const path = `${replicaPath(dataDir, partition)}/manifest`;
     const manifest = readManifest(files, path);
     if (manifest.partition !== partition) {
       const other = formatPartition(manifest.partition);
@@ -386,7 +386,7 @@ export async function moveReplicaAside(
   partition: PartitionId,
   options: { readonly reason: AsideReason; readonly timestamp: number },
 ): Promise<string> {
-  const from = pathOf(dataDir, partition);
+  const from = replicaPath(dataDir, partition);
   let timestamp = options.timestamp;
   while (files.exists(`${from}.${options.reason}.${timestamp}`)) timestamp++;
   const to = `${from}.${options.reason}.${timestamp}`;
@@ -411,7 +411,7 @@ export async function moveReplicaBack(
   },
   manifest: Manifest,
 ): Promise<void> {
-  const to = pathOf(dataDir, manifest.partition);
+  const to = replicaPath(dataDir, manifest.partition);
   if (files.exists(to)) {
     throw new FilesError("exists", `Cannot move "${path}" back: a replica already exists`);
   }
@@ -445,7 +445,8 @@ export function engineIn(files: Files, path: string, generation: number): string
   return engines.length === 1 ? `${path}/${engines[0]}` : usual;
 }
 
-function pathOf(dataDir: string, partition: PartitionId): string {
+/** Directory of a replica that is in use. */
+export function replicaPath(dataDir: string, partition: PartitionId): string {
   return `${replicasDir(dataDir)}/${formatPartition(partition)}`;
 }
 

@@ -3,6 +3,7 @@
 // Invariants: of all copies of a partition one with the most history is in use afterwards; no copy is removed; a run that
 // ends in the middle can be repeated. docs/internals/storage.md, "Quarantined replicas".
 
+import { messageOf } from "../../src/base/errors.ts";
 import type { Files } from "../../src/base/files.ts";
 import type { Ballot, PartitionId } from "../../src/base/ids.ts";
 import { encodeMutation } from "../../src/schema/mutation.ts";
@@ -124,7 +125,7 @@ class Restoring {
       }
       return sessions.decree < manifest.durable ? "Its database is older than it was" : "";
     } catch (error) {
-      return error instanceof Error ? error.message : String(error);
+      return messageOf(error);
     } finally {
       await engine?.close();
     }

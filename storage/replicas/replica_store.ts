@@ -27,6 +27,15 @@ export function keepChanges(store: Pick<ReplicaStore, "keepLog">, { changes }: T
   store.keepLog("changes", changes.bytes === 0 ? Infinity : 1, changes.bytes);
 }
 
+/** What a checkpoint makes durable. */
+export interface CheckpointOf {
+  readonly decree: Decree;
+  readonly ballot: Ballot;
+  readonly sessions: Uint8Array;
+  readonly whole?: boolean;
+  readonly holds?: readonly LogHold[];
+}
+
 /** One open replica on disk. */
 export interface ReplicaStore {
   readonly partition: PartitionId;
@@ -79,16 +88,7 @@ export interface ReplicaStore {
    * @param holdsNow Who needs it by then: some may have come while the database was written. @default `holds`
    * @returns False if another generation became active meanwhile.
    */
-  checkpoint(
-    at: {
-      decree: Decree;
-      ballot: Ballot;
-      sessions: Uint8Array;
-      whole?: boolean;
-      holds?: readonly LogHold[];
-    },
-    holdsNow?: () => readonly LogHold[],
-  ): Promise<boolean>;
+  checkpoint(at: CheckpointOf, holdsNow?: () => readonly LogHold[]): Promise<boolean>;
   /** The table as last described, or as its directory tells. */
   readonly table: TableInfo;
   /** Notes what meta says about the table; soon on disk, because meta's store may have to be rebuilt from it. */

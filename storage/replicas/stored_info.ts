@@ -10,7 +10,7 @@ import type { RecoveredReplica } from "./recover_shard.ts";
 import type { Manifest } from "./replica_dir.ts";
 
 /** Replicas a table has if nothing else is known. */
-const REPLICA_COUNT_UNKNOWN = 3;
+export const REPLICA_COUNT_UNKNOWN = 3;
 
 /** See the file comment. */
 export interface StoredInfo {

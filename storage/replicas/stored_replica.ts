@@ -24,6 +24,7 @@ import type { ReplicaPlaces } from "./replica_places.ts";
 import { describeTable, imageBallotOf, tableOfManifest } from "./stored_info.ts";
 import type { WindowLimits } from "./streamed_replay.ts";
 import {
+  type CheckpointOf,
   keepChanges,
   type ReplicaStore,
   type ReserveLimits,
@@ -111,15 +112,6 @@ function advanceHolds(saved: readonly LogHold[], current: readonly LogHold[]): L
     ) ??
       hold
   );
-}
-
-/** What a checkpoint makes durable. */
-interface CheckpointOf {
-  readonly decree: Decree;
-  readonly ballot: Ballot;
-  readonly sessions: Uint8Array;
-  readonly whole?: boolean;
-  readonly holds?: readonly LogHold[];
 }
 
 /** See the file comment. */

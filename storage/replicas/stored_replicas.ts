@@ -43,12 +43,14 @@ import {
   StoredReplica,
   type StoredReplicaOptions,
 } from "./stored_replica.ts";
-import { describeTable, imageBallotOf, maxReplicaCountOf } from "./stored_info.ts";
+import {
+  describeTable,
+  imageBallotOf,
+  maxReplicaCountOf,
+  REPLICA_COUNT_UNKNOWN,
+} from "./stored_info.ts";
 import { applyCommitted, withBodies } from "./streamed_replay.ts";
 import type { OpenedReplica, ReplicaStores } from "./replica_store.ts";
-
-/** Replicas a table has if nothing else is known. */
-const REPLICA_COUNT_UNKNOWN = 3;
 
 /** The stored replica must not be used: it is to be moved aside and learned again. */
 export class CondemnedError extends Error {

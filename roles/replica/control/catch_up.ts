@@ -2,6 +2,7 @@
 // so that a rollout or a disruption budget does not stop the next server while partitions still depend on that one.
 // Invariant: once the server has caught up, the failure of another server does not make it unready.
 
+import { messageOf } from "../../../src/base/errors.ts";
 import { formatPartition, type NodeId, type PartitionId, tableOf } from "../../../src/base/ids.ts";
 import { ListTables, QueryConfig } from "../../../src/schema/messages/meta_rpc.ts";
 import type { ReplicaReport } from "../../../src/schema/types.ts";
@@ -93,7 +94,7 @@ export class CatchUp {
         ? ""
         : `Catching up: ${pending.length} partitions are not fully replicated (such as ${examples})`;
     } catch (error) {
-      this.#reason = `${UNCHECKED}: ${error instanceof Error ? error.message : String(error)}`;
+      this.#reason = `${UNCHECKED}: ${messageOf(error)}`;
     }
   }
 }

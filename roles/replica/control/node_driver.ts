@@ -2,9 +2,10 @@
 // meta said. Invariant: the lease in shared memory moves only when the core says so, before anything that
 // depends on it. Rules: docs/internals/meta.md, "Failure detector" and "Config sync".
 
+import { withTimeout } from "../../../src/base/async.ts";
 import type { Clock } from "../../../src/base/clock.ts";
 import { Err, errorName } from "../../../src/base/errors.ts";
-import type { NodeId, PartitionId, TableId } from "../../../src/base/ids.ts";
+import type { NodeId, PartitionId } from "../../../src/base/ids.ts";
 import { isNoSpace } from "../../../src/base/files.ts";
 import { reportFailure } from "../../../src/observe/background.ts";
 import type { Logger } from "../../../src/observe/logger.ts";
@@ -26,7 +27,12 @@ import {
   type TableInfo,
 } from "../../../src/schema/types.ts";
 import { OWN_VERSION } from "../../../src/schema/cluster_version.ts";
-import type { LeaseGate, ShardCommand, ShardReport } from "../link/control_link.ts";
+import {
+  type LeaseGate,
+  newestTables,
+  type ShardCommand,
+  type ShardReport,
+} from "../link/control_link.ts";
 import { totalSpace } from "./disk_report.ts";
 import { schedulerOf } from "../../../src/runtime/scheduler.ts";
 
@@ -98,7 +104,7 @@ const REPORT_TIMEOUT_MS = 10_000;
 interface Collection {
   missing: number;
   readonly replicas: ReplicaReport[];
-  readonly tables: Map<TableId, TableInfo>;
+  readonly tables: TableInfo[];
   /** False if a shard cannot hold replicas any more. */
   usable: boolean;
   readonly done: (collection: Collection) => void;
@@ -171,14 +177,8 @@ export class NodeDriver {
    *
    * @returns Whether it was done in time.
    */
-  leave(ms: number): Promise<boolean> {
-    return new Promise((resolve) => {
-      const timer = setTimeout(() => resolve(false), ms);
-      this.startLeaving((handedOver) => {
-        clearTimeout(timer);
-        resolve(handedOver);
-      });
-    });
+  async leave(ms: number): Promise<boolean> {
+    return await withTimeout(new Promise<boolean>((left) => this.startLeaving(left)), ms) ?? false;
   }
 
   /** The same without a limit of time. @param onLeft Meta has nothing left to give away, or (false) is away. */
@@ -389,13 +389,7 @@ export class NodeDriver {
   #collect(done: Collection["done"]): number {
     const request = ++this.#requests;
     const missing = this.#options.shardPorts.length;
-    this.#collections.set(request, {
-      missing,
-      replicas: [],
-      tables: new Map(),
-      usable: true,
-      done,
-    });
+    this.#collections.set(request, { missing, replicas: [], tables: [], usable: true, done });
     this.#toAll({ kind: "collect", request });
     return request;
   }
@@ -406,12 +400,7 @@ export class NodeDriver {
     if (collection === undefined) return;
     if (!usable) collection.usable = false;
     for (const report of replicas) collection.replicas.push(report);
-    for (const table of tables) {
-      const known = collection.tables.get(table.tableId);
-      if (known === undefined || known.revision < table.revision) {
-        collection.tables.set(table.tableId, table);
-      }
-    }
+    collection.tables.push(...tables);
     if (--collection.missing > 0) return;
     this.#collections.delete(request);
     collection.done(collection);
@@ -457,13 +446,13 @@ export class NodeDriver {
         incarnation,
         store: this.#identity.store,
         isServing,
-        tables: [...tables.values()],
+        tables: newestTables(tables),
         replicas: [...replicas],
       };
       client.start(to, ReportStored, body, REPORT_TIMEOUT_MS, (error) => {
         logger.info("Reported stored replicas to the meta server", {
           replicas: replicas.length,
-          tables: tables.size,
+          tables: body.tables.length,
           outcome: errorName(error),
         });
       });

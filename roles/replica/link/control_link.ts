@@ -2,33 +2,22 @@
 // a shard may live in its own thread (shard_thread.ts). The one exception is the lease, which every read checks:
 // two numbers in memory that both sides see. Rules: docs/internals/replication.md, "Reads" (§8).
 
+import type { ReplicaEffect } from "../../../src/replication/io.ts";
+import type { NodeEffect } from "../../../src/replication/node/node_io.ts";
 import type { Clock, Now } from "../../../src/base/clock.ts";
-import type { NodeId, PartitionId } from "../../../src/base/ids.ts";
+import type { PartitionId, TableId } from "../../../src/base/ids.ts";
 import type { TlsMaterial } from "../../../src/rpc/identity/certificates.ts";
 import type { AccessState } from "../../../src/schema/access.ts";
 import type { ClusterRecord } from "../../../src/schema/dup_records.ts";
 import type { ConfigProposalMessage } from "../../../src/schema/messages/meta_rpc.ts";
-import type {
-  ConfigChange,
-  NodeAddress,
-  PartitionConfig,
-  ReplicaReport,
-  TableInfo,
-} from "../../../src/schema/types.ts";
+import type { PartitionConfig, ReplicaReport, TableInfo } from "../../../src/schema/types.ts";
 import type { DataDir } from "../../../storage/replicas/data_dir.ts";
 
 /** From the control part to a shard. */
 export type ShardCommand =
-  /** The lease and the view of meta are good, or no more. */
-  | { readonly kind: "contact"; readonly connected: boolean }
-  | { readonly kind: "nodes"; readonly nodes: readonly NodeAddress[] }
-  | { readonly kind: "tables"; readonly tables: readonly TableInfo[] }
-  | { readonly kind: "config"; readonly config: PartitionConfig }
-  | { readonly kind: "missing"; readonly config: PartitionConfig }
-  | { readonly kind: "proposal"; readonly proposal: ConfigProposalMessage }
-  | { readonly kind: "closeReplica"; readonly partition: PartitionId }
-  | { readonly kind: "garbage"; readonly partition: PartitionId }
-  | { readonly kind: "spareHalf"; readonly partition: PartitionId }
+  /** Effects of the server's core that the control part passes on. */
+  | Extract<NodeEffect, { kind: "contact" | "nodes" | "tables" | "config" | "missing" }>
+  | Extract<NodeEffect, { kind: "proposal" | "closeReplica" | "garbage" | "spareHalf" }>
   /** Answer to `updateConfig`. */
   | {
     readonly kind: "configReply";
@@ -54,18 +43,9 @@ export type ShardCommand =
 
 /** From a shard to the control part. */
 export type ShardReport =
-  | {
-    readonly kind: "updateConfig";
-    readonly partition: PartitionId;
-    readonly attempt: number;
-    readonly change: ConfigChange;
-    readonly node: NodeId;
-    readonly config: PartitionConfig;
-    readonly silent: readonly NodeId[];
-  }
-  | { readonly kind: "requestConfigSync" }
-  /** Others have heard of a later start of this server. */
-  | { readonly kind: "outlived"; readonly incarnation: number }
+  /** Effects of a replica's core that the shard passes on. */
+  | Extract<ReplicaEffect, { kind: "updateConfig" }> & { readonly partition: PartitionId }
+  | Extract<ReplicaEffect, { kind: "requestConfigSync" | "outlived" }>
   /** A child was cut that belongs to another shard. */
   | { readonly kind: "birth"; readonly partition: PartitionId; readonly isNewborn: boolean }
   /** Something in a data directory failed. */
@@ -81,6 +61,16 @@ export type ShardReport =
     /** Whether the shard can hold replicas: false after its log failed. */
     readonly usable: boolean;
   };
+
+/** The newest description of each table. */
+export function newestTables(tables: readonly TableInfo[]): TableInfo[] {
+  const newest = new Map<TableId, TableInfo>();
+  for (const table of tables) {
+    const known = newest.get(table.tableId);
+    if (known === undefined || table.revision > known.revision) newest.set(table.tableId, table);
+  }
+  return [...newest.values()];
+}
 
 const MONO = 0;
 const WALL = 1;

@@ -1,6 +1,7 @@
 // Maintenance commands on what replicas have stored: checkpoints, the number of rows, the version of their format.
 // Part of remote_commands.ts.
 
+import { sleep } from "../../../src/base/async.ts";
 import type { Clock } from "../../../src/base/clock.ts";
 import { Err, StoreError } from "../../../src/base/errors.ts";
 import { formatPartition } from "../../../src/base/ids.ts";
@@ -63,7 +64,7 @@ async function checkpoint(replicas: readonly StoredReplica[]): Promise<string> {
     replica.core.durable >= applied || replica.closed;
   const until = performance.now() + WAIT_MS;
   while (!wanted.every(isDone) && performance.now() < until) {
-    await new Promise((resolve) => setTimeout(resolve, LOOK_MS));
+    await sleep(LOOK_MS);
   }
   return wanted.map((one) => {
     const { partition, core, closed } = one.replica;

@@ -3,6 +3,7 @@
 // Stopping goes the other way round, and every engine is closed before its thread may end.
 // Pages: docs/internals/storage.md, docs/internals/replication.md, "Restart".
 
+import { inParallel, sleep } from "../../../src/base/async.ts";
 import type { Clock } from "../../../src/base/clock.ts";
 import type { Files } from "../../../src/base/files.ts";
 import { replicaCapacity, threadMemory } from "../../../src/base/memory_budget.ts";
@@ -172,7 +173,7 @@ export class Shard implements ShardLink {
       keptLogBytesMax: backupSource.backupLogBytesMax,
       isScarce: (path) => this.#room.of(path).isScarce,
       streamedReplay: { ...plan.settings.replication, keptBytesMax: keptLogBytes() },
-      rest: () => new Promise((over) => setTimeout(over, REST_MS)),
+      rest: () => sleep(REST_MS),
     }, () => clock.now().wall);
     if (registry === undefined) return;
     this.#requests = new RequestMetrics(registry.live.requests);
@@ -265,16 +266,11 @@ export class Shard implements ShardLink {
   }
 
   async open(): Promise<number> {
-    const waiting = this.#recovered;
-    this.#recovered = [];
-    const work = async () => {
-      for (let next = waiting.shift(); next !== undefined; next = waiting.shift()) {
-        const replica = await openStored(this.#stores, next, this.#around.logger);
-        if (typeof replica === "string") this.#closed.push({ ...next, status: replica });
-        else this.#opened.push(replica);
-      }
-    };
-    await Promise.all(Array.from({ length: OPENING_MAX }, work));
+    await inParallel(this.#recovered.splice(0), OPENING_MAX, async (found) => {
+      const replica = await openStored(this.#stores, found, this.#around.logger);
+      if (typeof replica === "string") this.#closed.push({ ...found, status: replica });
+      else this.#opened.push(replica);
+    });
     return this.#opened.length;
   }
 
@@ -469,7 +465,7 @@ export class Shard implements ShardLink {
       requests: this.#requests,
       traces: inbox.traces,
       disks: this.#disks,
-      pause: (ms) => new Promise((resolve) => setTimeout(resolve, ms)),
+      pause: sleep,
       requestConfigSync: () => inbox.requestConfigSync(),
     };
   }

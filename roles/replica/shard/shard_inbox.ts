@@ -4,6 +4,7 @@
 // replica; it is created empty only where meta or a primary says that nothing can be lost by it (§12.7); reads
 // pass the lease for every request. Rules: docs/internals/replication.md, "Reads" (§8), "Learning" (§11).
 
+import { sleep } from "../../../src/base/async.ts";
 import type { Clock } from "../../../src/base/clock.ts";
 import {
   formatPartition,
@@ -82,7 +83,7 @@ interface ShardHooks {
 /** The runtime's own. */
 const PLAIN_HOOKS: ShardHooks = {
   random: () => crypto.getRandomValues(new Uint32Array(1))[0]!,
-  pause: (ms) => new Promise((resolve) => setTimeout(resolve, ms)),
+  pause: sleep,
   machine: (core) => core,
   translator: (translator) => translator,
 };

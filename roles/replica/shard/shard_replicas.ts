@@ -16,7 +16,7 @@ import type { Fate, ReplicaDriver } from "../driver/replica_driver.ts";
 import type { OpenedReplica, ReplicaStores } from "../../../storage/replicas/replica_store.ts";
 import { GivenUpReplicas } from "./given_up.ts";
 import { NEW, ReplicaTurns, STORED } from "./replica_turns.ts";
-import { newestTables } from "./shard_tables.ts";
+import { newestTables } from "../link/control_link.ts";
 import type { Logger } from "../../../src/observe/logger.ts";
 
 /** What the replicas of a shard need of it. */

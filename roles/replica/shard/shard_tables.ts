@@ -18,16 +18,6 @@ import {
 import { type TableInfo, tableInfo } from "../../../src/schema/types.ts";
 import type { ReplicaDriver } from "../driver/replica_driver.ts";
 
-/** The newest description of each table. */
-export function newestTables(tables: readonly TableInfo[]): TableInfo[] {
-  const newest = new Map<TableId, TableInfo>();
-  for (const table of tables) {
-    const known = newest.get(table.tableId);
-    if (known === undefined || table.revision > known.revision) newest.set(table.tableId, table);
-  }
-  return [...newest.values()];
-}
-
 /** Meta describes a table with each proposal for one of its partitions. */
 function isSame(a: TableInfo, b: TableInfo): boolean {
   return a.revision === b.revision && equalBytes(encode(tableInfo, a), encode(tableInfo, b));

@@ -1,6 +1,8 @@
 // What to do with a set that was just made: the command that loads it, and before that the way into a store, if it stands
 // in none. Servers load only from stores, below their folder "bulk". docs/develop/bulk-load.md, "Loading"
 
+import { existsSync } from "node:fs";
+import { basename, dirname } from "node:path";
 import { readToml } from "../../../src/config/load.ts";
 import { MARK } from "../../../storage/objects/directory_store.ts";
 import { SETS_FOLDER } from "../../process/backup_stores.ts";
@@ -27,30 +29,21 @@ export function howToLoad({ output, to, table, stores }: MadeSet): string {
   const path = Deno.realPathSync(output);
   for (let at = path.indexOf(IN_STORE); at >= 0; at = path.indexOf(IN_STORE, at + 1)) {
     const base = path.slice(0, at);
-    if (!isThere(`${base}/${MARK}`)) continue;
+    if (!existsSync(`${base}/${MARK}`)) continue;
     // A onebox has its file beside the folder.
-    const files = [stores, `${base.slice(0, base.lastIndexOf("/"))}/stores.toml`];
+    const files = [stores, `${dirname(base)}/stores.toml`];
     const name = files.map((file) => storeAt(base, file)).find((found) => found !== "");
     const set = `${name ?? "STORE"}/${path.slice(at + IN_STORE.length)}`;
     const what = name === undefined ? `, with the servers' name for "${base}"` : "";
     return `To load it, in the shell${what}: ${command(set)}`;
   }
-  const name = path.slice(path.lastIndexOf("/") + 1);
+  const name = basename(path);
   return `To load it, move the directory into "${SETS_FOLDER}" of a repository that the servers ` +
     `use (onebox: ${ONEBOX.folder}/${SETS_FOLDER}/${name}); then, in the shell: ` +
     `${command(`STORE/${name}`)} (onebox: ${ONEBOX.store}/${name})`;
 }
 
 const IN_STORE = `/${SETS_FOLDER}/`;
-
-function isThere(path: string): boolean {
-  try {
-    Deno.statSync(path);
-    return true;
-  } catch {
-    return false;
-  }
-}
 
 /** Name of the store whose folder this is; "" = the file has none, or there is no file. */
 function storeAt(base: string, file: string): string {

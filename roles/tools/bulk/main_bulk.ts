@@ -1,5 +1,6 @@
 // The bulk role: makes sets of finished tables from files of rows, and proves them, without a cluster.
 
+import { messageOf } from "../../../src/base/errors.ts";
 import { withoutEcho } from "../../process/signals.ts";
 import { counted, Progress, progressText } from "../../shell/render.ts";
 import { checkSet } from "./check_set.ts";
@@ -24,7 +25,7 @@ export async function runBulk(args: readonly string[]): Promise<number> {
     if (act === "make") return await make(others);
     if (act === "check") return await check(others);
   } catch (error) {
-    console.error(error instanceof Error ? error.message : String(error));
+    console.error(messageOf(error));
     return 1;
   }
   console.error(`Unknown command "${act}": expected make or check`);

@@ -6,7 +6,11 @@ import type { BulkPartRef, BulkTable } from "../../../src/schema/bulk_records.ts
 import { decodeKey } from "../../../src/schema/key_format.ts";
 import { diskFiles } from "../../../storage/fs/disk_files.ts";
 import type { BatchOp } from "../../../storage/engine/engine.ts";
-import { type LevelTable, tableFileName } from "../../../storage/leveldb/level_manifest.ts";
+import {
+  type LevelTable,
+  sequenceOf,
+  tableFileName,
+} from "../../../storage/leveldb/level_manifest.ts";
 import { writeTables } from "../../../storage/leveldb/run_writer.ts";
 import { bulkPartText } from "../../../storage/objects/bulk_set.ts";
 import { jsonBytes, jsonText } from "../../rows/json_values.ts";
@@ -48,8 +52,6 @@ export async function placeOf(share: NamedShare, number: number): Promise<string
 /** Bytes and rows that LevelDB takes at a time. */
 const BATCH_BYTES = 1024 * 1024;
 const BATCH_ROWS = 1000;
-/** Behind the key of a row in an internal key: its type, then its sequence. */
-const TAG_BYTES = 8;
 
 /** @throws {Error} If a key is there twice, with both places */
 export async function makePart(
@@ -84,14 +86,6 @@ function describe(dir: string, { number, bytes, smallest, largest }: LevelTable)
   const rows = sequenceOf(largest) - sequenceOf(smallest) + 1;
   const keys = { smallest: toHex(smallest), largest: toHex(largest) };
   return { name, bytes, rows, crc32: fileCrc32(`${dir}/${name}`), ...keys };
-}
-
-function sequenceOf(internalKey: Uint8Array): number {
-  let sequence = 0;
-  for (let at = internalKey.length - 1; at > internalKey.length - TAG_BYTES; at--) {
-    sequence = sequence * 256 + internalKey[at]!;
-  }
-  return sequence;
 }
 
 /** CRC-32 of a whole file. */

@@ -11,7 +11,7 @@ import {
 import { sha256Hex } from "../../../storage/objects/record_text.ts";
 import { openStore, SETS_FOLDER } from "../../process/backup_stores.ts";
 import { commonFolder, folderColumns } from "../../rows/folder_columns.ts";
-import { type FoundFile, isJobFile, unfinishedProblem } from "../../rows/input_files.ts";
+import { DONE, type FoundFile, isJobFile, unfinishedProblem } from "../../rows/input_files.ts";
 
 /** A folder of a store, for any thread. */
 export interface StoreFolder {
@@ -31,8 +31,6 @@ export interface SourceFile extends FoundFile {
 
 /** Reads some bytes of a file; fewer only at its end. Files of this machine answer at once. */
 export type ReadPiece = (offset: number, length: number) => Uint8Array | Promise<Uint8Array>;
-
-const DONE = "_SUCCESS";
 
 /** Whether a path means this machine although there is a file of stores. */
 export function isLocal(path: string, storesFile: string): boolean {

@@ -7,7 +7,7 @@ import { indexOf, parsePartition, type PartitionId } from "../../../src/base/ids
 import type { PhysicalOp } from "../../../src/replication/io.ts";
 import { encodeKey, partitionIndexOf } from "../../../src/schema/key_format.ts";
 import { encodeValue } from "../../../src/schema/value_format.ts";
-import { TAG_BYTES } from "../../../storage/leveldb/table_run.ts";
+import { TAG_BYTES } from "../../../storage/leveldb/level_manifest.ts";
 import { bulkSetText, readBulkSet, SET_FILE } from "../../../storage/objects/bulk_set.ts";
 import { type ObjectStore, StoreProblem } from "../../../storage/objects/object_store.ts";
 import type { FetchPart } from "../../../roles/replica/services/bulk_load/part_fetch.ts";

@@ -1,22 +1,23 @@
 // A shard in a thread of its own: its steps, what goes wrong in it, and the signs of life.
 
 import assert from "node:assert/strict";
+import type { ShardLink } from "../../../../../roles/replica/link/shard_link.ts";
 import { Err } from "../../../../../src/base/errors.ts";
 import { SILENT } from "../../../../../src/observe/logger.ts";
 import type { ShardCommand } from "../../../../../roles/replica/link/control_link.ts";
 import { LeaseGate } from "../../../../../roles/replica/link/control_link.ts";
-import { ShardThread } from "../../../../../roles/replica/control/shard_thread.ts";
+import { startShardThread } from "../../../../../roles/replica/control/shard_thread.ts";
 import { beat, makeMemory, Watch } from "../../../../../roles/replica/link/shared_memory.ts";
 import { planIn } from "../shard_plan.ts";
 import { waitFor } from "../../../../support/wait.ts";
 
 async function withThread(
-  story: (thread: ShardThread, faults: Error[], memory: SharedArrayBuffer) => Promise<void>,
+  story: (thread: ShardLink, faults: Error[], memory: SharedArrayBuffer) => Promise<void>,
 ): Promise<void> {
   const dir = Deno.makeTempDirSync({ prefix: "pegasus_thread_" });
   const faults: Error[] = [];
   const memory = makeMemory(2);
-  const thread = await ShardThread.start({
+  const thread = await startShardThread({
     plan: planIn(dir, 1, 2),
     memory,
     logger: SILENT,
