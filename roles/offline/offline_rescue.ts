@@ -2,8 +2,18 @@
 // them what only its log has. Nothing is changed. Invariant: the log is read first, so that what a server that runs moves
 // from there into the engine meanwhile is not missed.
 
+import { absolutePath } from "../process/paths.ts";
+import {
+  engineNumber,
+  enginePath,
+  lacksEngine,
+  logPath,
+  type Manifest,
+  readManifest,
+} from "../../storage/replicas/replica_dir.ts";
+import { indexOf } from "../../src/base/ids.ts";
 import { messageOf } from "../../src/base/errors.ts";
-import { decodeKey, USER_KEYS_END, USER_KEYS_START } from "../../src/schema/key_format.ts";
+import { decodeKey, ownsKey, USER_KEYS_END, USER_KEYS_START } from "../../src/schema/key_format.ts";
 import {
   expireTsOf,
   isExpired,
@@ -18,7 +28,6 @@ import { OverlaidIterator } from "../../storage/engine/late_ranges.ts";
 import { LevelRescue } from "../../storage/leveldb/level_rescue.ts";
 import { listSegments, readSegmentHead, segmentPath } from "../../storage/wal/log_segments.ts";
 import { asideLogDir } from "../../storage/replicas/log_copy.ts";
-import { findRemains, type Remains } from "./remains.ts";
 import { type LoggedRecord, recordsOf } from "./offline.ts";
 
 const BATCH_ROWS = 500;
@@ -178,5 +187,70 @@ class LoggedMutations {
         value === undefined ? { type: "del", key } : { type: "put", key, value }
       )
     );
+  }
+}
+
+/** What is left of a replica's directory: where its rows and its log are, also when the manifest no longer says so. */
+interface Remains {
+  readonly path: string;
+  /** Directory of the engine; "" = it is gone. */
+  readonly engineDir: string;
+  /** Directory of the replica's own log; "" = it never had one. */
+  readonly logDir: string;
+  readonly generation: number;
+  /** The engine certainly has what was written up to this decree; 0 = not known. */
+  readonly durable: number;
+  /** The log had so many records at least. */
+  readonly syncedSequence: number;
+  /** Whether a row is of this partition, and not of the one that it was before a split. */
+  readonly shows: (key: Uint8Array) => boolean;
+  /** What is missing, in words. */
+  readonly damage: readonly string[];
+}
+
+/** @param given Directory of a replica, or of an engine alone. @throws {Error} If it is neither. */
+function findRemains(given: string): Remains {
+  const path = absolutePath(given).replace(/\/+$/, "");
+  if (!diskFiles.exists(path)) throw new Error(`There is no directory "${given}"`);
+  const names = diskFiles.list(path);
+  const newest = (kind: string) => Math.max(0, ...names.map((name) => numberIn(name, kind)));
+  const [engine, log] = [newest("data"), newest("log")];
+  const unknown = { generation: log, durable: 0, syncedSequence: 0, shows: () => true };
+  const isEngine = names.some((name) => name === "CURRENT" || name.endsWith(".ldb"));
+  if (isEngine) return { ...unknown, path, engineDir: path, logDir: "", damage: [] };
+  if (engine + log === 0 && !names.includes("manifest")) {
+    throw new Error(`"${given}" is neither an engine directory (data.N) nor a replica directory`);
+  }
+  const manifest = manifestAt(path);
+  if (typeof manifest === "string") {
+    // A start removes what is older, unless the replica does not open.
+    const engineDir = engine === 0 ? "" : enginePath(path, engine);
+    return { ...unknown, path, engineDir, logDir: logPath(path, log), damage: [manifest] };
+  }
+  const { generation, durable, syncedSequence, foreign, partition, partitionCount } = manifest;
+  const engineDir = enginePath(path, engineNumber(manifest));
+  const isThere = diskFiles.exists(engineDir) && !lacksEngine(diskFiles, engineDir, durable);
+  return {
+    path,
+    engineDir: isThere ? engineDir : "",
+    logDir: logPath(path, generation),
+    generation,
+    durable,
+    syncedSequence,
+    shows: (key) => foreign !== true || ownsKey(key, indexOf(partition), partitionCount),
+    damage: [],
+  };
+}
+
+function numberIn(name: string, kind: string): number {
+  const [, found, number] = /^(data|log)\.(\d+)$/.exec(name) ?? [];
+  return found === kind ? Number(number) : 0;
+}
+
+function manifestAt(path: string): Manifest | string {
+  try {
+    return readManifest(diskFiles, `${path}/manifest`);
+  } catch (error) {
+    return messageOf(error);
   }
 }

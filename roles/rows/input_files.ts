@@ -2,6 +2,7 @@
 
 import { existsSync } from "node:fs";
 import { basename, dirname } from "node:path";
+import type { PlacedFile } from "./fields.ts";
 import { fileProblem } from "../process/file_problem.ts";
 import { commonFolder, type FolderColumn, folderColumns } from "./folder_columns.ts";
 
@@ -80,4 +81,27 @@ function isUnfinished(path: string): boolean {
     if (dir === "/") return true;
   }
   return false;
+}
+
+/** A local file that is read at any offset, without being held open. @param size As it is now. */
+export function placedFile(path: string, size: number): PlacedFile {
+  return {
+    size,
+    async read(offset, length) {
+      try {
+        using file = await Deno.open(path);
+        await file.seek(offset, Deno.SeekMode.Start);
+        const bytes = new Uint8Array(Math.max(0, Math.min(length, size - offset)));
+        let done = 0;
+        while (done < bytes.length) {
+          const count = await file.read(bytes.subarray(done));
+          if (count === null) break;
+          done += count;
+        }
+        return bytes.subarray(0, done);
+      } catch (error) {
+        throw fileProblem("read", `"${path}"`, error);
+      }
+    },
+  };
 }

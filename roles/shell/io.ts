@@ -9,8 +9,7 @@ import { fromUtf8, utf8 } from "../../src/base/bytes.ts";
 import { fileProblem } from "../process/file_problem.ts";
 import { withoutEcho } from "../process/signals.ts";
 import type { PlacedFile } from "../rows/fields.ts";
-import { type FoundFile, inputFiles } from "../rows/input_files.ts";
-import { placedFile } from "../rows/placed_file.ts";
+import { type FoundFile, inputFiles, placedFile } from "../rows/input_files.ts";
 
 /** What is written: text in UTF-8, or bytes as they are. */
 export type Written = string | Uint8Array;

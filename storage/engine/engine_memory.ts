@@ -3,6 +3,7 @@
 // fills, so each may be large (which lowers write amplification), and the largest is flushed whenever their sum exceeds
 // the share. A block cache cannot shrink, so each database is granted a part of what is left when it opens.
 
+import { Semaphore } from "../../src/base/async.ts";
 import type { MemoryAccount } from "../../src/base/memory_budget.ts";
 
 const MIB = 1024 * 1024;
@@ -61,8 +62,8 @@ export class EngineMemory {
   #flushes = 0;
   #flushingBytes = 0;
   #waiting: (() => void)[] = [];
-  #fetchingBytes = 0;
-  readonly #fetches: { readonly bytes: number; readonly start: () => void }[] = [];
+  /** Created with the first lease, when the budget has been configured. */
+  #fetches: Semaphore | undefined;
 
   constructor(accounts: { memtables: MemoryAccount; block_cache: MemoryAccount }) {
     this.#memtables = accounts.memtables;
@@ -79,6 +80,7 @@ export class EngineMemory {
       clamp(this.#memtables.limitBytes / 4, MEMTABLE_BYTES_MIN, MEMTABLE_BYTES_MAX);
     const cacheBytes = fixed.cacheBytes || this.#cacheGrant(databases);
     const table: Memtable = { bytes: 0, flushingBytes: 0, flush: undefined };
+    const fetches = this.#fetches ??= new Semaphore(FETCH_PART * this.#caches.limitBytes);
     this.#caches.usedBytes += cacheBytes;
     this.#open.add(table);
     return {
@@ -93,7 +95,7 @@ export class EngineMemory {
         this.#relieve();
       },
       flushing: (flush) => this.#flush(table, flush),
-      fetching: (bytes, read) => this.#fetch(bytes, read),
+      fetching: (bytes, read) => fetches.run(read, bytes),
       release: () => {
         if (!this.#open.delete(table)) return;
         this.#caches.usedBytes -= cacheBytes;
@@ -109,26 +111,6 @@ export class EngineMemory {
     const unopened = Math.max(1, databases - this.#open.size);
     const fair = (limitBytes - usedBytes) / (unopened + Math.max(databases, DATABASES_MIN));
     return clamp(fair, CACHE_BYTES_MIN, CACHE_BYTES_MAX);
-  }
-
-  async #fetch<T>(bytes: number, read: () => Promise<T>): Promise<T> {
-    if (this.#fetches.length === 0 && this.#mayFetch(bytes)) this.#fetchingBytes += bytes;
-    else await new Promise<void>((start) => this.#fetches.push({ bytes, start }));
-    try {
-      return await read();
-    } finally {
-      this.#fetchingBytes -= bytes;
-      while (this.#fetches.length > 0 && this.#mayFetch(this.#fetches[0]!.bytes)) {
-        const next = this.#fetches.shift()!;
-        this.#fetchingBytes += next.bytes;
-        next.start();
-      }
-    }
-  }
-
-  #mayFetch(bytes: number): boolean {
-    const bytesMax = FETCH_PART * this.#caches.limitBytes;
-    return this.#fetchingBytes === 0 || this.#fetchingBytes + bytes <= bytesMax;
   }
 
   #admit(): Promise<void> | undefined {

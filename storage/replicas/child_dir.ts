@@ -3,6 +3,7 @@
 // report know nothing of it until meta's configuration names it. Rules: docs/internals/replication.md, "Split" (§18); files:
 // docs/internals/storage.md, "Children".
 
+import { Semaphore } from "../../src/base/async.ts";
 import type { Files } from "../../src/base/files.ts";
 import {
   type Ballot,
@@ -71,7 +72,7 @@ export class ChildMaker {
   readonly #generations: GenerationSource;
   /** What is being made ready: where, and under which generation. */
   #stage: { readonly path: string; readonly generation: number } | undefined;
-  #working: Promise<unknown> = Promise.resolve();
+  readonly #working = new Semaphore(1);
 
   constructor(files: Files, copy: CopyEngine, generations: GenerationSource) {
     this.#files = files;
@@ -81,7 +82,7 @@ export class ChildMaker {
 
   /** @throws {Error} There is no child, or the one of before. */
   make(parent: ReplicaDir, engine: Engine, cut: ChildCut): Promise<void> {
-    return this.#after(() => this.#make(parent, engine, cut));
+    return this.#working.run(() => this.#make(parent, engine, cut));
   }
 
   async #make(parent: ReplicaDir, engine: Engine, cut: ChildCut): Promise<void> {
@@ -141,19 +142,11 @@ export class ChildMaker {
 
   /** Forgets what is being made ready. */
   drop(): Promise<void> {
-    return this.#after(async () => {
+    return this.#working.run(async () => {
       const stage = this.#stage;
       this.#stage = undefined;
       if (stage !== undefined) await this.#files.discard(stage.path);
     });
-  }
-
-  #after<T>(work: () => Promise<T>): Promise<T> {
-    const done = this.#working.then(work);
-    this.#working = done.catch(() => {
-      // The caller knows of it.
-    });
-    return done;
   }
 }
 

@@ -5,6 +5,7 @@
 // the shared logs that a start needs stay noted until one has replayed them, however many fail before.
 // docs/internals/storage.md, "Directories".
 
+import { Semaphore } from "../../src/base/async.ts";
 import { messageOf } from "../../src/base/errors.ts";
 import { fromUtf8 } from "../../src/base/bytes.ts";
 import { type Files, FilesError } from "../../src/base/files.ts";
@@ -88,7 +89,7 @@ export class DataDirs {
   /** Until all shards have recovered that of an earlier start. */
   #logs: LogPlace;
   readonly #logLock: Lock | undefined;
-  #writing: Promise<void> = Promise.resolve();
+  readonly #writing = new Semaphore(1);
 
   private constructor(files: Files, plan: StoragePlan, opening: Opening) {
     this.#files = files;
@@ -243,7 +244,7 @@ export class DataDirs {
 
   /** @param added In use as soon as every directory says so. */
   #write(added: readonly Candidate[] = []): Promise<void> {
-    const write = this.#writing.then(async () => {
+    return this.#writing.run(async () => {
       const version = ++this.#version;
       const incarnation = this.#newest;
       const remains = (bad: BadDir) => added.every(({ path }) => path !== bad.path);
@@ -262,10 +263,6 @@ export class DataDirs {
       this.#good.push(...added);
       this.#bad = this.#bad.filter(remains);
     });
-    this.#writing = write.catch(() => {
-      // The caller knows of it.
-    });
-    return write;
   }
 }
 

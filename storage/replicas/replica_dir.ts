@@ -3,6 +3,7 @@
 // manifest, and the generation named there has its engine and log. docs/internals/storage.md,
 // "Directories".
 
+import { Semaphore } from "../../src/base/async.ts";
 import { crc32 } from "../../src/base/crc.ts";
 import { assert } from "../../src/base/assert.ts";
 import { fromUtf8, utf8 } from "../../src/base/bytes.ts";
@@ -173,7 +174,8 @@ export class ReplicaDir {
   readonly dataDir: string;
   readonly path: string;
   #manifest: Manifest;
-  #writing: Promise<void> = Promise.resolve();
+  /** Manifests are written one after the other, because they share a temporary file. */
+  readonly #writing = new Semaphore(1);
 
   private constructor(files: Files, dataDir: string, manifest: Manifest) {
     this.#files = files;
@@ -253,7 +255,7 @@ export class ReplicaDir {
   }
 
   #write(change: Partial<Manifest>): Promise<void> {
-    const write = async () => {
+    return this.#writing.run(async () => {
       const next = { ...this.#manifest, ...change };
       const from = this.#manifest;
       assert(next.ballot >= from.ballot, "Stored ballot goes back", { from, next });
@@ -262,11 +264,7 @@ export class ReplicaDir {
       assert(!isBack, "Stored durable goes back", { from, next });
       await this.#files.writeFileAtomic(`${this.path}/manifest`, encodeManifest(next));
       this.#manifest = next;
-    };
-    // One after the other: they share a temporary file.
-    const done = this.#writing.then(write);
-    this.#writing = done.catch(() => {});
-    return done;
+    });
   }
 
   /**

@@ -2,6 +2,7 @@
 // manifests are written one after the other, and never claim a durable decree or a synced sequence that the
 // disk has not confirmed (§15); an old generation is removed only when it is not used any more.
 
+import { Semaphore } from "../../src/base/async.ts";
 import { type Files, isNoSpace } from "../../src/base/files.ts";
 import type { Ballot, Decree, PartitionId } from "../../src/base/ids.ts";
 import { background, reportFailure } from "../../src/observe/background.ts";
@@ -132,7 +133,7 @@ export class StoredReplica implements ReplicaStore {
   /** Of the newest mutation in the log. */
   #mutationBallot: Ballot;
   /** The manifest is changed by one caller at a time. */
-  #manifest: Promise<unknown> = Promise.resolve();
+  readonly #manifest = new Semaphore(1);
   /** The own count; 0 = that of the table. */
   #count: number;
   readonly #children: ChildMaker;
@@ -205,7 +206,7 @@ export class StoredReplica implements ReplicaStore {
     const { files, privateSegmentBytes: segmentBytes } = this.#options;
     const { olderLogPath: dir, manifest: { generation, base: until = LOG_BEGIN } } = this.#dir;
     const note = (older: LogBase | undefined) => {
-      return this.#serially(async () => {
+      return this.#manifest.run(async () => {
         if (this.#dir.manifest.generation === generation) await this.#dir.update({ older });
       });
     };
@@ -240,7 +241,7 @@ export class StoredReplica implements ReplicaStore {
     const log = this.#log;
     const trimmed = this.#cleanup.then(async () => {
       // The segments that go may have the newest ballot and the saved positions of holds, so the manifest is updated first.
-      await this.#serially(async () => {
+      await this.#manifest.run(async () => {
         const { ballot: before, holds: held = [] } = this.#dir.manifest;
         const newest = Math.max(ballot, this.#ballot, before);
         const holds = advanceHolds(held, holdsNow());
@@ -325,7 +326,7 @@ export class StoredReplica implements ReplicaStore {
     await log.sync(SEAL_BYTES);
     // A ballot adopted since the core asked may be in a segment that goes below: the manifest must have it.
     const ballot = Math.max(at.ballot, this.#ballot, this.#dir.manifest.ballot);
-    const written = await this.#serially(async () => {
+    const written = await this.#manifest.run(async () => {
       if (this.#engine !== engine) return false;
       this.#imageBallot = Math.max(this.#imageBallot, mutationBallot);
       this.#isNoted = true;
@@ -411,12 +412,12 @@ export class StoredReplica implements ReplicaStore {
 
   async #updateManifest(fields: Partial<Manifest>): Promise<void> {
     const update = () =>
-      this.#serially(() => this.#dir.update({ ...this.#described(), ...fields }));
+      this.#manifest.run(() => this.#dir.update({ ...this.#described(), ...fields }));
     await background("write_manifest", update, [isNoSpace], { path: this.#dir.path });
   }
 
   foreignRowsGone(): Promise<void> {
-    return this.#serially(() => this.#dir.update({ foreign: false }));
+    return this.#manifest.run(() => this.#dir.update({ foreign: false }));
   }
 
   cutChild(cut: ChildCut): Promise<void> {
@@ -440,7 +441,7 @@ export class StoredReplica implements ReplicaStore {
     // What was made ready of a child has links to the old engine, whose numbers the new one uses for other tables.
     await this.#children.drop();
     // No manifest is written meanwhile: a checkpoint that is on its way stands for less than the new engine.
-    await this.#serially(async () => {
+    await this.#manifest.run(async () => {
       const old = this.#engine;
       this.#engine = await takeIn(how, this.#dir, old, generations.next(), at);
       const removed = this.#remove({ engine: old }, release());
@@ -469,7 +470,7 @@ export class StoredReplica implements ReplicaStore {
     return {
       engine,
       commit: (ballot, durable, holds = []) =>
-        this.#serially(() => {
+        this.#manifest.run(() => {
           const stored = Math.max(ballot, this.#dir.manifest.ballot);
           this.#imageBallot = ballot;
           const { info } = describeTable(this.#table, ballot);
@@ -514,7 +515,8 @@ export class StoredReplica implements ReplicaStore {
     await this.#older.close();
     // Not later: the directory may be renamed then, or belong to another store.
     await this.#note();
-    await this.#manifest;
+    // Waits for the manifest writes that are queued.
+    await this.#manifest.run(() => Promise.resolve());
     try {
       await this.syncLog();
       await this.#log.close();
@@ -540,7 +542,7 @@ export class StoredReplica implements ReplicaStore {
       await old.log?.close().catch(() => {});
       await old.older?.close();
       // Not a later one: the next image may be on its way into it.
-      await this.#serially(() => this.#dir.dropOldGenerations("earlier"));
+      await this.#manifest.run(() => this.#dir.dropOldGenerations("earlier"));
     } catch (error) {
       // What is left is removed with the next generation, or at the next start.
       reportFailure("remove_old_files", error, [isClosedOrFull]);
@@ -550,13 +552,5 @@ export class StoredReplica implements ReplicaStore {
   #whole(): { boot?: string } {
     const { boot = "" } = this.#options;
     return boot === "" && this.#dir.manifest.boot !== DOUBTED ? {} : { boot };
-  }
-
-  #serially<T>(work: () => Promise<T>): Promise<T> {
-    const done = this.#manifest.then(work);
-    this.#manifest = done.catch(() => {
-      // The caller knows of it.
-    });
-    return done;
   }
 }

@@ -5,7 +5,7 @@ import assert from "node:assert/strict";
 import { toHex, utf8 } from "../../src/base/bytes.ts";
 import { EPOCH_2016_SECONDS } from "../../src/schema/value_format.ts";
 import type { FileRow } from "../../roles/rows/fields.ts";
-import { placedFile } from "../../roles/rows/placed_file.ts";
+import { placedFile } from "../../roles/rows/input_files.ts";
 import { ParquetFolder } from "../../roles/rows/parquet_folder.ts";
 import type { ParquetRow } from "../../roles/rows/parquet_write.ts";
 import { openRows, type ReadOptions } from "../../roles/rows/read_rows.ts";

@@ -2,6 +2,7 @@
 // them are used from now on or none is; the server's own records name them before a replica is placed there; the answer
 // says what the settings must have, because the next start reads only those. docs/operate/disks.md, "Disks".
 
+import { Semaphore } from "../../../src/base/async.ts";
 import { Err, StoreError } from "../../../src/base/errors.ts";
 import { FilesError } from "../../../src/base/files.ts";
 import { listedPath } from "../../../src/config/field.ts";
@@ -42,7 +43,7 @@ export class DiskAdder {
   readonly #options: DiskAdderOptions;
   #configured: readonly DataDir[];
   /** One at a time: each is held against those before it. */
-  #adding: Promise<unknown> = Promise.resolve();
+  readonly #adding = new Semaphore(1);
 
   constructor(options: DiskAdderOptions) {
     this.#options = options;
@@ -69,11 +70,7 @@ export class DiskAdder {
    * @throws {StoreError} INVALID_ARGUMENT, DISK_INSUFFICIENT: what is wrong; nothing was changed.
    */
   add(text: string): Promise<AddedDisks> {
-    const added = this.#adding.then(() => this.#add(text));
-    this.#adding = added.catch(() => {
-      // The caller knows of it.
-    });
-    return added;
+    return this.#adding.run(() => this.#add(text));
   }
 
   async #add(text: string): Promise<AddedDisks> {

@@ -3,6 +3,7 @@
 // of its own, until another server leads its partition, or a new replica here is a member of it; meta hears of the replica
 // as long. docs/internals/storage.md, "Abandoned replicas".
 
+import { Semaphore } from "../../../src/base/async.ts";
 import { NO_NODE, type NodeId, type PartitionId } from "../../../src/base/ids.ts";
 import type { Logger } from "../../../src/observe/logger.ts";
 import type { PartitionConfig, ReplicaReport, TableInfo } from "../../../src/schema/types.ts";
@@ -33,7 +34,7 @@ export class GivenUpReplicas {
   /** Logs that are not needed any more, and are still there. */
   readonly #done: KeptLog[] = [];
   /** One look after the other. */
-  #keeping: Promise<void> = Promise.resolve();
+  readonly #keeping = new Semaphore(1);
 
   constructor(options: GivenUpOptions) {
     this.#options = options;
@@ -109,12 +110,10 @@ export class GivenUpReplicas {
    * @returns Whether the next start can do without the shared log.
    */
   keep(now: number): Promise<boolean> {
-    const kept = this.#keeping.then(async () => {
+    return this.#keeping.run(async () => {
       while (this.#done.length > 0) await this.#drop(this.#done.pop()!);
       return await this.#keep(now);
     });
-    this.#keeping = kept.then(() => {});
-    return kept;
   }
 
   async #drop(log: KeptLog): Promise<void> {

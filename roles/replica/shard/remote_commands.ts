@@ -1,6 +1,12 @@
 // Maintenance commands of a replica server, for `remote_command` of the shell. Each answers with text. Whichever
 // shard is asked, the whole server answers: every shard its part, the control part what it knows.
 
+import { estimateRows } from "../../../storage/engine/estimate.ts";
+import { EngineError } from "../../../storage/engine/engine.ts";
+import { DATA_VERSION, secondsSince2016 } from "../../../src/schema/value_format.ts";
+import { USER_KEYS_END, USER_KEYS_START } from "../../../src/schema/key_format.ts";
+import type { Clock } from "../../../src/base/clock.ts";
+import { sleep } from "../../../src/base/async.ts";
 import { Err, StoreError } from "../../../src/base/errors.ts";
 import { formatPartition, tableOf } from "../../../src/base/ids.ts";
 import type { RpcServer } from "../../../src/rpc/contract.ts";
@@ -15,7 +21,6 @@ import {
   wrong,
 } from "../../server/remote_commands.ts";
 import { chosenReplicas, WHICH } from "../chosen_replicas.ts";
-import { engineCommands } from "./engine_commands.ts";
 import type { ReplicaDriver } from "../driver/replica_driver.ts";
 import type { NodeDriver } from "../control/node_driver.ts";
 import type { ShardInbox } from "./shard_inbox.ts";
@@ -181,4 +186,84 @@ function envsOf(inbox: ShardInbox, words: readonly string[]): string {
     const pairs = [...info?.envs ?? []].map(([key, value]) => `${key}=${inLine(value)}`);
     return `${tableId} ${info?.name ?? "unknown"} ${pairs.join(",")}`.trimEnd();
   }).join("\n");
+}
+
+/** What the commands need of a replica. */
+export type StoredReplica =
+  & Pick<ReplicaDriver, "partition" | "closed" | "engine" | "deliver">
+  & {
+    readonly core: Pick<ReplicaDriver["core"], "applied" | "durable">;
+    readonly guard?: Pick<ReplicaDriver["guard"], "shownRows">;
+  };
+
+/** The asker is answered before it gives up; the work goes on. */
+const WAIT_MS = 3000;
+const LOOK_MS = 20;
+
+/**
+ * Commands on what replicas have stored: checkpoints, the number of rows, the version of their format.
+ *
+ * @param chosen Open replicas by table ids or partitions; none = all.
+ */
+export function engineCommands(
+  chosen: (words: readonly string[]) => readonly StoredReplica[],
+  clock: Clock,
+): RemoteCommands {
+  return {
+    checkpoint: {
+      args: WHICH,
+      brief: "Flush applied writes to the storage engines now",
+      run: (words) => checkpoint(chosen(words)),
+    },
+    "estimate-rows": {
+      args: WHICH,
+      brief: "Print the estimated row count of replicas, in machine-readable form",
+      run: async (words) => {
+        const lines: string[] = [];
+        const now = secondsSince2016(clock.now().wall);
+        for (const replica of chosen(words)) lines.push(await estimateLine(replica, now));
+        return lines.join("\n");
+      },
+    },
+    "data-version": {
+      args: WHICH,
+      brief: "Print the data format version of replicas",
+      // A replica of another format is not opened.
+      run: (words) =>
+        chosen(words).map(({ partition }) => `${formatPartition(partition)} ${DATA_VERSION}`)
+          .join("\n"),
+    },
+  };
+}
+
+async function checkpoint(replicas: readonly StoredReplica[]): Promise<string> {
+  const wanted = replicas.map((replica) => ({ replica, applied: replica.core.applied }));
+  for (const { replica } of wanted) replica.deliver({ kind: "checkpointDue" });
+  const isDone = ({ replica, applied }: (typeof wanted)[number]) =>
+    replica.core.durable >= applied || replica.closed;
+  const until = performance.now() + WAIT_MS;
+  while (!wanted.every(isDone) && performance.now() < until) {
+    await sleep(LOOK_MS);
+  }
+  return wanted.map((one) => {
+    const { partition, core, closed } = one.replica;
+    const state = closed ? "is closed" : isDone(one) ? "" : ` of ${one.applied}, in progress`;
+    return `${formatPartition(partition)} ${closed ? state : `durable ${core.durable}${state}`}`;
+  }).join("\n");
+}
+
+async function estimateLine(replica: StoredReplica, nowSeconds: number): Promise<string> {
+  const partition = formatPartition(replica.partition);
+  const { engine, guard } = replica;
+  if (engine === undefined) {
+    throw new StoreError(Err.TRY_AGAIN, `The engine of ${partition} is being replaced`);
+  }
+  try {
+    const range = { start: USER_KEYS_START, end: USER_KEYS_END };
+    const options = { shows: guard?.shownRows() };
+    return JSON.stringify({ partition, ...await estimateRows(engine, range, nowSeconds, options) });
+  } catch (error) {
+    if (!(error instanceof EngineError)) throw error;
+    throw new StoreError(Err.TRY_AGAIN, `${partition} cannot be read: ${error.message}`);
+  }
 }

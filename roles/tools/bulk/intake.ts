@@ -8,7 +8,7 @@ import {
   nextSecondSince2016,
 } from "../../../src/schema/value_format.ts";
 import type { FileRecord, FileRow, PlacedFile } from "../../rows/fields.ts";
-import { placedFile } from "../../rows/placed_file.ts";
+import { placedFile } from "../../rows/input_files.ts";
 import { openRows, type ReadOptions } from "../../rows/read_rows.ts";
 import { type RowEnd, RowEnds } from "./row_ends.ts";
 import { openSource } from "./places.ts";

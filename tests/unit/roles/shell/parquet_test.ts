@@ -4,7 +4,7 @@ import assert from "node:assert/strict";
 import { Cluster } from "../../../../src/client/cluster.ts";
 import { createFile, terminalIo } from "../../../../roles/shell/io.ts";
 import { runShell } from "../../../../roles/shell/main_shell.ts";
-import { placedFile } from "../../../../roles/rows/placed_file.ts";
+import { placedFile } from "../../../../roles/rows/input_files.ts";
 import { FakeCluster } from "../../client/fake_cluster.ts";
 import { memoryIo, type ShellRun } from "./fake_shell.ts";
 

@@ -4,7 +4,7 @@ import assert from "node:assert/strict";
 import {
   engineCommands,
   type StoredReplica,
-} from "../../../../../roles/replica/shard/engine_commands.ts";
+} from "../../../../../roles/replica/shard/remote_commands.ts";
 import { runRemote } from "../../../../../roles/server/remote_commands.ts";
 import { utf8 } from "../../../../../src/base/bytes.ts";
 import { systemClock } from "../../../../../src/base/clock.ts";
