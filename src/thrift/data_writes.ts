@@ -71,7 +71,8 @@ const put = dataMessage({
 
 const KEY_VALUE = [0, STRUCT, STRUCT];
 
-function readRow(from: ThriftReader) {
+/** Reads one row of a multi_put. */
+export function readRow(from: ThriftReader) {
   const row = { sortKey: EMPTY, value: EMPTY };
   for (let id = nextField(from, KEY_VALUE); id >= 0; id = nextField(from, KEY_VALUE)) {
     if (id === 1) row.sortKey = from.blob();

@@ -2,6 +2,7 @@
 
 import { formatPartition, indexOf, parsePartition, tableOf } from "../../../src/base/ids.ts";
 import { SERVER_FIELDS } from "../../../src/base/frozen_texts.ts";
+import { COUNTED_OPERATIONS as COUNTED } from "../../../src/schema/messages/load_rpc.ts";
 import {
   addRates,
   countsOf,
@@ -32,17 +33,17 @@ import { alternative } from "./common.ts";
 
 /** Head of a column and the operations it counts; the names are the original's. */
 const COLUMNS: readonly (readonly [string, readonly string[]])[] = [
-  ["GET", ["get", "ttl"]],
-  ["MGET", ["multi_get", "sortkey_count"]],
-  ["BGET", ["batch_get"]],
-  ["PUT", ["put", "expire"]],
-  ["MPUT", ["multi_put", "batch_put"]],
-  ["DEL", ["remove"]],
-  ["MDEL", ["multi_remove"]],
-  ["INCR", ["incr"]],
-  ["CAS", ["check_and_set"]],
-  ["CAM", ["check_and_mutate"]],
-  ["SCAN", ["get_scanner", "scan"]],
+  ["GET", [...COUNTED.get, "ttl"]],
+  ["MGET", [...COUNTED.multi_get, "sortkey_count"]],
+  ["BGET", COUNTED.batch_get],
+  ["PUT", COUNTED.put],
+  ["MPUT", COUNTED.multi_put],
+  ["DEL", COUNTED.remove],
+  ["MDEL", COUNTED.multi_remove],
+  ["INCR", COUNTED.incr],
+  ["CAS", COUNTED.check_and_set],
+  ["CAM", COUNTED.check_and_mutate],
+  ["SCAN", COUNTED.scan],
 ];
 
 /** How long rates are measured. */

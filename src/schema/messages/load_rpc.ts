@@ -44,6 +44,30 @@ export const partitionLoad = struct({
 });
 export type PartitionLoad = Of<typeof partitionLoad>;
 
+/** The operations that each request counter of Apache Pegasus counts. */
+export const COUNTED_OPERATIONS = {
+  get: ["get"],
+  multi_get: ["multi_get"],
+  batch_get: ["batch_get"],
+  scan: ["get_scanner", "scan"],
+  put: ["put", "expire"],
+  multi_put: ["multi_put", "batch_put"],
+  remove: ["remove"],
+  multi_remove: ["multi_remove"],
+  incr: ["incr"],
+  check_and_set: ["check_and_set"],
+  check_and_mutate: ["check_and_mutate"],
+} as const;
+
+/** A replica's requests of some operations. @param all The `operations` of its load report. */
+export function requestCount(
+  { requests }: PartitionLoad,
+  all: readonly string[],
+  operations: readonly string[],
+): number {
+  return operations.reduce((sum, name) => sum + (requests[all.indexOf(name)] ?? 0), 0);
+}
+
 /** How long requests of one operation on one table took: how many up to each bound. */
 export const tableLatency = struct({
   tableId: u32,

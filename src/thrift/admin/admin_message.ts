@@ -3,16 +3,41 @@
 
 import { assert } from "../../base/assert.ts";
 import { Err } from "../../base/errors.ts";
+import { type PartitionId, partitionId } from "../../base/ids.ts";
 import { SchemaError } from "../../schema/codec/field.ts";
 import { RemoteCommand } from "../../schema/messages/meta_rpc.ts";
 import type { Rpc } from "../../schema/messages/rpc.ts";
 import { type ThriftWriter, Type } from "../binary.ts";
 import { metaError } from "../errors.ts";
-import type { StructKind } from "../fields.ts";
+import {
+  errorName,
+  type gpid,
+  type Of,
+  optional,
+  struct,
+  type StructKind,
+  text,
+} from "../fields.ts";
 import { type Answerer, type Message, Refused, type Step } from "../message.ts";
 
 /** Questions to our servers, one after the other, up to what they lead to. */
 export type Talk<T> = Generator<Step, T, unknown>;
+
+/** The response of a message that returns nothing but its outcome. */
+export const DONE = struct({ err: [1, errorName], hint: [2, text] });
+/** The same, for messages whose hint is optional. */
+export const DONE_OR_HINT = struct({ err: [1, errorName], hint: [2, optional(text)] });
+
+/** The refusal of a request with an invalid argument. */
+export function invalid(reason: string): Refused {
+  return new Refused(Err.INVALID_ARGUMENT, reason);
+}
+
+/** @throws {Refused} If the gpid cannot name a partition */
+export function partitionNamed({ tableId, index }: Of<typeof gpid>): PartitionId {
+  if (tableId > 0 && index >= 0 && index < 65_536) return partitionId(tableId, index);
+  throw invalid(`There is no partition ${tableId}.${index}`);
+}
 
 /** One question. @throws {Refused} If it is none that our own client could send */
 export function* ask<Q, A>(rpc: Rpc<Q, A>, request: Q): Talk<A> {
@@ -46,31 +71,29 @@ export interface WithError {
 /** What is remembered of a request until it is answered. */
 interface Memo<R> {
   readonly listener: Listener;
-  readonly talk: Talk<Omit<R, "err">>;
-  outcome: { readonly fields: Omit<R, "err"> } | { readonly refused: Refused } | undefined;
+  readonly talk: Talk<Partial<R> | void>;
+  outcome: { readonly fields: R } | { readonly refused: Refused } | undefined;
 }
 
 /**
  * Declares a message.
  *
  * @param declared.first What `talk` asks for first, whatever the request says.
- * @param declared.hint The field of the response that is for people: what went wrong, if anything did.
+ * @param declared.response Its field `hint`, if it has one, carries the detail of an error.
  * @param declared.writeCpp Writes the fields after `err` for C++ clients, if the response names servers (host_ports.ts).
- * @param declared.talk Throws {@link Refused} for what cannot be done.
+ * @param declared.talk Returns the fields of the response that are not empty, or throws {@link Refused}.
  */
 export function adminMessage<K, R extends WithError>(declared: {
   readonly name: string;
   readonly first: Rpc<unknown, unknown>;
   readonly request: StructKind<K>;
   readonly response: StructKind<R>;
-  readonly hint?: keyof R;
-  writeCpp?(to: ThriftWriter, fields: Omit<R, "err">): void;
-  talk(request: K, listener: Listener): Talk<Omit<R, "err">>;
+  writeCpp?(to: ThriftWriter, fields: R): void;
+  talk(request: K, listener: Listener): Talk<Partial<R> | void>;
 }): Message {
-  const { name, first, request, response, hint, talk, writeCpp } = declared;
-  const writeError = (to: Parameters<Message["writeError"]>[0], code: number, detail: string) => {
-    const fields = { ...response.absent(), err: metaError(code) };
-    response.writeFields(to, hint === undefined ? fields : { ...fields, [hint]: detail });
+  const { name, first, request, response, talk, writeCpp } = declared;
+  const writeError = (to: ThriftWriter, code: number, detail: string) => {
+    response.writeFields(to, { ...response.absent(), err: metaError(code), hint: detail });
     return true;
   };
   return {
@@ -96,7 +119,7 @@ export function adminMessage<K, R extends WithError>(declared: {
       try {
         const step = memo.talk.next(answer);
         if (step.done !== true) return step.value;
-        memo.outcome = { fields: step.value };
+        memo.outcome = { fields: { ...response.absent(), ...step.value, err: "ERR_OK" } };
       } catch (error) {
         if (!(error instanceof Refused)) throw error;
         memo.outcome = { refused: error };
@@ -110,7 +133,7 @@ export function adminMessage<K, R extends WithError>(declared: {
         to.field(Type.STRUCT, 1);
         to.text("ERR_OK");
         writeCpp(to, outcome.fields);
-      } else response.writeFields(to, { ...outcome.fields, err: "ERR_OK" } as R);
+      } else response.writeFields(to, outcome.fields);
     },
     writeError,
   };

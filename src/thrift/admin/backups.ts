@@ -26,11 +26,7 @@ import {
   text,
 } from "../fields.ts";
 import { type Message, Refused } from "../message.ts";
-import { adminMessage, ask, type Talk } from "./admin_message.ts";
-
-function invalid(reason: string): Refused {
-  return new Refused(Err.INVALID_ARGUMENT, reason);
-}
+import { adminMessage, ask, DONE, invalid, type Talk } from "./admin_message.ts";
 
 function* availableTables(): Talk<readonly TableInfo[]> {
   return (yield* ask(ListTables, { status: "available" })).tables;
@@ -49,7 +45,6 @@ const startBackup = adminMessage({
   first: ListTables,
   request: struct({ store: [1, text], tableId: [2, i32], path: [3, text] }),
   response: struct({ err: [1, errorName], hint: [2, text], backup: [3, optional(i64)] }),
-  hint: "hint",
   *talk({ store, tableId, path }) {
     if (path !== "") {
       throw invalid(
@@ -86,7 +81,6 @@ const queryBackup = adminMessage({
     hint: [2, text],
     items: [3, optional(list(BACKUP_ITEM))],
   }),
-  hint: "hint",
   *talk({ tableId, backup }) {
     const { name: table } = yield* tableNumbered(tableId);
     const infos: BackupInfo[] = [];
@@ -139,7 +133,6 @@ const UNSAID = {
   archiveSeconds: undefined,
   verify: undefined,
 };
-const DONE = struct({ err: [1, errorName], hint: [2, text] });
 
 const addPolicy = adminMessage({
   name: "RPC_CM_ADD_BACKUP_POLICY",
@@ -153,7 +146,6 @@ const addPolicy = adminMessage({
     startTime: [6, text],
   }),
   response: DONE,
-  hint: "hint",
   *talk({ store, name, tableIds, intervalSeconds, keepCount, startTime }) {
     // No table would mean all of them.
     if (tableIds.length === 0) throw invalid("The policy names no table");
@@ -167,7 +159,6 @@ const addPolicy = adminMessage({
       startMinute: startMinute(startTime),
       tables: namesOf(yield* availableTables(), tableIds),
     });
-    return { hint: "" };
   },
 });
 
@@ -184,7 +175,6 @@ const modifyPolicy = adminMessage({
     startTime: [7, optional(text)],
   }),
   response: DONE,
-  hint: "hint",
   *talk({ name, added, removed, intervalSeconds, keepCount, isDisabled, startTime }) {
     const tables = yield* availableTables();
     const change = {
@@ -205,7 +195,6 @@ const modifyPolicy = adminMessage({
       addTables: namesOf(tables, added),
       removeTables: namesOf(tables, removed),
     });
-    return { hint: "" };
   },
 });
 
@@ -250,7 +239,6 @@ const queryPolicies = adminMessage({
     backups: [3, list(list(BACKUP_ENTRY))],
     hint: [4, optional(text)],
   }),
-  hint: "hint",
   *talk({ names, backups }) {
     const tables = yield* availableTables();
     const asked = { names: [...names], backups: Math.max(0, backups) };
@@ -265,7 +253,6 @@ const queryPolicies = adminMessage({
           tableIds: info.tables.map(({ id }) => id),
         }))
       ),
-      hint: undefined,
     };
   },
 });

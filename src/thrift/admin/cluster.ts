@@ -1,8 +1,7 @@
 // What tools of Apache Pegasus ask meta about servers, the cluster, and partitions that need an operator.
 // docs/develop/pegasus-clients.md, "Administration".
 
-import { Err } from "../../base/errors.ts";
-import { type NodeId, type PartitionId, partitionId } from "../../base/ids.ts";
+import type { NodeId, PartitionId } from "../../base/ids.ts";
 import { parseZooKeeperAddress } from "../../coordination/zookeeper_address.ts";
 import { balanceSummary } from "../../meta/balance/balance_summary.ts";
 import {
@@ -19,7 +18,7 @@ import {
 import { DddDiagnose, type LostPartition, Recover } from "../../schema/messages/operator_rpc.ts";
 import { shardAddress, shardAddresses } from "../../schema/shard_address.ts";
 import type { ConfigChange } from "../../schema/types.ts";
-import { adminMessage, ask, type Talk } from "./admin_message.ts";
+import { adminMessage, ask, DONE, invalid, partitionNamed, type Talk } from "./admin_message.ts";
 import {
   address,
   bool,
@@ -36,14 +35,10 @@ import {
 import { unpacked } from "../addresses.ts";
 import { Type } from "../binary.ts";
 import { writeHostField, writeMemberHosts, writeTwice } from "../host_ports.ts";
-import { type Answerer, type Message, Refused } from "../message.ts";
+import type { Answerer, Message } from "../message.ts";
 import { CONFIG, configOf, portsOf } from "../routing.ts";
 
 const NO_NODE_PACKED = 0n;
-
-function invalid(reason: string): Refused {
-  return new Refused(Err.INVALID_ARGUMENT, reason);
-}
 
 /** Addresses of a server: those of its shards, as routes name them, because tools add up what is behind each. */
 function addressesOf(node: NodeInfo, by: Answerer): bigint[] {
@@ -191,7 +186,7 @@ const propose = adminMessage({
   response: struct({ err: [1, errorName] }),
   *talk({ pid, actions, force }, listener) {
     const { nodes } = yield* ask(ListNodes, {});
-    const partition = partitionOf(pid);
+    const partition = partitionNamed(pid);
     const nameOf = (packed: bigint): NodeId => {
       if (packed === NO_NODE_PACKED) return "";
       const found = nodeAt(nodes, packed, listener.by);
@@ -207,14 +202,8 @@ const propose = adminMessage({
     if (first === undefined) throw invalid("No change is proposed");
     if (others.length === 0) yield* ask(Propose, { ...first, partition, force, empty: false });
     else yield* ask(MoveReplica, { move: moveOf(partition, steps) });
-    return {};
   },
 });
-
-function partitionOf({ tableId, index }: Of<typeof gpid>): PartitionId {
-  if (tableId > 0 && index >= 0 && index < 65_536) return partitionId(tableId, index);
-  throw invalid(`There is no partition ${tableId}.${index}`);
-}
 
 /** Tools propose all steps of a move at once; meta knows the moves, and takes their steps when they are due. */
 function moveOf(partition: PartitionId, steps: readonly Action[]): BalanceMove {
@@ -262,8 +251,7 @@ const diagnose = adminMessage({
         if (hosts === "all") writeHostField(to, 8, member.node, hosts);
         to.stop();
       }
-      to.field(Type.STRING, 3);
-      to.text(reason);
+      to.textField(3, reason);
       to.field(Type.STRUCT, 1);
       CONFIG.writeFields(to, config);
       writeMemberHosts(to, config, hosts);
@@ -311,8 +299,7 @@ const recover = adminMessage({
     skipLostPartitions: [3, bool],
     names: [4, list(hostPort)],
   }),
-  response: struct({ err: [1, errorName], hint: [2, text] }),
-  hint: "hint",
+  response: DONE,
   *talk({ servers, names, ...skip }, listener) {
     const { nodes: known } = yield* ask(ListNodes, {});
     // A server that has not shown itself is waited for: what only it holds would be lost.

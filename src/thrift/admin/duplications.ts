@@ -1,7 +1,6 @@
 // What tools of Apache Pegasus ask meta about tables that live in other clusters, too: they are begun, paused, ended and told as
 // in the shell. docs/develop/pegasus-clients.md, "Administration".
 
-import { Err } from "../../base/errors.ts";
 import { indexOf } from "../../base/ids.ts";
 import type { StreamStatus } from "../../schema/messages/dup_rpc.ts";
 import { ListTables } from "../../schema/messages/meta_rpc.ts";
@@ -12,8 +11,8 @@ import {
   QueryDup,
 } from "../../schema/messages/regions_rpc.ts";
 import { errorName, i32, i64, list, map, type Of, optional, struct, text } from "../fields.ts";
-import { type Message, Refused } from "../message.ts";
-import { adminMessage, ask } from "./admin_message.ts";
+import type { Message } from "../message.ts";
+import { adminMessage, ask, invalid } from "./admin_message.ts";
 import { matcherOf, tableNamed } from "./tables.ts";
 
 /** Stages of a duplication there. */
@@ -36,7 +35,6 @@ const addDuplication = adminMessage({
     remoteTable: [5, optional(text)],
     remoteReplicas: [6, optional(i32)],
   }),
-  hint: "hint",
   *talk({ table, cluster, remoteTable, remoteReplicas }) {
     const { tableId, maxReplicaCount } = yield* tableNamed(table);
     const how = { remotePartitions: 0, peer: false, noCopy: false, thrift: "no" as const };
@@ -44,7 +42,6 @@ const addDuplication = adminMessage({
     return {
       tableId,
       id,
-      hint: undefined,
       remoteTable: remoteTable === "" ? table : remoteTable,
       remoteReplicas: remoteReplicas === 0 ? maxReplicaCount : remoteReplicas,
     };
@@ -74,10 +71,7 @@ const modifyDuplication = adminMessage({
     const action = stage === undefined ? FAIL_MODES[failMode ?? -1] : ACTIONS.get(stage);
     if (action === undefined) {
       // No mode ends a process here.
-      throw new Refused(
-        Err.INVALID_ARGUMENT,
-        `Unsupported duplication status ${stage} or failure mode ${failMode}`,
-      );
+      throw invalid(`Unsupported duplication status ${stage} or failure mode ${failMode}`);
     }
     yield* ask(ControlDup, { table, dup, action });
     return { tableId };
@@ -164,7 +158,6 @@ const listDuplications = adminMessage({
       ),
     ],
   }),
-  hint: "hint",
   *talk({ pattern, match }) {
     const matches = matcherOf(match);
     const { tables } = yield* ask(ListTables, { status: "available" });
@@ -175,7 +168,7 @@ const listDuplications = adminMessage({
       const entries = new Map(own.map((one) => [one.dup, entryOf(one)]));
       return [name, { tableId, entries, name, partitionCount }] as const;
     });
-    return { hint: "", tables: new Map(found) };
+    return { tables: new Map(found) };
   },
 });
 

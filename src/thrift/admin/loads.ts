@@ -18,9 +18,8 @@ import {
 } from "../fields.ts";
 import { type Message, Refused } from "../message.ts";
 import { configOf, portsOf } from "../routing.ts";
-import { adminMessage, ask } from "./admin_message.ts";
+import { adminMessage, ask, DONE, DONE_OR_HINT, invalid } from "./admin_message.ts";
 
-const DONE = struct({ err: [1, errorName], hint: [2, text] });
 /** With the actions that are no start. */
 const NOTHING = { store: "", folder: "", replace: false, after: undefined };
 
@@ -40,11 +39,10 @@ const startLoad = adminMessage({
     isBehind: [5, bool],
   }),
   response: DONE,
-  hint: "hint",
   *talk({ table, cluster, store, root, isBehind }) {
     if (isBehind) {
       const text = "ingest_behind is not supported: loaded rows replace existing rows";
-      throw new Refused(Err.INVALID_ARGUMENT, text);
+      throw invalid(text);
     }
     const folder = folderOf(root, cluster, table);
     const request = { ...NOTHING, table, action: "start", store, folder } as const;
@@ -60,15 +58,13 @@ const controlLoad = adminMessage({
   name: "RPC_CM_CONTROL_BULK_LOAD",
   first: BulkLoad,
   request: struct({ table: [1, text], action: [2, i32] }),
-  response: struct({ err: [1, errorName], hint: [2, optional(text)] }),
-  hint: "hint",
+  response: DONE_OR_HINT,
   *talk({ table, action: number }) {
     const action = CONTROLS[number];
     if (action === undefined) {
-      throw new Refused(Err.INVALID_ARGUMENT, `Action ${number}: expected 0 to 3`);
+      throw invalid(`Action ${number}: expected 0 to 3`);
     }
     yield* ask(BulkLoad, { ...NOTHING, table, action });
-    return { hint: undefined };
   },
 });
 
@@ -77,7 +73,6 @@ const clearLoad = adminMessage({
   first: QueryBulkLoad,
   request: struct({ table: [1, text] }),
   response: DONE,
-  hint: "hint",
   *talk({ table }) {
     const { status } = yield* ask(QueryBulkLoad, { table });
     if (isRunning(status)) {
@@ -151,7 +146,6 @@ const queryLoad = adminMessage({
     hint: [7, optional(text)],
     isRunning: [8, optional(bool)],
   }),
-  hint: "hint",
   *talk({ table }, listener) {
     const { status } = yield* ask(QueryBulkLoad, { table });
     if (status.state === "failed") {

@@ -4,27 +4,12 @@
 // docs/develop/pegasus-clients.md, "Administration".
 
 import { formatPartition, indexOf, tableOf } from "../../base/ids.ts";
-import { ReplicaLoad } from "../../schema/messages/load_rpc.ts";
+import { COUNTED_OPERATIONS, ReplicaLoad, requestCount } from "../../schema/messages/load_rpc.ts";
 import type { DiskInfo } from "../../schema/types.ts";
 import { ask, rowsOf, type Talk } from "./admin_message.ts";
 
 const MIB = 1024 * 1024;
 const ESTIMATED_KEYS = "rdb_estimated_keys";
-
-/** The operations that each request counter of Apache Pegasus counts. */
-const REQUESTS: Readonly<Record<string, readonly string[]>> = {
-  get_requests: ["get"],
-  multi_get_requests: ["multi_get"],
-  batch_get_requests: ["batch_get"],
-  scan_requests: ["get_scanner", "scan"],
-  put_requests: ["put", "expire"],
-  multi_put_requests: ["multi_put", "batch_put"],
-  remove_requests: ["remove"],
-  multi_remove_requests: ["multi_remove"],
-  incr_requests: ["incr"],
-  check_and_set_requests: ["check_and_set"],
-  check_and_mutate_requests: ["check_and_mutate"],
-};
 
 /** The filters of a request. An empty list selects everything. */
 export interface MetricsQuery {
@@ -69,11 +54,8 @@ export function* replicaMetrics(query: MetricsQuery, source: MetricsSource): Tal
       write_capacity_units: one.writeUnits,
       rdb_total_sst_size_mb: Math.ceil(one.bytes / MIB),
     };
-    for (const [name, operations] of Object.entries(REQUESTS)) {
-      const counts = operations.map((operation) =>
-        one.requests[load.operations.indexOf(operation)] ?? 0
-      );
-      values[name] = counts.reduce((sum, count) => sum + count, 0);
+    for (const [name, operations] of Object.entries(COUNTED_OPERATIONS)) {
+      values[`${name}_requests`] = requestCount(one, load.operations, operations);
     }
     const attributes = {
       table_id: String(tableOf(one.partition)),

@@ -5,7 +5,12 @@
 
 import { Err } from "../../base/errors.ts";
 import { formatPartition } from "../../base/ids.ts";
-import { type PartitionLoad, ReplicaLoad } from "../../schema/messages/load_rpc.ts";
+import {
+  COUNTED_OPERATIONS,
+  type PartitionLoad,
+  ReplicaLoad,
+  requestCount,
+} from "../../schema/messages/load_rpc.ts";
 import { RemoteCommand } from "../../schema/messages/meta_rpc.ts";
 import type { RequestOf, ResponseOf } from "../../schema/messages/rpc.ts";
 import type { DiskInfo } from "../../schema/types.ts";
@@ -27,10 +32,6 @@ const CHOICES: Readonly<Record<string, (name: string, word: string) => boolean>>
   "perf-counters-by-prefix": (name, word) => name.startsWith(word),
   "perf-counters-by-postfix": (name, word) => name.endsWith(word),
 };
-
-function asksForCounters(command: string): boolean {
-  return Object.hasOwn(CHOICES, command);
-}
 
 /** What such a command prints. Without words it is everything. */
 function* counterText(
@@ -65,19 +66,9 @@ function serverCounters({ residentBytes }: Load, disks: readonly DiskInfo[]): Co
   ];
 }
 
-/** Names of our operations, by those of the original. */
-const RATES: readonly (readonly [name: string, ...operations: readonly string[]])[] = [
-  ["get_qps", "get"],
-  ["multi_get_qps", "multi_get", "batch_get"],
-  ["scan_qps", "get_scanner", "scan"],
-  ["put_qps", "put", "expire"],
-  ["multi_put_qps", "multi_put", "batch_put"],
-  ["remove_qps", "remove"],
-  ["multi_remove_qps", "multi_remove"],
-  ["incr_qps", "incr"],
-  ["check_and_set_qps", "check_and_set"],
-  ["check_and_mutate_qps", "check_and_mutate"],
-];
+/** These tools have no counter for batch gets, which count as multi-gets. */
+const { batch_get: BATCH_GETS, ...COUNTED } = COUNTED_OPERATIONS;
+const RATES = Object.entries({ ...COUNTED, multi_get: [...COUNTED.multi_get, ...BATCH_GETS] });
 
 /** Sums of a replica that are told as what was added to them lately. */
 const RECENT: readonly (readonly [name: string, sum: "readUnits" | "writeUnits" | "errors"])[] = [
@@ -95,18 +86,14 @@ const BYTES: readonly (readonly [sum: "readBytes" | "writeBytes", ...operations:
 function partitionCounters(before: Load, after: Load): Counter[] {
   const old = new Map(before.partitions.map((load) => [load.partition, load]));
   const seconds = (after.at - before.at) / 1000;
-  const slots = RATES.map(([name, ...operations]) =>
-    [name, operations.map((operation) => after.operations.indexOf(operation))] as const
-  );
   return after.partitions.flatMap((load): Counter[] => {
     // A replica that has just come has no rates yet.
     const then = old.get(load.partition) ?? load;
     const perSecond = (grown: number) => seconds > 0 ? Math.round(grown / seconds) : 0;
-    const sumOf = ({ requests }: PartitionLoad, chosen: readonly number[]) =>
-      chosen.reduce((sum, slot) => sum + (requests[slot] ?? 0), 0);
-    const rates = new Map(
-      slots.map(([name, chosen]) => [name, perSecond(sumOf(load, chosen) - sumOf(then, chosen))]),
-    );
+    const rates = new Map(RATES.map(([name, operations]) => {
+      const count = (of: PartitionLoad) => requestCount(of, after.operations, operations);
+      return [`${name}_qps`, perSecond(count(load) - count(then))];
+    }));
     const bytes = BYTES.flatMap(([sum, ...operations]) =>
       shared(perSecond(load[sum] - then[sum]), operations, rates)
     );
@@ -153,7 +140,7 @@ export const REMOTE_COMMAND: Message<
   responseType: Type.STRING,
   read(from, asked) {
     const { command, args } = COMMAND.read(from);
-    if (!asksForCounters(command)) return { command, args: [...args] };
+    if (!Object.hasOwn(CHOICES, command)) return { command, args: [...args] };
     const talk = counterText(command, args);
     asked.memo = { talk, output: "" } satisfies Counting;
     return (talk.next().value as Step<RequestOf<typeof RemoteCommand>>).request;

@@ -2,11 +2,19 @@
 // its disks at the port of each; replicas and hot keys are those of the shard. docs/develop/pegasus-clients.md, "Administration".
 
 import { Err } from "../../base/errors.ts";
-import { formatPartition, indexOf, parsePartition, partitionId, tableOf } from "../../base/ids.ts";
+import { formatPartition, indexOf, parsePartition, tableOf } from "../../base/ids.ts";
 import { DetectHotkey, ReplicaLoad } from "../../schema/messages/load_rpc.ts";
 import { RemoteCommand } from "../../schema/messages/meta_rpc.ts";
 import type { DiskInfo, ReplicaReport, ReplicaStatus, TableInfo } from "../../schema/types.ts";
-import { adminMessage, ask, rowsOf, type Talk } from "./admin_message.ts";
+import {
+  adminMessage,
+  ask,
+  DONE_OR_HINT,
+  invalid,
+  partitionNamed,
+  rowsOf,
+  type Talk,
+} from "./admin_message.ts";
 import { REMOTE_COMMAND } from "./remote_commands.ts";
 import { APP_INFO, appInfo } from "./tables.ts";
 import {
@@ -113,15 +121,14 @@ const migrateDisk = adminMessage({
   name: "RPC_REPLICA_DISK_MIGRATE",
   first: RemoteCommand,
   request: struct({ pid: [1, gpid], from: [2, text], to: [3, text] }),
-  response: struct({ err: [1, errorName], hint: [2, optional(text)] }),
-  hint: "hint",
+  response: DONE_OR_HINT,
   *talk({ pid, from, to }) {
-    const name = formatPartition(needPartition(pid));
+    const name = formatPartition(partitionNamed(pid));
     const held = (yield* rowsOf<StoredReplica>("disk-replicas"))
       .find(({ partition }) => partition === name);
     if (held?.disk !== from) {
       const place = held === undefined ? "not stored here" : `on ${held.disk}`;
-      throw new Refused(Err.INVALID_ARGUMENT, `${name} is ${place}, not on ${from}`);
+      throw invalid(`${name} is ${place}, not on ${from}`);
     }
     const { output } = yield* ask(RemoteCommand, { command: "disk-migrate", args: [name, to] });
     // A member moves when it has left its group. Tools ask no other server for that.
@@ -135,18 +142,12 @@ const addDisk = adminMessage({
   name: "RPC_ADD_NEW_DISK",
   first: RemoteCommand,
   request: struct({ disks: [1, text] }),
-  response: struct({ err: [1, errorName], hint: [2, optional(text)] }),
-  hint: "hint",
+  response: DONE_OR_HINT,
   *talk({ disks }) {
     const { output } = yield* ask(RemoteCommand, { command: "add-disk", args: [disks] });
     return { hint: output };
   },
 });
-
-function needPartition({ tableId, index }: Of<typeof gpid>): number {
-  if (tableId > 0 && index >= 0 && index < 65_536) return partitionId(tableId, index);
-  throw new Refused(Err.INVALID_ARGUMENT, `There is no partition ${tableId}.${index}`);
-}
 
 // ---- replicas ------------------------------------------------------------------------------------------
 
@@ -214,24 +215,23 @@ const detectHotkey = adminMessage({
   first: DetectHotkey,
   request: struct({ kind: [1, i32], action: [2, i32], pid: [3, gpid] }),
   response: struct({ err: [1, errorName], hint: [2, optional(text)], key: [3, optional(text)] }),
-  hint: "hint",
   *talk(request) {
     const [kind, action] = [KINDS[request.kind], ACTIONS[request.action]];
     if (kind === undefined || action === undefined) {
       const text =
         `Type ${request.kind}, action ${request.action}: expected types 0 and 1, actions 0 to 2`;
-      throw new Refused(Err.INVALID_ARGUMENT, text);
+      throw invalid(text);
     }
-    const partition = needPartition(request.pid);
+    const partition = partitionNamed(request.pid);
     const { state, hashKey } = yield* ask(DetectHotkey, { partition, kind, action });
     if (action !== "query") {
-      return { hint: `Hot key detection for ${kind}s is in state ${state}`, key: undefined };
+      return { hint: `Hot key detection for ${kind}s is in state ${state}` };
     }
     // Tools take an answer without an error for a key.
     if (hashKey === undefined) {
       throw new Refused(Err.BUSY, `No hot key was found; detection is in state ${state}`);
     }
-    return { hint: undefined, key: escaped(hashKey) };
+    return { key: escaped(hashKey) };
   },
 });
 

@@ -15,7 +15,7 @@ import {
 } from "../../schema/messages/meta_rpc.ts";
 import { SplitTable } from "../../schema/messages/operator_rpc.ts";
 import type { TableInfo, TableStatus } from "../../schema/types.ts";
-import { adminMessage, ask, type Talk } from "./admin_message.ts";
+import { adminMessage, ask, DONE, DONE_OR_HINT, invalid, type Talk } from "./admin_message.ts";
 import {
   bool,
   errorName,
@@ -73,13 +73,6 @@ export function appInfo({ status, ...table }: TableInfo): Of<typeof APP_INFO> {
   };
 }
 
-const DONE = struct({ err: [1, errorName] });
-const DONE_OR_HINT = struct({ err: [1, errorName], hint: [2, text] });
-
-function invalid(reason: string): Refused {
-  return new Refused(Err.INVALID_ARGUMENT, reason);
-}
-
 // ---- life of a table -----------------------------------------------------------------------------------
 
 const createTable = adminMessage({
@@ -121,14 +114,13 @@ const dropTable = adminMessage({
     name: [1, text],
     options: [2, struct({ successIfNotExists: [1, bool], reserveSeconds: [2, i64] })],
   }),
-  response: DONE,
+  response: struct({ err: [1, errorName] }),
   *talk({ name, options: { successIfNotExists, reserveSeconds } }) {
     yield* ask(DropTable, {
       name,
       successIfNotExists,
       reserveSeconds: Math.max(0, reserveSeconds),
     });
-    return {};
   },
 });
 
@@ -147,11 +139,9 @@ const renameTable = adminMessage({
   name: "RPC_CM_RENAME_APP",
   first: RenameTable,
   request: struct({ oldName: [1, text], newName: [2, text] }),
-  response: DONE_OR_HINT,
-  hint: "hint",
+  response: DONE,
   *talk(request) {
     yield* ask(RenameTable, request);
-    return { hint: "" };
   },
 });
 
@@ -184,14 +174,13 @@ const listTables = adminMessage({
     tables: [2, list(APP_INFO)],
     hint: [3, optional(text)],
   }),
-  hint: "hint",
   *talk({ status, pattern, match }) {
     const matches = matcherOf(match);
     const { tables } = yield* ask(ListTables, { status: undefined });
     const shown = tables.filter((table) =>
       (status === 0 || STATUS[table.status] === status) && matches(table.name, pattern)
     );
-    return { tables: shown.map(appInfo), hint: undefined };
+    return { tables: shown.map(appInfo) };
   },
 });
 
@@ -219,8 +208,7 @@ const updateEnvs = adminMessage({
     values: [4, list(text)],
     prefix: [5, text],
   }),
-  response: DONE_OR_HINT,
-  hint: "hint",
+  response: DONE,
   *talk({ table, action, keys, values, prefix }) {
     const none = new Map<string, string>();
     if (action === SET) {
@@ -235,7 +223,6 @@ const updateEnvs = adminMessage({
       const prefixes = prefix === "" ? [] : [prefix];
       yield* ask(UpdateTableEnvs, { table, action: "clear", set: none, keys: prefixes });
     } else throw invalid(`Operation ${action}: expected 1 to set, 2 to delete, 3 to clear`);
-    return { hint: "" };
   },
 });
 
@@ -244,10 +231,9 @@ const getReplicaCount = adminMessage({
   first: ListTables,
   request: struct({ table: [1, text] }),
   response: struct({ err: [1, errorName], maxReplicaCount: [2, i32], hint: [3, text] }),
-  hint: "hint",
   *talk({ table }) {
     const { maxReplicaCount } = yield* tableNamed(table);
-    return { maxReplicaCount, hint: "" };
+    return { maxReplicaCount };
   },
 });
 
@@ -256,10 +242,9 @@ const setReplicaCount = adminMessage({
   first: SetMaxReplicaCount,
   request: struct({ table: [1, text], maxReplicaCount: [2, i32] }),
   response: struct({ err: [1, errorName], previous: [2, i32], hint: [3, text] }),
-  hint: "hint",
   *talk(request) {
     const { previous } = yield* ask(SetMaxReplicaCount, request);
-    return { previous, hint: "" };
+    return { previous };
   },
 });
 
@@ -270,10 +255,9 @@ const getAtomic = adminMessage({
   first: ListTables,
   request: struct({ table: [1, text] }),
   response: ATOMIC,
-  hint: "hint",
   *talk({ table }) {
     yield* tableNamed(table);
-    return { isAtomic: true, hint: "" };
+    return { isAtomic: true };
   },
 });
 
@@ -282,13 +266,12 @@ const setAtomic = adminMessage({
   first: ListTables,
   request: struct({ table: [1, text], isAtomic: [2, bool] }),
   response: ATOMIC,
-  hint: "hint",
   *talk({ table, isAtomic }) {
     yield* tableNamed(table);
     if (!isAtomic) {
       throw invalid("Atomic writes are always idempotent: they are replicated by their results");
     }
-    return { isAtomic, hint: "" };
+    return { isAtomic };
   },
 });
 
@@ -298,14 +281,13 @@ const startCompaction = adminMessage({
   name: "RPC_CM_START_MANUAL_COMPACT",
   first: ListTables,
   request: struct({ table: [1, text], at: [2, i64] }),
-  response: DONE_OR_HINT,
-  hint: "hint",
+  response: DONE,
   *talk({ table, at }) {
     const { tableId } = yield* tableNamed(table);
     if (at > Date.now() / 1000) {
       const set = new Map([["manual_compact.once.trigger_time", String(at)]]);
       yield* ask(UpdateTableEnvs, { table, action: "set", set, keys: [] });
-      return { hint: "" };
+      return;
     }
     const command = "compact-table";
     const { output } = yield* ask(RemoteCommand, { command, args: [String(tableId)] });
@@ -318,12 +300,11 @@ const queryCompaction = adminMessage({
   first: ListTables,
   request: struct({ table: [1, text] }),
   response: struct({ err: [1, errorName], hint: [2, text], progress: [3, optional(i32)] }),
-  hint: "hint",
   *talk({ table }) {
     const { tableId } = yield* tableNamed(table);
     const command = "compaction-progress";
     const { output } = yield* ask(RemoteCommand, { command, args: [String(tableId)] });
-    return { hint: "", progress: Number(output) };
+    return { progress: Number(output) };
   },
 });
 
@@ -333,8 +314,7 @@ const startSplit = adminMessage({
   name: "RPC_CM_START_PARTITION_SPLIT",
   first: SplitTable,
   request: struct({ table: [1, text], partitionCount: [2, i32] }),
-  response: DONE_OR_HINT,
-  hint: "hint",
+  response: DONE,
   *talk(request) {
     const what = { ...request, parent: undefined };
     const before = yield* ask(SplitTable, { ...what, action: "query" });
@@ -354,14 +334,12 @@ const controlSplit = adminMessage({
   name: "RPC_CM_CONTROL_PARTITION_SPLIT",
   first: SplitTable,
   request: struct({ table: [1, text], action: [2, i32], parent: [3, i32] }),
-  response: struct({ err: [1, errorName], hint: [2, optional(text)] }),
-  hint: "hint",
+  response: DONE_OR_HINT,
   *talk({ table, action: number, parent }) {
     const action = CONTROLS[number];
     if (action === undefined) throw invalid(`Action ${number}: expected 0 to 2`);
     const one = parent >= 0 ? parent : undefined;
     yield* ask(SplitTable, { table, action, partitionCount: 0, parent: one });
-    return { hint: undefined };
   },
 });
 
@@ -378,7 +356,6 @@ const querySplit = adminMessage({
     states: [3, map(i32, i32)],
     hint: [4, optional(text)],
   }),
-  hint: "hint",
   *talk({ table }) {
     const request = { table, action: "query", partitionCount: 0, parent: undefined } as const;
     const split = yield* ask(SplitTable, request);
@@ -393,7 +370,7 @@ const querySplit = adminMessage({
       (_, i) => split.done + i,
     );
     const states = new Map(open.map((index) => [index, stateOf(index)]));
-    return { partitionCount: split.splitTo, states, hint: undefined };
+    return { partitionCount: split.splitTo, states };
   },
 });
 

@@ -12,10 +12,11 @@ import { type BodyOp, encodeBody } from "../../schema/mutation_body.ts";
 import { encodeTombstone, encodeValue, timestampUsOf } from "../../schema/value_format.ts";
 import { ThriftError, ThriftReader, type ThriftWriter, Type } from "../binary.ts";
 import { blobOf, listOf, nextField, partitionOf } from "../data_message.ts";
+import { readRow } from "../data_writes.ts";
 import { Status } from "../errors.ts";
 import { type Message, Refused } from "../message.ts";
 
-const { BOOL, I8, I32, I64, LIST, STRING, STRUCT } = Type;
+const { BOOL, I8, I32, I64, LIST, STRUCT } = Type;
 
 /** One write of a client there. */
 interface Entry {
@@ -83,7 +84,6 @@ function dated(entries: Entry[]): Entry[] {
 
 const UPDATE = [0, STRUCT, STRUCT, I32, I32];
 const MULTI_PUT = [0, STRUCT, LIST, I32];
-const KEY_VALUE = [0, STRUCT, STRUCT];
 const MULTI_REMOVE = [0, STRUCT, LIST];
 /** A part of a check_and_mutate that deletes its row travels as a put of this type. */
 const REMOVES = 4;
@@ -139,19 +139,10 @@ function readMultiPut(from: ThriftReader, rows: Rows): void {
   let expireTs = 0;
   for (let id = nextField(from, MULTI_PUT); id >= 0; id = nextField(from, MULTI_PUT)) {
     if (id === 1) hashKey = from.blob();
-    else if (id === 2) kvs = listOf(from, readKeyValue);
+    else if (id === 2) kvs = listOf(from, readRow);
     else expireTs = from.i32() >>> 0;
   }
   for (const { sortKey, value } of kvs) rows.put(keyOf(hashKey, sortKey), value, expireTs);
-}
-
-function readKeyValue(from: ThriftReader) {
-  const row = { sortKey: EMPTY, value: EMPTY };
-  for (let id = nextField(from, KEY_VALUE); id >= 0; id = nextField(from, KEY_VALUE)) {
-    if (id === 1) row.sortKey = from.blob();
-    else row.value = from.blob();
-  }
-  return row;
 }
 
 function readMultiRemove(from: ThriftReader, rows: Rows): void {
@@ -251,7 +242,5 @@ const FAULTS: ReadonlySet<number> = new Set([
 
 function writeResponse(to: ThriftWriter, status: number, hint: string): void {
   to.i32Field(1, status);
-  if (hint === "") return;
-  to.field(STRING, 2);
-  to.text(hint);
+  if (hint !== "") to.textField(2, hint);
 }

@@ -24,8 +24,10 @@ import {
   REMOVE,
   ROUTES,
   SCAN,
+  SHIP,
+  type ShippedRow,
+  writeOf,
 } from "./requests.ts";
-import { SHIP, type ShippedRow, writeOf } from "./shipping.ts";
 
 export type OriginalTableInfo = Of<typeof APP_INFO>;
 

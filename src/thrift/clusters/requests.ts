@@ -1,6 +1,9 @@
-// The requests that this product sends to an Apache Pegasus cluster as a client. Shipped writes are in shipping.ts.
+// The requests that this product sends to an Apache Pegasus cluster as a client.
 
+import { OutBuffer } from "../../base/out_buffer.ts";
+import { expireTsOf, timestampUsOf, userDataOf } from "../../schema/value_format.ts";
 import { APP_INFO } from "../admin/tables.ts";
+import { ThriftWriter, Type } from "../binary.ts";
 import {
   bool,
   errorName,
@@ -10,6 +13,7 @@ import {
   type Kind,
   list,
   map,
+  type Of,
   optional,
   struct,
   text,
@@ -121,3 +125,59 @@ export const NEGOTIATE = {
 };
 export const LIST_MECHANISMS = 1;
 export const MECHANISMS_LISTED = 2;
+
+const i8: Kind<number> = {
+  type: Type.I8,
+  absent: () => 0,
+  read: (from) => from.u8(),
+  write: (to, value) => to.u8(value),
+};
+
+const ENTRY = struct({
+  timestampUs: [1, i64],
+  task: [2, errorName],
+  raw: [3, blob],
+  cluster: [4, i8],
+  /** An older version must not take the place of a newer one. */
+  comparesVersions: [5, bool],
+});
+
+/**
+ * Rows of ours as the writes that the duplication of Apache Pegasus ships: the same message that clusters of it send here
+ * (duplicate.ts). docs/internals/duplication.md, "Apache Pegasus clusters".
+ */
+export const SHIP = {
+  name: "RPC_RRDB_RRDB_DUPLICATE",
+  request: struct({ entries: [1, list(ENTRY)] }),
+  response: struct({ error: [1, i32], hint: [2, text] }),
+};
+
+/** A row in its stored form, which may be a tombstone. */
+export interface ShippedRow {
+  readonly key: Uint8Array;
+  readonly value: Uint8Array;
+}
+
+/**
+ * Encodes a row as a put. Apache Pegasus applies a shipped delete without comparing versions, so a
+ * tombstone is sent as what it also is here: an empty row that expired in 2016.
+ *
+ * @param cluster The ID of this cluster.
+ */
+export function writeOf({ key, value }: ShippedRow, cluster: number): Of<typeof ENTRY> {
+  const out = new OutBuffer();
+  const to = new ThriftWriter(out);
+  to.field(Type.STRUCT, 0);
+  to.blobField(1, key);
+  to.blobField(2, userDataOf(value));
+  to.i32Field(3, expireTsOf(value) | 0);
+  to.stop();
+  to.stop();
+  return {
+    timestampUs: timestampUsOf(value),
+    task: "RPC_RRDB_RRDB_PUT",
+    raw: out.take(),
+    cluster,
+    comparesVersions: true,
+  };
+}

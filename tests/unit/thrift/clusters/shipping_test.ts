@@ -4,10 +4,10 @@ import assert from "node:assert/strict";
 import { toHex, utf8 } from "../../../../src/base/bytes.ts";
 import { ThriftReader } from "../../../../src/thrift/binary.ts";
 import { DUPLICATE } from "../../../../src/thrift/clusters/duplicate.ts";
-import { SHIP, writeOf } from "../../../../src/thrift/clusters/shipping.ts";
 import { encodeKey } from "../../../../src/schema/key_format.ts";
 import { readBody } from "../../../../src/schema/mutation_body.ts";
 import { encodeTombstone, encodeValue } from "../../../../src/schema/value_format.ts";
+import { SHIP, writeOf } from "../../../../src/thrift/clusters/requests.ts";
 import { written } from "../../../support/original_client.ts";
 
 const US = 0x0006_0a24_181e_4000;
