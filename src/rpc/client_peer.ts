@@ -267,7 +267,7 @@ export class ClientPeer implements ConnectionUser {
       if (current.calls.size >= inflightMax) {
         return { code: Err.BUSY, reason: `${inflightMax} calls are in flight` };
       }
-      if (current.connection.congested) {
+      if (current.connection.stream.congested) {
         return { code: Err.BUSY, reason: "The server is not reading requests" };
       }
       return undefined;

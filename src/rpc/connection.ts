@@ -49,7 +49,7 @@ export class Connection implements StreamOwner {
   /** Why the peer said that it closes; 0 = it has not, or not yet. */
   farewell = 0;
 
-  readonly #stream: FrameStream;
+  readonly stream: FrameStream;
   readonly #context: RpcContext;
   readonly #owner: ConnectionOwner;
   readonly #isDialer: boolean;
@@ -85,38 +85,13 @@ export class Connection implements StreamOwner {
     this.#handshakeBy = handshakeBy;
     this.peer = wire.remote;
     const { out } = this.#writer;
-    this.#stream = new FrameStream(wire, this.#parser, out, context, this, !this.#isDialer);
-    this.#tickedAt = this.#stream.now;
+    this.stream = new FrameStream(wire, this.#parser, out, context, this, !this.#isDialer);
+    this.#tickedAt = this.stream.now;
     if (end === "dialer") {
       const handshake = new DialerHandshake(context);
       this.#handshake = handshake;
       this.send(FrameKind.HELLO, 0, 0, 0, handshake.hello());
     } else this.#handshake = new AcceptorHandshake(context, wire);
-  }
-
-  /** "host:port" of the other end's socket, as it is seen here. */
-  get remote(): string {
-    return this.#stream.remote;
-  }
-
-  /** See {@link FrameStream.readAt}. */
-  get readAt(): number {
-    return this.#stream.readAt;
-  }
-
-  /** See {@link FrameStream.now}. */
-  get now(): number {
-    return this.#stream.now;
-  }
-
-  /** Bytes that wait to be sent. */
-  get pendingBytes(): number {
-    return this.#stream.pendingBytes;
-  }
-
-  /** Whether so much waits to be sent that no more should be added. */
-  get congested(): boolean {
-    return this.#stream.congested;
   }
 
   /** Queues a frame. @param canWait See {@link FrameStream.queued}. @param trace Left out if the peer knows none */
@@ -129,9 +104,9 @@ export class Connection implements StreamOwner {
     canWait = false,
     trace?: Uint8Array,
   ): void {
-    if (this.#stream.isClosed) return;
+    if (this.stream.isClosed) return;
     this.#writer.add(kind, code, id, word, body, this.takesTraces ? trace : undefined);
-    this.#stream.queued(canWait);
+    this.stream.queued(canWait);
   }
 
   /** Asks for the peer's clock: at `answer` it shows this or more. Never answered if the connection ends before. */
@@ -142,15 +117,15 @@ export class Connection implements StreamOwner {
 
   /** Looks at the clock: closes what is late, probes what is silent. */
   tick(now: number): void {
-    if (this.#stream.isClosed) return;
+    if (this.stream.isClosed) return;
     if (!this.isOpen && now >= this.#handshakeBy) {
       const cause = this.#handshake?.slowCause ?? "";
       return this.#fault(`The handshake timed out${cause}`);
     }
-    const late = this.#stream.lateness(now);
+    const late = this.stream.lateness(now);
     if (late !== undefined) return this.#fault(late);
     // While we do not read, silence is our own doing; a peer that never reads was dealt with above.
-    if (this.#stream.isPaused || !this.isOpen) return;
+    if (this.stream.isPaused || !this.isOpen) return;
     this.#checkSilence(now);
   }
 
@@ -164,14 +139,16 @@ export class Connection implements StreamOwner {
     if (this.#isOwed && this.#owedSince === -1) this.#owedSince = now;
     if (this.#pingedAt !== -1) {
       if (now - this.#pingedAt < this.#pongMs) return;
-      return this.#fault(`The peer sent nothing for ${Math.round(now - this.readAt)} ms`);
+      return this.#fault(`The peer sent nothing for ${Math.round(now - this.stream.readAt)} ms`);
     }
     const probeMs = PROBE_PART * answerProbeMs;
     const isLate = this.#owedSince !== -1 && now - this.#owedSince >= probeMs;
-    if (!isLate && now - this.readAt < keepAliveMs) return;
+    if (!isLate && now - this.stream.readAt < keepAliveMs) return;
     this.#pingedAt = now;
     const lateMs = answerProbeMs - probeMs + Math.min(2 * answerProbeMs, keepAliveMs);
-    this.#pongMs = isLate ? Math.min(lateMs, this.readAt + 2 * keepAliveMs - now) : keepAliveMs;
+    this.#pongMs = isLate
+      ? Math.min(lateMs, this.stream.readAt + 2 * keepAliveMs - now)
+      : keepAliveMs;
     this.send(FrameKind.PING, 0, 0, 0, EMPTY);
   }
 
@@ -188,22 +165,17 @@ export class Connection implements StreamOwner {
 
   /** Sends what is queued, says why if `code` is not 0, and closes. The owner is told. */
   close(code: number, reason: string): void {
-    if (this.#stream.isClosed) return;
+    if (this.stream.isClosed) return;
     if (code !== 0) this.send(FrameKind.BYE, 0, 0, code, utf8(reason));
-    this.#stream.end();
+    this.stream.end();
     this.#over(Err.CONNECTION_LOST, reason);
   }
 
   /** Closes at once, without a word. The owner is told. */
   drop(reason: string): void {
-    if (this.#stream.isClosed) return;
-    this.#stream.destroy();
+    if (this.stream.isClosed) return;
+    this.stream.destroy();
     this.#over(Err.CONNECTION_LOST, reason);
-  }
-
-  /** Takes what came before there was this connection. */
-  take(chunk: Uint8Array): void {
-    this.#stream.onData(chunk);
   }
 
   onRead(): void {
@@ -247,7 +219,7 @@ export class Connection implements StreamOwner {
         return this.#owner.onFrame(frame);
       case FrameKind.PING:
         // A dialer never stops reading, so a flood of pings must not fill its output.
-        if (!this.congested) {
+        if (!this.stream.congested) {
           const clock = Math.floor(this.#context.timers.now()) >>> 0;
           this.send(FrameKind.PONG, 0, frame.id, clock, EMPTY);
         }
@@ -265,11 +237,11 @@ export class Connection implements StreamOwner {
   #onHandshake(kind: number, body: Uint8Array): void {
     const step = this.#handshake!.take(kind, body);
     if (step.later === undefined) return this.#onStep(step);
-    this.#stream.hold();
+    this.stream.hold();
     step.later.then((next) => {
-      if (this.#stream.isClosed) return;
+      if (this.stream.isClosed) return;
       this.#onStep(next);
-      this.#stream.release();
+      this.stream.release();
     });
   }
 
@@ -287,7 +259,7 @@ export class Connection implements StreamOwner {
       this.takesTraces = (handshake.peerFeatures & Feature.TRACES) !== 0;
       this.tellsClock = (handshake.peerFeatures & Feature.CLOCK) !== 0;
       const { name } = handshake.admitted.principal;
-      if (name !== "" && peerName === "") this.peer = `${name}@${this.remote}`;
+      if (name !== "" && peerName === "") this.peer = `${name}@${this.stream.remote}`;
     }
     if (send !== undefined) this.send(send.kind, 0, 0, 0, send.body);
     if (isOpen === true) this.#owner.onOpen();
@@ -305,20 +277,20 @@ export class Connection implements StreamOwner {
       error: errorName(frame.word),
       reason: fromUtf8(frame.body),
     });
-    this.#stream.destroy();
+    this.stream.destroy();
     this.#over(frame.word, reason);
   }
 
   #fault(reason: string, code: number = Err.PROTOCOL_ERROR): void {
-    if (this.#stream.isClosed) return;
+    if (this.stream.isClosed) return;
     this.#context.log("warn", "Connection closed after a protocol violation by the peer", {
       peer: this.peer,
-      remote: this.remote,
+      remote: this.stream.remote,
       reason,
     });
     // The peer may not even speak our protocol; what it can read, it gets.
     this.send(FrameKind.BYE, 0, 0, code, utf8(reason));
-    this.#stream.end();
+    this.stream.end();
     const isTold = code === Err.PROTOCOL_VERSION || code === Err.UNAUTHENTICATED;
     this.#over(isTold ? code : Err.CONNECTION_LOST, reason);
   }

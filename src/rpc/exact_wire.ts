@@ -1,38 +1,22 @@
 // A dialed socket that knows how it ended. The sockets of node:tls do not: with them a reset, which any firewall on
 // the way can send, looks like the end that only the other system gives. Servers alone use it, so it may be Deno's.
 
-import { messageOf } from "../base/errors.ts";
 import type { TlsBook } from "./identity/tls_book.ts";
-import {
-  formatAddress,
-  parseAddress,
-  TLS_HANDSHAKE_MS,
-  type Wire,
-  type WireEvents,
-} from "./tcp_transport.ts";
+import { DenoWire } from "./serving/deno_sockets.ts";
+import { formatAddress, parseAddress, TLS_HANDSHAKE_MS } from "./tcp_transport.ts";
 
-const CHUNK_BYTES = 16 * 1024;
 const ONE_BYTE = new Uint8Array(1);
 
 /** See the file comment. */
-export class ExactWire implements Wire {
-  readonly remote: string;
+export class ExactWire extends DenoWire {
   /** "host:port" of this end. */
   readonly local: string;
-  readonly closed: Promise<void>;
   /** Whether the other system has closed the stream in order, after the last byte it had to send. */
   hasEnded = false;
-  readonly #conn: Deno.Conn;
-  #events: WireEvents | undefined;
-  #sending: Promise<void> = Promise.resolve();
-  #hasFailed = false;
-  #markClosed: () => void = () => {};
 
-  private constructor(conn: Deno.Conn) {
-    this.#conn = conn;
-    this.remote = nameOf(conn.remoteAddr);
-    this.local = nameOf(conn.localAddr);
-    this.closed = new Promise((resolve) => this.#markClosed = resolve);
+  private constructor(conn: Deno.TcpConn | Deno.TlsConn) {
+    super(conn);
+    this.local = formatAddress(conn.localAddr.hostname, conn.localAddr.port);
   }
 
   /**
@@ -74,72 +58,12 @@ export class ExactWire implements Wire {
     }
   }
 
-  open(events: WireEvents): void {
-    this.#events = events;
-    void this.#read();
-  }
-
-  async #read(): Promise<void> {
-    let reason = "The peer closed the connection";
-    try {
-      for (;;) {
-        const chunk = new Uint8Array(CHUNK_BYTES);
-        const length = await this.#conn.read(chunk);
-        if (length === null) break;
-        this.#events?.onData(chunk.subarray(0, length));
-      }
-      this.hasEnded = await this.#takesMore();
-    } catch (error) {
-      reason = messageOf(error);
-      // The stream ended below TLS, which was not told: so does a process that was killed.
-      if (error instanceof Deno.errors.UnexpectedEof) this.hasEnded = await this.#takesMore();
-    }
-    const events = this.#events;
-    this.destroy();
-    events?.onClose(reason);
-  }
-
   /**
-   * Whether only the other side has ended. A reset is told once: if a write was told, a read sees an end, one time in
-   * three where both were busy. But a socket that was reset takes no byte more, and one that saw an end does.
+   * Finds out whether only the other side has ended. A reset is reported once: if a write received it, a read sees an end,
+   * one time in three where both were busy. But a socket that was reset accepts no further byte, and one that saw an end does.
    */
-  async #takesMore(): Promise<boolean> {
-    await this.#sending;
-    return !this.#hasFailed && await this.#conn.write(ONE_BYTE).then(() => true, () => false);
+  protected override onInputEnd(): boolean {
+    this.write(ONE_BYTE, () => this.hasEnded = true);
+    return false;
   }
-
-  write(bytes: Uint8Array, done: () => void): void {
-    this.#sending = this.#sending.then(async () => {
-      for (let sent = 0; sent < bytes.length;) {
-        sent += await this.#conn.write(bytes.subarray(sent));
-      }
-      done();
-    }).catch(() => {
-      this.#hasFailed = true;
-    });
-  }
-
-  // What comes in is little: it need not be held up.
-  pause(): void {}
-  resume(): void {}
-
-  end(): void {
-    this.#events = undefined;
-    void this.#sending.then(() => this.destroy());
-  }
-
-  destroy(): void {
-    this.#events = undefined;
-    try {
-      this.#conn.close();
-    } catch {
-      // It was closed before.
-    }
-    this.#markClosed();
-  }
-}
-
-function nameOf(address: Deno.Addr): string {
-  const { hostname, port } = address as Deno.NetAddr;
-  return formatAddress(hostname, port);
 }

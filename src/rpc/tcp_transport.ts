@@ -7,13 +7,12 @@
 
 import net from "node:net";
 import tls from "node:tls";
-import { Backlog } from "./backlog.ts";
-import { peerReadBudget, readBudget, type Source } from "./read_budget.ts";
+import { Backlog, peerReadBudget, readBudget, type Source } from "./read_budget.ts";
 import type { TlsMaterial } from "./identity/certificates.ts";
 import type { Certified } from "./identity/security.ts";
 import { certifiedBy, endWhenRevoked, REVOKED, Shown } from "./identity/shown.ts";
 import type { TlsBook } from "./identity/tls_book.ts";
-import { goOnReading, handleBelow, stopReading } from "../runtime/socket_pause.ts";
+import { handleBelow, resumeReading, stopReading } from "../runtime/socket_pause.ts";
 
 /** What a wire reports. */
 export interface WireEvents {
@@ -183,7 +182,7 @@ class TcpWire implements Wire, Source {
   #goOn(): void {
     if (!this.#isStopped || this.#isPaused || this.#isResting) return;
     this.#isStopped = false;
-    goOnReading(this.#socket);
+    resumeReading(this.#socket);
   }
 
   end(): void {

@@ -29,7 +29,7 @@ export function stopReading(socket: net.Socket): void {
   handleBelow(socket)?.readStop();
 }
 
-export function goOnReading(socket: net.Socket): void {
+export function resumeReading(socket: net.Socket): void {
   handleBelow(socket)?.readStart();
   socket.resume();
 }

@@ -6,6 +6,12 @@ import type { LogPosition } from "./log_position.ts";
 /** Version of all records here. */
 export const BACKUP_VERSION = 1;
 
+/** The head of every record: what a reader must support before it may use it. */
+export interface Versioned {
+  readonly version: number;
+  readonly requires: readonly string[];
+}
+
 /** An object that a record needs. */
 export interface ObjectRef {
   readonly object: string;
@@ -33,9 +39,7 @@ export function tableObject(name: string): string {
 }
 
 /** One partition as of one decree: its tables, then its tail. */
-export interface BackupPart {
-  readonly version: number;
-  readonly requires: readonly string[];
+export interface BackupPart extends Versioned {
   /** As in "3.0". */
   readonly partition: string;
   /** The partition's own count (replication.md, "Split"). */
@@ -112,9 +116,7 @@ export interface ArchiveHole {
 }
 
 /** The index of a bundle of the archive. */
-export interface ArchiveIndex {
-  readonly version: number;
-  readonly requires: readonly string[];
+export interface ArchiveIndex extends Versioned {
   readonly sections: readonly ArchiveSection[];
   readonly holes: readonly ArchiveHole[];
   /** When it was made, by the clock of its server, Unix milliseconds. Absent = not known. */
@@ -189,9 +191,7 @@ export interface BackupPartRef extends ObjectRef {
 }
 
 /** A backup. Its existence is the backup. */
-export interface BackupManifest {
-  readonly version: number;
-  readonly requires: readonly string[];
+export interface BackupManifest extends Versioned {
   readonly backup: number;
   readonly cluster: string;
   /** Name of the policy; "" = an operator asked for it. */
@@ -209,9 +209,7 @@ export interface BackupManifest {
 }
 
 /** One moment of some tables: a restore point, or the cut of a backup that is being made. */
-export interface BackupPoint {
-  readonly version: number;
-  readonly requires: readonly string[];
+export interface BackupPoint extends Versioned {
   readonly cluster: string;
   /** Of a restore point; "" = it has none. */
   readonly name: string;
@@ -250,26 +248,20 @@ export interface PointPartition {
 }
 
 /** `pins/ID`: a backup is being read, and nothing may be removed. */
-export interface BackupPin {
-  readonly version: number;
-  readonly requires: readonly string[];
+export interface BackupPin extends Versioned {
   /** Unix milliseconds. */
   readonly until: number;
 }
 
 /** `sweep/TIME`: objects that no backup needed then. */
-export interface SweepList {
-  readonly version: number;
-  readonly requires: readonly string[];
+export interface SweepList extends Versioned {
   readonly names: readonly string[];
   /** Nor bundles and restore points from before then, by the store's clock, Unix milliseconds. Absent = 0. */
   readonly archiveBefore?: number;
 }
 
 /** `store.json`: the one cluster that writes here. */
-export interface BackupStoreOwner {
-  readonly version: number;
-  readonly requires: readonly string[];
+export interface BackupStoreOwner extends Versioned {
   readonly cluster: string;
   /** Identity of meta's store (docs/internals/meta.md, "Recovery"). */
   readonly identity: string;

@@ -1,6 +1,8 @@
 // What the two kinds of text files of a set say: rows that were made into tables outside of a cluster. Fields are only
 // appended, and each has a meaning when it is absent. docs/internals/storage.md, "Sets".
 
+import type { Versioned } from "./backup_records.ts";
+
 /** Version of both records. */
 export const BULK_VERSION = 1;
 
@@ -19,9 +21,7 @@ export interface BulkTable {
 }
 
 /** `part.json`: the rows of one partition. */
-export interface BulkPart {
-  readonly version: number;
-  readonly requires: readonly string[];
+export interface BulkPart extends Versioned {
   /** `id` of its set. */
   readonly set: string;
   readonly index: number;
@@ -41,9 +41,7 @@ export interface BulkPartRef {
 }
 
 /** `set.json`. Its existence is the set. */
-export interface BulkSet {
-  readonly version: number;
-  readonly requires: readonly string[];
+export interface BulkSet extends Versioned {
   /** 16 random bytes, hex: no two sets have the same. */
   readonly id: string;
   /** Unix milliseconds by the clock of the machine that made it. */

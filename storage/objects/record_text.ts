@@ -3,14 +3,8 @@
 
 import { createHash } from "node:crypto";
 import { fromUtf8, utf8 } from "../../src/base/bytes.ts";
-import { BACKUP_VERSION } from "../../src/schema/backup_records.ts";
+import { BACKUP_VERSION, type Versioned } from "../../src/schema/backup_records.ts";
 import { checkName, StoreProblem } from "./object_store.ts";
-
-/** What a reader must know of before it may use a record. */
-interface Versioned {
-  readonly version: number;
-  readonly requires: readonly string[];
-}
 
 /** Things that records may require and this program knows. */
 const KNOWN: ReadonlySet<string> = new Set();

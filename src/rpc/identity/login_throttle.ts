@@ -5,6 +5,7 @@
 // docs/operate/security/authentication.md, "Login throttling".
 
 import { createHash } from "node:crypto";
+import { backoffMs } from "../../base/clock.ts";
 import { randomPlain } from "./scram.ts";
 
 /** So many wrong ones cost nothing: people mistype. */
@@ -81,7 +82,7 @@ export class LoginThrottle {
       ? shared.map((key) => this.#count(key, now))
       : [faded(proven, now)];
     const wrong = Math.round(Math.max(...counts));
-    const ms = wrong < FREE ? 0 : Math.min(WAIT_MS_MAX, WAIT_MS_MIN * 2 ** (wrong - FREE));
+    const ms = wrong < FREE ? 0 : backoffMs(wrong - FREE, WAIT_MS_MIN, WAIT_MS_MAX);
     const waiting = this.#waiting.get(pair) ?? 0;
     if (ms > 0 && waiting >= WAITING_MAX) return undefined;
     this.#waiting.set(pair, waiting + 1);

@@ -14,7 +14,7 @@ import {
 import { utf8 } from "../../base/bytes.ts";
 import type { Verifier } from "../../schema/access.ts";
 import { encode } from "../../schema/codec/codec.ts";
-import { bytes, str, struct, u32 } from "../../schema/codec/field.ts";
+import { bytes, type Of, str, struct, u32 } from "../../schema/codec/field.ts";
 
 /** Iterations of new verifiers: 7 ms for a user who types a password, nothing for servers. */
 const ITERATIONS = 15_000;
@@ -52,16 +52,7 @@ const authMessage = struct({
 });
 
 /** What the proof speaks about. */
-export interface Exchange {
-  readonly cluster: string;
-  readonly node: string;
-  readonly role: string;
-  readonly user: string;
-  readonly dialerNonce: Uint8Array;
-  readonly acceptorNonce: Uint8Array;
-  readonly salt: Uint8Array;
-  readonly iterations: number;
-}
+export type Exchange = Of<typeof authMessage>;
 
 /** Fresh random bytes, plain: never a Buffer. */
 export function randomPlain(count: number): Uint8Array {

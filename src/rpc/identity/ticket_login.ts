@@ -6,7 +6,7 @@ import { createHash } from "node:crypto";
 import { toHex } from "../../base/bytes.ts";
 import { type KerberosRules, serviceProblem, userOfPrincipal } from "../../schema/principal_map.ts";
 import { decode, encode } from "../../schema/codec/codec.ts";
-import { bytes, str, struct } from "../../schema/codec/field.ts";
+import { bytes, type Of, str, struct } from "../../schema/codec/field.ts";
 import {
   choiceOf,
   type GssAccepting,
@@ -33,18 +33,11 @@ const transcript = struct({
 });
 
 /** What the proofs speak about: the dialer's claims, and random bytes of both. */
-export interface TicketExchange {
-  readonly cluster: string;
-  readonly node: string;
-  readonly role: string;
-  readonly dialerNonce: Uint8Array;
-  readonly acceptorNonce: Uint8Array;
-}
+export type TicketExchange = Omit<Of<typeof transcript>, "end">;
 
 /** What an end says under the protection of the ticket. */
 function statement(end: "dialer" | "acceptor", exchange: TicketExchange): string {
-  const { cluster, node, role, dialerNonce, acceptorNonce } = exchange;
-  const said = encode(transcript, { end, cluster, node, role, dialerNonce, acceptorNonce });
+  const said = encode(transcript, { ...exchange, end });
   return toHex(new Uint8Array(createHash("sha256").update(said).digest()));
 }
 

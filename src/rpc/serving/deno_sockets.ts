@@ -30,11 +30,12 @@ interface Written {
   readonly done: () => void;
 }
 
-class DenoWire implements Wire, Source {
+/** A wire over one of Deno's own sockets, plain or encrypted. */
+export class DenoWire implements Wire, Source {
   readonly remote: string;
   readonly localPort: number;
   readonly closed: Promise<void>;
-  readonly #connection: Deno.TcpConn;
+  readonly #connection: Deno.TcpConn | Deno.TlsConn;
   readonly #markClosed: () => void;
   #events: WireEvents | undefined;
   #buffer = new Uint8Array(0);
@@ -53,7 +54,7 @@ class DenoWire implements Wire, Source {
   #isClosed = false;
   #linger: ReturnType<typeof setTimeout> | undefined;
 
-  constructor(connection: Deno.TcpConn) {
+  constructor(connection: Deno.TcpConn | Deno.TlsConn) {
     const { promise, resolve } = Promise.withResolvers<void>();
     this.closed = promise;
     this.#markClosed = resolve;
@@ -62,7 +63,7 @@ class DenoWire implements Wire, Source {
     this.remote = formatAddress(hostname, port);
     this.localPort = connection.localAddr.port;
     try {
-      connection.setNoDelay(true);
+      if ("setNoDelay" in connection) connection.setNoDelay(true);
     } catch {
       // It is gone already, as the first read will tell.
     }
@@ -85,7 +86,7 @@ class DenoWire implements Wire, Source {
     if (this.#isClosed) return;
     if (this.#buffer.length - this.#at < READ_BYTES_MIN) this.#renew(BUFFER_BYTES);
     const room = this.#at === 0 ? this.#buffer : this.#buffer.subarray(this.#at);
-    this.#connection.read(room).then(this.#take, this.#fail);
+    this.#connection.read(room).then(this.#take, this.#readFailed);
   };
 
   #renew(bytes: number): void {
@@ -98,7 +99,7 @@ class DenoWire implements Wire, Source {
     if (this.#isClosed) return;
     if (count === null) {
       this.#isEnded = true;
-      if (this.#events?.onEnd?.() !== true) this.#leave();
+      if (!this.onInputEnd()) this.#leave();
       return;
     }
     const end = this.#at + count;
@@ -111,6 +112,15 @@ class DenoWire implements Wire, Source {
     }
     this.#read();
   };
+
+  /** The peer sends nothing more. Returns whether the receiver will end the wire. */
+  protected onInputEnd(): boolean {
+    return this.#events?.onEnd?.() === true;
+  }
+
+  /** A killed process ends its TLS stream without a close notification. */
+  readonly #readFailed = (error: Error): void =>
+    error instanceof Deno.errors.UnexpectedEof ? this.#take(null) : this.#fail(error);
 
   readonly #fail = (error: Error): void => this.#close(error.message);
 
@@ -131,9 +141,10 @@ class DenoWire implements Wire, Source {
       return this.#send();
     }
     this.#writing.shift();
+    const isLast = this.#writing.length === 0 && this.#isLeaving;
     if (this.#writing.length > 0) this.#send();
-    else if (this.#isLeaving) this.#finish();
     first.done();
+    if (isLast) this.#finish();
   };
 
   pause(): void {
@@ -171,7 +182,7 @@ class DenoWire implements Wire, Source {
   }
 
   #finish(): void {
-    if (this.#isEnded) this.#close("The peer closed the connection");
+    if (this.#isEnded || this.#isClosed) this.#close("The peer closed the connection");
     else this.#connection.closeWrite().catch(this.#fail);
   }
 

@@ -106,7 +106,7 @@ export class ServerConnection implements ServedConnection, ConnectionOwner, Aske
   }
 
   get remote(): string {
-    return this.#connection.remote;
+    return this.#connection.stream.remote;
   }
 
   get isOpen(): boolean {
@@ -114,7 +114,7 @@ export class ServerConnection implements ServedConnection, ConnectionOwner, Aske
   }
 
   get readAt(): number {
-    return this.#waitedSince < 0 ? this.#connection.readAt : this.#waitedSince;
+    return this.#waitedSince < 0 ? this.#connection.stream.readAt : this.#waitedSince;
   }
 
   get waitedMs(): number {
@@ -126,7 +126,7 @@ export class ServerConnection implements ServedConnection, ConnectionOwner, Aske
   }
 
   take(chunk: Uint8Array): void {
-    this.#connection.take(chunk);
+    this.#connection.stream.onData(chunk);
   }
 
   sayBye(): void {
@@ -145,7 +145,7 @@ export class ServerConnection implements ServedConnection, ConnectionOwner, Aske
     const { peer, admitted } = this.#connection;
     this.who = admitted!.principal;
     const { until } = admitted!;
-    if (until !== Infinity) this.#admittedUntil = this.#connection.now + until - Date.now();
+    if (until !== Infinity) this.#admittedUntil = this.#connection.stream.now + until - Date.now();
     this.#server.opened(this);
     this.#context.log("debug", "Connection accepted", { peer });
     if (this.#server.isClosing) this.#connection.sayBye();
@@ -154,10 +154,10 @@ export class ServerConnection implements ServedConnection, ConnectionOwner, Aske
   onFrame(frame: FrameParser): void {
     if (frame.kind === FrameKind.ONEWAY) return this.#onMessage(frame);
     const { id, code, body, trace } = frame;
-    const { now } = this.#connection;
+    const { now } = this.#connection.stream;
     const deadline = frame.kind === FrameKind.REQUEST_BY
       ? now + ((frame.word - Math.floor(now)) | 0)
-      : this.#connection.readAt + frame.word;
+      : this.#connection.stream.readAt + frame.word;
     // The caller no longer waits: work and answer would be in vain.
     if (deadline <= now) return void shedCounts.deadline++;
     const route = this.#dispatch.admit(code, id, body.length, deadline - now);
@@ -169,7 +169,7 @@ export class ServerConnection implements ServedConnection, ConnectionOwner, Aske
     }
     // The frame is a view of what the socket delivered.
     const [bytes, context] = [body.slice(), trace?.slice()];
-    const { readAt } = this.#connection;
+    const { readAt } = this.#connection.stream;
     this.#dispatch.wait(bytes.length, 1);
     scheduler.defer(priority, () => {
       this.#dispatch.wait(bytes.length, -1);

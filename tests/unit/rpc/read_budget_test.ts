@@ -7,8 +7,7 @@ import { rpcContext } from "../../../src/rpc/options.ts";
 import { Dispatch } from "../../../src/rpc/serving/dispatch.ts";
 import { TRUSTED } from "../../../src/schema/access.ts";
 import { Put } from "../../../src/schema/messages/client_rpc.ts";
-import { Backlog } from "../../../src/rpc/backlog.ts";
-import { ReadBudget, type Source, TURN_BYTES } from "../../../src/rpc/read_budget.ts";
+import { Backlog, ReadBudget, type Source, TURN_BYTES } from "../../../src/rpc/read_budget.ts";
 import { dial, listen, type Wire } from "../../../src/rpc/tcp_transport.ts";
 
 class Recorded implements Source {
