@@ -149,11 +149,12 @@ function differenceOf(there: Content, here: Content): DifferingRow["kind"] | und
   return isSame ? undefined : "other";
 }
 
-/** Reads the rows again from both tables. */
+/** Reads the rows again from the source, and from the target unless `sides` says otherwise. */
 async function forEachRow<T extends { readonly key: Uint8Array }>(
   pair: TablePair,
   rows: readonly T[],
   visit: (row: T, there: Content, here: Content) => unknown,
+  sides: "both" | "source" = "both",
 ): Promise<void> {
   const { source, name, target, signal, onWait } = pair;
   const count = await sourceCount(pair);
@@ -161,7 +162,9 @@ async function forEachRow<T extends { readonly key: Uint8Array }>(
     if (signal.aborted) return;
     const index = partitionIndexOfKey(row.key, count)!;
     const there = await patiently(signal, () => source.row(name, index, row.key), onWait);
-    const here = await patiently(signal, () => rowHere(target, row.key), onWait);
+    const here = sides === "source"
+      ? undefined
+      : await patiently(signal, () => rowHere(target, row.key), onWait);
     if (!signal.aborted) await visit(row, there, here);
   });
 }
@@ -235,7 +238,7 @@ export async function repairRows(pair: TablePair, rows: readonly DifferingRow[])
   await forEachRow(pair, rows, ({ key }, there) => {
     const { value, expireTs } = there ?? { value: EMPTY, expireTs: LONG_EXPIRED };
     return patiently(signal, () => target.takeRows(from, [{ key, value, expireTs }]), onWait);
-  });
+  }, "source");
 }
 
 type Rows = AsyncGenerator<OriginalRow, void>;

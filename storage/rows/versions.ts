@@ -6,6 +6,7 @@ import { EMPTY, equalBytes } from "../../src/base/bytes.ts";
 import { Err } from "../../src/base/errors.ts";
 import { compareVersions, localVersionUs, type Seen, wins } from "../../src/duplication/merge.ts";
 import { hasAllOld } from "../../src/duplication/target.ts";
+import type { StoredRow } from "../../src/duplication/walk.ts";
 import type { PhysicalOp, Translation } from "../../src/replication/io.ts";
 import type { AdoptOp, ForgetOp, MergeOp, RenewOp, RoleOp, TakeOp } from "./write_op.ts";
 import { encode } from "../../src/schema/codec/codec.ts";
@@ -154,10 +155,11 @@ export class Versions {
   }
 
   /** Rows of another cluster that tells no position. */
-  take({ rows }: TakeOp, role: DupRole | undefined, scope: VersionScope): Translation {
-    if (role === undefined || !rows.every(({ key }) => isUserKey(key))) {
+  take(op: TakeOp, role: DupRole | undefined, scope: VersionScope): Translation {
+    if (role === undefined || !op.rows.every(({ key }) => isUserKey(key))) {
       return { error: Err.INVALID_ARGUMENT, result: undefined };
     }
+    const rows = op.rows.map((row) => withVersion(row, op, scope));
     const { won, conflicts, newestUs } = this.#takeRows(rows, undefined, scope);
     this.#notice(newestUs, scope);
     const lost = rows.length - won;
@@ -393,5 +395,24 @@ function seenBy({ source, seen }: MergeOp, from: FromRow, { self, masters }: Dup
     if (cluster === self) return Infinity;
     if (cluster === 0) return hasOld ? Infinity : -1;
     return cluster === source.cluster ? from.seenUs : 0;
+  };
+}
+
+/**
+ * Gives a write that has lost its timestamp the oldest version that wins over its own cluster's stored row and over
+ * copied rows, so that a recent write of another cluster, and those that arrive later, win over it.
+ */
+function withVersion(row: StoredRow, { undatedUs }: TakeOp, scope: VersionScope): StoredRow {
+  const { key, value } = row;
+  if (undatedUs === undefined || timestampUsOf(value) !== 0) return row;
+  const stored = scope.find(key);
+  const cluster = clusterIdOf(value);
+  const isOwn = stored !== undefined && clusterIdOf(stored) === cluster;
+  const us = Math.max(undatedUs, isOwn ? timestampUsOf(stored) + 1 : 0);
+  return {
+    key,
+    value: isTombstone(value)
+      ? encodeTombstone(us, cluster)
+      : encodeValue(userDataOf(value), expireTsOf(value), us, cluster),
   };
 }

@@ -175,6 +175,8 @@ export interface TakeOp {
   readonly kind: "take";
   /** Values as they are stored, with their versions. */
   readonly rows: MergeOp["rows"];
+  /** The lowest version for rows that have lost their timestamp, in microseconds. Absent: they are taken as they are. */
+  readonly undatedUs?: number | undefined;
 }
 
 /** Removes tombstones, and rows that have ended, if they still have these versions. */

@@ -18,7 +18,6 @@ import { encodeBody } from "../../../../src/schema/mutation_body.ts";
 import type { TableInfo } from "../../../../src/schema/types.ts";
 import {
   clusterIdOf,
-  encodeTombstone,
   encodeValue,
   EXPIRE_TS_MAX,
   expireTsOf,
@@ -27,9 +26,9 @@ import {
   timestampUsOf,
   userDataOf,
 } from "../../../../src/schema/value_format.ts";
-import type { Engine } from "../../../../storage/engine/engine.ts";
 import { readRole } from "../../../../storage/rows/dup_rows.ts";
 import { mergeResult } from "../../../../storage/rows/versions.ts";
+import type { TakeOp } from "../../../../storage/rows/write_op.ts";
 import { fetchCold } from "../../driver/cold_rows.ts";
 import { answerWith, WRITE_OVERHEAD_BYTES } from "./dup_receiver.ts";
 import type { PeerPartitions } from "./peer_table.ts";
@@ -181,11 +180,10 @@ export class WriteTaker {
     }
     const { defaultTtlSeconds } = driver.guard.envs;
     const { wall } = clock.now();
-    const rows = request.isExact
-      ? own
-      : own.map((row) => withVersion(withEnd(row, defaultTtlSeconds, wall), driver.engine!, wall));
+    const rows = request.isExact ? own : own.map((row) => withEnd(row, defaultTtlSeconds, wall));
+    const undatedUs = request.isExact ? undefined : Math.floor(wall - UNDATED_AGE_MS) * 1000;
     const parts = await Promise.all([
-      ...rows.length === 0 ? [] : [this.#merge(driver, rows)],
+      ...rows.length === 0 ? [] : [this.#merge(driver, { kind: "take", rows, undatedUs })],
       ...others.length === 0 ? [] : [this.#handOn(driver.partition, request, others)],
     ]);
     this.#count(request, own);
@@ -217,9 +215,9 @@ export class WriteTaker {
   }
 
   /** @throws {StoreError} */
-  async #merge(driver: Replica, rows: readonly StoredRow[]): Promise<Response> {
-    const bytes = rows.reduce((sum, { key, value }) => sum + key.length + value.length, 0);
-    const { result } = await driver.propose({ kind: "take", rows }, bytes + WRITE_OVERHEAD_BYTES);
+  async #merge(driver: Replica, op: TakeOp): Promise<Response> {
+    const bytes = op.rows.reduce((sum, { key, value }) => sum + key.length + value.length, 0);
+    const { result } = await driver.propose(op, bytes + WRITE_OVERHEAD_BYTES);
     const { won, lost } = decode(mergeResult, result!, "merge");
     this.#host.merged(won, lost);
     return { won, lost };
@@ -305,26 +303,6 @@ function withEnd(row: StoredRow, ttlSeconds: number, wallMs: number): StoredRow 
   const us = timestampUsOf(value);
   const end = Math.min(nextSecondSince2016(us / 1000 || wallMs) + ttlSeconds, EXPIRE_TS_MAX);
   return { key, value: encodeValue(userDataOf(value), end, us, clusterIdOf(value)) };
-}
-
-/**
- * Gives a write that has lost its timestamp the oldest version that wins over its own cluster's stored row and over
- * copied rows, so that a recent write of another cluster, and those that arrive later, win over it.
- */
-function withVersion(row: StoredRow, engine: Pick<Engine, "get">, wallMs: number): StoredRow {
-  const { key, value } = row;
-  if (timestampUsOf(value) !== 0) return row;
-  const stored = engine.get(key);
-  const floorUs = Math.floor(wallMs - UNDATED_AGE_MS) * 1000;
-  const cluster = clusterIdOf(value);
-  const isOwn = stored !== undefined && clusterIdOf(stored) === cluster;
-  const us = Math.max(floorUs, isOwn ? timestampUsOf(stored) + 1 : 0);
-  return {
-    key,
-    value: isTombstone(value)
-      ? encodeTombstone(us, cluster)
-      : encodeValue(userDataOf(value), expireTsOf(value), us, cluster),
-  };
 }
 
 /** Rows by the partition that has them; while a table is split these have two different counts. */

@@ -469,6 +469,15 @@ Deno.test("versions: rows without a position end the same, whatever their order 
   );
 });
 
+Deno.test("versions: each write without a timestamp replaces the one before it", () => {
+  const partition = new Partition(MASTER);
+  for (const [i, text] of ["2", "1"].entries()) {
+    const rows = [{ key: key("a"), value: encodeValue(utf8(text), 0, 0, 2) }];
+    partition.run({ kind: "take", rows, undatedUs: START_US });
+    assert.equal(toHex(partition.stored("a")!), toHex(encodeValue(utf8(text), 0, START_US + i, 2)));
+  }
+});
+
 Deno.test("versions: a table of one cluster takes no rows of others", () => {
   const partition = new Partition();
   assert.equal(
