@@ -3,16 +3,16 @@
 
 import { startBackups } from "./services/backup/backup_service.ts";
 import { startCuts } from "./services/backup/cut_handlers.ts";
+import { startLoads } from "./services/bulk_load/part_orders.ts";
 import {
   DuplicationService,
   startDuplication,
 } from "./services/duplication/duplication_service.ts";
 import { startFeeds } from "./services/feeds/feed_desk.ts";
 import { startRedis } from "./services/redis/redis_service.ts";
+import { startRestores } from "./services/restore/part_restores.ts";
 import { startThrift } from "./services/thrift/thrift_service.ts";
-import { startLoads } from "./services/bulk_load/load_service.ts";
 import { startHotKeys } from "./requests/hot_keys.ts";
-import { startRestores } from "./services/restore/restore_service.ts";
 import type { StartService } from "./service.ts";
 import { startDiskMoves } from "./shard/disk_moves.ts";
 import { startReplayBound } from "./shard/replay_bound.ts";

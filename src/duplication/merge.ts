@@ -56,14 +56,3 @@ export function localVersionUs(
     : timestampUs > storedUs;
   return isNewer ? timestampUs : storedUs + 1;
 }
-
-/**
- * Whether a tombstone, or a row that has ended, can be removed: nothing older can arrive any more, and nothing that is
- * written here later can be taken for older.
- *
- * @param seenUs What has been seen of each other cluster of the table, microseconds.
- * @param ownUs Of the newest mutation here.
- */
-export function mayForget(versionUs: number, seenUs: readonly number[], ownUs: number): boolean {
-  return versionUs <= ownUs && seenUs.every((us) => versionUs <= us);
-}

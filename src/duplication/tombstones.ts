@@ -68,14 +68,14 @@ export function heardOfClusters(
     const from = times === undefined ? [] : [{ index: 0, count: 1, seenUs: Math.min(...times) }];
     // Another follower may have missed a third cluster's delete, and a forced switch can make it a master at any time. So only
     // the time that it reports counts, if it reports any.
-    const isFellows = role !== undefined && isFellow(role, cluster);
+    const areBothFollowers = role !== undefined && isFellow(role, cluster);
     const isSilent = sources !== undefined && its.length === 0;
     const to = streams.map(({ index, count, confirmed, isFollowing, isQuiet, isLogged }) => {
       // A cluster that is present and compares rows may still send one that was deleted here.
       const isBroken = silentMs >= AWAY_MS && !isLogged;
       // During a comparison it may still have a row whose delete was never shipped.
       const has = isFollowing ? confirmed?.timestampUs ?? 0 : 0;
-      const confirmedUs = !isFellows ? has : isSilent ? Infinity : 0;
+      const confirmedUs = !areBothFollowers ? has : isSilent ? Infinity : 0;
       return { index, count, confirmedUs, isQuiet, isBroken };
     });
     return { from, to, shippedUs };

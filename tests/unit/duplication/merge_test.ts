@@ -3,12 +3,7 @@
 
 import assert from "node:assert/strict";
 import { Prng } from "../../../src/base/prng.ts";
-import {
-  compareVersions,
-  localVersionUs,
-  mayForget,
-  wins,
-} from "../../../src/duplication/merge.ts";
+import { compareVersions, localVersionUs, wins } from "../../../src/duplication/merge.ts";
 import {
   encodeTombstone,
   encodeValue,
@@ -180,3 +175,14 @@ Deno.test("merge: versions are compared as unsigned numbers of 64 bits", () => {
   assert.ok(compareVersions(encodeTombstone(late, 127), encodeTombstone(1, 1)) > 0);
   assert.equal(localVersionUs(encodeTombstone(late - 1, 127), 5, 1), late);
 });
+
+/**
+ * Whether a tombstone, or a row that has ended, can be removed: nothing older can arrive any more, and nothing that is
+ * written here later can be taken for older.
+ *
+ * @param seenUs What has been seen of each other cluster of the table, microseconds.
+ * @param ownUs Of the newest mutation here.
+ */
+function mayForget(versionUs, seenUs, ownUs) {
+  return versionUs <= ownUs && seenUs.every((us) => versionUs <= us);
+}

@@ -2,45 +2,18 @@
 // every question is answered, at the latest when the time of the hold is over. docs/internals/backup-format.md, "The cut".
 
 import type { PartitionId } from "../../../../src/base/ids.ts";
-import type { RpcServer } from "../../../../src/rpc/contract.ts";
 import { HoldWrites, ReleaseWrites } from "../../../../src/schema/messages/backup_rpc.ts";
 import type { ResponseOf } from "../../../../src/schema/messages/rpc.ts";
 import type { ShardHost } from "../../service.ts";
-import type { CutToken, ServiceEvent } from "../../replica.ts";
+import type { CutToken } from "../../replica.ts";
 
 type Held = ResponseOf<typeof HoldWrites>["held"][number];
-
-/** What cuts need of a shard. */
-export interface CutHost {
-  /** @returns False if the partition has no open replica here. */
-  readonly deliver: (partition: PartitionId, event: ServiceEvent) => boolean;
-  /** Partitions of its table, for one that has no own count. */
-  readonly countOf: (partition: PartitionId) => number;
-  /** Whether the lease is valid at this moment. */
-  readonly isLeased: () => boolean;
-  /** Runs something after `ms`. */
-  readonly after: (ms: number, run: () => void) => void;
-}
-
-/** Answers the questions of cuts in a shard. */
-export function startCuts({ server, drivers, lease, pause }: ShardHost): undefined {
-  registerCuts(server, {
-    deliver(partition, event) {
-      const driver = drivers.get(partition);
-      driver?.deliver(event);
-      return driver !== undefined;
-    },
-    countOf: (partition) => drivers.get(partition)?.guard.count ?? 0,
-    isLeased: () => lease.held,
-    after: (ms, run) => void pause(ms).then(run),
-  });
-}
 
 /** A replica that ends while it holds answers nothing; others have their time, and are told of its end soon after. */
 const LATE_MS = 100;
 
-/** Registers both handlers. */
-function registerCuts(server: RpcServer, host: CutHost): void {
+/** Answers the questions of cuts in a shard. */
+export function startCuts({ server, drivers, lease, pause }: ShardHost): undefined {
   server.handle(HoldWrites, ({ cut, partitions, holdMs }, call) => {
     const held = new Map<PartitionId, Held>();
     let isAnswered = false;
@@ -50,19 +23,19 @@ function registerCuts(server: RpcServer, host: CutHost): void {
       call.reply({ held: partitions.map((id) => held.get(id) ?? notHeld(id)) });
     };
     for (const partition of partitions) {
+      const driver = drivers.get(partition);
       const token: CutToken = (effect) => {
         if (effect.kind !== "held") return;
         const { problem, decree, timestampUs, ballot } = effect;
-        const count = effect.count || host.countOf(partition);
+        const count = effect.count || driver!.guard.count;
         held.set(partition, { partition, problem, decree, timestampUs, ballot, count });
         if (held.size === partitions.length) answer();
       };
-      if (!host.deliver(partition, { kind: "hold", cut, holdMs, token })) {
-        held.set(partition, notHeld(partition));
-      }
+      if (driver === undefined) held.set(partition, notHeld(partition));
+      else driver.deliver({ kind: "hold", cut, holdMs, token });
     }
     if (held.size === partitions.length) answer();
-    else host.after(holdMs + LATE_MS, answer);
+    else void pause(holdMs + LATE_MS).then(answer);
   });
   server.handle(ReleaseWrites, ({ cut, partitions, ballots }, call) => {
     const lasted: PartitionId[] = [];
@@ -72,7 +45,7 @@ function registerCuts(server: RpcServer, host: CutHost): void {
       };
       const ballot = ballots[i] ?? 0;
       // Asked for each: this takes time.
-      host.deliver(partition, { kind: "release", cut, ballot, leased: host.isLeased(), token });
+      drivers.get(partition)?.deliver({ kind: "release", cut, ballot, leased: lease.held, token });
     });
     call.reply({ lasted });
   });

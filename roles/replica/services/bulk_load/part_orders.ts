@@ -17,9 +17,10 @@ import { makeShallow } from "../../../../storage/leveldb/joined_tables.ts";
 import type { TableRun } from "../../../../storage/leveldb/table_run.ts";
 import { keepPart, unfinishedPart } from "../../../../storage/replicas/part_dir.ts";
 import { readRole } from "../../../../storage/rows/dup_rows.ts";
+import { type ShardHost, type ShardService, shareOf } from "../../service.ts";
 import { isAdopting } from "../duplication/adopter.ts";
 import { type Job, OrderTable } from "../../orders.ts";
-import type { FetchPart, PartProgress } from "./part_fetch.ts";
+import { type FetchPart, type PartProgress, PartThreads } from "./part_fetch.ts";
 import type { Replica } from "../../replica.ts";
 
 type Order = RequestOf<typeof TakePart>;
@@ -245,4 +246,28 @@ async function forget(driver: Replica, load: number, ended: Promise<void>): Prom
 /** Rows of before that other clusters have are deleted one by one instead, or they would come back. */
 function replacesAll({ engine }: Replica, { replace }: Order): boolean {
   return replace && (engine === undefined || readRole(engine) === undefined);
+}
+
+/** Starts the service of a shard, which fetches the parts of datasets that the meta leader orders. */
+export function startLoads(host: ShardHost): ShardService {
+  const { clock, logger, drivers, metrics, settings: { backup, backupSource, replicaServer } } =
+    host;
+  const bytesPerSecond = shareOf(backupSource.backupBytesPerSecond, host);
+  const threads = new PartThreads({ stores: backup.stores, bytesPerSecond });
+  const parts = new PartOrders({
+    clock,
+    logger,
+    reserveBytes: replicaServer.dataDirReserveBytes,
+    driver: (partition) => drivers.get(partition),
+    fetch: threads.fetch,
+    copied: (bytes) => metrics.loads.bytes.child().add(bytes),
+  });
+  parts.register(host.server);
+  return {
+    tick: () => parts.tick(),
+    async close() {
+      await parts.close();
+      await threads.close();
+    },
+  };
 }

@@ -15,7 +15,7 @@ import { Forgetter } from "./forgetter.ts";
 import type { Retention } from "../maintenance/sweeper.ts";
 import { Adopter } from "./adopter.ts";
 import { readRole } from "../../../../storage/rows/dup_rows.ts";
-import { Comparer } from "./comparer.ts";
+import { registerComparer } from "./comparer.ts";
 import { DupReceiver } from "./dup_receiver.ts";
 import { RoleKeeper } from "./role_keeper.ts";
 import type { DupCounters } from "./stream_link.ts";
@@ -107,7 +107,7 @@ export class Duplication implements Retention {
     this.#forgetter = new Forgetter({ ...shard, heard: (driver) => this.#shipper.heard(driver) });
     this.#adopter = new Adopter(shard);
     const linksOf: Shipper["linksOf"] = (partition, dup) => this.#shipper.linksOf(partition, dup);
-    new Comparer({ ...shard, linksOf }).register(server);
+    registerComparer(server, { ...shard, linksOf });
     this.#receiver.register(server);
     this.#taker.register(server);
     this.#roles.register(server);

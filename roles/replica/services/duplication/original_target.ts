@@ -14,7 +14,6 @@ import { decodeKey } from "../../../../src/schema/key_format.ts";
 import {
   DupAsk,
   DupCompare,
-  type DupPosition,
   DupShip,
   type TargetRecord,
 } from "../../../../src/schema/messages/dup_rpc.ts";
@@ -100,11 +99,17 @@ class OriginalTarget implements PeerPartitions {
   skipped = 0;
   readonly #table: OriginalTable;
   readonly #owner: TargetOwner;
-  #position: DupPosition = NOWHERE;
-  #isKnown = false;
-  #isComparing = false;
-  #walk = 0;
-  #compared: Uint8Array = EMPTY;
+  /** What a cluster of ours would report. */
+  #state: TargetRecord = {
+    position: NOWHERE,
+    isKnown: false,
+    isComparing: false,
+    walk: 0,
+    compared: EMPTY,
+    isQuiet: false,
+    wantsTime: false,
+    sinceUs: 0,
+  };
 
   constructor(table: OriginalTable, owner: TargetOwner) {
     this.#table = table;
@@ -125,17 +130,13 @@ class OriginalTarget implements PeerPartitions {
     request: (partition: PartitionId) => Q,
   ): Promise<A> {
     const asked: unknown = request(0);
-    return await this.#answer(index, rpc.code, asked) as A;
-  }
-
-  #answer(index: number, code: number, request: unknown): Promise<unknown> | unknown {
-    switch (code) {
+    switch (rpc.code) {
       case DupAsk.code:
-        return this.#ask(request as RequestOf<typeof DupAsk>);
+        return this.#ask(asked as RequestOf<typeof DupAsk>) as A;
       case DupShip.code:
-        return this.#ship(index, request as RequestOf<typeof DupShip>);
+        return await this.#ship(index, asked as RequestOf<typeof DupShip>) as A;
       case DupCompare.code:
-        return this.#compare(index, request as RequestOf<typeof DupCompare>);
+        return await this.#compare(index, asked as RequestOf<typeof DupCompare>) as A;
       default:
         throw new StoreError(Err.HANDLER_NOT_FOUND);
     }
@@ -143,11 +144,10 @@ class OriginalTarget implements PeerPartitions {
 
   #ask({ begin, at }: RequestOf<typeof DupAsk>): ResponseOf<typeof DupAsk> {
     if (begin !== "no") {
-      this.#isKnown = true;
-      this.#position = at;
-      this.#isComparing = begin === "rows";
-      this.#compared = EMPTY;
-      if (this.#isComparing) this.#walk++;
+      const isComparing = begin === "rows";
+      const walk = this.#state.walk + (isComparing ? 1 : 0);
+      const begun = { isKnown: true, position: at, isComparing, walk, compared: EMPTY };
+      this.#state = { ...this.#state, ...begun };
     }
     return { target: this.#state };
   }
@@ -156,13 +156,13 @@ class OriginalTarget implements PeerPartitions {
     index: number,
     request: RequestOf<typeof DupShip>,
   ): Promise<ResponseOf<typeof DupShip>> {
-    const { decree, timestampUs } = this.#position;
+    const { decree, timestampUs } = this.#state.position;
     const { after, upTo } = request;
     if (after.decree !== decree || after.timestampUs !== timestampUs) {
       return { state: "elsewhere", lost: 0, target: this.#state };
     }
     await this.#table.ship(index, unpackRows(request)!, this.#onTooLarge);
-    this.#position = upTo;
+    this.#state = { ...this.#state, position: upTo };
     return { state: "taken", lost: 0, target: this.#state };
   }
 
@@ -173,8 +173,8 @@ class OriginalTarget implements PeerPartitions {
   ): Promise<ResponseOf<typeof DupCompare>> {
     if (request.step === "rows") {
       await this.#table.ship(index, unpackRows(request)!, this.#onTooLarge);
-      this.#compared = request.until;
-      this.#isComparing = request.until.length > 0;
+      const { until } = request;
+      this.#state = { ...this.#state, compared: until, isComparing: until.length > 0 };
     }
     const nothing = { isEqual: false, wanted: [], dropped: 0, others: [] };
     return { ...nothing, hasNone: true, target: this.#state };
@@ -193,17 +193,4 @@ class OriginalTarget implements PeerPartitions {
     await this.#owner.setAside(lineOf(row, clusterIdOf(row.value), `The row ${TOO_LARGE}`));
     this.skipped++;
   };
-
-  get #state(): TargetRecord {
-    return {
-      position: this.#position,
-      isKnown: this.#isKnown,
-      isComparing: this.#isComparing,
-      walk: this.#walk,
-      compared: this.#compared,
-      isQuiet: false,
-      wantsTime: false,
-      sinceUs: 0,
-    };
-  }
 }

@@ -41,6 +41,7 @@ import {
   type SeenUntil,
   type TargetRecord,
 } from "../../../../src/schema/messages/dup_rpc.ts";
+import type { Rpc } from "../../../../src/schema/messages/rpc.ts";
 import { secondsSince2016 } from "../../../../src/schema/value_format.ts";
 import { readApplied, readAppliedTimestamp } from "../../../../storage/rows/apply.ts";
 import {
@@ -319,21 +320,11 @@ export class StreamLink {
     at: { decree: number; timestampUs: number },
     isLost: boolean,
   ): Promise<StreamEvent> {
-    const { peer, source, to } = this.#options;
     // Before the target forgets how far it was: afterwards it is not known what was lost.
     if (isLost) await this.#bringBack();
-    const ownCount = this.target.count;
-    const begins = { begin, at, isLost, sinceUs: readRoleSince(this.#engine) };
     const way: Way = {};
-    const { target } = await this.#timed(
-      way,
-      () =>
-        peer.call(
-          this.target.index,
-          DupAsk,
-          (partition) => ({ partition, source, to, ...begins, ownCount }),
-        ),
-    );
+    const sinceUs = readRoleSince(this.#engine);
+    const { target } = await this.#call(way, DupAsk, { begin, at, isLost, sinceUs });
     this.roundTripMs = Math.round(way.ms!);
     const { committed } = this.#options.driver.core;
     return { kind: "stands", target: this.#heard(target), committed };
@@ -353,19 +344,13 @@ export class StreamLink {
   }
 
   async #ship(effect: Extract<StreamEffect, { kind: "ship" }>, way: Way): Promise<StreamEvent> {
-    const { driver, peer, source, to } = this.#options;
+    const { driver, source } = this.#options;
     const { after, upTo, rows } = effect;
     const packed = packRows(rows);
-    const ownCount = this.target.count;
     await this.#room(packed.rows.length);
     // The target would take everything up to here for seen, also of the half that is another partition's since a split.
     if (driver.guard.count !== source.count) throw new StoreError(Err.INVALID_STATE);
-    const { state, target } = await this.#timed(way, () =>
-      peer.call(
-        this.target.index,
-        DupShip,
-        (partition) => ({ partition, source, to, after, upTo, ...packed, ownCount }),
-      ));
+    const { state, target } = await this.#call(way, DupShip, { after, upTo, ...packed });
     this.roundTripMs = Math.round(way.ms!);
     if (state === "taken") {
       const { counters } = this.#options;
@@ -385,7 +370,6 @@ export class StreamLink {
   }
 
   async #judged(effect: Extract<StreamEffect, { kind: "compare" }>, way: Way = {}) {
-    const { peer, source, to } = this.#options;
     const { walk, step, range, rows } = effect;
     const { after, until, seen, nowSeconds } = range;
     // A comparison that only looks is told of no deletes.
@@ -403,16 +387,10 @@ export class StreamLink {
       versions: step === "versions" ? numbers : EMPTY,
       isComplete: rows === range.rows,
       isOwn: false,
-      ownCount: this.target.count,
       ...packRows(rows),
     };
     await this.#room(question.rows.length + question.versions.length);
-    return await this.#timed(way, () =>
-      peer.call(
-        this.target.index,
-        DupCompare,
-        (partition) => ({ partition, source, to, ...question }),
-      ));
+    return await this.#call(way, DupCompare, question);
   }
 
   #heard(target: TargetRecord): TargetState {
@@ -436,12 +414,17 @@ export class StreamLink {
     if (ms > 0) await pause(ms);
   }
 
-  /** Notes how long a message is on its way, whatever becomes of it. */
-  async #timed<A>(way: Way, call: () => Promise<A>): Promise<A> {
-    const { clock } = this.#options;
+  /** Sends a request to the target, and records its latency in `way` whether it succeeds or not. */
+  async #call<Q, A>(
+    way: Way,
+    rpc: Rpc<Q, A>,
+    fields: Omit<Q, "partition" | "source" | "to" | "ownCount">,
+  ): Promise<A> {
+    const { clock, peer, source, to, stream: { index, count: ownCount } } = this.#options;
+    const request = { ...fields, source, to, ownCount };
     const since = clock.now().mono;
     try {
-      return await call();
+      return await peer.call(index, rpc, (partition) => ({ ...request, partition }) as Q);
     } finally {
       way.ms = clock.now().mono - since;
     }

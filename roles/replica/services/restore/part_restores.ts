@@ -12,6 +12,7 @@ import type { RequestOf, ResponseOf } from "../../../../src/schema/messages/rpc.
 import { diskFiles } from "../../../../storage/fs/disk_files.ts";
 import { type Running, Thread } from "../../../process/thread.ts";
 import { type Job, OrderTable } from "../../orders.ts";
+import type { ShardHost, ShardService } from "../../service.ts";
 import type { PartProgress } from "./part_work.ts";
 import type { RestorePlan, RestoreProgram } from "./restore_worker.ts";
 
@@ -179,4 +180,24 @@ export class PartRestores {
 /** Where parts are rebuilt, beside the replicas. */
 function rootOf(dataDir: string): string {
   return `${dataDir}/restore`;
+}
+
+/** Starts the service of a server. It runs in the first shard, because the parts belong to no partition here. */
+export function startRestores(host: ShardHost): ShardService | undefined {
+  const { shard, clock, logger, node, disks, dialMap, security, tls, settings } = host;
+  if (shard !== 0) return undefined;
+  const { process: { cluster }, backup: { stores }, backupSource, rpc } = settings;
+  const bytesPerSecond = backupSource.backupBytesPerSecond;
+  const restores = new PartRestores({
+    clock,
+    logger,
+    thread: restoreThread(() => {
+      const now = { ...security, tls: tls?.material };
+      return { stores, bytesPerSecond, cluster, node, dialMap, rpc, security: now };
+    }),
+    dataDirs: () => disks.paths(),
+    roomOf: (path) => disks.roomOf(path),
+  });
+  restores.register(host.server);
+  return restores;
 }

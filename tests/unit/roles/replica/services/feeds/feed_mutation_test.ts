@@ -1,6 +1,7 @@
 // What followers see of a mutation, and who hears of which hash key.
 
 import assert from "node:assert/strict";
+import { FilterIndex } from "../../../../../../roles/replica/services/feeds/tail.ts";
 import { fromUtf8, utf8 } from "../../../../../../src/base/bytes.ts";
 import { Prng } from "../../../../../../src/base/prng.ts";
 import { encodeIngest } from "../../../../../../src/schema/ingest_body.ts";
@@ -12,7 +13,6 @@ import {
   feedMutation,
   passes,
 } from "../../../../../../roles/replica/services/feeds/feed_mutation.ts";
-import { FilterIndex } from "../../../../../../roles/replica/services/feeds/filter_index.ts";
 import { search } from "../../../../../../roles/replica/services/feeds/found.ts";
 
 function put(hashKey: string, sortKey: string, value?: string): BodyOp {

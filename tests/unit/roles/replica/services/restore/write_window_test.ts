@@ -1,7 +1,7 @@
 // A restore beside others, over servers that take as long as they have blocks to write.
 
 import assert from "node:assert/strict";
-import { WriteWindow } from "../../../../../../roles/replica/services/restore/write_window.ts";
+import { WriteWindow } from "../../../../../../roles/replica/services/restore/part_work.ts";
 
 Deno.test("write window: it grows while writes are quick, and a busy cluster gets one block at a time, with pauses", () => {
   const window = new WriteWindow();
