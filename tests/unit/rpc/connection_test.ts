@@ -133,10 +133,10 @@ Deno.test("Connection sends much output early and counts it until the socket too
   const large = new Uint8Array(200_000);
   for (let i = 0; i < 5; i++) connection.send(FrameKind.RESPONSE, 1, i, 0, large);
   assert.equal(wire.writes.length, 5);
-  assert.ok(connection.congested);
+  assert.ok(connection.stream.congested);
   for (const done of wire.taken.splice(0)) done();
-  assert.equal(connection.pendingBytes, 0);
-  assert.ok(!connection.congested);
+  assert.equal(connection.stream.pendingBytes, 0);
+  assert.ok(!connection.stream.congested);
 });
 
 Deno.test("Connection stops in the middle of a read and goes on where it stopped", () => {
