@@ -41,7 +41,7 @@ const ENDED_MS = 300_000;
 const THREAD_IDLE_MS = 60_000;
 
 /** The thread of a server's restores. @param plan Certificates change while a server runs */
-export function restoreThread(plan: () => RestorePlan): Running<RestoreProgram> {
+function restoreThread(plan: () => RestorePlan): Running<RestoreProgram> {
   const open = () =>
     new Worker(new URL("./restore_worker.ts", import.meta.url), {
       type: "module",
