@@ -8,6 +8,7 @@ import { planServers } from "../../roles/tools/onebox/state.ts";
 import { TcpRpcClient } from "../../src/rpc/rpc_client.ts";
 import { Network } from "./network.ts";
 import { reserveAddress } from "../support/ports.ts";
+import { MAIN } from "../support/program.ts";
 
 /** What runs. */
 export interface ServersOptions {
@@ -39,6 +40,7 @@ export abstract class ProxiedServers {
     Deno.writeTextFileSync(config, lines.join(""));
     const flags = [`--config=${config}`];
     this.local = new LocalCluster({
+      main: MAIN,
       dir,
       cluster,
       flags: { meta: flags, replica: flags },

@@ -11,6 +11,7 @@ import { planServers } from "../../roles/tools/onebox/state.ts";
 import { SmallDisk } from "./small_disk.ts";
 import { waitFor } from "./wait.ts";
 import { reserveAddress } from "./ports.ts";
+import { MAIN } from "./program.ts";
 
 /** What kind of cluster. */
 export interface ClusterOptions {
@@ -190,7 +191,7 @@ export async function withCluster(
   const flags = [`--config=${config}`];
   const { disks = 1, flagsOf = () => [], through = () => [] } = options;
   const local = new LocalCluster({
-    ...{ dir, cluster: "test", flagsOf, through },
+    ...{ dir, cluster: "test", flagsOf, through, main: MAIN },
     flags: { meta: flags, replica: flags },
     moreDirs: (name) =>
       name.startsWith("r")

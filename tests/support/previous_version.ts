@@ -5,6 +5,8 @@ import assert from "node:assert/strict";
 import { TEST_SETTINGS } from "./harness.ts";
 import { reserveAddress } from "./ports.ts";
 import { cached } from "./run_cache.ts";
+import { MAIN } from "./program.ts";
+import { runtimeEnvironment } from "../../roles/process/runtime_flags.ts";
 
 /** Directory of this version. */
 export const ROOT = decodeURIComponent(new URL("../../", import.meta.url).pathname).replace(
@@ -48,6 +50,10 @@ async function checkOut(commit: string, dir: string): Promise<void> {
     .output();
 }
 
+function mainOf(program: string): string {
+  return program === ROOT ? MAIN : `${program}/roles/main.ts`;
+}
+
 /** A server that is stopped and started again by another version, at the same address. */
 export class Server {
   address = reserveAddress();
@@ -86,14 +92,14 @@ export class Server {
     ];
     this.#process = new Deno.Command(Deno.execPath(), {
       args: [
-        ...["run", ...PERMISSIONS, `${program}/roles/main.ts`, this.#role],
+        ...["run", ...PERMISSIONS, mainOf(program), this.#role],
         ...[...common, ...own, ...flags],
       ],
       cwd: program,
       stdout: "piped",
       stderr: "null",
       stdin: "null",
-      env: { NO_COLOR: "1", ...this.env },
+      env: { NO_COLOR: "1", ...runtimeEnvironment(this.#role, Deno.env.toObject()), ...this.env },
     }).spawn();
     const reader = this.#process.stdout.getReader();
     let said = "";
@@ -135,7 +141,7 @@ export class Server {
 /** Runs a role that ends by itself. @returns What it printed. @throws {Error} If it fails */
 export async function run(program: string, ...args: readonly string[]): Promise<string> {
   const { success, stdout, stderr } = await new Deno.Command(Deno.execPath(), {
-    args: ["run", ...PERMISSIONS, `${program}/roles/main.ts`, ...args],
+    args: ["run", ...PERMISSIONS, mainOf(program), ...args],
     cwd: program,
     env: { NO_COLOR: "1" },
   }).output();

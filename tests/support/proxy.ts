@@ -1,8 +1,8 @@
 // A proxy as a process of its own, for tests with several clusters.
 
 import { readyAddress } from "../../roles/tools/onebox/local_cluster.ts";
+import { MAIN } from "./program.ts";
 
-const MAIN = new URL("../../roles/main.ts", import.meta.url).pathname;
 /** Allows changes of settings over HTTP. */
 const TOKEN = "token-of-the-tests-proxy";
 

@@ -2,8 +2,8 @@
 
 import assert from "node:assert/strict";
 import type { TestCluster } from "./harness.ts";
+import { MAIN } from "./program.ts";
 
-const MAIN = new URL("../../roles/main.ts", import.meta.url).pathname;
 const PERMISSIONS = ["read", "write", "net", "env", "sys"].map((name) => `--allow-${name}`);
 
 /** A front that ends with its test. */

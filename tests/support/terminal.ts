@@ -5,6 +5,7 @@ import assert from "node:assert/strict";
 import { existsSync } from "node:fs";
 import { readState } from "../../roles/tools/onebox/state.ts";
 import { waitFor } from "./wait.ts";
+import { MAIN } from "./program.ts";
 
 export const ROOT = new URL("../..", import.meta.url).pathname.replace(/\/$/, "");
 
@@ -20,7 +21,7 @@ function wrapper(dir: string): string {
     "  meta | replica) ;;",
     `  *) case "$*" in *--meta*) ;; *) set -- --meta="$(${meta})" "$@" ;; esac ;;`,
     "esac",
-    `exec ${Deno.execPath()} run --quiet --no-prompt -A ${ROOT}/roles/main.ts "$role" "$@"`,
+    `exec ${Deno.execPath()} run --quiet --no-prompt -A ${MAIN} "$role" "$@"`,
   ].join("\n");
 }
 

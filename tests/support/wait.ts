@@ -6,7 +6,7 @@ export const WAIT_MS = 60_000;
 export interface WaitOptions {
   /** @default WAIT_MS */
   readonly timeoutMs?: number;
-  /** The pause between checks. By default it grows from 1 ms to 100 ms. */
+  /** The pause between checks. By default it grows from 1 ms to 100 ms, and to at most 1 s after a slow check. */
   readonly intervalMs?: number;
 }
 
@@ -36,6 +36,7 @@ export async function waitFor<T>(
   if (typeof check !== "function") return await waitFor(String(what), what as Check<T>, check);
   const startedAt = performance.now();
   for (;;) {
+    const checkedAt = performance.now();
     const result = await check();
     if (result !== false && result !== undefined) return result as Met<T>;
     const elapsedMs = performance.now() - startedAt;
@@ -43,9 +44,14 @@ export async function waitFor<T>(
       const condition = typeof what === "string" ? what : what();
       throw new Error(`Timed out after ${Math.round(elapsedMs)} ms: ${condition}`);
     }
-    const pauseMs = intervalMs ?? Math.min(100, 1 + elapsedMs / 5);
+    const pauseMs = intervalMs ?? pauseAfter(elapsedMs, performance.now() - checkedAt);
     await new Promise((resolve) => setTimeout(resolve, pauseMs));
   }
+}
+
+/** A slow check, which starts a process or scans a table, would otherwise take the CPU from what it waits for. */
+function pauseAfter(elapsedMs: number, checkMs: number): number {
+  return checkMs > 100 ? Math.min(1000, checkMs) : Math.min(100, 1 + elapsedMs / 5);
 }
 
 /** Like {@link waitFor}, for a check that may throw while the condition does not hold. The error shows the last one thrown. */

@@ -1,8 +1,9 @@
 // Runs test files in one `deno test` process and reads its report. When a job ends, for whatever reason, no process that
 // its tests started is left. Those processes are recognized by an environment variable that they inherit.
 
-import { type Job, ROOT } from "./tiers.ts";
+import { type Job, ROOT, usesBundle } from "./tiers.ts";
 import { CACHE_VARIABLE } from "../support/run_cache.ts";
+import { BUNDLE_VARIABLE } from "../support/program.ts";
 
 const PERMISSIONS = ["read", "write", "net", "env", "sys", "ffi", "run"]
   .map((name) => `--allow-${name}`);
@@ -28,15 +29,18 @@ export interface JobOptions {
   readonly timeoutMs: number;
   /** The directory for builds that jobs share. */
   readonly cacheDir: string;
+  /** The main module of the bundled program, if there is one. */
+  readonly bundle: string | undefined;
   /** Whether output goes to the terminal while the tests run. */
   readonly live: boolean;
   readonly signal: AbortSignal;
 }
 
-/** Saves each process a quarter of its start: Deno reads only the modules of its role. Packages are tested as users run them. */
-function fastStart(files: readonly string[]): Record<string, string> {
-  const isPackaging = files.some((file) => file.includes("/packaging/"));
-  return isPackaging ? {} : { DENO_UNSTABLE_LAZY_DYNAMIC_IMPORTS: "1" };
+/** Makes processes start faster: Deno reads only the modules of their role. Packages are tested as users run them. */
+function fastStart(job: Job, bundle: string | undefined): Record<string, string> {
+  if (job.name.includes("/packaging/")) return {};
+  const bundled = bundle !== undefined && usesBundle(job) ? { [BUNDLE_VARIABLE]: bundle } : {};
+  return { DENO_UNSTABLE_LAZY_DYNAMIC_IMPORTS: "1", ...bundled };
 }
 
 function readOrEmpty(path: string): string {
@@ -83,14 +87,14 @@ function countsIn(output: string): Counts {
   return { passed: count("passed"), failed: count("failed"), skipped: count("ignored") };
 }
 
-export async function runJob({ files }: Job, options: JobOptions): Promise<JobResult> {
+export async function runJob(job: Job, options: JobOptions): Promise<JobResult> {
   const mark = `TEST_JOB_${crypto.randomUUID().slice(0, 8)}`;
   const report = Deno.makeTempFileSync({ prefix: "pegasus-junit-" });
   const flags = ["--no-check", "--no-prompt", `--junit-path=${report}`, ...PERMISSIONS];
   const child = new Deno.Command(Deno.execPath(), {
-    args: ["test", ...flags, ...options.flags, ...files],
+    args: ["test", ...flags, ...options.flags, ...job.files],
     cwd: ROOT,
-    env: { [mark]: "1", [CACHE_VARIABLE]: options.cacheDir, ...fastStart(files) },
+    env: { [mark]: "1", [CACHE_VARIABLE]: options.cacheDir, ...fastStart(job, options.bundle) },
     stdin: "null",
     stdout: "piped",
     stderr: "piped",

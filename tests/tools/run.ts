@@ -4,8 +4,9 @@
 import { resolve } from "node:path";
 import { exitUsage, flagsOrExit, namesOf, type Usage } from "../support/flags.ts";
 import { SKIPPED } from "../support/requirements.ts";
+import { bundle } from "./bundle.ts";
 import { type Counts, type JobOptions, type JobResult, runJob } from "./job.ts";
-import { type Job, jobsIn, ROOT, TIERS } from "./tiers.ts";
+import { type Job, jobsIn, longestFirst, ROOT, TIERS, usesBundle } from "./tiers.ts";
 
 const USAGE: Usage = {
   task: "test",
@@ -13,9 +14,16 @@ const USAGE: Usage = {
   flags: {
     "--tier": { value: "A,B", help: `${Object.keys(TIERS).join(", ")} (default)` },
     "--filter": { value: "TEXT", help: "run only tests whose name contains TEXT" },
-    "--jobs": { value: "N", help: "test processes at a time (one more than there are CPUs)" },
+    "--jobs": {
+      value: "N",
+      help: "test processes at a time (the CPUs plus 1, or plus 2 with servers)",
+    },
     "--timeout": { value: "M", help: "seconds after which a test process is killed (600)" },
     "--times": { value: "FILE", help: "write the time of every test file there, slowest first" },
+    "--bundle": {
+      value: "",
+      help: "start the servers of named files from a bundle, as a tier does",
+    },
     "--no-check": { value: "", help: "has no effect: tests are never type-checked" },
   },
   rest: "[FILE|FOLDER...]",
@@ -90,6 +98,16 @@ async function runAll(jobs: Job[], parallel: number, options: JobOptions): Promi
   return summary;
 }
 
+/** Tests pass without the bundle too, so a failure to build it only costs time. */
+async function bundleIn(cacheDir: string): Promise<string | undefined> {
+  try {
+    return await bundle(`${Deno.realPathSync(cacheDir)}/bundle`);
+  } catch (error) {
+    console.log(`Servers start from the sources, because they cannot be bundled: ${error}`);
+    return undefined;
+  }
+}
+
 async function main(): Promise<number> {
   const given = flagsOrExit(USAGE);
   const { flags, rest } = given;
@@ -99,8 +117,10 @@ async function main(): Promise<number> {
   const jobs = rest.length > 0
     ? rest.flatMap(jobsAt)
     : tiers.flatMap((tier) => TIERS[tier]!).flatMap(jobsIn);
+  // Tests of real servers spend part of their time waiting for timeouts.
+  const spare = jobs.some(usesBundle) ? 2 : 1;
   const parallel = Number(
-    flags.get("--jobs") ?? Math.min(JOBS_MAX, navigator.hardwareConcurrency + 1),
+    flags.get("--jobs") ?? Math.min(JOBS_MAX, navigator.hardwareConcurrency + spare),
   );
   const interruption = new AbortController();
   for (const signal of ["SIGINT", "SIGTERM"] as const) {
@@ -108,10 +128,12 @@ async function main(): Promise<number> {
   }
   const files = jobs.reduce((sum, job) => sum + job.files.length, 0);
   console.log(`Running ${files} test files in ${jobs.length} jobs, ${parallel} at a time`);
+  const isBundled = flags.has("--bundle") || rest.length === 0;
   const filter = flags.get("--filter");
   const cacheDir = Deno.makeTempDirSync({ prefix: "pegasus-cache-" });
-  const summary = await runAll(jobs, parallel, {
+  const summary = await runAll(longestFirst(jobs), parallel, {
     cacheDir,
+    bundle: isBundled && jobs.some(usesBundle) ? await bundleIn(cacheDir) : undefined,
     flags: filter === undefined ? [] : [`--filter=${filter}`],
     timeoutMs: 1000 * Number(flags.get("--timeout") ?? 600),
     live: jobs.length === 1,

@@ -16,10 +16,35 @@ export const TIERS: Readonly<Record<string, readonly string[]>> = {
 const BATCHED = /^tests\/(unit|conformance)\b/;
 const BATCH_FILES_MAX = 8;
 
+/** These take a minute or more. They start first, so that no core is idle while the last of them ends. */
+const LONGEST = [
+  "external/packaging/compiled",
+  "cluster/duplication",
+  "external/parquet_readers",
+  "integration/region_driver",
+  "external/packaging/install",
+  "cluster/regions_history",
+  "external/packaging/examples",
+  "cluster/transactions",
+  "cluster/upgrade",
+  "integration/sim_together",
+].map((name) => `tests/${name}_test.ts`);
+
 /** Test files that one `deno test` process runs. */
 export interface Job {
   readonly name: string;
   readonly files: readonly string[];
+}
+
+/** Whether a job may run the bundled program. The default tier and the packaging tests always run the sources. */
+export function usesBundle({ name }: Job): boolean {
+  return /^tests\/(cluster|external)\/(?!packaging\/)/.test(name);
+}
+
+/** Moves the longest jobs to the front. */
+export function longestFirst(jobs: readonly Job[]): Job[] {
+  const rank = ({ name }: Job) => LONGEST.includes(name) ? LONGEST.indexOf(name) : LONGEST.length;
+  return jobs.toSorted((a, b) => rank(a) - rank(b));
 }
 
 /** Divides the test files in a folder and its subfolders into jobs. */

@@ -33,6 +33,8 @@ export interface LocalClusterOptions {
   readonly moreDirs?: (name: string) => readonly string[];
   /** Absolute command and its words that a server is started by, as "ip netns exec"; it must become the server. @default none */
   readonly through?: (name: string) => readonly string[];
+  /** The main module that servers run. @default this program */
+  readonly main?: string;
   /** Takes a line for people when something takes long. @default no line is shown */
   readonly note?: (line: string) => void;
 }
@@ -51,6 +53,7 @@ export class LocalCluster {
   readonly #envOf: (name: string) => Readonly<Record<string, string>>;
   readonly #moreDirs: (name: string) => readonly string[];
   readonly #through: (name: string) => readonly string[];
+  readonly #main: string | undefined;
   readonly #flags: Flags;
   readonly #note: (line: string) => void;
   /** Process ids of servers that are about to end: the state has forgotten them. */
@@ -66,6 +69,7 @@ export class LocalCluster {
     this.#envOf = options.envOf ?? (() => ({}));
     this.#moreDirs = options.moreDirs ?? (() => []);
     this.#through = options.through ?? (() => []);
+    this.#main = options.main;
     this.#note = options.note ?? (() => {});
     this.#flags = { meta: [], replica: [], redis: [], ...options.flags };
   }
@@ -172,7 +176,7 @@ export class LocalCluster {
     const { pid, outputStart, hasExited } = await launch(
       paths,
       [entry.role, ...flags],
-      { env: this.#envOf(name), through: this.#through(name) },
+      { env: this.#envOf(name), through: this.#through(name), main: this.#main },
       (pid) => this.#update(name, { pid }),
     );
     this.#children.set(pid, hasExited);

@@ -53,12 +53,13 @@ export function selfName(): string {
 }
 
 /** The command that runs this same program in another role, from sources or compiled. */
-function selfCommand(): { command: string; args: string[] } {
+function selfCommand(
+  main = fileURLToPath(new URL("../../main.ts", import.meta.url)),
+): { command: string; args: string[] } {
   const packaged = Deno.env.get(PACKAGE_VARIABLE);
   if (packaged !== undefined) return { command: packaged, args: [] };
   const command = Deno.execPath();
   if (Deno.build.standalone) return { command, args: [] };
-  const main = fileURLToPath(new URL("../../main.ts", import.meta.url));
   return { command, args: ["run", "--quiet", "--no-prompt", "--allow-all", main] };
 }
 
@@ -74,7 +75,7 @@ function serverEnvironment(role: string): Record<string, string> {
  *
  * @param args Role and flags; one of them must be `--data-dir=` and the server's data directory, or a list that
  * begins with it, or `--config=` and a file in that directory.
- * @param how Variables of its environment, and what comes before its command.
+ * @param how Variables of its environment, what comes before its command, and its main module.
  * @param record Takes the process id as soon as there is one, before the server begins. If it throws, there is none.
  * @returns Its process id, the length of the output file before it started, and whether it has exited.
  * @throws {Error} If the process cannot be made, or what `record` throws.
@@ -82,7 +83,11 @@ function serverEnvironment(role: string): Record<string, string> {
 export async function launch(
   paths: ServerPaths,
   args: readonly string[],
-  how: { readonly env?: Readonly<Record<string, string>>; readonly through?: readonly string[] },
+  how: {
+    readonly env?: Readonly<Record<string, string>>;
+    readonly through?: readonly string[];
+    readonly main?: string | undefined;
+  },
   record: (pid: number) => void,
 ): Promise<{ pid: number; outputStart: number; hasExited: () => boolean }> {
   Deno.mkdirSync(paths.dataDir, { recursive: true });
@@ -92,7 +97,7 @@ export async function launch(
   output.close();
   const descriptor = openSync(paths.outputFile, "a");
   try {
-    const self = selfCommand();
+    const self = selfCommand(how.main);
     const child = spawn("/bin/sh", [
       "-c",
       GATE,
@@ -181,16 +186,18 @@ export function outputFrom(paths: ServerPaths, start: number): string {
   }
 }
 
-/** Asks `condition` until it holds. @returns False when `timeoutMs` passed first. */
+/** Polls `condition` until it holds, less often as the wait gets longer. @returns False when `timeoutMs` passed first. */
 export async function waitFor(
   condition: () => boolean | Promise<boolean>,
   timeoutMs: number,
   pauseMs = 25,
 ): Promise<boolean> {
-  const end = performance.now() + timeoutMs;
+  const startedAt = performance.now();
   while (!(await condition())) {
-    if (performance.now() >= end) return false;
-    await new Promise((resolve) => setTimeout(resolve, pauseMs));
+    const elapsedMs = performance.now() - startedAt;
+    if (elapsedMs >= timeoutMs) return false;
+    const waitMs = Math.max(pauseMs, Math.min(100, elapsedMs / 10));
+    await new Promise((resolve) => setTimeout(resolve, waitMs));
   }
   return true;
 }

@@ -10,6 +10,7 @@ import { MEMBERS, PARTITIONS, quarantinedIn, TABLE } from "../cluster.ts";
 import { Hosts } from "./hosts.ts";
 import type { CutTiming } from "./timing.ts";
 import { pathsOf } from "../../../roles/tools/onebox/processes.ts";
+import { MAIN } from "../../support/program.ts";
 
 /** ZooKeeper's host. */
 export const STORE = "zk";
@@ -51,6 +52,7 @@ export class CutCluster {
     );
     Deno.writeTextFileSync(config, lines.join(""));
     this.#local = new LocalCluster({
+      main: MAIN,
       dir,
       cluster: CLUSTER,
       flagsOf: () => [`--config=${config}`],
