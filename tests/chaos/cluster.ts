@@ -3,7 +3,6 @@
 // replica servers have small disks where root may mount them. Page: tests/chaos/README.md.
 
 import { Probe } from "../../roles/tools/onebox/probe.ts";
-import { waitFor } from "../../roles/tools/onebox/processes.ts";
 import { Cluster, StoreError } from "../../src/client/mod.ts";
 import type { PartitionConfig } from "../../src/client/mod.ts";
 import { TcpRpcClient } from "../../src/rpc/rpc_client.ts";
@@ -16,6 +15,7 @@ import { TestZooKeeper } from "../support/zookeeper.ts";
 import { ProxiedServers } from "./servers.ts";
 import { type Timing, TIMINGS } from "./timing.ts";
 import { unmet } from "../support/requirements.ts";
+import { waitFor } from "../support/wait.ts";
 
 /** Name of the application's host in the network, and of ZooKeeper's. */
 export const CLIENT = "c";
@@ -199,8 +199,8 @@ export class ChaosCluster extends ProxiedServers {
       }
       return true;
     };
-    if (await waitFor(areWhole, HEALTH_MS, 100)) return;
-    throw new Error(`A table is not healthy after ${HEALTH_MS} ms: ${JSON.stringify(seen)}`);
+    const what = () => `all tables to be healthy: ${JSON.stringify(seen)}`;
+    await waitFor(what, areWhole, { timeoutMs: HEALTH_MS });
   }
 
   override async destroy(): Promise<void> {

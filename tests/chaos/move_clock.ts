@@ -2,18 +2,16 @@
 // would see as stale reads, and no row may go before its time.
 
 import type { Prng } from "../../src/base/prng.ts";
-import { waitFor } from "../../roles/tools/onebox/processes.ts";
 import { FakeClock } from "../support/fake_clock.ts";
 import { SORT, type Workload } from "./workload.ts";
+import { waitForSuccess } from "../support/wait.ts";
 
 const DAY_SECONDS = 86_400;
 const LIFE_SECONDS = 10 * DAY_SECONDS;
-/** For answers to the driver itself; how late clients are answered, the workload judges. */
-const PATIENCE_MS = 60_000;
 
-/** Whether an operation was answered in the end, by whichever primary. */
+/** Retries an operation until some primary responds. The workload judges the latency that clients see. */
 function answered(operation: () => Promise<unknown>): Promise<boolean> {
-  return waitFor(() => operation().then(() => true, () => false), PATIENCE_MS);
+  return waitForSuccess("a response", () => operation().then(() => true));
 }
 
 /**

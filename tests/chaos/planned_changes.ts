@@ -2,8 +2,8 @@
 
 import type { Prng } from "../../src/base/prng.ts";
 import { type Cluster, StoreError } from "../../src/client/mod.ts";
-import { waitFor } from "../../roles/tools/onebox/processes.ts";
 import { ACCOUNT_TABLES, type ChaosCluster, TABLE } from "./cluster.ts";
+import { waitFor } from "../support/wait.ts";
 
 const MOVES = 20;
 /** Splits double the partitions; beyond, servers would have more of them than work. */
@@ -68,9 +68,7 @@ export function splitAccounts({ cluster, chance }: Context, crashes = false): Pr
       await cluster.start(name);
     }
     const isSplit = async () => (await admin.splitTable(table, "query")).splitTo === 0;
-    if (!(await waitFor(isSplit, SPLIT_MS, 100))) {
-      throw new Error(`Table "${table}" is not split after ${SPLIT_MS} ms`);
-    }
+    await waitFor(`table "${table}" to be split`, isSplit, { timeoutMs: SPLIT_MS });
     const what = `${table}, ${configs.length} partitions${isEnough ? ", which is enough" : ""}`;
     return crashes ? `${what}, ${name} killed meanwhile` : what;
   });

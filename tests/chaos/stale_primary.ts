@@ -3,7 +3,6 @@
 // of them, whichever it looks at first, its timers or its socket. Page: tests/chaos/README.md.
 
 import assert from "node:assert/strict";
-import { waitFor } from "../../roles/tools/onebox/processes.ts";
 import { fromUtf8, utf8 } from "../../src/base/bytes.ts";
 import { Err, errorName } from "../../src/base/errors.ts";
 import { TcpRpcClient } from "../../src/rpc/rpc_client.ts";
@@ -11,6 +10,7 @@ import { Get } from "../../src/schema/messages/client_rpc.ts";
 import { encodeKey, partitionIndexOf } from "../../src/schema/key_format.ts";
 import { type ChaosCluster, PARTITIONS } from "./cluster.ts";
 import { SORT, type Workload } from "./workload.ts";
+import { waitFor } from "../support/wait.ts";
 
 /** The driver's connection must outlast the stop. */
 const PATIENT = { keepAliveMs: 60_000, answerProbeMs: 60_000 };
@@ -44,7 +44,7 @@ export async function askStalePrimary(
         const now = configs[index]?.primary ?? old;
         return now !== old && now !== "";
       };
-      assert(await waitFor(isReplaced, TAKEOVER_MS), `No server took over from ${name}`);
+      await waitFor(`a server to take over from ${name}`, isReplaced, { timeoutMs: TAKEOVER_MS });
       await table.set(hashKey, SORT, "after", { timeoutMs: 30_000 });
       for (let i = 0; i < READS; i++) {
         client.start(old, Get, request, 60_000, (code, response) => {
@@ -55,7 +55,7 @@ export async function askStalePrimary(
     } finally {
       cluster.resume(name);
     }
-    assert(await waitFor(() => answers.length === READS, 60_000), "Reads stay without an answer");
+    await waitFor("a response to every read", () => answers.length === READS);
     const served = answers.filter(({ code }) => code === Err.OK);
     assert.equal(served.length, 0, `${name} served ${served.length} reads after it was replaced`);
     const codes = [...new Set(answers.map(({ code }) => code))];

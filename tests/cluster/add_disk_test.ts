@@ -7,6 +7,7 @@ import { inTerminal } from "../support/terminal.ts";
 import { Writer } from "../support/writer.ts";
 import { waitFor } from "../support/wait.ts";
 import { reservePort } from "../support/ports.ts";
+import { assertNames } from "../support/errors.ts";
 
 const ANSWER = /^OK, \S+ uses ssd2 \(\S+\/ssd2\), ssd3 \(\S+\/ssd3\)\n.*: data-dir = "(.*)"$/m;
 
@@ -45,7 +46,7 @@ Deno.test("add_disk gives a server of two shards more disks under load", async (
     const refused = await terminal.paste(
       `pegasus shell --meta ${meta} -e "add_disk ${node} ssd2:${dir}/ssd2,other:${dir}/r1" || true`,
     );
-    assert.match(refused, /No disk was added: .*r1" contains a server's data \("node"\)/);
+    assertNames(refused, '/r1"', '"node"');
     assert.equal(existsSync(`${dir}/ssd2`), false, "half applied");
     const said = await shell(`add_disk -n ${node} -d ssd2:${dir}/ssd2,ssd3:${dir}/ssd3`);
     const setting = ANSWER.exec(said)?.[1];

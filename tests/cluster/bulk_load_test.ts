@@ -10,6 +10,7 @@ import { MARK } from "../../storage/objects/directory_store.ts";
 import { makeSet, type SetRow } from "../support/bulk_set.ts";
 import { type TestCluster, withCluster } from "../support/harness.ts";
 import { waitFor } from "../support/wait.ts";
+import { coded } from "../support/errors.ts";
 
 const WAIT_MS = 90_000;
 const PARTITIONS = 4;
@@ -151,7 +152,7 @@ async function underLoad(
 ): Promise<void> {
   const table = client.table("t");
   const from = await shelf.load(client, "monday", ROWS);
-  await assert.rejects(client.admin.bulkLoad("t", "start", from), /is already running/);
+  await assert.rejects(client.admin.bulkLoad("t", "start", from), coded("INVALID_STATE"));
   const first = await ended(client);
   assert.deepEqual([first.state, first.taken], ["succeeded", PARTITIONS], first.detail);
   const gets = clients.getMs.toSorted((a, b) => a - b);

@@ -10,6 +10,7 @@ import { RawClient } from "../unit/redis/gateway/raw_client.ts";
 import { withCluster } from "../support/harness.ts";
 import { Front } from "../support/redis_front.ts";
 import { waitFor } from "../support/wait.ts";
+import { assertNames } from "../support/errors.ts";
 
 const WAIT_MS = 60_000;
 /** That is not waited for. */
@@ -49,7 +50,7 @@ Deno.test("Who writes to a copy is refused at once in the words of his client, a
       const refused = await east.table("t").set("h", "s", "v")
         .then(() => undefined, (error: StoreError) => error);
       assert.deepEqual([refused?.code, refused?.outcome], [Err.WRONG_CLUSTER, "not done"]);
-      assert.match(refused!.message, /go to west/);
+      assertNames(refused!.message, "west");
       assert.equal(await writeAsOriginal(second.metas[0]!), "ERR_OPERATION_DISABLED");
 
       const flags = ["--redis-tables=t", "--redis-timeout=10m"];

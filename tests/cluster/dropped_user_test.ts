@@ -5,6 +5,7 @@ import { Err, openCluster, StoreError } from "../../src/client/mod.ts";
 import { clientDialSecurity } from "../../src/rpc/identity/security.ts";
 import { CLUSTER_USER } from "../../src/schema/access.ts";
 import { withCluster } from "../support/harness.ts";
+import { waitFor } from "../support/wait.ts";
 
 const SECRET = "8f1d0a4be20c47d1a97b";
 const PASSWORD = "correct horse";
@@ -39,7 +40,7 @@ Deno.test("a program whose user was dropped hears UNAUTHENTICATED long before it
           }
         }
       });
-      while (written < 200) await new Promise((resolve) => setTimeout(resolve, 10));
+      await waitFor(() => written >= 200);
       await root.admin.users.drop("ada");
       assert.deepEqual(await Promise.all(ends), programs.map(() => Err.UNAUTHENTICATED));
     } finally {

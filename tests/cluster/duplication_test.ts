@@ -123,17 +123,17 @@ async function withTwo(story: (west: Side, east: Side) => Promise<void>): Promis
   });
 }
 
-/** Waits until both have the same rows. */
-async function waitForEqual(west: Side, east: Side): Promise<void> {
+/** Waits until both have the same rows, and returns their number. */
+async function waitForEqual(west: Side, east: Side): Promise<number> {
   let told = "";
   const areEqual = async () => {
     const [ours, theirs] = await Promise.all([west.rows(), east.rows()]);
     const differing = [...new Set([...ours.keys(), ...theirs.keys()])]
       .filter((key) => ours.get(key) !== theirs.get(key));
     told = `${differing.length} of ${ours.size} rows differ, as ${differing[0]}`;
-    return differing.length === 0;
+    return differing.length === 0 && ours.size;
   };
-  await waitFor(areEqual, { intervalMs: 500 }).catch(async (cause) => {
+  return await waitFor(areEqual, { intervalMs: 500 }).catch(async (cause) => {
     throw new Error(`${told}: ${JSON.stringify(await west.streams())}`, { cause });
   });
 }
@@ -358,8 +358,10 @@ async function largestWrites(west: Side, east: Side): Promise<void> {
   const rows = Array.from({ length: 100_000 }, (_, i) => ({ sortKey: String(i), value: "" }));
   await orders.multiSet("many", rows);
   await orders.set("large", "s", "x".repeat(2 ** 20 - 1000));
-  await waitForEqual(west, east);
-  assert.equal((await east.rows()).size, 100_501);
+  // Comparing all rows is expensive, so it waits for the last ones.
+  const copy = east.client.table(TABLE);
+  await waitFor(async () => await copy.exist("many", "99999") && await copy.exist("large", "s"));
+  assert.equal(await waitForEqual(west, east), 100_501);
 }
 
 async function consumerGroups(west: Side, east: Side): Promise<void> {

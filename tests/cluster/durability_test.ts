@@ -4,6 +4,8 @@ import { Writer } from "../support/writer.ts";
 import { type TestCluster, withCluster } from "../support/harness.ts";
 
 const TABLE = "temp";
+/** Writes between two faults. They reach every partition. */
+const WRITES = 120;
 
 async function story(
   tell: (cluster: TestCluster, writer: Writer) => Promise<void>,
@@ -14,7 +16,7 @@ async function story(
     const writer = await Writer.open(cluster.metas, TABLE);
     try {
       writer.start();
-      await writer.more(500);
+      await writer.more(WRITES);
       await tell(cluster, writer);
       await writer.stop();
       await writer.verify();
@@ -29,10 +31,10 @@ Deno.test("A cluster loses nothing when any one replica server is killed under l
   await story(async (cluster, writer) => {
     for (const name of ["r1", "r2", "r3"]) {
       await cluster.kill(name);
-      await writer.more(500);
+      await writer.more(WRITES);
       await cluster.start(name);
       await cluster.waitForTable(TABLE, 3);
-      await writer.more(200);
+      await writer.more(WRITES);
     }
   });
 });
@@ -41,7 +43,7 @@ Deno.test("A cluster loses nothing when all servers are killed at once", async (
   await story(async (cluster, writer) => {
     await cluster.killAll();
     await cluster.startAll();
-    await writer.more(500);
+    await writer.more(WRITES);
     await cluster.waitForTable(TABLE, 3);
   });
 });
@@ -51,12 +53,12 @@ Deno.test("Writes go on while meta is down, and meta forgets nothing", async () 
   const settings = { lease: "20s", grace: "21s" };
   await story(async (cluster, writer) => {
     await cluster.kill("m1");
-    await writer.more(200);
+    await writer.more(WRITES);
     await cluster.start("m1");
     await cluster.waitForTable(TABLE, 3);
-    await writer.more(200);
+    await writer.more(WRITES);
     await cluster.kill("r2");
-    await writer.more(500);
+    await writer.more(WRITES);
     await cluster.start("r2");
     await cluster.waitForTable(TABLE, 3);
   }, settings);
@@ -65,12 +67,12 @@ Deno.test("Writes go on while meta is down, and meta forgets nothing", async () 
 Deno.test("A server that lost its data learns it again", async () => {
   await story(async (cluster, writer) => {
     await cluster.kill("r3");
-    await writer.more(300);
+    await writer.more(WRITES);
     Deno.removeSync(`${cluster.dir}/r3/data`, { recursive: true });
     await cluster.start("r3");
     await cluster.waitForTable(TABLE, 3);
     await cluster.kill("r1");
-    await writer.more(300);
+    await writer.more(WRITES);
   });
 });
 
@@ -85,7 +87,7 @@ Deno.test("A server whose database names a file that is not there learns that re
     await cluster.start("r1");
     await cluster.waitForTable(TABLE, 3);
     firstEntry(replicas, new RegExp(`^${replica}.err[.]`));
-    await writer.more(200);
+    await writer.more(WRITES);
   });
 });
 

@@ -3,8 +3,8 @@
 
 import assert from "node:assert/strict";
 import { sharedCluster } from "../support/shared_cluster.ts";
+import { MAIN } from "../support/program.ts";
 
-const MAIN = new URL("../../roles/main.ts", import.meta.url).pathname;
 const PERMISSIONS = ["read", "write", "net", "env", "sys", "ffi"].map((name) => `--allow-${name}`);
 
 interface Row {

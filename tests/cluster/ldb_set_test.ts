@@ -9,8 +9,8 @@ import { encodeValue } from "../../src/schema/value_format.ts";
 import { makeStore } from "../support/backup_store.ts";
 import { withCluster } from "../support/harness.ts";
 import { waitFor } from "../support/wait.ts";
+import { MAIN } from "../support/program.ts";
 
-const MAIN = new URL("../../roles/main.ts", import.meta.url).pathname;
 const ROWS = 300;
 const hex = (bytes: Uint8Array) => `0x${toHex(bytes).toUpperCase()}`;
 

@@ -9,8 +9,8 @@ import { RawClient } from "../unit/redis/gateway/raw_client.ts";
 import { type TestCluster, withCluster } from "../support/harness.ts";
 import { partOf, put, SlowTransaction } from "../support/slow_transaction.ts";
 import { waitFor } from "../support/wait.ts";
+import { MAIN } from "../support/program.ts";
 
-const MAIN = new URL("../../roles/main.ts", import.meta.url).pathname;
 /** Requests get so long to meet the locks; one that comes later has the same answer. */
 const MEET_MS = 100;
 

@@ -7,8 +7,9 @@ import { fromUtf8 } from "../../src/base/bytes.ts";
 import { openCluster } from "../../src/client/mod.ts";
 import { RawClient } from "../unit/redis/gateway/raw_client.ts";
 import { waitFor } from "../support/wait.ts";
+import { assertNames } from "../support/errors.ts";
+import { MAIN } from "../support/program.ts";
 
-const MAIN = new URL("../../roles/main.ts", import.meta.url).pathname;
 const PERMISSIONS = ["read", "write", "net", "env", "sys", "ffi", "run"];
 const SMALL = ["--detach", "--replicas=1", "--shards=1", "--port-base=0"];
 const WAIT_MS = 60_000;
@@ -86,7 +87,7 @@ Deno.test("onebox finds its servers however the directory is written", async () 
     }
     const cleared = await place.onebox("clear", "--dir", `${dir}/`);
     assert.equal(cleared.code, 1);
-    assert.match(cleared.err, /Stop the onebox first: m1, r1 still run/);
+    assertNames(cleared.err, "m1, r1");
     assert.equal(await place.done("stop", "--dir", `${dir}/`), "Stopped m1, r1\n");
     assert.deepEqual(place.servers(), []);
     await place.done("start", ...SMALL, "--dir", "./box/");
@@ -170,7 +171,7 @@ Deno.test("onebox runs clusters of other names, and confuses none with another",
     assert.equal(await place.done("stop", "--dir", dir), "Stopped m1, r1\n");
     const other = await place.onebox("start", ...SMALL, "--cluster=east", "--dir", dir);
     assert.equal(other.code, 1);
-    assert.match(other.err, /is the cluster "west": name the --dir of "east"/);
+    assertNames(other.err, '"west"', "--dir", '"east"');
     // It keeps its name: its servers would refuse another one.
     await place.done("start", "--detach", "--dir", dir);
     await place.done("stop", "--cluster=west", "--dir", dir);
@@ -213,10 +214,7 @@ Deno.test("onebox start is planned anew after one that failed before anything se
       const front = [...SMALL, "--redis=192.0.2.1:6379", "--dir", dir];
       const foreign = await place.onebox("start", ...front);
       assert.equal(foreign.code, 1);
-      assert.match(
-        foreign.err,
-        /Cannot start "f1": 192.0.2.1:6379 is not an address .* this machine/,
-      );
+      assertNames(foreign.err, '"f1"', "192.0.2.1:6379");
     });
     // Nothing of the two is left: no name, no second server, no front, no password.
     await place.done("start", ...SMALL, "--dir", dir);

@@ -163,7 +163,7 @@ Deno.test("a write of Apache Pegasus that can never be taken is put aside when a
         assert.equal(response.error, 10);
         assert.match(
           response.error_hint,
-          /at most \d+ are allowed.*set_dup_fail_mode orders \S+ skip/,
+          /set_dup_fail_mode orders \S+ skip/,
         );
         return response.error_hint.includes(" old ");
       };

@@ -6,6 +6,7 @@ import { openCluster } from "../../src/client/mod.ts";
 import { withCluster } from "../support/harness.ts";
 import { Writer } from "../support/writer.ts";
 import { waitFor } from "../support/wait.ts";
+import { coded } from "../support/errors.ts";
 
 const SERVERS = ["r1", "r2", "r3", "r4"];
 
@@ -44,7 +45,7 @@ Deno.test("A deleted store of meta is rebuilt from the replica servers", async (
       const short = openCluster({ meta: cluster.metas, timeoutMs: 1000 });
       // Not "no such table": clients would believe it.
       await assert.rejects(short.table("kept").get("h", "s"), /TIMEOUT|UNDER_RECOVERY/);
-      await assert.rejects(short.admin.createTable("new"), /another metadata store/);
+      await assert.rejects(short.admin.createTable("new"), coded("UNDER_RECOVERY"));
       await short.close();
 
       const { state, lines } = await admin.recover();

@@ -8,6 +8,7 @@ import { clientDialSecurity } from "../../src/rpc/identity/security.ts";
 import { CLUSTER_USER } from "../../src/schema/access.ts";
 import { type TestCluster, withCluster } from "../support/harness.ts";
 import { waitForSuccess } from "../support/wait.ts";
+import { assertNames } from "../support/errors.ts";
 
 const TABLE = "orders";
 
@@ -75,7 +76,7 @@ async function begin(west: Side, east: Side): Promise<void> {
       () => "",
       ({ message }: StoreError) => message,
     );
-  assert.match(await share(), /CA certificate into east.pem in --peer-dir/);
+  assertNames(await share(), "east.pem", "--peer-dir");
   await east.root.admin.users.create("dup_west", { password: "the right one" });
   here.knows("east", "the wrong one", there.ca);
   await waitForSuccess("a wrong password is told", async () => /password/i.test(await share()));
@@ -87,7 +88,7 @@ async function begin(west: Side, east: Side): Promise<void> {
   here.knows("east", "the right one", there.ca);
   await waitForSuccess(
     "what is for an administrator there is told",
-    async () => /an administrator can run there: add_cluster/.test(await share()),
+    async () => /^ACL_DENY.*add_cluster/.test(await share()),
   );
   await east.root.admin.regions.add("east", 2, [], true);
   await east.root.admin.regions.add("west", 1, west.processes.metas);

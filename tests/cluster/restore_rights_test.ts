@@ -8,6 +8,7 @@ import { CLUSTER_USER } from "../../src/schema/access.ts";
 import { makeStore, restore } from "../support/backup_store.ts";
 import { type TestCluster, withCluster } from "../support/harness.ts";
 import { waitFor } from "../support/wait.ts";
+import { assertNames } from "../support/errors.ts";
 
 const SECRET = "3b0d2f7e11c84a95a6de";
 const PASSWORD = "correct horse";
@@ -38,7 +39,7 @@ async function keepsName(cluster: TestCluster, root: Cluster): Promise<void> {
   await cluster.kill("m1");
   await cluster.start("m1");
   const making = await root.admin.createTable("late").then(() => "made", String);
-  assert.match(making, /Not allowed while table "late" is being restored/);
+  assertNames(making, "INVALID_STATE", '"late"');
   await root.admin.restores.cancel(id);
   await becomes(Err.OK, () => root.admin.createTable("late"));
 }
@@ -104,10 +105,7 @@ async function story(cluster: TestCluster): Promise<void> {
   ];
   for (const operation of held) {
     const error = await operation().then(() => undefined, (error: StoreError) => error);
-    assert.match(
-      error?.message ?? "",
-      /Not allowed while table "t" is being restored \(cancel_restore \d+/,
-    );
+    assertNames(error?.message ?? "", "INVALID_STATE", "cancel_restore");
   }
   const infoOf = async () => (await root.admin.restores.status(begun.restore))!.info;
   assert.equal((await infoOf()).state, "working", "all that was asked while it ran");

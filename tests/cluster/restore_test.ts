@@ -7,6 +7,7 @@ import { openCluster, type RestoreOptions, type Table } from "../../src/client/m
 import { backUp, makeStore, restore } from "../support/backup_store.ts";
 import { withCluster } from "../support/harness.ts";
 import { waitFor } from "../support/wait.ts";
+import { MAIN } from "../support/program.ts";
 
 const WAIT_MS = 120_000;
 const ROWS = 4000;
@@ -138,9 +139,8 @@ Deno.test("An archived table comes back as of a restore point, and as of any mom
 
 /** Runs the executable. */
 async function run(...words: string[]): Promise<{ code: number; out: string; err: string }> {
-  const main = new URL("../../roles/main.ts", import.meta.url).pathname;
   const { code, stdout, stderr } = await new Deno.Command(Deno.execPath(), {
-    args: ["run", "--no-prompt", "-A", "--no-check", main, ...words],
+    args: ["run", "--no-prompt", "-A", "--no-check", MAIN, ...words],
     env: { NO_COLOR: "1" },
   }).output();
   return { code, out: fromUtf8(stdout), err: fromUtf8(stderr) };

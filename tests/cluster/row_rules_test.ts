@@ -77,7 +77,7 @@ Deno.test("Rules for rows run to their end on all members, also when a primary d
         client.admin.updateEnvs("t", { set: { "default_ttl": "5", [VARIABLE]: half } }),
         (error) =>
           error instanceof StoreError && error.code === Err.INVALID_ARGUMENT &&
-          /ops\[1\]\.rules\[0\]\.params\.match_type is "anywhere": expected SMT_/.test(
+          /ops\[1\]\.rules\[0\]\.params\.match_type.*"anywhere".*SMT_/.test(
             error.message,
           ),
       );

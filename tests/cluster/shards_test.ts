@@ -5,6 +5,7 @@ import assert from "node:assert/strict";
 import { type Cluster, openCluster } from "../../src/client/mod.ts";
 import { type TestCluster, withCluster } from "../support/harness.ts";
 import { Writer } from "../support/writer.ts";
+import { coded } from "../support/errors.ts";
 
 const TABLE = "temp";
 const SERVERS = ["r1", "r2", "r3"];
@@ -97,5 +98,8 @@ async function checkWhole(cluster: TestCluster, admin: Cluster["admin"]): Promis
   assert.match(metrics, /^pegasus_log_group_records_count [1-9]/m);
   const stored = await (await fetch(`${base}/replica/replicas`)).json();
   assert.equal(Object.keys(stored).length, 8);
-  await assert.rejects(admin.remoteCommand(address, "nothing", []), /Unknown command "nothing"/);
+  await assert.rejects(
+    admin.remoteCommand(address, "nothing", []),
+    coded("INVALID_ARGUMENT", '"nothing"'),
+  );
 }

@@ -3,8 +3,9 @@
 
 import assert from "node:assert/strict";
 import { waitFor } from "../support/wait.ts";
+import { assertNames } from "../support/errors.ts";
+import { MAIN } from "../support/program.ts";
 
-const MAIN = new URL("../../roles/main.ts", import.meta.url).pathname;
 const SHELL = `${Deno.execPath()} run --quiet --no-prompt -A ${MAIN} shell --meta=127.0.0.1:1`;
 const DEADLINE_MS = 60_000;
 
@@ -79,10 +80,7 @@ Deno.test("A question stands on the terminal, not in the file that gets the answ
     const hidden = new Conversation(dir, `${SHELL} -e "drop t" > out.txt 2> err.txt`);
     assert.equal(await hidden.ends(), 2);
     assert.equal(Deno.readTextFileSync(`${dir}/out.txt`), "");
-    assert.match(
-      Deno.readTextFileSync(`${dir}/err.txt`),
-      /There is no terminal to confirm this: add --yes/,
-    );
+    assertNames(Deno.readTextFileSync(`${dir}/err.txt`), "--yes");
   });
 });
 

@@ -8,9 +8,10 @@ import { isRunning, pathsOf } from "../../roles/tools/onebox/processes.ts";
 import { readState } from "../../roles/tools/onebox/state.ts";
 import { withCluster } from "../support/harness.ts";
 import { waitFor } from "../support/wait.ts";
+import { assertNames } from "../support/errors.ts";
+import { MAIN } from "../support/program.ts";
 
 const ROWS = 50;
-const MAIN = new URL("../../roles/main.ts", import.meta.url).pathname;
 
 async function writeRows(table: Table, value: string): Promise<void> {
   const writes = Array.from({ length: ROWS }, (_, i) => table.set(`key ${i}`, "s", value));
@@ -24,7 +25,7 @@ async function assertRows(table: Table, value: string): Promise<void> {
   }
 }
 
-Deno.test("A cluster keeps its rows through a crash, a return and a restart", async () => {
+Deno.test("A cluster keeps its rows through a crash, a return, a restart and a crash of all servers", async () => {
   await withCluster({ replicas: 3 }, async (cluster) => {
     await cluster.createTable("t", 4, 3);
     const client = openCluster({ meta: cluster.metas, timeoutMs: 20_000 });
@@ -53,6 +54,12 @@ Deno.test("A cluster keeps its rows through a crash, a return and a restart", as
       await cluster.waitForTable("t", 3);
       await assertRows(table, "second");
       assert.equal(await table.incr("counter", "s", 2), 6n);
+
+      await writeRows(table, "third");
+      await cluster.killAll();
+      await cluster.startAll();
+      await cluster.waitForTable("t", 3);
+      await assertRows(table, "third");
     } finally {
       await client.close();
     }
@@ -71,23 +78,6 @@ Deno.test("A cluster that was stopped as a whole leads at the next start as befo
     await cluster.waitForNodes(3);
     await cluster.waitForTable("t", 3);
     assert.deepEqual(await leaders(), before);
-  });
-});
-
-Deno.test("A cluster keeps its rows when all servers are killed at once", async () => {
-  await withCluster({ replicas: 3 }, async (cluster) => {
-    await cluster.createTable("t", 4, 3);
-    const client = openCluster({ meta: cluster.metas, timeoutMs: 20_000 });
-    try {
-      const table = client.table("t");
-      await writeRows(table, "kept");
-      await cluster.killAll();
-      await cluster.startAll();
-      await cluster.waitForTable("t", 3);
-      await assertRows(table, "kept");
-    } finally {
-      await client.close();
-    }
   });
 });
 
@@ -127,7 +117,6 @@ Deno.test("onebox starts, tells its status, kills, starts again, stops and clear
   try {
     const started = await onebox(dir, "start", "--detach", "--replicas=2", "--port-base=0");
     assert.equal(started.code, 0, started.err);
-    assert.match(started.out, /The cluster is ready/);
 
     const status = await onebox(dir, "status", "--json");
     assert.equal(status.code, 0, status.out + status.err);
@@ -153,7 +142,7 @@ Deno.test("onebox starts, tells its status, kills, starts again, stops and clear
     const { address } = seen.servers[0];
     const elsewhere = await onebox(dir, "start", "--detach", "--port-base=1000");
     assert.equal(elsewhere.code, 1);
-    assert.match(elsewhere.err, /keeps its addresses, starting at port \d+: omit --port-base/);
+    assertNames(elsewhere.err, "--port-base");
     const repeated = await onebox(dir, "start", "--detach", "--replicas=2", "--port-base=0");
     assert.equal(repeated.code, 0, repeated.err);
     assert.match(

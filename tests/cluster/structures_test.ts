@@ -7,6 +7,7 @@ import { openCluster, type Table } from "../../src/client/mod.ts";
 import { hashKeyFor } from "../../src/redis/evaluator/heads.ts";
 import type { Reply } from "../../src/redis/evaluator/reply.ts";
 import { withCluster } from "../support/harness.ts";
+import { waitFor } from "../support/wait.ts";
 
 const WORKERS = 32;
 const ELEMENTS = 1500;
@@ -53,7 +54,7 @@ Deno.test("Every increment counts once, and every element is popped once, while 
     for (const name of ["r1", "r2", "r3"]) {
       const before = counts.length;
       await cluster.kill(name);
-      while (counts.length < before + 300) await new Promise((resolve) => setTimeout(resolve, 50));
+      await waitFor(() => counts.length >= before + 300);
       await cluster.start(name);
       await cluster.waitForTable("t", 3);
     }

@@ -10,6 +10,7 @@ import { differingRows } from "../support/differing_rows.ts";
 import { type TestCluster, withCluster } from "../support/harness.ts";
 import { withProxy } from "../support/proxy.ts";
 import { waitForSuccess } from "../support/wait.ts";
+import { MAIN } from "../support/program.ts";
 
 const SMALL = { replicas: 1 };
 const TABLE = "orders";
@@ -86,8 +87,7 @@ async function drill(west: Region, east: Region, north: Region, behind: Cluster)
 
 /** Commands of the shell, as an operator types them. */
 async function typed({ processes }: Region, commands: string): Promise<void> {
-  const main = new URL("../../roles/main.ts", import.meta.url).pathname;
-  const args = ["run", "--quiet", "-A", main, "shell", "--cluster", processes.cluster];
+  const args = ["run", "--quiet", "-A", MAIN, "shell", "--cluster", processes.cluster];
   const { success, stdout, stderr } = await new Deno.Command(Deno.execPath(), {
     args: [...args, "--meta", processes.metas.join(), "-e", commands],
   }).output();

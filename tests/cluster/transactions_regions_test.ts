@@ -7,6 +7,7 @@ import { type Cluster, Err, openCluster, StoreError, type Table } from "../../sr
 import { withCluster } from "../support/harness.ts";
 import { withProxy } from "../support/proxy.ts";
 import { waitFor } from "../support/wait.ts";
+import { assertNames } from "../support/errors.ts";
 
 const WAIT_MS = 60_000;
 const ROUNDS = 20;
@@ -28,11 +29,11 @@ function write(cluster: Cluster, tables: readonly string[], hashKey: string): Pr
   return cluster.write(tables.map((table) => ({ table, hashKey, changes })));
 }
 
-async function refusal(work: Promise<unknown>, code: number, reason: RegExp): Promise<void> {
+async function refusal(work: Promise<unknown>, code: number, ...data: string[]): Promise<void> {
   const error = await work.then(() => undefined, (error) => error);
   assert.ok(error instanceof StoreError, `${error}`);
   assert.deepEqual([error.code, error.outcome], [code, "not done"], error.message);
-  assert.match(error.message, reason);
+  assertNames(error.message, ...data);
 }
 
 async function story(west: Cluster, east: Cluster, metas: readonly string[]): Promise<void> {
@@ -63,9 +64,9 @@ async function story(west: Cluster, east: Cluster, metas: readonly string[]): Pr
   assert.deepEqual((await heard).toSorted(), expected.toSorted());
   for (const cluster of [west, east]) {
     const both = write(cluster, ["own", "shared"], "no");
-    await refusal(both, Err.OPERATION_DISABLED, /another cluster/);
+    await refusal(both, Err.OPERATION_DISABLED);
   }
-  await refusal(write(east, ["own", "copied"], "no"), Err.WRONG_CLUSTER, /go to west/);
+  await refusal(write(east, ["own", "copied"], "no"), Err.WRONG_CLUSTER, "west");
   for (const cluster of [west, east]) {
     assert.equal(await cluster.table("own").get("no", "s"), undefined);
   }

@@ -15,8 +15,9 @@ import { withCluster } from "../support/harness.ts";
 import { waitFor } from "../support/wait.ts";
 import { sharedCluster } from "../support/shared_cluster.ts";
 import { Pace } from "../support/pace.ts";
+import { assertNames } from "../support/errors.ts";
+import { MAIN } from "../support/program.ts";
 
-const MAIN = new URL("../../roles/main.ts", import.meta.url).pathname;
 const TABLES = ["a", "b", "c"];
 const ACCOUNTS = 24;
 const FIRST = 100;
@@ -152,15 +153,15 @@ Deno.test("A transaction that cannot be is refused by name, and nothing is done"
         client.write([put("b", "y"), { ...put("a", "x"), checks: [check] }]),
       );
       assert.equal(held.code, Err.CONFLICT);
-      assert.match(held.message, /the check of row "x" "n" of table "a" did not hold/);
+      assertNames(held.message, '"x" "n"', '"a"');
       const counted = await failure(
         client.write([put("b", "y"), { table: "a", hashKey: "x", changes: [{ incr: "n" }] }]),
       );
       assert.match(counted.message, /row "x" "n" of table "a"/);
       const many = Array.from({ length: 101 }, (_, i) => put("a", `k${i}`));
-      assert.match((await failure(client.write(many))).message, /101 hash keys, at most 100/);
+      assertNames((await failure(client.write(many))).message, 101, 100);
       const large = [put("a", "x", "v".repeat(600_000)), put("b", "y", "v".repeat(600_000))];
-      assert.match((await failure(client.write(large))).message, /at most 1048576/);
+      assertNames((await failure(client.write(large))).message, 1048576);
       const missing = [put("a", "x"), put("none", "y")];
       assert.equal((await failure(client.write(missing))).code, Err.APP_NOT_EXIST);
       assert.equal(await client.table("b").get("y", "s"), undefined);

@@ -4,6 +4,7 @@ import { assertEquals, assertMatch } from "@std/assert";
 import { utf8 } from "../../src/base/bytes.ts";
 import { DirectoryStore, MARK } from "../../storage/objects/directory_store.ts";
 import { names, put, refuses, testObjectStore } from "./object_store_suite.ts";
+import { assertNames } from "../support/errors.ts";
 
 async function openDirectory() {
   const base = await Deno.makeTempDir();
@@ -25,7 +26,7 @@ Deno.test("directory store: a folder that is not mounted is noticed, and stays e
   await Deno.mkdir(base);
   try {
     const text = await refuses("unreachable", () => put(store, "a/c", utf8("x")));
-    assertMatch(text, /does not exist or is not mounted: it has no file "pegasus-store"/);
+    assertNames(text, '"pegasus-store"');
     await refuses("unreachable", () => store.get("a/b"));
     await refuses("unreachable", () => store.remove(["a/b"]));
     await refuses("unreachable", () => names(store, ""));

@@ -10,15 +10,15 @@ import { KeyCentre, REALM } from "../support/key_centre.ts";
 import { type TestCluster, withCluster } from "../support/harness.ts";
 import { needs } from "../support/requirements.ts";
 import { waitFor } from "../support/wait.ts";
+import { MAIN } from "../support/program.ts";
 
 const SECRET = "8f1d0a4be20c47d1a97b";
 const SERVICE = "pegasus/db.test";
-const PROGRAM = new URL("../../roles/main.ts", import.meta.url).pathname;
 
 /** Runs a role of the program to its end. */
 async function pegasus(...args: string[]): Promise<{ code: number; said: string }> {
   const { code, stdout, stderr } = await new Deno.Command(Deno.execPath(), {
-    args: ["run", "--no-prompt", "-A", PROGRAM, ...args],
+    args: ["run", "--no-prompt", "-A", MAIN, ...args],
     env: { NO_COLOR: "1" },
   }).output();
   return { code, said: [stdout, stderr].map((bytes) => new TextDecoder().decode(bytes)).join("") };

@@ -2,6 +2,7 @@
 // by ours. DuckDB runs in a process of its own, with a package that no program of ours needs.
 
 import assert from "node:assert/strict";
+import { Buffer } from "node:buffer";
 import { toHex, utf8 } from "../../src/base/bytes.ts";
 import { EPOCH_2016_SECONDS } from "../../src/schema/value_format.ts";
 import type { FileRow } from "../../roles/rows/fields.ts";
@@ -20,8 +21,8 @@ for (const query of Deno.args) {
   console.log(JSON.stringify(result.getRowsJson()));
 }`;
 
-/** Answers of DuckDB to some queries; `undefined` = its package cannot be had here. */
-async function duckdb(dir: string, ...queries: string[]): Promise<unknown[][][] | undefined> {
+/** Returns the results of queries in DuckDB. */
+async function duckdb(dir: string, ...queries: string[]): Promise<unknown[][][]> {
   const path = `${dir}/queries.ts`;
   await Deno.writeTextFile(path, PROGRAM);
   const args = ["run", "--no-config", "--no-lock", "--no-prompt", "--allow-all", path, ...queries];
@@ -77,11 +78,8 @@ Deno.test("two readers and the rows that were written agree, row by row", () =>
     assert.equal(read.length, rows.length);
     for (const [i, { hashKey, sortKey, value, expiresAt }] of read.entries()) {
       const written = rows[i]!;
-      assert.deepEqual([hashKey, sortKey, value], [
-        written.hashKey,
-        written.sortKey,
-        written.value,
-      ]);
+      const expected = [written.hashKey, written.sortKey, written.value];
+      assert([hashKey, sortKey, value].every((part, k) => Buffer.compare(part, expected[k]) === 0));
       const { expireTs = 0 } = written;
       assert.equal(expiresAt, expireTs === 0 ? 0 : expireTs + EPOCH_2016_SECONDS);
     }
@@ -89,7 +87,6 @@ Deno.test("two readers and the rows that were written agree, row by row", () =>
     const columns = "hex(hash_key), hex(sort_key), md5(value), octet_length(value), " +
       "epoch_ms(expire_ts)::varchar, epoch_us(write_ts)::varchar, partition::varchar";
     const answers = await duckdb(dir, `select ${columns} ${from}`);
-    if (answers === undefined) return;
     const { createHash } = await import("node:crypto");
     const expected = rows.map(({ hashKey, sortKey, value, expireTs = 0, timestampUs = 0 }) => [
       toHex(hashKey).toUpperCase(),
@@ -117,9 +114,7 @@ Deno.test("files that another program wrote are read, with its types and compres
     );
     const ends = "select 'h' as hash_key, 'v' as value, 1.5::float as sort_key, " +
       "timestamptz '2030-01-31 12:00:00.25+00' as expires_at";
-    if (await duckdb(dir, ...copies, `copy (${ends}) to '${dir}/ends.parquet'`) === undefined) {
-      return;
-    }
+    await duckdb(dir, ...copies, `copy (${ends}) to '${dir}/ends.parquet'`);
     const text = (bytes: Uint8Array) => new TextDecoder().decode(bytes);
     for (const codec of codecs) {
       const renamed = new Map([["user_id", "hash_key"]]);

@@ -11,7 +11,6 @@ import { makeStore } from "../support/backup_store.ts";
 import { type TestCluster, withCluster } from "../support/harness.ts";
 import { outputOf } from "../support/npm_program.ts";
 import { needs } from "../support/requirements.ts";
-import { waitFor } from "../support/wait.ts";
 
 const TABLE = new Map([["redis.types", "all"], ["redis.slots", "true"]]);
 const SETTINGS = { "redis-listen": "127.0.0.1:0", "redis-tables": "t" };
@@ -184,6 +183,7 @@ const PACKAGES = ["ioredis@6.2.0", "redis@6.4.0"] as const;
 const PROGRAM = `
 import Redis from "npm:${PACKAGES[0]}";
 import { createCluster } from "npm:${PACKAGES[1]}";
+import { waitFor } from "../support/wait.ts";
 const [address, dir] = Deno.args;
 const [host, port] = address.split(":");
 const io = new Redis.Cluster([{ host, port: Number(port) }]);
@@ -230,7 +230,7 @@ Deno.test("the cluster clients of ioredis and node-redis go on when a server is 
       const isHere = () => Deno.stat(`${dir}/begun`).then(() => true, () => false);
       let isOver = false;
       output.finally(() => isOver = true).catch(() => {});
-      while (!isOver && !await isHere()) await new Promise((next) => setTimeout(next, 50));
+      await waitFor(async () => isOver || await isHere());
       await new Promise((next) => setTimeout(next, 500));
       await cluster.kill("r2");
       await cluster.waitForExactly(2);

@@ -9,6 +9,7 @@ import { names, objectStoreTests, put, refuses } from "../conformance/object_sto
 import { type TestCluster, withCluster } from "../support/harness.ts";
 import { TestSwift } from "../support/swift.ts";
 import { needs } from "../support/requirements.ts";
+import { MAIN } from "../support/program.ts";
 
 /** As an operator's tool does. */
 async function makeBucket(server: TestSwift, bucket: string): Promise<void> {
@@ -104,8 +105,7 @@ Deno.test(
 /** @param spoil Makes the store refuse everything. */
 async function backUpAndRestore(cluster: TestCluster, spoil: () => void): Promise<void> {
   const shell = async (command: string) => {
-    const main = new URL("../../roles/main.ts", import.meta.url).pathname;
-    const args = ["run", "--quiet", "-A", main, "shell", "--cluster", cluster.cluster];
+    const args = ["run", "--quiet", "-A", MAIN, "shell", "--cluster", cluster.cluster];
     const { code, stdout, stderr } = await new Deno.Command(Deno.execPath(), {
       args: [...args, "--meta", cluster.metas.join(), "-e", command],
     }).output();

@@ -6,6 +6,7 @@ import { makeVerifier } from "../../src/rpc/identity/scram.ts";
 import { SecuredCluster } from "../unit/roles/secured_cluster.ts";
 import { basic, TOKEN, withApi } from "../unit/roles/meta/admin/served_api.ts";
 import { waitFor } from "../support/wait.ts";
+import { assertNames } from "../support/errors.ts";
 
 const admin = basic("admin");
 const row = { table: "open", hash_key: "h", sort_key: "s" };
@@ -17,7 +18,7 @@ Deno.test("An operation is done for its caller, and the audit names them", async
     assert.equal(refused.status, 403);
     assert.equal(refused.body.error.code, "ACL_DENY");
     const unnamed = await ask("/rename", basic("owner"), rename);
-    assert.match(unnamed.body.error.message, /can allow it: grant_role name:shut owner$/);
+    assertNames(unnamed.body.error.message, "grant_role name:shut owner");
     await ask("/grant_role", admin, { role: "name:shut", user: "owner" });
     // The meta server reads its users anew.
     const isNamed = async () => (await ask("/rename", basic("owner"), rename)).status === 200;
@@ -97,7 +98,7 @@ Deno.test("A body is read however it is sent, and refused quickly if it cannot b
     assert.equal(body.result, value + value);
     const deep = await post(["[".repeat(5_000_000), "]".repeat(5_000_000)]);
     assert.equal(deep.status, 400);
-    assert.match(deep.body.error.message, /more than 16 levels deep/);
+    assertNames(deep.body.error.message, 16);
     const latin = await post([begin, Uint8Array.of(0xe8), '"}']);
     assert.match(latin.body.error.message, /not UTF-8/);
     const text = await post([begin, "[{[{".repeat(20), '"}']);
@@ -166,10 +167,7 @@ Deno.test("With If-Match a change that comes late, or again, leaves a table that
     assert.equal((await ask("/set", before, { ...row, value: "v" })).status, 412);
     assert.equal((await ask("/set", await seen(), { ...row, value: "v" })).status, 200);
     const none = await ask("/create", await seen(), { name: "another" });
-    assert.match(
-      none.body.error.message,
-      /^If-Match applies only to operations that change one table/,
-    );
+    assertNames(none.body.error.message, "If-Match");
     assert.equal((await drop({ ...admin, "if-match": "7" })).status, 400);
     assert.equal((await drop(admin)).status, 200, "without it the name counts alone");
   });
@@ -217,7 +215,7 @@ Deno.test("A kept answer is for the user who asked, as long as their rights are 
     assert.equal((await ask("/revoke", admin, takes)).status, 200);
     const revoked = await ask(place, basic("reader"));
     assert.equal(revoked.status, 403);
-    assert.match(revoked.body.error.message, /"reader" may not read table "closed"/);
+    assertNames(revoked.body.error.message, '"reader"', '"closed"');
     assert.ok(cluster.audited.includes("reader task ACL_DENY"), cluster.audited.join(", "));
     await ask("/revoke", admin, { user: "owner", rights: "admin", table: "closed" });
     assert.equal((await ask("/incr", once, incr)).status, 403);
@@ -267,12 +265,9 @@ Deno.test("Wrong requests hear what is wrong with them", async () => {
     );
     // Nothing of this machine is read, whatever an argument looks like.
     const user = { user: "eve", password_file: "/etc/hostname" };
-    assert.match(
-      await reason(ask("/create_user", admin, user)),
-      /Unknown argument "password_file"/,
-    );
+    assertNames(await reason(ask("/create_user", admin, user)), '"password_file"');
     const exported = ask("/meta_export", admin, { file: "/tmp/x" });
-    assert.match(await reason(exported), /Unknown argument "file"/);
+    assertNames(await reason(exported), '"file"');
   });
 });
 
@@ -301,7 +296,7 @@ Deno.test("Rows are copied to a cluster that is known, as the user that this one
         );
         assert.equal((await ask("/add_cluster", admin, { name: "east", id: 2, meta })).status, 200);
         const refused = await ask("/copy_data", admin, copy);
-        assert.match(refused.body.error.message, /^In cluster "east": /);
+        assertNames(refused.body.error.message, '"east"');
         assert.equal(refused.body.error.code, "UNAUTHENTICATED");
         const verifier = makeVerifier("password of west", new Uint8Array(16), 4096);
         const user = { name: "dup_west", action: "create" as const, admin: false, verifier };

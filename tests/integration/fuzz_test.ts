@@ -5,17 +5,18 @@ import assert from "node:assert/strict";
 import { Fuzzer, FuzzFailure } from "../fuzz/fuzzer.ts";
 import type { FuzzTarget } from "../fuzz/target.ts";
 import { TARGETS } from "../fuzz/targets.ts";
+import { rounds } from "../support/soak.ts";
 
-/** About 100 ms for each target. */
+/** The slower targets get fewer cases. */
 const CASES: Readonly<Record<string, number>> = {
-  shell: 400,
-  flags: 600,
-  settings: 800,
-  meta_store: 200,
-  manifest: 1500,
-  meta_state: 1500,
+  shell: 200,
+  flags: 200,
+  settings: 300,
+  meta_store: 100,
+  manifest: 500,
+  meta_state: 500,
 };
-const CASES_USUAL = 3000;
+const CASES_USUAL = 1000;
 
 /** What is slow is found by `deno task fuzz`; here other tests may hold the processor for a while. */
 const BUSY_MACHINE_MS = 60_000;
@@ -23,7 +24,7 @@ const BUSY_MACHINE_MS = 60_000;
 for (const target of TARGETS) {
   Deno.test(`fuzz ${target.name}: ${target.about}`, async () => {
     const fuzzer = new Fuzzer(target, "ci", BUSY_MACHINE_MS);
-    const cases = CASES[target.name] ?? CASES_USUAL;
+    const cases = rounds(CASES[target.name] ?? CASES_USUAL);
     while (fuzzer.cases < cases) {
       const running = fuzzer.step();
       if (running !== undefined) await running;

@@ -9,6 +9,7 @@ import { metersBetween } from "../../src/client/geo/cells.ts";
 import { GeoTable } from "../../src/client/geo/mod.ts";
 import type { GeoStorage, Position } from "../../src/client/geo/mod.ts";
 import { decodeKey, encodeKey } from "../../src/schema/key_format.ts";
+import { coded } from "../support/errors.ts";
 
 /** Unix ms at which all begins. */
 const START = 1_767_225_600_000;
@@ -214,7 +215,7 @@ Deno.test("GeoTable finds rows within a circle, the nearest first, and not those
     undefined,
   );
   assert.equal(index.rows.size, 4);
-  await assert.rejects(() => geo.search(PLACES[0]!, 1e6), /too large for one search/);
+  await assert.rejects(() => geo.search(PLACES[0]!, 1e6), coded("INVALID_ARGUMENT"));
   await assert.rejects(() => geo.set("d", "", "no position"), { codeName: "INVALID_ARGUMENT" });
 });
 

@@ -15,6 +15,7 @@ import { dupEnv } from "../../src/schema/dup_records.ts";
 import { indexOf } from "../../src/base/ids.ts";
 import { type Region, withRegions } from "../unit/roles/meta/regions/region.ts";
 import { waitFor } from "../support/wait.ts";
+import { coded } from "../support/errors.ts";
 
 const READERS = "replica_access_controller.read_users";
 const ADD = {
@@ -90,12 +91,12 @@ Deno.test("add_dup makes the table in the other cluster, which follows, and may 
     await waitFor("all partitions know", () => Promise.resolve(east.roles.size === 6));
     await assert.rejects(
       west.ask(AddDup, { ...ADD, remoteTable: "u" }),
-      /is already duplicated to "t"/,
+      coded("INVALID_ARGUMENT", '"t"'),
     );
     await west.createTable("u", 4);
     await assert.rejects(
       west.ask(AddDup, { ...ADD, table: "u", remoteTable: "t" }),
-      /already follows "t"/,
+      coded("INVALID_ARGUMENT", '"t"'),
     );
     const { dups: [status] } = await west.ask(QueryDup, { table: "" });
     assert.deepEqual([status!.cluster, status!.role, status!.masters], ["east", "master", [
@@ -180,7 +181,7 @@ Deno.test("A table that was moved is no target for a new one of its name in the 
     });
     await north.createTable("t", 4);
     await waitFor("it has a copy in east", async () => !(await north.ask(AddDup, ADD)).isOld);
-    await assert.rejects(west.ask(AddDup, ADD), /different table .*: table 1 of north/);
+    await assert.rejects(west.ask(AddDup, ADD), coded("INVALID_ARGUMENT", "north"));
   });
 });
 
@@ -389,7 +390,7 @@ Deno.test("A table is not handed over to a cluster that does not know another fo
     await addNorth(west);
     await assert.rejects(
       switchTo(west, "east"),
-      /nothing to north. Run there: add_cluster north 3 -m n1:34601/,
+      coded("INVALID_STATE", "add_cluster north 3 -m n1:34601"),
     );
     assert.equal(await west.isMaster("t"), true);
     await east.ask(Clusters, { add: NORTH });
@@ -532,7 +533,7 @@ Deno.test("Deletes wait for a master that is not linked until an operator says t
     const dismiss = () => east.ask(ControlDup, { table: "t", dup: 3, action: "dismiss" });
     await assert.rejects(
       dismiss(),
-      /west still ships to north; first run there: remove_dup t north/,
+      coded("INVALID_ARGUMENT", "remove_dup t north"),
     );
     await west.ask(ControlDup, { table: "t", dup: 2, action: "remove" });
     await dismiss();

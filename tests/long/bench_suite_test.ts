@@ -5,6 +5,7 @@ import assert from "node:assert/strict";
 import { existsSync } from "node:fs";
 import { CHAPTERS } from "../bench/suite/chapters.ts";
 import { UNSYNCED } from "../bench/suite/lines.ts";
+import { waitFor } from "../support/wait.ts";
 
 const MAIN = new URL("../bench/suite/main.ts", import.meta.url).pathname;
 
@@ -45,7 +46,7 @@ Deno.test("The suite that is asked to end stops its servers and leaves no files"
       [...Deno.readDirSync(dir)].some(({ name }) =>
         name.startsWith("pegasus-suite-") && existsSync(`${dir}/${name}/onebox/onebox.json`)
       );
-    while (!isRunning()) await new Promise((resolve) => setTimeout(resolve, 20));
+    await waitFor(isRunning);
     suite.kill("SIGTERM");
     const { code, stdout, stderr } = await suite.output();
     const said = new TextDecoder().decode(stdout) + new TextDecoder().decode(stderr);

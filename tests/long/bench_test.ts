@@ -6,6 +6,7 @@ import { type Cluster, openCluster } from "../../src/client/mod.ts";
 import { FIRST_WORKS, WORKS } from "../../roles/tools/bench/large_works.ts";
 import { makeStore } from "../support/backup_store.ts";
 import { withCluster } from "../support/harness.ts";
+import { waitFor } from "../support/wait.ts";
 
 const MAIN = new URL("../../roles/main.ts", import.meta.url).pathname;
 
@@ -238,7 +239,7 @@ Deno.test("A benchmark that is ended by any signal takes its peer with it", asyn
         "redis",
       );
       const pids = () => [...Deno.readDirSync(`${dir}/pids`)].map(({ name }) => Number(name));
-      while (pids().length === 0) await new Promise((resolve) => setTimeout(resolve, 20));
+      await waitFor(() => pids().length !== 0);
       process.kill(signal);
       const { code, stderr } = await process.output();
       assert.equal(code, expected, new TextDecoder().decode(stderr));

@@ -3,6 +3,7 @@
 import assert from "node:assert/strict";
 import { runtimeEnvironment } from "../../../roles/process/runtime_flags.ts";
 import { VERSION } from "../../../roles/process/version.ts";
+import { assertNames } from "../../support/errors.ts";
 
 const ROOT = new URL("../../..", import.meta.url).pathname;
 const MAIN = `${ROOT}roles/main.ts`;
@@ -95,13 +96,13 @@ Deno.test("pegasus --version tells the version of deno.json", async () => {
 Deno.test("pegasus refuses unknown roles and flags with a suggestion and exit code 2", async () => {
   const role = await pegasus("oneboks");
   assert.equal(role.code, 2);
-  assert.match(role.err, /Unknown role "oneboks"; did you mean "onebox"\?/);
+  assertNames(role.err, '"oneboks"', '"onebox"');
   const flag = await pegasus("onebox", "--replica=2");
   assert.equal(flag.code, 2);
-  assert.match(flag.err, /Unknown flag "--replica"; did you mean "--replicas"\?/);
+  assertNames(flag.err, '"--replica"', '"--replicas"');
   const command = await pegasus("--role=onebox", "statsu");
   assert.equal(command.code, 2);
-  assert.match(command.err, /did you mean "status"\?/);
+  assertNames(command.err, '"status"');
   assert.equal((await pegasus()).code, 2);
 });
 

@@ -11,9 +11,9 @@ import { type TestCluster, withCluster } from "../../support/harness.ts";
 import { needs } from "../../support/requirements.ts";
 import { deadMetasOf } from "../../../src/schema/messages/meta_rpc.ts";
 import { waitFor } from "../../support/wait.ts";
+import { MAIN } from "../../support/program.ts";
 
 const METAS = ["m1", "m2", "m3"];
-const MAIN = new URL("../../../roles/main.ts", import.meta.url).pathname;
 
 Deno.test(
   "A cluster of three meta servers survives the death of each",

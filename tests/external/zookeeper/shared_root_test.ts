@@ -5,8 +5,8 @@ import assert from "node:assert/strict";
 import { TestZooKeeper } from "../../support/zookeeper.ts";
 import { withCluster } from "../../support/harness.ts";
 import { needs } from "../../support/requirements.ts";
+import { MAIN } from "../../support/program.ts";
 
-const MAIN = new URL("../../../roles/main.ts", import.meta.url).pathname;
 const PERMISSIONS = ["read", "write", "net", "env", "sys", "ffi"].map((name) => `--allow-${name}`);
 
 Deno.test(

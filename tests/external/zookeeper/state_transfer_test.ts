@@ -8,8 +8,7 @@ import { decodeState, encodeState } from "../../../roles/meta/state_file.ts";
 import { TestZooKeeper } from "../../support/zookeeper.ts";
 import { type TestCluster, withCluster } from "../../support/harness.ts";
 import { needs } from "../../support/requirements.ts";
-
-const MAIN = new URL("../../../roles/main.ts", import.meta.url).pathname;
+import { MAIN } from "../../support/program.ts";
 
 async function meta(...flags: string[]): Promise<{ code: number; text: string }> {
   const { code, stdout, stderr } = await new Deno.Command(Deno.execPath(), {

@@ -1,7 +1,7 @@
 // What operators ask of backups, against simulated servers and a store on which nothing fails by itself.
 
 import assert from "node:assert/strict";
-import { Err } from "../../../src/base/errors.ts";
+import { Err, StoreError } from "../../../src/base/errors.ts";
 import { partitionId } from "../../../src/base/ids.ts";
 import { Prng } from "../../../src/base/prng.ts";
 import {
@@ -16,6 +16,7 @@ import { SimLeader, SimTree } from "../../sim/backups/leader.ts";
 import { SimObjects } from "../../sim/backups/objects.ts";
 import { SimServers } from "../../sim/backups/servers.ts";
 import { Timeline } from "../../sim/backups/timeline.ts";
+import { coded } from "../../support/errors.ts";
 
 const MINUTE = 60_000;
 /** Some looks of a leader that has nothing to do: here it looks every 30 s. */
@@ -64,7 +65,7 @@ class Lab {
     this.leader.ask(name, body, (error, answer) => found = { error, answer });
     this.pass(MINUTE);
     assert(found !== undefined, `${name} is answered`);
-    if (found.error !== Err.OK) throw new Error(String(found.answer));
+    if (found.error !== Err.OK) throw new StoreError(found.error, String(found.answer));
     return found.answer as BackupAnswer<Name>;
   }
 
@@ -115,9 +116,9 @@ Deno.test("A part that an earlier leader had finished is not taken for that of t
 
 Deno.test("What cannot be backed up is refused before anything begins", () => {
   const lab = new Lab();
-  assert.throws(() => lab.backup(["none"]), /no table "none"/);
+  assert.throws(() => lab.backup(["none"]), coded("OBJECT_NOT_FOUND", '"none"'));
   const other = { tables: [], store: "east", consistent: false };
-  assert.throws(() => lab.ask("startBackup", other), /no repository "east": available: store/);
+  assert.throws(() => lab.ask("startBackup", other), coded("INVALID_ARGUMENT", '"east"', "store"));
   const { stores } = lab.ask("listBackups", { store: "", table: "", all: false });
   assert.deepEqual(stores, ["store"]);
   const add = { ...CHANGE, name: "p", action: "add" as const, store: "store", tables: [] };
@@ -172,7 +173,7 @@ Deno.test("A policy makes backups at its times, of its tables, unless it is disa
   const modify = { ...CHANGE, name: "p", action: "modify" as const };
   assert.throws(
     () => lab.ask("changeBackupPolicy", { ...modify, removeTables: ["t1"] }),
-    /No table would be left/,
+    coded("INVALID_ARGUMENT"),
   );
   const { policy } = lab.ask("changeBackupPolicy", {
     ...modify,
@@ -447,7 +448,7 @@ Deno.test("A run that is cancelled, whenever that is, is no backup, and its sour
     try {
       lab.ask("cancelBackup", { backup });
     } catch (error) {
-      assert.match(String(error), /almost complete/);
+      coded("INVALID_STATE")(error);
       continue;
     }
     assert.deepEqual(lab.list(), []);
@@ -501,12 +502,12 @@ Deno.test("Nothing is removed while a restore reads, and a table of an old name 
   const remove = () => lab.ask("removeBackup", { backup: first, store: "store" });
   assert.throws(
     remove,
-    /Not allowed while restore 1 reads from repository "store" \(cancel_restore 1/,
+    coded("INVALID_STATE", '"store"', "cancel_restore 1"),
   );
   lab.pass(10 * MINUTE);
   remove();
   assert.deepEqual(lab.list().map(({ backup }) => backup), [second]);
-  assert.throws(remove, /no backup/);
+  assert.throws(remove, coded("OBJECT_NOT_FOUND"));
 });
 
 Deno.test("A restore point is one moment of every partition", () => {
@@ -520,6 +521,6 @@ Deno.test("A restore point is one moment of every partition", () => {
   assert.deepEqual(tables.map(({ cuts }) => cuts.length), [2, 1]);
   assert.throws(
     () => lab.ask("makeRestorePoint", { name: "a b", store: "store" }),
-    /Restore point/,
+    coded("INVALID_ARGUMENT", '"a b"'),
   );
 });

@@ -11,6 +11,7 @@ import {
 } from "../../../src/client/dup_comparison.ts";
 import { encodeKey } from "../../../src/schema/key_format.ts";
 import type { DifferingRow } from "../../../src/schema/messages/dup_rpc.ts";
+import { coded } from "../../support/errors.ts";
 
 const key = (name: string) => encodeKey(utf8(name), utf8("s"));
 
@@ -119,7 +120,10 @@ Deno.test("compare() with repair leaves to another master what is newer there, a
     "ours missing mended, theirs extra",
   );
   assert.deepEqual(fake.renewed, ["ours"]);
-  assert.throws(() => fake.compare({ repair: true }, "follower"), /accepts writes: west/);
+  assert.throws(
+    () => fake.compare({ repair: true }, "follower"),
+    coded("INVALID_ARGUMENT", "west"),
+  );
 });
 
 Deno.test("compare() with repair deletes nothing that was never here, unless it is told to", async () => {

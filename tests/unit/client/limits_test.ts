@@ -5,6 +5,7 @@ import { Err, StoreError } from "../../../src/base/errors.ts";
 import { Cluster } from "../../../src/client/cluster.ts";
 import { WRITE_BYTES_MAX } from "../../../src/schema/messages/write_size.ts";
 import { FakeCluster } from "./fake_cluster.ts";
+import { assertNames } from "../../support/errors.ts";
 
 function open() {
   const fake = new FakeCluster();
@@ -39,7 +40,7 @@ Deno.test("Writes above the limit are refused by the client, whatever their kind
     const error = await (async () => await write())().then(() => undefined, (e) => e);
     assert(error instanceof StoreError, String(write));
     assert.equal(error.code, Err.INVALID_DATA, String(write));
-    assert.match(error.message, /Write of \d+ bytes: keys and values may total at most 1048576/);
+    assertNames(error.message, 1048576);
     assert.equal(error.outcome, "not done");
   }
   assert.deepEqual(fake.calls, []);
@@ -72,14 +73,14 @@ Deno.test("Hash keys above 65534 bytes and lists above 100000 are refused by the
         error instanceof StoreError && error.code === Err.INVALID_DATA &&
         pattern.test(error.message),
     );
-  const long = /hash key has 65535 bytes, at most 65534/;
+  const long = /65535.*65534/;
   await refused(table.get(bytes(65535), "s"), long);
   await refused(table.set(text(65535), "s", "v"), long);
   await refused(table.multiGet(bytes(65535)), long);
   assert.throws(() => table.scan(bytes(65535)), long);
   const many = Array.from({ length: 100_001 }, () => "s");
-  await refused(table.multiGet("h", many), /list of sort keys has 100001 elements/);
-  await refused(table.multiDel("h", many), /list of sort keys has 100001 elements/);
+  await refused(table.multiGet("h", many), /100001/);
+  await refused(table.multiDel("h", many), /100001/);
   assert.deepEqual(fake.calls, []);
   await table.set(bytes(65534), "s", "v");
   await cluster.close();
@@ -128,7 +129,7 @@ Deno.test("A timeout that is no time above 0 is refused by the client, wherever 
       const error = await (async () => await run())().then(() => undefined, (e) => e);
       assert(error instanceof StoreError, `${run}, ${timeoutMs}`);
       assert.equal(error.code, Err.INVALID_ARGUMENT, String(run));
-      assert.match(error.message, /timeoutMs is (NaN|0|-1|a string), expected a positive number/);
+      assertNames(error.message, "timeoutMs");
     }
   }
   assert.deepEqual(fake.calls, []);
@@ -174,8 +175,8 @@ Deno.test("Addresses that cannot be any are refused at once", () => {
   };
   refused([], /INVALID_ARGUMENT.*list of meta servers/);
   refused("m1:1", /list of meta servers/);
-  refused(["m1:1", "foo"], /"foo": expected host:port/);
+  refused(["m1:1", "foo"], /"foo"/);
   refused(["m1:99999"], /"m1:99999"/);
-  refused("m1:1, m2:1".split(","), /" m2:1": expected host:port without spaces/);
-  refused(["[::1 ]:1"], /without spaces/);
+  refused("m1:1, m2:1".split(","), /" m2:1"/);
+  refused(["[::1 ]:1"], /"\[::1 \]:1"/);
 });

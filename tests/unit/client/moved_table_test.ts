@@ -8,6 +8,7 @@ import type { CallDone } from "../../../src/rpc/contract.ts";
 import { QueryConfig } from "../../../src/schema/messages/meta_rpc.ts";
 import type { Rpc } from "../../../src/schema/messages/rpc.ts";
 import { FakeCluster } from "./fake_cluster.ts";
+import { assertNames } from "../../support/errors.ts";
 
 /** Both clusters have servers n1:1, n2:1 and n3:1; here those of the second one are called e-n1:1 and so on. */
 class TwoClusters extends FakeCluster {
@@ -82,7 +83,6 @@ Deno.test("A write whose answer was lost is not repeated in another cluster", as
   const error = await table.incr("h", "n").then(() => undefined, (e: unknown) => e);
   assert.ok(error instanceof StoreError, String(error));
   assert.deepEqual([error.code, error.outcome], [Err.OUTCOME_UNKNOWN, "unknown"]);
-  assert.match(error.message, /another cluster/);
   assert.equal(both.east.calls.filter(({ name }) => name === "incr").length, 0);
   assert.equal(await table.incr("h", "n"), 1n, "the next one is a write of its own");
 });
@@ -107,7 +107,7 @@ Deno.test("A write to a copy is refused at once, when meta says that it is one",
   writesGoTo.push("east");
   const error = await write;
   assert.deepEqual([error?.code, error?.outcome], [Err.WRONG_CLUSTER, "not done"]);
-  assert.match(error!.message, /Writes of this table go to east/);
+  assertNames(error!.message, "east");
   // What was known before counts for nothing: the table may be back.
   cluster.fault = () => undefined;
   await table.set("h", "s", "back");

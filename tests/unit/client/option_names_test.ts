@@ -105,7 +105,7 @@ Deno.test("every call refuses an option it does not know, by its name, and sends
   const wrong = [{ until: "2025" }, { ttlSeconds: 60 }, { max: 1 }, { upTo: "a", stop: undefined }];
   for (const options of wrong) {
     const [name] = Object.keys(options);
-    const isNamed = new RegExp(`has no option "${name}", only `);
+    const isNamed = new RegExp(`"${name}"`);
     for (const [, run] of TABLE_CALLS) {
       assert.match(await refusal(() => run(table, options)), isNamed, String(run));
     }

@@ -165,7 +165,7 @@ Deno.test("multiDelRange leaves a table alone that was created while it ran", as
     };
     const error = await table.multiDelRange("h0").catch((e: unknown) => e);
     assert.ok(error instanceof StoreError);
-    assert.match(error.message, /re-created or split meanwhile/);
+    assert.equal(error.codeName, isLost ? "OUTCOME_UNKNOWN" : "PARENT_PARTITION_MISUSED");
     assert.equal(error.outcome, isLost ? "unknown" : "not done");
     assert.equal(await table.sortKeyCount("h0"), 150);
   }

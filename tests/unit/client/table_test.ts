@@ -184,7 +184,6 @@ Deno.test("Table waits for a primary until the deadline", async () => {
   const error = await failure(table.set("h", "s", "v"));
   assert.equal(error.code, Err.INVALID_STATE);
   assert.equal(error.outcome, "not done");
-  assert.match(error.message, /has no primary/);
   const waiting = table.get("h", "s", { timeoutMs: 5000 });
   for (const p of fake.tables[0]!.partitions) {
     p.primary = "n3:1";

@@ -9,6 +9,7 @@ import type { CallDone, CallTrace } from "../../../src/rpc/contract.ts";
 import type { Rpc } from "../../../src/schema/messages/rpc.ts";
 import { readTraceparent, traceIdOf } from "../../../src/observe/trace/trace_context.ts";
 import { FakeCluster } from "./fake_cluster.ts";
+import { coded } from "../../support/errors.ts";
 
 const PARENT = "00-4bf92f3577b34da6a3ce929d0e0e4736-00f067aa0ba902b7-01";
 
@@ -126,6 +127,6 @@ Deno.test("Functions of the application that throw end no operation, and wrong o
   assert(logged.includes("warn The option trace.parent has thrown"));
   assert(logged.includes("warn The option trace.onTrace has thrown"));
   await cluster.close();
-  assert.throws(() => open({ slowMs: -1 }), /trace\.slowMs is -1, expected a number from 0/);
+  assert.throws(() => open({ slowMs: -1 }), coded("INVALID_ARGUMENT", "trace.slowMs", -1));
   assert.throws(() => open({ slow: 1 } as TraceOptions), /"trace" has no option "slow"/);
 });

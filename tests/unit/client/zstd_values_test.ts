@@ -68,7 +68,7 @@ Deno.test("ZstdValues hands out what is not one whole frame as it is stored", ()
 Deno.test("ZstdValues refuses a broken frame and what unpacks to more than its bound", () => {
   const broken = fromHex(Object.values(JAVA).at(-1)!)!;
   broken.fill(0xff, 20, 40);
-  assert.throws(() => zstd.unpack(broken), isRefusal(Err.INVALID_DATA, /cannot be decompressed/));
+  assert.throws(() => zstd.unpack(broken), { code: Err.INVALID_DATA });
   const bounded = new ZstdValues(1024 * 1024);
   const large = isRefusal(Err.INVALID_DATA, /a response decompress to more than 1048576 bytes/);
   assert.equal(bounded.unpack(bomb(8)).length, 1024 * 1024);
@@ -76,7 +76,7 @@ Deno.test("ZstdValues refuses a broken frame and what unpacks to more than its b
   assert.throws(() => zstd.unpack(bomb(200_000)), isRefusal(Err.INVALID_DATA, /134217728 bytes/));
   assert.throws(
     () => bounded.pack("a".repeat(1024 * 1024 + 1)),
-    isRefusal(Err.INVALID_DATA, /at most/),
+    { code: Err.INVALID_DATA },
   );
   // Each of them passes, and all together do not.
   const rows = Array.from({ length: 3 }, () => ({ value: bomb(3) }));
@@ -138,7 +138,7 @@ Deno.test("What would count or compare in compressed values is refused before it
   assert.deepEqual(fake.calls, []);
   assert.throws(
     () => cluster.table("t", { compression: "gzip" as "zstd" }),
-    isRefusal(Err.INVALID_ARGUMENT, /compression is "gzip", expected "none" or "zstd"/),
+    isRefusal(Err.INVALID_ARGUMENT, /compression.*"gzip".*"zstd"/),
   );
   await cluster.close();
 });

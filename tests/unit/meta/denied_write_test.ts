@@ -3,6 +3,7 @@
 import assert from "node:assert/strict";
 import type { MetaBody, MetaRequestName } from "../../../src/meta/state/io.ts";
 import { Err, World } from "./world.ts";
+import { assertNames } from "../../support/errors.ts";
 
 const REASON = "the quota is exceeded";
 
@@ -26,7 +27,7 @@ function failsOnce<N extends MetaRequestName>(w: World, name: N, body: MetaBody<
   deny(w);
   const answer = w.answer(token)!;
   assert.equal(answer.error, Err.STORE_FAILED, name);
-  assert.match(answer.detail, /Nothing was changed.*the quota is exceeded/, name);
+  assertNames(answer.detail, "the quota is exceeded");
   w.holdStore = false;
   w.ok(name, body);
   assert.equal(w.abdicated, undefined);

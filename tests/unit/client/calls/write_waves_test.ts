@@ -6,6 +6,7 @@ import { Err, StoreError } from "../../../../src/base/errors.ts";
 import { Cluster } from "../../../../src/client/cluster.ts";
 import { type WaveMember, WriteWaves } from "../../../../src/client/calls/write_waves.ts";
 import { FakeCluster } from "../fake_cluster.ts";
+import { waitFor } from "../../../support/wait.ts";
 
 interface Write extends WaveMember {
   readonly name: number;
@@ -34,7 +35,7 @@ function setUp() {
     pass: (ms: number) => mono += ms,
     /** Waits for a timer. */
     soon: async (isSo: () => boolean) => {
-      while (!isSo()) await new Promise((resolve) => setTimeout(resolve, 1));
+      await waitFor(isSo);
     },
   };
 }

@@ -21,6 +21,7 @@ import type { RequestOf, Rpc } from "../../../../src/schema/messages/rpc.ts";
 import { NOT_BEGUN } from "../../../../src/schema/log_hold.ts";
 import { encodeValue } from "../../../../src/schema/value_format.ts";
 import { FakeCluster } from "../fake_cluster.ts";
+import { waitFor } from "../../../support/wait.ts";
 
 type Asked = RequestOf<typeof Changes>["places"][number];
 
@@ -144,7 +145,7 @@ Deno.test("changes() misses nothing that is written while some servers have not 
   const feed = heard(logs, "now");
   const first = feed.next();
   const isAsked = () => logs.waiting.size > 0;
-  while (!isAsked()) await new Promise((next) => setTimeout(next, 1));
+  await waitFor(isAsked);
   // The server of partition 0 has answered; what it may be asked next has an answer soon.
   await new Promise((next) => setTimeout(next, 20));
   logs.write(ZERO);
@@ -221,7 +222,7 @@ Deno.test("changes() ends by its signal, whatever it waits for", async () => {
     const late = new AbortController();
     const feed = cluster.table("t").changes({ signal: late.signal })[Symbol.asyncIterator]();
     const next = feed.next();
-    while (logs.waiting.size === 0) await new Promise((again) => setTimeout(again, 1));
+    await waitFor(() => logs.waiting.size !== 0);
     late.abort();
     assert.equal((await next).done, true);
   } finally {

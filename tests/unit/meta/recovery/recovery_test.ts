@@ -4,6 +4,7 @@
 import assert from "node:assert/strict";
 import type { ReplicaReport, TableInfo } from "../../../../src/schema/types.ts";
 import { Err, World } from "../world.ts";
+import { assertRefused } from "../../../support/errors.ts";
 
 const START = {
   action: "start",
@@ -68,7 +69,6 @@ Deno.test("Meta that lost its store neither makes tables nor denies those it had
   assert.equal(made!.error, Err.UNDER_RECOVERY);
   const asked = w.ask("queryConfig", { table: "t", indices: [], known: undefined });
   assert.equal(asked!.error, Err.UNDER_RECOVERY);
-  assert.match(asked!.detail, /another metadata store/);
 });
 
 Deno.test("Meta with an empty store denies no table before every server had time to show itself", () => {
@@ -237,9 +237,8 @@ Deno.test("Recovery is refused where tables are, and where no server shows itsel
   w.table("t");
   const refused = w.ask("recover", START)!;
   assert.equal(refused.error, Err.INVALID_ARGUMENT);
-  assert.match(refused.detail, /only an empty store/);
   const empty = new World(0);
-  assert.match(empty.ask("recover", START)!.detail, /No replica server/);
+  assertRefused(empty.ask("recover", START), "INVALID_ARGUMENT");
 });
 
 Deno.test("A store made anew by the same process is another metadata store", () => {

@@ -4,6 +4,7 @@ import assert from "node:assert/strict";
 import { clusterProblem } from "../../../../src/meta/regions/clusters.ts";
 import { type ClusterRecord, dupEnv, ROLE_ENV } from "../../../../src/schema/dup_records.ts";
 import { Err, World } from "../world.ts";
+import { assertRefused } from "../../../support/errors.ts";
 
 const WEST: ClusterRecord = { name: "west", id: 1, metas: [], self: true };
 const EAST: ClusterRecord = { name: "east", id: 2, metas: ["e1:1"], self: false };
@@ -72,7 +73,11 @@ Deno.test("What duplications say in a table's variables is theirs to change", ()
   );
   const drop = { name: "t", reserveSeconds: 0, successIfNotExists: false };
   assert.match(w.ask("dropTable", drop)!.detail, /"t" in east: remove_dup t 1/);
-  assert.match(w.ask("renameTable", { oldName: "t", newName: "u" })!.detail, /is duplicated/);
+  assertRefused(
+    w.ask("renameTable", { oldName: "t", newName: "u" }),
+    "INVALID_ARGUMENT",
+    "remove_dup",
+  );
   assert.equal(change(infoOf().revision, new Map(), [dupEnv(1)]).error, Err.OK);
   assert.equal(w.ask("renameTable", { oldName: "t", newName: "u" })!.error, Err.OK);
 });

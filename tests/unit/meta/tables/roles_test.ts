@@ -6,6 +6,7 @@ import { MEMBERSHIPS_MAX, type RightName, ROLES_MAX } from "../../../../src/sche
 import { ROLES_PATH, USERS_PATH, usersValue } from "../../../../src/meta/state/stored.ts";
 import { readUsers } from "../../../../src/meta/state/stored.ts";
 import { Err, World } from "../world.ts";
+import { assertRefused } from "../../../support/errors.ts";
 
 const READERS = "replica_access_controller.read_users";
 
@@ -117,17 +118,17 @@ Deno.test("Roles with impossible names, members or fates are refused with a reas
     assert.match(answer!.detail, reason);
   };
   const create = (name: string) => w.ask("createRole", { name, admin: false });
-  refused(create("role:x"), Err.INVALID_ARGUMENT, /Role name "role:x": expected/);
-  refused(create("readers"), Err.INVALID_ARGUMENT, /exists/);
-  refused(w.ask("dropRole", { name: "x" }), Err.OBJECT_NOT_FOUND, /Role "x" does not exist/);
-  refused(w.ask("grantRole", member("x", "ada")), Err.OBJECT_NOT_FOUND, /Role "x" does not/);
+  refused(create("role:x"), Err.INVALID_ARGUMENT, /"role:x"/);
+  refused(create("readers"), Err.INVALID_ARGUMENT, /"readers"/);
+  refused(w.ask("dropRole", { name: "x" }), Err.OBJECT_NOT_FOUND, /"x"/);
+  refused(w.ask("grantRole", member("x", "ada")), Err.OBJECT_NOT_FOUND, /"x"/);
   refused(w.ask("grantRole", member("readers", "bob")), Err.OBJECT_NOT_FOUND, /--no_password/);
   const taken = w.ask("grantRole", member("readers", "eve", true));
-  refused(taken, Err.INVALID_ARGUMENT, /"eve" does not have the role "readers"/);
+  refused(taken, Err.INVALID_ARGUMENT, /"eve".*"readers"/);
   refused(
     w.ask("grant", grant("readers", ["read"], "t")),
     Err.OBJECT_NOT_FOUND,
-    /the role with this name, use role:readers/,
+    /role:readers/,
   );
   const missing = w.ask("grant", grant("role:x", ["read"], "t"));
   refused(missing, Err.OBJECT_NOT_FOUND, /Role "x" does not exist; list_roles/);
@@ -146,12 +147,9 @@ Deno.test("The right to a place is a role of its name, which is there while a us
   w.ok("grantRole", member("store:nightly", "ada", true));
   assert.deepEqual(w.ok("listRoles", {}).roles.map(({ name }) => name), ["readers"]);
   for (const wrong of ["disk:nightly", "store:", "store:a b", "name:a*b"]) {
-    assert.match(w.ask("grantRole", member(wrong, "ada"))!.detail, /does not exist/, wrong);
+    assertRefused(w.ask("grantRole", member(wrong, "ada")), "OBJECT_NOT_FOUND");
   }
   // On a table it means nothing.
   w.ok("grantRole", member("store:*", "ada"));
-  assert.match(
-    w.ask("grant", grant("role:store:*", ["read"], "t"))!.detail,
-    /expected at most 200/,
-  );
+  assertRefused(w.ask("grant", grant("role:store:*", ["read"], "t")), "INVALID_ARGUMENT", 200);
 });

@@ -5,6 +5,7 @@ import { partitionId } from "../../../../src/base/ids.ts";
 import { META_DEFAULTS, type MetaBody } from "../../../../src/meta/state/io.ts";
 import { NAME_LEASE_MS } from "../../../../src/schema/messages/meta_rpc.ts";
 import { Err, World } from "../world.ts";
+import { assertNames, assertRefused } from "../../../support/errors.ts";
 
 function creation(part: Partial<MetaBody<"createTable">> = {}): MetaBody<"createTable"> {
   return {
@@ -74,7 +75,7 @@ Deno.test("Create of an existing table", () => {
   assert.equal(w.ok("createTable", creation({ successIfExists })).tableId, id);
   const other = w.ask("createTable", creation({ successIfExists, partitionCount: 8 }));
   assert.equal(other?.error, Err.INVALID_ARGUMENT);
-  assert.match(other!.detail, /exists with 4 partitions/);
+  assertNames(other!.detail, "4 partitions");
   const withLife = (seconds: string) =>
     w.ask(
       "createTable",
@@ -85,7 +86,7 @@ Deno.test("Create of an existing table", () => {
   const set = new Map([["default_ttl", "5"], ["manual_compact.disabled", "true"]]);
   w.ok("updateTableEnvs", { table: "temp", action: "set", set, keys: [] });
   assert.equal(withLife("5")?.response?.tableId, id, "it may have more than was asked for");
-  assert.match(withLife("6")!.detail, /exists with default_ttl=5; set_app_envs /);
+  assertRefused(withLife("6"), "INVALID_ARGUMENT", "default_ttl=5", "set_app_envs");
 });
 
 Deno.test("Where the keys of a table are is said when it is made, and never again", () => {
@@ -99,19 +100,21 @@ Deno.test("Where the keys of a table are is said when it is made, and never agai
   assert.deepEqual([isSlotted("temp"), isSlotted("other")], [true, false]);
   const update = (table: string, part: Partial<MetaBody<"updateTableEnvs">>) =>
     w.ask("updateTableEnvs", { table, action: "set", set: new Map(), keys: [], ...part })!;
-  assert.match(update("other", { set: envs }).detail, /can be set only by create/);
-  assert.match(
-    update("temp", { set: new Map([["redis.slots", "false"]]) }).detail,
-    /can be set only by create/,
+  assertRefused(update("other", { set: envs }), "INVALID_ARGUMENT", "redis.slots");
+  assertRefused(
+    update("temp", { set: new Map([["redis.slots", "false"]]) }),
+    "INVALID_ARGUMENT",
+    "redis.slots",
   );
-  assert.match(
-    update("temp", { action: "delete", keys: ["redis.slots"] }).detail,
-    /can be set only by create/,
+  assertRefused(
+    update("temp", { action: "delete", keys: ["redis.slots"] }),
+    "INVALID_ARGUMENT",
+    "redis.slots",
   );
   assert.deepEqual(update("temp", { set: envs }).response?.envs, envs, "as it is");
   assert.deepEqual(update("temp", { action: "clear" }).response?.envs, envs);
   const again = w.ask("createTable", creation({ name: "other", envs, successIfExists: true }));
-  assert.match(again!.detail, /without redis.slots; .*can be set only by create/);
+  assertRefused(again, "INVALID_ARGUMENT", "redis.slots");
 });
 
 Deno.test("Create twice at the same time makes one table", () => {
@@ -245,7 +248,7 @@ Deno.test("A change that comes late leaves the next table of the name alone", ()
   ];
   for (const answer of late) {
     assert.equal(answer?.error, Err.APP_NOT_EXIST);
-    assert.match(answer!.detail, /^Another table has taken the name "temp" since/);
+    assertNames(answer!.detail, '"temp"');
   }
   assert.deepEqual(tables(), before);
   w.ok("renameTable", { oldName: table, newName: "other", meant: next });

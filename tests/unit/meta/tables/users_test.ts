@@ -6,6 +6,7 @@ import { forbidden } from "../../../../roles/meta/authorize.ts";
 import type { MetaRequest } from "../../../../src/meta/state/io.ts";
 import { readUsers, USERS_PATH } from "../../../../src/meta/state/stored.ts";
 import { Err, World } from "../world.ts";
+import { assertNames } from "../../../support/errors.ts";
 
 const KEY = new Uint8Array(32).fill(9);
 const VERIFIER: Verifier = { salt: KEY, iterations: 15_000, storedKey: KEY, serverKey: KEY };
@@ -72,23 +73,23 @@ Deno.test("A server forgets the users of another store, however far that one had
 
 Deno.test("Users with impossible names, verifiers or fates are refused with a reason", () => {
   const w = peopled();
-  const refused = (error: number, reason: RegExp, answer = w.ask("putUser", put("x"))) => {
+  const refused = (error: number, datum: string, answer = w.ask("putUser", put("x"))) => {
     assert.equal(answer?.error, error);
-    assert.match(answer!.detail, reason);
+    assertNames(answer!.detail, datum);
   };
-  refused(Err.INVALID_ARGUMENT, /User name ""/, w.ask("putUser", put("")));
-  refused(Err.INVALID_ARGUMENT, /User name "@cluster"/, w.ask("putUser", put("@cluster")));
-  refused(Err.INVALID_ARGUMENT, /exists/, w.ask("putUser", put("ada")));
+  refused(Err.INVALID_ARGUMENT, '""', w.ask("putUser", put("")));
+  refused(Err.INVALID_ARGUMENT, '"@cluster"', w.ask("putUser", put("@cluster")));
+  refused(Err.INVALID_ARGUMENT, '"ada"', w.ask("putUser", put("ada")));
   const weak = { ...VERIFIER, iterations: 1 };
-  refused(Err.INVALID_ARGUMENT, /verifier/, w.ask("putUser", put("bob", false, weak)));
+  refused(Err.INVALID_ARGUMENT, "verifier", w.ask("putUser", put("bob", false, weak)));
   const change = { ...put("bob"), action: "password" as const };
-  refused(Err.OBJECT_NOT_FOUND, /does not exist/, w.ask("putUser", change));
-  refused(Err.OBJECT_NOT_FOUND, /does not exist/, w.ask("dropUser", { name: "bob" }));
-  refused(Err.OBJECT_NOT_FOUND, /does not exist/, w.ask("grant", grant("bob", ["read"], "t")));
-  refused(Err.INVALID_ARGUMENT, /without a table/, w.ask("grant", grant("ada", ["read"], "")));
-  refused(Err.APP_NOT_EXIST, /"no"/, w.ask("grant", grant("ada", ["read"], "no")));
+  refused(Err.OBJECT_NOT_FOUND, '"bob"', w.ask("putUser", change));
+  refused(Err.OBJECT_NOT_FOUND, '"bob"', w.ask("dropUser", { name: "bob" }));
+  refused(Err.OBJECT_NOT_FOUND, '"bob"', w.ask("grant", grant("bob", ["read"], "t")));
+  refused(Err.INVALID_ARGUMENT, "table", w.ask("grant", grant("ada", ["read"], "")));
+  refused(Err.APP_NOT_EXIST, '"no"', w.ask("grant", grant("ada", ["read"], "no")));
   w.ok("grant", grant("ada", ["read"], "t"));
-  refused(Err.INVALID_ARGUMENT, /permissions on t: revoke/, w.ask("dropUser", { name: "ada" }));
+  refused(Err.INVALID_ARGUMENT, "revoke", w.ask("dropUser", { name: "ada" }));
   w.ok("grant", grant("ada", ["read"], "t", true));
   w.ok("dropUser", { name: "ada" });
   assert.deepEqual(w.ok("listUsers", {}).users.map(({ name }) => name), ["eve"]);

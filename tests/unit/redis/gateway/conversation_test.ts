@@ -6,6 +6,7 @@ import { Err, StoreError } from "../../../../src/base/errors.ts";
 import { sha1 } from "../../../../src/base/sha1.ts";
 import { MapHost } from "./map_keyspace.ts";
 import { Talk } from "./talk.ts";
+import { waitFor } from "../../../support/wait.ts";
 
 Deno.test("conversation: what comes together is one request per key, answered in order", async () => {
   const talk = new Talk();
@@ -285,7 +286,7 @@ Deno.test("conversation: who waits for a key can be told to stop", async () => {
     ]
   ) {
     const said = waiting.say("BLPOP k 0");
-    while (waiting.client.unblock === undefined) await new Promise((next) => setTimeout(next, 1));
+    await waitFor(() => waiting.client.unblock !== undefined);
     assertEquals(await other.say(`CLIENT UNBLOCK 7${how}`), ":1");
     assertEquals(await said, answer!);
   }
@@ -300,7 +301,7 @@ Deno.test("conversation: a user sees and stops their own clients, and no others"
   other.host.isAdministrator = false;
   assertMatch(await other.say("CLIENT LIST"), /^\$\d+ id=8 (?!.*id=7)/s);
   const said = waiting.say("BLPOP k 0.1");
-  while (waiting.client.unblock === undefined) await new Promise((next) => setTimeout(next, 1));
+  await waitFor(() => waiting.client.unblock !== undefined);
   assertEquals(await other.say("CLIENT UNBLOCK 7 ERROR"), ":0");
   assertEquals(await said, "*-1");
 });
@@ -748,7 +749,7 @@ Deno.test("conversation: only commands that there are show in the list of client
 Deno.test("conversation: who waits for a stream bears that it is something else for a while", async () => {
   const talk = new Talk();
   const waiting = new Talk(talk.host).say("XREAD BLOCK 60000 STREAMS s $");
-  while (talk.host.arrivals.size === 0) await new Promise((resolve) => setTimeout(resolve, 5));
+  await waitFor(() => talk.host.arrivals.size !== 0);
   await talk.say("RPUSH s x");
   await new Promise((resolve) => setTimeout(resolve, 50));
   await talk.say("DEL s", "XADD s 5-1 f v");

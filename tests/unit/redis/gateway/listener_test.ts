@@ -7,6 +7,7 @@ import { rpcContext } from "../../../../src/rpc/options.ts";
 import type { LogCallback } from "../../../../src/observe/logger.ts";
 import type { RpcSettings } from "../../../../src/rpc/contract.ts";
 import { MapHost } from "./map_keyspace.ts";
+import { waitFor } from "../../../support/wait.ts";
 
 const IDENTITY = { cluster: "", node: "", role: "redis" };
 
@@ -120,11 +121,8 @@ Deno.test("port: what comes after a client that waited has gone is not taken for
     await writeAll(other, utf8(`${line}\r\n`));
     return await readUntil(other, end);
   };
-  const until = async (fact: string) => {
-    while (!(await ask("INFO clients", "\r\n\r\n")).includes(fact)) {
-      await new Promise((resolve) => setTimeout(resolve, 5));
-    }
-  };
+  const until = (fact: string) =>
+    waitFor(fact, async () => (await ask("INFO clients", "\r\n\r\n")).includes(fact));
   const gone = await port.connect();
   await writeAll(gone, utf8("BLPOP q 0\r\n"));
   await until("blocked_clients:1");

@@ -6,6 +6,7 @@ import { Err, StoreError } from "../../../../src/base/errors.ts";
 import { followerOf } from "../../../../src/redis/gateway/tracking.ts";
 import { MapHost } from "./map_keyspace.ts";
 import { Talk } from "./talk.ts";
+import { waitFor } from "../../../support/wait.ts";
 
 /** Two clients of one front, the first with RESP3. */
 async function pair(options?: ConstructorParameters<typeof MapHost>[0]) {
@@ -104,7 +105,7 @@ Deno.test("tracking: while changes may be missing no copy lasts, and afterwards 
   // The table was restored.
   table.breakFeeds(new StoreError(Err.POSITION_LOST, "restored"));
   await reader.heard(">2 $10 invalidate _");
-  while (await reader.say("GET a") !== "$1 1") await new Promise((next) => setTimeout(next, 5));
+  await waitFor(async () => await reader.say("GET a") === "$1 1");
   await writer.say("SET a 2");
   await reader.heard(invalid("a"));
   let isCut = false;

@@ -10,6 +10,7 @@ import { acceptSecurity, OPEN } from "../../../../src/rpc/identity/security.ts";
 import { TcpRpcServer } from "../../../../src/rpc/rpc_server.ts";
 import { TRUSTED } from "../../../../src/schema/access.ts";
 import { QueryConfig } from "../../../../src/schema/messages/meta_rpc.ts";
+import { waitFor } from "../../../support/wait.ts";
 
 const SECRET = "a secret of all servers";
 
@@ -89,7 +90,7 @@ Deno.test("Who leaves before a table says anything makes room for others", async
     const [first, second] = [new AbortController(), new AbortController()];
     const all = Array.from({ length: STREAMS_MAX }, () => ask(first.signal));
     assert.match(await ask(first.signal), /Too many streams/);
-    while (asked === 0) await new Promise((again) => setTimeout(again, 10));
+    await waitFor(() => asked !== 0);
     first.abort();
     await Promise.all(all);
     const next = ask(second.signal);

@@ -4,6 +4,7 @@ import assert from "node:assert/strict";
 import { chooseCluster, type ClusterView } from "../../../../roles/proxy/choice.ts";
 import { Err } from "../../../../src/base/errors.ts";
 import type { DupRole } from "../../../../src/schema/dup_records.ts";
+import { assertRefused } from "../../../support/errors.ts";
 
 const WEST = 1;
 const EAST = 2;
@@ -35,7 +36,7 @@ Deno.test("Two tables that only share their name are told apart by the operator"
   const both = [view("west", "none"), view("east", "none")];
   const choice = chooseCluster("t", both, undefined, undefined);
   assert.ok("error" in choice);
-  assert.match(choice.detail, /west and east both have a table "t".*--pin t=west/);
+  assertRefused(choice, "INVALID_STATE", "east", "--pin t=west");
   assert.equal(choose(both, "east"), "east");
   assert.equal(choose(both, "north"), Err.INVALID_STATE);
   assert.equal(choose(both, undefined, "west"), "west", "who was served goes on");

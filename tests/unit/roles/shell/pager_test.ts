@@ -7,6 +7,7 @@ import { Cluster } from "../../../../src/client/cluster.ts";
 import { Connections } from "../../../../roles/shell/connections.ts";
 import { Runner } from "../../../../roles/shell/runner.ts";
 import { memoryIo } from "./fake_shell.ts";
+import { waitFor } from "../../../support/wait.ts";
 
 /** A user at a screen of 5 rows and 20 columns. */
 class Reader {
@@ -86,7 +87,7 @@ Deno.test("A command that prints rows waits for its reader, and ends when no mor
   reader.shown();
   runner.screen = reader.screen;
   const asked = async () => {
-    while (reader.take === undefined) await new Promise((resolve) => setTimeout(resolve, 1));
+    await waitFor(() => reader.take !== undefined);
   };
   const rows = (text: string) => text.split("\n").filter((line) => line.includes("=>")).length;
   let run = runner.run("hash_scan h; version", false);

@@ -6,6 +6,7 @@ import { FilesError } from "../../../../src/base/files.ts";
 import { Prng } from "../../../../src/base/prng.ts";
 import { type DataDir, DataDirs } from "../../../../storage/replicas/data_dir.ts";
 import { MemoryFiles } from "../../../sim/memory_files.ts";
+import { coded } from "../../../support/errors.ts";
 
 const [A, B, C, D] = ["a", "b", "c", "d"].map((tag) => ({ tag, path: `/${tag}` })) as DataDir[];
 const ROOM = { reserveBytes: 100, space: () => ({ totalBytes: 10_000, freeBytes: 5000 }) };
@@ -66,7 +67,7 @@ Deno.test("DataDirs put a new disk in the place of one that failed", async () =>
   const files = new MemoryFiles();
   const dirs = await open(files, [A!, B!]);
   await dirs.exclude("b", "broken");
-  await assert.rejects(dirs.add([{ tag: "new", path: "/b" }], ROOM), /restart this server with it/);
+  await assert.rejects(dirs.add([{ tag: "new", path: "/b" }], ROOM), coded("exists"));
   files.remove("/b");
   await dirs.add([{ tag: "new", path: "/b" }], ROOM);
   assert.deepEqual([tags(dirs.good), dirs.bad], ["anew", []]);

@@ -19,6 +19,7 @@ import { compareBytes } from "../../../../src/base/bytes.ts";
 import { USER_KEYS_END } from "../../../../src/schema/key_format.ts";
 import { EngineError } from "../../../../storage/engine/engine.ts";
 import { MemoryEngine } from "../../../sim/memory_engine.ts";
+import { coded } from "../../../support/errors.ts";
 
 function mutation(decree: number, ops: BodyOp[]): Mutation {
   const session = {
@@ -98,7 +99,7 @@ Deno.test("ensureFormat marks a new engine and refuses an unknown version", asyn
   assert.deepEqual([...engine.get(FORMAT_KEY)!], [1]);
   await ensureFormat(engine);
   engine.writeNow([{ type: "put", key: FORMAT_KEY, value: new Uint8Array([9]) }]);
-  await assert.rejects(ensureFormat(engine), /Data version is 9, expected 1/);
+  await assert.rejects(ensureFormat(engine), coded("other", 9, 1));
 });
 
 Deno.test("Meta rows sort above every user key", () => {

@@ -6,6 +6,7 @@ import { BACKUP_MESSAGES } from "../../../../src/thrift/admin/backups.ts";
 import type { BackupInfo } from "../../../../src/schema/messages/backup_admin_rpc.ts";
 import { World } from "../../meta/world.ts";
 import { type Ask, askWorld, call } from "../exchange.ts";
+import { assertNames } from "../../../support/errors.ts";
 
 const STARTED = 1_797_818_400_123;
 
@@ -59,7 +60,7 @@ Deno.test("Administration: a table is backed up by its number into a store", () 
   assert.deepEqual(asked, [["start_backup", { tables: ["u"], store: "east", consistent: false }]]);
   const elsewhere = start(2, "/other");
   assert.equal(elsewhere.err, "ERR_INVALID_PARAMETERS");
-  assert.match(elsewhere.hint_message, /repository file/);
+  assertNames(elsewhere.hint_message, "file");
   assert.equal(start(7).err, "ERR_APP_NOT_EXIST");
   assert.equal(asked.length, 1);
   const refused = metaWith({ start_backup: 'There is no repository "east": west' });

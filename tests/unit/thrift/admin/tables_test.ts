@@ -7,6 +7,7 @@ import { RemoteCommand } from "../../../../src/schema/messages/meta_rpc.ts";
 import type { RequestOf } from "../../../../src/schema/messages/rpc.ts";
 import { World } from "../../meta/world.ts";
 import { type Ask, askWorld, call, exchange } from "../exchange.ts";
+import { assertNames } from "../../../support/errors.ts";
 
 const OPTIONS = {
   partition_count: 4,
@@ -124,7 +125,7 @@ Deno.test("Administration: variables of a table are set, deleted and cleared", (
   const uneven = update({ op: 1, keys, values: ["5"] });
   assert.equal(uneven.err, "ERR_INVALID_PARAMETERS");
   assert.match(uneven.hint, /3 .* 1 /);
-  assert.match(update({ op: 1, keys: ["no"], values: ["1"] }).hint, /Unknown table variable "no"/);
+  assertNames(update({ op: 1, keys: ["no"], values: ["1"] }).hint, '"no"');
   assert.equal(update({ op: 9 }).err, "ERR_INVALID_PARAMETERS");
   assert.equal(update({ op: 3 }).err, "ERR_OK");
   assert.deepEqual(envs(), []);

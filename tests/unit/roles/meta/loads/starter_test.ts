@@ -9,6 +9,7 @@ import { SILENT } from "../../../../../src/observe/logger.ts";
 import { Err } from "../../../../../src/base/errors.ts";
 import { Rank } from "../../../../../src/schema/access.ts";
 import { BulkLoad } from "../../../../../src/schema/messages/part_rpc.ts";
+import { assertRefused } from "../../../../support/errors.ts";
 
 const ADMINS = "replica_access_controller.admin_users";
 const ADA = { name: "ada", admin: false, createdAt: 7 };
@@ -103,12 +104,12 @@ Deno.test("a load that has begun to take rows in goes to its end", async () => {
 Deno.test("a load that is begun late, or twice, does not put its set over newer rows", async () => {
   const { tasks } = await world("succeeded");
   const start = { table: "t", action: "start", store: "east", folder: "monday" } as const;
-  const refusal = async (after: number | undefined, meant = 1) =>
-    (await tasks.ask(BulkLoad, { ...start, replace: true, after, meant })).detail;
-  assert.match(await refusal(0), /^Another bulk load of table "t" has started and finished since/);
-  assert.match(await refusal(1, 9), /^Another table has taken the name "t" since/);
-  assert.equal(await refusal(1), "It would begin");
-  assert.equal(await refusal(undefined, 0), "It would begin", "an older client says nothing");
+  const load = (after: number | undefined, meant = 1) =>
+    tasks.ask(BulkLoad, { ...start, replace: true, after, meant });
+  assertRefused(await load(0), "INVALID_STATE", '"t"');
+  assertRefused(await load(1, 9), "APP_NOT_EXIST", '"t"');
+  assert.equal((await load(1)).detail, "It would begin");
+  assert.equal((await load(undefined, 0)).detail, "It would begin", "an older client says nothing");
 });
 
 Deno.test("a load of the cluster's own has no user", () => {

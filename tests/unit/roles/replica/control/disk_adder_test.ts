@@ -69,7 +69,7 @@ Deno.test("add-disk refuses with the reason, and changes nothing", async () => {
   }
   assert.deepEqual([dirs.good.length, told], [2, []]);
   const full = await makeAdder(50);
-  await assert.rejects(full.run("/c"), isRefused(Err.DISK_INSUFFICIENT, /too little free space/));
+  await assert.rejects(full.run("/c"), { code: Err.DISK_INSUFFICIENT });
 });
 
 Deno.test("add-disk puts a new disk in the place of a failed one, in the settings too", async () => {

@@ -8,6 +8,7 @@ import { VERSION } from "../../../../../roles/process/version.ts";
 import { LiveSettings } from "../../../../../src/config/live.ts";
 import { loadSettings } from "../../../../../src/config/load.ts";
 import type { ServerRole } from "../../../../../src/config/group.ts";
+import { coded } from "../../../../support/errors.ts";
 
 function commandsOf(role: ServerRole) {
   const loaded = loadSettings(role, [], () => "");
@@ -50,13 +51,20 @@ Deno.test("scripts for a rolling restart of the original set what they mean, and
 
 Deno.test("maintenance commands say what was wrong and list what there is", async () => {
   const run = commandsOf("replica");
-  await assert.rejects(run("verson"), /Unknown command "verson"; did you mean "version"\?/);
-  await assert.rejects(run("meta.dump"), /Unknown command "meta.dump"; instead: meta_export in/);
+  await assert.rejects(run("verson"), coded("INVALID_ARGUMENT", '"verson"', '"version"'));
+  await assert.rejects(run("meta.dump"), coded("INVALID_ARGUMENT", "meta_export"));
   assert.equal(await run("config-dump"), await run("config"));
-  await assert.rejects(run("config", "nope"), /Unknown setting "nope"/);
+  await assert.rejects(run("config", "nope"), coded("INVALID_ARGUMENT", '"nope"'));
   await assert.rejects(run("config-set", "listen", "x"), /takes effect only at startup/);
-  await assert.rejects(run("config-set", "log-level"), /Expected config-set NAME VALUE/);
-  await assert.rejects(run("meta.live_percentage"), /Unknown command/, "a setting of meta servers");
+  await assert.rejects(
+    run("config-set", "log-level"),
+    coded("INVALID_ARGUMENT", "config-set NAME VALUE"),
+  );
+  await assert.rejects(
+    run("meta.live_percentage"),
+    coded("INVALID_ARGUMENT", "meta.live_percentage"),
+    "a setting of meta servers",
+  );
   const help = await run("help");
   assert.match(help, /^config \[NAME\] +Print settings and their values$/m);
   assert.deepEqual(help.split("\n"), help.split("\n").toSorted());
@@ -70,7 +78,10 @@ Deno.test("a replica server names the commands of its process and of its shards"
   const run = serverCommands([shard, shard], control, process);
   assert.equal(await run("compact", []), "shard 0: done\nshard 1: done");
   assert.equal(await run("server-state", []), "connected, meta leader m1:1");
-  await assert.rejects(run("nope", []), /expected one of compact, help, server-state, version/);
-  await assert.rejects(run("versio", []), /did you mean "version"/);
+  await assert.rejects(
+    run("nope", []),
+    coded("INVALID_ARGUMENT", "compact, help, server-state, version"),
+  );
+  await assert.rejects(run("versio", []), coded("INVALID_ARGUMENT", '"version"'));
   assert.equal((await run("help", [])).split("\n").length, 4);
 });

@@ -3,6 +3,7 @@
 import assert from "node:assert/strict";
 import { HttpLogin } from "../../../../../roles/server/http/login.ts";
 import { type Answer, Router } from "../../../../../roles/server/http/route.ts";
+import { assertNames } from "../../../../support/errors.ts";
 
 const TOKEN = "correct-horse-battery";
 
@@ -41,7 +42,7 @@ Deno.test("Router answers 404 with a suggestion", async () => {
   const { ask } = open();
   const answer = await ask("/node");
   assert.equal(answer.status, 404);
-  assert.match(errorOf(answer), /Unknown path "\/node"; did you mean "\/nodes"\?/);
+  assertNames(errorOf(answer), '"/node"', '"/nodes"');
   assert.match(errorOf(await ask("/something/else")), /lists all/);
   assert.match(errorOf(await ask("/meta/app/duplication")), /instead: \/api\/v1\/query_dup/);
 });

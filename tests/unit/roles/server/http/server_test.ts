@@ -7,6 +7,7 @@ import { LiveSettings } from "../../../../../src/config/live.ts";
 import { defaultSettings } from "../../../../../src/config/load.ts";
 import { type Logger, loggerOf } from "../../../../../src/observe/logger.ts";
 import { openMetrics } from "../../../../../src/observe/metrics.ts";
+import { assertNames } from "../../../../support/errors.ts";
 
 const TOKEN = "0123456789abcdef";
 
@@ -64,7 +65,7 @@ Deno.test("HTTP server tells its paths, health, versions and settings", async ()
     assert.deepEqual((await get("/configs")).json["log-level"], one);
     const unknown = await get("/config?name=log-levle");
     assert.equal(unknown.status, 404);
-    assert.match(unknown.json.error, /did you mean "log-level"/);
+    assertNames(unknown.json.error, '"log-level"');
   });
 });
 

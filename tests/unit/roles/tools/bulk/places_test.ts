@@ -10,6 +10,7 @@ import { howToLoad } from "../../../../../roles/tools/bulk/load_hint.ts";
 import { makeSet, type SetPlan } from "../../../../../roles/tools/bulk/make_set.ts";
 import { setFolder, storeFiles } from "../../../../../roles/tools/bulk/places.ts";
 import { MARK } from "../../../../../storage/objects/directory_store.ts";
+import { coded } from "../../../../support/errors.ts";
 
 /** A store "east" with its file, in a folder that is gone afterwards. */
 async function withStore(work: (dir: string, file: string) => Promise<void>): Promise<void> {
@@ -157,7 +158,7 @@ Deno.test("places that hold no set or no rows are refused with one that does", (
     assert.throws(() => setFolder("east/bulk/../x", file), /not a valid object/);
     await assert.rejects(storeFiles("east", file, false), /expected STORE\/FOLDER, or \.\/east/);
     await assert.rejects(storeFiles("east/none", file, false), /There is no file in "east\/none"/);
-    await assert.rejects(storeFiles("west/x", file, false), /no repository "west".*has east/);
+    await assert.rejects(storeFiles("west/x", file, false), coded("denied", '"west"', "east"));
   }));
 
 Deno.test("the user who made a set is told the command that loads it", () =>

@@ -9,6 +9,7 @@ import { Adopter } from "../../../../../../roles/replica/services/duplication/ad
 import type { ReplicaDriver } from "../../../../../../roles/replica/driver/replica_driver.ts";
 import { MemoryEngine } from "../../../../../sim/memory_engine.ts";
 import type { WriteOp } from "../../../../../../storage/rows/write_op.ts";
+import { waitFor } from "../../../../../support/wait.ts";
 
 Deno.test("Adopter deletes no rows that a split has given away: others may have written them since", async () => {
   const engine = new MemoryEngine();
@@ -48,7 +49,7 @@ Deno.test("Adopter deletes no rows that a split has given away: others may have 
     pause: () => Promise.resolve(),
   });
   adopter.tick();
-  while (requests.length === 0) await new Promise((resolve) => setTimeout(resolve, 1));
+  await waitFor(() => requests.length !== 0);
   const op = requests[0]!;
   assert(op.kind === "adopt");
   assert.deepEqual(op.keys.map((key) => fromUtf8(decodeKey(key)!.hashKey)), ["own"]);
