@@ -306,7 +306,7 @@ export const prepare: HandCodec<PrepareBody> = {
   read(from) {
     if (from.array() !== 9) return undefined;
     const partition = from.uint();
-    const sender = from.text();
+    const sender = from.name();
     const incarnation = from.uint();
     const ballot = from.uint();
     const role = from.choice("secondary", "learner");
@@ -347,7 +347,7 @@ export const prepareAck: HandCodec<PrepareAckBody> = {
     // Servers of before do not tell how long their logs take.
     if (fields !== 11 && fields !== 9) return undefined;
     const partition = from.uint();
-    const sender = from.text();
+    const sender = from.name();
     const incarnation = from.uint();
     const ballot = from.uint();
     const signature = from.uint();

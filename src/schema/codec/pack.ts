@@ -178,9 +178,6 @@ export class Unpacker {
   #bytes: Uint8Array = EMPTY;
   #at = 0;
   #ok = true;
-  /** The last text and its bytes: most are the sender's name. */
-  #text = "";
-  #textBytes: Uint8Array = EMPTY;
   /** Names that came before and their bytes, each in the place that its bytes give it. */
   readonly #names: string[] = new Array(KNOWN_NAMES).fill("");
   readonly #nameBytes: Uint8Array[] = new Array(KNOWN_NAMES).fill(EMPTY);
@@ -234,16 +231,7 @@ export class Unpacker {
     return this.#cut(head === 0xc4 ? this.#take8() : head === 0xc5 ? this.#take16() : -1, head);
   }
 
-  text(): string {
-    const bytes = this.#textPart();
-    if (!this.#isLast(bytes)) {
-      this.#textBytes = new Uint8Array(bytes);
-      this.#text = decoder.decode(bytes);
-    }
-    return this.#text;
-  }
-
-  /** The same where several texts take turns. */
+  /** A string. Recent ones are cached, because the same names recur. */
   name(): string {
     const bytes = this.#textPart();
     const place = placeOf(bytes);
@@ -288,13 +276,6 @@ export class Unpacker {
     }
     this.#ok = false;
     return undefined;
-  }
-
-  #isLast(bytes: Uint8Array): boolean {
-    const last = this.#textBytes;
-    if (bytes.length !== last.length) return false;
-    for (let i = 0; i < bytes.length; i++) if (bytes[i] !== last[i]) return false;
-    return true;
   }
 
   #textPart(): Uint8Array {
