@@ -4,11 +4,12 @@
 import { EVERY } from "../../src/config/group.ts";
 
 /**
- * A young generation of 4 MiB at most: 3 to 19 MB less than with 8 while a server works, at rates that differ no more than
- * two runs do. With 1 MiB there are 0.97x to 0.99x the sets and 0.90x to 1.02x the gets. A separate Redis gateway has more
- * responses in flight, and needs a third more CPU time for a pipelined SET than with 16 MiB.
+ * - A young generation of at most 8 MiB. With 4 MiB, a separate Redis gateway needs a quarter more CPU time for a pipelined
+ *   SET, because more responses are in flight during a collection. With 16 MiB, every server needs 10 to 25 MB more memory.
+ * - No memory reducer. After 8 idle seconds, it would return 15 MB of heap and discard the optimized code of the write path, so
+ *   that sets would run at two thirds of their throughput until that code is compiled again.
  */
-export const V8_FLAGS = "--max-semi-space-size=4";
+export const V8_FLAGS = "--max-semi-space-size=8,--no-memory-reducer";
 
 /**
  * The runtime looks at its sockets, and at what threads have finished, in every turn of the event loop. While large work keeps
