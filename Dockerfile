@@ -1,12 +1,12 @@
 # Two stages: the first fetches Deno and the locked packages from the npm registry and checks that the
-# program loads; the second holds only what runs, as a user without rights.
+# program loads; the second holds only the runtime files, and runs as an unprivileged user.
 #
 #   docker build -t pegasus .        # or: docker build -t pegasus - < dist/pegasus-VERSION-image.tar.gz
 #   docker run -p 127.0.0.1:34601:34601 -v meta:/data pegasus meta --listen=0.0.0.0:34601 --http=0.0.0.0:34900
 #
-# A replica server has a port per shard: --listen=HOST:34801 --shard-port=34802 keeps them to those below.
-# Data is below /data. Give servers PEGASUS_HTTP=0.0.0.0:34900: the health check asks that
-# address, or 127.0.0.1:34900 without the variable. A cluster to try out: docs/deploy/compose.yaml.
+# A replica server has a port per shard: --listen=HOST:34801 --shard-port=34802 selects the ones exposed below.
+# Data is below /data. Give servers PEGASUS_HTTP=0.0.0.0:34900: the health check queries that
+# address, or 127.0.0.1:34900 without the variable. For a trial cluster, see docs/deploy/compose.yaml.
 
 FROM node:20-bookworm-slim AS build
 WORKDIR /app
@@ -16,15 +16,15 @@ COPY deno.json deno.lock package.json ./
 COPY src src
 COPY storage storage
 COPY roles roles
-# Test tools and the sources of native addons stay behind.
+# Test tools and the sources of native addons are left out.
 RUN deno install --frozen --entrypoint roles/main.ts \
   && rm -rf node_modules/.deno/classic-level@*/node_modules/classic-level/deps /deno/npm \
   && deno run --no-prompt --cached-only -A roles/main.ts --version
-# The runtime itself, without npm around it.
+# The Deno executable, without its npm wrapper.
 RUN cp "$(deno eval 'console.log(Deno.execPath())')" /usr/local/bin/deno-runtime
 
 FROM debian:bookworm-slim
-# For users who come with Kerberos tickets: 3 MB. Its settings are mounted as /etc/krb5.conf.
+# The Kerberos library (3 MB). Mount its configuration as /etc/krb5.conf.
 RUN apt-get update && apt-get install -y --no-install-recommends libgssapi-krb5-2 && rm -rf /var/lib/apt/lists/*
 RUN useradd --uid 10001 --no-create-home --shell /usr/sbin/nologin --home-dir /data pegasus && install -d -o pegasus -m 1777 /data
 COPY --from=build /usr/local/bin/deno-runtime /usr/local/bin/deno

@@ -202,7 +202,7 @@ export const PLACEMENT = group("Placement", ["meta"], {
   }),
 });
 
-/** How the leader watches load and availability (docs/operate/monitoring.md, "Watching a cluster"). */
+/** How the leader watches load and availability (docs/operate/monitoring.md, "Load statistics"). */
 export const COLLECTOR = group("Load and availability", ["meta"], {
   loadIntervalMs: duration({
     default: "10s",
