@@ -4,6 +4,7 @@
 // docs/develop/redis.md, "Users".
 
 import { createHmac } from "node:crypto";
+import { sleep } from "../../src/base/async.ts";
 import { toHex } from "../../src/base/bytes.ts";
 import { type Cluster, Err, StoreError } from "../../src/client/mod.ts";
 import type { Account, Keyspace, ListedUser } from "../../src/redis/gateway/host.ts";
@@ -169,7 +170,7 @@ export class Accounts {
     const claim = { user, remote };
     const waitMs = this.#throttle.begin(claim, performance.now());
     if (waitMs === undefined) return { refusal: WRONG };
-    if (waitMs > 0) await new Promise((over) => setTimeout(over, waitMs));
+    if (waitMs > 0) await sleep(waitMs);
     if (this.#asking >= ASKED_MAX) await new Promise<void>((next) => this.#waiting.push(next));
     this.#asking++;
     let isRight = false;

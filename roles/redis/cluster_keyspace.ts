@@ -1,6 +1,7 @@
 // A table of the cluster as keys of Redis, by the client library: its routes, its repeated tries, its exactly-once writes.
 // docs/develop/redis.md.
 
+import { withTimeout } from "../../src/base/async.ts";
 import { EMPTY, equalBytes, toHex } from "../../src/base/bytes.ts";
 import { type PartitionId, partitionId } from "../../src/base/ids.ts";
 import { RecentMap } from "../../src/base/recent_map.ts";
@@ -30,7 +31,7 @@ import { COMMANDS, keysNamedBy } from "../../src/redis/evaluator/command_table.t
 import { isEventRow } from "../../src/redis/evaluator/events/event_format.ts";
 import { decodeHead, encodeHead, hashKeyFor, keyFrom } from "../../src/redis/evaluator/heads.ts";
 import type { KeyTransfer } from "../../src/redis/evaluator/keys.ts";
-import { array, NIL, OK, type Reply } from "../../src/redis/evaluator/reply.ts";
+import { array, bytes, NIL, OK, refusal, type Reply } from "../../src/redis/evaluator/reply.ts";
 import { BEHIND_MEMBERS, slotHeads } from "./slot_keys.ts";
 import { TableNotifications } from "./table_notifications.ts";
 
@@ -107,17 +108,6 @@ function isPlainSet({ name, args }: CommandCall): boolean {
   return name === "mset" ? args.length % 2 === 0 : name === "set" && args.length === 2;
 }
 
-/** What something gives, if it does so in time. */
-async function within<T>(ms: number, work: Promise<T>): Promise<T | undefined> {
-  let timer: ReturnType<typeof setTimeout> | undefined;
-  const patience = new Promise<undefined>((over) => timer = setTimeout(() => over(undefined), ms));
-  try {
-    return await Promise.race([work, patience]);
-  } finally {
-    clearTimeout(timer);
-  }
-}
-
 /** The partition of a hash key. */
 function partitionOf({ tableId, partitionCount }: RouteMap, hashKey: Uint8Array): PartitionId {
   return partitionId(tableId, partitionIndexOf(hashKey, EMPTY, partitionCount));
@@ -130,15 +120,11 @@ function partitionOf({ tableId, partitionCount }: RouteMap, hashKey: Uint8Array)
  */
 function rowReply({ name }: CommandCall, stored: Uint8Array | undefined, readAt: number): Reply {
   const head = stored && decodeHead(stored, 0);
-  if (typeof head === "string") {
-    return { kind: "error", text: `ERR the value cannot be read: ${head}` };
-  }
+  if (typeof head === "string") return refusal(`ERR the value cannot be read: ${head}`);
   const isLive = head !== undefined && (head.expireMs === 0 || head.expireMs > readAt);
-  const reply: Reply = isLive && head.type === "string"
-    ? { kind: "bytes", value: head.value }
-    : NIL;
+  const reply = isLive && head.type === "string" ? bytes(head.value) : NIL;
   if (name === "mget") return array([reply]);
-  return isLive && head.type !== "string" ? { kind: "error", text: WRONG_TYPE } : reply;
+  return isLive && head.type !== "string" ? refusal(WRONG_TYPE) : reply;
 }
 
 /** See the file comment. */
@@ -481,13 +467,13 @@ export class ClusterKeyspace implements Keyspace, Slots {
     const counting = this.#countAnew();
     const before = this.#counted;
     if (before === undefined) return (await counting).keys;
-    return (await within(COUNT_MS, counting) ?? before).keys;
+    return (await withTimeout(counting, COUNT_MS) ?? before).keys;
   }
 
   async size(waitMs: number): Promise<TableSize | undefined> {
     const age = Date.now() - (this.#counted?.at ?? 0);
     if (age > Math.max(COUNT_MS, COUNT_SHARE * this.#countMs)) {
-      await within(waitMs, this.#countAnew().catch(() => undefined));
+      await withTimeout(this.#countAnew().catch(() => undefined), waitMs);
     }
     return this.#counted;
   }

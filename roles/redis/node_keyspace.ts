@@ -2,6 +2,7 @@
 // every server for its keys and adds up the answers, and wants to hear where a key is instead of having it fetched. docs/develop/redis.md,
 // "Cluster clients".
 
+import { withTimeout } from "../../src/base/async.ts";
 import { EMPTY } from "../../src/base/bytes.ts";
 import { partitionId } from "../../src/base/ids.ts";
 import type { Cluster, Table } from "../../src/client/mod.ts";
@@ -72,15 +73,11 @@ export class NodeKeyspace extends ClusterKeyspace {
   }
 
   #loadRoutes(): Promise<void> {
-    return new Promise((resolve) => {
-      const timer = setTimeout(resolve, LOOK_WAIT_MS);
-      this.rows.loadRoutes(true).then((routes) => {
-        this.known = routes;
-      }, () => {}).finally(() => {
-        clearTimeout(timer);
-        resolve();
-      });
-    });
+    const loaded = this.rows.loadRoutes(true).then(
+      (routes) => void (this.known = routes),
+      () => {},
+    );
+    return withTimeout(loaded, LOOK_WAIT_MS);
   }
 
   override async scan(place: ScanPlace, count: number, withType: boolean): Promise<ScannedKeys> {

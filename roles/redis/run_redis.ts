@@ -40,13 +40,7 @@ async function assemble(process: ServerProcess): Promise<string> {
   const identity = { cluster, node: "", role: "redis" };
   const context = rpcContext({ identity, settings: settings.rpc, log: callbackOf(logger) });
   const port = new RedisPort(front.host(() => address, redisCluster), context);
-  const refused = (peer: string, reason: string) => {
-    logger.debug("Connection refused", { peer, reason });
-  };
-  const bound = await port.listen(
-    listen,
-    certificates && { book: certificates.book, asks: false, refused },
-  );
+  const bound = await port.listen(listen, certificates?.book);
   if (address === "") address = bound;
   lifecycle.onStop("Redis clients", () => port.close(GRACE_MS));
   const { connections } = metrics.live.requests;

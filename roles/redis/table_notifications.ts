@@ -2,6 +2,7 @@
 // record the names of their events in rows (src/redis/evaluator/events). The events of other writes, such as a plain SET, a write by
 // another protocol or the removal of an expired key, follow from the old and the new head.
 
+import { sleep } from "../../src/base/async.ts";
 import { latin, utf8 } from "../../src/base/bytes.ts";
 import { type Change, type Cluster, Err, StoreError, type Table } from "../../src/client/mod.ts";
 import type { KeyEvent, Keyspace, Notifications } from "../../src/redis/gateway/host.ts";
@@ -142,7 +143,7 @@ export class TableNotifications implements Notifications {
             "use it yet. Servers of earlier versions have no keyspace notifications";
           throw new StoreError(Err.TIMEOUT, text);
         }
-        await new Promise((next) => setTimeout(next, POLL_MS));
+        await sleep(POLL_MS);
       }
     }));
   }

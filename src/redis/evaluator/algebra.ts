@@ -4,8 +4,11 @@
 import { compareBytes, equalBytes } from "../../base/bytes.ts";
 import {
   ALL_KEYS,
+  type Args,
   type Command,
-  command,
+  commandsOf,
+  NO_KEYS,
+  onlyOption,
   Refusal,
   type Scene,
   SYNTAX_ERROR,
@@ -14,13 +17,12 @@ import {
 } from "./command.ts";
 import { type CollectionHead, restOf } from "./heads.ts";
 import { countArg, doubleArg, intArg } from "./numbers.ts";
-import { bytes, integer } from "./reply.ts";
+import { bytes, integer, setReply } from "./reply.ts";
 import { addMembers } from "./sets.ts";
 import { ofMemberRow, type Scored } from "./sorted_ranges.ts";
 import { scoredReply, scoreOfMember, storeScored } from "./sorted_sets.ts";
 import { StructureKey } from "./structure_key.ts";
 
-type Args = readonly Uint8Array[];
 type Operation = "union" | "inter" | "diff";
 type Aggregate = (a: number, b: number) => number;
 
@@ -59,7 +61,7 @@ class Source {
     const head = this.#head;
     if (head === undefined) return undefined;
     this.#scene.pay(STEPS_PER_MEMBER);
-    if (head.type === "zset") return scoreOfMember(this.#key, head, member);
+    if (head.type === "zset") return scoreOfMember({ key: this.#key, head }, member);
     return this.#key.getMember(head.generation, "member", member) === undefined ? undefined : 1;
   }
 }
@@ -132,7 +134,7 @@ function question(scene: Scene, operation: Operation, names: Args, maySort: bool
 function ofSets(operation: Operation): Command["evaluate"] {
   return (scene, names) => {
     const members = solve(question(scene, operation, names, false));
-    return { kind: "set", items: members.map(({ member }) => bytes(member)) };
+    return setReply(members.map(({ member }) => bytes(member)));
   };
 }
 
@@ -162,12 +164,8 @@ function countInter(name: string, maySort: boolean): Command["evaluate"] {
     if (count >= args.length) {
       throw new Refusal("ERR Number of keys can't be greater than number of args");
     }
-    const [names, [word, limit, ...rest]] = numbered(args, name);
-    if (
-      word !== undefined && (wordOf(word) !== "LIMIT" || limit === undefined || rest.length > 0)
-    ) {
-      throw new Refusal(SYNTAX_ERROR);
-    }
+    const [names, options] = numbered(args, name);
+    const limit = onlyOption(options, "LIMIT");
     const most = limit === undefined ? 0 : countArg(limit, 0, "ERR LIMIT can't be negative");
     const asked = question(scene, "inter", names, maySort);
     return integer(solve({ ...asked, limit: most === 0 ? Infinity : most }).length);
@@ -220,14 +218,8 @@ function storeSorted(operation: Operation): Command["evaluate"] {
   };
 }
 
-const NUMBERED = {
-  keys: { first: 0, last: 0, step: 0 },
-  findKeys: (args: Args) => namesIn(args, 0),
-};
-const STORED = {
-  keys: { first: 1, last: 1, step: 1 },
-  findKeys: (args: Args) => [args[0]!, ...namesIn(args, 1)],
-};
+const NUMBERED = { keys: NO_KEYS, findKeys: (args: Args) => namesIn(args, 0) };
+const STORED = { findKeys: (args: Args) => [args[0]!, ...namesIn(args, 1)] };
 
 /** The keys behind their number, as far as there are any: what is wrong is said by the command. */
 function namesIn(args: Args, at: number): Args {
@@ -235,19 +227,21 @@ function namesIn(args: Args, at: number): Args {
   return Number.isInteger(count) && count > 0 ? args.slice(at + 1, at + 1 + count) : [];
 }
 
+const [set, zset] = [commandsOf("set"), commandsOf("sorted_set")];
+
 export const ALGEBRA_COMMANDS: readonly Command[] = [
-  command("set", "sunion", -2, "read", ofSets("union"), ALL_KEYS),
-  command("set", "sinter", -2, "read", ofSets("inter"), ALL_KEYS),
-  command("set", "sdiff", -2, "read", ofSets("diff"), ALL_KEYS),
-  command("set", "sunionstore", -3, "write denyoom", storeSet("union"), ALL_KEYS),
-  command("set", "sinterstore", -3, "write denyoom", storeSet("inter"), ALL_KEYS),
-  command("set", "sdiffstore", -3, "write denyoom", storeSet("diff"), ALL_KEYS),
-  command("set", "sintercard", -3, "read", countInter("sintercard", false), NUMBERED),
-  command("sorted_set", "zunion", -3, "read", ofSorted("union"), NUMBERED),
-  command("sorted_set", "zinter", -3, "read", ofSorted("inter"), NUMBERED),
-  command("sorted_set", "zdiff", -3, "read", ofSorted("diff"), NUMBERED),
-  command("sorted_set", "zunionstore", -4, "write denyoom", storeSorted("union"), STORED),
-  command("sorted_set", "zinterstore", -4, "write denyoom", storeSorted("inter"), STORED),
-  command("sorted_set", "zdiffstore", -4, "write denyoom", storeSorted("diff"), STORED),
-  command("sorted_set", "zintercard", -3, "read", countInter("zintercard", true), NUMBERED),
+  set("sunion", -2, "read", ofSets("union"), ALL_KEYS),
+  set("sinter", -2, "read", ofSets("inter"), ALL_KEYS),
+  set("sdiff", -2, "read", ofSets("diff"), ALL_KEYS),
+  set("sunionstore", -3, "write denyoom", storeSet("union"), ALL_KEYS),
+  set("sinterstore", -3, "write denyoom", storeSet("inter"), ALL_KEYS),
+  set("sdiffstore", -3, "write denyoom", storeSet("diff"), ALL_KEYS),
+  set("sintercard", -3, "read", countInter("sintercard", false), NUMBERED),
+  zset("zunion", -3, "read", ofSorted("union"), NUMBERED),
+  zset("zinter", -3, "read", ofSorted("inter"), NUMBERED),
+  zset("zdiff", -3, "read", ofSorted("diff"), NUMBERED),
+  zset("zunionstore", -4, "write denyoom", storeSorted("union"), STORED),
+  zset("zinterstore", -4, "write denyoom", storeSorted("inter"), STORED),
+  zset("zdiffstore", -4, "write denyoom", storeSorted("diff"), STORED),
+  zset("zintercard", -3, "read", countInter("zintercard", true), NUMBERED),
 ];

@@ -3,7 +3,10 @@
 // see each other's changes; one that answers with an error has changed nothing.
 
 import { fromUtf8 } from "../../base/bytes.ts";
-import type { Reply } from "./reply.ts";
+import { refusal, type Reply } from "./reply.ts";
+
+/** The arguments of a command, without its name. */
+export type Args = readonly Uint8Array[];
 
 /** A command as it was sent: its name in any case, and its arguments without it. */
 export interface CommandCall {
@@ -85,6 +88,33 @@ export interface Scene {
   attempt(work: () => Reply): Reply;
 }
 
+/** A scene that passes everything on to another one, except for `changes`. */
+export function sceneOver(scene: Scene, changes: Partial<Scene>): Scene {
+  return {
+    rules: scene.rules,
+    isWhole: scene.isWhole,
+    nowMs: scene.nowMs,
+    view: (hashKey) => scene.view(hashKey),
+    nextGeneration: () => scene.nextGeneration(),
+    chance: () => scene.chance(),
+    pay: (steps) => scene.pay(steps),
+    attempt: (work) => scene.attempt(work),
+    ...changes,
+  };
+}
+
+/** What commands see where nothing is stored. */
+export const EMPTY_SCENE: Scene = {
+  rules: { hasCollections: true, hasPlainExpiry: false, isSlotted: false, defaultTtlSeconds: 0 },
+  isWhole: false,
+  nowMs: 0,
+  view: () => ({ get: () => undefined, range: () => [], put: () => {}, remove: () => {} }),
+  nextGeneration: () => 0n,
+  pay: () => {},
+  chance: () => 0,
+  attempt: (work) => work(),
+};
+
 /** Rows that one command goes over. */
 const ROWS_MAX = 100_000;
 
@@ -159,33 +189,37 @@ export interface Command {
 
 /** Most commands have one key, the first argument. */
 export const FIRST_KEY: KeyPlaces = { first: 1, last: 1, step: 1 };
+/** A command without keys, or one whose `findKeys` locates them. */
+export const NO_KEYS: KeyPlaces = { first: 0, last: 0, step: 0 };
 /** Others have two, or nothing else. */
 export const TWO_KEYS: { readonly keys: KeyPlaces } = { keys: { first: 1, last: 2, step: 1 } };
 export const ALL_KEYS: { readonly keys: KeyPlaces } = { keys: { first: 1, last: -1, step: 1 } };
 
-/** What a table of commands says of one that has a single key, or is as others are. */
-export function command(
-  group: CommandGroup,
+/** Declares a command. Without `more`, it has a single key and is never split. */
+export type Declare = (
   name: string,
   arity: number,
   kind: "read" | "read fast" | "write" | "write fast" | "write denyoom" | "write denyoom fast",
   evaluate: Command["evaluate"],
-  more: Partial<Pick<Command, "keys" | "findKeys" | "joining">> = {},
-): Command {
-  const [access, ...flags] = kind.split(" ") as [Command["access"], ...Command["flags"]];
-  const movable = more.findKeys === undefined ? [] : ["movablekeys" as const];
-  const all = [...flags, ...movable];
-  return {
-    group,
-    name,
-    arity,
-    access,
-    flags: all,
-    keys: FIRST_KEY,
-    joining: "never",
-    evaluate,
-    ...more,
+  more?: Partial<Pick<Command, "keys" | "findKeys" | "joining">>,
+) => Command;
+
+export function commandsOf(group: CommandGroup): Declare {
+  return (name, arity, kind, evaluate, more = {}) => {
+    const [access, ...own] = kind.split(" ") as [Command["access"], ...Command["flags"]];
+    const flags = more.findKeys === undefined ? own : [...own, "movablekeys" as const];
+    const usual = { keys: FIRST_KEY, joining: "never" } as const;
+    return { group, name, arity, access, flags, evaluate, ...usual, ...more };
   };
+}
+
+/** Whether a number of arguments, without the name, fits. */
+export function fitsArity(arity: number, count: number): boolean {
+  return arity >= 0 ? count + 1 === arity : count + 1 >= -arity;
+}
+
+export function arityError(name: string): string {
+  return `ERR wrong number of arguments for '${name}' command`;
 }
 
 /** An argument as a word of the protocol: upper case, and "" for what is too long to be one. */
@@ -196,9 +230,25 @@ export function wordOf(arg: Uint8Array | undefined): string {
 
 const WORD_BYTES_MAX = 16;
 
+/** The value of the one option that may end a command; `undefined` if `args` is empty. @throws {Refusal} */
+export function onlyOption(args: Args, word: string): Uint8Array | undefined {
+  if (args.length === 0 || (args.length === 2 && wordOf(args[0]) === word)) return args[1];
+  throw new Refusal(SYNTAX_ERROR);
+}
+
 /** The text of an error reply, thrown by evaluators. */
 export class Refusal extends Error {
   override readonly name = "Refusal";
+}
+
+/** The result of `work`, or the error reply for the {@link Refusal} that it throws. */
+export function orRefusal<T>(work: () => T): T | Reply {
+  try {
+    return work();
+  } catch (error) {
+    if (error instanceof Refusal) return refusal(error.message);
+    throw error;
+  }
 }
 
 export const SYNTAX_ERROR = "ERR syntax error";

@@ -6,10 +6,18 @@ import { ALGEBRA_COMMANDS } from "./algebra.ts";
 import { STORED_ROWS } from "./cross_partition/stored_rows.ts";
 import { BIT_FIELD_COMMANDS } from "./strings/bit_fields.ts";
 import { BIT_COMMANDS } from "./strings/bits.ts";
-import { type Command, type CommandCall, Refusal, type Scene } from "./command.ts";
+import {
+  arityError,
+  type Command,
+  type CommandCall,
+  EMPTY_SCENE,
+  fitsArity,
+  Refusal,
+  type Scene,
+} from "./command.ts";
 import { DUMP_COMMANDS } from "./dump/dump.ts";
 import { eventsOf } from "./events/command_events.ts";
-import { EventRecorder, recordsEvents } from "./events/recorder.ts";
+import { recordsEvents, withEvents } from "./events/recorder.ts";
 import { RESTORE_ROWS } from "./dump/staged_restore.ts";
 import { functionCommands } from "./scripts/functions.ts";
 import { GEO_COMMANDS } from "./geo/geo.ts";
@@ -69,10 +77,7 @@ export function commandOf({ name, args }: CommandCall): Command | string {
   const known = COMMANDS.get(name) ?? COMMANDS.get(name.toLowerCase()) ??
     INTERNAL.find((one) => one.name === name);
   if (known === undefined) return unknownCommand(name, args);
-  const { arity } = known;
-  const given = args.length + 1;
-  if (arity < 0 ? given >= -arity : given === arity) return known;
-  return `ERR wrong number of arguments for '${known.name}' command`;
+  return fitsArity(known.arity, args.length) ? known : arityError(known.name);
 }
 
 const SHOWN_CHARS = 128;
@@ -130,30 +135,16 @@ export function evaluate(scene: Scene, call: CommandCall): Reply {
     const isRecorded = command.access === "write" && recordsEvents(scene.rules) &&
       command.group !== "scripting";
     if (!isRecorded) return command.evaluate(scene, call.args);
-    const recorder = new EventRecorder(scene);
-    const reply = command.evaluate(recorder, call.args);
-    recorder.finish((change) => eventsOf(command.name, call.args, change));
-    return reply;
+    const run = (recording: Scene) => command.evaluate(recording, call.args);
+    return withEvents(scene, run, (change) => eventsOf(command.name, call.args, change));
   } catch (error) {
     if (error instanceof Refusal) return { kind: "error", text: error.message };
     throw error;
   }
 }
 
-/** What commands see where nothing is stored. */
-const NOTHING: Scene = {
-  rules: { hasCollections: true, hasPlainExpiry: false, isSlotted: false, defaultTtlSeconds: 0 },
-  isWhole: false,
-  nowMs: 0,
-  view: () => ({ get: () => undefined, range: () => [], put: () => {}, remove: () => {} }),
-  nextGeneration: () => 0n,
-  pay: () => {},
-  chance: () => 0,
-  attempt: (work) => work(),
-};
-
 /** The error that a call gets wherever there is nothing: its arguments are wrong. */
 export function argumentProblem(call: CommandCall): Reply | undefined {
-  const reply = evaluate(NOTHING, call);
+  const reply = evaluate(EMPTY_SCENE, call);
   return reply.kind === "error" ? reply : undefined;
 }

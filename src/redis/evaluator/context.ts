@@ -3,7 +3,7 @@
 // evaluation is synchronous; if rows are missing it has no effect, and is repeated when the source has loaded them.
 
 import { ByteSlab } from "../../base/byte_slab.ts";
-import { compareBytes, concatBytes, EMPTY, equalBytes, latin } from "../../base/bytes.ts";
+import { compareBytes, EMPTY, equalBytes, latin } from "../../base/bytes.ts";
 import { Prng } from "../../base/prng.ts";
 import { decodeKey, encodeKey, HASH_KEY_BYTES_MAX, placingPart } from "../../schema/key_format.ts";
 import {
@@ -28,7 +28,7 @@ import {
   type StructureRules,
   TOGETHER_MAX,
 } from "./command.ts";
-import { generationOf } from "./heads.ts";
+import { behind, generationOf } from "./heads.ts";
 import { encodeReply, type Reply } from "./reply.ts";
 
 /** What each earlier change of the request adds to the cost of a range. */
@@ -336,7 +336,7 @@ export class EvaluationContext implements Scene {
         return found.rows.length > count ? found.rows.slice(0, count) : found.rows;
       }
       if (reverse) to = last;
-      else from = edge ?? nextAfter(last);
+      else from = edge ?? behind(last);
       if (edge === undefined) continue;
       this.#source.want({ from, to, reverse, count: count - found.rows.length + changed.length });
       this.#misses++;
@@ -520,13 +520,6 @@ class MergedRows {
     return false;
   }
 }
-
-/** The smallest key above this one. */
-function nextAfter(key: Uint8Array): Uint8Array {
-  return concatBytes([key, NOTHING_MORE]);
-}
-
-const NOTHING_MORE = new Uint8Array(1);
 
 /** What the long parts of an answer take. */
 function replyBytesOf(reply: Reply): number {

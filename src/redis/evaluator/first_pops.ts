@@ -1,9 +1,11 @@
 // LMPOP and ZMPOP: elements from one end of the first key that has some.
 
 import {
+  type Args,
   type Command,
-  command,
-  type CommandGroup,
+  type Declare,
+  NO_KEYS,
+  onlyOption,
   Refusal,
   type Scene,
   SYNTAX_ERROR,
@@ -11,8 +13,6 @@ import {
 } from "./command.ts";
 import { countArg } from "./numbers.ts";
 import { array, bytes, NIL_ARRAY, type Reply } from "./reply.ts";
-
-type Args = readonly Uint8Array[];
 
 /** Takes up to `count` elements; `undefined`: there is no such key. */
 type Take<End> = (scene: Scene, name: Uint8Array, end: End, count: number) => Reply | undefined;
@@ -26,25 +26,23 @@ function numberedKeys(args: Args): Args {
 
 /** @param ends What the ends are called. */
 export function popsFirst<End extends string>(
-  group: CommandGroup,
+  command: Declare,
   name: string,
   ends: readonly End[],
   take: Take<End>,
 ): Command {
   const evaluate = (scene: Scene, args: Args): Reply => {
     const names = numberedKeys(args);
-    const [side, word, number, ...rest] = args.slice(1 + names.length);
+    const [side, ...options] = args.slice(1 + names.length);
     const end = ends.find((one) => one === wordOf(side));
-    const isCounted = word !== undefined;
-    const isWhole = !isCounted || (wordOf(word) === "COUNT" && number !== undefined);
-    if (end === undefined || !isWhole || rest.length > 0) throw new Refusal(SYNTAX_ERROR);
-    const count = isCounted ? countArg(number!, 1, "ERR count should be greater than 0") : 1;
+    if (end === undefined) throw new Refusal(SYNTAX_ERROR);
+    const number = onlyOption(options, "COUNT");
+    const count = number ? countArg(number, 1, "ERR count should be greater than 0") : 1;
     for (const name of names) {
       const taken = take(scene, name, end, count);
       if (taken !== undefined) return array([bytes(name), taken]);
     }
     return NIL_ARRAY;
   };
-  const keys = { first: 0, last: 0, step: 0 };
-  return command(group, name, -4, "write", evaluate, { keys, findKeys: numberedKeys });
+  return command(name, -4, "write", evaluate, { keys: NO_KEYS, findKeys: numberedKeys });
 }

@@ -5,7 +5,7 @@
 
 import { getBigU64BE, getU32BE, putBigU64BE, putU32BE } from "../../base/integers.ts";
 import { ByteSlab } from "../../base/byte_slab.ts";
-import { EMPTY } from "../../base/bytes.ts";
+import { concatBytes, EMPTY } from "../../base/bytes.ts";
 import { slottedHashKey, taggedHashKey, taggedName } from "../../schema/key_format.ts";
 import { EPOCH_2016_SECONDS, EXPIRE_TS_MAX } from "../../schema/value_format.ts";
 
@@ -314,6 +314,13 @@ export function kindEnd(generation: bigint, kind: MemberKind): Uint8Array {
   key[MEMBER_HEAD_BYTES - 1]!++;
   return key;
 }
+
+/** The next name there can be. */
+export function behind(name: Uint8Array): Uint8Array {
+  return concatBytes([name, NOTHING]);
+}
+
+const NOTHING = new Uint8Array(1);
 
 /** What {@link memberKey} was given as the rest, as a view. */
 export function restOf(sortKey: Uint8Array): Uint8Array {

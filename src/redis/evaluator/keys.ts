@@ -3,24 +3,23 @@
 import { equalBytes, fromUtf8 } from "../../base/bytes.ts";
 import {
   ALL_KEYS,
+  type Args,
   checkRows,
   type Command,
-  command,
+  commandsOf,
   Refusal,
   type Scene,
   SYNTAX_ERROR,
   TWO_KEYS,
   wordOf,
 } from "./command.ts";
-import { EventRecorder, recordsEvents } from "./events/recorder.ts";
+import { withEvents } from "./events/recorder.ts";
 import { CLOCKS, momentOf } from "./expiry.ts";
 import { type Head, restOf } from "./heads.ts";
 import { int64Arg } from "./numbers.ts";
 import { integer, OK, type Reply } from "./reply.ts";
 import { NOT_ENABLED, StructureKey } from "./structure_key.ts";
 import { copyGroups } from "./streams/groups.ts";
-
-type Args = readonly Uint8Array[];
 
 function remove(scene: Scene, names: Args): Reply {
   let count = 0;
@@ -42,12 +41,7 @@ function type(scene: Scene, [name]: Args): Reply {
   return { kind: "simple", text: new StructureKey(scene, name!).head()?.type ?? "none" };
 }
 
-interface Conditions {
-  readonly nx: boolean;
-  readonly xx: boolean;
-  readonly gt: boolean;
-  readonly lt: boolean;
-}
+type Conditions = Readonly<Record<"nx" | "xx" | "gt" | "lt", boolean>>;
 
 function conditionsOf(args: readonly Uint8Array[]): Conditions {
   const found = { nx: false, xx: false, gt: false, lt: false };
@@ -162,12 +156,7 @@ function copy(scene: Scene, [from, to, ...options]: Args): Reply {
   if (equalBytes(from!, to!)) {
     throw new Refusal("ERR source and destination objects are the same");
   }
-  const source = new StructureKey(scene, from!);
-  const target = new StructureKey(scene, to!);
-  const head = source.head();
-  if (head === undefined || (!replaces && target.head() !== undefined)) return integer(0);
-  copyTo(scene, source, head, target);
-  return integer(1);
+  return transferRows(scene, scene, { from: from!, to: to!, replaces, removes: false });
 }
 
 /** A key that goes to another table. */
@@ -181,18 +170,10 @@ export interface KeyTransfer {
 }
 
 /** MOVE, and COPY to another database. @param there The other table */
-export function transferKey(
-  here: Scene,
-  there: Scene,
-  transfer: KeyTransfer,
-): Reply {
-  const [source, target] = [here, there].map((scene) =>
-    recordsEvents(scene.rules) ? new EventRecorder(scene) : undefined
-  );
-  const reply = transferRows(source ?? here, target ?? there, transfer);
-  source?.finish(() => ["move_from"]);
-  target?.finish(() => [transfer.removes ? "move_to" : "copy_to"]);
-  return reply;
+export function transferKey(here: Scene, there: Scene, transfer: KeyTransfer): Reply {
+  const from = (target: Scene) =>
+    withEvents(here, (source) => transferRows(source, target, transfer), () => ["move_from"]);
+  return withEvents(there, from, () => [transfer.removes ? "move_to" : "copy_to"]);
 }
 
 function transferRows(
@@ -204,7 +185,8 @@ function transferRows(
   const target = new StructureKey(there, to);
   const head = source.head();
   if (head === undefined || (!replaces && target.head() !== undefined)) return integer(0);
-  if (head.type !== "string" && !there.rules.hasCollections) throw new Refusal(NOT_ENABLED);
+  const needsCollections = head.type !== "string" && there !== here;
+  if (needsCollections && !there.rules.hasCollections) throw new Refusal(NOT_ENABLED);
   copyTo(there, source, head, target);
   if (removes) source.remove();
   return integer(1);
@@ -212,28 +194,24 @@ function transferRows(
 
 const SUMMED = { ...ALL_KEYS, joining: "sum" } as const;
 
+const command = commandsOf("generic");
+
 export const KEY_COMMANDS: readonly Command[] = [
-  command("generic", "del", -2, "write", remove, SUMMED),
-  command("generic", "unlink", -2, "write fast", remove, SUMMED),
-  command("generic", "exists", -2, "read fast", exists, SUMMED),
-  command("generic", "touch", -2, "read fast", exists, SUMMED),
-  command("generic", "rename", 3, "write", rename(true), TWO_KEYS),
-  command("generic", "renamenx", 3, "write fast", rename(false), TWO_KEYS),
-  command("generic", "copy", -3, "write denyoom", copy, TWO_KEYS),
-  command("generic", "type", 2, "read fast", type),
-  command("generic", "expire", -3, "write fast", expire("expire", CLOCKS.EX!)),
-  command("generic", "pexpire", -3, "write fast", expire("pexpire", CLOCKS.PX!)),
-  command("generic", "expireat", -3, "write fast", expire("expireat", CLOCKS.EXAT!)),
-  command("generic", "pexpireat", -3, "write fast", expire("pexpireat", CLOCKS.PXAT!)),
-  command(
-    "generic",
-    "ttl",
-    2,
-    "read fast",
-    lifeOf((end, now) => Math.floor((end - now + 500) / 1000)),
-  ),
-  command("generic", "pttl", 2, "read fast", lifeOf((end, now) => Math.floor(end - now))),
-  command("generic", "expiretime", 2, "read fast", lifeOf((end) => Math.floor((end + 500) / 1000))),
-  command("generic", "pexpiretime", 2, "read fast", lifeOf((end) => end)),
-  command("generic", "persist", 2, "write fast", persist),
+  command("del", -2, "write", remove, SUMMED),
+  command("unlink", -2, "write fast", remove, SUMMED),
+  command("exists", -2, "read fast", exists, SUMMED),
+  command("touch", -2, "read fast", exists, SUMMED),
+  command("rename", 3, "write", rename(true), TWO_KEYS),
+  command("renamenx", 3, "write fast", rename(false), TWO_KEYS),
+  command("copy", -3, "write denyoom", copy, TWO_KEYS),
+  command("type", 2, "read fast", type),
+  command("expire", -3, "write fast", expire("expire", CLOCKS.EX!)),
+  command("pexpire", -3, "write fast", expire("pexpire", CLOCKS.PX!)),
+  command("expireat", -3, "write fast", expire("expireat", CLOCKS.EXAT!)),
+  command("pexpireat", -3, "write fast", expire("pexpireat", CLOCKS.PXAT!)),
+  command("ttl", 2, "read fast", lifeOf((end, now) => Math.floor((end - now + 500) / 1000))),
+  command("pttl", 2, "read fast", lifeOf((end, now) => Math.floor(end - now))),
+  command("expiretime", 2, "read fast", lifeOf((end) => Math.floor((end + 500) / 1000))),
+  command("pexpiretime", 2, "read fast", lifeOf((end) => end)),
+  command("persist", 2, "write fast", persist),
 ];

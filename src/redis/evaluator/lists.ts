@@ -4,9 +4,11 @@
 import { getBigU64BE } from "../../base/integers.ts";
 import { equalBytes } from "../../base/bytes.ts";
 import {
+  type Args,
+  arityError,
   checkRows,
   type Command,
-  command,
+  commandsOf,
   Refusal,
   type Scene,
   SYNTAX_ERROR,
@@ -15,14 +17,11 @@ import {
 } from "./command.ts";
 import { popsFirst } from "./first_pops.ts";
 import { type ListHead, positionBytes, restOf } from "./heads.ts";
-import { countArg, intArg } from "./numbers.ts";
+import { countArg, intArg, popCountArg } from "./numbers.ts";
 import { array, bytes, integer, NIL, NIL_ARRAY, OK, type Reply } from "./reply.ts";
 import { StructureKey } from "./structure_key.ts";
 
-type Args = readonly Uint8Array[];
 type End = "LEFT" | "RIGHT";
-
-const OUT_OF_RANGE = "ERR value is out of range, must be positive";
 
 /** So few elements are read one by one, more as a range; rows that are cut off beyond it are the sweeper's. */
 const SINGLES_MAX = 64;
@@ -30,20 +29,12 @@ const REMOVED_MAX = 1000;
 /** So many are looked through first. */
 const FIRST_PAGE = 250;
 
-const lengthOf = ({ first, next }: ListHead) => Number(next - first);
-
 /** A list that is being read and changed. */
 class List {
-  readonly key: StructureKey;
-  head: ListHead;
-
-  constructor(key: StructureKey, head: ListHead) {
-    this.key = key;
-    this.head = head;
-  }
+  constructor(readonly key: StructureKey, public head: ListHead) {}
 
   get length(): number {
-    return lengthOf(this.head);
+    return Number(this.head.next - this.head.first);
   }
 
   /** Elements `from` up to `to`, exclusive. */
@@ -139,7 +130,7 @@ class List {
 
 function listOf(scene: Scene, name: Uint8Array): List | undefined {
   const key = new StructureKey(scene, name);
-  const head = key.list();
+  const head = key.of("list");
   return head && new List(key, head);
 }
 
@@ -161,10 +152,20 @@ export function makeList(key: StructureKey, elements: Args, expireMs?: number): 
   put(new List(key, { ...head, expireMs: expireMs ?? head.expireMs }), "RIGHT", elements);
 }
 
+/** All elements of a list, read as one range. */
+export function allElements(
+  key: StructureKey,
+  { generation, first, next }: ListHead,
+): Uint8Array[] {
+  checkRows(Number(next - first));
+  const range = { from: positionBytes(first), to: positionBytes(next) };
+  return key.members(generation, "element", range).map(({ value }) => value);
+}
+
 function push(end: End, mayCreate: boolean): Command["evaluate"] {
   return (scene, [name, ...elements]) => {
     const key = new StructureKey(scene, name!);
-    const head = mayCreate ? key.listToFill() : key.list();
+    const head = mayCreate ? key.listToFill() : key.of("list");
     return integer(head === undefined ? 0 : put(new List(key, head), end, elements));
   };
 }
@@ -184,11 +185,8 @@ function take(list: List, end: End, count: number): Uint8Array[] {
 
 function pop(end: End): Command["evaluate"] {
   return (scene, [name, count, ...rest]) => {
-    if (rest.length > 0) {
-      const word = end === "LEFT" ? "lpop" : "rpop";
-      throw new Refusal(`ERR wrong number of arguments for '${word}' command`);
-    }
-    const wanted = count === undefined ? 1 : countArg(count, 0, OUT_OF_RANGE);
+    if (rest.length > 0) throw new Refusal(arityError(end === "LEFT" ? "lpop" : "rpop"));
+    const wanted = popCountArg(count);
     const list = listOf(scene, name!);
     if (list === undefined) return count === undefined ? NIL : NIL_ARRAY;
     const elements = take(list, end, wanted);
@@ -315,58 +313,38 @@ function endOf(arg: Uint8Array | undefined): End {
   return word;
 }
 
-function moveElement(scene: Scene, from: Uint8Array, to: Uint8Array, ends: [End, End]): Reply {
-  const source = listOf(scene, from);
+/** LMOVE, or RPOPLPUSH, which names no ends. */
+function move(scene: Scene, [from, to, ...words]: Args): Reply {
+  const [fromEnd = "RIGHT", toEnd = "LEFT"] = words.map(endOf);
+  const source = listOf(scene, from!);
   if (source === undefined) return NIL;
-  const target = new StructureKey(scene, to);
-  target.list();
-  const [element] = take(source, ends[0], 1);
-  put(new List(target, target.listToFill()), ends[1], [element!]);
+  const target = new StructureKey(scene, to!);
+  target.of("list");
+  const [element] = take(source, fromEnd, 1);
+  put(new List(target, target.listToFill()), toEnd, [element!]);
   return bytes(element);
 }
 
-function list(
-  name: string,
-  arity: number,
-  kind: Parameters<typeof command>[3],
-  evaluate: Command["evaluate"],
-): Command {
-  return command("list", name, arity, kind, evaluate);
-}
+const command = commandsOf("list");
 
 export const LIST_COMMANDS: readonly Command[] = [
-  list("lpush", -3, "write denyoom fast", push("LEFT", true)),
-  list("rpush", -3, "write denyoom fast", push("RIGHT", true)),
-  list("lpushx", -3, "write denyoom fast", push("LEFT", false)),
-  list("rpushx", -3, "write denyoom fast", push("RIGHT", false)),
-  list("lpop", -2, "write fast", pop("LEFT")),
-  list("rpop", -2, "write fast", pop("RIGHT")),
-  list("lset", 4, "write denyoom", setAt),
-  list("ltrim", 4, "write", trim),
-  list("lrem", 4, "write", remove),
-  list("linsert", 5, "write denyoom", insert),
-  list("llen", 2, "read fast", (scene, [name]) => integer(listOf(scene, name!)?.length ?? 0)),
-  list("lindex", 3, "read", getAt),
-  list("lrange", 4, "read", getRange),
-  list("lpos", -3, "read", positions),
-  command(
-    "list",
-    "lmove",
-    5,
-    "write denyoom",
-    (scene, [from, to, ...ends]) =>
-      moveElement(scene, from!, to!, [endOf(ends[0]), endOf(ends[1])]),
-    TWO_KEYS,
-  ),
-  command(
-    "list",
-    "rpoplpush",
-    3,
-    "write denyoom",
-    (scene, [from, to]) => moveElement(scene, from!, to!, ["RIGHT", "LEFT"]),
-    TWO_KEYS,
-  ),
-  popsFirst("list", "lmpop", ["LEFT", "RIGHT"], (scene, name, end, count) => {
+  command("lpush", -3, "write denyoom fast", push("LEFT", true)),
+  command("rpush", -3, "write denyoom fast", push("RIGHT", true)),
+  command("lpushx", -3, "write denyoom fast", push("LEFT", false)),
+  command("rpushx", -3, "write denyoom fast", push("RIGHT", false)),
+  command("lpop", -2, "write fast", pop("LEFT")),
+  command("rpop", -2, "write fast", pop("RIGHT")),
+  command("lset", 4, "write denyoom", setAt),
+  command("ltrim", 4, "write", trim),
+  command("lrem", 4, "write", remove),
+  command("linsert", 5, "write denyoom", insert),
+  command("llen", 2, "read fast", (scene, [name]) => integer(listOf(scene, name!)?.length ?? 0)),
+  command("lindex", 3, "read", getAt),
+  command("lrange", 4, "read", getRange),
+  command("lpos", -3, "read", positions),
+  command("lmove", 5, "write denyoom", move, TWO_KEYS),
+  command("rpoplpush", 3, "write denyoom", move, TWO_KEYS),
+  popsFirst(command, "lmpop", ["LEFT", "RIGHT"], (scene, name, end, count) => {
     const list = listOf(scene, name);
     return list && array(take(list, end, count).map(bytes));
   }),

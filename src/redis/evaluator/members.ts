@@ -1,13 +1,28 @@
-// What hashes, sets and sorted sets have in common: going through members page by page, and drawing some by chance. Both
-// read what names a member, a row each.
+// What hashes, sets and sorted sets have in common: a row for each member, which is looked up, removed, scanned page by page,
+// or drawn at random.
 
 import { compareBytes, concatBytes, EMPTY, fromUtf8, utf8 } from "../../base/bytes.ts";
-import { Refusal, type Row, type Scene, SYNTAX_ERROR, TOGETHER_MAX, wordOf } from "./command.ts";
+import {
+  type Args,
+  type Command,
+  Refusal,
+  type Row,
+  type Scene,
+  SYNTAX_ERROR,
+  TOGETHER_MAX,
+  wordOf,
+} from "./command.ts";
 import { globOf } from "./glob.ts";
-import { type CollectionHead, type MemberKind, restOf } from "./heads.ts";
+import {
+  behind,
+  type CollectionHead,
+  type CollectionType,
+  type MemberKind,
+  restOf,
+} from "./heads.ts";
 import { intArg } from "./numbers.ts";
-import { array, bytes, type Reply } from "./reply.ts";
-import { behind, type StructureKey } from "./structure_key.ts";
+import { array, bytes, integer, NIL, type Reply, textReply } from "./reply.ts";
+import { StructureKey } from "./structure_key.ts";
 
 /**
  * Up to so many members with short names and values are given at once, whatever COUNT says, and more of a set that has only
@@ -26,24 +41,84 @@ const PLACE_MARK = 0x3e;
 const MARK = new Uint8Array([PLACE_MARK]);
 const START = utf8("0");
 
-/** The options behind the place of a scan. */
-interface ScanOptions {
-  readonly count: number;
-  readonly fits: (name: Uint8Array) => boolean;
+/** A hash, a set or a sorted set as a command finds it. */
+export class Collection {
+  readonly key: StructureKey;
+  /** `undefined` if the key does not exist. */
+  readonly head: CollectionHead | undefined;
+  /** The kind of the rows that are sorted by the names of members. */
+  readonly kind: MemberKind;
+
+  /** @throws {Refusal} If the key has another type */
+  constructor(scene: Scene, name: Uint8Array, type: CollectionType) {
+    this.key = new StructureKey(scene, name);
+    this.head = this.key.of(type);
+    this.kind = type === "hash" ? "field" : "member";
+  }
+
+  get size(): number {
+    return this.head?.members ?? 0;
+  }
+
+  get(member: Uint8Array): Uint8Array | undefined {
+    return this.head && this.key.getMember(this.head.generation, this.kind, member);
+  }
+
+  rows(): readonly Row[] {
+    return this.head === undefined ? [] : this.key.allMembers(this.head, this.kind);
+  }
+
+  /** Removes members of a hash or a set. @returns How many of them existed */
+  remove(members: Args): number {
+    const { key, head } = this;
+    if (head === undefined) return 0;
+    let removed = 0;
+    for (const member of members) {
+      if (this.get(member) === undefined) continue;
+      key.removeMember(head.generation, this.kind, member);
+      removed++;
+    }
+    if (removed > 0) key.put({ ...head, members: head.members - removed });
+    return removed;
+  }
 }
 
-function scanOptionsOf(args: readonly Uint8Array[]): ScanOptions {
-  let count = PAGE_DEFAULT;
-  let fits: ScanOptions["fits"] = () => true;
+/** The name of a member as a reply. */
+export function memberReply({ sortKey }: Row): Reply {
+  return bytes(restOf(sortKey));
+}
+
+/** HLEN and its like. */
+export function countMembers(type: CollectionType): Command["evaluate"] {
+  return (scene, [name]) => integer(new Collection(scene, name!, type).size);
+}
+
+/** HDEL and SREM. */
+export function removeMembers(type: "hash" | "set"): Command["evaluate"] {
+  return (scene, [name, ...members]) => integer(new Collection(scene, name!, type).remove(members));
+}
+
+/** The options behind the cursor of a scan. */
+export interface ScanOptions {
+  count: number;
+  fits: (name: Uint8Array) => boolean;
+  /** "" = any. */
+  type: string;
+}
+
+/** @param hasType The command is SCAN, which also takes TYPE. @throws {Refusal} */
+export function scanOptionsOf(args: Args, hasType = false): ScanOptions {
+  const options: ScanOptions = { count: PAGE_DEFAULT, fits: () => true, type: "" };
   for (let i = 0; i < args.length; i += 2) {
     const [word, value] = [wordOf(args[i]), args[i + 1]];
-    if (value === undefined || (word !== "MATCH" && word !== "COUNT")) {
-      throw new Refusal(SYNTAX_ERROR);
-    }
-    if (word === "MATCH") fits = globOf(value);
-    else if ((count = intArg(value)) < 1) throw new Refusal(SYNTAX_ERROR);
+    if (value === undefined) throw new Refusal(SYNTAX_ERROR);
+    if (word === "MATCH") options.fits = globOf(value);
+    else if (word === "TYPE" && hasType) options.type = fromUtf8(value).toLowerCase();
+    else if (word === "COUNT" && intArg(value) >= 1) {
+      options.count = Math.min(intArg(value), PAGE_MAX);
+    } else throw new Refusal(SYNTAX_ERROR);
   }
-  return { count: Math.min(count, PAGE_MAX), fits };
+  return options;
 }
 
 function isAtOnce({ type, members }: CollectionHead, rows: readonly Row[]): boolean {
@@ -58,33 +133,33 @@ function isAtOnce({ type, members }: CollectionHead, rows: readonly Row[]): bool
  * HSCAN and its like. The place is "0" at the beginning and when all is said, and else ">" and the member that was looked at
  * last: fronts and scripts keep it behind a number.
  *
- * @param head `undefined`: there is nothing.
  * @param itemsOf What a row is in the answer.
  */
 export function scanMembers(
-  key: StructureKey,
-  head: CollectionHead | undefined,
-  [place, ...options]: readonly Uint8Array[],
+  type: CollectionType,
   itemsOf: (row: Row) => readonly Reply[],
-): Reply {
-  const { count, fits } = scanOptionsOf(options);
-  const isStart = place![0] !== PLACE_MARK;
-  if (isStart && !/^\d{1,20}$/.test(fromUtf8(place!))) {
-    throw new Refusal("ERR invalid cursor");
-  }
-  if (head === undefined) return array([bytes(START), array([])]);
-  const read = (from: Uint8Array, count: number, bytesMax: number) =>
-    key.membersWithin(head.generation, kindOf(head), { from, count }, bytesMax);
-  const isSmall = isStart && head.members <= NUMBERS_AT_ONCE_MAX &&
-    (head.type === "set" || head.members <= AT_ONCE_MAX);
-  let page = isSmall ? read(EMPTY, head.members + 1, PAGE_BYTES_MAX) : undefined;
-  if (page === undefined || !isAtOnce(head, page.rows)) {
-    page = read(isStart ? EMPTY : behind(place!.subarray(1)), count, PAGE_BYTES_MAX);
-  }
-  const { rows, goesOn } = page;
-  const next = goesOn ? concatBytes([MARK, restOf(rows.at(-1)!.sortKey)]) : START;
-  const found = rows.filter(({ sortKey }) => fits(restOf(sortKey)));
-  return array([bytes(next), array(found.flatMap(itemsOf))]);
+): Command["evaluate"] {
+  return (scene, [name, place, ...options]) => {
+    const { key, head, kind } = new Collection(scene, name!, type);
+    const { count, fits } = scanOptionsOf(options);
+    const isStart = place![0] !== PLACE_MARK;
+    if (isStart && !/^\d{1,20}$/.test(fromUtf8(place!))) {
+      throw new Refusal("ERR invalid cursor");
+    }
+    if (head === undefined) return array([bytes(START), array([])]);
+    const read = (from: Uint8Array, count: number, bytesMax: number) =>
+      key.membersWithin(head.generation, kind, { from, count }, bytesMax);
+    const isSmall = isStart && head.members <= NUMBERS_AT_ONCE_MAX &&
+      (head.type === "set" || head.members <= AT_ONCE_MAX);
+    let page = isSmall ? read(EMPTY, head.members + 1, PAGE_BYTES_MAX) : undefined;
+    if (page === undefined || !isAtOnce(head, page.rows)) {
+      page = read(isStart ? EMPTY : behind(place!.subarray(1)), count, PAGE_BYTES_MAX);
+    }
+    const { rows, goesOn } = page;
+    const next = goesOn ? concatBytes([MARK, restOf(rows.at(-1)!.sortKey)]) : START;
+    const found = rows.filter(({ sortKey }) => fits(restOf(sortKey)));
+    return array([bytes(next), array(found.flatMap(itemsOf))]);
+  };
 }
 
 const SCANS: ReadonlySet<string> = new Set(["hscan", "sscan", "zscan"]);
@@ -97,11 +172,7 @@ export interface PlaceNumbers {
 }
 
 /** The arguments of a command, with the place for its number. */
-export function placeArgs(
-  name: string,
-  args: readonly Uint8Array[],
-  numbers: PlaceNumbers,
-): readonly Uint8Array[] {
+export function placeArgs(name: string, args: Args, numbers: PlaceNumbers): Args {
   if (!SCANS.has(name)) return args;
   const [key, cursor, ...options] = args;
   const place = numbers.placeBehind(fromUtf8(cursor!));
@@ -113,7 +184,7 @@ export function cursorReply(name: string, reply: Reply, numbers: PlaceNumbers): 
   if (!SCANS.has(name) || reply.kind !== "array") return reply;
   const [place, members] = reply.items;
   if (place?.kind !== "bytes" || place.value[0] !== PLACE_MARK) return reply;
-  return array([bytes(utf8(numbers.numberOf(place.value))), members!]);
+  return array([textReply(numbers.numberOf(place.value)), members!]);
 }
 
 /** Up to so many members are read to draw from all of them; of more, neighbours of a point by chance are. */
@@ -122,19 +193,9 @@ const NEIGHBOURS = 256;
 /** So much of two names tells which bytes such names have. */
 const ALPHABET_BYTES = 64;
 
-function kindOf({ type }: CollectionHead): MemberKind {
-  return type === "hash" ? "field" : "member";
-}
-
 /** Members to draw from. */
-function candidates(
-  scene: Scene,
-  key: StructureKey,
-  head: CollectionHead,
-  count: number,
-): readonly Row[] {
-  const { generation, members } = head;
-  const kind = kindOf(head);
+function candidates(scene: Scene, { key, head, kind }: Collection, count: number): readonly Row[] {
+  const { generation, members } = head!;
   if (members <= DRAWN_FROM_MAX || count >= members) return key.members(generation, kind);
   const [first] = key.members(generation, kind, { count: 1 });
   const [last] = key.members(generation, kind, { count: 1, reverse: true });
@@ -163,13 +224,8 @@ function between(scene: Scene, low: Uint8Array, high: Uint8Array): Uint8Array {
 }
 
 /** So many different members, in no order that means anything. */
-export function drawDifferent(
-  scene: Scene,
-  key: StructureKey,
-  head: CollectionHead,
-  count: number,
-): readonly Row[] {
-  const all = candidates(scene, key, head, count);
+export function drawDifferent(scene: Scene, from: Collection, count: number): readonly Row[] {
+  const all = from.size === 0 || count === 0 ? [] : candidates(scene, from, count);
   if (count >= all.length) return all;
   if (count === 1) return [all[Math.floor(scene.chance() * all.length)]!];
   const rows = [...all];
@@ -183,24 +239,26 @@ export function drawDifferent(
 /** Most members that are drawn with repetitions: each is a part of the answer. */
 const REPEATED_MAX = 100_000;
 
-/**
- * HRANDFIELD and its like.
- *
- * @param itemsOf What a row is in the answer.
- */
+/** @param count Negative if members may repeat. */
+function draw(scene: Scene, from: Collection, count: number): readonly Row[] {
+  if (count >= 0 || from.size === 0) return drawDifferent(scene, from, Math.max(0, count));
+  if (count < -REPEATED_MAX) throw new Refusal("ERR value is out of range");
+  const rows = candidates(scene, from, -count);
+  return Array.from({ length: -count }, () => rows[Math.floor(scene.chance() * rows.length)]!);
+}
+
+/** HRANDFIELD and its like. @param pairs The option that adds values or scores, and a row's items with it */
 export function randomMembers(
-  scene: Scene,
-  key: StructureKey,
-  head: CollectionHead | undefined,
-  count: Uint8Array | undefined,
-  itemsOf: (row: Row) => readonly Reply[],
-): readonly Reply[] {
-  const wanted = count === undefined ? 1 : intArg(count);
-  if (head === undefined || wanted === 0) return [];
-  if (wanted > 0) return drawDifferent(scene, key, head, wanted).flatMap(itemsOf);
-  if (wanted < -REPEATED_MAX) throw new Refusal("ERR value is out of range");
-  const rows = candidates(scene, key, head, -wanted);
-  return Array.from({ length: -wanted }).flatMap(() =>
-    itemsOf(rows[Math.floor(scene.chance() * rows.length)]!)
-  );
+  type: CollectionType,
+  pairs?: { readonly option: string; readonly of: (row: Row) => readonly Reply[] },
+): Command["evaluate"] {
+  return (scene, [name, count, option, ...rest]) => {
+    if ((option !== undefined && wordOf(option) !== pairs?.option) || rest.length > 0) {
+      throw new Refusal(SYNTAX_ERROR);
+    }
+    const from = new Collection(scene, name!, type);
+    const rows = draw(scene, from, count === undefined ? 1 : intArg(count));
+    if (option !== undefined) return { kind: "pairs", items: rows.flatMap(pairs!.of) };
+    return count === undefined ? rows.map(memberReply)[0] ?? NIL : array(rows.map(memberReply));
+  };
 }

@@ -58,6 +58,12 @@ export function countArg(bytes: Uint8Array, min: number, problem: string): numbe
   return count;
 }
 
+/** The optional count of a pop. @throws {Refusal} */
+export function popCountArg(bytes: Uint8Array | undefined): number {
+  if (bytes === undefined) return 1;
+  return countArg(bytes, 0, "ERR value is out of range, must be positive");
+}
+
 /** A double, infinite ones included; `undefined` if the text is none. */
 export function readDouble(bytes: Uint8Array): number | undefined {
   if (bytes.length > NUMBER_CHARS_MAX) return undefined;

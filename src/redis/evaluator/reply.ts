@@ -48,6 +48,39 @@ export function array(items: readonly Reply[]): Reply {
   return { kind: "array", items };
 }
 
+export function double(value: number): Reply {
+  return { kind: "double", value };
+}
+
+export function simple(text: string): Reply {
+  return { kind: "simple", text };
+}
+
+/** An error reply; `text` begins with its code. */
+export function refusal(text: string): Reply {
+  return { kind: "error", text };
+}
+
+export function textReply(text: string): Reply {
+  return bytes(utf8(text));
+}
+
+export function setReply(items: readonly Reply[]): Reply {
+  return { kind: "set", items };
+}
+
+export function mapReply(entries: Readonly<Record<string, Reply>>): Reply {
+  const items = Object.entries(entries).flatMap(([name, value]) => [textReply(name), value]);
+  return { kind: "map", items };
+}
+
+/** Whether a read or a pop has found nothing. */
+export function isNothing(reply: Reply): boolean {
+  const { kind } = reply;
+  if (kind === "bytes" || kind === "integer") return false;
+  return kind === "nil" || kind === "nilArray" || ("items" in reply && reply.items.length === 0);
+}
+
 // Numbers of the wire; never used again for something else.
 const KINDS = [
   "nil",

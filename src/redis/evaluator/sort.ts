@@ -3,25 +3,22 @@
 
 import { compareBytes, concatBytes, EMPTY, equalBytes, fromUtf8, utf8 } from "../../base/bytes.ts";
 import {
-  checkRows,
+  type Args,
   type Command,
-  command,
+  commandsOf,
   Refusal,
   type Scene,
   SYNTAX_ERROR,
   wordOf,
   WRONG_TYPE,
 } from "./command.ts";
-import { positionBytes, restOf } from "./heads.ts";
-import { makeList } from "./lists.ts";
+import { restOf } from "./heads.ts";
+import { allElements, makeList } from "./lists.ts";
 import { intArg, readDouble } from "./numbers.ts";
-import { array, bytes, integer, NIL, type Reply } from "./reply.ts";
+import { array, bytes, integer, type Reply } from "./reply.ts";
+import { ofScoreRow } from "./sorted_ranges.ts";
 import { held, StructureKey } from "./structure_key.ts";
 
-type Args = readonly Uint8Array[];
-
-/** Of a sortable score, in front of the member. */
-const SCORE_BYTES = 8;
 const PATTERN = 0x2a;
 const ITSELF = utf8("#");
 const [DASH, ARROW_HEAD] = utf8("->");
@@ -93,20 +90,15 @@ function elementsOf(scene: Scene, name: Uint8Array): { elements: Uint8Array[]; i
   switch (head?.type) {
     case undefined:
       return { elements: [], isSet: false };
-    case "list": {
-      checkRows(Number(head.next - head.first));
-      const range = { from: positionBytes(head.first), to: positionBytes(head.next) };
-      const rows = key.members(head.generation, "element", range);
-      return { elements: rows.map(({ value }) => value), isSet: false };
-    }
+    case "list":
+      return { elements: allElements(key, head), isSet: false };
     case "set":
       return {
         elements: key.allMembers(head, "member").map(({ sortKey }) => restOf(sortKey)),
         isSet: true,
       };
     case "zset": {
-      const rows = key.allMembers(head, "score");
-      const elements = rows.map(({ sortKey }) => restOf(sortKey).subarray(SCORE_BYTES));
+      const elements = key.allMembers(head, "score").map((row) => ofScoreRow(row).member);
       return { elements, isSet: false };
     }
     default:
@@ -183,9 +175,7 @@ function sort(mayStore: boolean): Command["evaluate"] {
     const shown = gets.length === 0
       ? chosen
       : chosen.flatMap((one) => gets.map((pattern) => held(scene, lookUp(scene, pattern, one))));
-    if (target === undefined) {
-      return array(shown.map((one) => one === undefined ? NIL : bytes(one)));
-    }
+    if (target === undefined) return array(shown.map(bytes));
     const key = new StructureKey(scene, target);
     key.remove();
     if (shown.length > 0) makeList(key, shown.map((one) => one ?? EMPTY));
@@ -199,7 +189,9 @@ function keysOfSort([name, ...args]: Args): Args {
   return target === undefined ? [name!] : [name!, target];
 }
 
+const command = commandsOf("generic");
+
 export const SORT_COMMANDS: readonly Command[] = [
-  command("generic", "sort", -2, "write denyoom", sort(true), { findKeys: keysOfSort }),
-  command("generic", "sort_ro", -2, "read", sort(false), { findKeys: ([name]) => [name!] }),
+  command("sort", -2, "write denyoom", sort(true), { findKeys: keysOfSort }),
+  command("sort_ro", -2, "read", sort(false), { findKeys: ([name]) => [name!] }),
 ];

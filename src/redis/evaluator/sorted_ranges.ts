@@ -1,10 +1,18 @@
 // Parts of a sorted set, as commands name them: by score, by member or by rank, from either end, with a limit. Each is a
 // range of rows; a rank is found by counting rows from the nearer end.
 
-import { concatBytes, EMPTY, equalBytes, fromUtf8 } from "../../base/bytes.ts";
+import { EMPTY, equalBytes, fromUtf8 } from "../../base/bytes.ts";
 import { nextKey } from "../../schema/key_format.ts";
-import { checkRows, Refusal, type Row, SYNTAX_ERROR, wordOf } from "./command.ts";
-import { type CollectionHead, restOf, scoreOf, sortableScore, sortedScore } from "./heads.ts";
+import { type Args, checkRows, Refusal, type Row, SYNTAX_ERROR, wordOf } from "./command.ts";
+import {
+  behind,
+  type CollectionHead,
+  restOf,
+  scoreOf,
+  sortableScore,
+  sortedScore,
+} from "./heads.ts";
+import type { Collection } from "./members.ts";
 import { intArg, readDouble } from "./numbers.ts";
 import type { StructureKey } from "./structure_key.ts";
 
@@ -52,15 +60,13 @@ export function byScore(min: Uint8Array, max: Uint8Array, reverse = false): Sort
   return { ...ALL, by: "score", from, to: scoreEdge(max, (isOpen) => !isOpen), reverse };
 }
 
-const NOTHING = new Uint8Array(1);
-
 /** "-" and "+" are the ends of everything. */
 function lexEdge(text: Uint8Array, isAbove: (isOpen: boolean) => boolean): Uint8Array | "-" | "+" {
   const word = text.length === 1 ? fromUtf8(text) : "";
   if (word === "-" || word === "+") return word;
   if (text[0] !== OPEN && text[0] !== CLOSED) throw new Refusal(LEX_PROBLEM);
   const member = text.subarray(1);
-  return isAbove(text[0] === OPEN) ? concatBytes([member, NOTHING]) : member;
+  return isAbove(text[0] === OPEN) ? behind(member) : member;
 }
 
 export function byLex(min: Uint8Array, max: Uint8Array, reverse = false): SortedRange {
@@ -97,10 +103,7 @@ export interface RangeOptions {
 }
 
 /** @param allowed Words that may stand there. */
-export function rangeOptionsOf(
-  args: readonly Uint8Array[],
-  allowed: readonly string[],
-): RangeOptions {
+export function rangeOptionsOf(args: Args, allowed: readonly string[]): RangeOptions {
   let by: SortedRange["by"] = "rank";
   let [reverse, withScores] = [false, false];
   let limit: RangeOptions["limit"];
@@ -125,13 +128,9 @@ export function fromEnd(count: number, reverse: boolean): SortedRange {
 }
 
 /** The members of a range, in its order. */
-export function readRange(
-  key: StructureKey,
-  head: CollectionHead,
-  range: SortedRange,
-): readonly Scored[] {
+export function readRange({ key, head }: Collection, range: SortedRange): readonly Scored[] {
   const { by, from, to, reverse, offset, count } = range;
-  if (count <= 0) return [];
+  if (head === undefined || count <= 0) return [];
   if (by === "rank") return readRanks(key, head, range);
   const kind = by === "lex" ? "member" : "score";
   const rows = key.members(head.generation, kind, { from, to, reverse, count: offset + count });

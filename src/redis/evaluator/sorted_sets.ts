@@ -1,9 +1,11 @@
 // Commands on sorted sets. Each member has two rows, one by its name and one by its score, which change together.
 
-import { concatBytes, EMPTY, latin, utf8 } from "../../base/bytes.ts";
+import { EMPTY, latin } from "../../base/bytes.ts";
 import {
+  type Args,
+  arityError,
   type Command,
-  command,
+  commandsOf,
   NOT_FLOAT,
   Refusal,
   type Row,
@@ -13,10 +15,20 @@ import {
   wordOf,
 } from "./command.ts";
 import { popsFirst } from "./first_pops.ts";
-import { type CollectionHead, restOf, scoreBytes, scoreIndex, scoreOf } from "./heads.ts";
-import { randomMembers, scanMembers } from "./members.ts";
-import { countArg, doubleArg } from "./numbers.ts";
-import { array, bytes, doubleText, integer, NIL, NIL_ARRAY, type Reply } from "./reply.ts";
+import { behind, type CollectionHead, scoreBytes, scoreIndex, scoreOf } from "./heads.ts";
+import { Collection, countMembers, memberReply, randomMembers, scanMembers } from "./members.ts";
+import { doubleArg, popCountArg } from "./numbers.ts";
+import {
+  array,
+  bytes,
+  double,
+  doubleText,
+  integer,
+  NIL,
+  NIL_ARRAY,
+  type Reply,
+  textReply,
+} from "./reply.ts";
 import {
   atPlaces,
   byLex,
@@ -35,19 +47,14 @@ import {
 } from "./sorted_ranges.ts";
 import { StructureKey } from "./structure_key.ts";
 
-type Args = readonly Uint8Array[];
-
 /** A set that loses fewer members keeps its life, and one whose other members have more bytes. */
 const REWRITTEN_MIN = 1000;
 const REWRITTEN_BYTES_MAX = 1024 * 1024;
 
-const double = (value: number): Reply => ({ kind: "double", value });
+/** A key with the head of its sorted set; `undefined` if the key does not exist. */
+type SortedSet = Pick<Collection, "key" | "head">;
 
-export function scoreOfMember(
-  key: StructureKey,
-  head: CollectionHead | undefined,
-  member: Uint8Array,
-): number | undefined {
+export function scoreOfMember({ key, head }: SortedSet, member: Uint8Array): number | undefined {
   const value = head && key.getMember(head.generation, "member", member);
   return value && scoreOf(value);
 }
@@ -65,11 +72,8 @@ function putScore(
 }
 
 /** Removes members with the scores they have; the set ends with its last one. */
-function removeScored(
-  key: StructureKey,
-  head: CollectionHead,
-  members: readonly Scored[],
-): void {
+function removeScored({ key, head }: SortedSet, members: readonly Scored[]): void {
+  if (head === undefined) return;
   // All of them: the key ends with one row.
   if (members.length === head.members) return key.remove();
   for (const { member, score } of members) {
@@ -85,59 +89,39 @@ function removeScored(
  *
  * @returns How many go.
  */
-function removeRanks(
-  scene: Scene,
-  key: StructureKey,
-  head: CollectionHead,
-  range: SortedRange,
-): number {
-  const { members } = head;
+function removeRanks(scene: Scene, set: Collection, range: SortedRange): number {
+  const { key, head, size: members } = set;
   const [first, last] = placesOf(members, range);
   const removed = Math.max(0, last - first + 1);
   if (removed < REWRITTEN_MIN || removed < 2 * (members - removed)) {
-    removeScored(key, head, readRange(key, head, range));
+    removeScored(set, readRange(set, range));
     return removed;
   }
   const left = [atPlaces(0, first - 1), atPlaces(last + 1, members - 1)]
-    .flatMap((places) => readRange(key, head, places));
+    .flatMap((places) => readRange(set, places));
   if (left.reduce((sum, { member }) => sum + member.length, 0) > REWRITTEN_BYTES_MAX) {
-    removeScored(key, head, readRange(key, head, range));
+    removeScored(set, readRange(set, range));
     return removed;
   }
-  const next = { ...head, generation: scene.nextGeneration(), members: left.length };
+  const next = { ...head!, generation: scene.nextGeneration(), members: left.length };
   for (const one of left) putScore(key, next, one, undefined);
   key.put(next);
   return removed;
 }
 
+const ADD_WORDS = /^(nx|xx|gt|lt|ch|incr)$/;
+
 /** What ZADD may do to a member. */
-export interface AddOptions {
-  readonly nx: boolean;
-  readonly xx: boolean;
-  readonly gt: boolean;
-  readonly lt: boolean;
-  readonly ch: boolean;
-  readonly incr: boolean;
-}
+export type AddOptions = Partial<Record<"nx" | "xx" | "gt" | "lt" | "ch" | "incr", boolean>>;
 
-const ADD_WORDS = ["NX", "XX", "GT", "LT", "CH", "INCR"];
-
-/** What stands in front of scores and members, and how many arguments that are. */
-function addOptionsOf(args: Args): [AddOptions, number] {
-  const words = new Set<string>();
-  let at = 0;
-  for (let word = wordOf(args[0]); ADD_WORDS.includes(word); word = wordOf(args[++at])) {
-    words.add(word);
+/** The options in front of scores and members, and the arguments behind them. @param known Options in lower case */
+export function addOptionsOf(args: Args, known = ADD_WORDS): [AddOptions, Args] {
+  const options: AddOptions = {};
+  for (let at = 0;; at++) {
+    const word = wordOf(args[at]).toLowerCase();
+    if (!known.test(word)) return [options, args.slice(at)];
+    options[word as keyof AddOptions] = true;
   }
-  const [nx, xx, gt, lt, ch, incr] = ADD_WORDS.map((word) => words.has(word)) as [
-    boolean,
-    boolean,
-    boolean,
-    boolean,
-    boolean,
-    boolean,
-  ];
-  return [{ nx, xx, gt, lt, ch, incr }, at];
 }
 
 function checkAdd({ nx, xx, gt, lt, incr }: AddOptions, values: number): void {
@@ -169,13 +153,14 @@ export function addScored(
   { nx, xx, gt, lt, incr }: AddOptions,
 ): Added {
   const key = new StructureKey(scene, name);
-  const existing = key.collection("zset");
+  const existing = key.of("zset");
   if (existing === undefined && xx) return { added: 0, changed: 0, score: undefined };
   const head = existing ?? key.collectionToFill("zset");
+  const set = { key, head };
   let [added, changed] = [0, 0];
   let last: number | undefined;
   for (const { member, score: given } of members) {
-    const old = scoreOfMember(key, head, member);
+    const old = scoreOfMember(set, member);
     last = undefined;
     if (old === undefined ? xx : nx) continue;
     const score = incr && old !== undefined ? old + given : given;
@@ -192,8 +177,7 @@ export function addScored(
 }
 
 function add(scene: Scene, [name, ...args]: Args): Reply {
-  const [options, at] = addOptionsOf(args);
-  const values = args.slice(at);
+  const [options, values] = addOptionsOf(args);
   checkAdd(options, values.length);
   const members: Scored[] = [];
   for (let i = 0; i < values.length; i += 2) {
@@ -204,30 +188,19 @@ function add(scene: Scene, [name, ...args]: Args): Reply {
   return integer(options.ch ? added + changed : added);
 }
 
-const INCREMENT: AddOptions = {
-  nx: false,
-  xx: false,
-  gt: false,
-  lt: false,
-  ch: false,
-  incr: true,
-};
-
 function incrementBy(scene: Scene, [name, increment, member]: Args): Reply {
   const members = [{ score: doubleArg(increment!, NOT_FLOAT), member: member! }];
-  return double(addScored(scene, name!, members, INCREMENT).score!);
+  return double(addScored(scene, name!, members, { incr: true }).score!);
 }
 
 function remove(scene: Scene, [name, ...members]: Args): Reply {
-  const key = new StructureKey(scene, name!);
-  const head = key.collection("zset");
-  if (head === undefined) return integer(0);
+  const set = new Collection(scene, name!, "zset");
   const found = new Map<string, Scored>();
   for (const member of members) {
-    const score = scoreOfMember(key, head, member);
+    const score = scoreOfMember(set, member);
     if (score !== undefined) found.set(latin(member), { member, score });
   }
-  removeScored(key, head, [...found.values()]);
+  removeScored(set, [...found.values()]);
   return integer(found.size);
 }
 
@@ -266,9 +239,7 @@ function readsRange(
   return (scene, [name, start, stop, ...rest]) => {
     const options = { ...rangeOptionsOf(rest, allowed), ...fixed };
     const range = rangeOf(start!, stop!, options);
-    const key = new StructureKey(scene, name!);
-    const head = key.collection("zset");
-    const members = head === undefined ? [] : readRange(key, head, range);
+    const members = readRange(new Collection(scene, name!, "zset"), range);
     return scoredReply(members, options.withScores);
   };
 }
@@ -276,17 +247,14 @@ function readsRange(
 function storeRange(scene: Scene, [to, from, start, stop, ...rest]: Args): Reply {
   const options = rangeOptionsOf(rest, ["BYSCORE", "BYLEX", "REV", "LIMIT"]);
   const range = rangeOf(start!, stop!, options);
-  const key = new StructureKey(scene, from!);
-  const head = key.collection("zset");
-  const members = head === undefined ? [] : readRange(key, head, range);
-  return integer(storeScored(scene, to!, members));
+  return integer(storeScored(scene, to!, readRange(new Collection(scene, from!, "zset"), range)));
 }
 
 /** Replaces a key by a sorted set of these members. @returns How many they are */
 export function storeScored(scene: Scene, name: Uint8Array, members: readonly Scored[]): number {
   const key = new StructureKey(scene, name);
   key.remove();
-  if (members.length > 0) addScored(scene, name, members, { ...INCREMENT, incr: false });
+  if (members.length > 0) addScored(scene, name, members, {});
   return members.length;
 }
 
@@ -297,31 +265,31 @@ function onRange(
 ): Command["evaluate"] {
   return (scene, [name, min, max]) => {
     const range = by(min!, max!);
-    const key = new StructureKey(scene, name!);
-    const head = key.collection("zset");
-    if (head === undefined) return integer(0);
-    if (isAll(head, range)) {
-      if (removes) key.remove();
-      return integer(head.members);
+    const set = new Collection(scene, name!, "zset");
+    if (set.head === undefined) return integer(0);
+    if (isAll(set.head, range)) {
+      if (removes) set.key.remove();
+      return integer(set.size);
     }
-    if (removes && range.by === "rank") return integer(removeRanks(scene, key, head, range));
-    const members = readRange(key, head, range);
-    if (removes) removeScored(key, head, members);
+    if (removes && range.by === "rank") return integer(removeRanks(scene, set, range));
+    const members = readRange(set, range);
+    if (removes) removeScored(set, members);
     return integer(members.length);
   };
+}
+
+/** Removes members from one end. */
+function take(set: Collection, count: number, reverse: boolean): readonly Scored[] {
+  const members = count === 0 ? [] : readRange(set, fromEnd(count, reverse));
+  removeScored(set, members);
+  return members;
 }
 
 function pops(reverse: boolean): Command["evaluate"] {
   return (scene, [name, count, ...rest]) => {
     if (rest.length > 0) throw new Refusal(SYNTAX_ERROR);
-    const problem = "ERR value is out of range, must be positive";
-    const wanted = count === undefined ? 1 : countArg(count, 0, problem);
-    const key = new StructureKey(scene, name!);
-    const head = key.collection("zset");
-    const members = head === undefined || wanted === 0
-      ? []
-      : readRange(key, head, fromEnd(wanted, reverse));
-    if (head !== undefined) removeScored(key, head, members);
+    const wanted = popCountArg(count);
+    const members = take(new Collection(scene, name!, "zset"), wanted, reverse);
     // Without a count there is one member, and no pair around it.
     return count === undefined ? array(members.flatMap(pairOf)) : scoredReply(members, true);
   };
@@ -329,62 +297,37 @@ function pops(reverse: boolean): Command["evaluate"] {
 
 /** ZMPOP. @returns `undefined`: there is no such set */
 function popFrom(scene: Scene, name: Uint8Array, end: "MIN" | "MAX", count: number) {
-  const key = new StructureKey(scene, name);
-  const head = key.collection("zset");
-  if (head === undefined) return undefined;
-  const members = readRange(key, head, fromEnd(count, end === "MAX"));
-  removeScored(key, head, members);
-  return array(members.map((one) => array(pairOf(one))));
+  const set = new Collection(scene, name, "zset");
+  return set.head && array(take(set, count, end === "MAX").map((one) => array(pairOf(one))));
 }
 
 /** How many members are before one: rows are counted. */
 function rankFrom(reverse: boolean): Command["evaluate"] {
   return (scene, [name, member, option, ...rest]) => {
-    if (rest.length > 0) {
-      throw new Refusal(
-        `ERR wrong number of arguments for '${reverse ? "zrevrank" : "zrank"}' command`,
-      );
-    }
+    if (rest.length > 0) throw new Refusal(arityError(reverse ? "zrevrank" : "zrank"));
     const withScore = option !== undefined;
     if (withScore && wordOf(option) !== "WITHSCORE") throw new Refusal(SYNTAX_ERROR);
-    const key = new StructureKey(scene, name!);
-    const head = key.collection("zset");
-    const score = scoreOfMember(key, head, member!);
-    if (head === undefined || score === undefined) return withScore ? NIL_ARRAY : NIL;
+    const set = new Collection(scene, name!, "zset");
+    const score = scoreOfMember(set, member!);
+    if (score === undefined) return withScore ? NIL_ARRAY : NIL;
     const place = scoreIndex(score, member!);
-    const range = reverse ? { from: concatBytes([place, new Uint8Array(1)]) } : { to: place };
-    const rank = integer(key.members(head.generation, "score", range).length);
+    const range = reverse ? { from: behind(place) } : { to: place };
+    const rank = integer(set.key.members(set.head!.generation, "score", range).length);
     return withScore ? array([rank, double(score)]) : rank;
   };
 }
 
-function random(scene: Scene, [name, count, option, ...rest]: Args): Reply {
-  const withScores = option !== undefined;
-  if ((withScores && wordOf(option) !== "WITHSCORES") || rest.length > 0) {
-    throw new Refusal(SYNTAX_ERROR);
-  }
-  const key = new StructureKey(scene, name!);
-  const head = key.collection("zset");
-  const itemsOf = (row: Row) =>
-    withScores ? pairOf(ofMemberRow(row)) : [bytes(restOf(row.sortKey))];
-  const items = randomMembers(scene, key, head, count, itemsOf);
-  if (count === undefined) return items[0] ?? NIL;
-  return withScores ? { kind: "pairs", items } : array(items);
+/** ZSCAN returns scores as text, also in RESP3. */
+function scannedPair(row: Row): readonly Reply[] {
+  return [memberReply(row), textReply(doubleText(scoreOf(row.value)))];
 }
 
-function scan(scene: Scene, [name, ...place]: Args): Reply {
-  const key = new StructureKey(scene, name!);
-  return scanMembers(key, key.collection("zset"), place, (row) => {
-    const { member, score } = ofMemberRow(row);
-    return [bytes(member), bytes(utf8(doubleText(score)))];
-  });
-}
+const WITH_SCORES = { option: "WITHSCORES", of: (row: Row) => pairOf(ofMemberRow(row)) };
 
 function scores(scene: Scene, [name, ...members]: Args): Reply[] {
-  const key = new StructureKey(scene, name!);
-  const head = key.collection("zset");
+  const set = new Collection(scene, name!, "zset");
   return members.map((member) => {
-    const score = scoreOfMember(key, head, member);
+    const score = scoreOfMember(set, member);
     return score === undefined ? NIL : double(score);
   });
 }
@@ -392,44 +335,32 @@ function scores(scene: Scene, [name, ...members]: Args): Reply[] {
 const BY_SCORE = ["WITHSCORES", "LIMIT"];
 const ZRANGE = ["BYSCORE", "BYLEX", "REV", "LIMIT", "WITHSCORES"];
 
-function zset(
-  name: string,
-  arity: number,
-  kind: Parameters<typeof command>[3],
-  evaluate: Command["evaluate"],
-): Command {
-  return command("sorted_set", name, arity, kind, evaluate);
-}
+const command = commandsOf("sorted_set");
 
 export const SORTED_SET_COMMANDS: readonly Command[] = [
-  zset("zadd", -4, "write denyoom fast", add),
-  zset("zincrby", 4, "write denyoom fast", incrementBy),
-  zset("zrem", -3, "write fast", remove),
-  zset("zremrangebyrank", 4, "write", onRange(byRank, true)),
-  zset("zremrangebyscore", 4, "write", onRange(byScore, true)),
-  zset("zremrangebylex", 4, "write", onRange(byLex, true)),
-  zset("zpopmin", -2, "write fast", pops(false)),
-  zset("zpopmax", -2, "write fast", pops(true)),
-  popsFirst("sorted_set", "zmpop", ["MIN", "MAX"], popFrom),
-  command("sorted_set", "zrangestore", -5, "write denyoom", storeRange, TWO_KEYS),
-  zset("zrange", -4, "read", readsRange(ZRANGE)),
-  zset("zrevrange", -4, "read", readsRange(["WITHSCORES"], { reverse: true })),
-  zset("zrangebyscore", -4, "read", readsRange(BY_SCORE, { by: "score" })),
-  zset("zrevrangebyscore", -4, "read", readsRange(BY_SCORE, { by: "score", reverse: true })),
-  zset("zrangebylex", -4, "read", readsRange(["LIMIT"], { by: "lex" })),
-  zset("zrevrangebylex", -4, "read", readsRange(["LIMIT"], { by: "lex", reverse: true })),
-  zset("zcount", 4, "read fast", onRange(byScore, false)),
-  zset("zlexcount", 4, "read fast", onRange(byLex, false)),
-  zset("zrank", -3, "read fast", rankFrom(false)),
-  zset("zrevrank", -3, "read fast", rankFrom(true)),
-  zset("zrandmember", -2, "read", random),
-  zset("zscan", -3, "read", scan),
-  zset("zscore", 3, "read fast", (scene, args) => scores(scene, args)[0]!),
-  zset("zmscore", -3, "read fast", (scene, args) => array(scores(scene, args))),
-  zset(
-    "zcard",
-    2,
-    "read fast",
-    (scene, [name]) => integer(new StructureKey(scene, name!).collection("zset")?.members ?? 0),
-  ),
+  command("zadd", -4, "write denyoom fast", add),
+  command("zincrby", 4, "write denyoom fast", incrementBy),
+  command("zrem", -3, "write fast", remove),
+  command("zremrangebyrank", 4, "write", onRange(byRank, true)),
+  command("zremrangebyscore", 4, "write", onRange(byScore, true)),
+  command("zremrangebylex", 4, "write", onRange(byLex, true)),
+  command("zpopmin", -2, "write fast", pops(false)),
+  command("zpopmax", -2, "write fast", pops(true)),
+  popsFirst(command, "zmpop", ["MIN", "MAX"], popFrom),
+  command("zrangestore", -5, "write denyoom", storeRange, TWO_KEYS),
+  command("zrange", -4, "read", readsRange(ZRANGE)),
+  command("zrevrange", -4, "read", readsRange(["WITHSCORES"], { reverse: true })),
+  command("zrangebyscore", -4, "read", readsRange(BY_SCORE, { by: "score" })),
+  command("zrevrangebyscore", -4, "read", readsRange(BY_SCORE, { by: "score", reverse: true })),
+  command("zrangebylex", -4, "read", readsRange(["LIMIT"], { by: "lex" })),
+  command("zrevrangebylex", -4, "read", readsRange(["LIMIT"], { by: "lex", reverse: true })),
+  command("zcount", 4, "read fast", onRange(byScore, false)),
+  command("zlexcount", 4, "read fast", onRange(byLex, false)),
+  command("zrank", -3, "read fast", rankFrom(false)),
+  command("zrevrank", -3, "read fast", rankFrom(true)),
+  command("zrandmember", -2, "read", randomMembers("zset", WITH_SCORES)),
+  command("zscan", -3, "read", scanMembers("zset", scannedPair)),
+  command("zscore", 3, "read fast", (scene, args) => scores(scene, args)[0]!),
+  command("zmscore", -3, "read fast", (scene, args) => array(scores(scene, args))),
+  command("zcard", 2, "read fast", countMembers("zset")),
 ];

@@ -1,7 +1,7 @@
 // One key as commands see it: what it is now, and the ways to change it that keep head and members together. Invariant:
 // a head is written by every change of its structure, so a comparison of heads sees each of them.
 
-import { concatBytes, EMPTY } from "../../base/bytes.ts";
+import { EMPTY } from "../../base/bytes.ts";
 import { WRITE_BYTES_MAX } from "../../schema/messages/write_size.ts";
 import {
   BYTES_PER_STEP,
@@ -14,6 +14,7 @@ import {
   WRONG_TYPE,
 } from "./command.ts";
 import {
+  behind,
   type CollectionHead,
   type CollectionType,
   decodeHead,
@@ -28,7 +29,6 @@ import {
   restOf,
   rowExpiryOf,
   type StreamHead,
-  type StringHead,
 } from "./heads.ts";
 
 /** What a row has beside its value and its key, which every tool that copies it sends twice. */
@@ -46,15 +46,10 @@ export function held(scene: Scene, value: Uint8Array | undefined): Uint8Array | 
 const FIRST_PAGE = 64;
 const PAGE_GROWTH = 8;
 
-/** The next name there can be. */
-export function behind(name: Uint8Array): Uint8Array {
-  return concatBytes([name, NOTHING]);
-}
-
-const NOTHING = new Uint8Array(1);
-
 export const NOT_ENABLED =
   "ERR this table holds strings only: set its variable redis.types to all to have other types";
+
+type HeadOf<T> = T extends CollectionType ? CollectionHead : Extract<Head, { readonly type: T }>;
 
 /** See the file comment. */
 export class StructureKey {
@@ -90,48 +85,27 @@ export class StructureKey {
     return head.expireMs !== 0 && head.expireMs <= this.#scene.nowMs ? undefined : head;
   }
 
-  /** @throws {Refusal} If it is of another type */
-  string(): StringHead | undefined {
+  /** The head, if the key has this type. @throws {Refusal} If it is of another type */
+  of<T extends Head["type"]>(type: T): HeadOf<T> | undefined {
     const head = this.head();
-    if (head === undefined || head.type === "string") return head;
-    throw new Refusal(WRONG_TYPE);
-  }
-
-  /** @throws {Refusal} If it is of another type */
-  collection(type: CollectionType): CollectionHead | undefined {
-    const head = this.head();
-    if (head === undefined || head.type === type) return head as CollectionHead | undefined;
-    throw new Refusal(WRONG_TYPE);
-  }
-
-  /** @throws {Refusal} If it is of another type */
-  list(): ListHead | undefined {
-    const head = this.head();
-    if (head === undefined || head.type === "list") return head;
-    throw new Refusal(WRONG_TYPE);
-  }
-
-  /** @throws {Refusal} If it is of another type */
-  stream(): StreamHead | undefined {
-    const head = this.head();
-    if (head === undefined || head.type === "stream") return head;
+    if (head === undefined || head.type === type) return head as HeadOf<T> | undefined;
     throw new Refusal(WRONG_TYPE);
   }
 
   /** The stream, or an empty one that is not stored yet. */
   streamToFill(): StreamHead {
     const empty = { length: 0, last: 0n, deleted: 0n, added: 0n, groups: [] };
-    return this.stream() ?? { type: "stream", ...this.#newLife(), ...empty };
+    return this.of("stream") ?? { type: "stream", ...this.#newLife(), ...empty };
   }
 
   /** The collection, or an empty one that is not stored yet. */
   collectionToFill(type: CollectionType): CollectionHead {
-    return this.collection(type) ?? { type, ...this.#newLife(), members: 0 };
+    return this.of(type) ?? { type, ...this.#newLife(), members: 0 };
   }
 
   /** The list, or an empty one that is not stored yet. */
   listToFill(): ListHead {
-    return this.list() ??
+    return this.of("list") ??
       { type: "list", ...this.#newLife(), first: LIST_MIDDLE, next: LIST_MIDDLE };
   }
 
@@ -158,6 +132,11 @@ export class StructureKey {
     const stored = encodeHead(head, this.#scene.rules.hasPlainExpiry);
     this.#scene.pay(stored.length / BYTES_PER_STEP);
     this.#view.put(EMPTY, stored, rowExpiryOf(head.expireMs));
+  }
+
+  /** Stores a string. @param expireMs Absent if it expires as a new key does */
+  putString(value: Uint8Array, expireMs = this.newExpiry()): void {
+    this.put({ type: "string", value, expireMs });
   }
 
   /** @throws {Refusal} If a string of this key cannot be so long: it is one row, and a write has no more */

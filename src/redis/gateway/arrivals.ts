@@ -2,9 +2,11 @@
 // it, and wakes the next when it goes. The front tells a waiter of its own writes, when they leave and when they are done; the
 // server tells it of other writes.
 
+import { withTimeout } from "../../base/async.ts";
 import { latin } from "../../base/bytes.ts";
 import type { Command } from "../evaluator/command.ts";
 import { keysNamedBy } from "../evaluator/command_table.ts";
+import type { Reply } from "../evaluator/reply.ts";
 
 /** Commands that put something into a list or sorted set, by the place of its key. */
 const FILLED: ReadonlyMap<string, number> = new Map([
@@ -22,6 +24,8 @@ interface Filling {
 /** A client that waits, until it is woken. */
 export class Waiter {
   readonly keys: readonly string[];
+  /** The reply, once CLIENT UNBLOCK or the end of the connection has ended the wait. */
+  end: Reply | undefined;
   #wake: (() => void) | undefined;
   #isWoken = false;
   #expect: (() => void) | undefined;
@@ -57,14 +61,7 @@ export class Waiter {
 
   /** Resolves when something has come since the last time, or after so many ms. */
   async woken(ms: number): Promise<void> {
-    if (!this.#isWoken) {
-      let timer: ReturnType<typeof setTimeout> | undefined;
-      await new Promise<void>((wake) => {
-        this.#wake = wake;
-        timer = setTimeout(wake, ms);
-      });
-      clearTimeout(timer);
-    }
+    if (!this.#isWoken) await withTimeout(new Promise<void>((wake) => this.#wake = wake), ms);
     this.#isWoken = false;
   }
 }

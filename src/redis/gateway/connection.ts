@@ -2,7 +2,6 @@
 // answered; what waits, as commands or as answers, is bounded, and then nothing more is read; a write whose outcome is
 // open is answered and the connection stays, because clients repeat what a lost connection leaves open.
 
-import { utf8 } from "../../base/bytes.ts";
 import { threadMemory } from "../../base/memory_budget.ts";
 import { OutBuffer } from "../../base/out_buffer.ts";
 import { FrameStream, type StreamOwner } from "../../rpc/frame_stream.ts";
@@ -12,6 +11,8 @@ import { Client, type ClientList } from "./client.ts";
 import { CommandParser } from "./command_parser.ts";
 import { Conversation, type Said } from "./conversation.ts";
 import type { Host } from "./host.ts";
+import { refusal } from "../evaluator/reply.ts";
+import { writeReply } from "./reply_writer.ts";
 
 /** Commands that wait, and their bytes; then reading stops. */
 const WAITING_MAX = 10_000;
@@ -66,11 +67,6 @@ export class RedisConnection implements StreamOwner {
     this.client.hangUp = () => this.drop();
     this.#parser.isStranger = this.client.account === undefined;
     this.#stream = new FrameStream(wire, this.#parser, this.#out, listener.context, this, true);
-  }
-
-  /** Whether commands are being done. */
-  get isBusy(): boolean {
-    return this.#isRunning;
   }
 
   onRead(): void {}
@@ -197,10 +193,7 @@ export class RedisConnection implements StreamOwner {
       peer: this.client.remote,
       reason: fault,
     });
-    const line = utf8(`-ERR ${fault.replace(/[\r\n]/g, " ")}\r\n`);
-    this.#out.reserve(line.length);
-    this.#out.bytes.set(line, this.#out.end);
-    this.#out.end += line.length;
+    writeReply(this.#out, refusal(`ERR ${fault}`), this.client.version);
     this.end();
   }
 

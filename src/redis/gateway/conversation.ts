@@ -4,11 +4,11 @@
 
 import { fromUtf8 } from "../../base/bytes.ts";
 import type { OutBuffer } from "../../base/out_buffer.ts";
-import type { Command } from "../evaluator/command.ts";
+import { type Command, fitsArity } from "../evaluator/command.ts";
 import { COMMANDS, keysNamedBy, unknownCommand } from "../evaluator/command_table.ts";
 import { cursorReply, placeArgs } from "../evaluator/members.ts";
-import { OK, type Reply } from "../evaluator/reply.ts";
-import { useOf, WORDS } from "./commands/catalogue.ts";
+import { isNothing, OK, refusal, type Reply, textReply } from "../evaluator/reply.ts";
+import { findWord, useOf } from "./commands/catalogue.ts";
 import { denial } from "./commands/users.ts";
 import type { Client, QueuedCommand } from "./client.ts";
 import type { CommandCount } from "./counts.ts";
@@ -16,14 +16,8 @@ import { ARGUMENT_COST, COMMAND_BYTES_MAX } from "./command_parser.ts";
 import { redirection } from "./commands/cluster.ts";
 import { Pipeline } from "./execution/pipeline.ts";
 import { keysIn } from "./execution/plan.ts";
-import { failureReply, NO_AUTH, refusal, wrongArity } from "./errors.ts";
-import {
-  type AtOnce,
-  fitsArity,
-  fullNameOf,
-  type OwnCommand,
-  wordOf,
-} from "./commands/own_command.ts";
+import { failureReply, NO_AUTH, wrongArity } from "./errors.ts";
+import { type AtOnce, fullNameOf, type OwnCommand, wordOf } from "./commands/own_command.ts";
 import type { Paused } from "./pause.ts";
 import { type FrontReply, writeReply } from "./reply_writer.ts";
 import { soloRunOf } from "./solo_commands.ts";
@@ -84,17 +78,9 @@ async function answerOf(
   }
 }
 
-/** Whether a read has found nothing. */
-function isNothing(reply: Reply): boolean {
-  const { kind } = reply;
-  if (kind === "bytes" || kind === "integer") return false;
-  return kind === "nil" || kind === "nilArray" || ("items" in reply && reply.items.length === 0);
-}
-
 function plain(reply: FrontReply): Reply {
   if (reply.kind === "push" || reply.kind === "nothing") return OK;
-  if (reply.kind !== "verbatim") return reply;
-  return { kind: "bytes", value: new TextEncoder().encode(reply.text) };
+  return reply.kind === "verbatim" ? textReply(reply.text) : reply;
 }
 
 /** See the file comment. */
@@ -178,7 +164,7 @@ export class Conversation {
       this.#hasWaited = true;
       return pause.over().then(() => client.isLeaving ? undefined : this.#begin(said));
     }
-    const { name, own, command } = WORDS.find(words[0]!);
+    const { name, own, command } = findWord(words[0]!);
     const args = words.slice(1);
     const isKnown = own !== undefined || command !== undefined;
     this.#see(name, words, isKnown, own === undefined ? name : fullNameOf(name, words[1]));
@@ -186,7 +172,9 @@ export class Conversation {
       client.isBrowser = client.isLeaving = true;
       return undefined;
     }
-    if (client.account === undefined && own?.isOpen !== true) return void this.#answer(NO_AUTH);
+    if (client.account === undefined && !own?.flags.includes("no_auth")) {
+      return void this.#answer(NO_AUTH);
+    }
     if (
       client.subscriptions.isListening && client.version === 2 && isKnown && !LISTENING.test(name)
     ) {
@@ -240,7 +228,7 @@ export class Conversation {
 
   /** CLIENT can always be said: it ends the pause. */
   #mustWait(word: Uint8Array, paused: Paused): boolean {
-    const { name, own, command } = WORDS.find(word);
+    const { name, own, command } = findWord(word);
     if (name === "client") return false;
     return paused === "all" || command?.access === "write" ||
       own?.flags.includes("write") === true ||

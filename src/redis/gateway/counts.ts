@@ -286,17 +286,16 @@ export class Counts {
     this.calls =
       this.connections =
       this.refused =
-      this.bytesIn =
-      this.bytesOut =
+      this.errors =
         0;
-    this.hits = this.misses = this.errors = 0;
+    this.bytesIn =
+      this.bytesOut =
+      this.hits =
+      this.misses =
+        0;
     this.commands.clear();
     this.errorCodes.clear();
     this.#earlier = this.#last = { at: 0, calls: 0 };
-  }
-
-  forgetSlow(): void {
-    this.slow = [];
   }
 
   /** LATENCY RESET. @returns Whether there was something. */

@@ -3,16 +3,11 @@
 
 import { adviceOf, Err, StoreError } from "../../base/errors.ts";
 import { fromUtf8 } from "../../base/bytes.ts";
-import { Refusal } from "../evaluator/command.ts";
-import type { Reply } from "../evaluator/reply.ts";
+import { arityError, Refusal } from "../evaluator/command.ts";
+import { refusal, type Reply } from "../evaluator/reply.ts";
 
 /** Bytes of a word that an answer repeats. */
 const ECHO_BYTES = 128;
-
-/** An error reply; `text` begins with its code. */
-export function refusal(text: string): Reply {
-  return { kind: "error", text };
-}
 
 export const SYNTAX_ERROR = refusal("ERR syntax error");
 export const NO_INTEGER = refusal("ERR value is not an integer or out of range");
@@ -22,7 +17,7 @@ export const CROSS_SLOT = refusal(
 );
 
 export function wrongArity(name: string): Reply {
-  return refusal(`ERR wrong number of arguments for '${name}' command`);
+  return refusal(arityError(name));
 }
 
 /** @param name Of the command. */

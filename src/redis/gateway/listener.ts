@@ -1,6 +1,7 @@
 // The port that Redis clients connect to. Invariants: whatever one connection sends, others do not notice; there are at
 // most `connectionsMax` of them; at the end what runs is answered first.
 
+import { withTimeout } from "../../base/async.ts";
 import type { RpcContext } from "../../rpc/options.ts";
 import { TICK_MS } from "../../rpc/options.ts";
 import { listenCheaply } from "../../rpc/serving/deno_sockets.ts";
@@ -46,8 +47,11 @@ export class RedisPort implements RedisListener {
     for (const { client } of this.#connections) yield client;
   }
 
-  /** Listens on "host:port". @returns The bound address. @throws {Error} If it cannot. */
-  async listen(address: string, security?: ListenSecurity): Promise<string> {
+  /** Listens on "host:port", with TLS if there are certificates. @returns The bound address. @throws {Error} If it cannot. */
+  async listen(address: string, book?: ListenSecurity["book"]): Promise<string> {
+    const refused = (peer: string, reason: string) =>
+      this.context.log("debug", "Connection refused", { peer, reason });
+    const security = book && { book, asks: false, refused };
     this.#listening = await listenCheaply(address, (wire) => this.#accept(wire), security);
     this.#stopTicks = this.context.timers.every(TICK_MS, () => this.#tick());
     return this.#listening.address;
@@ -82,9 +86,7 @@ export class RedisPort implements RedisListener {
     this.#isClosing = true;
     for (const connection of [...this.#connections]) connection.leave();
     if (this.#connections.size > 0) {
-      const timer = setTimeout(() => this.#whenIdle?.(), graceMs);
-      await new Promise<void>((idle) => this.#whenIdle = idle);
-      clearTimeout(timer);
+      await withTimeout(new Promise<void>((idle) => this.#whenIdle = idle), graceMs);
     }
     for (const connection of [...this.#connections]) connection.drop();
     this.#stopTicks?.();

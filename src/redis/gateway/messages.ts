@@ -2,10 +2,12 @@
 // its clients listens, for each user with their own rights. Invariant: a client that was told that it listens gets every later message,
 // in the order of all others, or loses his connection. docs/develop/redis-compatibility.md, "Pub/Sub".
 
+import { sleep, withTimeout } from "../../base/async.ts";
 import { fromUtf8, latin, utf8 } from "../../base/bytes.ts";
 import { Err, StoreError } from "../../base/errors.ts";
+import { memoize } from "../../base/memoize.ts";
 import type { CommandCall } from "../evaluator/command.ts";
-import type { Reply } from "../evaluator/reply.ts";
+import { refusal, type Reply, textReply } from "../evaluator/reply.ts";
 import { nameArg, nameText } from "../evaluator/streams/entries.ts";
 import type { Client, Subscription, SubscriptionKind } from "./client.ts";
 import { failureReply, isFinal } from "./errors.ts";
@@ -31,16 +33,9 @@ const AT_ONCE_MS = 5;
 /** Bytes that are handed on in one turn: sockets need the next one to take them. */
 const TURN_BYTES = 256 * 1024;
 
-const wait = (ms: number) => new Promise<void>((over) => setTimeout(over, ms));
-const text = (value: string): Reply => ({ kind: "bytes", value: utf8(value) });
-
-/** What writes a message. @param stream A hidden key */
-function publishing(stream: Uint8Array, channel: Uint8Array, message: Uint8Array): CommandCall {
-  const fitting = Math.floor(KEPT_BYTES / (channel.length + message.length + ENTRY_BYTES));
-  const kept = Math.max(KEPT_MIN, Math.min(KEPT_MAX, fitting));
-  // No message has to wait until thousands of others are gone.
-  const how = ["maxlen", "~", String(kept), "limit", "100", "*"].map(utf8);
-  return { name: "xadd", args: [stream, ...how, channel, message] };
+/** The value of a field among the items of a map. */
+export function fieldOf(items: readonly Reply[], name: string): Reply | undefined {
+  return items[items.findIndex((one) => one.kind === "bytes" && fromUtf8(one.value) === name) + 1];
 }
 
 /** What XINFO says of the stream. */
@@ -57,16 +52,12 @@ const NO_STREAM: Stream = { last: 0n, first: 0n, isWhole: true };
 function streamOf(info: Reply): Stream {
   if (info.kind === "error" && info.text.startsWith("ERR no such key")) return NO_STREAM;
   if (info.kind !== "map") throw new StoreError(Err.INVALID_DATA, "The messages cannot be read");
-  const fact = (name: string) => {
-    const at = info.items.findIndex((one) => one.kind === "bytes" && fromUtf8(one.value) === name);
-    return info.items[at + 1]!;
-  };
   const entry = (name: string) => {
-    const found = fact(name);
+    const found = fieldOf(info.items, name)!;
     return found.kind === "bytes" ? nameArg(found.value) : 0n;
   };
   const count = (name: string) => {
-    const found = fact(name);
+    const found = fieldOf(info.items, name)!;
     return found.kind === "integer" ? Number(found.value) : -1;
   };
   return {
@@ -78,8 +69,8 @@ function streamOf(info: Reply): Stream {
 
 /** Each user has tables of their own. */
 const all = {
-  channels: new WeakMap<Keyspace, Messages>(),
-  shardChannels: new WeakMap<Keyspace, Messages>(),
+  channels: memoize((table: Keyspace) => new Messages(table, "channels")),
+  shardChannels: memoize((table: Keyspace) => new Messages(table, "shardChannels")),
 };
 
 /** @param table The first one of the user: its channels are those of all databases. */
@@ -87,9 +78,7 @@ export function messagesIn(
   table: Keyspace,
   kind: "channels" | "shardChannels" = "channels",
 ): Messages {
-  let messages = all[kind].get(table);
-  if (messages === undefined) all[kind].set(table, messages = new Messages(table, kind));
-  return messages;
+  return all[kind](table);
 }
 
 /**
@@ -127,14 +116,10 @@ async function publishAll(messages: Messages, items: readonly Reply[]): Promise<
   const words = items.flatMap((word) => word.kind === "bytes" ? [word.value] : []);
   if (words.length === 0) return undefined;
   const sent = await messages.publish(words).catch((error) => failureReply(error, true));
-  return sent.kind === "error" ? notSent(sent.text) : undefined;
-}
-
-function notSent(why: string): Reply {
-  return {
-    kind: "error",
-    text: `UNKNOWN the script ran, but some of its messages were not published: ${why}`,
-  };
+  if (sent.kind !== "error") return undefined;
+  return refusal(
+    `UNKNOWN the script ran, but some of its messages were not published: ${sent.text}`,
+  );
 }
 
 /** The messages of one table for the clients of one user. */
@@ -185,7 +170,11 @@ export class Messages {
 
   /** What writes a message. */
   publishing(channel: Uint8Array, message: Uint8Array): CommandCall {
-    return publishing(this.#stream, channel, message);
+    const fitting = Math.floor(KEPT_BYTES / (channel.length + message.length + ENTRY_BYTES));
+    const kept = Math.max(KEPT_MIN, Math.min(KEPT_MAX, fitting));
+    // No message has to wait until thousands of others are gone.
+    const how = ["maxlen", "~", String(kept), "limit", "100", "*"].map(utf8);
+    return { name: "xadd", args: [this.#stream, ...how, channel, message] };
   }
 
   /** Writes messages, each behind its channel. @returns An error, or the name of the first. @throws {StoreError} */
@@ -223,16 +212,12 @@ export class Messages {
   /** Settles when everything was handed on that has been published by now, or cannot be soon. */
   async catchUp(): Promise<void> {
     if (this.#position === undefined) return;
-    let giveUp = () => {};
-    const over = new Promise<void>((go) => giveUp = go);
-    const timer = setTimeout(giveUp, LOOK_MS);
     const isThrough = ({ last }: Stream) =>
       new Promise<void>((go) => {
         this.#leaving.push({ behind: last, go });
         this.#letLeave();
       });
-    await Promise.race([over, this.#look().then(isThrough, () => {})]);
-    clearTimeout(timer);
+    await withTimeout(this.#look().then(isThrough, () => {}), LOOK_MS);
   }
 
   #letLeave(): void {
@@ -251,10 +236,10 @@ export class Messages {
       } catch (error) {
         // Messages wait while a server is away.
         if (isFinal(error)) this.#hangUp();
-        else await wait(PAUSE_MS);
+        else await sleep(PAUSE_MS);
       }
       const isAtOnce = performance.now() - startedAt < AT_ONCE_MS;
-      if (isAtOnce && isAgain) await wait(PAUSE_MS);
+      if (isAtOnce && isAgain) await sleep(PAUSE_MS);
       isAgain = isAtOnce;
     }
     this.#position = undefined;
@@ -318,19 +303,19 @@ export class Messages {
         const isNew = (one: Subscription | undefined) => one !== undefined && at > one.after;
         const isSharded = this.#kind === "shardChannels";
         if (isNew(subscriptions[this.#kind].get(known))) {
-          tell([text(isSharded ? "smessage" : "message"), channel, message]);
+          tell([textReply(isSharded ? "smessage" : "message"), channel, message]);
         }
         const patterns = isSharded ? [] : subscriptions.patterns.values();
         for (const one of patterns) {
           if (!isNew(one) || !one.matches(channel.value)) continue;
-          tell([text("pmessage"), { kind: "bytes", value: one.name }, channel, message]);
+          tell([textReply("pmessage"), { kind: "bytes", value: one.name }, channel, message]);
         }
       }
       all += message.value.length;
       bytes += message.value.length;
       if (bytes < TURN_BYTES) continue;
       bytes = 0;
-      await wait(0);
+      await sleep(0);
     }
     return all;
   }

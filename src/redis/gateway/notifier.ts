@@ -2,10 +2,11 @@
 // their channels. It then polls the tables' flags, and follows the events of those that have notifications enabled. Invariant: a
 // subscriber receives every event after its SUBSCRIBE was confirmed, or is disconnected. docs/develop/redis.md.
 
+import { sleep, withTimeout } from "../../base/async.ts";
 import { concatBytes, latin, utf8 } from "../../base/bytes.ts";
 import { Err, StoreError } from "../../base/errors.ts";
 import { isEnabled } from "../evaluator/events/event_format.ts";
-import { bytes } from "../evaluator/reply.ts";
+import { bytes, textReply } from "../evaluator/reply.ts";
 import type { Client } from "./client.ts";
 import { isFinal } from "./errors.ts";
 import type { KeyEvent, Keyspace, Notifications } from "./host.ts";
@@ -17,7 +18,7 @@ const WAIT_MS = 5000;
 /** Sockets get a turn of the event loop after this many events. */
 const EVENTS_PER_TURN = 256;
 const PREFIX = "__key";
-const [MESSAGE, PMESSAGE] = ["message", "pmessage"].map((word) => bytes(utf8(word)));
+const [MESSAGE, PMESSAGE] = ["message", "pmessage"].map(textReply);
 
 /** Whether a subscription could match a channel of keyspace notifications. */
 function couldMatch(name: string, isPattern: boolean): boolean {
@@ -30,22 +31,13 @@ function isInterested({ subscriptions: { channels, patterns } }: Client): boolea
     patterns.keys().some((name) => couldMatch(name, true));
 }
 
-/** Settles when some work does, or after {@link WAIT_MS}. */
-async function bounded<T>(work: Promise<T>): Promise<T | undefined> {
-  let timer: ReturnType<typeof setTimeout> | undefined;
-  const late = new Promise<undefined>((over) => timer = setTimeout(() => over(undefined), WAIT_MS));
-  return await Promise.race([work, late]).finally(() => clearTimeout(timer));
-}
-
 /** The flags of a table; `undefined` if they cannot be read now. */
 export function flagsOf({ notifications }: Keyspace): Promise<string | undefined> {
   if (notifications === undefined) return Promise.resolve("");
-  return bounded(
-    notifications.flags().catch((error) => {
-      if (error instanceof StoreError) return undefined;
-      throw error;
-    }),
-  );
+  return withTimeout(notifications.flags(), WAIT_MS).catch((error) => {
+    if (error instanceof StoreError) return undefined;
+    throw error;
+  });
 }
 
 /** The events of one database. */
@@ -88,7 +80,8 @@ class Notifier {
       this.#next = undefined;
       return this.#readFlags();
     }));
-    await bounded(Promise.all([...this.#feeds.values()].map(({ started }) => started.promise)));
+    const starts = [...this.#feeds.values()].map(({ started }) => started.promise);
+    await withTimeout(Promise.all(starts), WAIT_MS);
   }
 
   async #readFlags(): Promise<void> {
@@ -110,7 +103,7 @@ class Notifier {
 
   async #poll(): Promise<void> {
     while (this.#clients.size > 0) {
-      await new Promise((next) => setTimeout(next, POLL_MS));
+      await sleep(POLL_MS);
       if (this.#clients.keys().some((client) => this.#isOwn(client))) await this.refresh();
       for (const [client, activeAt] of this.#clients) {
         const isWanted = client.activeAt === activeAt || isInterested(client);
@@ -132,7 +125,7 @@ class Notifier {
           isLive = true;
           feed.started.resolve();
         } else if (isEnabled(feed.flags, event.event)) this.#publish(database, feed.flags, event);
-        if (++count % EVENTS_PER_TURN === 0) await new Promise((next) => setTimeout(next, 0));
+        if (++count % EVENTS_PER_TURN === 0) await sleep(0);
       }
     } catch (error) {
       // A user gets no events of a table that they may not read. The next poll tries again.

@@ -2,10 +2,11 @@
 // scripts that call KEYS or SCAN, and RESTORE of a large value.
 
 import { EMPTY, latin, utf8 } from "../../base/bytes.ts";
-import { type Command, type CommandCall, wordOf } from "../evaluator/command.ts";
+import { memoize } from "../../base/memoize.ts";
+import { type Args, type Command, type CommandCall, wordOf } from "../evaluator/command.ts";
 import { keysNamedBy } from "../evaluator/command_table.ts";
 import { planRestore } from "../evaluator/dump/staged_restore.ts";
-import type { Reply } from "../evaluator/reply.ts";
+import { refusal, type Reply } from "../evaluator/reply.ts";
 import {
   keysListed,
   type Listing,
@@ -14,12 +15,9 @@ import {
 } from "../evaluator/scripts/listings.ts";
 import type { Client } from "./client.ts";
 import { keys, scan } from "./commands/keyspace.ts";
-import { refusal } from "./errors.ts";
 import { sendPublished } from "./messages.ts";
 import { areColocated, placementOf } from "./execution/plan.ts";
 import { transactionFailure } from "./execution/transaction.ts";
-
-type Args = readonly Uint8Array[];
 
 /** A script is run once more for each different call of KEYS or SCAN. */
 const LISTINGS_MAX = 100;
@@ -28,14 +26,12 @@ const SCAN_COUNT_MIN = 1000;
 /** A smaller payload fits into one write however well it is compressed, unless it is a degenerate one. */
 const SMALL_PAYLOAD_BYTES = 16 * 1024;
 
-const listsKeys = new WeakMap<Uint8Array, boolean>();
+const listsKeys = memoize((text: Uint8Array) => /["'[](keys|scan)["'\]]/i.test(latin(text)));
 
 /** Whether the name of KEYS or SCAN occurs as a string in a script, or among its arguments. */
 function mayList(args: Args): boolean {
-  const text = args[0]!;
-  let found = listsKeys.get(text);
-  if (found === undefined) listsKeys.set(text, found = /["'[](keys|scan)["'\]]/i.test(latin(text)));
-  return found || args.some((arg) => arg.length === 4 && /^(KEYS|SCAN)$/.test(wordOf(arg)));
+  return listsKeys(args[0]!) ||
+    args.some((arg) => arg.length === 4 && /^(KEYS|SCAN)$/.test(wordOf(arg)));
 }
 
 /** How to run a command alone; `undefined` if it can be sent with others. The function throws what a keyspace throws. */

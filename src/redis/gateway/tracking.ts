@@ -4,9 +4,19 @@
 // key is registered before it is read, its message comes behind the answer, and while changes may be missing no copy lasts.
 // docs/develop/redis-compatibility.md, "Client-side caching".
 
-import { latin, utf8 } from "../../base/bytes.ts";
+import { sleep, withTimeout } from "../../base/async.ts";
+import { latin } from "../../base/bytes.ts";
 import { Err, StoreError } from "../../base/errors.ts";
-import { array, bytes, NIL, type Reply } from "../evaluator/reply.ts";
+import { memoize } from "../../base/memoize.ts";
+import {
+  array,
+  bytes,
+  integer,
+  isNothing,
+  NIL,
+  type Reply,
+  textReply,
+} from "../evaluator/reply.ts";
 import type { Client } from "./client.ts";
 import { isFinal } from "./errors.ts";
 import type { Keyspace } from "./host.ts";
@@ -33,7 +43,7 @@ export interface TrackingMode {
 }
 
 /** All keys that the client reads. */
-const READS: TrackingMode = {
+export const READS: TrackingMode = {
   prefixes: undefined,
   choice: undefined,
   ignoresOwn: false,
@@ -52,8 +62,7 @@ function beginsWith(key: Uint8Array, prefix: Uint8Array): boolean {
 function showsChange(name: string, reply: Reply): boolean {
   if (/^(eval|fcall|getex)/.test(name)) return false;
   if (reply.kind === "integer") return reply.value > 0;
-  if ("items" in reply) return reply.items.length > 0;
-  return reply.kind !== "error" && reply.kind !== "nil" && reply.kind !== "nilArray";
+  return reply.kind !== "error" && !isNothing(reply);
 }
 
 /** A client with copies. */
@@ -139,11 +148,12 @@ export class Follower {
     const target = redirect === 0 ? client : clientOf(client, redirect);
     if (target === undefined) {
       this.isBroken = true;
-      const id: Reply = { kind: "integer", value: redirect };
-      if (client.version === 3) client.tell([bytes(utf8("tracking-redir-broken")), id]);
-    } else if (target.version === 3) target.tell([bytes(utf8("invalidate")), keys]);
+      if (client.version === 3) {
+        client.tell([textReply("tracking-redir-broken"), integer(redirect)]);
+      }
+    } else if (target.version === 3) target.tell([textReply("invalidate"), keys]);
     else if (target !== client && target.subscriptions.channels.has(CHANNEL)) {
-      target.tell([bytes(utf8("message")), bytes(utf8(CHANNEL)), keys]);
+      target.tell([textReply("message"), textReply(CHANNEL), keys]);
     }
   }
 }
@@ -211,17 +221,8 @@ class Tracker {
   /** Tells a client from now on. @throws {StoreError} If the change feed is unavailable */
   async add(follower: Follower): Promise<void> {
     const starting = this.#add(follower);
-    if (this.#isLive) return;
-    let timer: ReturnType<typeof setTimeout> | undefined;
-    const late = new Promise<never>((_, fail) => {
-      const error = new StoreError(Err.NOT_ENOUGH_MEMBER, "the change feed is unavailable");
-      timer = setTimeout(() => fail(error), START_MS);
-    });
-    try {
-      await Promise.race([starting, late]);
-    } finally {
-      clearTimeout(timer);
-    }
+    if (this.#isLive || await withTimeout(starting.then(() => true), START_MS)) return;
+    throw new StoreError(Err.NOT_ENOUGH_MEMBER, "the change feed is unavailable");
   }
 
   #add(follower: Follower): Promise<void> {
@@ -377,7 +378,7 @@ class Tracker {
         }
       }
       if (!this.#isWanted()) return this.#stop();
-      await new Promise((over) => setTimeout(over, PAUSE_MS));
+      await sleep(PAUSE_MS);
     }
   }
 
@@ -425,10 +426,4 @@ export async function trackScript(
 }
 
 /** Each user has tables of his own. */
-const trackers = new WeakMap<Keyspace, Tracker>();
-
-export function trackerOf(keyspace: Keyspace): Tracker {
-  let tracker = trackers.get(keyspace);
-  if (tracker === undefined) trackers.set(keyspace, tracker = new Tracker(keyspace));
-  return tracker;
-}
+export const trackerOf = memoize((keyspace: Keyspace) => new Tracker(keyspace));

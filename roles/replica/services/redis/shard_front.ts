@@ -3,6 +3,7 @@
 // once, and written through its own handlers as by any other client, sessions and all; what others have is asked of them.
 // docs/develop/redis.md, "Embedded gateway".
 
+import { sleep } from "../../../../src/base/async.ts";
 import { systemClock } from "../../../../src/base/clock.ts";
 import { Cluster } from "../../../../src/client/cluster.ts";
 import { RedisPort } from "../../../../src/redis/gateway/listener.ts";
@@ -64,10 +65,7 @@ export class ShardFront {
     const host = address.slice(0, address.lastIndexOf(":"));
     let own = "";
     const port = new RedisPort(this.#front.host(() => own, isNode, isNode), context);
-    const refused = (peer: string, reason: string) => {
-      logger.debug("Connection refused", { peer, reason });
-    };
-    const bound = await port.listen(listen, book && { book, asks: false, refused });
+    const bound = await port.listen(listen, book);
     this.#ports.push(port);
     const number = Number(bound.slice(bound.lastIndexOf(":") + 1));
     own = `${host}:${number}`;
@@ -132,7 +130,7 @@ export class ShardFront {
     const until = performance.now() + FAREWELL_MS;
     while (node !== undefined && node.size > 0 && !this.#leadsAny()) {
       if (performance.now() >= until) break;
-      await new Promise((next) => setTimeout(next, FAREWELL_MS / 20));
+      await sleep(FAREWELL_MS / 20);
     }
     await Promise.all(this.#ports.map((port) => port.close(graceMs)));
     await this.#front.close();

@@ -2,7 +2,8 @@
 // Invariant: the version of every fetched key is kept, so that the commit can check it. docs/internals/transactions.md, "Redis".
 
 import { ByteSlab } from "../../../base/byte_slab.ts";
-import { compareBytes, latin } from "../../../base/bytes.ts";
+import { compareBytes, equalBytes, latin } from "../../../base/bytes.ts";
+import { getBigU64BE } from "../../../base/integers.ts";
 import { decodeKey, encodeKey } from "../../../schema/key_format.ts";
 import { TRANSACTION_KEYS_MAX } from "../../../schema/messages/transaction_records.ts";
 import { WRITE_BYTES_MAX } from "../../../schema/messages/write_size.ts";
@@ -10,7 +11,9 @@ import { encodeValue, expireTsOf, userDataOf } from "../../../schema/value_forma
 import {
   type CommandCall,
   type Evaluate,
+  ROWS_READ_MAX,
   type Scene,
+  sceneOver,
   type StoredRow,
   type StructureRules,
   TOGETHER_MAX,
@@ -23,9 +26,15 @@ import {
   type RowSource,
   TooMuchWork,
 } from "../context.ts";
-import { headExpiryMs, isGroupRow } from "../heads.ts";
+import {
+  generationOf,
+  headExpiryMs,
+  isGroupRow,
+  memberKey,
+  positionBytes,
+  restOf,
+} from "../heads.ts";
 import type { Reply } from "../reply.ts";
-import { elementsAhead, rangeCountAhead } from "./read_ahead.ts";
 import type { FoundRows, WantedRows } from "./stored_rows.ts";
 
 /** Of all rows that are read: they are held in memory. */
@@ -144,7 +153,7 @@ export class FetchedRows {
   #bytes = 0;
   /** Of all evaluations. */
   steps = 0;
-  /** Whether rows were requested that the commands may not need (read_ahead.ts). */
+  /** Whether rows were requested that the commands may not need. */
   hasReadAhead = false;
   readonly #mayReadAhead: boolean;
 
@@ -237,16 +246,7 @@ export function evaluateFetched(
 
 /** The context for a key of another table. @param alias Stands for its hash key in `scene`. */
 export function inOtherTable(scene: Scene, rules: StructureRules, alias: Uint8Array): Scene {
-  return {
-    rules,
-    isWhole: false,
-    nowMs: scene.nowMs,
-    view: () => scene.view(alias),
-    nextGeneration: () => scene.nextGeneration(),
-    chance: () => scene.chance(),
-    pay: (steps) => scene.pay(steps),
-    attempt: (work) => scene.attempt(work),
-  };
+  return sceneOver(scene, { rules, view: () => scene.view(alias) });
 }
 
 /** A put, or a remove if `stored` is `null`. */
@@ -290,9 +290,8 @@ class Overlay implements RowSource {
     if (changes.has(name) || owner.rows.has(name)) return false;
     if (this.#requested.has(latin(key))) return true;
     const ahead = elementsAhead(sortKey, (other) => owner.rows.has(latin(other)));
-    for (
-      const one of ahead.length > 0 && this.#rows.readAhead() ? [sortKey, ...ahead] : [sortKey]
-    ) {
+    const readsAhead = ahead.length > 0 && this.#rows.readAhead();
+    for (const one of readsAhead ? [sortKey, ...ahead] : [sortKey]) {
       const id = latin(encodeKey(owner.hashKey, one, slab));
       if (this.#requested.has(id) || owner.rows.has(latin(one))) continue;
       this.#requested.add(id);
@@ -378,4 +377,39 @@ class Overlay implements RowSource {
         .map(([owner, changes]) => [owner, [...changes.values()].map(rowOf)]),
     );
   }
+}
+
+// Commands start again after each round of reads, so a script that pops one member at a time would take quadratic time. Instead,
+// each round reads ahead, and doubles the rows that such a script has.
+
+/** The most rows that are read ahead of one missing row or range. */
+const AHEAD_MAX = 4096;
+const POSITION_BYTES = 8;
+
+/**
+ * The sort keys to read with a missing row. If it continues a run of list elements that were read, these are as many further
+ * elements in the same direction.
+ */
+function elementsAhead(
+  sortKey: Uint8Array,
+  wasRead: (sortKey: Uint8Array) => boolean,
+): readonly Uint8Array[] {
+  const generation = generationOf(sortKey);
+  const rest = restOf(sortKey);
+  if (generation === undefined || rest.length !== POSITION_BYTES) return [];
+  const position = getBigU64BE(rest, 0);
+  const elementAt = (offset: number): Uint8Array =>
+    memberKey(generation, "element", positionBytes(position + BigInt(offset)));
+  if (!equalBytes(elementAt(0), sortKey)) return [];
+  const direction = wasRead(elementAt(-1)) ? 1 : -1;
+  const ahead: Uint8Array[] = [];
+  for (let i = 1; i <= AHEAD_MAX && wasRead(elementAt(-direction * i)); i++) {
+    ahead.push(elementAt(direction * i));
+  }
+  return ahead;
+}
+
+/** How many rows of a range to read if `needed` are needed and `known` were read before. */
+function rangeCountAhead(needed: number, known: number): number {
+  return Math.max(needed, Math.min(2 * known, known + AHEAD_MAX, ROWS_READ_MAX));
 }

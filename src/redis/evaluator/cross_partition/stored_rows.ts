@@ -17,8 +17,8 @@ import {
 import {
   BYTES_PER_STEP,
   type Command,
-  command,
   type CommandCall,
+  commandsOf,
   ROWS_READ_MAX,
   type Scene,
   STEPS_PER_ROW,
@@ -77,7 +77,7 @@ function readRows(scene: Scene, [hashKey, wanted]: readonly Uint8Array[]) {
 }
 
 /** See the file comment. */
-export const STORED_ROWS: Command = command("generic", "stored rows", 3, "read", readRows);
+export const STORED_ROWS: Command = commandsOf("generic")("stored rows", 3, "read", readRows);
 
 /** Asks for rows of a hash key. */
 export function storedRowsCall(hashKey: Uint8Array, wanted: WantedRows): CommandCall {

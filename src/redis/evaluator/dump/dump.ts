@@ -2,24 +2,32 @@
 
 import { EMPTY } from "../../../base/bytes.ts";
 import {
+  type Args,
   checkRows,
   type Command,
-  command,
+  commandsOf,
   Refusal,
   type Scene,
   SYNTAX_ERROR,
   wordOf,
 } from "../command.ts";
-import { type Head, positionBytes, restOf, scoreBytes, scoreIndex } from "../heads.ts";
-import { makeList } from "../lists.ts";
+import {
+  entryNameBytes,
+  type Head,
+  restOf,
+  scoreBytes,
+  scoreIndex,
+  type StreamHead,
+} from "../heads.ts";
+import { allElements, makeList } from "../lists.ts";
 import { intArg } from "../numbers.ts";
 import { bytes, NIL, OK, type Reply } from "../reply.ts";
 import { ofMemberRow } from "../sorted_ranges.ts";
 import { StructureKey } from "../structure_key.ts";
 import { type Content, decodePayload, encodePayload } from "./payload.ts";
-import { fillStream, streamContentOf } from "./stream_content.ts";
-
-type Args = readonly Uint8Array[];
+import type { StreamContent } from "./stream_payload.ts";
+import { decodeFields, encodeFields, NAME_MAX, rowName } from "../streams/entries.ts";
+import { Group } from "../streams/groups.ts";
 
 function contentOf(scene: Scene, key: StructureKey, head: Head): Content {
   switch (head.type) {
@@ -35,12 +43,8 @@ function contentOf(scene: Scene, key: StructureKey, head: Head): Content {
     }
     case "zset":
       return { type: "zset", items: key.allMembers(head, "member").map(ofMemberRow) };
-    case "list": {
-      checkRows(Number(head.next - head.first));
-      const [from, to] = [positionBytes(head.first), positionBytes(head.next)];
-      const rows = key.members(head.generation, "element", { from, to });
-      return { type: "list", items: rows.map(({ value }) => value) };
-    }
+    case "list":
+      return { type: "list", items: allElements(key, head) };
     case "stream":
       return streamContentOf(scene, key, head);
   }
@@ -141,7 +145,47 @@ export function fill(
   key.put({ ...head, members, expireMs });
 }
 
+function streamContentOf(scene: Scene, key: StructureKey, head: StreamHead): StreamContent {
+  checkRows(head.length);
+  const entries = key.members(head.generation, "entry")
+    .map((row) => ({ name: rowName(row), fields: decodeFields(row.value) }));
+  const groups = Group.all(scene, key, head).map((group) => ({
+    name: group.name,
+    last: group.state.last,
+    read: group.state.read,
+    consumers: group.consumers(),
+    pending: group.pending(0n, NAME_MAX, Infinity),
+  }));
+  const { last, deleted, added } = head;
+  return { type: "stream", entries, last, deleted, added, groups };
+}
+
+/** Makes a key that does not exist a stream. */
+function fillStream(
+  scene: Scene,
+  key: StructureKey,
+  { entries, last, deleted, added, groups }: StreamContent,
+  expireMs: number,
+): void {
+  let head = { ...key.streamToFill(), length: entries.length, last, deleted, added, expireMs };
+  for (const { name, fields } of entries) {
+    key.putMember(head.generation, "entry", entryNameBytes(name), encodeFields(fields));
+  }
+  for (const { name, last, read } of groups) {
+    head = Group.make(scene, key, head, name, { last, read });
+  }
+  // The head lists the groups in the order of their names, and so does the content.
+  for (const [i, group] of Group.all(scene, key, head).entries()) {
+    for (const consumer of groups[i]!.consumers) group.add(consumer);
+    for (const [id, delivery] of groups[i]!.pending) group.deliver(id, delivery);
+    group.save();
+  }
+  key.put(head);
+}
+
+const command = commandsOf("generic");
+
 export const DUMP_COMMANDS: readonly Command[] = [
-  command("generic", "dump", 2, "read", dump),
-  command("generic", "restore", -4, "write denyoom", restore),
+  command("dump", 2, "read", dump),
+  command("restore", -4, "write denyoom", restore),
 ];

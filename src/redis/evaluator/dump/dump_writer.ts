@@ -18,12 +18,16 @@ export function stringBytes(text: Uint8Array): Uint8Array {
   return concatBytes([lengthBytes(text.length), text]);
 }
 
+/** A little-endian integer of 8 bytes. */
+export function int64Bytes(value: number | bigint): Uint8Array {
+  const bytes = new Uint8Array(8);
+  new DataView(bytes.buffer).setBigInt64(0, BigInt(value), true);
+  return bytes;
+}
+
 /** The encoding byte of a listpack item, followed by a little-endian integer of `size` bytes. */
 function tagged(tag: number, size: number, value: number | bigint): Uint8Array {
-  const bytes = new Uint8Array(9);
-  bytes[0] = tag;
-  new DataView(bytes.buffer).setBigInt64(1, BigInt(value), true);
-  return bytes.subarray(0, 1 + size);
+  return Uint8Array.of(tag, ...int64Bytes(value).subarray(0, size));
 }
 
 function itemParts(item: Uint8Array | number | bigint): Uint8Array[] {

@@ -6,7 +6,7 @@ import { concatBytes } from "../../../base/bytes.ts";
 import { redisCrc64 } from "../../../base/crc.ts";
 import { Refusal } from "../command.ts";
 import { DumpReader, fewElements } from "./dump_reader.ts";
-import { lengthBytes } from "./dump_writer.ts";
+import { int64Bytes, lengthBytes } from "./dump_writer.ts";
 import { readIntegers, readListpack, readZiplist, readZipmap, scoreIn } from "./packed_lists.ts";
 import { readStream, STREAM_VERSIONS, type StreamContent, streamParts } from "./stream_payload.ts";
 
@@ -176,7 +176,5 @@ export function decodeLibraries(payload: Uint8Array): Uint8Array[] {
 /** With the version and the checksum. */
 function closed(parts: readonly Uint8Array[], version = VERSION): Uint8Array {
   const body = concatBytes([...parts, Uint8Array.of(version, 0)]);
-  const sum = new DataView(new ArrayBuffer(8));
-  sum.setBigUint64(0, redisCrc64(body), true);
-  return concatBytes([body, new Uint8Array(sum.buffer)]);
+  return concatBytes([body, int64Bytes(redisCrc64(body))]);
 }

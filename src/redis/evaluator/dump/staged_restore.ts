@@ -6,9 +6,11 @@ import { EMPTY, equalBytes, latin } from "../../../base/bytes.ts";
 import { decode, encode } from "../../../schema/codec/codec.ts";
 import { bool, bytes, list, struct } from "../../../schema/codec/field.ts";
 import {
+  type Args,
   type Command,
-  command,
   type CommandCall,
+  commandsOf,
+  EMPTY_SCENE,
   type KeyView,
   Refusal,
   type Row,
@@ -28,13 +30,13 @@ import { NOT_ENABLED, StructureKey } from "../structure_key.ts";
 import { beginRestore, fill } from "./dump.ts";
 import { decodePayload } from "./payload.ts";
 
-type Args = readonly Uint8Array[];
-
 /** The bytes of the rows of one batch, and the largest value that is restored in one write. */
 const BATCH_BYTES = 512 * 1024;
 const ATOMIC_BYTES_MAX = 3 * 1024 * 1024;
 /** The next batch must arrive within this time. */
 const STAGING_MS = 60_000;
+
+const command = commandsOf("generic");
 
 const batch = struct({
   isFirst: bool,
@@ -63,7 +65,7 @@ function restoreRows(scene: Scene, [name, time, encoded, ...options]: Args): Rep
   return OK;
 }
 
-export const RESTORE_ROWS: Command = command("generic", "restore rows", -4, "write", restoreRows);
+export const RESTORE_ROWS: Command = command("restore rows", -4, "write", restoreRows);
 
 /** The rows that a collection has under a key. @returns Its head, and its members */
 function rowsOf(
@@ -78,16 +80,7 @@ function rowsOf(
     put: (sortKey, value) => void rows.set(latin(sortKey), { sortKey, value, expireTs: 0 }),
     remove: (sortKey) => void rows.delete(latin(sortKey)),
   };
-  const scene: Scene = {
-    rules: { hasCollections: true, hasPlainExpiry: false, isSlotted: false, defaultTtlSeconds: 0 },
-    isWhole: false,
-    nowMs: 0,
-    view: () => view,
-    nextGeneration,
-    chance: () => 0,
-    pay: () => {},
-    attempt: (work) => work(),
-  };
+  const scene = { ...EMPTY_SCENE, view: () => view, nextGeneration };
   const key = new StructureKey(scene, name);
   fill(scene, key, content, 0);
   const head = key.head()!;

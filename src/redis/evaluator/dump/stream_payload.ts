@@ -7,7 +7,7 @@ import { nameOf } from "../streams/entries.ts";
 import { type Consumer, type Delivery, UNKNOWN } from "../streams/groups.ts";
 import type { PackedEntry } from "../streams/nodes.ts";
 import { type DumpReader, fewElements } from "./dump_reader.ts";
-import { lengthBytes, listpackBytes, stringBytes } from "./dump_writer.ts";
+import { int64Bytes, lengthBytes, listpackBytes, stringBytes } from "./dump_writer.ts";
 import { readListpack } from "./packed_lists.ts";
 
 interface GroupContent {
@@ -128,12 +128,6 @@ function idBytes(id: bigint): Uint8Array {
   return concatBytes([lengthBytes(id >> 64n), lengthBytes(BigInt.asUintN(64, id))]);
 }
 
-function timeBytes(ms: number): Uint8Array {
-  const bytes = new Uint8Array(8);
-  new DataView(bytes.buffer).setBigInt64(0, BigInt(ms), true);
-  return bytes;
-}
-
 function nodeParts(entries: readonly PackedEntry[]): Uint8Array[] {
   const namesOf = ({ fields }: PackedEntry) => fields.filter((_, i) => i % 2 === 0);
   const { name: base } = entries[0]!;
@@ -159,12 +153,12 @@ function groupParts({ name, last, read, consumers, pending }: GroupContent): Uin
     ...[stringBytes(name), idBytes(last), lengthBytes(BigInt.asUintN(64, BigInt(read)))],
     lengthBytes(pending.length),
     ...pending.flatMap(([id, { atMs, times }]) => {
-      return [entryNameBytes(id), timeBytes(atMs), lengthBytes(times)];
+      return [entryNameBytes(id), int64Bytes(atMs), lengthBytes(times)];
     }),
     lengthBytes(consumers.length),
     ...consumers.flatMap(({ name, seenMs }) => {
       const ids = owned.get(latin(name))!;
-      return [stringBytes(name), timeBytes(seenMs), lengthBytes(ids.length), ...ids];
+      return [stringBytes(name), int64Bytes(seenMs), lengthBytes(ids.length), ...ids];
     }),
   ];
 }

@@ -1,11 +1,9 @@
 // The keyspace events of each write command, with the names that Redis 7.0 gives them.
 
 import { equalBytes } from "../../../base/bytes.ts";
-import { wordOf } from "../command.ts";
+import { type Args, wordOf } from "../command.ts";
 import { isClock } from "../expiry.ts";
 import type { KeyChange } from "./recorder.ts";
-
-type Args = readonly Uint8Array[];
 
 /** Commands whose event has another name than their own. */
 const ALIASES: ReadonlyMap<string, string> = new Map(

@@ -2,7 +2,14 @@
 // itself. It is used only while the table has notifications enabled.
 
 import { EMPTY, latin } from "../../../base/bytes.ts";
-import type { KeyView, Row, Scene, StoredRow, StructureRules } from "../command.ts";
+import {
+  type KeyView,
+  type Row,
+  type Scene,
+  sceneOver,
+  type StoredRow,
+  type StructureRules,
+} from "../command.ts";
 import { decodeHead, type Head, isConsumerRow, keyFrom } from "../heads.ts";
 import type { Reply } from "../reply.ts";
 import { encodeEvents, EVENT_EXPIRE_TS, eventSortKey, isEnabled } from "./event_format.ts";
@@ -57,71 +64,53 @@ class RecordingView implements KeyView {
   }
 }
 
-/** A scene for one command. Its changes are complete only after {@link finish}. */
-export class EventRecorder implements Scene {
-  readonly rules: StructureRules;
-  readonly isWhole: boolean;
-  readonly nowMs: number;
-  readonly #scene: Scene;
-  readonly #views = new Map<string, RecordingView>();
-
-  constructor(scene: Scene) {
-    this.#scene = scene;
-    this.rules = scene.rules;
-    this.isWhole = scene.isWhole;
-    this.nowMs = scene.nowMs;
-  }
-
-  view(hashKey: Uint8Array): KeyView {
+/**
+ * Runs one command, and records its events if the table has notifications enabled.
+ *
+ * @param eventsOf The events of a key that the command has written to.
+ */
+export function withEvents(
+  scene: Scene,
+  run: (scene: Scene) => Reply,
+  eventsOf: (change: KeyChange) => readonly string[],
+): Reply {
+  if (!recordsEvents(scene.rules)) return run(scene);
+  const views = new Map<string, RecordingView>();
+  const view = (hashKey: Uint8Array): KeyView => {
     const name = latin(hashKey);
-    let view = this.#views.get(name);
-    if (view === undefined) {
-      this.#views.set(name, view = new RecordingView(keyFrom(hashKey), this.#scene.view(hashKey)));
-    }
-    return view;
-  }
+    if (!views.has(name)) views.set(name, new RecordingView(keyFrom(hashKey), scene.view(hashKey)));
+    return views.get(name)!;
+  };
+  const reply = run(sceneOver(scene, { view }));
+  for (const one of views.values()) if (one.isChanged) finish(scene, one, eventsOf);
+  return reply;
+}
 
-  nextGeneration(): bigint {
-    return this.#scene.nextGeneration();
+/** Writes the event row and the head of a key. */
+function finish(
+  { rules, nowMs }: Scene,
+  view: RecordingView,
+  eventsOf: (change: KeyChange) => readonly string[],
+): void {
+  const { key, rows, head, hasNewConsumer } = view;
+  const [before, after] = [headIn(rows, nowMs), headIn(view, nowMs)];
+  const events = before === undefined && after === undefined ? [] : [
+    ...before === undefined ? ["new"] : [],
+    ...eventsOf({ key, before, after, hasNewConsumer }),
+  ];
+  // Without a record, subscribers take a stored string for SET and a removed head for DEL.
+  const isMisleading = head === null || (head !== undefined && after?.type === "string");
+  if (isMisleading || events.some((event) => isEnabled(rules.keyspaceEvents!, event))) {
+    const value = encodeEvents({ events, changesHead: head !== undefined });
+    rows.put(eventSortKey(eventRows = (eventRows + 1) & 0xffff), value, EVENT_EXPIRE_TS);
   }
+  if (head === null) rows.remove(EMPTY);
+  else if (head !== undefined) rows.put(EMPTY, head.value, head.expireTs);
+}
 
-  chance(): number {
-    return this.#scene.chance();
-  }
-
-  pay(steps: number): void {
-    this.#scene.pay(steps);
-  }
-
-  attempt(work: () => Reply): Reply {
-    return this.#scene.attempt(work);
-  }
-
-  /** Writes the event rows and the heads. @param eventsOf The events of a key that the command has written to */
-  finish(eventsOf: (change: KeyChange) => readonly string[]): void {
-    for (const view of this.#views.values()) {
-      if (!view.isChanged) continue;
-      const { key, rows, head, hasNewConsumer } = view;
-      const [before, after] = [this.#headIn(rows), this.#headIn(view)];
-      const events = before === undefined && after === undefined ? [] : [
-        ...before === undefined ? ["new"] : [],
-        ...eventsOf({ key, before, after, hasNewConsumer }),
-      ];
-      // Without a record, subscribers take a stored string for SET and a removed head for DEL.
-      const isMisleading = head === null || (head !== undefined && after?.type === "string");
-      if (isMisleading || events.some((event) => isEnabled(this.rules.keyspaceEvents!, event))) {
-        const value = encodeEvents({ events, changesHead: head !== undefined });
-        rows.put(eventSortKey(eventRows = (eventRows + 1) & 0xffff), value, EVENT_EXPIRE_TS);
-      }
-      if (head === null) rows.remove(EMPTY);
-      else if (head !== undefined) rows.put(EMPTY, head.value, head.expireTs);
-    }
-  }
-
-  #headIn(view: KeyView): Head | undefined {
-    const row = view.get(EMPTY);
-    const head = row && decodeHead(row.value, row.expireTs);
-    if (typeof head !== "object") return undefined;
-    return head.expireMs !== 0 && head.expireMs <= this.nowMs ? undefined : head;
-  }
+function headIn(view: KeyView, nowMs: number): Head | undefined {
+  const row = view.get(EMPTY);
+  const head = row && decodeHead(row.value, row.expireTs);
+  if (typeof head !== "object") return undefined;
+  return head.expireMs !== 0 && head.expireMs <= nowMs ? undefined : head;
 }

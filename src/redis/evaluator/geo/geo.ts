@@ -1,9 +1,9 @@
 // Commands on places: members of a sorted set whose scores are their positions (geohash.ts).
 
-import { utf8 } from "../../../base/bytes.ts";
 import {
+  type Args,
   type Command,
-  command,
+  commandsOf,
   Refusal,
   type Scene,
   SYNTAX_ERROR,
@@ -22,14 +22,12 @@ import {
   rangesOf,
   type Shape,
 } from "./geohash.ts";
-import { type CollectionHead, sortableScore } from "../heads.ts";
+import { sortableScore } from "../heads.ts";
+import { Collection } from "../members.ts";
 import { countArg, doubleArg } from "../numbers.ts";
-import { array, bytes, integer, NIL, NIL_ARRAY, type Reply } from "../reply.ts";
+import { array, bytes, double, integer, NIL, NIL_ARRAY, type Reply, textReply } from "../reply.ts";
 import { ofScoreRow, type Scored } from "../sorted_ranges.ts";
-import { addScored, scoreOfMember, storeScored } from "../sorted_sets.ts";
-import { StructureKey } from "../structure_key.ts";
-
-type Args = readonly Uint8Array[];
+import { addOptionsOf, addScored, scoreOfMember, storeScored } from "../sorted_sets.ts";
 
 const UNITS: Readonly<Record<string, number>> = { M: 1, KM: 1000, FT: 0.3048, MI: 1609.34 };
 
@@ -49,14 +47,7 @@ function positionArgs(longitude: Uint8Array, latitude: Uint8Array): Position {
 }
 
 function add(scene: Scene, [name, ...args]: Args): Reply {
-  const options = { nx: false, xx: false, ch: false, gt: false, lt: false, incr: false };
-  let at = 0;
-  for (; at < args.length; at++) {
-    const word = wordOf(args[at]).toLowerCase();
-    if (word !== "nx" && word !== "xx" && word !== "ch") break;
-    options[word] = true;
-  }
-  const values = args.slice(at);
+  const [options, values] = addOptionsOf(args, /^(nx|xx|ch)$/);
   const isBoth = options.nx && options.xx;
   if (isBoth || values.length === 0 || values.length % 3 !== 0) throw new Refusal(SYNTAX_ERROR);
   const members: Scored[] = [];
@@ -70,17 +61,15 @@ function add(scene: Scene, [name, ...args]: Args): Reply {
 
 /** Positions of members; `undefined` for those that are not there. */
 function positionsOf(scene: Scene, name: Uint8Array, members: Args): (Position | undefined)[] {
-  const key = new StructureKey(scene, name);
-  const head = key.collection("zset");
+  const set = new Collection(scene, name, "zset");
   return members.map((member) => {
-    const score = scoreOfMember(key, head, member);
+    const score = scoreOfMember(set, member);
     return score === undefined ? undefined : decodePosition(score);
   });
 }
 
-const coordinates = ({ longitude, latitude }: Position) =>
-  array([longitude, latitude].map((value): Reply => ({ kind: "double", value })));
-const distanceText = (metres: number, unit: number) => bytes(utf8((metres / unit).toFixed(4)));
+const coordinates = ({ longitude, latitude }: Position) => array([longitude, latitude].map(double));
+const distanceText = (metres: number, unit: number) => textReply((metres / unit).toFixed(4));
 
 function distance(scene: Scene, [name, from, to, unit, ...rest]: Args): Reply {
   if (rest.length > 0) throw new Refusal(SYNTAX_ERROR);
@@ -89,110 +78,55 @@ function distance(scene: Scene, [name, from, to, unit, ...rest]: Args): Reply {
   return a === undefined || b === undefined ? NIL : distanceText(distanceOf(a, b), size);
 }
 
-/** What a search is told. */
-interface Search {
-  readonly centre: Position | { readonly member: Uint8Array };
-  readonly shape: Shape;
-  readonly unit: number;
-  readonly order: "ASC" | "DESC" | undefined;
+/** The options of a search, with their defaults. */
+class Search {
+  centre: Position | { readonly member: Uint8Array } | undefined;
+  shape: Shape | undefined;
+  unit = 1;
+  order: "ASC" | "DESC" | undefined;
   /** Infinity = all. */
-  readonly count: number;
+  count = Infinity;
   /** The first ones that are found will do. */
-  readonly any: boolean;
-  readonly withDistance: boolean;
-  readonly withHash: boolean;
-  readonly withPosition: boolean;
+  any = false;
+  withDistance = false;
+  withHash = false;
+  withPosition = false;
   /** Where the answer is stored, and whether distances are the scores there. */
-  readonly store: Uint8Array | undefined;
-  readonly storesDistance: boolean;
+  store: Uint8Array | undefined;
+  storesDistance = false;
 }
 
-type Draft = { -readonly [K in keyof Search]?: Search[K] };
+const COMMON_OPTIONS = ["ASC", "DESC", "COUNT", "ANY"];
+const SEARCH_OPTIONS = [...COMMON_OPTIONS, "FROMMEMBER", "FROMLONLAT", "BYRADIUS", "BYBOX"];
+const SHOW_OPTIONS = ["WITHDIST", "WITHHASH", "WITHCOORD"];
 
 function lengthArg(arg: Uint8Array | undefined, what: string): number {
   return doubleArg(arg ?? new Uint8Array(0), `ERR need numeric ${what}`);
 }
 
-/** Takes one option. @returns How many arguments it has behind it */
-type OptionReader = (draft: Draft, values: Args) => number;
-
-const SEARCH_OPTIONS: Readonly<Record<string, OptionReader>> = {
-  FROMMEMBER: (draft, [member]) => {
-    needNone(draft.centre);
-    draft.centre = { member: given(member) };
+/** Reads FROMMEMBER, FROMLONLAT, BYRADIUS or BYBOX. @returns How many arguments follow the word */
+function readArea(search: Search, word: string, [a, b, c]: Args): number {
+  // Two of a kind exclude each other.
+  if (word.startsWith("FROM") ? search.centre : search.shape) throw new Refusal(SYNTAX_ERROR);
+  if (word === "FROMMEMBER") {
+    search.centre = { member: given(a) };
     return 1;
-  },
-  FROMLONLAT: (draft, [longitude, latitude]) => {
-    needNone(draft.centre);
-    draft.centre = positionArgs(given(longitude), given(latitude));
+  }
+  if (word === "FROMLONLAT") {
+    search.centre = positionArgs(given(a), given(b));
     return 2;
-  },
-  BYRADIUS: (draft, [radius, unit]) => {
-    needNone(draft.shape);
-    draft.unit = unitArg(given(unit));
-    const length = lengthArg(radius, "radius");
-    if (length < 0) throw new Refusal("ERR radius cannot be negative");
-    draft.shape = { kind: "circle", radius: length * draft.unit };
+  }
+  const unit = search.unit = unitArg(given(word === "BYRADIUS" ? b : c));
+  if (word === "BYRADIUS") {
+    const radius = lengthArg(a, "radius");
+    if (radius < 0) throw new Refusal("ERR radius cannot be negative");
+    search.shape = { kind: "circle", radius: radius * unit };
     return 2;
-  },
-  BYBOX: (draft, [width, height, unit]) => {
-    needNone(draft.shape);
-    draft.unit = unitArg(given(unit));
-    const [wide, high] = [lengthArg(width, "width"), lengthArg(height, "height")];
-    if (wide < 0 || high < 0) throw new Refusal("ERR height or width cannot be negative");
-    draft.shape = { kind: "box", width: wide * draft.unit, height: high * draft.unit };
-    return 3;
-  },
-};
-
-/** An option without anything behind it. */
-function flag(name: "withDistance" | "withHash" | "withPosition" | "storesDistance"): OptionReader {
-  return (draft) => {
-    draft[name] = true;
-    return 0;
-  };
-}
-
-const SHOW_OPTIONS: Readonly<Record<string, OptionReader>> = {
-  WITHDIST: flag("withDistance"),
-  WITHHASH: flag("withHash"),
-  WITHCOORD: flag("withPosition"),
-};
-
-const COMMON_OPTIONS: Readonly<Record<string, OptionReader>> = {
-  ASC: (draft) => {
-    draft.order = "ASC";
-    return 0;
-  },
-  DESC: (draft) => {
-    draft.order = "DESC";
-    return 0;
-  },
-  COUNT: (draft, [count]) => {
-    draft.count = countArg(given(count), 1, "ERR COUNT must be > 0");
-    return 1;
-  },
-  ANY: (draft) => {
-    draft.any = true;
-    return 0;
-  },
-};
-
-const STORE_OPTIONS: Readonly<Record<string, OptionReader>> = {
-  STORE: (draft, [key]) => {
-    draft.store = given(key);
-    return 1;
-  },
-  STOREDIST: (draft, [key]) => {
-    draft.store = given(key);
-    draft.storesDistance = true;
-    return 1;
-  },
-};
-
-/** Two of a kind exclude each other. */
-function needNone(value: unknown): void {
-  if (value !== undefined) throw new Refusal(SYNTAX_ERROR);
+  }
+  const [width, height] = [lengthArg(a, "width"), lengthArg(b, "height")];
+  if (width < 0 || height < 0) throw new Refusal("ERR height or width cannot be negative");
+  search.shape = { kind: "box", width: width * unit, height: height * unit };
+  return 3;
 }
 
 function given(arg: Uint8Array | undefined): Uint8Array {
@@ -200,47 +134,41 @@ function given(arg: Uint8Array | undefined): Uint8Array {
   return arg;
 }
 
-function searchOf(
-  args: Args,
-  readers: Readonly<Record<string, OptionReader>>,
-  known: Draft,
-  name: string,
-): Search {
-  const draft = { ...known };
+/** Adds options to a search, and checks that it is complete. @param allowed The options that the command has */
+function readOptions(search: Search, args: Args, allowed: readonly string[], name: string): Search {
   for (let i = 0; i < args.length; i++) {
     const word = wordOf(args[i]);
-    if (!Object.hasOwn(readers, word)) throw new Refusal(SYNTAX_ERROR);
-    i += readers[word]!(draft, args.slice(i + 1));
+    if (!allowed.includes(word)) throw new Refusal(SYNTAX_ERROR);
+    if (word === "ASC" || word === "DESC") search.order = word;
+    else if (word === "COUNT") {
+      search.count = countArg(given(args[++i]), 1, "ERR COUNT must be > 0");
+    } else if (word === "ANY") search.any = true;
+    else if (word === "WITHDIST") search.withDistance = true;
+    else if (word === "WITHHASH") search.withHash = true;
+    else if (word === "WITHCOORD") search.withPosition = true;
+    else if (word.startsWith("STORE")) {
+      search.storesDistance ||= word === "STOREDIST";
+      if (name !== "geosearchstore") search.store = given(args[++i]);
+    } else i += readArea(search, word, args.slice(i + 1));
   }
-  if (draft.centre === undefined) {
+  if (search.centre === undefined) {
     throw new Refusal(`ERR exactly one of FROMMEMBER or FROMLONLAT can be specified for ${name}`);
   }
-  if (draft.shape === undefined) {
+  if (search.shape === undefined) {
     throw new Refusal(`ERR exactly one of BYRADIUS and BYBOX can be specified for ${name}`);
   }
-  if (draft.any && draft.count === undefined) {
+  if (search.any && search.count === Infinity) {
     throw new Refusal("ERR the ANY argument requires COUNT argument");
   }
-  const shows = draft.withDistance || draft.withHash || draft.withPosition;
-  if (draft.store !== undefined && shows) {
+  const shows = search.withDistance || search.withHash || search.withPosition;
+  if (search.store !== undefined && shows) {
     throw new Refusal(
       "ERR STORE option in GEORADIUS is not compatible with WITHDIST, WITHHASH and WITHCOORD options",
     );
   }
-  return {
-    centre: draft.centre,
-    shape: draft.shape,
-    unit: draft.unit ?? 1,
-    // A caller that wants some of them wants the nearest.
-    order: draft.order ?? (draft.any || draft.count === undefined ? undefined : "ASC"),
-    count: draft.count ?? Infinity,
-    any: draft.any ?? false,
-    withDistance: draft.withDistance ?? false,
-    withHash: draft.withHash ?? false,
-    withPosition: draft.withPosition ?? false,
-    store: draft.store,
-    storesDistance: draft.storesDistance ?? false,
-  };
+  // A caller that wants some of them wants the nearest.
+  if (!search.any && search.count !== Infinity) search.order ??= "ASC";
+  return search;
 }
 
 interface Found extends Scored {
@@ -249,20 +177,22 @@ interface Found extends Scored {
   readonly distance: number;
 }
 
-function find(key: StructureKey, head: CollectionHead, search: Search): Found[] {
-  let { centre } = search;
+function find(set: Collection, search: Search): Found[] {
+  if (set.head === undefined) return [];
+  const shape = search.shape!;
+  let centre = search.centre!;
   if ("member" in centre) {
-    const score = scoreOfMember(key, head, centre.member);
+    const score = scoreOfMember(set, centre.member);
     if (score === undefined) throw new Refusal("ERR could not decode requested zset member");
     centre = decodePosition(score);
   }
   const found: Found[] = [];
-  for (const [from, to] of rangesOf(search.shape, centre)) {
+  for (const [from, to] of rangesOf(shape, centre)) {
     const range = { from: sortableScore(from), to: sortableScore(to) };
-    for (const row of key.members(head.generation, "score", range)) {
+    for (const row of set.key.members(set.head.generation, "score", range)) {
       const { member, score } = ofScoreRow(row);
       const position = decodePosition(score);
-      const distance = distanceWithin(search.shape, centre, position);
+      const distance = distanceWithin(shape, centre, position);
       if (distance === undefined) continue;
       found.push({ member, score, position, distance });
       if (search.any && found.length >= search.count) break;
@@ -272,7 +202,7 @@ function find(key: StructureKey, head: CollectionHead, search: Search): Found[] 
   const sign = search.order === "DESC" ? -1 : 1;
   if (search.order !== undefined) found.sort((a, b) => sign * (a.distance - b.distance));
   else {
-    const rank = cellRanks(search.shape, centre);
+    const rank = cellRanks(shape, centre);
     found.sort((a, b) => rank(a.score) - rank(b.score));
   }
   return found.slice(0, search.count);
@@ -289,9 +219,7 @@ function itemOf({ member, score, position, distance }: Found, search: Search): R
 }
 
 function run(scene: Scene, name: Uint8Array, search: Search): Reply {
-  const key = new StructureKey(scene, name);
-  const head = key.collection("zset");
-  const found = head === undefined ? [] : find(key, head, search);
+  const found = find(new Collection(scene, name, "zset"), search);
   if (search.store === undefined) return array(found.map((one) => itemOf(one, search)));
   const scored = found.map(({ member, score, distance }) => {
     return { member, score: search.storesDistance ? distance / search.unit : score };
@@ -300,26 +228,28 @@ function run(scene: Scene, name: Uint8Array, search: Search): Reply {
 }
 
 function geoSearch(scene: Scene, [name, ...args]: Args): Reply {
-  const readers = { ...SEARCH_OPTIONS, ...COMMON_OPTIONS, ...SHOW_OPTIONS };
-  return run(scene, name!, searchOf(args, readers, {}, "geosearch"));
+  const allowed = [...SEARCH_OPTIONS, ...SHOW_OPTIONS];
+  return run(scene, name!, readOptions(new Search(), args, allowed, "geosearch"));
 }
 
 function geoSearchStore(scene: Scene, [store, name, ...args]: Args): Reply {
-  const storesDistance = { STOREDIST: flag("storesDistance") };
-  const readers = { ...SEARCH_OPTIONS, ...COMMON_OPTIONS, ...storesDistance };
-  return run(scene, name!, searchOf(args, readers, { store: store! }, "geosearchstore"));
+  const search = { ...new Search(), store };
+  const allowed = [...SEARCH_OPTIONS, "STOREDIST"];
+  return run(scene, name!, readOptions(search, args, allowed, "geosearchstore"));
 }
 
-/** The older forms. */
-function radius(name: string, byMember: boolean, mayStore: boolean): Command["evaluate"] {
-  const readers = { ...COMMON_OPTIONS, ...SHOW_OPTIONS, ...(mayStore ? STORE_OPTIONS : {}) };
-  return (scene, [key, ...args]) => {
-    const known: Draft = {};
-    const places = byMember ? 1 : 2;
-    SEARCH_OPTIONS[byMember ? "FROMMEMBER" : "FROMLONLAT"]!(known, args);
-    SEARCH_OPTIONS["BYRADIUS"]!(known, args.slice(places));
-    return run(scene, key!, searchOf(args.slice(places + 2), readers, known, name));
+/** GEORADIUS and GEORADIUSBYMEMBER, the older forms, and their read-only variants. */
+function radius(name: string): Command {
+  const [places, mayStore] = [name.includes("bymember") ? 1 : 2, !name.endsWith("_ro")];
+  const allowed = [...COMMON_OPTIONS, ...SHOW_OPTIONS, ...mayStore ? ["STORE", "STOREDIST"] : []];
+  const evaluate: Command["evaluate"] = (scene, [key, ...args]) => {
+    const search = new Search();
+    readArea(search, places === 1 ? "FROMMEMBER" : "FROMLONLAT", args);
+    readArea(search, "BYRADIUS", args.slice(places));
+    return run(scene, key!, readOptions(search, args.slice(places + 2), allowed, name));
   };
+  if (!mayStore) return command(name, -4 - places, "read", evaluate);
+  return command(name, -4 - places, "write denyoom", evaluate, { findKeys: storingKeys });
 }
 
 /** The key behind STORE or STOREDIST is one, too. */
@@ -329,41 +259,20 @@ function storingKeys(args: Args): Args {
   return store === undefined ? [args[0]!] : [args[0]!, store];
 }
 
-const geo = (
-  name: string,
-  arity: number,
-  kind: Parameters<typeof command>[3],
-  evaluate: Command["evaluate"],
-  more: Parameters<typeof command>[5] = {},
-) => command("geo", name, arity, kind, evaluate, more);
+/** GEOPOS and GEOHASH. */
+function positions(show: (position: Position) => Reply, missing: Reply): Command["evaluate"] {
+  return (scene, [name, ...members]) =>
+    array(positionsOf(scene, name!, members).map((one) => one ? show(one) : missing));
+}
+
+const command = commandsOf("geo");
 
 export const GEO_COMMANDS: readonly Command[] = [
-  geo("geoadd", -5, "write denyoom", add),
-  geo("geodist", -4, "read", distance),
-  geo(
-    "geopos",
-    -2,
-    "read",
-    (scene, [name, ...members]) =>
-      array(positionsOf(scene, name!, members).map((one) => one ? coordinates(one) : NIL_ARRAY)),
-  ),
-  geo(
-    "geohash",
-    -2,
-    "read",
-    (scene, [name, ...members]) =>
-      array(
-        positionsOf(scene, name!, members).map((one) => one ? bytes(utf8(geohashText(one))) : NIL),
-      ),
-  ),
-  geo("geosearch", -7, "read", geoSearch),
-  geo("geosearchstore", -8, "write denyoom", geoSearchStore, TWO_KEYS),
-  geo("georadius", -6, "write denyoom", radius("georadius", false, true), {
-    findKeys: storingKeys,
-  }),
-  geo("georadiusbymember", -5, "write denyoom", radius("georadiusbymember", true, true), {
-    findKeys: storingKeys,
-  }),
-  geo("georadius_ro", -6, "read", radius("georadius_ro", false, false)),
-  geo("georadiusbymember_ro", -5, "read", radius("georadiusbymember_ro", true, false)),
+  command("geoadd", -5, "write denyoom", add),
+  command("geodist", -4, "read", distance),
+  command("geopos", -2, "read", positions(coordinates, NIL_ARRAY)),
+  command("geohash", -2, "read", positions((one) => textReply(geohashText(one)), NIL)),
+  command("geosearch", -7, "read", geoSearch),
+  command("geosearchstore", -8, "write denyoom", geoSearchStore, TWO_KEYS),
+  ...["georadius", "georadiusbymember", "georadius_ro", "georadiusbymember_ro"].map(radius),
 ];

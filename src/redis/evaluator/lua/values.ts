@@ -61,6 +61,8 @@ const CHARS_PER_NUMERAL_STEP = 8;
 export class Run {
   /** Of the statement that runs, for errors. */
   line = 0;
+  /** What errors call the script. */
+  chunk = "user_script";
   /** The script has called `redis.setresp(3)`. */
   isResp3 = false;
   #steps: number;
@@ -128,7 +130,7 @@ export class Run {
   }
 
   place(): string {
-    return `user_script:${this.line}: `;
+    return `${this.chunk}:${this.line}: `;
   }
 
   payForCall(args: readonly LuaValue[]): void {

@@ -2,9 +2,9 @@
 // beginning each time, which registers the functions, and then the one that is meant. So a call finds nothing that an
 // earlier one left behind, and every server does the same. docs/develop/redis-compatibility.md, "Functions".
 
-import { EMPTY, latin } from "../../../base/bytes.ts";
+import { latin } from "../../../base/bytes.ts";
 import { RecentMap } from "../../../base/recent_map.ts";
-import { type Command, command, Refusal, type Scene } from "../command.ts";
+import { type Args, type Command, commandsOf, NO_KEYS, Refusal, type Scene } from "../command.ts";
 import { type Arguments, library } from "../lua/arguments.ts";
 import { readScript } from "../lua/parser.ts";
 import {
@@ -16,21 +16,20 @@ import {
   ScriptTooLong,
   textOf,
 } from "../lua/values.ts";
-import { intArg } from "../numbers.ts";
 import {
   answerOf,
   BYTES_PER_BYTE,
+  errorText,
+  keysBehind,
   LIBRARIES,
   LOAD_CONSTANTS,
-  problemOf,
+  refuse,
   SCRIPT_FLAGS,
   type Scriptable,
   ScriptRun,
 } from "./scripts.ts";
 import { Listings } from "./listings.ts";
 import { oneLine } from "./script_values.ts";
-
-type Args = readonly Uint8Array[];
 
 /** A function as FUNCTION LIST shows it. */
 export interface FunctionFacts {
@@ -51,29 +50,15 @@ const BAD_NAME =
   "ERR Library names can only contain letters, numbers, or underscores(_) and must " +
   "be at least one character long";
 
-/** Ends what registers functions. */
-function refuse(text: string): never {
-  throw new LuaError(LuaTable.of({ err: `ERR ${text}` }));
-}
-
-function place(line: number): string {
-  return `user_function:${line}: `;
-}
-
 /** A library that registers its functions. */
 class LoadRun extends Run {
+  override chunk = "user_function";
   readonly functions = new Map<string, Registered>();
-
-  override place(): string {
-    return place(this.line);
-  }
 }
 
 /** One FCALL. */
 class FunctionRun extends ScriptRun {
-  override place(): string {
-    return place(this.line);
-  }
+  override chunk = "user_function";
 }
 
 /** The options of redis.register_function with one argument. */
@@ -199,10 +184,7 @@ function registeredBy({ run: script }: Library, pay: (steps: number) => void) {
       throw new Refusal("ERR Error registering functions: FUNCTION LOAD timeout");
     }
     if (!(error instanceof LuaError)) throw error;
-    const { value } = error;
-    const own = value instanceof LuaTable ? value.get("err") : undefined;
-    const text = typeof own === "string" ? own : `ERR ${textOf(value)}`;
-    throw new Refusal(`ERR Error registering functions: ${oneLine(text)}`);
+    throw new Refusal(`ERR Error registering functions: ${errorText(error)}`);
   } finally {
     pay(LOAD_STEPS - run.stepsLeft);
   }
@@ -220,13 +202,8 @@ export function readLibrary(
 }
 
 /** Behind the names of the library and the function. @throws {Refusal} */
-function keysOfCall([, , count, ...args]: Args): Args {
-  const keys = intArg(count ?? EMPTY, "ERR Bad number of keys provided");
-  if (keys < 0) throw new Refusal("ERR Number of keys can't be negative");
-  if (keys > args.length) {
-    throw new Refusal("ERR Number of keys can't be greater than number of args");
-  }
-  return args.slice(0, keys);
+function keysOfCall(args: Args): Args {
+  return keysBehind(args.slice(2), "ERR Bad number of keys provided");
 }
 
 /** The arguments are the library's text, the function's name, and what is behind that in FCALL. */
@@ -245,17 +222,17 @@ function callFunction(commands: Scriptable, mayWrite: boolean): Command["evaluat
     const run = new FunctionRun(new Map(LIBRARIES), scene, commands, writes, text!, listings);
     const lists = [keys, listings.args]
       .map((values) => LuaTable.from(values.map(latin)));
-    const where = `${found.name}, on @user_function`;
-    const refusalOf = (error: LuaError) => problemOf(error, where, run);
-    return answerOf(run, scene, () => run.call(found.callback, lists)[0], refusalOf);
+    return answerOf(run, scene, found.name, () => run.call(found.callback, lists)[0]);
   };
 }
 
-const PLACES = { keys: { first: 0, last: 0, step: 0 }, findKeys: keysOfCall } as const;
+const PLACES = { keys: NO_KEYS, findKeys: keysOfCall } as const;
+
+const command = commandsOf("scripting");
 
 export function functionCommands(commands: Scriptable): readonly Command[] {
   return [
-    command("scripting", "fcall", -3, "write", callFunction(commands, true), PLACES),
-    command("scripting", "fcall_ro", -3, "read", callFunction(commands, false), PLACES),
+    command("fcall", -3, "write", callFunction(commands, true), PLACES),
+    command("fcall_ro", -3, "read", callFunction(commands, false), PLACES),
   ];
 }

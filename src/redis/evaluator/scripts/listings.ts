@@ -3,11 +3,9 @@
 // argument (src/redis/gateway/solo_commands.ts).
 
 import { concatBytes, equalBytes, fromHex, latin, toHex, utf8 } from "../../../base/bytes.ts";
-import { Refusal } from "../command.ts";
+import { type Args, Refusal } from "../command.ts";
 import { globOf } from "../glob.ts";
-import { array, bytes, decodeReply, encodeReply, type Reply } from "../reply.ts";
-
-type Args = readonly Uint8Array[];
+import { array, bytes, decodeReply, encodeReply, type Reply, textReply } from "../reply.ts";
 
 const CODE = "NOLISTING";
 const MARK = utf8("\u00ff\u0000listings");
@@ -31,7 +29,7 @@ export function wantedListing(reply: Reply): Args | undefined {
 
 /** The hidden argument that gives a script its listings. */
 export function listingsArg(listings: readonly Listing[]): Uint8Array {
-  const items = listings.flatMap(({ words, reply }) => [bytes(utf8(idOf(words))), reply]);
+  const items = listings.flatMap(({ words, reply }) => [textReply(idOf(words)), reply]);
   return concatBytes([MARK, encodeReply(array(items))]);
 }
 

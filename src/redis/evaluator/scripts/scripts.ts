@@ -2,16 +2,21 @@
 // done at one moment, and replicas get the rows that it wrote. Invariant: a script that fails has changed nothing, unless it
 // says so itself with `redis.error_reply`, as programs written for Redis expect. docs/develop/redis-compatibility.md, "Scripts".
 
-import { concatBytes, equalBytes, latin, utf8 } from "../../../base/bytes.ts";
+import { concatBytes, EMPTY, equalBytes, latin, utf8 } from "../../../base/bytes.ts";
+import { memoize } from "../../../base/memoize.ts";
 import { RecentMap } from "../../../base/recent_map.ts";
 import { sha1 } from "../../../base/sha1.ts";
 import {
+  type Args,
   type Command,
-  command,
   type CommandCall,
-  type KeyView,
+  commandsOf,
+  fitsArity,
+  NO_KEYS,
+  orRefusal,
   Refusal,
   type Scene,
+  sceneOver,
 } from "../command.ts";
 import { type Arguments, library, named } from "../lua/arguments.ts";
 import { BASICS, BITS, NUMBERS, TABLES } from "../lua/basics.ts";
@@ -31,8 +36,8 @@ import {
   textOf,
 } from "../lua/values.ts";
 import { cursorReply, placeArgs, type PlaceNumbers } from "../members.ts";
-import { countArg, intArg } from "../numbers.ts";
-import { array, bytes, integer, type Reply } from "../reply.ts";
+import { intArg } from "../numbers.ts";
+import { array, bytes, integer, refusal, type Reply, simple, textReply } from "../reply.ts";
 import { readingOf } from "../streams/reads.ts";
 import { Listings } from "./listings.ts";
 import {
@@ -44,8 +49,6 @@ import {
   TEXT_PER_STEP,
   valueOf,
 } from "./script_values.ts";
-
-type Args = readonly Uint8Array[];
 
 /** The commands that a script may run. */
 export interface Scriptable {
@@ -72,66 +75,25 @@ const OTHERS: ReadonlySet<string> = new Set(
     "auth client hello quit reset select acl command config info").split(" "),
 );
 
-/** What commands cost is the script's. */
-class PaidScene implements Scene {
-  constructor(readonly scene: Scene, readonly run: Run) {}
-
-  get rules() {
-    return this.scene.rules;
-  }
-
-  get isWhole() {
-    return this.scene.isWhole;
-  }
-
-  get nowMs() {
-    return this.scene.nowMs;
-  }
-
-  view(hashKey: Uint8Array): KeyView {
-    return this.scene.view(hashKey);
-  }
-
-  nextGeneration(): bigint {
-    return this.scene.nextGeneration();
-  }
-
-  chance(): number {
-    return this.scene.chance();
-  }
-
-  pay(steps: number): void {
-    this.run.pay(steps);
-  }
-
-  attempt(work: () => Reply): Reply {
-    return this.scene.attempt(work);
-  }
+function time({ nowMs }: Scene): Reply {
+  const parts = [Math.floor(nowMs / 1000), Math.floor(nowMs % 1000) * 1000];
+  return array(parts.map((part) => textReply(String(part))));
 }
 
+const command = commandsOf("scripting");
+
 /** Commands that a front answers by itself, and scripts ask for. */
-const ANSWERS = new Map<string, Pick<Command, "access" | "arity" | "evaluate">>([
-  ["time", {
-    access: "read",
-    arity: 1,
-    evaluate: ({ nowMs }) => {
-      const parts = [Math.floor(nowMs / 1000), Math.floor(nowMs % 1000) * 1000];
-      return array(parts.map((part) => bytes(utf8(String(part)))));
-    },
-  }],
-  ["ping", {
-    access: "read",
-    arity: -1,
-    evaluate: (_, [text]) => text === undefined ? { kind: "simple", text: "PONG" } : bytes(text),
-  }],
-  ["echo", { access: "read", arity: 2, evaluate: (_, [text]) => bytes(text) }],
+const ANSWERS: ReadonlyMap<string, Command> = new Map([
+  command("time", 1, "read", time),
+  command("ping", -1, "read", (_, [text]) => text === undefined ? simple("PONG") : bytes(text)),
+  command("echo", 2, "read", (_, [text]) => bytes(text)),
   // With the right number of arguments it does not come to this.
-  ["publish", { access: "write", arity: 3, evaluate: () => integer(0) }],
-  ["spublish", { access: "write", arity: 3, evaluate: () => integer(0) }],
+  command("publish", 3, "write", () => integer(0)),
+  command("spublish", 3, "write", () => integer(0)),
   // Their replies come from the gateway (listings.ts).
-  ["keys", { access: "read", arity: 2, evaluate: () => array([]) }],
-  ["scan", { access: "read", arity: -2, evaluate: () => array([]) }],
-]);
+  command("keys", 2, "read", () => array([])),
+  command("scan", -2, "read", () => array([])),
+].map((one) => [one.name, one]));
 
 /** Of a cursor as hexadecimal digits: scripts calculate with 53 bits. */
 const CURSOR_DIGITS = 13;
@@ -160,14 +122,9 @@ const places = new ScriptPlaces();
 const TOLD = utf8("\n--told");
 /** What is told of them, at most. */
 const TOLD_BYTES_MAX = 64 * 1024;
-const told = new WeakMap<Uint8Array, Uint8Array>();
 
 /** The text of a script or library, so that the answer tells of the commands; the same object each time. */
-export function toldScript(text: Uint8Array): Uint8Array {
-  let other = told.get(text);
-  if (other === undefined) told.set(text, other = concatBytes([text, TOLD]));
-  return other;
-}
+export const toldScript = memoize((text: Uint8Array) => concatBytes([text, TOLD]));
 
 function isTold(text: Uint8Array): boolean {
   return text.length > TOLD.length && equalBytes(text.subarray(-TOLD.length), TOLD);
@@ -175,7 +132,7 @@ function isTold(text: Uint8Array): boolean {
 
 /** One EVAL. */
 export class ScriptRun extends Run {
-  readonly #scene: PaidScene;
+  readonly #scene: Scene;
   readonly #commands: Scriptable;
   readonly #mayWrite: boolean;
   readonly #mayPublish: boolean;
@@ -197,7 +154,8 @@ export class ScriptRun extends Run {
     super(globals, STEPS_MAX);
     this.#listings = listings;
     this.#toldBytes = isTold(text) ? 0 : TOLD_BYTES_MAX;
-    this.#scene = new PaidScene(scene, this);
+    // The script pays for its commands.
+    this.#scene = sceneOver(scene, { pay: (steps) => this.pay(steps) });
     this.#commands = commands;
     this.#mayWrite = mayWrite;
     this.#mayPublish = scene.mayPublish === true;
@@ -210,9 +168,9 @@ export class ScriptRun extends Run {
   /** It is sent when the script is done: how many clients hear it is not known here. */
   #publish(args: Args, isSharded: boolean): Reply {
     // A front of an earlier version would not send it.
-    if (!this.#mayPublish) return failed("ERR This Redis command is not allowed from script");
+    if (!this.#mayPublish) return refusal("ERR This Redis command is not allowed from script");
     if (!this.#mayWrite) {
-      return failed("ERR Write commands are not allowed from read-only scripts.");
+      return refusal("ERR Write commands are not allowed from read-only scripts.");
     }
     const items = args.map(bytes);
     this.published.push(...isSharded ? [{ kind: "pairs", items } as const] : items);
@@ -246,7 +204,7 @@ export class ScriptRun extends Run {
   /** Runs a command. */
   ask(words: readonly LuaValue[]): Reply {
     if (words.length === 0) {
-      return failed("ERR Please specify at least one argument for this redis lib call");
+      return refusal("ERR Please specify at least one argument for this redis lib call");
     }
     this.pay(STEPS_PER_COMMAND);
     for (const word of words) {
@@ -254,25 +212,25 @@ export class ScriptRun extends Run {
     }
     const given = words.map(commandArg);
     if (!given.every((one) => one !== undefined)) {
-      return failed("ERR Lua redis lib command arguments must be strings or integers");
+      return refusal("ERR Lua redis lib command arguments must be strings or integers");
     }
     this.#tell(given);
     const args = given.slice(1);
     const name = String(words[0]).toLowerCase();
     const scene = this.#scene;
-    if (OTHERS.has(name)) return failed("ERR This Redis command is not allowed from script");
+    if (OTHERS.has(name)) return refusal("ERR This Redis command is not allowed from script");
     if ((name === "publish" || name === "spublish") && args.length === 2) {
       return this.#publish(args, name === "spublish");
     }
     const own = ANSWERS.get(name);
     const command = own ?? this.#commands.find(name);
-    if (command === undefined) return failed("ERR Unknown Redis command called from script");
+    if (command === undefined) return refusal("ERR Unknown Redis command called from script");
     const { access, arity } = command;
-    if (arity < 0 ? words.length < -arity : words.length !== arity) {
-      return failed("ERR Wrong number of args calling Redis command from script");
+    if (!fitsArity(arity, args.length)) {
+      return refusal("ERR Wrong number of args calling Redis command from script");
     }
     if (access === "write" && !this.#mayWrite) {
-      return failed("ERR Write commands are not allowed from read-only scripts.");
+      return refusal("ERR Write commands are not allowed from read-only scripts.");
     }
     if (name === "keys" || name === "scan") {
       return this.#listings.replyTo(name, args, (key) => this.#exists(key));
@@ -282,7 +240,7 @@ export class ScriptRun extends Run {
       this.#listings.wrote(this.#commands.keysOf({ name, args }));
     }
     if (isWaiting(name, args)) {
-      return failed(`ERR ${name} command is not allowed with BLOCK option from scripts`);
+      return refusal(`ERR ${name} command is not allowed with BLOCK option from scripts`);
     }
     this.need(CALLS_PER_COMMAND);
     const placed = placeArgs(name, args, places);
@@ -303,13 +261,8 @@ function isWaiting(name: string, args: Args): boolean {
   }
 }
 
-/** What a script, or a part of one, gives. @param refusalOf What a client is told of its error */
-export function answerOf(
-  run: ScriptRun,
-  scene: Scene,
-  work: () => LuaValue,
-  refusalOf: (error: LuaError) => Refusal,
-): Reply {
+/** What a script, or a part of one, gives. @param name Of the script or function, for errors */
+export function answerOf(run: ScriptRun, scene: Scene, name: string, work: () => LuaValue): Reply {
   try {
     const reply = replyOf(work(), run);
     const more = [...run.published, ...run.calls];
@@ -320,7 +273,9 @@ export function answerOf(
         `ERR the script was aborted after ${STEPS_MAX} steps, and nothing was written`,
       );
     }
-    if (error instanceof LuaError) throw refusalOf(error);
+    if (error instanceof LuaError) {
+      throw new Refusal(`${errorText(error)} script: ${name}, on @${run.chunk}:${run.line}.`);
+    }
     // JavaScript's own limits, of calls within calls.
     if (error instanceof RangeError) {
       throw new Refusal(`ERR the script was aborted, and nothing was written: ${error.message}`);
@@ -331,16 +286,12 @@ export function answerOf(
   }
 }
 
-function failed(text: string): Reply {
-  return { kind: "error", text };
-}
-
 function onlyText({ all }: Arguments): string | undefined {
   return all.length === 1 && typeof all[0] === "string" ? all[0] : undefined;
 }
 
 /** Ends a script as a command that fails does. */
-function refuse(text: string): never {
+export function refuse(text: string): never {
   throw new LuaError(LuaTable.of({ err: `ERR ${text}` }));
 }
 
@@ -466,13 +417,7 @@ export const BYTES_PER_BYTE = 170;
 const scripts = new RecentMap<string, Script>(128 * 1024 * 1024);
 
 /** The same by the object, where a server has kept it: to look for a text takes as long as a short script. */
-const byObject = new WeakMap<Uint8Array, Script>();
-
-function scriptOf(text: Uint8Array): Script {
-  let script = byObject.get(text);
-  if (script === undefined) byObject.set(text, script = readOrFind(text));
-  return script;
-}
+const scriptOf = memoize(readOrFind);
 
 /** The flags of a script's first line, given without its "#!". @throws {Refusal} */
 function flagsIn(shebang: string): readonly string[] {
@@ -512,20 +457,13 @@ function readOrFind(text: Uint8Array): Script {
 
 /** What is wrong with the text of a script. */
 export function scriptProblem(text: Uint8Array): Reply | undefined {
-  try {
-    scriptOf(text);
-    return undefined;
-  } catch (error) {
-    if (error instanceof Refusal) return { kind: "error", text: error.message };
-    throw error;
-  }
+  return orRefusal(() => void scriptOf(text));
 }
 
-/** What a client is told of a script that failed. @param place Its name, and where that stands */
-export function problemOf({ value }: LuaError, place: string, { line }: ScriptRun): Refusal {
+/** What a client is told of a script that failed. */
+export function errorText({ value }: LuaError): string {
   const own = value instanceof LuaTable ? value.get("err") : undefined;
-  const text = typeof own === "string" ? own : `ERR ${textOf(value)}`;
-  return new Refusal(`${oneLine(text)} script: ${place}:${line}.`);
+  return oneLine(typeof own === "string" ? own : `ERR ${textOf(value)}`);
 }
 
 const LIBRARY_NAMED: ReadonlyMap<string, LuaValue> = new Map(LIBRARIES);
@@ -538,33 +476,31 @@ function globalsWith(keys: LuaTable, args: LuaTable): Globals {
 
 function evalScript(commands: Scriptable, mayWrite: boolean): Command["evaluate"] {
   return (scene, [text, ...args]) => {
-    const keys = keysOfScript([text!, ...args]);
+    const keys = keysBehind(args);
     const script = scriptOf(text!);
     const list = (values: Args) => LuaTable.from(values.map(latin));
     const listings = new Listings(args.slice(1 + keys.length));
     const globals = globalsWith(list(keys), list(listings.args));
     const writes = mayWrite && !script.isReading;
     const run = new ScriptRun(globals, scene, commands, writes, text!, listings);
-    const refusalOf = (error: LuaError) => problemOf(error, `${script.sha}, on @user_script`, run);
-    return answerOf(run, scene, () => run.call(script.run, [])[0], refusalOf);
+    return answerOf(run, scene, script.sha, () => run.call(script.run, [])[0]);
   };
 }
 
-/** Behind their number. @throws {Refusal} */
-function keysOfScript([, count, ...args]: Args): Args {
-  if (intArg(count!) < 0) throw new Refusal("ERR Number of keys can't be negative");
-  const keys = countArg(count!, 0, "ERR Number of keys can't be negative");
+/** The keys of a script or a function, which follow their number. @param problem If that is no integer @throws {Refusal} */
+export function keysBehind([count = EMPTY, ...args]: Args, problem?: string): Args {
+  const keys = intArg(count, problem);
+  if (keys < 0) throw new Refusal("ERR Number of keys can't be negative");
   if (keys > args.length) {
     throw new Refusal("ERR Number of keys can't be greater than number of args");
   }
   return args.slice(0, keys);
 }
 
-const PLACES = { keys: { first: 0, last: 0, step: 0 }, findKeys: keysOfScript } as const;
-
 export function scriptCommands(commands: Scriptable): readonly Command[] {
+  const places = { keys: NO_KEYS, findKeys: (args: Args) => keysBehind(args.slice(1)) };
   return [
-    command("scripting", "eval", -3, "write", evalScript(commands, true), PLACES),
-    command("scripting", "eval_ro", -3, "read", evalScript(commands, false), PLACES),
+    command("eval", -3, "write", evalScript(commands, true), places),
+    command("eval_ro", -3, "read", evalScript(commands, false), places),
   ];
 }

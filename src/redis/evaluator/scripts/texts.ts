@@ -3,8 +3,10 @@
 // names refuses all of it. docs/internals/redis-format.md, "How a command runs".
 
 import { EMPTY, fromUtf8, utf8 } from "../../../base/bytes.ts";
+import { memoize } from "../../../base/memoize.ts";
 import { RecentMap } from "../../../base/recent_map.ts";
 import { sha1 } from "../../../base/sha1.ts";
+import type { CommandCall } from "../command.ts";
 
 /** Shorter ones travel with each command. */
 const NAMED_MIN = 200;
@@ -15,15 +17,10 @@ const SCRIPTED = /^(eval|fcall)(_ro)?$/;
 /** A server that knows no names is asked again after so long, ms: it may have been upgraded. */
 const PLAIN_MS = 60_000;
 
-interface Command {
-  readonly name: string;
-  readonly args: readonly Uint8Array[];
-}
-
 /** The parts of a request that are about texts. */
 interface Request {
   readonly keys: readonly Uint8Array[];
-  readonly commands: readonly Command[];
+  readonly commands: readonly CommandCall[];
   readonly scripts: readonly ScriptText[];
 }
 
@@ -33,24 +30,13 @@ export interface ScriptText {
   readonly text: Uint8Array;
 }
 
-interface Name {
-  readonly text: string;
-  readonly bytes: Uint8Array;
-}
-
 /** By the object: a front gives the same one each time. */
-const names = new WeakMap<Uint8Array, Name>();
+const nameOf = memoize((text: Uint8Array) => {
+  const hash = sha1(text);
+  return { text: hash, bytes: utf8(hash) };
+});
 
-function nameOf(text: Uint8Array): Name {
-  let name = names.get(text);
-  if (name === undefined) {
-    const hash = sha1(text);
-    names.set(text, name = { text: hash, bytes: utf8(hash) });
-  }
-  return name;
-}
-
-function isNamed({ name, args }: Command): boolean {
+function isNamed({ name, args }: CommandCall): boolean {
   return args.length > 0 && args[0]!.length >= NAMED_MIN && SCRIPTED.test(name);
 }
 
@@ -61,7 +47,7 @@ export class SentTexts {
   readonly #plain = new Map<string, number>();
 
   /** The form of a request; `undefined`: it has no texts. */
-  formOf(commands: readonly Command[]): RequestForm | undefined {
+  formOf(commands: readonly CommandCall[]): RequestForm | undefined {
     return commands.some(isNamed) ? new RequestForm(this.#sent, this.#plain) : undefined;
   }
 }

@@ -6,6 +6,7 @@ import { getBigU64BE, getU32BE, putBigU64BE, putU32BE } from "../../../base/inte
 import { compareBytes, concatBytes, EMPTY, equalBytes, toHex } from "../../../base/bytes.ts";
 import { Refusal, type Scene } from "../command.ts";
 import {
+  behind,
   entryNameBytes,
   entryNameFrom,
   type GroupName,
@@ -13,7 +14,7 @@ import {
   restOf,
   type StreamHead,
 } from "../heads.ts";
-import { behind, StructureKey } from "../structure_key.ts";
+import { StructureKey } from "../structure_key.ts";
 import { NAME_MAX, rowName } from "./entries.ts";
 
 /** Rows name consumers, some of them twice. */
@@ -139,7 +140,7 @@ export class Group {
   /** @returns `undefined`: there is no such stream, or no such group of it */
   static find(scene: Scene, stream: Uint8Array, name: Uint8Array): Group | undefined {
     const key = new StructureKey(scene, stream);
-    const head = key.stream();
+    const head = key.of("stream");
     const found = head?.groups.find((one) => equalBytes(one.name, name));
     return found && new Group(scene, key, head!, found);
   }

@@ -1,17 +1,26 @@
 // XGROUP and XINFO: groups of consumers are made and removed, and tell how far they are.
 
-import { equalBytes, fromUtf8, utf8 } from "../../../base/bytes.ts";
-import { type Command, command, Refusal, type Scene, SYNTAX_ERROR, wordOf } from "../command.ts";
+import { equalBytes, fromUtf8 } from "../../../base/bytes.ts";
+import {
+  type Args,
+  arityError,
+  type Command,
+  commandsOf,
+  NO_KEYS,
+  onlyOption,
+  Refusal,
+  type Scene,
+  SYNTAX_ERROR,
+  wordOf,
+} from "../command.ts";
 import type { StreamHead } from "../heads.ts";
 import { intArg } from "../numbers.ts";
-import { array, bytes, integer, NIL, OK, type Reply } from "../reply.ts";
+import { array, bytes, integer, mapReply, NIL, OK, type Reply, textReply } from "../reply.ts";
 import { StructureKey } from "../structure_key.ts";
 import { endOfRange, entryReply, NAME_MAX, nameArg, nameText, rowName } from "./entries.ts";
 import { type Consumer, Group, UNKNOWN } from "./groups.ts";
 import { lagOf } from "./reads.ts";
 import { between } from "./streams.ts";
-
-type Args = readonly Uint8Array[];
 
 /** Entries that XINFO STREAM key FULL shows without COUNT. */
 const SHOWN = 10;
@@ -30,9 +39,6 @@ interface Subcommand {
   readonly run: (scene: Scene, args: Args, word: string) => Reply;
 }
 
-/** It has no arguments. */
-const HELP: Subcommand = { least: 0, most: 0, run: () => NIL };
-
 function bySubcommand(
   name: string,
   subcommands: Readonly<Record<string, Subcommand>>,
@@ -40,19 +46,16 @@ function bySubcommand(
   return (scene, [word, ...args]) => {
     const known = wordOf(word).toLowerCase();
     if (known === "help" && args.length === 0) {
-      return array(Object.keys(subcommands).map((one) => bytes(utf8(one))));
+      return array(Object.keys(subcommands).map((one) => textReply(one)));
     }
-    const found = known === "help"
-      ? HELP
-      : Object.hasOwn(subcommands, known)
-      ? subcommands[known]
-      : undefined;
+    if (known === "help") throw new Refusal(arityError(`${name}|help`));
+    const found = Object.hasOwn(subcommands, known) ? subcommands[known] : undefined;
     if (found === undefined) {
       const text = fromUtf8(word!.subarray(0, 128));
       throw new Refusal(`ERR unknown subcommand '${text}'. Try ${name.toUpperCase()} HELP.`);
     }
     if (args.length < found.least || args.length > found.most) {
-      throw new Refusal(`ERR wrong number of arguments for '${name}|${known}' command`);
+      throw new Refusal(arityError(`${name}|${known}`));
     }
     return found.run(scene, args, fromUtf8(word!));
   };
@@ -88,7 +91,7 @@ function placeOf(id: Uint8Array, head: StreamHead | undefined): bigint {
 function create(scene: Scene, [stream, name, id, ...options]: Args, word: string): Reply {
   const { read, makes } = optionsOf(word, options);
   const key = new StructureKey(scene, stream!);
-  const known = key.stream();
+  const known = key.of("stream");
   if (known === undefined && !makes) throw new Refusal(NO_KEY);
   const last = placeOf(id!, known);
   if (Group.find(scene, stream!, name!) !== undefined) {
@@ -100,7 +103,7 @@ function create(scene: Scene, [stream, name, id, ...options]: Args, word: string
 
 /** A group that has to be there. @throws {Refusal} */
 function need(scene: Scene, stream: Uint8Array, name: Uint8Array, noKey = NO_KEY): Group {
-  if (new StructureKey(scene, stream).stream() === undefined) throw new Refusal(noKey);
+  if (new StructureKey(scene, stream).of("stream") === undefined) throw new Refusal(noKey);
   const group = Group.find(scene, stream, name);
   if (group === undefined) throw noGroup(stream, name);
   return group;
@@ -118,7 +121,7 @@ function setPlace(scene: Scene, [stream, name, id, ...options]: Args, word: stri
 
 function destroy(scene: Scene, [stream, name]: Args): Reply {
   const key = new StructureKey(scene, stream!);
-  const head = key.stream();
+  const head = key.of("stream");
   if (head === undefined) throw new Refusal(NO_KEY);
   const groups = head.groups.filter((one) => !equalBytes(one.name, name!));
   if (groups.length === head.groups.length) return integer(0);
@@ -142,31 +145,23 @@ function deleteConsumer(scene: Scene, [stream, name, consumer]: Args): Reply {
   return integer(pending ?? 0);
 }
 
-type Facts = readonly (readonly [name: string, value: Reply])[];
-
-function mapOf(facts: Facts): Reply {
-  return { kind: "map", items: facts.flatMap(([fact, value]) => [bytes(utf8(fact)), value]) };
-}
-
 /** How many entries XINFO STREAM key FULL shows; `undefined`: it was not said so. */
-function shownOf([full, word, count, ...rest]: Args): number | undefined {
+function shownOf([full, ...options]: Args): number | undefined {
   if (full === undefined) return undefined;
-  const isCounted = wordOf(word) === "COUNT" && count !== undefined;
-  if (wordOf(full) !== "FULL" || rest.length > 0 || (word !== undefined && !isCounted)) {
-    throw new Refusal(SYNTAX_ERROR);
-  }
-  const most = isCounted ? intArg(count) : SHOWN;
+  if (wordOf(full) !== "FULL") throw new Refusal(SYNTAX_ERROR);
+  const count = onlyOption(options, "COUNT");
+  const most = count === undefined ? SHOWN : intArg(count);
   return most === 0 ? Infinity : most < 0 ? SHOWN : most;
 }
 
-function progressOf(group: Group): Facts {
+function progressOf(group: Group): Record<string, Reply> {
   const { last, read } = group.state;
   const lag = lagOf(group);
-  return [
-    ["last-delivered-id", bytes(nameText(last))],
-    ["entries-read", read === UNKNOWN ? NIL : integer(read)],
-    ["lag", lag === undefined ? NIL : integer(lag)],
-  ];
+  return {
+    "last-delivered-id": bytes(nameText(last)),
+    "entries-read": read === UNKNOWN ? NIL : integer(read),
+    lag: lag === undefined ? NIL : integer(lag),
+  };
 }
 
 const timeOf = ({ activeMs }: Consumer) => integer(activeMs === 0 ? -1 : activeMs);
@@ -183,21 +178,21 @@ function wholeGroup(group: Group, shown: number): Reply {
   const consumers = group.consumers().map((one) => {
     const owned = group.owned(one.name, 0n, NAME_MAX, shown)
       .map((id) => array([bytes(nameText(id)), ...times(id)]));
-    return mapOf([
-      ["name", bytes(one.name)],
-      ["seen-time", integer(one.seenMs)],
-      ["active-time", timeOf(one)],
-      ["pel-count", integer(one.pending)],
-      ["pending", array(owned)],
-    ]);
+    return mapReply({
+      name: bytes(one.name),
+      "seen-time": integer(one.seenMs),
+      "active-time": timeOf(one),
+      "pel-count": integer(one.pending),
+      pending: array(owned),
+    });
   });
-  return mapOf([
-    ["name", bytes(group.name)],
+  return mapReply({
+    name: bytes(group.name),
     ...progressOf(group),
-    ["pel-count", integer(pending)],
-    ["pending", array(entries)],
-    ["consumers", array(consumers)],
-  ]);
+    "pel-count": integer(pending),
+    pending: array(entries),
+    consumers: array(consumers),
+  });
 }
 
 const NOTHING = "ERR no such key";
@@ -205,45 +200,45 @@ const NOTHING = "ERR no such key";
 function aboutStream(scene: Scene, [name, ...rest]: Args): Reply {
   const shown = shownOf(rest);
   const key = new StructureKey(scene, name!);
-  const head = key.stream();
+  const head = key.of("stream");
   if (head === undefined) throw new Refusal(NOTHING);
   const [first] = between(key, head, 0n, NAME_MAX, 1);
   const [last] = between(key, head, 0n, NAME_MAX, 1, true);
   const groups = () => Group.all(scene, key, head).map((group) => wholeGroup(group, shown!));
-  return mapOf([
-    ["length", integer(head.length)],
+  return mapReply({
+    length: integer(head.length),
     // Of the tree that a Redis has in place of rows, if its nodes are full.
-    ["radix-tree-keys", integer(Math.ceil(head.length / NODE_ENTRIES))],
-    ["radix-tree-nodes", integer(Math.ceil(head.length / NODE_ENTRIES) + 1)],
-    ["last-generated-id", bytes(nameText(head.last))],
-    ["max-deleted-entry-id", bytes(nameText(head.deleted))],
-    ["entries-added", integer(head.added)],
-    ["recorded-first-entry-id", bytes(nameText(first === undefined ? 0n : rowName(first)))],
-    ...(shown === undefined
-      ? [
-        ["groups", integer(head.groups.length)],
-        ["first-entry", first === undefined ? NIL : entryReply(first)],
-        ["last-entry", last === undefined ? NIL : entryReply(last)],
-      ] as const
-      : [
-        ["entries", array(between(key, head, 0n, NAME_MAX, shown).map(entryReply))],
-        ["groups", array(groups())],
-      ] as const),
-  ]);
+    "radix-tree-keys": integer(Math.ceil(head.length / NODE_ENTRIES)),
+    "radix-tree-nodes": integer(Math.ceil(head.length / NODE_ENTRIES) + 1),
+    "last-generated-id": bytes(nameText(head.last)),
+    "max-deleted-entry-id": bytes(nameText(head.deleted)),
+    "entries-added": integer(head.added),
+    "recorded-first-entry-id": bytes(nameText(first === undefined ? 0n : rowName(first))),
+    ...shown === undefined
+      ? {
+        groups: integer(head.groups.length),
+        "first-entry": first === undefined ? NIL : entryReply(first),
+        "last-entry": last === undefined ? NIL : entryReply(last),
+      }
+      : {
+        entries: array(between(key, head, 0n, NAME_MAX, shown).map(entryReply)),
+        groups: array(groups()),
+      },
+  });
 }
 
 function aboutGroups(scene: Scene, [name]: Args): Reply {
   const key = new StructureKey(scene, name!);
-  const head = key.stream();
+  const head = key.of("stream");
   if (head === undefined) throw new Refusal(NOTHING);
   return array(
     Group.all(scene, key, head).map((group) =>
-      mapOf([
-        ["name", bytes(group.name)],
-        ["consumers", integer(group.state.consumers)],
-        ["pending", integer(group.state.pending)],
+      mapReply({
+        name: bytes(group.name),
+        consumers: integer(group.state.consumers),
+        pending: integer(group.state.pending),
         ...progressOf(group),
-      ])
+      })
     ),
   );
 }
@@ -252,12 +247,12 @@ function aboutConsumers(scene: Scene, [stream, name]: Args): Reply {
   const { nowMs } = scene;
   return array(
     need(scene, stream!, name!, NOTHING).consumers().map((one) =>
-      mapOf([
-        ["name", bytes(one.name)],
-        ["pending", integer(one.pending)],
-        ["idle", integer(nowMs - one.seenMs)],
-        ["inactive", integer(one.activeMs === 0 ? -1 : nowMs - one.activeMs)],
-      ])
+      mapReply({
+        name: bytes(one.name),
+        pending: integer(one.pending),
+        idle: integer(nowMs - one.seenMs),
+        inactive: integer(one.activeMs === 0 ? -1 : nowMs - one.activeMs),
+      })
     ),
   );
 }
@@ -277,12 +272,11 @@ const xinfo = bySubcommand("xinfo", {
 });
 
 /** The key stands behind the second word. */
-const SECOND = {
-  keys: { first: 0, last: 0, step: 0 },
-  findKeys: ([, name]: Args) => name ? [name] : [],
-};
+const SECOND = { keys: NO_KEYS, findKeys: ([, name]: Args) => name ? [name] : [] };
+
+const command = commandsOf("stream");
 
 export const STREAM_INFO: readonly Command[] = [
-  command("stream", "xgroup", -2, "write", xgroup, SECOND),
-  command("stream", "xinfo", -2, "read", xinfo, SECOND),
+  command("xgroup", -2, "write", xgroup, SECOND),
+  command("xinfo", -2, "read", xinfo, SECOND),
 ];

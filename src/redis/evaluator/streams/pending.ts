@@ -1,10 +1,11 @@
 // Commands on entries that consumers of a group have got and not acknowledged: XACK, XPENDING, XCLAIM and XAUTOCLAIM.
 
-import { fromUtf8, utf8 } from "../../../base/bytes.ts";
+import { fromUtf8 } from "../../../base/bytes.ts";
 import {
+  type Args,
   checkRows,
   type Command,
-  command,
+  commandsOf,
   Refusal,
   type Scene,
   SYNTAX_ERROR,
@@ -13,11 +14,9 @@ import {
 } from "../command.ts";
 import { entryNameBytes } from "../heads.ts";
 import { countArg, intArg } from "../numbers.ts";
-import { array, bytes, integer, NIL, NIL_ARRAY, type Reply } from "../reply.ts";
+import { array, bytes, integer, NIL, NIL_ARRAY, type Reply, textReply } from "../reply.ts";
 import { endOfRange, NAME_MAX, nameArg, namedReply, nameText } from "./entries.ts";
 import { type Delivery, Group } from "./groups.ts";
-
-type Args = readonly Uint8Array[];
 
 /** Entries that one command claims. */
 const CLAIMED_MAX = 10_000;
@@ -54,7 +53,7 @@ function summary(group: Group): Reply {
   if (pending === 0) return array([integer(0), NIL, NIL, NIL_ARRAY]);
   const ends = [false, true].map((reverse) => group.pending(0n, NAME_MAX, 1, reverse)[0]![0]);
   const consumers = group.consumers().filter((one) => one.pending > 0)
-    .map((one) => array([bytes(one.name), bytes(utf8(String(one.pending)))]));
+    .map((one) => array([bytes(one.name), textReply(String(one.pending))]));
   return array([integer(pending), ...ends.map((id) => bytes(nameText(id))), array(consumers)]);
 }
 
@@ -144,12 +143,8 @@ function claim(scene: Scene, [stream, name, consumer, idle, ...args]: Args): Rep
   const idleMs = idleArg(idle!, "XCLAIM");
   const { nowMs } = scene;
   const count = namesIn(args);
-  let { atMs, times, isForced, isNameOnly }: Omit<Claim, "consumer" | "idleMs"> = {
-    atMs: nowMs,
-    times: undefined,
-    isForced: false,
-    isNameOnly: false,
-  };
+  let [atMs, isForced, isNameOnly] = [nowMs, false, false];
+  let times: number | undefined;
   let last = 0n;
   for (let i = count; i < args.length; i++) {
     const [word, value] = [wordOf(args[i]), args[i + 1]];
@@ -215,9 +210,11 @@ function claimNext(scene: Scene, [stream, name, consumer, idle, start, ...args]:
   return array([bytes(nameText(looked[at]?.[0] ?? 0n)), array(claimed), array(gone)]);
 }
 
+const command = commandsOf("stream");
+
 export const PENDING_COMMANDS: readonly Command[] = [
-  command("stream", "xack", -4, "write fast", acknowledge),
-  command("stream", "xpending", -3, "read", listPending),
-  command("stream", "xclaim", -6, "write fast", claim),
-  command("stream", "xautoclaim", -6, "write fast", claimNext),
+  command("xack", -4, "write fast", acknowledge),
+  command("xpending", -3, "read", listPending),
+  command("xclaim", -6, "write fast", claim),
+  command("xautoclaim", -6, "write fast", claimNext),
 ];

@@ -2,8 +2,10 @@
 
 import { fromUtf8 } from "../../../base/bytes.ts";
 import {
+  type Args,
   type Command,
-  command,
+  commandsOf,
+  NO_KEYS,
   Refusal,
   type Scene,
   SYNTAX_ERROR,
@@ -17,8 +19,6 @@ import { StructureKey } from "../structure_key.ts";
 import { entryReply, NAME_MAX, nameArg, namedReply, rowName } from "./entries.ts";
 import { Group, UNKNOWN } from "./groups.ts";
 import { between } from "./streams.ts";
-
-type Args = readonly Uint8Array[];
 
 /** Entries that a consumer gets at a time, whatever COUNT says: it asks again for the others. */
 const GIVEN_MAX = 10_000;
@@ -62,17 +62,15 @@ export function isNew(place: Uint8Array): boolean {
 export function readingOf(args: Args, isGrouped = false): Reading {
   let block: Uint8Array | undefined;
   let [count, isAcknowledged] = [Infinity, false];
-  let members: readonly [Uint8Array, Uint8Array] | undefined;
+  let member: { readonly name: Uint8Array; readonly consumer: Uint8Array } | undefined;
   for (let i = 0; i < args.length; i++) {
     const word = wordOf(args[i]);
     const [value, other] = [args[i + 1], args[i + 2]];
     if (word === "STREAMS" && value !== undefined) {
-      return {
-        block,
-        count,
-        ...streamsOf(args.slice(i + 1)),
-        ...groupOf(isGrouped, members, isAcknowledged),
-      };
+      const reading = { block, count, ...streamsOf(args.slice(i + 1)) };
+      if (!isGrouped) return reading;
+      if (member === undefined) throw new Refusal("ERR Missing GROUP option for XREADGROUP");
+      return { ...reading, group: { ...member, isAcknowledged } };
     } else if (word === "BLOCK" && value !== undefined) {
       block = value;
       i++;
@@ -81,7 +79,7 @@ export function readingOf(args: Args, isGrouped = false): Reading {
       i++;
     } else if (word === "GROUP" && other !== undefined) {
       if (!isGrouped) throw onlyOfGroups(word);
-      members = [value!, other];
+      member = { name: value!, consumer: other };
       i += 2;
     } else if (word === "NOACK") {
       if (!isGrouped) throw onlyOfGroups(word);
@@ -107,17 +105,6 @@ function streamsOf(names: Args): Pick<Reading, "keys" | "places"> {
   return { keys: names.slice(0, half), places: names.slice(half) };
 }
 
-function groupOf(
-  isGrouped: boolean,
-  members: readonly [Uint8Array, Uint8Array] | undefined,
-  isAcknowledged: boolean,
-): Pick<Reading, "group"> {
-  if (!isGrouped) return {};
-  if (members === undefined) throw new Refusal("ERR Missing GROUP option for XREADGROUP");
-  const [name, consumer] = members;
-  return { group: { name, consumer, isAcknowledged } };
-}
-
 function read(scene: Scene, args: Args): Reply {
   const { count, keys, places } = readingOf(args);
   const items = keys.flatMap((name, i) => {
@@ -126,7 +113,7 @@ function read(scene: Scene, args: Args): Reply {
     // What is last now has no followers.
     const after = wordOf(place) === "$" ? NAME_MAX : nameArg(place);
     const key = new StructureKey(scene, name);
-    const head = key.stream();
+    const head = key.of("stream");
     if (head === undefined || after >= head.last) return [];
     const rows = between(key, head, after + 1n, NAME_MAX, count);
     return rows.length === 0 ? [] : [bytes(name), array(rows.map(entryReply))];
@@ -171,11 +158,7 @@ export function lagOf({ key, head, state }: Group): number | undefined {
 }
 
 /** What the group has given to no consumer. */
-function giveNew(
-  scene: Scene,
-  group: Group,
-  { count, group: asked }: Reading,
-): readonly Reply[] {
+function giveNew(scene: Scene, group: Group, { count, group: asked }: Reading): readonly Reply[] {
   const { key, head } = group;
   const { consumer, isAcknowledged } = asked!;
   const rowBytes = ROW_BYTES + 2 * (key.nameBytes + consumer.length);
@@ -256,15 +239,13 @@ function readAsGroup(scene: Scene, args: Args): Reply {
 }
 
 /** The arguments say where the keys are. */
-const PLACES = { first: 0, last: 0, step: 0 };
+function placesOf(isGrouped: boolean): Pick<Command, "keys" | "findKeys"> {
+  return { keys: NO_KEYS, findKeys: (args) => readingOf(args, isGrouped).keys };
+}
+
+const command = commandsOf("stream");
 
 export const STREAM_READS: readonly Command[] = [
-  command("stream", "xread", -4, "read", read, {
-    keys: PLACES,
-    findKeys: (args) => readingOf(args).keys,
-  }),
-  command("stream", "xreadgroup", -7, "write", readAsGroup, {
-    keys: PLACES,
-    findKeys: (args) => readingOf(args, true).keys,
-  }),
+  command("xread", -4, "read", read, placesOf(false)),
+  command("xreadgroup", -7, "write", readAsGroup, placesOf(true)),
 ];

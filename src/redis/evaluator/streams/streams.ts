@@ -3,9 +3,12 @@
 import { EMPTY } from "../../../base/bytes.ts";
 import { RecentMap } from "../../../base/recent_map.ts";
 import {
+  type Args,
+  arityError,
   checkRows,
   type Command,
-  command,
+  commandsOf,
+  onlyOption,
   Refusal,
   type Row,
   type Scene,
@@ -32,8 +35,6 @@ import {
 /** A stream that loses fewer entries keeps its life, and one that would keep more, or more bytes. */
 const REWRITTEN_MIN = 1000;
 const REWRITTEN_BYTES_MAX = 256 * 1024;
-
-type Args = readonly Uint8Array[];
 
 /** So many rows are read first, and then as many again, until they have so many bytes: a command may read 64 MiB. */
 const FIRST_PAGE = 16;
@@ -220,10 +221,10 @@ function add(scene: Scene, [name, ...args]: Args): Reply {
   }
   const [id, ...fields] = args.slice(at);
   if (id === undefined || fields.length === 0 || fields.length % 2 !== 0) {
-    throw new Refusal("ERR wrong number of arguments for 'xadd' command");
+    throw new Refusal(arityError("xadd"));
   }
   const key = new StructureKey(scene, name!);
-  if (!makes && key.stream() === undefined) return NIL;
+  if (!makes && key.of("stream") === undefined) return NIL;
   const head = key.streamToFill();
   const last = newName(id, scene.nowMs, head.last);
   key.putMember(head.generation, "entry", entryNameBytes(last), encodeFields(fields));
@@ -236,7 +237,7 @@ function trim(scene: Scene, [name, ...args]: Args): Reply {
   const found = cutOf(args);
   if (found === undefined || found[1] !== args.length) throw new Refusal(SYNTAX_ERROR);
   const key = new StructureKey(scene, name!);
-  const head = key.stream();
+  const head = key.of("stream");
   if (head === undefined) return integer(0);
   const shorter = cut(scene, key, head, found[0]);
   if (shorter.length < head.length) key.put(shorter);
@@ -246,7 +247,7 @@ function trim(scene: Scene, [name, ...args]: Args): Reply {
 function remove(scene: Scene, [name, ...ids]: Args): Reply {
   const names = ids.map((id) => nameArg(id));
   const key = new StructureKey(scene, name!);
-  const head = key.stream();
+  const head = key.of("stream");
   if (head === undefined) return integer(0);
   let { length, deleted } = head;
   for (const one of names) {
@@ -276,16 +277,13 @@ export function between(
 }
 
 function range(reverse: boolean): Command["evaluate"] {
-  return (scene, [name, one, other, word, count, ...rest]) => {
+  return (scene, [name, one, other, ...options]) => {
     const [from, to] = reverse ? [other!, one!] : [one!, other!];
     const [start, end] = [endOfRange(from, true), endOfRange(to, false)];
-    if ((word !== undefined && wordOf(word) !== "COUNT") || rest.length > 0) {
-      throw new Refusal(SYNTAX_ERROR);
-    }
-    if (word !== undefined && count === undefined) throw new Refusal(SYNTAX_ERROR);
+    const count = onlyOption(options, "COUNT");
     const wanted = count === undefined ? Infinity : Math.max(0, intArg(count));
     const key = new StructureKey(scene, name!);
-    const head = key.stream();
+    const head = key.of("stream");
     if (wanted === 0 && head !== undefined) return NIL_ARRAY;
     const rows = head === undefined ? [] : between(key, head, start, end, wanted, reverse);
     return array(rows.map(entryReply));
@@ -310,7 +308,7 @@ function setLast(scene: Scene, [name, id, ...args]: Args): Reply {
     );
   }
   const key = new StructureKey(scene, name!);
-  const head = key.stream();
+  const head = key.of("stream");
   if (head === undefined) throw new Refusal("ERR no such key");
   const [top] = between(key, head, 0n, NAME_MAX, 1, true);
   if (top !== undefined && last < rowName(top)) {
@@ -326,15 +324,17 @@ function setLast(scene: Scene, [name, id, ...args]: Args): Reply {
 }
 
 function length(scene: Scene, [name]: Args): Reply {
-  return integer(new StructureKey(scene, name!).stream()?.length ?? 0);
+  return integer(new StructureKey(scene, name!).of("stream")?.length ?? 0);
 }
 
+const command = commandsOf("stream");
+
 export const STREAM_COMMANDS: readonly Command[] = [
-  command("stream", "xadd", -5, "write denyoom fast", add),
-  command("stream", "xdel", -3, "write fast", remove),
-  command("stream", "xsetid", -3, "write denyoom fast", setLast),
-  command("stream", "xtrim", -4, "write", trim),
-  command("stream", "xlen", 2, "read fast", length),
-  command("stream", "xrange", -4, "read", range(false)),
-  command("stream", "xrevrange", -4, "read", range(true)),
+  command("xadd", -5, "write denyoom fast", add),
+  command("xdel", -3, "write fast", remove),
+  command("xsetid", -3, "write denyoom fast", setLast),
+  command("xtrim", -4, "write", trim),
+  command("xlen", 2, "read fast", length),
+  command("xrange", -4, "read", range(false)),
+  command("xrevrange", -4, "read", range(true)),
 ];

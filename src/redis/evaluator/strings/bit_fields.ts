@@ -1,19 +1,25 @@
 // BITFIELD: integers of any width within a string, read and written at any bit.
 
 import { EMPTY } from "../../../base/bytes.ts";
-import { type Command, command, Refusal, type Scene, SYNTAX_ERROR, wordOf } from "../command.ts";
+import {
+  type Args,
+  type Command,
+  commandsOf,
+  Refusal,
+  type Scene,
+  SYNTAX_ERROR,
+  wordOf,
+} from "../command.ts";
 import { int64Arg, intArg } from "../numbers.ts";
 import { array, integer, NIL, type Reply } from "../reply.ts";
 import { StructureKey } from "../structure_key.ts";
+import { bitAt, OFFSET_MAX, OFFSET_PROBLEM, putBit } from "./bits.ts";
 
-type Args = readonly Uint8Array[];
 type Overflow = "WRAP" | "SAT" | "FAIL";
 
 const TYPE_PROBLEM =
   "ERR Invalid bitfield type. Use something like i16 u8. Note that u64 is not supported but i64 is.";
-const OFFSET_PROBLEM = "ERR bit offset is not an integer or out of range";
-/** Redis' strings end there. */
-const OFFSET_MAX = 2 ** 32;
+
 const HASH_SIGN = 0x23;
 
 /** One step of a command. */
@@ -66,19 +72,14 @@ function stepsOf(args: Args): Step[] {
 
 function read(value: Uint8Array, { bits, offset, isSigned }: Step): bigint {
   let found = 0n;
-  for (let at = offset; at < offset + bits; at++) {
-    const bit = ((value[Math.floor(at / 8)] ?? 0) >> (7 - at % 8)) & 1;
-    found = found * 2n + BigInt(bit);
-  }
+  for (let at = offset; at < offset + bits; at++) found = found * 2n + BigInt(bitAt(value, at));
   return isSigned ? BigInt.asIntN(bits, found) : found;
 }
 
 function write(value: Uint8Array, { bits, offset }: Step, number: bigint): void {
   let left = BigInt.asUintN(bits, number);
   for (let at = offset + bits - 1; at >= offset; at--, left >>= 1n) {
-    const mask = 0x80 >> at % 8;
-    const byte = Math.floor(at / 8);
-    value[byte] = (left & 1n) === 1n ? value[byte]! | mask : value[byte]! & ~mask;
+    putBit(value, at, (left & 1n) === 1n);
   }
 }
 
@@ -93,7 +94,7 @@ function fitted(number: bigint, { bits, isSigned, overflow }: Step): bigint | un
 
 function perform(scene: Scene, name: Uint8Array, steps: readonly Step[]): Reply {
   const key = new StructureKey(scene, name);
-  const head = key.string();
+  const head = key.of("string");
   const writes = steps.filter(({ kind }) => kind !== "GET");
   const ends = writes.map(({ offset, bits }) => Math.ceil((offset + bits) / 8));
   const old = head?.value ?? EMPTY;
@@ -114,20 +115,18 @@ function perform(scene: Scene, name: Uint8Array, steps: readonly Step[]): Reply 
     return integer(step.kind === "SET" ? before : after);
   });
   if (isChanged) {
-    key.put({ type: "string", value, expireMs: head?.expireMs ?? key.newExpiry() });
+    key.putString(value, head?.expireMs);
   }
   return array(items);
 }
 
+const command = commandsOf("bitmap");
+
 export const BIT_FIELD_COMMANDS: readonly Command[] = [
-  command(
-    "bitmap",
-    "bitfield",
-    -2,
-    "write denyoom",
-    (scene, [name, ...args]) => perform(scene, name!, stepsOf(args)),
-  ),
-  command("bitmap", "bitfield_ro", -2, "read fast", (scene, [name, ...args]) => {
+  command("bitfield", -2, "write denyoom", (scene, [name, ...args]) => {
+    return perform(scene, name!, stepsOf(args));
+  }),
+  command("bitfield_ro", -2, "read fast", (scene, [name, ...args]) => {
     const steps = stepsOf(args);
     if (steps.some(({ kind }) => kind !== "GET")) {
       throw new Refusal("ERR BITFIELD_RO only supports the GET subcommand");

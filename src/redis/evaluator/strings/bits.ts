@@ -1,16 +1,22 @@
 // Commands on the bits of strings; the first bit is the highest one of the first byte.
 
 import { EMPTY } from "../../../base/bytes.ts";
-import { type Command, command, Refusal, type Scene, SYNTAX_ERROR, wordOf } from "../command.ts";
+import {
+  type Args,
+  type Command,
+  commandsOf,
+  Refusal,
+  type Scene,
+  SYNTAX_ERROR,
+  wordOf,
+} from "../command.ts";
 import { intArg } from "../numbers.ts";
 import { integer, type Reply } from "../reply.ts";
 import { StructureKey } from "../structure_key.ts";
 
-type Args = readonly Uint8Array[];
-
-const OFFSET_PROBLEM = "ERR bit offset is not an integer or out of range";
+export const OFFSET_PROBLEM = "ERR bit offset is not an integer or out of range";
 /** Redis' strings are shorter. */
-const OFFSET_MAX = 2 ** 32;
+export const OFFSET_MAX = 2 ** 32;
 
 function offsetArg(arg: Uint8Array): number {
   const offset = intArg(arg, OFFSET_PROBLEM);
@@ -19,11 +25,16 @@ function offsetArg(arg: Uint8Array): number {
 }
 
 function valueOf(scene: Scene, name: Uint8Array): Uint8Array {
-  return new StructureKey(scene, name).string()?.value ?? EMPTY;
+  return new StructureKey(scene, name).of("string")?.value ?? EMPTY;
 }
 
-function bitAt(value: Uint8Array, offset: number): number {
+export function bitAt(value: Uint8Array, offset: number): number {
   return ((value[Math.floor(offset / 8)] ?? 0) >> (7 - offset % 8)) & 1;
+}
+
+export function putBit(value: Uint8Array, offset: number, isSet: boolean): void {
+  const [byte, mask] = [Math.floor(offset / 8), 0x80 >> offset % 8];
+  value[byte] = isSet ? value[byte]! | mask : value[byte]! & ~mask;
 }
 
 function setBit(scene: Scene, [name, offset, bit]: Args): Reply {
@@ -33,7 +44,7 @@ function setBit(scene: Scene, [name, offset, bit]: Args): Reply {
     throw new Refusal("ERR bit is not an integer or out of range");
   }
   const key = new StructureKey(scene, name!);
-  const head = key.string();
+  const head = key.of("string");
   const old = head?.value ?? EMPTY;
   const byte = Math.floor(at / 8);
   // A write would abort the transactions that watch the key.
@@ -42,9 +53,8 @@ function setBit(scene: Scene, [name, offset, bit]: Args): Reply {
   key.checkLength(length);
   const value = new Uint8Array(length);
   value.set(old);
-  const mask = 0x80 >> at % 8;
-  value[byte] = wanted === 1 ? value[byte]! | mask : value[byte]! & ~mask;
-  key.put({ type: "string", value, expireMs: head?.expireMs ?? key.newExpiry() });
+  putBit(value, at, wanted === 1);
+  key.putString(value, head?.expireMs);
   return integer(bitAt(old, at));
 }
 
@@ -96,7 +106,7 @@ function position(scene: Scene, [name, bit, start, end, unit, ...rest]: Args): R
   if (rest.length > 0) throw new Refusal(SYNTAX_ERROR);
   const wanted = intArg(bit!);
   if (wanted !== 0 && wanted !== 1) throw new Refusal("ERR The bit argument must be 1 or 0.");
-  const head = new StructureKey(scene, name!).string();
+  const head = new StructureKey(scene, name!).of("string");
   const value = head?.value ?? EMPTY;
   const [first, last] = partOf(value, start, end, unit);
   if (head === undefined) return integer(wanted === 0 ? 0 : -1);
@@ -140,19 +150,21 @@ function operate(scene: Scene, [operation, to, ...names]: Args): Reply {
   }
   const key = new StructureKey(scene, to!);
   if (length === 0) key.remove();
-  else key.put({ type: "string", value: joined, expireMs: key.newExpiry() });
+  else key.putString(joined);
   return integer(length);
 }
 
+const command = commandsOf("bitmap");
+
 export const BIT_COMMANDS: readonly Command[] = [
-  command("bitmap", "getbit", 3, "read fast", (scene, [name, offset]) => {
+  command("getbit", 3, "read fast", (scene, [name, offset]) => {
     const at = offsetArg(offset!);
     return integer(bitAt(valueOf(scene, name!), at));
   }),
-  command("bitmap", "setbit", 4, "write denyoom", setBit),
-  command("bitmap", "bitcount", -2, "read", count),
-  command("bitmap", "bitpos", -3, "read", position),
-  command("bitmap", "bitop", -4, "write denyoom", operate, {
+  command("setbit", 4, "write denyoom", setBit),
+  command("bitcount", -2, "read", count),
+  command("bitpos", -3, "read", position),
+  command("bitop", -4, "write denyoom", operate, {
     keys: { first: 2, last: -1, step: 1 },
   }),
 ];

@@ -2,8 +2,9 @@
 // bytes, so that long strings are refused.
 
 import {
+  type Args,
   type Command,
-  command,
+  commandsOf,
   Refusal,
   type Scene,
   SYNTAX_ERROR,
@@ -11,39 +12,26 @@ import {
   wordOf,
 } from "../command.ts";
 import { intArg } from "../numbers.ts";
-import { array, bytes, integer, type Reply } from "../reply.ts";
+import { array, bytes, integer, mapReply, type Reply } from "../reply.ts";
 import { StructureKey } from "../structure_key.ts";
-
-type Args = readonly Uint8Array[];
 
 /** Pairs of bytes: 16 million take 32 MiB and about 40 ms. */
 const PAIRS_MAX = 2 ** 24;
 const PAIRS_PER_STEP = 40;
 
-interface Options {
-  /** What is answered. */
-  answer: "text" | "length" | "places";
-  hasLengths: boolean;
-  shortest: number;
-}
-
-function optionsOf(args: Args): Options {
-  const options: Options = { answer: "text", hasLengths: false, shortest: 0 };
+function optionsOf(args: Args): { readonly words: ReadonlySet<string>; readonly shortest: number } {
   const words = new Set<string>();
+  let shortest = 0;
   for (let i = 0; i < args.length; i++) {
     const word = wordOf(args[i]);
-    if (word === "MINMATCHLEN" && i + 1 < args.length) {
-      options.shortest = Math.max(0, intArg(args[++i]!));
-    } else if (word === "LEN" || word === "IDX" || word === "WITHMATCHLEN") words.add(word);
+    if (word === "MINMATCHLEN" && i + 1 < args.length) shortest = Math.max(0, intArg(args[++i]!));
+    else if (word === "LEN" || word === "IDX" || word === "WITHMATCHLEN") words.add(word);
     else throw new Refusal(SYNTAX_ERROR);
   }
   if (words.has("LEN") && words.has("IDX")) {
     throw new Refusal("ERR If you want both the length and indexes, please just use IDX.");
   }
-  if (words.has("LEN")) options.answer = "length";
-  if (words.has("IDX")) options.answer = "places";
-  options.hasLengths = words.has("WITHMATCHLEN");
-  return options;
+  return { words, shortest };
 }
 
 /** Bytes that follow each other in both strings: where they begin, and how many there are. */
@@ -97,13 +85,13 @@ function stringOf(scene: Scene, name: Uint8Array): Uint8Array {
 
 function longestCommon(scene: Scene, [one, other, ...args]: Args): Reply {
   const [a, b] = [stringOf(scene, one!), stringOf(scene, other!)];
-  const { answer, hasLengths, shortest } = optionsOf(args);
+  const { words, shortest } = optionsOf(args);
   if (a.length * b.length > PAIRS_MAX) throw new Refusal("ERR String too long for LCS");
   scene.pay(a.length * b.length / PAIRS_PER_STEP);
   const matches = matchesOf(a, b);
   const length = matches.reduce((sum, match) => sum + match.length, 0);
-  if (answer === "length") return integer(length);
-  if (answer === "text") {
+  if (words.has("LEN")) return integer(length);
+  if (!words.has("IDX")) {
     const text = new Uint8Array(length);
     let end = length;
     for (const match of matches) {
@@ -116,13 +104,14 @@ function longestCommon(scene: Scene, [one, other, ...args]: Args): Reply {
     array([
       rangeOf(match.a, match.length),
       rangeOf(match.b, match.length),
-      ...hasLengths ? [integer(match.length)] : [],
+      ...words.has("WITHMATCHLEN") ? [integer(match.length)] : [],
     ])
   );
-  const named = (name: string) => bytes(new TextEncoder().encode(name));
-  return { kind: "map", items: [named("matches"), array(places), named("len"), integer(length)] };
+  return mapReply({ matches: array(places), len: integer(length) });
 }
 
+const command = commandsOf("string");
+
 export const COMMON_TEXT_COMMANDS: readonly Command[] = [
-  command("string", "lcs", -3, "read", longestCommon, TWO_KEYS),
+  command("lcs", -3, "read", longestCommon, TWO_KEYS),
 ];

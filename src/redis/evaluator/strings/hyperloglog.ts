@@ -3,11 +3,9 @@
 // run of zeros among the hashes that belong to it.
 
 import { compareBytes, utf8 } from "../../../base/bytes.ts";
-import { ALL_KEYS, type Command, command, Refusal, type Scene } from "../command.ts";
+import { ALL_KEYS, type Args, type Command, commandsOf, Refusal, type Scene } from "../command.ts";
 import { integer, OK, type Reply } from "../reply.ts";
 import { StructureKey } from "../structure_key.ts";
-
-type Args = readonly Uint8Array[];
 
 const INDEX_BITS = 14;
 const REGISTERS = 2 ** INDEX_BITS;
@@ -176,7 +174,7 @@ function tau(share: number): number {
 
 function add(scene: Scene, [name, ...elements]: Args): Reply {
   const key = new StructureKey(scene, name!);
-  const head = key.string();
+  const head = key.of("string");
   const registers = head === undefined ? new Uint8Array(REGISTERS) : decode(head.value);
   let isNews = head === undefined;
   for (const element of elements) if (see(registers, element)) isNews = true;
@@ -193,7 +191,7 @@ const STEPS_PER_KEY = 2000;
 function merged(scene: Scene, names: Args): Uint8Array {
   const all = new Uint8Array(REGISTERS);
   for (const name of names) {
-    const value = new StructureKey(scene, name).string()?.value;
+    const value = new StructureKey(scene, name).of("string")?.value;
     if (value === undefined) continue;
     scene.pay(STEPS_PER_KEY);
     const registers = decode(value);
@@ -205,20 +203,21 @@ function merged(scene: Scene, names: Args): Uint8Array {
 function merge(scene: Scene, names: Args): Reply {
   const registers = merged(scene, names);
   const key = new StructureKey(scene, names[0]!);
-  const expireMs = key.string()?.expireMs ?? key.newExpiry();
+  const expireMs = key.of("string")?.expireMs ?? key.newExpiry();
   key.put({ type: "string", expireMs, value: encode(registers) });
   return OK;
 }
 
+const command = commandsOf("hyperloglog");
+
 export const HYPERLOGLOG_COMMANDS: readonly Command[] = [
-  command("hyperloglog", "pfadd", -2, "write denyoom fast", add),
+  command("pfadd", -2, "write denyoom fast", add),
   command(
-    "hyperloglog",
     "pfcount",
     -2,
     "read",
     (scene, names) => integer(countOf(merged(scene, names))),
     ALL_KEYS,
   ),
-  command("hyperloglog", "pfmerge", -2, "write denyoom", merge, ALL_KEYS),
+  command("pfmerge", -2, "write denyoom", merge, ALL_KEYS),
 ];

@@ -3,8 +3,10 @@
 import { concatBytes, EMPTY, equalBytes, utf8 } from "../../../base/bytes.ts";
 import {
   ALL_KEYS,
+  type Args,
+  arityError,
   type Command,
-  command,
+  commandsOf,
   NOT_INTEGER,
   Refusal,
   type Scene,
@@ -15,8 +17,6 @@ import { endArg, isClock } from "../expiry.ts";
 import { decimalSum, int64Arg, intArg, isInt64, readInt64 } from "../numbers.ts";
 import { array, bytes, integer, NIL, OK, type Reply } from "../reply.ts";
 import { held, StructureKey } from "../structure_key.ts";
-
-type Args = readonly Uint8Array[];
 
 /** What SET does beside setting. */
 interface SetOptions {
@@ -58,13 +58,13 @@ function set(scene: Scene, [name, value, ...rest]: Args): Reply {
   const mustRead = condition !== undefined || gets || keepsTtl;
   const head = mustRead ? key.head() : undefined;
   // Only these look at the value, and so need a string.
-  const before = gets || condition instanceof Uint8Array ? key.string()?.value : undefined;
+  const before = gets || condition instanceof Uint8Array ? key.of("string")?.value : undefined;
   const mayPass = condition === undefined ||
     (condition === "NX" && head === undefined) || (condition === "XX" && head !== undefined) ||
     (condition instanceof Uint8Array && before !== undefined && equalBytes(before, condition));
   if (!mayPass) return gets ? bytes(before) : NIL;
   const kept = keepsTtl ? head?.expireMs : undefined;
-  key.put({ type: "string", value: value!, expireMs: expireMs ?? kept ?? key.newExpiry() });
+  key.putString(value!, expireMs ?? kept);
   return gets ? bytes(before) : OK;
 }
 
@@ -79,20 +79,20 @@ function setFor(name: string, unit: "EX" | "PX"): Command["evaluate"] {
 function setNew(scene: Scene, [name, value]: Args): Reply {
   const key = new StructureKey(scene, name!);
   if (key.head() !== undefined) return integer(0);
-  key.put({ type: "string", value: value!, expireMs: key.newExpiry() });
+  key.putString(value!);
   return integer(1);
 }
 
 function getSet(scene: Scene, [name, value]: Args): Reply {
   const key = new StructureKey(scene, name!);
-  const before = key.string()?.value;
-  key.put({ type: "string", value: value!, expireMs: key.newExpiry() });
+  const before = key.of("string")?.value;
+  key.putString(value!);
   return bytes(before);
 }
 
 function getAndDelete(scene: Scene, [name]: Args): Reply {
   const key = new StructureKey(scene, name!);
-  const head = key.string();
+  const head = key.of("string");
   if (head !== undefined) key.remove();
   return bytes(head?.value);
 }
@@ -104,7 +104,7 @@ function getAndExpire(scene: Scene, [name, option, time, ...rest]: Args): Reply 
       (word === "PERSIST" && time === undefined));
   if (!isWhole) throw new Refusal(SYNTAX_ERROR);
   const key = new StructureKey(scene, name!);
-  const head = key.string();
+  const head = key.of("string");
   if (head === undefined) return bytes(undefined);
   const expireMs = isClock(word) ? endArg(scene, word, time, "getex") : 0;
   if (option !== undefined) key.put({ ...head, expireMs });
@@ -112,7 +112,7 @@ function getAndExpire(scene: Scene, [name, option, time, ...rest]: Args): Reply 
 }
 
 function valueOf(scene: Scene, name: Uint8Array): Uint8Array | undefined {
-  return new StructureKey(scene, name).string()?.value;
+  return new StructureKey(scene, name).of("string")?.value;
 }
 
 /** Other types than strings have no value. */
@@ -124,17 +124,12 @@ function getAll(scene: Scene, names: Args): Reply {
 }
 
 function pairsOf(args: Args, name: string): [key: Uint8Array, value: Uint8Array][] {
-  if (args.length % 2 !== 0) {
-    throw new Refusal(`ERR wrong number of arguments for '${name}' command`);
-  }
+  if (args.length % 2 !== 0) throw new Refusal(arityError(name));
   return args.flatMap((key, i) => i % 2 === 0 ? [[key, args[i + 1]!]] : []);
 }
 
 function putAll(scene: Scene, pairs: readonly (readonly [Uint8Array, Uint8Array])[]): void {
-  for (const [name, value] of pairs) {
-    const key = new StructureKey(scene, name);
-    key.put({ type: "string", value, expireMs: key.newExpiry() });
-  }
+  for (const [name, value] of pairs) new StructureKey(scene, name).putString(value);
 }
 
 function setAll(scene: Scene, args: Args): Reply {
@@ -151,17 +146,17 @@ function setAllNew(scene: Scene, args: Args): Reply {
 
 function add(scene: Scene, name: Uint8Array, increment: bigint): Reply {
   const key = new StructureKey(scene, name);
-  const head = key.string();
+  const head = key.of("string");
   const old = head === undefined ? 0n : readInt64(head.value);
   if (old === undefined) throw new Refusal(NOT_INTEGER);
   const sum = old + increment;
   if (!isInt64(sum)) throw new Refusal("ERR increment or decrement would overflow");
-  key.put({
-    type: "string",
-    value: utf8(String(sum)),
-    expireMs: head?.expireMs ?? key.newExpiry(),
-  });
+  key.putString(utf8(String(sum)), head?.expireMs);
   return integer(sum);
+}
+
+function incrementBy(scene: Scene, [name, increment]: Args): Reply {
+  return add(scene, name!, int64Arg(increment!));
 }
 
 function decrementBy(scene: Scene, [name, decrement]: Args): Reply {
@@ -172,17 +167,17 @@ function decrementBy(scene: Scene, [name, decrement]: Args): Reply {
 
 function addDecimal(scene: Scene, [name, increment]: Args): Reply {
   const key = new StructureKey(scene, name!);
-  const head = key.string();
+  const head = key.of("string");
   const value = utf8(decimalSum(head?.value ?? utf8("0"), increment!));
-  key.put({ type: "string", value, expireMs: head?.expireMs ?? key.newExpiry() });
+  key.putString(value, head?.expireMs);
   return bytes(value);
 }
 
 function append(scene: Scene, [name, more]: Args): Reply {
   const key = new StructureKey(scene, name!);
-  const head = key.string();
+  const head = key.of("string");
   const value = head === undefined ? more! : concatBytes([head.value, more!]);
-  key.put({ type: "string", value, expireMs: head?.expireMs ?? key.newExpiry() });
+  key.putString(value, head?.expireMs);
   return integer(value.length);
 }
 
@@ -201,7 +196,7 @@ function setRange(scene: Scene, [name, offset, part]: Args): Reply {
   const at = intArg(offset!);
   if (at < 0) throw new Refusal("ERR offset is out of range");
   const key = new StructureKey(scene, name!);
-  const head = key.string();
+  const head = key.of("string");
   const old = head?.value ?? EMPTY;
   if (part!.length === 0) return integer(old.length);
   const length = Math.max(old.length, at + part!.length);
@@ -209,7 +204,7 @@ function setRange(scene: Scene, [name, offset, part]: Args): Reply {
   const value = new Uint8Array(length);
   value.set(old);
   value.set(part!, at);
-  key.put({ type: "string", value, expireMs: head?.expireMs ?? key.newExpiry() });
+  key.putString(value, head?.expireMs);
   return integer(length);
 }
 
@@ -221,7 +216,7 @@ function deleteIf(
   mustEqual = true,
 ): boolean | undefined {
   const key = new StructureKey(scene, name);
-  const head = key.string();
+  const head = key.of("string");
   if (head === undefined) return undefined;
   const mayDelete = equalBytes(head.value, expected) === mustEqual;
   if (mayDelete) key.remove();
@@ -247,11 +242,11 @@ function compareAndSet(scene: Scene, [name, expected, value, unit, time, ...rest
   const isWhole = rest.length === 0 && (unit === undefined || isClock(word));
   if (!isWhole) throw new Refusal(SYNTAX_ERROR);
   const key = new StructureKey(scene, name!);
-  const head = key.string();
+  const head = key.of("string");
   const end = unit === undefined ? undefined : endArg(scene, word, time, "cas");
   if (head === undefined) return integer(-1);
   if (!equalBytes(head.value, expected!)) return integer(0);
-  key.put({ type: "string", value: value!, expireMs: end ?? key.newExpiry() });
+  key.putString(value!, end);
   return integer(1);
 }
 
@@ -262,48 +257,37 @@ function compareAndDelete(scene: Scene, [name, expected]: Args): Reply {
 
 const EVERY_SECOND = { first: 1, last: -1, step: 2 };
 
+const command = commandsOf("string");
+
 export const STRING_COMMANDS: readonly Command[] = [
-  command("string", "get", 2, "read fast", (scene, [name]) => bytes(valueOf(scene, name!))),
-  command("string", "set", -3, "write denyoom", set),
-  command("string", "setnx", 3, "write denyoom fast", setNew),
-  command("string", "setex", 4, "write denyoom", setFor("setex", "EX")),
-  command("string", "psetex", 4, "write denyoom", setFor("psetex", "PX")),
-  command("string", "getset", 3, "write denyoom fast", getSet),
-  command("string", "getdel", 2, "write fast", getAndDelete),
-  command("string", "getex", -2, "write fast", getAndExpire),
+  command("get", 2, "read fast", (scene, [name]) => bytes(valueOf(scene, name!))),
+  command("set", -3, "write denyoom", set),
+  command("setnx", 3, "write denyoom fast", setNew),
+  command("setex", 4, "write denyoom", setFor("setex", "EX")),
+  command("psetex", 4, "write denyoom", setFor("psetex", "PX")),
+  command("getset", 3, "write denyoom fast", getSet),
+  command("getdel", 2, "write fast", getAndDelete),
+  command("getex", -2, "write fast", getAndExpire),
+  command("strlen", 2, "read fast", (scene, [name]) => integer(valueOf(scene, name!)?.length ?? 0)),
+  command("mget", -2, "read fast", getAll, { ...ALL_KEYS, joining: "concat" }),
+  command("mset", -3, "write denyoom", setAll, { keys: EVERY_SECOND, joining: "ok" }),
+  command("msetnx", -3, "write denyoom", setAllNew, { keys: EVERY_SECOND }),
+  command("incr", 2, "write denyoom fast", (scene, [name]) => add(scene, name!, 1n)),
+  command("decr", 2, "write denyoom fast", (scene, [name]) => add(scene, name!, -1n)),
+  command("incrby", 3, "write denyoom fast", incrementBy),
+  command("decrby", 3, "write denyoom fast", decrementBy),
+  command("incrbyfloat", 3, "write denyoom fast", addDecimal),
+  command("append", 3, "write denyoom fast", append),
+  command("getrange", 4, "read", getRange),
+  command("substr", 4, "read", getRange),
+  command("setrange", 4, "write denyoom", setRange),
   command(
-    "string",
-    "strlen",
-    2,
-    "read fast",
-    (scene, [name]) => integer(valueOf(scene, name!)?.length ?? 0),
-  ),
-  command("string", "mget", -2, "read fast", getAll, { ...ALL_KEYS, joining: "concat" }),
-  command("string", "mset", -3, "write denyoom", setAll, { keys: EVERY_SECOND, joining: "ok" }),
-  command("string", "msetnx", -3, "write denyoom", setAllNew, { keys: EVERY_SECOND }),
-  command("string", "incr", 2, "write denyoom fast", (scene, [name]) => add(scene, name!, 1n)),
-  command("string", "decr", 2, "write denyoom fast", (scene, [name]) => add(scene, name!, -1n)),
-  command(
-    "string",
-    "incrby",
-    3,
-    "write denyoom fast",
-    (scene, [name, increment]) => add(scene, name!, int64Arg(increment!)),
-  ),
-  command("string", "decrby", 3, "write denyoom fast", decrementBy),
-  command("string", "incrbyfloat", 3, "write denyoom fast", addDecimal),
-  command("string", "append", 3, "write denyoom fast", append),
-  command("string", "getrange", 4, "read", getRange),
-  command("string", "substr", 4, "read", getRange),
-  command("string", "setrange", 4, "write denyoom", setRange),
-  command(
-    "string",
     "delifeq",
     3,
     "write fast",
     (scene, [name, value]) => integer(deleteIf(scene, name!, value!) === true ? 1 : 0),
   ),
-  command("string", "delex", -2, "write fast", deleteOn),
-  command("string", "cas", -4, "write denyoom fast", compareAndSet),
-  command("string", "cad", 3, "write fast", compareAndDelete),
+  command("delex", -2, "write fast", deleteOn),
+  command("cas", -4, "write denyoom fast", compareAndSet),
+  command("cad", 3, "write fast", compareAndDelete),
 ];

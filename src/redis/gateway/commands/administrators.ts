@@ -4,6 +4,8 @@
 import { Err, StoreError } from "../../../base/errors.ts";
 import type { Client } from "../client.ts";
 import type { Account } from "../host.ts";
+import { OK, type Reply } from "../../evaluator/reply.ts";
+import type { Subcommand } from "./own_command.ts";
 
 /** Whether the user of a client is an administrator. Without authentication all are. @throws {StoreError} */
 export async function isAdministrator(client: Client): Promise<boolean> {
@@ -26,4 +28,14 @@ export async function needAdministrator({ account, database }: Client): Promise<
   if (performance.now() - (provenAt.get(account!) ?? -Infinity) < SURE_MS) return;
   await account!.users(database);
   provenAt.set(account!, performance.now());
+}
+
+/** A subcommand without arguments that only administrators may run, and that replies OK. */
+export function forAdministrators(act: (client: Client) => void): Subcommand {
+  const run = async (client: Client): Promise<Reply> => {
+    await needAdministrator(client);
+    act(client);
+    return OK;
+  };
+  return { arity: 2, run };
 }

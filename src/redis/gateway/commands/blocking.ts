@@ -3,18 +3,19 @@
 
 import { fromUtf8, utf8 } from "../../../base/bytes.ts";
 import { StoreError } from "../../../base/errors.ts";
+import { type Args, NO_KEYS } from "../../evaluator/command.ts";
 import { argumentProblem, COMMANDS, keysOf } from "../../evaluator/command_table.ts";
-import { NIL_ARRAY, type Reply } from "../../evaluator/reply.ts";
+import { isNothing, NIL_ARRAY, refusal, type Reply } from "../../evaluator/reply.ts";
 import type { Waiter } from "../arrivals.ts";
 import type { Client } from "../client.ts";
-import { refusal, SYNTAX_ERROR } from "../errors.ts";
+import { SYNTAX_ERROR } from "../errors.ts";
 import type { Keyspace } from "../host.ts";
 import type { AtOnce, OwnCommand } from "./own_command.ts";
 import { areColocated, placementOf } from "../execution/plan.ts";
 import { runAtomically } from "../execution/transaction.ts";
 
 /** A client that has left, and a server that has not told of a key, are noticed after so long, ms. */
-const LOOK_MS = 1500;
+export const LOOK_MS = 1500;
 
 /** Who is told again and again that something is there, and gets nothing, looks only so often, ms. */
 const PAUSE_MS = 50;
@@ -28,8 +29,6 @@ const mayTakeAt = new WeakMap<Keyspace, number>();
 const BAD_TIMEOUT = refusal("ERR timeout is not a float or out of range");
 const UNBLOCKED = refusal("UNBLOCKED client unblocked via CLIENT UNBLOCK");
 const NEGATIVE_TIMEOUT = refusal("ERR timeout is negative");
-
-type Args = readonly Uint8Array[];
 
 /** What is waited for. */
 interface Wanted {
@@ -47,11 +46,6 @@ function timeoutOf(arg: Uint8Array): number | Reply {
   const seconds = /^[-+]?(\d+\.?\d*|\.\d+)(e[-+]?\d+)?$/i.test(text) ? Number(text) : NaN;
   if (Number.isNaN(seconds) || seconds * 1000 > Number.MAX_SAFE_INTEGER) return BAD_TIMEOUT;
   return seconds < 0 ? NEGATIVE_TIMEOUT : Math.ceil(seconds * 1000);
-}
-
-function isNothing(reply: Reply | undefined): boolean {
-  return reply === undefined || reply.kind === "nil" || reply.kind === "nilArray" ||
-    (reply.kind === "array" && reply.items.length === 0);
 }
 
 /** How much there is in each key, at one moment if they live together. */
@@ -186,21 +180,35 @@ async function checkRight({ keyspace, host }: Client, key: Uint8Array): Promise<
   return await new Promise<never>(() => {});
 }
 
+/** Runs `wait` while a client waits for keys, and can be unblocked. @param queue Clients take turns within it */
+export async function whileBlocked(
+  client: Client,
+  queue: string,
+  keys: Args,
+  wait: (waiter: Waiter) => Promise<Reply>,
+): Promise<Reply> {
+  const waiter = client.host.arrivals.enter(queue, keys);
+  client.unblock = (how) => {
+    waiter.end = how === "error" ? UNBLOCKED : NIL_ARRAY;
+    waiter.wake();
+  };
+  try {
+    return await wait(waiter);
+  } finally {
+    client.unblock = undefined;
+    client.host.arrivals.leave(waiter);
+  }
+}
+
 async function waitFor(client: Client, wanted: Wanted): Promise<Reply> {
   const timeoutMs = timeoutOf(wanted.timeout);
   if (typeof timeoutMs !== "number") return timeoutMs;
   const { host, keyspace: { table } } = client;
   const until = timeoutMs === 0 ? Infinity : host.now() + timeoutMs;
-  const waiter = host.arrivals.enter(table, wanted.keys);
-  let end: Reply | undefined;
-  client.unblock = (how) => {
-    end = how === "error" ? UNBLOCKED : NIL_ARRAY;
-    waiter.wake();
-  };
-  try {
+  return await whileBlocked(client, table, wanted.keys, async (waiter) => {
     let isTold = false;
     for (let hasWaited = false;; hasWaited = true) {
-      if (end !== undefined) return end;
+      if (waiter.end !== undefined) return waiter.end;
       const found = await takeFirst(client, wanted, waiter, hasWaited, isTold);
       if (found !== undefined) return found;
       const leftMs = until - host.now();
@@ -222,57 +230,45 @@ async function waitFor(client: Client, wanted: Wanted): Promise<Reply> {
       const isAtOnce = hasWaited && host.now() - startedAt < AT_ONCE_MS;
       if (isAtOnce) await waiter.woken(Math.min(PAUSE_MS, leftMs));
     }
-  } finally {
-    client.unblock = undefined;
-    host.arrivals.leave(waiter);
-  }
+  });
 }
 
-/** BLPOP and the like: keys, then the timeout; the answer begins with the key. */
-function popping(size: Wanted["size"], name: "lmpop" | "zmpop", end: string): OwnCommand["run"] {
-  const take = popFrom(name, end);
-  return (client, args) =>
-    waitFor(client, { size, keys: args.slice(0, -1), take, timeout: args.at(-1)! });
+/** The command that says how much a key has, by the command that pops from it. */
+const SIZES = { lmpop: "llen", zmpop: "zcard" } as const;
+
+/** BLPOP and the like: keys, then the timeout; the answer begins with the key. @param end Where the element is taken from */
+function popping(name: string, pop: keyof typeof SIZES, end: string): OwnCommand {
+  const take = (keys: Args): AtOnce => {
+    return { name: pop, args: [utf8(String(keys.length)), ...keys, utf8(end)], shape: flat };
+  };
+  return blocking(name, -3, -2, (args) => take(args.slice(0, -1)), (client, args) => {
+    const [keys, timeout] = [args.slice(0, -1), args.at(-1)!];
+    return waitFor(client, { size: SIZES[pop], keys, take, timeout });
+  });
 }
 
 /** Takes from one list and puts into another. */
-function moving(name: string): OwnCommand["run"] {
-  return (client, args) => {
-    const call = { name, args: args.slice(0, -1) };
-    return argumentProblem(call) ?? waitFor(client, {
-      size: "llen",
-      keys: [args[0]!],
-      take: () => call,
-      timeout: args.at(-1)!,
-    });
-  };
+function moving(name: string, arity: number, move: string): OwnCommand {
+  const instead = (args: Args): AtOnce => ({ name: move, args: args.slice(0, -1) });
+  return blocking(name, arity, 2, instead, (client, args) => {
+    const [keys, take] = [[args[0]!], () => instead(args)];
+    return argumentProblem(take()) ??
+      waitFor(client, { size: "llen", keys, take, timeout: args.at(-1)! });
+  });
 }
 
 /** BLMPOP and BZMPOP: the timeout, how many keys, these, and what to take. */
-function poppingSeveral(size: Wanted["size"], name: string): OwnCommand["run"] {
-  return (client, [timeout, count, ...rest]: Args) => {
+function poppingSeveral(name: keyof typeof SIZES): OwnCommand {
+  const instead = ([, ...args]: Args): AtOnce => ({ name, args });
+  return blocking(`b${name}`, -5, 0, instead, (client, [timeout, count, ...rest]) => {
     const text = fromUtf8(count!);
     const number = /^\d{1,7}$/.test(text) ? Number(text) : 0;
     if (number === 0) return refusal("ERR numkeys should be greater than 0");
     if (number >= rest.length) return SYNTAX_ERROR;
-    const [keys, what] = [rest.slice(0, number), rest.slice(number)];
+    const [keys, what, size] = [rest.slice(0, number), rest.slice(number), SIZES[name]];
     const take = (some: Args) => ({ name, args: [utf8(String(some.length)), ...some, ...what] });
     return argumentProblem(take(keys)) ?? waitFor(client, { size, keys, take, timeout: timeout! });
-  };
-}
-
-/** LMPOP or ZMPOP of one element. @param end Where it is taken from */
-function popFrom(name: "lmpop" | "zmpop", end: string): (keys: Args) => AtOnce {
-  return (keys) => ({
-    name,
-    args: [utf8(String(keys.length)), ...keys, utf8(end)],
-    shape: flat,
   });
-}
-
-/** What pops do at once that wait for one of several keys, and then say how long. */
-function popAtOnce(name: "lmpop" | "zmpop", end: string): (args: Args) => AtOnce {
-  return (args) => popFrom(name, end)(args.slice(0, -1));
 }
 
 /** A key and what was taken from it, in one array. */
@@ -285,12 +281,13 @@ function flat(reply: Reply): Reply {
 function blocking(
   name: string,
   arity: number,
-  run: OwnCommand["run"],
-  instead: (args: Args) => AtOnce,
   /** Place of the last key; 0 = the arguments say where they are. */
-  last = -2,
+  last: number,
+  /** The command that does not wait. */
+  instead: (args: Args) => AtOnce,
+  run: OwnCommand["run"],
 ): OwnCommand {
-  const keys = last === 0 ? { first: 0, last: 0, step: 0 } : { first: 1, last, step: 1 };
+  const keys = last === 0 ? NO_KEYS : { first: 1, last, step: 1 };
   const atOnce = (args: Args) => {
     const timeout = timeoutOf(last === 0 ? args[0]! : args.at(-1)!);
     return typeof timeout === "number" ? instead(args) : timeout;
@@ -303,16 +300,13 @@ function blocking(
   return { name, arity, flags, keys, findKeys, group: "generic", run, atOnce };
 }
 
-const butFirst = (name: string) => ([, ...args]: Args) => ({ name, args });
-const butLast = (name: string) => (args: Args) => ({ name, args: args.slice(0, -1) });
-
 export const BLOCKING_COMMANDS: readonly OwnCommand[] = [
-  blocking("blpop", -3, popping("llen", "lmpop", "LEFT"), popAtOnce("lmpop", "LEFT")),
-  blocking("brpop", -3, popping("llen", "lmpop", "RIGHT"), popAtOnce("lmpop", "RIGHT")),
-  blocking("bzpopmin", -3, popping("zcard", "zmpop", "MIN"), popAtOnce("zmpop", "MIN")),
-  blocking("bzpopmax", -3, popping("zcard", "zmpop", "MAX"), popAtOnce("zmpop", "MAX")),
-  blocking("blmove", 6, moving("lmove"), butLast("lmove"), 2),
-  blocking("brpoplpush", 4, moving("rpoplpush"), butLast("rpoplpush"), 2),
-  blocking("blmpop", -5, poppingSeveral("llen", "lmpop"), butFirst("lmpop"), 0),
-  blocking("bzmpop", -5, poppingSeveral("zcard", "zmpop"), butFirst("zmpop"), 0),
+  popping("blpop", "lmpop", "LEFT"),
+  popping("brpop", "lmpop", "RIGHT"),
+  popping("bzpopmin", "zmpop", "MIN"),
+  popping("bzpopmax", "zmpop", "MAX"),
+  moving("blmove", 6, "lmove"),
+  moving("brpoplpush", 4, "rpoplpush"),
+  poppingSeveral("lmpop"),
+  poppingSeveral("zmpop"),
 ];

@@ -2,24 +2,32 @@
 // the lists is unknown.
 
 import { equalBytes, fromUtf8, hashBytes, utf8 } from "../../../base/bytes.ts";
-import { type Command, Refusal } from "../../evaluator/command.ts";
-import { COMMANDS, keysOf } from "../../evaluator/command_table.ts";
-import { array, bytes, NIL, type Reply } from "../../evaluator/reply.ts";
+import { type Args, type Command, fitsArity, NO_KEYS, orRefusal } from "../../evaluator/command.ts";
+import { COMMANDS, keysNamedBy, keysOf } from "../../evaluator/command_table.ts";
+import {
+  array,
+  bytes,
+  mapReply,
+  NIL,
+  refusal,
+  type Reply,
+  setReply,
+  simple,
+  textReply,
+} from "../../evaluator/reply.ts";
 import { BLOCKING_COMMANDS } from "./blocking.ts";
 import { CLIENT_COMMANDS } from "./clients.ts";
-import { CLUSTER, READ_MODES } from "./cluster.ts";
+import { CLUSTER_COMMANDS } from "./cluster.ts";
 import {
   categoriesOf,
   categoriesWith,
   type CommandFacts,
   factsOfData,
-  factsOfOwn,
   infoOf,
   keyUse,
-  NO_KEYS,
 } from "./command_facts.ts";
 import { CONNECTION_COMMANDS } from "./connection.ts";
-import { refusal, SYNTAX_ERROR } from "../errors.ts";
+import { SYNTAX_ERROR } from "../errors.ts";
 import { FUNCTION_COMMANDS } from "./functions.ts";
 import { globOf } from "../../evaluator/glob.ts";
 import { KEY_FACTS } from "./key_facts.ts";
@@ -27,11 +35,9 @@ import { KEYSPACE_COMMANDS } from "./keyspace.ts";
 import type { Use } from "../kept/rules.ts";
 import {
   bySubcommand,
-  fitsArity,
   fullNameOf,
-  mapReply,
   type OwnCommand,
-  textReply,
+  ownCommandsOf,
   wordOf,
   wordsBehind,
 } from "./own_command.ts";
@@ -45,7 +51,7 @@ import { aclCommand } from "./users.ts";
 
 function factsOf(name: string): CommandFacts | undefined {
   const own = OWN_COMMANDS.get(name);
-  if (own !== undefined) return factsOfOwn(own);
+  if (own !== undefined) return { keys: NO_KEYS, ...own };
   const data = COMMANDS.get(name);
   return data && factsOfData(data);
 }
@@ -91,11 +97,7 @@ function docsOf({ group, flags, keys, arity }: CommandFacts): Reply {
 }
 
 function info(names: readonly string[]): Reply {
-  const items = names.map((name) => {
-    const found = factsOf(name);
-    return found === undefined ? NIL : infoOf(found);
-  });
-  return { kind: "array", items };
+  return array(names.map(factsOf).map((facts) => facts === undefined ? NIL : infoOf(facts)));
 }
 
 function docs(names: readonly string[]): Reply {
@@ -107,10 +109,8 @@ function docs(names: readonly string[]): Reply {
 }
 
 /** COMMAND LIST. */
-function list([word, filter, value, ...others]: readonly Uint8Array[]): Reply {
-  const all = allNames().flatMap((
-    name,
-  ) => [name, ...wordsBehind(name).map((one) => `${name}|${one}`)]);
+function list([word, filter, value, ...others]: Args): Reply {
+  const all = allNames().flatMap((name) => [name, ...wordsBehind(name).map((w) => `${name}|${w}`)]);
   if (word === undefined) return array(all.map(textReply));
   if (wordOf(word) !== "filterby" || value === undefined || others.length > 0) return SYNTAX_ERROR;
   switch (wordOf(filter)) {
@@ -129,50 +129,37 @@ function list([word, filter, value, ...others]: readonly Uint8Array[]): Reply {
 }
 
 /** The keys of a command. @param withUses And what it does to each */
-function getKeys(
-  [name, ...args]: readonly Uint8Array[],
-  withUses: boolean,
-): Reply {
-  const word = wordOf(name);
-  const command = OWN_COMMANDS.get(word) ?? COMMANDS.get(word);
-  if (command === undefined) return refusal("ERR Invalid command specified");
-  const { arity, keys = NO_KEYS, findKeys } = command;
-  if (findKeys === undefined && keys.first === 0) {
+function getKeys([name, ...args]: Args, withUses: boolean): Reply {
+  const facts = factsOf(wordOf(name));
+  if (facts === undefined) return refusal("ERR Invalid command specified");
+  if (facts.findKeys === undefined && facts.keys.first === 0) {
     return refusal("ERR The command has no key arguments");
   }
-  if (!fitsArity(arity, args.length)) {
+  if (!fitsArity(facts.arity, args.length)) {
     return refusal("ERR Invalid number of arguments specified for command");
   }
-  try {
-    const found = keysOf({ keys, findKeys }, args);
-    const facts = factsOf(word)!;
-    if (!withUses) return array(found.map(bytes));
-    const tells = args.slice(2).some((arg) => wordOf(arg) === "get");
-    return array(found.map((key, i) => {
-      const items = keyUse(facts, i, tells).map((text): Reply => ({ kind: "simple", text }));
-      return array([bytes(key), { kind: "set", items }]);
-    }));
-  } catch (error) {
-    if (!(error instanceof Refusal)) throw error;
-    return refusal("ERR Invalid arguments specified for command");
-  }
+  const found = orRefusal(() => keysOf(facts, args));
+  if ("kind" in found) return refusal("ERR Invalid arguments specified for command");
+  if (!withUses) return array(found.map(bytes));
+  const tells = args.slice(2).some((arg) => wordOf(arg) === "get");
+  const usesOf = (index: number) => setReply(keyUse(facts, index, tells).map(simple));
+  return array(found.map((key, i) => array([bytes(key), usesOf(i)])));
 }
 
 /** Commands on channels, which some of them take for keys of a slot. */
 const ON_CHANNELS = /^(p|s)?(subscribe|publish)$/;
 
 /** What a command wants to do; `undefined`: nothing that needs a right, or it is refused anyhow. */
-export function useOf([first, ...args]: readonly Uint8Array[]): Use | undefined {
+export function useOf([first, ...args]: Args): Use | undefined {
   const name = wordOf(first);
-  const command = OWN_COMMANDS.get(name) ?? COMMANDS.get(name);
-  if (command === undefined || !fitsArity(command.arity, args.length)) return undefined;
-  const facts = factsOf(name)!;
+  const facts = factsOf(name);
+  if (facts === undefined || !fitsArity(facts.arity, args.length)) return undefined;
   if (facts.flags.includes("no_auth")) return undefined;
   const fullName = fullNameOf(name, args[0]);
   if (fullName === name && wordsBehind(name).length > 0) return undefined;
   const isOnChannels = ON_CHANNELS.test(name);
   const tells = name === "set" && args.slice(2).some((arg) => wordOf(arg) === "get");
-  const keys = isOnChannels ? [] : keysNamed(command, args);
+  const keys = isOnChannels ? [] : keysNamedBy(facts, args);
   return {
     name,
     fullName,
@@ -183,19 +170,6 @@ export function useOf([first, ...args]: readonly Uint8Array[]): Use | undefined 
     isOpaque: /^(eval|fcall)/.test(name) ||
       (/^sort/.test(name) && args.slice(1).some((arg) => /^(by|get)$/.test(wordOf(arg)))),
   };
-}
-
-function keysNamed(
-  { keys = NO_KEYS, findKeys }: Pick<OwnCommand, "keys" | "findKeys">,
-  args: readonly Uint8Array[],
-): readonly Uint8Array[] {
-  if (findKeys === undefined && keys.first === 0) return [];
-  try {
-    return keysOf({ keys, findKeys }, args);
-  } catch (error) {
-    if (error instanceof Refusal) return [];
-    throw error;
-  }
 }
 
 /** @param name With or without its second word */
@@ -209,8 +183,7 @@ const NO_DOCS = refusal("ERR specify command names; COMMAND LIST lists them");
 
 const named = (all: (names: readonly string[]) => Reply) => ({
   arity: -2,
-  run: (_: unknown, args: readonly Uint8Array[]) =>
-    all(args.length === 0 ? allNames() : args.map(wordOf)),
+  run: (_: unknown, args: Args) => all(args.length === 0 ? allNames() : args.map(wordOf)),
 });
 
 const BY_WORD = bySubcommand("command", {
@@ -227,13 +200,8 @@ const BY_WORD = bySubcommand("command", {
   getkeysandflags: { arity: -4, run: (_, args) => getKeys(args, true) },
 });
 
-const COMMAND: OwnCommand = {
-  name: "command",
-  arity: -1,
-  flags: ["loading", "stale"],
-  group: "server",
-  run: (client, args) => args.length === 0 ? info(allNames()) : BY_WORD(client, args),
-};
+const COMMAND: OwnCommand["run"] = (client, args) =>
+  args.length === 0 ? info(allNames()) : BY_WORD(client, args);
 
 /** What the front answers by itself, by name in lower case. */
 const OWN_COMMANDS: ReadonlyMap<string, OwnCommand> = new Map(
@@ -250,9 +218,8 @@ const OWN_COMMANDS: ReadonlyMap<string, OwnCommand> = new Map(
     ...FUNCTION_COMMANDS,
     ...STREAM_READS,
     ...PUBSUB_COMMANDS,
-    ...READ_MODES,
-    CLUSTER,
-    COMMAND,
+    ...CLUSTER_COMMANDS,
+    ownCommandsOf("server")("command", -1, "loading stale", COMMAND),
     aclCommand({ byCategory, useOf, isCommand, isCategory: (name) => byCategory().has(name) }),
   ].map((command) => [command.name, command]),
 );
@@ -270,31 +237,17 @@ export interface Word {
   readonly command: Command | undefined;
 }
 
-/**
- * Words with the commands that they name. Clients say the same few in the same letters, and decoding one costs 300 ns, finding
- * its bytes 30.
- */
-class Words {
-  readonly #own: ReadonlyMap<string, OwnCommand>;
-  /** Those that were said lately, by hash. */
-  readonly #kept: ({ readonly bytes: Uint8Array; readonly word: Word } | undefined)[] = Array(KEPT);
+/** The words that clients have said lately, by hash. They say the same few, and decoding one costs 300 ns, finding its bytes 30. */
+const recent: ({ readonly text: Uint8Array; readonly word: Word } | undefined)[] = Array(KEPT);
 
-  constructor(own: ReadonlyMap<string, OwnCommand>) {
-    this.#own = own;
+export function findWord(text: Uint8Array): Word {
+  const place = hashBytes(text, 0, Math.min(text.length, 16), 0) & (KEPT - 1);
+  const kept = recent[place];
+  if (kept !== undefined && equalBytes(kept.text, text)) return kept.word;
+  const name = fromUtf8(text).toLowerCase();
+  const word = { name, own: OWN_COMMANDS.get(name), command: COMMANDS.get(name) };
+  if (word.own !== undefined || word.command !== undefined) {
+    recent[place] = { text: new Uint8Array(text), word };
   }
-
-  find(bytes: Uint8Array): Word {
-    const place = hashBytes(bytes, 0, Math.min(bytes.length, 16), 0) & (KEPT - 1);
-    const kept = this.#kept[place];
-    if (kept !== undefined && equalBytes(kept.bytes, bytes)) return kept.word;
-    const name = fromUtf8(bytes).toLowerCase();
-    const word = { name, own: this.#own.get(name), command: COMMANDS.get(name) };
-    if (word.own !== undefined || word.command !== undefined) {
-      this.#kept[place] = { bytes: new Uint8Array(bytes), word };
-    }
-    return word;
-  }
+  return word;
 }
-
-/** What clients can say. */
-export const WORDS = new Words(OWN_COMMANDS);

@@ -1,20 +1,30 @@
 // CLIENT TRACKING and what belongs to it: which copies a client keeps, and where it hears that they are not true any more.
 
 import { fromUtf8 } from "../../../base/bytes.ts";
-import { array, bytes, integer, OK, type Reply } from "../../evaluator/reply.ts";
+import type { Args } from "../../evaluator/command.ts";
+import {
+  array,
+  bytes,
+  integer,
+  mapReply,
+  OK,
+  refusal,
+  type Reply,
+  setReply,
+  textReply,
+} from "../../evaluator/reply.ts";
 import type { Client } from "../client.ts";
-import { NO_INTEGER, refusal, SYNTAX_ERROR } from "../errors.ts";
+import { NO_INTEGER, SYNTAX_ERROR } from "../errors.ts";
 import {
   clientOf,
   follow,
   Follower,
   followerOf,
+  READS,
   trackerOf,
   type TrackingMode,
 } from "../tracking.ts";
-import { integerOf, type Subcommand, textReply, wordOf } from "./own_command.ts";
-
-type Args = readonly Uint8Array[];
+import { integerOf, type Subcommand, wordOf } from "./own_command.ts";
 
 const NO_TARGET = refusal("ERR The client ID you want redirect to does not exist");
 const SWITCH =
@@ -31,13 +41,7 @@ type Options = { -readonly [Name in keyof TrackingMode]: TrackingMode[Name] } & 
 /** What stands behind ON. */
 function optionsOf(client: Client, args: Args): Options | Reply {
   const prefixes: Uint8Array[] = [];
-  const options: Options = {
-    isBroadcast: false,
-    prefixes: undefined,
-    choice: undefined,
-    ignoresOwn: false,
-    redirect: 0,
-  };
+  const options: Options = { ...READS, isBroadcast: false };
   for (let i = 0; i < args.length; i++) {
     const word = wordOf(args[i]);
     const value = args[i + 1];
@@ -52,7 +56,7 @@ function optionsOf(client: Client, args: Args): Options | Reply {
       prefixes.push(new Uint8Array(value));
       i++;
     } else if (word === "redirect" && value !== undefined) {
-      const id = integerOf(value, 0, Number.MAX_SAFE_INTEGER);
+      const id = integerOf(value, 0);
       if (id === undefined) return NO_INTEGER;
       if (id !== 0 && clientOf(client, id) === undefined) return NO_TARGET;
       options.redirect = id;
@@ -167,12 +171,11 @@ function trackingInfo(client: Client): Reply {
     if (isBroken) flags.push("broken_redirect");
     prefixes.push(...(mode.prefixes ?? []).filter(({ length }) => length > 0));
   }
-  const items: Reply[] = [
-    ...[textReply("flags"), { kind: "set", items: flags.map(textReply) } as const],
-    ...[textReply("redirect"), integer(redirection(client))],
-    ...[textReply("prefixes"), array(prefixes.map(bytes))],
-  ];
-  return { kind: "map", items };
+  return mapReply({
+    flags: setReply(flags.map(textReply)),
+    redirect: integer(redirection(client)),
+    prefixes: array(prefixes.map(bytes)),
+  });
 }
 
 /** Behind the word CLIENT. */

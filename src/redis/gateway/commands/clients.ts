@@ -2,17 +2,16 @@
 // client would notice is for administrators. docs/develop/redis.md, "Users".
 
 import { fromUtf8 } from "../../../base/bytes.ts";
-import { integer, OK, type Reply } from "../../evaluator/reply.ts";
+import type { Args } from "../../evaluator/command.ts";
+import { integer, NIL, OK, refusal, type Reply, textReply } from "../../evaluator/reply.ts";
 import type { Client } from "../client.ts";
 import { describe, typeOf } from "../client_facts.ts";
-import { NO_INTEGER, refusal, SYNTAX_ERROR } from "../errors.ts";
+import { NO_INTEGER, SYNTAX_ERROR } from "../errors.ts";
 import type { FrontReply } from "../reply_writer.ts";
-import { isAdministrator, needAdministrator } from "./administrators.ts";
+import { forAdministrators, isAdministrator, needAdministrator } from "./administrators.ts";
 import { TRACKING } from "./client_tracking.ts";
 import { BAD_NAME, isPlainName } from "./connection.ts";
-import { bySubcommand, integerOf, type OwnCommand, textReply, wordOf } from "./own_command.ts";
-
-type Args = readonly Uint8Array[];
+import { bySubcommand, integerOf, type OwnCommand, ownCommandsOf, wordOf } from "./own_command.ts";
 
 const NO_CLIENT = refusal("ERR No such client");
 const BAD_ID = refusal("ERR client-id should be greater than 0");
@@ -56,7 +55,7 @@ function typeFilter(arg: Uint8Array | undefined): Filter | Reply {
 }
 
 function idFilter(args: Args): Filter | Reply {
-  const ids = args.map((arg) => integerOf(arg, 1, Number.MAX_SAFE_INTEGER));
+  const ids = args.map((arg) => integerOf(arg, 1));
   return ids.includes(undefined) ? refusal("ERR Invalid client ID") : ({ id }) => ids.includes(id);
 }
 
@@ -81,7 +80,7 @@ function killFilter(client: Client, args: Args): Filter | Reply {
     let filter: Filter | Reply;
     switch (wordOf(args[i])) {
       case "id": {
-        const id = integerOf(value, 1, Number.MAX_SAFE_INTEGER);
+        const id = integerOf(value, 1);
         filter = id === undefined ? BAD_ID : (one) => one.id === id;
         break;
       }
@@ -98,7 +97,7 @@ function killFilter(client: Client, args: Args): Filter | Reply {
         filter = ({ account }) => account?.name === text;
         break;
       case "maxage": {
-        const age = integerOf(value, 1, Number.MAX_SAFE_INTEGER);
+        const age = integerOf(value, 1);
         const before = client.host.now() - 1000 * (age ?? 0);
         filter = age === undefined ? NO_INTEGER : ({ since }) => since <= before;
         break;
@@ -133,7 +132,7 @@ async function kill(client: Client, args: Args): Promise<Reply> {
 }
 
 async function pause(client: Client, [ms, mode]: Args): Promise<Reply> {
-  const time = integerOf(ms, 0, Number.MAX_SAFE_INTEGER);
+  const time = integerOf(ms, 0);
   const word = mode === undefined ? "all" : wordOf(mode);
   if (word !== "all" && word !== "write") {
     return refusal("ERR CLIENT PAUSE mode must be WRITE or ALL");
@@ -149,7 +148,7 @@ async function unblock(client: Client, [id, how]: Args): Promise<Reply> {
   if (word !== "timeout" && word !== "error") {
     return refusal("ERR CLIENT UNBLOCK reason should be TIMEOUT or ERROR");
   }
-  const number = integerOf(id, 0, Number.MAX_SAFE_INTEGER);
+  const number = integerOf(id, 0);
   if (number === undefined) return NO_INTEGER;
   const goOn = (await visible(client)).find((one) => one.id === number)?.unblock;
   goOn?.(word);
@@ -158,7 +157,7 @@ async function unblock(client: Client, [id, how]: Args): Promise<Reply> {
 
 const CLIENT = bySubcommand("client", {
   id: { arity: 2, run: ({ id }) => integer(id) },
-  getname: { arity: 2, run: ({ name }) => name === "" ? { kind: "nil" } : textReply(name) },
+  getname: { arity: 2, run: ({ name }) => name === "" ? NIL : textReply(name) },
   setname: {
     arity: 3,
     run: (client, [arg]) => {
@@ -173,14 +172,7 @@ const CLIENT = bySubcommand("client", {
   list: { arity: -2, run: list },
   kill: { arity: -3, run: kill },
   pause: { arity: -3, run: pause },
-  unpause: {
-    arity: 2,
-    run: async (client) => {
-      await needAdministrator(client);
-      client.host.pause.end();
-      return OK;
-    },
-  },
+  unpause: forAdministrators(({ host }) => host.pause.end()),
   reply: {
     arity: 3,
     run: (client, [arg]) => {
@@ -197,22 +189,12 @@ const CLIENT = bySubcommand("client", {
   "no-touch": { arity: 3, run: (_, [arg]) => onOrOff(arg) },
 });
 
+async function monitor(client: Client): Promise<Reply> {
+  await client.host.monitors.add(client, () => isAdministrator(client));
+  return OK;
+}
+
 export const CLIENT_COMMANDS: readonly OwnCommand[] = [
-  {
-    name: "client",
-    arity: -2,
-    flags: ["noscript", "loading", "stale"],
-    group: "connection",
-    run: CLIENT,
-  },
-  {
-    name: "monitor",
-    arity: 1,
-    flags: ["admin", "noscript", "loading", "stale"],
-    group: "server",
-    run: async (client) => {
-      await client.host.monitors.add(client, () => isAdministrator(client));
-      return OK;
-    },
-  },
+  ownCommandsOf("connection")("client", -2, "noscript loading stale", CLIENT),
+  ownCommandsOf("server")("monitor", 1, "admin noscript loading stale", monitor),
 ];

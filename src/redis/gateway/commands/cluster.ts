@@ -4,13 +4,22 @@
 
 import { hashBytes, utf8 } from "../../../base/bytes.ts";
 import { slotOf, SLOTS } from "../../../schema/key_slots.ts";
-import type { Command } from "../../evaluator/command.ts";
+import type { Args, Command } from "../../evaluator/command.ts";
 import { keysNamedBy } from "../../evaluator/command_table.ts";
-import { OK, type Reply } from "../../evaluator/reply.ts";
+import {
+  array,
+  bytes,
+  integer,
+  mapReply,
+  OK,
+  refusal,
+  type Reply,
+  textReply,
+} from "../../evaluator/reply.ts";
 import type { Client } from "../client.ts";
-import { CROSS_SLOT, NO_INTEGER, refusal } from "../errors.ts";
+import { CROSS_SLOT, NO_INTEGER } from "../errors.ts";
 import type { ServedSlots } from "../host.ts";
-import { bySubcommand, integerOf, type OwnCommand, textReply } from "./own_command.ts";
+import { bySubcommand, integerOf, type OwnCommand, ownCommandsOf } from "./own_command.ts";
 import type { FrontReply } from "../reply_writer.ts";
 
 /** Letters of the name of a node. */
@@ -30,10 +39,10 @@ interface Node {
 
 function nodeAt(address: string): Node {
   const colon = address.lastIndexOf(":");
-  const bytes = utf8(address);
+  const text = utf8(address);
   let name = "";
   for (let seed = 1; name.length < NAME_LENGTH; seed++) {
-    const part = hashBytes(bytes, 0, bytes.length, seed) >>> 0;
+    const part = hashBytes(text, 0, text.length, seed) >>> 0;
     name += part.toString(16).padStart(8, "0");
   }
   const host = address.slice(0, colon).replace(/^\[(.*)\]$/, "$1");
@@ -58,19 +67,6 @@ async function nodesOf(client: Client): Promise<Map<string, Node>> {
   return nodes;
 }
 
-function integer(value: number): Reply {
-  return { kind: "integer", value };
-}
-
-function array(items: readonly Reply[]): Reply {
-  return { kind: "array", items };
-}
-
-function map(entries: Readonly<Record<string, Reply>>): Reply {
-  const items = Object.entries(entries).flatMap(([key, value]) => [textReply(key), value]);
-  return { kind: "map", items };
-}
-
 async function slots(client: Client): Promise<Reply> {
   const nodes = await nodesOf(client);
   const ranges = [...nodes.values()].flatMap(({ host, port, name, slots }) => {
@@ -84,7 +80,7 @@ async function slots(client: Client): Promise<Reply> {
 async function shards(client: Client): Promise<Reply> {
   const nodes = [...(await nodesOf(client)).values()];
   return array(nodes.map(({ host, port, name, slots }) => {
-    const node = map({
+    const node = mapReply({
       id: textReply(name),
       port: integer(port),
       ip: textReply(host),
@@ -94,7 +90,7 @@ async function shards(client: Client): Promise<Reply> {
       health: textReply("online"),
     });
     const ends = slots.flatMap(({ first, last }) => [integer(first), integer(last)]);
-    return map({ slots: array(ends), nodes: array([node]) });
+    return mapReply({ slots: array(ends), nodes: array([node]) });
   }));
 }
 
@@ -138,7 +134,7 @@ async function keysInSlot(
   slot: Uint8Array | undefined,
   count: number | undefined,
 ): Promise<readonly Uint8Array[] | Reply> {
-  const number = integerOf(slot, Number.MIN_SAFE_INTEGER, Number.MAX_SAFE_INTEGER);
+  const number = integerOf(slot, Number.MIN_SAFE_INTEGER);
   if (number === undefined || count === undefined) return NO_INTEGER;
   if (number < 0 || number >= SLOTS || count < 0) {
     return refusal("ERR Invalid slot or number of keys");
@@ -154,7 +150,7 @@ async function keysInSlot(
 export function redirection(
   { keyspace: { slots } }: Client,
   command: Pick<Command, "keys" | "findKeys">,
-  args: readonly Uint8Array[],
+  args: Args,
 ): Reply | undefined | Promise<Reply | undefined> {
   if (slots?.movedTo === undefined || slots.isSlotted !== true) return undefined;
   let slot: number | undefined;
@@ -177,38 +173,34 @@ function movedReply(slot: number, address: string | undefined): Reply | undefine
   return refusal(`MOVED ${slot} ${address.replace(/^\[(.*)\]:/, "$1:")}`);
 }
 
-/** What this front answers is never old, whatever a client would put up with. */
-function mode(name: string): OwnCommand {
-  return { name, arity: 1, flags: ["loading", "stale", "fast"], group: "cluster", run: () => OK };
-}
-
-export const READ_MODES: readonly OwnCommand[] = [mode("readonly"), mode("readwrite")];
-
-export const CLUSTER: OwnCommand = {
-  name: "cluster",
-  arity: -2,
-  flags: [],
-  group: "cluster",
-  run: bySubcommand("cluster", {
-    slots: { arity: 2, run: slots },
-    shards: { arity: 2, run: shards },
-    nodes: { arity: 2, run: nodes },
-    info: { arity: 2, run: info },
-    myid: { arity: 2, run: ({ host }) => textReply(nodeAt(host.address).name) },
-    countkeysinslot: {
-      arity: 3,
-      run: async (client, [slot]) => {
-        const keys = await keysInSlot(client, slot, Infinity);
-        return "kind" in keys ? keys : integer(keys.length);
-      },
+const CLUSTER = bySubcommand("cluster", {
+  slots: { arity: 2, run: slots },
+  shards: { arity: 2, run: shards },
+  nodes: { arity: 2, run: nodes },
+  info: { arity: 2, run: info },
+  myid: { arity: 2, run: ({ host }) => textReply(nodeAt(host.address).name) },
+  countkeysinslot: {
+    arity: 3,
+    run: async (client, [slot]) => {
+      const keys = await keysInSlot(client, slot, Infinity);
+      return "kind" in keys ? keys : integer(keys.length);
     },
-    getkeysinslot: {
-      arity: 4,
-      run: async (client, [slot, count]) => {
-        const keys = await keysInSlot(client, slot, integerOf(count, -1, KEYS_MAX));
-        return "kind" in keys ? keys : array(keys.map((value) => ({ kind: "bytes", value })));
-      },
+  },
+  getkeysinslot: {
+    arity: 4,
+    run: async (client, [slot, count]) => {
+      const keys = await keysInSlot(client, slot, integerOf(count, -1, KEYS_MAX));
+      return "kind" in keys ? keys : array(keys.map(bytes));
     },
-    keyslot: { arity: 3, run: (_, [key]) => integer(slotOf(key!)) },
-  }),
-};
+  },
+  keyslot: { arity: 3, run: (_, [key]) => integer(slotOf(key!)) },
+});
+
+const command = ownCommandsOf("cluster");
+
+export const CLUSTER_COMMANDS: readonly OwnCommand[] = [
+  // What this front answers is never old, whatever a client would put up with.
+  command("readonly", 1, "loading stale fast", () => OK),
+  command("readwrite", 1, "loading stale fast", () => OK),
+  command("cluster", -2, "", CLUSTER),
+];

@@ -1,8 +1,7 @@
 // What COMMAND and ACL CAT tell of a command: clients route by its keys, and tools group by its categories.
 
 import type { Command, KeyPlaces } from "../../evaluator/command.ts";
-import { array, integer, type Reply } from "../../evaluator/reply.ts";
-import { type OwnCommand, textReply } from "./own_command.ts";
+import { array, integer, mapReply, type Reply, simple, textReply } from "../../evaluator/reply.ts";
 
 /** See the file comment. */
 export interface CommandFacts {
@@ -10,20 +9,13 @@ export interface CommandFacts {
   readonly arity: number;
   readonly flags: readonly string[];
   readonly keys: KeyPlaces;
+  readonly findKeys?: Command["findKeys"];
   readonly group: string;
 }
 
-export const NO_KEYS: KeyPlaces = { first: 0, last: 0, step: 0 };
-
-export function factsOfOwn(
-  { name, arity, flags, keys = NO_KEYS, group }: OwnCommand,
-): CommandFacts {
-  return { name, arity, flags, keys, group };
-}
-
-export function factsOfData({ name, arity, access, flags, keys, group }: Command): CommandFacts {
-  const all = [access === "read" ? "readonly" : "write", ...flags];
-  return { name, arity, flags: all, keys, group: group.replace("_", "-") };
+export function factsOfData(command: Command): CommandFacts {
+  const flags = [command.access === "read" ? "readonly" : "write", ...command.flags];
+  return { ...command, flags, group: command.group.replace("_", "-") };
 }
 
 /** Categories that are not called as the group. */
@@ -79,13 +71,6 @@ const TIPS: ReadonlyMap<string, readonly string[]> = new Map(
   SPREADING.flatMap(([tips, names]) => names.split(" ").map((name) => [name, tips.split(",")])),
 );
 
-const word = (text: string): Reply => ({ kind: "simple", text });
-
-function map(entries: Readonly<Record<string, Reply>>): Reply {
-  const items = Object.entries(entries).flatMap(([name, value]) => [textReply(name), value]);
-  return { kind: "map", items };
-}
-
 /** Where keys are, and what is done to them: one element for all of them, or one for each place with a use of its own. */
 function keySpecs(facts: CommandFacts): Reply {
   const { name, keys: { first, last, step } } = facts;
@@ -98,13 +83,13 @@ function keySpecs(facts: CommandFacts): Reply {
       keystep: integer(step),
       limit: integer(0),
     };
-    return map({
-      flags: { kind: "set", items: keyUse(facts, i, false).map(word) },
-      begin_search: map({
+    return mapReply({
+      flags: { kind: "set", items: keyUse(facts, i, false).map(simple) },
+      begin_search: mapReply({
         type: textReply("index"),
-        spec: map({ index: integer(first + i) }),
+        spec: mapReply({ index: integer(first + i) }),
       }),
-      find_keys: map({ type: textReply("range"), spec: map(spec) }),
+      find_keys: mapReply({ type: textReply("range"), spec: mapReply(spec) }),
     });
   }));
 }
@@ -115,9 +100,9 @@ export function infoOf(facts: CommandFacts): Reply {
   return array([
     textReply(name),
     integer(arity),
-    { kind: "set", items: flags.map(word) },
+    { kind: "set", items: flags.map(simple) },
     ...[first, last, step].map(integer),
-    { kind: "set", items: categoriesOf(facts).map((category) => word(`@${category}`)) },
+    { kind: "set", items: categoriesOf(facts).map((category) => simple(`@${category}`)) },
     array((TIPS.get(name) ?? []).map(textReply)),
     keySpecs(facts),
     array([]),

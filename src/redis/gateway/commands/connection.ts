@@ -1,12 +1,30 @@
 // Commands about the connection itself: who the client is, and how it wants to be talked to.
 
 import { EMPTY, fromUtf8 } from "../../../base/bytes.ts";
-import { OK, type Reply } from "../../evaluator/reply.ts";
+import type { Args } from "../../evaluator/command.ts";
+import {
+  array,
+  bytes,
+  integer,
+  mapReply,
+  OK,
+  refusal,
+  type Reply,
+  simple,
+  textReply,
+} from "../../evaluator/reply.ts";
 import type { Client } from "../client.ts";
 import { sawRefusal } from "../client_facts.ts";
-import { NO_INTEGER, refusal, SYNTAX_ERROR } from "../errors.ts";
+import { NO_INTEGER, SYNTAX_ERROR, wrongArity } from "../errors.ts";
 import { storedUsersOf } from "../kept/users.ts";
-import { integerOf, type OwnCommand, textReply, wordOf } from "./own_command.ts";
+import {
+  integerOf,
+  NOW_IN_MULTI,
+  type OwnCommand,
+  ownCommandsOf,
+  QUEUED_IN_MULTI,
+  wordOf,
+} from "./own_command.ts";
 import type { RespVersion } from "../reply_writer.ts";
 import { retrack } from "../tracking.ts";
 import { resubscribe } from "./pubsub.ts";
@@ -67,7 +85,7 @@ async function changeUser(client: Client): Promise<void> {
   await resubscribe(client);
 }
 
-async function auth(client: Client, args: readonly Uint8Array[]): Promise<Reply> {
+async function auth(client: Client, args: Args): Promise<Reply> {
   if (args.length > 2) return SYNTAX_ERROR;
   const [user, password] = args.length === 1 ? [new Uint8Array(0), args[0]!] : args;
   // Who may do everything without a password has configured one that is not needed.
@@ -75,7 +93,7 @@ async function auth(client: Client, args: readonly Uint8Array[]): Promise<Reply>
   return await logIn(client, user!, password!) ?? OK;
 }
 
-async function hello(client: Client, args: readonly Uint8Array[]): Promise<Reply> {
+async function hello(client: Client, args: Args): Promise<Reply> {
   let version: number | undefined = client.version;
   if (args.length > 0) {
     version = integerOf(args[0], -(2 ** 31), 2 ** 31);
@@ -106,73 +124,49 @@ async function hello(client: Client, args: readonly Uint8Array[]): Promise<Reply
     client.name = name;
   }
   client.version = version as RespVersion;
-  const facts: [string, Reply][] = [
-    ["server", textReply("redis")],
-    ["version", textReply(REDIS_VERSION)],
-    ["proto", { kind: "integer", value: version }],
-    ["id", { kind: "integer", value: client.id }],
-    ["mode", textReply(client.isInCluster ? "cluster" : "standalone")],
-    ["role", textReply("master")],
-    ["modules", { kind: "array", items: [] }],
-  ];
-  return { kind: "map", items: facts.flatMap(([key, value]) => [textReply(key), value]) };
+  return mapReply({
+    server: textReply("redis"),
+    version: textReply(REDIS_VERSION),
+    proto: integer(version),
+    id: integer(client.id),
+    mode: textReply(client.isInCluster ? "cluster" : "standalone"),
+    role: textReply("master"),
+    modules: array([]),
+  });
 }
 
+function ping({ version, subscriptions }: Client, [text, ...rest]: Args): Reply {
+  if (rest.length > 0) return wrongArity("ping");
+  const isListening = version === 2 && subscriptions.isListening;
+  if (isListening) return array([textReply("pong"), bytes(text ?? EMPTY)]);
+  return text === undefined ? simple("PONG") : bytes(text);
+}
+
+function quit(client: Client): Reply {
+  client.isLeaving = true;
+  return OK;
+}
+
+function reset(client: Client): Reply {
+  client.reset();
+  return simple("RESET");
+}
+
+function select(client: Client, [index]: Args): Reply {
+  const number = databaseOf(index);
+  if (number === undefined) return NO_INTEGER;
+  return client.select(number) ? OK : NO_DATABASE;
+}
+
+const command = ownCommandsOf("connection");
+const OPEN = "noscript loading stale fast no_auth";
+
 export const CONNECTION_COMMANDS: readonly OwnCommand[] = [
-  {
-    name: "ping",
-    arity: -1,
-    flags: ["fast"],
-    group: "connection",
-    inMulti: "queued",
-    run: ({ version, subscriptions }, args) => {
-      if (args.length > 1) return refusal("ERR wrong number of arguments for 'ping' command");
-      if (version === 2 && subscriptions.isListening) {
-        const said: Reply = { kind: "bytes", value: args[0] ?? EMPTY };
-        return { kind: "array", items: [textReply("pong"), said] };
-      }
-      return args.length === 0
-        ? { kind: "simple", text: "PONG" }
-        : { kind: "bytes", value: args[0]! };
-    },
-  },
-  {
-    name: "echo",
-    arity: 2,
-    flags: ["fast"],
-    group: "connection",
-    inMulti: "queued",
-    run: (_, [text]) => ({ kind: "bytes", value: text! }),
-  },
-  {
-    name: "quit",
-    arity: -1,
-    flags: ["noscript", "loading", "stale", "fast", "no_auth"],
-    group: "connection",
-    isOpen: true,
-    inMulti: "now",
-    run: (client) => {
-      client.isLeaving = true;
-      return OK;
-    },
-  },
-  {
-    name: "reset",
-    arity: 1,
-    flags: ["noscript", "loading", "stale", "fast", "no_auth"],
-    group: "connection",
-    isOpen: true,
-    inMulti: "now",
-    run: (client) => {
-      client.reset();
-      return { kind: "simple", text: "RESET" };
-    },
-  },
-  {
-    name: "select",
-    arity: 2,
-    flags: ["loading", "stale", "fast"],
-    group: "connection",
+  command("ping", -1, "fast", ping, QUEUED_IN_MULTI),
+  command("echo", 2, "fast", (_, [text]) => bytes(text), QUEUED_IN_MULTI),
+  command("quit", -1, OPEN, quit, NOW_IN_MULTI),
+  command("reset", 1, OPEN, reset, NOW_IN_MULTI),
+  command("select", 2, "loading stale fast", select, {
     inMulti: "queued",
     problemInMulti: ({ database, transaction }, [index]) => {
       const number = databaseOf(index);
@@ -180,26 +174,7 @@ export const CONNECTION_COMMANDS: readonly OwnCommand[] = [
       if (number !== undefined) transaction!.isElsewhere = number !== database;
       return undefined;
     },
-    run: (client, [index]) => {
-      const number = databaseOf(index);
-      if (number === undefined) return NO_INTEGER;
-      return client.select(number) ? OK : NO_DATABASE;
-    },
-  },
-  {
-    name: "auth",
-    arity: -2,
-    flags: ["noscript", "loading", "stale", "fast", "no_auth"],
-    group: "connection",
-    isOpen: true,
-    run: auth,
-  },
-  {
-    name: "hello",
-    arity: -1,
-    flags: ["noscript", "loading", "stale", "fast", "no_auth"],
-    group: "connection",
-    isOpen: true,
-    run: hello,
-  },
+  }),
+  command("auth", -2, OPEN, auth),
+  command("hello", -1, OPEN, hello),
 ];

@@ -2,32 +2,42 @@
 // docs/develop/redis-compatibility.md, "Functions".
 
 import { equalBytes, fromUtf8, utf8 } from "../../../base/bytes.ts";
-import { type CommandCall, Refusal } from "../../evaluator/command.ts";
-import { COMMANDS } from "../../evaluator/command_table.ts";
+import { memoize } from "../../../base/memoize.ts";
+import { type Args, Refusal } from "../../evaluator/command.ts";
 import { decodeLibraries, encodeLibraries } from "../../evaluator/dump/payload.ts";
 import { type FunctionFacts, readLibrary } from "../../evaluator/scripts/functions.ts";
-import { toldScript } from "../../evaluator/scripts/scripts.ts";
 import { globOf } from "../../evaluator/glob.ts";
-import { array, bytes, integer, NIL, OK, type Reply } from "../../evaluator/reply.ts";
+import {
+  array,
+  bytes,
+  integer,
+  mapReply,
+  NIL,
+  OK,
+  refusal,
+  type Reply,
+  setReply,
+  simple,
+  textReply,
+} from "../../evaluator/reply.ts";
 import type { Client } from "../client.ts";
-import { refusal, SYNTAX_ERROR } from "../errors.ts";
 import type { Keyspace } from "../host.ts";
 import { digestOf, Libraries, type Library } from "../kept/libraries.ts";
-import { bySubcommand, type OwnCommand, textReply, wordOf } from "./own_command.ts";
-
-type Args = readonly Uint8Array[];
-
-const NOT_BUSY = refusal("NOTBUSY No scripts in execution right now.");
+import {
+  areFlushOptions,
+  bySubcommand,
+  type OwnCommand,
+  ownCommandsOf,
+  wordOf,
+} from "./own_command.ts";
+import { NOT_BUSY, scriptCommand } from "./scripting.ts";
 
 /** Each user has tables of his own. */
-const all = new WeakMap<Keyspace, Libraries>();
+const librariesIn = memoize((table: Keyspace) => new Libraries(table));
 
 /** They are the same in all databases, and belong to the first table. */
 function librariesOf({ account }: Client): Libraries {
-  const table = account!.database(0)!;
-  let libraries = all.get(table);
-  if (libraries === undefined) all.set(table, libraries = new Libraries(table));
-  return libraries;
+  return librariesIn(account!.database(0)!);
 }
 
 /** @throws {Refusal} If it is none */
@@ -101,22 +111,17 @@ function tooMany(word: string): Reply {
 
 async function flush(client: Client, args: Args): Promise<Reply> {
   if (args.length > 1) return tooMany("flush");
-  if (args.length === 1 && !/^a?sync$/.test(wordOf(args[0]))) {
+  if (!areFlushOptions(args)) {
     return refusal("ERR FUNCTION FLUSH only supports SYNC|ASYNC option");
   }
   return await librariesOf(client).change(client, [], () => new Map()) ?? OK;
 }
 
-function map(entries: Readonly<Record<string, Reply>>): Reply {
-  const items = Object.entries(entries).flatMap(([name, value]) => [textReply(name), value]);
-  return { kind: "map", items };
-}
-
 function shown({ name, description, flags }: FunctionFacts): Reply {
-  return map({
+  return mapReply({
     name: textReply(name),
     description: description === "" ? NIL : textReply(description),
-    flags: { kind: "set", items: flags.map((text) => ({ kind: "simple", text })) },
+    flags: setReply(flags.map(simple)),
   });
 }
 
@@ -134,7 +139,7 @@ async function list(client: Client, args: Args): Promise<Reply> {
   const found = [...(await librariesOf(client).look()).values()]
     .filter(({ name }) => matches(utf8(name)));
   return array(found.map(({ name, functions, text }) =>
-    map({
+    mapReply({
       library_name: textReply(name),
       engine: textReply("LUA"),
       functions: array(functions.map(shown)),
@@ -146,12 +151,12 @@ async function list(client: Client, args: Args): Promise<Reply> {
 async function stats(client: Client): Promise<Reply> {
   const libraries = [...(await librariesOf(client).look()).values()];
   const functions = libraries.reduce((sum, one) => sum + one.functions.length, 0);
-  const lua = map({
+  const lua = mapReply({
     libraries_count: integer(libraries.length),
     functions_count: integer(functions),
   });
   // A function is one step of its server: there is no moment at which this could be asked while one runs.
-  return map({ running_script: NIL, engines: map({ LUA: lua }) });
+  return mapReply({ running_script: NIL, engines: mapReply({ LUA: lua }) });
 }
 
 async function restore(client: Client, [payload, policy, more]: Args): Promise<Reply> {
@@ -197,37 +202,18 @@ const FUNCTION = bySubcommand("function", {
 });
 
 function calling(name: "fcall" | "fcall_ro"): OwnCommand {
-  const asData = ([word, ...args]: Args, client: Client): CommandCall | Reply => {
-    const found = librariesOf(client).find(client, fromUtf8(word!));
+  const command = scriptCommand(name, (word, client) => {
+    const found = librariesOf(client).find(client, fromUtf8(word));
     if ("kind" in found) return found;
     // One that says that it only reads needs no right to write.
     const isReading = found.facts.flags.includes("no-writes");
-    const text = client.host.monitors.size > 0 ? toldScript(found.text) : found.text;
-    return { name: isReading ? "fcall_ro" : name, args: [text, utf8(found.facts.name), ...args] };
-  };
-  return {
-    name,
-    arity: -3,
-    flags: ["noscript", "stale", "skip_monitor", "no_mandatory_keys", "movablekeys"],
-    keys: { first: 0, last: 0, step: 0 },
-    // The function stands where EVAL has its script.
-    findKeys: COMMANDS.get("eval")!.findKeys,
-    group: "scripting",
-    prepare: (client) => librariesOf(client).ready(client),
-    asData,
-    // It never comes to that.
-    run: () => SYNTAX_ERROR,
-  };
+    return { name: isReading ? "fcall_ro" : name, args: [found.text, utf8(found.facts.name)] };
+  });
+  return { ...command, prepare: (client) => librariesOf(client).ready(client) };
 }
 
 export const FUNCTION_COMMANDS: readonly OwnCommand[] = [
   calling("fcall"),
   calling("fcall_ro"),
-  {
-    name: "function",
-    arity: -2,
-    flags: ["noscript"],
-    group: "scripting",
-    run: FUNCTION,
-  },
+  ownCommandsOf("scripting")("function", -2, "noscript", FUNCTION),
 ];

@@ -5,6 +5,7 @@ import type { Client, SubscriptionKind } from "../client.ts";
 import type { FrontReply } from "../reply_writer.ts";
 import { REDIS_VERSION } from "./connection.ts";
 import { wordOf } from "./own_command.ts";
+import type { Args } from "../../evaluator/command.ts";
 
 type Section = Readonly<Record<string, string | number>>;
 
@@ -155,7 +156,7 @@ async function sections(client: Client, waitMs: number): Promise<Map<string, Sec
 }
 
 /** INFO, with the names of sections. */
-export async function info(client: Client, args: readonly Uint8Array[]): Promise<FrontReply> {
+export async function info(client: Client, args: Args): Promise<FrontReply> {
   const wanted = new Set(args.map(wordOf));
   const isAll = wanted.has("all") || wanted.has("everything");
   const isDefault = args.length === 0 || wanted.has("default");

@@ -1,9 +1,19 @@
 // What tools ask about a single key beside its data, and about memory: OBJECT and MEMORY.
 
-import { integer, NIL, OK, type Reply } from "../../evaluator/reply.ts";
+import type { Args } from "../../evaluator/command.ts";
+import {
+  double,
+  integer,
+  mapReply,
+  NIL,
+  OK,
+  refusal,
+  type Reply,
+  textReply,
+} from "../../evaluator/reply.ts";
 import type { Client } from "../client.ts";
-import { refusal, SYNTAX_ERROR } from "../errors.ts";
-import { bySubcommand, integerOf, type OwnCommand, textReply, wordOf } from "./own_command.ts";
+import { NO_INTEGER, SYNTAX_ERROR } from "../errors.ts";
+import { bySubcommand, integerOf, type OwnCommand, ownCommandsOf, wordOf } from "./own_command.ts";
 
 /** The form that Redis gives to large ones of a type; every one is stored alike here. */
 const ENCODINGS: Readonly<Record<string, string>> = {
@@ -18,9 +28,9 @@ const NOT_COUNTED = refusal(
   "ERR An LFU maxmemory policy is not selected, access frequency not tracked.",
 );
 
-const SECOND_WORD = { first: 2, last: 2, step: 1 };
+const SECOND_WORD = { keys: { first: 2, last: 2, step: 1 } };
 
-async function encoding({ keyspace }: Client, [key]: readonly Uint8Array[]): Promise<Reply> {
+async function encoding({ keyspace }: Client, [key]: Args): Promise<Reply> {
   const [type] = (await keyspace.run(key!, [{ name: "type", args: [key!] }]))!;
   if (type?.kind !== "simple") return type ?? NIL;
   const name = ENCODINGS[type.text];
@@ -28,30 +38,28 @@ async function encoding({ keyspace }: Client, [key]: readonly Uint8Array[]): Pro
 }
 
 /** Values are never shared between keys. */
-async function references({ keyspace }: Client, [key]: readonly Uint8Array[]): Promise<Reply> {
+async function references({ keyspace }: Client, [key]: Args): Promise<Reply> {
   const [exists] = (await keyspace.run(key!, [{ name: "exists", args: [key!] }]))!;
   return exists?.kind === "integer" && exists.value === 0 ? NIL : exists ?? NIL;
 }
 
 /** How often a key is read is not counted, as in a Redis that throws out none for memory. */
-async function frequency(client: Client, args: readonly Uint8Array[]): Promise<Reply> {
+async function frequency(client: Client, args: Args): Promise<Reply> {
   const [exists] = (await client.keyspace.run(args[0]!, [{ name: "exists", args }]))!;
   return exists?.kind === "integer" && exists.value !== 0 ? NOT_COUNTED : NIL;
 }
 
 /** Since its last write: reads leave no trace. */
-async function idleTime({ keyspace, host }: Client, [key]: readonly Uint8Array[]): Promise<Reply> {
+async function idleTime({ keyspace, host }: Client, [key]: Args): Promise<Reply> {
   const at = await keyspace.writtenAt(key!);
   return at === undefined ? NIL : integer(Math.max(0, Math.floor((host.now() - at) / 1000)));
 }
 
-async function usage({ keyspace }: Client, args: readonly Uint8Array[]): Promise<Reply> {
+async function usage({ keyspace }: Client, args: Args): Promise<Reply> {
   const [key, word, samples] = args;
   const isSampled = args.length === 3 && wordOf(word) === "samples";
   if (args.length !== 1 && !isSampled) return SYNTAX_ERROR;
-  if (isSampled && integerOf(samples, 0, Number.MAX_SAFE_INTEGER) === undefined) {
-    return refusal("ERR value is not an integer or out of range");
-  }
+  if (isSampled && integerOf(samples, 0) === undefined) return NO_INTEGER;
   const bytes = await keyspace.bytesOf(key!);
   return bytes === undefined ? NIL : { kind: "integer", value: bytes };
 }
@@ -75,7 +83,6 @@ const NO_OVERHEAD =
 
 async function statistics(client: Client): Promise<Reply> {
   const { now, peak } = memoryOf(client);
-  const double = (value: number): Reply => ({ kind: "double", value });
   const figures: readonly (readonly [string, Reply])[] = [
     ["peak.allocated", integer(peak)],
     ...["total.allocated", "allocator.allocated", "allocator.active", "allocator.resident"]
@@ -86,7 +93,7 @@ async function statistics(client: Client): Promise<Reply> {
     ["peak.percentage", double(peak === 0 ? 100 : 100 * now / peak)],
     ...NO_OVERHEAD.map((name) => [name, double(1)] as const),
   ];
-  return { kind: "map", items: figures.flatMap(([name, value]) => [textReply(name), value]) };
+  return mapReply(Object.fromEntries(figures));
 }
 
 function report(client: Client): Reply {
@@ -99,33 +106,23 @@ function report(client: Client): Reply {
   );
 }
 
+const OBJECT = bySubcommand("object", {
+  encoding: { arity: 3, run: encoding },
+  freq: { arity: 3, run: frequency },
+  idletime: { arity: 3, run: idleTime },
+  refcount: { arity: 3, run: references },
+});
+
+const MEMORY = bySubcommand("memory", {
+  doctor: { arity: 2, run: report },
+  "malloc-stats": { arity: 2, run: report },
+  // The runtime gives memory back by itself.
+  purge: { arity: 2, run: () => OK },
+  stats: { arity: 2, run: statistics },
+  usage: { arity: -3, run: usage },
+});
+
 export const KEY_FACTS: readonly OwnCommand[] = [
-  {
-    name: "object",
-    arity: -2,
-    flags: ["readonly"],
-    keys: SECOND_WORD,
-    group: "generic",
-    run: bySubcommand("object", {
-      encoding: { arity: 3, run: encoding },
-      freq: { arity: 3, run: frequency },
-      idletime: { arity: 3, run: idleTime },
-      refcount: { arity: 3, run: references },
-    }),
-  },
-  {
-    name: "memory",
-    arity: -2,
-    flags: ["readonly"],
-    keys: SECOND_WORD,
-    group: "server",
-    run: bySubcommand("memory", {
-      doctor: { arity: 2, run: report },
-      "malloc-stats": { arity: 2, run: report },
-      // The runtime gives memory back by itself.
-      purge: { arity: 2, run: () => OK },
-      stats: { arity: 2, run: statistics },
-      usage: { arity: -3, run: usage },
-    }),
-  },
+  ownCommandsOf("generic")("object", -2, "readonly", OBJECT, SECOND_WORD),
+  ownCommandsOf("server")("memory", -2, "readonly", MEMORY, SECOND_WORD),
 ];

@@ -1,10 +1,25 @@
 // Commands about all keys of a table. docs/develop/redis-compatibility.md, "Scans".
 
 import { EMPTY, fromUtf8, utf8 } from "../../../base/bytes.ts";
-import { NIL, OK, type Reply } from "../../evaluator/reply.ts";
+import { scanOptionsOf } from "../../evaluator/members.ts";
+import {
+  array,
+  bytes,
+  integer,
+  OK,
+  refusal,
+  type Reply,
+  textReply,
+} from "../../evaluator/reply.ts";
 import type { Client } from "../client.ts";
-import { NO_INTEGER, refusal, SYNTAX_ERROR, unlessMissing } from "../errors.ts";
-import { FIRST_KEY, TWO_KEYS } from "../../evaluator/command.ts";
+import { NO_INTEGER, SYNTAX_ERROR, unlessMissing } from "../errors.ts";
+import {
+  type Args,
+  type CommandCall,
+  FIRST_KEY,
+  orRefusal,
+  TWO_KEYS,
+} from "../../evaluator/command.ts";
 import type { KeyTransfer } from "../../evaluator/keys.ts";
 import { transactionFailure } from "../execution/transaction.ts";
 import { databaseOf, NO_DATABASE } from "./connection.ts";
@@ -13,65 +28,35 @@ import type { ScanPlace } from "../cursors.ts";
 import type { FoundKey, Keyspace } from "../host.ts";
 import { databasesOf } from "../notifier.ts";
 import { trackerOf } from "../tracking.ts";
-import { integerOf, type OwnCommand, textReply, wordOf } from "./own_command.ts";
+import {
+  areFlushOptions,
+  type OwnCommand,
+  ownCommandsOf,
+  QUEUED_IN_MULTI,
+  wordOf,
+} from "./own_command.ts";
 
 /** Names that one KEYS may answer with. */
 const KEYS_MAX = 100_000;
-const SCAN_COUNT = 10;
-/** Keys that one SCAN looks at, whatever it asks for. */
-const SCAN_COUNT_MAX = 10_000;
+
 /** Keys read at a time where all are wanted. */
 const PAGE = 1000;
 
-/** What SCAN wants. */
-interface Wanted {
-  readonly count: number;
-  readonly matches: (key: Uint8Array) => boolean;
-  /** "" = any. */
-  readonly type: string;
-}
-
-function wantedBy(args: readonly Uint8Array[]): Wanted | Reply {
-  let count = SCAN_COUNT;
-  let type = "";
-  let matches: Wanted["matches"] = () => true;
-  for (let i = 0; i < args.length; i += 2) {
-    const value = args[i + 1];
-    const word = wordOf(args[i]);
-    if (value === undefined) return SYNTAX_ERROR;
-    if (word === "match") matches = globOf(value);
-    else if (word === "type") type = wordOf(value);
-    else if (word === "count") {
-      const given = integerOf(value, Number.MIN_SAFE_INTEGER, Number.MAX_SAFE_INTEGER);
-      if (given === undefined) return NO_INTEGER;
-      if (given < 1) return SYNTAX_ERROR;
-      count = Math.min(given, SCAN_COUNT_MAX);
-    } else return SYNTAX_ERROR;
-  }
-  return { count, matches, type };
-}
-
-export async function scan(
-  client: Client,
-  [cursor, ...args]: readonly Uint8Array[],
-): Promise<Reply> {
+export async function scan(client: Client, [cursor, ...args]: Args): Promise<Reply> {
   const { keyspace, host: { cursors } } = client;
   const text = fromUtf8(cursor!);
   const first = text === "0" ? { partition: 0, after: undefined } : cursors.placeOf(text);
   if (first === undefined) return refusal("ERR invalid cursor");
-  const wanted = wantedBy(args);
+  const wanted = orRefusal(() => scanOptionsOf(args, true));
   if ("kind" in wanted) return wanted;
-  const { matches, type, count } = wanted;
+  const { fits, type, count } = wanted;
   const { keys, next } = await page(keyspace, first, count, type !== "");
-  const items = keys.filter((one) => (type === "" || one.type === type) && matches(one.key));
-  return {
-    kind: "array",
-    items: [
-      textReply(next === undefined ? "0" : cursors.of(next)),
-      { kind: "array", items: items.map(({ key }) => ({ kind: "bytes", value: key })) },
-    ],
-  };
+  const found = keys.filter((one) => (type === "" || one.type === type) && fits(one.key));
+  const items = found.map(({ key }) => bytes(key));
+  return array([textReply(next === undefined ? "0" : cursors.of(next)), array(items)]);
 }
+
+type Page = { readonly keys: FoundKey[]; readonly next: ScanPlace | undefined };
 
 /** Keys from a place on, over the ends of partitions. `next` is absent at the end of the table. */
 async function page(
@@ -79,7 +64,7 @@ async function page(
   from: ScanPlace,
   count: number,
   withType: boolean,
-): Promise<{ keys: FoundKey[]; next: ScanPlace | undefined }> {
+): Promise<Page> {
   const all: FoundKey[] = [];
   let place = from;
   while (all.length < count) {
@@ -94,17 +79,12 @@ async function page(
   return { keys: all, next: place };
 }
 
-export async function keys({ keyspace }: Client, [pattern]: readonly Uint8Array[]): Promise<Reply> {
+export async function keys({ keyspace }: Client, [pattern]: Args): Promise<Reply> {
   const matches = globOf(pattern!);
   const items: Reply[] = [];
   let place: ScanPlace | undefined = { partition: 0, after: undefined };
   while (place !== undefined) {
-    const { keys, next }: Awaited<ReturnType<typeof page>> = await page(
-      keyspace,
-      place,
-      PAGE,
-      false,
-    );
+    const { keys, next }: Page = await page(keyspace, place, PAGE, false);
     for (const { key } of keys) if (matches(key)) items.push({ kind: "bytes", value: key });
     if (items.length > KEYS_MAX) {
       return refusal(`ERR more than ${KEYS_MAX} keys match: read them with SCAN`);
@@ -115,8 +95,7 @@ export async function keys({ keyspace }: Client, [pattern]: readonly Uint8Array[
 }
 
 async function randomKey({ keyspace }: Client): Promise<Reply> {
-  const key = await keyspace.randomKey();
-  return key === undefined ? NIL : { kind: "bytes", value: key };
+  return bytes(await keyspace.randomKey());
 }
 
 /** FLUSHDB and FLUSHALL. @param tablesOf The tables to empty */
@@ -124,9 +103,7 @@ function flush(
   tablesOf: (client: Client) => readonly Keyspace[] | Promise<readonly Keyspace[]>,
 ): OwnCommand["run"] {
   return async (client, args) => {
-    if (args.length > 1 || (args.length === 1 && !/^(a?sync)$/.test(wordOf(args[0])))) {
-      return SYNTAX_ERROR;
-    }
+    if (!areFlushOptions(args)) return SYNTAX_ERROR;
     for (const keyspace of await tablesOf(client)) {
       try {
         await keyspace.clear();
@@ -167,14 +144,14 @@ async function transfer(
   }
 }
 
-function move(client: Client, [key, database]: readonly Uint8Array[]): Reply | Promise<Reply> {
+function move(client: Client, [key, database]: Args): Reply | Promise<Reply> {
   const number = databaseOf(database);
   if (number === undefined) return NO_INTEGER;
   return transfer(client, number, { from: key!, to: key!, replaces: false, removes: true });
 }
 
 /** The database that COPY names, and its other arguments. */
-function copyTarget(args: readonly Uint8Array[]) {
+function copyTarget(args: Args) {
   const at = args.findIndex((arg, i) => i > 1 && wordOf(arg) === "db");
   const isNamed = at > 0 && at + 1 < args.length;
   return isNamed
@@ -182,7 +159,7 @@ function copyTarget(args: readonly Uint8Array[]) {
     : { database: undefined, others: args };
 }
 
-function copy(client: Client, args: readonly Uint8Array[]): Reply | Promise<Reply> {
+function copy(client: Client, args: Args): Reply | Promise<Reply> {
   const { database, others: [from, to, ...options] } = copyTarget(args);
   const number = databaseOf(database);
   if (number === undefined) return NO_INTEGER;
@@ -191,53 +168,23 @@ function copy(client: Client, args: readonly Uint8Array[]): Reply | Promise<Repl
   return transfer(client, number, { from: from!, to: to!, replaces, removes: false });
 }
 
+/** Within one table COPY is a command like others. */
+function localCopy(args: Args, client: Client): CommandCall | undefined {
+  const { database, others } = copyTarget(args);
+  const isHere = database === undefined || databaseOf(database) === client.database;
+  return isHere ? { name: "copy", args: others } : undefined;
+}
+
+const [generic, server] = [ownCommandsOf("generic"), ownCommandsOf("server")];
+
 export const KEYSPACE_COMMANDS: readonly OwnCommand[] = [
-  {
-    name: "move",
-    arity: 3,
-    flags: ["write", "fast"],
-    keys: FIRST_KEY,
-    group: "generic",
-    run: move,
-  },
-  {
-    name: "copy",
-    arity: -3,
-    flags: ["write", "denyoom"],
-    ...TWO_KEYS,
-    group: "generic",
-    // Within one table it is a command like others.
-    asData: (args, client) => {
-      const { database, others } = copyTarget(args);
-      const isHere = database === undefined || databaseOf(database) === client.database;
-      return isHere ? { name: "copy", args: others } : undefined;
-    },
-    run: copy,
-  },
+  generic("move", 3, "write fast", move, { keys: FIRST_KEY }),
+  generic("copy", -3, "write denyoom", copy, { ...TWO_KEYS, asData: localCopy }),
   // What it promises is true also if it is done after all others of a transaction.
-  {
-    name: "scan",
-    arity: -2,
-    flags: ["readonly"],
-    group: "generic",
-    inMulti: "queued",
-    run: scan,
-  },
-  { name: "keys", arity: 2, flags: ["readonly"], group: "generic", run: keys },
-  { name: "randomkey", arity: 1, flags: ["readonly"], group: "generic", run: randomKey },
-  {
-    name: "dbsize",
-    arity: 1,
-    flags: ["readonly", "fast"],
-    group: "server",
-    run: async ({ keyspace }) => ({ kind: "integer", value: await keyspace.count() }),
-  },
-  {
-    name: "flushdb",
-    arity: -1,
-    flags: ["write"],
-    group: "server",
-    run: flush(({ keyspace }) => [keyspace]),
-  },
-  { name: "flushall", arity: -1, flags: ["write"], group: "server", run: flush(allTables) },
+  generic("scan", -2, "readonly", scan, QUEUED_IN_MULTI),
+  generic("keys", 2, "readonly", keys),
+  generic("randomkey", 1, "readonly", randomKey),
+  server("dbsize", 1, "readonly fast", async ({ keyspace }) => integer(await keyspace.count())),
+  server("flushdb", -1, "write", flush(({ keyspace }) => [keyspace])),
+  server("flushall", -1, "write", flush(allTables)),
 ];

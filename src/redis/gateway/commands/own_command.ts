@@ -1,8 +1,14 @@
 // Commands that the front answers by itself: how they are declared, and how their options are read.
 
 import { fromUtf8 } from "../../../base/bytes.ts";
-import type { Command, CommandCall, KeyPlaces } from "../../evaluator/command.ts";
-import type { Reply } from "../../evaluator/reply.ts";
+import {
+  type Args,
+  type Command,
+  type CommandCall,
+  fitsArity,
+  type KeyPlaces,
+} from "../../evaluator/command.ts";
+import { array, type Reply, simple } from "../../evaluator/reply.ts";
 import type { Client } from "../client.ts";
 import { unknownSubcommand, wrongArity } from "../errors.ts";
 import type { FrontReply } from "../reply_writer.ts";
@@ -20,6 +26,7 @@ export interface OwnCommand {
   readonly name: string;
   /** As COMMAND says it. */
   readonly arity: number;
+  /** As COMMAND says them. With "no_auth", a client may send it before it has logged in. */
   readonly flags: readonly string[];
   readonly keys?: KeyPlaces;
   /** Of one whose arguments say where its keys are. */
@@ -33,8 +40,6 @@ export interface OwnCommand {
     | "scripting"
     | "stream"
     | "pubsub";
-  /** A client may send it before it has logged in. */
-  readonly isOpen?: boolean;
   /**
    * Between MULTI and EXEC: it is done at once, waits with the others, or is refused.
    *
@@ -42,25 +47,43 @@ export interface OwnCommand {
    */
   readonly inMulti?: "now" | "queued";
   /** Why one that waits with the others may not, this time; `undefined`: it may. */
-  readonly problemInMulti?: (client: Client, args: readonly Uint8Array[]) => Reply | undefined;
+  readonly problemInMulti?: (client: Client, args: Args) => Reply | undefined;
   /** What it is between MULTI and EXEC, where nothing waits; an error if its arguments are wrong. */
-  readonly atOnce?: (args: readonly Uint8Array[]) => AtOnce | Reply;
+  readonly atOnce?: (args: Args) => AtOnce | Reply;
   /** Settles when {@link asData} can tell; `undefined`: it can. Never rejects. */
   readonly prepare?: (client: Client) => Promise<void> | undefined;
   /** The data command that it is, so that it travels with others; an error, or `undefined`: it is none this time. */
   readonly asData?: (
-    args: readonly Uint8Array[],
+    args: Args,
     client: Client,
   ) => CommandCall | Reply | undefined;
   /** The data command that a message is, so that several in a row travel together; `undefined`: it is done by itself. */
-  readonly asMessage?: (client: Client, args: readonly Uint8Array[]) => AtOnce | undefined;
+  readonly asMessage?: (client: Client, args: Args) => AtOnce | undefined;
   /** @param args Without the name; their number fits the arity. */
-  readonly run: (client: Client, args: readonly Uint8Array[]) => Answer;
+  readonly run: (client: Client, args: Args) => Answer;
 }
 
-/** Whether a number of arguments, without the name, fits. */
-export function fitsArity(arity: number, count: number): boolean {
-  return arity >= 0 ? count + 1 === arity : count + 1 >= -arity;
+/** Declares a command. @param flags Separated by spaces */
+export type DeclareOwn = (
+  name: string,
+  arity: number,
+  flags: string,
+  run: OwnCommand["run"],
+  more?: Partial<OwnCommand>,
+) => OwnCommand;
+
+export function ownCommandsOf(group: OwnCommand["group"]): DeclareOwn {
+  return (name, arity, flags, run, more) => {
+    return { group, name, arity, flags: flags.match(/\w+/g) ?? [], run, ...more };
+  };
+}
+
+export const QUEUED_IN_MULTI: Partial<OwnCommand> = { inMulti: "queued" };
+export const NOW_IN_MULTI: Partial<OwnCommand> = { inMulti: "now" };
+
+/** Whether the arguments of a flush are none, SYNC or ASYNC. */
+export function areFlushOptions(args: Args): boolean {
+  return args.length === 0 || (args.length === 1 && /^a?sync$/.test(wordOf(args[0])));
 }
 
 /** An argument as a word in lower case. */
@@ -72,7 +95,7 @@ export function wordOf(arg: Uint8Array | undefined): string {
 export function integerOf(
   arg: Uint8Array | undefined,
   min: number,
-  max: number,
+  max = Number.MAX_SAFE_INTEGER,
 ): number | undefined {
   const text = arg === undefined ? "" : fromUtf8(arg);
   if (!/^(0|-?[1-9]\d{0,15})$/.test(text)) return undefined;
@@ -80,26 +103,17 @@ export function integerOf(
   return value >= min && value <= max ? value : undefined;
 }
 
-export function textReply(text: string): Reply {
-  return { kind: "bytes", value: new TextEncoder().encode(text) };
-}
-
-export function mapReply(entries: Readonly<Record<string, Reply>>): Reply {
-  const items = Object.entries(entries).flatMap(([name, value]) => [textReply(name), value]);
-  return { kind: "map", items };
-}
-
 /** A word behind a command's name that says what to do. */
 export interface Subcommand {
   /** Of the whole command. */
   readonly arity: number;
   /** @param args Behind the word. */
-  readonly run: (client: Client, args: readonly Uint8Array[]) => Answer;
+  readonly run: (client: Client, args: Args) => Answer;
 }
 
 function helpOf(name: string, subcommands: Readonly<Record<string, Subcommand>>): Reply {
   const lines = Object.keys(subcommands).map((word) => `${name} ${word}`.toUpperCase());
-  return { kind: "array", items: lines.sort().map((text) => ({ kind: "simple", text })) };
+  return array(lines.sort().map(simple));
 }
 
 /** By the names of their commands. */

@@ -1,17 +1,21 @@
 // PUBLISH, SUBSCRIBE and their like. Channels are the same in all databases, as in Redis: they belong to the first table.
 
 import { latin, utf8 } from "../../../base/bytes.ts";
-import { ALL_KEYS, FIRST_KEY } from "../../evaluator/command.ts";
+import { ALL_KEYS, type Args, FIRST_KEY } from "../../evaluator/command.ts";
 import { globOf } from "../../evaluator/glob.ts";
-import type { Reply } from "../../evaluator/reply.ts";
+import { array, bytes, integer, refusal, type Reply, textReply } from "../../evaluator/reply.ts";
 import type { Client, Subscription, SubscriptionKind } from "../client.ts";
-import { failureReply, refusal } from "../errors.ts";
+import { failureReply } from "../errors.ts";
 import { messagesIn } from "../messages.ts";
 import { prepareNotifications } from "../notifier.ts";
 import type { FrontReply } from "../reply_writer.ts";
-import { bySubcommand, type OwnCommand, type Subcommand, textReply } from "./own_command.ts";
-
-type Args = readonly Uint8Array[];
+import {
+  bySubcommand,
+  type OwnCommand,
+  ownCommandsOf,
+  QUEUED_IN_MULTI,
+  type Subcommand,
+} from "./own_command.ts";
 
 /** Names that one client listens to, in bytes. */
 const NAMES_BYTES_MAX = 16 * 1024 * 1024;
@@ -36,9 +40,7 @@ function confirm(
   word: string,
   name: Uint8Array | undefined,
 ): void {
-  const shown: Reply = name === undefined ? { kind: "nil" } : { kind: "bytes", value: name };
-  const value = client.subscriptions.countOf(kind);
-  client.tell([textReply(word), shown, { kind: "integer", value }]);
+  client.tell([textReply(word), bytes(name), integer(client.subscriptions.countOf(kind))]);
 }
 
 const subscribe = (kind: SubscriptionKind): OwnCommand["run"] => async (client, names) => {
@@ -145,7 +147,7 @@ const names = (kind: Channels): Subcommand => ({
   run: (client, [pattern]) => {
     const matches = globOf(pattern ?? utf8("*"));
     const found = [...heard(client, kind).values()].filter(({ name }) => matches(name));
-    return { kind: "array", items: found.map(({ name }) => ({ kind: "bytes", value: name })) };
+    return array(found.map(({ name }) => bytes(name)));
   },
 });
 
@@ -153,52 +155,36 @@ const numbers = (kind: Channels): Subcommand => ({
   arity: -2,
   run: (client, channels) => {
     const found = heard(client, kind);
-    const items = channels.flatMap((value): Reply[] => [
-      { kind: "bytes", value },
-      { kind: "integer", value: found.get(latin(value))?.count ?? 0 },
-    ]);
-    return { kind: "array", items };
+    const countOf = (name: Uint8Array) => integer(found.get(latin(name))?.count ?? 0);
+    return array(channels.flatMap((name) => [bytes(name), countOf(name)]));
   },
 });
 
 const PUBSUB = bySubcommand("pubsub", {
   channels: names("channels"),
   numsub: numbers("channels"),
-  numpat: {
-    arity: 2,
-    run: (client) => ({ kind: "integer", value: heard(client, "patterns").size }),
-  },
+  numpat: { arity: 2, run: (client) => integer(heard(client, "patterns").size) },
   shardchannels: names("shardChannels"),
   shardnumsub: numbers("shardChannels"),
 });
 
-const listening = (name: string, arity: number, run: OwnCommand["run"]): OwnCommand => ({
-  name,
-  arity,
-  flags: ["pubsub", "noscript", "loading", "stale"],
-  group: "pubsub",
-  run,
-});
+const command = ownCommandsOf("pubsub");
+const LISTENING = "pubsub noscript loading stale";
 
-const publishing = (name: string, kind: Channels): OwnCommand => ({
-  name,
-  arity: 3,
-  flags: ["pubsub", "loading", "stale", "fast"],
-  group: "pubsub",
-  inMulti: "queued",
-  asMessage: asMessage(kind),
-  run: publish(kind),
-});
+function publishing(name: string, kind: Channels): OwnCommand {
+  const more = { ...QUEUED_IN_MULTI, asMessage: asMessage(kind) };
+  return command(name, 3, "pubsub loading stale fast", publish(kind), more);
+}
 
 export const PUBSUB_COMMANDS: readonly OwnCommand[] = [
-  listening("subscribe", -2, subscribe("channels")),
-  listening("psubscribe", -2, subscribe("patterns")),
-  listening("unsubscribe", -1, unsubscribe("channels")),
-  listening("punsubscribe", -1, unsubscribe("patterns")),
+  command("subscribe", -2, LISTENING, subscribe("channels")),
+  command("psubscribe", -2, LISTENING, subscribe("patterns")),
+  command("unsubscribe", -1, LISTENING, unsubscribe("channels")),
+  command("punsubscribe", -1, LISTENING, unsubscribe("patterns")),
   // Cluster clients send these to the server of the slot, and every front has all messages.
-  { ...listening("ssubscribe", -2, subscribe("shardChannels")), keys: ALL_KEYS.keys },
-  { ...listening("sunsubscribe", -1, unsubscribe("shardChannels")) },
+  command("ssubscribe", -2, LISTENING, subscribe("shardChannels"), ALL_KEYS),
+  command("sunsubscribe", -1, LISTENING, unsubscribe("shardChannels")),
   publishing("publish", "channels"),
   { ...publishing("spublish", "shardChannels"), keys: FIRST_KEY },
-  { name: "pubsub", arity: -2, flags: [], group: "pubsub", run: PUBSUB },
+  command("pubsub", -2, "", PUBSUB),
 ];

@@ -5,19 +5,24 @@
 import { fromUtf8, utf8 } from "../../../base/bytes.ts";
 import { RecentMap } from "../../../base/recent_map.ts";
 import { sha1 } from "../../../base/sha1.ts";
-import type { CommandCall } from "../../evaluator/command.ts";
+import type { Args, CommandCall } from "../../evaluator/command.ts";
 import { COMMANDS } from "../../evaluator/command_table.ts";
-import { OK, type Reply } from "../../evaluator/reply.ts";
+import { array, integer, OK, refusal, type Reply, textReply } from "../../evaluator/reply.ts";
 import { scriptProblem, toldScript } from "../../evaluator/scripts/scripts.ts";
 import type { Client } from "../client.ts";
-import { refusal, SYNTAX_ERROR } from "../errors.ts";
-import { bySubcommand, type OwnCommand, textReply, wordOf } from "./own_command.ts";
-
-type Args = readonly Uint8Array[];
+import { SYNTAX_ERROR } from "../errors.ts";
+import {
+  areFlushOptions,
+  bySubcommand,
+  type OwnCommand,
+  ownCommandsOf,
+  QUEUED_IN_MULTI,
+  wordOf,
+} from "./own_command.ts";
 
 const NO_SCRIPT = refusal("NOSCRIPT No matching script. Please use EVAL.");
 const NO_DEBUGGER = refusal("ERR scripts run on the servers of the cluster, without a debugger");
-const NOT_BUSY = refusal("NOTBUSY No scripts in execution right now.");
+export const NOT_BUSY = refusal("NOTBUSY No scripts in execution right now.");
 /** By name; those that were not asked for longest are forgotten. */
 const known = new RecentMap<string, Uint8Array>(32 * 1024 * 1024);
 
@@ -29,48 +34,47 @@ function keep(script: Uint8Array): string {
   return name;
 }
 
-function load([script]: Args): Reply {
-  return scriptProblem(script!) ?? textReply(keep(script!));
-}
-
-function exists(names: Args): Reply {
-  const items = names.map((name): Reply => ({
-    kind: "integer",
-    value: known.has(wordOf(name)) ? 1 : 0,
-  }));
-  return { kind: "array", items };
-}
-
 const READ_NOTHING: CommandCall = { name: "eval_ro", args: ["return 1", "1", "-"].map(utf8) };
 
 /** Other users of this front have to send their scripts again: it takes the right to run some. */
 async function flush({ keyspace }: Client, args: Args): Promise<Reply> {
-  if (args.length > 1 || (args.length === 1 && !/^a?sync$/.test(wordOf(args[0])))) {
-    return refusal("ERR SCRIPT FLUSH only support SYNC|ASYNC option");
-  }
+  if (!areFlushOptions(args)) return refusal("ERR SCRIPT FLUSH only support SYNC|ASYNC option");
   const [reply] = await keyspace.run(READ_NOTHING.args[2]!, [READ_NOTHING]) ?? [];
   if (reply?.kind === "error") return reply;
   known.clear();
   return OK;
 }
 
-/** A command that servers know as `data`. @param scriptOf What stands for the script, as the script itself */
-function running(
+const command = ownCommandsOf("scripting");
+
+/**
+ * A command that runs a script or a function. Its first argument names that, and the number of its keys follows.
+ *
+ * @param begin Turns the first argument into the start of the data command, whose first argument is the text to run.
+ */
+export function scriptCommand(
   name: string,
-  data: string,
-  scriptOf: (arg: Uint8Array) => Uint8Array | undefined,
+  begin: (first: Uint8Array, client: Client) => CommandCall | Reply,
 ): OwnCommand {
-  const asData = ([first, ...args]: Args, { host }: Client): CommandCall | Reply => {
-    const script = scriptOf(first!);
-    if (script === undefined) return NO_SCRIPT;
-    return { name: data, args: [host.monitors.size > 0 ? toldScript(script) : script, ...args] };
+  const asData = ([first, ...args]: Args, client: Client): CommandCall | Reply => {
+    const start = begin(first!, client);
+    if ("kind" in start) return start;
+    const call = { name: start.name, args: [...start.args, ...args] };
+    if (client.host.monitors.size > 0) call.args[0] = toldScript(call.args[0]!);
+    return call;
   };
-  const flags = ["noscript", "stale", "skip_monitor", "no_mandatory_keys", "movablekeys"];
-  const keys = { first: 0, last: 0, step: 0 };
-  // It never comes to that.
-  const run = () => SYNTAX_ERROR;
-  const { findKeys } = COMMANDS.get(data)!;
-  return { name, arity: -3, flags, keys, findKeys, group: "scripting", asData, run };
+  const flags = "noscript stale skip_monitor no_mandatory_keys movablekeys";
+  const { keys, findKeys } = COMMANDS.get("eval")!;
+  // It never runs as a command of the gateway.
+  return command(name, -3, flags, () => SYNTAX_ERROR, { keys, findKeys, asData });
+}
+
+/** A command that servers know as `data`. @param scriptOf What stands for the script, as the script itself */
+function running(name: string, data: string, scriptOf: typeof named): OwnCommand {
+  return scriptCommand(name, (first) => {
+    const script = scriptOf(first);
+    return script === undefined ? NO_SCRIPT : { name: data, args: [script] };
+  });
 }
 
 function whole(script: Uint8Array): Uint8Array {
@@ -80,26 +84,20 @@ function whole(script: Uint8Array): Uint8Array {
 
 const named = (name: Uint8Array) => known.get(fromUtf8(name).toLowerCase());
 
+const isKnown = (name: Uint8Array): Reply => integer(known.has(wordOf(name)) ? 1 : 0);
+
+const SCRIPT = bySubcommand("script", {
+  debug: { arity: 3, run: (_, [mode]) => wordOf(mode) === "no" ? OK : NO_DEBUGGER },
+  exists: { arity: -3, run: (_, names) => array(names.map(isKnown)) },
+  flush: { arity: -2, run: flush },
+  kill: { arity: 2, run: () => NOT_BUSY },
+  load: { arity: 3, run: (_, [script]) => scriptProblem(script!) ?? textReply(keep(script!)) },
+});
+
 export const SCRIPTING_COMMANDS: readonly OwnCommand[] = [
   running("eval", "eval", whole),
   running("eval_ro", "eval_ro", whole),
   running("evalsha", "eval", named),
   running("evalsha_ro", "eval_ro", named),
-  {
-    name: "script",
-    arity: -2,
-    flags: ["noscript"],
-    group: "scripting",
-    inMulti: "queued",
-    run: bySubcommand("script", {
-      debug: {
-        arity: 3,
-        run: (_, [mode]) => wordOf(mode) === "no" ? OK : NO_DEBUGGER,
-      },
-      exists: { arity: -3, run: (_, names) => exists(names) },
-      flush: { arity: -2, run: flush },
-      kill: { arity: 2, run: () => NOT_BUSY },
-      load: { arity: 3, run: (_, args) => load(args) },
-    }),
-  },
+  command("script", -2, "noscript", SCRIPT, QUEUED_IN_MULTI),
 ];

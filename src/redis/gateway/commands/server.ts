@@ -1,18 +1,35 @@
 // Commands about the server, as clients and tools ask them when they connect: INFO, CONFIG, TIME and the like. What is
 // answered is true of this front; what does not exist here is refused.
 
-import { fromUtf8 } from "../../../base/bytes.ts";
+import { sleep } from "../../../base/async.ts";
+import { fromUtf8, utf8 } from "../../../base/bytes.ts";
 import { normalizedFlags } from "../../evaluator/events/event_format.ts";
+import type { Args } from "../../evaluator/command.ts";
 import { globOf } from "../../evaluator/glob.ts";
-import { array, integer, OK, type Reply } from "../../evaluator/reply.ts";
+import {
+  array,
+  integer,
+  OK,
+  refusal,
+  type Reply,
+  simple,
+  textReply,
+} from "../../evaluator/reply.ts";
 import type { Client } from "../client.ts";
 import type { CountSettings } from "../counts.ts";
-import { NO_INTEGER, refusal, unlessMissing, wrongArity } from "../errors.ts";
+import { NO_INTEGER, unlessMissing, wrongArity } from "../errors.ts";
 import { flagsOf, refreshNotifiers } from "../notifier.ts";
-import { needAdministrator } from "./administrators.ts";
+import { forAdministrators, needAdministrator } from "./administrators.ts";
 import { REDIS_VERSION } from "./connection.ts";
 import { info } from "./info.ts";
-import { bySubcommand, integerOf, type OwnCommand, textReply, wordOf } from "./own_command.ts";
+import {
+  bySubcommand,
+  integerOf,
+  type OwnCommand,
+  ownCommandsOf,
+  QUEUED_IN_MULTI,
+  wordOf,
+} from "./own_command.ts";
 
 /** Settings that can be changed while the front runs, until it ends. */
 const CHANGING: ReadonlyMap<string, keyof CountSettings> = new Map([
@@ -55,8 +72,7 @@ async function configGet(client: Client, patterns: readonly Uint8Array[]): Promi
   const globs = patterns.map((pattern) => globOf(pattern, true));
   const items: Reply[] = [];
   for (const [name, value] of settings(client)) {
-    const bytes = new TextEncoder().encode(name);
-    if (!globs.some((matches) => matches(bytes))) continue;
+    if (!globs.some((matches) => matches(utf8(name)))) continue;
     const now = name === EVENTS ? await flagsOf(client.keyspace) : value;
     // A setting that cannot be read now is left out, so that CONFIG GET * works while meta is down.
     if (now === undefined) continue;
@@ -74,7 +90,7 @@ async function setEventFlags({ account }: Client, flags: string): Promise<void> 
 }
 
 /** CONFIG SET: all of them, or none. */
-async function configSet(client: Client, args: readonly Uint8Array[]): Promise<Reply> {
+async function configSet(client: Client, args: Args): Promise<Reply> {
   if (args.length % 2 === 1) return wrongArity("config|set");
   await needAdministrator(client);
   const known = settings(client);
@@ -116,22 +132,16 @@ async function configSet(client: Client, args: readonly Uint8Array[]): Promise<R
 const CONFIG = bySubcommand("config", {
   get: { arity: -3, run: configGet },
   set: { arity: -4, run: configSet },
-  resetstat: {
-    arity: 2,
-    run: async (client) => {
-      await needAdministrator(client);
-      const { counts } = client.host;
-      counts.reset();
-      // It is the first command that is counted anew.
-      counts.begun("config|resetstat");
-      return OK;
-    },
-  },
+  resetstat: forAdministrators(({ host: { counts } }) => {
+    counts.reset();
+    // It is the first command that is counted anew.
+    counts.begun("config|resetstat");
+  }),
   rewrite: { arity: 2, run: () => refusal("ERR The server is running without a config file") },
 });
 
 /** A public test suite changes settings between its tests, and few of them are among ours. */
-async function config(client: Client, args: readonly Uint8Array[]) {
+async function config(client: Client, args: Args) {
   const isChange = /^(set|rewrite)$/.test(wordOf(args[0]));
   const reply = await CONFIG(client, args);
   return reply.kind === "error" && isChange && client.host.isTestMode ? OK : reply;
@@ -144,8 +154,8 @@ function time({ host }: Client): Reply {
 }
 
 /** Every write is with all replicas before it is answered: there is nothing to wait for. */
-async function wait({ keyspace }: Client, args: readonly Uint8Array[]): Promise<Reply> {
-  const numbers = args.map((arg) => integerOf(arg, 0, Number.MAX_SAFE_INTEGER));
+async function wait({ keyspace }: Client, args: Args): Promise<Reply> {
+  const numbers = args.map((arg) => integerOf(arg, 0));
   if (numbers.includes(undefined)) return NO_INTEGER;
   return { kind: "integer", value: await keyspace.replicas(numbers[0]!) };
 }
@@ -156,14 +166,8 @@ const ROLE: Reply = array([textReply("master"), integer(0), array([])]);
 /** What operators of a Redis say to it, and what it means where every write is on disks before it is answered. */
 const OPERATING: Readonly<Record<string, Reply>> = {
   save: OK,
-  bgsave: {
-    kind: "simple",
-    text: "Every write is on disk already; to back up tables, use backup_app in the shell",
-  },
-  bgrewriteaof: {
-    kind: "simple",
-    text: "Every write is on disk already; servers rewrite their logs by themselves",
-  },
+  bgsave: simple("Every write is on disk already; to back up tables, use backup_app in the shell"),
+  bgrewriteaof: simple("Every write is on disk already; servers rewrite their logs by themselves"),
   shutdown: refusal("ERR SHUTDOWN is not supported: stop the process"),
   swapdb: refusal(
     "ERR databases are tables here, which cannot be swapped atomically for all clients: rename " +
@@ -171,20 +175,14 @@ const OPERATING: Readonly<Record<string, Reply>> = {
   ),
 };
 
-function operating([name, reply]: readonly [string, Reply]): OwnCommand {
-  return { name, arity: -1, flags: ["admin", "noscript"], group: "server", run: () => reply };
-}
-
 const NO_FOLLOWER = refusal(
   "ERR a gateway cannot replicate from Redis; for replication to other clusters see " +
     "docs/operate/cross-region-replication.md",
 );
 
 /** Only that it follows none is true. */
-function replicaOf(name: string): OwnCommand {
-  const run: OwnCommand["run"] = (_, [host, port]) =>
-    wordOf(host) === "no" && wordOf(port) === "one" ? OK : NO_FOLLOWER;
-  return { name, arity: 3, flags: ["admin", "noscript"], group: "server", run };
+function replicaOf(_: Client, [host, port]: Args): Reply {
+  return wordOf(host) === "no" && wordOf(port) === "one" ? OK : NO_FOLLOWER;
 }
 
 /** DEBUG: programs try out what they do about errors and late answers. These concern only the client that asks. */
@@ -200,7 +198,7 @@ const DEBUG = bySubcommand("debug", {
       const until = performance.now() + ms;
       while (performance.now() < until && !client.isLeaving) {
         const rest = Math.min(LOOK_MS, until - performance.now());
-        await new Promise((over) => setTimeout(over, Math.ceil(rest)));
+        await sleep(Math.ceil(rest));
       }
       return OK;
     },
@@ -208,91 +206,40 @@ const DEBUG = bySubcommand("debug", {
 });
 
 /** MIGRATE names one key, or none and several behind KEYS. */
-function migratedKeys(args: readonly Uint8Array[]): readonly Uint8Array[] {
+function migratedKeys(args: Args): readonly Uint8Array[] {
   const at = args.findIndex((arg, i) => i > 4 && wordOf(arg) === "keys");
   return args[2]!.length > 0 || at < 0 ? [args[2]!] : args.slice(at + 1);
 }
 
-const MIGRATE: OwnCommand = {
-  name: "migrate",
-  arity: -6,
-  // It writes nothing.
-  flags: ["movablekeys"],
-  findKeys: migratedKeys,
-  group: "generic",
-  run: () =>
-    refusal(
-      "ERR a gateway does not connect to other servers: read the key with DUMP, and write it " +
-        "with RESTORE",
-    ),
-};
+const NO_MIGRATION = refusal(
+  "ERR a gateway does not connect to other servers: read the key with DUMP, and write it " +
+    "with RESTORE",
+);
+
+/** Every write is on disks before it is answered. */
+function lastSave({ host }: Client): Reply {
+  return integer(Math.floor(host.now() / 1000));
+}
+
+const MODULE = bySubcommand("module", { list: { arity: 2, run: () => array([]) } });
+
+const [generic, server] = [ownCommandsOf("generic"), ownCommandsOf("server")];
+const ADMIN = "admin noscript";
 
 export const SERVER_COMMANDS: readonly OwnCommand[] = [
-  MIGRATE,
-  ...Object.entries(OPERATING).map(operating),
-  ...["replicaof", "slaveof"].map(replicaOf),
-  {
-    name: "debug",
-    arity: -2,
-    flags: ["admin", "noscript"],
-    group: "server",
-    inMulti: "queued",
-    run: DEBUG,
-  },
-  {
-    name: "info",
-    arity: -1,
-    flags: ["loading", "stale"],
-    group: "server",
-    inMulti: "queued",
-    run: info,
-  },
-  {
-    name: "config",
-    arity: -2,
-    flags: ["admin", "noscript", "loading", "stale"],
-    group: "server",
-    inMulti: "queued",
-    run: config,
-  },
-  {
-    name: "time",
-    arity: 1,
-    flags: ["loading", "stale", "fast"],
-    group: "server",
-    inMulti: "queued",
-    run: time,
-  },
-  { name: "wait", arity: 3, flags: ["noscript"], group: "generic", run: wait },
-  {
-    name: "role",
-    arity: 1,
-    flags: ["noscript", "loading", "stale", "fast"],
-    group: "server",
-    run: () => ROLE,
-  },
-  {
-    name: "lastsave",
-    arity: 1,
-    flags: ["loading", "stale", "fast"],
-    group: "server",
-    inMulti: "queued",
-    // Every write is on disks before it is answered.
-    run: ({ host }) => integer(Math.floor(host.now() / 1000)),
-  },
-  {
-    name: "lolwut",
-    arity: -1,
-    flags: ["fast"],
-    group: "server",
-    // Tools ask it for the version.
-    run: () => textReply(`Redis ver. ${REDIS_VERSION}\n`),
-  },
-  {
-    name: "module",
-    arity: -2,
-    flags: ["admin", "noscript"],
-    group: "server",
-    run: bySubcommand("module", { list: { arity: 2, run: () => array([]) } }),
-  },
+  // It writes nothing.
+  generic("migrate", -6, "movablekeys", () => NO_MIGRATION, { findKeys: migratedKeys }),
+  ...Object.entries(OPERATING).map(([name, reply]) => server(name, -1, ADMIN, () => reply)),
+  server("replicaof", 3, ADMIN, replicaOf),
+  server("slaveof", 3, ADMIN, replicaOf),
+  server("debug", -2, ADMIN, DEBUG, QUEUED_IN_MULTI),
+  server("info", -1, "loading stale", info, QUEUED_IN_MULTI),
+  server("config", -2, "admin noscript loading stale", config, QUEUED_IN_MULTI),
+  server("time", 1, "loading stale fast", time, QUEUED_IN_MULTI),
+  generic("wait", 3, "noscript", wait),
+  server("role", 1, "noscript loading stale fast", () => ROLE),
+  server("lastsave", 1, "loading stale fast", lastSave, QUEUED_IN_MULTI),
+  // Tools ask it for the version.
+  server("lolwut", -1, "fast", () => textReply(`Redis ver. ${REDIS_VERSION}\n`)),
+  server("module", -2, ADMIN, MODULE),
 ];

@@ -1,14 +1,27 @@
 // SLOWLOG and LATENCY: commands that took long at this front. A user sees their own ones; administrators see all, and
 // may forget them. docs/develop/redis-compatibility.md, "INFO and statistics".
 
-import { array, bytes, integer, OK, type Reply } from "../../evaluator/reply.ts";
+import type { Args } from "../../evaluator/command.ts";
+import {
+  array,
+  bytes,
+  integer,
+  mapReply,
+  refusal,
+  type Reply,
+  textReply,
+} from "../../evaluator/reply.ts";
 import type { Client } from "../client.ts";
 import type { SlowCommand } from "../counts.ts";
-import { refusal } from "../errors.ts";
-import { isAdministrator, needAdministrator } from "./administrators.ts";
-import { bySubcommand, integerOf, type OwnCommand, textReply, wordOf } from "./own_command.ts";
-
-type Args = readonly Uint8Array[];
+import { forAdministrators, isAdministrator, needAdministrator } from "./administrators.ts";
+import {
+  bySubcommand,
+  integerOf,
+  type OwnCommand,
+  ownCommandsOf,
+  QUEUED_IN_MULTI,
+  wordOf,
+} from "./own_command.ts";
 
 const SHOWN = 10;
 /** What LATENCY knows as the reason: a front has no others. */
@@ -22,7 +35,7 @@ async function shownTo(client: Client): Promise<readonly SlowCommand[]> {
 }
 
 async function get(client: Client, [count]: Args): Promise<Reply> {
-  const most = count === undefined ? SHOWN : integerOf(count, -1, Number.MAX_SAFE_INTEGER);
+  const most = count === undefined ? SHOWN : integerOf(count, -1);
   if (most === undefined) return refusal("ERR count should be greater than or equal to -1");
   const all = await shownTo(client);
   const shown = most < 0 ? all : all.slice(0, most);
@@ -39,14 +52,7 @@ async function get(client: Client, [count]: Args): Promise<Reply> {
 const SLOWLOG = bySubcommand("slowlog", {
   get: { arity: -2, run: get },
   len: { arity: 2, run: async (client) => integer((await shownTo(client)).length) },
-  reset: {
-    arity: 2,
-    run: async (client) => {
-      await needAdministrator(client);
-      client.host.counts.forgetSlow();
-      return OK;
-    },
-  },
+  reset: forAdministrators(({ host }) => host.counts.slow = []),
 });
 
 function latest({ host: { counts } }: Client): Reply {
@@ -66,12 +72,8 @@ function histogram({ host: { counts } }: Client, names: Args): Reply {
   const wanted = names.map(wordOf);
   const items = [...counts.commands].flatMap(([name, count]): Reply[] => {
     if (count.calls === 0 || (wanted.length > 0 && !wanted.includes(name))) return [];
-    const times = count.histogram().flat().map(integer);
-    const about: Reply[] = [
-      ...[textReply("calls"), integer(count.calls)],
-      ...[textReply("histogram_usec"), { kind: "map", items: times } as const],
-    ];
-    return [textReply(name), { kind: "map", items: about }];
+    const times: Reply = { kind: "map", items: count.histogram().flat().map(integer) };
+    return [textReply(name), mapReply({ calls: integer(count.calls), histogram_usec: times })];
   });
   return { kind: "map", items };
 }
@@ -125,9 +127,9 @@ const LATENCY = bySubcommand("latency", {
   },
 });
 
-const FLAGS = ["admin", "loading", "stale"];
+const command = ownCommandsOf("server");
 
 export const SLOW_COMMANDS: readonly OwnCommand[] = [
-  { name: "slowlog", arity: -2, flags: FLAGS, group: "server", inMulti: "queued", run: SLOWLOG },
-  { name: "latency", arity: -2, flags: FLAGS, group: "server", inMulti: "queued", run: LATENCY },
+  command("slowlog", -2, "admin loading stale", SLOWLOG, QUEUED_IN_MULTI),
+  command("latency", -2, "admin loading stale", LATENCY, QUEUED_IN_MULTI),
 ];

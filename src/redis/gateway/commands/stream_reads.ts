@@ -3,52 +3,29 @@
 // "Blocking commands".
 
 import { equalIfAny, fromUtf8, toHex, utf8 } from "../../../base/bytes.ts";
-import { type CommandCall, Refusal, WRONG_TYPE } from "../../evaluator/command.ts";
-import { NIL_ARRAY, type Reply } from "../../evaluator/reply.ts";
+import { type Args, type CommandCall, orRefusal, WRONG_TYPE } from "../../evaluator/command.ts";
+import { COMMANDS } from "../../evaluator/command_table.ts";
+import { NIL_ARRAY, refusal, type Reply } from "../../evaluator/reply.ts";
 import { isNew, type Reading, readingOf } from "../../evaluator/streams/reads.ts";
 import type { Waiter } from "../arrivals.ts";
 import type { Client } from "../client.ts";
-import { refusal } from "../errors.ts";
 import { areColocated, placementOf } from "../execution/plan.ts";
 import { runAtomically, transactionFailure } from "../execution/transaction.ts";
+import { LOOK_MS, whileBlocked } from "./blocking.ts";
 import { integerOf, type OwnCommand } from "./own_command.ts";
+import { fieldOf } from "../messages.ts";
 
-type Args = readonly Uint8Array[];
-
-/** A client that has left is noticed after so long, ms. */
-const LOOK_MS = 1500;
 /** Earlier servers do not look at what was seen, and say at once that something is there: they are asked so often, ms. */
 const PAUSE_MS = 50;
 const AT_ONCE_MS = 5;
 
-const UNBLOCKED = refusal("UNBLOCKED client unblocked via CLIENT UNBLOCK");
 const GONE = refusal("UNBLOCKED the stream key no longer exists");
-const LAST = "last-generated-id";
-
-/** What a command says, or the error that it is. */
-function readingFrom(args: Args, isGrouped = false): Reading | Reply {
-  try {
-    return readingOf(args, isGrouped);
-  } catch (error) {
-    if (error instanceof Refusal) return refusal(error.message);
-    throw error;
-  }
-}
 
 /** The name of the last entry, for "$". */
 async function lastOf({ keyspace }: Client, key: Uint8Array): Promise<Uint8Array> {
   const [info] = (await keyspace.run(key, [{ name: "xinfo", args: [utf8("stream"), key] }]))!;
-  if (info?.kind !== "map") return utf8("0-0");
-  const at = info.items.findIndex((item) => item.kind === "bytes" && fromUtf8(item.value) === LAST);
-  const last = info.items[at + 1];
+  const last = info?.kind === "map" ? fieldOf(info.items, "last-generated-id") : undefined;
   return last?.kind === "bytes" ? last.value : utf8("0-0");
-}
-
-/** Until when a client waits, Unix ms, or why it cannot. */
-function endOf({ block }: Reading, { host }: Client): number | Reply {
-  const ms = integerOf(block, 0, Number.MAX_SAFE_INTEGER);
-  if (ms === undefined) return refusal("ERR timeout is not an integer or out of range");
-  return ms === 0 ? Infinity : host.now() + ms;
 }
 
 /** The command that does not wait, for some of the streams. */
@@ -120,20 +97,16 @@ async function waitForEntries(
 ): Promise<Reply> {
   const { keys, group } = reading;
   const { keyspace, host, host: { arrivals } } = client;
-  const until = endOf(reading, client);
-  if (typeof until !== "number") return until;
-  let end: Reply | undefined;
-  client.unblock = (how) => {
-    end = how === "error" ? UNBLOCKED : NIL_ARRAY;
-    waiter.wake();
-  };
+  const timeoutMs = integerOf(reading.block, 0);
+  if (timeoutMs === undefined) return refusal("ERR timeout is not an integer or out of range");
+  const until = timeoutMs === 0 ? Infinity : host.now() + timeoutMs;
   const seen = await seenOf(client, keys);
   // It makes the consumer, and finds mistakes.
   const first = await readAll(client, reading);
   if (first.kind !== "nilArray") return first;
   for (;;) {
     const left = until - host.now();
-    if (end !== undefined) return end;
+    if (waiter.end !== undefined) return waiter.end;
     if (left <= 0 || client.hasSaidAll) return NIL_ARRAY;
     const own = [...keys.keys()].filter((i) => group === undefined || arrivals.isFirst(waiter, i));
     const ownKeys = own.map((i) => keys[i]!);
@@ -165,75 +138,48 @@ function isOtherType(reply: Reply): boolean {
   return reply.kind === "error" && reply.text === WRONG_TYPE;
 }
 
-/** @param queue Its clients take turns at a stream; none: all look at once */
-async function waitIn(
-  client: Client,
-  reading: Reading,
-  queue: string | undefined,
-  judge: Judge,
-): Promise<Reply> {
-  const { arrivals } = client.host;
-  const waiter = arrivals.enter(queue ?? "", queue === undefined ? [] : reading.keys);
-  try {
-    return await waitForEntries(client, reading, waiter, judge);
-  } finally {
-    client.unblock = undefined;
-    arrivals.leave(waiter);
-  }
-}
-
-async function wait(client: Client, args: Args): Promise<Reply> {
-  const reading = readingFrom(args);
-  if ("kind" in reading) return reading;
+async function waitAsReader(client: Client, args: Args): Promise<Reply> {
+  const reading = readingOf(args);
   const { keys } = reading;
   const places = await Promise.all(
     reading.places.map((one, i) => fromUtf8(one) === "$" ? lastOf(client, keys[i]!) : one),
   );
-  return await waitIn(client, { ...reading, places }, undefined, (reply) => {
-    // What a key became while a client waits for it is no mistake of the client.
-    return reply.kind === "nilArray" || isOtherType(reply) ? undefined : reply;
-  });
+  // What a key became while a client waits for it is no mistake of the client.
+  const judge: Judge = (reply) =>
+    reply.kind === "nilArray" || isOtherType(reply) ? undefined : reply;
+  const wait = (waiter: Waiter) => waitForEntries(client, { ...reading, places }, waiter, judge);
+  // These clients do not take turns.
+  return await whileBlocked(client, "", [], wait);
 }
 
 async function waitAsConsumer(client: Client, args: Args): Promise<Reply> {
-  const reading = readingFrom(args, true);
-  if ("kind" in reading) return reading;
+  const reading = readingOf(args, true);
   const queue = `${client.keyspace.table} ${toHex(reading.group!.name)}`;
-  return await waitIn(client, reading, queue, (reply, isGone) => {
+  const judge: Judge = (reply, isGone) => {
     if (isGone || isOtherType(reply)) return GONE;
     return reply.kind === "nilArray" ? undefined : reply;
-  });
+  };
+  const wait = (waiter: Waiter) => waitForEntries(client, reading, waiter, judge);
+  return await whileBlocked(client, queue, reading.keys, wait);
 }
 
-function reads(
-  name: "xread" | "xreadgroup",
-  arity: number,
-  access: "readonly" | "write",
-  run: OwnCommand["run"],
-): OwnCommand {
+function reads(name: "xread" | "xreadgroup", access: string, run: OwnCommand["run"]): OwnCommand {
   const isGrouped = name === "xreadgroup";
+  const { arity, keys, findKeys } = COMMANDS.get(name)!;
   // Between MULTI and EXEC nothing waits.
   const atOnce = (args: Args) => ({ name, args });
-  return {
-    name,
-    arity,
-    flags: [access, "blocking", "movablekeys"],
-    keys: { first: 0, last: 0, step: 0 },
-    findKeys: (args) => readingOf(args, isGrouped).keys,
-    group: "stream",
-    atOnce,
-    asData: (args) => {
-      const reading = readingFrom(args, isGrouped);
-      if ("kind" in reading) return reading;
-      // What a consumer has already is given at once, also if that is nothing.
-      const waits = reading.block !== undefined && (!isGrouped || reading.places.every(isNew));
-      return waits ? undefined : atOnce(args);
-    },
-    run,
+  const asData = (args: Args) => {
+    const reading = orRefusal(() => readingOf(args, isGrouped));
+    if ("kind" in reading) return reading;
+    // What a consumer has already is given at once, also if that is nothing.
+    const waits = reading.block !== undefined && (!isGrouped || reading.places.every(isNew));
+    return waits ? undefined : atOnce(args);
   };
+  const flags = [access, "blocking", "movablekeys"];
+  return { name, arity, flags, keys, findKeys, group: "stream", atOnce, asData, run };
 }
 
 export const STREAM_READS: readonly OwnCommand[] = [
-  reads("xread", -4, "readonly", wait),
-  reads("xreadgroup", -7, "write", waitAsConsumer),
+  reads("xread", "readonly", waitAsReader),
+  reads("xreadgroup", "write", waitAsConsumer),
 ];

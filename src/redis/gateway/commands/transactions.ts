@@ -3,14 +3,14 @@
 // such commands one by one.
 // docs/develop/redis-compatibility.md, "Transactions".
 
-import { EMPTY, equalBytes } from "../../../base/bytes.ts";
-import type { Command, CommandCall } from "../../evaluator/command.ts";
-import { NIL_ARRAY, OK, type Reply } from "../../evaluator/reply.ts";
+import { EMPTY, equalBytes, equalIfAny } from "../../../base/bytes.ts";
+import { ALL_KEYS, type Args, type Command, type CommandCall } from "../../evaluator/command.ts";
+import { NIL_ARRAY, OK, refusal, type Reply } from "../../evaluator/reply.ts";
 import type { Client, QueuedCommand } from "../client.ts";
-import { failureReply, refusal } from "../errors.ts";
+import { failureReply } from "../errors.ts";
 import type { WatchedKey } from "../host.ts";
 import { sendPublished } from "../messages.ts";
-import type { OwnCommand } from "./own_command.ts";
+import { NOW_IN_MULTI, type OwnCommand, ownCommandsOf, QUEUED_IN_MULTI } from "./own_command.ts";
 import { cursorReply } from "../../evaluator/members.ts";
 import { followerOf, trackerOf, trackScript } from "../tracking.ts";
 import { Pipeline } from "../execution/pipeline.ts";
@@ -55,8 +55,7 @@ async function inOrder(client: Client, commands: readonly DataCommand[]): Promis
 
 /** Whether a key is still what WATCH saw. */
 async function isSame({ keyspace }: Client, { key, seen }: WatchedKey): Promise<boolean> {
-  const now = (await keyspace.watch(key, seen !== undefined)).seen;
-  return now === undefined || seen === undefined ? now === seen : equalBytes(now, seen);
+  return equalIfAny((await keyspace.watch(key, seen !== undefined)).seen, seen);
 }
 
 /** Takes the answers to the commands of a transaction; none if it was not done. */
@@ -152,70 +151,41 @@ async function exec(client: Client): Promise<Reply> {
   return { kind: "array", items };
 }
 
+function multi(client: Client): Reply {
+  if (client.transaction !== undefined) return refusal("ERR MULTI calls can not be nested");
+  client.transaction = { commands: [], bytes: 0, isBroken: false, isElsewhere: false };
+  return OK;
+}
+
+function discard(client: Client): Reply {
+  if (client.transaction === undefined) return NO_MULTI("DISCARD");
+  client.endTransaction();
+  return OK;
+}
+
+async function watch(client: Client, keys: Args): Promise<Reply> {
+  if (client.transaction !== undefined) return refusal("ERR WATCH inside MULTI is not allowed");
+  const isNew = (key: Uint8Array) => !client.watched.some((one) => equalBytes(one.key, key));
+  const fresh = keys.length > WATCHED_MAX ? keys : keys.filter(isNew);
+  if (client.watched.length + fresh.length > WATCHED_MAX) return TOO_MANY;
+  // They are parts of what was read from the client.
+  const names = fresh.map((key) => new Uint8Array(key));
+  client.watched.push(...await Promise.all(names.map((key) => client.keyspace.watch(key, true))));
+  return OK;
+}
+
+function unwatch(client: Client): Reply {
+  client.watched = [];
+  return OK;
+}
+
+const command = ownCommandsOf("transactions");
+const FAST = "noscript loading stale fast";
+
 export const TRANSACTION_COMMANDS: readonly OwnCommand[] = [
-  {
-    name: "multi",
-    arity: 1,
-    flags: ["noscript", "loading", "stale", "fast"],
-    group: "transactions",
-    inMulti: "now",
-    run: (client) => {
-      if (client.transaction !== undefined) return refusal("ERR MULTI calls can not be nested");
-      client.transaction = { commands: [], bytes: 0, isBroken: false, isElsewhere: false };
-      return OK;
-    },
-  },
-  {
-    name: "exec",
-    arity: 1,
-    flags: ["noscript", "loading", "stale"],
-    group: "transactions",
-    inMulti: "now",
-    run: exec,
-  },
-  {
-    name: "discard",
-    arity: 1,
-    flags: ["noscript", "loading", "stale", "fast"],
-    group: "transactions",
-    inMulti: "now",
-    run: (client) => {
-      if (client.transaction === undefined) return NO_MULTI("DISCARD");
-      client.endTransaction();
-      return OK;
-    },
-  },
-  {
-    name: "watch",
-    arity: -2,
-    flags: ["noscript", "loading", "stale", "fast"],
-    keys: { first: 1, last: -1, step: 1 },
-    group: "transactions",
-    inMulti: "now",
-    run: async (client, keys) => {
-      if (client.transaction !== undefined) {
-        return refusal("ERR WATCH inside MULTI is not allowed");
-      }
-      const isNew = (key: Uint8Array) => !client.watched.some((one) => equalBytes(one.key, key));
-      const fresh = keys.length > WATCHED_MAX ? keys : keys.filter(isNew);
-      if (client.watched.length + fresh.length > WATCHED_MAX) return TOO_MANY;
-      // They are parts of what was read from the client.
-      const names = fresh.map((key) => new Uint8Array(key));
-      client.watched.push(
-        ...await Promise.all(names.map((key) => client.keyspace.watch(key, true))),
-      );
-      return OK;
-    },
-  },
-  {
-    name: "unwatch",
-    arity: 1,
-    flags: ["noscript", "loading", "stale", "fast"],
-    group: "transactions",
-    inMulti: "queued",
-    run: (client) => {
-      client.watched = [];
-      return OK;
-    },
-  },
+  command("multi", 1, FAST, multi, NOW_IN_MULTI),
+  command("exec", 1, "noscript loading stale", exec, NOW_IN_MULTI),
+  command("discard", 1, FAST, discard, NOW_IN_MULTI),
+  command("watch", -2, FAST, watch, { ...ALL_KEYS, ...NOW_IN_MULTI }),
+  command("unwatch", 1, FAST, unwatch, QUEUED_IN_MULTI),
 ];

@@ -3,10 +3,20 @@
 
 import { randomBytes } from "node:crypto";
 import { fromUtf8 } from "../../../base/bytes.ts";
-import { array, integer, NIL, OK, type Reply } from "../../evaluator/reply.ts";
+import type { Args } from "../../evaluator/command.ts";
+import {
+  array,
+  integer,
+  mapReply,
+  NIL,
+  OK,
+  refusal,
+  type Reply,
+  textReply,
+} from "../../evaluator/reply.ts";
 import type { Client } from "../client.ts";
 import { sawRefusal } from "../client_facts.ts";
-import { NO_AUTH, refusal } from "../errors.ts";
+import { NO_AUTH, NO_INTEGER } from "../errors.ts";
 import type { ListedUser } from "../host.ts";
 import {
   type Missing,
@@ -14,7 +24,6 @@ import {
   NEW_USER,
   type Permissions,
   rulesWith,
-  shownPermissions,
   textOf,
   type Use,
   type UserRules,
@@ -22,16 +31,7 @@ import {
   wordsOf,
 } from "../kept/rules.ts";
 import { storedUsersOf } from "../kept/users.ts";
-import {
-  bySubcommand,
-  integerOf,
-  mapReply,
-  type OwnCommand,
-  textReply,
-  wordOf,
-} from "./own_command.ts";
-
-type Args = readonly Uint8Array[];
+import { bySubcommand, integerOf, type OwnCommand, ownCommandsOf, wordOf } from "./own_command.ts";
 
 /** All commands, as ACL needs to know them. */
 export interface CommandBook extends Vocabulary {
@@ -84,13 +84,9 @@ async function usersOf(
   ]);
 }
 
-function shown(permissions: Permissions): Readonly<Record<string, Reply>> {
-  const { commands, keys, channels } = shownPermissions(permissions);
-  return {
-    commands: textReply(commands),
-    keys: textReply(keys),
-    channels: textReply(channels),
-  };
+function shown({ commands, keys, channels }: Permissions): Readonly<Record<string, Reply>> {
+  const joined = (rules: readonly string[]) => textReply(rules.join(" "));
+  return { commands: joined(commands), keys: joined(keys), channels: joined(channels) };
 }
 
 /** ACL GETUSER. */
@@ -202,8 +198,8 @@ async function log(client: Client, [what]: Args): Promise<Reply> {
     refusals.all = [];
     return OK;
   }
-  const count = what === undefined ? 10 : integerOf(what, 0, Number.MAX_SAFE_INTEGER);
-  if (count === undefined) return refusal("ERR value is not an integer or out of range");
+  const count = what === undefined ? 10 : integerOf(what, 0);
+  if (count === undefined) return NO_INTEGER;
   return array(
     refusals.all.slice(0, count).map((one) =>
       mapReply({
@@ -239,33 +235,28 @@ export function aclCommand(book: CommandBook): OwnCommand {
   };
   const listed = async (client: Client, show: (name: string, rules: UserRules) => string) =>
     array([...await usersOf(client)].map(([name, rules]) => textReply(show(name, rules))));
-  return {
-    name: "acl",
-    arity: -2,
-    flags: ["admin", "noscript", "loading", "stale"],
-    group: "server",
-    run: bySubcommand("acl", {
-      whoami: { arity: 2, run: ({ account }) => textReply(account!.name) },
-      users: { arity: 2, run: (client) => listed(client, (name) => name) },
-      list: {
-        arity: 2,
-        run: (client) => listed(client, (name, rules) => `user ${name} ${textOf(rules)}`),
+  const run = bySubcommand("acl", {
+    whoami: { arity: 2, run: ({ account }) => textReply(account!.name) },
+    users: { arity: 2, run: (client) => listed(client, (name) => name) },
+    list: {
+      arity: 2,
+      run: (client) => listed(client, (name, rules) => `user ${name} ${textOf(rules)}`),
+    },
+    getuser: {
+      arity: 3,
+      run: async (client, [name]) => {
+        const rules = (await usersOf(client)).get(fromUtf8(name!));
+        return rules === undefined ? NIL : factsOf(rules);
       },
-      getuser: {
-        arity: 3,
-        run: async (client, [name]) => {
-          const rules = (await usersOf(client)).get(fromUtf8(name!));
-          return rules === undefined ? NIL : factsOf(rules);
-        },
-      },
-      setuser: { arity: -3, run: (client, args) => setUser(client, args, book) },
-      deluser: { arity: -3, run: deleteUsers },
-      dryrun: { arity: -4, run: (client, args) => tryOut(client, args, book) },
-      log: { arity: -2, run: log },
-      load: { arity: 2, run: () => NO_FILE },
-      save: { arity: 2, run: () => NO_FILE },
-      cat: { arity: -2, run: (_, args) => category(args) },
-      genpass: { arity: -2, run: (_, args) => generate(args) },
-    }),
-  };
+    },
+    setuser: { arity: -3, run: (client, args) => setUser(client, args, book) },
+    deluser: { arity: -3, run: deleteUsers },
+    dryrun: { arity: -4, run: (client, args) => tryOut(client, args, book) },
+    log: { arity: -2, run: log },
+    load: { arity: 2, run: () => NO_FILE },
+    save: { arity: 2, run: () => NO_FILE },
+    cat: { arity: -2, run: (_, args) => category(args) },
+    genpass: { arity: -2, run: (_, args) => generate(args) },
+  });
+  return ownCommandsOf("server")("acl", -2, "admin noscript loading stale", run);
 }

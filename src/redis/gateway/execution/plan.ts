@@ -6,8 +6,8 @@ import { slotBytes, slotOf } from "../../../schema/key_slots.ts";
 import { type Command, Refusal } from "../../evaluator/command.ts";
 import { argumentProblem, keysOf } from "../../evaluator/command_table.ts";
 import { hashKeyFor } from "../../evaluator/heads.ts";
-import type { Reply } from "../../evaluator/reply.ts";
-import { refusal, wrongArity } from "../errors.ts";
+import { refusal, type Reply } from "../../evaluator/reply.ts";
+import { wrongArity } from "../errors.ts";
 import type { Keyspace } from "../host.ts";
 
 /** Which keys of a table are certain to share a partition: all of them, those of a slot, or those with the same tag. */

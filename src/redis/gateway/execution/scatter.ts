@@ -3,8 +3,8 @@
 
 import { Err, StoreError } from "../../../base/errors.ts";
 import type { Command } from "../../evaluator/command.ts";
-import { array, integer, OK, type Reply } from "../../evaluator/reply.ts";
-import { failureReply, refusal } from "../errors.ts";
+import { array, integer, OK, refusal, type Reply } from "../../evaluator/reply.ts";
+import { failureReply } from "../errors.ts";
 import type { Keyspace } from "../host.ts";
 import type { PartitionBatch } from "./partition.ts";
 import type { PendingCommand } from "./plan.ts";

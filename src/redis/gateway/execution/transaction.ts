@@ -5,8 +5,8 @@ import { TRANSACTION_KEYS_MAX } from "../../../schema/messages/transaction_recor
 import { WRITE_BYTES_MAX } from "../../../schema/messages/write_size.ts";
 import type { CommandCall } from "../../evaluator/command.ts";
 import { COMMANDS, keysOf } from "../../evaluator/command_table.ts";
-import type { Reply } from "../../evaluator/reply.ts";
-import { failureReply, refusal } from "../errors.ts";
+import { refusal, type Reply } from "../../evaluator/reply.ts";
+import { failureReply } from "../errors.ts";
 import type { Keyspace } from "../host.ts";
 import { sendPublished } from "../messages.ts";
 import { PartitionBatch } from "./partition.ts";

@@ -3,8 +3,7 @@
 
 import { equalIfAny, fromUtf8, utf8 } from "../../../base/bytes.ts";
 import type { CommandCall } from "../../evaluator/command.ts";
-import type { Reply } from "../../evaluator/reply.ts";
-import { refusal } from "../errors.ts";
+import { refusal, type Reply } from "../../evaluator/reply.ts";
 import type { Keyspace } from "../host.ts";
 
 /** Others change it at the same time: after so many tries that is not by chance. */

@@ -2,11 +2,11 @@
 // it called, whichever front has stored it, so each look at them begins after the call came.
 
 import { createHash } from "node:crypto";
-import { Refusal } from "../../evaluator/command.ts";
+import { orRefusal } from "../../evaluator/command.ts";
 import { type FunctionFacts, readLibrary } from "../../evaluator/scripts/functions.ts";
-import type { Reply } from "../../evaluator/reply.ts";
+import { refusal, type Reply } from "../../evaluator/reply.ts";
 import type { Client } from "../client.ts";
-import { failureReply, refusal } from "../errors.ts";
+import { failureReply } from "../errors.ts";
 import type { Keyspace } from "../host.ts";
 import { approve, approvedIn } from "./approvals.ts";
 import { type Entries, HiddenHash } from "./hidden_hash.ts";
@@ -110,12 +110,8 @@ export class Libraries {
 
 /** A library that cannot be read here can still be seen, and deleted. */
 function functionsIn(text: Uint8Array): readonly FunctionFacts[] {
-  try {
-    return readLibrary(text).functions;
-  } catch (error) {
-    if (error instanceof Refusal) return [];
-    throw error;
-  }
+  const library = orRefusal(() => readLibrary(text));
+  return "kind" in library ? [] : library.functions;
 }
 
 function functionsOf(all: All): ReadonlyMap<string, Found> {

@@ -91,11 +91,9 @@ function withCommand(
 function withPattern(patterns: readonly string[], one: string, every: string) {
   if (one === every) return [every];
   if (patterns.includes(every)) {
-    return `Adding a pattern after the * pattern (or the 'all${
-      every === EVERY_KEY ? "keys" : "channels"
-    }' flag) is not valid and does not have any effect. Try 'reset${
-      every === EVERY_KEY ? "keys" : "channels"
-    }' to start with an empty list of patterns`;
+    const what = every === EVERY_KEY ? "keys" : "channels";
+    return `Adding a pattern after the * pattern (or the 'all${what}' flag) is not valid and does ` +
+      `not have any effect. Try 'reset${what}' to start with an empty list of patterns`;
   }
   return patterns.includes(one) ? patterns : [...patterns, one];
 }
@@ -141,11 +139,8 @@ function permissionsWith(
   const [, uses, pattern] = /^(?:%(R|W|RW|WR))?~(.*)$/i.exec(word) ?? [];
   if (pattern === undefined) return SYNTAX;
   const isWhole = uses === undefined || uses.length === 2;
-  const next = withPattern(
-    keys,
-    `${isWhole ? "" : `%${uses.toUpperCase()}`}~${pattern}`,
-    EVERY_KEY,
-  );
+  const rule = `${isWhole ? "" : `%${uses.toUpperCase()}`}~${pattern}`;
+  const next = withPattern(keys, rule, EVERY_KEY);
   return typeof next === "string" ? next : { keys: next };
 }
 
@@ -196,11 +191,6 @@ export function rulesWith(
     next = { ...next, ...change };
   }
   return next;
-}
-
-/** As ACL GETUSER and LIST show them. */
-export function shownPermissions({ commands, keys, channels }: Permissions) {
-  return { commands: commands.join(" "), keys: keys.join(" "), channels: channels.join(" ") };
 }
 
 /** The words that make these rules of {@link NEW_USER}. */

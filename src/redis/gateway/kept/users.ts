@@ -1,7 +1,9 @@
 // Users that ACL SETUSER has made, for fronts that serve clients without a log-in: they limit what a client does that logs in as one of
 // them. Users of a cluster that asks who its clients are belong to the cluster. docs/develop/redis.md, "Users".
 
+import { sleep } from "../../../base/async.ts";
 import { utf8 } from "../../../base/bytes.ts";
+import { memoize } from "../../../base/memoize.ts";
 import { background, isTransient } from "../../../observe/background.ts";
 import type { Client, ClientList } from "../client.ts";
 import type { Account, Keyspace, LoginResult } from "../host.ts";
@@ -52,7 +54,7 @@ class StoredUsers extends HiddenHash<UserRules> {
 
   async #follow(clients: ClientList): Promise<void> {
     for (;;) {
-      await new Promise((over) => setTimeout(over, LOOK_MS));
+      await sleep(LOOK_MS);
       const limited = [...clients.all()].filter(({ account }) => account?.limits !== undefined);
       if (limited.length === 0) return void this.#followed.delete(clients);
       // While the table does not answer, what was true last counts.
@@ -74,12 +76,9 @@ function mayStay({ account, subscriptions }: Client): boolean {
 }
 
 /** Each table has its own. */
-const all = new WeakMap<Keyspace, StoredUsers>();
+const usersIn = memoize((table: Keyspace) => new StoredUsers(table));
 
 /** They belong to the first table. */
 export function storedUsersOf(account: Account): StoredUsers {
-  const table = account.database(0)!;
-  let users = all.get(table);
-  if (users === undefined) all.set(table, users = new StoredUsers(table));
-  return users;
+  return usersIn(account.database(0)!);
 }

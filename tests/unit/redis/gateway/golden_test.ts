@@ -2,7 +2,7 @@
 
 import { assertEquals } from "@std/assert";
 import { utf8 } from "../../../../src/base/bytes.ts";
-import { WORDS } from "../../../../src/redis/gateway/commands/catalogue.ts";
+import { findWord } from "../../../../src/redis/gateway/commands/catalogue.ts";
 import { RedisPort } from "../../../../src/redis/gateway/listener.ts";
 import { rpcContext } from "../../../../src/rpc/options.ts";
 import { answers } from "./golden/record.ts";
@@ -22,7 +22,7 @@ function comparable(line: string, reply: string): string {
 }
 
 function isKnown(line: string): boolean {
-  const { own, command } = WORDS.find(utf8(line.split(" ")[0]!));
+  const { own, command } = findWord(utf8(line.split(" ")[0]!));
   return own !== undefined || command !== undefined;
 }
 

@@ -2,7 +2,7 @@
 // what it takes by its declaration.
 
 import assert from "node:assert/strict";
-import { WORDS } from "../../../../src/redis/gateway/commands/catalogue.ts";
+import { findWord } from "../../../../src/redis/gateway/commands/catalogue.ts";
 import type { AnyRpc } from "../../../../src/schema/messages/rpc.ts";
 import { Structure, StructureRead } from "../../../../src/schema/messages/structure_rpc.ts";
 import { COMMANDS } from "../../../../src/redis/evaluator/command_table.ts";
@@ -54,7 +54,7 @@ export function asRequest(
   table: Table,
 ): { readonly rpc: AnyRpc; readonly request: unknown } | undefined {
   const [word, ...args] = wordsOf(line);
-  const { name, own } = WORDS.find(word!);
+  const { name, own } = findWord(word!);
   // It takes the rights of two tables.
   if (name === "move") return undefined;
   const { flags = [] } = own ?? {};
