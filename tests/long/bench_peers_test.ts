@@ -7,8 +7,8 @@ import { readBenchFlags, turnsOf, warmUpOf } from "../../roles/tools/bench/flags
 import { startEtcd } from "../../roles/tools/bench/peers/etcd_servers.ts";
 import { EtcdTarget } from "../../roles/tools/bench/peers/etcd_target.ts";
 import {
-  BsonWriter,
   type Document,
+  encodeDocument,
   readDocument,
   Uuid,
 } from "../../roles/tools/bench/peers/bson.ts";
@@ -66,7 +66,7 @@ async function tryOut(target: Target): Promise<void> {
   assert.equal(await target.scan(0), 3);
   assert.equal((await target.get(3) as Uint8Array).length, 50);
   assert.ok(!(await target.get(4)), "a row that was never written");
-  await target.readModifyWrite(4);
+  await target.set(4);
   await Promise.all(Array.from({ length: 40 }, (_, i) => target.set(6 + i)));
   assert.equal(await target.scan(6), 3);
   await target.del(3);
@@ -133,17 +133,18 @@ Deno.test("A document is the same after its way through BSON", () => {
   const document: Document = {
     ...{ text: "häuser", empty: "", int: -5, large: 2 ** 40, part: 0.5, long: -(2n ** 60n) },
     ...{ yes: true, no: false, none: null, bytes: new Uint8Array([0, 1, 255]) },
-    ...{ session: new Uuid(), list: ["a", 1, [], { b: "x".repeat(10_000) }], inner: { a: {} } },
+    ...{
+      session: new Uuid(16).fill(7),
+      list: ["a", 1, [], { b: "x".repeat(10_000) }],
+      inner: { a: {} },
+    },
   };
-  const writer = new BsonWriter();
-  writer.document(document);
-  const bytes = writer.finish();
+  const bytes = encodeDocument(document);
   assert.deepEqual(readDocument(bytes), document);
   assert.equal(new DataView(bytes.buffer).getInt32(0, true), bytes.length);
   // As the specification has it: {"hello": "world"}.
-  writer.document({ hello: "world" });
   const known = "\x16\0\0\0\x02hello\0\x06\0\0\0world\0\0";
-  assert.equal(new TextDecoder().decode(writer.finish()), known);
+  assert.equal(new TextDecoder().decode(encodeDocument({ hello: "world" })), known);
 });
 
 Deno.test("MongoDB does what the store does, over three members", needs("mongod"), async () => {

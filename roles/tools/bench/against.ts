@@ -2,9 +2,8 @@
 // same workload in turns. Processes that were started for it end with the comparison.
 
 import { unlessStopped } from "./end_signals.ts";
-import type { BenchOptions } from "./flags.ts";
+import { type BenchOptions, otherTable } from "./flags.ts";
 import { openPegasus } from "./open_pegasus.ts";
-import { otherTable } from "./other_table.ts";
 import { startEtcd } from "./peers/etcd_servers.ts";
 import { EtcdTarget } from "./peers/etcd_target.ts";
 import type { PeerProcesses } from "./peers/processes.ts";
@@ -33,22 +32,13 @@ export interface Peer {
  *
  * @throws {Error} If it is not installed or does not answer, or `signal` fires before it is ready: nothing runs then.
  */
-export function openPeer(
+export async function openPeer(
   options: BenchOptions,
   workload: Workload,
   layout: RowLayout,
   signal: AbortSignal,
 ): Promise<Peer> {
-  return options.against === "pegasus"
-    ? openOther(options, layout, signal)
-    : openStore(options, workload, layout, signal);
-}
-
-async function openOther(
-  options: BenchOptions,
-  layout: RowLayout,
-  signal: AbortSignal,
-): Promise<Peer> {
+  if (options.against !== "pegasus") return await openStore(options, workload, layout, signal);
   const place = otherTable(options);
   if (typeof place === "string") throw new Error(place);
   const target = await unlessStopped(openPegasus(place, options, layout), signal);
@@ -57,7 +47,7 @@ async function openOther(
   return { target, description, isEmpty: false, pids: [], close: () => target.close() };
 }
 
-const STARTS = { redis: startRedis, etcd: startEtcd, mongodb: startMongo };
+const STARTS = { redis: startRedis, kvrocks: startKvrocks, etcd: startEtcd, mongodb: startMongo };
 
 async function openStore(
   options: BenchOptions,
@@ -68,11 +58,9 @@ async function openStore(
   const { against, againstAddress } = options;
   const setup = setupOf(options, workload);
   const isEmpty = againstAddress === "";
-  const start = () =>
-    against === "kvrocks"
-      ? startKvrocks(setup, signal, options.memory)
-      : STARTS[against as keyof typeof STARTS](setup, signal);
-  const servers = isEmpty ? await start() : running(against, againstAddress);
+  const servers = isEmpty
+    ? await STARTS[against as keyof typeof STARTS](setup, signal, options.memory)
+    : running(against, againstAddress);
   const isShared = options.againstConnections === "shared";
   const replicas = setup === "replicated" ? 2 : 0;
   const isRedis = against === "redis" || against === "kvrocks";

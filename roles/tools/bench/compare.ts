@@ -1,5 +1,6 @@
 // Two result files side by side.
 
+import { messageOf } from "../../../src/base/errors.ts";
 import { fileProblem } from "../../process/file_problem.ts";
 import { ratiosOf, renderComparison, type Report } from "./report.ts";
 import { readText } from "../../process/saved_text.ts";
@@ -39,7 +40,7 @@ function readResult(file: string): Report {
   try {
     result = JSON.parse(text);
   } catch (error) {
-    throw unusable(error instanceof Error ? error.message : String(error));
+    throw unusable(messageOf(error));
   }
   const noText = TEXTS.find((path) => typeof valueAt(result, path) !== "string");
   if (noText !== undefined) throw unusable(`expected a string as "${noText}"`);

@@ -8,16 +8,11 @@ import type { Prng } from "../../../src/base/prng.ts";
 export const DISTRIBUTIONS = ["uniform", "zipfian", "latest"] as const;
 export type DistributionName = (typeof DISTRIBUTIONS)[number];
 
-/** Draws record numbers in [0, records()). */
-export interface Distribution {
-  next(): number;
-}
-
 /** YCSB's skew. */
 const THETA = 0.99;
 
 /**
- * Makes a distribution.
+ * Makes a function that draws record numbers in [0, records()).
  *
  * @param records Number of records now; may grow while the benchmark inserts.
  */
@@ -25,38 +20,24 @@ export function makeDistribution(
   name: DistributionName,
   records: () => number,
   prng: Prng,
-): Distribution {
-  if (name === "uniform") return { next: () => prng.below(records()) };
-  const zipf = new Zipf(Math.max(1, records()), prng);
-  if (name === "latest") {
-    return { next: () => Math.max(0, records() - 1 - (zipf.next() % records())) };
-  }
-  return { next: () => scatter(zipf.next(), records()) };
+): () => number {
+  if (name === "uniform") return () => prng.below(records());
+  const zipf = zipfRanks(Math.max(1, records()), prng);
+  if (name === "latest") return () => Math.max(0, records() - 1 - (zipf() % records()));
+  return () => scatter(zipf(), records());
 }
 
 /** Ranks 0, 1, 2, … with probability proportional to 1 / (rank + 1)^THETA. */
-class Zipf {
-  readonly #count: number;
-  readonly #prng: Prng;
-  readonly #zetaN: number;
-  readonly #alpha = 1 / (1 - THETA);
-  readonly #eta: number;
-
-  constructor(count: number, prng: Prng) {
-    this.#count = count;
-    this.#prng = prng;
-    this.#zetaN = zeta(count);
-    this.#eta = (1 - Math.pow(2 / count, 1 - THETA)) / (1 - zeta(2) / this.#zetaN);
-  }
-
-  next(): number {
-    const u = this.#prng.float();
-    const uz = u * this.#zetaN;
-    if (uz < 1) return 0;
-    if (uz < 1 + Math.pow(0.5, THETA)) return 1;
-    const rank = Math.floor(this.#count * Math.pow(this.#eta * u - this.#eta + 1, this.#alpha));
-    return Math.min(rank, this.#count - 1);
-  }
+function zipfRanks(count: number, prng: Prng): () => number {
+  const zetaN = zeta(count);
+  const alpha = 1 / (1 - THETA);
+  const eta = (1 - Math.pow(2 / count, 1 - THETA)) / (1 - zeta(2) / zetaN);
+  return () => {
+    const u = prng.float();
+    if (u * zetaN < 1) return 0;
+    if (u * zetaN < 1 + Math.pow(0.5, THETA)) return 1;
+    return Math.min(Math.floor(count * Math.pow(eta * u - eta + 1, alpha)), count - 1);
+  };
 }
 
 function zeta(count: number): number {

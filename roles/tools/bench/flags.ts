@@ -5,6 +5,7 @@ import {
   bool,
   choice,
   duration,
+  hostPorts,
   int,
   keyOf,
   path,
@@ -18,7 +19,6 @@ import { processEnvironment } from "../../process/environment.ts";
 import { SECURITY_FLAGS } from "../../process/client_security.ts";
 import { comparedFiles } from "./compare.ts";
 import { DISTRIBUTIONS } from "./distribution.ts";
-import { META, otherTable } from "./other_table.ts";
 import { type Workload, workloadNameOf, WORKLOADS } from "./workload.ts";
 
 /**
@@ -26,6 +26,9 @@ import { type Workload, workloadNameOf, WORKLOADS } from "./workload.ts";
  * Fresh clusters, two for each, made 7 300 set/s on average without, 9 700 after 20 000 and 11 100 after 50 000.
  */
 const WARM_UP_MAX = 50_000;
+
+/** Where a cluster is. */
+const META = hostPorts({ default: ["127.0.0.1:34601"], doc: "Meta server addresses" });
 
 /** The flags of `pegasus bench`. */
 export const FLAGS = {
@@ -154,6 +157,28 @@ export function turnsOf({ against, rounds, operations }: BenchOptions): readonly
   const turns = against === "none" ? 1 : Math.min(rounds, operations);
   const before = (turn: number) => Math.floor((operations * turn) / turns);
   return Array.from({ length: turns }, (_, turn) => before(turn + 1) - before(turn));
+}
+
+/** Which table, and where. */
+export interface TablePlace {
+  readonly meta: readonly string[];
+  readonly table: string;
+}
+
+/** The table that `--against pegasus` compares with. @returns A text if the flags name the table itself, or an address that is none. */
+export function otherTable(
+  { meta, table, againstAddress, againstTable }: BenchOptions,
+): TablePlace | string {
+  const parsed = againstAddress === ""
+    ? { ok: true, value: meta } as const
+    : META.parse(againstAddress);
+  if (!parsed.ok) {
+    return `Flag "--against-address": expected ${parsed.expected}, got "${againstAddress}"`;
+  }
+  const other = { meta: parsed.value, table: againstTable === "" ? table : againstTable };
+  if (other.table !== table || other.meta.join() !== meta.join()) return other;
+  return 'Flag "--against pegasus" needs another table (--against-table), or the meta servers of another cluster ' +
+    "(--against-address)";
 }
 
 /** Reads the flags. */

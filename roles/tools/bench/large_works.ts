@@ -1,5 +1,6 @@
 // What one user may do that is large, for `bench neighbours`. docs/reference/benchmarks.md, "Neighbours".
 
+import { sleep } from "../../../src/base/async.ts";
 import { utf8 } from "../../../src/base/bytes.ts";
 import { type Cluster, Err, StoreError, type Table } from "../../../src/client/mod.ts";
 import { hashKeyFor } from "../../../src/redis/evaluator/heads.ts";
@@ -65,7 +66,7 @@ async function fill(place: Place, line: string, size: number, words: (i: number)
 
 /** Looks again and again until something has ended. */
 async function until(isOver: () => Promise<boolean>): Promise<void> {
-  while (!await isOver()) await new Promise((resolve) => setTimeout(resolve, LOOK_MS));
+  while (!await isOver()) await sleep(LOOK_MS);
 }
 
 async function backUp({ cluster: { admin: { backups } }, table, store }: Place): Promise<void> {
@@ -196,7 +197,7 @@ async function replaceMembers(place: Place): Promise<void> {
 
 /** What all others are compared with, and whose rows they find. */
 export const FIRST_WORKS: readonly Work[] = [
-  { name: "nothing", run: () => new Promise((resolve) => setTimeout(resolve, QUIET_MS)) },
+  { name: "nothing", run: () => sleep(QUIET_MS) },
   {
     name: "import",
     run: ({ table, size }) => importRows(table, size),

@@ -1,6 +1,7 @@
 // The bench role: loads records if the workload needs them, runs the workload, prints what it measured.
 // docs/reference/benchmarks.md says how to repeat published numbers.
 
+import { messageOf } from "../../../src/base/errors.ts";
 import { fileProblem } from "../../process/file_problem.ts";
 import { openPeer, type Peer } from "./against.ts";
 import { compare, comparedFiles } from "./compare.ts";
@@ -40,7 +41,7 @@ export async function runBench(args: readonly string[]): Promise<number> {
     if (works !== undefined) return await measureNeighbours(options, works);
     return await measure(options, workload);
   } catch (cause) {
-    console.error(cause instanceof Error ? cause.message : String(cause));
+    console.error(messageOf(cause));
     return cause instanceof Stopped ? cause.exitCode : 1;
   }
 }
@@ -182,8 +183,7 @@ async function settle(target: Target, progress: Progress, signal: AbortSignal): 
     return !signal.aborted;
   } catch (cause) {
     // As by a user who may use tables and not servers: what is measured then includes the debt of the load.
-    const reason = cause instanceof Error ? cause.message : String(cause);
-    console.error(`The table was not compacted after the load: ${reason}`);
+    console.error(`The table was not compacted after the load: ${messageOf(cause)}`);
     return false;
   }
 }

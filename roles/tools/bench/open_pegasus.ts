@@ -2,8 +2,7 @@
 
 import { type Cluster, Err, openCluster, StoreError } from "../../../src/client/mod.ts";
 import { readClientSecurity } from "../../process/client_security.ts";
-import type { BenchOptions } from "./flags.ts";
-import type { TablePlace } from "./other_table.ts";
+import type { BenchOptions, TablePlace } from "./flags.ts";
 import { PegasusTarget } from "./pegasus_target.ts";
 import type { RowLayout } from "./row_layout.ts";
 import { ThriftTarget } from "./thrift_target.ts";

@@ -1,5 +1,6 @@
 // The store of this project as the target of a benchmark, through the public client library.
 
+import { sleep } from "../../../src/base/async.ts";
 import type { Cluster, Table } from "../../../src/client/mod.ts";
 import {
   aliveNodes,
@@ -34,16 +35,8 @@ export class PegasusTarget implements Target {
   }
 
   set(record: number): Promise<unknown> {
-    return this.#table.set(
-      this.#records.hashKeyOf(record),
-      this.#records.sortKeyOf(record),
-      this.#values.next(),
-    );
-  }
-
-  async readModifyWrite(record: number): Promise<unknown> {
-    await this.get(record);
-    return this.set(record);
+    const { hashKey, sortKey } = this.#records.of(record);
+    return this.#table.set(hashKey, sortKey, this.#values.next());
   }
 
   async scan(record: number): Promise<number> {
@@ -66,11 +59,8 @@ export class PegasusTarget implements Target {
   }
 
   incr(record: number): Promise<unknown> {
-    return this.#table.incr(
-      `n${this.#records.hashKeyOf(record)}`,
-      this.#records.sortKeyOf(record),
-      1n,
-    );
+    const { hashKey, sortKey } = this.#records.of(record);
+    return this.#table.incr(`n${hashKey}`, sortKey, 1n);
   }
 
   del(record: number): Promise<unknown> {
@@ -109,7 +99,7 @@ export class PegasusTarget implements Target {
       const failed = all.find(({ state }) => state === "failed");
       if (failed !== undefined) throw new Error(`${failed.node} ${failed.gpid}: ${failed.detail}`);
       if (open === 0) return;
-      await new Promise((resolve) => setTimeout(resolve, POLL_MS));
+      await sleep(POLL_MS);
     }
   }
 

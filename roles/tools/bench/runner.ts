@@ -3,6 +3,7 @@
 // hidden by the operations it kept from starting. A run may come in slices, so that two stores take turns.
 
 import nodeProcess from "node:process";
+import { sleep } from "../../../src/base/async.ts";
 import { Prng } from "../../../src/base/prng.ts";
 import { type DistributionName, makeDistribution } from "./distribution.ts";
 import { LatencyHistogram } from "./latency_histogram.ts";
@@ -94,12 +95,8 @@ export class Runner {
     this.#prng = new Prng(options.seed);
     const inserts = options.workload.mix.insert ?? 0;
     this.#known = this.#records = inserts === 1 ? 0 : options.records;
-    const distribution = makeDistribution(
-      options.distribution,
-      () => Math.max(1, this.#known),
-      this.#prng,
-    );
-    this.#pickRecord = () => distribution.next();
+    const records = () => Math.max(1, this.#known);
+    this.#pickRecord = makeDistribution(options.distribution, records, this.#prng);
     let upTo = 0;
     for (const [name, share] of Object.entries(options.workload.mix)) {
       upTo += share;
@@ -194,7 +191,7 @@ export class Runner {
       // The pause belongs to the operation before it: the last has one too, and nothing starts late after it.
       intended = begin + (this.#started * 1000) / rate;
       const wait = intended - performance.now();
-      if (wait > 1) await new Promise((resolve) => setTimeout(resolve, wait));
+      if (wait > 1) await sleep(wait);
       if (outstanding.size >= concurrency) await Promise.race(outstanding);
     }
     await Promise.all(outstanding);
@@ -241,6 +238,9 @@ export class Runner {
   #perform(name: OperationName): Promise<unknown> {
     if (name === "insert") return this.#insert(this.#records++);
     const record = this.#pickRecord();
+    if (name === "readModifyWrite") {
+      return this.#target.get(record).then(() => this.#target.set(record));
+    }
     if (name !== "transfer") return this.#target[name](record);
     const other = this.#pickRecord();
     return this.#target.transfer(record, other === record ? (other + 1) % this.#records : other);
@@ -282,10 +282,8 @@ function isMiss(name: OperationName, result: unknown): boolean {
 }
 
 function summarize(own: LatencyHistogram): Latency {
-  const count = own.count;
-  if (count === 0) return { count, mean: 0, p50: 0, p90: 0, p99: 0, p999: 0, max: 0 };
   return {
-    count,
+    count: own.count,
     mean: Math.round(own.mean),
     p50: own.percentile(50),
     p90: own.percentile(90),

@@ -2,6 +2,7 @@
 // same client measures both products. It keeps one connection per server and reads the routes once: a failover or a
 // move during the run shows up as failed operations.
 
+import { sleep } from "../../../src/base/async.ts";
 import { utf8 } from "../../../src/base/bytes.ts";
 import { crc64 } from "../../../src/base/crc.ts";
 import { encodeKey } from "../../../src/schema/key_format.ts";
@@ -20,7 +21,7 @@ import {
   text,
 } from "../../../src/thrift/fields.ts";
 import { CONFIG_FIELDS } from "../../../src/thrift/routing.ts";
-import type { TablePlace } from "./other_table.ts";
+import type { TablePlace } from "./flags.ts";
 import { Records, type RowLayout, Values } from "./row_layout.ts";
 import type { Target } from "./workload.ts";
 
@@ -141,11 +142,6 @@ export class ThriftTarget implements Target {
     return this.#call(PUT, hashKey, row);
   }
 
-  async readModifyWrite(record: number): Promise<unknown> {
-    await this.get(record);
-    return this.set(record);
-  }
-
   scan(record: number): Promise<number> {
     return this.#readRows(record, []);
   }
@@ -253,7 +249,7 @@ async function readyTable(link: OriginalLink, table: string, count: number): Pro
       const sorted = partitions.toSorted((a, b) => a.pid.index - b.pid.index);
       return { tableId, primaries: sorted.map(({ primary }) => unpacked(primary)) };
     }
-    await new Promise((resolve) => setTimeout(resolve, POLL_MS));
+    await sleep(POLL_MS);
   }
   throw new Error(`it is not fully replicated after ${READY_MS / 1000} s`);
 }

@@ -3,20 +3,11 @@
 
 import type { DistributionName } from "./distribution.ts";
 
-/** Operations a target must offer. */
-export const OPERATIONS = [
-  "get",
-  "set",
-  "insert",
-  "readModifyWrite",
-  "scan",
-  "multiSet",
-  "multiGet",
-  "incr",
-  "del",
-  "transfer",
-] as const;
-export type OperationName = (typeof OPERATIONS)[number];
+/** What a workload is made of. The runner composes "insert" and "readModifyWrite" from gets and sets. */
+export type OperationName =
+  | "insert"
+  | "readModifyWrite"
+  | Exclude<keyof Target, "name" | "settle" | "serverCpuMs" | "close">;
 
 /** One named workload. */
 export interface Workload {
@@ -30,87 +21,50 @@ export interface Workload {
   readonly load: boolean;
 }
 
-const one = (
-  brief: string,
-  operation: OperationName,
-  rowsPerHashKey = 1,
-  load = true,
-): Workload => ({
-  brief,
-  mix: { [operation]: 1 },
-  distribution: "uniform",
-  rowsPerHashKey,
-  load,
-});
+/** Without `more`, it picks among loaded records uniformly, and each has a hash key of its own. */
+function workload(brief: string, mix: Workload["mix"], more: Partial<Workload> = {}): Workload {
+  return { brief, mix, distribution: "uniform", rowsPerHashKey: 1, load: true, ...more };
+}
+
+const UNLOADED = { load: false };
+const GROUPED = { rowsPerHashKey: 100 };
+const ZIPFIAN = { distribution: "zipfian" } as const;
 
 /** All workloads by name. */
 export const WORKLOADS: Readonly<Record<string, Workload>> = {
-  fill: one("insert every record once, in order", "insert", 1, false),
-  set: one("overwrite random records", "set", 1, false),
-  get: one("read random records", "get"),
-  read: one("the same as get", "get"),
-  mixed: {
-    brief: "50% get, 50% set",
-    mix: { get: 0.5, set: 0.5 },
-    distribution: "uniform",
-    rowsPerHashKey: 1,
-    load: true,
-  },
-  scan: one("read all rows of random hash keys", "scan", 100),
-  multi_set: one("write 100 rows of one hash key in one request", "multiSet", 100, false),
-  multi_get: one("read 100 rows of one hash key in one request", "multiGet", 100),
-  multi: {
-    brief: "50% multi_get, 50% multi_set, with 100 rows each",
-    mix: { multiGet: 0.5, multiSet: 0.5 },
-    distribution: "uniform",
-    rowsPerHashKey: 100,
-    load: true,
-  },
-  incr: one("increment random counters", "incr", 1, false),
-  del: one("delete random records", "del"),
-  transfer: one("read two random records and write both, in one transaction", "transfer"),
-  a: {
-    brief: "YCSB A: 50% get, 50% set, zipfian",
-    mix: { get: 0.5, set: 0.5 },
-    distribution: "zipfian",
-    rowsPerHashKey: 1,
-    load: true,
-  },
-  b: {
-    brief: "YCSB B: 95% get, 5% set, zipfian",
-    mix: { get: 0.95, set: 0.05 },
-    distribution: "zipfian",
-    rowsPerHashKey: 1,
-    load: true,
-  },
-  c: {
-    brief: "YCSB C: get only, zipfian",
-    mix: { get: 1 },
-    distribution: "zipfian",
-    rowsPerHashKey: 1,
-    load: true,
-  },
-  d: {
-    brief: "YCSB D: 95% get of recent records, 5% insert",
-    mix: { get: 0.95, insert: 0.05 },
+  fill: workload("insert every record once, in order", { insert: 1 }, UNLOADED),
+  set: workload("overwrite random records", { set: 1 }, UNLOADED),
+  get: workload("read random records", { get: 1 }),
+  read: workload("the same as get", { get: 1 }),
+  mixed: workload("50% get, 50% set", { get: 0.5, set: 0.5 }),
+  scan: workload("read all rows of random hash keys", { scan: 1 }, GROUPED),
+  multi_set: workload("write 100 rows of one hash key in one request", { multiSet: 1 }, {
+    ...GROUPED,
+    ...UNLOADED,
+  }),
+  multi_get: workload("read 100 rows of one hash key in one request", { multiGet: 1 }, GROUPED),
+  multi: workload("50% multi_get, 50% multi_set, with 100 rows each", {
+    multiGet: 0.5,
+    multiSet: 0.5,
+  }, GROUPED),
+  incr: workload("increment random counters", { incr: 1 }, UNLOADED),
+  del: workload("delete random records", { del: 1 }),
+  transfer: workload("read two random records and write both, in one transaction", { transfer: 1 }),
+  a: workload("YCSB A: 50% get, 50% set, zipfian", { get: 0.5, set: 0.5 }, ZIPFIAN),
+  b: workload("YCSB B: 95% get, 5% set, zipfian", { get: 0.95, set: 0.05 }, ZIPFIAN),
+  c: workload("YCSB C: get only, zipfian", { get: 1 }, ZIPFIAN),
+  d: workload("YCSB D: 95% get of recent records, 5% insert", { get: 0.95, insert: 0.05 }, {
     distribution: "latest",
-    rowsPerHashKey: 1,
-    load: true,
-  },
-  e: {
-    brief: "YCSB E: 95% scan of one hash key's 100 rows, 5% insert",
-    mix: { scan: 0.95, insert: 0.05 },
-    distribution: "zipfian",
-    rowsPerHashKey: 100,
-    load: true,
-  },
-  f: {
-    brief: "YCSB F: 50% get, 50% read-modify-write, zipfian",
-    mix: { get: 0.5, readModifyWrite: 0.5 },
-    distribution: "zipfian",
-    rowsPerHashKey: 1,
-    load: true,
-  },
+  }),
+  e: workload("YCSB E: 95% scan of one hash key's 100 rows, 5% insert", {
+    scan: 0.95,
+    insert: 0.05,
+  }, { ...ZIPFIAN, ...GROUPED }),
+  f: workload(
+    "YCSB F: 50% get, 50% read-modify-write, zipfian",
+    { get: 0.5, readModifyWrite: 0.5 },
+    ZIPFIAN,
+  ),
 };
 
 /** The name a user meant: YCSB's letters also in capitals or as "ycsb-a". */
@@ -133,8 +87,6 @@ export interface Target {
   readonly name: string;
   get(record: number): Promise<unknown>;
   set(record: number): Promise<unknown>;
-  /** Reads a record and writes it back changed. */
-  readModifyWrite(record: number): Promise<unknown>;
   /** All rows that share the record's hash key; resolves to how many. */
   scan(record: number): Promise<number>;
   multiSet(record: number): Promise<number>;

@@ -1,16 +1,15 @@
 // etcd for a comparison: one member, or three. Both sync every write before they answer.
 
 import { EtcdClient } from "./etcd_client.ts";
-import { freePorts, PeerGroup, type PeerProcesses, versionOf, waitUntil } from "./processes.ts";
+import { freePorts, type PeerProcesses, startPeer, versionOf, waitUntil } from "./processes.ts";
 import type { PeerSetup } from "./redis_servers.ts";
 
 const PACKAGE = "etcd-server";
 
 /** Starts etcd. @throws {Error} If it is not installed, does not come up, or `signal` fires before it is. */
 export async function startEtcd(setup: PeerSetup, signal?: AbortSignal): Promise<PeerProcesses> {
-  const group = new PeerGroup("etcd");
   const version = versionOf("etcd", ["--version"], /etcd Version: (\S+)/);
-  try {
+  return await startPeer("etcd", async (group) => {
     const count = setup === "single" ? 1 : 3;
     const ports = await freePorts(2 * count);
     const members = Array.from({ length: count }, (_, i) => ({
@@ -31,16 +30,9 @@ export async function startEtcd(setup: PeerSetup, signal?: AbortSignal): Promise
     const addresses = members.map(({ client }) => client);
     await waitUntil("etcd", () => isReady(addresses), signal);
     const size = setup === "single" ? "one member" : "3 members";
-    return {
-      addresses,
-      description: `etcd ${version}, ${size}, every write synced`,
-      pids: group.pids,
-      stop: () => group.stop(),
-    };
-  } catch (error) {
-    await group.stop();
-    throw error;
-  }
+    const description = `etcd ${version}, ${size}, every write synced`;
+    return { addresses, description };
+  });
 }
 
 async function isReady(addresses: readonly string[]): Promise<boolean> {

@@ -30,11 +30,6 @@ export class EtcdTarget implements Target {
     return this.#next().put(this.#keyOf(record), this.#values.next());
   }
 
-  async readModifyWrite(record: number): Promise<unknown> {
-    await this.get(record);
-    return this.set(record);
-  }
-
   scan(record: number): Promise<number> {
     const hashKey = this.#records.hashKeyOf(record);
     // "0" follows "/".

@@ -1,9 +1,15 @@
 // kvrocks for a comparison: one process over RocksDB, which speaks Redis' protocol. Of the stores that people know it is the
 // nearest to this one where data is larger than memory.
 
-import { freePorts, PeerGroup, type PeerProcesses, versionOf, waitUntil } from "./processes.ts";
+import {
+  freePorts,
+  isListening,
+  type PeerProcesses,
+  startPeer,
+  versionOf,
+  waitUntil,
+} from "./processes.ts";
 import type { PeerSetup } from "./redis_servers.ts";
-import { RespClient } from "./resp_client.ts";
 
 /**
  * Starts kvrocks.
@@ -19,9 +25,8 @@ export async function startKvrocks(
   if (setup === "replicated") {
     throw new Error("kvrocks runs only without replicas: use --against-setup single");
   }
-  const group = new PeerGroup("kvrocks");
   const version = versionOf("kvrocks", ["--version"], /version (\S+)/);
-  try {
+  return await startPeer("kvrocks", async (group) => {
     const [port] = await freePorts(1);
     const config = `${group.dir}/kvrocks.conf`;
     const lines = ["bind 127.0.0.1", `port ${port}`, `dir ${group.dir}/data`, "workers 2"];
@@ -30,15 +35,8 @@ export async function startKvrocks(
     Deno.mkdirSync(`${group.dir}/data`);
     group.start("kvrocks", ["-c", config], "kvrocks, or micromamba from conda-forge");
     const address = `127.0.0.1:${port}`;
-    await waitUntil("kvrocks", async () => {
-      const client = await RespClient.connect(address);
-      client.close();
-      return true;
-    }, signal);
+    await waitUntil("kvrocks", () => isListening([address]), signal);
     const description = `kvrocks ${version}, one process, with an unsynced log`;
-    return { addresses: [address], description, pids: group.pids, stop: () => group.stop() };
-  } catch (error) {
-    await group.stop();
-    throw error;
-  }
+    return { addresses: [address], description };
+  });
 }

@@ -1,10 +1,11 @@
 // Speaks MongoDB's protocol: commands as documents, one after the other over a connection, as MongoDB runs them. More at a
 // time need more connections. https://www.mongodb.com/docs/manual/reference/mongodb-wire-protocol/
 
-import { once } from "node:events";
-import net from "node:net";
+import type net from "node:net";
 import { concatBytes } from "../../../../src/base/bytes.ts";
-import { BsonWriter, type Document, readDocument } from "./bson.ts";
+import { getU32LE, putU32LE } from "../../../../src/base/integers.ts";
+import { type Document, encodeDocument, readDocument } from "./bson.ts";
+import { connectSocket } from "./processes.ts";
 
 const OP_MSG = 2013;
 /** Length, number of the request, number of the answered one, kind of message. */
@@ -34,7 +35,6 @@ interface Waiting {
 /** One connection to one member. */
 export class MongoClient {
   readonly #socket: net.Socket;
-  readonly #writer = new BsonWriter();
   readonly #waiting: Waiting[] = [];
   #chunks: Uint8Array[] = [];
   #bytes = 0;
@@ -49,11 +49,7 @@ export class MongoClient {
 
   /** @param address "host:port" of a member. @throws {Error} If no server listens there */
   static async connect(address: string): Promise<MongoClient> {
-    const colon = address.lastIndexOf(":");
-    const host = address.slice(0, colon);
-    const socket = net.connect({ host, port: Number(address.slice(colon + 1)), noDelay: true });
-    await once(socket, "connect");
-    return new MongoClient(socket);
+    return new MongoClient(await connectSocket(address));
   }
 
   /**
@@ -63,12 +59,9 @@ export class MongoClient {
    */
   command(command: Document): Promise<Document> {
     if (this.#failure !== undefined) return Promise.reject(this.#failure);
-    const writer = this.#writer;
-    for (const field of [0, 0, 0, OP_MSG, 0]) writer.int32(field);
-    writer.byte(0);
-    writer.document(command);
-    const message = writer.finish();
-    new DataView(message.buffer).setInt32(0, message.length, true);
+    const message = encodeDocument(command, DOCUMENT_AT);
+    putU32LE(message, 0, message.length);
+    putU32LE(message, HEADER_BYTES - 4, OP_MSG);
     this.#socket.write(message);
     return new Promise((resolve, reject) => this.#waiting.push({ resolve, reject }));
   }
@@ -83,7 +76,7 @@ export class MongoClient {
     while (this.#bytes >= HEADER_BYTES) {
       // A large answer comes in many chunks, which are joined once.
       const whole = this.#chunks[0]!.length >= 4 ? this.#chunks[0]! : concatBytes(this.#chunks);
-      const length = new DataView(whole.buffer, whole.byteOffset).getInt32(0, true);
+      const length = getU32LE(whole, 0);
       if (this.#bytes < length) return;
       const bytes = this.#chunks.length === 1 ? whole : concatBytes(this.#chunks);
       this.#chunks = bytes.length === length ? [] : [bytes.subarray(length)];
@@ -108,6 +101,12 @@ export class MongoClient {
     this.#failure ??= error;
     for (const { reject } of this.#waiting.splice(0)) reject(this.#failure);
   }
+}
+
+/** Runs a command of the database "admin" on a connection of its own. */
+export async function adminCommand(address: string, command: Document): Promise<Document> {
+  const client = await MongoClient.connect(address);
+  return await client.command({ ...command, $db: "admin" }).finally(() => client.close());
 }
 
 /** A command may fail, single writes of it, or their way to the other members. */

@@ -5,7 +5,7 @@
 import { Records, type RowLayout, Values } from "../row_layout.ts";
 import type { Target } from "../workload.ts";
 import { type BsonValue, type Document, Uuid } from "./bson.ts";
-import { MongoClient, MongoError } from "./mongo_client.ts";
+import { adminCommand, MongoClient, MongoError } from "./mongo_client.ts";
 
 const DATABASE = "bench";
 const ROWS = "rows";
@@ -34,16 +34,11 @@ export class MongoTarget implements Target {
 
   /** @param addresses Of one member or several. @throws {Error} If none listens there, or none leads */
   static async open(addresses: readonly string[], layout: RowLayout): Promise<MongoTarget> {
-    const client = await MongoClient.connect(addresses[0]!);
-    try {
-      const { hosts, primary } = await client.command({ hello: 1, $db: "admin" });
-      if (typeof primary !== "string") {
-        throw new Error(`MongoDB at ${addresses[0]} reports no replica set primary`);
-      }
-      return new MongoTarget(hosts as readonly string[], primary, layout);
-    } finally {
-      client.close();
+    const { hosts, primary } = await adminCommand(addresses[0]!, { hello: 1 });
+    if (typeof primary !== "string") {
+      throw new Error(`MongoDB at ${addresses[0]} reports no replica set primary`);
     }
+    return new MongoTarget(hosts as readonly string[], primary, layout);
   }
 
   async get(record: number): Promise<unknown> {
@@ -53,11 +48,6 @@ export class MongoTarget implements Target {
 
   set(record: number): Promise<unknown> {
     return this.#update([this.#put(this.#idOf(record))]);
-  }
-
-  async readModifyWrite(record: number): Promise<unknown> {
-    await this.get(record);
-    return this.set(record);
   }
 
   async scan(record: number): Promise<number> {
@@ -89,28 +79,21 @@ export class MongoTarget implements Target {
     return this.#command({ delete: ROWS, deletes, writeConcern: this.#writeConcern });
   }
 
-  async transfer(from: number, to: number): Promise<unknown> {
+  transfer(from: number, to: number): Promise<unknown> {
     const ids = [from, to].map((record) => this.#idOf(record));
-    const client = this.#free.pop() ?? await this.#connect();
-    try {
+    return this.#withClient(async (client) => {
       while (!(await this.#transfer(client, ids)));
-    } finally {
-      this.#free.push(client);
-    }
-    return;
+    });
   }
 
   /** @returns False after a conflict */
   async #transfer(client: MongoClient, ids: readonly string[]): Promise<boolean> {
     let session = this.#sessions.get(client);
-    if (session === undefined) this.#sessions.set(client, session = { id: new Uuid(), count: 0n });
-    const transaction = {
-      lsid: { id: session.id },
-      txnNumber: ++session.count,
-      autocommit: false,
-    };
+    session ??= { id: crypto.getRandomValues(new Uuid(16)), count: 0n };
+    this.#sessions.set(client, session);
+    const fields = { lsid: { id: session.id }, txnNumber: ++session.count, autocommit: false };
     const run = (command: Document, database = DATABASE) =>
-      client.command({ ...command, ...transaction, $db: database });
+      client.command({ ...command, ...fields, $db: database });
     try {
       await run({
         find: ROWS,
@@ -131,14 +114,9 @@ export class MongoTarget implements Target {
 
   async serverCpuMs(): Promise<number> {
     const each = await Promise.all(this.#members.map(async (address) => {
-      const client = await MongoClient.connect(address);
-      try {
-        const { extra_info } = await client.command({ serverStatus: 1, $db: "admin" });
-        const { user_time_us, system_time_us } = extra_info as Document;
-        return (Number(user_time_us) + Number(system_time_us)) / 1000;
-      } finally {
-        client.close();
-      }
+      const { extra_info } = await adminCommand(address, { serverStatus: 1 });
+      const { user_time_us, system_time_us } = extra_info as Document;
+      return (Number(user_time_us) + Number(system_time_us)) / 1000;
     }));
     return each.reduce((sum, ms) => sum + ms, 0);
   }
@@ -172,18 +150,17 @@ export class MongoTarget implements Target {
     return (cursor as Document).firstBatch as readonly Document[];
   }
 
-  async #command(command: Document): Promise<Document> {
-    const client = this.#free.pop() ?? await this.#connect();
+  #command(command: Document): Promise<Document> {
+    return this.#withClient((client) => client.command({ ...command, $db: DATABASE }));
+  }
+
+  async #withClient<T>(use: (client: MongoClient) => Promise<T>): Promise<T> {
+    let client = this.#free.pop();
+    if (client === undefined) this.#all.push(client = await MongoClient.connect(this.#primary));
     try {
-      return await client.command({ ...command, $db: DATABASE });
+      return await use(client);
     } finally {
       this.#free.push(client);
     }
-  }
-
-  async #connect(): Promise<MongoClient> {
-    const client = await MongoClient.connect(this.#primary);
-    this.#all.push(client);
-    return client;
   }
 }

@@ -1,7 +1,9 @@
 // Processes of other stores, started for a comparison. Invariant: whatever happens, none of them and none of their
 // files stays behind, except after SIGKILL.
 
+import { once } from "node:events";
 import net from "node:net";
+import { sleep } from "../../../../src/base/async.ts";
 
 /** A store that runs for a comparison. */
 export interface PeerProcesses {
@@ -57,6 +59,35 @@ export class PeerGroup {
   }
 }
 
+/** Runs `start` in a new group, which is stopped again if that fails. */
+export async function startPeer(
+  name: string,
+  start: (group: PeerGroup) => Promise<Pick<PeerProcesses, "addresses" | "description">>,
+): Promise<PeerProcesses> {
+  const group = new PeerGroup(name);
+  try {
+    return { ...await start(group), pids: group.pids, stop: () => group.stop() };
+  } catch (error) {
+    await group.stop();
+    throw error;
+  }
+}
+
+/** Connects to "host:port". @throws {Error} If no server listens there */
+export async function connectSocket(address: string): Promise<net.Socket> {
+  const colon = address.lastIndexOf(":");
+  const host = address.slice(0, colon);
+  const socket = net.connect({ host, port: Number(address.slice(colon + 1)), noDelay: true });
+  await once(socket, "connect");
+  return socket;
+}
+
+/** For {@link waitUntil}. @throws {Error} Until all of them accept connections */
+export async function isListening(addresses: readonly string[]): Promise<boolean> {
+  for (const address of addresses) (await connectSocket(address)).destroy();
+  return true;
+}
+
 /** The version a program tells, "unknown" if it does not run. */
 export function versionOf(program: string, args: readonly string[], pattern: RegExp): string {
   try {
@@ -95,7 +126,7 @@ export async function waitUntil(
     } catch (error) {
       last = error instanceof Error ? `: ${error.message}` : "";
     }
-    await new Promise((resolve) => setTimeout(resolve, 50));
+    await sleep(50);
   }
   throw new Error(`${what} was not ready in ${READY_MS / 1000} s${last}`);
 }

@@ -6,7 +6,7 @@
 import type { RowLayout } from "../row_layout.ts";
 import { Records, Values } from "../row_layout.ts";
 import type { Target } from "../workload.ts";
-import { type Reply, RespClient, type Word } from "./resp_client.ts";
+import { infoOf, type Reply, RespClient, type Word } from "./resp_client.ts";
 
 const WAIT_MS = 10_000;
 
@@ -55,20 +55,17 @@ export class RedisTarget implements Target {
   }
 
   get(record: number): Promise<unknown> {
-    const { hashKey, sortKey, isGrouped } = this.#records.of(record);
-    return isGrouped ? this.#read("HGET", hashKey, sortKey) : this.#read("GET", hashKey);
+    return this.#read(...this.#words("GET", record));
   }
 
   set(record: number): Promise<unknown> {
-    const { hashKey, sortKey, isGrouped } = this.#records.of(record);
-    return isGrouped
-      ? this.#write("HSET", hashKey, sortKey, this.#values.next())
-      : this.#write("SET", hashKey, this.#values.next());
+    return this.#write(...this.#words("SET", record), this.#values.next());
   }
 
-  async readModifyWrite(record: number): Promise<unknown> {
-    await this.get(record);
-    return this.set(record);
+  /** A command on a record: on its string, or on its field of a hash. */
+  #words(name: "GET" | "SET" | "DEL", record: number): Word[] {
+    const { hashKey, sortKey, isGrouped } = this.#records.of(record);
+    return isGrouped ? [`H${name}`, hashKey, sortKey] : [name, hashKey];
   }
 
   async scan(record: number): Promise<number> {
@@ -94,24 +91,17 @@ export class RedisTarget implements Target {
   }
 
   del(record: number): Promise<unknown> {
-    const { hashKey, sortKey, isGrouped } = this.#records.of(record);
-    return isGrouped ? this.#write("HDEL", hashKey, sortKey) : this.#write("DEL", hashKey);
+    return this.#write(...this.#words("DEL", record));
   }
 
   async transfer(from: number, to: number): Promise<unknown> {
-    const keys = [from, to].map((record) => this.#records.of(record));
+    const keys = [from, to].map((record) => this.#records.hashKeyOf(record));
     const client = this.#free.pop() ?? await this.#connect();
     const all = (steps: readonly Word[][]) =>
       Promise.all(steps.map((step) => client.command(...step)));
     for (let done: Reply = null; done === null;) {
-      const reads = keys.map(({ hashKey, sortKey, isGrouped }) =>
-        isGrouped ? ["HGET", hashKey, sortKey] : ["GET", hashKey]
-      );
-      await all([["WATCH", ...keys.map(({ hashKey }) => hashKey)], ...reads]);
-      const writes = keys.map(({ hashKey, sortKey, isGrouped }) => {
-        const value = this.#values.next();
-        return isGrouped ? ["HSET", hashKey, sortKey, value] : ["SET", hashKey, value];
-      });
+      await all([["WATCH", ...keys], this.#words("GET", from), this.#words("GET", to)]);
+      const writes = [from, to].map((one) => [...this.#words("SET", one), this.#values.next()]);
       const steps = [["MULTI"], ...writes, ["EXEC"]];
       if (this.#replicas > 0) steps.push(["WAIT", String(this.#replicas), String(WAIT_MS)]);
       done = (await all(steps))[steps.findIndex(([name]) => name === "EXEC")]!;
@@ -122,14 +112,9 @@ export class RedisTarget implements Target {
 
   async serverCpuMs(): Promise<number> {
     const each = await Promise.all(this.#addresses.map(async (address) => {
-      const client = await RespClient.connect(address);
-      try {
-        const info = new TextDecoder().decode(await client.command("INFO", "cpu") as Uint8Array);
-        const seconds = [...info.matchAll(/^used_cpu_(?:sys|user):([\d.]+)/gm)];
-        return seconds.reduce((sum, [, one]) => sum + 1000 * Number(one), 0);
-      } finally {
-        client.close();
-      }
+      const info = await infoOf(address, "cpu");
+      const seconds = [...info.matchAll(/^used_cpu_(?:sys|user):([\d.]+)/gm)];
+      return seconds.reduce((sum, [, one]) => sum + 1000 * Number(one), 0);
     }));
     return each.reduce((sum, ms) => sum + ms, 0);
   }

@@ -2,8 +2,10 @@
 // one socket write and answers are matched by their order, the way the store's own client works. Our own, because a
 // library would be measured instead of the server: with one, commands cost more here than in Redis.
 
-import { once } from "node:events";
-import net from "node:net";
+import type net from "node:net";
+import { connectSocket } from "./processes.ts";
+import { concatBytes } from "../../../../src/base/bytes.ts";
+import { OutBuffer } from "../../../../src/base/out_buffer.ts";
 
 /** An answer: text of a status, a number, bytes, nothing, or a list of these. */
 export type Reply = string | number | Uint8Array | null | Reply[];
@@ -29,8 +31,7 @@ export class RespClient {
   /** Commands without an answer, in order; a ring would leave less behind, but answers come in at once. */
   #waiting: Waiting[] = [];
   #answered = 0;
-  #out = new Uint8Array(4096);
-  #end = 0;
+  readonly #out = new OutBuffer();
   #flushPending = false;
   #seen = 0;
   #rounds = 0;
@@ -46,11 +47,7 @@ export class RespClient {
 
   /** @throws {Error} If no server listens there. */
   static async connect(address: string): Promise<RespClient> {
-    const colon = address.lastIndexOf(":");
-    const host = address.slice(0, colon);
-    const socket = net.connect({ host, port: Number(address.slice(colon + 1)), noDelay: true });
-    await once(socket, "connect");
-    return new RespClient(socket);
+    return new RespClient(await connectSocket(address));
   }
 
   /** @throws {Error} What Redis says is wrong. */
@@ -70,14 +67,14 @@ export class RespClient {
   }
 
   readonly #flushSoon = (): void => {
-    if (this.#end !== this.#seen && this.#rounds++ < FLUSH_ROUNDS_MAX) {
-      this.#seen = this.#end;
+    if (this.#out.end !== this.#seen && this.#rounds++ < FLUSH_ROUNDS_MAX) {
+      this.#seen = this.#out.end;
       queueMicrotask(this.#flushSoon);
       return;
     }
     this.#flushPending = false;
-    this.#socket.write(this.#out.slice(0, this.#end));
-    this.#end = 0;
+    this.#socket.write(this.#out.bytes.slice(0, this.#out.end));
+    this.#out.end = 0;
   };
 
   #add(words: readonly Word[]): void {
@@ -87,24 +84,17 @@ export class RespClient {
       this.#text(`$${word.length}\r\n`);
       if (typeof word === "string") this.#text(word);
       else {
-        this.#reserve(word.length);
-        this.#out.set(word, this.#end);
-        this.#end += word.length;
+        this.#out.reserve(word.length);
+        this.#out.bytes.set(word, this.#out.end);
+        this.#out.end += word.length;
       }
       this.#text("\r\n");
     }
   }
 
   #text(text: string): void {
-    this.#reserve(text.length * 3);
-    this.#end += encoder.encodeInto(text, this.#out.subarray(this.#end)).written;
-  }
-
-  #reserve(bytes: number): void {
-    if (this.#end + bytes <= this.#out.length) return;
-    const grown = new Uint8Array(Math.max(this.#out.length * 2, this.#end + bytes));
-    grown.set(this.#out.subarray(0, this.#end));
-    this.#out = grown;
+    this.#out.reserve(text.length * 3);
+    this.#out.end += encoder.encodeInto(text, this.#out.bytes.subarray(this.#out.end)).written;
   }
 
   #onData(chunk: Uint8Array): void {
@@ -121,10 +111,15 @@ export class RespClient {
 
   #fail(error: Error): void {
     this.#failure ??= error;
-    const waiting = this.#waiting;
-    this.#waiting = [];
-    for (const { reject } of waiting) reject(this.#failure);
+    for (const { reject } of this.#waiting.splice(0)) reject(this.#failure);
   }
+}
+
+/** A section of INFO, read on a connection of its own. */
+export async function infoOf(address: string, section: string): Promise<string> {
+  const client = await RespClient.connect(address);
+  const info = await client.command("INFO", section).finally(() => client.close());
+  return decoder.decode(info as Uint8Array);
 }
 
 /** Cuts a stream into replies. */
@@ -133,14 +128,8 @@ export class ReplyParser {
   #at = 0;
 
   push(chunk: Uint8Array): void {
-    if (this.#at === this.#bytes.length) this.#bytes = chunk;
-    else {
-      const rest = this.#bytes.subarray(this.#at);
-      const joined = new Uint8Array(rest.length + chunk.length);
-      joined.set(rest);
-      joined.set(chunk, rest.length);
-      this.#bytes = joined;
-    }
+    const isUsedUp = this.#at === this.#bytes.length;
+    this.#bytes = isUsedUp ? chunk : concatBytes([this.#bytes.subarray(this.#at), chunk]);
     this.#at = 0;
   }
 

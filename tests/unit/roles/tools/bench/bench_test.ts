@@ -8,10 +8,10 @@ import { load, Runner, type RunResult } from "../../../../../roles/tools/bench/r
 import { type Target, WORKLOADS } from "../../../../../roles/tools/bench/workload.ts";
 
 function counts(name: "uniform" | "zipfian" | "latest", records: number, draws: number): number[] {
-  const distribution = makeDistribution(name, () => records, new Prng("test"));
+  const draw = makeDistribution(name, () => records, new Prng("test"));
   const seen = new Array<number>(records).fill(0);
   for (let i = 0; i < draws; i++) {
-    const record = distribution.next();
+    const record = draw();
     assert(Number.isInteger(record) && record >= 0 && record < records, `${record}`);
     seen[record]!++;
   }
@@ -66,7 +66,6 @@ class CountingTarget implements Target {
   }
   get = () => this.#call("get");
   set = () => this.#call("set");
-  readModifyWrite = () => this.#call("readModifyWrite");
   scan = () => this.#call("scan");
   multiSet = () => this.#call("multiSet");
   multiGet = () => this.#call("multiGet");
