@@ -1,6 +1,7 @@
 // Administration: tables, nodes and the cluster, as asked of the meta leader. A change whose fate is unknown is
 // reported as such (StoreError.outcome) and never silently repeated. See docs/develop/client-typescript.md, "Administration".
 
+import { sleep } from "../base/async.ts";
 import type { Clock } from "../base/clock.ts";
 import { Err, StoreError } from "../base/errors.ts";
 import type { TableId } from "../base/ids.ts";
@@ -13,12 +14,7 @@ import type { RequestOf, ResponseOf, Rpc } from "../schema/messages/rpc.ts";
 import type { ConfigChange, TableInfo, TableStatus } from "../schema/types.ts";
 import { abortable, toSignal } from "./abort.ts";
 import { Backups } from "./backups.ts";
-import {
-  type MetaCallOptions,
-  type MetaClient,
-  type Patience,
-  pause,
-} from "./routes/meta_client.ts";
+import { MetaCalls, type MetaClient, type Patience } from "./routes/meta_client.ts";
 import { type NamesOf, needOptions } from "./option_names.ts";
 import { partlyDone, toTimeoutMs } from "./options.ts";
 import type { RpcClient } from "../rpc/contract.ts";
@@ -164,21 +160,19 @@ export class Admin {
   readonly restores: Restores;
   /** Cross-region replication. */
   readonly regions: Regions;
-  readonly #meta: MetaClient;
+  readonly #meta: MetaCalls;
   readonly #rpc: RpcClient;
   readonly #clock: Clock;
-  readonly #patience: Patience;
 
   /** @internal */
   constructor(meta: MetaClient, rpcClient: RpcClient, clock: Clock, patience: Patience) {
-    this.#meta = meta;
+    this.#meta = new MetaCalls(meta, patience);
     this.#rpc = rpcClient;
     this.#clock = clock;
-    this.#patience = patience;
-    this.users = new Users(meta, patience);
-    this.backups = new Backups(meta, patience);
-    this.restores = new Restores(meta, patience);
-    this.regions = new Regions(meta, patience);
+    this.users = new Users(this.#meta);
+    this.backups = new Backups(this.#meta);
+    this.restores = new Restores(this.#meta);
+    this.regions = new Regions(this.#meta);
   }
 
   /**
@@ -186,13 +180,13 @@ export class Admin {
    * `regions`. An aborted change that was already sent fails with OUTCOME_UNKNOWN, and may still take effect.
    */
   withSignal(signal: AbortSignal): Admin {
-    const patience = { ...this.#patience, signal: toSignal(signal) };
-    return new Admin(this.#meta, this.#rpc, this.#clock, patience);
+    const patience = { ...this.#meta.patience, signal: toSignal(signal) };
+    return new Admin(this.#meta.client, this.#rpc, this.#clock, patience);
   }
 
   /** The last known address of the meta leader. */
   get leader(): string {
-    return this.#meta.leader;
+    return this.#meta.client.leader;
   }
 
   /**
@@ -208,7 +202,7 @@ export class Admin {
     if (signal !== undefined) return await this.withSignal(signal).createTable(name, rest);
     const deadline = this.#clock.now().mono + toTimeoutMs(options.timeoutMs ?? CREATE_MS);
     const partitionCount = options.partitionCount ?? 8;
-    const { tableId } = await this.#change(rpc.CreateTable, {
+    const { tableId } = await this.#meta.change(rpc.CreateTable, {
       name,
       partitionCount,
       maxReplicaCount: options.replicaCount ?? 3,
@@ -242,16 +236,16 @@ export class Admin {
             "what the partitions are waiting for",
         );
       }
-      await pause(POLL_MS);
+      await sleep(POLL_MS);
     }
   }
 
   async #readyPartitions(name: string, deadline: number): Promise<number> {
     // Meta may be away for a while: the table is there, and nothing else tells what becomes of it.
-    const timeoutMs = Math.max(this.#patience.timeoutMs, deadline - this.#clock.now().mono);
+    const timeoutMs = Math.max(this.#meta.patience.timeoutMs, deadline - this.#clock.now().mono);
     const request = { table: name, indices: [], known: undefined };
     try {
-      const answer = await this.#ask(rpc.QueryConfig, request, { timeoutMs });
+      const answer = await this.#meta.ask(rpc.QueryConfig, request, { timeoutMs });
       return readyCount(updateRoutes(undefined, answer));
     } catch (error) {
       const isEarly = error instanceof StoreError && error.code === Err.BUSY_CREATING;
@@ -274,7 +268,7 @@ export class Admin {
     const { reserveSeconds = 0, ignoreMissing = false } = options;
     const request = { name, reserveSeconds, successIfNotExists: ignoreMissing };
     try {
-      return (await this.#change(rpc.DropTable, request)).expiresAt;
+      return (await this.#meta.change(rpc.DropTable, request)).expiresAt;
     } catch (error) {
       // Another table has got the name meanwhile.
       if (ignoreMissing && (error as StoreError).code === Err.APP_NOT_EXIST) return 0;
@@ -300,27 +294,27 @@ export class Admin {
     // A late copy must not bring it back after it was dropped again.
     const { tables } = await this.listTables("dropped");
     const revision = tables.find((one) => one.tableId === tableId)?.revision ?? 0;
-    const { table } = await this.#change(rpc.RecallTable, { tableId, newName, revision });
+    const { table } = await this.#meta.change(rpc.RecallTable, { tableId, newName, revision });
     await this.#becomesReady(table, "recalled", deadline, options.onProgress);
     return table;
   }
 
   /** Renames a table. Clients notice the change within 3 seconds. */
   async renameTable(oldName: string, newName: string): Promise<void> {
-    await this.#change(rpc.RenameTable, { oldName, newName });
+    await this.#meta.change(rpc.RenameTable, { oldName, newName });
   }
 
   /** Lists the tables, or those with one status, and the health of their partitions by table id. */
   async listTables(
     status?: TableStatus,
   ): Promise<{ tables: TableInfo[]; health: Map<TableId, TableHealth> }> {
-    const { tables, health } = await this.#ask(rpc.ListTables, { status });
+    const { tables, health } = await this.#meta.ask(rpc.ListTables, { status });
     return { tables, health: new Map(health.map((row) => [row.tableId, row])) };
   }
 
   /** Returns the primary and the secondaries of every partition of a table. */
   tableConfig(name: string): Promise<RouteAnswer> {
-    return this.#ask(rpc.QueryConfig, { table: name, indices: [], known: undefined });
+    return this.#meta.ask(rpc.QueryConfig, { table: name, indices: [], known: undefined });
   }
 
   /**
@@ -345,22 +339,22 @@ export class Admin {
       : "delete" in change
       ? { table, action: "delete", set: none, keys: [...change.delete] }
       : { table, action: "clear", set: none, keys: [...change.clear] };
-    return (await this.#change(rpc.UpdateTableEnvs, request)).envs;
+    return (await this.#meta.change(rpc.UpdateTableEnvs, request)).envs;
   }
 
   /** Changes the number of replicas of each partition, and returns the previous number. */
   async setReplicaCount(table: string, maxReplicaCount: number): Promise<number> {
-    return (await this.#change(rpc.SetMaxReplicaCount, { table, maxReplicaCount })).previous;
+    return (await this.#meta.change(rpc.SetMaxReplicaCount, { table, maxReplicaCount })).previous;
   }
 
   /** Lists the replica servers, with their liveness and their numbers of replicas. */
   async listNodes(): Promise<rpc.NodeInfo[]> {
-    return (await this.#ask(rpc.ListNodes, {})).nodes;
+    return (await this.#meta.ask(rpc.ListNodes, {})).nodes;
   }
 
   /** Returns a summary of the cluster. */
   clusterInfo(): Promise<ClusterDescription> {
-    return this.#ask(rpc.ClusterInfo, {});
+    return this.#meta.ask(rpc.ClusterInfo, {});
   }
 
   /**
@@ -368,12 +362,12 @@ export class Admin {
    * is lower than the configured level while too few servers are alive.
    */
   async metaLevel(): Promise<rpc.FunctionLevel> {
-    return (await this.#ask(rpc.ControlMeta, { level: undefined })).level;
+    return (await this.#meta.ask(rpc.ControlMeta, { level: undefined })).level;
   }
 
   /** Sets the function level, and returns the previous one. */
   async setMetaLevel(level: rpc.FunctionLevel): Promise<rpc.FunctionLevel> {
-    return (await this.#change(rpc.ControlMeta, { level })).previous;
+    return (await this.#meta.change(rpc.ControlMeta, { level })).previous;
   }
 
   /**
@@ -382,14 +376,10 @@ export class Admin {
    * @param nodes `target` is the server that carries out the change, and `node` the server that it
    * concerns. With ASSIGN_PRIMARY, `empty` gives up the partition's rows.
    */
-  async propose(
-    partition: number,
-    change: ConfigChange,
-    nodes: ProposeOptions,
-  ): Promise<void> {
+  async propose(partition: number, change: ConfigChange, nodes: ProposeOptions): Promise<void> {
     needOptions("propose", nodes, PROPOSE_OPTIONS);
     const { target, node, force = false, empty = false } = nodes;
-    await this.#change(rpc.Propose, { partition, change, target, node, force, empty });
+    await this.#meta.change(rpc.Propose, { partition, change, target, node, force, empty });
   }
 
   /**
@@ -397,8 +387,10 @@ export class Admin {
    * it until the load is even, and "stop" ends the run.
    */
   async balance(action: "status" | "plan" | "start" | "stop"): Promise<BalanceState> {
-    if (action === "status" || action === "plan") return await this.#ask(rpc.Balance, { action });
-    return await this.#change(rpc.Balance, { action });
+    if (action === "status" || action === "plan") {
+      return await this.#meta.ask(rpc.Balance, { action });
+    }
+    return await this.#meta.change(rpc.Balance, { action });
   }
 
   /**
@@ -406,7 +398,7 @@ export class Admin {
    * that are being drained.
    */
   async drain(node: string, drained: boolean): Promise<string[]> {
-    return (await this.#change(rpc.Drain, { node, drained })).drained;
+    return (await this.#meta.change(rpc.Drain, { node, drained })).drained;
   }
 
   /**
@@ -421,7 +413,7 @@ export class Admin {
     if (signal !== undefined) return await this.withSignal(signal).recover(rest);
     const { nodes = [], skipBadNodes = false, skipLostPartitions = false, onProgress } = options;
     const request = { nodes: [...nodes], skipBadNodes, skipLostPartitions };
-    let state = await this.#change(operator.Recover, { action: "start", ...request });
+    let state = await this.#meta.change(operator.Recover, { action: "start", ...request });
     let known = "";
     for (;;) {
       const text = `${state.state} ${state.detail}`;
@@ -434,10 +426,10 @@ export class Admin {
           "The meta leader has changed; start the recovery again",
         );
       }
-      await pause(POLL_MS);
-      state = await this.#ask(operator.Recover, { action: "status", ...request })
+      await sleep(POLL_MS);
+      state = await this.#meta.ask(operator.Recover, { action: "status", ...request })
         .catch((error: unknown) => {
-          const isAborted = this.#patience.signal?.aborted === true;
+          const isAborted = this.#meta.patience.signal?.aborted === true;
           throw isAborted ? partlyDone("The recovery was started", error) : error;
         });
     }
@@ -446,13 +438,15 @@ export class Admin {
   /** Returns the state of the latest metadata recovery. */
   recoveryState(): Promise<RecoveryState> {
     const request = { nodes: [], skipBadNodes: false, skipLostPartitions: false };
-    return this.#ask(operator.Recover, { action: "status", ...request });
+    return this.#meta.ask(operator.Recover, { action: "status", ...request });
   }
 
   /** Shows or changes the list of servers that receive no new replicas, and returns it. */
   async blackList(action: "show" | "add" | "remove", node = ""): Promise<string[]> {
-    if (action === "show") return (await this.#ask(operator.BlackList, { action, node })).nodes;
-    return (await this.#change(operator.BlackList, { action, node })).nodes;
+    if (action === "show") {
+      return (await this.#meta.ask(operator.BlackList, { action, node })).nodes;
+    }
+    return (await this.#meta.change(operator.BlackList, { action, node })).nodes;
   }
 
   /**
@@ -469,8 +463,8 @@ export class Admin {
     parent?: number,
   ): Promise<SplitState> {
     const request = { table, action, partitionCount, parent };
-    if (action === "query") return await this.#ask(operator.SplitTable, request);
-    return await this.#change(operator.SplitTable, request);
+    if (action === "query") return await this.#meta.ask(operator.SplitTable, request);
+    return await this.#meta.change(operator.SplitTable, request);
   }
 
   /**
@@ -485,11 +479,11 @@ export class Admin {
     from: LoadedSet = { store: "", folder: "" },
   ): Promise<LoadStatus> {
     needOptions("bulkLoad", from, LOADED_SET);
-    const query = async () => (await this.#ask(part.QueryBulkLoad, { table })).status;
+    const query = async () => (await this.#meta.ask(part.QueryBulkLoad, { table })).status;
     if (action === "query") return await query();
     const after = action === "start" ? (await query()).load : undefined;
     const request = { replace: false, ...from, table, action, after };
-    return (await this.#change(part.BulkLoad, request)).status;
+    return (await this.#meta.change(part.BulkLoad, request)).status;
   }
 
   /**
@@ -497,7 +491,7 @@ export class Admin {
    * means all tables.
    */
   async dddDiagnose(tableId: TableId = 0): Promise<operator.LostPartition[]> {
-    return (await this.#ask(operator.DddDiagnose, { tableId })).partitions;
+    return (await this.#meta.ask(operator.DddDiagnose, { tableId })).partitions;
   }
 
   /**
@@ -506,9 +500,9 @@ export class Admin {
    */
   async exportState(): Promise<string> {
     // Begun again it would read the whole store once more, beside the first time.
-    const options = { attemptMs: this.#patience.timeoutMs };
+    const options = { attemptMs: this.#meta.patience.timeoutMs };
     const ask = (of: string, index: number) =>
-      this.#ask(operator.ExportState, { part: { of, index } }, options);
+      this.#meta.ask(operator.ExportState, { part: { of, index } }, options);
     const { text, of, parts } = await ask("", 0);
     const texts = [text];
     while (texts.length < parts) texts.push((await ask(of, texts.length)).text);
@@ -517,12 +511,12 @@ export class Admin {
 
   /** Starts moving one replica, or the role of primary, to another server. */
   async moveReplica(move: rpc.BalanceMove): Promise<void> {
-    await this.#change(rpc.MoveReplica, { move });
+    await this.#meta.change(rpc.MoveReplica, { move });
   }
 
   /** Removes a dead replica server that holds no replica from the list of servers. */
   async forgetNode(node: string): Promise<void> {
-    await this.#change(rpc.ForgetNode, { node });
+    await this.#meta.change(rpc.ForgetNode, { node });
   }
 
   /** Returns the role, the version and the start time of a meta server or a replica server. */
@@ -572,18 +566,7 @@ export class Admin {
     request: Q,
     isChange = false,
   ): Promise<A> {
-    const { signal, timeoutMs } = this.#patience;
+    const { signal, timeoutMs } = this.#meta.patience;
     return abortable(signal, () => this.#rpc.call(address, declared, request, timeoutMs), isChange);
-  }
-
-  #ask<Q, A>(declared: Rpc<Q, A>, request: Q, options?: Partial<MetaCallOptions>): Promise<A> {
-    const usual = options?.timeoutMs === undefined
-      ? this.#patience
-      : { timeoutMs: options.timeoutMs, signal: this.#patience.signal };
-    return this.#meta.call(declared, request, { ...usual, isRead: true, ...options });
-  }
-
-  #change<Q, A>(declared: Rpc<Q, A>, request: Q): Promise<A> {
-    return this.#meta.call(declared, request, this.#patience);
   }
 }

@@ -1,9 +1,9 @@
 // Backups and their policies, as asked of the meta leader: `cluster.admin.backups`. docs/operate/backup-restore.md.
 
 import * as rpc from "../schema/messages/backup_admin_rpc.ts";
-import type { RequestOf, ResponseOf, Rpc } from "../schema/messages/rpc.ts";
+import type { RequestOf, ResponseOf } from "../schema/messages/rpc.ts";
 import { checkOptions, type NamesOf, needOptions } from "./option_names.ts";
-import type { MetaClient, Patience } from "./routes/meta_client.ts";
+import type { MetaCalls } from "./routes/meta_client.ts";
 
 /** What a backup is made of. */
 interface StartBackupOptions {
@@ -57,13 +57,11 @@ export type PolicyState = ResponseOf<typeof rpc.ListBackupPolicies>["policies"][
  * repository.
  */
 export class Backups {
-  readonly #meta: MetaClient;
-  readonly #patience: Patience;
+  readonly #meta: MetaCalls;
 
   /** @internal */
-  constructor(meta: MetaClient, patience: Patience) {
+  constructor(meta: MetaCalls) {
     this.#meta = meta;
-    this.#patience = patience;
   }
 
   /**
@@ -76,7 +74,8 @@ export class Backups {
   async start(options: StartBackupOptions): Promise<number> {
     needOptions("start", options, START_OPTIONS);
     const { store, tables = [], consistent = false } = options;
-    return (await this.#change(rpc.StartBackup, { store, tables: [...tables], consistent })).backup;
+    return (await this.#meta.change(rpc.StartBackup, { store, tables: [...tables], consistent }))
+      .backup;
   }
 
   /**
@@ -85,7 +84,7 @@ export class Backups {
    * @param table Required if the caller administers only that table.
    */
   async stores(table = ""): Promise<string[]> {
-    return (await this.#ask(rpc.ListBackups, { store: "", table, all: false })).stores;
+    return (await this.#meta.ask(rpc.ListBackups, { store: "", table, all: false })).stores;
   }
 
   /**
@@ -97,7 +96,7 @@ export class Backups {
   async list(store: string, options: ListBackupsOptions = {}): Promise<rpc.BackupInfo[]> {
     checkOptions("list", options, LIST_OPTIONS);
     const { table = "", all = false } = options;
-    return (await this.#ask(rpc.ListBackups, { store, table, all })).backups;
+    return (await this.#meta.ask(rpc.ListBackups, { store, table, all })).backups;
   }
 
   /**
@@ -107,17 +106,17 @@ export class Backups {
    * @param table Required if the caller administers only that table.
    */
   status(backup: number, parts = false, table = ""): Promise<BackupProgress> {
-    return this.#ask(rpc.BackupStatus, { backup, parts, table });
+    return this.#meta.ask(rpc.BackupStatus, { backup, parts, table });
   }
 
   /** Cancels a running backup. */
   async cancel(backup: number): Promise<void> {
-    await this.#change(rpc.CancelBackup, { backup });
+    await this.#meta.change(rpc.CancelBackup, { backup });
   }
 
   /** Removes a backup from a repository. */
   async remove(backup: number, store: string): Promise<void> {
-    await this.#change(rpc.RemoveBackup, { backup, store });
+    await this.#meta.change(rpc.RemoveBackup, { backup, store });
   }
 
   /**
@@ -145,7 +144,7 @@ export class Backups {
       archiveSeconds: change.archiveSeconds,
       verify: change.verify,
     };
-    return (await this.#change(rpc.ChangeBackupPolicy, request)).policy;
+    return (await this.#meta.change(rpc.ChangeBackupPolicy, request)).policy;
   }
 
   /**
@@ -155,19 +154,11 @@ export class Backups {
    * @param backups Number of recent backups to include for each policy.
    */
   async policies(names: readonly string[] = [], backups = 0): Promise<PolicyState[]> {
-    return (await this.#ask(rpc.ListBackupPolicies, { names: [...names], backups })).policies;
+    return (await this.#meta.ask(rpc.ListBackupPolicies, { names: [...names], backups })).policies;
   }
 
   /** Creates a named restore point across all tables. */
   restorePoint(name: string, store: string): Promise<ResponseOf<typeof rpc.MakeRestorePoint>> {
-    return this.#change(rpc.MakeRestorePoint, { name, store });
-  }
-
-  #ask<Q, A>(declared: Rpc<Q, A>, request: Q): Promise<A> {
-    return this.#meta.call(declared, request, { ...this.#patience, isRead: true });
-  }
-
-  #change<Q, A>(declared: Rpc<Q, A>, request: Q): Promise<A> {
-    return this.#meta.call(declared, request, this.#patience);
+    return this.#meta.change(rpc.MakeRestorePoint, { name, store });
   }
 }

@@ -34,7 +34,7 @@ export async function batchGet(
   const deadline = executor.now() + request.timeoutMs;
   for (;;) {
     const map = await abortable(request.signal, () => state.resolver.load(deadline));
-    const groups = groupByPartition(request.keys, map.partitionCount);
+    const groups = groupByPartition(request.keys, (key) => key, map);
     try {
       const parts = await Promise.all(
         [...groups].map(([index, keys]) =>
@@ -50,16 +50,18 @@ export async function batchGet(
   }
 }
 
-function groupByPartition(
-  keys: readonly Uint8Array[],
-  partitionCount: number,
-): Map<number, Uint8Array[]> {
-  const groups = new Map<number, Uint8Array[]>();
-  for (const key of keys) {
-    const index = partitionIndexOfKey(key, partitionCount)!;
+/** Items by the index of the partition that has their raw key. */
+export function groupByPartition<T>(
+  items: readonly T[],
+  keyOf: (item: T) => Uint8Array,
+  { partitionCount }: RouteMap,
+): Map<number, T[]> {
+  const groups = new Map<number, T[]>();
+  for (const item of items) {
+    const index = partitionIndexOfKey(keyOf(item), partitionCount)!;
     const group = groups.get(index);
-    if (group === undefined) groups.set(index, [key]);
-    else group.push(key);
+    if (group === undefined) groups.set(index, [item]);
+    else group.push(item);
   }
   return groups;
 }

@@ -2,7 +2,7 @@
 // whole or not at all, the rest is not. Invariant: of two rows with one key the later one stays.
 
 import { Err, isRetryable, StoreError } from "../base/errors.ts";
-import { encodeKey, partitionIndexOfKey } from "../schema/key_format.ts";
+import { encodeKey } from "../schema/key_format.ts";
 import { RowBlock } from "../schema/codec/row_block.ts";
 import { sizeProblem } from "../schema/messages/write_size.ts";
 import { EPOCH_2016_SECONDS, EXPIRE_TS_MAX } from "../schema/value_format.ts";
@@ -12,6 +12,7 @@ import { Call, type TableState } from "./calls/call.ts";
 import type { Executor } from "./calls/execute.ts";
 import type { OperationKind } from "./calls/operation.ts";
 import { writeHead } from "./calls/requests.ts";
+import { groupByPartition } from "./batch_get.ts";
 import { invalidArgument } from "./failures.ts";
 import { type NamesOf, needOptions } from "./option_names.ts";
 import { bytesOf, type Data, toExpireTs, toHashKey } from "./options.ts";
@@ -70,9 +71,8 @@ export function toRawRow(row: BatchRow, wallMs: number): RawRow {
   const expireTs = row.expireTs ?? (expiresAt === undefined ? undefined : fromUnixMs(expiresAt));
   if (expireTs === undefined) return { key, value, expireTs: toExpireTs(row.ttl, wallMs) };
   if (!Number.isInteger(expireTs) || expireTs < 0 || expireTs > EXPIRE_TS_MAX) {
-    const text =
-      `expireTs is ${expireTs}, expected whole seconds since 2016 in 0..${EXPIRE_TS_MAX}`;
-    throw new StoreError(Err.INVALID_ARGUMENT, text, { argument: "expireTs" });
+    const expected = `whole seconds since 2016 in 0..${EXPIRE_TS_MAX}`;
+    throw invalidArgument("expireTs", `is ${expireTs}, expected ${expected}`);
   }
   // The last moment there is stands for never; 0 would leave it to the table.
   return { key, value, expireTs: expireTs === 0 ? EXPIRE_TS_MAX : expireTs };
@@ -121,7 +121,7 @@ async function writeAll(
   const deadline = executor.now() + request.timeoutMs;
   for (;;) {
     const map = await abortable(request.signal, () => state.resolver.load(deadline));
-    const groups = groupByPartition(request.rows, map.partitionCount);
+    const groups = groupByPartition(request.rows, ({ key }) => key, map);
     const ends = await Promise.allSettled(
       [...groups].map(([index, group]) =>
         writePartition(executor, state, map, { ...request, index, group, deadline }, progress)
@@ -135,17 +135,6 @@ async function writeAll(
     if (final !== undefined) throw final;
     // The table changed its shape between grouping and sending: group again, by the new one.
   }
-}
-
-function groupByPartition(rows: readonly RawRow[], partitionCount: number): Map<number, RawRow[]> {
-  const groups = new Map<number, RawRow[]>();
-  for (const row of rows) {
-    const index = partitionIndexOfKey(row.key, partitionCount)!;
-    const group = groups.get(index);
-    if (group === undefined) groups.set(index, [row]);
-    else group.push(row);
-  }
-  return groups;
 }
 
 /**

@@ -266,8 +266,7 @@ export class Cluster {
 function toZstd(compression: string): ZstdValues | undefined {
   if (compression === "none") return undefined;
   if (compression === "zstd") return new ZstdValues();
-  const text = `compression is "${compression}", expected "none" or "zstd"`;
-  throw new StoreError(Err.INVALID_ARGUMENT, text, { argument: "compression" });
+  throw invalidArgument("compression", `is "${compression}", expected "none" or "zstd"`);
 }
 
 /** A log that throws must not end what it was told about: operations would wait for ever. */

@@ -85,11 +85,8 @@ export function toStaleHead(staleness: Staleness | undefined): StaleHead {
   checkOptions('The option "stale"', staleness, { maxStalenessMs: true });
   const maxStalenessMs = staleness?.maxStalenessMs;
   if (!Number.isInteger(maxStalenessMs) || maxStalenessMs < 1 || maxStalenessMs > 0x7fffffff) {
-    throw new StoreError(
-      Err.INVALID_ARGUMENT,
-      `maxStalenessMs is ${maxStalenessMs}, expected whole milliseconds in 1..2147483647`,
-      { argument: "maxStalenessMs" },
-    );
+    const problem = `is ${maxStalenessMs}, expected whole milliseconds in 1..2147483647`;
+    throw invalidArgument("maxStalenessMs", problem);
   }
   return { stale: true, stalenessMaxMs: maxStalenessMs };
 }
@@ -97,11 +94,8 @@ export function toStaleHead(staleness: Staleness | undefined): StaleHead {
 /** Ms without an answer after which a read is also sent elsewhere; 0 = never. @throws {StoreError} INVALID_ARGUMENT */
 export function toHedgeMs(hedgeAfterMs: number): number {
   if (typeof hedgeAfterMs === "number" && hedgeAfterMs >= 0) return hedgeAfterMs;
-  throw new StoreError(
-    Err.INVALID_ARGUMENT,
-    `hedgeAfterMs is ${hedgeAfterMs}, expected a number of milliseconds from 0`,
-    { argument: "hedgeAfterMs" },
-  );
+  const problem = `is ${hedgeAfterMs}, expected a number of milliseconds from 0`;
+  throw invalidArgument("hedgeAfterMs", problem);
 }
 
 /** Options of writes. */
@@ -296,11 +290,7 @@ export function toTimeoutMs(timeoutMs: number): number {
   // NaN would never pass; text would be appended to the time now, not added.
   if (isNumber && timeoutMs > 0) return timeoutMs;
   const given = isNumber ? timeoutMs : `a ${typeof timeoutMs}`;
-  throw new StoreError(
-    Err.INVALID_ARGUMENT,
-    `timeoutMs is ${given}, expected a positive number of milliseconds`,
-    { argument: "timeoutMs" },
-  );
+  throw invalidArgument("timeoutMs", `is ${given}, expected a positive number of milliseconds`);
 }
 
 /** A number that may leave as 32 bits. @throws {StoreError} INVALID_ARGUMENT if it is not whole, or below `min` */

@@ -16,7 +16,7 @@ import { Err, StoreError } from "../base/errors.ts";
 import { type CompareDupOptions, Comparison, type DupComparison } from "./dup_comparison.ts";
 import { checkOptions, type NamesOf } from "./option_names.ts";
 import { partlyDone } from "./options.ts";
-import type { MetaClient, Patience } from "./routes/meta_client.ts";
+import type { MetaCalls } from "./routes/meta_client.ts";
 
 /** How a table is to live in another cluster. */
 export interface AddDupOptions {
@@ -61,19 +61,16 @@ const SHARE_MS = 60_000;
 
 /** Cross-region replication, also called duplication: `cluster.admin.regions`. */
 export class Regions {
-  readonly #meta: MetaClient;
-  readonly #patience: Patience;
+  readonly #meta: MetaCalls;
 
   /** @internal */
-  constructor(meta: MetaClient, patience: Patience) {
+  constructor(meta: MetaCalls) {
     this.#meta = meta;
-    this.#patience = patience;
   }
 
   /** Lists the registered clusters, including this one. */
   async list(): Promise<ClusterRecord[]> {
-    const options = { ...this.#patience, isRead: true };
-    return (await this.#meta.call(Clusters, { add: undefined }, options)).clusters;
+    return (await this.#meta.ask(Clusters, { add: undefined })).clusters;
   }
 
   /**
@@ -85,7 +82,7 @@ export class Regions {
    */
   async add(name: string, id: number, metas: readonly string[], self = false): Promise<void> {
     const add = { name, id, metas: [...metas], self };
-    await this.#meta.call(Clusters, { add }, this.#patience);
+    await this.#meta.change(Clusters, { add });
   }
 
   /**
@@ -104,11 +101,8 @@ export class Regions {
     const { remoteTable = "", remoteReplicas = 0, remotePartitions = 0 } = options;
     const { peer = false, noCopy = false, thrift = "no" } = options;
     const remote = { remoteTable, remoteReplicas, remotePartitions };
-    return await this.#meta.call(
-      AddDup,
-      { table, cluster, ...remote, peer, noCopy, thrift },
-      { ...this.#patience, timeoutMs: SHARE_MS },
-    );
+    const request = { table, cluster, ...remote, peer, noCopy, thrift };
+    return await this.#meta.change(AddDup, request, SHARE_MS);
   }
 
   /**
@@ -123,14 +117,12 @@ export class Regions {
     dup: number,
     action: RequestOf<typeof ControlDup>["action"],
   ): Promise<string> {
-    const options = { ...this.#patience, timeoutMs: SHARE_MS };
-    return (await this.#meta.call(ControlDup, { table, dup, action }, options)).detail;
+    return (await this.#meta.change(ControlDup, { table, dup, action }, SHARE_MS)).detail;
   }
 
   /** Returns the state of the duplications of one table, or of all tables. */
   async status(table = ""): Promise<DupStatusOfTable[]> {
-    const options = { ...this.#patience, isRead: true };
-    return (await this.#meta.call(QueryDup, { table }, options)).dups;
+    return (await this.#meta.ask(QueryDup, { table })).dups;
   }
 
   /**
@@ -140,8 +132,7 @@ export class Regions {
    * @returns A description of the result.
    */
   async switchTo(table: string, cluster: string, force = false): Promise<string> {
-    const options = { ...this.#patience, timeoutMs: SHARE_MS };
-    return (await this.#meta.call(SwitchDup, { table, cluster, force }, options)).detail;
+    return (await this.#meta.change(SwitchDup, { table, cluster, force }, SHARE_MS)).detail;
   }
 
   /**
@@ -159,19 +150,14 @@ export class Regions {
       throw new StoreError(Err.OBJECT_NOT_FOUND, `There is no duplication ${dup} of "${table}"`);
     }
     // Both looking and writing again may be repeated.
-    const call = {
-      timeoutMs: SHARE_MS,
-      findMs: this.#patience.findMs,
-      signal: this.#patience.signal,
-      isRead: true,
-      attemptMs: SHARE_MS,
-    };
+    const { findMs, signal } = this.#meta.patience;
+    const call = { timeoutMs: SHARE_MS, attemptMs: SHARE_MS, findMs };
     const ask = (part: Omit<RequestOf<typeof CompareDup>, "table" | "dup">) =>
-      this.#meta.call(CompareDup, { table, dup, ...part }, call);
+      this.#meta.ask(CompareDup, { table, dup, ...part }, call);
     try {
       return await new Comparison(ask, status, options).run();
     } catch (error) {
-      const mayHaveRepaired = options.repair === true && call.signal?.aborted === true;
+      const mayHaveRepaired = options.repair === true && signal?.aborted === true;
       throw mayHaveRepaired ? partlyDone("Some rows may have been repaired", error) : error;
     }
   }

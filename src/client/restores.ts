@@ -10,7 +10,7 @@ import {
 } from "../schema/messages/restore_rpc.ts";
 import { decodeKey } from "../schema/key_format.ts";
 import type { RequestOf } from "../schema/messages/rpc.ts";
-import type { MetaClient, Patience } from "./routes/meta_client.ts";
+import type { MetaCalls } from "./routes/meta_client.ts";
 
 /** What to restore; what is left out is as in the backup, or has no bound. */
 export type RestoreOptions =
@@ -41,13 +41,11 @@ const START_MS = 60_000;
 
 /** Restores from backups: `cluster.admin.restores`. */
 export class Restores {
-  readonly #meta: MetaClient;
-  readonly #patience: Patience;
+  readonly #meta: MetaCalls;
 
   /** @internal */
-  constructor(meta: MetaClient, patience: Patience) {
+  constructor(meta: MetaCalls) {
     this.#meta = meta;
-    this.#patience = patience;
   }
 
   /**
@@ -56,8 +54,7 @@ export class Restores {
    */
   async start(options: RestoreOptions): Promise<RestoreInfo> {
     const request = { ...ALL, hashKeys: [], ...options };
-    const patience = { ...this.#patience, timeoutMs: START_MS };
-    return (await this.#meta.call(StartRestore, request, patience)).info;
+    return (await this.#meta.change(StartRestore, request, START_MS)).info;
   }
 
   /**
@@ -65,8 +62,7 @@ export class Restores {
    * there is no such restore.
    */
   async status(restore: number): Promise<{ info: RestoreInfo; found: TableRow[] } | undefined> {
-    const options = { ...this.#patience, isRead: true };
-    const { restores, found } = await this.#meta.call(RestoreStatus, { restore }, options);
+    const { restores, found } = await this.#meta.ask(RestoreStatus, { restore });
     const info = restores.find((one) => one.restore === restore);
     if (info === undefined) return undefined;
     const rows = found.toArray().map(({ key, value = EMPTY, expireTs = 0 }) => {
@@ -77,12 +73,11 @@ export class Restores {
 
   /** Lists the running restores and those of the last week, newest first. */
   async list(): Promise<RestoreInfo[]> {
-    const options = { ...this.#patience, isRead: true };
-    return (await this.#meta.call(RestoreStatus, { restore: 0 }, options)).restores;
+    return (await this.#meta.ask(RestoreStatus, { restore: 0 })).restores;
   }
 
   /** Cancels a restore and removes the table that it was creating. */
   async cancel(restore: number): Promise<void> {
-    await this.#meta.call(CancelRestore, { restore }, this.#patience);
+    await this.#meta.change(CancelRestore, { restore });
   }
 }

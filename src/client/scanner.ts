@@ -5,6 +5,7 @@
 // where the scan began.
 // At most one batch per partition is fetched ahead. See docs/develop/client-typescript.md, "Scans".
 
+import { sleep } from "../base/async.ts";
 import { EMPTY } from "../base/bytes.ts";
 import { adviceOf, Err, StoreError } from "../base/errors.ts";
 import { indexOf, tableOf } from "../base/ids.ts";
@@ -23,7 +24,6 @@ import { withCurrentStack } from "./failures.ts";
 import { GET_SCANNER } from "./calls/call_specs.ts";
 import { Call, type Pin, type TableState } from "./calls/call.ts";
 import type { Executor } from "./calls/execute.ts";
-import { pause } from "./routes/meta_client.ts";
 import { BACKOFF_MAX_MS, BACKOFF_MIN_MS } from "./calls/operation.ts";
 import { type TableRow, toStaleHead, toTimeoutMs, toUnixMs, toWhole } from "./options.ts";
 import { isEmptyPart, type ScanOptions, type ScanPart } from "./scan_plan.ts";
@@ -318,7 +318,7 @@ class PartReader {
       } catch (error) {
         if (!isRefusal(error) || this.#executor.now() >= deadline) throw error;
       }
-      await pause(pauseMs);
+      await sleep(pauseMs);
       throwIfAborted(this.#options.signal);
     }
   }

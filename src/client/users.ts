@@ -15,10 +15,9 @@ import {
   PutUser,
   type UserInfo,
 } from "../schema/messages/access_rpc.ts";
-import type { Rpc } from "../schema/messages/rpc.ts";
 import { checkOptions, type NamesOf, needOptions } from "./option_names.ts";
 import { bytesOf } from "./options.ts";
-import type { MetaClient, Patience } from "./routes/meta_client.ts";
+import type { MetaCalls } from "./routes/meta_client.ts";
 
 /** Shorter passwords are refused: they can be guessed. */
 const PASSWORD_CHARACTERS_MIN = 8;
@@ -41,13 +40,11 @@ const ROLE_OPTIONS: NamesOf<{ admin?: boolean }> = { admin: true };
  * their verifiers are sent.
  */
 export class Users {
-  readonly #meta: MetaClient;
-  readonly #patience: Patience;
+  readonly #meta: MetaCalls;
 
   /** @internal */
-  constructor(meta: MetaClient, patience: Patience) {
+  constructor(meta: MetaCalls) {
     this.#meta = meta;
-    this.#patience = patience;
   }
 
   /**
@@ -58,24 +55,23 @@ export class Users {
     needOptions("create", options, USER_OPTIONS);
     const { password, admin = false } = options;
     const verifier = password === undefined ? undefined : verifierOf(password);
-    await this.#change(PutUser, { name, action: "create", admin, verifier });
+    await this.#meta.change(PutUser, { name, action: "create", admin, verifier });
   }
 
   /** Changes a user's password, and closes the connections that used the old one. */
   async setPassword(name: string, password: string): Promise<void> {
     const verifier = verifierOf(password);
-    await this.#change(PutUser, { name, action: "password", admin: false, verifier });
+    await this.#meta.change(PutUser, { name, action: "password", admin: false, verifier });
   }
 
   /** Removes a user. */
   async drop(name: string): Promise<void> {
-    await this.#change(DropUser, { name });
+    await this.#meta.change(DropUser, { name });
   }
 
   /** Lists the users with their roles and permissions. */
   async list(): Promise<UserInfo[]> {
-    const options = { ...this.#patience, isRead: true };
-    return (await this.#meta.call(ListUsers, {}, options)).users;
+    return (await this.#meta.ask(ListUsers, {})).users;
   }
 
   /**
@@ -84,28 +80,27 @@ export class Users {
    */
   async createRole(name: string, options: { readonly admin?: boolean } = {}): Promise<void> {
     checkOptions("createRole", options, ROLE_OPTIONS);
-    await this.#change(CreateRole, { name, admin: options.admin ?? false });
+    await this.#meta.change(CreateRole, { name, admin: options.admin ?? false });
   }
 
   /** Removes a role, also from the users who have it. */
   async dropRole(name: string): Promise<void> {
-    await this.#change(DropRole, { name });
+    await this.#meta.change(DropRole, { name });
   }
 
   /** Gives a role to a user. */
   async grantRole(role: string, user: string): Promise<void> {
-    await this.#change(GrantRole, { role, user, revoke: false });
+    await this.#meta.change(GrantRole, { role, user, revoke: false });
   }
 
   /** Takes a role from a user. */
   async revokeRole(role: string, user: string): Promise<void> {
-    await this.#change(GrantRole, { role, user, revoke: true });
+    await this.#meta.change(GrantRole, { role, user, revoke: true });
   }
 
   /** Lists the roles with their permissions. */
   async listRoles(): Promise<RoleRecord[]> {
-    const options = { ...this.#patience, isRead: true };
-    return (await this.#meta.call(ListRoles, {}, options)).roles;
+    return (await this.#meta.ask(ListRoles, {})).roles;
   }
 
   /**
@@ -113,16 +108,12 @@ export class Users {
    * the whole cluster.
    */
   async grant(user: string, rights: readonly RightName[], table = ""): Promise<void> {
-    await this.#change(Grant, { user, rights: [...rights], table, revoke: false });
+    await this.#meta.change(Grant, { user, rights: [...rights], table, revoke: false });
   }
 
   /** Revokes permissions. */
   async revoke(user: string, rights: readonly RightName[], table = ""): Promise<void> {
-    await this.#change(Grant, { user, rights: [...rights], table, revoke: true });
-  }
-
-  #change<Q, A>(declared: Rpc<Q, A>, request: Q): Promise<A> {
-    return this.#meta.call(declared, request, this.#patience);
+    await this.#meta.change(Grant, { user, rights: [...rights], table, revoke: true });
   }
 }
 

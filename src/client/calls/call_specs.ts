@@ -49,7 +49,7 @@ function rowsWithExpiry(rows: readonly Row[]): SortKeyRow[] {
   );
 }
 
-function spec<Q, A, T>(of: CallSpec<Q, A, T>): CallSpec<Q, A, T> {
+export function spec<Q, A, T>(of: CallSpec<Q, A, T>): CallSpec<Q, A, T> {
   return of;
 }
 

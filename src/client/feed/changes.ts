@@ -24,8 +24,10 @@ import {
   userDataOf,
 } from "../../schema/value_format.ts";
 import { abortable, toSignal } from "../abort.ts";
+import { copyOf } from "../calls/call_specs.ts";
 import type { Executor } from "../calls/execute.ts";
 import type { TableState } from "../calls/call.ts";
+import { invalidArgument } from "../failures.ts";
 import { checkOptions, type NamesOf } from "../option_names.ts";
 import {
   type Data,
@@ -105,8 +107,7 @@ export function openFeed(
   const { from = "now", old = false, progressMs = PROGRESS_MS, name = "" } = options ?? {};
   if (options?.name !== undefined) checkSubscriptionName(name);
   if (typeof from !== "string") {
-    const text = `from is a ${typeof from}, expected "now", "rows" or a position`;
-    throw new StoreError(Err.INVALID_ARGUMENT, text, { argument: "from" });
+    throw invalidArgument("from", `is a ${typeof from}, expected "now", "rows" or a position`);
   }
   if (from !== "now" && from !== "rows") decodePosition(from);
   const filter = toFeedFilter(options ?? {});
@@ -432,15 +433,12 @@ class FeedRun {
     const before = old === undefined || (hasEnded && !isGone) ? {} : { old: this.#unpacked(old) };
     if (isGone) {
       const cluster = value === undefined ? 0 : clusterIdOf(value);
+      const removedUs = value === undefined ? timestampUs : timestampUsOf(value);
       return {
         kind: hasEnded ? "expired" : "delete",
         hashKey,
         sortKey,
-        version: changeVersion(
-          value === undefined ? timestampUs : timestampUsOf(value),
-          cluster,
-          1,
-        ),
+        version: changeVersion(removedUs, cluster, 1),
         cluster,
         ...before,
         get position() {
@@ -612,8 +610,4 @@ function finalOf(error: unknown, address: string): unknown {
     return new StoreError(error.code, text, { cause: error });
   }
   return adviceOf(error.code) === "never" ? error : undefined;
-}
-
-function copyOf(view: Uint8Array | undefined): Uint8Array | undefined {
-  return view === undefined ? undefined : new Uint8Array(view);
 }

@@ -2,6 +2,7 @@
 // truth, and what is there is found, at its place or at one it had a moment ago. Both rows are written in one transaction; tables that take
 // part in none are written one after the other. The order that keeps the promise: docs/internals/clients.md, "Geospatial index".
 
+import { inParallel } from "../../base/async.ts";
 import { fromUtf8, toHex } from "../../base/bytes.ts";
 import { Err, StoreError } from "../../base/errors.ts";
 import { encodeKey, type RowKey } from "../../schema/key_format.ts";
@@ -387,14 +388,10 @@ export class GeoTable {
     signal: AbortSignal | undefined,
   ): Promise<Map<string, Candidate>> {
     const found = new Map<string, Candidate>();
-    const waiting = parts.values();
-    const work = async () => {
-      for (const part of waiting) {
-        throwIfAborted(signal);
-        await this.#readPart(part, found);
-      }
-    };
-    await Promise.all(Array.from({ length: Math.min(PARALLEL_CELLS, parts.length) }, work));
+    await inParallel(parts, PARALLEL_CELLS, (part) => {
+      throwIfAborted(signal);
+      return this.#readPart(part, found);
+    });
     return found;
   }
 

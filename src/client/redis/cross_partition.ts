@@ -4,7 +4,6 @@
 import { EMPTY, equalBytes, toHex, utf8 } from "../../base/bytes.ts";
 import { Err, StoreError } from "../../base/errors.ts";
 import { encodeKey } from "../../schema/key_format.ts";
-import type { RequestOf, ResponseOf } from "../../schema/messages/rpc.ts";
 import { StructureRead } from "../../schema/messages/structure_rpc.ts";
 import {
   isSameVersion,
@@ -38,12 +37,13 @@ import { COMMANDS, evaluate, keysNamedBy } from "../../redis/evaluator/command_t
 import { hashKeyFor } from "../../redis/evaluator/heads.ts";
 import { type KeyTransfer, transferKey } from "../../redis/evaluator/keys.ts";
 import { decodeReply, type Reply } from "../../redis/evaluator/reply.ts";
-import type { CallSpec, TableState } from "../calls/call.ts";
+import type { TableState } from "../calls/call.ts";
 import { headKey, versionFrom, type WatchedKey } from "./structures.ts";
 import { notCommitted } from "../transactions/scope.ts";
 import type { TablePart } from "../transactions/steps.ts";
 import type { Transactor } from "../transactions/transactor.ts";
 import { HASTY_MAX } from "../../txn/coordinator.ts";
+import { spec } from "../calls/call_specs.ts";
 
 /** What a server has said of its table, and of the rights of the user, counts so long, ms (docs/SECURITY.md). */
 const FACTS_MS = 1000;
@@ -61,27 +61,15 @@ interface Answer {
   readonly found: FoundRows;
 }
 
-/** What a server says of one key. */
-interface Said {
-  /** Of its head, and of other rows that were named. */
-  readonly versions: readonly number[];
-  readonly reply: Reply | undefined;
-}
-
-const READ: CallSpec<RequestOf<typeof StructureRead>, ResponseOf<typeof StructureRead>, Said> = {
+/** The versions of a key's head and of the other rows that were named, and the reply with its rows. */
+const READ = spec({
   rpc: StructureRead,
   result: ({ replies, versions }) => {
     // Byte strings of a reply are views, and the frame will be another's.
     const all = decodeReply(new Uint8Array(replies));
     return { versions, reply: all?.kind === "array" ? all.items[0] : undefined };
   },
-};
-
-/** @throws {Refusal} */
-function answerOf({ versions, reply }: Said): Answer {
-  if (reply?.kind === "bytes") return { versions, found: foundRowsIn(reply.value) };
-  throw new Refusal(reply?.kind === "error" ? reply.text : "ERR a server's response is invalid");
-}
+});
 
 /** Something else has changed what the commands depend on: they begin again. */
 const CONFLICT = Symbol("conflict");
@@ -416,20 +404,19 @@ export class ApartCommands {
       keys: [headKey(hashKey), ...others.map((sortKey) => encodeKey(hashKey, sortKey))],
       commands: [{ name, args: [...args] }],
     };
-    const said = await this.#transactor.ask(table, READ, request, hashKey, deadline).catch(
-      (error) => {
-        // All reads precede the commit, so nothing has been written.
-        throw notCommitted(error);
-      },
-    );
+    const asked = this.#transactor.ask(table, READ, request, hashKey, deadline);
+    // All reads precede the commit, so nothing has been written.
+    const { versions, reply } = await asked.catch((error) => Promise.reject(notCommitted(error)));
     // A server without transactions does not know the command that reads the rows.
-    if (said.reply?.kind === "error") {
+    if (reply?.kind === "error") {
       await this.#transactor.requireSupport({ table, hashKey }, deadline);
+      throw new Refusal(reply.text);
     }
-    const answer = answerOf(said);
-    const { rules, nowMs } = answer.found;
+    if (reply?.kind !== "bytes") throw new Refusal("ERR a server's response is invalid");
+    const found = foundRowsIn(reply.value);
+    const { rules, nowMs } = found;
     this.#facts.set(table, { rules, nowMs, at: this.#transactor.now() });
-    return answer;
+    return { versions, found };
   }
 
   #factsOf(table: TableState): Facts | undefined {

@@ -3,7 +3,7 @@
 
 import { EMPTY } from "../../base/bytes.ts";
 import { partitionIndexOf } from "../../schema/key_format.ts";
-import type { SentTexts } from "../../redis/evaluator/scripts/texts.ts";
+import { SentTexts } from "../../redis/evaluator/scripts/texts.ts";
 import type { CallSpec, Target } from "../calls/call.ts";
 import * as requests from "../calls/requests.ts";
 import type * as structures from "./structures.ts";
@@ -153,11 +153,8 @@ export abstract class StructureTable {
     seen: readonly (Uint8Array | undefined)[] = [],
     isSoon = false,
   ): Promise<boolean> {
-    return this.#wait("awaitStructure", (redis) => redis.structures.PRESENCE, hashKeys, options, {
-      seen,
-      isSoon,
-      calls: [],
-    });
+    const spec = (redis: RedisSupport) => redis.structures.PRESENCE;
+    return this.#wait("awaitStructure", spec, hashKeys, options, seen, isSoon, []);
   }
 
   /**
@@ -174,11 +171,7 @@ export abstract class StructureTable {
     options?: CallOptions,
   ): Promise<readonly structures.Reply[] | boolean> {
     const spec = (redis: RedisSupport) => redis.structures.changeSpec(commands.length);
-    return this.#wait("readStructureOnChange", spec, hashKeys, options, {
-      seen,
-      isSoon: false,
-      calls: commands,
-    });
+    return this.#wait("readStructureOnChange", spec, hashKeys, options, seen, false, commands);
   }
 
   #wait<T>(
@@ -186,11 +179,9 @@ export abstract class StructureTable {
     specOf: (redis: RedisSupport) => structures.WaitSpec<T>,
     hashKeys: readonly Uint8Array[],
     options: CallOptions | undefined,
-    { seen, isSoon, calls }: {
-      readonly seen: readonly (Uint8Array | undefined)[];
-      readonly isSoon: boolean;
-      readonly calls: readonly structures.CommandCall[];
-    },
+    seen: readonly (Uint8Array | undefined)[],
+    isSoon: boolean,
+    calls: readonly structures.CommandCall[],
   ): Promise<T> {
     return withRedis((redis) => {
       const { structures } = redis;

@@ -50,11 +50,7 @@ export function writeSpec(
   };
 }
 
-type ReadSpec<T> = CallSpec<
-  RequestOf<typeof StructureRead>,
-  ResponseOf<typeof StructureRead>,
-  T
->;
+type ReadSpec<T> = CallSpec<RequestOf<typeof StructureRead>, ResponseOf<typeof StructureRead>, T>;
 
 /** Of so many commands that only read. */
 export function readSpec(count: number): ReadSpec<Replies> {

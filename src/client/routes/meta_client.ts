@@ -2,6 +2,7 @@
 // Invariant: a request that changes the cluster is sent again only after proof that it was not executed.
 // See docs/internals/clients.md, "Routes".
 
+import { sleep } from "../../base/async.ts";
 import type { Clock } from "../../base/clock.ts";
 import { adviceOf, Err, errorMeaning, isRetryable, StoreError } from "../../base/errors.ts";
 import { CLUSTER_FROZEN, PROXY_REFUSAL } from "../../base/frozen_texts.ts";
@@ -163,7 +164,7 @@ export class MetaClient {
       const isRoundOver = this.#chooseNext(address, last);
       // Two servers may name each other for ever: after as many failures as servers, always pause.
       const isTired = failures >= this.#addresses.length;
-      if (isRoundOver || isTired || advice === "backoff") await pause(ROUND_PAUSE_MS);
+      if (isRoundOver || isTired || advice === "backoff") await sleep(ROUND_PAUSE_MS);
     }
   }
 
@@ -216,17 +217,28 @@ export class MetaClient {
   }
 }
 
+/** The meta leader as the administration calls it: with its usual timeouts, and its signal. */
+export class MetaCalls {
+  constructor(readonly client: MetaClient, readonly patience: Patience) {}
+
+  /** Sends a request that may be repeated. A `timeoutMs` also applies to finding the leader. */
+  ask<Q, A>(rpc: Rpc<Q, A>, request: Q, options: Partial<MetaCallOptions> = {}): Promise<A> {
+    const findMs = options.timeoutMs ?? this.patience.findMs;
+    return this.client.call(rpc, request, { ...this.patience, findMs, isRead: true, ...options });
+  }
+
+  /** Sends a request that changes the cluster. */
+  change<Q, A>(rpc: Rpc<Q, A>, request: Q, timeoutMs = this.patience.timeoutMs): Promise<A> {
+    return this.client.call(rpc, request, { ...this.patience, timeoutMs });
+  }
+}
+
 /** Precedes the addresses in the detail of an error for which no meta server responded. */
 export const META_SERVERS = "meta servers";
 
 /** Whether the function level that an operator chose forbids it: it is not another one a moment later. */
 function isForbidden({ code, detail }: Pick<Outcome<unknown>, "code" | "detail">): boolean {
   return code === Err.STATE_FREEZED && !detail.startsWith(CLUSTER_FROZEN);
-}
-
-/** Resolves after `ms` milliseconds. */
-export function pause(ms: number): Promise<void> {
-  return new Promise((resolve) => setTimeout(resolve, ms));
 }
 
 /** One that cannot be an address would be tried until the deadline of every operation. @throws {StoreError} */

@@ -3,10 +3,11 @@
 // most one query is in flight per table, however many operations wait for it, and queries keep a distance, so that a
 // broken server does not turn into a storm at meta. docs/internals/clients.md, "Routes".
 
+import { sleep } from "../../base/async.ts";
 import type { Clock } from "../../base/clock.ts";
 import { adviceOf, Err, isRetryable, StoreError } from "../../base/errors.ts";
 import { NAME_LEASE_MS, QueryConfig } from "../../schema/messages/meta_rpc.ts";
-import { type MetaClient, pause } from "./meta_client.ts";
+import type { MetaClient } from "./meta_client.ts";
 import type { ClientLog } from "../options.ts";
 import type { RequestOf } from "../../schema/messages/rpc.ts";
 import { type RouteAnswer, type RouteMap, updateRoutes } from "./route_map.ts";
@@ -157,7 +158,7 @@ export class Resolver {
   async #ask(): Promise<void> {
     this.#isAsking = true;
     const gap = this.#askedAt + GAP_MS - this.#clock.now().mono;
-    if (gap > 0) await pause(gap);
+    if (gap > 0) await sleep(gap);
     const { answer, askedAt, code, detail } = await this.#query([], QUERY_MS);
     if (answer !== undefined) {
       this.#take(answer);

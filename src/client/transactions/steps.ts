@@ -3,7 +3,7 @@
 import { EMPTY, toHex } from "../../base/bytes.ts";
 import { Err, StoreError } from "../../base/errors.ts";
 import { decode } from "../../schema/codec/codec.ts";
-import type { RequestOf, ResponseOf } from "../../schema/messages/rpc.ts";
+import type { ResponseOf } from "../../schema/messages/rpc.ts";
 import {
   TransactionCommit,
   TransactionConfirm,
@@ -18,8 +18,8 @@ import {
   type TransactionResult,
   transactionResult,
 } from "../../schema/messages/transaction_records.ts";
-import type { CallSpec, TableState } from "../calls/call.ts";
-import { copyOf } from "../calls/call_specs.ts";
+import type { TableState } from "../calls/call.ts";
+import { copyOf, spec } from "../calls/call_specs.ts";
 import { checkHead, toInt64 } from "../calls/requests.ts";
 import { needOptions } from "../option_names.ts";
 import { bytesOf, type Check, type Data, toExpireTs, toGroupKey } from "../options.ts";
@@ -100,50 +100,32 @@ export function rowError(
   return new StoreError(code, message(row));
 }
 
-type Answer = ResponseOf<typeof TransactionPrepare>;
-
-function resultOf({ result }: Answer): TransactionResult {
+function resultOf({ result }: ResponseOf<typeof TransactionPrepare>): TransactionResult {
   const found = decode(transactionResult, result ?? EMPTY, "transaction");
   return { ...found, values: found.values.map(copyOf) };
 }
 
-export const PREPARE: CallSpec<
-  RequestOf<typeof TransactionPrepare>,
-  Answer,
-  TransactionResult
-> = {
+export const PREPARE = spec({
   rpc: TransactionPrepare,
   result: resultOf,
   bytes: ({ part }) => transactionPartBytes(part),
-};
+});
 
-export const STAGE: CallSpec<
-  RequestOf<typeof TransactionStage>,
-  Answer,
-  TransactionResult
-> = {
+export const STAGE = spec({
   rpc: TransactionStage,
   result: resultOf,
   bytes: ({ part }) => transactionPartBytes(part),
-};
+});
 
-export const COMMIT: CallSpec<
-  RequestOf<typeof TransactionCommit>,
-  Answer,
-  TransactionResult
-> = {
+export const COMMIT = spec({
   rpc: TransactionCommit,
   result: resultOf,
   bytes: ({ parts }) => parts.reduce((sum, part) => sum + transactionPartBytes(part), 0),
-};
+});
 
-export const RELEASE: CallSpec<
-  RequestOf<typeof TransactionRelease>,
-  ResponseOf<typeof TransactionRelease>,
-  void
-> = { rpc: TransactionRelease, result: () => {} };
+export const RELEASE = spec({ rpc: TransactionRelease, result: () => {} });
 
-export const CONFIRM: typeof RELEASE = { rpc: TransactionConfirm, result: () => {} };
+export const CONFIRM = spec({ rpc: TransactionConfirm, result: () => {} });
 
 /** A row as a transaction reads it. Older servers return only the value. */
 export interface StoredRow {
@@ -161,17 +143,13 @@ export interface ReadRows {
   readonly isSame: boolean;
 }
 
-export const READ: CallSpec<
-  RequestOf<typeof TransactionRead>,
-  ResponseOf<typeof TransactionRead>,
-  ReadRows
-> = {
+export const READ = spec({
   rpc: TransactionRead,
-  result: ({ values, headers, applied, isSame }) => {
+  result: ({ values, headers, applied, isSame }): ReadRows => {
     const rows = values.map((value, i) => value && { value: new Uint8Array(value), ...headers[i] });
     return { rows, applied, isSame };
   },
-};
+});
 
 const WRITE = { table: true, hashKey: true, checks: true, changes: true, busy: true } as const;
 const CHANGES = {

@@ -1,7 +1,9 @@
 // The driver of src/txn/coordinator.ts: it routes the parts of a transaction, and performs the actions of each attempt to commit
 // them. docs/internals/transactions.md.
 
+import { sleep } from "../../base/async.ts";
 import { compareBytes, EMPTY, toHex, utf8 } from "../../base/bytes.ts";
+import { backoffMs } from "../../base/clock.ts";
 import { Err, StoreError } from "../../base/errors.ts";
 import {
   TRANSACTION_KEYS_MAX,
@@ -34,7 +36,6 @@ import type { Executor } from "../calls/execute.ts";
 import type { OperationKind } from "../calls/operation.ts";
 import { writeHead } from "../calls/requests.ts";
 import { WriteBarrier } from "../calls/write_order.ts";
-import { pause } from "../routes/meta_client.ts";
 import type { RouteMap } from "../routes/route_map.ts";
 import type { Scope } from "./scope.ts";
 import {
@@ -268,7 +269,7 @@ export class Transactor {
         return { kind: "prepared", responses: await Promise.all(responses) };
       }
       case "wait":
-        await pause(1 + chance() * 10);
+        await sleep(1 + chance() * 10);
         return { kind: "woke" };
       case "build": {
         const parts = await attempt.make!(locksOf(attempt));
@@ -316,14 +317,8 @@ export class Transactor {
   #notify({ kind, part: one }: Notice<Placed>, name: TransactionName): void {
     const spec = kind === "release" ? RELEASE : CONFIRM;
     const request = { partition: 0, hashKey: one.part.hashKey, name };
-    const call = this.#call(
-      one.table,
-      spec,
-      request,
-      targetOf(one),
-      "read",
-      this.now() + NOTICE_MS,
-    );
+    const deadline = this.now() + NOTICE_MS;
+    const call = this.#call(one.table, spec, request, targetOf(one), "read", deadline);
     this.#executor.run(call).catch(() => {
       // The servers resolve the lock by themselves.
     });
@@ -356,7 +351,7 @@ export class Transactor {
       const text = "The tables of a transaction are in different clusters";
       if (maps.every(({ moves }) => moves === 0)) throw new StoreError(Err.INVALID_ARGUMENT, text);
       if (this.now() + SWITCH_MS >= deadline) throw new StoreError(Err.WRONG_CLUSTER, text);
-      await pause(SWITCH_MS);
+      await sleep(SWITCH_MS);
     }
   }
 
@@ -408,14 +403,13 @@ export class Transactor {
 
   /** Pauses after a conflict. @throws {StoreError} CONFLICT if the time is over */
   async rest(conflicts: number, deadline: number): Promise<void> {
-    const longest = Math.min(PAUSE_MAX_MS, PAUSE_MIN_MS * 2 ** Math.min(conflicts, 10));
-    const ms = chance() * longest;
+    const ms = chance() * backoffMs(conflicts, PAUSE_MIN_MS, PAUSE_MAX_MS);
     if (this.now() + ms >= deadline) {
       const text =
         "Every attempt conflicted with another transaction or write, so nothing was written";
       throw new StoreError(Err.CONFLICT, text);
     }
-    await pause(ms);
+    await sleep(ms);
   }
 
   /** @throws {StoreError} */

@@ -222,6 +222,15 @@ export function arityError(name: string): string {
   return `ERR wrong number of arguments for '${name}' command`;
 }
 
+/** @param name Of the command. */
+export function subcommandError(name: string, word: Uint8Array): string {
+  const text = fromUtf8(word.subarray(0, ECHO_BYTES));
+  return `ERR unknown subcommand '${text}'. Try ${name.toUpperCase()} HELP.`;
+}
+
+/** Bytes of a word that an error repeats. */
+const ECHO_BYTES = 128;
+
 /** An argument as a word of the protocol: upper case, and "" for what is too long to be one. */
 export function wordOf(arg: Uint8Array | undefined): string {
   if (arg === undefined || arg.length > WORD_BYTES_MAX) return "";

@@ -21,7 +21,7 @@ import { integer, OK, type Reply } from "./reply.ts";
 import { NOT_ENABLED, StructureKey } from "./structure_key.ts";
 import { copyGroups } from "./streams/groups.ts";
 
-function remove(scene: Scene, names: Args): Reply {
+export function removeKeys(scene: Scene, names: Args): Reply {
   let count = 0;
   for (const name of names) {
     const key = new StructureKey(scene, name);
@@ -197,8 +197,8 @@ const SUMMED = { ...ALL_KEYS, joining: "sum" } as const;
 const command = commandsOf("generic");
 
 export const KEY_COMMANDS: readonly Command[] = [
-  command("del", -2, "write", remove, SUMMED),
-  command("unlink", -2, "write fast", remove, SUMMED),
+  command("del", -2, "write", removeKeys, SUMMED),
+  command("unlink", -2, "write fast", removeKeys, SUMMED),
   command("exists", -2, "read fast", exists, SUMMED),
   command("touch", -2, "read fast", exists, SUMMED),
   command("rename", 3, "write", rename(true), TWO_KEYS),

@@ -269,13 +269,11 @@ function insert(scene: Scene, [name, where, pivot, element]: Args): Reply {
   return integer(list.length);
 }
 
-interface PositionOptions {
-  readonly rank: number;
-  readonly count: number | undefined;
-  readonly length: number;
-}
+const RANK_ZERO =
+  "ERR RANK can't be zero: use 1 to start from the first match, 2 from the second ... " +
+  "or use negative to start from the end of the list";
 
-function positionOptionsOf(args: Args): PositionOptions {
+function positions(scene: Scene, [name, element, ...args]: Args): Reply {
   let [rank, length] = [1, 0];
   let count: number | undefined;
   for (let i = 0; i < args.length; i += 2) {
@@ -288,15 +286,6 @@ function positionOptionsOf(args: Args): PositionOptions {
     else if (word === "MAXLEN") length = countArg(value, 0, "ERR MAXLEN can't be negative");
     else throw new Refusal(SYNTAX_ERROR);
   }
-  return { rank, count, length };
-}
-
-const RANK_ZERO =
-  "ERR RANK can't be zero: use 1 to start from the first match, 2 from the second ... " +
-  "or use negative to start from the end of the list";
-
-function positions(scene: Scene, [name, element, ...args]: Args): Reply {
-  const { rank, count, length } = positionOptionsOf(args);
   const list = listOf(scene, name!);
   if (list === undefined) return count === undefined ? NIL : array([]);
   const looked = length === 0 ? list.length : Math.min(length, list.length);

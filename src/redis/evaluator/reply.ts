@@ -133,8 +133,13 @@ export function encodeReply(reply: Reply): Uint8Array {
 /** @returns `undefined` if the bytes are not one whole reply. Byte strings in it are views. */
 export function decodeReply(encoded: Uint8Array): Reply | undefined {
   const reader = new Reader(encoded);
-  const reply = reader.next(0);
-  return reader.isAtEnd() ? reply : undefined;
+  try {
+    const reply = reader.next(0);
+    return reader.at === encoded.length ? reply : undefined;
+  } catch (error) {
+    if (error === MALFORMED) return undefined;
+    throw error;
+  }
 }
 
 function sizeOf(reply: Reply): number {
@@ -203,9 +208,10 @@ function putVarint(bytes: Uint8Array, at: number, value: number): number {
   return at;
 }
 
+const MALFORMED = new Error("The bytes are not a reply");
+
 class Reader {
-  #at = 0;
-  #isWhole = true;
+  at = 0;
   #numbers: DataView | undefined;
 
   constructor(readonly bytes: Uint8Array) {}
@@ -215,35 +221,27 @@ class Reader {
     return this.#numbers ??= new DataView(buffer, byteOffset, length);
   }
 
-  isAtEnd(): boolean {
-    return this.#isWhole && this.#at === this.bytes.length;
-  }
-
   next(depth: number): Reply {
-    const kind = KINDS[this.bytes[this.#at++] ?? KINDS.length];
+    const kind = KINDS[this.bytes[this.#skip(1)]!];
     switch (kind) {
       case "nil":
         return NIL;
       case "nilArray":
         return NIL_ARRAY;
       case "integer": {
-        const at = this.#skip(8);
-        if (at < 0) return NIL;
-        const value = this.#view.getBigInt64(at);
+        const value = this.#view.getBigInt64(this.#skip(8));
         const small = Number(value);
         return { kind, value: Number.isSafeInteger(small) ? small : value };
       }
-      case "double": {
-        const at = this.#skip(8);
-        return at < 0 ? NIL : { kind, value: this.#view.getFloat64(at) };
-      }
+      case "double":
+        return { kind, value: this.#view.getFloat64(this.#skip(8)) };
       case "simple":
       case "error":
         return { kind, text: fromUtf8(this.#value()) };
       case "bytes":
         return { kind, value: this.#value() };
       case undefined:
-        return this.#broken();
+        throw MALFORMED;
       default:
         return this.#items(kind, depth);
     }
@@ -252,43 +250,29 @@ class Reader {
   #items(kind: Extract<Reply, { items: unknown }>["kind"], depth: number): Reply {
     const count = this.#varint();
     // Every item has a byte at least, so that a false count costs nothing.
-    if (depth === DEPTH_MAX || count > this.bytes.length - this.#at) return this.#broken();
+    if (depth === DEPTH_MAX || count > this.bytes.length - this.at) throw MALFORMED;
     const items: Reply[] = [];
-    for (let i = 0; i < count && this.#isWhole; i++) items.push(this.next(depth + 1));
+    for (let i = 0; i < count; i++) items.push(this.next(depth + 1));
     return { kind, items };
   }
 
-  #broken(): Reply {
-    this.#isWhole = false;
-    return NIL;
-  }
-
   #value(): Uint8Array {
-    const length = this.#varint();
-    const at = this.#skip(length);
-    return this.bytes.subarray(Math.max(at, 0), Math.max(at, 0) + length);
+    return this.bytes.subarray(this.#skip(this.#varint()), this.at);
   }
 
-  /** @returns Where the part begins; -1 if there is less. */
+  /** @returns Where the skipped part begins. */
   #skip(length: number): number {
-    const from = this.#at;
-    if (from + length > this.bytes.length) {
-      this.#isWhole = false;
-      return -1;
-    }
-    this.#at += length;
-    return from;
+    if ((this.at += length) > this.bytes.length) throw MALFORMED;
+    return this.at - length;
   }
 
   #varint(): number {
     let value = 0;
     for (let scale = 1; scale < 2 ** 49; scale *= 0x80) {
-      const byte = this.bytes[this.#at++];
-      if (byte === undefined) break;
+      const byte = this.bytes[this.#skip(1)]!;
       value += (byte & 0x7f) * scale;
       if (byte < 0x80) return value;
     }
-    this.#isWhole = false;
-    return 0;
+    throw MALFORMED;
   }
 }

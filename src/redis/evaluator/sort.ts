@@ -26,18 +26,19 @@ const [DASH, ARROW_HEAD] = utf8("->");
 /** Other keys that one command reads: some 10 us each, in which its shard does nothing else. */
 const LOOKED_UP_MAX = 30_000;
 
-interface Options {
-  isDescending: boolean;
-  isText: boolean;
+/** The options of SORT, with their defaults. */
+class Options {
+  isDescending = false;
+  isText = false;
   /** False: the order in which they are kept is good. */
-  isSorted: boolean;
-  start: number;
+  isSorted = true;
+  start = 0;
   /** Below 0: all. */
-  count: number;
+  count = -1;
   /** A pattern of keys that say where an element belongs; absent: it does itself. */
   by: Uint8Array | undefined;
   /** What is answered for each element; empty: itself. */
-  readonly gets: Uint8Array[];
+  readonly gets: Uint8Array[] = [];
   target: Uint8Array | undefined;
 }
 
@@ -46,16 +47,7 @@ interface Options {
  * @param mayLook Whether other keys live here, too.
  */
 function optionsOf(args: Args, mayStore: boolean, mayLook: boolean): Options {
-  const options: Options = {
-    isDescending: false,
-    isText: false,
-    isSorted: true,
-    start: 0,
-    count: -1,
-    by: undefined,
-    gets: [],
-    target: undefined,
-  };
+  const options = new Options();
   for (let i = 0; i < args.length; i++) {
     const word = wordOf(args[i]);
     const left = args.length - 1 - i;

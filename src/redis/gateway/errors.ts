@@ -2,12 +2,8 @@
 // docs/develop/redis-compatibility.md, "Errors".
 
 import { adviceOf, Err, StoreError } from "../../base/errors.ts";
-import { fromUtf8 } from "../../base/bytes.ts";
 import { arityError, Refusal } from "../evaluator/command.ts";
 import { refusal, type Reply } from "../evaluator/reply.ts";
-
-/** Bytes of a word that an answer repeats. */
-const ECHO_BYTES = 128;
 
 export const SYNTAX_ERROR = refusal("ERR syntax error");
 export const NO_INTEGER = refusal("ERR value is not an integer or out of range");
@@ -18,12 +14,6 @@ export const CROSS_SLOT = refusal(
 
 export function wrongArity(name: string): Reply {
   return refusal(arityError(name));
-}
-
-/** @param name Of the command. */
-export function unknownSubcommand(name: string, word: Uint8Array): Reply {
-  const text = fromUtf8(word.subarray(0, ECHO_BYTES));
-  return refusal(`ERR unknown subcommand '${text}'. Try ${name.toUpperCase()} HELP.`);
 }
 
 const MAKE_TABLE = 'create it with "create NAME -e redis.types=all" in pegasus shell';

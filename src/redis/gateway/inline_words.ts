@@ -5,11 +5,7 @@ const APOSTROPHE = 0x27;
 const BACKSLASH = 0x5c;
 
 /** What stands for a byte behind a backslash within double quotes; all others stand for themselves. */
-const ESCAPES: ReadonlyMap<number, number> = new Map(
-  [["n", 0x0a], ["r", 0x0d], ["t", 0x09], ["b", 0x08], ["a", 0x07]].map((
-    [letter, byte],
-  ) => [(letter as string).charCodeAt(0), byte as number]),
-);
+const ESCAPES: Readonly<Record<string, number>> = { n: 0x0a, r: 0x0d, t: 0x09, b: 0x08, a: 0x07 };
 
 function isSpace(byte: number | undefined): boolean {
   return byte === undefined || byte === 0x20 || byte === 0 || (byte >= 0x09 && byte <= 0x0d);
@@ -59,7 +55,7 @@ function readQuoted(line: Uint8Array, from: number, quote: number, word: number[
     }
     at++;
     const hex = hexAt(line, at);
-    word.push(hex ?? ESCAPES.get(line[at]!) ?? line[at]!);
+    word.push(hex ?? ESCAPES[String.fromCharCode(line[at]!)] ?? line[at]!);
     if (hex !== undefined) at += 2;
   }
   return -1;

@@ -56,12 +56,6 @@ function dump(scene: Scene, [name]: Args): Reply {
   return head === undefined ? NIL : bytes(encodePayload(contentOf(scene, key, head)));
 }
 
-interface Options {
-  readonly replaces: boolean;
-  /** The time is that of the end, not what is left. */
-  readonly isMoment: boolean;
-}
-
 function boundedArg(arg: Uint8Array, max: number, problem: string): number {
   const value = intArg(arg);
   if (value < 0 || value > max) throw new Refusal(problem);
@@ -69,7 +63,7 @@ function boundedArg(arg: Uint8Array, max: number, problem: string): number {
 }
 
 /** What a Redis remembers of the use of a key means nothing here, but may be said. */
-function optionsOf(args: Args): Options {
+function optionsOf(args: Args): ReadonlySet<string> {
   const words = new Set<string>();
   for (let i = 0; i < args.length; i++) {
     const word = wordOf(args[i]);
@@ -83,7 +77,7 @@ function optionsOf(args: Args): Options {
     } else if (word !== "REPLACE" && word !== "ABSTTL") throw new Refusal(SYNTAX_ERROR);
     words.add(word);
   }
-  return { replaces: words.has("REPLACE"), isMoment: words.has("ABSTTL") };
+  return words;
 }
 
 /** Checks the arguments of RESTORE and whether the key may be written. @returns Its expiry time @throws {Refusal} */
@@ -93,12 +87,12 @@ export function beginRestore(
   time: Uint8Array,
   options: Args,
 ): number {
-  const { replaces, isMoment } = optionsOf(options);
-  if (!replaces && key.head() !== undefined) {
+  const words = optionsOf(options);
+  if (!words.has("REPLACE") && key.head() !== undefined) {
     throw new Refusal("BUSYKEY Target key name already exists.");
   }
   const ms = boundedArg(time, Infinity, "ERR Invalid TTL value, must be >= 0");
-  return ms === 0 ? key.newExpiry() : isMoment ? ms : scene.nowMs + ms;
+  return ms === 0 ? key.newExpiry() : words.has("ABSTTL") ? ms : scene.nowMs + ms;
 }
 
 function restore(scene: Scene, [name, time, payload, ...options]: Args): Reply {

@@ -58,37 +58,29 @@ function strings(reader: DumpReader, count: number): Uint8Array[] {
   return items;
 }
 
+type Form = readonly ["hash" | "set" | "list", (reader: DumpReader) => Uint8Array[]];
+
+/** How hashes, sets and lists are read, by the byte in front of them. */
+const FORMS: Readonly<Record<number, Form>> = {
+  1: ["list", (reader) => strings(reader, reader.count())],
+  2: ["set", (reader) => strings(reader, reader.count())],
+  4: ["hash", (reader) => strings(reader, 2 * reader.count())],
+  9: ["hash", (reader) => readZipmap(reader.string())],
+  10: ["list", (reader) => readZiplist(reader.string())],
+  11: ["set", (reader) => readIntegers(reader.string())],
+  13: ["hash", (reader) => readZiplist(reader.string())],
+  14: ["list", (reader) => nodes(reader, () => readZiplist(reader.string()))],
+  16: ["hash", (reader) => readListpack(reader.string())],
+  18: ["list", (reader) => nodes(reader, () => node(reader))],
+  20: ["set", (reader) => readListpack(reader.string())],
+};
+
 function contentOf(reader: DumpReader, form: number): Content {
   const streamVersion = STREAM_VERSIONS.get(form);
   if (streamVersion !== undefined) return readStream(reader, streamVersion);
-  switch (form) {
-    case 0:
-      return { type: "string", value: reader.string() };
-    case 1:
-      return { type: "list", items: strings(reader, reader.count()) };
-    case 2:
-      return { type: "set", items: strings(reader, reader.count()) };
-    case 4:
-      return { type: "hash", items: strings(reader, 2 * reader.count()) };
-    case 9:
-      return { type: "hash", items: readZipmap(reader.string()) };
-    case 10:
-      return { type: "list", items: readZiplist(reader.string()) };
-    case 11:
-      return { type: "set", items: readIntegers(reader.string()) };
-    case 13:
-      return { type: "hash", items: readZiplist(reader.string()) };
-    case 14:
-      return { type: "list", items: nodes(reader, () => readZiplist(reader.string())) };
-    case 16:
-      return { type: "hash", items: readListpack(reader.string()) };
-    case 18:
-      return { type: "list", items: nodes(reader, () => node(reader)) };
-    case 20:
-      return { type: "set", items: readListpack(reader.string()) };
-    default:
-      return sortedSet(reader, form);
-  }
+  if (form === 0) return { type: "string", value: reader.string() };
+  const [type, read] = FORMS[form] ?? [];
+  return type === undefined ? sortedSet(reader, form) : { type, items: read!(reader) };
 }
 
 /** The parts of a list. */

@@ -79,14 +79,14 @@ function arithmetic(
     const handler = handlerOf(a, event) ?? handlerOf(b, event);
     if (handler !== undefined) return callHandler(frame.run, handler, [a, b]);
     const [title, wrong] = x === undefined ? [left.title, a] : [right.title, b];
-    const text = `attempt to perform arithmetic on ${title}(a ${typeOf(wrong)} value)`;
-    return failAt(frame.run, line, title === "" ? plain(text) : text);
+    return failOn(frame.run, line, "perform arithmetic on", title, wrong);
   };
 }
 
-/** Without a name there are no brackets either. */
-function plain(text: string): string {
-  return text.replace(/\((.*)\)$/, "$1");
+/** Ends a script that has used a value of the wrong type. @param title What errors call the value; "" if it has no name */
+function failOn(run: Run, line: number, action: string, title: string, value: LuaValue): never {
+  const kind = `a ${typeOf(value)} value`;
+  return failAt(run, line, `attempt to ${action} ${title === "" ? kind : `${title}(${kind})`}`);
 }
 
 export function areRawEqual(run: Run, a: LuaValue, b: LuaValue): boolean {
@@ -135,8 +135,7 @@ function concatenation(left: Expression, right: Expression, line: number): Eval 
       const handler = handlerOf(a, "__concat") ?? handlerOf(b, "__concat");
       if (handler !== undefined) return callHandler(frame.run, handler, [a, b]);
       const [title, wrong] = isText(a) ? [right.title, b] : [left.title, a];
-      const text = `attempt to concatenate ${title}(a ${typeOf(wrong)} value)`;
-      failAt(frame.run, line, title === "" ? plain(text) : text);
+      failOn(frame.run, line, "concatenate", title, wrong);
     }
     const text = textOf(a) + textOf(b);
     frame.run.line = line;
@@ -147,24 +146,18 @@ function concatenation(left: Expression, right: Expression, line: number): Eval 
 
 type Binary = (left: Expression, right: Expression, line: number) => Eval;
 
+/** "or" and "and". @param decides The truth value of the left operand that makes it the result */
+function logical(decides: boolean): Binary {
+  return ({ one: a }, { one: b }) => (frame) => {
+    const value = a(frame);
+    return isTrue(value) === decides ? value : b(frame);
+  };
+}
+
 /** By sign: what it does, and how strongly it binds on its left and right. */
 export const BINARY: ReadonlyMap<string, readonly [Binary, number, number]> = new Map([
-  ["or", [
-    ({ one: a }, { one: b }) => (frame) => {
-      const value = a(frame);
-      return isTrue(value) ? value : b(frame);
-    },
-    1,
-    1,
-  ]],
-  ["and", [
-    ({ one: a }, { one: b }) => (frame) => {
-      const value = a(frame);
-      return isTrue(value) ? b(frame) : value;
-    },
-    2,
-    2,
-  ]],
+  ["or", [logical(true), 1, 1]],
+  ["and", [logical(false), 2, 2]],
   ["<", [comparison(false, false), 3, 3]],
   [">", [comparison(true, false), 3, 3]],
   ["<=", [comparison(false, true), 3, 3]],
@@ -199,8 +192,7 @@ export function unary(sign: string, operand: Expression, line: number): Eval {
     const value = one(frame);
     if (typeof value === "string") return value.length;
     if (value instanceof LuaTable) return value.list.length;
-    const text = `attempt to get length of ${title}(a ${typeOf(value)} value)`;
-    return failAt(frame.run, line, title === "" ? plain(text) : text);
+    return failOn(frame.run, line, "get length of", title, value);
   };
 }
 
@@ -220,8 +212,7 @@ function read(run: Run, object: LuaValue, key: LuaValue, title: string, line: nu
     object = handler;
   }
   if (typeof object === "string") return (run.globals.get("string") as LuaTable).get(key);
-  const text = `attempt to index ${title}(a ${typeOf(object)} value)`;
-  return failAt(run, line, title === "" ? plain(text) : text);
+  return failOn(run, line, "index", title, object);
 }
 
 /** A new place in a table takes the time of some additions. */
@@ -265,8 +256,7 @@ export function access(
       const [table, place] = [object.one(frame), key.one(frame)];
       return (value) => {
         if (!(table instanceof LuaTable)) {
-          const text = `attempt to index ${object.title}(a ${typeOf(table)} value)`;
-          return failAt(frame.run, line, object.title === "" ? plain(text) : text);
+          return failOn(frame.run, line, "index", object.title, table);
         }
         frame.run.line = line;
         assign(frame.run, table, place, value);
@@ -324,8 +314,7 @@ export function call(
         return go(run, handler, method === "" ? [target, ...given] : [target, object, ...given]);
       }
       const title = method === "" ? called.title : `method '${method}' `;
-      const text = `attempt to call ${title}(a ${typeOf(target)} value)`;
-      return failAt(run, line, title === "" ? plain(text) : text);
+      return failOn(run, line, "call", title, target);
     }
     run.line = line;
     return go(run, target, method === "" ? given : [object, ...given]);

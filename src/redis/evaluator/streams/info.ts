@@ -10,6 +10,7 @@ import {
   onlyOption,
   Refusal,
   type Scene,
+  subcommandError,
   SYNTAX_ERROR,
   wordOf,
 } from "../command.ts";
@@ -50,10 +51,7 @@ function bySubcommand(
     }
     if (known === "help") throw new Refusal(arityError(`${name}|help`));
     const found = Object.hasOwn(subcommands, known) ? subcommands[known] : undefined;
-    if (found === undefined) {
-      const text = fromUtf8(word!.subarray(0, 128));
-      throw new Refusal(`ERR unknown subcommand '${text}'. Try ${name.toUpperCase()} HELP.`);
-    }
+    if (found === undefined) throw new Refusal(subcommandError(name, word!));
     if (args.length < found.least || args.length > found.most) {
       throw new Refusal(arityError(`${name}|${known}`));
     }

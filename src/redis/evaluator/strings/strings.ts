@@ -14,28 +14,24 @@ import {
   wordOf,
 } from "../command.ts";
 import { endArg, isClock } from "../expiry.ts";
+import { removeKeys } from "../keys.ts";
 import { decimalSum, int64Arg, intArg, isInt64, readInt64 } from "../numbers.ts";
 import { array, bytes, integer, NIL, OK, type Reply } from "../reply.ts";
 import { held, StructureKey } from "../structure_key.ts";
 
 /** What SET does beside setting. */
-interface SetOptions {
+class SetOptions {
   /** Unix ms; `undefined`: what a new key has. */
   expireMs: number | undefined;
-  keepsTtl: boolean;
+  keepsTtl = false;
   /** Answers with the value before. */
-  gets: boolean;
+  gets = false;
   /** On which condition: that the key is missing, is there, or has this value. */
   condition: "NX" | "XX" | Uint8Array | undefined;
 }
 
 function setOptionsOf(scene: Scene, args: Args): SetOptions {
-  const options: SetOptions = {
-    expireMs: undefined,
-    keepsTtl: false,
-    gets: false,
-    condition: undefined,
-  };
+  const options = new SetOptions();
   for (let i = 0; i < args.length; i++) {
     const word = wordOf(args[i]);
     const mayCondition = options.condition === undefined;
@@ -208,33 +204,23 @@ function setRange(scene: Scene, [name, offset, part]: Args): Reply {
   return integer(length);
 }
 
-/** Deletes a string that has, or has not, a value. @returns `undefined` if there is none */
-function deleteIf(
-  scene: Scene,
-  name: Uint8Array,
-  expected: Uint8Array,
-  mustEqual = true,
-): boolean | undefined {
-  const key = new StructureKey(scene, name);
+/** Deletes a string that has, or has not, a value. @returns 1 if it did, 0 if not, and -1 if there is none */
+function deleteIf(scene: Scene, [name, expected]: Args, mustEqual = true): number {
+  const key = new StructureKey(scene, name!);
   const head = key.of("string");
-  if (head === undefined) return undefined;
-  const mayDelete = equalBytes(head.value, expected) === mustEqual;
-  if (mayDelete) key.remove();
-  return mayDelete;
+  if (head === undefined) return -1;
+  if (equalBytes(head.value, expected!) !== mustEqual) return 0;
+  key.remove();
+  return 1;
 }
 
 function deleteOn(scene: Scene, [name, condition, value, ...rest]: Args): Reply {
   const word = wordOf(condition);
-  if (condition === undefined) {
-    const key = new StructureKey(scene, name!);
-    const isThere = key.head() !== undefined;
-    if (isThere) key.remove();
-    return integer(isThere ? 1 : 0);
-  }
+  if (condition === undefined) return removeKeys(scene, [name!]);
   if (value === undefined || rest.length > 0 || (word !== "IFEQ" && word !== "IFNE")) {
     throw new Refusal(SYNTAX_ERROR);
   }
-  return integer(deleteIf(scene, name!, value, word === "IFEQ") === true ? 1 : 0);
+  return integer(Math.max(0, deleteIf(scene, [name!, value], word === "IFEQ")));
 }
 
 function compareAndSet(scene: Scene, [name, expected, value, unit, time, ...rest]: Args): Reply {
@@ -248,11 +234,6 @@ function compareAndSet(scene: Scene, [name, expected, value, unit, time, ...rest
   if (!equalBytes(head.value, expected!)) return integer(0);
   key.putString(value!, end);
   return integer(1);
-}
-
-function compareAndDelete(scene: Scene, [name, expected]: Args): Reply {
-  const isDeleted = deleteIf(scene, name!, expected!);
-  return integer(isDeleted === undefined ? -1 : isDeleted ? 1 : 0);
 }
 
 const EVERY_SECOND = { first: 1, last: -1, step: 2 };
@@ -281,13 +262,8 @@ export const STRING_COMMANDS: readonly Command[] = [
   command("getrange", 4, "read", getRange),
   command("substr", 4, "read", getRange),
   command("setrange", 4, "write denyoom", setRange),
-  command(
-    "delifeq",
-    3,
-    "write fast",
-    (scene, [name, value]) => integer(deleteIf(scene, name!, value!) === true ? 1 : 0),
-  ),
+  command("delifeq", 3, "write fast", (scene, args) => integer(Math.max(0, deleteIf(scene, args)))),
   command("delex", -2, "write fast", deleteOn),
   command("cas", -4, "write denyoom fast", compareAndSet),
-  command("cad", 3, "write fast", compareAndDelete),
+  command("cad", 3, "write fast", (scene, args) => integer(deleteIf(scene, args))),
 ];

@@ -7,10 +7,11 @@ import {
   type CommandCall,
   fitsArity,
   type KeyPlaces,
+  subcommandError,
 } from "../../evaluator/command.ts";
-import { array, type Reply, simple } from "../../evaluator/reply.ts";
+import { array, refusal, type Reply, simple } from "../../evaluator/reply.ts";
 import type { Client } from "../client.ts";
-import { unknownSubcommand, wrongArity } from "../errors.ts";
+import { wrongArity } from "../errors.ts";
 import type { FrontReply } from "../reply_writer.ts";
 
 type Answer = FrontReply | Promise<FrontReply>;
@@ -142,7 +143,7 @@ export function bySubcommand(
     const word = wordOf(args[0]);
     const found = Object.hasOwn(subcommands, word) ? subcommands[word] : undefined;
     if (found === undefined && word === "help") return helpOf(name, subcommands);
-    if (found === undefined) return unknownSubcommand(name, args[0]!);
+    if (found === undefined) return refusal(subcommandError(name, args[0]!));
     if (!fitsArity(found.arity, args.length)) return wrongArity(`${name}|${word}`);
     return found.run(client, args.slice(1));
   };

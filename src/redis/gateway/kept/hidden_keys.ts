@@ -12,7 +12,7 @@ export const FUNCTIONS: Uint8Array = utf8("\u00ff\u0000functions");
 /** The hash of users that ACL SETUSER has made, by their names. */
 export const USERS: Uint8Array = utf8("\u00ff\u0000users");
 
-/** In every table but the first: the digests of the libraries that may run there (approvals.ts). */
+/** In every table but the first: the digests of the libraries that may run there (libraries.ts). */
 export const APPROVALS: Uint8Array = utf8("\u00ff\u0000approved-functions");
 
 const ALL = [MESSAGES, SHARD_MESSAGES, FUNCTIONS, USERS, APPROVALS];

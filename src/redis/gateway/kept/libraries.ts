@@ -1,16 +1,20 @@
 // Libraries of functions, as FUNCTION LOAD keeps them. Invariant: a client that calls a function gets the one that was stored when
 // it called, whichever front has stored it, so each look at them begins after the call came.
+//
+// Libraries are stored in the first table, but run in every database with the caller's permissions. So that write access to the
+// first table gives no access to the others, loading a library also records its digest in each other table, which needs write
+// permission there, and a logged-in user's FCALL runs only libraries that the selected table has recorded.
 
 import { createHash } from "node:crypto";
-import { orRefusal } from "../../evaluator/command.ts";
+import { fromUtf8, utf8 } from "../../../base/bytes.ts";
+import { orRefusal, Refusal } from "../../evaluator/command.ts";
 import { type FunctionFacts, readLibrary } from "../../evaluator/scripts/functions.ts";
 import { refusal, type Reply } from "../../evaluator/reply.ts";
 import type { Client } from "../client.ts";
-import { failureReply } from "../errors.ts";
+import { failureReply, unlessMissing } from "../errors.ts";
 import type { Keyspace } from "../host.ts";
-import { approve, approvedIn } from "./approvals.ts";
 import { type Entries, HiddenHash } from "./hidden_hash.ts";
-import { FUNCTIONS } from "./hidden_keys.ts";
+import { APPROVALS, FUNCTIONS } from "./hidden_keys.ts";
 
 /** A library as it is stored. */
 export interface Library {
@@ -122,4 +126,53 @@ function functionsOf(all: All): ReadonlyMap<string, Found> {
     ...found.map((one) => [one.facts.name.toLowerCase(), one] as const),
     ...found.map((one) => [one.facts.name, one] as const),
   ]);
+}
+
+/**
+ * ARGV[1] holds the digests to add, and ARGV[2] those of all stored libraries. A table without a record accepts the stored ones,
+ * because earlier versions recorded nothing. Digests of libraries that are no longer stored are dropped once there are many,
+ * not at once, because another client may be loading one at the same time.
+ */
+const RECORD = utf8(`
+local known = redis.call('get', KEYS[1]) or ARGV[2]
+if #known > #ARGV[2] + 8192 then
+  known = known:gsub('%x+ ', function(one) return ARGV[2]:find(one, 1, true) and one or '' end)
+end
+for one in ARGV[1]:gmatch('%x+ ') do
+  if not known:find(one, 1, true) then known = known .. one end
+end
+redis.call('set', KEYS[1], known)
+return redis.call('persist', KEYS[1])`);
+
+function listOf(libraries: Iterable<Library>): Uint8Array {
+  return utf8([...libraries].map(({ digest }) => `${digest} `).join(""));
+}
+
+/**
+ * Records libraries in all tables but the first. With none to add, it only checks the permissions.
+ *
+ * @throws {StoreError} ACL_DENY if the user may not read and write one of the tables
+ */
+async function approve(
+  { account }: Client,
+  added: Iterable<Library>,
+  stored: Iterable<Library>,
+): Promise<void> {
+  const call = {
+    name: "eval",
+    args: [RECORD, utf8("1"), APPROVALS, listOf(added), listOf(stored)],
+  };
+  const [first, ...others] = account!.keyspaces;
+  for (const keyspace of others) {
+    if (keyspace.table === first!.table) continue;
+    const [reply] = await unlessMissing(keyspace.run(APPROVALS, [call])) ?? [];
+    if (reply?.kind === "error") throw new Refusal(reply.text);
+  }
+}
+
+/** The digests that a table has recorded; `undefined` if it has no record. @throws {StoreError} */
+async function approvedIn(keyspace: Keyspace): Promise<ReadonlySet<string> | undefined> {
+  const [reply] = (await keyspace.run(APPROVALS, [{ name: "get", args: [APPROVALS] }]))!;
+  if (reply!.kind === "nil") return undefined;
+  return new Set(reply!.kind === "bytes" ? fromUtf8(reply!.value).split(" ") : []);
 }
