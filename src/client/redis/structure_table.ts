@@ -3,7 +3,7 @@
 
 import { EMPTY } from "../../base/bytes.ts";
 import { partitionIndexOf } from "../../schema/key_format.ts";
-import { SentTexts } from "../../redis/evaluator/scripts/texts.ts";
+import type { SentTexts } from "../../redis/evaluator/scripts/texts.ts";
 import type { CallSpec, Target } from "../calls/call.ts";
 import * as requests from "../calls/requests.ts";
 import type * as structures from "./structures.ts";
