@@ -1,16 +1,18 @@
 // Settings changed at run time and backup repositories, stored in the cluster and sent to every server. Invariant: each
 // start of a server gets the newest version, one update at a time. A cluster that has stored nothing sends nothing.
 
-import { fromUtf8, utf8 } from "../../src/base/bytes.ts";
+import { fromUtf8 } from "../../src/base/bytes.ts";
 import type { Now } from "../../src/base/clock.ts";
 import { Err, StoreError } from "../../src/base/errors.ts";
 import { declaredSettings } from "../../src/config/settings.ts";
 import type { StoredNode } from "../../src/coordination/coordinator.ts";
 import type { Logger } from "../../src/observe/logger.ts";
+import { toJson } from "../../src/schema/codec/json_record.ts";
 import { checkStoredStore, type StoredStores } from "../process/stored_repositories.ts";
 import type { RemoteCommands } from "../server/remote_commands.ts";
 import type { ConfigUpdate } from "../server/stored_config.ts";
 import { type LeaderTask, refuse, type TaskReign } from "./leader_tasks.ts";
+import { putChange } from "../../src/meta/state/io.ts";
 
 const CHECK_MS = 500;
 /** Far below the size limit of a ZooKeeper node, above which a write would cost the leader its connection. */
@@ -170,13 +172,11 @@ export class ConfigTask implements LeaderTask {
     const write = async (): Promise<void> => {
       const reign = this.#needReign();
       const config = change(this.#config);
-      const [path, value, version] = [this.root, utf8(JSON.stringify(config)), this.#version];
+      const value = toJson(config);
       if (value.length > CONFIG_BYTES_MAX) {
         refuse(`The stored configuration would exceed its limit of ${CONFIG_BYTES_MAX} bytes`);
       }
-      const [stored] = await reign.write([
-        version < 0 ? { op: "create", path, value } : { op: "set", path, value, version },
-      ]);
+      const [stored] = await reign.write([putChange(this.root, value, this.#version)]);
       if (this.#reign === reign) [this.#config, this.#version] = [config, stored!];
     };
     await (this.#writes = this.#writes.then(write, write));

@@ -3,7 +3,7 @@
 
 import { Err, StoreError } from "../../src/base/errors.ts";
 import { META_REQUESTS, type MetaRequest, type MetaRequestName } from "../../src/meta/state/io.ts";
-import type { RpcServer } from "../../src/rpc/contract.ts";
+import type { IncomingCall, RpcServer } from "../../src/rpc/contract.ts";
 import { ServerInfo } from "../../src/schema/messages/client_rpc.ts";
 import { RemoteCommand } from "../../src/schema/messages/meta_rpc.ts";
 import { ExportState } from "../../src/schema/messages/operator_rpc.ts";
@@ -15,6 +15,7 @@ import { formatPartition } from "../../src/base/ids.ts";
 import type { MetaCore } from "../../src/meta/meta.ts";
 import type { MetaDriver } from "./meta_driver.ts";
 import { type DrainHost, drainThenDrop } from "./transaction_drain.ts";
+import { reportFailure } from "../../src/observe/background.ts";
 
 /** A part of an export has about a megabyte: to send it is a step of a few ms. */
 const PIECES_PER_PART = 10;
@@ -54,18 +55,27 @@ export function registerHandlers(
   );
   const exports = new Exports(driver);
   server.handle(ExportState, ({ part }, call) => {
-    exports.take(part).then((answer) => call.reply(answer), (error) => {
-      const known = error instanceof StoreError;
-      call.fail(known ? error.code : Err.STORE_FAILED, known ? error.detail : String(error));
-    });
+    exports.take(part).then(
+      (answer) => call.reply(answer),
+      (error) => fail(call, error, Err.STORE_FAILED),
+    );
   });
   server.handle(RemoteCommand, ({ command, args }, call) => {
     const all = { ...commands(), ...coreCommands(driver.core) };
-    runRemote(all, command, args).then((output) => call.reply({ output }), (error) => {
-      const known = error instanceof StoreError;
-      call.fail(known ? error.code : Err.INTERNAL, known ? error.detail : String(error));
-    });
+    runRemote(all, command, args).then(
+      (output) => call.reply({ output }),
+      (error) => fail(call, error, Err.INTERNAL),
+    );
   });
+}
+
+/** Fails a call. An error without a code gets `code`. A bug is also logged, because its stack does not reach the caller. */
+function fail(call: Pick<IncomingCall<never>, "fail">, error: unknown, code: number): void {
+  if (error instanceof StoreError) return call.fail(error.code, error.detail);
+  if (error instanceof TypeError || error instanceof RangeError) {
+    reportFailure("meta_request", error);
+  }
+  call.fail(code, String(error));
 }
 
 /** The newest export, as long as a client takes it part by part. */

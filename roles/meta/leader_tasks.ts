@@ -11,7 +11,7 @@ import {
   type StoredNode,
 } from "../../src/coordination/coordinator.ts";
 import type { MetaCore } from "../../src/meta/meta.ts";
-import type { StoreChange } from "../../src/meta/state/io.ts";
+import { putChange, type StoreChange } from "../../src/meta/state/io.ts";
 import { whyLate } from "../../src/meta/tables/names.ts";
 import type { Logger } from "../../src/observe/logger.ts";
 import { everyBeat } from "../../src/runtime/beat.ts";
@@ -22,6 +22,7 @@ import { type AnyRpc, refusalOf, type Rpc } from "../../src/schema/messages/rpc.
 import { judgeOf } from "./authorize.ts";
 import { readTree } from "./state_tree.ts";
 import type { MetaAsk, Reply } from "./watch/meta_ask.ts";
+import { reportFailure } from "../../src/observe/background.ts";
 
 /** What tasks work with, as long as the process lives. */
 export interface TaskHost {
@@ -225,6 +226,9 @@ class Life {
       if (error instanceof StoreError) throw error;
       const text = messageOf(error);
       // A bug may have done something; other errors are about what was asked.
+      if (error instanceof TypeError) {
+        reportFailure("leader_request", error, [], { task: this.task.name });
+      }
       throw new StoreError(error instanceof TypeError ? Err.INTERNAL : Err.INVALID_ARGUMENT, text);
     }
   }
@@ -265,10 +269,7 @@ class Life {
       },
       write: (changes) => this.#write(reign, changes),
       save: async (name, record, before) => {
-        const [path, value] = [`${this.task.root}/${name}`, toJson(record)];
-        const change = before < 0
-          ? { op: "create", path, value } as const
-          : { op: "set", path, value, version: before } as const;
+        const change = putChange(`${this.task.root}/${name}`, toJson(record), before);
         return (await this.#write(reign, [change]))[0]!;
       },
       restart: (reason) => {

@@ -1,10 +1,11 @@
 // A meta server, put together: network, store, core, driver. It listens before it joins the
 // election, so that it can name the leader from the first moment.
 
+import { sleep } from "../../src/base/async.ts";
 import { type Clock, systemClock } from "../../src/base/clock.ts";
 import type { Coordinator } from "../../src/coordination/coordinator.ts";
 import type { Logger } from "../../src/observe/logger.ts";
-import type { MetaNote, MetaSettings } from "../../src/meta/state/io.ts";
+import type { MetaSettings } from "../../src/meta/state/io.ts";
 import { MetaCore } from "../../src/meta/meta.ts";
 import type { RpcClient, RpcServer } from "../../src/rpc/contract.ts";
 import type { Lives } from "../../src/rpc/life_watch.ts";
@@ -17,7 +18,7 @@ import { type ConfigTarget, ConfigTask } from "./config_task.ts";
 import { ServerBuilds } from "./watch/server_builds.ts";
 import { registerHandlers } from "./handlers.ts";
 import { askOf, type MetaAsk } from "./watch/meta_ask.ts";
-import { MetaDriver } from "./meta_driver.ts";
+import { MetaDriver, type OnNote } from "./meta_driver.ts";
 import { MetaRoster } from "./meta_roster.ts";
 import { type LeaderTask, LeaderTasks } from "./leader_tasks.ts";
 import { type TaskSettings, tasksOf } from "./tasks.ts";
@@ -64,7 +65,7 @@ export interface MetaServerOptions {
   /** The process should end: the store failed. @default nothing */
   readonly onFatal?: (reason: string) => void;
   /** Something happened inside the core. @default nothing */
-  readonly onNote?: (event: MetaNote, details: Readonly<Record<string, unknown>>) => void;
+  readonly onNote?: OnNote;
 }
 
 /** A started meta server. */
@@ -109,7 +110,7 @@ export async function startMeta(options: MetaServerOptions): Promise<RunningMeta
     settings,
   });
   const client = options.openClient(address);
-  const onFatal = options.onFatal ?? (() => {});
+  const { onFatal = () => {}, onNote, lives, audit } = options;
   const driver = new MetaDriver({
     core,
     coordinator,
@@ -117,8 +118,8 @@ export async function startMeta(options: MetaServerOptions): Promise<RunningMeta
     clock,
     logger,
     onFatal,
-    ...(options.lives === undefined ? {} : { lives: options.lives }),
-    ...(options.onNote === undefined ? {} : { onNote: options.onNote }),
+    lives,
+    onNote,
   });
   const startedAt = Math.floor(clock.now().wall);
   const { version = "", httpPort = 0, commands = () => ({}) } = options;
@@ -128,13 +129,8 @@ export async function startMeta(options: MetaServerOptions): Promise<RunningMeta
   registerHandlers(server, driver, about, allCommands, { client, clock, logger });
   const ask = askOf(driver);
   const metas = () => [...new Set([address, ...options.metas ?? []])];
-  const pause = (ms: number) => new Promise<void>((resolve) => setTimeout(resolve, ms));
-  const { audit } = options;
-  const host = { core, ask, coordinator, client, clock, logger, metas, pause, audit };
-  const tasks = new LeaderTasks(host, [
-    ...tasksOf(host, options.tasks ?? {}),
-    ...fleet.tasks,
-  ]);
+  const host = { core, ask, coordinator, client, clock, logger, metas, pause: sleep, audit };
+  const tasks = new LeaderTasks(host, [...tasksOf(host, options.tasks ?? {}), ...fleet.tasks]);
   tasks.serve(server);
   driver.start(address);
   fleet.roster?.start();
@@ -209,13 +205,10 @@ function configTargets(
   self: string,
   infoOf: (address: string) => Promise<{ readonly startedAt: number }>,
 ): ConfigTarget[] {
-  const metas = [...new Set([self, ...core.metaServers])].map((address): ConfigTarget => (
-    {
-      address,
-      role: "meta",
-      start: async () => address === self ? 0 : (await infoOf(address)).startedAt,
-    }
-  ));
+  const metas = [...new Set([self, ...core.metaServers])].map((address): ConfigTarget => {
+    const start = async () => address === self ? 0 : (await infoOf(address)).startedAt;
+    return { address, role: "meta", start };
+  });
   const replicas = [...core.reign?.detector.nodes ?? []]
     .filter(({ alive, incarnation }) => alive && incarnation !== 0)
     .map(({ node, incarnation }): ConfigTarget => ({

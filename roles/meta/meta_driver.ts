@@ -32,6 +32,7 @@ import type { EndedProcess, Lives } from "../../src/rpc/life_watch.ts";
 import { type Scheduler, schedulerOf } from "../../src/runtime/scheduler.ts";
 import { afterSocketPoll } from "../../src/runtime/socket_poll.ts";
 import { ConfigProposal } from "../../src/schema/messages/meta_rpc.ts";
+import { reportFailure } from "../../src/observe/background.ts";
 
 /** The core's beat, ms. */
 const TICK_MS = 100;
@@ -42,6 +43,9 @@ const HALF_MAX = 20;
 /** Pause before the tree is read again after a failure, ms. */
 const LOAD_RETRY_MS = 500;
 
+/** Receives the notes of the core. */
+export type OnNote = (event: MetaNote, details: Readonly<Record<string, unknown>>) => void;
+
 /** What a driver works with. */
 export interface MetaDriverOptions {
   readonly core: MetaCore;
@@ -50,11 +54,11 @@ export interface MetaDriverOptions {
   readonly clock: Clock;
   readonly logger: Logger;
   /** Tells of the ends of processes. @default a server that is silent for the grace is dead */
-  readonly lives?: Lives;
+  readonly lives?: Lives | undefined;
   /** This process cannot go on: its store failed, or another process wrote into it. */
   readonly onFatal: (reason: string) => void;
   /** Something happened inside the core. */
-  readonly onNote?: (event: MetaNote, details: Readonly<Record<string, unknown>>) => void;
+  readonly onNote?: OnNote | undefined;
 }
 
 /** See the file comment. */
@@ -191,7 +195,7 @@ export class MetaDriver {
         // The next question comes soon.
         return void coordinator.askRivals?.().then(
           (servers) => this.deliver({ kind: "rivals", servers }),
-          () => {},
+          (error) => reportFailure("ask_rivals", error, [(one) => one instanceof CoordinatorError]),
         );
       case "giveWay":
         return coordinator.giveWay?.();
@@ -206,12 +210,11 @@ export class MetaDriver {
       case "abdicate":
         this.#options.logger.error("Meta server cannot continue", { reason: effect.reason });
         return this.#options.onFatal(effect.reason);
-      case "note":
+      case "note": {
+        const [level, message] = NOTES[effect.event];
         this.#options.onNote?.(effect.event, effect.details);
-        return this.#options.logger[NOTE_LEVEL[effect.event]](
-          NOTE_TEXT[effect.event],
-          effect.details,
-        );
+        return this.#options.logger[level](message, effect.details);
+      }
     }
   }
 
@@ -303,81 +306,56 @@ export function resultOf(error: unknown): StoreResult {
   return { kind: error.kind === "refused" ? "denied" : "refused", reason };
 }
 
-const NOTE_TEXT: Readonly<Record<MetaNote, string>> = {
-  leading: "Leading",
-  stopped: "Stopped leading",
-  nodeAlive: "Server is alive",
-  nodeDead: "Server is dead",
-  nodeLeft: "Server shut down gracefully",
-  nodeRestarted: "Server restarted",
-  detectorPaused: "This process was paused; missed heartbeats are not counted against servers",
-  staleBeacon: "Ignored a heartbeat from an older process",
-  config: "Configuration changed",
-  split: "Partition split",
-  refusedChange: "Requested configuration rejected",
-  cutOff: "A primary cannot reach any of its live members; choosing another primary",
-  unknownReplica: "Server stores a partition that does not exist",
-  oldStore:
+const NOTES: Readonly<Record<MetaNote, readonly [LogLevel, string]>> = {
+  leading: ["info", "Leading"],
+  stopped: ["warn", "Stopped leading"],
+  nodeAlive: ["info", "Server is alive"],
+  nodeDead: ["warn", "Server is dead"],
+  nodeLeft: ["info", "Server shut down gracefully"],
+  nodeRestarted: ["info", "Server restarted"],
+  detectorPaused: [
+    "warn",
+    "This process was paused; missed heartbeats are not counted against servers",
+  ],
+  staleBeacon: ["warn", "Ignored a heartbeat from an older process"],
+  config: ["info", "Configuration changed"],
+  split: ["info", "Partition split"],
+  refusedChange: ["warn", "Requested configuration rejected"],
+  cutOff: ["warn", "A primary cannot reach any of its live members; choosing another primary"],
+  unknownReplica: ["warn", "Server stores a partition that does not exist"],
+  oldStore: [
+    "error",
     "Server has seen newer metadata, so this metadata store is an outdated copy; restore the " +
     "newest one, or rebuild it",
-  noCandidate: "No server can become the partition's primary",
-  cureGivenUp: "Proposal had no effect; trying another server",
-  storeUnknown: "Outcome of a metadata write is unknown",
-  storeRefused: "The metadata store rejected a change",
-  table: "Table changed",
-  expiredEarly:
+  ],
+  noCandidate: ["warn", "No server can become the partition's primary"],
+  cureGivenUp: ["warn", "Proposal had no effect; trying another server"],
+  storeUnknown: ["warn", "Outcome of a metadata write is unknown"],
+  storeRefused: ["error", "The metadata store rejected a change"],
+  table: ["info", "Table changed"],
+  expiredEarly: [
+    "warn",
     "A dropped table can no longer be recalled, because a disk is nearly full and retention-bytes is exceeded",
-  level: "Function level changed",
-  balance: "Balancing",
-  drain: "Drained servers changed",
-  users: "Users changed",
-  foreignServer:
+  ],
+  level: ["info", "Function level changed"],
+  balance: ["info", "Balancing"],
+  drain: ["info", "Drained servers changed"],
+  users: ["info", "Users changed"],
+  foreignServer: [
+    "error",
     "Server is not admitted because its data belongs to another metadata store; was the metadata " +
     "store lost?",
-  notListed: "Server is not in the allow list",
-  leaseTooLong:
+  ],
+  notListed: ["warn", "Server is not in the allow list"],
+  leaseTooLong: [
+    "error",
     "Server is not admitted: its lease must be shorter than the meta server's grace period; " +
     "start both with the same settings",
-  nodeUnstable: "Server restarted too often and gets no new replicas for now",
-  blackList: "Blacklist changed",
-  clusters: "Known clusters changed",
-  newestStore: "No server has seen newer metadata; accepting changes",
-  recovery: "Rebuilding tables from replica servers",
-  givesWay: "Yielding leadership to a meta server that reaches more replica servers",
-};
-
-const NOTE_LEVEL: Readonly<Record<MetaNote, LogLevel>> = {
-  leading: "info",
-  stopped: "warn",
-  nodeAlive: "info",
-  nodeDead: "warn",
-  nodeLeft: "info",
-  nodeRestarted: "info",
-  detectorPaused: "warn",
-  staleBeacon: "warn",
-  config: "info",
-  split: "info",
-  refusedChange: "warn",
-  cutOff: "warn",
-  unknownReplica: "warn",
-  oldStore: "error",
-  noCandidate: "warn",
-  cureGivenUp: "warn",
-  storeUnknown: "warn",
-  storeRefused: "error",
-  table: "info",
-  expiredEarly: "warn",
-  level: "info",
-  balance: "info",
-  drain: "info",
-  users: "info",
-  foreignServer: "error",
-  notListed: "warn",
-  leaseTooLong: "error",
-  nodeUnstable: "warn",
-  blackList: "info",
-  clusters: "info",
-  newestStore: "info",
-  recovery: "warn",
-  givesWay: "warn",
+  ],
+  nodeUnstable: ["warn", "Server restarted too often and gets no new replicas for now"],
+  blackList: ["info", "Blacklist changed"],
+  clusters: ["info", "Known clusters changed"],
+  newestStore: ["info", "No server has seen newer metadata; accepting changes"],
+  recovery: ["warn", "Rebuilding tables from replica servers"],
+  givesWay: ["warn", "Yielding leadership to a meta server that reaches more replica servers"],
 };

@@ -1,12 +1,14 @@
 // The meta servers that belong to the cluster. ZooKeeper's election queue lists only the live ones, so the leader stores
 // every address that it has seen there; one that is stored but not queued is dead until an operator forgets it.
 
-import { fromUtf8, utf8 } from "../../src/base/bytes.ts";
+import { fromUtf8 } from "../../src/base/bytes.ts";
 import { Err, StoreError } from "../../src/base/errors.ts";
 import type { StoredNode } from "../../src/coordination/coordinator.ts";
 import type { Logger } from "../../src/observe/logger.ts";
+import { toJson } from "../../src/schema/codec/json_record.ts";
 import type { RemoteCommands } from "../server/remote_commands.ts";
 import type { LeaderTask, TaskReign } from "./leader_tasks.ts";
+import { putChange } from "../../src/meta/state/io.ts";
 
 const POLL_MS = 2000;
 /** As many as a response to cluster_info may list. */
@@ -118,10 +120,7 @@ export class MetaRoster implements LeaderTask {
       const reign = this.#reign;
       if (reign === undefined) throw new StoreError(Err.TRY_AGAIN, "The meta leader has changed");
       const known = change(this.#known);
-      const [path, value, version] = [this.root, utf8(JSON.stringify(known)), this.#version];
-      const [stored] = await reign.write([
-        version < 0 ? { op: "create", path, value } : { op: "set", path, value, version },
-      ]);
+      const [stored] = await reign.write([putChange(this.root, toJson(known), this.#version)]);
       if (this.#reign === reign) [this.#known, this.#version] = [known, stored!];
     };
     const done = this.#writes.then(write, write);

@@ -1,10 +1,10 @@
 // The whole tree of meta's store: read as it was at one moment, written into an empty store. See
 // docs/operate/disaster-recovery.md, "Moving the metadata store".
 
+import { inParallel } from "../../src/base/async.ts";
 import type { Coordinator, StoredNode, StoreOp } from "../../src/coordination/coordinator.ts";
 import { threadScheduler } from "../../src/runtime/scheduler.ts";
 import { CLUSTER_PATH, clusterMismatch, parsePath } from "../../src/meta/state/stored.ts";
-import { inParallel } from "./in_parallel.ts";
 import type { StateNode } from "./state_file.ts";
 
 /** Batches that are on their way at a time: signs of life wait behind their answers. */

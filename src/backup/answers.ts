@@ -1,6 +1,6 @@
 // What operators ask about single backups: begin, list, look, cancel, remove; and restore points.
 
-import { Err } from "../base/errors.ts";
+import { Err, StoreError } from "../base/errors.ts";
 import { partitionId } from "../base/ids.ts";
 import { BACKUP_VERSION, type BackupPoint } from "../schema/backup_records.ts";
 import type { BackupInfo } from "../schema/messages/backup_admin_rpc.ts";
@@ -9,7 +9,7 @@ import { dayFolder } from "./archive_sweep.ts";
 import { atStore, type BackupState, fail, note, reply } from "./backup_state.ts";
 import { pointTable, takeCut } from "./runs/cut.ts";
 import type { BackupAnswer, BackupBody, Trouble } from "./io.ts";
-import { idsOf, refusalOf } from "./policies.ts";
+import { idsOf } from "./policies.ts";
 import type { RunRecord } from "./records.ts";
 import { removeBackup } from "./removal.ts";
 import type { Part, Run } from "./runs/run_state.ts";
@@ -35,9 +35,8 @@ export function onStartBackup(
       ? idsOf(s.view, names)
       : [...s.view.tables].map(({ tableId }) => tableId);
   } catch (error) {
-    const refusal = refusalOf(error);
-    if (refusal === undefined) throw error;
-    return fail(s, token, refusal.code, refusal.message);
+    if (!(error instanceof StoreError)) throw error;
+    return fail(s, token, error.code, error.detail);
   }
   if (tables.length === 0) return fail(s, token, Err.INVALID_STATE, "There is no table");
   if (s.reign!.runs.size >= RUNS_MAX) {
@@ -54,16 +53,12 @@ export function onStartBackup(
 
 /** Tells a caller that a store, or meta's own, does not do what they want. */
 function refuse(s: BackupState, token: Token): (trouble: Trouble) => void {
-  return ({ kind, detail }) => {
-    const code = kind === "absent"
-      ? Err.OBJECT_NOT_FOUND
-      : kind === "busy"
-      ? Err.BUSY
-      : kind === "held"
-      ? Err.INVALID_STATE
-      : Err.STORE_FAILED;
-    fail(s, token, code, detail);
+  const codes: Record<string, number> = {
+    absent: Err.OBJECT_NOT_FOUND,
+    busy: Err.BUSY,
+    held: Err.INVALID_STATE,
   };
+  return ({ kind, detail }) => fail(s, token, codes[kind] ?? Err.STORE_FAILED, detail);
 }
 
 /** What is in a store, newest first. */

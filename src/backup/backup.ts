@@ -2,7 +2,7 @@
 // event, decides, and pushes effects. Rules: docs/internals/backup-format.md.
 
 import type { Now } from "../base/clock.ts";
-import { Err } from "../base/errors.ts";
+import { Err, messageOf } from "../base/errors.ts";
 import type { ClusterView } from "../meta/cluster_view.ts";
 import type { StoredValue } from "../meta/state/io.ts";
 import {
@@ -198,7 +198,7 @@ function newReign(s: BackupState, epoch: number, nodes: readonly StoredValue[]):
       else if (folder === "unarchived") reign.unarchived.set(node.path, readUnarchived(node));
       else if (folder === "removals") reign.removals.set(name, s.now.mono + REMOVAL_MS);
     } catch (error) {
-      reign.unreadable = error instanceof Error ? error.message : String(error);
+      reign.unreadable = messageOf(error);
       note(s, "backupFailed", { path: node.path, detail: reign.unreadable });
     }
   }

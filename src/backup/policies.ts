@@ -1,6 +1,6 @@
 // Policies: what operators ask about them, and the backups they make. Rules: docs/operate/backup-restore.md, "Policies and retention".
 
-import { Err } from "../base/errors.ts";
+import { Err, StoreError } from "../base/errors.ts";
 import type { TableId } from "../base/ids.ts";
 import { listNames } from "../base/name_list.ts";
 import type { BackupInfo, BackupPolicy } from "../schema/messages/backup_admin_rpc.ts";
@@ -36,15 +36,8 @@ const DEFAULTS = { intervalSeconds: 86_400, startMinute: 120, keepCount: 14 } as
 
 type Change = BackupBody<"changeBackupPolicy">;
 
-/** A rule that a request breaks. */
-class Refusal extends Error {
-  override readonly name = "Refusal";
-  readonly code: number;
-
-  constructor(code: number, detail: string) {
-    super(detail);
-    this.code = code;
-  }
+function invalid(detail: string): StoreError {
+  return new StoreError(Err.INVALID_ARGUMENT, detail);
 }
 
 /** Adds, changes or removes a policy. */
@@ -63,7 +56,7 @@ function changePolicy(s: BackupState, change: Change, token: Token): void {
   try {
     next = change.action === "add" ? added(s, change, known) : changed(s, change, known);
   } catch (error) {
-    if (error instanceof Refusal) return fail(s, token, error.code, error.message);
+    if (error instanceof StoreError) return fail(s, token, error.code, error.detail);
     throw error;
   }
   if (known?.busy === true) {
@@ -111,7 +104,6 @@ function changePolicy(s: BackupState, change: Change, token: Token): void {
 
 function added(s: BackupState, change: Change, known: PolicyState | undefined): PolicyRecord {
   const { name, store, tables } = change;
-  const invalid = (detail: string) => new Refusal(Err.INVALID_ARGUMENT, detail);
   if (!NAME.test(name)) {
     throw invalid(
       `Policy name ${JSON.stringify(name)}: expected 1 to 64 letters, digits, "_", "." or "-"`,
@@ -133,7 +125,7 @@ function changed(s: BackupState, change: Change, known: PolicyState | undefined)
   const { name, action } = change;
   if (known === undefined) {
     const all = listNames([...s.reign!.policies.keys()].sort()) || "there is none";
-    throw new Refusal(Err.OBJECT_NOT_FOUND, `There is no policy "${name}": ${all}`);
+    throw new StoreError(Err.OBJECT_NOT_FOUND, `There is no policy "${name}": ${all}`);
   }
   const { record } = known;
   if (action === "remove") return record;
@@ -179,10 +171,7 @@ function joined(
   const { view } = s;
   if (addTables.length + removeTables.length === 0) return before;
   if (before.length === 0) {
-    throw new Refusal(
-      Err.INVALID_ARGUMENT,
-      "The policy covers all tables, so none can be added or removed",
-    );
+    throw invalid("The policy covers all tables, so none can be added or removed");
   }
   // A table that does not exist any more is still known by its name.
   const leaving = removeTables.map((name) =>
@@ -191,15 +180,11 @@ function joined(
   const gone = new Set(idsOf(view, leaving, before));
   const tables = [...new Set([...before, ...idsOf(view, addTables)])].filter((id) => !gone.has(id));
   if (tables.length > 0) return tables;
-  throw new Refusal(
-    Err.INVALID_ARGUMENT,
-    "No table would be left; use disable_backup_policy instead",
-  );
+  throw invalid("No table would be left; use disable_backup_policy instead");
 }
 
 /** Rules that hold for every policy. The present slot counts as served: the first backup is made at the next start. */
 function checked(s: BackupState, record: PolicyRecord): PolicyRecord {
-  const invalid = (detail: string) => new Refusal(Err.INVALID_ARGUMENT, detail);
   const problem = storeProblem(s.view, record.store);
   if (problem !== "") throw invalid(problem);
   if (record.intervalSeconds < INTERVAL_MIN) {
@@ -220,7 +205,7 @@ function checked(s: BackupState, record: PolicyRecord): PolicyRecord {
   return { ...record, slot, since: Math.floor(s.now.wall) };
 }
 
-/** Tables by name or number. @param others Numbers that are taken although there is no such table any more */
+/** Tables by name or number. @param others Numbers that are taken although there is no such table any more @throws {StoreError} */
 export function idsOf(
   view: ClusterView,
   names: readonly string[],
@@ -232,14 +217,9 @@ export function idsOf(
       if (id !== undefined) return id;
       const number = Number(name);
       if (view.table(number) !== undefined || others.includes(number)) return number;
-      throw new Refusal(Err.OBJECT_NOT_FOUND, `There is no table "${name}"`);
+      throw new StoreError(Err.OBJECT_NOT_FOUND, `There is no table "${name}"`);
     })),
   ];
-}
-
-/** Why tables were not found; `undefined` = it was something else. */
-export function refusalOf(error: unknown): { code: number; message: string } | undefined {
-  return error instanceof Refusal ? error : undefined;
 }
 
 function shown(

@@ -5,7 +5,7 @@
 
 import type { TableId } from "../base/ids.ts";
 import { ARCHIVE_ENV } from "../schema/table_envs.ts";
-import type { StoreChange } from "../meta/state/io.ts";
+import { putChange, type StoreChange } from "../meta/state/io.ts";
 import { type BackupState, note, persist, type PolicyState } from "./backup_state.ts";
 import type { ClusterView } from "../meta/cluster_view.ts";
 import { archives, unarchive } from "./points/switches.ts";
@@ -76,12 +76,9 @@ function store(
   moved: readonly { readonly policy: PolicyState; readonly next: PolicyRecord }[],
 ): void {
   const { tables } = s.reign!;
-  const value = namesValue(names);
   const left = moved.map(({ policy, next }) => unarchive(s, policy.record, next));
   const changes: StoreChange[] = [
-    tables.version < 0
-      ? { op: "create", path: NAMES_PATH, value }
-      : { op: "set", path: NAMES_PATH, value, version: tables.version },
+    putChange(NAMES_PATH, namesValue(names), tables.version),
     ...moved.map(({ policy, next }) => {
       const path = policyPath(next.name);
       return { op: "set", path, value: policyValue(next), version: policy.version } as const;

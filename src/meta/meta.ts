@@ -20,11 +20,13 @@ import { FailureDetector } from "./state/failure_detector.ts";
 import { NO_HISTORY } from "./state/history.ts";
 import {
   META_REQUESTS,
+  type MetaBody,
   type MetaEffect,
   type MetaEvent,
   type MetaRequest,
   type MetaRequestName,
   type MetaSettings,
+  type OwnOrder,
   type Token,
 } from "./state/io.ts";
 import { allows } from "./state/levels.ts";
@@ -66,8 +68,17 @@ import { newContacts, onRivals, tickContacts } from "./servers/contacts.ts";
 import { onBeacon, onEnded, refuseHeard } from "./servers/beacons.ts";
 import { onSplitTable } from "./tables/splits.ts";
 import { onUpdateConfig } from "./partitions/update_config.ts";
-import { onDropUser, onGrant, onListUsers, onPutUser, onSyncUsers } from "./tables/users.ts";
-import { onCreateRole, onDropRole, onGrantRole, onListRoles } from "./tables/roles.ts";
+import {
+  onCreateRole,
+  onDropRole,
+  onDropUser,
+  onGrant,
+  onGrantRole,
+  onListRoles,
+  onListUsers,
+  onPutUser,
+  onSyncUsers,
+} from "./tables/users.ts";
 import { onChangeDups, onClusters, storedClusters } from "./regions/clusters.ts";
 import { storedUsers } from "./tables/user_store.ts";
 import { onClusterInfo, onListNodes, onListTables, onQueryConfig } from "./views.ts";
@@ -460,107 +471,52 @@ function onRequest(s: MetaState, token: Token, request: MetaRequest): void {
   if (late !== undefined) return fail(s, token, late.error, late.detail);
   const held = whyReserved(s.reservations, reign.cluster, request);
   if (held !== undefined) return fail(s, token, held.error, held.detail);
-  decide(s, reign, token, request);
+  (HANDLERS[request.name] as Handler<Decided>)(s, reign, request.body, token, request.own);
 }
 
-/** Only while this process leads, and its store is read. */
-function decide(
+type Decided = Exclude<MetaRequestName, "beacon">;
+type Handler<Name extends Decided> = (
   s: MetaState,
   reign: Reign,
+  body: MetaBody<Name>,
   token: Token,
-  request: Exclude<MetaRequest, { readonly name: "beacon" }>,
-): void {
-  switch (request.name) {
-    case "queryConfig":
-      return onQueryConfig(s, reign, request.body, token);
-    case "configSync":
-      return onConfigSync(s, reign, request.body, token);
-    case "updateConfig":
-      return onUpdateConfig(s, reign, request.body, token);
-    case "createTable":
-      return onCreateTable(s, reign, request.body, token);
-    case "dropTable":
-      return onDropTable(s, reign, request.body, token);
-    case "recallTable":
-      return onRecallTable(s, reign, request.body, token);
-    case "renameTable":
-      return onRenameTable(s, reign, request.body, token, request.own);
-    case "listTables":
-      return onListTables(s, reign, request.body, token);
-    case "updateTableEnvs":
-      return onUpdateTableEnvs(s, reign, request.body, token);
-    case "setMaxReplicaCount":
-      return onSetMaxReplicaCount(s, reign, request.body, token);
-    case "listNodes":
-      return onListNodes(s, reign, token);
-    case "clusterInfo":
-      return onClusterInfo(s, reign, token);
-    case "controlMeta":
-      return onControlMeta(s, reign, request.body, token);
-    case "propose":
-      return onPropose(s, reign, request.body, token);
-    case "balance":
-      return onBalance(s, reign, request.body, token);
-    case "moveReplica":
-      return onMoveReplica(s, reign, request.body, token);
-    case "drain":
-      return onDrain(s, reign, request.body, token);
-    case "forgetNode":
-      return onForgetNode(s, reign, request.body, token);
-    case "blackList":
-      return onBlackList(s, reign, request.body, token);
-    case "clusters":
-      return onClusters(s, reign, request.body, token);
-    case "changeDups":
-      return onChangeDups(s, reign, request.body, token);
-    case "splitTable":
-      return onSplitTable(s, reign, request.body, token);
-    case "dddDiagnose":
-      return onDddDiagnose(s, reign, request.body, token);
-    case "recover":
-      return onRecover(s, reign, request.body, token);
-    case "reportStored":
-      return onReportStored(s, reign, request.body, token);
-    default:
-      return decideOnUsers(s, reign, token, request);
-  }
-}
+  own?: OwnOrder,
+) => void;
 
-type UserRequestName =
-  | "putUser"
-  | "dropUser"
-  | "listUsers"
-  | "grant"
-  | "createRole"
-  | "dropRole"
-  | "grantRole"
-  | "listRoles"
-  | "syncUsers";
-
-function decideOnUsers(
-  s: MetaState,
-  reign: Reign,
-  token: Token,
-  request: Extract<MetaRequest, { readonly name: UserRequestName }>,
-): void {
-  switch (request.name) {
-    case "putUser":
-      return onPutUser(s, reign, request.body, token);
-    case "dropUser":
-      return onDropUser(s, reign, request.body, token);
-    case "listUsers":
-      return onListUsers(s, reign, token);
-    case "grant":
-      return onGrant(s, reign, request.body, token);
-    case "createRole":
-      return onCreateRole(s, reign, request.body, token);
-    case "dropRole":
-      return onDropRole(s, reign, request.body, token);
-    case "grantRole":
-      return onGrantRole(s, reign, request.body, token);
-    case "listRoles":
-      return onListRoles(s, reign, token);
-    case "syncUsers":
-      return onSyncUsers(s, reign, request.body, token);
-  }
-}
+/** They run only while this process leads, and its store is read. */
+const HANDLERS: { readonly [Name in Decided]: Handler<Name> } = {
+  queryConfig: onQueryConfig,
+  configSync: onConfigSync,
+  updateConfig: onUpdateConfig,
+  createTable: onCreateTable,
+  dropTable: onDropTable,
+  recallTable: onRecallTable,
+  renameTable: onRenameTable,
+  listTables: onListTables,
+  updateTableEnvs: onUpdateTableEnvs,
+  setMaxReplicaCount: onSetMaxReplicaCount,
+  listNodes: onListNodes,
+  clusterInfo: onClusterInfo,
+  controlMeta: onControlMeta,
+  propose: onPropose,
+  balance: onBalance,
+  moveReplica: onMoveReplica,
+  drain: onDrain,
+  forgetNode: onForgetNode,
+  blackList: onBlackList,
+  clusters: onClusters,
+  changeDups: onChangeDups,
+  splitTable: onSplitTable,
+  dddDiagnose: onDddDiagnose,
+  recover: onRecover,
+  reportStored: onReportStored,
+  putUser: onPutUser,
+  dropUser: onDropUser,
+  listUsers: onListUsers,
+  grant: onGrant,
+  createRole: onCreateRole,
+  dropRole: onDropRole,
+  grantRole: onGrantRole,
+  listRoles: onListRoles,
+  syncUsers: onSyncUsers,
+};

@@ -2,6 +2,7 @@
 // of this cluster writes is refused as a whole; nothing is guessed. See docs/internals/meta.md, "What is
 // stored".
 
+import { messageOf } from "../base/errors.ts";
 import { PARTITION_INDEX_END, partitionId, type TableId } from "../base/ids.ts";
 import { NO_MARK } from "../schema/types.ts";
 import type { MetaEvent, StoredValue } from "./state/io.ts";
@@ -52,12 +53,12 @@ export function* loadCluster(
   done: () => void,
 ): Work<string | undefined> {
   const begin = () => beginHistory(s, reign, done);
-  const cluster = nodes.find(({ path }) => path === CLUSTER_PATH);
+  const nodeAt = (wanted: string) => nodes.find(({ path }) => path === wanted);
+  const cluster = nodeAt(CLUSTER_PATH);
   if (cluster === undefined) {
     const foreign = nodes.find(({ path }) => parsePath(path).kind !== "other");
     if (foreign !== undefined) {
-      return `The metadata store has "${foreign.path}" but not ` +
-        `"${CLUSTER_PATH}"`;
+      return `The metadata store has "${foreign.path}" but not "${CLUSTER_PATH}"`;
     }
     const fresh = { store: newName, former: [], recovering: false };
     reign.revision.reign = newName;
@@ -79,19 +80,13 @@ export function* loadCluster(
     if (reign.identity.recovering) reign.leftovers = nodes.filter(isTableNode);
     else yield* readTables(s, reign, nodes);
     reign.doubt = newDoubt(reign.cluster);
-    const drained = nodes.find(({ path }) => path === DRAINED_PATH);
-    if (drained !== undefined) reign.drained = listOf(drained);
-    const forgotten = nodes.find(({ path }) => path === FORGOTTEN_PATH);
-    if (forgotten !== undefined) reign.forgotten = listOf(forgotten);
-    const blackList = nodes.find(({ path }) => path === BLACK_LIST_PATH);
-    if (blackList !== undefined) reign.blackList = listOf(blackList);
-    reign.clusters = storedClusters(nodes.find(({ path }) => path === CLUSTERS_PATH));
-    const [users, roles] = [USERS_PATH, ROLES_PATH].map((wanted) =>
-      nodes.find(({ path }) => path === wanted)
-    );
-    reign.users = storedUsers(users, roles);
+    reign.drained = listOf(nodeAt(DRAINED_PATH)) ?? reign.drained;
+    reign.forgotten = listOf(nodeAt(FORGOTTEN_PATH)) ?? reign.forgotten;
+    reign.blackList = listOf(nodeAt(BLACK_LIST_PATH)) ?? reign.blackList;
+    reign.clusters = storedClusters(nodeAt(CLUSTERS_PATH));
+    reign.users = storedUsers(nodeAt(USERS_PATH), nodeAt(ROLES_PATH));
   } catch (error) {
-    return error instanceof Error ? error.message : String(error);
+    return messageOf(error);
   }
   if (reign.identity.store === "") giveIdentity(s, reign, newName, begin);
   else begin();
@@ -117,8 +112,8 @@ function beginHistory(s: MetaState, reign: Reign, done: () => void): void {
   });
 }
 
-function listOf(stored: StoredValue): NodeList {
-  return { nodes: new Set(readNodeList(stored)), version: stored.version, busy: false };
+function listOf(stored: StoredValue | undefined): NodeList | undefined {
+  return stored && { nodes: new Set(readNodeList(stored)), version: stored.version, busy: false };
 }
 
 /** For a store of before there were identities. */

@@ -208,7 +208,7 @@ function countHealth(reign: Reign, table: TableState): Health {
 }
 
 /** Servers. */
-export function onListNodes(s: MetaState, reign: Reign, token: Token): void {
+export function onListNodes(s: MetaState, reign: Reign, _body: unknown, token: Token): void {
   const nodes = [...reign.detector.nodes].map((state) => {
     const { replicas, primaries } = reign.cluster.held(state.node);
     return {
@@ -262,7 +262,7 @@ function aheadText({ detector }: Reign): string {
 }
 
 /** The cluster as a whole. */
-export function onClusterInfo(s: MetaState, reign: Reign, token: Token): void {
+export function onClusterInfo(s: MetaState, reign: Reign, _body: unknown, token: Token): void {
   const { detector, cluster, epoch } = reign;
   let partitions = 0;
   for (const table of cluster.tables.values()) {

@@ -27,6 +27,7 @@ import { withoutContents } from "../../cluster/slow_requests.ts";
 import { judgeOf } from "../authorize.ts";
 import { BorrowedClient } from "./borrowed_client.ts";
 import type { IfMatch } from "./if_match.ts";
+import { reportFailure } from "../../../src/observe/background.ts";
 
 /** The meta server that the client is in. */
 export interface Home {
@@ -134,11 +135,8 @@ export class ActingClient extends BorrowedClient {
     if (this.#isClosed) return { error: Err.CLOSED, detail: "The client is closed" };
     // Users, tables and their rights are known to the leader alone.
     if (reign?.started !== true) {
-      return {
-        error: Err.INVALID_STATE,
-        detail: "The meta leader has changed: send the request " +
-          "to the new leader",
-      };
+      const detail = "The meta leader has changed: send the request to the new leader";
+      return { error: Err.INVALID_STATE, detail };
     }
     const reason = refusalOf(rpc, request, who, judgeOf(core));
     if (reason !== undefined) return { error: Err.ACL_DENY, detail: reason };
@@ -151,12 +149,8 @@ export class ActingClient extends BorrowedClient {
       const isOurs = servers.some((server) =>
         server.node === address || shardAddresses(server).includes(address)
       );
-      if (!isOurs) {
-        return {
-          error: Err.INVALID_ARGUMENT,
-          detail: `${address} is not a server of this cluster`,
-        };
-      }
+      const detail = `${address} is not a server of this cluster`;
+      if (!isOurs) return { error: Err.INVALID_ARGUMENT, detail };
     }
     const refusals = partitionsOf(rpc, request).map((one) => this.#onTable(rpc, one, who));
     return refusals.find((refusal) => refusal !== undefined);
@@ -204,12 +198,12 @@ export class ActingClient extends BorrowedClient {
     try {
       received = decode(route.rpc.request, encode(rpc.request, request), rpc.name) as Q;
     } catch (error) {
-      const reason = messageOf(error);
-      return end(Err.INVALID_DATA, undefined, reason);
+      return end(Err.INVALID_DATA, undefined, messageOf(error));
     }
     try {
       route.handler(received, call);
     } catch (error) {
+      reportFailure("meta_request", error, [], { rpc: rpc.name });
       end(Err.INTERNAL, undefined, `The handler failed: ${error}`);
     }
   }

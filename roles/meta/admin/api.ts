@@ -3,6 +3,7 @@
 // that leads; a change that was perhaps done is never called failed. docs/reference/admin-api.md.
 
 import { createHash } from "node:crypto";
+import { withTimeout } from "../../../src/base/async.ts";
 import { utf8 } from "../../../src/base/bytes.ts";
 import { adviceOf, Err, errorName, messageOf, StoreError } from "../../../src/base/errors.ts";
 import { Cluster } from "../../../src/client/cluster.ts";
@@ -29,10 +30,9 @@ import {
 } from "./operations.ts";
 import { openOther, type OtherClusters } from "./other_clusters.ts";
 import { Needs } from "./needs.ts";
-import { BodyProblem, readObject } from "./request_body.ts";
+import { readBody, Refused } from "./request_body.ts";
 import { ownerKey, Task, type TaskError, Tasks, type TaskView } from "./tasks.ts";
 
-const BODY_BYTES_MAX = 24 * 1024 * 1024;
 /** Of a caller that is not known yet. */
 const STRANGER_BYTES_MAX = 8 * 1024;
 /** How long a caller waits for the end before he is told where to ask, s; and how long he may want to. */
@@ -68,16 +68,6 @@ interface Acting {
 interface Conditional {
   readonly ifMatch: IfMatch;
   readonly cluster: Cluster;
-}
-
-/** Ends the way of a request with an answer. */
-class Refused extends Error {
-  readonly answer: Answer;
-
-  constructor(status: number, code: string, message: string, more = {}) {
-    super(message);
-    this.answer = { status, json: { error: { code, outcome: "not done", message, ...more } } };
-  }
 }
 
 /** See the file comment. */
@@ -174,7 +164,11 @@ export class AdminApi {
   }
 
   /** An answer that is told later takes the rights that it was made with. @throws {Refused} */
-  #mayHear({ needs, id, operation }: Task, { from: peer }: Guest, who: Principal): void {
+  #mayHear(
+    { id, origin: { needs, operation } }: Task,
+    { from: peer }: Guest,
+    who: Principal,
+  ): void {
     const { core, audit } = this.#options.home;
     const detail = needs.denial(core, who);
     if (detail === undefined) return;
@@ -252,7 +246,7 @@ export class AdminApi {
       throw new Refused(400, "USAGE", reason);
     }
     const task = this.#tasks.withKey(who, key);
-    if (task === undefined || task.request === asked) return task;
+    if (task === undefined || task.origin.request === asked) return task;
     throw new Refused(422, "USAGE", "This Idempotency-Key was used for a different request");
   }
 
@@ -376,12 +370,7 @@ function argumentsIn(params: URLSearchParams): Record<string, unknown> {
 async function tell(task: Task, request: Request): Promise<Answer> {
   const wait = /(?:^|[,;\s])wait=(\d{1,6})/.exec(request.headers.get("prefer") ?? "")?.[1];
   const seconds = Math.min(WAIT_SECONDS_MAX, wait === undefined ? WAIT_SECONDS : Number(wait));
-  let timer: ReturnType<typeof setTimeout> | undefined;
-  await Promise.race([
-    task.ended,
-    new Promise((resolve) => timer = setTimeout(resolve, seconds * 1000)),
-  ]);
-  clearTimeout(timer);
+  await withTimeout(task.ended, seconds * 1000);
   const { view } = task;
   if (view.error !== null) return errorAnswer(view.error, view);
   if (view.state === "done") return { json: view };
@@ -420,17 +409,4 @@ function errorAnswer(error: TaskError, view?: TaskView): Answer {
 function notAllowed(allow: string): Answer {
   const { answer } = new Refused(405, "USAGE", `Expected the method ${allow}`);
   return { ...answer, headers: { allow } };
-}
-
-/** The object of a body; none is an empty one. @throws {Refused} */
-async function readBody(
-  request: Request,
-  bytesMax = BODY_BYTES_MAX,
-): Promise<Record<string, unknown>> {
-  try {
-    return await readObject(request, bytesMax);
-  } catch (error) {
-    if (error instanceof BodyProblem) throw new Refused(error.status, "USAGE", error.message);
-    throw error;
-  }
 }

@@ -6,8 +6,18 @@ import { type Operation, OPERATIONS, type Parameter } from "./operations.ts";
 
 type Schema = Readonly<Record<string, unknown>>;
 
+/** A reference to one of {@link COMPONENTS}. */
+function ref(path: string): Schema {
+  return { $ref: `#/components/${path}` };
+}
+
+/** A body of JSON. */
+function json(schema: Schema): Schema {
+  return { content: { "application/json": { schema } } };
+}
+
 const TEXT: Schema = { type: "string" };
-const BYTES: Schema = { $ref: "#/components/schemas/Bytes" };
+const BYTES: Schema = ref("schemas/Bytes");
 
 /** Titles of the groups of commands. */
 const TAGS: Readonly<Record<string, string>> = {
@@ -74,13 +84,8 @@ function isList(shape: Exclude<Shape, string>): shape is readonly [Shape] {
 /** The answers of an operation: a task with its result. */
 function responsesOf({ command: { result } }: Operation): Schema {
   if (result === undefined) return RESPONSES;
-  const task = { $ref: "#/components/schemas/Task" };
   const own = { properties: { result: { anyOf: [resultOf(result), { type: "null" }] } } };
-  const schema = { allOf: [task, own] };
-  const done = {
-    description: "The operation has finished",
-    content: { "application/json": { schema } },
-  };
+  const done = answerOf("The operation has finished", { allOf: [ref("schemas/Task"), own] });
   return { ...RESPONSES, "200": done };
 }
 
@@ -96,12 +101,12 @@ function bodyOf({ parameters }: Operation): Schema {
 
 /** Errors have their own status, and the same form. */
 const REFUSED: Schema = {
-  "4XX": { $ref: "#/components/responses/Refused" },
-  "5XX": { $ref: "#/components/responses/Refused" },
+  "4XX": ref("responses/Refused"),
+  "5XX": ref("responses/Refused"),
 };
 const RESPONSES: Schema = {
-  "200": { $ref: "#/components/responses/Done" },
-  "202": { $ref: "#/components/responses/Running" },
+  "200": ref("responses/Done"),
+  "202": ref("responses/Running"),
   ...REFUSED,
 };
 
@@ -141,12 +146,12 @@ function postOf(operation: Operation): Schema {
     ...(lines.length === 0 ? {} : { description: lines.join("\n") }),
     tags: [TAGS[group] ?? group],
     parameters: [
-      { $ref: "#/components/parameters/Prefer" },
+      ref("parameters/Prefer"),
       ...(command.changes === true
-        ? ["IdempotencyKey", "IfMatch"].map((name) => ({ $ref: `#/components/parameters/${name}` }))
+        ? ["IdempotencyKey", "IfMatch"].map((name) => (ref(`parameters/${name}`)))
         : []),
     ],
-    requestBody: { content: { "application/json": { schema: bodyOf(operation) } } },
+    requestBody: json(bodyOf(operation)),
     responses: responsesOf(operation),
   };
 }
@@ -168,9 +173,8 @@ function getOf(operation: Operation): Schema {
   };
 }
 
-function answerOf(description: string, name: string): Schema {
-  const schema = { $ref: `#/components/schemas/${name}` };
-  return { description, content: { "application/json": { schema } } };
+function answerOf(description: string, schema: Schema): Schema {
+  return { description, ...json(schema) };
 }
 
 const ERROR: Schema = {
@@ -194,8 +198,7 @@ const TASK: Schema = {
   properties: {
     id: {
       type: ["string", "null"],
-      description: "null if the operation has finished and no task " +
-        "was retained",
+      description: "null if the operation has finished and no task was retained",
     },
     operation: TEXT,
     user: TEXT,
@@ -206,8 +209,7 @@ const TASK: Schema = {
     notes: {
       type: "array",
       items: TEXT,
-      description: "Warnings and other messages that are not " +
-        "part of the result",
+      description: "Warnings and other messages that are not part of the result",
     },
     ok: {
       type: ["boolean", "null"],
@@ -215,7 +217,7 @@ const TASK: Schema = {
         "does not exist",
     },
     result: { description: "The value that the shell prints with --json" },
-    error: { anyOf: [{ $ref: "#/components/schemas/Error" }, { type: "null" }] },
+    error: { anyOf: [ref("schemas/Error"), { type: "null" }] },
   },
 };
 
@@ -226,7 +228,7 @@ const COMPONENTS: Schema = {
     Refusal: {
       type: "object",
       required: ["error"],
-      properties: { error: { $ref: "#/components/schemas/Error" } },
+      properties: { error: ref("schemas/Error") },
     },
     Bytes: {
       description: "UTF-8 text, or binary data in base64",
@@ -238,15 +240,15 @@ const COMPONENTS: Schema = {
     },
   },
   responses: {
-    Done: answerOf("The operation has finished", "Task"),
+    Done: answerOf("The operation has finished", ref("schemas/Task")),
     Running: {
       ...answerOf(
         "The operation is still running; poll the URL in Location for its progress",
-        "Task",
+        ref("schemas/Task"),
       ),
       headers: { Location: { schema: TEXT } },
     },
-    Refused: answerOf("The operation was rejected or failed", "Refusal"),
+    Refused: answerOf("The operation was rejected or failed", ref("schemas/Refusal")),
   },
   parameters: {
     Prefer: {
@@ -277,8 +279,7 @@ const COMPONENTS: Schema = {
 
 /** An answer that is no task. */
 function plainAnswer(description: string, properties: Schema): Schema {
-  const schema = { type: "object", properties };
-  return { "200": { description, content: { "application/json": { schema } } }, ...REFUSED };
+  return { "200": answerOf(description, { type: "object", properties }), ...REFUSED };
 }
 
 const OTHER_PATHS: Schema = {
@@ -300,13 +301,10 @@ const OTHER_PATHS: Schema = {
       operationId: "log_in",
       summary: "Start a browser session",
       tags: ["Session"],
-      requestBody: {
-        content: {
-          "application/json": {
-            schema: { type: "object", properties: { user: TEXT, password: TEXT, token: TEXT } },
-          },
-        },
-      },
+      requestBody: json({
+        type: "object",
+        properties: { user: TEXT, password: TEXT, token: TEXT },
+      }),
       responses: plainAnswer("The session; the response sets its cookie", {
         user: TEXT,
         csrf_token: TEXT,
@@ -326,22 +324,9 @@ const OTHER_PATHS: Schema = {
       operationId: "list_tasks",
       summary: "List tasks, newest first, without their results",
       tags: ["Tasks"],
-      responses: {
-        "200": {
-          description: "The caller's tasks; administrators see all tasks",
-          content: {
-            "application/json": {
-              schema: {
-                type: "object",
-                properties: {
-                  tasks: { type: "array", items: { $ref: "#/components/schemas/Task" } },
-                },
-              },
-            },
-          },
-        },
-        ...REFUSED,
-      },
+      responses: plainAnswer("The caller's tasks; administrators see all tasks", {
+        tasks: { type: "array", items: ref("schemas/Task") },
+      }),
     },
   },
   "/tasks/{id}": {

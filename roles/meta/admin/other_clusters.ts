@@ -6,10 +6,9 @@ import { systemClock } from "../../../src/base/clock.ts";
 import { Err, StoreError } from "../../../src/base/errors.ts";
 import { Cluster } from "../../../src/client/cluster.ts";
 import type { MetaCore } from "../../../src/meta/meta.ts";
-import type { CallDone, RpcClient } from "../../../src/rpc/contract.ts";
+import type { RpcClient } from "../../../src/rpc/contract.ts";
 import type { CallAudit } from "../../../src/rpc/options.ts";
 import { touchDenial } from "../../../src/schema/access.ts";
-import type { Rpc } from "../../../src/schema/messages/rpc.ts";
 import type { Guest } from "../../server/http/gate.ts";
 import type { PeerClusters } from "../../server/peer_clusters.ts";
 import { BorrowedClient } from "./borrowed_client.ts";
@@ -51,57 +50,23 @@ export function openOther(
     throw new StoreError(Err.OBJECT_NOT_FOUND, reason);
   }
   const self = records.find((one) => one.self)?.name ?? "";
-  return new Cluster(new PeerClient(peers, name, self, refusal), {
-    meta: [...found.metas],
-    timeoutMs,
-  });
-}
-
-/** Asks another cluster as the user that this one is there. */
-class PeerClient extends BorrowedClient {
-  readonly #peers: PeerClusters;
-  readonly #name: string;
-  readonly #self: string;
-  readonly #refusal: () => StoreError | undefined;
-
-  /** @param refusal Why the caller may not act there any more. */
-  constructor(
-    peers: PeerClusters,
-    name: string,
-    self: string,
-    refusal: () => StoreError | undefined,
-  ) {
-    super();
-    this.#refusal = refusal;
-    this.#peers = peers;
-    this.#name = name;
-    this.#self = self;
+  /** Asks the other cluster as the user that this one is there, for as long as the caller may act there. */
+  class PeerClient extends BorrowedClient {
+    override start: RpcClient["start"] = (address, rpc, request, timeoutMs, done) => {
+      const fail = (code: number, detail: string) =>
+        queueMicrotask(() => done(code, undefined, detail));
+      const refused = refusal();
+      if (refused !== undefined) return fail(refused.code, refused.detail);
+      try {
+        const client = peers.to(name, self, systemClock.now().mono);
+        const problem = peers.problemWith(name, address);
+        if (problem !== "") return fail(Err.UNAUTHENTICATED, problem);
+        client.start(address, rpc, request, timeoutMs, done);
+      } catch (error) {
+        // A file with credentials cannot be read.
+        fail(Err.UNAUTHENTICATED, error instanceof StoreError ? error.detail : String(error));
+      }
+    };
   }
-
-  override start<Q, A>(
-    address: string,
-    rpc: Rpc<Q, A>,
-    request: Q,
-    timeoutMs: number,
-    done: CallDone<A>,
-  ): void {
-    const refused = this.#refusal();
-    if (refused !== undefined) {
-      return queueMicrotask(() => done(refused.code, undefined, refused.detail));
-    }
-    try {
-      this.#to(address).start(address, rpc, request, timeoutMs, done);
-    } catch (error) {
-      const detail = error instanceof StoreError ? error.detail : String(error);
-      queueMicrotask(() => done(Err.UNAUTHENTICATED, undefined, detail));
-    }
-  }
-
-  /** @throws {Error} If the address must not be dialed, or a file cannot be read */
-  #to(address: string): RpcClient {
-    const client = this.#peers.to(this.#name, this.#self, systemClock.now().mono);
-    const problem = this.#peers.problemWith(this.#name, address);
-    if (problem !== "") throw new StoreError(Err.UNAUTHENTICATED, problem);
-    return client;
-  }
+  return new Cluster(new PeerClient(), { meta: [...found.metas], timeoutMs });
 }

@@ -2,38 +2,37 @@
 // numbers stay, because identifiers of 64 bits are keys.
 
 import { concatBytes } from "../../../src/base/bytes.ts";
+import type { Answer } from "../../server/http/route.ts";
 
 /** Arguments are texts, numbers, lists of them, and {"base64": ...}. */
 const LEVELS_MAX = 16;
 
-/** Why a body is not taken. */
-export class BodyProblem extends Error {
-  /** Of HTTP. */
-  readonly status: number;
+const BODY_BYTES_MAX = 24 * 1024 * 1024;
 
-  constructor(status: number, message: string) {
+/** Ends the way of a request with an answer. */
+export class Refused extends Error {
+  readonly answer: Answer;
+
+  constructor(status: number, code: string, message: string, more = {}) {
     super(message);
-    this.status = status;
+    this.answer = { status, json: { error: { code, outcome: "not done", message, ...more } } };
   }
 }
 
-/** The object of a body; none is an empty one. @throws {BodyProblem} */
-export async function readObject(
+/** The object of a body; none is an empty one. @throws {Refused} */
+export async function readBody(
   request: Request,
-  bytesMax: number,
+  bytesMax: number = BODY_BYTES_MAX,
 ): Promise<Record<string, unknown>> {
   const text = await textOf(request, bytesMax);
   if (text.trim() === "") return {};
   // A form of any page can send other types without asking.
   const type = request.headers.get("content-type") ?? "";
   if (!/^application\/json\b/i.test(type)) {
-    throw new BodyProblem(415, "Expected a body with Content-Type: application/json");
+    throw new Refused(415, "USAGE", "Expected a body with Content-Type: application/json");
   }
   if (isDeeper(text, LEVELS_MAX)) {
-    throw new BodyProblem(
-      400,
-      `The body is nested more than ${LEVELS_MAX} levels deep`,
-    );
+    throw new Refused(400, "USAGE", `The body is nested more than ${LEVELS_MAX} levels deep`);
   }
   try {
     const value: unknown = JSON.parse(text, withDigits);
@@ -43,7 +42,7 @@ export async function readObject(
   } catch {
     // Said below.
   }
-  throw new BodyProblem(400, "The body is not a JSON object");
+  throw new Refused(400, "USAGE", "The body is not a JSON object");
 }
 
 /** A body may come without its length. */
@@ -51,7 +50,9 @@ async function textOf(request: Request, bytesMax: number): Promise<string> {
   const parts: Uint8Array[] = [];
   let length = Number(request.headers.get("content-length") ?? 0);
   const check = () => {
-    if (length > bytesMax) throw new BodyProblem(413, `The body is larger than ${bytesMax} bytes`);
+    if (length > bytesMax) {
+      throw new Refused(413, "USAGE", `The body is larger than ${bytesMax} bytes`);
+    }
   };
   check();
   length = 0;
@@ -63,7 +64,7 @@ async function textOf(request: Request, bytesMax: number): Promise<string> {
   try {
     return new TextDecoder("utf-8", { fatal: true }).decode(concatBytes(parts));
   } catch {
-    throw new BodyProblem(400, "The body is not UTF-8");
+    throw new Refused(400, "USAGE", "The body is not UTF-8");
   }
 }
 

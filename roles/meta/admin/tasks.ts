@@ -54,7 +54,16 @@ export interface TaskView {
 export type Work = (signal: AbortSignal, listener: Listener) => Promise<Outcome>;
 
 /** What a task knows of its making. */
-export type Origin = Pick<Task, "operation" | "user" | "owner" | "request" | "needs">;
+export interface Origin {
+  readonly operation: string;
+  readonly user: string;
+  /** {@link ownerKey} of the user. */
+  readonly owner: string;
+  /** Digest of what was asked for, for a request that comes again with the same key. */
+  readonly request: string;
+  /** What its answer was made with. */
+  readonly needs: Needs;
+}
 
 /** Tells a user from a later one of the same name, who must not see what the first one has left. */
 export function ownerKey({ name, madeAt = 0 }: Principal): string {
@@ -64,19 +73,13 @@ export function ownerKey({ name, madeAt = 0 }: Principal): string {
 /** One operation on its way, or over. */
 export class Task {
   readonly id = crypto.randomUUID();
-  readonly operation: string;
-  readonly user: string;
-  /** {@link ownerKey} of the user. */
-  readonly owner: string;
-  /** Digest of what was asked for, for a request that comes again with the same key. */
-  readonly request: string;
-  /** What its answer was made with. */
-  readonly needs: Needs;
+  readonly origin: Origin;
   readonly ended: Promise<void>;
   readonly #startedAt = Date.now();
   readonly #abort = new AbortController();
   readonly #notes: string[] = [];
-  #endedAt = 0;
+  /** Unix ms; 0 = it runs. */
+  endedAt = 0;
   #progress = "";
   #outcome: Outcome | undefined;
   #error: TaskError | undefined;
@@ -84,16 +87,8 @@ export class Task {
   size = 0;
 
   /** @param explain Turns what was thrown into what is told. */
-  constructor(
-    { operation, user, owner, request, needs }: Origin,
-    work: Work,
-    explain: (error: unknown) => TaskError,
-  ) {
-    this.operation = operation;
-    this.user = user;
-    this.owner = owner;
-    this.request = request;
-    this.needs = needs;
+  constructor(origin: Origin, work: Work, explain: (error: unknown) => TaskError) {
+    this.origin = origin;
     const listener: Listener = {
       progress: (text) => void (this.#progress = text),
       note: (text) => {
@@ -107,16 +102,11 @@ export class Task {
       this.size = JSON.stringify(outcome.result).length;
     }, (error) => {
       this.#error = explain(error);
-    }).then(() => void (this.#endedAt = Date.now()));
+    }).then(() => void (this.endedAt = Date.now()));
   }
 
   get isRunning(): boolean {
-    return this.#endedAt === 0;
-  }
-
-  /** Unix ms; 0 = it runs. */
-  get endedAt(): number {
-    return this.#endedAt;
+    return this.endedAt === 0;
   }
 
   /** As Ctrl-C at the prompt. */
@@ -128,11 +118,11 @@ export class Task {
     const error = this.#error ?? null;
     return {
       id: this.id,
-      operation: this.operation,
-      user: this.user,
+      operation: this.origin.operation,
+      user: this.origin.user,
       state: this.isRunning ? "running" : error === null ? "done" : "failed",
       started_at: this.#startedAt,
-      ended_at: this.#endedAt,
+      ended_at: this.endedAt,
       progress: this.isRunning ? this.#progress : "",
       notes: [...this.#notes],
       ok: this.#outcome?.isOk ?? null,
@@ -165,7 +155,7 @@ export class Tasks {
   fullFor(user: string): string | undefined {
     const running = [...this.#tasks.values()].filter(({ isRunning }) => isRunning);
     if (running.length >= RUNNING_MAX) return `${RUNNING_MAX} operations are already running`;
-    const own = running.filter((task) => task.user === user).length;
+    const own = running.filter((task) => task.origin.user === user).length;
     return own < OF_USER_MAX ? undefined : `${own} of your operations are already running`;
   }
 
@@ -179,7 +169,7 @@ export class Tasks {
   add(task: Task, key: string): void {
     this.#forgetOld();
     this.#tasks.set(task.id, task);
-    if (key !== "") this.#byKey.set(`${task.owner}\n${key}`, task);
+    if (key !== "") this.#byKey.set(`${task.origin.owner}\n${key}`, task);
   }
 
   /** Its caller has heard the end, and cannot ask for it again. */
@@ -217,6 +207,6 @@ export class Tasks {
   }
 }
 
-function maySee({ owner }: Task, who: Principal): boolean {
+function maySee({ origin: { owner } }: Task, who: Principal): boolean {
   return who.rank >= Rank.ADMIN || ownerKey(who) === owner;
 }

@@ -1,6 +1,7 @@
 // Does what the core of backups wants done at stores: one operation after its description. Records become text with
 // their hash, and are checked when they come back.
 
+import { withTimeout } from "../../../src/base/async.ts";
 import { errorName, messageOf, StoreError } from "../../../src/base/errors.ts";
 import type { ListedName, ObjectOp, ObjectResults, Trouble } from "../../../src/backup/io.ts";
 import { readBundleIndex } from "../../../storage/objects/log_bundle.ts";
@@ -49,16 +50,9 @@ export class StoreWorker {
 
   /** @throws {StoreProblem} */
   async run(name: string, what: ObjectOp): Promise<ObjectResults[ObjectOp["op"]]> {
-    let timer: ReturnType<typeof setTimeout> | undefined;
-    const late = new Promise<never>((_, reject) => {
-      const problem = new StoreProblem("unreachable", `Repository "${name}" is not responding`);
-      timer = setTimeout(() => reject(problem), ANSWER_MS);
-    });
-    try {
-      return await Promise.race([this.#run(name, what), late]);
-    } finally {
-      clearTimeout(timer);
-    }
+    const done = await withTimeout(this.#run(name, what).then((result) => ({ result })), ANSWER_MS);
+    if (done !== undefined) return done.result;
+    throw new StoreProblem("unreachable", `Repository "${name}" is not responding`);
   }
 
   async #run(name: string, what: ObjectOp): Promise<ObjectResults[ObjectOp["op"]]> {

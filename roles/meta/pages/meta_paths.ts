@@ -4,6 +4,7 @@
 import { Err, errorMeaning } from "../../../src/base/errors.ts";
 import { formatPartition, indexOf } from "../../../src/base/ids.ts";
 import type { MetaAnswer, MetaBody, MetaRequestName } from "../../../src/meta/state/io.ts";
+import { membersOf } from "../../../src/meta/state/config_change.ts";
 import { knownTableEnvs } from "../../../src/schema/table_envs.ts";
 import type { PartitionConfig } from "../../../src/schema/types.ts";
 import { balanceSummary } from "../../../src/meta/balance/balance_summary.ts";
@@ -298,10 +299,6 @@ async function app(
       },
     },
   };
-}
-
-function membersOf({ primary, secondaries }: PartitionConfig): string[] {
-  return [primary, ...secondaries].filter((node) => node !== "");
 }
 
 function countByNode(partitions: readonly PartitionConfig[]): Record<string, unknown> {

@@ -76,10 +76,7 @@ export async function usersThere(
   const rights = tableRights(info.envs);
   if (people.size === 0 && rights.users.size === 0) return [];
   const ask = <Q, A>(rpc: Rpc<Q, A>, request: Q) =>
-    peers.call(peer, self.name, rpc, request).catch((error) => {
-      if (error instanceof StoreError) return undefined;
-      throw error;
-    });
+    peers.call(peer, self.name, rpc, request).catch(unlessRefused);
   const [listed, roles, found] = await Promise.all([
     ask(ListUsers, {}),
     ask(ListRoles, {}),
@@ -90,6 +87,12 @@ export async function usersThere(
     ...(listed && roles ? { people: peopleOf(listed.users, roles.roles) } : {}),
     ...(there ? { rights: tableRights(there.envs) } : {}),
   });
+}
+
+/** For optional requests: a refusal or an outage of the other cluster becomes `undefined`, and a bug is thrown. */
+function unlessRefused(error: unknown): undefined {
+  if (error instanceof StoreError) return undefined;
+  throw error;
 }
 
 function nameThere(dups: SharedTable["dups"], peer: ClusterRecord): string | undefined {
@@ -106,10 +109,7 @@ export async function sizeThere(
   const peer = tables.cluster(cluster);
   const name = nameThere(tables.named(table).dups, peer);
   const found = await peers.call(peer, tables.self.name, ListTables, { status: "available" })
-    .catch((error) => {
-      if (error instanceof StoreError) return undefined;
-      throw error;
-    });
+    .catch(unlessRefused);
   const there = found?.tables.find((one) => one.name === name);
   if (there === undefined) return unknown;
   return { remotePartitions: there.partitionCount, remoteReplicas: there.maxReplicaCount };
@@ -261,11 +261,7 @@ async function acquaint(
   const { self, clusters } = tables;
   const others = clusters.filter(({ id }) => [...dups.values()].some((dup) => dup.cluster === id));
   const pairs = others.flatMap((other) => [[other, peer], [peer, other]] as const);
-  await Promise.all(pairs.map(async ([to, add]) => {
-    await makeKnown(peers, self, to, add).catch((error) => {
-      if (!(error instanceof StoreError)) throw error;
-    });
-  }));
+  await Promise.all(pairs.map(([to, add]) => makeKnown(peers, self, to, add).catch(unlessRefused)));
 }
 
 /** One cluster learns of another one. @throws {StoreError} */

@@ -2,6 +2,7 @@
 // partitions that stand out, and starts the search for hot keys there if it is told to. A standby asks no server. What
 // it knows is told at /meta/load, in the dashboard, by metrics and to `hotspots` of the shell.
 
+import { inParallel } from "../../../src/base/async.ts";
 import { formatPartition, indexOf, type TableId, tableOf } from "../../../src/base/ids.ts";
 import type { Logger } from "../../../src/observe/logger.ts";
 import type { RpcClient } from "../../../src/rpc/contract.ts";
@@ -12,10 +13,10 @@ import {
   type Latencies,
   type LatencySums,
   type Rates,
+  requestRate,
 } from "../../cluster/load_rates.ts";
 import { type LoadAnswer, PackedLoad } from "../../cluster/packed_load.ts";
 import { PartitionRates } from "../../cluster/partition_rates.ts";
-import { inParallel } from "../in_parallel.ts";
 import { type Hotspot, type HotspotSettings, HotspotWatch } from "./hotspots.ts";
 import {
   LoadHistory,
@@ -155,6 +156,12 @@ export class Collector {
     return this.#last.numbers.get(node);
   }
 
+  /** Requests per second of a partition, both kinds; `undefined` before the second round. */
+  rateOf(partition: number): { read: number; write: number } | undefined {
+    const rates = this.rates.get(partition);
+    return rates && { read: requestRate(rates, "read"), write: requestRate(rates, "write") };
+  }
+
   /** Bytes of all replicas of a table. */
   bytesOf(tableId: number): number {
     return this.#last.bytes.get(tableId) ?? 0;
@@ -171,7 +178,7 @@ export class Collector {
   }
 
   /** Partitions that stand out. */
-  get hotspots(): readonly KnownHotspot[] {
+  get hotPartitions(): readonly KnownHotspot[] {
     return this.#hotspots;
   }
 

@@ -15,7 +15,6 @@ import {
 } from "../../cluster/load_rates.ts";
 import type { RemoteCommands } from "../../server/remote_commands.ts";
 import { Collector, type CollectorSettings, hotspotRow } from "./collector.ts";
-import type { LoadPoint, ServerNumbers } from "./load_history.ts";
 import type { MetaAsk } from "./meta_ask.ts";
 import { askSlow, type SlowAnswer, type SlowQuery } from "./slow_requests.ts";
 import { type AvailabilityShares, Prober, type ProberSettings } from "./prober.ts";
@@ -51,18 +50,18 @@ export type WatchedLoad = Pick<
 >;
 
 /** See the file comment. */
-export class Watching {
+export class Watching extends Collector {
   readonly #ask: MetaAsk;
   readonly #metrics: Metrics["meta"];
   readonly #client: RpcClient;
-  readonly #collector: Collector;
   readonly #prober: Prober;
 
   constructor({ ask, address, openClient, settings, metrics, logger }: WatchingOptions) {
+    const client = openClient();
+    super({ ask, client, settings, logger });
     this.#ask = ask;
     this.#metrics = metrics;
-    this.#client = openClient();
-    this.#collector = new Collector({ ask, client: this.#client, settings, logger });
+    this.#client = client;
     this.#prober = new Prober({
       ask,
       settings,
@@ -78,42 +77,10 @@ export class Watching {
     return this.#prober.shares;
   }
 
-  /** A dashboard is open: for a while load is collected faster. */
-  watch(): void {
-    this.#collector.watch();
-  }
-
-  /** The last minutes of load, oldest first. */
-  get points(): readonly LoadPoint[] {
-    return this.#collector.points;
-  }
-
-  /** Those of a longer time, fewer of each minute. @param from Unix ms */
-  pointsSince(from: number): readonly LoadPoint[] {
-    return this.#collector.pointsSince(from);
-  }
-
-  /** What a server uses; `undefined` if it did not answer. */
-  numbersOf(node: string): ServerNumbers | undefined {
-    return this.#collector.numbersOf(node);
-  }
-
-  /** Bytes of all replicas of a table. */
-  bytesOf(tableId: number): number {
-    return this.#collector.bytesOf(tableId);
-  }
-
-  /** Requests per second of a partition, both kinds; `undefined` before the second round. */
-  rateOf(partition: number): { read: number; write: number } | undefined {
-    const rates = this.#collector.rates.get(partition);
-    if (rates === undefined) return undefined;
-    return { read: requestRate(rates, "read"), write: requestRate(rates, "write") };
-  }
-
   /** Partitions that stand out, worst first. */
   async hotspots(): Promise<HotspotRow[]> {
     const names = await this.#tableNames();
-    return this.#collector.hotspots.toSorted((a, b) => b.score - a.score).map((hotspot) =>
+    return this.hotPartitions.toSorted((a, b) => b.score - a.score).map((hotspot) =>
       hotspotRow(hotspot, names.get(tableOf(hotspot.partition)) ?? "")
     );
   }
@@ -121,7 +88,7 @@ export class Watching {
   /** Load by table, and by partition of the table that is named. */
   async load(table: string | undefined): Promise<Record<string, unknown>> {
     const names = await this.#tableNames();
-    const { tables, latencies } = this.#collector;
+    const { tables, latencies } = this;
     const shown: Record<string, unknown> = {};
     for (const [tableId, name] of names) {
       if (table !== undefined && name !== table) continue;
@@ -164,8 +131,8 @@ export class Watching {
     };
   }
 
-  async close(): Promise<void> {
-    this.#collector.close();
+  override async close(): Promise<void> {
+    super.close();
     await this.#prober.close();
     await this.#client.close();
   }
@@ -176,7 +143,7 @@ export class Watching {
   }
 
   #partitionsOf(tableId: number): Record<string, unknown> {
-    const own = [...this.#collector.rates.ofTable(tableId)];
+    const own = [...this.rates.ofTable(tableId)];
     return Object.fromEntries(
       own.map(([partition, rates]) => [formatPartition(partition), shownRates(rates)]),
     );

@@ -9,7 +9,7 @@ import {
   DUP_PREFIX,
   tableDups,
 } from "../../schema/dup_records.ts";
-import type { MetaBody, StoredValue, Token } from "../state/io.ts";
+import { type MetaBody, putChange, type StoredValue, type Token } from "../state/io.ts";
 import {
   fail,
   failDenied,
@@ -44,13 +44,9 @@ export function onClusters(
   if (problem !== undefined) return fail(s, token, Err.INVALID_ARGUMENT, problem);
   if (busy) return fail(s, token, Err.BUSY, "The clusters are being changed; try again");
   const next = [...records.filter(({ id }) => id !== add.id), add].sort((a, b) => a.id - b.id);
-  const value = clustersValue(next);
   reign.clusters.busy = true;
   reign.waiting.add(token);
-  const change = version < 0
-    ? { op: "create" as const, path: CLUSTERS_PATH, value }
-    : { op: "set" as const, path: CLUSTERS_PATH, value, version };
-  write(s, reign, [change], ([stored]) => {
+  write(s, reign, [putChange(CLUSTERS_PATH, clustersValue(next), version)], ([stored]) => {
     reign.clusters = { records: next, version: stored!, busy: false };
     // Servers ship to them.
     for (const node of reign.detector.nodes) node.syncHint++;

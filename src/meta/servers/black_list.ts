@@ -3,16 +3,8 @@
 
 import { Err } from "../../base/errors.ts";
 import type { MetaBody, Token } from "../state/io.ts";
-import {
-  fail,
-  failDenied,
-  type MetaState,
-  note,
-  type Reign,
-  reply,
-  write,
-} from "../state/meta_state.ts";
-import { BLACK_LIST_PATH, nodeListValue } from "../state/stored.ts";
+import { fail, type MetaState, note, type Reign, reply } from "../state/meta_state.ts";
+import { storeLists } from "./drain.ts";
 
 /** Characters of a server's name; a host has at most 253. */
 const NAME_MAX = 300;
@@ -26,7 +18,7 @@ export function onBlackList(
   { action, node }: MetaBody<"blackList">,
   token: Token,
 ): void {
-  const { nodes, version, busy } = reign.blackList;
+  const { nodes, busy } = reign.blackList;
   const next = new Set(nodes);
   if (action === "add") next.add(node);
   if (action === "remove") next.delete(node);
@@ -45,19 +37,10 @@ export function onBlackList(
   }
   if (next.size === nodes.size) return reply<"blackList">(s, token, { nodes: [...nodes] });
   if (busy) return fail(s, token, Err.BUSY, "The blacklist is being changed; try again");
-  reign.blackList.busy = true;
   reign.waiting.add(token);
-  const value = nodeListValue([...next]);
-  const change = version < 0
-    ? { op: "create" as const, path: BLACK_LIST_PATH, value }
-    : { op: "set" as const, path: BLACK_LIST_PATH, value, version };
-  write(s, reign, [change], ([stored]) => {
-    reign.blackList = { nodes: next, version: stored!, busy: false };
+  storeLists(s, reign, { blackList: next }, () => {
     reign.nextCureAt = s.now.mono;
     note(s, "blackList", { node, action });
     reply<"blackList">(s, token, { nodes: [...next] });
-  }, (reason) => {
-    reign.blackList.busy = false;
-    failDenied(s, token, reason);
-  });
+  }, token);
 }

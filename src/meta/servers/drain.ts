@@ -5,7 +5,7 @@
 import { Err } from "../../base/errors.ts";
 import type { NodeId } from "../../base/ids.ts";
 import { membersOf } from "../state/config_change.ts";
-import type { MetaBody, StoreChange, Token } from "../state/io.ts";
+import { type MetaBody, putChange, type Token } from "../state/io.ts";
 import { allows } from "../state/levels.ts";
 import {
   fail,
@@ -18,10 +18,14 @@ import {
   reply,
   write,
 } from "../state/meta_state.ts";
-import { DRAINED_PATH, FORGOTTEN_PATH, nodeListValue } from "../state/stored.ts";
+import { BLACK_LIST_PATH, DRAINED_PATH, FORGOTTEN_PATH, nodeListValue } from "../state/stored.ts";
 
 /** Where each list is stored. */
-const PATHS = { drained: DRAINED_PATH, forgotten: FORGOTTEN_PATH } as const;
+const PATHS = {
+  drained: DRAINED_PATH,
+  forgotten: FORGOTTEN_PATH,
+  blackList: BLACK_LIST_PATH,
+} as const;
 type Lists = { readonly [Name in keyof typeof PATHS]?: ReadonlySet<NodeId> };
 
 /** Whether the server gets nothing new: an operator empties it, or it is about to end. */
@@ -68,7 +72,7 @@ function isBusy({ drained, forgotten }: Reign): boolean {
 }
 
 /** Writes the lists that are given, all or none; `done` runs when they are stored. */
-function storeLists(
+export function storeLists(
   s: MetaState,
   reign: Reign,
   lists: Lists,
@@ -76,27 +80,20 @@ function storeLists(
   token?: Token,
 ): void {
   const names = Object.keys(lists) as (keyof Lists)[];
-  const changes = names.map((name): StoreChange => {
-    const { version } = reign[name];
-    reign[name].busy = true;
-    const [path, value] = [PATHS[name], nodeListValue([...lists[name]!])];
-    return version < 0 ? { op: "create", path, value } : { op: "set", path, value, version };
-  });
-  write(
-    s,
-    reign,
-    changes,
-    (versions) => {
-      for (const [i, name] of names.entries()) {
-        reign[name] = { nodes: lists[name]!, version: versions[i]!, busy: false };
-      }
-      done();
-    },
-    token === undefined ? undefined : ((reason) => {
-      for (const name of names) reign[name].busy = false;
-      failDenied(s, token, reason);
-    }),
+  for (const name of names) reign[name].busy = true;
+  const changes = names.map((name) =>
+    putChange(PATHS[name], nodeListValue([...lists[name]!]), reign[name].version)
   );
+  const denied = (reason: string) => {
+    for (const name of names) reign[name].busy = false;
+    failDenied(s, token, reason);
+  };
+  write(s, reign, changes, (versions) => {
+    for (const [i, name] of names.entries()) {
+      reign[name] = { nodes: lists[name]!, version: versions[i]!, busy: false };
+    }
+    done();
+  }, token === undefined ? undefined : denied);
 }
 
 /** Forgets a server that is gone for good: it is no longer listed, counted or expected. */

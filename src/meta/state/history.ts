@@ -4,7 +4,7 @@
 // a server hears only of what is stored. Rules: docs/internals/meta.md, "Detecting a stale metadata store".
 
 import { NO_MARK, type StoreMark } from "../../schema/types.ts";
-import type { StoreChange } from "./io.ts";
+import { putChange, type StoreChange } from "./io.ts";
 import {
   type History,
   HISTORY_PATH,
@@ -67,11 +67,7 @@ export function rebuiltHistory({ version }: History, told: number): History {
 
 /** Writes a history. */
 export function historyChange(history: History): StoreChange {
-  const { version } = history;
-  const value = historyValue(history);
-  return version < 0
-    ? { op: "create", path: HISTORY_PATH, value }
-    : { op: "set", path: HISTORY_PATH, value, version };
+  return putChange(HISTORY_PATH, historyValue(history), history.version);
 }
 
 /** What servers are told; nothing while it is in doubt whether this is the newest store. */

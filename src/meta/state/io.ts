@@ -137,6 +137,11 @@ export type StoreChange =
     readonly version: number;
   };
 
+/** The change that gives a node a value. @param version Of the stored node; -1 creates it. */
+export function putChange(path: string, value: Uint8Array, version: number): StoreChange {
+  return version < 0 ? { op: "create", path, value } : { op: "set", path, value, version };
+}
+
 /**
  * How a store effect ended. `refused`: a condition did not hold or the reign is over; nothing
  * changed. `denied`: the store does not take such a change now, for want of room or rights; nothing

@@ -4,7 +4,7 @@
 
 import type { TableInfo } from "../../schema/types.ts";
 import type { ClusterState, TableState } from "../state/cluster_state.ts";
-import type { StoreChange } from "../state/io.ts";
+import { putChange, type StoreChange } from "../state/io.ts";
 import { namesPath, type TableName, tableNamesValue } from "../state/stored.ts";
 
 /** A table is remembered with so many names: their node must fit into any store. */
@@ -50,6 +50,5 @@ export function namesChange(
   { info: { tableId }, namesVersion: version }: TableState,
   names: readonly TableName[],
 ): StoreChange {
-  const [path, value] = [namesPath(tableId), tableNamesValue(names)];
-  return version < 0 ? { op: "create", path, value } : { op: "set", path, value, version };
+  return putChange(namesPath(tableId), tableNamesValue(names), version);
 }

@@ -11,7 +11,7 @@ import {
   type RoleRecord,
   type UserRecord,
 } from "../../schema/access.ts";
-import type { StoreChange, StoredValue, Token } from "../state/io.ts";
+import { putChange, type StoreChange, type StoredValue, type Token } from "../state/io.ts";
 import {
   fail,
   failDenied,
@@ -80,11 +80,6 @@ interface NextUsers {
   readonly roles?: ReadonlyMap<string, RoleRecord>;
 }
 
-/** A node that may not be there yet, under a new value. */
-function changeOf(path: string, value: Uint8Array, version: number): StoreChange {
-  return version < 0 ? { op: "create", path, value } : { op: "set", path, value, version };
-}
-
 /** Stores the next users and roles; `done` runs when they are. */
 export function storeUsers(
   s: MetaState,
@@ -100,14 +95,14 @@ export function storeUsers(
   const { byName = users.byName, roles = users.roles } = next;
   const changes: StoreChange[] = [];
   if (next.byName !== undefined) {
-    changes.push(changeOf(USERS_PATH, usersValue([...byName.values()]), users.version));
+    changes.push(putChange(USERS_PATH, usersValue([...byName.values()]), users.version));
   }
   if (next.roles !== undefined) {
     // Later than every member was made, whatever the clock says: see `readRoles`.
     const made = [...byName.values()].map(({ createdAt }) => createdAt);
     const changedAt = Math.max(Math.floor(s.now.wall / 1000), ...made);
     const value = rolesValue([...roles.values()], changedAt);
-    changes.push(changeOf(ROLES_PATH, value, users.rolesVersion));
+    changes.push(putChange(ROLES_PATH, value, users.rolesVersion));
   }
   write(s, reign, changes, (stored) => {
     const versionOf = (path: string, before: number) =>

@@ -80,8 +80,8 @@ Deno.test("Collector finds the hot partition, starts a search, and forgets when 
     },
   });
   try {
-    await waitFor(() => Promise.resolve(collector.hotspots.length > 0));
-    const [hot] = collector.hotspots;
+    await waitFor(() => Promise.resolve(collector.hotPartitions.length > 0));
+    const [hot] = collector.hotPartitions;
     assert.deepEqual([hot!.partition, hot!.kind, hot!.rate, hot!.address], [
       ...[partitionId(1, 3), "read", 2000, "a:2"],
     ]);
@@ -96,7 +96,7 @@ Deno.test("Collector finds the hot partition, starts a search, and forgets when 
     assert.equal(collector.numbersOf("dead:1"), undefined);
     servers.leads = false;
     await waitFor(() => Promise.resolve(collector.points.length === 0));
-    assert.deepEqual([collector.hotspots.length, [...collector.rates.tables].length], [0, 0]);
+    assert.deepEqual([collector.hotPartitions.length, [...collector.rates.tables].length], [0, 0]);
   } finally {
     collector.close();
   }

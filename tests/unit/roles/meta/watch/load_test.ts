@@ -11,7 +11,7 @@ import { type LoadAnswer, PackedLoad } from "../../../../../roles/cluster/packed
 import { PartitionRates } from "../../../../../roles/cluster/partition_rates.ts";
 import { registerLoad } from "../../../../../roles/replica/shard/load_handlers.ts";
 import { RequestMetrics } from "../../../../../roles/server/request_metrics.ts";
-import { Availability } from "../../../../../roles/meta/watch/availability.ts";
+import { Availability } from "../../../../../roles/meta/watch/prober.ts";
 import { HotspotWatch } from "../../../../../roles/meta/watch/hotspots.ts";
 import { partitionId } from "../../../../../src/base/ids.ts";
 import { Prng } from "../../../../../src/base/prng.ts";
