@@ -4,7 +4,7 @@
 
 import { showCharts } from "./charts.js";
 import { fetchJson, logIn, logOut, lookWhoIsHere, onUser } from "./pages/api.js";
-import { button, element, link } from "./pages/dom.js";
+import { alertOf, button, element, link, quiet } from "./pages/dom.js";
 import { formButton } from "./pages/forms.js";
 import {
   chooseTables,
@@ -143,7 +143,7 @@ async function go() {
   if (page === undefined) return await step();
   freshness.textContent = "";
   void ask().then(showFacts, () => {});
-  holder.append(element("p", { text: "Loading", className: "quiet" }));
+  holder.append(quiet("Loading"));
   try {
     const module = await page.load();
     document.title = `${module.title} · pegasus`;
@@ -155,13 +155,7 @@ async function go() {
     document.body.dataset.state = "shown";
   } catch (error) {
     if (own !== turn) return;
-    const again = button("Try again", () => void go());
-    const text = element("p", {
-      text: error.message,
-      className: "problem",
-      attributes: { role: "alert" },
-    });
-    holder.replaceChildren(text, again);
+    holder.replaceChildren(alertOf(error.message), button("Try again", () => void go()));
   }
 }
 

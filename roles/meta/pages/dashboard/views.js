@@ -3,7 +3,18 @@
 
 import { compact } from "./charts.js";
 import { formButton } from "./pages/forms.js";
-import { bytes, counted, element, link, replace, tableOf } from "./pages/dom.js";
+import {
+  bytes,
+  choice,
+  counted,
+  duration,
+  element,
+  link,
+  quiet,
+  replace,
+  tableOf,
+  wordsCell,
+} from "./pages/dom.js";
 
 const LEVELS = {
   critical: { sign: "✖", word: "Critical" },
@@ -107,10 +118,9 @@ function version(build) {
 export function showMetas({ metas, at }) {
   const rows = metas.map(({ address, state, build }) => {
     const isDead = state === "dead";
-    const className = `${isDead ? "critical" : "good"}-text words`;
     const cells = [
       address,
-      element("td", { text: isDead ? "✖ DEAD" : `✔ ${state}`, className }),
+      isDead ? wordsCell("✖ DEAD", "critical-text") : wordsCell(`✔ ${state}`, "good-text"),
       version(build),
       build ? age(Math.max(0, at - build.startedAt)) : "-",
       build?.residentBytes ? bytes(build.residentBytes) : "-",
@@ -130,14 +140,8 @@ export function showServers({ nodes }) {
   const rows = nodes.map((node) => {
     const { alive, numbers } = node;
     const state = alive
-      ? element("td", {
-        text: node.draining ? "✔ draining" : "✔ alive",
-        className: "good-text words",
-      })
-      : element("td", {
-        text: `✖ DEAD ${age(node.beaconAgeMs)}`,
-        className: "critical-text words",
-      });
+      ? wordsCell(node.draining ? "✔ draining" : "✔ alive", "good-text")
+      : wordsCell(`✖ DEAD ${age(node.beaconAgeMs)}`, "critical-text");
     const told = numbers === null
       ? ["-", "-", disk(node), "-", "-", "-"].map((text) => nothing(text, alive))
       : [
@@ -174,9 +178,7 @@ function disk({ diskTotalBytes, diskFreeBytes }) {
 
 function age(ms) {
   const seconds = Math.round(ms / 1000);
-  if (seconds >= 172_800) return `${Math.floor(seconds / 86_400)} d`;
-  if (seconds >= 7200) return `${Math.floor(seconds / 3600)} h`;
-  return seconds < 120 ? `${seconds} s` : `${Math.floor(seconds / 60)} min`;
+  return seconds >= 172_800 ? `${Math.floor(seconds / 86_400)} d` : duration(seconds);
 }
 
 /** The tables that the charts can show. */
@@ -185,11 +187,7 @@ export function chooseTables(select, tables) {
   const shown = [...select.options].map(({ value }) => value);
   if (names.join("\n") === shown.join("\n")) return;
   const { value } = select;
-  select.replaceChildren(...names.map((name) => {
-    const option = element("option", { text: name || "all tables" });
-    option.value = name;
-    return option;
-  }));
+  select.replaceChildren(...choice(names.map((name) => [name, name || "all tables"])));
   select.value = names.includes(value) ? value : "";
 }
 
@@ -205,12 +203,10 @@ export function showTables({ tables, totals }) {
     const isBad = partitions.some(({ health }) =>
       health === "unwritable" || health === "unreadable"
     );
+    const [sign, className] = isBad ? ["✖", "critical-text"] : ["▲", "warning-text"];
     const health = ill === 0
-      ? element("td", { text: "✔ healthy", className: "good-text words" })
-      : element("td", {
-        text: `${isBad ? "✖" : "▲"} ${ill}/${partitions.length} not healthy`,
-        className: `${isBad ? "critical" : "warning"}-text words`,
-      });
+      ? wordsCell("✔ healthy", "good-text")
+      : wordsCell(`${sign} ${ill}/${partitions.length} not healthy`, className);
     const reads = [compact(rates.readsPerSecond), rates.readP50Ms, rates.readP99Ms];
     const writes = [compact(rates.writesPerSecond), rates.writeP50Ms, rates.writeP99Ms];
     const numbers = [...reads, ...writes].map((value) =>
@@ -258,9 +254,7 @@ export function showPartitions({ tables, totals, nodes, hotspots }) {
   });
   const more = totals.tables - drawn;
   const note = totals.tables === 0 ? "No tables yet" : `${counted(more, "more table")} not shown`;
-  const last = more > 0 || totals.tables === 0
-    ? [element("p", { text: note, className: "quiet" })]
-    : [];
+  const last = more > 0 || totals.tables === 0 ? [quiet(note)] : [];
   replace(holder, ...maps, ...last);
 }
 
@@ -351,6 +345,13 @@ const CHANGE_WORDS = {
   DROP_PARTITION: "was dropped with its table",
 };
 
+const NODE_EVENTS = {
+  nodeDead: { text: "Server is dead", bad: true },
+  nodeLeft: { text: "Server was stopped" },
+  nodeAlive: { text: "Server is alive" },
+  nodeRestarted: { text: "Server restarted", bad: true },
+};
+
 /** Changes of configurations and servers, newest first. */
 export function showChanges({ changes }) {
   const rows = changes.map(({ at, event, details }) => {
@@ -358,20 +359,16 @@ export function showChanges({ changes }) {
     const cells = [new Date(at).toLocaleTimeString([], { hour12: false }), text, subject];
     return { cells, className: bad ? "warning" : "" };
   });
-  const none = element("p", {
-    text: "No changes since this meta server became leader.",
-    className: "quiet",
-  });
-  const shown = rows.length === 0 ? none : tableOf(["time", "event", "subject"], rows);
-  replace(find("#changes .scroll"), shown);
+  const none = "No changes since this meta server became leader.";
+  replace(find("#changes .scroll"), tableOf(["time", "event", "subject"], rows, none));
 }
 
 function changeWords(event, details) {
   if (event === "table") {
-    return { subject: String(details.name), text: `Table is ${details.status}`, bad: false };
+    return { subject: String(details.name), text: `Table is ${details.status}` };
   }
   if (event === "level") {
-    return { subject: "meta", text: `Function level is ${details.level}`, bad: false };
+    return { subject: "meta", text: `Function level is ${details.level}` };
   }
   if (event === "config") {
     const subject = [details.partition, details.table ?? []].flat().join(" ");
@@ -382,25 +379,12 @@ function changeWords(event, details) {
     const text = `${details.node} ${words}${isItself ? "" : primary}, ballot ${details.ballot}`;
     return { subject, text, bad };
   }
-  const node = String(details.node ?? "");
-  switch (event) {
-    case "nodeDead":
-      return { subject: node, text: "Server is dead", bad: true };
-    case "nodeLeft":
-      return { subject: node, text: "Server was stopped", bad: false };
-    case "nodeAlive":
-      return { subject: node, text: "Server is alive", bad: false };
-    case "nodeRestarted":
-      return { subject: node, text: "Server restarted", bad: true };
-    case "leading":
-      return { subject: "meta", text: "This meta server became leader", bad: false };
-    case "noCandidate":
-      return {
-        subject: String(details.partition ?? ""),
-        text: "No replica can become primary",
-        bad: true,
-      };
+  if (event === "leading") return { subject: "meta", text: "This meta server became leader" };
+  if (event === "noCandidate") {
+    const subject = String(details.partition ?? "");
+    return { subject, text: "No replica can become primary", bad: true };
   }
+  if (event in NODE_EVENTS) return { subject: String(details.node ?? ""), ...NODE_EVENTS[event] };
   const rest = Object.entries(details).map(([key, value]) => `${key} ${value}`).join(", ");
-  return { subject: event, text: rest, bad: false };
+  return { subject: event, text: rest };
 }

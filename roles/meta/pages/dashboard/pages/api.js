@@ -1,7 +1,7 @@
 // Operations of the cluster for the pages (docs/reference/admin-api.md): asks who is there when that is needed, asks people before
 // something is destroyed, waits for long work, and repeats a request whose answer was lost without doing it twice.
 
-import { button, element, labelled } from "./dom.js";
+import { alertOf, button, element, input, labelled, submitButton } from "./dom.js";
 
 const API = "/api/v1";
 const POLL_MS = 700;
@@ -80,18 +80,13 @@ export async function logOut() {
 function askWho(reason) {
   return new Promise((resolve, reject) => {
     const known = me?.user.startsWith("@") ? "" : me?.user ?? "";
-    const user = element("input", {
-      attributes: { autocomplete: "username", autofocus: known === "" },
+    const user = input({ autocomplete: "username", autofocus: known === "" }, known);
+    const password = input({
+      type: "password",
+      autocomplete: "current-password",
+      autofocus: known !== "",
     });
-    user.value = known;
-    const password = element("input", {
-      attributes: { type: "password", autocomplete: "current-password", autofocus: known !== "" },
-    });
-    const problem = element("p", {
-      text: reason,
-      className: "problem",
-      attributes: { role: "alert" },
-    });
+    const problem = alertOf(reason);
     const send = async (event) => {
       event.preventDefault();
       const [name, secret] = [user.value.trim(), password.value];
@@ -110,9 +105,7 @@ function askWho(reason) {
         labelled("User", user, "Leave empty to log in with the server's admin token"),
         labelled("Password", password),
         problem,
-        element("div", { className: "buttons" }, [
-          element("button", { text: "Log in", className: "main", attributes: { type: "submit" } }),
-        ]),
+        element("div", { className: "buttons" }, [submitButton("Log in")]),
       ]),
     ]);
     dialog.addEventListener("close", () => {

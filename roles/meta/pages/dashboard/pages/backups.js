@@ -2,7 +2,6 @@
 
 import { run } from "./api.js";
 import {
-  button,
   bytes,
   choice,
   element,
@@ -11,8 +10,9 @@ import {
   section,
   shown,
   tableOf,
+  wordsCell,
 } from "./dom.js";
-import { actionButton, buttonCell, formButton, openForm } from "./forms.js";
+import { actionButton, buttonCell, formButton } from "./forms.js";
 
 export const title = "Backups";
 
@@ -39,35 +39,24 @@ export async function show(holder, [chosen = ""]) {
   ]);
   const rows = backups.result.map((one) => {
     const tables = one.tables.map(({ name }) => name);
-    const opens = (text, operation, more, className) =>
-      button(
-        text,
-        () =>
-          void openForm(operation, {
-            title: text.replace("…", ""),
-            preset: { ...preset, ...more },
-            done: again,
-          }),
-        className,
-      );
     const isDone = one.state === "done";
+    const restore = {
+      table: tables[0],
+      timestamp: one.backup,
+      new_app_name: `${tables[0]}_restored`,
+    };
     return {
       cells: [
         at(one.cutAt || one.startedAt),
-        element("td", {
-          text: one.state,
-          className: isDone ? "good-text words" : "words",
-          title: one.detail,
-        }),
-        element("td", { text: namesText(tables), className: "words" }),
+        wordsCell(one.state, isDone ? "good-text" : "", one.detail),
+        wordsCell(namesText(tables)),
         bytes(one.bytesAll),
         buttonCell([
           ...(isDone
             ? [
-              opens("Restore…", "restore_app", {
-                table: tables[0],
-                timestamp: one.backup,
-                new_app_name: `${tables[0]}_restored`,
+              formButton("Restore…", "restore_app", {
+                preset: { ...preset, ...restore },
+                done: again,
               }),
             ]
             : []),
@@ -98,9 +87,7 @@ export async function show(holder, [chosen = ""]) {
       }),
     ]),
     section("Backups in this repository", [
-      rows.length === 0
-        ? element("p", { text: "No backups yet.", className: "quiet" })
-        : tableOf(["time", "state", "tables", "size", ""], rows),
+      tableOf(["time", "state", "tables", "size", ""], rows, "No backups yet."),
     ]),
     section("Backup policies", [shown(policies.result)]),
     section("Restores in the last week", [shown(restores.result)]),

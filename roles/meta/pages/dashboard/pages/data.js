@@ -3,21 +3,25 @@
 
 import { agree, openDialog, run } from "./api.js";
 import {
+  alertOf,
   button,
   bytes,
   choice,
   counted,
   duration,
   element,
+  input,
   labelled,
   link,
+  submitButton,
   tableOf,
 } from "./dom.js";
-import { openForm } from "./forms.js";
+import { formButton, openForm } from "./forms.js";
 import {
   bestForm,
   FORMS,
   keyText,
+  toBytes,
   typedKey,
   typedValue,
   valueText,
@@ -28,6 +32,8 @@ export const title = "Data";
 
 /** Of each value in the list. */
 const SHOWN_BYTES = 200;
+
+const KEY_FIELD = { type: "text", autocomplete: "off", spellcheck: "false" };
 
 const life = (ttl) => ttl < 0 ? "no expiry" : duration(ttl);
 
@@ -46,18 +52,12 @@ export async function show(holder, [name = ""], query) {
     "change",
     () => location.hash = `#data/${encodeURIComponent(choose.value)}`,
   );
-  const input = (key) => {
-    const made = element("input", {
-      attributes: { type: "text", autocomplete: "off", spellcheck: "false" },
-    });
-    made.value = query.get(key) ?? "";
-    return made;
-  };
+  const field = (key) => input(KEY_FIELD, query.get(key) ?? "");
   const fields = {
-    key: input("key"),
-    from: input("from"),
-    to: input("to"),
-    prefix: input("prefix"),
+    key: field("key"),
+    from: field("from"),
+    to: field("to"),
+    prefix: field("prefix"),
   };
   const form = choice(FORMS, query.get("as") ?? "text");
   const count = choice(["20", "50", "200", "1000"], query.get("rows") ?? "50");
@@ -159,30 +159,14 @@ export async function show(holder, [name = ""], query) {
     labelled("Sort keys from", fields.from),
     labelled("up to", fields.to),
     labelled("Hash key prefix", fields.prefix),
-    element("button", { text: "Search", className: "main", attributes: { type: "submit" } }),
+    submitButton("Search"),
   ]);
   const tools = element("div", { className: "tools" }, [
     labelled("Values as", form),
     labelled("Rows", count),
     button("New row…", () => void openRow(table, undefined, load)),
-    button(
-      "Largest rows",
-      () =>
-        void openForm("top_rows", {
-          title: "Largest rows",
-          preset: { table, order: "largest" },
-          isReady: true,
-        }),
-    ),
-    button(
-      "Oldest rows",
-      () =>
-        void openForm("top_rows", {
-          title: "Oldest rows",
-          preset: { table, order: "oldest" },
-          isReady: true,
-        }),
-    ),
+    formButton("Largest rows", "top_rows", { preset: { table, order: "largest" }, isReady: true }),
+    formButton("Oldest rows", "top_rows", { preset: { table, order: "oldest" }, isReady: true }),
     button("Download…", () => void download(table)),
     link(`About ${table}`, `#table/${encodeURIComponent(table)}`),
   ]);
@@ -215,13 +199,7 @@ async function openRow(table, listed, changed) {
     await agree("This row no longer exists.", "OK");
     return changed();
   }
-  const key = (value) => {
-    const made = element("input", {
-      attributes: { type: "text", readonly: !isNew, spellcheck: "false", autocomplete: "off" },
-    });
-    made.value = value === undefined ? "" : keyText(value);
-    return made;
-  };
+  const key = (value) => input({ ...KEY_FIELD, readonly: !isNew }, isNew ? "" : keyText(value));
   const [hashKey, sortKey] = [key(row?.hash_key), key(row?.sort_key)];
   const form = choice(FORMS, isNew ? "text" : bestForm(row.value));
   const value = element("textarea", { attributes: { rows: 14, spellcheck: "false" } });
@@ -230,11 +208,9 @@ async function openRow(table, listed, changed) {
   value.value = put;
   let current = form.value;
   const typed = () => typedValue(withLineEnds(value.value, put), current);
-  const ttl = element("input", {
-    attributes: { type: "number", min: 0, placeholder: "no expiry" },
-  });
-  ttl.value = isNew || row.ttl < 0 ? "" : row.ttl;
-  const problem = element("p", { className: "problem", attributes: { role: "alert" } });
+  const ttl = input({ type: "number", min: 0, placeholder: "no expiry" });
+  if (!isNew && row.ttl >= 0) ttl.value = row.ttl;
+  const problem = alertOf("");
   form.addEventListener("change", () => {
     try {
       put = valueText(typed(), form.value);
@@ -304,7 +280,7 @@ async function openRow(table, listed, changed) {
       problem,
       element("div", { className: "buttons" }, [
         ...(isNew ? [] : [button("Delete…", remove, "danger")]),
-        element("button", { text: "Save", className: "main", attributes: { type: "submit" } }),
+        submitButton("Save"),
       ]),
     ]),
   ], "large");
@@ -318,13 +294,10 @@ async function download(table) {
     preset: { table, format: "csv" },
     done({ result }) {
       const isText = typeof result === "string";
-      const content = isText
-        ? result
-        : Uint8Array.from(atob(result.base64), (char) => char.charCodeAt(0));
       const isCsv = isText && result.startsWith("hash_key_base64,");
       const ending = !isText ? "parquet" : isCsv ? "csv" : "jsonl";
       const address = URL.createObjectURL(
-        new Blob([content], { type: "application/octet-stream" }),
+        new Blob([toBytes(result)], { type: "application/octet-stream" }),
       );
       const made = element("a", { attributes: { href: address, download: `${table}.${ending}` } });
       made.click();

@@ -25,6 +25,30 @@ export function button(text, click, className = "") {
   });
 }
 
+export function submitButton(text) {
+  return element("button", { text, className: "main", attributes: { type: "submit" } });
+}
+
+export function input(attributes, value = "") {
+  const made = element("input", { attributes });
+  made.value = value;
+  return made;
+}
+
+export function quiet(text) {
+  return element("p", { text, className: "quiet" });
+}
+
+/** What went wrong; a screen reader says it at once. */
+export function alertOf(text) {
+  return element("p", { text, className: "problem", attributes: { role: "alert" } });
+}
+
+/** A cell with words, which stand at its left. */
+export function wordsCell(text, className = "", title) {
+  return element("td", { text, className: `${className} words`.trim(), title });
+}
+
 export function link(text, href, title) {
   return element("a", { text, title, attributes: { href } });
 }
@@ -83,14 +107,16 @@ const WORDS = new Set(["state", "health", "subject", "event", "action", "details
 /** A phone's browser takes seconds for some thousand rows. */
 const DRAWN_MAX = 200;
 
-/** A table of rows of cells: strings or elements. Of many it shows the first ones that have the words a user looks for. */
-export function tableOf(headings, rows) {
+/**
+ * A table of rows of cells: strings or elements. Of many it shows the first ones that have the words a user looks for;
+ * of none the text `none`, if there is one.
+ */
+export function tableOf(headings, rows, none) {
+  if (rows.length === 0 && none !== undefined) return quiet(none);
   if (rows.length <= DRAWN_MAX) return drawn(headings, rows);
   const textOf = (cell) => cell instanceof Node ? cell.textContent : String(cell ?? "");
   const texts = rows.map(({ cells }) => cells.map(textOf).join(" ").toLowerCase());
-  const find = element("input", {
-    attributes: { type: "search", placeholder: "Find a row", "aria-label": "Find a row" },
-  });
+  const find = input({ type: "search", placeholder: "Find a row", "aria-label": "Find a row" });
   const count = element("span", { className: "quiet" });
   const table = element("div");
   const draw = () => {
@@ -153,11 +179,9 @@ const NUMBER = /^-?\d+(\.\d+)?$/;
 
 /** Whatever an operation answers: a table for a list of objects, names and values for one, text else. */
 export function shown(result) {
-  if (result === null || result === undefined) {
-    return element("p", { text: "No result", className: "quiet" });
-  }
+  if (result === null || result === undefined) return quiet("No result");
   if (Array.isArray(result)) {
-    if (result.length === 0) return element("p", { text: "None", className: "quiet" });
+    if (result.length === 0) return quiet("None");
     if (result.every((one) => typeof one !== "object" || one === null)) {
       return element("ul", {}, result.map((one) => element("li", { text: String(one) })));
     }

@@ -2,7 +2,17 @@
 // form already.
 
 import { agree, describe, openDialog, run } from "./api.js";
-import { button, choice, element, labelled, shown } from "./dom.js";
+import {
+  alertOf,
+  button,
+  choice,
+  element,
+  input,
+  labelled,
+  quiet,
+  shown,
+  submitButton,
+} from "./dom.js";
 
 /** What the page does by itself. */
 const HIDDEN = new Set(["yes"]);
@@ -30,17 +40,14 @@ const WORDS = {
 
 let lists = 0;
 
+/** The element for an argument, the names that it offers, and how to read it if that is not its text. */
 async function control(name, schema, value) {
   if (name === "backup_provider_type") {
     const { result: stores } = await run("backup_stores").catch(() => ({ result: [] }));
-    const made = choice(stores, value ?? stores[0]);
-    return { made, read: () => made.value || undefined };
+    return { made: choice(stores, value ?? stores[0]) };
   }
-  const kind = schema.enum ? "choice" : schema.type;
-  if (kind === "choice") {
-    const made = choice([["", "-"], ...schema.enum], value ?? "");
-    return { made, read: () => made.value || undefined };
-  }
+  if (schema.enum) return { made: choice([["", "-"], ...schema.enum], value ?? "") };
+  const kind = schema.type;
   if (kind === "boolean") {
     const made = element("input", { attributes: { type: "checkbox" } });
     made.checked = value === true;
@@ -49,27 +56,18 @@ async function control(name, schema, value) {
   if (LONG.has(name) || kind === "array") {
     const made = element("textarea", { attributes: { rows: 4 } });
     made.value = Array.isArray(value) ? value.join("\n") : value ?? "";
-    const read = () =>
-      made.value === "" ? undefined : kind === "array" ? made.value.split("\n") : made.value;
-    return { made, read };
+    if (kind !== "array") return { made };
+    return { made, read: () => made.value === "" ? undefined : made.value.split("\n") };
   }
   const isSecret = name === "password";
-  const made = element("input", {
-    attributes: {
-      type: isSecret ? "password" : kind === "integer" ? "number" : "text",
-      autocomplete: isSecret ? "new-password" : "off",
-    },
-  });
-  made.value = value ?? "";
+  const type = isSecret ? "password" : kind === "integer" ? "number" : "text";
+  const made = input({ type, autocomplete: isSecret ? "new-password" : "off" }, value ?? "");
   const names = await NAMES[schema["x-names"]]?.().catch(() => []);
-  if (names === undefined || names.length === 0) {
-    return { made, read: () => made.value === "" ? undefined : made.value };
-  }
+  if (names === undefined || names.length === 0) return { made };
   const id = `names${++lists}`;
   made.setAttribute("list", id);
   const offered = names.map((one) => element("option", { attributes: { value: one } }));
-  const list = element("datalist", { attributes: { id } }, offered);
-  return { made, list, read: () => made.value === "" ? undefined : made.value };
+  return { made, list: element("datalist", { attributes: { id } }, offered) };
 }
 
 /** What is wanted first, and what most people leave as it is. */
@@ -81,7 +79,7 @@ async function fieldsOf(schema, preset) {
     if (HIDDEN.has(name)) continue;
     const { made, list, read } = await control(name, declared, preset[name]);
     if (required.has(name)) made.required = true;
-    readers.set(name, read);
+    readers.set(name, read ?? (() => made.value || undefined));
     const field = labelled(WORDS[name] ?? name.replaceAll("_", " "), made, declared.description);
     if (list !== undefined) field.append(list);
     const isFirst = required.has(name) || declared["x-argument"] || name in preset ||
@@ -103,18 +101,14 @@ export async function openForm(operation, { preset = {}, title, done, isReady = 
   const rules = (post.description ?? "").split(/\n.*\n\n {4}/)[0].replaceAll("\n", " ").trim();
   const { first, more, readers } = await fieldsOf(schema, preset);
   const status = element("div", { className: "outcome", attributes: { "aria-live": "polite" } });
-  const submit = element("button", {
-    text: title ?? "Run",
-    className: "main",
-    attributes: { type: "submit" },
-  });
+  const submit = submitButton(title ?? "Run");
   const send = async (event) => {
     event.preventDefault();
     const args = {};
     for (const [name, read] of readers) if (read() !== undefined) args[name] = read();
     submit.disabled = true;
-    status.replaceChildren(element("p", { text: "Running", className: "quiet" }));
-    const progress = (text) => status.replaceChildren(element("p", { text, className: "quiet" }));
+    const progress = (text) => status.replaceChildren(quiet(text));
+    progress("Running");
     try {
       const answer = await run(operation, args, { progress });
       if (done !== undefined) {
@@ -128,16 +122,14 @@ export async function openForm(operation, { preset = {}, title, done, isReady = 
       });
       status.replaceChildren(head, shown(answer.result), ...notes);
     } catch (error) {
-      status.replaceChildren(
-        element("p", { text: error.message, className: "problem", attributes: { role: "alert" } }),
-      );
+      status.replaceChildren(alertOf(error.message));
     } finally {
       submit.disabled = false;
     }
   };
   const children = [
     element("p", { text: post.summary }),
-    ...(rules === "" ? [] : [element("p", { text: rules, className: "quiet" })]),
+    ...(rules === "" ? [] : [quiet(rules)]),
     ...first,
     ...(more.length === 0
       ? []
@@ -154,12 +146,8 @@ export async function openForm(operation, { preset = {}, title, done, isReady = 
 }
 
 /** A button that opens a form. */
-export function formButton(text, operation, options = {}, className = "") {
-  return button(
-    text,
-    () => void openForm(operation, { title: text.replace("…", ""), ...options }),
-    className,
-  );
+export function formButton(text, operation, options = {}) {
+  return button(text, () => void openForm(operation, { title: text.replace("…", ""), ...options }));
 }
 
 /**
@@ -180,11 +168,7 @@ export function actionButton(
       done(await run(operation, args));
     } catch (error) {
       if (error.status === 0) return;
-      openDialog(
-        "Error",
-        [element("p", { text: error.message, className: "problem" })],
-        "small",
-      );
+      openDialog("Error", [element("p", { text: error.message, className: "problem" })], "small");
     } finally {
       made.disabled = false;
     }

@@ -1,7 +1,7 @@
 // Everything that can be done to the cluster, found by a word of the task. What has no button elsewhere has its form here.
 
 import { describe } from "./api.js";
-import { button, element, labelled, section } from "./dom.js";
+import { button, element, input, labelled, section } from "./dom.js";
 import { openForm } from "./forms.js";
 
 export const title = "All commands";
@@ -11,10 +11,10 @@ export async function show(holder, [wanted = ""], query) {
   const operations = Object.values(paths).map(({ post }) => post).filter((post) =>
     post !== undefined && !post.tags.includes("Session")
   );
-  const search = element("input", {
-    attributes: { type: "search", placeholder: "disk, rename, slow, ..." },
-  });
-  search.value = query.get("word") ?? "";
+  const search = input(
+    { type: "search", placeholder: "disk, rename, slow, ..." },
+    query.get("word") ?? "",
+  );
   const list = element("div", { className: "operations" });
   const draw = () => {
     const words = search.value.toLowerCase().split(/\s+/).filter((word) => word !== "");

@@ -1,7 +1,17 @@
 // One replica server: whether it can be stopped, its disks, threads, replicas, logs and settings, and its maintenance.
 
 import { run } from "./api.js";
-import { bytes, element, namesText, section, shown, tableOf } from "./dom.js";
+import {
+  bytes,
+  element,
+  input,
+  namesText,
+  quiet,
+  section,
+  shown,
+  tableOf,
+  wordsCell,
+} from "./dom.js";
 import { actionButton, formButton } from "./forms.js";
 
 export const title = "Server";
@@ -11,7 +21,7 @@ async function part(operation, args, draw) {
   try {
     return draw((await run(operation, args, { isLook: true })).result);
   } catch (error) {
-    return element("p", { text: error.message, className: "quiet" });
+    return quiet(error.message);
   }
 }
 
@@ -25,15 +35,14 @@ function stopText({ may_stop: may, alive, draining, would_stop: would = [], drai
   return [`▲ ${state}Not safe to stop: ${left} would become unavailable.`, "warning-text"];
 }
 
-export async function show(holder, [address = ""]) {
-  const node = address;
-  const again = () => void show(holder, [address]);
+export async function show(holder, [node = ""]) {
+  const again = () => void show(holder, [node]);
   const diskCells = (disk) => [
     disk.disk,
     `${disk.state}`,
     disk.free === null ? "-" : `${bytes(disk.free)} (${disk.free_percent} %)`,
     String(disk.replicas),
-    element("td", { text: disk.path, className: "words" }),
+    wordsCell(disk.path),
   ];
   const metrics = (prefix, draw) =>
     part(
@@ -71,7 +80,7 @@ export async function show(holder, [address = ""]) {
           replicas.map((one) => ({
             cells: [
               one.partition,
-              element("td", { text: one.status, className: "words" }),
+              wordsCell(one.status),
               one.disk,
               bytes(one.bytes),
             ],
@@ -101,7 +110,7 @@ export async function show(holder, [address = ""]) {
     }, "danger"),
   ]);
   holder.replaceChildren(
-    element("h2", { text: `Server ${address}`, className: "title" }),
+    element("h2", { text: `Server ${node}`, className: "title" }),
     state,
     tools,
     section("Disks", [disks]),
@@ -160,10 +169,8 @@ function logOf([{ output, error }]) {
   if (error) throw new Error(error);
   const lines = output.split("\n");
   const text = element("pre", { text: output, className: "log", attributes: { tabindex: 0 } });
-  const word = element("input", {
-    attributes: { type: "search", "aria-label": "Filter log lines" },
-  });
-  word.placeholder = "Filter log lines";
+  const name = "Filter log lines";
+  const word = input({ type: "search", "aria-label": name, placeholder: name });
   word.addEventListener("input", () => {
     text.textContent = lines.filter((line) => line.includes(word.value)).join("\n");
   });
@@ -176,7 +183,7 @@ function settingsOf(result) {
     .map((one) => typeof one === "string" ? one : Object.values(one).at(-1)).join("\n");
   const rows = text.split("\n").map((line) => line.split(" = ")).filter(([name]) => name)
     .map(([name, ...value]) => ({
-      cells: [name, element("td", { text: value.join(" = "), className: "words" })],
+      cells: [name, wordsCell(value.join(" = "))],
     }));
   return tableOf(["setting", "value"], rows);
 }

@@ -1,7 +1,7 @@
 // Why requests were slow: what most of them waited for, and each with everything that it waited for, as lines of time.
 
 import { fetchJson, logIn } from "./api.js";
-import { choice, counted, element, labelled, section } from "./dom.js";
+import { choice, counted, element, labelled, quiet, section } from "./dom.js";
 
 export const title = "Slow requests";
 
@@ -73,7 +73,7 @@ function stagesOf({ ms, stages, client, user, rows, node, trace }) {
     `recorded by ${node}`,
     ...(trace === "" ? [] : [`trace ${trace}`]),
   ].join(", ");
-  const all = [...lines, element("p", { text: about, className: "quiet" })];
+  const all = [...lines, quiet(about)];
   return element("tr", {}, [element("td", { attributes: { colspan: HEADINGS.length } }, all)]);
 }
 

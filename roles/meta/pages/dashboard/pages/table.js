@@ -1,8 +1,8 @@
 // One table: what it is like, where its partitions are, what its variables say, and everything that can be done to it.
 
 import { run } from "./api.js";
-import { button, bytes, element, link, section, shown, tableOf } from "./dom.js";
-import { actionButton, formButton, openForm } from "./forms.js";
+import { bytes, element, link, quiet, section, shown, tableOf, wordsCell } from "./dom.js";
+import { actionButton, formButton } from "./forms.js";
 
 export const title = "Table";
 
@@ -35,25 +35,19 @@ export async function show(holder, [name = ""]) {
   const variables = Object.entries(envs.result ?? {}).map(([key, value]) => ({
     cells: [
       key,
-      element("td", { text: String(value), className: "words" }),
+      wordsCell(String(value)),
       actionButton("Remove…", "del_app_envs", { table: name, keys: [key] }, {
         question: `Remove the variable ${key} of table ${name}?`,
         done: again,
       }),
     ],
   }));
-  const change = () =>
-    void openForm("set_app_envs", {
-      title: "Set a variable",
-      preset: { table: name },
-      done: again,
-    });
   const leads = (server) => server === "-" ? server : link(server, `#server/${server}`);
-  const space = element("div", {}, [element("p", { text: "Loading…", className: "quiet" })]);
+  const space = element("div", {}, [quiet("Loading…")]);
   // It asks every server, so a slow one must not hold up the page.
   run("disk_usage", { table: name }, { isLook: true }).then(
     ({ result }) => space.replaceChildren(usageOf(result)),
-    (error) => space.replaceChildren(element("p", { text: error.message, className: "quiet" })),
+    (error) => space.replaceChildren(quiet(error.message)),
   );
   holder.replaceChildren(
     element("h2", { text: `Table ${name}`, className: "title" }),
@@ -69,10 +63,8 @@ export async function show(holder, [name = ""]) {
     })]),
     section("Disk space", [space]),
     section("Variables", [
-      variables.length === 0
-        ? element("p", { text: "No variables are set.", className: "quiet" })
-        : tableOf(["variable", "value", ""], variables),
-      button("Set a variable…", change),
+      tableOf(["variable", "value", ""], variables, "No variables are set."),
+      formButton("Set a variable…", "set_app_envs", { preset: { table: name }, done: again }),
     ]),
     section("Partitions", [
       tableOf(

@@ -1,7 +1,7 @@
 // What was asked for and takes long, or was done within the last hour.
 
 import { agree, fetchJson, logIn } from "./api.js";
-import { button, duration, element, section, tableOf } from "./dom.js";
+import { button, duration, element, section, tableOf, wordsCell } from "./dom.js";
 
 export const title = "Tasks";
 
@@ -28,21 +28,16 @@ export async function show(holder) {
       const what = error?.message ?? (progress || task.notes.at(-1) || "");
       const cells = [
         task.operation,
-        element("td", { text: state, className: "words" }),
+        wordsCell(state),
         `${since} ago`,
         task.user || "-",
-        element("td", { text: what, className: "words" }),
+        wordsCell(what),
         state === "running" ? button("Stop…", end) : "",
       ];
       return { cells, className: state === "failed" ? "warning" : "" };
     });
-    const none = element("p", {
-      text: "No background tasks.",
-      className: "quiet",
-    });
-    list.replaceChildren(
-      rows.length === 0 ? none : tableOf(["task", "state", "started", "user", "details", ""], rows),
-    );
+    const headings = ["task", "state", "started", "user", "details", ""];
+    list.replaceChildren(tableOf(headings, rows, "No background tasks."));
     timer = setTimeout(() => void look().catch(() => {}), LOOK_MS);
   };
   holder.replaceChildren(

@@ -1,8 +1,8 @@
 // Who may do what: users, roles, and what tables allow them.
 
 import { run } from "./api.js";
-import { button, element, section, tableOf } from "./dom.js";
-import { actionButton, buttonCell, formButton, openForm } from "./forms.js";
+import { element, section, tableOf, wordsCell } from "./dom.js";
+import { actionButton, buttonCell, formButton } from "./forms.js";
 
 export const title = "Users";
 
@@ -20,17 +20,12 @@ function mayText(admin) {
 export async function show(holder) {
   const again = () => void show(holder);
   const [users, roles] = await Promise.all([run("list_users"), run("list_roles")]);
-  const opens = (text, operation, preset, className) =>
-    button(
-      text,
-      () => void openForm(operation, { title: text.replace("…", ""), preset, done: again }),
-      className,
-    );
+  const opens = (text, operation, preset) => formButton(text, operation, { preset, done: again });
   const userRows = users.result.map(({ user, admin, password, rights, roles: own }) => ({
     cells: [
       user,
       mayText(admin),
-      element("td", { text: rightsText(rights), className: "words" }),
+      wordsCell(rightsText(rights)),
       own.join(", ") || "-",
       buttonCell([
         ...(password ? [opens("Password…", "set_password", { user })] : []),
@@ -46,10 +41,7 @@ export async function show(holder) {
       cells: [
         String(name),
         ...rest.map((value) =>
-          element("td", {
-            text: typeof value === "object" ? JSON.stringify(value) : String(value),
-            className: "words",
-          })
+          wordsCell(typeof value === "object" ? JSON.stringify(value) : String(value))
         ),
         buttonCell([
           opens("Assign…", "grant_role", { role: name }),
@@ -58,7 +50,7 @@ export async function show(holder) {
       ],
     };
   });
-  const none = (text) => element("p", { text, className: "quiet" });
+  const none = "No users. The auth setting controls whether servers require authentication.";
   holder.replaceChildren(
     element("h2", { text: "Users and permissions", className: "title" }),
     element("div", { className: "tools" }, [
@@ -66,14 +58,8 @@ export async function show(holder) {
       formButton("New role…", "create_role", { done: again }),
     ]),
     section("Users", [
-      userRows.length === 0
-        ? none("No users. The auth setting controls whether servers require authentication.")
-        : tableOf(["user", "access", "table permissions", "roles", ""], userRows),
+      tableOf(["user", "access", "table permissions", "roles", ""], userRows, none),
     ]),
-    section("Roles", [
-      roleRows.length === 0
-        ? none("No roles.")
-        : tableOf([...Object.keys(roles.result[0]), ""], roleRows),
-    ]),
+    section("Roles", [tableOf([...Object.keys(roles.result[0] ?? {}), ""], roleRows, "No roles.")]),
   );
 }
