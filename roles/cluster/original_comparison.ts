@@ -2,7 +2,7 @@
 // in transit, the caller chooses how they are checked again. Invariant: a comparison that finds no difference and was not
 // interrupted has read every row of the wanted partitions.
 
-import { inParallel, sleep } from "../../src/base/async.ts";
+import { inParallel, mergedByKey, sleep } from "../../src/base/async.ts";
 import { compareBytes, EMPTY, equalBytes, latin } from "../../src/base/bytes.ts";
 import { crc32 } from "../../src/base/crc.ts";
 import type { Table } from "../../src/client/mod.ts";
@@ -253,7 +253,8 @@ async function* pairsOf(
   const places = Array.from({ length: counts.here }, (_, i) => i)
     .filter((place) => haveCommon({ index: place, count: counts.here }, part));
   const isOwn = ({ key }: OriginalRow) => partitionIndexOfKey(key, counts.there) === index;
-  const here = merged(places.map((place) => rowsHere(options.target, place, isOwn)));
+  const parts = places.map((place) => rowsHere(options.target, place, isOwn));
+  const here: Rows = mergedByKey(parts, ({ key }) => key);
   const there = rowsThere(options, index, isOwn);
   let [a, b] = [(await there.next()).value, (await here.next()).value];
   while (a || b) {
@@ -285,20 +286,5 @@ async function* rowsHere(
     const { hashKey, sortKey, value, expireTs = 0 } = row;
     const one = { key: encodeKey(hashKey, sortKey), value, expireTs };
     if (isOwn(one)) yield one;
-  }
-}
-
-/** Rows of several partitions in the order of their keys. */
-async function* merged(parts: readonly Rows[]): Rows {
-  const heads = await Promise.all(parts.map(async (part) => (await part.next()).value));
-  for (;;) {
-    let first = -1;
-    heads.forEach((head, i) => {
-      if (!head) return;
-      if (first < 0 || compareBytes(head.key, (heads[first] as OriginalRow).key) < 0) first = i;
-    });
-    if (first < 0) return;
-    yield heads[first] as OriginalRow;
-    heads[first] = (await parts[first]!.next()).value;
   }
 }

@@ -68,6 +68,12 @@ function meaningOf(text: string | undefined, { name, ctrl, meta }: Key) {
   return isText ? "type" : "end";
 }
 
+/** Empties the line that is being edited. */
+export function clearLine(editor: Interface): void {
+  editor.write(null, { ctrl: true, name: "e" });
+  editor.write(null, { ctrl: true, name: "u" });
+}
+
 /** Makes Ctrl-R search the history of an editor, which has seen every key before this does. */
 export function searchHistory(keys: KeySource, editor: Interface): void {
   // The list is not in the declared interface; without it Ctrl-R does nothing.
@@ -76,8 +82,7 @@ export function searchHistory(keys: KeySource, editor: Interface): void {
   let search: HistorySearch | undefined;
   let prompt = "";
   const show = (line: string) => {
-    editor.write(null, { ctrl: true, name: "e" });
-    editor.write(null, { ctrl: true, name: "u" });
+    clearLine(editor);
     if (line !== "") editor.write(line);
     // The prompt may have changed although the line did not.
     else editor.prompt(true);

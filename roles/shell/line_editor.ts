@@ -3,9 +3,9 @@
 
 import { createInterface, type Interface } from "node:readline";
 import process from "node:process";
-import { environment } from "./io.ts";
+import { environment, isFolder } from "./io.ts";
 import { complete, type KnownNames } from "./complete.ts";
-import { searchHistory } from "./history_search.ts";
+import { clearLine, searchHistory } from "./history_search.ts";
 import type { Screen } from "./pager.ts";
 import { COMMANDS } from "./commands/all.ts";
 import type { Runner } from "./runner.ts";
@@ -112,20 +112,13 @@ function filesFrom(start: string): string[] {
   try {
     return [...Deno.readDirSync(folder === "" ? "." : folder)]
       .filter((entry) => entry.name.startsWith(name) && (name !== "" || entry.name[0] !== "."))
-      .map((entry) => `${folder}${entry.name}${isFolder(folder, entry) ? "/" : ""}`);
+      .map(({ name, isDirectory, isSymlink }) => {
+        const path = folder + name;
+        return isDirectory || (isSymlink && isFolder(path)) ? `${path}/` : path;
+      });
   } catch {
     // No such folder, or it may not be read.
     return [];
-  }
-}
-
-function isFolder(folder: string, { name, isDirectory, isSymlink }: Deno.DirEntry): boolean {
-  if (!isSymlink) return isDirectory;
-  try {
-    return Deno.statSync(`${folder}${name}`).isDirectory;
-  } catch {
-    // It leads nowhere.
-    return false;
   }
 }
 
@@ -202,11 +195,6 @@ function dropLine(editor: Interface): void {
   screen.write("^C\n");
   clearLine(editor);
   editor.prompt();
-}
-
-function clearLine(editor: Interface): void {
-  editor.write(null, { ctrl: true, name: "e" });
-  editor.write(null, { ctrl: true, name: "u" });
 }
 
 function historyPath(): string | undefined {

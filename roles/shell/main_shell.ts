@@ -1,5 +1,6 @@
 // The shell role: flags, then commands from -e, from standard input, or from the prompt.
 
+import { withTimeout } from "../../src/base/async.ts";
 import { messageOf } from "../../src/base/errors.ts";
 import { suggestion } from "../../src/config/suggest.ts";
 import {
@@ -149,8 +150,7 @@ async function runScript(
       if (!runner.hasStopped && !isInterrupted) continue;
       if (runner.state.isLeaving) break;
       // A writer that keeps the pipe open is not waited for.
-      const timer = setTimeout(() => stopWaiting(), REST_WAIT_MS);
-      const rest = await next().finally(() => clearTimeout(timer));
+      const rest = await withTimeout(next(), REST_WAIT_MS);
       if (rest?.done !== true) io.err("The rest of the input was not run\n");
       break;
     }

@@ -2,7 +2,7 @@
 // again and again, and turns whatever happens into output and an exit status. Invariant: no command and no error
 // ends the shell; only `exit` does.
 
-import { sleep } from "../../src/base/async.ts";
+import { sleep, unlessAborted } from "../../src/base/async.ts";
 import { fromUtf8 } from "../../src/base/bytes.ts";
 import { errorName, messageOf } from "../../src/base/errors.ts";
 import { TerminalOutput } from "./terminal_output.ts";
@@ -168,7 +168,8 @@ export class Runner {
     if (command.confirm === undefined || args.has("yes") || this.state.yes) return;
     const question = await command.confirm(args, this.#contextOf(call, signal).context);
     if (question === undefined) return;
-    const answer = await unlessAborted(this.ask(`${question} [y/N] `), signal, 0).catch(() => {
+    const asking = this.ask(`${question} [y/N] `);
+    const answer = await unlessAborted(asking, signal, 0, () => new Interrupted()).catch(() => {
       this.#io.err("\n");
       return "";
     });
@@ -211,10 +212,11 @@ export class Runner {
     const file = args.text("output");
     try {
       if (file !== undefined) output.sink = await this.#io.createFile(file);
+      // Long commands look at the signal and end properly; the others are left behind after a moment.
       const graceMs = command.isLong === true ? LONG_GRACE_MS : GRACE_MS;
       const left = new Promise<never>((_, reject) => this.#leave = () => reject(new Interrupted()));
       const running = Promise.resolve(runOf(command, this.state)(context, args));
-      await unlessAborted(Promise.race([running, left]), signal, graceMs);
+      await unlessAborted(Promise.race([running, left]), signal, graceMs, () => new Interrupted());
       if (!context.hasAnswered) context.answer(null, "");
       await output.finish();
       if (file !== undefined) this.#tellFile(context, file);
@@ -370,20 +372,4 @@ function isUnknown(error: unknown, command: Command | undefined): boolean {
   if (command?.changes !== true) return false;
   return error instanceof Interrupted ||
     (error instanceof StoreError && error.outcome === "unknown");
-}
-
-/** The promise, or a failure as soon as Ctrl-C is pressed; the command's own end is then of no interest. */
-function unlessAborted<T>(promise: Promise<T>, signal: AbortSignal, graceMs: number): Promise<T> {
-  return new Promise((resolve, reject) => {
-    let timer: ReturnType<typeof setTimeout> | undefined;
-    const stop = () => {
-      // Long commands look at the signal and end properly; the others are left behind after a moment.
-      timer = setTimeout(() => reject(new Interrupted()), graceMs);
-    };
-    signal.addEventListener("abort", stop, { once: true });
-    promise.then(resolve, reject).finally(() => {
-      clearTimeout(timer);
-      signal.removeEventListener("abort", stop);
-    });
-  });
 }

@@ -195,7 +195,7 @@ function step(run: RestoreRun, view: RestoreView): RestoreAction | undefined {
         return undefined;
       }
       if (record.hidden !== "" && view.mono < run.quietAt) return undefined;
-      if (hidden === "") end(run, view, "done", "");
+      if (hidden === "") complete(run, view);
       else change(run, { phase: "naming" });
       return undefined;
     case "naming": {
@@ -203,7 +203,7 @@ function step(run: RestoreRun, view: RestoreView): RestoreAction | undefined {
       // An earlier leader has come as far.
       if (own === undefined && view.tableId(target) !== undefined) {
         change(run, { access: view.accessTo(run) });
-        end(run, view, "done", "");
+        complete(run, view);
         return undefined;
       }
       if (own === undefined) {
@@ -233,13 +233,8 @@ function change(run: RestoreRun, fields: Partial<RestoreRecord>): void {
   run.record = { ...run.record, ...fields };
 }
 
-function end(
-  run: RestoreRun,
-  { wall }: RestoreView,
-  state: "done",
-  detail: string,
-): void {
-  change(run, { state, detail, phase: "over", endedAt: wall });
+function complete(run: RestoreRun, { wall }: RestoreView): void {
+  change(run, { state: "done", detail: "", phase: "over", endedAt: wall });
 }
 
 /** It ends without a table. */

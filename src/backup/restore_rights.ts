@@ -5,11 +5,11 @@
 import { listNames } from "../base/name_list.ts";
 import {
   namesOf,
+  namesOfBits,
   NOBODY_LISTED,
   RIGHT_BY_NAME,
   RIGHT_ENVS,
   type RightEnv,
-  type RightName,
   type TableRights,
   tableRights,
 } from "../schema/access.ts";
@@ -84,12 +84,6 @@ export function accessText({ envs, then, madeAt, source }: Entrance): string {
     ? `${listNames([...named, "administrators"])} may use it`
     : `every user may read and write it${named.length === 0 ? "" : `, beside ${listNames(named)}`}`;
   return [users, ...moreText(rights, source), ...strangersText(then, madeAt, rights)].join("; ");
-}
-
-function namesOfBits(bits: number): RightName[] {
-  return (Object.keys(RIGHT_BY_NAME) as RightName[]).filter((name) =>
-    (bits & RIGHT_BY_NAME[name]) !== 0
-  );
 }
 
 /** Rights that were taken away since, or closed to all others. */

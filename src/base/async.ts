@@ -1,5 +1,7 @@
 // Waiting and bounded concurrency, for drivers. Pure cores do not use this file: they receive the time as a value.
 
+import { compareBytes } from "./bytes.ts";
+
 /** Resolves after `ms`, or as soon as `signal` is aborted. It never rejects. */
 export function sleep(ms: number, signal?: AbortSignal): Promise<void> {
   return new Promise((resolve) => {
@@ -19,6 +21,24 @@ export function withTimeout<T>(work: Promise<T>, ms: number): Promise<T | undefi
   return new Promise((resolve, reject) => {
     const timer = setTimeout(() => resolve(undefined), ms);
     work.finally(() => clearTimeout(timer)).then(resolve, reject);
+  });
+}
+
+/** Settles like `work`, or rejects with `error()` once `graceMs` have passed since the signal. The work is left behind. */
+export function unlessAborted<T>(
+  work: Promise<T>,
+  signal: AbortSignal,
+  graceMs: number,
+  error: () => Error,
+): Promise<T> {
+  return new Promise((resolve, reject) => {
+    let timer: ReturnType<typeof setTimeout> | undefined;
+    const stop = () => timer = setTimeout(() => reject(error()), graceMs);
+    signal.addEventListener("abort", stop, { once: true });
+    work.then(resolve, reject).finally(() => {
+      clearTimeout(timer);
+      signal.removeEventListener("abort", stop);
+    });
   });
 }
 
@@ -76,5 +96,27 @@ export class Semaphore {
 
   #fits(weight: number): boolean {
     return this.#used === 0 || this.#used + weight <= this.#limit;
+  }
+}
+
+/** The items of several sources, each in the order of its keys, in one order. Ends the sources when it ends. */
+export async function* mergedByKey<T>(
+  sources: readonly AsyncIterable<T>[],
+  keyOf: (item: T) => Uint8Array,
+): AsyncGenerator<T, void> {
+  const readers = sources.map((source) => source[Symbol.asyncIterator]());
+  const next = async (reader: AsyncIterator<T>) => {
+    const { done, value } = await reader.next();
+    return done === true ? [] : [{ reader, item: value as T, key: keyOf(value) }];
+  };
+  try {
+    const heads = (await Promise.all(readers.map(next))).flat();
+    while (heads.length > 0) {
+      const first = heads.reduce((a, b) => compareBytes(a.key, b.key) <= 0 ? a : b);
+      yield first.item;
+      heads.splice(heads.indexOf(first), 1, ...await next(first.reader));
+    }
+  } finally {
+    await Promise.all(readers.map((reader) => reader.return?.()));
   }
 }

@@ -9,13 +9,12 @@ import { NO_NODE, type NodeId, type TableId } from "../base/ids.ts";
 import { type FunctionLevel, NAME_LEASE_MS } from "../schema/messages/meta_rpc.ts";
 import { Complaints } from "./state/complaints.ts";
 import { newBalance, onBalance, onMoveReplica, tickBalance } from "./balance/balance.ts";
-import { onBlackList } from "./servers/black_list.ts";
+import { onBlackList, onDrain, onForgetNode } from "./servers/drain.ts";
 import { ClusterState } from "./state/cluster_state.ts";
 import { beginWork, continueWork, type Work } from "./state/work.ts";
 import { onConfigSync } from "./servers/config_sync.ts";
 import { cureAll, cureIll, curePartition, onDead } from "./partitions/cure.ts";
 import { leftLastOf } from "./partitions/successors.ts";
-import { onDrain, onForgetNode } from "./servers/drain.ts";
 import { FailureDetector } from "./state/failure_detector.ts";
 import { NO_HISTORY } from "./state/history.ts";
 import {

@@ -10,7 +10,6 @@ import {
   type Live,
   MetricRegistry,
 } from "./metric.ts";
-import { MEMORY } from "./memory_metrics.ts";
 
 /** Sizes of groups: 1 to 4096. */
 const COUNTS = [1, 2, 4, 8, 16, 32, 64, 128, 256, 512, 1024, 4096];
@@ -568,6 +567,39 @@ const REDIS = {
   seconds: histogram({
     name: "pegasus_redis_seconds",
     doc: "Latency of a batch of pipelined Redis commands, from its start to its last reply",
+  }),
+};
+
+/** The memory budget and load shedding. */
+const MEMORY = {
+  limitBytes: gauge({
+    name: "pegasus_memory_limit_bytes",
+    together: "max",
+    doc: "Memory limit of the process, configured with memory-limit or detected",
+  }),
+  budgetBytes: gauge({
+    name: "pegasus_memory_budget_bytes",
+    labels: ["consumer"],
+    doc: "Memory budget of each consumer",
+  }),
+  usedBytes: gauge({
+    name: "pegasus_memory_used_bytes",
+    labels: ["consumer"],
+    doc: "Memory used by each consumer; for caches, the size allocated to them",
+  }),
+  forcedFlushes: counter({
+    name: "pegasus_memory_forced_flushes_total",
+    doc: "Memtables flushed early to stay within the memory budget",
+  }),
+  replayBytes: gauge({
+    name: "pegasus_replay_log_bytes",
+    doc: "Bytes of log written since the last checkpoints, which must be replayed after a crash",
+  }),
+  shed: counter({
+    name: "pegasus_shed_requests_total",
+    labels: ["reason"],
+    doc: "Requests shed because of overload, by reason: queue_delay, socket_backlog, deadline, " +
+      "request_memory or response_memory",
   }),
 };
 

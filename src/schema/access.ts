@@ -308,10 +308,15 @@ export function mayUse(rights: TableRights, who: Principal, needed: number): boo
   return (has & needed) === needed;
 }
 
+/** The rights among some bits. */
+export function namesOfBits(bits = 0): RightName[] {
+  const names = Object.keys(RIGHT_BY_NAME) as RightName[];
+  return names.filter((name) => (bits & RIGHT_BY_NAME[name]) !== 0);
+}
+
 /** The refusal for a caller that may not. */
 export function denial(who: Principal, needed: number, table: string): string {
-  const names = (Object.keys(RIGHT_BY_NAME) as RightName[])
-    .filter((name) => (needed & RIGHT_BY_NAME[name]) !== 0);
+  const names = namesOfBits(needed);
   const verbs = names.map((name) => name === "admin" ? "administer" : name).join(" and ");
   return `User "${who.name}" may not ${verbs} table "${table}"; an administrator ` +
     `can allow it: grant ${who.name} ${names.join(",")} ${table}`;

@@ -192,7 +192,7 @@ export const FIRST_MUTANTS: readonly Mutant[] = [
   },
   {
     name: "M246 a new leader takes a part that is finished for one that waits for its cut",
-    file: "src/backup/runs/prepare.ts",
+    file: "src/backup/runs/run.ts",
     test: "tests/unit/backup/requests_test.ts",
     edits: [['state: "copied", mayBeOver: true }', 'state: "copied" }']],
   },

@@ -4,6 +4,7 @@
 // kept is bounded in number, bytes and time; a task
 // ends with its meta server, and says so where the work goes on without it. docs/reference/admin-api.md, "Background tasks".
 
+import { unlessAborted } from "../../../src/base/async.ts";
 import { Err, StoreError } from "../../../src/base/errors.ts";
 import { type Principal, Rank } from "../../../src/schema/access.ts";
 import type { Json } from "../../rows/json_values.ts";
@@ -97,7 +98,7 @@ export class Task {
     };
     const { signal } = this.#abort;
     const running = Promise.resolve().then(() => work(signal, listener));
-    this.ended = Promise.race([running, leftBehind(signal)]).then((outcome) => {
+    this.ended = unlessAborted(running, signal, STOP_MS, leftBehind).then((outcome) => {
       this.#outcome = outcome;
       this.size = JSON.stringify(outcome.result).length;
     }, (error) => {
@@ -132,17 +133,12 @@ export class Task {
   }
 }
 
-/** Fails some time after the signal: not everything looks at it. */
-function leftBehind(signal: AbortSignal): Promise<never> {
-  return new Promise((_, reject) => {
-    signal.addEventListener("abort", () => {
-      const error = new StoreError(
-        Err.OUTCOME_UNKNOWN,
-        "Cancelled; the operation may have been partly applied",
-      );
-      setTimeout(() => reject(error), STOP_MS);
-    }, { once: true });
-  });
+/** The end of work that has not looked at its signal. */
+function leftBehind(): Error {
+  return new StoreError(
+    Err.OUTCOME_UNKNOWN,
+    "Cancelled; the operation may have been partly applied",
+  );
 }
 
 /** See the file comment. */

@@ -450,11 +450,7 @@ export class RegionDriver {
     try {
       ({ targets, unreached } = await this.#ask(table, to.cluster, to.table, "tell"));
     } catch (error) {
-      if (error instanceof StoreError) {
-        return "its meta servers are not responding: " +
-          `${error.detail}`;
-      }
-      throw error;
+      return silenceOf(error);
     }
     if (unreached.includes(self.id)) {
       return `it cannot reach ${self.name}, which would therefore not follow it; query_dup there ` +
@@ -523,11 +519,7 @@ export class RegionDriver {
           if (isStored && term === role.term) return "";
           return `not all partitions there know that ${newcomer.name} accepts writes`;
         } catch (error) {
-          if (error instanceof StoreError) {
-            return "its meta servers are not responding: " +
-              `${error.detail}`;
-          }
-          throw error;
+          return silenceOf(error);
         }
       });
     }
@@ -585,4 +577,10 @@ function areAll(streams: readonly StreamStatus[], partitions: number): boolean {
   const places = streams.map(({ partition, count }) => ({ index: indexOf(partition), count }));
   // An earlier version does not say what a partition has.
   return places.some(({ count }) => count === 0) ? places.length >= partitions : areWhole(places);
+}
+
+/** Why another cluster has not answered. Other errors are thrown again. */
+function silenceOf(error: unknown): string {
+  if (error instanceof StoreError) return `its meta servers are not responding: ${error.detail}`;
+  throw error;
 }

@@ -1,6 +1,7 @@
 // Questions to the own core from inside the process, for HTTP pages and metrics: the same requests, with the
 // same answers and refusals, as over the network.
 
+import { withTimeout } from "../../../src/base/async.ts";
 import { Err } from "../../../src/base/errors.ts";
 import type {
   MetaAnswer,
@@ -39,30 +40,23 @@ const ANSWER_MS_MAX = 2000;
 
 /** Questions to the core behind `driver`. */
 export function askOf(driver: Pick<MetaDriver, "core" | "request">): MetaAsk {
-  return (name, body, who, own) =>
-    new Promise((resolve) => {
-      const request = { name, body, ...(own && { own }) } as MetaRequest;
-      const reason = who === undefined ? undefined : forbidden(driver.core, request, who);
-      if (reason !== undefined) {
-        return resolve({ error: Err.ACL_DENY, answer: undefined, detail: reason });
-      }
-      const fail = (error: number, detail = "") => {
-        clearTimeout(timer);
-        resolve({ error, answer: undefined, detail });
-      };
-      const timer = setTimeout(
-        () => fail(Err.TIMEOUT, "The meta server is not responding"),
-        ANSWER_MS_MAX,
-      );
-      const call: IncomingCall<MetaAnswer<typeof name>> = {
-        deadline: Infinity,
-        peer: "this process",
-        reply: (answer) => {
-          clearTimeout(timer);
-          resolve({ error: Err.OK, detail: "", answer });
-        },
-        fail,
-      };
-      driver.request(request, call as IncomingCall<never>);
-    });
+  return async (name, body, who, own) => {
+    const request = { name, body, ...(own && { own }) } as MetaRequest;
+    const reason = who === undefined ? undefined : forbidden(driver.core, request, who);
+    if (reason !== undefined) return failure(Err.ACL_DENY, reason);
+    const { promise, resolve } = Promise.withResolvers<MetaReply<typeof name>>();
+    const call: IncomingCall<MetaAnswer<typeof name>> = {
+      deadline: Infinity,
+      peer: "this process",
+      reply: (answer) => resolve({ error: Err.OK, detail: "", answer }),
+      fail: (error, detail = "") => resolve(failure(error, detail)),
+    };
+    driver.request(request, call as IncomingCall<never>);
+    const reply = await withTimeout(promise, ANSWER_MS_MAX);
+    return reply ?? failure(Err.TIMEOUT, "The meta server is not responding");
+  };
+}
+
+function failure(error: number, detail: string): Reply<never> {
+  return { error, detail, answer: undefined };
 }

@@ -2,7 +2,8 @@
 // one goes on behind it, whatever was written, split or restarted meanwhile; a row that was there all the time is on
 // exactly one page.
 
-import { compareBytes, EMPTY, fromUtf8, utf8 } from "../../../src/base/bytes.ts";
+import { mergedByKey } from "../../../src/base/async.ts";
+import { EMPTY, fromUtf8, utf8 } from "../../../src/base/bytes.ts";
 import type { FullScanOptions, Table, TableRow } from "../../../src/client/mod.ts";
 import { encodeKey } from "../../../src/schema/key_format.ts";
 import { fromBase64, jsonBytes, toBase64 } from "../../rows/json_values.ts";
@@ -98,29 +99,9 @@ async function* tableRows(
     const scans = heirs.map((heir) =>
       table.fullScan({ ...choice, ...after, returnExpireTs: true, partitions: [heir] })
     );
-    for await (const row of merged(scans)) {
+    for await (const row of mergedByKey(scans, keyOf)) {
       yield { row, mark: { count, index, hashKey: row.hashKey, sortKey: row.sortKey } };
     }
-  }
-}
-
-/** Rows of several scans, each in order, in one order. */
-async function* merged(scans: readonly AsyncIterable<TableRow>[]): AsyncGenerator<TableRow> {
-  const readers = scans.map((scan) => scan[Symbol.asyncIterator]());
-  const next = async (reader: AsyncIterator<TableRow>) => {
-    const { done, value } = await reader.next();
-    return done === true ? undefined : { reader, row: value as TableRow, key: keyOf(value) };
-  };
-  try {
-    let heads = (await Promise.all(readers.map(next))).filter((head) => head !== undefined);
-    while (heads.length > 0) {
-      const first = heads.reduce((a, b) => compareBytes(a.key, b.key) <= 0 ? a : b);
-      yield first.row;
-      const following = await next(first.reader);
-      heads = heads.flatMap((head) => head !== first ? [head] : following ? [following] : []);
-    }
-  } finally {
-    await Promise.all(readers.map((reader) => reader.return?.()));
   }
 }
 

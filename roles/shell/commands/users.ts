@@ -2,7 +2,7 @@
 
 import { listNames } from "../../../src/base/name_list.ts";
 import type { RightName } from "../../../src/client/mod.ts";
-import { RIGHT_BY_NAME, roleKey, tableRights } from "../../../src/schema/access.ts";
+import { namesOfBits, RIGHT_BY_NAME, roleKey, tableRights } from "../../../src/schema/access.ts";
 import { tableDups } from "../../../src/schema/dup_records.ts";
 import { readPassword } from "../../process/client_security.ts";
 import type { Context } from "../context.ts";
@@ -147,11 +147,6 @@ function rightsOn(tables: readonly TableInfo[], key: string, json: boolean): Jso
     .filter(([, names]) => names.length > 0);
   if (json) return Object.fromEntries(rights);
   return rights.map(([table, names]) => `${table}: ${names.join(",")}`).join("; ");
-}
-
-function namesOfBits(bits = 0): RightName[] {
-  const names = Object.keys(RIGHT_BY_NAME) as RightName[];
-  return names.filter((name) => (bits & RIGHT_BY_NAME[name]) !== 0);
 }
 
 const RIGHTS = argument(

@@ -3,18 +3,22 @@
 // record says. docs/internals/backup-format.md, "Making a backup".
 
 import { formatPartition, NO_NODE, partitionId, type TableId } from "../../base/ids.ts";
-import { BACKUP_VERSION, type BackupPoint } from "../../schema/backup_records.ts";
-import { atStore, type BackupState, note, persist } from "../backup_state.ts";
-import { askSources, haveJustCopied, releaseSources } from "./copies.ts";
+import {
+  BACKUP_VERSION,
+  type BackupManifest,
+  type BackupPartRef,
+  type BackupPoint,
+  type BackupTable,
+  type PointTable,
+} from "../../schema/backup_records.ts";
+import { atStore, type BackupState, note, persist, type ShownBackup } from "../backup_state.ts";
+import { askSources, chooseSource, haveJustCopied, releaseSources } from "./copies.ts";
 import { type Cut, pointTable, takeCut } from "./cut.ts";
 import type { Trouble } from "../io.ts";
-import { manifestOf } from "./manifest.ts";
-import { prepare } from "./prepare.ts";
 import { runPath, type RunRecord, runValue } from "../records.ts";
 import { keptOf, newPart, NOT_CUT, type Part, retryMs, type Run, startOver } from "./run_state.ts";
 import { retain } from "../removal.ts";
-import { manifestName, shownOf } from "../shelf.ts";
-import { chooseSource } from "./sources.ts";
+import { backupsOf, lookAt, manifestName, shownOf } from "../shelf.ts";
 
 /** Partitions that get a source in one step: 10,000 at once would hold meta's thread. */
 const PLANNED_MAX = 1000;
@@ -360,4 +364,145 @@ function release(s: BackupState, run: Run): void {
     // A newer one is there: an older one may go.
     if (policy !== "" && state === "done") retain(s, name);
   });
+}
+
+/** The manifest of a run whose parts are all stored: tables as they were at the cut, and what each partition consists of. */
+export function manifestOf(cluster: string, run: Run): BackupManifest {
+  const { backup, policy, cut, cutAt } = run.record;
+  const parts = [...run.parts.values()];
+  const tables = run.point.filter(({ id }) => !run.dropped.has(id))
+    .map((table) => tableOf(table, parts.filter((part) => part.table === table.id)));
+  const sum = (count: (part: Part) => number) =>
+    parts.reduce((total, part) => total + count(part), 0);
+  const dropped = [...run.dropped.values()];
+  const manifest = {
+    version: BACKUP_VERSION,
+    requires: [],
+    backup,
+    cluster,
+    policy,
+    startedAt: backup,
+    cut: cut === "all" ? "all" as const : "partition" as const,
+    cutAt,
+    tables,
+    bytes: { all: sum(({ bytesAll }) => bytesAll), new: sum(({ bytesNew }) => bytesNew) },
+  };
+  return dropped.length === 0 ? manifest : { ...manifest, dropped };
+}
+
+function tableOf({ cuts, ...definition }: PointTable, parts: readonly Part[]): BackupTable {
+  const refs = parts.toSorted((a, b) => a.index - b.index).map((part) => {
+    const cut = cuts.find(({ index, decree }) => index === part.index && decree === part.decree);
+    const timestampUs = cut?.timestampUs ?? 0;
+    return { ...refOf(part), ...(timestampUs === 0 ? {} : { timestampUs }) };
+  });
+  return { ...definition, parts: refs };
+}
+
+function refOf(
+  { index, decree, node: source, bytesAll: data, ref, partition }: Part,
+): BackupPartRef {
+  if (ref === undefined) throw new Error(`Partition ${partition} of a backup is not stored`);
+  return { index, decree, ...ref, source, data };
+}
+
+// What has to be known before a run can begin, or go on under a new leader: whose store it is, what the last backup of
+// each partition consists of, and, after a cut, the decrees.
+
+/**
+ * Prepares a run.
+ *
+ * @param done With the manifest if there is one already.
+ */
+function prepare(
+  s: BackupState,
+  run: Run,
+  done: (sealed: ShownBackup | undefined) => void,
+  failed: (trouble: Trouble) => void,
+): void {
+  const { store, backup, tables } = run.record;
+  const { identities } = s.view;
+  atStore(s, store, { op: "claim", identities }, () =>
+    lookAt(s, store, (shelf) => {
+      const backups = backupsOf(shelf);
+      const sealed = backups.find(({ info }) => info.backup === backup);
+      if (sealed !== undefined) return done(sealed);
+      fillParts(s, run);
+      // The newest backup of each table.
+      const wanted = new Map<string, TableId[]>();
+      for (const id of tables) {
+        const newest = backups.find(({ info }) => info.tables.some((table) => table.id === id));
+        if (newest === undefined) continue;
+        wanted.set(newest.object, [...wanted.get(newest.object) ?? [], id]);
+      }
+      readPrevious(s, run, [...wanted], () =>
+        readPoint(s, run, () =>
+          done(undefined), failed), failed);
+    }, failed), failed);
+}
+
+/** What the record says of sources; a run that begins has none. */
+function fillParts(s: BackupState, run: Run): void {
+  const { tables, nodes, sources, attempts } = run.record;
+  for (const [at, id] of tables.entries()) {
+    for (const [index, number] of (sources[at] ?? []).entries()) {
+      const partition = partitionId(id, index);
+      const part = newPart(id, index, partition);
+      part.node = nodes[number - 1] ?? NO_NODE;
+      part.attempt = attempts[at]![index]!;
+      part.changedAt = s.now.mono;
+      run.parts.set(partition, part);
+    }
+    if (run.record.phase !== "copying") continue;
+    for (const index of s.view.partitions(id).keys()) {
+      const partition = partitionId(id, index);
+      if (!run.parts.has(partition)) run.parts.set(partition, newPart(id, index, partition));
+    }
+  }
+}
+
+/** Parts of earlier backups, whose tables need not be stored again. */
+function readPrevious(
+  s: BackupState,
+  run: Run,
+  wanted: readonly (readonly [manifest: string, tables: readonly TableId[]])[],
+  done: () => void,
+  failed: (trouble: Trouble) => void,
+): void {
+  const [first, ...rest] = wanted;
+  if (first === undefined) return done();
+  const [name, tables] = first;
+  atStore(s, run.record.store, { op: "get", name }, (record) => {
+    for (const { id, parts } of (record as BackupManifest).tables) {
+      if (!tables.includes(id)) continue;
+      for (const { index, object, source = NO_NODE } of parts) {
+        const part = run.parts.get(partitionId(id, index));
+        if (part !== undefined) Object.assign(part, { previous: object, previousNode: source });
+      }
+    }
+    readPrevious(s, run, rest, done, failed);
+  }, failed);
+}
+
+/** The decrees of a cut that an earlier leader took. */
+function readPoint(
+  s: BackupState,
+  run: Run,
+  done: () => void,
+  failed: (trouble: Trouble) => void,
+): void {
+  const { phase, store, point: name } = run.record;
+  if (phase !== "finishing") return done();
+  atStore(s, store, { op: "get", name }, (record) => {
+    run.point = (record as BackupPoint).tables;
+    for (const { id, cuts } of run.point) {
+      for (const { index, decree, timestampUs, count } of cuts) {
+        const part = run.parts.get(partitionId(id, index));
+        if (part !== undefined) {
+          Object.assign(part, { decree, timestampUs, count, state: "copied", mayBeOver: true });
+        }
+      }
+    }
+    done();
+  }, failed);
 }

@@ -12,7 +12,7 @@ export const BACKUP_MUTANTS = [
     ]],
     // It would say so.
     also: {
-      file: "src/backup/runs/manifest.ts",
+      file: "src/backup/runs/run.ts",
       edits: [[
         "  if (ref === undefined) throw",
         '  ref ??= { object: "parts/soon", sha256: "", bytes: 0 };\n  if (ref === undefined) throw',

@@ -1,11 +1,10 @@
 // Who copies a partition, and what the manifest says of it.
 
 import assert from "node:assert/strict";
-import { chooseSource } from "../../../src/backup/runs/sources.ts";
-import { manifestOf } from "../../../src/backup/runs/manifest.ts";
+import { askSources, chooseSource, releaseSources } from "../../../src/backup/runs/copies.ts";
+import { manifestOf } from "../../../src/backup/runs/run.ts";
 import type { BackupState } from "../../../src/backup/backup_state.ts";
 import { BACKUP_DEFAULTS } from "../../../src/backup/io.ts";
-import { askSources, releaseSources } from "../../../src/backup/runs/copies.ts";
 import { newPart, newRun, startOver } from "../../../src/backup/runs/run_state.ts";
 import type { RunRecord } from "../../../src/backup/records.ts";
 

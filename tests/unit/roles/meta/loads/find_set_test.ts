@@ -1,7 +1,7 @@
 // A user who names a set that is not there is told those that are, and rows that have all expired are not loaded.
 
 import assert from "node:assert/strict";
-import { countExpired, findSet } from "../../../../../roles/meta/loads/find_set.ts";
+import { countExpired, findSet } from "../../../../../roles/meta/loads/load_task.ts";
 import { RowEnds } from "../../../../../roles/tools/bulk/row_ends.ts";
 import { DirectoryStore, MARK } from "../../../../../storage/objects/directory_store.ts";
 import { expiredRows } from "../../../../../storage/objects/bulk_set.ts";
