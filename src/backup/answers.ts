@@ -6,7 +6,7 @@ import { BACKUP_VERSION, type BackupPoint } from "../schema/backup_records.ts";
 import type { BackupInfo } from "../schema/messages/backup_admin_rpc.ts";
 import type { Token } from "../meta/state/io.ts";
 import { dayFolder } from "./archive_sweep.ts";
-import { atStore, type BackupState, fail, note, reply } from "./backup_state.ts";
+import { atStore, type BackupState, fail, inTurn, note, reply } from "./backup_state.ts";
 import { pointTable, takeCut } from "./runs/cut.ts";
 import type { BackupAnswer, BackupBody, Trouble } from "./io.ts";
 import { idsOf } from "./policies.ts";
@@ -147,16 +147,12 @@ export function onBackupStatus(
   if (record !== undefined && record.state !== "done") return tell(infoOf(s, record, run));
   // It may be of a time that meta does not remember.
   const stores = record === undefined ? [...s.view.stores] : [record.store];
-  const next = (at: number) => {
-    const store = stores[at];
-    if (store === undefined) return unknown();
+  inTurn(stores, (store, next) =>
     lookAt(s, store, (shelf) => {
       const found = backupsOf(shelf).find(({ info }) => info.backup === backup);
-      if (found === undefined) next(at + 1);
+      if (found === undefined) next();
       else tell(found.info);
-    }, refuse(s, token));
-  };
-  next(0);
+    }, refuse(s, token)), unknown);
 }
 
 function statusOf(

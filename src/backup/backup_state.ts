@@ -211,6 +211,24 @@ export function atStore<What extends ObjectOp>(
   s.out.push({ kind: "object", number: expect(s, { done, failed }), store, what });
 }
 
+/** Takes one item after the other: `step` calls `next` when it is through with its item, unless it fails. */
+export function inTurn<T>(
+  items: readonly T[],
+  step: (item: T, next: () => void) => void,
+  done: () => void,
+): void {
+  let [at, due] = [0, 0];
+  const next = () => {
+    // A loop for steps that are through at once: thousands of them would overflow the stack.
+    if (++due > 1) return;
+    for (; due > 0; due--) {
+      if (at < items.length) step(items[at++]!, next);
+      else done();
+    }
+  };
+  next();
+}
+
 /** Verifies a backup. @param done With what is wrong with it; "" = nothing */
 export function verify(
   s: BackupState,

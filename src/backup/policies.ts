@@ -10,6 +10,7 @@ import {
   type BackupReign,
   type BackupState,
   fail,
+  inTurn,
   note,
   persist,
   type PolicyState,
@@ -278,12 +279,10 @@ export function onListPolicies(
     .filter(({ name }) => names.length === 0 || names.includes(name))
     .sort((a, b) => a.name < b.name ? -1 : 1);
   const told: Told[] = [];
-  const next = (at: number) => {
-    const record = wanted[at];
-    if (record === undefined) return reply<"listBackupPolicies">(s, token, { policies: told });
+  inTurn(wanted, (record, next) => {
     const tell = (backups: BackupInfo[], moments: Told["moments"]) => {
       told.push({ ...tellOf(s, record, backups), moments });
-      next(at + 1);
+      next();
     };
     if (count === 0) return tell([], []);
     const failed = ({ detail }: Trouble) => fail(s, token, Err.STORE_FAILED, detail);
@@ -292,8 +291,7 @@ export function onListPolicies(
         .filter(({ policy }) => policy === record.name);
       momentsOf(s, record, (moments) => tell(own.slice(0, count), moments), failed);
     }, failed);
-  };
-  next(0);
+  }, () => reply<"listBackupPolicies">(s, token, { policies: told }));
 }
 
 /** What of a policy's tables can be restored. */

@@ -4,6 +4,7 @@
 import {
   atStore,
   type BackupState,
+  inTurn,
   note,
   persist,
   type Shelf,
@@ -108,33 +109,20 @@ export function unlessPinned(
   done: () => void,
   failed: (trouble: Trouble) => void,
 ): void {
-  const check = (pins: readonly ListedName[]) => {
-    const next = (at: number) => {
-      const name = pins[at]?.name;
-      if (name === undefined) return done();
-      atStore(s, store, { op: "get", name }, (record) => {
-        if ((record as BackupPin).until <= s.now.wall) return next(at + 1);
-        const id = name.slice(PINS.length);
-        const detail =
-          `Not allowed while restore ${id} reads from repository "${store}" (cancel_restore ` +
-          `${id} cancels that)`;
-        failed({ kind: "held", detail });
-      }, (trouble) => trouble.kind === "absent" ? next(at + 1) : failed(trouble));
-    };
-    next(0);
-  };
+  const check = ({ name }: ListedName, next: () => void) =>
+    atStore(s, store, { op: "get", name }, (record) => {
+      if ((record as BackupPin).until <= s.now.wall) return next();
+      const id = name.slice(PINS.length);
+      const detail =
+        `Not allowed while restore ${id} reads from repository "${store}" (cancel_restore ` +
+        `${id} cancels that)`;
+      failed({ kind: "held", detail });
+    }, (trouble) => trouble.kind === "absent" ? next() : failed(trouble));
+  const checkAll = () => listAll(s, store, PINS, (pins) => inTurn(pins, check, done), failed);
   const { identities } = s.view;
+  const claim = () => atStore(s, store, { op: "claim", identities }, checkAll, failed);
   // A store without backups is not signed only to be swept.
-  atStore(
-    s,
-    store,
-    { op: "get", name: OWNER },
-    () =>
-      atStore(s, store, { op: "claim", identities }, () => {
-        listAll(s, store, PINS, check, failed);
-      }, failed),
-    failed,
-  );
+  atStore(s, store, { op: "get", name: OWNER }, claim, failed);
 }
 
 /** Removes what the policies of a store keep no longer. */

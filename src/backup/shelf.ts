@@ -4,7 +4,7 @@
 import type { BackupManifest } from "../schema/backup_records.ts";
 import type { BackupInfo } from "../schema/messages/backup_admin_rpc.ts";
 import type { DatedBackup } from "./archive_window.ts";
-import { atStore, type BackupState, type Shelf, type ShownBackup } from "./backup_state.ts";
+import { atStore, type BackupState, inTurn, type Shelf, type ShownBackup } from "./backup_state.ts";
 import type { ListedName, Trouble } from "./io.ts";
 
 /** Folder of manifests. */
@@ -56,25 +56,22 @@ export function lookAt(
     const dates = new Map(listed.map(({ name, modifiedAt }) => [name, modifiedAt]));
     for (const name of known.backups.keys()) if (!dates.has(name)) known.backups.delete(name);
     const unread = [...dates.keys()].filter((name) => !known.backups.has(name));
-    readNext(s, store, known, unread, () => {
+    // One after the other: each may be some megabytes.
+    inTurn(unread, (name, next) => readManifest(s, store, known, name, next, give), () => {
       for (const shown of known.backups.values()) shown.storedAt = dates.get(shown.object) ?? 0;
       end((waiting) => waiting.done(known));
-    }, give);
+    });
   }, give);
 }
 
-/** One after the other: each may be some megabytes. */
-function readNext(
+function readManifest(
   s: BackupState,
   store: string,
   shelf: Shelf,
-  unread: readonly string[],
-  done: () => void,
+  name: string,
+  next: () => void,
   failed: (trouble: Trouble) => void,
 ): void {
-  const [name, ...rest] = unread;
-  if (name === undefined) return done();
-  const next = () => readNext(s, store, shelf, rest, done, failed);
   atStore(s, store, { op: "get", name }, (record) => {
     shelf.backups.set(name, shownOf(record as BackupManifest, name, store));
     next();

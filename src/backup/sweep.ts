@@ -10,7 +10,7 @@ import {
   type SweepList,
 } from "../schema/backup_records.ts";
 import { archiveLimit, findOldArchive } from "./archive_sweep.ts";
-import { atStore, type BackupState, type Shelf } from "./backup_state.ts";
+import { atStore, type BackupState, inTurn, type Shelf } from "./backup_state.ts";
 import type { ListedName, Trouble } from "./io.ts";
 import { beginRemoval, endRemoval, forget, REMOVAL_MS, unlessPinned } from "./removal.ts";
 import { listAll, lookAt } from "./shelf.ts";
@@ -87,7 +87,7 @@ function collect(s: BackupState, own: Sweep, done: () => void): void {
         }
         own.archiveBefore = Math.min(own.archiveBefore, archiveLimit(s, store, shelf));
         const unread = [...shelf.backups.keys()].filter((name) => !own.read.has(name));
-        readManifests(s, own, unread, done);
+        inTurn(unread, (name, next) => readManifest(s, own, name, next), done);
       }), failed), failed);
 }
 
@@ -105,20 +105,13 @@ function checkKnown(s: BackupState, own: Sweep, shelf: Shelf, done: () => void):
   });
 }
 
-function readManifests(
-  s: BackupState,
-  own: Sweep,
-  unread: readonly string[],
-  done: () => void,
-): void {
-  const [name, ...rest] = unread;
-  if (name === undefined) return done();
+function readManifest(s: BackupState, own: Sweep, name: string, done: () => void): void {
   atStore(s, own.store, { op: "get", name }, (record) => {
     const parts = (record as BackupManifest).tables.flatMap((table) => table.parts)
       .map(({ object }) => object).filter((object) => !own.needed.has(object));
     readParts(s, own, parts, () => {
       own.read.add(name);
-      readManifests(s, own, rest, done);
+      done();
     });
   }, own.failed);
 }
@@ -153,17 +146,13 @@ function findUseless(
   done: (useless: readonly ListedName[]) => void,
 ): void {
   const useless: ListedName[] = [];
-  const next = (at: number) => {
-    const folder = FOLDERS[at];
-    if (folder === undefined) return done(useless);
+  inTurn(FOLDERS, (folder, next) =>
     listAll(s, own.store, folder, (listed) => {
       for (const object of listed) {
         if (useless.length < LIST_MAX && !own.needed.has(object.name)) useless.push(object);
       }
-      next(at + 1);
-    }, own.failed);
-  };
-  next(0);
+      next();
+    }, own.failed), () => done(useless));
 }
 
 /** Remembers what is useless, and finds what was so a day ago. The store tells the time: it dates what is written. */

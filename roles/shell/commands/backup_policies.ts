@@ -3,7 +3,6 @@
 import { listNames } from "../../../src/base/name_list.ts";
 import type { BackupPolicy } from "../../../src/client/mod.ts";
 import type { PolicyChange, PolicyState } from "../../../src/client/backups.ts";
-import type { Context } from "../context.ts";
 import { type Args, type Command, type Flag, option } from "../declare.ts";
 import { counted, formatSeconds, formatTime, type Json } from "../render.ts";
 import { UsageProblem } from "../words.ts";
@@ -124,7 +123,7 @@ const addPolicy: Command = {
     const tables = tablesOf(args.text("app_ids"));
     if (tables === undefined) throw new UsageProblem("-a, or --app_ids, is missing");
     const change = { ...changeOf(args), store: await storeOf(context, args), tables };
-    tell(context, await context.admin.backups.changePolicy(name, "add", change));
+    context.answerPairs(pairsOf(await context.admin.backups.changePolicy(name, "add", change)));
   },
 };
 
@@ -154,7 +153,7 @@ const modifyPolicy: Command = {
       addTables: tablesOf(args.text("add_app")) ?? [],
       removeTables: tablesOf(args.text("remove_app")) ?? [],
     });
-    tell(context, policy);
+    context.answerPairs(pairsOf(policy));
   },
 };
 
@@ -169,15 +168,12 @@ function simple(action: "enable" | "disable" | "remove", brief: string): Command
     examples: [`${name} -p nightly`],
     flags: [POLICY],
     async run(context, args) {
-      tell(context, await context.admin.backups.changePolicy(needFlag(args, POLICY), action));
+      const policy = await context.admin.backups.changePolicy(needFlag(args, POLICY), action);
+      context.answerPairs(pairsOf(policy));
     },
   };
   if (action !== "remove") return command;
   return { ...command, confirm: (args) => `Remove policy "${args.text(POLICY.name) ?? ""}"?` };
-}
-
-function tell(context: Context, policy: BackupPolicy): void {
-  context.answerPairs(pairsOf(policy));
 }
 
 function pairsOf(policy: BackupPolicy): (readonly [string, Json])[] {

@@ -1,12 +1,11 @@
 // What meta's leader knows of a store's archive: it reads the index of every bundle once, from the newest restore point or
 // backup on, and so knows up to where each partition can be restored. Invariant: all of it is measured from what the store has.
 
-import type { TableId } from "../../base/ids.ts";
-import { formatPartition, partitionId } from "../../base/ids.ts";
+import { formatPartition, partitionId, type TableId } from "../../base/ids.ts";
 import { type BackupManifest, type BackupPoint, isSameTable } from "../../schema/backup_records.ts";
 import type { BackupInfo } from "../../schema/messages/backup_admin_rpc.ts";
 import { dayFolder } from "../archive_sweep.ts";
-import { atStore, type BackupState } from "../backup_state.ts";
+import { atStore, type BackupState, inTurn } from "../backup_state.ts";
 import type { ListedName, Trouble } from "../io.ts";
 import { backupsOf, listAll, lookAt } from "../shelf.ts";
 import type { Follow } from "./follow_state.ts";
@@ -102,21 +101,18 @@ export function rebase(
     const backups = backupsOf(shelf);
     checkBases(s, f, tables, backups);
     const broken = tables.filter((id) => !isWhole(s, f, id));
-    const next = (at: number) => {
-      const id = broken[at];
-      if (id === undefined) return done();
+    inTurn(broken, (id, next) => {
       const newest = backups.find(({ info }) => info.tables.some((table) => table.id === id));
-      if (newest === undefined || f.begun.get(id) === newest.object) return next(at + 1);
+      if (newest === undefined || f.begun.get(id) === newest.object) return next();
       atStore(s, f.store, { op: "get", name: newest.object }, (record) => {
         f.begun.set(id, newest.object);
         const manifest = record as BackupManifest;
         const then = manifest.tables.find((table) => table.id === id);
         const isIt = isSameTable(then?.createdAt, s.view.table(id)?.createdAt);
         if (isIt) beginWith(f, id, manifest);
-        next(at + 1);
+        next();
       }, failed);
-    };
-    next(0);
+    }, done);
   }, failed);
 }
 

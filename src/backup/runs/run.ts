@@ -11,7 +11,14 @@ import {
   type BackupTable,
   type PointTable,
 } from "../../schema/backup_records.ts";
-import { atStore, type BackupState, note, persist, type ShownBackup } from "../backup_state.ts";
+import {
+  atStore,
+  type BackupState,
+  inTurn,
+  note,
+  persist,
+  type ShownBackup,
+} from "../backup_state.ts";
 import { askSources, chooseSource, haveJustCopied, releaseSources } from "./copies.ts";
 import { type Cut, pointTable, takeCut } from "./cut.ts";
 import type { Trouble } from "../io.ts";
@@ -435,9 +442,12 @@ function prepare(
         if (newest === undefined) continue;
         wanted.set(newest.object, [...wanted.get(newest.object) ?? [], id]);
       }
-      readPrevious(s, run, [...wanted], () =>
-        readPoint(s, run, () =>
-          done(undefined), failed), failed);
+      const finish = () => readPoint(s, run, () => done(undefined), failed);
+      inTurn([...wanted], ([name, ids], next) =>
+        atStore(s, store, { op: "get", name }, (record) => {
+          takePrevious(run, record as BackupManifest, ids);
+          next();
+        }, failed), finish);
     }, failed), failed);
 }
 
@@ -462,26 +472,14 @@ function fillParts(s: BackupState, run: Run): void {
 }
 
 /** Parts of earlier backups, whose tables need not be stored again. */
-function readPrevious(
-  s: BackupState,
-  run: Run,
-  wanted: readonly (readonly [manifest: string, tables: readonly TableId[]])[],
-  done: () => void,
-  failed: (trouble: Trouble) => void,
-): void {
-  const [first, ...rest] = wanted;
-  if (first === undefined) return done();
-  const [name, tables] = first;
-  atStore(s, run.record.store, { op: "get", name }, (record) => {
-    for (const { id, parts } of (record as BackupManifest).tables) {
-      if (!tables.includes(id)) continue;
-      for (const { index, object, source = NO_NODE } of parts) {
-        const part = run.parts.get(partitionId(id, index));
-        if (part !== undefined) Object.assign(part, { previous: object, previousNode: source });
-      }
+function takePrevious(run: Run, manifest: BackupManifest, tables: readonly TableId[]): void {
+  for (const { id, parts } of manifest.tables) {
+    if (!tables.includes(id)) continue;
+    for (const { index, object, source = NO_NODE } of parts) {
+      const part = run.parts.get(partitionId(id, index));
+      if (part !== undefined) Object.assign(part, { previous: object, previousNode: source });
     }
-    readPrevious(s, run, rest, done, failed);
-  }, failed);
+  }
 }
 
 /** The decrees of a cut that an earlier leader took. */

@@ -72,7 +72,7 @@ function isBusy({ drained, forgotten }: Reign): boolean {
 }
 
 /** Writes the lists that are given, all or none; `done` runs when they are stored. */
-export function storeLists(
+function storeLists(
   s: MetaState,
   reign: Reign,
   lists: Lists,

@@ -47,10 +47,7 @@ export const BACKUP_MUTANTS = [
     name: "M81 the sweep asks the newest backup only",
     file: "src/backup/sweep.ts",
     backups: true,
-    edits: [[
-      "readManifests(s, own, unread, done);\n      }), failed), failed);",
-      "readManifests(s, own, unread.slice(-1), done);\n      }), failed), failed);",
-    ]],
+    edits: [["inTurn(unread, ", "inTurn(unread.slice(-1), "]],
   },
   {
     name: "M82 a source is asked before that is stored",
