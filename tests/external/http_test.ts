@@ -12,12 +12,8 @@ import { waitFor } from "../support/wait.ts";
 
 const TOKEN = "a-token-for-tests-only";
 
-/** Where a server said its HTTP is, in its log. */
 function httpOf(cluster: TestCluster, name: string): string {
-  const found = [...cluster.outputOf(name).matchAll(/HTTP server started address=(\S+)/g)].at(-1)
-    ?.[1];
-  assert.ok(found !== undefined, `${name} does not tell its HTTP address`);
-  return `http://${found}`;
+  return `http://${cluster.httpOf(name)}`;
 }
 
 // deno-lint-ignore no-explicit-any
@@ -95,7 +91,8 @@ async function abnormal(table: Table): Promise<void> {
 /** At level info there is neither a key nor a value of a user in any line. */
 function checkLogs(cluster: TestCluster): void {
   const output = ["m1", "r1", "r2", "r3"].map((name) => cluster.outputOf(name)).join("");
-  assert.match(output, /Large read/);
+  // On a busy machine, the large read is logged as a slow one.
+  assert.match(output, /(Large|Slow) read/);
   assert.doesNotMatch(output, /private/);
 }
 

@@ -68,9 +68,7 @@ Deno.test(
     await withCluster({ settings, dial }, async (cluster) => {
       await using root = openCluster({ meta: cluster.metas, tls: { ca }, auth });
       await root.admin.users.create("prometheus", { password: WORD });
-      const https = SERVERS.map((name) =>
-        /HTTP server started address=(\S+)/.exec(cluster.outputOf(name))![1]!
-      );
+      const https = SERVERS.map((name) => cluster.httpOf(name));
       Deno.writeTextFileSync(`${dir}/prometheus.yml`, settingsFor(dir, https));
       Deno.writeTextFileSync(`${dir}/alerts.yaml`, read("alerts.yaml"));
       Deno.writeTextFileSync(`${dir}/pegasus-ca.pem`, ca);

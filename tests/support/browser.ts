@@ -58,6 +58,8 @@ export async function withBrowser(
   const browser = await chromium.launch({
     executablePath: findProgram(PROGRAMS.chromium.files[0])!,
     chromiumSandbox: false,
+    // Without a graphics card, emulating one takes more CPU time than drawing the pages directly.
+    args: ["--disable-gpu", "--disable-software-rasterizer"],
     timeout: 2 * WAIT_MS,
     env: { ...Deno.env.toObject(), TMPDIR: folder },
   });

@@ -106,6 +106,13 @@ export class TestCluster {
     return Deno.readTextFileSync(pathsOf(this.dir, name).outputFile);
   }
 
+  /** host:port of the HTTP server of a server's latest start, from its log. */
+  httpOf(name: string): string {
+    const last = [...this.outputOf(name).matchAll(/ INFO +\w+\.http: .* address=(\S+)/g)].at(-1);
+    if (last === undefined) throw new Error(`"${name}" has logged no HTTP address`);
+    return last[1]!;
+  }
+
   /** Meta servers started from now on keep their state there. */
   useCoordinator(coordinator: string): void {
     this.#local.plan(this.#local.state.servers, coordinator);

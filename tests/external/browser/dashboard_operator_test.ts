@@ -99,7 +99,7 @@ async function allowUser(desk: Desk): Promise<void> {
 }
 
 async function story(cluster: TestCluster): Promise<void> {
-  const [, address] = /HTTP server started address=(\S+)/.exec(cluster.outputOf("m1")) ?? [];
+  const address = cluster.httpOf("m1");
   await cluster.createTable("notes", 4, 2);
   await using client = openCluster({ meta: cluster.metas });
   await client.table("notes").set("h", "s", "first");

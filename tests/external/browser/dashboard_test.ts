@@ -9,12 +9,8 @@ import { type TestCluster, withCluster } from "../../support/harness.ts";
 import { needs } from "../../support/requirements.ts";
 import { waitFor } from "../../support/wait.ts";
 
-/** Where the meta server said its HTTP is, in its log. */
 function httpOf(cluster: TestCluster, name: string): string {
-  const found = [...cluster.outputOf(name).matchAll(/HTTP server started address=(\S+)/g)].at(-1)
-    ?.[1];
-  assert.ok(found !== undefined, `${name} does not tell its HTTP address`);
-  return `http://${found}`;
+  return `http://${cluster.httpOf(name)}`;
 }
 
 async function overviewOf(meta: string, table = ""): Promise<Overview> {

@@ -16,10 +16,7 @@ const SECRET = "8f1d0a4be20c47d1a97b";
 const MARKUP = '<img src=x onerror="alert(1)">';
 
 function httpOf(cluster: TestCluster): string {
-  const found = [...cluster.outputOf("m1").matchAll(/HTTP server started address=(\S+)/g)].at(-1)
-    ?.[1];
-  assert.ok(found !== undefined, "the meta server does not tell its HTTP address");
-  return `http://${found}`;
+  return `http://${cluster.httpOf("m1")}`;
 }
 
 const dialog = (page: Page) => page.getByRole("dialog").last();

@@ -12,7 +12,7 @@ const PARTITIONS = 210;
 
 Deno.test("dashboard: long names fit on a desk and on a phone", needs("chromium"), async () => {
   await withCluster({ replicas: 1 }, async (cluster) => {
-    const [, address] = /HTTP server started address=(\S+)/.exec(cluster.outputOf("m1")) ?? [];
+    const address = cluster.httpOf("m1");
     await cluster.createTable(TABLE, PARTITIONS, 1);
     await withBrowser(async (open) => {
       for (const width of [1440, 390]) {

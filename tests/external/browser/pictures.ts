@@ -22,7 +22,7 @@ async function use(table: Table, isOver: () => boolean): Promise<void> {
 }
 
 await withCluster({}, async (cluster) => {
-  const [, address] = /HTTP server started address=(\S+)/.exec(cluster.outputOf("m1"))!;
+  const address = cluster.httpOf("m1");
   for (const [name, partitions] of Object.entries(TABLES)) {
     await cluster.createTable(name, partitions, 3);
   }

@@ -16,8 +16,7 @@ Deno.test(
       await cluster.createTable("t", 1, 3);
       await using client = openCluster({ meta: cluster.metas });
       await client.table("t").set(MARKUP, "s", "v");
-      const http = [...cluster.outputOf("m1").matchAll(/HTTP server started address=(\S+)/g)].at(-1)
-        ?.[1];
+      const http = cluster.httpOf("m1");
       await withBrowser(async (open) => {
         const { page, problems, picture } = await open();
         await page.goto(`http://${http}/dashboard#slow`);
