@@ -76,7 +76,7 @@ Deno.test("A question stands on the terminal, not in the file that gets the answ
     await terminal.type("n\r");
     assert.equal(await terminal.ends(), 1);
     const { error } = JSON.parse(Deno.readTextFileSync(`${dir}/out.json`));
-    assert.equal(error.message, "Nothing was done");
+    assert.equal(error.outcome, "not done");
     const hidden = new Conversation(dir, `${SHELL} -e "drop t" > out.txt 2> err.txt`);
     assert.equal(await hidden.ends(), 2);
     assert.equal(Deno.readTextFileSync(`${dir}/out.txt`), "");

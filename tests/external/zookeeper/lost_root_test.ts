@@ -12,23 +12,34 @@ import { needs } from "../../support/requirements.ts";
 import { waitFor } from "../../support/wait.ts";
 
 /** The second tree has a first candidate and a first reign as well: the old leader must not take them for its own. */
-async function sameNumbersAgain(store: TestZooKeeper): Promise<void> {
+async function sameNumbersAgain(store: TestZooKeeper, attempt = 1): Promise<void> {
   const open = (name: string) => {
     const coordinator = new ZooKeeperCoordinator({
-      address: `zookeeper://${store.address}/again`,
+      address: `zookeeper://${store.address}/again${attempt}`,
       sessionMs: 3000,
     });
     const events: LeadershipEvent[] = [];
     coordinator.campaign(name, (event) => events.push(event));
     const has = (kind: LeadershipEvent["kind"]) =>
       waitFor(() => events.some((event) => event.kind === kind));
-    return { coordinator, has };
+    const elections = () => events.filter(({ kind }) => kind === "elected").length;
+    return { coordinator, has, elections };
   };
   const first = open("h:1");
   assert.ok(await first.has("elected"));
-  await store.removeTree("/again");
+  await store.removeTree(`/again${attempt}`);
+  const before = first.elections();
   const second = open("h:2");
-  assert.ok(await second.has("elected"));
+  await waitFor(
+    "a leader of the second tree",
+    () => second.elections() > 0 || first.elections() > before,
+  );
+  // On a busy machine, the first one can notice the loss and win the second tree too.
+  if (second.elections() === 0) {
+    await Promise.all([first.coordinator.close(), second.coordinator.close()]);
+    assert(attempt < 10, "The second candidate never wins");
+    return await sameNumbersAgain(store, attempt + 1);
+  }
   const value = new Uint8Array(1);
   const late = first.coordinator.multi([{ op: "create", path: "/x", value }], 1);
   // The outcome is unknown if the session ends while the write is in flight. The create below shows that it was not applied.

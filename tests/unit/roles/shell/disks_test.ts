@@ -115,7 +115,7 @@ Deno.test("disk_replica and disk_migrate show and move replicas of a server", as
   const [status, out] = await run(cluster, "disk_migrate 1.2 n1:1 data2");
   assert.deepEqual([status, out], [0, "OK, 1.2 is on data2\n"]);
   assert.match((await run(cluster, "disk_replica -n n1:1"))[1], /n1:1 +data2 +1\.2 +secondary/);
-  assert.match((await run(cluster, "disk_migrate 9.9 n1:1 data2"))[2], /There is no replica/);
+  assert.match((await run(cluster, "disk_migrate 9.9 n1:1 data2"))[2], /OBJECT_NOT_FOUND/);
   assert.match((await run(cluster, "disk_migrate x n1:1 data2"))[2], /not a partition/);
 });
 

@@ -77,5 +77,5 @@ Deno.test("may_stop answers in words and by its status, and tells what a drain w
   assert.deepEqual([answer.may_stop, answer.would_stop], [false, ["1.0", "1.1"]]);
   fake.fault = () => undefined;
   fake.closed = false;
-  assert.match((await runOn(fake, "-e", "may_stop n9:1"))[2], /There is no server n9:1/);
+  assert.match((await runOn(fake, "-e", "may_stop n9:1"))[2], /OBJECT_NOT_FOUND.*n9:1/);
 });
