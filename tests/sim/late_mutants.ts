@@ -116,6 +116,7 @@ export const LATE_MUTANTS: readonly Mutant[] = [
   {
     name: "M165 what a member acknowledged before its restart still counts",
     file: "src/replication/rejoin.ts",
+    often: "unsaidMs",
     edits: [[
       "newReceiver(s, message.from, committed);",
       "newReceiver(s, message.from, Math.max(committed, member.acked));",

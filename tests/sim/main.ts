@@ -41,6 +41,7 @@ const USAGE: Usage = {
     "--transactions": { value: "", help: "only transactions, scans, expiry and their restores" },
     "--histories": { value: "DIR", help: "what clients saw, one file per seed (task linearize)" },
     "--without": { value: "A,B", help: "kinds of faults that are switched off, or network" },
+    "--often": { value: "A,B", help: "kinds of faults that are frequent in every seed" },
     "--clients": { value: "N", help: "at most so many clients" },
     "--events": { value: "N", help: "at most so many events before faults end" },
     "--shrink": { value: "SECONDS", help: "time to make a failing seed smaller (20); 0: do not" },
@@ -55,6 +56,7 @@ const WORLD_OF_FLAG: Readonly<Record<string, WorldName>> = {
   ...FEATURES,
   histories: "replication",
   without: "replication",
+  often: "replication",
   clients: "replication",
   events: "replication",
 };
@@ -65,6 +67,7 @@ interface Flags extends Bend {
   world: WorldName;
   seeds: number;
   first: number;
+  often: readonly string[];
   /** Number of the seed that runs before the others. */
   tried: number | undefined;
   seed: string | undefined;
@@ -109,19 +112,20 @@ function readFlags(): Flags {
     features: (Object.keys(FEATURES) as Feature[]).filter((name) => flags.has(`--${name}`)),
     histories: flags.get("--histories") ?? "",
     keepGoing: flags.has("--keep-going"),
-    without: kinds(flags.get("--without") ?? ""),
+    without: kinds("--without", flags.get("--without")),
+    often: kinds("--often", flags.get("--often")),
     clients: number("--clients", 0),
     events: number("--events", 0),
   };
 }
 
-function kinds(text: string): string[] {
+function kinds(flag: string, text = ""): string[] {
   const known = bendable(drawSwarm(new Chance("any")));
   const named = text.split(",").filter((name) => name !== "");
   for (const name of named) {
     if (known.includes(name)) continue;
     const hint = suggestion(name, known) || `: ${known.join(", ")}`;
-    exitUsage(USAGE, `--without knows no "${name}"${hint}`);
+    exitUsage(USAGE, `${flag} knows no "${name}"${hint}`);
   }
   return named;
 }
@@ -197,8 +201,8 @@ async function runMany(world: SimWorld, flags: Flags): Promise<Totals> {
 }
 
 function orderOf(flags: Flags, seed: string): SeedOrder {
-  const { world, features, histories, without, clients, events } = flags;
-  return { world, seed, features, histories, bend: { without, clients, events } };
+  const { world, features, histories, without, often, clients, events } = flags;
+  return { world, seed, features, histories, bend: { without, often, clients, events } };
 }
 
 async function main(): Promise<void> {
@@ -226,7 +230,7 @@ async function main(): Promise<void> {
       `${failed.length} failed`,
   );
   // Seeds that are bent towards something do not reach everything.
-  const isBent = flags.features.length > 0 || flags.without.length > 0;
+  const isBent = flags.features.length + flags.without.length + flags.often.length > 0;
   const missing = isBent ? [] : unreached(coverage, world.required);
   if (missing.length > 0) console.log(`Never reached: ${missing.join(", ")}`);
   // Fewer seeds may miss something by chance.

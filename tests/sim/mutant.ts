@@ -1,5 +1,7 @@
 // What a deliberate bug is: exact replacements in a copy of the tree. The bugs are in mutants.ts.
 
+import type { FaultRates } from "./swarm.ts";
+
 /** What becomes of one file. */
 export interface Planting {
   readonly file: string;
@@ -30,6 +32,8 @@ export interface Mutant extends Planting {
   readonly follows?: boolean;
   /** The bug needs cuts. */
   readonly cuts?: boolean;
+  /** The bug needs a kind of fault that most seeds lack. */
+  readonly often?: keyof FaultRates;
   /** A file of unit tests finds it, where no world of the simulator goes. */
   readonly test?: string;
   /** Text in the name of the test that finds it, if the others in the file take long. */

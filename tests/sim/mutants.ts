@@ -67,6 +67,7 @@ export const MUTANTS: readonly Mutant[] = [
   {
     name: "M7 no truncation at the end of reconciliation",
     file: "src/replication/standing.ts",
+    often: "halfPreparedMs",
     edits: [[
       "const dropped = s.list.truncate(end, s.ballot);",
       "const dropped = s.list.truncate(NO_RECONCILE_END, s.ballot);",
@@ -281,6 +282,7 @@ export const MUTANTS: readonly Mutant[] = [
   {
     name: "M47 the end of an earlier process counts for the later one",
     file: "src/meta/state/failure_detector.ts",
+    often: "crashMs",
     edits: [["if (!isNewest) return undefined;", ""]],
     ends: true,
   },
@@ -368,6 +370,7 @@ export const MUTANTS: readonly Mutant[] = [
   {
     name: "M46 a new leader of meta takes its store for the newest",
     file: "src/meta/recovery/doubt.ts",
+    often: "olderStoreMs",
     edits: [[
       "return named.intersection(agreeing).size * 2 > named.size;",
       "return named.intersection(agreeing).size >= 0;",
@@ -376,6 +379,7 @@ export const MUTANTS: readonly Mutant[] = [
   {
     name: "M43 it is not remembered how far meta's store was",
     file: "src/meta/state/history.ts",
+    often: "olderStoreMs",
     edits: [[
       "if (mark.revision <= forgotten) return true;",
       "if (mark.revision >= forgotten) return true;",

@@ -96,6 +96,7 @@ async function trySeeds(mutant: Mutant, dir: string, seeds: number, last = 1): P
     ...["--world", worldOf(mutant), "--jobs", "1", "--shrink", "0"],
     ...["--seeds", String(seeds), "--try", String(last)],
     ...features.map((name) => `--${name}`),
+    ...(mutant.often === undefined ? [] : ["--often", mutant.often]),
   ];
   const args = ["run", V8_FLAGS, ...permissions, "tests/sim/main.ts", ...options];
   const output = await run(Deno.execPath(), args, dir);

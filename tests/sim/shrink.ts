@@ -7,11 +7,16 @@ import type { FaultRates, Swarm } from "./swarm.ts";
 export interface Bend {
   /** Kinds of faults (swarm.ts) that are switched off; "network" stands for lost and repeated messages. */
   readonly without: readonly string[];
+  /** Kinds of faults that are frequent, whatever the seed draws. @default none */
+  readonly often?: readonly string[];
   /** Clients at most; 0: as drawn. */
   readonly clients: number;
   /** Events before faults end, at most; 0: as drawn. */
   readonly events: number;
 }
+
+/** Mean time between two faults of a frequent kind, ms. */
+const OFTEN_MS = 1500;
 
 export const UNBENT: Bend = { without: [], clients: 0, events: 0 };
 
@@ -21,9 +26,11 @@ export function bendable(swarm: Swarm): string[] {
 }
 
 /** Applies a bend to what a seed drew. */
-export function bend(swarm: Swarm, { without, clients, events }: Bend): Swarm {
+export function bend(swarm: Swarm, { without, often = [], clients, events }: Bend): Swarm {
   const faults = Object.fromEntries(
-    Object.entries(swarm.faults).map(([kind, ms]) => [kind, without.includes(kind) ? 0 : ms]),
+    Object.entries(swarm.faults).map(([kind, ms]) => {
+      return [kind, without.includes(kind) ? 0 : often.includes(kind) ? OFTEN_MS : ms];
+    }),
   ) as unknown as FaultRates;
   const { network, load } = swarm;
   const calm = { ...network, drop: 0, duplicate: 0, reset: 0, late: 0 };
@@ -37,9 +44,10 @@ export function bend(swarm: Swarm, { without, clients, events }: Bend): Swarm {
 }
 
 /** The bend as flags. */
-export function bendFlags({ without, clients, events }: Bend): string {
+export function bendFlags({ without, often = [], clients, events }: Bend): string {
   const flags = [
     ...(without.length === 0 ? [] : [`--without ${without.join(",")}`]),
+    ...(often.length === 0 ? [] : [`--often ${often.join(",")}`]),
     ...(clients === 0 ? [] : [`--clients ${clients}`]),
     ...(events === 0 ? [] : [`--events ${events}`]),
   ];

@@ -444,6 +444,7 @@ export class WholeProcess implements SimProcess, WholeHome {
       redisPorts: [],
       httpPort: 0,
       labels: new Map(),
+      identity: this.#dirs!,
       onOutlived: (incarnation) => this.#outlived(incarnation),
       command: (_shard, command) => {
         if (command.kind === "clusters") this.#more?.learn(command.clusters);
