@@ -1,13 +1,12 @@
 // What operators ask about single backups: begin, list, look, cancel, remove; and restore points.
 
 import { Err, StoreError } from "../base/errors.ts";
-import { partitionId } from "../base/ids.ts";
 import { BACKUP_VERSION, type BackupPoint } from "../schema/backup_records.ts";
 import type { BackupInfo } from "../schema/messages/backup_admin_rpc.ts";
 import type { Token } from "../meta/state/io.ts";
 import { dayFolder } from "./archive_sweep.ts";
 import { atStore, type BackupState, fail, inTurn, note, reply } from "./backup_state.ts";
-import { pointTable, takeCut } from "./runs/cut.ts";
+import { partitionsOf, pointTables, takeCut } from "./runs/cut.ts";
 import type { BackupAnswer, BackupBody, Trouble } from "./io.ts";
 import { idsOf } from "./policies.ts";
 import type { RunRecord } from "./records.ts";
@@ -237,9 +236,7 @@ export function onRestorePoint(
     : `Restore point ${JSON.stringify(name)}: expected 1 to 64 letters, digits, "_" or "-"`;
   if (problem !== "") return fail(s, token, Err.INVALID_ARGUMENT, problem);
   const tables = [...s.view.tables].map(({ tableId }) => tableId);
-  const partitions = tables.flatMap((id) =>
-    [...s.view.partitions(id).keys()].map((index) => partitionId(id, index))
-  );
+  const partitions = partitionsOf(s.view, tables);
   if (partitions.length === 0) return fail(s, token, Err.INVALID_STATE, "There is no table");
   const attempt = (left: number) =>
     takeCut(s, { tables, partitions, isOneMoment: true }, (found) => {
@@ -259,16 +256,7 @@ export function onRestorePoint(
         name,
         cut: "all",
         at: found.at,
-        tables: [...found.tables.values()].map((definition) =>
-          pointTable(
-            definition,
-            [...found.held.values()].flatMap(({ partition, decree, timestampUs, count }) => {
-              const index = partition - partitionId(definition.id, 0);
-              const isOwn = partitions.includes(partition) && index >= 0 && index < 65536;
-              return isOwn ? [{ index, decree, timestampUs, count }] : [];
-            }),
-          )
-        ),
+        tables: pointTables(found),
       };
       const object = `points/${dayFolder(found.at)}/${found.at}-${name}`;
       atStore(s, store, { op: "put", name: object, record: point }, () => {

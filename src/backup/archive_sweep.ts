@@ -5,6 +5,7 @@ import { ARCHIVE_ENV } from "../schema/table_envs.ts";
 import { uselessBefore } from "./archive_window.ts";
 import { atStore, type BackupState, type Shelf } from "./backup_state.ts";
 import type { ListedName, Trouble } from "./io.ts";
+import { archives } from "./points/switches.ts";
 import { dateOf } from "./retention.ts";
 import { datedBackups } from "./shelf.ts";
 
@@ -17,10 +18,7 @@ const OLD_MAX = 500_000;
 export function archiveLimit(s: BackupState, store: string, shelf: Shelf): number {
   const policies = [...s.reign!.policies.values()].map(({ record }) => record)
     .filter((record) => record.store === store && record.archiveSeconds > 0);
-  const hasWindow = (id: number) =>
-    policies.some(({ tables, archiveEnd }) =>
-      archiveEnd === 0 && (tables.length === 0 || tables.includes(id))
-    );
+  const hasWindow = (id: number) => policies.some((record) => archives(record, id));
   for (const { tableId, envs } of s.view.tables) {
     if (envs.get(ARCHIVE_ENV) === store && !hasWindow(tableId)) return 0;
   }

@@ -2,7 +2,7 @@
 // while this process leads, and only reads what that one knows. roles/meta/backup/ performs the effects. Invariant:
 // whatever a server is asked to do was stored before, so that the next leader knows of it. docs/operate/backup-restore.md.
 
-import type { ArchiveIndex } from "../schema/backup_records.ts";
+import type { ArchiveIndex, Versioned } from "../schema/backup_records.ts";
 import {
   BackupStatus,
   CancelBackup,
@@ -14,7 +14,7 @@ import {
   StartBackup,
 } from "../schema/messages/backup_admin_rpc.ts";
 import type { AnyRpc, RequestOf, ResponseOf } from "../schema/messages/rpc.ts";
-import type { StoreChange, StoredValue, Token } from "../meta/state/io.ts";
+import type { MetaEffect, StoreChange, StoredValue, Token } from "../meta/state/io.ts";
 
 /** The requests that this core answers, by name. The driver registers a handler for each. */
 export const BACKUP_REQUESTS = {
@@ -46,7 +46,7 @@ export type BackupRequest = {
 export type ObjectOp =
   /** Before anything is written or removed: that is not done in the store of another cluster. */
   | { readonly op: "claim"; readonly identities: readonly string[] }
-  | { readonly op: "put"; readonly name: string; readonly record: VersionedRecord }
+  | { readonly op: "put"; readonly name: string; readonly record: Versioned }
   | { readonly op: "get"; readonly name: string }
   /** Everything below `prefix`, at most `max` after the name `after`. */
   | {
@@ -58,12 +58,6 @@ export type ObjectOp =
   /** What a bundle of the archive has. */
   | { readonly op: "index"; readonly name: string; readonly bytes: number }
   | { readonly op: "remove"; readonly names: readonly string[] };
-
-/** What every record in a store has. */
-export interface VersionedRecord {
-  readonly version: number;
-  readonly requires: readonly string[];
-}
 
 /** One object in a listing. */
 export interface ListedName {
@@ -139,13 +133,7 @@ export type BackupEffect =
     readonly key: string;
     readonly value: string;
   }
-  | { readonly kind: "reply"; readonly token: Token; readonly response: unknown }
-  | {
-    readonly kind: "fail";
-    readonly token: Token;
-    readonly error: number;
-    readonly detail: string;
-  }
+  | Extract<MetaEffect, { kind: "reply" | "fail" }>
   | {
     readonly kind: "note";
     readonly event: BackupNote;

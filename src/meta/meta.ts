@@ -44,7 +44,7 @@ import {
   type Reign,
   tickWrites,
 } from "./state/meta_state.ts";
-import { onDddDiagnose } from "./partitions/diagnose.ts";
+import { onClusterInfo, onDddDiagnose, onListNodes, onListTables, onQueryConfig } from "./views.ts";
 import { onControlMeta, onPropose } from "./operator.ts";
 import {
   onRecallTable,
@@ -80,7 +80,6 @@ import {
 } from "./tables/users.ts";
 import { onChangeDups, onClusters, storedClusters } from "./regions/clusters.ts";
 import { storedUsers } from "./tables/user_store.ts";
-import { onClusterInfo, onListNodes, onListTables, onQueryConfig } from "./views.ts";
 
 /** What a core is told when it is made. */
 export interface MetaOptions {

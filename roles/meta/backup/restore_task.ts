@@ -37,6 +37,7 @@ import {
   rightsChange,
   unfinishedEnvs,
 } from "../../../src/backup/restore_rights.ts";
+import type { Stored } from "../../../src/backup/backup_state.ts";
 import { isDrained } from "../../../src/meta/servers/drain.ts";
 import type { MetaBody, MetaRequestName, OwnOrder } from "../../../src/meta/state/io.ts";
 import { type Hold, notWhile } from "../../../src/meta/state/reserved.ts";
@@ -105,11 +106,7 @@ const WHOLE_BACKUP: Omit<RestoreRequest, "work" | "store" | "backup"> = {
   exact: false,
 };
 
-/** A record with the version of its node. */
-interface StoredRestore {
-  readonly record: RestoreRecord;
-  readonly version: number;
-}
+type StoredRestore = Stored<RestoreRecord>;
 
 /** See the file comment. */
 export class RestoreTask implements LeaderTask {

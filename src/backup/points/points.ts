@@ -2,7 +2,7 @@
 // each that is listed can be restored. A table whose archive has a hole is in none until a new backup ends it, and its policy
 // makes that at once. docs/internals/backup-format.md, "Restore points".
 
-import { partitionId, type TableId } from "../../base/ids.ts";
+import type { TableId } from "../../base/ids.ts";
 import {
   type ArchiveGap,
   BACKUP_VERSION,
@@ -13,7 +13,8 @@ import { ARCHIVE_ENV } from "../../schema/table_envs.ts";
 import { archiveLimit, dayFolder } from "../archive_sweep.ts";
 import { atStore, type BackupState, note } from "../backup_state.ts";
 import type { Trouble } from "../io.ts";
-import { pointTable, takeCut } from "../runs/cut.ts";
+import { tablesOf } from "../policy_tables.ts";
+import { partitionsOf, pointTables, takeCut } from "../runs/cut.ts";
 import { startRun } from "../runs/start.ts";
 import { backupsOf, lookAt } from "../shelf.ts";
 import { type Span, spansOf } from "./coverage.ts";
@@ -106,8 +107,7 @@ function wantBase(s: BackupState, f: Follow, tables: readonly TableId[]): void {
     if (!record.enabled || busy || record.store !== f.store || own.length === 0) continue;
     if ([...runs.values()].some((run) => run.record.policy === record.name)) continue;
     f.baseAt = s.now.mono + BASE_MS;
-    const all = record.tables.length > 0 ? record.tables : [...s.view.tables].map((t) => t.tableId);
-    const there = all.filter((id) => s.view.table(id) !== undefined);
+    const there = tablesOf(s.view, record);
     const { name: policy, store } = record;
     startRun(s, { policy, store, tables: there, consistent: false }, () => {}, () => {});
   }
@@ -116,25 +116,14 @@ function wantBase(s: BackupState, f: Follow, tables: readonly TableId[]): void {
 /** One moment of all tables that can be restored from now on, if anything was written. */
 function cut(s: BackupState, f: Follow, tables: readonly TableId[]): void {
   if (s.settings.pointMs === 0 || !f.isNew || tables.length === 0 || s.reign!.cutting) return;
-  const partitions = tables.flatMap((id) =>
-    [...s.view.partitions(id).keys()].map((index) => partitionId(id, index))
-  );
+  const partitions = partitionsOf(s.view, tables);
   f.isNew = false;
   takeCut(s, { tables, partitions, isOneMoment: true }, (found) => {
     if (typeof found === "string") {
       f.isNew = true;
       return;
     }
-    const cuts = [...found.tables.values()].map((table) => {
-      const own = [...s.view.partitions(table.id).keys()].flatMap((index) => {
-        const held = found.held.get(partitionId(table.id, index));
-        if (held === undefined) return [];
-        const { decree, timestampUs, count } = held;
-        return [{ index, decree, timestampUs, count }];
-      });
-      return pointTable(table, own);
-    });
-    f.next = { at: found.at, mono: s.now.mono, tables: cuts };
+    f.next = { at: found.at, mono: s.now.mono, tables: pointTables(found) };
     f.nextAt = Math.min(f.nextAt, s.now.mono + SOON_MS);
   });
 }

@@ -2,7 +2,14 @@
 // they go on, and each confirms that its hold lasted under the same ballot and a valid lease. Then there was a moment in
 // which no primary formed a mutation. Without all confirmations there was none. docs/internals/backup-format.md, "Making a backup".
 
-import { NO_NODE, type PartitionId, type TableId } from "../../base/ids.ts";
+import {
+  indexOf,
+  NO_NODE,
+  type PartitionId,
+  partitionId,
+  type TableId,
+  tableOf,
+} from "../../base/ids.ts";
 import { namesOf, NOBODY_LISTED, RIGHT_ENVS } from "../../schema/access.ts";
 import type { BackupGrant, PointPartition, PointTable } from "../../schema/backup_records.ts";
 import { HoldWrites, ReleaseWrites } from "../../schema/messages/backup_rpc.ts";
@@ -159,6 +166,23 @@ function definitionOf(view: ClusterView, info: TableInfo): Omit<PointTable, "cut
     envs: Object.fromEntries(envs),
     grants,
   };
+}
+
+/** All partitions of some tables. */
+export function partitionsOf(view: ClusterView, tables: readonly TableId[]): PartitionId[] {
+  return tables.flatMap((id) => view.partitions(id).map((_, index) => partitionId(id, index)));
+}
+
+/** The tables of a cut that was taken through all their partitions. */
+export function pointTables({ tables, held }: Cut): PointTable[] {
+  const byTable = Map.groupBy(held.values(), ({ partition }) => tableOf(partition));
+  const cutOf = ({ partition, decree, timestampUs, count }: Held) => ({
+    index: indexOf(partition),
+    decree,
+    timestampUs,
+    count,
+  });
+  return [...tables].map(([id, table]) => pointTable(table, byTable.get(id)?.map(cutOf) ?? []));
 }
 
 /** A table of a cut, with those partitions that have a decree. */

@@ -123,14 +123,8 @@ function refresh(s: BackupState, run: Run): void {
   for (const id of run.record.tables) {
     if (run.dropped.has(id)) continue;
     const isThere = s.view.table(id) !== undefined;
-    const configs = isThere ? s.view.partitions(id) : [];
     if (!isThere) run.dropped.set(id, names.get(id) ?? `table ${id}`);
-    if (run.phase === "copying") {
-      for (const index of configs.keys()) {
-        const partition = partitionId(id, index);
-        if (!run.parts.has(partition)) run.parts.set(partition, newPart(id, index, partition));
-      }
-    }
+    if (isThere && run.phase === "copying") addParts(s, run, id);
     if (isThere) continue;
     for (const [partition, part] of run.parts) {
       if (part.table !== id) continue;
@@ -463,11 +457,15 @@ function fillParts(s: BackupState, run: Run): void {
       part.changedAt = s.now.mono;
       run.parts.set(partition, part);
     }
-    if (run.record.phase !== "copying") continue;
-    for (const index of s.view.partitions(id).keys()) {
-      const partition = partitionId(id, index);
-      if (!run.parts.has(partition)) run.parts.set(partition, newPart(id, index, partition));
-    }
+    if (run.record.phase === "copying") addParts(s, run, id);
+  }
+}
+
+/** Adds the partitions of a table that the run does not have yet. */
+function addParts(s: BackupState, { parts }: Run, id: TableId): void {
+  for (const index of s.view.partitions(id).keys()) {
+    const partition = partitionId(id, index);
+    if (!parts.has(partition)) parts.set(partition, newPart(id, index, partition));
   }
 }
 

@@ -144,7 +144,7 @@ export interface TableState {
   splitMovedAt: number;
 }
 
-/** Replicas per server. */
+/** What a server, one of its shards or one of its disks has. */
 export interface Load {
   primaries: number;
   replicas: number;
@@ -459,4 +459,4 @@ export class ClusterState {
   }
 }
 
-const NO_LOAD: Readonly<Load> = { primaries: 0, replicas: 0 };
+export const NO_LOAD: Readonly<Load> = { primaries: 0, replicas: 0 };

@@ -2,6 +2,7 @@
 // to date move by move. Invariant: the counters always equal a recount of the partitions.
 
 import { type NodeId, type PartitionId, type TableId, tableOf } from "../../base/ids.ts";
+import { type Load, NO_LOAD } from "./cluster_state.ts";
 import { type Crowding, crowdingOf, leastCrowding, type Place } from "./domains.ts";
 import type { Work } from "./work.ts";
 
@@ -81,22 +82,12 @@ export function afterMove(p: BalancePartition, move: Move): BalancePartition {
   }
 }
 
-/** What a server, one of its shards or one of its disks has. */
-export interface Counts {
-  readonly primaries: number;
-  readonly replicas: number;
-}
-
-type Counter = { -readonly [Name in keyof Counts]: number };
-
-const NOTHING: Counts = { primaries: 0, replicas: 0 };
-
 /** What one server has, in all and in its parts. */
 class NodeShare {
-  readonly all: Counter = { primaries: 0, replicas: 0 };
-  readonly tables = new Map<TableId, Counter>();
-  readonly shards = new Map<number, Counter>();
-  readonly disks = new Map<string, Counter>();
+  readonly all: Load = { primaries: 0, replicas: 0 };
+  readonly tables = new Map<TableId, Load>();
+  readonly shards = new Map<number, Load>();
+  readonly disks = new Map<string, Load>();
 }
 
 /** See the file comment. */
@@ -165,9 +156,9 @@ export class Shares {
   }
 
   /** What a server has, of one table or of all. */
-  of(node: NodeId, table?: TableId): Counts {
+  of(node: NodeId, table?: TableId): Readonly<Load> {
     const share = this.#nodes.get(node);
-    return (table === undefined ? share?.all : share?.tables.get(table)) ?? NOTHING;
+    return (table === undefined ? share?.all : share?.tables.get(table)) ?? NO_LOAD;
   }
 
   /** The shard of a server that serves the partition. */
@@ -176,14 +167,14 @@ export class Shares {
   }
 
   /** What one shard of a server has. */
-  ofShard(node: NodeId, shard: number): Counts {
-    return this.#nodes.get(node)?.shards.get(shard) ?? NOTHING;
+  ofShard(node: NodeId, shard: number): Readonly<Load> {
+    return this.#nodes.get(node)?.shards.get(shard) ?? NO_LOAD;
   }
 
   /** What the disk of a replica has; nothing if the disk is not known. */
-  ofDisk(node: NodeId, { disks }: BalancePartition): Counts {
+  ofDisk(node: NodeId, { disks }: BalancePartition): Readonly<Load> {
     const disk = disks.get(node);
-    return (disk === undefined ? undefined : this.#nodes.get(node)?.disks.get(disk)) ?? NOTHING;
+    return (disk === undefined ? undefined : this.#nodes.get(node)?.disks.get(disk)) ?? NO_LOAD;
   }
 
   /** How much members share failure domains. */
@@ -223,7 +214,7 @@ export class Shares {
   }
 }
 
-function counterOf<Key>(counters: Map<Key, Counter>, key: Key): Counter {
+function counterOf<Key>(counters: Map<Key, Load>, key: Key): Load {
   let counter = counters.get(key);
   if (counter === undefined) counters.set(key, counter = { primaries: 0, replicas: 0 });
   return counter;
