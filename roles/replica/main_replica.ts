@@ -304,7 +304,7 @@ class ReplicaServer implements RunningReplica {
     const { meta: metas, labels, dataDirReserveBytes: reserveBytes } = replicaServer;
     const dirs = this.#dirs;
     const aside = asideOf(this.#options.files);
-    const describe = (reports: readonly ReplicaReport[]) =>
+    const describe = (reports?: readonly ReplicaReport[]) =>
       describeDisks({ ...this.#disks.found, reserveBytes, aside }, reports);
     const client = new TcpRpcClient({
       settings: rpc,

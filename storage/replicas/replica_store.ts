@@ -72,6 +72,8 @@ export interface ReplicaStore {
   readonly base: LogBase;
   /** Bytes of the private log, and of the older one. */
   readonly logBytes: number;
+  /** Bytes of the private log that are not on stable storage yet. */
+  readonly unsyncedBytes: number;
   /** Numbers a record, queues it for the private log and returns it for the shared log. */
   append(record: AppendRecord): LogRecord;
   /** Hands queued records of the private log to the operating system. @throws {FilesError} */

@@ -227,6 +227,10 @@ export class StoredReplica implements ReplicaStore {
     return this.#log.bytes + this.#older.bytes;
   }
 
+  get unsyncedBytes(): number {
+    return this.#log.unsyncedBytes;
+  }
+
   keepLog(who: string, from: Decree, bytesMax = this.#options.keptLogBytesMax ?? 0): void {
     if (from === Infinity) this.#wanted.delete(who);
     else this.#wanted.set(who, { from, bytesMax });

@@ -31,18 +31,23 @@ export function asideOf(files: Files): DiskSources["aside"] {
   };
 }
 
-/** One row per configured directory, good ones first. */
+/**
+ * One row per configured directory, good ones first.
+ *
+ * @param reports Without them no directory is listed either: the readiness check asks every second, and needs only the states.
+ */
 export function describeDisks(
   { good, bad, reserveBytes, aside, space = diskSpaceOf }: DiskSources,
-  reports: readonly ReplicaReport[],
+  reports?: readonly ReplicaReport[],
 ): DiskInfo[] {
   const rows = good.map(({ tag, path }): DiskInfo => {
-    const own = reports.filter(({ disk }) => disk === tag);
+    const own = reports?.filter(({ disk }) => disk === tag) ?? [];
     const primaries = own.filter(({ status }) => status === "primary").length;
     const { totalBytes, freeBytes } = space(path);
     const state = isLow({ totalBytes, freeBytes }, reserveBytes) ? "low" : "good";
     const replicas = own.length;
-    const ahead = aside(path).filter(({ reason }) => reason === "ahead").map((dir) => dir.path);
+    const listed = reports === undefined ? [] : aside(path);
+    const ahead = listed.filter(({ reason }) => reason === "ahead").map((dir) => dir.path);
     return { tag, path, state, totalBytes, freeBytes, replicas, primaries, reason: "", ahead };
   });
   const nothing = { totalBytes: 0, freeBytes: 0, replicas: 0, primaries: 0, ahead: [] };

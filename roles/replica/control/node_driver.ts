@@ -79,8 +79,8 @@ export interface NodeDriverOptions {
   readonly labels: ReadonlyMap<string, string>;
   /** The store of meta whose tables are stored here. @default none, kept in memory */
   readonly identity?: StoreIdentity;
-  /** Looks at the data directories, given what is stored. @default nothing is known */
-  readonly disks?: (reports: readonly ReplicaReport[]) => DiskInfo[];
+  /** Looks at the data directories, given what is stored; without that, only at their state. @default nothing is known */
+  readonly disks?: (reports?: readonly ReplicaReport[]) => DiskInfo[];
   /** Whether the shards ask who their callers are. @default false */
   readonly asksForUsers?: boolean;
   /** Is told the users as well, for HTTP. */
@@ -158,7 +158,7 @@ export class NodeDriver {
     const { lease, disks } = this.#options;
     if (this.leaving) return "The server is shutting down";
     if (!this.#usable) return "A shared log failed: check its disk, then restart the server";
-    const dirs = disks?.([]) ?? [];
+    const dirs = disks?.() ?? [];
     if (dirs.length > 0 && dirs.every(({ state }) => state === "bad")) {
       const reasons = dirs.map(({ tag, reason }) => `${tag}: ${reason}`);
       return `No data directory can be used: ${reasons.join("; ")}`;

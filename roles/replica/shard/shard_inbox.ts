@@ -347,7 +347,11 @@ export class ShardInbox implements ReplicaDriverHost {
    */
   async syncLogs(isAll = false): Promise<void> {
     const bytesMin = isAll || this.#options.sharedLog.hasOld ? 0 : SYNC_BYTES;
-    for (const driver of this.#drivers.values()) await driver.syncLog(bytesMin);
+    for (const driver of this.#drivers.values()) {
+      // Not even a promise for each of a thousand idle replicas.
+      if (driver.store.unsyncedBytes < bytesMin) continue;
+      await driver.syncLog(bytesMin);
+    }
     if (this.#options.sharedLog.poisoned) return;
     await this.replicas.givenUp.keep(this.clock.now().mono);
     await this.#options.sharedLog.collect((partition, generation) =>

@@ -69,6 +69,8 @@ export class FakeStore implements ReplicaStore {
   }
   keepLog(): void {}
   writeLog(): void {}
+  unsyncedBytes = Infinity;
+
   async syncLog(): Promise<void> {}
   covered(): number {
     return 0;
