@@ -137,7 +137,7 @@ export class Tracing {
     try {
       onTrace(told);
     } catch (error) {
-      this.#log("warn", "The option trace.onTrace has thrown", { error: String(error) });
+      this.#log("warn", "The trace.onTrace callback failed", { error: String(error) });
     }
   }
 
@@ -145,7 +145,7 @@ export class Tracing {
     try {
       return this.#options.parent?.();
     } catch (error) {
-      this.#log("warn", "The option trace.parent has thrown", { error: String(error) });
+      this.#log("warn", "The trace.parent callback failed", { error: String(error) });
       return undefined;
     }
   }

@@ -124,8 +124,8 @@ Deno.test("Functions of the application that throw end no operation, and wrong o
   };
   const { cluster, table, logged } = open({ slowMs: 0, oneIn: 1, parent: broken, onTrace: broken });
   await table.set("h", "s", "v");
-  assert(logged.includes("warn The option trace.parent has thrown"));
-  assert(logged.includes("warn The option trace.onTrace has thrown"));
+  assert(logged.includes("warn The trace.parent callback failed"));
+  assert(logged.includes("warn The trace.onTrace callback failed"));
   await cluster.close();
   assert.throws(() => open({ slowMs: -1 }), coded("INVALID_ARGUMENT", "trace.slowMs", -1));
   assert.throws(() => open({ slow: 1 } as TraceOptions), /"trace" has no option "slow"/);
