@@ -1,12 +1,13 @@
-// Encoding and decoding of the messages of a set and a get: by hand (src/schema/codec/hand_codec.ts) and the general way.
+// Encoding and decoding of the messages of a set and a get: directly (src/schema/codec/pack.ts) and the general way.
 // Run: deno bench --allow-read --allow-env --allow-ffi tests/bench/codec_bench.ts
 
-import { Get, MultiPut, Put } from "../../src/schema/messages/client_rpc.ts";
+import { RowBlock } from "../../src/schema/codec/row_block.ts";
+import { Get, Gets, MultiPut, Put, Scan } from "../../src/schema/messages/client_rpc.ts";
 import { ReplicaLoad } from "../../src/schema/messages/load_rpc.ts";
 import { ConfigSync } from "../../src/schema/messages/meta_rpc.ts";
 import { decode, encodeShared } from "../../src/schema/codec/codec.ts";
 import type { Field } from "../../src/schema/codec/field.ts";
-import { Prepare, PrepareAck } from "../../src/schema/messages/replica_rpc.ts";
+import { LearnFetch, Prepare, PrepareAck } from "../../src/schema/messages/replica_rpc.ts";
 
 const writeHead = {
   partition: 65539,
@@ -24,7 +25,7 @@ function general<T>({ write, read }: Field<T>): Field<T> {
 }
 
 function both<T>(name: string, field: Field<T>, message: T): void {
-  for (const [way, codec] of [["by hand", field], ["general", general(field)]] as const) {
+  for (const [way, codec] of [["direct", field], ["general", general(field)]] as const) {
     const bytes = new Uint8Array(encodeShared(codec, message));
     const options = { group: name, baseline: way === "general" };
     Deno.bench(`${name}: encode ${way}`, options, () => void encodeShared(codec, message));
@@ -56,6 +57,15 @@ both("prepare ack", PrepareAck.request, {
 });
 const rows = Array.from({ length: 100 }, () => ({ sortKey: key, value }));
 both("multi_put of 100 rows", MultiPut.request, { ...writeHead, hashKey: key, rows, expireTs: 0 });
+const block = RowBlock.of(rows.map(() => ({ key, value, expireTs: undefined })));
+// A block that was not read yet can be written only once.
+block.bytes();
+both("scan response of 100 rows", Scan.response, { context: 4711, rows: block, count: 100 });
+both("gets request", Gets.request, { gets: value });
+both("learn_fetch response", LearnFetch.response, {
+  ...{ rows: Array(256).fill(value), mutations: [], image: 1, decree: 123456 },
+  ...{ done: false, checksum: 4711, timestampUs: 0 },
+});
 
 // What a server tells meta of 300 replicas, and what it hears in a cluster of a thousand servers.
 const servers = Array.from({ length: 1000 }, (_, i) => `10.0.${i >> 8}.${i & 255}:34801`);

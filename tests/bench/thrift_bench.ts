@@ -4,11 +4,11 @@
 
 import { OutBuffer } from "../../src/base/out_buffer.ts";
 import { ThriftReader, ThriftWriter } from "../../src/thrift/binary.ts";
-import { DATA_MESSAGES } from "../../src/thrift/data.ts";
 import type { Message } from "../../src/thrift/message.ts";
 import { decode, encodeShared } from "../../src/schema/codec/codec.ts";
 import { RowBlock } from "../../src/schema/codec/row_block.ts";
 import type { AnyRpc } from "../../src/schema/messages/rpc.ts";
+import { DATA_MESSAGES } from "../../src/thrift/served_messages.ts";
 import { type MessageName, requestKind, written } from "../support/original_client.ts";
 
 const key = new Uint8Array(24).fill(1, 2);

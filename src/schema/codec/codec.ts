@@ -38,15 +38,15 @@ const unpacker = new Unpacker();
 /** Encodes a value of `field`. The result is a fresh array the caller owns. */
 export function encode<T>(field: Field<T>, value: T): Uint8Array {
   const bytes = encodeShared(field, value);
-  return field.hand === undefined ? bytes : bytes.slice();
+  return field.direct === undefined ? bytes : bytes.slice();
 }
 
 /** The same for a caller that copies the bytes at once: they hold until the next message is encoded. */
 export function encodeShared<T>(field: Field<T>, value: T): Uint8Array {
-  const { hand } = field;
-  if (hand === undefined) return plainBytes(packr.pack(field.write(value)));
+  const { direct } = field;
+  if (direct === undefined) return plainBytes(packr.pack(field.write(value)));
   packer.begin();
-  hand.write(packer, value);
+  direct.write(packer, value);
   return packer.end();
 }
 
@@ -57,11 +57,11 @@ export function encodeShared<T>(field: Field<T>, value: T): Uint8Array {
  */
 export function decode<T>(field: Field<T>, encoded: Uint8Array, path: string): T {
   const bytes = plainBytes(encoded);
-  const { hand } = field;
-  if (hand !== undefined) {
+  const { direct } = field;
+  if (direct !== undefined) {
     unpacker.begin(bytes);
-    const value = hand.read(unpacker);
-    if (value !== undefined) return value;
+    const value = direct.read(unpacker);
+    if (unpacker.whole) return value;
   }
   const flaw = flawOf(bytes);
   if (flaw !== undefined) throw new SchemaError(`Field "${path}": ${flaw}`);

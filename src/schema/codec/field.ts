@@ -2,18 +2,12 @@
 // on the wire (arrays decode four times faster than maps); this file turns objects into such arrays and
 // back, and refuses what does not fit, so that nothing behind it meets a value of the wrong shape.
 
-import type { Packer, Unpacker } from "./pack.ts";
+import { type Code, type Generator, primitive } from "./generator.ts";
+import type { DirectCodec } from "./pack.ts";
 
 /** A value did not have the declared shape. Thrown by `read`, turned into a protocol error at the border. */
 export class SchemaError extends Error {
   override readonly name = "SchemaError";
-}
-
-/** Both directions of one message. */
-export interface HandCodec<T> {
-  write(out: Packer, value: T): void;
-  /** `undefined` if the message is not of exactly this shape. */
-  read(from: Unpacker): T | undefined;
 }
 
 /** Converts one value between its program form and its plain (msgpack-able) form. */
@@ -22,8 +16,10 @@ export interface Field<T> {
   write(value: T): unknown;
   /** Plain form to program form; `path` names the place in errors. @throws {SchemaError} */
   read(plain: unknown, path: string): T;
-  /** The same written by hand, for messages that travel with every operation. */
-  readonly hand?: HandCodec<T>;
+  /** Set on frequent and large messages, which then bypass the plain form. */
+  readonly direct?: DirectCodec<T>;
+  /** Its part of a generated direct codec. @throws {TypeError} If a nested field has none */
+  code?(generator: Generator): Code;
   /** What a trailing field reads as when an older peer did not send it; absent = mandatory. */
   readonly missing?: { readonly value: T };
   /**
@@ -49,6 +45,8 @@ function fail(path: string, expected: string, value: unknown): never {
 function integer(name: string, min: number, max: number): Field<number> {
   return {
     examples: () => [1],
+    // The general path reads negative numbers.
+    code: primitive(min < 0 ? "number" : "uint", `uint(${max})`),
     write: (value) => value,
     read(plain, path) {
       const value = typeof plain === "bigint" ? Number(plain) : plain;
@@ -86,6 +84,7 @@ export const i64: Field<bigint> = {
 
 /** Finite double. */
 export const f64: Field<number> = {
+  code: primitive("number", "float()"),
   examples: () => [1],
   write: (value) => value,
   read: (plain, path) =>
@@ -93,12 +92,14 @@ export const f64: Field<number> = {
 };
 
 export const bool: Field<boolean> = {
+  code: primitive("bool", "bool()"),
   examples: () => [false, true],
   write: (value) => value,
   read: (plain, path) => typeof plain === "boolean" ? plain : fail(path, "true or false", plain),
 };
 
 export const str: Field<string> = {
+  code: primitive("name", "name()"),
   examples: (name) => [name, ""],
   write: (value) => value,
   read: (plain, path) => typeof plain === "string" ? plain : fail(path, "text", plain),
@@ -106,6 +107,7 @@ export const str: Field<string> = {
 
 /** Byte string. The result may be a view into the received frame: copy it to keep it. */
 export const bytes: Field<Uint8Array> = {
+  code: primitive("bin", "bin()"),
   // The raw key of a row, too (key_format.ts).
   examples: () => [Uint8Array.of(0, 1, 104, 115)],
   write: (value) => value,
@@ -115,8 +117,11 @@ export const bytes: Field<Uint8Array> = {
 /** One of a fixed set of texts. */
 export function choice<const T extends string>(...values: readonly T[]): Field<T> {
   const known = new Set<string>(values);
+  const isShortAscii = values.every((value) => /^[ -~]{0,31}$/.test(value));
   return {
     examples: () => values,
+    code: (generator) =>
+      primitive(isShortAscii ? "choice" : "name", `choice(${generator.constant(values)})`)(),
     write: (value) => value,
     read: (plain, path) =>
       typeof plain === "string" && known.has(plain)
@@ -131,6 +136,13 @@ export function optional<T>(inner: Field<T>): Field<T | undefined> {
     write: (value) => value === undefined ? null : inner.write(value),
     read: (plain, path) =>
       plain === null || plain === undefined ? undefined : inner.read(plain, path),
+    code(generator) {
+      const { write, read } = inner.code!(generator);
+      return {
+        write: (value) => `${value} === undefined ? out.nil() : ${write(value)}`,
+        read: `from.nil() ? undefined : ${read}`,
+      };
+    },
     missing: { value: undefined },
     examples: (name) => [usual(inner, name), undefined],
   };
@@ -139,8 +151,7 @@ export function optional<T>(inner: Field<T>): Field<T | undefined> {
 /** A field added after version 1: reads as `value` when the peer did not send it. */
 export function withDefault<T>(inner: Field<T>, value: T): Field<T> {
   return {
-    write: (v) => inner.write(v),
-    read: (plain, path) => inner.read(plain, path),
+    ...inner,
     missing: { value },
     examples: (name) => [...new Set([usual(inner, name), value])],
   };
@@ -150,6 +161,17 @@ export function withDefault<T>(inner: Field<T>, value: T): Field<T> {
 export function list<T>(inner: Field<T>, max = 1_000_000): Field<T[]> {
   return {
     examples: (name) => [[usual(inner, name)], []],
+    code(generator) {
+      const { write, read } = inner.code!(generator);
+      return generator.functions(
+        `out.array(value.length);
+        for (let i = 0; i < value.length; i++) ${write("value[i]")};`,
+        `const count = from.count(${max});
+        const values = new Array(count);
+        for (let i = 0; i < count && from.ok; i++) values[i] = ${read};
+        return values;`,
+      );
+    },
     write(values) {
       const plain = new Array<unknown>(values.length);
       for (let i = 0; i < values.length; i++) plain[i] = inner.write(values[i]!);
@@ -176,6 +198,13 @@ export function dict<T>(inner: Field<T>, max = 10_000): Field<Map<string, T>> {
   }, max);
   return {
     examples: () => [new Map()],
+    code(generator) {
+      const { write, read } = list(struct({ key: str, value: inner }), max).code!(generator);
+      return {
+        write: (map) => write(`Array.from(${map}, ([key, value]) => ({ key, value }))`),
+        read: `new Map(Object.values(${read}).map(({ key, value }) => [key, value]))`,
+      };
+    },
     write: (map) => [...map].map(([key, value]) => [key, inner.write(value)]),
     read: (plain, path) =>
       new Map(pairs.read(plain, path).map(([k, v]) => [str.read(k, path), inner.read(v, path)])),
@@ -205,6 +234,22 @@ export function struct<S extends AnyShape>(shape: S): Field<Struct<S>> {
         values.slice(1).map((value) => ({ ...first, [names[i]!]: value }))
       );
       return [first, ...others] as Struct<S>[];
+    },
+    code(generator) {
+      const codes = fields.map((field) => field.code!(generator));
+      const writes = codes.map(({ write }, i) => write(`value.${names[i]}`));
+      const reads = codes.map(({ read }, i) => {
+        const { missing } = fields[i]!;
+        if (missing === undefined) return `${names[i]}: ${read}`;
+        return `${names[i]}: count > ${i} ? ${read} : ${generator.constant(missing.value)}`;
+      });
+      const mandatory = fields.findLastIndex(({ missing }) => missing === undefined) + 1;
+      return generator.functions(
+        `out.array(${size}); ${writes.join("; ")};`,
+        `const count = from.array();
+        if (count < ${mandatory} || count > ${size}) return from.fail();
+        return { ${reads.join(", ")} };`,
+      );
     },
     write(value) {
       const record = value as Record<string, unknown>;

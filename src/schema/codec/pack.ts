@@ -1,4 +1,4 @@
-// A small part of msgpack written by hand, for messages that travel with every operation (hand_codec.ts): positional
+// A small part of msgpack written by hand, for frequent and large messages (hand_codec.ts, generator.ts): positional
 // arrays of numbers, byte strings, short texts, booleans and nil, straight between fields and bytes. What it writes is
 // what the library writes, byte for byte; what it cannot read it leaves to the library, which knows the whole format
 // and words the error. Encode / decode by hand against the library (tests/bench/codec_bench.ts, busy machine): prepare
@@ -7,6 +7,7 @@
 
 import { grown } from "../../base/block_pool.ts";
 import { EMPTY, equalBytes } from "../../base/bytes.ts";
+import { getU32BE } from "../../base/integers.ts";
 
 const START_BYTES = 4096;
 /** A buffer that one message grew beyond this is given back. */
@@ -19,6 +20,13 @@ const KNOWN_NAMES = 256;
 
 const encoder = new TextEncoder();
 const decoder = new TextDecoder("utf-8", { ignoreBOM: true });
+
+/** Converts a value straight to bytes and back, without the plain form that the library needs. */
+export interface DirectCodec<T> {
+  write(out: Packer, value: T): void;
+  /** The result is meaningless once the reader has failed. */
+  read(from: Unpacker): T;
+}
 
 /** Writes one message after the other into the same buffer. */
 export class Packer {
@@ -55,11 +63,7 @@ export class Packer {
     else if (value < 0x100) this.#put8(0xcc, value);
     else if (value < 0x10000) this.#put16(0xcd, value);
     else if (value < 0x1_0000_0000) this.#put32(0xce, value);
-    else {
-      this.#bytes[this.#at] = 0xcb;
-      this.#view.setFloat64(this.#at + 1, value);
-      this.#at += 9;
-    }
+    else this.#putFloat(value);
   }
 
   bool(value: boolean): void {
@@ -69,11 +73,7 @@ export class Packer {
 
   /** A byte string, or nil. */
   bin(value: Uint8Array | undefined): void {
-    if (value === undefined) {
-      this.#reserve(1);
-      this.#bytes[this.#at++] = 0xc0;
-      return;
-    }
+    if (value === undefined) return this.nil();
     this.space(value.length).set(value);
   }
 
@@ -114,36 +114,37 @@ export class Packer {
   name(value: string): void {
     if (value.length >= SHORT) return this.text(value);
     this.#reserve(1 + value.length);
+    const bytes = this.#bytes;
+    let at = this.#at;
+    bytes[at++] = 0xa0 | value.length;
     for (let i = 0; i < value.length; i++) {
       const code = value.charCodeAt(i);
       if (code >= 0x80) return this.text(value);
-      this.#bytes[this.#at + 1 + i] = code;
+      bytes[at++] = code;
     }
-    this.#bytes[this.#at] = 0xa0 | value.length;
-    this.#at += 1 + value.length;
+    this.#at = at;
   }
 
-  /** A name, or nil. */
-  nameOrNil(value: string | undefined): void {
-    if (value !== undefined) return this.name(value);
+  nil(): void {
     this.#reserve(1);
     this.#bytes[this.#at++] = 0xc0;
   }
 
-  /** A finite number, 0 or above. */
-  float(value: number): void {
-    if (Number.isSafeInteger(value)) return this.uint(value);
+  /** A finite number. */
+  number(value: number): void {
     this.#reserve(9);
+    if (!Number.isInteger(value) || value < -0x8000_0000) this.#putFloat(value);
+    else if (value >= 0) this.uint(value);
+    else if (value >= -0x20) this.#bytes[this.#at++] = value;
+    else if (value >= -0x80) this.#put8(0xd0, value);
+    else if (value >= -0x8000) this.#put16(0xd1, value);
+    else this.#put32(0xd2, value);
+  }
+
+  #putFloat(value: number): void {
     this.#bytes[this.#at] = 0xcb;
     this.#view.setFloat64(this.#at + 1, value);
     this.#at += 9;
-  }
-
-  /** What the library has written. */
-  encoded(value: Uint8Array): void {
-    this.#reserve(value.length);
-    this.#bytes.set(value, this.#at);
-    this.#at += value.length;
   }
 
   #put8(head: number, value: number): void {
@@ -152,14 +153,15 @@ export class Packer {
   }
 
   #put16(head: number, value: number): void {
-    this.#put8(head, value >>> 8);
-    this.#bytes[this.#at++] = value;
+    this.#bytes[this.#at] = head;
+    this.#view.setUint16(this.#at + 1, value);
+    this.#at += 3;
   }
 
   #put32(head: number, value: number): void {
-    this.#put8(head, value >>> 24);
-    this.#put8(value >>> 16, value >>> 8);
-    this.#bytes[this.#at++] = value;
+    this.#bytes[this.#at] = head;
+    this.#view.setUint32(this.#at + 1, value);
+    this.#at += 5;
   }
 
   #reserve(bytes: number): void {
@@ -197,30 +199,31 @@ export class Unpacker {
   /** Length of an array; 0 if there is none. */
   array(): number {
     const head = this.#bytes[this.#at++];
-    if (head === undefined) return this.#fail();
+    if (head === undefined) return this.fail();
     if (head >= 0x90 && head <= 0x9f) return head & 0x0f;
     if (head === 0xdc) return this.#take16();
-    return head === 0xdd ? this.#take32() : this.#fail();
+    return head === 0xdd ? this.#take32() : this.fail();
   }
 
   /** An integer of at most 53 bits, 0 or above. */
   uint(max = Number.MAX_SAFE_INTEGER): number {
     const head = this.#bytes[this.#at++];
-    if (head === undefined) return this.#fail();
-    const value = head < 0x80 ? head : this.#number(head);
-    return value >= 0 && value <= max && Number.isInteger(value) ? value : this.#fail();
+    if (head === undefined) return this.fail();
+    if (head < 0x80 && head <= max) return head;
+    const value = this.#number(head);
+    return value >= 0 && value <= max && Number.isInteger(value) ? value : this.fail();
   }
 
   bool(): boolean {
     const head = this.#bytes[this.#at++];
-    if (head !== 0xc2 && head !== 0xc3) this.#fail();
+    if (head !== 0xc2 && head !== 0xc3) this.fail();
     return head === 0xc3;
   }
 
   /** A byte string. */
   bin(): Uint8Array {
     const value = this.binOrNil();
-    if (value === undefined) this.#fail();
+    if (value === undefined) this.fail();
     return value ?? EMPTY;
   }
 
@@ -242,10 +245,11 @@ export class Unpacker {
     return this.#names[place]!;
   }
 
-  nameOrNil(): string | undefined {
-    if (this.#bytes[this.#at] !== 0xc0) return this.name();
+  /** Skips a nil if one is next, and returns whether it did. */
+  nil(): boolean {
+    if (this.#bytes[this.#at] !== 0xc0) return false;
     this.#at++;
-    return undefined;
+    return true;
   }
 
   /** A finite number. */
@@ -253,44 +257,54 @@ export class Unpacker {
     if (this.#bytes[this.#at] !== 0xcb) return this.uint();
     this.#at++;
     const value = this.#float64();
-    return Number.isFinite(value) ? value : this.#fail();
+    return Number.isFinite(value) ? value : this.fail();
   }
 
-  /** All that follows, for the library to read. */
-  rest(): Uint8Array {
-    const rest = this.#bytes.subarray(this.#at);
-    this.#at = this.#bytes.length;
-    return rest;
+  /** Length of an array of at most `max` values, each of which takes a byte at least; 0 if there is none. */
+  count(max: number): number {
+    const count = this.array();
+    return count > max || count > this.#bytes.length - this.#at ? this.fail() : count;
   }
 
-  /** One of some texts of different lengths, at most 31 7-bit characters each. */
-  choice<const T extends string>(...values: readonly T[]): T | undefined {
+  /** Whether everything so far was as asked for. */
+  get ok(): boolean {
+    return this.#ok;
+  }
+
+  /** Gives up on the message. The result stands in for a value of any type, which must not be used. */
+  fail<T = number>(): T {
+    this.#ok = false;
+    return 0 as T;
+  }
+
+  /** One of some texts of at most 31 7-bit characters. */
+  choice<const T extends string>(values: readonly T[]): T {
     const length = (this.#bytes[this.#at++] ?? 0) - 0xa0;
     for (let i = 0; i < values.length; i++) {
       const value = values[i]!;
-      if (value.length !== length) continue;
-      for (let k = 0; k < length; k++) {
-        if (this.#bytes[this.#at++] !== value.charCodeAt(k)) this.#ok = false;
-      }
+      if (value.length !== length || length >= SHORT) continue;
+      let same = 0;
+      while (same < length && this.#bytes[this.#at + same] === value.charCodeAt(same)) same++;
+      if (same < length) continue;
+      this.#at += length;
       return value;
     }
-    this.#ok = false;
-    return undefined;
+    return this.fail();
   }
 
   #textPart(): Uint8Array {
     const head = this.#bytes[this.#at++] ?? 0;
     const length = head >= 0xa0 && head <= 0xbf ? head & 0x1f : head === 0xd9 ? this.#take8() : -1;
     if (length >= 0) return this.#cut(length, head);
-    this.#fail();
+    this.fail();
     return EMPTY;
   }
 
   /** Length -1: a 32-bit length follows, if the head says so. */
   #cut(length: number, head: number | undefined): Uint8Array {
-    const bytes = length >= 0 ? length : head === 0xc6 ? this.#take32() : this.#fail();
+    const bytes = length >= 0 ? length : head === 0xc6 ? this.#take32() : this.fail();
     const end = this.#at + bytes;
-    if (end > this.#bytes.length) this.#fail();
+    if (end > this.#bytes.length) this.fail();
     const part = this.#bytes.subarray(this.#at, end);
     this.#at = end;
     return part;
@@ -304,27 +318,26 @@ export class Unpacker {
   }
 
   #float64(): number {
-    if (this.#at + 8 > this.#bytes.length) return this.#fail();
+    if (this.#at + 8 > this.#bytes.length) return this.fail();
     const view = new DataView(this.#bytes.buffer, this.#bytes.byteOffset + this.#at, 8);
     this.#at += 8;
     return view.getFloat64(0);
   }
 
   #take8(): number {
-    return this.#bytes[this.#at++] ?? this.#fail();
+    return this.#bytes[this.#at++] ?? this.fail();
   }
 
   #take16(): number {
-    return (this.#take8() << 8) | this.#take8();
+    const at = (this.#at += 2) - 2;
+    return this.#at > this.#bytes.length
+      ? this.fail()
+      : (this.#bytes[at]! << 8) | this.#bytes[at + 1]!;
   }
 
   #take32(): number {
-    return this.#take16() * 0x10000 + this.#take16();
-  }
-
-  #fail(): 0 {
-    this.#ok = false;
-    return 0;
+    this.#at += 4;
+    return this.#at > this.#bytes.length ? this.fail() : getU32BE(this.#bytes, this.#at - 4);
   }
 }
 

@@ -11,7 +11,9 @@
 
 import { blocks } from "../../base/block_pool.ts";
 import { EMPTY } from "../../base/bytes.ts";
+import { getU32LE, putU32LE } from "../../base/integers.ts";
 import { bytes, type Field, type Of, optional, SchemaError, struct, u32 } from "./field.ts";
+import type { Unpacker } from "./pack.ts";
 
 /** One row of a range read. `value` is absent when only keys were asked for. */
 export const row = struct({ key: bytes, value: optional(bytes), expireTs: optional(u32) });
@@ -91,16 +93,17 @@ export class RowBlock {
     }
     const bytes = this.#piece;
     const flags = (value === undefined ? 0 : HAS_VALUE) + (expireTs === undefined ? 0 : HAS_EXPIRY);
-    let at = putU32(bytes, this.#used, key.length * 4 + flags);
+    let at = this.#used + 4;
+    putU32LE(bytes, this.#used, key.length * 4 + flags);
     bytes.set(key, at);
     at += key.length;
     if (value !== undefined) {
-      at = putU32(bytes, at, value.length);
-      bytes.set(value, at);
-      at += value.length;
+      putU32LE(bytes, at, value.length);
+      bytes.set(value, at + 4);
+      at += 4 + value.length;
     }
-    if (expireTs !== undefined) at = putU32(bytes, at, expireTs);
-    this.#used = at;
+    if (expireTs !== undefined) putU32LE(bytes, at, expireTs);
+    this.#used = expireTs === undefined ? at : at + 4;
     this.#dataBytes += dataBytes;
     this.#count++;
   }
@@ -109,7 +112,7 @@ export class RowBlock {
   reverse(): void {
     const whole = this.bytes();
     const turned = new Uint8Array(whole.length);
-    putU32(turned, 0, this.#count);
+    putU32LE(turned, 0, this.#count);
     let to = whole.length;
     for (let at = COUNT_BYTES; at < whole.length;) {
       const next = rowEnd(whole, at);
@@ -143,7 +146,8 @@ export class RowBlock {
    */
   moveTo(target: Uint8Array): void {
     if (this.#whole !== undefined) return target.set(this.#whole);
-    let at = putU32(target, 0, this.#count);
+    putU32LE(target, 0, this.#count);
+    let at = COUNT_BYTES;
     this.#leave((piece, length) => {
       target.set(piece.subarray(0, length), at);
       at += length;
@@ -187,9 +191,22 @@ export class RowBlock {
 /** Rows of one answer. */
 export const rowBlock: Field<RowBlock> = {
   examples: () => [RowBlock.of([])],
+  code: (generator) => ({
+    write: (rows) => `${rows}.moveTo(out.space(${rows}.size))`,
+    read: `${generator.constant(readDirect)}(from)`,
+  }),
   write: (rows) => rows.bytes(),
   read: (plain, path) => RowBlock.received(plain, path),
 };
+
+function readDirect(from: Unpacker): RowBlock {
+  try {
+    return RowBlock.received(from.bin(), "rows");
+  } catch {
+    // The general path reports what is wrong.
+    return from.fail();
+  }
+}
 
 /** @param bytes The rows are views of it. */
 function decodeRows(bytes: Uint8Array, path: string): Row[] {
@@ -198,26 +215,26 @@ function decodeRows(bytes: Uint8Array, path: string): Row[] {
   const fail = (): never => {
     throw new SchemaError(`Field "${path}": the block of rows is truncated or has extra bytes`);
   };
-  const count = end < COUNT_BYTES ? fail() : getU32(bytes, 0);
+  const count = end < COUNT_BYTES ? fail() : getU32LE(bytes, 0);
   if (count * ROW_BYTES_MIN > end) fail();
   const rows = new Array<Row>(count);
   for (let i = 0; i < count; i++) {
     if (at + 4 > end) fail();
-    const head = getU32(bytes, at);
+    const head = getU32LE(bytes, at);
     const keyEnd = at + 4 + (head >>> 2);
     const key = bytes.subarray(at + 4, keyEnd);
     at = keyEnd;
     let value: Uint8Array | undefined;
     if ((head & HAS_VALUE) !== 0) {
       if (at + 4 > end) fail();
-      const valueEnd = at + 4 + getU32(bytes, at);
+      const valueEnd = at + 4 + getU32LE(bytes, at);
       value = bytes.subarray(at + 4, valueEnd);
       at = valueEnd;
     }
     let expireTs: number | undefined;
     if ((head & HAS_EXPIRY) !== 0) {
       if (at + 4 > end) fail();
-      expireTs = getU32(bytes, at);
+      expireTs = getU32LE(bytes, at);
       at += 4;
     }
     if (at > end) fail();
@@ -230,35 +247,22 @@ function decodeRows(bytes: Uint8Array, path: string): Row[] {
 /** Shows the rows from `at` on; the block is one of our own. */
 function visitRows(bytes: Uint8Array, at: number, visit: RowVisitor): void {
   while (at < bytes.length) {
-    const head = getU32(bytes, at);
+    const head = getU32LE(bytes, at);
     const keyAt = at + 4;
     const keyEnd = keyAt + (head >>> 2);
     const hasValue = (head & HAS_VALUE) !== 0;
     const valueAt = hasValue ? keyEnd + 4 : keyEnd;
-    const valueEnd = hasValue ? valueAt + getU32(bytes, keyEnd) : keyEnd;
+    const valueEnd = hasValue ? valueAt + getU32LE(bytes, keyEnd) : keyEnd;
     const hasExpiry = (head & HAS_EXPIRY) !== 0;
-    visit(bytes, keyAt, keyEnd, valueAt, valueEnd, hasExpiry ? getU32(bytes, valueEnd) : -1);
+    visit(bytes, keyAt, keyEnd, valueAt, valueEnd, hasExpiry ? getU32LE(bytes, valueEnd) : -1);
     at = hasExpiry ? valueEnd + 4 : valueEnd;
   }
 }
 
 /** Where the row that begins at `at` ends; the block is one of our own. */
 function rowEnd(bytes: Uint8Array, at: number): number {
-  const head = getU32(bytes, at);
+  const head = getU32LE(bytes, at);
   at += 4 + (head >>> 2);
-  if ((head & HAS_VALUE) !== 0) at += 4 + getU32(bytes, at);
+  if ((head & HAS_VALUE) !== 0) at += 4 + getU32LE(bytes, at);
   return (head & HAS_EXPIRY) !== 0 ? at + 4 : at;
-}
-
-function getU32(bytes: Uint8Array, at: number): number {
-  return (bytes[at]! | (bytes[at + 1]! << 8) | (bytes[at + 2]! << 16) | (bytes[at + 3]! << 24)) >>>
-    0;
-}
-
-function putU32(bytes: Uint8Array, at: number, value: number): number {
-  bytes[at] = value & 0xff;
-  bytes[at + 1] = (value >>> 8) & 0xff;
-  bytes[at + 2] = (value >>> 16) & 0xff;
-  bytes[at + 3] = value >>> 24;
-  return at + 4;
 }

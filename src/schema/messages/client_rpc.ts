@@ -65,7 +65,7 @@ export const Put = defineRpc({
     ...writeTail,
   },
   response: writeResponse,
-  hand: { request: hand.putRequest, response: hand.writeResponse },
+  direct: { request: hand.putRequest, response: hand.writeResponse },
 });
 
 export const Remove = defineRpc({
@@ -90,7 +90,7 @@ export const MultiPut = defineRpc({
     ...writeTail,
   },
   response: writeResponse,
-  hand: { request: hand.multiPutRequest, response: hand.writeResponse },
+  direct: { request: "generated", response: hand.writeResponse },
 });
 
 /** Rows of any hash keys of one partition, each with a life of its own. Added after version 1. */
@@ -105,7 +105,7 @@ export const BatchPut = defineRpc({
     ...writeTail,
   },
   response: writeResponse,
-  hand: { response: hand.writeResponse },
+  direct: { response: hand.writeResponse },
 });
 
 export const MultiRemove = defineRpc({
@@ -236,7 +236,7 @@ export const Get = defineRpc({
   access: "read",
   request: { ...readHead, key: bytes, ...readTail },
   response: { /** Absent: no such row, or expired. */ value: optional(bytes) },
-  hand: { request: hand.getRequest, response: hand.getResponse },
+  direct: { request: hand.getRequest, response: hand.getResponse },
 });
 
 export const Ttl = defineRpc({
@@ -280,7 +280,7 @@ export const MultiGet = defineRpc({
      */
     stoppedAt: optional(bytes),
   },
-  hand: { response: hand.multiGetResponse },
+  direct: { response: "generated" },
 });
 
 export const SortKeyCount = defineRpc({
@@ -310,7 +310,7 @@ export const BatchGet = defineRpc({
   access: "read",
   request: { ...readHead, keys: list(bytes, LIST_MAX), ...readTail },
   response: { /** Only rows that exist; `key` is the raw key. */ rows: rowBlock, complete: bool },
-  hand: { response: hand.rowsResponse },
+  direct: { response: "generated" },
 });
 
 /** As the count of a scan: its client does not tell, and goes on with the partitions it began with whatever it hears. */
@@ -355,7 +355,7 @@ export const GetScanner = defineRpc({
     /** Matching rows of this batch when counting only. */
     count: u32,
   },
-  hand: { response: hand.scanResponse },
+  direct: { response: "generated" },
 });
 
 /** Next batch of a scan; SCAN_CONTEXT_LOST if the context is not held any more. */
@@ -365,7 +365,7 @@ export const Scan = defineRpc({
   access: "read",
   request: { partition: u53, context: u53 },
   response: { context: u53, rows: rowBlock, count: u32 },
-  hand: { response: hand.scanResponse },
+  direct: { response: "generated" },
 });
 
 /** Gives a scan up early. */
@@ -384,7 +384,7 @@ export const Gets = defineRpc({
   access: "read",
   request: { /** See codec/point_gets.ts. */ gets: bytes },
   response: { answers: bytes },
-  hand: { request: hand.getsRequest, response: hand.getsResponse },
+  direct: { request: hand.getsRequest, response: hand.getsResponse },
 });
 
 export type GetRequest = Of<typeof Get.request>;

@@ -16,7 +16,6 @@ import {
   u53,
   withDefault,
 } from "../codec/field.ts";
-import { loadResponse } from "../codec/report_codec.ts";
 import { defineRpc } from "./rpc.ts";
 import { replicaStatus } from "../types.ts";
 
@@ -103,7 +102,7 @@ export const ReplicaLoad = defineRpc({
     /** A disk of this shard has no room: writes are refused. */
     diskFull: withDefault(bool, false),
   },
-  hand: { response: loadResponse },
+  direct: { response: "generated" },
 });
 
 /** Finds the hash key that a partition is asked for most, in two steps (docs/operate/monitoring.md, "Hot keys"). */

@@ -15,7 +15,6 @@ import {
   u53,
   withDefault,
 } from "../codec/field.ts";
-import { configSyncRequest, configSyncResponse } from "../codec/report_codec.ts";
 import { CLUSTER_ID_MAX, clusterRecord } from "../dup_records.ts";
 import {
   defineMessage,
@@ -185,10 +184,8 @@ export const ConfigSync = defineRpc({
     /** This cluster and others, for tables that live in several. */
     clusters: withDefault(list(clusterRecord, CLUSTER_ID_MAX), []),
   },
-  hand: {
-    request: configSyncRequest(nodeStats),
-    response: configSyncResponse(list(tableInfo), list(clusterRecord)),
-  },
+  // The library reads a thousand different names faster.
+  direct: { request: "generated", response: "generated writer" },
 });
 
 /** A primary (or designated primary) asks for the next configuration: ballot + 1, one change. */

@@ -40,7 +40,7 @@ export const Prepare = defineMessage({
     /** The primary's commit point when it sent this; the mutation may have been formed long before. */
     committed: withDefault(u53, 0),
   },
-  hand: hand.prepare,
+  direct: hand.prepare,
 });
 
 /** Answer to a prepare, or to several with one message: everything up to `decree` is logged. */
@@ -60,7 +60,7 @@ export const PrepareAck = defineMessage({
     loggedUs: withDefault(u53, 0),
     diskUs: withDefault(u53, 0),
   },
-  hand: hand.prepareAck,
+  direct: hand.prepareAck,
 });
 
 /** Primary to every member and learner, from time to time: who you are and what is committed. */
@@ -275,7 +275,7 @@ export const LearnFetch = defineRpc({
     /** Image: timestamp of the mutation `decree`, microseconds; 0 = not known. */
     timestampUs: withDefault(u53, 0),
   },
-  hand: { response: hand.learnChunk },
+  direct: { response: "generated" },
 });
 
 /** A member that learned from an image, to another one: log from before it (replication.md, §11.9). */

@@ -12,15 +12,9 @@ import {
   touchDenial,
 } from "../access.ts";
 import type { PartitionId, TableId } from "../../base/ids.ts";
-import {
-  type Field,
-  type HandCodec,
-  type Struct,
-  struct,
-  u32,
-  u53,
-  withDefault,
-} from "../codec/field.ts";
+import { type Field, type Struct, struct, u32, u53, withDefault } from "../codec/field.ts";
+import { Generator } from "../codec/generator.ts";
+import type { DirectCodec } from "../codec/pack.ts";
 
 // deno-lint-ignore no-explicit-any
 type AnyShape = Readonly<Record<string, Field<any>>>;
@@ -65,10 +59,8 @@ export type RequestOf<R> = R extends Rpc<infer Q, unknown> ? Q : never;
 /** The response type of a declared RPC. */
 export type ResponseOf<R> = R extends Rpc<unknown, infer A> ? A : never;
 
-function whoMay(access: Access) {
-  const rights = access in DATA_RIGHTS ? DATA_RIGHTS[access as keyof typeof DATA_RIGHTS] : 0;
-  return { rank: rankFor(access), rights };
-}
+/** How a frequent or large message bypasses the msgpack library: by a handwritten codec, or one generated from its fields. */
+type Direct<S> = DirectCodec<Struct<S>> | "generated" | "generated writer";
 
 interface Declaration<Q extends AnyShape, A extends AnyShape> {
   code: number;
@@ -81,64 +73,57 @@ interface Declaration<Q extends AnyShape, A extends AnyShape> {
   changes?: (request: Struct<Q>) => boolean;
   request: Q;
   response: A;
-  hand?: { request?: HandCodec<Struct<Q>>; response?: HandCodec<Struct<A>> };
+  direct?: { request?: Direct<Q>; response?: Direct<A> };
 }
 
 /** Declares an RPC that is answered. `audited`: by default if only administrators may send it. */
 export function defineRpc<Q extends AnyShape, A extends AnyShape>(
   declaration: Declaration<Q, A>,
 ): Rpc<Struct<Q>, Struct<A>> {
-  const { code, name, access, audited = access === "admin" } = declaration;
+  const { access, audited = access === "admin", request, response, direct, ...rest } = declaration;
   return {
-    code,
-    name,
+    ...rest,
     kind: "call",
-    ...whoMay(access),
+    rank: rankFor(access),
+    rights: access in DATA_RIGHTS ? DATA_RIGHTS[access as keyof typeof DATA_RIGHTS] : 0,
     audited,
-    ...(declaration.partitions === undefined ? {} : { partitions: declaration.partitions }),
-    ...(declaration.touches === undefined ? {} : { touches: declaration.touches }),
-    ...(declaration.also === undefined ? {} : { also: declaration.also }),
-    ...(declaration.changes === undefined ? {} : { changes: declaration.changes }),
-    request: messageOf(declaration.request, declaration.hand?.request),
-    response: messageOf(declaration.response, declaration.hand?.response),
+    request: messageField(request, direct?.request),
+    response: messageField(response, direct?.response),
   };
 }
 
 /** Declares a message without an answer. */
 export function defineMessage<Q extends AnyShape>(
-  declaration: {
+  { body, direct, ...head }: {
     code: number;
     name: string;
     access: "server";
     body: Q;
-    hand?: HandCodec<Struct<Q>>;
+    direct?: Direct<Q>;
   },
 ): Rpc<Struct<Q>, Record<never, never>> {
-  const { code, name, access } = declaration;
+  const call = defineRpc({ ...head, request: body, response: {} });
+  return { ...call, kind: "oneway", request: messageField(body, direct) };
+}
+
+/** An appended integer that is sent as 0 when it is `undefined`. */
+function zeroIfAbsent(integer: Field<number>): Field<number | undefined> {
   return {
-    code,
-    name,
-    kind: "oneway",
-    ...whoMay(access),
-    audited: false,
-    request: messageOf(declaration.body, declaration.hand),
-    response: struct({}) as Field<Record<never, never>>,
+    ...withDefault<number | undefined>(integer, 0),
+    write: (value = 0) => value,
+    code(generator) {
+      const { write, read } = integer.code!(generator);
+      return { write: (value) => write(`${value} ?? 0`), read };
+    },
+    examples: () => [0],
   };
 }
 
 /** Which table the sender means by its name; 0 = whichever has it when the request comes, as from an older client. */
-export const meantTable: Field<TableId | undefined> = {
-  ...withDefault<TableId | undefined>(u32, 0),
-  write: (id = 0) => id,
-  examples: () => [0],
-};
+export const meantTable: Field<TableId | undefined> = zeroIfAbsent(u32);
 
 /** {@link TableInfo.revision} of that table as the sender has seen it; 0 = any, as from an older client. */
-export const seenRevision: Field<number | undefined> = {
-  ...withDefault<number | undefined>(u53, 0),
-  write: (revision = 0) => revision,
-  examples: () => [0],
-};
+export const seenRevision: Field<number | undefined> = zeroIfAbsent(u53);
 
 /** Means none of the tables that there are: no number is so large. */
 export const NO_TABLE: TableId = 0xffffffff;
@@ -168,9 +153,20 @@ export function defineTableChange<
   return { ...defineRpc(declaration), changedTable } as AnyRpc;
 }
 
-function messageOf<S extends AnyShape>(shape: S, hand?: HandCodec<Struct<S>>): Field<Struct<S>> {
+function messageField<S extends AnyShape>(shape: S, direct?: Direct<S>): Field<Struct<S>> {
   const field = struct(shape) as Field<Struct<S>>;
-  return hand === undefined ? field : { ...field, hand };
+  if (direct === undefined) return field;
+  if (typeof direct !== "string") return { ...field, direct };
+  try {
+    const generator = new Generator();
+    const { write, read } = field.code!(generator);
+    const code = { write, read: direct === "generated" ? read : "from.fail()" };
+    return { ...field, direct: generator.compile(code) };
+  } catch (error) {
+    // An application may forbid code generation. The library writes the same bytes.
+    if (error instanceof EvalError) return field;
+    throw error;
+  }
 }
 
 /** The callers of a request, in words, by the least rank. */

@@ -200,7 +200,7 @@ const REPORTS: Message[] = [
         replicas: u32,
         primaries: u32,
         diskTotalBytes: anyNumber,
-        diskFreeBytes: fc.integer({ min: -10, max: 10 }),
+        diskFreeBytes: fc.oneof(fc.integer({ min: -40_000, max: 10 }), fc.maxSafeInteger()),
         draining: fc.boolean(),
         disks: fc.constant([]),
       }),
@@ -223,7 +223,9 @@ const REPORTS: Message[] = [
         }),
         { maxLength: 20 },
       ),
-      tables: fc.constantFrom([], [tableInfo({ tableId: 1, name: "users", partitionCount: 4 })]),
+      tables: fc.constantFrom([], [
+        tableInfo({ tableId: 1, name: "users", partitionCount: 4, envs: new Map([["a", "b"]]) }),
+      ]),
       garbage: fc.array(anyNumber),
       nodes: fc.array(
         fc.record({
@@ -295,6 +297,7 @@ function general<T>({ write, read }: Field<T>): Field<T> {
 function shown(value: object): string {
   const show = (_: string, part: unknown) => {
     if (part instanceof RowBlock) return part.toArray();
+    if (part instanceof Map) return [...part];
     return part instanceof Uint8Array ? toHex(part) : part;
   };
   return JSON.stringify(Object.entries(value).sort(([a], [b]) => a < b ? -1 : 1), show);
@@ -311,7 +314,7 @@ function verdict<T>(field: Field<T>, input: Uint8Array): string {
 
 for (const { name, field, any } of [...MESSAGES, ...REPORTS]) {
   Deno.test(`hot codec: a ${name} has the bytes and values of the general way`, () => {
-    assert.ok(field.hand !== undefined);
+    assert.ok(field.direct !== undefined);
     fc.assert(fc.property(any, (value) => {
       const written = encode(field, value);
       assert.equal(toHex(written), toHex(encode(general(field), value)));
@@ -352,4 +355,11 @@ Deno.test("hot codec: bytes of one message do not change with the next", () => {
   const first = encode(Get.response, { value: new Uint8Array([1, 2]) });
   encode(Get.response, { value: new Uint8Array([3, 4]) });
   assert.deepEqual(decode(Get.response, first, "x"), { value: new Uint8Array([1, 2]) });
+});
+
+Deno.test("hot codec: a write without a revision has the bytes of the general way", () => {
+  const head = { partition: 1, session: 2, sequence: 3, answeredBelow: 3, follows: 0 };
+  const request = { ...head, hashKey: new Uint8Array(1), rows: [], expireTs: 0 };
+  const [direct, plain] = [MultiPut.request, general(MultiPut.request)];
+  assert.equal(toHex(encode(direct, request)), toHex(encode(plain, request)));
 });
