@@ -117,7 +117,7 @@ export class Admission {
     this.#host = host;
     this.#shedder = new LoadShedder(host.queueDelayMaxMs ?? 0);
     this.#line = new DelayLine(() => host.clock.now().mono, host.flush);
-    this.#rangeLoads = new RangeQueue(() => host.clock.now().mono, host.endOfTurn);
+    this.#rangeLoads = new RangeQueue(host.clock, host.endOfTurn);
     this.#lockWaits = new LockWaits(this.#line, host.flush, host.clock);
   }
 

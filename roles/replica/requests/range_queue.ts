@@ -4,7 +4,9 @@
 // once, what it reads would come back into the same turn, which then would not end. Invariant: at most
 // RANGES_RUNNING_MAX run and WAITING_MAX wait; a read is checked again in full when its turn comes. docs/reference/limits.md.
 
+import { type Clock, monoOf } from "../../../src/base/clock.ts";
 import { shedCounts } from "../../../src/base/shed_counts.ts";
+import { schedulerOf } from "../../../src/runtime/scheduler.ts";
 
 /** Range reads that run at the same time, per shard. With 8 MiB each they hold 32 MiB at most. */
 export const RANGES_RUNNING_MAX = 4;
@@ -30,7 +32,7 @@ interface Waiting {
 
 /** See the file comment. */
 export class RangeQueue {
-  readonly #now: () => number;
+  readonly #clock: Clock;
   readonly #endOfTurn: (work: () => void) => void;
   /** Runs once per turn in which reads have answered. */
   readonly #onTurnEnd = () => this.#turnEnds();
@@ -43,12 +45,9 @@ export class RangeQueue {
   #waiting: Waiting[] = [];
   #head = 0;
 
-  /**
-   * @param now Monotonic ms.
-   * @param endOfTurn Runs work at the end of the turn of the event loop; absent: at once.
-   */
-  constructor(now: () => number, endOfTurn: (work: () => void) => void = (work) => work()) {
-    this.#now = now;
+  /** @param endOfTurn Runs work at the end of the turn of the event loop; absent: at once. */
+  constructor(clock: Clock, endOfTurn: (work: () => void) => void = (work) => work()) {
+    this.#clock = clock;
     this.#endOfTurn = endOfTurn;
   }
 
@@ -63,7 +62,7 @@ export class RangeQueue {
   /** How long the oldest waiting read has waited, ms; 0 if a read that asks now will not wait behind it. */
   get delayMs(): number {
     const oldest = this.#isCalling ? undefined : this.#waiting[this.#head];
-    return oldest === undefined ? 0 : this.#now() - oldest.queuedAt;
+    return oldest === undefined ? 0 : monoOf(this.#clock) - oldest.queuedAt;
   }
 
   /**
@@ -76,7 +75,7 @@ export class RangeQueue {
       return "run";
     }
     if (this.waiting >= WAITING_MAX) return "full";
-    this.#waiting.push({ queuedAt: this.#now(), deadline, go, late });
+    this.#waiting.push({ queuedAt: monoOf(this.#clock), deadline, go, late });
     return "wait";
   }
 
@@ -101,28 +100,36 @@ export class RangeQueue {
     this.#runningMax = isBusy
       ? RUNNING_WHILE_BUSY
       : Math.min(RANGES_RUNNING_MAX, this.#runningMax + 1);
-    this.#isCalling = true;
     try {
-      this.#callWaiting();
+      // Thousands of waiting reads may be refused or have expired, so they are started within the scheduler's budget.
+      if (this.waiting > 0) schedulerOf(this.#clock).repeat(this.#startNext);
     } finally {
-      this.#isCalling = false;
       this.#answered = 0;
     }
   }
 
-  /** A read that is refused when its turn comes takes none, so that the next one is called. */
-  #callWaiting(): void {
-    while (this.#running < this.#runningMax && this.#head < this.#waiting.length) {
-      const { deadline, go, late } = this.#waiting[this.#head++]!;
-      if (this.#head * 2 > this.#waiting.length) {
-        this.#waiting = this.#waiting.slice(this.#head);
-        this.#head = 0;
-      }
-      if (deadline > this.#now()) go();
+  /** Starts the oldest waiting read, and returns whether the next one may start. One that is refused takes no slot. */
+  readonly #startNext = (): boolean => {
+    if (!this.#mayStart) return false;
+    const { deadline, go, late } = this.#waiting[this.#head++]!;
+    if (this.#head * 2 > this.#waiting.length) {
+      this.#waiting = this.#waiting.slice(this.#head);
+      this.#head = 0;
+    }
+    this.#isCalling = true;
+    try {
+      if (deadline > monoOf(this.#clock)) go();
       else {
         shedCounts.deadline++;
         late();
       }
+    } finally {
+      this.#isCalling = false;
     }
+    return this.#mayStart;
+  };
+
+  get #mayStart(): boolean {
+    return this.#running < this.#runningMax && this.waiting > 0;
   }
 }

@@ -121,9 +121,8 @@ class ReadDesk {
   constructor(host: ReadHost) {
     this.#host = host;
     this.watch = new ReadWatch(host.logger);
-    const now = () => host.clock.now().mono;
-    this.#turns = new RangeQueue(now, host.endOfTurn);
-    this.#unboundedTurns = new RangeQueue(now, host.endOfTurn);
+    this.#turns = new RangeQueue(host.clock, host.endOfTurn);
+    this.#unboundedTurns = new RangeQueue(host.clock, host.endOfTurn);
   }
 
   serve<Q extends ReadHead, A extends object>(

@@ -5,10 +5,13 @@ import {
   RangeQueue,
   RANGES_RUNNING_MAX as MAX,
 } from "../../../../../roles/replica/requests/range_queue.ts";
+import { waitFor } from "../../../../support/wait.ts";
+
+const clockOf = (mono: () => number) => ({ now: () => ({ mono: mono(), wall: 0 }) });
 
 Deno.test("RangeQueue runs so many, lets the others wait in order, and passes over who is too late", () => {
   let now = 0;
-  const turns = new RangeQueue(() => now);
+  const turns = new RangeQueue(clockOf(() => now));
   const went: number[] = [];
   const ask = (name: number, deadline: number): string => {
     const turn = turns.take(deadline, () => ask(name, deadline));
@@ -30,7 +33,7 @@ Deno.test("RangeQueue runs so many, lets the others wait in order, and passes ov
 });
 
 Deno.test("RangeQueue refuses when too many wait", () => {
-  const turns = new RangeQueue(() => 0);
+  const turns = new RangeQueue(clockOf(() => 0));
   const ask = () => turns.take(1000, () => {});
   for (let i = 0; i < MAX; i++) ask();
   for (let i = 0; i < 10_000; i++) assert.equal(ask(), "wait");
@@ -39,7 +42,7 @@ Deno.test("RangeQueue refuses when too many wait", () => {
 
 /** Everybody who runs. */
 function busy(): RangeQueue {
-  const turns = new RangeQueue(() => 0);
+  const turns = new RangeQueue(clockOf(() => 0));
   for (let i = 0; i < MAX; i++) turns.take(1000, () => {});
   return turns;
 }
@@ -90,7 +93,7 @@ function reader(turns: RangeQueue, went: string[]): (name: string) => void {
 
 Deno.test("RangeQueue begins waiting reads when the turn is over, and none overtakes them", () => {
   const loop = turnsByHand();
-  const turns = new RangeQueue(() => 0, loop.endOfTurn);
+  const turns = new RangeQueue(clockOf(() => 0), loop.endOfTurn);
   const went: string[] = [];
   const ask = reader(turns, went);
   for (const name of ["a", "b", "c", "d", "waits"]) ask(name);
@@ -103,7 +106,7 @@ Deno.test("RangeQueue begins waiting reads when the turn is over, and none overt
 
 Deno.test("RangeQueue runs one while several come back in one turn, and more again one by one", () => {
   const loop = turnsByHand();
-  const turns = new RangeQueue(() => 0, loop.endOfTurn);
+  const turns = new RangeQueue(clockOf(() => 0), loop.endOfTurn);
   const ask = reader(turns, []);
   for (let i = 0; i < 40; i++) ask(`${i}`);
   const running = (answers: number): number => {
@@ -116,4 +119,15 @@ Deno.test("RangeQueue runs one while several come back in one turn, and more aga
   assert.equal(running(3), 1);
   assert.deepEqual([running(1), running(2), running(1)], [2, 1, 2]);
   assert.deepEqual([running(1), running(1), running(1)], [3, MAX, MAX]);
+});
+
+Deno.test("range queue: refusing many waiting reads is spread over several iterations", async () => {
+  let now = 0;
+  const queue = new RangeQueue(clockOf(() => now));
+  for (let i = 0; i < RANGES_RUNNING_MAX; i++) queue.take(Infinity, () => {});
+  // Each refusal takes a millisecond.
+  for (let i = 0; i < 20; i++) queue.take(Infinity, () => now++);
+  queue.done();
+  assert.ok(queue.waiting > 0 && queue.waiting < 20, `${queue.waiting} wait`);
+  await waitFor("the remaining reads", () => queue.waiting === 0);
 });
