@@ -2,9 +2,9 @@
 // addresses of the servers that its answers name. docs/develop/pegasus-clients.md.
 
 import { lookup } from "node:dns/promises";
+import { thriftFronts } from "../../src/thrift/connection.ts";
 import { httpFronts } from "../../src/thrift/http_redirect.ts";
 import { AddressBook } from "../../src/thrift/addresses.ts";
-import { thriftFronts } from "../../src/thrift/fronts.ts";
 import type { Answerer } from "../../src/thrift/message.ts";
 import type { Logger } from "../../src/observe/logger.ts";
 import { everyBeat } from "../../src/runtime/beat.ts";

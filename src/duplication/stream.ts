@@ -4,6 +4,7 @@
 // simulator. docs/internals/duplication.md, "A stream" and "Comparing".
 
 import { latin } from "../base/bytes.ts";
+import { backoffMs } from "../base/clock.ts";
 import { adviceOf, Err, errorName } from "../base/errors.ts";
 import { isUserKey, partitionIndexOfKey } from "../schema/key_format.ts";
 import { ingestIn } from "../schema/ingest_body.ts";
@@ -11,7 +12,6 @@ import type { DupPosition } from "../schema/messages/dup_rpc.ts";
 import type { Mutation } from "../schema/mutation.ts";
 import { readBody } from "../schema/mutation_body.ts";
 import { clusterIdOf } from "../schema/value_format.ts";
-import { MessageSize } from "./message_size.ts";
 import {
   type Compared,
   type Range,
@@ -476,7 +476,7 @@ export class DupStream {
     const isContent = error === Err.INVALID_DATA || error === Err.INVALID_ARGUMENT;
     if (this.#sent !== undefined && isContent && this.#refusals++ === 0) this.#refusedSince = now;
     const doubled = Math.min(10, Math.max(this.#failures, this.#refusals));
-    this.#retryAt = now + Math.min(RETRY_MAX_MS, RETRY_MIN_MS * 2 ** doubled);
+    this.#retryAt = now + backoffMs(doubled, RETRY_MIN_MS, RETRY_MAX_MS);
     this.#beginAnew();
   }
 
@@ -525,4 +525,34 @@ export class DupStream {
 
 function bytesOf(rows: readonly StoredRow[]): number {
   return rows.reduce((sum, { key, value }) => sum + key.length + value.length + ROW_BYTES, 0);
+}
+
+const BYTES_MAX = 1024 * 1024;
+const BYTES_MIN = 8 * 1024;
+/** A message should be answered within this time, ms. It is given up after 10 s. */
+const GOOD_MS = 2000;
+/** So much smaller is the next one at least. */
+const SHRINK_MIN = 1 / 8;
+
+/**
+ * How large messages with rows are: so that each arrives long before its time is over, however narrow the line is, and however
+ * many streams share it. One that comes too late is sent again, and a line that is full of those carries nothing on.
+ */
+export class MessageSize {
+  #bytes = BYTES_MAX;
+
+  /** Of the next one, at most. */
+  get bytes(): number {
+    return this.#bytes;
+  }
+
+  /** A message of so many bytes was answered after so long, or failed: a quick refusal says nothing of the line. */
+  learn(bytes: number, ms: number, isAnswered: boolean): void {
+    if (ms > GOOD_MS) {
+      const part = Math.max(SHRINK_MIN, GOOD_MS / ms);
+      this.#bytes = Math.max(BYTES_MIN, Math.floor(this.#bytes * part));
+    } else if (isAnswered && ms < GOOD_MS / 2 && bytes >= this.#bytes / 2) {
+      this.#bytes = Math.min(BYTES_MAX, 2 * this.#bytes);
+    }
+  }
 }

@@ -105,7 +105,7 @@ export class TcpRpcServer implements RpcServer, ConnectionServer {
     const tls = accept?.tls && { book: accept.tls, asks: true, refused };
     this.#listening = await listen(address, (wire) => this.#accept(wire), tls);
     this.#forgetBook = accept?.book.onChange(() => {
-      for (const connection of [...this.#connections]) connection.recheck();
+      for (const connection of [...this.#connections]) connection.recheck?.();
     });
     this.#stopTicks = timers.every(TICK_MS, () => this.#tick());
     this.#context.log("info", "Listening", { address: this.#listening.address });
@@ -139,7 +139,7 @@ export class TcpRpcServer implements RpcServer, ConnectionServer {
   async close(graceMs: number): Promise<void> {
     if (this.isClosing) return;
     this.isClosing = true;
-    for (const connection of this.#connections) connection.sayBye();
+    for (const connection of this.#connections) connection.sayBye?.();
     await new Promise<void>((idle) => {
       const now = this.#context.timers.now();
       this.#closeBy = now + graceMs;

@@ -6,6 +6,7 @@
 import { Err } from "../base/errors.ts";
 import { fromUtf8 } from "../base/bytes.ts";
 import { OutBuffer } from "../base/out_buffer.ts";
+import type { Front } from "../rpc/serving/door.ts";
 import type { Principal } from "../schema/access.ts";
 import type { AnyRpc } from "../schema/messages/rpc.ts";
 import { FrameStream, type StreamOwner } from "../rpc/frame_stream.ts";
@@ -21,9 +22,10 @@ import { ThriftError, ThriftWriter, Type } from "./binary.ts";
 import { CopyRefusals, frameError, isRepeatedAtOnce } from "./errors.ts";
 import { NEGOTIATION, STRANGER, ThriftLogin } from "./login.ts";
 import { type Answerer, type Asked, type Message, Refused, type Step } from "./message.ts";
+import { RdsnFraming } from "./rdsn_frames.ts";
 import { findMessage, type ServedMessage } from "./served_messages.ts";
 import type { Framing, Mark } from "./framing.ts";
-import { answerHead } from "./thft_frames.ts";
+import { answerHead, ThftFraming } from "./thft_frames.ts";
 
 /** For how long a request counts whose client does not tell how long it waits, ms. */
 const PATIENCE_MS = 30_000;
@@ -348,8 +350,6 @@ export class ThriftConnection implements ServedConnection, StreamOwner, Asker<Ti
     this.#login.recheck();
   }
 
-  sayBye(): void {}
-
   close(): void {
     if (!this.isOpen) return;
     this.#stream.end();
@@ -368,4 +368,19 @@ export class ThriftConnection implements ServedConnection, StreamOwner, Asker<Ti
     this.#dispatch.close();
     this.#server.forget(this);
   }
+}
+
+/** How connections begin: each framing has its own first bytes, and the messages are the same. @param by Who answers. */
+export function thriftFronts(by: Answerer): Front[] {
+  const front = (magic: string, framing: (bytesMax: number) => Framing): Front => ({
+    magic,
+    open: (wire, server, context) => {
+      const { frameBytesMax } = context.settings;
+      return new ThriftConnection(wire, server, context, by, framing(frameBytesMax));
+    },
+  });
+  return [
+    front("THFT", (bytesMax) => new ThftFraming(bytesMax)),
+    front("RDSN", (bytesMax) => new RdsnFraming(bytesMax, () => by.packed(by.server))),
+  ];
 }

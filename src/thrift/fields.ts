@@ -22,8 +22,9 @@ export type Of<K> = K extends Kind<infer T> ? T : never;
 
 /** Name, id and kind of the fields of a struct. */
 // deno-lint-ignore no-explicit-any
-type Shape = Readonly<Record<string, readonly [id: number, kind: Kind<any>]>>;
-type Fields<S extends Shape> = { readonly [Name in keyof S]: Of<S[Name][1]> };
+export type Shape = Readonly<Record<string, readonly [id: number, kind: Kind<any>]>>;
+/** The values of a struct. */
+export type Fields<S extends Shape> = { readonly [Name in keyof S]: Of<S[Name][1]> };
 
 function kind<T>(
   type: number,

@@ -107,7 +107,6 @@ interface Collecting {
 
 /** One caller: it gets one answer. */
 class HttpCaller implements ServedConnection, WireEvents, Asker<Collecting> {
-  readonly needsRefusals = false;
   /** Metrics are only collected where Thrift clients need no login either. */
   readonly who: Principal = TRUSTED;
   readonly readAt: number;
@@ -215,8 +214,6 @@ class HttpCaller implements ServedConnection, WireEvents, Asker<Collecting> {
   }
 
   recheck(): void {}
-  sayBye(): void {}
-
   close(): void {
     this.drop();
   }

@@ -6,10 +6,15 @@ import { equalBytes, hashBytes, utf8 } from "../base/bytes.ts";
 import { META_MESSAGES } from "./admin/messages.ts";
 import { SERVER_MESSAGES } from "./admin/servers.ts";
 import { DUPLICATE } from "./clusters/duplicate.ts";
-import { DATA_MESSAGES } from "./data.ts";
+import { DATA_READS } from "./data_reads.ts";
+import { DATA_WRITES } from "./data_writes.ts";
 import type { Message } from "./message.ts";
 import { ROUTING_MESSAGES } from "./routing.ts";
+import { SCANS } from "./scans.ts";
 import { answerHead } from "./thft_frames.ts";
+
+/** What clients send to replica servers. */
+export const DATA_MESSAGES: readonly Message[] = [...DATA_READS, ...DATA_WRITES, ...SCANS];
 
 const MESSAGES: readonly Message[] = [
   ...[...ROUTING_MESSAGES, ...DATA_MESSAGES, DUPLICATE],

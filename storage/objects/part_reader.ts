@@ -47,7 +47,7 @@ export interface PartOrder {
   /** @default open locks are discarded */
   readonly outcomes?: LockOutcomes | undefined;
   /** Has what was written after the part; absent = nothing of it is wanted. */
-  readonly archive?: ArchiveReader;
+  readonly archive?: ArchiveReader | undefined;
   /** When the table was made, Unix seconds; absent or 0 = not known. */
   readonly createdAt?: number;
   /** Hears of every table that is there. */
@@ -56,7 +56,7 @@ export interface PartOrder {
   readonly pause?: (bytes: number) => Promise<void>;
   readonly signal?: AbortSignal;
   /** Opens its tables as a database. @default as LevelDB in `dir` */
-  readonly openTables?: OpenTables;
+  readonly openTables?: OpenTables | undefined;
 }
 
 /** See {@link PartOrder}. */
@@ -119,7 +119,7 @@ export async function fetchObject(
 }
 
 /** A partition as it stood. Close it always: a thread that ends with an open database takes the process along. */
-class RebuiltPart {
+interface RebuiltPart {
   readonly part: BackupPart;
   /** Where its rows stand. */
   readonly decree: Decree;
@@ -129,25 +129,6 @@ class RebuiltPart {
   readonly wholeUntil: number;
   /** Open locks whose outcome is not known. */
   readonly undecided: number;
-  readonly #engine: Engine;
-  readonly #ranges: readonly KeyRange[];
-
-  constructor(
-    part: BackupPart,
-    engine: Engine,
-    ranges: readonly KeyRange[],
-    wholeUntil: number,
-    undecided: number,
-  ) {
-    this.undecided = undecided;
-    this.part = part;
-    this.wholeUntil = wholeUntil;
-    this.decree = readApplied(engine);
-    this.timestampUs = readAppliedTimestamp(engine);
-    this.#engine = engine;
-    this.#ranges = ranges;
-  }
-
   /**
    * Its rows in the order of their keys, in blocks of at most 1000; without those that another partition has since a
    * split.
@@ -155,27 +136,31 @@ class RebuiltPart {
    * @param nowSeconds Rows that have ended then are left out; seconds since 2016.
    * @throws {EngineError} `corruption` if one is not what was written
    */
-  async *rows(nowSeconds: number): AsyncGenerator<PartRow[], void> {
-    const index = indexOf(parsePartition(this.part.partition)!);
-    for (const { from, to } of this.#ranges) {
-      const iterator = this.#engine.range({ gte: from, lt: to });
-      try {
-        for (;;) {
-          const block = await iterator.next(BLOCK_ROWS, BLOCK_BYTES);
-          if (block.length === 0) break;
-          const rows = block.filter(([key, stored]) =>
-            !isExpired(stored, nowSeconds) && ownsKey(key, index, this.part.count)
-          );
-          if (rows.length > 0) yield rows.map(rowOf);
-        }
-      } finally {
-        await iterator.close();
-      }
-    }
-  }
+  rows(nowSeconds: number): AsyncGenerator<PartRow[], void>;
+  close(): Promise<void>;
+}
 
-  close(): Promise<void> {
-    return this.#engine.close();
+async function* rowsIn(
+  engine: Engine,
+  part: BackupPart,
+  ranges: readonly KeyRange[],
+  nowSeconds: number,
+): AsyncGenerator<PartRow[], void> {
+  const index = indexOf(parsePartition(part.partition)!);
+  for (const { from, to } of ranges) {
+    const iterator = engine.range({ gte: from, lt: to });
+    try {
+      for (;;) {
+        const block = await iterator.next(BLOCK_ROWS, BLOCK_BYTES);
+        if (block.length === 0) break;
+        const rows = block.filter(([key, stored]) =>
+          !isExpired(stored, nowSeconds) && ownsKey(key, index, part.count)
+        );
+        if (rows.length > 0) yield rows.map(rowOf);
+      }
+    } finally {
+      await iterator.close();
+    }
   }
 }
 
@@ -195,7 +180,15 @@ export async function rebuildPart(order: PartOrder): Promise<RebuiltPart> {
     signal?.throwIfAborted();
     const locks = order.outcomes && new OpenLocks(engine, order.outcomes);
     const wholeUntil = await bringForward(engine, part, order, locks);
-    return new RebuiltPart(part, engine, ranges, wholeUntil, locks?.undecided ?? 0);
+    return {
+      part,
+      decree: readApplied(engine),
+      timestampUs: readAppliedTimestamp(engine),
+      wholeUntil,
+      undecided: locks?.undecided ?? 0,
+      rows: (nowSeconds) => rowsIn(engine, part, ranges, nowSeconds),
+      close: () => engine.close(),
+    };
   } catch (error) {
     await engine.close();
     throw error;

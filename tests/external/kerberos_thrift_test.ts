@@ -4,8 +4,8 @@
 import assert from "node:assert/strict";
 import { Buffer } from "node:buffer";
 import { EMPTY, fromUtf8, utf8 } from "../../src/base/bytes.ts";
+import { thriftFronts } from "../../src/thrift/connection.ts";
 import { i32, struct } from "../../src/thrift/fields.ts";
-import { thriftFronts } from "../../src/thrift/fronts.ts";
 import { AccessBook, type AuthMode } from "../../src/rpc/identity/access_book.ts";
 import { GssAcceptor, openContext } from "../../src/rpc/identity/gssapi.ts";
 import { NegotiationStatus as Status } from "../../src/rpc/identity/negotiation.ts";

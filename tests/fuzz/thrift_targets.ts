@@ -7,13 +7,13 @@ import { ThriftError, ThriftReader, ThriftWriter, Type } from "../../src/thrift/
 import { META_MESSAGES } from "../../src/thrift/admin/messages.ts";
 import { SERVER_MESSAGES } from "../../src/thrift/admin/servers.ts";
 import { DUPLICATE } from "../../src/thrift/clusters/duplicate.ts";
-import { DATA_MESSAGES } from "../../src/thrift/data.ts";
 import type { StructKind } from "../../src/thrift/fields.ts";
 import type { Framing } from "../../src/thrift/framing.ts";
 import { readNegotiation } from "../../src/thrift/login.ts";
 import { Refused } from "../../src/thrift/message.ts";
 import { RDSN_HEADER_BYTES, RdsnFraming } from "../../src/thrift/rdsn_frames.ts";
 import { ROUTING_MESSAGES } from "../../src/thrift/routing.ts";
+import { DATA_MESSAGES } from "../../src/thrift/served_messages.ts";
 import { ThftFraming } from "../../src/thrift/thft_frames.ts";
 import { decode, encode } from "../../src/schema/codec/codec.ts";
 import { type Framed, requestBytes, requestKind, written } from "../support/original_client.ts";

@@ -28,7 +28,6 @@ function fits({ magic }: Front, bytes: Uint8Array): boolean {
 /** A connection that has not said yet what it speaks. */
 export class UndecidedConnection implements ServedConnection, WireEvents {
   readonly runningCount = 0;
-  readonly needsRefusals = false;
   readonly #wire: Wire;
   readonly #fronts: readonly Front[];
   readonly #server: ConnectionServer;
@@ -86,8 +85,6 @@ export class UndecidedConnection implements ServedConnection, WireEvents {
 
   // The caller has no name yet, and nothing can be said in a protocol that is not known.
   recheck(): void {}
-  sayBye(): void {}
-
   close(code: number, reason: string): void {
     if (code === Err.BUSY) this.#context.log("debug", "Connection closed", { reason });
     this.drop();

@@ -29,7 +29,6 @@ interface Ended {
 
 /** See the file comment. */
 export class OwnConnection implements ServedConnection, Asker<number> {
-  readonly needsRefusals = false;
   readonly peer: string;
   readonly remote = "";
   isOpen = true;
@@ -155,9 +154,6 @@ export class OwnConnection implements ServedConnection, Asker<number> {
     this.refusal = reason;
     this.close(Err.UNAUTHENTICATED, reason);
   }
-
-  // The next request is refused, and goes elsewhere.
-  sayBye(): void {}
 
   take(): void {}
 

@@ -37,15 +37,15 @@ export interface ServedConnection {
   /** Requests that run. */
   readonly runningCount: number;
   /** Its protocol has no farewell: the other end learns from refusals that it has to go elsewhere. */
-  readonly needsRefusals: boolean;
+  readonly needsRefusals?: boolean;
   /** Takes what came before the connection knew its protocol. */
   take(chunk: Uint8Array): void;
   /** Looks at the clock. */
   tick(now: number): void;
   /** The users have changed: what this one may do has, too. */
-  recheck(): void;
-  /** The server closes after the running requests. */
-  sayBye(): void;
+  recheck?(): void;
+  /** The server closes after the running requests. Absent: the protocol cannot say so. */
+  sayBye?(): void;
   /** Says why, if the protocol can, and closes. */
   close(code: number, reason: string): void;
   /** Closes without a word. */
@@ -77,7 +77,6 @@ class NoAnswer implements IncomingCall<unknown> {
 export class ServerConnection implements ServedConnection, ConnectionOwner, Asker<number> {
   /** Who dialed, once the handshake is done. */
   who: Principal = TRUSTED;
-  readonly needsRefusals = false;
   readonly #connection: Connection;
   readonly #dispatch: Dispatch<number>;
   readonly #server: ConnectionServer;

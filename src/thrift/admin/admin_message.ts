@@ -11,11 +11,12 @@ import { type ThriftWriter, Type } from "../binary.ts";
 import { metaError } from "../errors.ts";
 import {
   errorName,
+  type Fields,
   type gpid,
   type Of,
   optional,
+  type Shape,
   struct,
-  type StructKind,
   text,
 } from "../fields.ts";
 import { type Answerer, type Message, Refused, type Step } from "../message.ts";
@@ -24,9 +25,9 @@ import { type Answerer, type Message, Refused, type Step } from "../message.ts";
 export type Talk<T> = Generator<Step, T, unknown>;
 
 /** The response of a message that returns nothing but its outcome. */
-export const DONE = struct({ err: [1, errorName], hint: [2, text] });
+export const DONE = { hint: [2, text] } as const;
 /** The same, for messages whose hint is optional. */
-export const DONE_OR_HINT = struct({ err: [1, errorName], hint: [2, optional(text)] });
+export const DONE_OR_HINT = { hint: [2, optional(text)] } as const;
 
 /** The refusal of a request with an invalid argument. */
 export function invalid(reason: string): Refused {
@@ -63,11 +64,6 @@ export interface Listener {
   by: Answerer;
 }
 
-/** Fields that every response has. */
-export interface WithError {
-  readonly err: string;
-}
-
 /** What is remembered of a request until it is answered. */
 interface Memo<R> {
   readonly listener: Listener;
@@ -79,19 +75,22 @@ interface Memo<R> {
  * Declares a message.
  *
  * @param declared.first What `talk` asks for first, whatever the request says.
- * @param declared.response Its field `hint`, if it has one, carries the detail of an error.
+ * @param declared.response The fields after `err`, which is field 1 of every response. A field `hint` carries the detail of an error.
  * @param declared.writeCpp Writes the fields after `err` for C++ clients, if the response names servers (host_ports.ts).
  * @param declared.talk Returns the fields of the response that are not empty, or throws {@link Refused}.
  */
-export function adminMessage<K, R extends WithError>(declared: {
+export function adminMessage<const Q extends Shape, const A extends Shape>(declared: {
   readonly name: string;
   readonly first: Rpc<unknown, unknown>;
-  readonly request: StructKind<K>;
-  readonly response: StructKind<R>;
-  writeCpp?(to: ThriftWriter, fields: R): void;
-  talk(request: K, listener: Listener): Talk<Partial<R> | void>;
+  readonly request: Q;
+  readonly response: A;
+  writeCpp?(to: ThriftWriter, fields: Fields<A>): void;
+  talk(request: Fields<Q>, listener: Listener): Talk<Partial<Fields<A>> | void>;
 }): Message {
-  const { name, first, request, response, talk, writeCpp } = declared;
+  type R = Fields<A>;
+  const { name, first, talk, writeCpp } = declared;
+  const request = struct(declared.request);
+  const response = struct<Shape>({ err: [1, errorName], ...declared.response });
   const writeError = (to: ThriftWriter, code: number, detail: string) => {
     response.writeFields(to, { ...response.absent(), err: metaError(code), hint: detail });
     return true;
@@ -119,7 +118,7 @@ export function adminMessage<K, R extends WithError>(declared: {
       try {
         const step = memo.talk.next(answer);
         if (step.done !== true) return step.value;
-        memo.outcome = { fields: { ...response.absent(), ...step.value, err: "ERR_OK" } };
+        memo.outcome = { fields: { ...response.absent(), ...step.value, err: "ERR_OK" } as R };
       } catch (error) {
         if (!(error instanceof Refused)) throw error;
         memo.outcome = { refused: error };

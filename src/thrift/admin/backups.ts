@@ -13,18 +13,7 @@ import {
 } from "../../schema/messages/backup_admin_rpc.ts";
 import { ListTables } from "../../schema/messages/meta_rpc.ts";
 import type { TableInfo } from "../../schema/types.ts";
-import {
-  bool,
-  errorName,
-  i32,
-  i64,
-  list,
-  type Of,
-  optional,
-  set,
-  struct,
-  text,
-} from "../fields.ts";
+import { bool, i32, i64, list, type Of, optional, set, struct, text } from "../fields.ts";
 import { type Message, Refused } from "../message.ts";
 import { adminMessage, ask, DONE, invalid, type Talk } from "./admin_message.ts";
 
@@ -43,8 +32,8 @@ function* tableNumbered(id: number): Talk<TableInfo> {
 const startBackup = adminMessage({
   name: "RPC_CM_START_BACKUP_APP",
   first: ListTables,
-  request: struct({ store: [1, text], tableId: [2, i32], path: [3, text] }),
-  response: struct({ err: [1, errorName], hint: [2, text], backup: [3, optional(i64)] }),
+  request: { store: [1, text], tableId: [2, i32], path: [3, text] },
+  response: { hint: [2, text], backup: [3, optional(i64)] },
   *talk({ store, tableId, path }) {
     if (path !== "") {
       throw invalid(
@@ -75,12 +64,8 @@ function endOf({ state, startedAt, cutAt }: BackupInfo): number {
 const queryBackup = adminMessage({
   name: "RPC_CM_QUERY_BACKUP_STATUS",
   first: ListTables,
-  request: struct({ tableId: [1, i32], backup: [2, optional(i64)] }),
-  response: struct({
-    err: [1, errorName],
-    hint: [2, text],
-    items: [3, optional(list(BACKUP_ITEM))],
-  }),
+  request: { tableId: [1, i32], backup: [2, optional(i64)] },
+  response: { hint: [2, text], items: [3, optional(list(BACKUP_ITEM))] },
   *talk({ tableId, backup }) {
     const { name: table } = yield* tableNumbered(tableId);
     const infos: BackupInfo[] = [];
@@ -137,14 +122,14 @@ const UNSAID = {
 const addPolicy = adminMessage({
   name: "RPC_CM_ADD_BACKUP_POLICY",
   first: ListTables,
-  request: struct({
+  request: {
     store: [1, text],
     name: [2, text],
     tableIds: [3, list(i32)],
     intervalSeconds: [4, i64],
     keepCount: [5, i32],
     startTime: [6, text],
-  }),
+  },
   response: DONE,
   *talk({ store, name, tableIds, intervalSeconds, keepCount, startTime }) {
     // No table would mean all of them.
@@ -165,7 +150,7 @@ const addPolicy = adminMessage({
 const modifyPolicy = adminMessage({
   name: "RPC_CM_MODIFY_BACKUP_POLICY",
   first: ListTables,
-  request: struct({
+  request: {
     name: [1, text],
     added: [2, list(i32)],
     removed: [3, list(i32)],
@@ -173,7 +158,7 @@ const modifyPolicy = adminMessage({
     keepCount: [5, optional(i32)],
     isDisabled: [6, optional(bool)],
     startTime: [7, optional(text)],
-  }),
+  },
   response: DONE,
   *talk({ name, added, removed, intervalSeconds, keepCount, isDisabled, startTime }) {
     const tables = yield* availableTables();
@@ -232,13 +217,12 @@ function policyEntry(policy: BackupPolicy, tables: readonly TableInfo[]): Of<typ
 const queryPolicies = adminMessage({
   name: "RPC_CM_QUERY_BACKUP_POLICY",
   first: ListTables,
-  request: struct({ names: [1, list(text)], backups: [2, i32] }),
-  response: struct({
-    err: [1, errorName],
+  request: { names: [1, list(text)], backups: [2, i32] },
+  response: {
     policies: [2, list(POLICY_ENTRY)],
     backups: [3, list(list(BACKUP_ENTRY))],
     hint: [4, optional(text)],
-  }),
+  },
   *talk({ names, backups }) {
     const tables = yield* availableTables();
     const asked = { names: [...names], backups: Math.max(0, backups) };

@@ -19,19 +19,7 @@ import { DddDiagnose, type LostPartition, Recover } from "../../schema/messages/
 import { shardAddress, shardAddresses } from "../../schema/shard_address.ts";
 import type { ConfigChange } from "../../schema/types.ts";
 import { adminMessage, ask, DONE, invalid, partitionNamed, type Talk } from "./admin_message.ts";
-import {
-  address,
-  bool,
-  errorName,
-  gpid,
-  hostPort,
-  i32,
-  i64,
-  list,
-  type Of,
-  struct,
-  text,
-} from "../fields.ts";
+import { address, bool, gpid, hostPort, i32, i64, list, type Of, struct, text } from "../fields.ts";
 import { unpacked } from "../addresses.ts";
 import { Type } from "../binary.ts";
 import { writeHostField, writeMemberHosts, writeTwice } from "../host_ports.ts";
@@ -60,11 +48,8 @@ const NODE = struct({ status: [1, i32], address: [2, address] });
 const listNodes = adminMessage({
   name: "RPC_CM_LIST_NODES",
   first: ListNodes,
-  request: struct({ status: [1, i32] }),
-  response: struct({
-    err: [1, errorName],
-    nodes: [2, list(NODE)],
-  }),
+  request: { status: [1, i32] },
+  response: { nodes: [2, list(NODE)] },
   writeCpp(to, { nodes }) {
     writeTwice(to, 2, nodes, (node, hosts) => {
       NODE.writeFields(to, node);
@@ -86,8 +71,8 @@ const listNodes = adminMessage({
 const clusterInfo = adminMessage({
   name: "RPC_CM_CLUSTER_INFO",
   first: ClusterInfo,
-  request: struct({}),
-  response: struct({ err: [1, errorName], keys: [2, list(text)], values: [3, list(text)] }),
+  request: {},
+  response: { keys: [2, list(text)], values: [3, list(text)] },
   *talk() {
     const info = yield* ask(ClusterInfo, {});
     const [hosts, root] = zooKeeperOf(info.coordinator);
@@ -133,8 +118,8 @@ const NO_LEVEL = 10_000;
 const controlMeta = adminMessage({
   name: "RPC_CM_CONTROL_META",
   first: ControlMeta,
-  request: struct({ level: [1, i32] }),
-  response: struct({ err: [1, errorName], previous: [2, i32] }),
+  request: { level: [1, i32] },
+  response: { previous: [2, i32] },
   *talk({ level: number }) {
     const level = LEVELS.find(([one]) => one === number)?.[1];
     if (level === undefined && number !== NO_LEVEL) {
@@ -182,8 +167,8 @@ interface Action {
 const propose = adminMessage({
   name: "RPC_CM_PROPOSE_BALANCER",
   first: ListNodes,
-  request: struct({ pid: [1, gpid], actions: [2, list(ACTION)], force: [3, bool] }),
-  response: struct({ err: [1, errorName] }),
+  request: { pid: [1, gpid], actions: [2, list(ACTION)], force: [3, bool] },
+  response: {},
   *talk({ pid, actions, force }, listener) {
     const { nodes } = yield* ask(ListNodes, {});
     const partition = partitionNamed(pid);
@@ -240,8 +225,8 @@ const DDD_PARTITION = struct({
 const diagnose = adminMessage({
   name: "RPC_CM_DDD_DIAGNOSE",
   first: DddDiagnose,
-  request: struct({ pid: [1, gpid] }),
-  response: struct({ err: [1, errorName], partitions: [2, list(DDD_PARTITION)] }),
+  request: { pid: [1, gpid] },
+  response: { partitions: [2, list(DDD_PARTITION)] },
   writeCpp(to, { partitions }) {
     writeTwice(to, 2, partitions, ({ config, dropped, reason }, hosts) => {
       to.field(Type.LIST, 2);
@@ -293,12 +278,12 @@ function lostPartition(
 const recover = adminMessage({
   name: "RPC_CM_START_RECOVERY",
   first: ListNodes,
-  request: struct({
+  request: {
     servers: [1, list(address)],
     skipBadNodes: [2, bool],
     skipLostPartitions: [3, bool],
     names: [4, list(hostPort)],
-  }),
+  },
   response: DONE,
   *talk({ servers, names, ...skip }, listener) {
     const { nodes: known } = yield* ask(ListNodes, {});

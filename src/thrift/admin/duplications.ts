@@ -10,7 +10,7 @@ import {
   type DupStatusOfTable,
   QueryDup,
 } from "../../schema/messages/regions_rpc.ts";
-import { errorName, i32, i64, list, map, type Of, optional, struct, text } from "../fields.ts";
+import { i32, i64, list, map, type Of, optional, struct, text } from "../fields.ts";
 import type { Message } from "../message.ts";
 import { adminMessage, ask, invalid } from "./admin_message.ts";
 import { matcherOf, tableNamed } from "./tables.ts";
@@ -21,20 +21,19 @@ const Stage = { INIT: 0, APP: 2, LOG: 3, PAUSE: 4, REMOVED: 5 } as const;
 const addDuplication = adminMessage({
   name: "RPC_CM_ADD_DUPLICATION",
   first: ListTables,
-  request: struct({
+  request: {
     table: [1, text],
     cluster: [2, text],
     remoteTable: [4, text],
     remoteReplicas: [5, i32],
-  }),
-  response: struct({
-    err: [1, errorName],
+  },
+  response: {
     tableId: [2, i32],
     id: [3, i32],
     hint: [4, optional(text)],
     remoteTable: [5, optional(text)],
     remoteReplicas: [6, optional(i32)],
-  }),
+  },
   *talk({ table, cluster, remoteTable, remoteReplicas }) {
     const { tableId, maxReplicaCount } = yield* tableNamed(table);
     const how = { remotePartitions: 0, peer: false, noCopy: false, thrift: "no" as const };
@@ -59,13 +58,13 @@ const FAIL_MODES = ["slow", "skip"] as const;
 const modifyDuplication = adminMessage({
   name: "RPC_CM_MODIFY_DUPLICATION",
   first: ListTables,
-  request: struct({
+  request: {
     table: [1, text],
     id: [2, i32],
     stage: [3, optional(i32)],
     failMode: [4, optional(i32)],
-  }),
-  response: struct({ err: [1, errorName], tableId: [2, i32] }),
+  },
+  response: { tableId: [2, i32] },
   *talk({ table, id: dup, stage, failMode }) {
     const { tableId } = yield* tableNamed(table);
     const action = stage === undefined ? FAIL_MODES[failMode ?? -1] : ACTIONS.get(stage);
@@ -129,8 +128,8 @@ function shipping(dups: readonly DupStatusOfTable[]): DupStatusOfTable[] {
 const queryDuplication = adminMessage({
   name: "RPC_CM_QUERY_DUPLICATION",
   first: ListTables,
-  request: struct({ table: [1, text] }),
-  response: struct({ err: [1, errorName], tableId: [3, i32], entries: [4, list(ENTRY)] }),
+  request: { table: [1, text] },
+  response: { tableId: [3, i32], entries: [4, list(ENTRY)] },
   *talk({ table }) {
     const { tableId } = yield* tableNamed(table);
     const { dups } = yield* ask(QueryDup, { table });
@@ -141,9 +140,8 @@ const queryDuplication = adminMessage({
 const listDuplications = adminMessage({
   name: "RPC_CM_LIST_DUPLICATION",
   first: ListTables,
-  request: struct({ pattern: [1, text], match: [2, i32] }),
-  response: struct({
-    err: [1, errorName],
+  request: { pattern: [1, text], match: [2, i32] },
+  response: {
     hint: [2, text],
     tables: [
       3,
@@ -157,7 +155,7 @@ const listDuplications = adminMessage({
         }),
       ),
     ],
-  }),
+  },
   *talk({ pattern, match }) {
     const matches = matcherOf(match);
     const { tables } = yield* ask(ListTables, { status: "available" });

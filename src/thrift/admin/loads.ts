@@ -31,13 +31,13 @@ function folderOf(...parts: readonly string[]): string {
 const startLoad = adminMessage({
   name: "RPC_CM_START_BULK_LOAD",
   first: BulkLoad,
-  request: struct({
+  request: {
     table: [1, text],
     cluster: [2, text],
     store: [3, text],
     root: [4, text],
     isBehind: [5, bool],
-  }),
+  },
   response: DONE,
   *talk({ table, cluster, store, root, isBehind }) {
     if (isBehind) {
@@ -57,13 +57,11 @@ const CONTROLS = ["pause", "restart", "cancel", "cancel"] as const;
 const controlLoad = adminMessage({
   name: "RPC_CM_CONTROL_BULK_LOAD",
   first: BulkLoad,
-  request: struct({ table: [1, text], action: [2, i32] }),
+  request: { table: [1, text], action: [2, i32] },
   response: DONE_OR_HINT,
   *talk({ table, action: number }) {
     const action = CONTROLS[number];
-    if (action === undefined) {
-      throw invalid(`Action ${number}: expected 0 to 3`);
-    }
+    if (action === undefined) throw invalid(`Action ${number}: expected 0 to 3`);
     yield* ask(BulkLoad, { ...NOTHING, table, action });
   },
 });
@@ -71,7 +69,7 @@ const controlLoad = adminMessage({
 const clearLoad = adminMessage({
   name: "RPC_CM_CLEAR_BULK_LOAD",
   first: QueryBulkLoad,
-  request: struct({ table: [1, text] }),
+  request: { table: [1, text] },
   response: DONE,
   *talk({ table }) {
     const { status } = yield* ask(QueryBulkLoad, { table });
@@ -135,9 +133,8 @@ function memberOf(status: LoadStatus, stage: number): Of<typeof MEMBER> {
 const queryLoad = adminMessage({
   name: "RPC_CM_QUERY_BULK_LOAD_STATUS",
   first: QueryBulkLoad,
-  request: struct({ table: [1, text] }),
-  response: struct({
-    err: [1, errorName],
+  request: { table: [1, text] },
+  response: {
     table: [2, text],
     stage: [3, i32],
     stages: [4, list(i32)],
@@ -145,7 +142,7 @@ const queryLoad = adminMessage({
     members: [6, list(map(address, MEMBER))],
     hint: [7, optional(text)],
     isRunning: [8, optional(bool)],
-  }),
+  },
   *talk({ table }, listener) {
     const { status } = yield* ask(QueryBulkLoad, { table });
     if (status.state === "failed") {

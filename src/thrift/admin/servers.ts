@@ -19,7 +19,6 @@ import { REMOTE_COMMAND } from "./remote_commands.ts";
 import { APP_INFO, appInfo } from "./tables.ts";
 import {
   address,
-  errorName,
   gpid,
   i32,
   i64,
@@ -60,13 +59,8 @@ const DISK = struct({
 const queryDisks = adminMessage({
   name: "RPC_QUERY_DISK_INFO",
   first: RemoteCommand,
-  request: struct({ node: [1, address], table: [2, text] }),
-  response: struct({
-    err: [1, errorName],
-    capacityMb: [2, i64],
-    availableMb: [3, i64],
-    disks: [4, list(DISK)],
-  }),
+  request: { node: [1, address], table: [2, text] },
+  response: { capacityMb: [2, i64], availableMb: [3, i64], disks: [4, list(DISK)] },
   *talk({ table }) {
     const found = yield* rowsOf<DiskInfo>("disks");
     const stored = yield* rowsOf<StoredReplica>("disk-replicas");
@@ -120,7 +114,7 @@ function byTable(replicas: readonly StoredReplica[]): Map<number, Of<typeof gpid
 const migrateDisk = adminMessage({
   name: "RPC_REPLICA_DISK_MIGRATE",
   first: RemoteCommand,
-  request: struct({ pid: [1, gpid], from: [2, text], to: [3, text] }),
+  request: { pid: [1, gpid], from: [2, text], to: [3, text] },
   response: DONE_OR_HINT,
   *talk({ pid, from, to }) {
     const name = formatPartition(partitionNamed(pid));
@@ -141,7 +135,7 @@ const migrateDisk = adminMessage({
 const addDisk = adminMessage({
   name: "RPC_ADD_NEW_DISK",
   first: RemoteCommand,
-  request: struct({ disks: [1, text] }),
+  request: { disks: [1, text] },
   response: DONE_OR_HINT,
   *talk({ disks }) {
     const { output } = yield* ask(RemoteCommand, { command: "add-disk", args: [disks] });
@@ -173,8 +167,8 @@ const REPLICA = struct({
 const queryReplicas = adminMessage({
   name: "RPC_QUERY_REPLICA_INFO",
   first: ReplicaLoad,
-  request: struct({ node: [1, address] }),
-  response: struct({ err: [1, errorName], replicas: [2, list(REPLICA)] }),
+  request: { node: [1, address] },
+  response: { replicas: [2, list(REPLICA)] },
   *talk() {
     const { partitions } = yield* ask(ReplicaLoad, {});
     const places = yield* rowsOf<StoredReplica>("disk-replicas");
@@ -198,8 +192,8 @@ const queryReplicas = adminMessage({
 const queryTables = adminMessage({
   name: "RPC_QUERY_APP_INFO",
   first: RemoteCommand,
-  request: struct({ meta: [1, address] }),
-  response: struct({ err: [1, errorName], tables: [2, list(APP_INFO)] }),
+  request: { meta: [1, address] },
+  response: { tables: [2, list(APP_INFO)] },
   *talk() {
     return { tables: (yield* tablesHere()).map(appInfo) };
   },
@@ -213,8 +207,8 @@ const ACTIONS = ["start", "stop", "query"] as const;
 const detectHotkey = adminMessage({
   name: "RPC_DETECT_HOTKEY",
   first: DetectHotkey,
-  request: struct({ kind: [1, i32], action: [2, i32], pid: [3, gpid] }),
-  response: struct({ err: [1, errorName], hint: [2, optional(text)], key: [3, optional(text)] }),
+  request: { kind: [1, i32], action: [2, i32], pid: [3, gpid] },
+  response: { hint: [2, optional(text)], key: [3, optional(text)] },
   *talk(request) {
     const [kind, action] = [KINDS[request.kind], ACTIONS[request.action]];
     if (kind === undefined || action === undefined) {

@@ -16,18 +16,7 @@ import {
 import { SplitTable } from "../../schema/messages/operator_rpc.ts";
 import type { TableInfo, TableStatus } from "../../schema/types.ts";
 import { adminMessage, ask, DONE, DONE_OR_HINT, invalid, type Talk } from "./admin_message.ts";
-import {
-  bool,
-  errorName,
-  i32,
-  i64,
-  list,
-  map,
-  type Of,
-  optional,
-  struct,
-  text,
-} from "../fields.ts";
+import { bool, i32, i64, list, map, type Of, optional, struct, text } from "../fields.ts";
 import { type Message, Refused } from "../message.ts";
 
 /** Life of a table there; failed ones do not exist here. */
@@ -78,7 +67,7 @@ export function appInfo({ status, ...table }: TableInfo): Of<typeof APP_INFO> {
 const createTable = adminMessage({
   name: "RPC_CM_CREATE_APP",
   first: CreateTable,
-  request: struct({
+  request: {
     name: [1, text],
     options: [
       2,
@@ -91,8 +80,8 @@ const createTable = adminMessage({
         envs: [6, map(text, text)],
       }),
     ],
-  }),
-  response: struct({ err: [1, errorName], tableId: [2, i32] }),
+  },
+  response: { tableId: [2, i32] },
   *talk({ name, options }) {
     const { partitionCount, replicaCount, successIfExists, type, isStateful, envs } = options;
     if (!isStateful || type !== TABLE_TYPE) {
@@ -110,11 +99,11 @@ const createTable = adminMessage({
 const dropTable = adminMessage({
   name: "RPC_CM_DROP_APP",
   first: DropTable,
-  request: struct({
+  request: {
     name: [1, text],
     options: [2, struct({ successIfNotExists: [1, bool], reserveSeconds: [2, i64] })],
-  }),
-  response: struct({ err: [1, errorName] }),
+  },
+  response: {},
   *talk({ name, options: { successIfNotExists, reserveSeconds } }) {
     yield* ask(DropTable, {
       name,
@@ -127,8 +116,8 @@ const dropTable = adminMessage({
 const recallTable = adminMessage({
   name: "RPC_CM_RECALL_APP",
   first: RecallTable,
-  request: struct({ tableId: [1, i32], newName: [2, text] }),
-  response: struct({ err: [1, errorName], info: [2, APP_INFO] }),
+  request: { tableId: [1, i32], newName: [2, text] },
+  response: { info: [2, APP_INFO] },
   *talk(request) {
     const { table } = yield* ask(RecallTable, request);
     return { info: appInfo(table) };
@@ -138,7 +127,7 @@ const recallTable = adminMessage({
 const renameTable = adminMessage({
   name: "RPC_CM_RENAME_APP",
   first: RenameTable,
-  request: struct({ oldName: [1, text], newName: [2, text] }),
+  request: { oldName: [1, text], newName: [2, text] },
   response: DONE,
   *talk(request) {
     yield* ask(RenameTable, request);
@@ -168,12 +157,8 @@ export function matcherOf(match: number): (name: string, pattern: string) => boo
 const listTables = adminMessage({
   name: "RPC_CM_LIST_APPS",
   first: ListTables,
-  request: struct({ status: [1, i32], pattern: [2, text], match: [3, i32] }),
-  response: struct({
-    err: [1, errorName],
-    tables: [2, list(APP_INFO)],
-    hint: [3, optional(text)],
-  }),
+  request: { status: [1, i32], pattern: [2, text], match: [3, i32] },
+  response: { tables: [2, list(APP_INFO)], hint: [3, optional(text)] },
   *talk({ status, pattern, match }) {
     const matches = matcherOf(match);
     const { tables } = yield* ask(ListTables, { status: undefined });
@@ -201,13 +186,13 @@ const CLEAR = 3;
 const updateEnvs = adminMessage({
   name: "RPC_CM_UPDATE_APP_ENV",
   first: UpdateTableEnvs,
-  request: struct({
+  request: {
     table: [1, text],
     action: [2, i32],
     keys: [3, list(text)],
     values: [4, list(text)],
     prefix: [5, text],
-  }),
+  },
   response: DONE,
   *talk({ table, action, keys, values, prefix }) {
     const none = new Map<string, string>();
@@ -229,8 +214,8 @@ const updateEnvs = adminMessage({
 const getReplicaCount = adminMessage({
   name: "RPC_CM_GET_MAX_REPLICA_COUNT",
   first: ListTables,
-  request: struct({ table: [1, text] }),
-  response: struct({ err: [1, errorName], maxReplicaCount: [2, i32], hint: [3, text] }),
+  request: { table: [1, text] },
+  response: { maxReplicaCount: [2, i32], hint: [3, text] },
   *talk({ table }) {
     const { maxReplicaCount } = yield* tableNamed(table);
     return { maxReplicaCount };
@@ -240,20 +225,20 @@ const getReplicaCount = adminMessage({
 const setReplicaCount = adminMessage({
   name: "RPC_CM_SET_MAX_REPLICA_COUNT",
   first: SetMaxReplicaCount,
-  request: struct({ table: [1, text], maxReplicaCount: [2, i32] }),
-  response: struct({ err: [1, errorName], previous: [2, i32], hint: [3, text] }),
+  request: { table: [1, text], maxReplicaCount: [2, i32] },
+  response: { previous: [2, i32], hint: [3, text] },
   *talk(request) {
     const { previous } = yield* ask(SetMaxReplicaCount, request);
     return { previous };
   },
 });
 
-const ATOMIC = struct({ err: [1, errorName], isAtomic: [2, bool], hint: [3, text] });
+const ATOMIC = { isAtomic: [2, bool], hint: [3, text] } as const;
 
 const getAtomic = adminMessage({
   name: "RPC_CM_GET_ATOMIC_IDEMPOTENT",
   first: ListTables,
-  request: struct({ table: [1, text] }),
+  request: { table: [1, text] },
   response: ATOMIC,
   *talk({ table }) {
     yield* tableNamed(table);
@@ -264,7 +249,7 @@ const getAtomic = adminMessage({
 const setAtomic = adminMessage({
   name: "RPC_CM_SET_ATOMIC_IDEMPOTENT",
   first: ListTables,
-  request: struct({ table: [1, text], isAtomic: [2, bool] }),
+  request: { table: [1, text], isAtomic: [2, bool] },
   response: ATOMIC,
   *talk({ table, isAtomic }) {
     yield* tableNamed(table);
@@ -280,7 +265,7 @@ const setAtomic = adminMessage({
 const startCompaction = adminMessage({
   name: "RPC_CM_START_MANUAL_COMPACT",
   first: ListTables,
-  request: struct({ table: [1, text], at: [2, i64] }),
+  request: { table: [1, text], at: [2, i64] },
   response: DONE,
   *talk({ table, at }) {
     const { tableId } = yield* tableNamed(table);
@@ -298,8 +283,8 @@ const startCompaction = adminMessage({
 const queryCompaction = adminMessage({
   name: "RPC_CM_QUERY_MANUAL_COMPACT_STATUS",
   first: ListTables,
-  request: struct({ table: [1, text] }),
-  response: struct({ err: [1, errorName], hint: [2, text], progress: [3, optional(i32)] }),
+  request: { table: [1, text] },
+  response: { hint: [2, text], progress: [3, optional(i32)] },
   *talk({ table }) {
     const { tableId } = yield* tableNamed(table);
     const command = "compaction-progress";
@@ -313,7 +298,7 @@ const queryCompaction = adminMessage({
 const startSplit = adminMessage({
   name: "RPC_CM_START_PARTITION_SPLIT",
   first: SplitTable,
-  request: struct({ table: [1, text], partitionCount: [2, i32] }),
+  request: { table: [1, text], partitionCount: [2, i32] },
   response: DONE,
   *talk(request) {
     const what = { ...request, parent: undefined };
@@ -333,7 +318,7 @@ const CONTROLS = ["pause", "restart", "cancel"] as const;
 const controlSplit = adminMessage({
   name: "RPC_CM_CONTROL_PARTITION_SPLIT",
   first: SplitTable,
-  request: struct({ table: [1, text], action: [2, i32], parent: [3, i32] }),
+  request: { table: [1, text], action: [2, i32], parent: [3, i32] },
   response: DONE_OR_HINT,
   *talk({ table, action: number, parent }) {
     const action = CONTROLS[number];
@@ -349,13 +334,8 @@ const PAUSED = 3;
 const querySplit = adminMessage({
   name: "RPC_CM_QUERY_PARTITION_SPLIT",
   first: SplitTable,
-  request: struct({ table: [1, text] }),
-  response: struct({
-    err: [1, errorName],
-    partitionCount: [2, i32],
-    states: [3, map(i32, i32)],
-    hint: [4, optional(text)],
-  }),
+  request: { table: [1, text] },
+  response: { partitionCount: [2, i32], states: [3, map(i32, i32)], hint: [4, optional(text)] },
   *talk({ table }) {
     const request = { table, action: "query", partitionCount: 0, parent: undefined } as const;
     const split = yield* ask(SplitTable, request);

@@ -1,7 +1,7 @@
 // However narrow a line is, messages become so small that it carries them in time, and large again when it can.
 
 import assert from "node:assert/strict";
-import { MessageSize } from "../../../src/duplication/message_size.ts";
+import { MessageSize } from "../../../src/duplication/stream.ts";
 
 /** Sends messages over a line. @returns Their sizes, and how many were given up after 10 s. */
 function send(size: MessageSize, bytesPerSecond: number, messages: number) {

@@ -4,13 +4,13 @@
 import assert from "node:assert/strict";
 import { concatBytes, EMPTY, fromUtf8, utf8 } from "../../../src/base/bytes.ts";
 import { Err } from "../../../src/base/errors.ts";
-import { thriftFronts } from "../../../src/thrift/fronts.ts";
 import type { IncomingCall, RpcSettings } from "../../../src/rpc/contract.ts";
 import { FrameKind } from "../../../src/rpc/frame.ts";
 import { AccessBook, type AuthMode } from "../../../src/rpc/identity/access_book.ts";
 import { acceptSecurity, OPEN } from "../../../src/rpc/identity/security.ts";
 import { TcpRpcServer } from "../../../src/rpc/rpc_server.ts";
 import { Get, Put } from "../../../src/schema/messages/client_rpc.ts";
+import { thriftFronts } from "../../../src/thrift/connection.ts";
 import {
   OriginalClient,
   OriginalTable,

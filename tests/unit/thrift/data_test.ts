@@ -7,7 +7,6 @@ import { EMPTY, fromHex, toHex, utf8 } from "../../../src/base/bytes.ts";
 import { Err } from "../../../src/base/errors.ts";
 import { partitionId } from "../../../src/base/ids.ts";
 import { ThriftError, ThriftReader } from "../../../src/thrift/binary.ts";
-import { DATA_MESSAGES } from "../../../src/thrift/data.ts";
 import { bool, i32, type Kind, list, struct, text } from "../../../src/thrift/fields.ts";
 import { type Asked, type Message, Refused } from "../../../src/thrift/message.ts";
 import { encode } from "../../../src/schema/codec/codec.ts";
@@ -20,6 +19,7 @@ import {
   LIST_MAX,
   multiRemoveResult,
 } from "../../../src/schema/messages/client_rpc.ts";
+import { DATA_MESSAGES } from "../../../src/thrift/served_messages.ts";
 import {
   type MessageName,
   requestBytes,

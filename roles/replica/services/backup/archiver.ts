@@ -3,7 +3,6 @@
 // confirmed it; whatever a store does costs room for logs up to a bound, and nothing else. docs/internals/backup-format.md, "The archive".
 
 import { sleep } from "../../../../src/base/async.ts";
-import type { Clock } from "../../../../src/base/clock.ts";
 import {
   type Ballot,
   type Decree,
@@ -12,7 +11,6 @@ import {
   type PartitionId,
   tableOf,
 } from "../../../../src/base/ids.ts";
-import type { Logger } from "../../../../src/observe/logger.ts";
 import type { RpcServer } from "../../../../src/rpc/contract.ts";
 import { ArchiveNow } from "../../../../src/schema/messages/backup_rpc.ts";
 import type { ArchiveWhole } from "../../../../src/schema/backup_records.ts";
@@ -29,20 +27,18 @@ import {
 } from "../../../../storage/objects/log_bundle.ts";
 import { isComing, positionOf } from "../../copies/changes.ts";
 import { heldAs, holdLog, releaseLog } from "../../copies/log_holds.ts";
+import type { ShardHost } from "../../service.ts";
 import type { UploadThread } from "./uploads.ts";
 import type { Replica } from "../../replica.ts";
 
 /** What an archiver needs of its shard. */
-export interface ArchiverOptions {
-  readonly clock: Clock;
-  readonly logger: Logger;
+export interface ArchiverOptions extends Pick<ShardHost, "clock" | "logger" | "drivers"> {
   /** Name of the server. */
   readonly node: string;
   readonly shard: number;
   readonly intervalMs: number;
   /** A store that is away costs so much log of each replica. */
   readonly logBytesMax: number;
-  readonly drivers: ReadonlyMap<PartitionId, Replica>;
   /** What meta says of a partition's table. */
   readonly tableOf: (partition: PartitionId) => TableInfo | undefined;
   readonly uploads: UploadThread;

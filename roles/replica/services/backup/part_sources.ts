@@ -2,20 +2,17 @@
 // Invariant: one attempt of a partition and backup at a time; the next one begins when nothing of it runs any more.
 // docs/internals/backup-format.md, "The source of a partition".
 
-import type { Clock } from "../../../../src/base/clock.ts";
 import { Err } from "../../../../src/base/errors.ts";
 import { formatPartition, type PartitionId } from "../../../../src/base/ids.ts";
-import type { Logger } from "../../../../src/observe/logger.ts";
 import type { IncomingCall, RpcServer } from "../../../../src/rpc/contract.ts";
 import { BackupPartition } from "../../../../src/schema/messages/backup_rpc.ts";
+import type { ShardHost } from "../../service.ts";
 import { type FolderName, forgetNames, listFolders, PartFolder } from "./part_folder.ts";
 import { OrderTable } from "../../orders.ts";
 import { type Order, PartSource, type Report, type SourceHost } from "./part_source.ts";
 
 /** What the sources of a shard need of it. */
-export interface PartSourcesOptions extends SourceHost {
-  readonly clock: Clock;
-  readonly logger: Logger;
+export interface PartSourcesOptions extends SourceHost, Pick<ShardHost, "clock" | "logger"> {
   /** Path of the data directory that holds the replica; `undefined` = none does. */
   readonly dataDirOf: (partition: PartitionId) => string | undefined;
   /** All data directories in use. */

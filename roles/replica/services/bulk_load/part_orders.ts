@@ -2,11 +2,9 @@
 // to the core only when it is whole, checked and durable; none is removed that the log may still ask for; a part that meta
 // does not ask about for an hour goes. docs/develop/bulk-load.md, "Loading".
 
-import type { Clock } from "../../../../src/base/clock.ts";
 import { Err } from "../../../../src/base/errors.ts";
 import type { Files } from "../../../../src/base/files.ts";
 import { formatPartition, indexOf, type PartitionId } from "../../../../src/base/ids.ts";
-import type { Logger } from "../../../../src/observe/logger.ts";
 import type { IncomingCall, RpcServer } from "../../../../src/rpc/contract.ts";
 import { takesWrites } from "../../../../src/schema/dup_records.ts";
 import { TakePart } from "../../../../src/schema/messages/part_rpc.ts";
@@ -27,9 +25,7 @@ type Order = RequestOf<typeof TakePart>;
 type Report = ResponseOf<typeof TakePart>;
 
 /** What the orders of a shard need of it. */
-export interface PartOrdersOptions {
-  readonly clock: Clock;
-  readonly logger: Logger;
+export interface PartOrdersOptions extends Pick<ShardHost, "clock" | "logger"> {
   readonly driver: (partition: PartitionId) => Replica | undefined;
   readonly fetch: FetchPart;
   readonly reserveBytes: number;

@@ -3,8 +3,7 @@
 // Invariant: a row that a client has written since is left alone. docs/internals/duplication.md, "Bulk-loaded rows".
 
 import { EMPTY } from "../../../../src/base/bytes.ts";
-import type { Clock } from "../../../../src/base/clock.ts";
-import { type Ballot, indexOf, type PartitionId } from "../../../../src/base/ids.ts";
+import { type Ballot, indexOf } from "../../../../src/base/ids.ts";
 import { background } from "../../../../src/observe/background.ts";
 import { sourcesFor } from "../../../../src/duplication/heard.ts";
 import { takesWrites } from "../../../../src/schema/dup_records.ts";
@@ -13,15 +12,13 @@ import { secondsSince2016 } from "../../../../src/schema/value_format.ts";
 import { type Engine, isClosedOrFull } from "../../../../storage/engine/engine.ts";
 import { readRoleRow, type RoleRow } from "../../../../storage/rows/dup_rows.ts";
 import { dueFor } from "../../../../storage/rows/versions.ts";
+import type { ShardHost } from "../../service.ts";
 import { mergeOf } from "./dup_receiver.ts";
 import { heardSources } from "./heard_rows.ts";
 import { isWriteFailure, type Replica } from "../../replica.ts";
 
 /** What it needs of its shard. */
-export interface AdopterHost {
-  readonly clock: Clock;
-  readonly drivers: ReadonlyMap<PartitionId, Replica>;
-  readonly pause: (ms: number) => Promise<void>;
+export interface AdopterHost extends Pick<ShardHost, "clock" | "drivers" | "pause"> {
 }
 
 /** Rows that are read at a time, and written again in one mutation: its evaluation reads them once more. */

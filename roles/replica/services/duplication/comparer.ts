@@ -2,20 +2,18 @@
 // Invariants: looking changes nothing; a look, and a write, is small, whatever is asked for. docs/internals/duplication.md, "Verifying consistency".
 
 import { equalBytes } from "../../../../src/base/bytes.ts";
-import type { Clock } from "../../../../src/base/clock.ts";
 import { Err, StoreError } from "../../../../src/base/errors.ts";
 import type { PartitionId } from "../../../../src/base/ids.ts";
 import type { RpcServer } from "../../../../src/rpc/contract.ts";
 import { CompareRows, type DifferingRow } from "../../../../src/schema/messages/dup_rpc.ts";
 import type { RequestOf, ResponseOf } from "../../../../src/schema/messages/rpc.ts";
+import type { ShardHost } from "../../service.ts";
 import { answerWith } from "./dup_receiver.ts";
 import type { StreamLink } from "./stream_link.ts";
 import type { Replica } from "../../replica.ts";
 
 /** What it needs of its shard. */
-export interface CompareHost {
-  readonly clock: Clock;
-  readonly drivers: ReadonlyMap<PartitionId, Replica>;
+export interface CompareHost extends Pick<ShardHost, "clock" | "drivers"> {
   /** The streams of a partition for a duplication; none while nothing is shipped. */
   readonly linksOf: (partition: PartitionId, dup: number) => readonly StreamLink[];
 }

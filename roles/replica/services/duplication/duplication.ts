@@ -2,15 +2,14 @@
 // what may be forgotten. docs/internals/duplication.md.
 
 import { BytePace } from "../../../../src/base/byte_pace.ts";
-import type { Clock } from "../../../../src/base/clock.ts";
 import { type PartitionId, partitionId } from "../../../../src/base/ids.ts";
 import { heardUntil } from "../../../../src/duplication/heard.ts";
-import type { Logger } from "../../../../src/observe/logger.ts";
 import type { RpcServer } from "../../../../src/rpc/contract.ts";
 import type { ClusterRecord } from "../../../../src/schema/dup_records.ts";
 import { DupStatus } from "../../../../src/schema/messages/dup_rpc.ts";
 import type { TableInfo } from "../../../../src/schema/types.ts";
 import type { Admission } from "../../requests/admission.ts";
+import type { ShardHost } from "../../service.ts";
 import { Forgetter } from "./forgetter.ts";
 import type { Retention } from "../maintenance/sweeper.ts";
 import { Adopter } from "./adopter.ts";
@@ -25,18 +24,15 @@ import type { RecentTombstone } from "../../../../storage/rows/versions.ts";
 import type { Replica } from "../../replica.ts";
 
 /** What it needs of its shard. */
-export interface DuplicationOptions {
-  readonly clock: Clock;
-  readonly logger: Logger;
+export interface DuplicationOptions
+  extends Pick<ShardHost, "clock" | "logger" | "drivers" | "pause"> {
   readonly server: RpcServer;
-  readonly drivers: ReadonlyMap<PartitionId, Replica>;
   readonly admission: Admission;
   readonly tables: { of(partition: PartitionId): TableInfo | undefined };
   readonly openTable: ShipperOptions["openTable"];
   readonly openOriginal: ShipperOptions["openOriginal"];
   readonly ownTable: TakerHost["ownTable"];
   readonly setAside: TakerHost["setAside"];
-  readonly pause: (ms: number) => Promise<void>;
   readonly logBytesMax: number;
   /** What is sent to other clusters. @default as it comes */
   readonly bytesPerSecond?: number;

@@ -4,7 +4,6 @@
 
 import { Err, errorName, StoreError } from "../../../../src/base/errors.ts";
 import { formatPartition, type PartitionId } from "../../../../src/base/ids.ts";
-import type { Logger } from "../../../../src/observe/logger.ts";
 import type { RpcServer } from "../../../../src/rpc/contract.ts";
 import { type DupRole, isLater, ROLE_ENV, tableDups } from "../../../../src/schema/dup_records.ts";
 import { TakeRole } from "../../../../src/schema/messages/dup_rpc.ts";
@@ -13,11 +12,10 @@ import type { TableInfo } from "../../../../src/schema/types.ts";
 import { readRole } from "../../../../storage/rows/dup_rows.ts";
 import { reportFailure } from "../../../../src/observe/background.ts";
 import { isWriteFailure, type Replica } from "../../replica.ts";
+import type { ShardHost } from "../../service.ts";
 
 /** What it needs of its shard. */
-export interface RoleHost {
-  readonly logger: Logger;
-  readonly drivers: ReadonlyMap<PartitionId, Replica>;
+export interface RoleHost extends Pick<ShardHost, "logger" | "drivers"> {
   readonly tableOf: (partition: PartitionId) => TableInfo | undefined;
   readonly after: (ms: number, run: () => void) => void;
 }

@@ -4,11 +4,9 @@
 // do costs room for logs up to a bound, and nothing else. docs/internals/duplication.md.
 
 import type { BytePace } from "../../../../src/base/byte_pace.ts";
-import type { Clock } from "../../../../src/base/clock.ts";
 import { Err, errorName, StoreError } from "../../../../src/base/errors.ts";
 import { indexOf, type PartitionId, type TableId, tableOf } from "../../../../src/base/ids.ts";
 import { haveCommon, type Heard, type Place } from "../../../../src/duplication/heard.ts";
-import type { Logger } from "../../../../src/observe/logger.ts";
 import {
   type ClusterRecord,
   type DupRecord,
@@ -31,6 +29,7 @@ import {
   readRole,
   readRoleRow,
 } from "../../../../storage/rows/dup_rows.ts";
+import type { ShardHost } from "../../service.ts";
 import { type DupReceiver, type Fate, mergeOf } from "./dup_receiver.ts";
 import { heardSources } from "./heard_rows.ts";
 import { heldAs, holdLog, reachesBack, releaseLog } from "../../copies/log_holds.ts";
@@ -50,17 +49,13 @@ import { isClosedOrFull } from "../../../../storage/engine/engine.ts";
 import type { TakerHost } from "./write_taker.ts";
 
 /** What a shipper needs of its shard. */
-export interface ShipperOptions {
-  readonly clock: Clock;
-  readonly logger: Logger;
-  readonly drivers: ReadonlyMap<PartitionId, Replica>;
+export interface ShipperOptions extends Pick<ShardHost, "clock" | "logger" | "drivers" | "pause"> {
   readonly tableOf: (partition: PartitionId) => TableInfo | undefined;
   /** A table of another cluster. @param self Name of the own cluster */
   readonly openTable: (cluster: ClusterRecord, self: string, table: string) => PeerPartitions;
   /** A table of a cluster of Apache Pegasus. @param self Id of the own cluster */
   readonly openOriginal: (cluster: ClusterRecord, self: number, table: string) => OriginalTable;
   readonly setAside: TakerHost["setAside"];
-  readonly pause: (ms: number) => Promise<void>;
   /** Of everything that is sent. */
   readonly pace: BytePace;
   /** Log kept for a cluster that does not take it. */

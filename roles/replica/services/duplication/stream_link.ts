@@ -3,7 +3,6 @@
 // src/duplication/stream.ts.
 
 import type { BytePace } from "../../../../src/base/byte_pace.ts";
-import type { Clock } from "../../../../src/base/clock.ts";
 import { EMPTY } from "../../../../src/base/bytes.ts";
 import { Err, StoreError } from "../../../../src/base/errors.ts";
 import { isTransient, reportFailure } from "../../../../src/observe/background.ts";
@@ -52,13 +51,13 @@ import {
 } from "../../../../storage/rows/dup_rows.ts";
 import { isUnlogged } from "../../../../storage/rows/versions.ts";
 import { readChanges } from "../../copies/changes.ts";
+import type { ShardHost } from "../../service.ts";
 import type { PeerPartitions } from "./peer_table.ts";
 import { packRows } from "./row_packing.ts";
 import type { Replica } from "../../replica.ts";
 
 /** What a stream runs between. */
-export interface LinkOptions {
-  readonly clock: Clock;
+export interface LinkOptions extends Pick<ShardHost, "clock" | "pause"> {
   readonly driver: Replica;
   readonly source: DupSource;
   readonly peer: PeerPartitions;
@@ -71,7 +70,6 @@ export interface LinkOptions {
   readonly heard: () => FromRow | undefined;
   /** What has been seen of other clusters. */
   readonly seen: () => readonly SeenUntil[];
-  readonly pause: (ms: number) => Promise<void>;
   /** Of what all streams send together. */
   readonly pace: BytePace;
   readonly counters: DupCounters;

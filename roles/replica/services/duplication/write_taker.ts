@@ -2,12 +2,10 @@
 // may come in any order and any number of times; those of other partitions are handed on; an answer that is no failure
 // comes when all of them are committed. docs/internals/duplication.md, "Apache Pegasus clusters".
 
-import type { Clock } from "../../../../src/base/clock.ts";
 import { Err, StoreError } from "../../../../src/base/errors.ts";
 import { type PartitionId, type TableId, tableOf } from "../../../../src/base/ids.ts";
 import type { Place } from "../../../../src/duplication/heard.ts";
 import type { StoredRow } from "../../../../src/duplication/walk.ts";
-import type { Logger } from "../../../../src/observe/logger.ts";
 import type { IncomingCall, RpcServer } from "../../../../src/rpc/contract.ts";
 import { decode } from "../../../../src/schema/codec/codec.ts";
 import { takesWrites } from "../../../../src/schema/dup_records.ts";
@@ -30,6 +28,7 @@ import { readRole } from "../../../../storage/rows/dup_rows.ts";
 import { mergeResult } from "../../../../storage/rows/versions.ts";
 import type { TakeOp } from "../../../../storage/rows/write_op.ts";
 import { fetchCold } from "../../driver/cold_rows.ts";
+import type { ShardHost } from "../../service.ts";
 import { answerWith, WRITE_OVERHEAD_BYTES } from "./dup_receiver.ts";
 import type { PeerPartitions } from "./peer_table.ts";
 import { checkedRows } from "./row_packing.ts";
@@ -39,9 +38,7 @@ import { withReply } from "../../../../src/rpc/with_reply.ts";
 import type { Replica } from "../../replica.ts";
 
 /** What the taker needs of its shard. */
-export interface TakerHost {
-  readonly clock: Clock;
-  readonly logger: Logger;
+export interface TakerHost extends Pick<ShardHost, "clock" | "logger"> {
   readonly tableOf: (partition: PartitionId) => TableInfo | undefined;
   /** The replica of a partition, or undefined after the refusal was sent. */
   readonly find: (

@@ -4,11 +4,9 @@
 
 import { Semaphore } from "../../../../src/base/async.ts";
 import { EMPTY } from "../../../../src/base/bytes.ts";
-import type { Clock } from "../../../../src/base/clock.ts";
 import { Err } from "../../../../src/base/errors.ts";
 import { type PartitionId, type TableId, tableOf } from "../../../../src/base/ids.ts";
 import { threadMemory } from "../../../../src/base/memory_budget.ts";
-import type { Logger } from "../../../../src/observe/logger.ts";
 import type { Metrics } from "../../../../src/observe/metrics.ts";
 import type { IncomingCall, RpcServer } from "../../../../src/rpc/contract.ts";
 import type { LogPosition } from "../../../../src/schema/log_position.ts";
@@ -34,10 +32,7 @@ export function startFeeds(host: ShardHost): ShardService {
 }
 
 /** What the desk needs of its shard. */
-export interface FeedHost {
-  readonly clock: Clock;
-  readonly logger: Logger;
-  readonly drivers: ReadonlyMap<PartitionId, Replica>;
+export interface FeedHost extends Pick<ShardHost, "clock" | "logger" | "drivers"> {
   /** Only while it holds a primary knows what is newest. */
   readonly lease: { readonly held: boolean };
   readonly tables: { nameOf(table: TableId): string | undefined };

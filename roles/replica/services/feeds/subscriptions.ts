@@ -4,7 +4,6 @@
 // disk; a partition has a bounded number of them.
 // docs/develop/change-data-capture.md, "Named subscriptions".
 
-import type { Clock } from "../../../../src/base/clock.ts";
 import { Err } from "../../../../src/base/errors.ts";
 import { indexOf, type PartitionId } from "../../../../src/base/ids.ts";
 import type { IncomingCall, RpcServer } from "../../../../src/rpc/contract.ts";
@@ -23,6 +22,7 @@ import { readRoleRow, type RoleRow } from "../../../../storage/rows/dup_rows.ts"
 import { positionOf, readChanges } from "../../copies/changes.ts";
 import { heldAs, holdLog, releaseLog } from "../../copies/log_holds.ts";
 import type { Replica } from "../../replica.ts";
+import type { ShardHost } from "../../service.ts";
 
 /** Log that is kept for each, unless the table's `changes.keep` is more. */
 const LOG_BYTES = 1024 ** 3;
@@ -35,9 +35,7 @@ type Request = RequestOf<typeof Subscription>;
 type Answer = ResponseOf<typeof Subscription>;
 
 /** What they need of their shard. */
-export interface SubscriptionHost {
-  readonly clock: Clock;
-  readonly drivers: ReadonlyMap<PartitionId, Replica>;
+export interface SubscriptionHost extends Pick<ShardHost, "clock" | "drivers"> {
   readonly lease: { readonly held: boolean };
 }
 

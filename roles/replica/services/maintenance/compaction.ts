@@ -3,14 +3,19 @@
 // table's compaction rules have run before its files are rewritten, so that every member frees the space of what they delete.
 
 import { Err, StoreError } from "../../../../src/base/errors.ts";
-import { formatPartition, type PartitionId, tableOf } from "../../../../src/base/ids.ts";
+import {
+  formatPartition,
+  type PartitionId,
+  type TableId,
+  tableOf,
+} from "../../../../src/base/ids.ts";
 import type { Logger } from "../../../../src/observe/logger.ts";
 import { USER_KEYS_END, USER_KEYS_START } from "../../../../src/schema/key_format.ts";
+import type { CompactionRule } from "../../../../src/schema/table_envs.ts";
 import type { Engine } from "../../../../storage/engine/engine.ts";
 import { chosenReplicas, WHICH } from "../../chosen_replicas.ts";
 import type { ShardHost, ShardService } from "../../service.ts";
 import { untilSwept } from "../space/manual_sweep.ts";
-import { CompactionTimer, wallTime } from "./compaction_timer.ts";
 import { walkIn } from "./row_walk.ts";
 import { RulePasses, type RuleRequest } from "./rule_passes.ts";
 import { Sweeper } from "./sweeper.ts";
@@ -219,4 +224,63 @@ export class Compactor {
       this.#logger.warn("Compaction failed", { partition, error: String(error) });
     }
   }
+}
+
+/** Wall clock ms, and minutes after midnight in the server's time zone. */
+interface WallTime {
+  readonly ms: number;
+  readonly minuteOfDay: number;
+}
+
+const LOOK_MS = 5000;
+
+/** Reads a wall clock as people do. */
+export function wallTime(ms: number): WallTime {
+  const date = new Date(ms);
+  return { ms, minuteOfDay: 60 * date.getHours() + date.getMinutes() };
+}
+
+/**
+ * Compaction triggered by a table settings: once at a given time, or daily. Pure: it is asked from time to time and says which
+ * tables are due. A time that lay before the start of the process has passed: it is not known whether it was obeyed, and a
+ * restart must not rewrite everything again. docs/reference/table-settings.md, "Table variables".
+ */
+export class CompactionTimer {
+  #looked: WallTime;
+  readonly #begun: number;
+  /** What was obeyed last, Unix seconds by table. */
+  readonly #obeyed = new Map<TableId, number>();
+
+  constructor(now: WallTime) {
+    this.#looked = now;
+    this.#begun = now.ms;
+  }
+
+  /** Whether it is worth asking again: times are told by the minute. A clock that was set back counts. */
+  isLookDue(ms: number): boolean {
+    return Math.abs(ms - this.#looked.ms) >= LOOK_MS;
+  }
+
+  /** Tables whose time has come since the last question. */
+  due(tables: Iterable<readonly [TableId, CompactionRule]>, now: WallTime): TableId[] {
+    const before = this.#looked;
+    this.#looked = now;
+    const due: TableId[] = [];
+    for (const [table, { disabled, onceAt, minutes }] of tables) {
+      const isOnce = onceAt * 1000 > this.#begun && onceAt * 1000 <= now.ms &&
+        this.#obeyed.get(table) !== onceAt;
+      // A disabled one is not made up for later.
+      if (isOnce) this.#obeyed.set(table, onceAt);
+      const isDaily = minutes.some((minute) => hasCome(minute, before, now));
+      if (!disabled && (isOnce || isDaily)) due.push(table);
+    }
+    return due;
+  }
+}
+
+/** Whether a minute of the day began after `before`, up to `now`, which is less than a day later. */
+function hasCome(minute: number, before: WallTime, now: WallTime): boolean {
+  if (now.minuteOfDay === before.minuteOfDay) return false;
+  const since = (minute - before.minuteOfDay + 1440) % 1440;
+  return since > 0 && since <= (now.minuteOfDay - before.minuteOfDay + 1440) % 1440;
 }

@@ -1,21 +1,14 @@
 // What walks over all rows of a partition have in common: a budget of rows per second for all partitions of a shard, and
 // steps in key order that hold up no request.
 
-import type { Clock } from "../../../../src/base/clock.ts";
-import type { PartitionId } from "../../../../src/base/ids.ts";
-import type { Logger } from "../../../../src/observe/logger.ts";
 import { USER_KEYS_END, USER_KEYS_START } from "../../../../src/schema/key_format.ts";
 import type { Engine, Entry } from "../../../../storage/engine/engine.ts";
 import { type ShardHost, shareOf } from "../../service.ts";
-import type { Replica } from "../../replica.ts";
 
 /** What a walker is made from. */
-export interface WalkOptions {
+export interface WalkOptions extends Pick<ShardHost, "clock" | "logger" | "drivers"> {
   /** Rows looked at per second, over all partitions of the shard, see {@link ROW_BYTES}; 0 = none ever. */
   readonly rowsPerSecond: number;
-  readonly clock: Clock;
-  readonly logger: Logger;
-  readonly drivers: ReadonlyMap<PartitionId, Replica>;
   /** Whether writes may be proposed now: the lease holds, nothing stops. */
   readonly mayWrite: () => boolean;
 }

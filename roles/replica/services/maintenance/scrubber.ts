@@ -5,9 +5,7 @@
 // no damage. It reads through the system's cache: a block whose copy in memory is whole is whole for it.
 // docs/internals/storage.md, "Corruption detection".
 
-import type { Clock } from "../../../../src/base/clock.ts";
 import { formatPartition, type PartitionId } from "../../../../src/base/ids.ts";
-import type { Logger } from "../../../../src/observe/logger.ts";
 import type { Metrics } from "../../../../src/observe/metrics.ts";
 import type { Engine } from "../../../../storage/engine/engine.ts";
 import { isTableDamage, tableCheck } from "../../../../storage/leveldb/level_tables.ts";
@@ -15,14 +13,11 @@ import { type ShardHost, type ShardService, shareOf } from "../../service.ts";
 import type { Replica } from "../../replica.ts";
 
 /** What a scrubber is made from. */
-export interface ScrubberOptions {
+export interface ScrubberOptions extends Pick<ShardHost, "clock" | "logger" | "drivers"> {
   /** Bytes read per second; 0 = none. */
   readonly bytesPerSecond: number;
   /** From the start of one pass over everything to the start of the next, ms. */
   readonly intervalMs: number;
-  readonly clock: Clock;
-  readonly logger: Logger;
-  readonly drivers: ReadonlyMap<PartitionId, Replica>;
   /** 32 random bits: where the first pass begins, so that short lives of a process reach everything. */
   readonly chance: number;
 }

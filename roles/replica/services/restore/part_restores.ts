@@ -3,8 +3,6 @@
 // others wait; no disk is filled beyond its reserve, and every folder goes when its part has ended, at the latest when the
 // server starts again. docs/internals/backup-format.md, "Restoring".
 
-import type { Clock } from "../../../../src/base/clock.ts";
-import type { Logger } from "../../../../src/observe/logger.ts";
 import type { RpcServer } from "../../../../src/rpc/contract.ts";
 import { RowBlock } from "../../../../src/schema/codec/row_block.ts";
 import { RestorePartition } from "../../../../src/schema/messages/backup_rpc.ts";
@@ -20,9 +18,7 @@ type Order = RequestOf<typeof RestorePartition>;
 type Report = ResponseOf<typeof RestorePartition>;
 
 /** What the parts of a server need of it. */
-export interface PartRestoresOptions {
-  readonly clock: Clock;
-  readonly logger: Logger;
+export interface PartRestoresOptions extends Pick<ShardHost, "clock" | "logger"> {
   readonly thread: Running<RestoreProgram>;
   /** All data directories in use. */
   readonly dataDirs: () => readonly string[];

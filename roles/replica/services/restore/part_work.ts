@@ -74,11 +74,7 @@ export function doPart(order: PartOrder, tools: PartTools): Promise<RowBlock> {
 class PartWork {
   readonly #order: PartOrder;
   readonly #tools: PartTools;
-  #rows = 0;
-  #bytesAll = 0;
-  #bytesDone = 0;
-  #lacksSince = 0;
-  #undecided = 0;
+  readonly #progress = { rows: 0, bytesAll: 0, bytesDone: 0, lacksSince: 0, undecided: 0 };
 
   constructor(order: PartOrder, tools: PartTools) {
     this.#order = order;
@@ -103,7 +99,7 @@ class PartWork {
     const tail = part.tail === undefined ? [] : [{ ...part.tail, isTable: false }];
     const refs = [...tables, ...tail];
     const width = reads ? READS : LOOKS;
-    this.#bytesAll = refs.reduce((sum, { bytes }) => sum + bytes, 0);
+    this.#progress.bytesAll = refs.reduce((sum, { bytes }) => sum + bytes, 0);
     await inParallel(refs, width, async (ref) => {
       this.#tools.signal.throwIfAborted();
       await (reads ? this.#read(ref) : this.#find(ref));
@@ -127,36 +123,32 @@ class PartWork {
   }
 
   async #rebuild(): Promise<RowBlock> {
-    const { object, sha256, hashKeys, decree, decreeUs, untilUs, shiftMs, createdAt } = this.#order;
+    const { object, sha256, decree, untilUs, shiftMs } = this.#order;
     const { store, archive, dir, roomBytes, signal, wall, openTables } = this.#tools;
     const goesOn = decree !== 0 || untilUs !== 0;
     let fetched = 0;
     const part = await rebuildPart({
+      ...this.#order,
       store,
       ref: { object, sha256 },
       dir,
-      hashKeys,
-      decree,
-      decreeUs,
-      untilUs,
-      createdAt,
-      ends: this.#order.ends,
-      outcomes: this.#order.outcomes,
-      ...(goesOn ? { archive } : {}),
+      archive: goesOn ? archive : undefined,
       signal,
-      ...(openTables === undefined ? {} : { openTables }),
+      openTables,
       onBytes: (done, all) => {
         if (all > roomBytes) {
           throw new Error(`The part has ${all} bytes, but the disk has only ${roomBytes} free`);
         }
-        this.#bytesAll = 2 * all;
+        this.#progress.bytesAll = 2 * all;
         this.#advance(done - fetched, 0);
         fetched = done;
       },
       pause: (bytes) => this.#wait(bytes),
     });
-    if (part.wholeUntil < Infinity) this.#lacksSince = Math.max(1, Math.floor(part.wholeUntil));
-    this.#undecided = part.undecided;
+    if (part.wholeUntil < Infinity) {
+      this.#progress.lacksSince = Math.max(1, Math.floor(part.wholeUntil));
+    }
+    this.#progress.undecided = part.undecided;
     const found = new RowBlock();
     try {
       const blocks = part.rows(secondsSince2016(wall() - shiftMs));
@@ -165,7 +157,7 @@ class PartWork {
     } finally {
       await part.close();
     }
-    this.#advance(this.#bytesAll - this.#bytesDone, 0);
+    this.#advance(this.#progress.bytesAll - this.#progress.bytesDone, 0);
     return found;
   }
 
@@ -219,16 +211,10 @@ class PartWork {
   }
 
   #advance(bytes: number, rows: number): void {
-    this.#rows += rows;
-    this.#bytesDone = Math.min(this.#bytesAll, this.#bytesDone + bytes);
-    const { onProgress } = this.#tools;
-    onProgress({
-      rows: this.#rows,
-      bytesAll: this.#bytesAll,
-      bytesDone: this.#bytesDone,
-      lacksSince: this.#lacksSince,
-      undecided: this.#undecided,
-    });
+    const progress = this.#progress;
+    progress.rows += rows;
+    progress.bytesDone = Math.min(progress.bytesAll, progress.bytesDone + bytes);
+    this.#tools.onProgress({ ...progress });
   }
 
   async #wait(bytes: number): Promise<void> {

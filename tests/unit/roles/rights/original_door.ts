@@ -7,12 +7,12 @@ import { META_MESSAGES } from "../../../../src/thrift/admin/messages.ts";
 import { SERVER_MESSAGES } from "../../../../src/thrift/admin/servers.ts";
 import { ThriftReader } from "../../../../src/thrift/binary.ts";
 import { DUPLICATE } from "../../../../src/thrift/clusters/duplicate.ts";
-import { DATA_MESSAGES } from "../../../../src/thrift/data.ts";
 import { i32, type Kind, list, struct, text } from "../../../../src/thrift/fields.ts";
 import { type Message, Refused } from "../../../../src/thrift/message.ts";
 import { ROUTING_MESSAGES } from "../../../../src/thrift/routing.ts";
 import { openContext } from "../../../../src/rpc/identity/gssapi.ts";
 import { NegotiationStatus as Status } from "../../../../src/rpc/identity/negotiation.ts";
+import { DATA_MESSAGES } from "../../../../src/thrift/served_messages.ts";
 import {
   blob,
   type MessageName,

@@ -5,9 +5,9 @@ import { partitionId } from "../../../../../../src/base/ids.ts";
 import { SILENT } from "../../../../../../src/observe/logger.ts";
 import {
   CompactionTimer,
+  Compactor,
   wallTime,
-} from "../../../../../../roles/replica/services/maintenance/compaction_timer.ts";
-import { Compactor } from "../../../../../../roles/replica/services/maintenance/compaction.ts";
+} from "../../../../../../roles/replica/services/maintenance/compaction.ts";
 import { encodeKey } from "../../../../../../src/schema/key_format.ts";
 import { openLevelEngine } from "../../../../../../storage/leveldb/level_engine.ts";
 import { MemoryEngine } from "../../../../../sim/memory_engine.ts";
