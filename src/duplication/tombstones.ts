@@ -37,9 +37,9 @@ export interface Outbound {
 }
 
 /** Apache Pegasus reports no progress. Its retries after a failure are assumed to be younger than this. */
-const REPEATS_US = 24 * 3600 * 1_000_000;
+const RETRY_AGE_US = 24 * 3600 * 1_000_000;
 /** A cluster that sends nothing for this long counts as absent. */
-const AWAY_MS = 60_000;
+const ABSENT_MS = 60_000;
 
 /** One entry for each cluster that tombstones wait for; `undefined` = the list of clusters may be incomplete. */
 export function heardOfClusters(
@@ -58,7 +58,7 @@ export function heardOfClusters(
   if (others.size > 0) { for (const one of masters.filter(mayCome)) others.add(one); }
   return [...others].map((cluster) => {
     if (dups.some((dup) => dup.cluster === cluster && dup.thrift !== undefined)) {
-      const from = [{ index: 0, count: 1, seenUs: nowUs - REPEATS_US }];
+      const from = [{ index: 0, count: 1, seenUs: nowUs - RETRY_AGE_US }];
       return { from, to: [], shippedUs: Infinity };
     }
     const { streams, silentMs, shippedUs } = outboundTo(cluster);
@@ -72,7 +72,7 @@ export function heardOfClusters(
     const isSilent = sources !== undefined && its.length === 0;
     const to = streams.map(({ index, count, confirmed, isFollowing, isQuiet, isLogged }) => {
       // A cluster that is present and compares rows may still send one that was deleted here.
-      const isBroken = silentMs >= AWAY_MS && !isLogged;
+      const isBroken = silentMs >= ABSENT_MS && !isLogged;
       // During a comparison it may still have a row whose delete was never shipped.
       const has = isFollowing ? confirmed?.timestampUs ?? 0 : 0;
       const confirmedUs = !areBothFollowers ? has : isSilent ? Infinity : 0;

@@ -2,17 +2,16 @@
 // usual. A client that loses the short way, because the server closes or its password was changed, goes the long one, and hears
 // there why.
 
-import type { NodeId } from "../base/ids.ts";
 import type { Rpc } from "../schema/messages/rpc.ts";
-import type { CallDone, CallTrace, RpcClient } from "./contract.ts";
+import type { CallDone, CallTrace } from "./contract.ts";
+import { type RpcClientOptions, TcpRpcClient } from "./rpc_client.ts";
 import type { OwnConnection } from "./serving/own_connection.ts";
 
 /** Meta knows a user before its servers do: they are asked again so often, ms. */
 const AGAIN_MS = 500;
 
 /** See the file comment. */
-export class OwnClient implements RpcClient {
-  readonly #client: RpcClient;
+export class OwnClient extends TcpRpcClient {
   readonly #address: string;
   readonly #open: () => Promise<OwnConnection | undefined>;
   #own: OwnConnection | undefined;
@@ -24,11 +23,11 @@ export class OwnClient implements RpcClient {
    * @param open Opens the short way; `undefined` = not yet.
    */
   constructor(
-    client: RpcClient,
+    options: RpcClientOptions,
     address: string,
     open: () => Promise<OwnConnection | undefined>,
   ) {
-    this.#client = client;
+    super(options);
     this.#address = address;
     this.#open = open;
   }
@@ -50,7 +49,7 @@ export class OwnClient implements RpcClient {
     }, () => {});
   }
 
-  start<Q, A>(
+  override start<Q, A>(
     address: string,
     rpc: Rpc<Q, A>,
     request: Q,
@@ -60,50 +59,12 @@ export class OwnClient implements RpcClient {
   ): void {
     const own = address === this.#address ? this.own : undefined;
     if (own?.isOpen === true) return own.start(rpc, request, timeoutMs, done, trace);
-    this.#client.start(address, rpc, request, timeoutMs, done, trace);
+    super.start(address, rpc, request, timeoutMs, done, trace);
   }
 
-  startEncoded<Q, A>(
-    address: string,
-    rpc: Rpc<Q, A>,
-    request: Uint8Array,
-    timeoutMs: number,
-    done: CallDone<A>,
-  ): void {
-    this.#client.startEncoded(address, rpc, request, timeoutMs, done);
-  }
-
-  call<Q, A>(address: string, rpc: Rpc<Q, A>, request: Q, timeoutMs: number): Promise<A> {
-    return this.#client.call(address, rpc, request, timeoutMs);
-  }
-
-  send<Q>(address: string, rpc: Rpc<Q, Record<never, never>>, body: Q): void {
-    this.#client.send(address, rpc, body);
-  }
-
-  get onPeer(): RpcClient["onPeer"] {
-    return this.#client.onPeer;
-  }
-
-  set onPeer(hear: RpcClient["onPeer"]) {
-    this.#client.onPeer = hear;
-  }
-
-  get onTick(): (() => void) | undefined {
-    return this.#client.onTick;
-  }
-
-  set onTick(hear: (() => void) | undefined) {
-    this.#client.onTick = hear;
-  }
-
-  disconnect(address: NodeId): void {
-    this.#client.disconnect(address);
-  }
-
-  async close(): Promise<void> {
+  override async close(): Promise<void> {
     this.#isClosed = true;
     this.#own?.drop("The client is closed");
-    await this.#client.close();
+    await super.close();
   }
 }

@@ -67,7 +67,7 @@ export class TcpRpcClient implements RpcClient {
 
   call<Q, A>(address: string, rpc: Rpc<Q, A>, request: Q, timeoutMs: number): Promise<A> {
     return new Promise((resolve, reject) => {
-      this.start(address, rpc, request, timeoutMs, (code, response, detail) => {
+      this.#start(address, rpc, request, false, timeoutMs, (code, response, detail) => {
         if (code === 0) resolve(response as A);
         else reject(new StoreError(code, detail === "" ? undefined : detail));
       });

@@ -12,7 +12,7 @@ import type { TlsMaterial } from "./identity/certificates.ts";
 import type { Certified } from "./identity/security.ts";
 import { certifiedBy, endWhenRevoked, REVOKED, Shown } from "./identity/shown.ts";
 import type { TlsBook } from "./identity/tls_book.ts";
-import { handleBelow, resumeReading, stopReading } from "../runtime/socket_pause.ts";
+import { resumeReading, stopReading, tcpHandleOf } from "../runtime/socket_pause.ts";
 
 /** What a wire reports. */
 export interface WireEvents {
@@ -127,7 +127,7 @@ class TcpWire implements Wire, Source {
     });
     // There is no listener yet, and a socket without one takes little by itself. It is not paused: if it is resumed
     // before its first read ends, Deno 2.4 reads twice at a time and mixes up what comes.
-    handleBelow(socket)?.readStop();
+    tcpHandleOf(socket)?.readStop();
   }
 
   /** Marks it as the accepting end. */
@@ -149,7 +149,7 @@ class TcpWire implements Wire, Source {
       this.#isStopped = true;
       stopReading(this.#socket);
     });
-    handleBelow(this.#socket)?.readStart();
+    tcpHandleOf(this.#socket)?.readStart();
   }
 
   write(bytes: Uint8Array, done: () => void): void {

@@ -9,15 +9,15 @@ import tls from "node:tls";
 const isDeno = "Deno" in globalThis;
 
 /** What can be told to read or not. */
-interface Below {
+interface TcpHandle {
   readStop(): void;
   readStart(): void;
 }
 
 /** The TCP handle below an encrypted socket of Deno; `undefined` for all others. */
-export function handleBelow(socket: net.Socket): Below | undefined {
+export function tcpHandleOf(socket: net.Socket): TcpHandle | undefined {
   if (!isDeno || !(socket instanceof tls.TLSSocket)) return undefined;
-  const { _handle } = socket as unknown as { _handle?: { _parent?: Below } | null };
+  const { _handle } = socket as unknown as { _handle?: { _parent?: TcpHandle } | null };
   const below = _handle?._parent;
   return below !== _handle && typeof below?.readStop === "function" ? below : undefined;
 }
@@ -28,10 +28,10 @@ export function handleBelow(socket: net.Socket): Below | undefined {
  */
 export function stopReading(socket: net.Socket): void {
   socket.pause();
-  handleBelow(socket)?.readStop();
+  tcpHandleOf(socket)?.readStop();
 }
 
 export function resumeReading(socket: net.Socket): void {
-  handleBelow(socket)?.readStart();
+  tcpHandleOf(socket)?.readStart();
   socket.resume();
 }

@@ -19,7 +19,7 @@ import type {
  * After this number of attempts a transaction keeps its locks for {@link HOLD_MS} while it retries the others. Otherwise one that
  * covers many contended hash keys would never find all of them free. Two that block each other both give up after that time.
  */
-export const HASTY_MAX = 3;
+export const OPTIMISTIC_ATTEMPTS_MAX = 3;
 const HOLD_MS = 300;
 
 /** The checks and changes of one hash key, and its location. */
@@ -183,7 +183,9 @@ function onPrepared<P extends RoutedPart>(
   const [first] = failures;
   if (first === undefined) return nextRound(c);
   const { attempt, deadline } = c.options;
-  c.retryUntil ??= attempt > HASTY_MAX ? Math.min(now + HOLD_MS, deadline) : -Infinity;
+  c.retryUntil ??= attempt > OPTIMISTIC_ATTEMPTS_MAX
+    ? Math.min(now + HOLD_MS, deadline)
+    : -Infinity;
   if (now < c.retryUntil && failures.every(isConflict)) return { kind: "wait" };
   if (first instanceof Error) return abort(c, { kind: "fail", error: notDone(first) }, notices);
   return abort(c, finish(first, c.pending[0]!), notices);

@@ -42,7 +42,7 @@ import { headKey, versionFrom, type WatchedKey } from "./structures.ts";
 import { notCommitted } from "../transactions/scope.ts";
 import type { TablePart } from "../transactions/steps.ts";
 import type { Transactor } from "../transactions/transactor.ts";
-import { HASTY_MAX } from "../../txn/coordinator.ts";
+import { OPTIMISTIC_ATTEMPTS_MAX } from "../../txn/coordinator.ts";
 import { spec } from "../calls/call_specs.ts";
 
 /** What a server has said of its table, and of the rights of the user, counts so long, ms (docs/SECURITY.md). */
@@ -245,7 +245,8 @@ export class ApartCommands {
         for (let tries = 1;; tries++) {
           const rows = new FetchedRows(same.readAhead.isOn);
           // What reads nothing meets no other conflicts than those that the transactor sits out.
-          const isHeld = tries > HASTY_MAX && touched.some(({ version }) => version !== undefined);
+          const isHeld = tries > OPTIMISTIC_ATTEMPTS_MAX &&
+            touched.some(({ version }) => version !== undefined);
           const own = { ...same, rows, tries, isHeld };
           const replies = await (isHeld ? this.#tryHeld(own, touched) : this.#try(own));
           if (replies !== CONFLICT) return replies;

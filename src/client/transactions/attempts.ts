@@ -4,7 +4,7 @@
 
 import { Err, StoreError } from "../../base/errors.ts";
 import { TRANSACTION_KEYS_MAX } from "../../schema/messages/transaction_records.ts";
-import { HASTY_MAX } from "../../txn/coordinator.ts";
+import { OPTIMISTIC_ATTEMPTS_MAX } from "../../txn/coordinator.ts";
 import type { TableState } from "../calls/call.ts";
 import { checksOf, isUnchanged, type KeyReads, queryOf, ReadSet, withResults } from "./read_set.ts";
 import { notCommitted, type Scope } from "./scope.ts";
@@ -44,7 +44,7 @@ export class Attempts<T> {
   /** The consistent snapshot that showed the last run's reads to be outdated. */
   #snapshot: readonly KeyReads[] = [];
   /** Attempts up to this number are optimistic. */
-  #optimisticUntil: number = HASTY_MAX;
+  #optimisticUntil: number = OPTIMISTIC_ATTEMPTS_MAX;
   /** Locks need the write permission. After a refusal, tables that are only read are validated without locks. */
   #locksWrittenTablesOnly = false;
 
@@ -129,7 +129,9 @@ export class Attempts<T> {
     try {
       const outcome = await this.#commitHeld(keys[0]!, keys, make);
       // The locks have timed out. The callback may be slow, or may itself have waited for them through another operation.
-      if (hasRun && outcome.state === "givenUp") this.#optimisticUntil = this.#attempt + HASTY_MAX;
+      if (hasRun && outcome.state === "givenUp") {
+        this.#optimisticUntil = this.#attempt + OPTIMISTIC_ATTEMPTS_MAX;
+      }
       return isCommitted(outcome, scope);
     } catch (error) {
       const isFromCallback = hasRun && this.#last === before;

@@ -11,7 +11,7 @@ import type { SortKeyRow, StaleHead } from "../options.ts";
 import { notCommitted, type Scope } from "./scope.ts";
 import { emptyPart, READ, type StoredRow, type TableKey } from "./steps.ts";
 import type { HeldLocks, Transactor } from "./transactor.ts";
-import { HASTY_MAX } from "../../txn/coordinator.ts";
+import { OPTIMISTIC_ATTEMPTS_MAX } from "../../txn/coordinator.ts";
 
 /** Attempts at a snapshot before its hash keys are locked. */
 const UNLOCKED_ATTEMPTS = 3;
@@ -207,6 +207,12 @@ async function tryLockedSnapshot(
     return found && parts;
   };
   const home = await transactor.homeBeside(queries[0]!, scope.deadline);
-  const { state } = await transactor.commitHeld(home, parts, make, scope.deadline, HASTY_MAX + 1);
+  const { state } = await transactor.commitHeld(
+    home,
+    parts,
+    make,
+    scope.deadline,
+    OPTIMISTIC_ATTEMPTS_MAX + 1,
+  );
   return state === "done" ? found : undefined;
 }

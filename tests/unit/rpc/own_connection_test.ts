@@ -7,7 +7,6 @@ import { AccessBook } from "../../../src/rpc/identity/access_book.ts";
 import { acceptSecurity, OPEN } from "../../../src/rpc/identity/security.ts";
 import { secretVerifier } from "../../../src/rpc/identity/scram.ts";
 import { OwnClient } from "../../../src/rpc/own_client.ts";
-import { TcpRpcClient } from "../../../src/rpc/rpc_client.ts";
 import { TcpRpcServer } from "../../../src/rpc/rpc_server.ts";
 import type { OwnConnection } from "../../../src/rpc/serving/own_connection.ts";
 import { CLIENT, Echo, ManualTimers, optionsOf, SERVER, Unknown } from "./fixture.ts";
@@ -92,7 +91,7 @@ Deno.test("own: rights are those of the user, until he loses his password", asyn
   assert.equal(own.isOpen, false);
   assert.match(own.refusal, /password .* was changed/);
   let asked = 0;
-  const client = new OwnClient(new TcpRpcClient(optionsOf(CLIENT)), address, () => {
+  const client = new OwnClient(optionsOf(CLIENT), address, () => {
     asked++;
     return open("ada", "two");
   });

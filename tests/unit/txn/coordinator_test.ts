@@ -3,7 +3,12 @@
 import assert from "node:assert/strict";
 import { fromUtf8, utf8 } from "../../../src/base/bytes.ts";
 import { Err, StoreError } from "../../../src/base/errors.ts";
-import { Commit, HASTY_MAX, isInterrupted, stepCommit } from "../../../src/txn/coordinator.ts";
+import {
+  Commit,
+  isInterrupted,
+  OPTIMISTIC_ATTEMPTS_MAX,
+  stepCommit,
+} from "../../../src/txn/coordinator.ts";
 
 const MAP = { store: "s", tableId: 1 };
 const CHANGE = { kind: "remove", sortKey: utf8("s") };
@@ -114,9 +119,9 @@ Deno.test("An error releases the locks before the commit is sent, but not afterw
 
 Deno.test("Only a transaction that has often conflicted waits for a lock, and not for long", () => {
   const responses = [DONE, LOCKED];
-  const early = begin(ABC, { attempt: HASTY_MAX });
+  const early = begin(ABC, { attempt: OPTIMISTIC_ATTEMPTS_MAX });
   assert.equal(early.take("prepared", { responses }), "release b; finish locked");
-  const run = begin(ABC, { attempt: HASTY_MAX + 1 });
+  const run = begin(ABC, { attempt: OPTIMISTIC_ATTEMPTS_MAX + 1 });
   assert.deepEqual([run.take("prepared", { responses }), run.take("woke")], ["wait", "prepare c"]);
   assert.equal(run.take("prepared", { responses: [LOCKED] }, 200), "wait");
   run.take("woke");

@@ -11,7 +11,6 @@ import { callbackOf } from "../../../../src/observe/logger.ts";
 import { clientDialSecurity } from "../../../../src/rpc/identity/security.ts";
 import { rpcContext } from "../../../../src/rpc/options.ts";
 import { OwnClient } from "../../../../src/rpc/own_client.ts";
-import { TcpRpcClient } from "../../../../src/rpc/rpc_client.ts";
 import type { Opened } from "../../../redis/accounts.ts";
 import { Front } from "../../../redis/front.ts";
 import { frontSettings } from "../../../redis/front_settings.ts";
@@ -80,14 +79,14 @@ export class ShardFront {
     // Without our own certificate, which would say that a server comes.
     const tls = book && { cert: "", key: "", ca: book.material.ca };
     const dial = clientDialSecurity(auth, tls);
-    const client = new TcpRpcClient({
+    const options = {
       settings: rpc,
       identity: { cluster, node: "", role: "redis" },
       dial,
       dialMap,
       log: callbackOf(logger),
-    });
-    const short = new OwnClient(client, address, () => server.openOwn(auth));
+    };
+    const short = new OwnClient(options, address, () => server.openOwn(auth));
     const shownAddress = () => this.#address;
     return {
       cluster: new Cluster(short, { meta }, systemClock),

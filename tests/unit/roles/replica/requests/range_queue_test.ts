@@ -124,7 +124,7 @@ Deno.test("RangeQueue runs one while several come back in one turn, and more aga
 Deno.test("range queue: refusing many waiting reads is spread over several iterations", async () => {
   let now = 0;
   const queue = new RangeQueue(clockOf(() => now));
-  for (let i = 0; i < RANGES_RUNNING_MAX; i++) queue.take(Infinity, () => {});
+  for (let i = 0; i < MAX; i++) queue.take(Infinity, () => {});
   // Each refusal takes a millisecond.
   for (let i = 0; i < 20; i++) queue.take(Infinity, () => now++);
   queue.done();
