@@ -50,7 +50,7 @@ interface Ticket extends Asked {
 }
 
 /** See the file comment. */
-export class ThriftConnection implements ServedConnection, StreamOwner, Asker<Ticket> {
+class ThriftConnection implements ServedConnection, StreamOwner, Asker<Ticket> {
   isOpen = true;
   readonly needsRefusals = true;
   readonly keepsPartition = true;
