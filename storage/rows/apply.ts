@@ -5,6 +5,7 @@
 import { assert } from "../../src/base/assert.ts";
 import { EMPTY, utf8 } from "../../src/base/bytes.ts";
 import type { Decree } from "../../src/base/ids.ts";
+import { getU64BE, putU64BE } from "../../src/base/integers.ts";
 import { decode } from "../../src/schema/codec/codec.ts";
 import type { LogPosition } from "../../src/schema/log_position.ts";
 import type { Mutation } from "../../src/schema/mutation.ts";
@@ -87,8 +88,8 @@ function appliedRow(decree: Decree, timestampUs: number): Uint8Array {
   const start = APPLIED_KEY.length;
   const row = new Uint8Array(start + (timestampUs === 0 ? 8 : 16));
   row.set(APPLIED_KEY);
-  putU64(row, start, decree);
-  if (timestampUs !== 0) putU64(row, start + 8, timestampUs);
+  putU64BE(row, start, decree);
+  if (timestampUs !== 0) putU64BE(row, start + 8, timestampUs);
   return row;
 }
 
@@ -112,7 +113,7 @@ export function sessionsOp(decree: Decree, image: Uint8Array): BatchOp {
 /** The value of that row. */
 export function sessionsValue(decree: Decree, image: Uint8Array): Uint8Array {
   const value = new Uint8Array(8 + image.length);
-  putU64(value, 0, decree);
+  putU64BE(value, 0, decree);
   value.set(image, 8);
   return value;
 }
@@ -156,17 +157,9 @@ export async function ensureFormat(engine: Engine): Promise<void> {
   }
 }
 
-function putU64(bytes: Uint8Array, at: number, value: number): void {
-  assert(Number.isSafeInteger(value) && value >= 0, "Not an unsigned safe integer", { value });
-  const view = new DataView(bytes.buffer, bytes.byteOffset);
-  view.setUint32(at, Math.floor(value / 0x1_0000_0000));
-  view.setUint32(at + 4, value % 0x1_0000_0000);
-}
-
 function getU64(bytes: Uint8Array, what: string): number {
   if (bytes.length < 8) throw new EngineError("corruption", `Row of the ${what} is too short`);
-  const view = new DataView(bytes.buffer, bytes.byteOffset);
-  const value = view.getUint32(0) * 0x1_0000_0000 + view.getUint32(4);
+  const value = getU64BE(bytes, 0);
   if (!Number.isSafeInteger(value)) {
     throw new EngineError("corruption", `Row of the ${what} holds no decree`);
   }
