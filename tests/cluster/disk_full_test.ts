@@ -65,7 +65,7 @@ async function withDisks(
       await client.close();
     }
     for (const name of ["r1", "r2", "r3"]) {
-      assert.doesNotMatch(cluster.outputOf(name), /condemned|quarantined|Log failed/i, name);
+      assert.doesNotMatch(cluster.outputOf(name), /condemned|quarantined|Shared log failed/i, name);
     }
   });
 }

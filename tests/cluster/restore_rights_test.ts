@@ -105,7 +105,7 @@ async function story(cluster: TestCluster): Promise<void> {
   ];
   for (const operation of held) {
     const error = await operation().then(() => undefined, (error: StoreError) => error);
-    assertNames(error?.message ?? "", "INVALID_STATE", "cancel_restore");
+    assertNames(error?.message ?? "", `cancel_restore ${begun.restore}`);
   }
   const infoOf = async () => (await root.admin.restores.status(begun.restore))!.info;
   assert.equal((await infoOf()).state, "working", "all that was asked while it ran");

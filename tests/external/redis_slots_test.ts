@@ -11,6 +11,7 @@ import { makeStore } from "../support/backup_store.ts";
 import { type TestCluster, withCluster } from "../support/harness.ts";
 import { outputOf } from "../support/npm_program.ts";
 import { needs } from "../support/requirements.ts";
+import { waitFor } from "../support/wait.ts";
 
 const TABLE = new Map([["redis.types", "all"], ["redis.slots", "true"]]);
 const SETTINGS = { "redis-listen": "127.0.0.1:0", "redis-tables": "t" };
