@@ -79,6 +79,10 @@ export class HeldLog {
   /** The disk is as it was when `applied` was all that the engine had. */
   goBack(applied: number): void {
     this.#base = Math.min(this.#base, applied);
+    // Applied mutations must stay, but the older disk may have them from before they were prepared again.
+    for (const [decree, { payload }] of this.#entries) {
+      if (decree <= applied) this.#entries.set(decree, { ballot: 0, payload });
+    }
   }
 
   /** S10: nothing that was durable may be missing after a restart. */
