@@ -16,7 +16,7 @@ import {
   type PartitionId,
 } from "../../src/base/ids.ts";
 import { type LogHold, withArchived } from "../../src/schema/log_hold.ts";
-import type { LogBase } from "../../src/schema/log_position.ts";
+import type { LogBase, LogPosition } from "../../src/schema/log_position.ts";
 import { makeDirDurable } from "../fs/durable_dir.ts";
 import type { SavedLog } from "../wal/old_segments.ts";
 
@@ -65,6 +65,8 @@ export interface Manifest {
   readonly base?: LogBase;
   /** Where the older log begins that came from other members (older_log.ts); absent = there is none. */
   readonly older?: LogBase | undefined;
+  /** Positions of checkpoints that remain valid when their mutations are deleted from the log. */
+  readonly checkpoints?: readonly LogPosition[] | undefined;
   /** Start of the operating system in which it was whole; absent = not known (replication.md, §12.5). */
   readonly boot?: string;
 }
@@ -317,7 +319,7 @@ export class ReplicaDir {
   ): Promise<void> {
     assert(generation > engineNumber(this.#manifest), "Generation goes back", { generation });
     const life = { generation, engine: generation };
-    const log = { syncedSequence: 0, savedSequence: 0, older: undefined };
+    const log = { syncedSequence: 0, savedSequence: 0, older: undefined, checkpoints: undefined };
     await this.#write({ ...change, ...life, ...log });
   }
 
@@ -511,6 +513,7 @@ export function readManifest(files: Files, path: string): Manifest {
     ...(holds.length > 0 ? { holds } : {}),
     ...(record.base === undefined ? {} : { base: record.base as LogBase }),
     ...(record.older === undefined ? {} : { older: record.older as LogBase }),
+    ...(Array.isArray(record.checkpoints) ? { checkpoints: record.checkpoints } : {}),
     ...(whole(record.splitDecree) ? { splitDecree: record.splitDecree } : {}),
     ...(whole(savedSequence) ? { savedSequence } : {}),
     ...(typeof record.boot === "string" ? { boot: record.boot } : {}),

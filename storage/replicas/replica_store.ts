@@ -8,7 +8,7 @@ import type { AsideReason } from "./replica_dir.ts";
 import type { Ballot, Decree, PartitionId } from "../../src/base/ids.ts";
 import type { AppendRecord, RecoveredState } from "../../src/replication/io.ts";
 import type { LogHold } from "../../src/schema/log_hold.ts";
-import type { LogBase } from "../../src/schema/log_position.ts";
+import type { LogBase, LogPosition } from "../../src/schema/log_position.ts";
 import type { TableEnvs } from "../../src/schema/table_envs.ts";
 import type { TableInfo } from "../../src/schema/types.ts";
 import type { Engine } from "../engine/engine.ts";
@@ -30,6 +30,8 @@ export function keepChanges(store: Pick<ReplicaStore, "keepLog">, { changes }: T
 /** What a checkpoint makes durable. */
 export interface CheckpointOf {
   readonly decree: Decree;
+  /** The timestamp of that mutation, if it is known. */
+  readonly timestampUs?: number | undefined;
   readonly ballot: Ballot;
   readonly sessions: Uint8Array;
   readonly whole?: boolean;
@@ -70,6 +72,11 @@ export interface ReplicaStore {
   trimLog(ballot: Ballot, holdsNow: () => readonly LogHold[]): Promise<void>;
   /** Where the log began, with the older log if that is whole. Of a log that was given back in part only its end is there. */
   readonly base: LogBase;
+  /**
+   * The newest checkpoint, and the last one before the start of the log. Retention can delete the entire log of an idle
+   * replica, and a consumer that had read all of it must still be able to continue.
+   */
+  readonly checkpoints: readonly LogPosition[];
   /** Bytes of the private log, and of the older one. */
   readonly logBytes: number;
   /** Bytes of the private log that are not on stable storage yet. */

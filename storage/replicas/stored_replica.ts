@@ -8,7 +8,7 @@ import type { Ballot, Decree, PartitionId } from "../../src/base/ids.ts";
 import { background, reportFailure } from "../../src/observe/background.ts";
 import type { AppendRecord } from "../../src/replication/io.ts";
 import type { LogHold } from "../../src/schema/log_hold.ts";
-import { LOG_BEGIN, type LogBase } from "../../src/schema/log_position.ts";
+import { LOG_BEGIN, type LogBase, type LogPosition } from "../../src/schema/log_position.ts";
 import { parseTableEnvs } from "../../src/schema/table_envs.ts";
 import type { TableInfo } from "../../src/schema/types.ts";
 import { readAppliedTimestamp, sessionsOp } from "../rows/apply.ts";
@@ -193,6 +193,11 @@ export class StoredReplica implements ReplicaStore {
     return this.#older.isWhole ? this.#older.base! : this.#older.until;
   }
 
+  get checkpoints(): readonly LogPosition[] {
+    const { generation, checkpoints = [] } = this.#dir.manifest;
+    return generation === this.#generation ? checkpoints : [];
+  }
+
   get older(): OlderLog {
     return this.#older;
   }
@@ -334,9 +339,14 @@ export class StoredReplica implements ReplicaStore {
       if (this.#engine !== engine) return false;
       this.#imageBallot = Math.max(this.#imageBallot, mutationBallot);
       this.#isNoted = true;
+      const { decree, timestampUs } = at;
+      const first = Math.min(decree, this.ownFirstDecree);
+      const trimmed = this.checkpoints.filter((one) => one.decree < first).slice(-1);
+      const newest = timestampUs === undefined ? [] : [{ decree, timestampUs }];
       await this.#dir.update({
         ballot,
         durable: at.decree,
+        checkpoints: [...trimmed, ...newest],
         syncedSequence: log.syncedSequence,
         savedSequence,
         ...(at.holds === undefined ? {} : { holds: advanceHolds(at.holds, holdsNow()) }),

@@ -164,6 +164,7 @@ async function lonely(call: (node: string, after: number) => Promise<unknown>) {
   const older = new OlderLog({ ...own, files, dir: "/r/older.7", note: () => Promise.resolve() });
   const store = {
     ...{ older, base: until, firstDecree: 101, ownFirstDecree: 101, logBytes: 0, isScarce: false },
+    checkpoints: [],
     readMutations: (...range: Parameters<OlderLog["readMutations"]>) =>
       older.readMutations(...range),
   };

@@ -119,7 +119,9 @@ export async function oldestPosition(driver: Followed): Promise<LogBase | undefi
   const { store, core } = driver;
   const { base, firstDecree } = store;
   if (firstDecree <= base.decree + 1 || core.committed === base.decree) return base;
-  if (firstDecree > core.committed) return undefined;
+  const lastDeleted = Math.min(firstDecree - 1, core.committed);
+  const checkpoint = store.checkpoints.find(({ decree }) => decree === lastDeleted);
+  if (checkpoint !== undefined || firstDecree > core.committed) return checkpoint;
   const mutations = await store.readMutations(firstDecree, firstDecree, 0);
   // Given back meanwhile.
   if (mutations === undefined && store.firstDecree > firstDecree) return oldestPosition(driver);
@@ -130,7 +132,9 @@ export async function oldestPosition(driver: Followed): Promise<LogBase | undefi
 /** Timestamp of a committed mutation; `undefined` if it is not here. */
 async function timestampAt({ core, store }: Followed, decree: Decree): Promise<number | undefined> {
   const { until, base } = store.older;
-  for (const place of [until, base]) if (place?.decree === decree) return place.timestampUs;
+  for (const place of [until, base, ...store.checkpoints]) {
+    if (place?.decree === decree) return place.timestampUs;
+  }
   const known = core.timestampOf?.(decree);
   if (known !== undefined) return known;
   if (decree < store.firstDecree && !store.older.has(decree)) return undefined;

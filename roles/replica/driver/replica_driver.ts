@@ -594,7 +594,8 @@ export class ReplicaDriver implements Replica {
     if (this.#flushRefused || this.#host.isFull(this)) return this.deliver(event);
     const savedBytes = this.replayBytes;
     try {
-      const written = await this.store.checkpoint(effect, () => this.core.holds ?? []);
+      const at = { ...effect, timestampUs: this.core.timestampOf?.(effect.decree) };
+      const written = await this.store.checkpoint(at, () => this.core.holds ?? []);
       if (written) this.replayBytes = Math.max(0, this.replayBytes - savedBytes);
       // 0: the engine was replaced meanwhile, and the new one has its own durable decree.
       event = { kind: "checkpointed", attempt, decree: written ? effect.decree : 0 };

@@ -146,6 +146,7 @@ export class MomentWorld {
       const store = {
         base,
         older: { until: base },
+        checkpoints: [],
         firstDecree: base.decree + 1,
         logBytes: 0,
         readMutations: (first: Decree, last: Decree) =>

@@ -36,6 +36,7 @@ export class FakeStore implements ReplicaStore {
   readonly enginePath = "";
   readonly firstDecree = 1;
   readonly ownFirstDecree = 1;
+  readonly checkpoints = [];
   readonly isScarce = false;
   readonly older = NO_OLDER_LOG;
   readonly logBytes = 0;

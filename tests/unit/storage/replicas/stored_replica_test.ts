@@ -1,6 +1,7 @@
 // The store of one replica while its generation is replaced.
 
 import assert from "node:assert/strict";
+import { oldestPosition, readChanges } from "../../../../roles/replica/copies/changes.ts";
 import { FilesError, isNoSpace } from "../../../../src/base/files.ts";
 import { partitionId } from "../../../../src/base/ids.ts";
 import { Prng } from "../../../../src/base/prng.ts";
@@ -497,4 +498,34 @@ Deno.test("StoredReplica keeps the log at the saved position of a hold that move
   const saved = recovered.holds![0]!.from;
   assert(again.firstDecree > 2 && again.firstDecree < saved, `${again.firstDecree}, ${saved}`);
   await again.close();
+});
+
+Deno.test("A consumer continues at the end of a log that retention has deleted entirely", async () => {
+  const { store, restart } = await idleStore([]);
+  const commit = async (decree, bytes) => {
+    const position = { decree, timestampUs: 1000 + decree };
+    const body = new Uint8Array(bytes);
+    const payload = encodeMutation({ ballot: 1, lastCommitted: 0, ...position, body });
+    store.append({ kind: "mutation", decree, payload });
+    await store.checkpoint({ ...position, ballot: 1, sessions: new Uint8Array(0) });
+    return position;
+  };
+  const end = await commit(61, 1000);
+  // The newest segment always stays. This one has no mutation.
+  store.append({ kind: "ballot", ballot: 1, reconcileEnd: 61 });
+  await store.syncLog();
+  store.limitReserve({ from: 0, bytesMax: 0 });
+  await store.trimLog(1, () => []);
+  assert(store.firstDecree > 61);
+  assert.deepEqual(await oldestPosition({ core: { committed: 61 }, store }), end);
+
+  store.limitReserve({ from: 0, bytesMax: Infinity });
+  await commit(62, 50);
+  await commit(63, 50);
+  const replica = { core: { committed: 63 }, store: (await restart()).store };
+  const read = (after) => readChanges(replica, after, { bytesMax: 1e6, mutationsMax: 10 });
+  assert.deepEqual((await read(end)).mutations.map(({ decree }) => decree), [62, 63]);
+  assert.equal((await read({ ...end, timestampUs: 7 })).kind, "otherHistory");
+  assert.deepEqual(await read({ decree: 60, timestampUs: 60 }), { kind: "gone", oldest: end });
+  await replica.store.close();
 });

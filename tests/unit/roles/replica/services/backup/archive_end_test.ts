@@ -72,6 +72,7 @@ class Scene {
       });
     const store = {
       ...{ base: LOG_BEGIN, older: { until: LOG_BEGIN }, firstDecree: 1, logBytes: 0 },
+      checkpoints: [],
       readMutations: (first: number, last: number) => {
         this.whileRead();
         return Promise.resolve(

@@ -27,6 +27,7 @@ function leader(index: number, log: readonly Mutation[], status = "primary") {
   const store = {
     base: LOG_BEGIN,
     older: { until: LOG_BEGIN },
+    checkpoints: [],
     firstDecree: 1,
     logBytes: 0,
     readMutations: (first: number, last: number) =>

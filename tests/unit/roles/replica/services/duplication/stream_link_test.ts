@@ -33,7 +33,7 @@ function linkOf(isComparing: boolean) {
       return encodeMutation({ ...head, body: encodeBody([], [op]) });
     },
   };
-  const store = { engine, older: { until: { decree: 0 } } };
+  const store = { engine, checkpoints: [], older: { until: { decree: 0 } } };
   const driver = { engine, core, store, guard: { count: 1 } } as unknown as ReplicaDriver;
   const position = { decree: 2, timestampUs: 2 };
   const place = { position, isKnown: true, isComparing, walk: 1, compared: EMPTY };
