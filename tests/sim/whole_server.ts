@@ -15,6 +15,7 @@ import type { Prng } from "../../src/base/prng.ts";
 import { defaultSettings } from "../../src/config/load.ts";
 import { loggerOf, type LogLevel } from "../../src/observe/logger.ts";
 import { NEW_REPLICA, type RecoveredState, type ReplicaEvent } from "../../src/replication/io.ts";
+import { schedulerOf } from "../../src/runtime/scheduler.ts";
 import { Get, MultiGet } from "../../src/schema/messages/client_rpc.ts";
 import { encodeKey } from "../../src/schema/key_format.ts";
 import type { AnyRpc, RequestOf, ResponseOf } from "../../src/schema/messages/rpc.ts";
@@ -412,6 +413,7 @@ export class WholeProcess implements SimProcess, WholeHome {
     const client = rpcClientOf(this.#rpc, (rpc, response) => configsHeard(env, rpc, response));
     const logger = loggerOf((level, message, details) => this.#logged(level, message, details));
     const incarnation = this.#incarnation;
+    schedulerOf(this).nextIteration = (task) => env.scheduler.after(1, "iteration", this, task);
     const common = { node, incarnation, client, clock: this, logger, lease: this.#lease };
     const inbox: ShardInbox = new ShardInbox({
       ...common,

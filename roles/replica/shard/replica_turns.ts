@@ -2,6 +2,7 @@
 // database, and a table may have a thousand. Invariant: tables take turns, so that a small one does not wait for a large one.
 
 import { type PartitionId, type TableId, tableOf } from "../../../src/base/ids.ts";
+import type { Scheduler } from "../../../src/runtime/scheduler.ts";
 
 /** How many at once, and the pause before the next one begins, ms. */
 export interface Pace {
@@ -14,24 +15,20 @@ export const STORED: Pace = { atOnce: 2, pauseMs: 1 };
 /** Beside 500 that are made the P99 of gets was 14 and 28 ms; with two at once, and pauses of 10 ms, 41 and 77. */
 export const NEW: Pace = { atOnce: 1, pauseMs: 5 };
 
-/** If a pause ends so late, the thread has much else to do: the next one waits as long again. */
-const LATE_MS = 5;
-const LONGER_MS_MAX = 50;
-
 /** See the file comment. */
 export class ReplicaTurns {
   readonly #pause: (ms: number) => Promise<void>;
-  readonly #now: () => number;
+  readonly #scheduler: Scheduler;
   readonly #pace: Pace;
   /** By table, in the order in which it is their turn. */
   readonly #waiting = new Map<TableId, (() => void)[]>();
   #running = 0;
   #isOver = false;
 
-  /** @param pause Resolves after so long, ms. @param now Monotonic ms. */
-  constructor(pause: (ms: number) => Promise<void>, now: () => number, pace: Pace) {
+  /** @param pause Resolves after so long, ms. */
+  constructor(pause: (ms: number) => Promise<void>, scheduler: Scheduler, pace: Pace) {
     this.#pause = pause;
-    this.#now = now;
+    this.#scheduler = scheduler;
     this.#pace = pace;
   }
 
@@ -66,17 +63,13 @@ export class ReplicaTurns {
     });
   }
 
-  async #rest(): Promise<void> {
-    const { pauseMs } = this.#pace;
-    const since = this.#now();
-    await this.#pause(pauseMs);
-    const lateMs = this.#now() - since - pauseMs;
-    if (lateMs > LATE_MS && !this.#isOver) await this.#pause(Math.min(lateMs, LONGER_MS_MAX));
-  }
-
   /** The turn of a replica goes to one that waits. */
   async #next(): Promise<void> {
-    if (this.#waiting.size > 0) await this.#rest();
+    if (this.#waiting.size > 0) {
+      await this.#pause(this.#pace.pauseMs);
+      // On a busy thread this waits for another iteration, and for the slices of other background jobs.
+      if (!this.#isOver) await this.#scheduler.yield();
+    }
     const [next] = this.#waiting;
     if (next === undefined) return void this.#running--;
     const [table, turns] = next;

@@ -165,6 +165,7 @@ export class ShardInbox implements ReplicaDriverHost {
       onTrouble: (tag) => options.report({ kind: "diskSuspect", tag }),
       pause: this.#hooks.pause,
       now: () => this.clock.now().mono,
+      scheduler: schedulerOf(this.clock),
     });
     this.#drivers = this.replicas.drivers;
     this.#copies = this.#openCopies(options);

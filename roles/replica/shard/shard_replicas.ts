@@ -2,6 +2,7 @@
 // Invariants: a partition is in exactly one of these states; nothing is opened while its predecessor still
 // closes; what is stored is reported to meta in every state, for it may be the last copy.
 
+import type { Scheduler } from "../../../src/runtime/scheduler.ts";
 import type { AsideReason } from "../../../storage/replicas/replica_dir.ts";
 import { isNoSpace } from "../../../src/base/files.ts";
 import { type Decree, formatPartition, type PartitionId } from "../../../src/base/ids.ts";
@@ -35,6 +36,7 @@ export interface ShardReplicasOptions {
   readonly pause: (ms: number) => Promise<void>;
   /** Monotonic ms. */
   readonly now: () => number;
+  readonly scheduler: Scheduler;
 }
 
 function lifeOf({ store }: ReplicaDriver) {
@@ -109,9 +111,9 @@ export class ShardReplicas {
   constructor(options: ShardReplicasOptions) {
     this.#options = options;
     this.givenUp = new GivenUpReplicas(options);
-    this.#turns = new ReplicaTurns(options.pause, options.now, STORED);
-    this.#newTurns = new ReplicaTurns(options.pause, options.now, NEW);
-    this.#closeTurns = new ReplicaTurns(options.pause, options.now, STORED);
+    this.#turns = new ReplicaTurns(options.pause, options.scheduler, STORED);
+    this.#newTurns = new ReplicaTurns(options.pause, options.scheduler, NEW);
+    this.#closeTurns = new ReplicaTurns(options.pause, options.scheduler, STORED);
   }
 
   get stores(): ReplicaStores {

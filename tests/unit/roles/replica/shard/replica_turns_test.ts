@@ -3,8 +3,12 @@
 import assert from "node:assert/strict";
 import { partitionId, tableOf } from "../../../../../src/base/ids.ts";
 import { NEW, ReplicaTurns, STORED } from "../../../../../roles/replica/shard/replica_turns.ts";
+import { Scheduler } from "../../../../../src/runtime/scheduler.ts";
 
 const settle = () => new Promise<void>((resolve) => setTimeout(resolve, 0));
+/** A scheduler without other work. */
+const IDLE = new Scheduler(() => 0);
+IDLE.nextIteration = (task) => queueMicrotask(task);
 
 Deno.test("replica turns: a few at a time, with pauses, and a small table does not wait for a large one", async () => {
   let pauses = 0;
@@ -13,7 +17,7 @@ Deno.test("replica turns: a few at a time, with pauses, and a small table does n
       pauses++;
       return Promise.resolve();
     },
-    () => 0,
+    IDLE,
     NEW,
   );
   const begun: number[] = [];
@@ -41,7 +45,7 @@ Deno.test("replica turns: a few at a time, with pauses, and a small table does n
 });
 
 Deno.test("replica turns: at the end all begin that wait", async () => {
-  const turns = new ReplicaTurns(() => new Promise(() => {}), () => 0, STORED);
+  const turns = new ReplicaTurns(() => new Promise(() => {}), IDLE, STORED);
   let begun = 0;
   const over = Promise.withResolvers<void>();
   const all = Array.from({ length: 100 }, (_, index) =>
@@ -57,27 +61,18 @@ Deno.test("replica turns: at the end all begin that wait", async () => {
   await Promise.all(all);
 });
 
-Deno.test("replica turns: where a pause ends late, others have as long again", async () => {
-  let now = 0;
-  let lateMs = 30;
-  const pauses: number[] = [];
-  const turns = new ReplicaTurns(
-    (ms) => {
-      pauses.push(ms);
-      now += ms + lateMs;
-      return Promise.resolve();
-    },
-    () => now,
-    STORED,
+Deno.test("replica turns: the next replica waits for a background slice of the scheduler", async () => {
+  const scheduler = new Scheduler(() => 0);
+  const iterations: (() => void)[] = [];
+  scheduler.nextIteration = (task) => void iterations.push(task);
+  const turns = new ReplicaTurns(() => Promise.resolve(), scheduler, NEW);
+  let begun = 0;
+  const all = [0, 1].map((index) =>
+    turns.run(partitionId(1, index), () => Promise.resolve(void begun++))
   );
-  const open = () =>
-    Promise.all(
-      Array.from({ length: 3 }, (_, index) => turns.run(partitionId(1, index), () => settle())),
-    );
-  await open();
-  assert.deepEqual(pauses.slice(0, 2), [1, 30]);
-  pauses.length = 0;
-  lateMs = 0;
-  await open();
-  assert.deepEqual([...new Set(pauses)], [1]);
+  await settle();
+  assert.equal(begun, 1);
+  iterations.pop()!();
+  await Promise.all(all);
+  assert.equal(begun, 2);
 });

@@ -5,6 +5,7 @@ import { FilesError, isNoSpace } from "../../../../../src/base/files.ts";
 import { partitionId } from "../../../../../src/base/ids.ts";
 import { SILENT } from "../../../../../src/observe/logger.ts";
 import { NEW_REPLICA } from "../../../../../src/replication/io.ts";
+import { threadScheduler } from "../../../../../src/runtime/scheduler.ts";
 import { emptyConfig } from "../../../../../src/schema/partition_config.ts";
 import type { PartitionConfig } from "../../../../../src/schema/types.ts";
 import type { PeerMessage } from "../../../../../src/schema/messages/replica_rpc.ts";
@@ -49,6 +50,7 @@ class ReplicasWorld {
       if (this.isFull) throw new FilesError("noSpace", "Cannot write: disk full");
     };
     this.replicas = new ShardReplicas({
+      scheduler: threadScheduler,
       stores: {
         create: () => this.create(),
         reopen: () => this.reopen(),
