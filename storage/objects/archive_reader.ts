@@ -340,7 +340,9 @@ class HalfSearch {
     for (const section of index.sections) {
       const id = parsePartition(section.partition)!;
       if (tableOf(id) !== this.#table || !isSameTable(section.madeAt, createdAt)) continue;
-      if (!this.#isHalf(indexOf(id)) || (untilUs > 0 && section.firstUs > untilUs)) continue;
+      // A child holds the locks that it inherited even before its first mutation.
+      const sinceUs = (section.isFirst === true && section.afterUs) || section.firstUs;
+      if (!this.#isHalf(indexOf(id)) || (untilUs > 0 && sinceUs > untilUs)) continue;
       const half = this.#half(indexOf(id));
       half.firstUs = Math.min(half.firstUs, section.firstUs);
       if (section.isFirst !== true) continue;

@@ -38,6 +38,8 @@ export class OpenLocks {
   readonly #outcomes: LockOutcomes;
   /** A parent and its child may both list a lock. */
   readonly #undecided = new Set<string>();
+  /** The lock rows that each child inherited, by its index. */
+  readonly #inherited = new Map<number, BatchOp[]>();
 
   constructor(engine: Engine, outcomes: LockOutcomes) {
     this.#engine = engine;
@@ -47,6 +49,24 @@ export class OpenLocks {
   /** The number of locks whose outcome is not known. Their changes are not restored. */
   get undecided(): number {
     return this.#undecided.size;
+  }
+
+  /** Saves the locks at the split point of a child, because the parent's later mutations discard them. */
+  save(child: number): void {
+    const open = this.#engine.get(OPEN_KEY);
+    const locks = open === undefined ? [] : decode(openTransactions, open, "locks").locks;
+    const keys = [OPEN_KEY, ...locks.map(({ hashKey }) => lockedKey(hashKey))];
+    const rows = keys.map((key): BatchOp => {
+      const value = this.#engine.get(key)?.slice();
+      return value === undefined ? { type: "del", key } : { type: "put", key, value };
+    });
+    this.#inherited.set(child, rows);
+  }
+
+  /** Restores the saved locks before the child's log is applied. @throws {EngineError} */
+  async inherit(child: number): Promise<void> {
+    const rows = this.#inherited.get(child);
+    if (rows !== undefined) await this.#engine.write(rows);
   }
 
   /** @param timestampUs Becomes the version of the rows. @param child Whose log was applied last, if not the part's own. @throws {EngineError} */

@@ -15,6 +15,7 @@ import {
 import { encodeKey, nextKey, ownsKey, USER_KEYS_END } from "../../src/schema/key_format.ts";
 import type { LogPosition } from "../../src/schema/log_position.ts";
 import type { Mutation } from "../../src/schema/mutation.ts";
+import { CHILD_DECREE_GAP } from "../../src/schema/partition_config.ts";
 import { expireTsOf, isExpired, timestampUsOf, userDataOf } from "../../src/schema/value_format.ts";
 import { diskFiles } from "../fs/disk_files.ts";
 import { type Engine, type Entry, META_KEY_PREFIX } from "../engine/engine.ts";
@@ -203,6 +204,10 @@ async function openInDir(
   const { ref, dir, signal } = order;
   const moment = `${order.decree ?? 0} ${order.untilUs ?? 0}`;
   const mark = [ref.sha256, moment, ...ranges.map(({ from }) => sha256Hex(from))].join("\n");
+  // A replay that commits locks cannot be resumed, because it needs the locks of earlier split points.
+  if (order.outcomes?.committed.length && diskFiles.exists(`${dir}/CURRENT`)) {
+    diskFiles.remove(dir);
+  }
   await claimDir(dir, mark);
   if (!diskFiles.exists(`${dir}/CURRENT`)) {
     const own = [...ranges, OWN_ROWS];
@@ -308,8 +313,14 @@ async function bringForward(
     refuse(`lists SST files of mutation ${has}, not ${part.tablesDecree}`);
   }
   if (end !== 0 && end < part.tablesDecree) refuse(`begins at ${part.tablesDecree}, after ${end}`);
+  // What another partition has since a split is rows of this part as well.
+  const halves = untilUs === 0
+    ? undefined
+    : await archive?.halves(startOf(part, order), part.count);
+  const splitsOf = (parent: string) => splitPoints(parent, part.count, halves?.starts ?? [], locks);
   const applier = new Applier(engine, { decree: has, timestampUs: readAppliedTimestamp(engine) }, {
     end,
+    stops: splitsOf(part.partition),
     untilUs: end === 0 ? endOf(part.partition) : untilUs,
   });
   if (part.tail !== undefined && has < part.decree) {
@@ -338,21 +349,36 @@ async function bringForward(
     );
   }
   if (archive !== undefined && end !== 0) await addChildren(engine, part, order, archive, applier);
-  if (archive === undefined || untilUs === 0) return Infinity;
+  if (archive === undefined || halves === undefined) return Infinity;
   await locks?.settle(untilUs);
-  // What another partition has since a split is rows of this part as well.
-  const halves = await archive.halves(startOf(part, order), part.count);
   wholeUntil = Math.min(wholeUntil, halves.wholeUntil);
   const stands = { decree: applier.decree, timestampUs: applier.timestampUs };
   for (const half of halves.starts) {
     const from = { decree: half.from - 1, timestampUs: half.afterUs };
-    const other = new Applier(engine, from, { end: 0, untilUs: endOf(half.partition), stands });
+    const index = indexOf(parsePartition(half.partition)!);
+    await locks?.inherit(index);
+    const wanted = { end: 0, untilUs: endOf(half.partition), stops: splitsOf(half.partition) };
+    const other = new Applier(engine, from, { ...wanted, stands });
     wholeUntil = Math.min(wholeUntil, await follow(archive, half, other, order));
     await other.flush();
-    const index = indexOf(parsePartition(half.partition)!);
     await locks?.settle(untilUs, { index, partCount: part.count });
   }
   return wholeUntil * 1000 >= untilUs ? Infinity : wholeUntil;
+}
+
+/** The decrees of a partition at which its children inherit its locks. @param count The partition count in the backup */
+function splitPoints(
+  parent: string,
+  count: number,
+  children: readonly ArchiveStart[],
+  locks: OpenLocks | undefined,
+): Stop[] {
+  return children.flatMap(({ partition, from }) => {
+    const index = indexOf(parsePartition(partition)!);
+    const countBefore = count * 2 ** Math.floor(Math.log2(index / count));
+    if (index - countBefore !== indexOf(parsePartition(parent)!)) return [];
+    return [{ decree: from - 1 - CHILD_DECREE_GAP, visit: () => locks?.save(index) }];
+  });
 }
 
 /** Applies the logs of the partitions that were split from a part between its backup and a restore point. */
@@ -432,6 +458,11 @@ class Applier {
     this.#wanted = wanted;
     this.decree = this.#applied = decree;
     this.timestampUs = timestampUs;
+    for (const stop of this.#stops()) stop.visit();
+  }
+
+  #stops(): Stop[] {
+    return this.#wanted.stops?.filter(({ decree }) => decree === this.decree) ?? [];
   }
 
   /** Nothing more is wanted. */
@@ -458,7 +489,9 @@ class Applier {
     this.#bytes += mutation.body.length;
     this.decree = mutation.decree;
     this.timestampUs = mutation.timestampUs;
-    if (this.#bytes >= BATCH_BYTES) await this.flush();
+    const stops = this.#stops();
+    if (this.#bytes >= BATCH_BYTES || stops.length > 0) await this.flush();
+    for (const stop of stops) stop.visit();
     return true;
   }
 
@@ -480,6 +513,13 @@ interface Wanted {
   readonly untilUs: number;
   /** What the database says of itself, if the mutations are of another partition. */
   readonly stands?: LogPosition;
+  readonly stops?: readonly Stop[];
+}
+
+/** A callback that sees the engine exactly as of a decree. */
+interface Stop {
+  readonly decree: Decree;
+  readonly visit: () => void;
 }
 
 function rowOf([key, stored]: Entry): PartRow {

@@ -5,12 +5,17 @@ import { fromUtf8, utf8 } from "../../src/base/bytes.ts";
 import { tableObject } from "../../src/schema/backup_records.ts";
 import { decodeKey, encodeKey, partitionIndexOfKey } from "../../src/schema/key_format.ts";
 import type { Mutation } from "../../src/schema/mutation.ts";
+import { encodeBody } from "../../src/schema/mutation_body.ts";
 import { CHILD_DECREE_GAP } from "../../src/schema/partition_config.ts";
 import { ArchiveReader } from "../../storage/objects/archive_reader.ts";
 import { bundleName, BundleWriter } from "../../storage/objects/log_bundle.ts";
 import { StoreProblem } from "../../storage/objects/object_store.ts";
 import { type PartOrder, rebuildPart } from "../../storage/objects/part_reader.ts";
 import { sha256Hex } from "../../storage/objects/record_text.ts";
+import { transactionId } from "../../storage/objects/transaction_history.ts";
+import { lockedKey, OPEN_KEY } from "../../storage/rows/locks.ts";
+import { NOTHING_PENDING, StorageTranslator } from "../../storage/rows/translate.ts";
+import { MemoryEngine } from "../sim/memory_engine.ts";
 import {
   type Change,
   FIRST_US,
@@ -84,11 +89,16 @@ const PART = { partition: "3.0", count: 1, mutations: MUTATIONS, inTables: 3000 
 /** An archive that has these mutations of a partition. */
 async function archived(
   sections: Readonly<Record<string, readonly Mutation[]>>,
+  child = {},
 ): Promise<{ readonly archive: ArchiveReader }> {
   const store = new MapStore();
   const writer = new BundleWriter();
   for (const [partition, mutations] of Object.entries(sections)) {
-    writer.add(partition, mutations, { isFirst: mutations[0]!.decree > CHILD_DECREE_GAP });
+    writer.add(
+      partition,
+      mutations,
+      mutations[0]!.decree > CHILD_DECREE_GAP ? { isFirst: true, ...child } : {},
+    );
   }
   const body = writer.finish();
   await store.put(bundleName(FIRST_US / 1000 + 4_000_000, "a:1", 0), body, sha256Hex(body));
@@ -158,6 +168,45 @@ Deno.test("A partition that became two has the rows of both halves at each momen
     assert.equal(await at(3599), 0);
     assert.equal(await at(3600), keys.filter(half(0)).length);
     assert.equal(await at(3650), keys.length);
+  });
+});
+
+Deno.test("A lock that a child inherited is restored after its parent has discarded it", async () => {
+  await withDir(async (dir) => {
+    const store = new MapStore();
+    const ref = await storePart(store, dir, { ...PART, mutations: MUTATIONS.slice(0, 3500) });
+    const sortKey = utf8("s");
+    const hashKey = Array.from({ length: 20 }, (_, i) => utf8(`locked${i}`))
+      .find((key) => partitionIndexOfKey(encodeKey(key, sortKey), 2) === 1);
+    const name = { table: 2, hashKey: utf8("coordinator"), session: 1, sequence: 1, mark: 1 };
+    const changes = [{ kind: "put", sortKey, value: utf8("new"), expireTs: 0, increment: 0n }];
+    const step = {
+      kind: "lock",
+      part: { hashKey, checks: [], changes, reads: [] },
+      name,
+      user: "",
+    };
+    const lock = [];
+    new StorageTranslator(new MemoryEngine())
+      .translate({ kind: "transaction", step }, 1, NOTHING_PENDING, lock);
+    const parent = [lock, [{ key: lockedKey(hashKey) }, { key: OPEN_KEY }]]
+      .map((ops, i) => ({ ...mutationOf(3501 + i, []), body: encodeBody([], ops) }));
+    const child = [{ ...mutationOf(3600, []), decree: 3502 + CHILD_DECREE_GAP }];
+    const archive = await archived({ "3.0": parent, "3.1": child }, {
+      afterUs: parent[0].timestampUs,
+    });
+    const orderAt = (second, committed) => ({
+      ...{ store, ref, ...archive, dir: `${dir}/at${second}`, untilUs: FIRST_US + second * 1e6 },
+      outcomes: { committed, aborted: [], defaultExpireTs: 0 },
+    });
+    // Before and after the child's first mutation, and again in the same directory.
+    for (const second of [3550, 3650, 3650]) {
+      const { rows } = await rowsOf(orderAt(second, [transactionId(name)]));
+      assert.equal(rows.get(`${fromUtf8(hashKey)}/s`), "new", `${second}`);
+    }
+    const unknown = await rebuildPart(orderAt(3700, []));
+    await unknown.close();
+    assert.equal(unknown.undecided, 1);
   });
 });
 
