@@ -102,7 +102,7 @@ async function compare(
   const unnamed = mended + left - differing.length;
   const result = [
     found,
-    ...(how.repair ? [`${mended} mended`] : []),
+    ...(how.repair ? [`${mended} repaired`] : []),
     ...(unnamed > 0 ? [`${unnamed} are not listed`] : []),
   ].join(", ");
   await writer.end(`${counted(rows, "row")} compared: ${result}`, !signal.aborted);
