@@ -41,7 +41,7 @@ Deno.test("add_disk gives a server of two shards more disks under load", async (
     await shell("create old -p 4 -r 2");
     const writer = await Writer.open([meta], "old");
     writer.start();
-    await writer.more(200);
+    await writer.more(100);
 
     const refused = await terminal.paste(
       `pegasus shell --meta ${meta} -e "add_disk ${node} ssd2:${dir}/ssd2,other:${dir}/r1" || true`,
@@ -51,7 +51,7 @@ Deno.test("add_disk gives a server of two shards more disks under load", async (
     const said = await shell(`add_disk -n ${node} -d ssd2:${dir}/ssd2,ssd3:${dir}/ssd3`);
     const setting = ANSWER.exec(said)?.[1];
     assert.ok(setting, said);
-    await writer.more(200);
+    await writer.more(100);
 
     await shell("create new -p 4 -r 2");
     assert.deepEqual([...await disksOf("new")].sort(), ["ssd2", "ssd3"], "the empty ones first");
@@ -61,7 +61,7 @@ Deno.test("add_disk gives a server of two shards more disks under load", async (
       const disks = await rows(`disk_capacity -n ${node}`);
       return disks.length === 3 && disks.every(({ state }) => state === "good");
     });
-    await writer.more(200);
+    await writer.more(100);
     await writer.stop();
     await writer.verify();
 

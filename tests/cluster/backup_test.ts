@@ -2,11 +2,11 @@
 // leader die; what is unchanged costs next to nothing; and each backup goes without harm to the others.
 
 import assert from "node:assert/strict";
-import { setTimeout as delay } from "node:timers/promises";
 import { type BackupInfo, type Cluster, openCluster, StoreError } from "../../src/client/mod.ts";
 import { makeStore } from "../support/backup_store.ts";
 import { type TestCluster, withCluster } from "../support/harness.ts";
 import { waitFor } from "../support/wait.ts";
+import { pace } from "../support/pace.ts";
 
 const WAIT_MS = 180_000;
 const PARTITIONS = 4;
@@ -53,7 +53,7 @@ function write(client: Cluster): () => Promise<number> {
     for (let i = 1;; i++) {
       await table.set(`late${i % 50}`, "n", `${i}`);
       if (isOver) return i;
-      await delay(10);
+      await pace();
     }
   })();
   return () => {
@@ -85,7 +85,9 @@ Deno.test("Tables are backed up while they are written and servers die, and each
     const { backups, restores } = client.admin;
     try {
       const random = () => crypto.getRandomValues(new Uint8Array(VALUE_BYTES));
-      for (let i = 0; i < ROWS; i++) await client.table("t").set(`h${i}`, "s", random());
+      await Promise.all(
+        Array.from({ length: ROWS }, (_, i) => client.table("t").set(`h${i}`, "s", random())),
+      );
 
       const stop = write(client);
       const first = await backups.start({ store: "here", tables: ["t"] });

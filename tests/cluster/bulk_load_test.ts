@@ -2,7 +2,6 @@
 // there, later writes win, and a set that is damaged changes nothing. docs/develop/bulk-load.md, "Loading".
 
 import assert from "node:assert/strict";
-import { setTimeout as delay } from "node:timers/promises";
 import { fromUtf8 } from "../../src/base/bytes.ts";
 import { type Cluster, openCluster, StoreError, type Table } from "../../src/client/mod.ts";
 import type { LoadStatus } from "../../src/client/mod.ts";
@@ -11,6 +10,7 @@ import { makeSet, type SetRow } from "../support/bulk_set.ts";
 import { type TestCluster, withCluster } from "../support/harness.ts";
 import { waitFor } from "../support/wait.ts";
 import { coded } from "../support/errors.ts";
+import { pace } from "../support/pace.ts";
 
 const WAIT_MS = 90_000;
 const PARTITIONS = 4;
@@ -59,7 +59,7 @@ class Clients {
       const before = performance.now();
       await work(i % COUNTERS).catch((error) => this.errors.push(error));
       took(performance.now() - before);
-      await delay(25);
+      await pace();
     }
   }
 

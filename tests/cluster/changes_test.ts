@@ -3,13 +3,13 @@
 // is what the table has.
 
 import assert from "node:assert/strict";
-import { setTimeout as delay } from "node:timers/promises";
 import { fromUtf8 } from "../../src/base/bytes.ts";
 import { type Cluster, openCluster, StoreError, type Table } from "../../src/client/mod.ts";
 import { type TestCluster, withCluster } from "../support/harness.ts";
 import { withProxy } from "../support/proxy.ts";
 import { waitFor } from "../support/wait.ts";
 import { sharedCluster } from "../support/shared_cluster.ts";
+import { atFullSpeed, pace } from "../support/pace.ts";
 
 const WAIT_MS = 90_000;
 const KEYS = 60;
@@ -34,7 +34,7 @@ class Counters {
         const key = `k${i}`;
         await this.#table.set(key, "n", String(round));
         this.last.set(key, round);
-        await delay(15);
+        await pace();
         if ((round + i) % 7 !== 0) continue;
         await this.#table.del(key, "n");
         this.last.set(key, -round);
@@ -72,7 +72,7 @@ class Follower {
     while (!this.#isOver) {
       this.starts++;
       // Other lengths each time, so that it ends in the middle of mutations, partitions and answers.
-      let left = 1 + (this.starts * 97) % 700;
+      let left = 1 + (this.starts * 97) % 300;
       const options = { from: this.position, progressMs: 100, old: true };
       for await (const change of this.#table.changes(options)) {
         this.position = change.position;
@@ -159,7 +159,7 @@ async function followed(cluster: TestCluster, story: (client: Cluster) => Promis
     await follower.begun;
     const counters = new Counters(table);
     await story(client);
-    await waitFor(() => follower.starts > 5 && follower.changes > 1000);
+    await atFullSpeed(waitFor(() => follower.starts > 5 && follower.changes > 1000));
     await counters.stop();
     await follower.end(counters.last);
     const rows = new Map<string, number>();

@@ -2,7 +2,6 @@
 // long the other one is away. docs/internals/duplication.md.
 
 import assert from "node:assert/strict";
-import { setTimeout as delay } from "node:timers/promises";
 import { fromUtf8 } from "../../src/base/bytes.ts";
 import { systemClock } from "../../src/base/clock.ts";
 import { type Cluster, openCluster } from "../../src/client/mod.ts";
@@ -17,6 +16,7 @@ import { differingRows } from "../support/differing_rows.ts";
 import { type TestCluster, withCluster } from "../support/harness.ts";
 import { Front } from "../support/redis_front.ts";
 import { waitFor } from "../support/wait.ts";
+import { pace } from "../support/pace.ts";
 
 const WAIT_MS = 180_000;
 const CALL = { timeoutMs: 30_000 };
@@ -148,7 +148,7 @@ Deno.test("Two clusters: a follower has what was there, and what is written whil
         if (i % 3 === 0) await orders.del(hashKey, sortKey);
         else if (i % 7 === 0) await orders.incr(hashKey, "count");
         else await orders.set(hashKey, sortKey, `${writer}/${i}`);
-        await delay(20);
+        await pace();
       }
     };
     const writing = Promise.all([0, 1, 2, 3].map(write));
@@ -177,7 +177,7 @@ Deno.test("Two clusters: what a follower missed for too long is compared, and wr
     await east.cluster.killAll();
     const value = "x".repeat(20_000);
     for (let i = 0; i < 400; i++) await orders.set(`big${i % 10}`, `${i % 30}`, `${value}${i}`);
-    for (let i = 0; i < 250; i++) await orders.del(`old${i % 50}`, `${i}`);
+    await Promise.all(Array.from({ length: 250 }, (_, i) => orders.del(`old${i % 50}`, `${i}`)));
     const isLate = async () => (await west.streams()).some(({ lagMs }) => lagMs > 0);
     await waitFor("the lag of a stream without answers grows", isLate, { timeoutMs: WAIT_MS });
     // From there on the alarm PegasusDupLags counts.
@@ -253,7 +253,7 @@ Deno.test("Two clusters: a paused stream goes on after a crash, leads move below
     };
     await regions.change(TABLE, 1, "pause");
     await write(60);
-    for (let i = 0; i < 100; i++) await orders.del(`old${i % 50}`, `${i}`);
+    await Promise.all(Array.from({ length: 100 }, (_, i) => orders.del(`old${i % 50}`, `${i}`)));
     // A member writes its own log a moment after the shared one.
     const areKept = () => Math.min(...logBytes(west)) > 1_000_000;
     await waitFor(() => `All members keep the log: ${logBytes(west)}`, areKept, {
@@ -268,7 +268,7 @@ Deno.test("Two clusters: a paused stream goes on after a crash, leads move below
 
     let isOver = false;
     const writing = (async () => {
-      for (let i = 0; !isOver; i++) await orders.incr(`count${i % 20}`, "n").then(() => delay(5));
+      for (let i = 0; !isOver; i++) await orders.incr(`count${i % 20}`, "n").then(pace);
     })();
     await moveLeads(west);
     await moveLeads(east);
@@ -301,10 +301,10 @@ Deno.test("Two clusters: rows that a follower lacks are found, and mended while 
       await first.createTable(TABLE, 2, 2);
       await second.createTable(TABLE, 4, 2);
       const [ours, theirs] = [west.table(TABLE), east.table(TABLE)];
-      for (let i = 0; i < 300; i++) {
+      await Promise.all(Array.from({ length: 300 }, async (_, i) => {
         await ours.set(`h${i}`, "s", `${i}`);
         if (i !== 1) await theirs.set(`h${i}`, "s", i === 2 ? "strange" : `${i}`);
-      }
+      }));
       await theirs.set("strange", "s", "v");
       const { regions } = west.admin;
       await regions.add("west", 1, [], true);

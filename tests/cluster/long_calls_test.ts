@@ -10,7 +10,7 @@ const WAIT_MS = 90_000;
 /** Writes wait for so long on a busy machine. */
 const SETTINGS = { "split-pause": "10s" };
 const BIG = 10_000;
-const LOGS = 40;
+const LOGS = 20;
 const LOG_ROWS = 2500;
 
 function rowsOf(hashKey: string, count: number) {

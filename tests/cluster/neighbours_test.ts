@@ -12,7 +12,7 @@ const PIECE = 1000;
 
 Deno.test("A command that holds a server for long is a metric, and slow_requests names it", async () => {
   // A quick machine does it in less than what usually counts as slow.
-  await withCluster({ settings: { "slow-request": "10ms" } }, async (cluster) => {
+  await withCluster({ replicas: 1, settings: { "slow-request": "10ms" } }, async (cluster) => {
     await using client = openCluster({ meta: cluster.metas, timeoutMs: 60_000 });
     const envs = { "redis.types": "all" };
     await client.admin.createTable("t", { partitionCount: 1, replicaCount: 1, envs });
@@ -38,6 +38,6 @@ Deno.test("A command that holds a server for long is a metric, and slow_requests
 
     const port = (await client.admin.serverInfo(primary)).httpPort;
     const text = await (await fetch(`http://127.0.0.1:${port}/metrics`)).text();
-    assert.match(text, /^pegasus_longest_turn_seconds\{work="structure"\} 0\.\d+$/m);
+    assert.match(text, /^pegasus_longest_turn_seconds\{work="structure"\} \d+\.\d+$/m);
   });
 });

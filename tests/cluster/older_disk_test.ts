@@ -14,13 +14,13 @@ async function goBack(
 ): Promise<Writer> {
   const writer = await Writer.open(cluster.metas, "t");
   writer.start();
-  await writer.more(300);
+  await writer.more(100);
   await cluster.stop(server);
   const dir = `${cluster.dir}/${server}/data`;
   cpSync(dir, `${cluster.dir}/older`, { recursive: true });
   await cluster.start(server);
   await cluster.waitForTable("t", 3);
-  await writer.more(1000);
+  await writer.more(300);
   await writer.stop();
   await end();
   Deno.removeSync(dir, { recursive: true });

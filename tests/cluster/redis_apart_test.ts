@@ -6,6 +6,7 @@ import { RawClient } from "../unit/redis/gateway/raw_client.ts";
 import { withCluster } from "../support/harness.ts";
 import { Front } from "../support/redis_front.ts";
 import { waitFor } from "../support/wait.ts";
+import { atFullSpeed, pace } from "../support/pace.ts";
 
 const TYPES = new Map([["redis.types", "all"]]);
 const WAIT_MS = 60_000;
@@ -175,7 +176,7 @@ class Traffic {
 
   async #repeat(work: (client: RawClient) => Promise<void>): Promise<void> {
     using client = await RawClient.connect(this.#address);
-    while (!this.#isOver) await work(client);
+    while (!this.#isOver) await work(client).then(pace);
   }
 
   #set(): Promise<void> {
@@ -220,7 +221,7 @@ class Traffic {
     const goal = Object.values(done).map((one) => one + count);
     const isThere = () => Object.values(done).every((one, i) => one >= goal[i]!);
     const isDone = waitFor(() => `only ${JSON.stringify(done)}`, isThere);
-    assert.ok(await Promise.race([isDone, this.all]), `only ${JSON.stringify(done)}`);
+    assert.ok(await atFullSpeed(Promise.race([isDone, this.all])), `only ${JSON.stringify(done)}`);
   }
 
   async stop(): Promise<void> {

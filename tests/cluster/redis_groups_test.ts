@@ -7,8 +7,9 @@ import { RawClient } from "../unit/redis/gateway/raw_client.ts";
 import { backUp, makeStore, restore } from "../support/backup_store.ts";
 import { withCluster } from "../support/harness.ts";
 import { Front } from "../support/redis_front.ts";
+import { rounds } from "../support/soak.ts";
 
-const ENTRIES = 600;
+const ENTRIES = rounds(300);
 /** Of its entries each consumer acknowledges all but every so many-th. */
 const LEFT = 5;
 
@@ -46,13 +47,13 @@ Deno.test("a group gives each entry once, across a killed server and a split, un
     const consumers = ["a", "b", "c", "d"].map((name, i) => consume(name, i % 2 ? here : there));
     await using pegasus = openCluster({ meta: cluster.metas, cluster: "test" });
     for (let i = 1; i <= ENTRIES; i++) {
-      if (i === 150) {
+      if (i === ENTRIES / 4) {
         const { partitions } = await pegasus.admin.tableConfig("t");
         const leads = (name: string) =>
           partitions.some(({ primary }) => primary === cluster.addressOf(name));
         await cluster.kill(["r1", "r2", "r3"].find(leads)!);
       }
-      if (i === 300) {
+      if (i === ENTRIES / 2) {
         await cluster.startAll();
         await cluster.waitForTable("t", 3);
         await pegasus.admin.splitTable("t", "start", 4);
@@ -72,13 +73,16 @@ Deno.test("a group gives each entry once, across a killed server and a split, un
     const summary = await producer.say("XPENDING s g");
     const [first, last] = [claimed[0], claimed.at(-1)].map((number) => `${number}-0`);
     assert.ok(summary.startsWith(`*4 :${claimed.length} $${first!.length} ${first} `), summary);
-    assert.ok(summary.endsWith(` ${last} *1 *2 $1 e $3 ${claimed.length}`), summary);
+    assert.ok(
+      summary.endsWith(` ${last} *1 *2 $1 e $${`${claimed.length}`.length} ${claimed.length}`),
+      summary,
+    );
   });
 });
 
 /** Streams in several partitions. */
 const STREAMS = ["s1", "s2", "s3", "s4", "s5"];
-const EACH = 60;
+const EACH = rounds(24);
 
 /** "stream number" of each entry in a reply. */
 function sourcesIn(reply: string): string[] {
@@ -130,8 +134,8 @@ Deno.test("clients wait for streams in several partitions, across a killed serve
     const clients = [consume("a", here), consume("b", there), read(here), read(there)];
     await using pegasus = openCluster({ meta: cluster.metas, cluster: "test" });
     for (let i = 1; i <= EACH; i++) {
-      if (i === 20) await cluster.kill("r1");
-      if (i === 40) {
+      if (i === EACH / 3) await cluster.kill("r1");
+      if (i === 2 * EACH / 3) {
         await cluster.startAll();
         await cluster.waitForTable("t", 3);
         await pegasus.admin.splitTable("t", "start", 8);

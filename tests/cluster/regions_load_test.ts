@@ -101,7 +101,9 @@ Deno.test("a table that lives in two clusters takes sets in, and both have them"
           await using east = openCluster({ meta: there.metas, timeoutMs: WAIT_MS });
           await here.createTable(TABLE, PARTITIONS, 2);
           const table = west.table(TABLE);
-          for (let i = 0; i < 200; i++) await table.set(`user${i}`, "f", "before");
+          await Promise.all(
+            Array.from({ length: 200 }, (_, i) => table.set(`user${i}`, "f", "before")),
+          );
           await table.set("before", "f", "kept");
           await west.admin.regions.add("west", 1, [], true);
           await west.admin.regions.add("east", 2, there.metas);

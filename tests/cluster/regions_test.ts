@@ -44,7 +44,7 @@ async function refuses({ client }: Region): Promise<void> {
 async function share(west: Region, east: Region): Promise<void> {
   await west.processes.createTable(TABLE, 4, 2);
   const table = west.client.table(TABLE);
-  for (let i = 0; i < 100; i++) await table.set(`before${i}`, "s", "v");
+  await Promise.all(Array.from({ length: 100 }, (_, i) => table.set(`before${i}`, "s", "v")));
   const { regions } = west.client.admin;
   await regions.add("west", 1, [], true);
   await regions.add("east", 2, east.processes.metas);

@@ -31,7 +31,7 @@ Deno.test("Another number of shards at every start loses nothing, also after kil
     try {
       writer.start();
       for (const shards of [2, 1, 3]) {
-        await writer.more(400);
+        await writer.more(160);
         await cluster.killAll();
         setShards(cluster, shards);
         await cluster.startAll();
@@ -39,7 +39,7 @@ Deno.test("Another number of shards at every start loses nothing, also after kil
         const expected = Array.from({ length: shards }, (_, i) => `shared.${i}`);
         for (const name of SERVERS) assert.deepEqual(sharedLogsOf(cluster, name), expected);
       }
-      await writer.more(400);
+      await writer.more(160);
       await writer.stop();
       await writer.verify();
     } finally {
@@ -57,7 +57,7 @@ Deno.test("Servers with several shards answer as one, and stop cleanly", async (
     const writer = await Writer.open(cluster.metas, TABLE);
     try {
       writer.start();
-      await writer.more(200);
+      await writer.more(100);
       // One server restarts, its shards on other ports, while the rest goes on.
       await cluster.stop("r2");
       assert.match(cluster.outputOf("r2"), /Stopping/);

@@ -4,7 +4,6 @@
 // meta's store is lost, and rebuilt from what the servers hold.
 
 import assert from "node:assert/strict";
-import { setTimeout as delay } from "node:timers/promises";
 import { existsSync } from "node:fs";
 import { fromUtf8 } from "../../src/base/bytes.ts";
 import { type Cluster, openCluster, StoreError, type Table } from "../../src/client/mod.ts";
@@ -13,6 +12,7 @@ import { openOffline, rowsIn } from "../../roles/offline/offline.ts";
 import { type TestCluster, withCluster } from "../support/harness.ts";
 import { SERVERS } from "../support/stored_rows.ts";
 import { waitFor } from "../support/wait.ts";
+import { atFullSpeed, pace } from "../support/pace.ts";
 
 const WAIT_MS = 90_000;
 const KEYS = 200;
@@ -41,7 +41,7 @@ class Writers {
       } catch (error) {
         this.errors.push(error);
       }
-      await delay(25);
+      await pace();
     }
   }
 
@@ -107,7 +107,9 @@ Deno.test("A table is split while it is written and servers die: each increment 
       const client = openCluster({ meta: cluster.metas, timeoutMs: WAIT_MS });
       const table = client.table("t");
       try {
-        for (let i = 0; i < KEYS; i++) await table.set(`k${i}`, "fixed", `${i}`);
+        await Promise.all(
+          Array.from({ length: KEYS }, (_, i) => table.set(`k${i}`, "fixed", `${i}`)),
+        );
         const writers = new Writers(table);
         for (const [to, victim] of [[2, "r2"], [4, "m1"], [COUNT, "r3"]] as const) {
           const growing = split(client, to);
@@ -118,9 +120,9 @@ Deno.test("A table is split while it is written and servers die: each increment 
         }
         // As a program that makes its table whenever it starts.
         await client.admin.createTable("t", { partitionCount: 1 });
+        await atFullSpeed(waitFor("Every key is written", () => writers.done.size === KEYS));
         await writers.stop();
         assert.deepEqual(writers.errors, []);
-        assert(writers.done.size === KEYS, "Every key was written meanwhile");
         for (const [key, count] of writers.done) {
           assert.equal(fromUtf8((await table.get(key, "n"))!), `${count}`, key);
         }

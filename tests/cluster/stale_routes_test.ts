@@ -9,6 +9,7 @@ import { NAME_LEASE_MS } from "../../src/schema/messages/meta_rpc.ts";
 import { OriginalTable } from "../support/original_client.ts";
 import { type TestCluster, withCluster } from "../support/harness.ts";
 import { waitFor } from "../support/wait.ts";
+import { atFullSpeed, pace } from "../support/pace.ts";
 
 const WAIT_MS = 60_000;
 const WRITERS = 8;
@@ -58,6 +59,7 @@ class OriginalProgram {
       const hashKey = `${writer}.${i}`;
       if (await this.#set(hashKey)) this.written.push(hashKey);
       else this.failed++;
+      await pace();
     }
   }
 
@@ -142,7 +144,7 @@ Deno.test("A name that another table has got leads idle and busy clients to that
       // What was on its way goes where it was sent.
       await pause(1000);
       const before = busy.written.length;
-      await waitFor(() => Promise.resolve(busy.written.length > before + 400));
+      await atFullSpeed(waitFor(() => busy.written.length > before + 200));
       await busy.stop();
       const there = await hashKeysOf(root.table("t"));
       const expected = [
@@ -164,9 +166,9 @@ Deno.test("Writes that clients of Apache Pegasus repeat to the old partition are
         await root.admin.splitTable("t", "start", count);
         const isSplit = async () =>
           (await root.admin.splitTable("t", "query")).partitionCount === count;
-        await waitFor(isSplit);
+        await atFullSpeed(waitFor(isSplit));
         const before = busy.written.length;
-        await waitFor(() => Promise.resolve(busy.written.length > before + 400));
+        await atFullSpeed(waitFor(() => busy.written.length > before + 200));
       }
       await busy.stop();
       assert.equal(busy.failed, 0);

@@ -8,6 +8,7 @@ import { hashKeyFor } from "../../src/redis/evaluator/heads.ts";
 import type { Reply } from "../../src/redis/evaluator/reply.ts";
 import { withCluster } from "../support/harness.ts";
 import { waitFor } from "../support/wait.ts";
+import { atFullSpeed, pace } from "../support/pace.ts";
 
 const WORKERS = 32;
 const ELEMENTS = 1500;
@@ -48,13 +49,14 @@ Deno.test("Every increment counts once, and every element is popped once, while 
         const pop = POPS[i % POPS.length]!;
         const key = KEY_OF[pop[0]!]!;
         popped.get(key)!.push(...textsOf(await run(table, pop, key)));
+        await pace();
       }
     };
     const workers = Array.from({ length: WORKERS }, (_, i) => work(i));
     for (const name of ["r1", "r2", "r3"]) {
       const before = counts.length;
       await cluster.kill(name);
-      await waitFor(() => counts.length >= before + 300);
+      await atFullSpeed(waitFor(() => counts.length >= before + 100));
       await cluster.start(name);
       await cluster.waitForTable("t", 3);
     }

@@ -51,7 +51,9 @@ async function drill(west: Region, east: Region, north: Region, behind: Cluster)
   await regions.add("east", 2, east.processes.metas);
   await regions.add("north", 3, north.processes.metas);
   await west.processes.createTable(TABLE, 2, 1);
-  for (let i = 0; i < 100; i++) await west.client.table(TABLE).set(`before${i}`, "s", "v");
+  await Promise.all(
+    Array.from({ length: 100 }, (_, i) => west.client.table(TABLE).set(`before${i}`, "s", "v")),
+  );
   await regions.share(TABLE, "east", { remotePartitions: 4 });
   await regions.share(TABLE, "north");
   const all = [west, east, north];

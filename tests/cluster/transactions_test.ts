@@ -14,9 +14,10 @@ import { backUp, makeStore, restore } from "../support/backup_store.ts";
 import { withCluster } from "../support/harness.ts";
 import { waitFor } from "../support/wait.ts";
 import { sharedCluster } from "../support/shared_cluster.ts";
-import { Pace } from "../support/pace.ts";
 import { assertNames } from "../support/errors.ts";
 import { MAIN } from "../support/program.ts";
+import { atFullSpeed, hurry, pace } from "../support/pace.ts";
+import { rounds } from "../support/soak.ts";
 
 const TABLES = ["a", "b", "c"];
 const ACCOUNTS = 24;
@@ -50,7 +51,6 @@ async function openAccounts(client: Cluster): Promise<void> {
 class Bank {
   done = 0;
   unknown = 0;
-  readonly pace = new Pace(50);
   readonly errors: unknown[] = [];
   readonly #running: Promise<void>[];
   #isOver = false;
@@ -77,7 +77,7 @@ class Bank {
         else if (error.code === Err.CLOSED) return;
         else if (error.outcome === "unknown") this.unknown++;
       }
-      await this.pace.pause();
+      await pace();
     }
   }
 
@@ -105,25 +105,25 @@ Deno.test("Transfers between tables keep their sum through crashes, a split and 
         await waitFor(
           () => `only ${bank.done} of ${until} transfers`,
           () => {
-            for (const { pace } of [bank, vanishing]) pace.hurry();
+            hurry();
             return bank.done >= until;
           },
         );
         assert.equal(sumOf(await balances(client)), ACCOUNTS * FIRST);
       };
-      await more(50);
+      await more(rounds(20));
       // What it had locked is settled or given up by the servers.
       const stopped = vanishing.stop();
       await others[1]!.close();
       await stopped;
-      await more(50);
+      await more(rounds(20));
       await client.admin.splitTable("b", "start", 4);
-      await more(50);
+      await more(rounds(20));
       await cluster.kill("r1");
-      await more(50);
+      await more(rounds(20));
       await cluster.start("r1");
       for (const table of TABLES) await cluster.waitForTable(table, 3);
-      await more(50);
+      await more(rounds(20));
       await bank.stop();
       assert.deepEqual([...bank.errors, ...vanishing.errors], []);
       assert.equal(sumOf(await balances(client)), ACCOUNTS * FIRST);
@@ -205,10 +205,9 @@ Deno.test("A backup of several tables has every transfer as a whole", async () =
     try {
       await openAccounts(client);
       const bank = new Bank(client, 4);
-      for (let round = 1; round <= 3; round++) {
+      for (let round = 1; round <= rounds(2); round++) {
         const before = bank.done;
-        const fullSpeed = setInterval(() => bank.pace.hurry(), 50);
-        const backup = await backUp(cluster, TABLES).finally(() => clearInterval(fullSpeed));
+        const backup = await atFullSpeed(backUp(cluster, TABLES));
         assert.ok(bank.done > before, "nothing was moved meanwhile");
         let sum = 0;
         for (const table of TABLES) {

@@ -15,6 +15,7 @@ import {
 } from "../support/previous_version.ts";
 import { needs } from "../support/requirements.ts";
 import { waitFor } from "../support/wait.ts";
+import { pace } from "../support/pace.ts";
 
 const ROWS = 200;
 
@@ -38,7 +39,7 @@ class Counter {
       } catch {
         this.unknown++;
       }
-      await new Promise((resolve) => setTimeout(resolve, 20));
+      await pace();
     }
   }
 

@@ -2,7 +2,6 @@
 // writes notices, and who is revoked goes within seconds.
 
 import assert from "node:assert/strict";
-import { setTimeout as delay } from "node:timers/promises";
 import tls from "node:tls";
 import { makeAuthority, makeCertificate } from "../../roles/tools/onebox/certificates.ts";
 import { type Cluster, Err, openCluster, type StoreError } from "../../src/client/mod.ts";
@@ -13,6 +12,7 @@ import { revoke } from "../support/revocation_list.ts";
 import { type TestCluster, withCluster } from "../support/harness.ts";
 import { waitFor } from "../support/wait.ts";
 import { needs } from "../support/requirements.ts";
+import { pace } from "../support/pace.ts";
 
 const SECRET = "8f1d0a4be20c47d1a97b";
 
@@ -125,7 +125,7 @@ Deno.test(
             const writing = (async () => {
               for (; !isOver; written++) {
                 await client.table("t").set(`h${written % 100}`, "s", "v");
-                await delay(10);
+                await pace();
               }
             })();
             await during();
@@ -167,7 +167,7 @@ Deno.test(
         const writing = (async () => {
           for (; !isOver; written++) {
             await ada.table("t").set(`h${written % 100}`, "s", "v");
-            await delay(10);
+            await pace();
           }
         })();
         await eve.table("t").set("eve", "s", "v");

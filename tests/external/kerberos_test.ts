@@ -2,7 +2,6 @@
 // keytabs, and a program whose tickets end while it writes.
 
 import assert from "node:assert/strict";
-import { setTimeout as delay } from "node:timers/promises";
 import { Err, openCluster, StoreError } from "../../src/client/mod.ts";
 import { clientDialSecurity } from "../../src/rpc/identity/security.ts";
 import { CLUSTER_USER } from "../../src/schema/access.ts";
@@ -11,6 +10,7 @@ import { type TestCluster, withCluster } from "../support/harness.ts";
 import { needs } from "../support/requirements.ts";
 import { waitFor } from "../support/wait.ts";
 import { MAIN } from "../support/program.ts";
+import { pace } from "../support/pace.ts";
 
 const SECRET = "8f1d0a4be20c47d1a97b";
 const SERVICE = "pegasus/db.test";
@@ -60,7 +60,7 @@ async function checkRenewal(cluster: TestCluster, keytab: string): Promise<void>
     while (!isOver) {
       await table.incr(`counter${i}`, "n", 1n);
       sent++;
-      await delay(20);
+      await pace();
     }
     return { key: `counter${i}`, sent };
   });

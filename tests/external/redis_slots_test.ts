@@ -149,7 +149,7 @@ async function checkCounters(cluster: TestCluster, partitions: number): Promise<
   const first = new RegExp(`^\\*${partitions} \\*3 :0 :${16_384 / partitions - 1} `);
   const isKnown = async () => first.test(await any.say("CLUSTER SLOTS"));
   await waitFor(() => `expected ${partitions} ranges of slots`, isKnown, { intervalMs: 100 });
-  for (let i = 0; i < 16; i++) assert.equal(await any.say(`GET n:${i}`), "$3 300");
+  for (let i = 0; i < 16; i++) assert.equal(await any.say(`GET n:${i}`), "$3 100");
   assert.equal(await any.say("DBSIZE"), ":16");
 }
 
@@ -161,7 +161,7 @@ Deno.test("a split halves the slots of every partition, and a restored table has
     await using client = openCluster({ meta: cluster.metas });
     const { admin } = client;
     const nodes = ["r1", "r2", "r3"].map((name) => redisOf(cluster, name).node);
-    const counts = Array.from({ length: 16 }, (_, i) => countTo(300, `n:${i}`, nodes));
+    const counts = Array.from({ length: 16 }, (_, i) => countTo(100, `n:${i}`, nodes));
     await admin.splitTable("t", "start", 16);
     const isSplit = async () => (await admin.splitTable("t", "query")).partitionCount === 16;
     await waitFor("the split does not end", isSplit, { timeoutMs: 120_000, intervalMs: 200 });
@@ -207,7 +207,7 @@ const run = async (name, client) => {
         done = Math.max(done, await client.incr(own));
         if (isOver) late++;
       } catch { open++; }
-      await new Promise((next) => setTimeout(next, 5));
+      await new Promise((next) => setTimeout(next, 50));
     }
     if (Number(await client.get(own)) !== done) wrong.push(own);
   }));

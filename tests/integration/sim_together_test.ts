@@ -9,11 +9,19 @@ import { runTogether } from "../sim/together/world.ts";
 const WANTED = ["judged.restore", "judged.shared"];
 const SEEDS_MAX = 30;
 
+const results = new Map();
+
+/** Tests share the first run of a seed. */
+function runOnce(seed) {
+  if (!results.has(seed)) results.set(seed, runTogether({ seed }));
+  return results.get(seed);
+}
+
 Deno.test("sim: each row is where its program was told that it is", async () => {
   const missing = new Set(WANTED);
   const seeds = Array.from({ length: SEEDS_MAX }, (_, i) => `together-${i + 1}`);
   for (const seed of seeds) {
-    const { failure, writes, coverage } = await runTogether({ seed });
+    const { failure, writes, coverage } = await runOnce(seed);
     assert.equal(failure, undefined, `seed ${seed}: ${failure}`);
     assert.ok(writes > 0);
     for (const name of WANTED) if (coverage.get(name) > 0) missing.delete(name);
@@ -39,10 +47,8 @@ Deno.test("sim: transactions show no impossible state beside expiry, scans and r
 });
 
 Deno.test("sim: equal seeds of everything at once give equal runs", async () => {
-  const [first, second] = [
-    await runTogether({ seed: "twice" }),
-    await runTogether({ seed: "twice" }),
-  ];
+  const seed = "together-1";
+  const [first, second] = [await runOnce(seed), await runTogether({ seed })];
   assert.equal(first.events, second.events);
   assert.deepEqual(first.coverage.entries(), second.coverage.entries());
 });

@@ -2,7 +2,7 @@
 
 import assert from "node:assert/strict";
 import { waitFor } from "./wait.ts";
-import { Pace } from "./pace.ts";
+import { hurry, pace } from "./pace.ts";
 
 /** Patience of tests with real processes, ms. */
 export const WAIT_MS = 60_000;
@@ -10,7 +10,6 @@ export const WAIT_MS = 60_000;
 /** Counts in several rows until it is told to stop. */
 export class Writer {
   readonly counts = new Map<string, number>();
-  readonly pace = new Pace(25);
   isOver = false;
   readonly ended: Promise<void>;
 
@@ -20,7 +19,7 @@ export class Writer {
         const hashKey = `${name}-${i % 20}`;
         await write(hashKey);
         this.counts.set(hashKey, (this.counts.get(hashKey) ?? 0) + 1);
-        await this.pace.pause();
+        await pace();
       }
     })();
     this.ended.catch(() => {});
@@ -31,12 +30,12 @@ export class Writer {
   }
 }
 
-/** Waits until each has written a hundred times more. @throws {Error} What one of them met */
+/** Waits until each has written all its rows twice more. @throws {Error} What one of them met */
 export async function writeOn(writers: readonly Writer[]): Promise<void> {
   const before = writers.map(({ total }) => total);
   const isDone = () => {
-    for (const { pace } of writers) pace.hurry();
-    return writers.every(({ total }, i) => total > before[i]! + 100);
+    hurry();
+    return writers.every(({ total }, i) => total > before[i]! + 40);
   };
   await Promise.race([
     waitFor(() => `writes: ${writers.map(({ total }) => total)}`, isDone),

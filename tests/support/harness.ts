@@ -12,6 +12,7 @@ import { SmallDisk } from "./small_disk.ts";
 import { waitFor } from "./wait.ts";
 import { reserveAddress } from "./ports.ts";
 import { MAIN } from "./program.ts";
+import { beforeFault } from "./pace.ts";
 
 /** What kind of cluster. */
 export interface ClusterOptions {
@@ -124,11 +125,13 @@ export class TestCluster {
 
   /** SIGKILL, as a crash. */
   async kill(name: string): Promise<void> {
+    await beforeFault();
     if (!(await this.#local.kill(name))) throw new Error(`"${name}" does not run`);
   }
 
   /** SIGTERM, and waits until the process is gone. */
   async stop(name: string): Promise<void> {
+    await beforeFault();
     if (!(await this.#local.stop(name))) throw new Error(`"${name}" does not run`);
   }
 
@@ -143,8 +146,9 @@ export class TestCluster {
   }
 
   /** SIGKILL to everything. */
-  killAll(): Promise<void> {
-    return this.#local.killAll();
+  async killAll(): Promise<void> {
+    await beforeFault();
+    await this.#local.killAll();
   }
 
   /** SIGTERM to everything, meta servers first. */

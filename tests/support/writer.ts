@@ -5,7 +5,7 @@ import assert from "node:assert/strict";
 import { setTimeout as delay } from "node:timers/promises";
 import { fromUtf8 } from "../../src/base/bytes.ts";
 import { type Cluster, openCluster, StoreError, type Table } from "../../src/client/mod.ts";
-import { Pace } from "./pace.ts";
+import { hurry, pace } from "./pace.ts";
 
 /** One loop per worker, each over its own keys, in order. */
 export class Writer {
@@ -19,7 +19,6 @@ export class Writer {
   #running: Promise<void>[] = [];
   #stopping = false;
   #lastOk = 0;
-  readonly #pace = new Pace(60);
   acknowledgements = 0;
   unknown = 0;
   /** Longest time between two acknowledgements, ms. */
@@ -53,7 +52,7 @@ export class Writer {
     const end = performance.now() + 60_000;
     while (this.acknowledgements < goal) {
       assert(performance.now() < end, `Only ${this.acknowledgements} of ${goal} writes after 60 s`);
-      this.#pace.hurry();
+      hurry();
       await delay(5);
     }
   }
@@ -62,7 +61,7 @@ export class Writer {
     for (let round = 1; !this.#stopping; round++) {
       for (let k = 0; k < 10 && !this.#stopping; k++) {
         await this.#write(`w${worker}-${k}`, round);
-        await this.#pace.pause();
+        await pace();
       }
     }
   }

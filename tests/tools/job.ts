@@ -8,6 +8,9 @@ import { BUNDLE_VARIABLE } from "../support/program.ts";
 const PERMISSIONS = ["read", "write", "net", "env", "sys", "ffi", "run"]
   .map((name) => `--allow-${name}`);
 
+/** Jobs run in parallel, so helper threads of the garbage collector only add work. */
+const V8_FLAGS = "--v8-flags=--min-semi-space-size=16,--no-parallel-scavenge";
+
 export interface Counts {
   passed: number;
   failed: number;
@@ -90,7 +93,7 @@ function countsIn(output: string): Counts {
 export async function runJob(job: Job, options: JobOptions): Promise<JobResult> {
   const mark = `TEST_JOB_${crypto.randomUUID().slice(0, 8)}`;
   const report = Deno.makeTempFileSync({ prefix: "pegasus-junit-" });
-  const flags = ["--no-check", "--no-prompt", `--junit-path=${report}`, ...PERMISSIONS];
+  const flags = ["--no-check", "--no-prompt", V8_FLAGS, `--junit-path=${report}`, ...PERMISSIONS];
   const child = new Deno.Command(Deno.execPath(), {
     args: ["test", ...flags, ...options.flags, ...job.files],
     cwd: ROOT,

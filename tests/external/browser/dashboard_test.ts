@@ -8,6 +8,7 @@ import { PICTURES, withBrowser } from "../../support/browser.ts";
 import { type TestCluster, withCluster } from "../../support/harness.ts";
 import { needs } from "../../support/requirements.ts";
 import { waitFor } from "../../support/wait.ts";
+import { pace } from "../../support/pace.ts";
 
 function httpOf(cluster: TestCluster, name: string): string {
   return `http://${cluster.httpOf(name)}`;
@@ -36,7 +37,7 @@ function load(table: Table): () => Promise<void> {
     for (let i = 0; !stopped; i = (i + 1) % 1000) {
       const work = [table.set(`h${i}`, "s", `v${i}`), table.get(`h${i}`, "s")];
       await Promise.allSettled([...work, table.get(`h${i + 1}`, "s")]);
-      await new Promise((resolve) => setTimeout(resolve, 5));
+      await pace();
     }
   };
   const running = run();

@@ -73,6 +73,8 @@ async function nodeProject(dir: string): Promise<void> {
     lib: ["ES2023", "ESNext.Disposable"],
     types: ["node"],
     strict: true,
+    // install_test.ts checks the declarations themselves.
+    skipLibCheck: true,
     noUncheckedIndexedAccess: true,
   };
   write("tsconfig.json", JSON.stringify({ compilerOptions, include: ["*.ts"] }));

@@ -8,6 +8,7 @@ import type { TestCluster } from "../harness.ts";
 import { waitFor } from "../wait.ts";
 import { ThriftClient } from "./client.ts";
 import { nowSeconds } from "./protocol.ts";
+import { atFullSpeed, pace } from "../pace.ts";
 
 export const DENY = "replica.deny_client_request";
 /** Real servers need up to 30 s to spread a setting, and about as long for a failover. */
@@ -97,14 +98,14 @@ class Application {
           expiry,
         );
         await this.write("hot", `${writer}`, `${i}`);
-        await new Promise((resolve) => setTimeout(resolve, 30));
+        await pace();
       }
     });
   }
 
   async progress(): Promise<void> {
     const goal = this.writes + 40;
-    await waitFor("clients write", () => this.writes >= goal, WAIT);
+    await atFullSpeed(waitFor("clients write", () => this.writes >= goal, WAIT));
   }
 
   async stop(): Promise<void> {
