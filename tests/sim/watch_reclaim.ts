@@ -6,9 +6,7 @@
 import { EMPTY, equalBytes, toHex } from "../../src/base/bytes.ts";
 import { Err } from "../../src/base/errors.ts";
 import { isLeftOver } from "../../src/redis/evaluator/heads.ts";
-import { decode } from "../../src/schema/codec/codec.ts";
 import { decodeKey, encodeKey, isUserKey } from "../../src/schema/key_format.ts";
-import { openTransactions } from "../../src/schema/messages/transaction_records.ts";
 import {
   isExpired,
   isTombstone,
@@ -17,7 +15,7 @@ import {
   userDataOf,
 } from "../../src/schema/value_format.ts";
 import { ROLE_KEY } from "../../storage/rows/dup_rows.ts";
-import { OPEN_KEY } from "../../storage/rows/locks.ts";
+import { lockedKey } from "../../storage/rows/locks.ts";
 import type { WriteOp } from "../../storage/rows/write_op.ts";
 import { Violation } from "./env.ts";
 import { keyText } from "./model_rows.ts";
@@ -64,9 +62,8 @@ function stateOf(key: Uint8Array, op: Reclaim, rows: Rows, now: number) {
   const garbage = (state: string) => ({ state, isNeeded: false });
   const stored = rows(key)!;
   const { hashKey, sortKey } = decodeKey(key)!;
-  const open = rows(OPEN_KEY);
-  const locks = open === undefined ? [] : decode(openTransactions, open, "open").locks;
-  if (locks.some((lock) => equalBytes(lock.hashKey, hashKey))) return needed("locked");
+  // The list of all locks is written only once per mutation, so it is not accurate between its writes.
+  if (rows(lockedKey(hashKey)) !== undefined) return needed("locked");
   if (!isExpired(stored, now)) {
     const head = rows(encodeKey(hashKey, EMPTY));
     const liveHead = head === undefined || isExpired(head, now) ? undefined : userDataOf(head);
