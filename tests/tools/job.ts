@@ -1,6 +1,7 @@
 // Runs test files in one `deno test` process and reads its report. When a job ends, for whatever reason, no process that
 // its tests started is left. Those processes are recognized by an environment variable that they inherit.
 
+import { pathToFileURL } from "node:url";
 import { type Job, ROOT, usesBundle } from "./tiers.ts";
 import { CACHE_VARIABLE } from "../support/run_cache.ts";
 import { BUNDLE_VARIABLE } from "../support/program.ts";
@@ -90,12 +91,27 @@ function countsIn(output: string): Counts {
   return { passed: count("passed"), failed: count("failed"), skipped: count("ignored") };
 }
 
+/** Deno gives each test file its own isolate. One entry module lets the files of a job load and compile their imports once. */
+function entryOf({ files }: Job, dir: string): string {
+  if (files.length === 1) return files[0]!;
+  const entry = Deno.makeTempFileSync({ dir, suffix: "_test.js" });
+  const imports = files.map((file) => `await import("${pathToFileURL(ROOT + file)}");\n`);
+  Deno.writeTextFileSync(entry, imports.join(""));
+  return entry;
+}
+
 export async function runJob(job: Job, options: JobOptions): Promise<JobResult> {
   const mark = `TEST_JOB_${crypto.randomUUID().slice(0, 8)}`;
   const report = Deno.makeTempFileSync({ prefix: "pegasus-junit-" });
   const flags = ["--no-check", "--no-prompt", V8_FLAGS, `--junit-path=${report}`, ...PERMISSIONS];
   const child = new Deno.Command(Deno.execPath(), {
-    args: ["test", ...flags, ...options.flags, ...job.files],
+    args: [
+      "test",
+      "--config=deno.json",
+      ...flags,
+      ...options.flags,
+      entryOf(job, options.cacheDir),
+    ],
     cwd: ROOT,
     env: { [mark]: "1", [CACHE_VARIABLE]: options.cacheDir, ...fastStart(job, options.bundle) },
     stdin: "null",

@@ -6,21 +6,20 @@ import { fileURLToPath } from "node:url";
 export const ROOT = fileURLToPath(new URL("../../", import.meta.url));
 
 export const TIERS: Readonly<Record<string, readonly string[]>> = {
-  default: ["tests/lint", "tests/smoke", "tests/unit", "tests/conformance", "tests/scenario"],
+  default: ["tests/lint", "tests/smoke", "tests/conformance", "tests/unit", "tests/scenario"],
   cluster: ["tests/cluster", "tests/integration"],
   external: ["tests/external"],
   long: ["tests/long"],
 };
 
-/** Files in these folders share a process, because loading their modules takes longer than most of them run. */
+/** Files in these folders share an isolate, because loading their modules takes longer than most of them run. */
 const BATCHED = /^tests\/(unit|conformance)\b/;
-const BATCH_FILES_MAX = 8;
+const BATCH_FILES_MAX = 16;
 
 /** These take a minute or more. They start first, so that no core is idle while the last of them ends. */
 const LONGEST = [
   "external/packaging/compiled",
   "cluster/duplication",
-  "external/parquet_readers",
   "integration/region_driver",
   "external/packaging/install",
   "cluster/regions_history",
@@ -28,6 +27,7 @@ const LONGEST = [
   "cluster/transactions",
   "cluster/upgrade",
   "integration/sim_together",
+  "integration/sim_regions",
 ].map((name) => `tests/${name}_test.ts`);
 
 /** Test files that one `deno test` process runs. */
