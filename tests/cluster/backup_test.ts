@@ -52,8 +52,8 @@ function write(client: Cluster): () => Promise<number> {
   const running = (async () => {
     for (let i = 1;; i++) {
       await table.set(`late${i % 50}`, "n", `${i}`);
-      if (isOver) return i;
-      await pace();
+      if (isOver && i >= 50) return i;
+      if (!isOver) await pace();
     }
   })();
   return () => {

@@ -184,7 +184,6 @@ const PACKAGES = ["ioredis@6.2.0", "redis@6.4.0"] as const;
 const PROGRAM = `
 import Redis from "npm:${PACKAGES[0]}";
 import { createCluster } from "npm:${PACKAGES[1]}";
-import { waitFor } from "../support/wait.ts";
 const [address, dir] = Deno.args;
 const [host, port] = address.split(":");
 const io = new Redis.Cluster([{ host, port: Number(port) }]);
