@@ -47,17 +47,24 @@ async function withTwo(
 }
 
 async function write(table: Table, value: string): Promise<void> {
-  for (let i = 0; i < 50; i++) await table.set(`${value}${i}`, "s", value);
-  for (let i = 0; i < 20; i++) await table.set(`shared${i}`, "s", value);
+  const keys = Array.from({ length: 70 }, (_, i) => i < 50 ? `${value}${i}` : `shared${i - 50}`);
+  await Promise.all(keys.map((key) => table.set(key, "s", value)));
 }
 
-/** Where the changes of a table are now. @throws {StoreError} If they cannot be followed from there */
-async function here(table: Table, from = "now"): Promise<string> {
+/** Where the changes of a table are now. */
+async function here(table: Table): Promise<string> {
+  const from = "now";
   for await (const { kind, position } of table.changes({ from, progressMs: 50 })) {
     // The first one only says that there is a follower.
     if (kind === "progress" && position !== from) return position;
   }
   throw new Error("The feed has ended");
+}
+
+/** Follows a feed until it fails. Intact partitions may report progress before another one refuses its position. */
+function assertLost(table: Table, from: string): Promise<void> {
+  const feed = table.changes({ from, signal: AbortSignal.timeout(60_000) });
+  return assert.rejects(Array.fromAsync(feed), { codeName: "POSITION_LOST" });
 }
 
 /** How many rows a feed tells until it is quiet. */
@@ -88,7 +95,7 @@ Deno.test("a backup of a duplicated table becomes a table of its own, in both cl
       await waitForSuccess("the copy is written", () => copy.set("h", "s", "v").then(() => true));
       const dups = await client.admin.regions.status("copy");
       assert.deepEqual(dups, [], "it is shipped nowhere");
-      await assert.rejects(here(copy, position), { codeName: "POSITION_LOST" });
+      await assertLost(copy, position);
     }
     await write(west.table(TABLE), "later");
     await waitForSuccess("east follows", () => follows(west));
@@ -115,7 +122,7 @@ Deno.test("a partition that begins with nothing gets its rows back from the clus
     await waitForSuccess("all rows are back", async () => await table.fullScan().count() === rows);
     await waitForSuccess("east follows", () => follows(west));
     assert.deepEqual(await differingRows(table, east.table(TABLE)), []);
-    await assert.rejects(here(table, position), { codeName: "POSITION_LOST" });
+    await assertLost(table, position);
   }));
 
 /** What `ddd_diagnose --assign` does: partitions without a primary get the server that has most. */
