@@ -4,7 +4,7 @@ import { exitUsage, flagsOrExit, namesOf, type Usage } from "../support/flags.ts
 import { unmet } from "../support/requirements.ts";
 import { smallDiskMissing } from "../support/small_disk.ts";
 import { runInside } from "./cuts/sandbox.ts";
-import { type ChaosOptions, resultTable, runChaos } from "./run.ts";
+import { type ChaosOptions, PAUSE_MS, resultTable, runChaos } from "./run.ts";
 import { type SuiteName, SUITES } from "./suites.ts";
 import { TIMINGS } from "./timing.ts";
 
@@ -26,6 +26,7 @@ const USAGE: Usage = {
     },
     "--session": { value: "N", help: "ZooKeeper session timeout in ms (4000; servers: 3000)" },
     "--patience": { value: "M", help: "a factor on all bounds, for a busy machine (1)" },
+    "--pause": { value: "N", help: `ms between two operations of a client (${PAUSE_MS})` },
     "--histories": { value: "DIR", help: "write what clients of registers saw (task linearize)" },
     "--inside": { value: "", help: "internal: this process is already in its own namespaces" },
   },
@@ -52,6 +53,7 @@ async function main(): Promise<number> {
     sessionMs: numberOf("--session", defaults.sessionMs),
     minutes: numberOf("--minutes", 0),
     patience: numberOf("--patience", 1),
+    pauseMs: numberOf("--pause", PAUSE_MS),
     ...(histories === undefined ? {} : { histories }),
     print: (line) => console.log(line),
   };

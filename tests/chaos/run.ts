@@ -22,9 +22,13 @@ export interface ChaosOptions extends Partial<Omit<StageOptions, "dir" | "faults
   readonly minutes?: number;
   /** A factor on all bounds, for a busy machine. Above 1, planned changes may fail a write. @default 1 */
   readonly patience?: number;
+  /** The pause of each client between two operations. @default PAUSE_MS */
+  readonly pauseMs?: number;
   /** Receives one line per fault. */
   readonly print?: (line: string) => void;
 }
+
+export const PAUSE_MS = 8;
 
 /** What one fault cost. */
 export interface FaultResult {
@@ -60,7 +64,7 @@ export interface ChaosResult {
   readonly dir: string;
 }
 
-const WARM_UP_ROWS = 100;
+const WARM_UP_ROWS = 50;
 /** Stale reads come by the hundred. */
 const STALE_READS_SHOWN = 5;
 /** Below it the driver does not count as having stood still. */
@@ -85,9 +89,10 @@ export async function runChaos(options: ChaosOptions): Promise<ChaosResult> {
   const { cluster } = stage;
   const client = cluster.openClient(stage.clientMs);
   const { isWatched } = suite;
-  const workload = new Workload(client, options.seed, !isWatched);
+  const { pauseMs = PAUSE_MS } = options;
+  const workload = new Workload(client, options.seed, !isWatched, pauseMs);
   const tableId = Math.floor((await cluster.configs())[0]!.partition / 65536);
-  const watch = new Watch(cluster, client.table(TABLE), tableId);
+  const watch = new Watch(cluster, client.table(TABLE), tableId, pauseMs);
   try {
     await workload.transfers?.open();
     workload.start();

@@ -45,7 +45,10 @@ export class Watch {
   #stopping = false;
   #running: Promise<void>[] = [];
 
-  constructor(cluster: Watched, table: Table, tableId: number) {
+  readonly #pauseMsMin: number;
+
+  constructor(cluster: Watched, table: Table, tableId: number, pauseMsMin: number) {
+    this.#pauseMsMin = pauseMsMin;
     this.#cluster = cluster;
     this.#table = table;
     this.#tableId = tableId;
@@ -88,7 +91,7 @@ export class Watch {
   async #loop(pauseMs: number, step: () => Promise<void>): Promise<void> {
     while (!this.#stopping) {
       await step();
-      await new Promise((resolve) => setTimeout(resolve, pauseMs));
+      await new Promise((resolve) => setTimeout(resolve, Math.max(pauseMs, this.#pauseMsMin)));
     }
   }
 

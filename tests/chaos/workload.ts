@@ -37,7 +37,6 @@ const HISTORY_MAX = 200;
 const ONCE_CLIENTS = PARTITIONS;
 /** Hash keys of pairs. */
 export const PAIRS = 4;
-const PAUSE_MS = 8;
 /** Sort key of everything but pairs. */
 export const SORT = "s";
 
@@ -72,8 +71,11 @@ export class Workload {
   #running: Promise<void>[] = [];
   #stopping = false;
 
+  readonly #pauseMs: number;
+
   /** @param hasAll The table has `redis.types=all`, and there are tables of accounts. */
-  constructor(cluster: Cluster, seed: string, hasAll = false) {
+  constructor(cluster: Cluster, seed: string, hasAll: boolean, pauseMs: number) {
+    this.#pauseMs = pauseMs;
     this.#table = cluster.table(TABLE);
     if (hasAll) {
       const attempt = (work: () => Promise<Reply>) => this.#attempt(this.groups, work);
@@ -87,7 +89,7 @@ export class Workload {
       this.jobs = new Jobs({
         hosts: [frontOf(cluster, TABLE), frontOf(cluster, TABLE)],
         draw: new Prng(`${seed}/jobs`),
-        thinkMs: PAUSE_MS,
+        thinkMs: pauseMs,
         count: (_, outcome) => this.waiting[outcome === "not done" ? "notDone" : outcome]++,
       });
     }
@@ -131,7 +133,7 @@ export class Workload {
   async #loop(step: () => Promise<void>): Promise<void> {
     while (!this.#stopping) {
       await step();
-      await new Promise((resolve) => setTimeout(resolve, PAUSE_MS));
+      await new Promise((resolve) => setTimeout(resolve, this.#pauseMs));
     }
   }
 

@@ -2,6 +2,7 @@
 // reads go on, and when there is room again everything goes on by itself. docs/internals/storage.md, "Full disks".
 
 import assert from "node:assert/strict";
+import { inParallel } from "../../src/base/async.ts";
 import { fromUtf8 } from "../../src/base/bytes.ts";
 import { Err, StoreError } from "../../src/base/errors.ts";
 import { openCluster, type Table } from "../../src/client/mod.ts";
@@ -171,7 +172,7 @@ class Writer {
 
   /** Writes rows; each must be done within a minute. */
   async rows(count: number): Promise<void> {
-    for (let i = 0; i < count; i++) await waitFor(() => this.#one(), { intervalMs: 0 });
+    await inParallel(Array.from({ length: count }), 20, () => waitFor(() => this.#one()));
   }
 
   /** Tries rows at once. */
@@ -212,9 +213,9 @@ class Writer {
 
   /** Every acknowledged row is there. */
   async verify(): Promise<void> {
-    for (const key of this.#acknowledged) {
+    await inParallel(this.#acknowledged, 20, async (key) => {
       const value = await this.#table.get(key, "s", { timeoutMs: 20_000 });
       assert.equal(value && fromUtf8(value).trimEnd(), key);
-    }
+    });
   }
 }

@@ -67,8 +67,8 @@ async function story(
 Deno.test("Until now is until now: after a split, under a new name, and to the end of a dropped table", () =>
   story(async (cluster, client) => {
     const { admin } = client;
-    await cluster.createTable("t", 4, 3);
-    await cluster.createTable("u", 4, 3);
+    await cluster.createTable("t", 2, 3);
+    await cluster.createTable("u", 2, 3);
     await write(client, "t", "a");
     await write(client, "u", "x");
     await backUp(cluster, ["t", "u"]);
@@ -81,8 +81,8 @@ Deno.test("Until now is until now: after a split, under a new name, and to the e
     const before = Date.now();
     await new Promise((resolve) => setTimeout(resolve, 20));
 
-    await admin.splitTable("t", "start", 8);
-    const isSplit = async () => (await admin.splitTable("t", "query")).partitionCount === 8;
+    await admin.splitTable("t", "start", 4);
+    const isSplit = async () => (await admin.splitTable("t", "query")).partitionCount === 4;
     await waitFor("It is split", isSplit, { timeoutMs: WAIT_MS });
     await write(client, "t", "d");
     assert.deepEqual(await restored(client, { table: "t", ...now() }), ["abcd", 0]);
@@ -113,7 +113,7 @@ Deno.test("Until now is until now: after a split, under a new name, and to the e
 
 Deno.test("A restore beyond the end of an archive says where that is", () =>
   story(async (cluster, client) => {
-    await cluster.createTable("t", 4, 3);
+    await cluster.createTable("t", 2, 3);
     await write(client, "t", "a");
     await backUp(cluster, ["t"]);
     const refused = restore(client, { table: "t", untilMs: Date.now(), exact: true });

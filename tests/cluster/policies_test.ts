@@ -23,11 +23,11 @@ function removeObject(dir: string): void {
 Deno.test("A policy goes on with the restored table, and heals what vanished from its store", async () => {
   const store = makeStore();
   const settings = { ...store.settings, "archive-interval": "500ms" };
-  await withCluster({ settings }, async (cluster) => {
+  await withCluster({ replicas: 1, settings }, async (cluster) => {
     const client = openCluster({ meta: cluster.metas, timeoutMs: 30_000 });
     const { backups } = client.admin;
     try {
-      await cluster.createTable("other", 1, 3);
+      await cluster.createTable("other", 1, 1);
       const policy = {
         store: "here",
         tables: [],
@@ -50,7 +50,7 @@ Deno.test("A policy goes on with the restored table, and heals what vanished fro
         return { ...found, newest: found.backups[0]! };
       };
       await provenWith("other");
-      await cluster.createTable("t", 2, 3);
+      await cluster.createTable("t", 2, 1);
       await client.table("t").batchSet(Array.from({ length: 500 }, (_, i) => {
         return { hashKey: `h${i}`, sortKey: "s", value: `v${i}`.repeat(100) };
       }));

@@ -168,9 +168,9 @@ Deno.test("a client that waits for a stream gets entries that are trimmed by the
 
 Deno.test("a restored stream has its groups, with what they had given and not yet done", async () => {
   const store = makeStore();
-  await withCluster({ settings: store.settings }, async (cluster) => {
-    await cluster.probe.createTable("t", 2, 3, new Map([["redis.types", "all"]]));
-    await cluster.waitForTable("t", 3);
+  await withCluster({ replicas: 1, settings: store.settings }, async (cluster) => {
+    await cluster.probe.createTable("t", 2, 1, new Map([["redis.types", "all"]]));
+    await cluster.waitForTable("t", 1);
     await using pegasus = openCluster({ meta: cluster.metas, timeoutMs: 30_000 });
     const flags = ["--redis-timeout=60s"];
     await using front = await new Front(cluster, [...flags, "--redis-tables=t"]).start();

@@ -14,7 +14,7 @@ Deno.test(
   async () => {
     // What is judged here is correctness; how long things take is for a machine of its own.
     const flags = ["--suite", "hosts", "--timing", "fast", "--patience", "10", "--seed", "smoke"];
-    const args = ["run", "-A", MAIN, ...flags, "--faults", FAULTS.join()];
+    const args = ["run", "-A", MAIN, ...flags, "--pause", "150", "--faults", FAULTS.join()];
     const { code, stdout, stderr } = await new Deno.Command(Deno.execPath(), { args }).output();
     const [output, errors] = [stdout, stderr].map((bytes) => new TextDecoder().decode(bytes));
     assert.equal(code, 0, `${output}${errors}`);

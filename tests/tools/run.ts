@@ -6,7 +6,7 @@ import { exitUsage, flagsOrExit, namesOf, type Usage } from "../support/flags.ts
 import { SKIPPED } from "../support/requirements.ts";
 import { bundle } from "./bundle.ts";
 import { type Counts, type JobOptions, type JobResult, runJob } from "./job.ts";
-import { type Job, jobsIn, longestFirst, ROOT, TIERS, usesBundle } from "./tiers.ts";
+import { type Job, jobsIn, ROOT, takeJob, TIERS, usesBundle } from "./tiers.ts";
 
 const USAGE: Usage = {
   task: "test",
@@ -81,8 +81,8 @@ async function runAll(jobs: Job[], parallel: number, options: JobOptions): Promi
   const summary = new Summary();
   const total = jobs.length;
   let done = 0;
-  const work = async () => {
-    for (let job = jobs.shift(); job !== undefined; job = jobs.shift()) {
+  const work = async (_: unknown, worker: number) => {
+    for (let job; (job = takeJob(jobs, worker)) !== undefined;) {
       const startedAt = performance.now();
       const result = await runJob(job, options);
       if (options.signal.aborted) return;
@@ -131,7 +131,7 @@ async function main(): Promise<number> {
   const isBundled = flags.has("--bundle") || rest.length === 0;
   const filter = flags.get("--filter");
   const cacheDir = Deno.makeTempDirSync({ prefix: "pegasus-cache-" });
-  const summary = await runAll(longestFirst(jobs), parallel, {
+  const summary = await runAll([...jobs], parallel, {
     cacheDir,
     bundle: isBundled && jobs.some(usesBundle) ? await bundleIn(cacheDir) : undefined,
     flags: filter === undefined ? [] : [`--filter=${filter}`],

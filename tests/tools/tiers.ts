@@ -16,19 +16,8 @@ export const TIERS: Readonly<Record<string, readonly string[]>> = {
 const BATCHED = /^tests\/(unit|conformance)\b/;
 const BATCH_FILES_MAX = 16;
 
-/** These take a minute or more. They start first, so that no core is idle while the last of them ends. */
-const LONGEST = [
-  "external/packaging/compiled",
-  "cluster/duplication",
-  "integration/region_driver",
-  "external/packaging/install",
-  "cluster/regions_history",
-  "external/packaging/examples",
-  "cluster/transactions",
-  "cluster/upgrade",
-  "integration/sim_together",
-  "integration/sim_regions",
-].map((name) => `tests/${name}_test.ts`);
+/** These mostly compute, whereas the other tests of their tiers mostly wait for servers. */
+const CPU_BOUND = /^tests\/(integration|external\/packaging)\//;
 
 /** Test files that one `deno test` process runs. */
 export interface Job {
@@ -41,10 +30,13 @@ export function usesBundle({ name }: Job): boolean {
   return /^tests\/(cluster|external)\/(?!packaging\/)/.test(name);
 }
 
-/** Moves the longest jobs to the front. */
-export function longestFirst(jobs: readonly Job[]): Job[] {
-  const rank = ({ name }: Job) => LONGEST.includes(name) ? LONGEST.indexOf(name) : LONGEST.length;
-  return jobs.toSorted((a, b) => rank(a) - rank(b));
+/**
+ * Removes the next job for a worker from the queue. The first worker prefers CPU-bound jobs and the others avoid them, so that
+ * those jobs fill the time in which clusters wait.
+ */
+export function takeJob(queue: Job[], worker: number): Job | undefined {
+  const preferred = queue.findIndex(({ name }) => CPU_BOUND.test(name) === (worker === 0));
+  return queue.splice(Math.max(0, preferred), 1)[0];
 }
 
 /** Divides the test files in a folder and its subfolders into jobs. */

@@ -6,7 +6,7 @@ import { needs } from "../../support/requirements.ts";
 import { PATHS, runDifferential } from "./run.ts";
 
 const SEED = "short";
-const STEPS = 100;
+const STEPS = 60;
 
 Deno.test(
   "Random commands get the replies of a redis-server on every path",

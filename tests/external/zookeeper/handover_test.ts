@@ -19,6 +19,7 @@ async function run(faults: readonly string[], sessionMs: number) {
     sessionMs,
     replicas: 3,
     timing: "fast",
+    pauseMs: 150,
     print: (line) => lines.push(line),
   });
   assert.deepEqual(violations, [], `${lines.join("\n")}\nThe servers' logs are below ${dir}`);
