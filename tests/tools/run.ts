@@ -16,7 +16,7 @@ const USAGE: Usage = {
     "--filter": { value: "TEXT", help: "run only tests whose name contains TEXT" },
     "--jobs": {
       value: "N",
-      help: "test processes at a time (the CPUs plus 1, or plus 2 with servers)",
+      help: "test processes at a time (the CPUs plus 2)",
     },
     "--timeout": { value: "M", help: "seconds after which a test process is killed (600)" },
     "--times": { value: "FILE", help: "write the time of every test file there, slowest first" },
@@ -117,10 +117,9 @@ async function main(): Promise<number> {
   const jobs = rest.length > 0
     ? rest.flatMap(jobsAt)
     : tiers.flatMap((tier) => TIERS[tier]!).flatMap(jobsIn);
-  // Tests of real servers spend part of their time waiting for timeouts.
-  const spare = jobs.some(usesBundle) ? 2 : 1;
+  // Tests spend part of their time waiting for timeouts.
   const parallel = Number(
-    flags.get("--jobs") ?? Math.min(JOBS_MAX, navigator.hardwareConcurrency + spare),
+    flags.get("--jobs") ?? Math.min(JOBS_MAX, navigator.hardwareConcurrency + 2),
   );
   const interruption = new AbortController();
   for (const signal of ["SIGINT", "SIGTERM"] as const) {
