@@ -35,7 +35,8 @@ interface Place {
 }
 
 const ROW_BYTES = 100_000;
-const IDLE_WINDOWS = 4;
+/** Long enough for idle databases to close. */
+const IDLE_WINDOWS = 12;
 const IDLE_SECONDS = 10;
 const TIMEOUT_MS = 60_000;
 
