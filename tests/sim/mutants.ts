@@ -138,6 +138,7 @@ export const MUTANTS: readonly Mutant[] = [
   },
   {
     name: "M17 damage inside a log is taken for its end",
+    often: "rotMs",
     file: "storage/wal/log_reader.ts",
     edits: [["    if (last && !proven) return offset;", "    if (last) return offset;"]],
   },
