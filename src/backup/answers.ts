@@ -235,10 +235,10 @@ export function onRestorePoint(
     ? storeProblem(s.view, store)
     : `Restore point ${JSON.stringify(name)}: expected 1 to 64 letters, digits, "_" or "-"`;
   if (problem !== "") return fail(s, token, Err.INVALID_ARGUMENT, problem);
-  const tables = [...s.view.tables].map(({ tableId }) => tableId);
-  const partitions = partitionsOf(s.view, tables);
-  if (partitions.length === 0) return fail(s, token, Err.INVALID_STATE, "There is no table");
-  const attempt = (left: number) =>
+  const attempt = (left: number): void => {
+    const tables = [...s.view.tables].map(({ tableId }) => tableId);
+    const partitions = partitionsOf(s.view, tables);
+    if (partitions.length === 0) return fail(s, token, Err.INVALID_STATE, "There is no table");
     takeCut(s, { tables, partitions, isOneMoment: true }, (found) => {
       if (typeof found === "string") {
         if (left > 1) return attempt(left - 1);
@@ -264,5 +264,6 @@ export function onRestorePoint(
         reply<"makeRestorePoint">(s, token, { at: found.at, partitions: partitions.length });
       }, refuse(s, token));
     });
+  };
   attempt(CUTS_MAX);
 }

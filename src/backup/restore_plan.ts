@@ -25,6 +25,7 @@ import { DUP_PREFIX } from "../schema/dup_records.ts";
 import { ARCHIVE_ENV } from "../schema/table_envs.ts";
 import { nameProblem } from "../meta/state/table_rules.ts";
 import { isSame, type Known, type Sighting } from "./names.ts";
+import { lacksPartition } from "./runs/cut.ts";
 
 export type RestoreRequest = RequestOf<typeof StartRestore>;
 
@@ -198,6 +199,10 @@ export function pointProblem(
   then: PointTable,
   manifest: BackupManifest,
 ): string | undefined {
+  if (lacksPartition(then)) {
+    return "The restore point was taken during a split and lacks a partition; use another point " +
+      "or an exact time";
+  }
   const { cuts } = then;
   const base = manifest.tables.find((table) => isSame(table, then));
   const isBefore = base !== undefined && cuts.every(({ index, decree }) => {

@@ -79,6 +79,8 @@ export function takeCut(
     releaseAll(s, cut, byShard, held, (lasted) => {
       reign.cutting = false;
       const isProven = partitions.every((id) => held.has(id) && lasted.has(id));
+      const isSplit = isProven && isOneMoment && pointTables(found).some(lacksPartition);
+      if (isSplit) return ended("a partition was split meanwhile");
       if (isProven && problem === "") return ended(found);
       s.lastCut += LEAP_MS;
       if (!isOneMoment && held.size > 0) return ended(found);
@@ -171,6 +173,14 @@ function definitionOf(view: ClusterView, info: TableInfo): Omit<PointTable, "cut
 /** All partitions of some tables. */
 export function partitionsOf(view: ClusterView, tables: readonly TableId[]): PartitionId[] {
   return tables.flatMap((id) => view.partitions(id).map((_, index) => partitionId(id, index)));
+}
+
+/** Whether some keys are in no partition of a cut, because it has a parent after its split, but not the child. */
+export function lacksPartition({ cuts }: Pick<PointTable, "cuts">): boolean {
+  const owned = new Set(cuts.map(({ index, count }) => `${index}/${count}`));
+  const counts = [...new Set(cuts.map(({ count }) => count))];
+  return Array.from({ length: Math.max(0, ...counts) })
+    .some((_, index) => !counts.some((count) => owned.has(`${index % count}/${count}`)));
 }
 
 /** The tables of a cut that was taken through all their partitions. */

@@ -20,7 +20,7 @@ import {
   type ShownBackup,
 } from "../backup_state.ts";
 import { askSources, chooseSource, haveJustCopied, releaseSources } from "./copies.ts";
-import { type Cut, pointTable, takeCut } from "./cut.ts";
+import { type Cut, lacksPartition, pointTable, takeCut } from "./cut.ts";
 import type { Trouble } from "../io.ts";
 import { runPath, type RunRecord, runValue } from "../records.ts";
 import { keptOf, newPart, NOT_CUT, type Part, retryMs, type Run, startOver } from "./run_state.ts";
@@ -244,7 +244,9 @@ function cut(s: BackupState, run: Run): void {
     // Tables that went away meanwhile are found by the next look.
     if (tables.some((id) => !found.tables.has(id))) return;
     takeDecrees(run, found);
-    const missing = [...run.parts.values()].some(({ decree }) => decree === NOT_CUT);
+    const missing = Map.groupBy(run.parts.values(), ({ table }) => table).values().some((cuts) =>
+      cuts.some(({ decree }) => decree === NOT_CUT) || lacksPartition({ cuts })
+    );
     if (missing) run.nextAt = s.now.mono + CUT_PAUSES_MS[0]!;
     else writePoint(s, run, found, isOneMoment ? "all" : "partition");
   });

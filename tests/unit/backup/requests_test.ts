@@ -524,3 +524,42 @@ Deno.test("A restore point is one moment of every partition", () => {
     coded("INVALID_ARGUMENT", '"a b"'),
   );
 });
+
+/** Splits the only partition of table 2 while a request to pause its writes is in flight. */
+function splitDuringCut({ servers }: Lab, isDue = () => true): void {
+  const [parent, child] = [partitionId(2, 0), partitionId(2, 1)];
+  const hold = servers.hold.bind(servers);
+  servers.hold = (node, request) => {
+    if (isDue() && !servers.partitions.has(child)) {
+      servers.holdProblem = "";
+      const copy = structuredClone(servers.partitions.get(parent)!);
+      servers.partitions.set(child, { ...copy, id: child });
+      servers.tables.set(2, { ...servers.tables.get(2)!, partitionCount: 2 });
+    }
+    return { held: hold(node, request).held.map((one) => ({ ...one, count: 2 })) };
+  };
+}
+
+function storedTables({ store }: Lab, prefix: string) {
+  return store.peek(store.names(prefix).at(-1)).record.tables;
+}
+
+Deno.test("A restore point includes a partition that is split off while it is taken", () => {
+  const lab = new Lab();
+  splitDuringCut(lab);
+  assert.equal(lab.ask("makeRestorePoint", { name: "split", store: "store" }).partitions, 4);
+  assert.deepEqual(storedTables(lab, "points/").map(({ cuts }) => cuts.length), [2, 2]);
+});
+
+for (const snapshots of ["one snapshot", "a snapshot per partition"]) {
+  Deno.test(`A backup with ${snapshots} includes a partition that is split off during the cut`, () => {
+    const lab = new Lab();
+    const isCommon = snapshots === "one snapshot";
+    lab.servers.holdProblem = "busy";
+    const runs = () => lab.leader.core.reign!.runs.values();
+    splitDuringCut(lab, () => isCommon || runs().some(({ record }) => record.cut === "partition"));
+    lab.backup(["t2"], isCommon);
+    lab.pass(30 * MINUTE);
+    assert.deepEqual(storedTables(lab, "backups/")[0].parts.map(({ index }) => index), [0, 1]);
+  });
+}

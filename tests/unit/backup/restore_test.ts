@@ -429,6 +429,15 @@ Deno.test("A restore reports when it cannot guarantee whole transactions", () =>
   assert.equal(after({}), true, "an earlier server ignores the cut");
 });
 
+Deno.test("A restore point that has a split parent without its child is refused", () => {
+  const cuts = Array.from({ length: PARTS + 1 }, (_, index) => {
+    return { index, decree: 20, timestampUs: 7, count: index % PARTS === 0 ? 2 * PARTS : PARTS };
+  });
+  const then = { ...table(3, "orders"), cuts };
+  assert.equal(pointProblem(then, MANIFEST), undefined);
+  assert.match(pointProblem({ ...then, cuts: cuts.slice(0, -1) }, MANIFEST), /split/);
+});
+
 Deno.test("A restore point after a split assigns the new partitions to their ancestors' parts", () => {
   const cuts = Array.from({ length: 4 * PARTS }, (_, index) => {
     return { index, decree: 20, timestampUs: 7, count: 4 * PARTS };
