@@ -3,6 +3,7 @@
 // fails; a thread is terminated only when no call runs in it, for one that goes with an open database takes the process
 // along.
 
+import { stackOf } from "../../src/runtime/stack_trace.ts";
 import { getPriority, setPriority } from "node:os";
 import { StoreError } from "../../src/base/errors.ts";
 import { claimLibrary } from "../../storage/leveldb/addon/mapping.ts";
@@ -174,7 +175,7 @@ export function serveThread<Plan, P extends Program<P>, Host extends Program<Hos
   const onFault = (event: Event, error: unknown) => {
     event.preventDefault();
     if (afterFault === "goes on") return;
-    const message = String(error instanceof Error ? error.stack : error);
+    const message = stackOf(error);
     scope.postMessage({ kind: "fault", message });
     Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0);
   };

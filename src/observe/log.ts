@@ -3,6 +3,7 @@
 // written is lost: the log never stops a server. Repeated lines are held back, and lines below the level
 // left out, except those of the audit, which is complete, and warnings about security.
 
+import { stackOf } from "../runtime/stack_trace.ts";
 import {
   configureSync,
   getLogger,
@@ -146,7 +147,7 @@ function printable(text: string): string {
 function textValue(value: unknown): string {
   // Strangers choose some of these texts: nothing of them may act on the terminal that shows the log.
   if (typeof value === "string") return PLAIN.test(value) ? value : printable(value);
-  if (value instanceof Error) return JSON.stringify(value.stack ?? String(value));
+  if (value instanceof Error) return JSON.stringify(stackOf(value));
   if (typeof value !== "object" || value === null) return String(value);
   try {
     return JSON.stringify(value, jsonValue);
@@ -157,7 +158,7 @@ function textValue(value: unknown): string {
 
 function jsonValue(_key: string, value: unknown): unknown {
   if (typeof value === "bigint") return value.toString();
-  if (value instanceof Error) return value.stack ?? String(value);
+  if (value instanceof Error) return stackOf(value);
   if (value instanceof Uint8Array) return `${value.length} bytes`;
   if (value instanceof Map) return Object.fromEntries(value);
   return value;

@@ -414,7 +414,7 @@ class LevelEngine implements Engine {
     return [...lines].map(([, number]) => `${this.#dir}/${number!.padStart(6, "0")}.ldb`);
   }
 
-  async flush(): Promise<void> {
+  async flush(retries: number = 3): Promise<void> {
     this.#assertOpen();
     // The probe below counts as flushed, because it changes no row.
     const batches = this.#batches + 1;
@@ -429,8 +429,11 @@ class LevelEngine implements Engine {
     const after = logFilesOf(this.#dir);
     const kept = before.find((name) => after.includes(name));
     if (before.length === 0 || kept !== undefined) {
+      const kind = whyLogStayed(this.#dir);
+      // A shortage of file descriptors may have ended already, and must not count as a disk failure.
+      if (kind === "io" && retries > 0) return await this.flush(retries - 1);
       const what = `Cannot flush "${this.#dir}": log file "${kept ?? ""}" was not removed`;
-      throw new EngineError(whyLogStayed(this.#dir), what);
+      throw new EngineError(kind, what);
     }
     this.#flushedBatches = batches;
     forgetNotes(this.#dir);

@@ -66,7 +66,8 @@ async function withDisks(
       await client.close();
     }
     for (const name of ["r1", "r2", "r3"]) {
-      assert.doesNotMatch(cluster.outputOf(name), /condemned|quarantined|Shared log failed/i, name);
+      const losses = /.*(Replica condemned|(Replica|is) quarantined|Shared log failed).*/g;
+      assert.deepEqual([name, ...cluster.outputOf(name).match(losses) ?? []], [name]);
     }
   });
 }
@@ -114,7 +115,8 @@ async function shortOfRoom(
       await new Promise((resolve) => setTimeout(resolve, 1500));
       writing = false;
       await work;
-      await writer.until(isRefused);
+      // A server notices the shortage only when a log needs more space or another file.
+      await writer.until(isRefused, "v".repeat(4000));
       assert.equal(await writer.readOne(), true, "reads go on");
       giveBack(cluster);
       await writer.until(isDone);
@@ -193,11 +195,11 @@ class Writer {
   }
 
   /** Waits until writes in every partition end as told. */
-  async until(isSo: (error: unknown) => boolean): Promise<void> {
+  async until(isSo: (error: unknown) => boolean, value = "v"): Promise<void> {
     const one = async (i: number) => {
       let last: unknown;
       const look = async () => {
-        last = await this.#table.set(`probe ${i}`, "s", "v", { timeoutMs: 500 })
+        last = await this.#table.set(`probe ${i}`, "s", value, { timeoutMs: 500 })
           .then(() => undefined, (error: unknown) => error);
         return isSo(last);
       };

@@ -6,6 +6,7 @@ import { EngineError } from "../../storage/engine/engine.ts";
 import { diskFiles } from "../../storage/fs/disk_files.ts";
 import { openLevelEngine } from "../../storage/leveldb/level_engine.ts";
 import { FilesError } from "../../src/base/files.ts";
+import { openLog } from "../../src/observe/log.ts";
 
 const SHELL = "/bin/sh";
 const ROWS = 20;
@@ -31,6 +32,24 @@ function takeAll(): () => void {
   }
 }
 
+/** The shortage starts after the flush has listed the directory, and ends before it lists it again. */
+async function flushDuringShortage(engine): Promise<void> {
+  const list = Deno.readDirSync;
+  await engine.flush();
+  Deno.readDirSync = (path) => {
+    const entries = [...list(path)];
+    const giveBack = takeAll();
+    Deno.readDirSync = (path) => {
+      giveBack();
+      Deno.readDirSync = list;
+      return list(path);
+    };
+    return entries.values();
+  };
+  await engine.flush();
+  assert.equal(Deno.readDirSync, list);
+}
+
 async function story(root: string): Promise<void> {
   const isTold = (error: unknown) =>
     (error instanceof FilesError || error instanceof EngineError) && error.kind === "noFile" &&
@@ -40,7 +59,15 @@ async function story(root: string): Promise<void> {
   const path = `${root}/file`;
   await diskFiles.writeFileAtomic(path, new Uint8Array([1]));
   const engine = await openLevelEngine(`${root}/a`, { writeBufferBytes: 64 * 1024 });
+  let logged = "";
+  const write = (line) => logged += line;
+  const logger = openLog({ level: "info", format: "text", write, monotonicMs: () => 0 }).logger(
+    "t",
+  );
   const giveBack = takeAll();
+  await diskFiles.syncDir(root).catch((error) => logger.error("Failed", { error }));
+  assert.match(logged, /Too many open files/);
+  assert.doesNotMatch(logged, /disk_files\.ts/, "formatting a stack trace can crash Deno here");
   assert.throws(() => diskFiles.open(path, "read"), isTold);
   await assert.rejects(diskFiles.syncDir(root), isTold);
   await assert.rejects(diskFiles.writeFileAtomic(path, new Uint8Array([2])), isTold);
@@ -54,7 +81,7 @@ async function story(root: string): Promise<void> {
   giveBack();
   assert.deepEqual(diskFiles.readFile(path), new Uint8Array([1]));
   for (; written < ROWS; written++) await engine.write([row(written)]);
-  await engine.flush();
+  await flushDuringShortage(engine);
   for (let i = 0; i < ROWS; i++) assert.equal(engine.get(row(i).key)?.length, 10_000);
   await engine.close();
 }

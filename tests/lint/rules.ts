@@ -47,6 +47,7 @@ const NAMING_FEATURES: Readonly<Record<string, string>> = {
 // docs/ARCHITECTURE.md, "Floors".
 const FLOORS: readonly (readonly [string, number])[] = [
   ["src/base/", 0],
+  ["src/runtime/stack_trace.ts", 0],
   ["src/schema/", 1],
   ["src/config/", 1],
   ["src/observe/", 1],

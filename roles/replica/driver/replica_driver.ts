@@ -3,6 +3,7 @@
 // record is reported durable only for the generation that a restart would read; the engine is never read while it is
 // being replaced or closed. Rules: docs/internals/log-format.md, and docs/internals/replication.md, "Durable decree" (§15).
 
+import { stackOf } from "../../../src/runtime/stack_trace.ts";
 import { clear } from "../../../src/base/arrays.ts";
 import { FilesError, isNoSpace } from "../../../src/base/files.ts";
 import { formatPartition, type NodeId, type PartitionId } from "../../../src/base/ids.ts";
@@ -703,7 +704,7 @@ export class ReplicaDriver implements Replica {
   /** A bug in the core or here: this replica stops, the others go on. */
   #onBroken(error: unknown): void {
     if (this.#closed) return;
-    const stack = error instanceof Error ? error.stack : String(error);
+    const stack = stackOf(error);
     const partition = formatPartition(this.partition);
     this.#host.logger.error("Replica stopped by an internal error", { partition, error: stack });
     // The data is as good as before, and every replica may meet the same bug: it is kept.

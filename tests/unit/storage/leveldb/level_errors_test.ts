@@ -12,5 +12,6 @@ Deno.test("openError() tells damage from what an operator can mend", () => {
   assert.equal(kindOf("Input/output error"), "corruption");
   assert.equal(kindOf("Permission denied"), "io");
   assert.equal(kindOf("Too many open files"), "noFile");
+  assert.equal(kindOf("EMFILE: too many open files, open 'CURRENT'"), "noFile");
   assert.equal(kindOf("No space left on device"), "noSpace");
 });
