@@ -123,6 +123,10 @@ function coreCommands(core: MetaCore): RemoteCommands {
       brief: "State of this server: standby, loading or leading",
       run: () => core.role,
     },
+    "flush-log": {
+      brief: "Accepted for Apache Pegasus tools; a meta server does not buffer its log",
+      run: () => "OK",
+    },
     proposals: {
       brief: "Partitions that are being reconfigured or are stuck",
       run: () => proposalsOf(core),

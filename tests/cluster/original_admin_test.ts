@@ -192,6 +192,8 @@ async function loadAndBackup(meta: Tool, objects: string): Promise<void> {
   assert.equal(elsewhere.err, "ERR_INVALID_PARAMETERS");
   assert.match(elsewhere.hint_message, /here/);
 
+  assert.equal(await meta.run("flush-log"), "OK");
+
   const policy_name = "nightly";
   const when = { backup_interval_seconds: 86_400, start_time: "02:00" };
   const keep = { backup_history_count_to_keep: 7, app_ids: [app_id] };
