@@ -44,6 +44,8 @@ export interface ExactRestore {
   /** When the backup was taken, and the requested time, in Unix ms. */
   readonly backupMs: number;
   readonly untilMs: number;
+  /** The backup from which a table would be restored to that time: when it was taken, and its last write. */
+  readonly baseOf?: (table: TableId) => { cutAt: number; lastUs: number } | undefined;
 }
 
 /** The cut, and the tables that it was derived from. */
@@ -92,7 +94,8 @@ export async function findCut(store: ObjectStore, restore: ExactRestore): Promis
   );
   const isUsable = isReachable && !window.hasGaps &&
     committed.length + aborted.length <= LISTED_MAX;
-  const isUncertain = !isUsable || (window.isCutShort && history.transactions.size > 0);
+  const isUncertain = !isUsable || (window.isCutShort && history.transactions.size > 0) ||
+    endsBeforeBackup(window, history.tables, restore);
   const found = isUsable
     ? { ends: own, committed, aborted }
     : { ends: [], committed: [], aborted: [] };
@@ -101,6 +104,21 @@ export async function findCut(store: ObjectStore, restore: ExactRestore): Promis
       history.tables.has(tableOf(partition)) && log.wholeUntil < untilMs
     );
   return { cut: { ...found, checkedFrom, isUncertain }, tables: history.tables, isBehind };
+}
+
+/** Whether one table's archive ends before the backup of another, whose restore cannot go back that far. */
+function endsBeforeBackup(
+  { logs }: ArchiveWindow,
+  tables: ReadonlySet<TableId>,
+  { baseOf }: ExactRestore,
+): boolean {
+  const bases = new Map(tables.values().map((id) => [id, baseOf?.(id)]));
+  const newestMs = Math.max(
+    ...bases.values().map((base) => base ? Math.min(base.cutAt, base.lastUs / 1000) : 0),
+  );
+  return logs.entries().some(([partition, { wholeUntil }]) =>
+    Math.max(wholeUntil, bases.get(tableOf(partition))?.cutAt ?? Infinity) < newestMs
+  );
 }
 
 /** When the last bundle around or before the requested time was written. It is much earlier if the cluster was idle or lost. */

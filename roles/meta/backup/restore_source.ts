@@ -117,7 +117,7 @@ export class RestoreSources {
 
   /** Where the table's logs end. That also depends on the tables with which it shares transactions. */
   async #cut(
-    { request, source: { manifest } }: FoundSource,
+    { request, shelf: backups, source: { manifest } }: FoundSource,
     cluster: string,
     known: Known,
     isFlushed: boolean,
@@ -131,6 +131,13 @@ export class RestoreSources {
         table,
         untilMs,
         backupMs: manifest.cutAt,
+        baseOf: (id) => {
+          const wish = { ...request, known: { id }, isOfWrites: true };
+          const chosen = chooseBackups(backups, wish, stampOf);
+          if (typeof chosen === "string") return undefined;
+          const [{ cutAt, tables }] = chosen;
+          return { cutAt, lastUs: tables.find((one) => one.id === id)?.lastUs || Infinity };
+        },
       });
       const others = [...tables.difference(flushed)].flatMap((id) => {
         const info = cluster === core.cluster

@@ -196,3 +196,21 @@ Deno.test("A lock that is older than the examined part of the archive is reporte
   const store = await archive(partitions, [untilMs, untilMs]);
   assert.equal((await restore(store, partitions[1], untilMs)).undecided, 1);
 });
+
+Deno.test("A cut is uncertain if one table's archive ends before the backup of the other", async () => {
+  const clock = { ms: START_MS };
+  const partitions = [1, 2].map((table) => new Partition(table, clock));
+  const accounts = partitions.map((partition) => ({ partition, account: "a" }));
+  for (const _ of transfer("one round", 1, accounts)) clock.ms += 10;
+  const store = await archive(partitions, [START_MS + 5000, START_MS + 1000]);
+  const areUncertain = (...backupsMs) =>
+    Promise.all([1, 2].map(async (id) => {
+      const baseOf = (id) => ({ cutAt: START_MS + backupsMs[id - 1], lastUs: Infinity });
+      const table = { id, createdAt: 0, parts: [{ index: 0 }] };
+      const restore = { table, untilMs: START_MS + 4000, backupMs: baseOf(id).cutAt, baseOf };
+      return (await findCut(store, restore)).cut.isUncertain;
+    }));
+  assert.deepEqual(await areUncertain(2000, -1000), [true, true]);
+  assert.deepEqual(await areUncertain(500, -1000), [false, false]);
+  assert.deepEqual(await areUncertain(2000, 2000), [false, false]);
+});
