@@ -20,7 +20,7 @@ import {
 import { bundlePrefix, bundleTime, readBundleIndex, readSection } from "./log_bundle.ts";
 import { isMissingOrCorrupt, type ListedObject, type ObjectStore } from "./object_store.ts";
 import { cutTransactions, type Split } from "./transaction_cut.ts";
-import { TransactionHistory } from "./transaction_history.ts";
+import { hasTransactionStep, TransactionHistory } from "./transaction_history.ts";
 
 /** The largest difference between two servers' clocks that is tolerated. */
 const SKEW_MS = 5000;
@@ -63,6 +63,8 @@ interface PartitionLog {
   wholeUntil: number;
   /** The lowest partition count that it has had. */
   count: number;
+  /** Its commit point in the first bundle after the requested time. Replica servers may stop reading there. */
+  committed?: number;
 }
 
 /** See the file comment. @throws {StoreProblem} If the repository does not respond */
@@ -85,6 +87,7 @@ export async function findCut(store: ObjectStore, restore: ExactRestore): Promis
     completeFromUs: Math.max(checkedFrom, backupMs) * 1000,
     archived: new Set(window.logs.keys().map(tableOf)),
     splits: window.splits(),
+    limits: window.limits,
   });
   const own = [...ends].filter(([partition]) => tableOf(partition) === table.id)
     .map(([partition, untilUs]) => ({ index: indexOf(partition), untilUs }));
@@ -141,6 +144,8 @@ async function lastBundleTime(
 /** The bundles around the requested time. */
 class ArchiveWindow {
   readonly logs = new Map<PartitionId, PartitionLog>();
+  /** See `CutRequest`. */
+  readonly limits = new Map<PartitionId, number>();
   /** Something was corrupt or beyond a limit, and is missing from the history. */
   hasGaps = false;
   /** A bundle that was written very late may hold more of the restored table. */
@@ -198,11 +203,12 @@ class ArchiveWindow {
       log.wholeUntil = Math.max(log.wholeUntil, Math.floor(section.lastUs / 1000));
     }
     for (const { table, madeAt, ends, isOver } of whole) {
-      for (const [index, , count] of ends) {
+      for (const [index, decree, count] of ends) {
         const log = logOf(partitionId(table, index), madeAt);
         if (log === undefined) continue;
         log.wholeUntil = Math.max(log.wholeUntil, isOver === true ? Infinity : at);
         log.count = Math.min(log.count, count);
+        if (at >= this.#restore.untilMs) log.committed ??= decree;
       }
     }
   }
@@ -235,6 +241,11 @@ class ArchiveWindow {
           if (timestampUs < (nextUs.get(partition) ?? fromUs) || timestampUs > endUs) continue;
           nextUs.set(partition, timestampUs + 1);
           history.add(partition, mutation);
+          const wasInFlight = timestampUs <= this.#restore.untilMs * 1000 &&
+            mutation.decree > (this.logs.get(partition)!.committed ?? Infinity);
+          if (wasInFlight && !this.limits.has(partition) && hasTransactionStep(mutation)) {
+            this.limits.set(partition, timestampUs - 1);
+          }
         }
       }
     }

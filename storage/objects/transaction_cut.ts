@@ -20,6 +20,8 @@ export interface CutRequest {
   readonly archived: ReadonlySet<TableId>;
   /** The partitions that a split created within the history. */
   readonly splits: readonly Split[];
+  /** The latest end of each log that has a step dated before the requested time but committed after it. */
+  readonly limits?: ReadonlyMap<PartitionId, number>;
 }
 
 /** A partition whose log continues that of another one from a time on. */
@@ -101,7 +103,7 @@ function judge(
 export function cutTransactions(history: TransactionHistory, request: CutRequest): TransactionCut {
   const { table, untilUs, completeFromUs, splits } = request;
   const all = Array.from(history.transactions.values(), (one) => judge(one, history, request));
-  const ends = new Map<PartitionId, number>();
+  const ends = new Map(request.limits);
   const has = (partition: PartitionId, us: number) => us <= (ends.get(partition) ?? untilUs);
   const isIncluded = ({ isCommitted, isIncomplete, participants }: Judged) =>
     isCommitted && !isIncomplete && participants.every((one) => has(one.partition, one.preparedUs));

@@ -214,3 +214,20 @@ Deno.test("A cut is uncertain if one table's archive ends before the backup of t
   assert.deepEqual(await areUncertain(500, -1000), [false, false]);
   assert.deepEqual(await areUncertain(2000, 2000), [false, false]);
 });
+
+Deno.test("A transaction is excluded if a prepare was still being replicated at the requested time", async () => {
+  const clock = { ms: START_MS };
+  const partitions = [1, 2].map((table) => new Partition(table, clock));
+  const accounts = partitions.map((partition) => ({ partition, account: "a" }));
+  for (const _ of transfer("one round", 1, accounts)) clock.ms += 10;
+  const store = await archive(partitions);
+  const writer = new BundleWriter();
+  writer.tell(START_MS + 16, [{ table: 1, ends: [[0, 0, 1]] }]);
+  const body = writer.finish();
+  await store.put(bundleName(START_MS + 16, "1.0", 0), body, sha256Hex(body));
+  const restored = await restoreAll(store, partitions, START_MS + 15);
+  assert.deepEqual(restored.map(({ sum, cut }) => [sum, cut.isUncertain]), [[0, false], [
+    0,
+    false,
+  ]]);
+});
