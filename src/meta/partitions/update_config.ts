@@ -8,7 +8,12 @@ import { Err } from "../../base/errors.ts";
 import { formatPartition, NO_NODE, type NodeId } from "../../base/ids.ts";
 import { sameMembers } from "../../schema/partition_config.ts";
 import type { ConfigChange, PartitionConfig } from "../../schema/types.ts";
-import type { Action, PartitionState, TableState } from "../state/cluster_state.ts";
+import {
+  type Action,
+  NOT_WHOLE,
+  type PartitionState,
+  type TableState,
+} from "../state/cluster_state.ts";
 import { mayAsk, membersOf, nextConfig, sameConfig } from "../state/config_change.ts";
 import type { MetaBody, StoreChange, Token } from "../state/io.ts";
 import { allows } from "../state/levels.ts";
@@ -65,6 +70,11 @@ export function onUpdateConfig(
     return refuse(s, reign, found, request, token, "the new member is dead");
   }
   const { change, node: about, from } = request;
+  const isUnwanted = change === "UPGRADE_TO_SECONDARY" && partition.actions.length === 0;
+  // The learner may have been collected as garbage while this request was delayed.
+  if (isUnwanted && isWholeForLong(s, partition)) {
+    return refuse(s, reign, found, request, token, "the move was abandoned");
+  }
   const mayChange = allows(levelNow(s, reign), "steady") || TAKES_NOBODY_OUT.has(change);
   if (!mayChange) return answer(s, token, Err.STATE_FREEZED, config);
   const verdict = judgeRemoval(reign, partition, request, {
@@ -77,6 +87,11 @@ export function onUpdateConfig(
     return refuse(s, reign, found, request, token, "the requester is unreachable", then);
   }
   begin(s, reign, table, partition, { change, node: about, from, next, request, token });
+}
+
+/** Whether a partition has been fully replicated for so long that its other replicas are garbage. */
+export function isWholeForLong(s: MetaState, { wholeSince }: PartitionState): boolean {
+  return wholeSince !== NOT_WHOLE && s.now.mono - wholeSince * 1000 >= s.settings.garbageDelayMs;
 }
 
 interface Place {

@@ -6,10 +6,11 @@
 import { Err } from "../../base/errors.ts";
 import { formatPartition, NO_NODE, type NodeId, type PartitionId } from "../../base/ids.ts";
 import type { PartitionConfig, ReplicaReport, TableInfo } from "../../schema/types.ts";
-import { NOT_WHOLE, type PartitionState, type TableState } from "../state/cluster_state.ts";
+import type { PartitionState, TableState } from "../state/cluster_state.ts";
 import type { NodeState } from "../state/failure_detector.ts";
 import { isMember, membersOf } from "../state/config_change.ts";
 import { handOver } from "../partitions/cure.ts";
+import { isWholeForLong } from "../partitions/update_config.ts";
 import { hear } from "../recovery/doubt.ts";
 import { hearLeader, limitDropped } from "../tables/drops.ts";
 import type { MetaBody, Token } from "../state/io.ts";
@@ -92,10 +93,6 @@ function hasSpareHalves(s: MetaState, { info, partitions }: TableState): boolean
   // The store may have a change that is not confirmed, and with it one member less.
   return info.splitTo === 0 &&
     partitions.every((one) => one.inFlight === undefined && isWholeForLong(s, one));
-}
-
-function isWholeForLong(s: MetaState, { wholeSince }: PartitionState): boolean {
-  return wholeSince !== NOT_WHOLE && s.now.mono - wholeSince * 1000 >= s.settings.garbageDelayMs;
 }
 
 /**

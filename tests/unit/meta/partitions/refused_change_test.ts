@@ -45,6 +45,12 @@ Deno.test("A server that was dead when it should become a member does not become
   });
 });
 
+Deno.test("A learner that may have been collected as garbage does not become a member", () => {
+  const { w, id, config, spare } = still();
+  w.run(11 * 60_000);
+  repeatLater(w, id, w.request(config, "UPGRADE_TO_SECONDARY", spare, config.primary), () => {});
+});
+
 Deno.test("A member that its cut-off primary may not remove is not removed by a late copy", () => {
   const { w, id, config } = still();
   const { primary, secondaries } = config;
