@@ -438,7 +438,11 @@ export class Operator {
     if (info.state !== "done") return;
     const made = names.named(`${target}__restoring_${restore}`);
     const there = this.#cluster.tables.find(({ tableId }) => tableId === made);
-    if (there === undefined) return;
+    if (there === undefined) {
+      // It was dropped before its rows could be examined, and may be recalled.
+      if (made !== undefined) this.#ledger.ignore(this.#cluster, made);
+      return coverage.hit("restore.dropped");
+    }
     const at = info.at - WALL_START;
     const wish = this.#wishes.get(restore);
     if (at > (wish?.at ?? Infinity) + CLOCKS_MS) {

@@ -33,7 +33,11 @@ const step: fc.Arbitrary<Step> = fc.oneof(
   {
     arbitrary: fc.record({
       do: fc.constant("apply" as const),
-      rows: fc.array(fc.tuple(group, place, fc.nat(3)), { minLength: 1, maxLength: 60 }),
+      rows: fc.array(fc.tuple(group, place, fc.nat(3)), {
+        minLength: 1,
+        maxLength: 60,
+        size: "max",
+      }),
     }),
     weight: 3,
   },
@@ -85,7 +89,7 @@ Deno.test("kept ranges: what is found is what a read would give now", async () =
   let found = 0;
   const others = await startCrowd();
   await fc.assert(
-    fc.asyncProperty(fc.array(step, { maxLength: 40 }), async (steps) => {
+    fc.asyncProperty(fc.array(step, { maxLength: 40, size: "max" }), async (steps) => {
       const engine = new WriteBehindEngine(new MemoryEngine(), { batchMs: 0 });
       const model = new Map<string, Entry>();
       let loading: { readonly wanted: WantedRows; readonly rows: Promise<LoadedRows> }[] = [];
@@ -126,7 +130,7 @@ Deno.test("kept ranges: what is found is what a read would give now", async () =
       await settle();
       await engine.close();
     }),
-    { numRuns: 300 },
+    { numRuns: 150 },
   );
   assert.ok(found > 0);
   await others.close();
