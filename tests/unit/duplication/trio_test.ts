@@ -3,7 +3,9 @@
 
 import assert from "node:assert/strict";
 import { Prng } from "../../../src/base/prng.ts";
-import { hasHadOld } from "../../../src/duplication/target.ts";
+import { hasHadOld, seenBySource } from "../../../src/duplication/target.ts";
+import { toRange } from "../../../src/duplication/walk.ts";
+import { encodeTombstone, encodeValue } from "../../../src/schema/value_format.ts";
 import { connect, type Faults, Now, Side } from "./two_clusters.ts";
 import { rounds } from "../../support/soak.ts";
 
@@ -82,6 +84,28 @@ Deno.test("hasHadOld() believes who began the table, and a copy that has got eve
   assert.equal(hasHadOld([other, { begin: "log", heard: undefined }]), false);
   assert.equal(hasHadOld([other, { begin: "log", heard: [ended, running] }]), false);
   assert.equal(hasHadOld([other, { begin: "log", heard: [ended, ended] }]), true);
+});
+
+Deno.test("A follower tells another follower how far it has applied the master's writes", () => {
+  const master = { cluster: 1, us: 700 };
+  const heard = { seenUs: 300, isComparing: false, walks: 1 };
+  assert.deepEqual(seenBySource({ self: 2, masters: [1] }, 900, 3, heard, [master]), [
+    { cluster: 2, us: 900 },
+    { cluster: 3, us: 300 },
+    master,
+  ]);
+});
+
+Deno.test("A comparison requires the target to have live rows and tombstones, but not expired rows", () => {
+  const data = new Uint8Array(1);
+  const [expired, deleted, live] = [
+    encodeValue(data, 50, 1),
+    encodeTombstone(2, 1),
+    encodeValue(data, 0, 3),
+  ]
+    .map((value, i) => ({ key: Uint8Array.of(i), value }));
+  const { rows, due } = toRange([expired, deleted, live], { nowSeconds: 100 });
+  assert.deepEqual(rows.slice(0, due), [live, deleted]);
 });
 
 Deno.test("streams: three clusters end with equal rows, whichever was away and whichever takes the writes", async () => {
