@@ -67,3 +67,17 @@ Deno.test("A transaction without an answer has an unknown outcome, also when its
   assert.deepEqual([isSplit, outcome], [true, "unknown"]);
   await cluster.close();
 });
+
+Deno.test("A transaction without a response has an unknown outcome when its table was re-created meanwhile", async () => {
+  const { fake, cluster } = open();
+  let commits = 0;
+  fake.fault = ({ name }) => {
+    if (name !== "transaction_commit" || ++commits > 1) return undefined;
+    fake.table("t")!.name = "former";
+    fake.addTable("t", 4);
+    return { before: Err.CONNECTION_LOST };
+  };
+  const write = cluster.write([{ table: "t", hashKey: "h", changes: [{ incr: "s" }] }]);
+  assert.deepEqual([(await failure(write)).outcome, commits], ["unknown", 1]);
+  await cluster.close();
+});
