@@ -46,7 +46,7 @@ export class Watch {
   /** Servers whose disks became older copies. */
   readonly #wentBack = new Set<NodeId>();
   /** Replicas that have said that they hold everything; and those that were lost after that, until others say so. */
-  readonly #learned = new Set<string>();
+  readonly #learned = new Map<string, { incarnation: number; signature: number }>();
   readonly #lostLearned = new Set<string>();
   /** What the writes that cores took ask for. */
   readonly #asked = new WeakMap<object, WriteOp>();
@@ -187,8 +187,17 @@ export class Watch {
     }
     if (message.kind === "learnCompletion") {
       const key = `${replica.server.id} ${replica.partition}`;
-      this.#learned.add(key);
+      this.#learned.set(key, message.body);
       this.#lostLearned.delete(key);
+    }
+    if (message.kind === "learn") {
+      // §11.8: a restarted learner may repeat a round that it had completed, and then refuses its promotion.
+      const key = `${replica.server.id} ${replica.partition}`;
+      const { incarnation, signature } = message.body;
+      const completed = this.#learned.get(key);
+      if (completed?.signature === signature && completed.incarnation < incarnation) {
+        this.#lostLearned.add(key);
+      }
     }
     if (message.kind === "rejoinReply" && message.body.accepted) {
       // From now on only what the member says again counts.
