@@ -159,13 +159,16 @@ Deno.test("Rows of a lost history never come back among those that were written 
     Deno.removeSync(dir, { recursive: true });
     Deno.renameSync(`${cluster.dir}/older`, dir);
     await cluster.start(server);
-    // No other server has what meta knows to be committed: an operator accepts the loss.
+    // An operator accepts the loss. If meta had not yet heard of the lost writes, the copy already leads.
     const leads = () =>
       admin.propose(partitionId(tableId, 0), "ASSIGN_PRIMARY", {
         node: primary,
         target: "",
         force: true,
-      }).then(() => client.table("t").get("h0", "a")).then(() => true, () => false);
+      }).catch(() => {}).then(() => client.table("t").get("h0", "a", { timeoutMs: 2000 })).then(
+        () => true,
+        () => false,
+      );
     await waitFor("The copy leads", leads, { timeoutMs: WAIT_MS });
     await write(client, "t", "d");
     const late = await restore(client, { ...exact(), target: "mixed" });
