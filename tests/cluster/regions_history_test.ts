@@ -117,7 +117,8 @@ Deno.test("a partition that begins with nothing gets its rows back from the clus
     const node = first.addressOf("r1");
     await waitForSuccess("it begins anew", async () => {
       await west.admin.propose(partition, "ASSIGN_PRIMARY", { node, target: "", empty: true });
-      return await table.get("first1", "s", { timeoutMs: 1000 }).then(() => true);
+      // Once the proposal has taken effect, a repeated one is rejected.
+      return await table.get("first1", "s", { timeoutMs: 20_000 }).then(() => true);
     });
     await waitForSuccess("all rows are back", async () => await table.fullScan().count() === rows);
     await waitForSuccess("east follows", () => follows(west));
