@@ -39,6 +39,7 @@ export const TOGETHER_MUTANTS: readonly Mutant[] = [
   },
   {
     name: "M201 a partition answers for locks that are its other half's",
+    transactions: true,
     file: "roles/replica/services/txn/open_transactions.ts",
     together: true,
     edits: [[
