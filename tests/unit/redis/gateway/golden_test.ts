@@ -38,7 +38,8 @@ function recorded(): { line: string; two: string; three: string }[] {
 }
 
 Deno.test("golden replies: as a Redis answers, under HELLO 2 and HELLO 3", async () => {
-  const host = new MapHost({ databases: 16 });
+  const start = Date.now();
+  const host = new MapHost({ databases: 16, now: () => start });
   const identity = { cluster: "", node: "", role: "redis" };
   const port = new RedisPort(host, rpcContext({ identity }));
   const address = await port.listen("127.0.0.1:0");
