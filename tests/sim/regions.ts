@@ -270,8 +270,12 @@ class Clusters {
     const all = await this.#settled("rows", Promise.all(this.#regions.map((one) => one.rows())));
     const [first, ...others] = all.map(({ living }) => living);
     const keys = new Set(all.flatMap(({ living }) => [...living.keys()]));
+    // No master relays such a row to a third one (docs/internals/duplication.md, "Limits").
+    const isMesh = this.#plan.writers === "all" && all.length > 2;
+    const needsRepair = (key: string) =>
+      isMesh && all.some(({ living }) => this.#shared.watch.isOrphaned(key, living.get(key)));
     const differing = [...keys].filter((key) =>
-      others.some((living) => living.get(key) !== first!.get(key))
+      others.some((living) => living.get(key) !== first!.get(key)) && !needsRepair(key)
     );
     if (differing.length === 0) {
       this.#shared.watch.checkEnd(first!);

@@ -80,6 +80,8 @@ export class RegionsWatch {
   #hasLost = false;
   /** Rows are gone that no client has deleted. */
   #hasLostRows = false;
+  /** Keys that a lost partition had written before its table was versioned, with those values, in hex. */
+  readonly #lostUnversioned = new Map<string, string>();
   /** Of commits in both clusters. */
   #order = 0;
   /** When a version of a row was written first. */
@@ -141,11 +143,21 @@ export class RegionsWatch {
     for (const key of [...newest.keys()]) {
       if (partitionIndexOfKey(keyBytes(key), count) === indexOf(partition)) newest.delete(key);
     }
+    for (const [key, value] of this.#sides.get(id)!.written) {
+      const isHere = partitionIndexOfKey(keyBytes(key), count) === indexOf(partition);
+      if (!isHere || clusterIdOf(value) !== 0) continue;
+      this.#lostUnversioned.set(toHex(keyBytes(key)), toHex(value));
+    }
     for (const name of [...heard.keys()]) {
       if (name.startsWith(`${partition} `)) heard.delete(name);
     }
     this.#hasLost = true;
     this.#hasLostRows = true;
+  }
+
+  /** Whether this row, in hex, predates the duplication and was written in a partition that was lost since. */
+  isOrphaned(key: string, value: string | undefined): boolean {
+    return value !== undefined && this.#lostUnversioned.get(key) === value;
   }
 
   /**
