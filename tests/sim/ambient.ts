@@ -2,6 +2,7 @@
 // random bytes come from the seed, so that a run depends on nothing else (docs/internals/testing.md, "Simulator").
 
 import { Prng } from "../../src/base/prng.ts";
+import { withoutHiddenBugs } from "./hidden_bugs.ts";
 
 const FORBIDDEN = [
   [Date, "now"],
@@ -26,7 +27,7 @@ export async function withoutAmbient<T>(seed: string, work: () => Promise<T>): P
   );
   restore.push(replace(crypto, "getRandomValues", fill));
   try {
-    return await work();
+    return await withoutHiddenBugs(work);
   } finally {
     for (const undo of restore) undo();
   }

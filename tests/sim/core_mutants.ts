@@ -123,7 +123,7 @@ export const CORE_MUTANTS: readonly Mutant[] = [
   {
     name: "M180 a restore means the table that has the name now",
     file: "src/backup/names.ts",
-    together: true,
+    test: "tests/unit/backup/names_test.ts",
     edits: [["if (now !== undefined && now.at <= wall) return", "if (now !== undefined) return"]],
   },
   {
@@ -135,7 +135,7 @@ export const CORE_MUTANTS: readonly Mutant[] = [
   {
     name: "M182 a table is dropped while a server still leads it",
     file: "src/meta/tables/drops.ts",
-    together: true,
+    test: "tests/unit/meta/tables/tables_test.ts",
     edits: [["        isClear &&= !isLed(reign, drop, partition);\n", ""]],
   },
   {
@@ -166,9 +166,10 @@ export const CORE_MUTANTS: readonly Mutant[] = [
     name: "M186 a row that was written again goes with the one that expired",
     file: "storage/rows/evaluate.ts",
     together: true,
+    transactions: true,
     edits: [[
       "if (isExpired(stored, now)) return role === undefined;",
-      "if (expireTsOf(stored) >= 0) return role === undefined;",
+      "if (stored.length > 0) return role === undefined;",
     ]],
   },
   {

@@ -108,6 +108,7 @@ export const LATE_MUTANTS: readonly Mutant[] = [
   {
     name: "M164 conditions overlook what is committed and not applied",
     file: "src/replication/writes/pending_writes.ts",
+    test: "tests/unit/replication/writes/pending_writes_test.ts",
     edits: [[
       "for (let decree = list.maxPrepared; decree > applied; decree--) {",
       "for (let decree = list.maxPrepared; decree > Math.max(applied, list.committed); decree--) {",

@@ -341,6 +341,7 @@ export const MUTANTS: readonly Mutant[] = [
   {
     name: "M31 a primary leads again whatever the power took",
     file: "storage/replicas/stored_replicas.ts",
+    often: "powerLossMs",
     edits: [[
       'return wasUnsynced && (boot === "" || manifest.boot !== boot);',
       "return wasUnsynced && manifest.boot === boot && boot === manifest.tableName;",

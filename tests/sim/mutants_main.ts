@@ -18,7 +18,7 @@ const USAGE: Usage = {
       help: "mutants with these numbers (M8), or with this text in their name",
     },
     "--list": { value: "", help: "their names, and files of tests that find them; run nothing" },
-    "--check": { value: "", help: "only check that the text of each is still in the tree" },
+    "--check": { value: "", help: "only check that each still applies to the tree" },
     "--write": { value: "", help: "put the results into tests/sim/README.md" },
   },
   exitCodes:
@@ -69,6 +69,27 @@ function outOfDate(chosen: readonly Mutant[]): string[] {
   return chosen.filter((mutant) => !plantingsOf(mutant).every(isIn)).map(({ name }) => name);
 }
 
+function planted(original: string, edits: Planting["edits"]): string {
+  return edits.reduce((text, [from, to]) => text.replace(from, () => to), original);
+}
+
+/** Syntax errors and undefined names in the planted code, which would fail for another reason than the intended bug. */
+async function invalidCode(chosen: readonly Mutant[]): Promise<string> {
+  const dir = Deno.makeTempDirSync({ prefix: "mutants_" });
+  try {
+    for (const mutant of chosen) {
+      plantingsOf(mutant).forEach(({ file, edits }, i) => {
+        const text = planted(Deno.readTextFileSync(`${ROOT}${file}`), edits);
+        Deno.writeTextFileSync(`${dir}/${numberOf(mutant)}_${i}.ts`, text);
+      });
+    }
+    const rules = ["--rules-tags=", "--rules-include=no-undef"];
+    return await run(Deno.execPath(), ["lint", "--quiet", "--compact", ...rules, "."], dir);
+  } finally {
+    Deno.removeSync(dir, { recursive: true });
+  }
+}
+
 /** @returns What a file of tests says of the tree; its name stands for who found the bug. */
 async function tryTest(test: string, filter: string, dir: string): Promise<Outcome> {
   const output = await run(Deno.execPath(), [
@@ -88,15 +109,39 @@ async function tryTest(test: string, filter: string, dir: string): Promise<Outco
   return { seeds: 0, found: summary[2] !== "0", by };
 }
 
-/** @param last The seed that found it last time. It injects the same kinds of faults even if the code has changed since. */
-async function trySeeds(mutant: Mutant, dir: string, seeds: number, last = 1): Promise<Outcome> {
-  const permissions = ["--no-prompt", "--no-check", "--allow-read", "--allow-env", "--allow-ffi"];
+/** The simulator's flags for what a mutant needs. */
+function flagsOf(mutant: Mutant): string[] {
   const features = (Object.keys(FEATURES) as Feature[]).filter((name) => mutant[name] === true);
-  const options = [
-    ...["--world", worldOf(mutant), "--jobs", "1", "--shrink", "0"],
-    ...["--seeds", String(seeds), "--try", String(last)],
+  return [
+    ...["--world", worldOf(mutant)],
     ...features.map((name) => `--${name}`),
     ...(mutant.often === undefined ? [] : ["--often", mutant.often]),
+  ];
+}
+
+/** Flags of the runs that have passed without a planted bug. */
+const controls = new Set<string>();
+
+/** @throws If the seed that found a bug also fails without it, and so proves nothing. */
+async function checkControl(mutant: Mutant, dir: string, seed: number): Promise<void> {
+  const flags = `${flagsOf(mutant).join(" ")} --first ${seed} --seeds 1`;
+  if (controls.has(flags)) return;
+  const { found } = await trySeeds(mutant, dir, 1, ["--first", String(seed)]);
+  if (found) throw new Error(`"deno task sim ${flags}" fails without a planted bug`);
+  controls.add(flags);
+}
+
+/** @param start The flags that choose the first seed. */
+async function trySeeds(
+  mutant: Mutant,
+  dir: string,
+  seeds: number,
+  start: readonly string[],
+): Promise<Outcome> {
+  const permissions = ["--no-prompt", "--no-check", "--allow-read", "--allow-env", "--allow-ffi"];
+  const options = [
+    ...flagsOf(mutant),
+    ...["--jobs", "1", "--shrink", "0", "--seeds", String(seeds), ...start],
   ];
   const args = ["run", V8_FLAGS, ...permissions, "tests/sim/main.ts", ...options];
   const output = await run(Deno.execPath(), args, dir);
@@ -117,8 +162,7 @@ async function withPlanted<T>(mutant: Mutant, dir: string, attempt: () => Promis
   const originals = plantingsOf(mutant).map(({ file, edits }) => {
     const path = `${dir}/${file}`;
     const original = Deno.readTextFileSync(path);
-    const planted = edits.reduce((text, [from, to]) => text.replace(from, () => to), original);
-    Deno.writeTextFileSync(path, planted);
+    Deno.writeTextFileSync(path, planted(original, edits));
     return { path, original };
   });
   try {
@@ -156,9 +200,15 @@ async function main(): Promise<void> {
     console.error(`Out of date, their text is not in the tree: ${old.join("; ")}`);
     Deno.exit(2);
   }
+  const errors = await invalidCode(chosen);
+  if (errors !== "") {
+    console.error(`Some planted code is invalid:\n${errors}`);
+    Deno.exit(2);
+  }
   if (flags.has("--check")) return;
   const dir = Deno.makeTempDirSync({ prefix: "mutants_" });
   const before = readOutcomes(Deno.readTextFileSync(PAGE));
+  // That seed injects the same kinds of faults even if the code has changed since.
   const lastSeed = (mutant: Mutant) => before.get(numberOf(mutant))?.seeds || 1;
   let missed = 0;
   try {
@@ -172,9 +222,10 @@ async function main(): Promise<void> {
         dir,
         () =>
           test === undefined
-            ? trySeeds(mutant, dir, seeds, lastSeed(mutant))
+            ? trySeeds(mutant, dir, seeds, ["--try", String(lastSeed(mutant))])
             : tryTest(test, filter, dir),
       );
+      if (outcome.found && test === undefined) await checkControl(mutant, dir, outcome.seeds);
       if (!outcome.found) missed++;
       const seconds = Math.round((performance.now() - startedAt) / 1000);
       console.log(`${name.padEnd(62)} ${describe(outcome)} (${seconds} s)`);

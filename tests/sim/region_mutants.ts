@@ -91,7 +91,7 @@ export const REGION_MUTANTS: readonly Mutant[] = [
   {
     name: "M104 deletes go before the own clock has passed them",
     file: "storage/rows/versions.ts",
-    regions: true,
+    test: "tests/unit/storage/rows/versions_test.ts",
     edits: [["if (versionUs > scope.timestampUs || !isUserKey(key)) continue;", ""]],
     also: {
       file: "roles/replica/services/duplication/forgetter.ts",
@@ -187,7 +187,7 @@ export const REGION_MUTANTS: readonly Mutant[] = [
   {
     name: "M115 a comparison brings back what a third cluster wrote",
     file: "storage/rows/versions.ts",
-    regions: true,
+    test: "tests/unit/storage/rows/versions_test.ts",
     edits: [["if (third !== undefined) return third.us;", ""]],
   },
   {

@@ -322,6 +322,9 @@ export class Watch {
     if (this.#fsync && (!isDamaged || (server.rotten !== undefined && !mayLack))) {
       log.checkRecovered(node, state);
     }
+    // Without fsync a power failure may take acknowledged writes, but the replica must know that (§12.5).
+    log.wasDoubted ||= isDamaged || state.mayLack === true || state.tornTail === true;
+    if (!this.#fsync && !log.wasDoubted) log.checkRecovered(node, state);
     // An image may have been installed durably in the moment the process ended, unheard.
     log.generation = generation;
     if (isOlder) log.goBack(state.applied);

@@ -30,6 +30,8 @@ export class HeldLog {
   /** Everything up to here came with an image or is in the durable engine. */
   #base = 0;
   ballot = 0;
+  /** A restart has reported that writes may be missing. */
+  wasDoubted = false;
   generation = 0;
 
   add(record: LogRecord): void {

@@ -296,13 +296,11 @@ export async function runTogether(options: TogetherOptions): Promise<TogetherRes
     try {
       world = new World(options, scheduler);
       await world.run();
-    } catch (error) {
-      failure = error as Error;
     } finally {
       world?.end();
       restore();
     }
-  });
+  }).catch((error) => failure = error);
   const { coverage, scheduler, trace, ledger } = world!;
   return {
     ...{ coverage, failure, events: scheduler.events, virtualMs: scheduler.now },
