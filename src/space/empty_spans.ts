@@ -155,9 +155,10 @@ export class EmptySpans {
     return goesOn;
   }
 
-  /** Skipping tombstones does not help a reverse range, because the addon seeks forward over them first. */
+  /** A span stands for the samples that it has replaced. */
   #hasTombstones(range: KeyRange): boolean {
-    return !range.reverse && this.#samples.some((key) => contains(range, key));
+    return this.#samples.some((key) => contains(range, key)) ||
+      this.#spans.some(({ start, expiredBy }) => expiredBy === 0 && contains(range, start));
   }
 
   /** The span that reaches furthest among those in which a range starts. */

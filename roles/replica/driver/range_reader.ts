@@ -3,6 +3,7 @@
 // handed out per turn of the event loop: LevelDB's threads bring the next one while this one is used, for as many
 // readers as there are, and a turn would last until the last of them is done.
 
+import { isExpired } from "../../../src/schema/value_format.ts";
 import type { EngineIterator, Entry } from "../../../storage/engine/engine.ts";
 
 /** Rows and bytes of one block. */
@@ -13,9 +14,13 @@ export interface BlockSize {
 
 /** An iterator call costs about 25 us, so single rows would be slow. */
 export const BLOCK: BlockSize = { rows: 256, bytes: 128 * 1024 };
+/** Inside a run of expired rows. With small blocks, a read would advance no faster than the sweeper that shares its turns. */
+const SKIPPING_BLOCK: BlockSize = { rows: 4096, bytes: 512 * 1024 };
 
 /** How a range is read. */
 export interface ReaderOptions {
+  /** The caller skips rows that have expired by this time, in seconds since 2016. */
+  readonly nowSeconds?: number;
   /** The range will be read to its end: the next block is read while this one is used. @default false */
   readonly readsAhead?: boolean;
   /** Rows that are not shown are passed over. @default all are */
@@ -49,10 +54,13 @@ export class RangeReader {
   async fill(rows = Infinity): Promise<boolean> {
     if (this.#at < this.#block.length) return true;
     if (this.#ended) return false;
-    const { readsAhead, endOfTurn } = this.#options;
-    const atOnce = this.#options.atOnce?.() ?? BLOCK;
+    const { readsAhead, endOfTurn, nowSeconds } = this.#options;
     const isFirst = this.#block.length === 0;
-    const count = readsAhead ? atOnce.rows : Math.max(1, Math.min(rows, atOnce.rows));
+    const isSkipping = !isFirst && nowSeconds !== undefined &&
+      this.#block.every(([, stored]) => isExpired(stored, nowSeconds));
+    const atOnce = isSkipping ? SKIPPING_BLOCK : this.#options.atOnce?.() ?? BLOCK;
+    const wanted = isSkipping && rows > 1 ? Math.max(rows, 16 * this.#block.length) : rows;
+    const count = readsAhead ? atOnce.rows : Math.max(1, Math.min(wanted, atOnce.rows));
     const reading = this.#ahead ?? this.#iterator.next(count, atOnce.bytes);
     this.#ahead = undefined;
     this.#block = await reading;

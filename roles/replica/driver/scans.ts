@@ -147,7 +147,7 @@ export class ScanContexts {
       const goesOn = scan.idleUntil > 0;
       return goesOn && this.size <= LONE_SCANS_MAX ? LONE_BLOCK : BLOCK;
     };
-    const options = { readsAhead: true, atOnce, endOfTurn, shows };
+    const options = { readsAhead: true, atOnce, endOfTurn, shows, nowSeconds };
     const reader = new RangeReader(
       isExact ? exactRange(engine, range) : engine.range(range),
       options,

@@ -1,5 +1,4 @@
-// Reads one row behind many deleted or expired ones, and compares that with a table that never had them. The figure is the
-// server's CPU time per read, which depends little on other load, and includes the reclamation that runs meanwhile.
+// Reads one row behind many deleted or expired ones, and compares the latency with a table that never had them.
 
 import { openCluster, type Table } from "../../../src/client/mod.ts";
 import { withCluster } from "../../support/harness.ts";
@@ -9,8 +8,7 @@ const QUEUE = "queue";
 const LIVE_ROWS = 1000;
 const BATCH_ROWS = 1000;
 const VALUE_BYTES = 100;
-const READS = 50;
-const READING_MS_MAX = 1000;
+const READS = 21;
 /** Reclamation is over when less than this is left of the table. */
 const RECLAIMED_BYTES = 2 * MIB;
 
@@ -49,22 +47,17 @@ function readsOf(table: Table, gone: number): Record<string, () => Promise<unkno
   };
 }
 
-/** Milliseconds of CPU time that the threads of a process have used. */
-function cpuMsOf(pid: number): number {
-  let nanoseconds = 0;
-  for (const { name } of Deno.readDirSync(`/proc/${pid}/task`)) {
-    nanoseconds += parseInt(Deno.readTextFileSync(`/proc/${pid}/task/${name}/schedstat`));
-  }
-  return nanoseconds / 1e6;
-}
-
-async function measure(table: Table, gone: number, pid: number): Promise<Record<string, number>> {
+/** The median latency of each kind of read. */
+async function measure(table: Table, gone: number, reads = READS): Promise<Record<string, number>> {
   const results: Record<string, number> = {};
   for (const [name, read] of Object.entries(readsOf(table, gone))) {
-    const [before, startedAt] = [cpuMsOf(pid), performance.now()];
-    let count = 0;
-    do await read(); while (++count < READS && performance.now() - startedAt < READING_MS_MAX);
-    results[`${name}, ms`] = Number(((cpuMsOf(pid) - before) / count).toFixed(2));
+    const latencies: number[] = [];
+    while (latencies.length < reads) {
+      const startedAt = performance.now();
+      await read();
+      latencies.push(performance.now() - startedAt);
+    }
+    results[`${name}, ms`] = Number(latencies.sort((a, b) => a - b)[reads >> 1]!.toFixed(1));
   }
   return results;
 }
@@ -73,7 +66,6 @@ async function measure(table: Table, gone: number, pid: number): Promise<Record<
 export async function measureTombstones(gone: number): Promise<void> {
   await withCluster({ replicas: 1, settings: SETTINGS }, async (cluster) => {
     await using client = openCluster({ meta: cluster.metas, timeoutMs: 900_000 });
-    const pid = cluster.pidOf("r1");
     const end = LIVE_ROWS + gone;
     const results: object[] = [];
     const create = async (name: string) => {
@@ -90,23 +82,19 @@ export async function measureTombstones(gone: number): Promise<void> {
     const watch = async (rows: string, table: Table) => {
       const { tableId } = await client.admin.tableConfig(rows);
       const files = new RegExp(`^${tableId}\\.0/data\\.\\d+/`);
-      const before = cpuMsOf(pid);
+      const storedBytes = () => bytesIn(`${cluster.dir}/r1/data/replicas`, files);
       const startedAt = performance.now();
-      await readsOf(table, gone).head!();
-      const when = `first read, ${((performance.now() - startedAt) / 1000).toFixed(1)} s`;
-      report({ rows, when, "head, ms": Math.round(cpuMsOf(pid) - before) });
-      report({ rows, when: "next reads", ...await measure(table, gone, pid) });
-      while (bytesIn(`${cluster.dir}/r1/data/replicas`, files) > RECLAIMED_BYTES) await pause(500);
-      const reclaimed = {
-        rows,
-        when: `after ${((cpuMsOf(pid) - before) / 1000).toFixed(1)} s of CPU`,
-      };
-      report({ ...reclaimed, ...await measure(table, gone, pid) });
+      report({ rows, when: "first read", ...await measure(table, gone, 1) });
+      const next = await measure(table, gone);
+      report({ rows, when: `next reads, ${Math.round(storedBytes() / MIB)} MiB left`, ...next });
+      while (storedBytes() > RECLAIMED_BYTES) await pause(500);
+      const when = `reclaimed after ${Math.round((performance.now() - startedAt) / 1000)} s`;
+      report({ rows, when, ...await measure(table, gone) });
     };
 
     const fresh = await create("fresh");
-    for (let warmUp = 0; warmUp < 3; warmUp++) await measure(fresh, gone, pid);
-    report({ rows: "none", when: "", ...await measure(fresh, gone, pid) });
+    for (let warmUp = 0; warmUp < 7; warmUp++) await measure(fresh, gone);
+    report({ rows: "none", when: "", ...await measure(fresh, gone) });
 
     const deleted = await create("deleted");
     const startedAt = performance.now();

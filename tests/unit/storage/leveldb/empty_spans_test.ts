@@ -188,3 +188,15 @@ Deno.test("A span is forgotten after a while, and learned again by the next rang
     assert.equal(spans.skip(QUEUE, live), QUEUE);
   }
 });
+
+Deno.test("Tombstones are skipped in both directions after another range has passed the newest", () => {
+  const spans = new EmptySpans();
+  for (const i of numbers(1, 8000)) spans.deleting(keyOf(i));
+  spans.probe({ ...QUEUE, start: keyOf(2000) })!([rowOf(8000)]);
+  const forward = { ...QUEUE, start: keyOf(1) };
+  spans.probe(forward)!([rowOf(8000)]);
+  assert.deepEqual(spans.skip(forward).start, keyOf(8000));
+  const reverse = { ...QUEUE, end: keyOf(8000), reverse: true };
+  spans.probe(reverse)!([rowOf(0)]);
+  assert.deepEqual(spans.skip(reverse).end, utf8(`${nameOf(0)}\0`));
+});

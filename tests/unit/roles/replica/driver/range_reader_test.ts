@@ -2,6 +2,7 @@
 
 import assert from "node:assert/strict";
 import { RangeReader } from "../../../../../roles/replica/driver/range_reader.ts";
+import { encodeValue } from "../../../../../src/schema/value_format.ts";
 import type { EngineIterator, Entry } from "../../../../../storage/engine/engine.ts";
 
 const BLOCK_ROWS = 256;
@@ -50,4 +51,15 @@ Deno.test("RangeReader does not wait for a turn where it is not told of one", as
   let taken = 0;
   while (await reader.fill()) while (reader.take() !== undefined) taken++;
   assert.equal(taken, 2 * BLOCK_ROWS);
+});
+
+Deno.test("RangeReader fetches large blocks only while all rows have expired", async () => {
+  const sizes = [];
+  const next = (count) => {
+    const stored = encodeValue(new Uint8Array(1), sizes.push(count) <= 3 ? 50 : 0, 1);
+    return Promise.resolve(Array.from({ length: count }, () => [new Uint8Array(1), stored]));
+  };
+  const reader = new RangeReader({ next }, { nowSeconds: 50 });
+  while (sizes.length < 5 && await reader.fill(2)) while (reader.take() !== undefined);
+  assert.deepEqual(sizes, [2, 32, 512, 4096, 2]);
 });
