@@ -140,7 +140,7 @@ export class Runner {
   #tellRest(words: readonly Word[], count: number): void {
     if (count === 0) return;
     const verb = count === 1 ? "was" : "were";
-    this.#io.err(`${counted(count, "command")} behind "${words[0]!.text}" ${verb} not run\n`);
+    this.#io.err(`${counted(count, "command")} after "${words[0]!.text}" ${verb} not run\n`);
   }
 
   async #call(words: readonly Word[], signal: AbortSignal): Promise<number> {

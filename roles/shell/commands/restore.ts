@@ -218,7 +218,7 @@ function textOf(info: RestoreInfo): string {
         ? ""
         : `; MISSING: partition ${listNames(skipped)}, ${detail}`;
       const done = work === "restore" ? `has ${counted(rows, "row")}` : "is intact";
-      const access = info.access === "" ? "" : `\n  Rights: ${info.access}`;
+      const access = info.access === "" ? "" : `\n  Permissions: ${info.access}`;
       return `${what} ${done}, ${moment}${cut}${end}${former}${missing}${partial}${access}`;
     }
     default:

@@ -100,7 +100,7 @@ Deno.test("A command that prints rows waits for its reader, and ends when no mor
   await asked();
   reader.press("\x03");
   await run;
-  assert.match(reader.shown(), /interrupted\n1 command behind "hash_scan" was not run/);
+  assert.match(reader.shown(), /interrupted\n1 command after "hash_scan" was not run/);
   for (const line of ["hash_scan h --json", "pager off; hash_scan h"]) {
     await runner.run(line, false);
     assert.match(reader.shown(), /s49/, line);

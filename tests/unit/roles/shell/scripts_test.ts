@@ -36,15 +36,15 @@ Deno.test("a row that is missing ends no script unless that is asked for, and wh
   assert.deepEqual(await runScript(openTable(), script, "--stop-at-missing"), [
     1,
     "Not found\n",
-    '4 commands behind "get" were not run\n',
+    '4 commands after "get" were not run\n',
   ]);
   const failing = await runScript(openTable(), utf8("set a s\nset a s 1\n"));
   assert.equal(failing[0], 2);
-  assert.match(failing[2], /<value> is missing[^]*\n1 command behind "set" was not run\n$/);
+  assert.match(failing[2], /<value> is missing[^]*\n1 command after "set" was not run\n$/);
   const checked = "check_and_set a -c s -t exist -v 1; set a s 1";
   assert.match(
     (await runScript(openTable(), utf8(checked)))[2],
-    /behind "check_and_set" was not run/,
+    /after "check_and_set" was not run/,
   );
 });
 
