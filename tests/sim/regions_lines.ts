@@ -12,6 +12,8 @@ const FRAME_BYTES = 30;
 const WAIT_MS_MAX = 5000;
 /** Who waits so long has met others. */
 const LATE_MS = 200;
+/** A line that carries less than clients write never drains, so like every fault its limit has to end. */
+const LIMITED_MS = 180_000;
 
 /** See the file comment. */
 export class Lines {
@@ -32,8 +34,8 @@ export class Lines {
     const [here, there] = [clusterOf(from), clusterOf(to)];
     if (here === there || here === "" || there === "") return 0;
     const { distanceMs, bytesPerMs } = this.#rates;
-    if (bytesPerMs === undefined) return distanceMs;
     const { now } = this.#scheduler;
+    if (bytesPerMs === undefined || now > LIMITED_MS) return distanceMs;
     const line = `${here} ${there}`;
     const waitMs = Math.max(0, (this.#freeAt.get(line) ?? 0) - now);
     if (waitMs > WAIT_MS_MAX) {
