@@ -15,7 +15,7 @@ const ROWS = 600;
 const VALUE_BYTES = 4000;
 /** What an unchanged table may add to the store. */
 const IDLE_BYTES = 64 * 1024;
-const SETTINGS = { "backup-bytes-per-second": "256KiB", "checkpoint-interval": "2s" };
+const SETTINGS = { "backup-bytes-per-second": "128KiB", "checkpoint-interval": "2s" };
 
 type Backups = Cluster["admin"]["backups"];
 
@@ -56,20 +56,23 @@ function write(client: Cluster): () => Promise<number> {
       if (!isOver) await pace();
     }
   })();
+  // An unhandled rejection would hide the test's own error. The caller still awaits this promise.
+  running.catch(() => {});
   return () => {
     isOver = true;
     return running;
   };
 }
 
-/** A server that copies, and then meta, end without a word. */
+/** Kills a server during its upload, and then meta. */
 async function killBoth(cluster: TestCluster, backups: Backups, backup: number): Promise<void> {
-  const { parts } = await until(
-    backups,
-    backup,
-    (status) => status.parts.some(({ state, bytesDone }) => state === "copying" && bytesDone > 0),
-  );
-  const { source } = parts.find(({ state }) => state === "copying")!;
+  // Progress is counted by SST file, so a partition with one file reports none until it is complete.
+  const isUploading = (part) => part.state === "copying" && part.bytesDone < part.bytesAll;
+  const { parts } = await until(backups, backup, ({ phase, parts }) => {
+    assert.notEqual(phase, "over", "The backup ended before an upload was observed");
+    return parts.some(isUploading);
+  });
+  const { source } = parts.find(isUploading)!;
   const victim = ["r1", "r2", "r3"].find((name) => cluster.addressOf(name) === source)!;
   await cluster.kill(victim);
   await cluster.kill("m1");

@@ -2,6 +2,7 @@
 // See docs/internals/testing.md.
 
 import { resolve } from "node:path";
+import { stripVTControlCharacters } from "node:util";
 import { exitUsage, flagsOrExit, namesOf, type Usage } from "../support/flags.ts";
 import { SKIPPED } from "../support/requirements.ts";
 import { bundle } from "./bundle.ts";
@@ -34,6 +35,16 @@ const USAGE: Usage = {
 const JOBS_MAX = 8;
 const SIGNAL_EXIT_CODES = { SIGINT: 130, SIGTERM: 143 } as const;
 
+/** The first error messages and test locations of a failed job, so that the end of a long log explains the failure. */
+function causeIn(output: string): string[] {
+  return stripVTControlCharacters(output).split("\n")
+    .filter((line) =>
+      /^(error: (?!Test failed)|Timed out after|[-+] | +at .*_test\.ts:)/.test(line)
+    )
+    .slice(0, 6)
+    .map((line) => `  ${line.trim().slice(0, 300)}`);
+}
+
 /** The results of all jobs so far. */
 class Summary implements Counts {
   passed = 0;
@@ -47,7 +58,9 @@ class Summary implements Counts {
     this.passed += passed;
     this.failed += failed;
     this.skipped += skipped;
-    if (failed > 0) this.#failedJobs.push(`FAILED: deno task test ${job.files.join(" ")}`);
+    if (failed > 0) {
+      this.#failedJobs.push(`FAILED: deno task test ${job.files.join(" ")}`, ...causeIn(output));
+    }
     for (const line of output.split("\n")) {
       if (line.startsWith(SKIPPED)) this.#skipReasons.add(line);
     }

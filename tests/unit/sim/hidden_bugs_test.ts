@@ -1,3 +1,5 @@
+// The simulator fails a run in which a background task logs a programming error.
+
 import assert from "node:assert/strict";
 import { reportFailure } from "../../../src/observe/background.ts";
 import { withoutHiddenBugs } from "../../sim/hidden_bugs.ts";

@@ -226,7 +226,8 @@ Deno.test("MOVE and COPY take keys to the table of another database", async () =
 });
 
 Deno.test("DEBUG answers late, or with an error, and LATENCY shows it", async () => {
-  const talk = new Talk();
+  // The graph has one line per second, so the clock must not advance.
+  const talk = new Talk(new MapHost({ now: () => 1_700_000_000_000 }));
   talk.tookMs = 120;
   await talk.say("CONFIG SET latency-monitor-threshold 100");
   assertEquals(await talk.say("DEBUG SLEEP 0.01"), "+OK");
