@@ -49,6 +49,7 @@ Deno.test("The runner counts passed, failed and skipped tests separately", async
     Deno.test("is skipped", needs(() => "install the planted program"), () => {});`);
   assert.deepEqual([code, last], [1, "1 passed, 1 failed, 1 skipped"]);
   assert.match(output.split("Finished in")[1]!, /install the planted program/);
+  assert.match(output.split("Finished in")[1]!, /Error: planted\n.*_test\.ts:3/);
 });
 
 Deno.test("A test file that does not load counts as a failure", async () => {
