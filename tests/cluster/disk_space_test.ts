@@ -1,10 +1,10 @@
 // Every replica of an idle cluster gives back the space of expired and deleted rows, and of old log.
 
 import assert from "node:assert/strict";
-import { readdirSync, statSync } from "node:fs";
 import { compactionsOf, isOpen, startCompaction } from "../../roles/cluster/table_compaction.ts";
 import { openCluster } from "../../src/client/mod.ts";
 import { type TestCluster, withCluster } from "../support/harness.ts";
+import { fileBytes } from "../support/file_bytes.ts";
 import { waitFor } from "../support/wait.ts";
 
 const SERVERS = ["r1", "r2", "r3"];
@@ -18,15 +18,7 @@ function bytesOf(cluster: TestCluster, tableId: number, kind: "data" | "log"): n
   const pattern = new RegExp(
     `^${tableId}\\.\\d+/${kind}\\.\\d+/${kind === "data" ? ".*ldb$" : "."}`,
   );
-  return SERVERS.map((name) => {
-    const dir = `${cluster.dir}/${name}/data/replicas`;
-    return readdirSync(dir, { recursive: true, encoding: "utf8" })
-      .filter((path) => pattern.test(path))
-      .reduce(
-        (sum, path) => sum + (statSync(`${dir}/${path}`, { throwIfNoEntry: false })?.size ?? 0),
-        0,
-      );
-  });
+  return SERVERS.map((name) => fileBytes(`${cluster.dir}/${name}/data/replicas`, pattern));
 }
 
 function rowsOf(count: number) {

@@ -5,7 +5,6 @@
 // version then leave the disk.
 
 import assert from "node:assert/strict";
-import { readdirSync, statSync } from "node:fs";
 import { type Cluster, openCluster } from "../../src/client/mod.ts";
 import {
   RELEASES,
@@ -16,6 +15,7 @@ import {
   withPrevious,
 } from "../support/previous_version.ts";
 import { needs } from "../support/requirements.ts";
+import { fileBytes } from "../support/file_bytes.ts";
 import { waitFor } from "../support/wait.ts";
 
 const ROWS = 300;
@@ -27,11 +27,7 @@ function connect(meta: Server): Cluster {
 }
 
 function tableBytes(replicas: readonly Server[]): number {
-  return replicas.flatMap(({ dataDir }) =>
-    readdirSync(dataDir, { recursive: true, encoding: "utf8" })
-      .filter((path) => path.endsWith(".ldb"))
-      .map((path) => statSync(`${dataDir}/${path}`, { throwIfNoEntry: false })?.size ?? 0)
-  ).reduce((sum, bytes) => sum + bytes, 0);
+  return replicas.reduce((sum, { dataDir }) => sum + fileBytes(dataDir, /\.ldb$/), 0);
 }
 
 async function fill(meta: Server, replicas: readonly Server[]): Promise<void> {

@@ -9,7 +9,7 @@ import type { DialSecurity } from "../../src/rpc/identity/security.ts";
 import { Probe } from "../../roles/tools/onebox/probe.ts";
 import { planServers } from "../../roles/tools/onebox/state.ts";
 import { SmallDisk } from "./small_disk.ts";
-import { waitFor } from "./wait.ts";
+import { waitForSuccess } from "./wait.ts";
 import { reserveAddress } from "./ports.ts";
 import { MAIN } from "./program.ts";
 import { beforeFault } from "./pace.ts";
@@ -165,7 +165,7 @@ export class TestCluster {
   /** Waits until meta sees exactly `count` replica servers alive. @throws {Error} After a minute. */
   async waitForExactly(count: number): Promise<void> {
     const isSo = async () => (await this.#probe.look()).nodesAlive === count;
-    await waitFor(`meta sees exactly ${count} replica servers`, isSo);
+    await waitForSuccess(`meta sees exactly ${count} replica servers`, isSo);
   }
 
   /** Creates a table and waits until it serves with all members. */

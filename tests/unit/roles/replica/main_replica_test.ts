@@ -177,13 +177,12 @@ Deno.test("Replica server whose log cannot be synced lives on without what depen
   }
 });
 
-/** What LevelDB notes of the tables of server `i`: how often it was begun anew, and its length. */
-function manifestOf({ dir }: Cluster, i: number): { number: number; bytes: number } {
+/** The file number of the current LevelDB manifest on server `i`. */
+function manifestOf({ dir }: Cluster, i: number): number {
   const replica = `${dir}/r${i}/replicas/${formatPartition(P)}`;
   const engine = [...Deno.readDirSync(replica)].find(({ name }) => name.startsWith("data."))!.name;
   const manifest = Deno.readTextFileSync(`${replica}/${engine}/CURRENT`).trim();
-  const { size } = Deno.statSync(`${replica}/${engine}/${manifest}`);
-  return { number: Number(manifest.slice("MANIFEST-".length)), bytes: size };
+  return Number(manifest.slice("MANIFEST-".length));
 }
 
 Deno.test("Replica server opens a database anew whose notes are long, while it is written and read", async () => {
@@ -201,17 +200,17 @@ Deno.test("Replica server opens a database anew whose notes are long, while it i
   await withCluster(2, async (cluster) => {
     await cluster.assign();
     await cluster.add(1);
-    // With its first row a replica gets a database.
+    // The first row creates the database, whose manifest 1 is replaced while it opens.
     await cluster.put(0, "first", "v");
     await waitFor("two databases", () => {
       try {
-        return [0, 1].every((i) => manifestOf(cluster, i).bytes > 0);
+        return [0, 1].every((i) => manifestOf(cluster, i) > 1);
       } catch {
         return false;
       }
     });
-    const before = [0, 1].map((i) => manifestOf(cluster, i).number);
-    const isNew = (i: number) => manifestOf(cluster, i).number > before[i]!;
+    const before = [0, 1].map((i) => manifestOf(cluster, i));
+    const isNew = (i: number) => manifestOf(cluster, i) > before[i]!;
     let refused = 0;
     let written = 0;
     const end = performance.now() + 60_000;
