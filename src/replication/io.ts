@@ -564,8 +564,8 @@ export type ReplicaMachine =
     mutation?(decree: Decree): Uint8Array | undefined;
     /** Timestamp of such a one, microseconds. */
     timestampOf?(decree: Decree): number | undefined;
-    /** Whether a mutation that is not applied yet writes or removes a raw key. */
-    isPending?(key: Uint8Array): boolean;
+    /** Whether an unapplied mutation stores a value under a raw key. */
+    hasPendingPut?(key: Uint8Array): boolean;
     /** The partition's own count; 0 = that of its table. @default 0 */
     readonly count?: number;
     /** What the primary took over ends there. @default not known */

@@ -177,8 +177,8 @@ export class ReplicaCore implements Core<ReplicaEvent, ReplicaEffect>, ReplicaVi
   timestampOf(decree: Decree): number | undefined {
     return decree > this.#s.list.committed ? undefined : timestampOf(this.#s, decree);
   }
-  isPending(key: Uint8Array): boolean {
-    return new PendingWrites(this.#s).lookup(key) !== undefined;
+  hasPendingPut(key: Uint8Array): boolean {
+    return new PendingWrites(this.#s).hasPut(key);
   }
   /** The partition's own count; 0 = that of its table. */
   get count(): number {

@@ -28,7 +28,7 @@ export class AbsentKeys {
   /**
    * The version of a key that is absent from the applied rows. It stays the same until the key is written.
    *
-   * @param isPending Whether an unapplied mutation touches the key. Its version is then revoked from the start.
+   * @param isPending Whether an unapplied mutation creates the key. Its version is then revoked from the start.
    */
   versionOf(head: Uint8Array, wallMs: number, isPending: (key: Uint8Array) => boolean): number {
     const hash = hashOfGroup(head);

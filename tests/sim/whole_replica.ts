@@ -147,8 +147,8 @@ export class WholeReplica implements Required<ReplicaMachine>, WatchedReplica {
   timestampOf(decree: number) {
     return this.core.timestampOf(decree);
   }
-  isPending(key: Uint8Array) {
-    return this.core.isPending(key);
+  hasPendingPut(key: Uint8Array) {
+    return this.core.hasPendingPut(key);
   }
 
   learnerSignature(node: NodeId): number {

@@ -308,9 +308,10 @@ function move(scene: Scene, [from, to, ...words]: Args): Reply {
   const source = listOf(scene, from!);
   if (source === undefined) return NIL;
   const target = new StructureKey(scene, to!);
-  target.of("list");
+  // Rotating a list of one element deletes and recreates it, which must not change its TTL.
+  const expireMs = target.of("list")?.expireMs ?? target.newExpiry();
   const [element] = take(source, fromEnd, 1);
-  put(new List(target, target.listToFill()), toEnd, [element!]);
+  put(new List(target, { ...target.listToFill(), expireMs }), toEnd, [element!]);
   return bytes(element);
 }
 

@@ -1,6 +1,6 @@
 // Commands on sets: a row per member, without a value.
 
-import { EMPTY } from "../../base/bytes.ts";
+import { EMPTY, equalBytes } from "../../base/bytes.ts";
 import {
   type Args,
   type Command,
@@ -58,6 +58,7 @@ function move(scene: Scene, [from, to, member]: Args): Reply {
   const source = new Collection(scene, from!, "set");
   if (source.head === undefined) return integer(0);
   new StructureKey(scene, to!).of("set");
+  if (equalBytes(from!, to!)) return integer(source.get(member!) === undefined ? 0 : 1);
   if (source.remove([member!]) === 0) return integer(0);
   addMembers(scene, to!, [member!]);
   return integer(1);

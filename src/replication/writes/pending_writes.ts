@@ -36,6 +36,15 @@ export class PendingWrites implements PendingView {
     return undefined;
   }
 
+  /** Whether an unapplied mutation stores a value under the key, even if a later one deletes it. */
+  hasPut(key: Uint8Array): boolean {
+    const next = new Uint8Array(key.length + 1);
+    next.set(key);
+    let found = false;
+    this.within(key, next, (_, value) => found ||= value !== null);
+    return found;
+  }
+
   within(
     from: Uint8Array,
     to: Uint8Array,

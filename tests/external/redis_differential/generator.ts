@@ -155,9 +155,10 @@ export class Generator {
     const keys = [this.#key("any"), this.#key("any")];
     const others = [this.#commandOn(keys[0]!), this.#commandOn(keys[1]!)];
     const client = this.#random.chance(0.8) ? 1 : 0;
-    // A change of a stream's groups aborts EXEC here, but not in Redis.
+    // The compatibility page lists how these commands differ under WATCH.
     const commands = others.slice(this.#random.below(2)).filter(({ words }) =>
-      words[0] !== "xgroup"
+      words[0] !== "xgroup" && words[0] !== "pfcount" &&
+      !(words[0] === "bitfield" && words.includes("fail"))
     );
     return [
       { client: 0, commands: [command("watch", ...keys)] },

@@ -195,6 +195,10 @@ class PathRun implements Disposable {
       first ??= difference;
     }
     if (first !== undefined) {
+      if (batches[0]!.commands[0]!.words[0] === "watch") {
+        const before = batches.slice(0, -1).flatMap(({ commands }) => commands);
+        first += `\n  after: ${before.map(show).join("; ")}`;
+      }
       const named = keys.filter((key) => first.includes(show({ words: [key] })));
       const earlier = this.#history.filter(({ words }) => named.some((key) => words.includes(key)));
       this.options.log(`${this.path}: step ${this.#step} differs: ${first}`);

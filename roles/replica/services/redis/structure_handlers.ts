@@ -222,7 +222,7 @@ class StructureDesk {
   #versionAbsentKeys({ partition, keys }: ReadRequest, versions: number[], now: Now): void {
     const { core, absentKeys } = this.#host.admission.driverOf(partition)!;
     if (!core.readable || absentKeys === undefined) return;
-    const isPending = (key: Uint8Array) => core.isPending?.(key) !== false;
+    const isPending = (key: Uint8Array) => core.hasPendingPut?.(key) !== false;
     for (const [i, key] of keys.entries()) {
       if (versions[i] !== 0 || !isHeadKey(key)) continue;
       versions[i] = absentKeys.versionOf(key, now.wall, isPending);

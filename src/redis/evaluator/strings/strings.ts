@@ -103,7 +103,7 @@ function getAndExpire(scene: Scene, [name, option, time, ...rest]: Args): Reply 
   const head = key.of("string");
   if (head === undefined) return bytes(undefined);
   const expireMs = isClock(word) ? endArg(scene, word, time, "getex") : 0;
-  if (option !== undefined) key.put({ ...head, expireMs });
+  if (isClock(word) || (word === "PERSIST" && head.expireMs !== 0)) key.put({ ...head, expireMs });
   return bytes(head.value);
 }
 

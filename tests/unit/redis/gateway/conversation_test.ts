@@ -806,3 +806,33 @@ Deno.test("conversation: a client waits on after a script that put nothing into 
   await writer.say("RPUSH jobs x");
   assertEquals(await popped, "*2 $4 jobs $1 x");
 });
+
+Deno.test("GETEX and SMOVE abort EXEC only if they change a watched key", async () => {
+  const cases = [
+    ["SET k v", "GETEX k PERSIST", "$1 v", "*1 :1"],
+    ["SET k v EX 1000", "GETEX k PERSIST", "$1 v", "*-1"],
+    ["SADD k m", "SMOVE k k m", ":1", "*1 :1"],
+    ["SADD k m", "SMOVE k k other", ":0", "*1 :1"],
+    ["SADD k m", "SMOVE k other m", ":1", "*-1"],
+  ];
+  for (const [setup, command, reply, result] of cases) {
+    const talk = new Talk();
+    await talk.say(setup, "WATCH k", "MULTI", "EXISTS k");
+    assertEquals(await new Talk(talk.host).say(command), reply);
+    assertEquals(await talk.say("EXEC"), result, `${setup}; ${command}`);
+  }
+});
+
+Deno.test("SMOVE of a set's only member to the same set keeps the TTL", async () => {
+  assertEquals(
+    await new Talk().say("SADD k m", "EXPIREAT k 4000000000", "SMOVE k k m", "EXPIRETIME k"),
+    ":1 :1 :1 :4000000000",
+  );
+});
+
+Deno.test("Rotating a list of one element keeps the TTL", async () => {
+  assertEquals(
+    await new Talk().say("RPUSH k m", "EXPIREAT k 4000000000", "RPOPLPUSH k k", "EXPIRETIME k"),
+    ":1 :1 $1 m :4000000000",
+  );
+});

@@ -41,3 +41,13 @@ Deno.test("PendingWrites finds the newest version of a row, and nothing that is 
     }
   }));
 });
+
+Deno.test("A pending put is reported even behind a delete, and a delete alone is not", () => {
+  const key = utf8("\0\x01k");
+  const [put, remove] = [{ key, value: utf8("v") }, { key, value: undefined }];
+  const member = { key: utf8("\0\x01k\0"), value: utf8("v") };
+  assert.equal(inFlight([[put]], 0).hasPut(key), true);
+  assert.equal(inFlight([[put], [remove]], 0).hasPut(key), true);
+  assert.equal(inFlight([[put, remove]], 0).hasPut(key), true);
+  assert.equal(inFlight([[put], [remove, member]], 1).hasPut(key), false);
+});
