@@ -3,7 +3,7 @@
 // hashes of its keys: beside an import with 30 000 small rows in flight a counter costs 10 us, and 3 ms if it looks at
 // each of them.
 
-import { compareBytes, hashBytes } from "../../base/bytes.ts";
+import { compareBytes, hashBytes, successor } from "../../base/bytes.ts";
 import { hashOfGroup } from "../../schema/key_format.ts";
 import { readPlaces, REMOVED } from "../../schema/mutation_body.ts";
 import type { PendingView } from "../io.ts";
@@ -38,10 +38,8 @@ export class PendingWrites implements PendingView {
 
   /** Whether an unapplied mutation stores a value under the key, even if a later one deletes it. */
   hasPut(key: Uint8Array): boolean {
-    const next = new Uint8Array(key.length + 1);
-    next.set(key);
     let found = false;
-    this.within(key, next, (_, value) => found ||= value !== null);
+    this.within(key, successor(key), (_, value) => found ||= value !== null);
     return found;
   }
 

@@ -37,7 +37,7 @@ function moveEvents(args: Args, key: Uint8Array, pop: string, push: string): rea
 }
 
 function ownEvents(name: string, args: Args, change: KeyChange): readonly string[] {
-  const { key, before, after } = change;
+  const { key, after } = change;
   const letterOf = (side: Uint8Array | undefined) => wordOf(side) === "LEFT" ? "l" : "r";
   switch (name) {
     case "set":
@@ -46,8 +46,7 @@ function ownEvents(name: string, args: Args, change: KeyChange): readonly string
     case "psetex":
       return ["set", "expire"];
     case "getex":
-      if (after?.expireMs !== 0) return ["expire"];
-      return before?.expireMs === 0 ? [] : ["persist"];
+      return [after?.expireMs === 0 ? "persist" : "expire"];
     case "rename":
     case "renamenx":
       return [after === undefined ? "rename_from" : "rename_to"];
