@@ -49,6 +49,11 @@ function cutOf({ primary }: ReplicaState, role: "secondary" | "learner") {
   return { cut: split.cut, cutCount: split.count, cutDecree: split.decree };
 }
 
+/** The checksum of the holds in the manifest, or 0 while a checkpoint is replacing them with others. */
+export function durableHoldsMark(s: ReplicaState): number {
+  return s.checkpointing !== 0 && s.holdsSaving !== s.holdsSaved ? 0 : s.holdsSaved;
+}
+
 /** Tells a primary how this replica stands. */
 export function answerCheck(s: ReplicaState, to: NodeId, signature: number): void {
   // Also above that of a replica which was here before in the same process.
@@ -67,7 +72,7 @@ export function answerCheck(s: ReplicaState, to: NodeId, signature: number): voi
       cutReady: s.cut?.isReady === true ? s.cut.name : 0,
       cutProblem: s.cut?.problem ?? "",
       partReady: s.part,
-      holdsSaved: s.holdsSaved,
+      holdsSaved: durableHoldsMark(s),
       serial: s.answerCounter,
       knowsLocks: true,
       knowsVotes: true,

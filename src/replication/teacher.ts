@@ -14,7 +14,7 @@ import { withSecondary } from "./config_steps.ts";
 import { onMemberDisk } from "./full_members.ts";
 import { groupCheck } from "./group_check.ts";
 import { hearPart, isTakingIn } from "./ingest.ts";
-import { onMemberHolds, saveHolds } from "./log_holds/kept_holds.ts";
+import { hasSavedHolds, onMemberHolds, saveHolds } from "./log_holds/kept_holds.ts";
 import { reconfigure } from "./standing.ts";
 import { onCutReply } from "./split.ts";
 import { newReceiver, receiverFailed, removeRefused, resend, tryCommit } from "./primary.ts";
@@ -73,6 +73,10 @@ export function onGroupCheckReply(s: ReplicaState, reply: GroupCheckReplyMessage
     // A learner that gave up a signature does not take it again: meta proposes it anew.
     const hasGivenUp = reply.status === "error" || reply.status === "inactive";
     if (hasGivenUp) receiverFailed(s, learner, `says it is ${reply.status}`);
+    else {
+      onMemberHolds(learner, reply.holdsSaved);
+      if (learner.completed) promote(s, learner);
+    }
     return;
   }
   const member = s.primary!.secondaries.get(reply.from);
@@ -137,6 +141,7 @@ export function onLearn(s: ReplicaState, message: LearnMessage): void {
 /** The process of a server has started again: what it said as a learner is void (§12.2), and its disk may hold less. */
 export function onRestartOf(s: ReplicaState, node: NodeId): void {
   const learner = s.learners.get(node);
+  if (learner !== undefined) learner.holdsSaved = 0;
   // One that has said nothing yet may have been another process when it was a member.
   if (learner === undefined || learner.prepareStart === 0) return;
   stopPreparing(learner);
@@ -230,6 +235,8 @@ export function onLearnCompletion(s: ReplicaState, message: LearnCompletionMessa
   }
   learner.heardAt = s.now;
   learner.completed = true;
+  // Its last report may be lost or outdated, and the next periodic group check is seconds away.
+  if (!hasSavedHolds(s, learner)) groupCheck(s, learner.node);
   promote(s, learner);
 }
 
@@ -238,6 +245,8 @@ function promote(s: ReplicaState, learner: Learner): void {
   // Before reconciliation has ended, writes acknowledged in an earlier reign may be above the commit point:
   // a member that lacks them could be made primary next (I3, I8).
   if (s.list.committed < s.primary!.readableFrom) return;
+  // Any member can be the next primary, whose holds replace those of the others (§14.6).
+  if (!hasSavedHolds(s, learner)) return;
   const config = withSecondary(s.config, learner.node);
   reconfigure(s, "UPGRADE_TO_SECONDARY", learner.node, config);
 }
@@ -264,6 +273,6 @@ export function tickTeacher(s: ReplicaState): void {
     groupCheck(s);
   }
   for (const learner of s.learners.values()) {
-    if (learner.completed && s.status === "primary") return promote(s, learner);
+    if (learner.completed && s.status === "primary") promote(s, learner);
   }
 }

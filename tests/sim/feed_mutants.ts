@@ -29,6 +29,12 @@ export const FEED_MUTANTS: readonly Mutant[] = [
     ]],
   },
   {
+    name: "M360 a learner is promoted before its manifest has the holds",
+    file: "src/replication/teacher.ts",
+    test: "tests/unit/replication/log_holds/kept_holds_test.ts",
+    edits: [["  if (!hasSavedHolds(s, learner)) return;\n", ""]],
+  },
+  {
     name: "M133 the half that a partition gives away does not know its subscriptions",
     file: "src/schema/log_hold.ts",
     splits: true,

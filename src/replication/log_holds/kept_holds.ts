@@ -5,8 +5,8 @@
 
 import { heardHolds, holdsMark, type LogHold, withHold } from "../../schema/log_hold.ts";
 import type { GroupCheckMessage } from "../../schema/messages/replica_rpc.ts";
-import { answerCheck, groupCheck } from "../group_check.ts";
-import type { ReplicaState } from "../state.ts";
+import { answerCheck, durableHoldsMark, groupCheck } from "../group_check.ts";
+import type { Learner, ReplicaState } from "../state.ts";
 
 /** Of a member whose version does not say what its manifest has. */
 const NOT_TOLD = -1;
@@ -46,7 +46,11 @@ export function saveHolds(s: ReplicaState): void {
 export function onHoldsSaved(s: ReplicaState): void {
   if (s.holdsSaved === s.holdsSaving) return;
   s.holdsSaved = s.holdsSaving;
+  // The holds may have changed again during the checkpoint.
+  saveHolds(s);
   if (s.status === "secondary" && s.primaryNode !== "") answerCheck(s, s.primaryNode, 0);
+  const learner = s.status === "learner" ? s.learner : undefined;
+  if (learner !== undefined) answerCheck(s, learner.primary, learner.signature);
 }
 
 /** A member says what its manifest has. */
@@ -54,9 +58,15 @@ export function onMemberHolds(member: { holdsSaved: number }, mark: number | und
   member.holdsSaved = mark ?? NOT_TOLD;
 }
 
+/** Whether a learner's manifest has the primary's holds, or its version does not report them. */
+export function hasSavedHolds(s: ReplicaState, learner: Learner): boolean {
+  return learner.holdsSaved === holdsMark(s.holds) || learner.holdsSaved === NOT_TOLD;
+}
+
 /** Whether every member has the present names on disk, as far as their versions say it. */
-export function areHoldsKept({ holds, holdsSaved, primary }: ReplicaState): boolean {
-  const mark = holdsMark(holds);
+export function areHoldsKept(s: ReplicaState): boolean {
+  const { primary } = s;
+  const [mark, holdsSaved] = [holdsMark(s.holds), durableHoldsMark(s)];
   if (primary === undefined || holdsSaved !== mark) return false;
   // A child that is being cut may have the names of before.
   if (primary.split?.phase === "cutting") return false;

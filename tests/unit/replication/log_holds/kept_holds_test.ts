@@ -1,6 +1,7 @@
 // Who needs the log, as a group knows it: what the primary may answer for, the next primary has.
 
 import assert from "node:assert/strict";
+import type { ReplicaEvent } from "../../../../src/replication/io.ts";
 import type { LogHold } from "../../../../src/schema/log_hold.ts";
 import type { PeerMessage } from "../../../../src/schema/messages/replica_rpc.ts";
 import { Group } from "../group.ts";
@@ -98,4 +99,56 @@ Deno.test("A late answer to a group check does not say that a hold has ended", (
   group.drop = () => false;
   group.pass(5000);
   assert(group.core("A").areHoldsKept);
+});
+
+/** Delays the checkpoints of one replica. The returned function completes them. */
+function delayCheckpoints(group: Group, name: string): () => void {
+  const later = group.later.bind(group);
+  const delayed: ReplicaEvent[] = [];
+  group.later = (to, event) => {
+    if (to === name && event.kind === "checkpointed") delayed.push(event);
+    else later(to, event);
+  };
+  return () => {
+    group.later = later;
+    for (const event of delayed) group.step(name, event);
+    group.run();
+  };
+}
+
+Deno.test("A learner is promoted only when its manifest has the holds", () => {
+  const group = new Group(["A", "B", "C"]);
+  group.propose("A", "ASSIGN_PRIMARY", "A");
+  group.run();
+  group.propose("A", "ADD_SECONDARY", "C");
+  group.pass(100);
+  group.put("A", "v", "k", "v");
+  holdLog(group, hold(1, 1));
+  group.pass(5000);
+  const finishCheckpoints = delayCheckpoints(group, "B");
+  group.propose("A", "ADD_SECONDARY", "B");
+  group.pass(1000);
+  assert.equal(group.row("B", "k"), "v");
+  assert.deepEqual(group.config.secondaries, ["C"]);
+  finishCheckpoints();
+  group.pass(100);
+  assert.deepEqual(group.config.secondaries, ["C", "B"]);
+});
+
+Deno.test("The end of a hold is not confirmed while a checkpoint is still saving its start", () => {
+  for (const name of ["A", "C"]) {
+    const group = new Group(["A", "B", "C"]);
+    group.form();
+    group.put("A", "v", "k", "v");
+    group.pass(5000);
+    const finishCheckpoints = delayCheckpoints(group, name);
+    holdLog(group, hold(1, 1));
+    group.pass(100);
+    holdLog(group, undefined);
+    group.pass(5000);
+    assert(!group.core("A").areHoldsKept, name);
+    finishCheckpoints();
+    group.pass(100);
+    assert(group.core("A").areHoldsKept, name);
+  }
 });
