@@ -183,7 +183,12 @@ export class Cluster {
     const table = new Table(this, this.#executor, this.#gets, this.#apart, state, defaults, zstd);
     const { codec, keys } = options;
     if (codec !== undefined) {
-      return new TypedTable(table, new RowCodec(name, codec, keys ?? "text"), zstd);
+      return new TypedTable(
+        table,
+        new RowCodec(name, codec, keys ?? "text"),
+        zstd,
+        this.#options.meta,
+      );
     }
     if (keys !== undefined) throw invalidArgument("keys", 'requires the option "codec"');
     return table;
@@ -241,7 +246,12 @@ export class Cluster {
   #transactions(): transactions.TransactionHome {
     if (this.#closed) throw new StoreError(Err.CLOSED, "The cluster is closed");
     const timeoutMs = toTimeoutMs(this.#options.timeoutMs ?? TIMEOUT_MS);
-    return { transactor: this.#transactor, timeoutMs, table: (name) => this.#state(name) };
+    return {
+      transactor: this.#transactor,
+      timeoutMs,
+      meta: this.#options.meta,
+      table: (name) => this.#state(name),
+    };
   }
 
   /**

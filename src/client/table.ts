@@ -388,6 +388,7 @@ export class Table extends StructureTable {
     checkOptions("multiSet", options, SET_OPTIONS);
     const target = requests.groupTarget(hashKey);
     requests.needSome(rows, "rows");
+    if (options?.ttl === undefined) requests.needNoExpiry(rows);
     const { slab } = this.#executor;
     const request = {
       ...requests.writeHead(),

@@ -101,6 +101,20 @@ export function rowOf(
   return { sortKey: slab.bytes(row.sortKey, "sortKey"), value: slab.bytes(row.value) };
 }
 
+/**
+ * Refuses rows that were read with an expiry time, which `multiSet` without a TTL would silently discard.
+ *
+ * @throws {StoreError} INVALID_ARGUMENT
+ */
+export function needNoExpiry(rows: readonly object[]): void {
+  if (rows.every((row) => (row as { expiresAt?: number })?.expiresAt === undefined)) return;
+  throw new StoreError(
+    Err.INVALID_ARGUMENT,
+    "A row has expiresAt, but multiSet takes one ttl for all rows. Pass ttl (0 for the default), or use batchSet",
+    { argument: "expiresAt" },
+  );
+}
+
 /** Removal of several rows. @throws {StoreError} If there are none, or too many */
 export function multiRemoveRequest(hashKey: Uint8Array, sortKeys: readonly Data[]) {
   needSome(sortKeys, "sort keys");

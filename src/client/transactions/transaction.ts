@@ -36,7 +36,9 @@ export async function transact<T>(
   options?: TransactionOptions,
 ): Promise<T> {
   const scope = new Scope(home.transactor, home.timeoutMs, options);
-  return await scope.run(() => new Attempts(home, scope, (raw) => act(withTypedTables(raw))).run());
+  return await scope.run(() =>
+    new Attempts(home, scope, (raw) => act(withTypedTables(raw, home.meta))).run()
+  );
 }
 
 /** See Cluster.write. */

@@ -61,26 +61,35 @@ export interface TypedTransactionTable<Value, Sort = string, Hash = string> {
   ): void;
 }
 
-/** Lets a transaction accept typed tables. */
-export function withTypedTables(raw: RawTransaction): Transaction {
+/** Lets a transaction accept the typed tables of the cluster with these meta addresses. */
+export function withTypedTables(raw: RawTransaction, meta: readonly string[]): Transaction {
   const table = (which: string | TypedTable<unknown>) =>
-    typeof which === "string" ? raw.table(which) : typedInTransaction(which, raw);
+    typeof which === "string" ? raw.table(which) : typedInTransaction(which, raw, meta);
   return { table } as Transaction;
 }
 
 /**
  * Applies a table's codec and compression to the same table inside a transaction.
  *
- * @throws {StoreError} INVALID_ARGUMENT if it is not a typed table
+ * @throws {StoreError} INVALID_ARGUMENT if it is not a typed table of this cluster
  */
 function typedInTransaction<Value, Sort, Hash>(
   table: TypedTable<Value, Sort, Hash>,
   transaction: RawTransaction,
+  meta: readonly string[],
 ): TypedTransactionTable<Value, Sort, Hash> {
   if (!(table instanceof TypedTable)) {
     throw invalidArgument(
       "table",
       `must be a name or a table with a codec, got ${typeName(table)}`,
+    );
+  }
+  if (!table.meta.some((address) => meta.includes(address))) {
+    throw invalidArgument(
+      "table",
+      `"${table.name}" belongs to the cluster at ${
+        table.meta.join(",")
+      }, but the transaction runs in the cluster at ${meta.join(",")}`,
     );
   }
   const { codec, zstd } = table;

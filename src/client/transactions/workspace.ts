@@ -71,6 +71,8 @@ const RANGE: NamesOf<TransactionRange> = {
 export interface TransactionHome {
   readonly transactor: Transactor;
   readonly timeoutMs: number;
+  /** The addresses of the meta servers, which identify the cluster. */
+  readonly meta: readonly string[];
   readonly table: (name: string) => TableState;
 }
 

@@ -1,10 +1,9 @@
 // The encodings of values in typed tables. Each stores its plain standard format with no header, so that the shell and
 // programs in other languages read the same rows.
 
-import { plainBytes } from "../../base/bytes.ts";
-import { newValuePacker } from "../../schema/codec/codec.ts";
 import { invalidArgument, typeName } from "../failures.ts";
-import type { Data } from "../options.ts";
+import { parseJson, stringifyJson } from "./json_values.ts";
+import { packValue, unpackValue } from "./msgpack_values.ts";
 
 /** Converts the values of a table. Both functions are synchronous, and throw if they cannot convert a value. */
 export interface Codec<Value> {
@@ -30,26 +29,10 @@ function encodeText(value: unknown): string {
   throw new TypeError(`expected a string, got ${typeName(value)}`);
 }
 
-function encodeJson(value: unknown): string {
-  const text = JSON.stringify(value) as string | undefined;
-  if (text === undefined) throw new TypeError(`JSON has no ${typeName(value)}`);
-  return text;
-}
-
-let packer: ReturnType<typeof newValuePacker> | undefined;
-
-function encodeMsgpack(value: unknown): Data {
-  if (typeof value === "function") throw new TypeError("MessagePack has no function");
-  return (packer ??= newValuePacker()).pack(value);
-}
-
 const BUILT_IN: Readonly<Record<CodecName, Codec<unknown>>> = {
-  json: { encode: encodeJson, decode: (bytes) => JSON.parse(decodeText(bytes)) },
+  json: { encode: stringifyJson, decode: (bytes) => parseJson(decodeText(bytes)) },
   text: { encode: encodeText, decode: decodeText },
-  msgpack: {
-    encode: encodeMsgpack,
-    decode: (bytes) => (packer ??= newValuePacker()).unpack(plainBytes(bytes)),
-  },
+  msgpack: { encode: packValue, decode: (bytes) => unpackValue(bytes, decodeText) },
 };
 
 /** The `codec` option of a table. @throws {StoreError} INVALID_ARGUMENT */

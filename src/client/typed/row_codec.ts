@@ -116,9 +116,17 @@ export class RowCodec<Value, Sort, Hash> {
   /** Whether a decoded value equals an encoded one, although its stored bytes differ, as with another order of JSON fields. */
   isSameValue(value: Value, encoded: Data): boolean {
     const bytes = bytesOf("expected", encoded);
-    if (this.#name !== undefined) return isDeepStrictEqual(value, this.#codec.decode(bytes));
-    // A custom codec may return objects with private fields, which all look equal.
-    return equalBytes(bytesOf("value", this.encodeValue(value)), bytes);
+    if (this.#name !== undefined && isDeepStrictEqual(value, this.#codec.decode(bytes))) {
+      return true;
+    }
+    // A custom codec may return objects with private fields, which all look equal, and -0 is stored as 0.
+    try {
+      return equalBytes(bytesOf("value", this.encodeValue(value)), bytes);
+    } catch (error) {
+      // A stored value that a built-in codec refuses differs from every value that it accepts.
+      if (this.#name === undefined) throw error;
+      return false;
+    }
   }
 
   /** Servers count in decimal text. @throws {StoreError} INVALID_ARGUMENT if the codec cannot read that */

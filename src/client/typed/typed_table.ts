@@ -79,9 +79,17 @@ export class TypedTable<Value, Sort = string, Hash = string> {
   readonly codec: RowCodec<Value, Sort, Hash>;
   /** @internal */
   readonly zstd: ZstdValues | undefined;
+  /** @internal The meta addresses of the table's cluster. */
+  readonly meta: readonly string[];
 
   /** @internal */
-  constructor(raw: Table, codec: RowCodec<Value, Sort, Hash>, zstd: ZstdValues | undefined) {
+  constructor(
+    raw: Table,
+    codec: RowCodec<Value, Sort, Hash>,
+    zstd: ZstdValues | undefined,
+    meta: readonly string[],
+  ) {
+    this.meta = meta;
     this.name = raw.name;
     this.raw = raw;
     this.codec = codec;

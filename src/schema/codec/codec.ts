@@ -18,18 +18,9 @@ const packr = new Packr({
   // deno-lint-ignore no-explicit-any
 } as any);
 
-/** Converts the values of applications to standard MessagePack and back. */
-export function newValuePacker(): {
-  pack(value: unknown): Uint8Array;
-  unpack(bytes: Uint8Array): unknown;
-} {
-  // Copied bytes do not keep a whole response in memory.
-  return new Packr({
-    useRecords: false,
-    mapsAsObjects: true,
-    variableMapSize: true,
-    copyBuffers: true,
-  });
+/** Returns a writer of standard MessagePack, for values that `src/client/typed/storable.ts` has checked. */
+export function newValuePacker(): { pack(value: unknown): Uint8Array } {
+  return new Packr({ useRecords: false });
 }
 
 const packer = new Packer();

@@ -2,7 +2,7 @@
 
 import assert from "node:assert/strict";
 import { toHex, utf8 } from "../../../src/base/bytes.ts";
-import { type Codec, DecodeError } from "../../../src/client/mod.ts";
+import { type Codec, DecodeError, openCluster } from "../../../src/client/mod.ts";
 import { failure, sleep, text, withSimulatedCluster } from "./transactions/simulated_cluster.ts";
 
 interface Post {
@@ -245,3 +245,35 @@ Deno.test("expire loses no write of concurrent transactions, and a cursor surviv
       assert.ok((await elsewhere.ttl(key, "n"))! > 1000 * rounds - 100);
     }
   }));
+
+Deno.test("no call silently changes a value or an expiry time that another call returned", () =>
+  withSimulatedCluster(async ({ client }) => {
+    const json = client.table("a", { codec: "json" });
+    await json.incr("h", "n", 2n ** 53n + 1n);
+    await assert.rejects(json.get("h", "n"), DecodeError);
+    await assert.rejects(json.compareExchange("h", "n", 2 ** 53, 0), DecodeError);
+    assert.equal(text(await json.raw.get("h", "n")), "9007199254740993");
+
+    await json.raw.set("h", "zero", "-0");
+    const zero = await json.get("h", "zero");
+    assert.equal((await json.compareExchange("h", "zero", zero, 1)).exchanged, true);
+
+    await json.set("expiring", "s", 1, { ttl: 100 });
+    const { rows } = await json.list("expiring");
+    await assert.rejects(json.multiSet("copy", rows), { argument: "expiresAt" });
+    await json.multiSet("copy", rows, { ttl: 50 });
+    assert.ok((await json.ttl("copy", "s"))! <= 50);
+  }));
+
+Deno.test("a transaction refuses a typed table of another cluster", async () => {
+  await using foreign = openCluster({ meta: ["127.0.0.1:1"] });
+  const table = foreign.table("a", { codec: "json" });
+  await withSimulatedCluster(async ({ client, other }) => {
+    const write = (typed: typeof table) =>
+      client.transact((tx) => tx.table(typed).set("h", "s", 1));
+    await assert.rejects(write(table), { argument: "table" });
+    assert.equal(await client.table("a").get("h", "s"), undefined);
+    await write(other.table("a", { codec: "json" }));
+    assert.equal(text(await client.table("a").get("h", "s")), "1");
+  });
+});
