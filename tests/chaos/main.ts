@@ -3,7 +3,7 @@
 import { exitUsage, flagsOrExit, namesOf, type Usage } from "../support/flags.ts";
 import { unmet } from "../support/requirements.ts";
 import { smallDiskMissing } from "../support/small_disk.ts";
-import { runInside } from "./cuts/sandbox.ts";
+import { runInside } from "../support/faults/sandbox.ts";
 import { type ChaosOptions, PAUSE_MS, resultTable, runChaos } from "./run.ts";
 import { type SuiteName, SUITES } from "./suites.ts";
 import { TIMINGS } from "./timing.ts";

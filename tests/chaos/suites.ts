@@ -6,7 +6,7 @@ import type { Requirement } from "../support/requirements.ts";
 import { ChaosCluster } from "./cluster.ts";
 import { CutCluster } from "./cuts/cluster.ts";
 import { FAULTS as HOST_FAULTS } from "./cuts/faults.ts";
-import { hostsForbidden } from "./cuts/sandbox.ts";
+import { hostsForbidden } from "../support/faults/sandbox.ts";
 import { TIMINGS as HOST_TIMINGS } from "./cuts/timing.ts";
 import { FAULTS as SERVER_FAULTS } from "./faults.ts";
 import { FAULTS as LEADER_FAULTS } from "./leader_faults.ts";

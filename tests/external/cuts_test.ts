@@ -2,7 +2,7 @@
 // tests/chaos/README.md.
 
 import assert from "node:assert/strict";
-import { hostsForbidden } from "../chaos/cuts/sandbox.ts";
+import { hostsForbidden } from "../support/faults/sandbox.ts";
 import { needs } from "../support/requirements.ts";
 
 const MAIN = new URL("../chaos/main.ts", import.meta.url).pathname;

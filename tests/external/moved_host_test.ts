@@ -1,7 +1,7 @@
 // A server that comes back under its name with another address is found by meta, servers and clients. It prints how soon.
 
 import assert from "node:assert/strict";
-import { hostsForbidden, runInside } from "../chaos/cuts/sandbox.ts";
+import { hostsForbidden, runInside } from "../support/faults/sandbox.ts";
 import { needs } from "../support/requirements.ts";
 
 const INSIDE = new URL("../chaos/cuts/moved_inside.ts", import.meta.url).pathname;

@@ -14,6 +14,7 @@ export interface Program {
 const PYTHON_PACKAGES = "/usr/lib/python3/dist-packages";
 
 export const PROGRAMS = {
+  "cc": { files: ["cc", "/usr/include/stdio.h"], apt: "gcc libc6-dev" },
   "chromium": { files: ["chromium|chromium-browser|google-chrome"], apt: "chromium" },
   "etcd": { files: ["etcd"], apt: "etcd-server" },
   "faketime": {

@@ -7,7 +7,7 @@ import { type Cluster, openCluster, type PartitionConfig } from "../../../src/cl
 import { TcpRpcClient } from "../../../src/rpc/rpc_client.ts";
 import { TestZooKeeper } from "../../support/zookeeper.ts";
 import { MEMBERS, PARTITIONS, quarantinedIn, TABLE } from "../cluster.ts";
-import { Hosts } from "./hosts.ts";
+import { Hosts } from "../../support/faults/hosts.ts";
 import type { CutTiming } from "./timing.ts";
 import { pathsOf } from "../../../roles/tools/onebox/processes.ts";
 import { MAIN } from "../../support/program.ts";

@@ -3,7 +3,7 @@
 
 import type { Prng } from "../../../src/base/prng.ts";
 import { type CutCluster, STORE } from "./cluster.ts";
-import { CLIENT, type Firewall } from "./hosts.ts";
+import { CLIENT, type Firewall } from "../../support/faults/hosts.ts";
 import type { CutTiming } from "./timing.ts";
 
 /** What a fault works with. */

@@ -4,7 +4,7 @@
 import { LocalCluster } from "../../../roles/tools/onebox/local_cluster.ts";
 import { Probe } from "../../../roles/tools/onebox/probe.ts";
 import { openCluster } from "../../../src/client/mod.ts";
-import { Hosts } from "./hosts.ts";
+import { Hosts } from "../../support/faults/hosts.ts";
 
 const TABLE = "moved";
 const PARTITIONS = 8;

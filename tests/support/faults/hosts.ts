@@ -31,6 +31,8 @@ export class Hosts {
   readonly #addresses: Map<string, string>;
   /** Verdicts by the receiving and the sending host. */
   readonly #rules = new Map<string, Map<string, Firewall>>();
+  /** The hosts that have a rule for packet loss. One host at a time can lose packets. */
+  readonly #lossy = new Set<string>();
 
   /** Makes a host for each name. @throws {Error} Outside of a sandbox, or without the right to. */
   constructor(names: readonly string[]) {
@@ -113,8 +115,44 @@ export class Hosts {
     }
   }
 
-  /** Every host reaches every other one. */
+  /** Drops a random percentage of the packets that a host receives, and of those that it sends. */
+  losePackets(name: string, percent: number): void {
+    this.#drop(name, `numgen random mod 100 < ${percent}`, "both");
+  }
+
+  /** Drops the packets above a size that a host receives, as a link with a wrong MTU does. */
+  dropLargePackets(name: string, bytesMax: number): void {
+    this.#drop(name, `meta length > ${bytesMax}`, "received");
+  }
+
+  /** Counts the packets that a host's present rules have dropped or rejected, which proves that they apply. */
+  droppedPackets(name: string): number {
+    const [program, ...args] = [...this.on(name), NFT, "list", "ruleset"];
+    const counters = run(program!, args, []).matchAll(/counter packets (\d+)/g);
+    return [...counters].reduce((sum, [, count]) => sum + Number(count), 0);
+  }
+
+  #drop(name: string, match: string, direction: "received" | "both"): void {
+    const rule = (to: string) => `${to} ${this.addressOf(name)} ${match} counter drop`;
+    const hook = "{ type filter hook prerouting priority -300; }";
+    this.#lossy.add(name);
+    this.#firewall(name, "loss", hook, [rule("ip daddr")]);
+    if (direction === "received") return;
+    // The receivers drop what it sends. Its own firewall would report the loss, and TCP would resend at once.
+    for (const other of this.#addresses.keys()) {
+      if (other === name) continue;
+      this.#lossy.add(other);
+      this.#firewall(other, "loss", hook, [rule("ip saddr")]);
+    }
+  }
+
+  /** Every host reaches every other one, and no packet is lost. */
   heal(): void {
+    for (const name of this.#lossy) {
+      const [program, ...args] = [...this.on(name), NFT, "-f", "-"];
+      run(program!, args, ["delete table ip loss"]);
+    }
+    this.#lossy.clear();
     for (const [to, rules] of this.#rules) {
       rules.clear();
       this.#apply(to);
@@ -128,7 +166,7 @@ export class Hosts {
 
   #apply(to: string): void {
     const rules = [...this.#rules.get(to) ?? []].map(([from, how]) =>
-      `ip saddr ${this.addressOf(from)} ${VERDICTS[how]}`
+      `ip saddr ${this.addressOf(from)} counter ${VERDICTS[how]}`
     );
     this.#firewall(to, "cuts", "{ type filter hook input priority 0; }", rules);
   }
@@ -144,9 +182,10 @@ export class Hosts {
   }
 }
 
-function run(program: string, args: readonly string[], input: readonly string[]): void {
+function run(program: string, args: readonly string[], input: readonly string[]): string {
   const script = `${program} ${args.join(" ")} <<'END'\n${input.join("\n")}\nEND\n`;
-  const { success, stderr } = new Deno.Command("/bin/sh", { args: ["-c", script] }).outputSync();
-  if (success) return;
+  const { success, stdout, stderr } = new Deno.Command("/bin/sh", { args: ["-c", script] })
+    .outputSync();
+  if (success) return new TextDecoder().decode(stdout);
   throw new Error(`Cannot run ${program}: ${new TextDecoder().decode(stderr).trim()}`);
 }
