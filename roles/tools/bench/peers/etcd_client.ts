@@ -33,6 +33,24 @@ export class EtcdClient {
     return row === undefined ? undefined : fieldsOf(row, 5)[0];
   }
 
+  /** The number of puts since a key was created; 0 if it does not exist. */
+  async versionOf(key: string): Promise<number> {
+    const [row] = fieldsOf(await this.#call("KV/Range", message([[1, encoder.encode(key)]])), 2);
+    return row === undefined ? 0 : fieldsOf<number>(row, 4)[0]!;
+  }
+
+  /** Whether this member is the Raft leader. */
+  async isLeader(): Promise<boolean> {
+    const status = await this.#call("Maintenance/Status", message([]));
+    // Both IDs have 64 bits, and are rounded in the same way.
+    return fieldsOf<number>(fieldsOf(status, 1)[0]!, 2)[0] === fieldsOf<number>(status, 4)[0];
+  }
+
+  /** Whether the connection has ended or accepts no more calls. */
+  get isClosed(): boolean {
+    return this.#session.closed || this.#session.destroyed;
+  }
+
   /** How many rows keys from `from` on, below `to`, have; the rows are read. */
   async count(from: string, to: string): Promise<number> {
     const range: Field[] = [[1, encoder.encode(from)], [2, encoder.encode(to)]];
@@ -98,6 +116,7 @@ export class EtcdClient {
       stream.on("trailers", look);
       stream.on("data", (chunk: Uint8Array) => chunks.push(chunk));
       stream.on("error", reject);
+      stream.on("close", () => reject(new Error(`etcd ${method}: the stream was closed`)));
       stream.on("end", () => {
         if (status === STATUS_OK) resolve(concatBytes(chunks).subarray(PREFIX_BYTES));
         else reject(new Error(`etcd ${method}: ${status}`));

@@ -1,0 +1,47 @@
+// What the fault benchmark needs from a store: three servers on hosts of their own, and a client.
+
+import type { FakeClock } from "../../support/fake_clock.ts";
+import type { Hosts } from "../../support/faults/hosts.ts";
+import type { SlowDisk } from "../../support/faults/slow_disk.ts";
+
+/** The hosts of the servers that hold data. */
+export const SERVERS: readonly string[] = ["r1", "r2", "r3"];
+/** The host of the pegasus meta server. */
+export const META = "m1";
+/** The deadline of every request, which is the default of the pegasus client. */
+export const TIMEOUT_MS = 5000;
+
+/** Where a store runs. */
+export interface Site {
+  readonly dir: string;
+  readonly hosts: Hosts;
+  /** The disk of each of {@link SERVERS}. */
+  readonly disks: ReadonlyMap<string, SlowDisk>;
+}
+
+/** Requests reject when they fail or reach {@link TIMEOUT_MS}. */
+export interface Client {
+  get(key: string): Promise<string | undefined>;
+  put(key: string, value: string): Promise<void>;
+  /** A write that is not idempotent, so that a duplicate shows in {@link Client.count}. */
+  increment(key: string): Promise<void>;
+  count(key: string): Promise<number>;
+}
+
+/** A running store. */
+export interface System {
+  readonly client: Client;
+  /** All servers, in the order of a rolling restart. */
+  readonly servers: readonly string[];
+  /** The wall clock of the victim, if the store was started with a movable one. */
+  readonly clock?: { readonly fake: FakeClock; readonly offsetSeconds: () => Promise<number> };
+  /** The server that gets the fault, and the peer that it loses in a partial partition. */
+  victims(): Promise<readonly [victim: string, peer: string]>;
+  pidOf(server: string): number;
+  kill(server: string): Promise<void>;
+  /** Shuts a server down gracefully. */
+  stop(server: string): Promise<void>;
+  start(server: string): Promise<void>;
+  /** Waits until every server is a full member. */
+  waitUntilHealthy(): Promise<void>;
+}

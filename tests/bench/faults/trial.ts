@@ -1,0 +1,58 @@
+// One fault in one new cluster. This is the first process of a sandbox, so every server ends when it exits. It takes a
+// Trial as JSON, and writes the Result into the trial's directory.
+
+import { sleep } from "../../../src/base/async.ts";
+import { Hosts } from "../../support/faults/hosts.ts";
+import { SlowDisk } from "../../support/faults/slow_disk.ts";
+import { startEtcd } from "./etcd.ts";
+import { FAULTS, type Target } from "./faults.ts";
+import { Load } from "./load.ts";
+import { startPegasus } from "./pegasus.ts";
+import { figuresOf, type Result } from "./report.ts";
+import { META, SERVERS } from "./system.ts";
+
+const WARM_UP_MS = 2000;
+
+export interface Trial {
+  readonly fault: string;
+  readonly target: Target;
+  readonly dir: string;
+  readonly seconds: number;
+  readonly recoverySeconds: number;
+  readonly rate: number;
+  readonly objectiveMs: number;
+}
+
+async function run(trial: Trial): Promise<Result> {
+  const { fault, target, dir } = trial;
+  const disks = new Map<string, SlowDisk>();
+  for (const name of SERVERS) disks.set(name, await SlowDisk.create(`${dir}/${name}.sync`));
+  const site = { dir, disks, hosts: new Hosts([META, ...SERVERS]) };
+  const system = target === "pegasus"
+    ? await startPegasus(site, fault === "clock-step")
+    : await startEtcd(site, target === "etcd-leader" ? "leader" : "follower");
+  const load = new Load(system.client);
+  const stop = new AbortController();
+  const running = load.run(trial.rate, stop.signal);
+  await sleep(WARM_UP_MS);
+  const [victim, peer] = await system.victims();
+  const period = { start: 0, faultEnd: 0, end: 0 };
+  const last = async () => {
+    period.start = performance.now();
+    await sleep(1000 * trial.seconds);
+    period.faultEnd = performance.now();
+  };
+  const evidence = await FAULTS[fault]!.run({ ...site, system, victim, peer, last });
+  await sleep(1000 * trial.recoverySeconds);
+  period.end = period.start + 1000 * Math.floor((performance.now() - period.start) / 1000);
+  stop.abort();
+  await running;
+  const figures = figuresOf(load.samples, period, trial.objectiveMs);
+  return { fault, target, ...figures, evidence, violations: await load.verify() };
+}
+
+if (import.meta.main) {
+  const trial: Trial = JSON.parse(Deno.args[0]!);
+  Deno.writeTextFileSync(`${trial.dir}/result.json`, JSON.stringify(await run(trial)));
+  Deno.exit(0);
+}
