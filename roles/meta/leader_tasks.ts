@@ -44,6 +44,8 @@ export interface TaskOptions extends Pick<TaskHost, "core" | "clock" | "logger">
   readonly coordinator: Coordinator;
   /** Runs something again and again. @default everyBeat */
   readonly every?: typeof everyBeat;
+  /** Whether `clock` is about to be compared with other servers for the first time. @default false */
+  readonly isTimePending?: () => boolean;
 }
 
 /** The time in which this process leads, and a task knows what is stored. */
@@ -203,7 +205,7 @@ class Life {
     const { core, clock } = this.#options;
     const epoch = core.reign?.epoch ?? 0;
     if (this.#reign?.epoch !== epoch) this.#end();
-    if (!this.#leads) return;
+    if (!this.#leads || this.#options.isTimePending?.() === true) return;
     const now = clock.now();
     if (this.#reign !== undefined) this.#guard(this.#reign, () => this.task.tick(now));
     else if (!this.#isReading && now.mono >= this.#readAt) void this.#begin(epoch);

@@ -129,7 +129,9 @@ export async function startMeta(options: MetaServerOptions): Promise<RunningMeta
   registerHandlers(server, driver, about, allCommands, { client, clock, logger });
   const ask = askOf(driver);
   const metas = () => [...new Set([address, ...options.metas ?? []])];
-  const host = { core, ask, coordinator, client, clock, logger, metas, pause: sleep, audit };
+  const common = { core, ask, coordinator, client, logger, metas, pause: sleep, audit };
+  const isTimePending = () => core.clocks.isPending;
+  const host = { ...common, clock: core.clocks.time.over(clock), isTimePending };
   const tasks = new LeaderTasks(host, [...tasksOf(host, options.tasks ?? {}), ...fleet.tasks]);
   tasks.serve(server);
   driver.start(address);

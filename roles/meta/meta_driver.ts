@@ -6,6 +6,7 @@
 import { sleep } from "../../src/base/async.ts";
 import { longTurns } from "../../src/observe/long_turns.ts";
 import type { Clock } from "../../src/base/clock.ts";
+import { CLOCK_EVENTS } from "../../src/base/cluster_time.ts";
 import { Err, messageOf, StoreError } from "../../src/base/errors.ts";
 import {
   type Coordinator,
@@ -123,7 +124,7 @@ export class MetaDriver {
     const { core, coordinator, clock } = this.#options;
     if (core.role !== "leading") throw new StoreError(Err.FORWARD_TO_OTHERS, core.leader);
     const nodes = await readStableTree(coordinator);
-    const exportedAt = new Date(clock.now().wall).toISOString();
+    const exportedAt = new Date(core.clocks.time.read(clock.now()).wall).toISOString();
     return await encodeState({ cluster: core.cluster, exportedAt, nodes });
   }
 
@@ -307,6 +308,7 @@ export function resultOf(error: unknown): StoreResult {
 }
 
 const NOTES: Readonly<Record<MetaNote, readonly [LogLevel, string]>> = {
+  ...CLOCK_EVENTS,
   leading: ["info", "Leading"],
   stopped: ["warn", "Stopped leading"],
   nodeAlive: ["info", "Server is alive"],

@@ -32,6 +32,7 @@ import { absolutePath } from "../process/paths.ts";
 import { processCommands } from "../server/remote_commands.ts";
 import { runServer, type ServerProcess } from "../server/server_process.ts";
 import { VERSION } from "../process/version.ts";
+import { collectClock } from "../server/clock_metrics.ts";
 
 const STATE_HELP =
   "With --export <file> or --import <file>, it exports the metadata or imports it into an empty " +
@@ -96,6 +97,7 @@ async function assemble(process: ServerProcess): Promise<string> {
   const watching = openWatching(process, meta, () => openClient(meta.address));
   commands = { ...commands, ...watching.commands, ...compactionCommands(serversOf(meta)) };
   registry.onScrape(async () => {
+    collectClock(registry.live.clock, meta.core.clocks.time);
     meta.tasks.collect();
     await metrics.collect(meta);
     await watching.collect();

@@ -117,8 +117,9 @@ export class ClusterBehind implements ClusterView {
       const named = { ...answer, store, writesGoTo: [] };
       if (!whole) return named;
       const next = merge(this.#routes.get(table), named);
-      this.#routes.set(table, next);
-      return next;
+      // The time would be out of date in a later response from these routes.
+      this.#routes.set(table, { ...next, time: undefined });
+      return { ...next, time: answer.time };
     } catch (error) {
       const isRefusal = error instanceof StoreError &&
         (adviceOf(error.code) === "never" || error.code === Err.UNAUTHENTICATED);

@@ -4,7 +4,8 @@
 // Pages: docs/internals/storage.md, docs/ARCHITECTURE.md, "Shards".
 
 import { utf8 } from "../../src/base/bytes.ts";
-import { type Clock, systemClock } from "../../src/base/clock.ts";
+import { type Clock, deletionTime, systemClock } from "../../src/base/clock.ts";
+import { ClusterTime, logClockEvents } from "../../src/base/cluster_time.ts";
 import type { Files } from "../../src/base/files.ts";
 import { parsePartition, type PartitionId } from "../../src/base/ids.ts";
 import { replicaCapacity, threadMemory } from "../../src/base/memory_budget.ts";
@@ -27,6 +28,7 @@ import { diskFiles } from "../../storage/fs/disk_files.ts";
 import { OTHER_DIRS } from "../../storage/replicas/new_dir.ts";
 import { removeForeignSharedLogs } from "../../storage/replicas/recover_shard.ts";
 import type { AuditSink } from "../server/audit.ts";
+import { collectClock } from "../server/clock_metrics.ts";
 import { nodeName } from "../server/node_name.ts";
 import { type RemoteCommands, type RemoteCommandSpec, wrong } from "../server/remote_commands.ts";
 import { LeaseGate, type ShardReport } from "./link/control_link.ts";
@@ -48,7 +50,7 @@ import { NodeDriver } from "./control/node_driver.ts";
 import { Shard, TICK_MS } from "./shard/shard.ts";
 import type { ShardInbox } from "./shard/shard_inbox.ts";
 import { startShardThread } from "./control/shard_thread.ts";
-import { makeMemory, Watch } from "./link/shared_memory.ts";
+import { makeMemory, timeIn, Watch } from "./link/shared_memory.ts";
 
 /** What a replica server is started with. */
 export interface ReplicaOptions {
@@ -90,6 +92,8 @@ export interface RunningReplica {
   /** And its features. */
   readonly services: RunningServices;
   readonly control: NodeDriver;
+  /** Shows the cluster time. */
+  readonly clock: Clock;
   /** Ports that others reach the shards at, in the order of the shards. */
   readonly shardPorts: readonly number[];
   /** Ports at which cluster clients of Redis reach them; none if they are not served. */
@@ -167,6 +171,8 @@ class ReplicaServer implements RunningReplica {
   readonly #shards: ShardLink[] = [];
   readonly #memory: SharedArrayBuffer;
   readonly #lease: LeaseGate;
+  readonly #time: ClusterTime;
+  readonly clock: Clock;
   readonly #settings: Settings;
   #remote: RunRemote = () => Promise.reject(new Error("The server is starting"));
   #control: NodeDriver | undefined;
@@ -186,6 +192,9 @@ class ReplicaServer implements RunningReplica {
     this.#disks = new DiskWatch({ files, dirs, logger, onLost: (dir) => this.#onDiskLost(dir) });
     this.#memory = makeMemory(this.#shardCount);
     this.#lease = new LeaseGate(options.clock, this.#memory);
+    const onEvent = logClockEvents(callbackOf(logger));
+    this.#time = new ClusterTime({ state: timeIn(this.#memory), onEvent });
+    this.clock = this.#time.over(options.clock);
     const { settings } = options;
     // Those of the replication change while the server runs.
     this.#settings = { ...settings, replication: { ...settings.replication } };
@@ -252,7 +261,7 @@ class ReplicaServer implements RunningReplica {
   }
 
   async #startShard(shard: number): Promise<ShardLink> {
-    const { files, clock, logger, registry, audit = () => {} } = this.#options;
+    const { files, logger, registry, audit = () => {} } = this.#options;
     const plan = this.#planOf(shard);
     const report = (report: ShardReport) => {
       if (report.kind === "diskSuspect") this.#disks.suspect(report.tag);
@@ -261,7 +270,7 @@ class ReplicaServer implements RunningReplica {
     const remote: RunRemote = (command, args) => this.#remote(command, args);
     if (this.#shardCount === 1) {
       const lease = this.#lease;
-      const own = { files, clock, logger, lease, registry, report, audit, remote };
+      const own = { files, clock: this.clock, logger, lease, registry, report, audit, remote };
       return new Shard(plan, { ...own, beat() {} });
     }
     const onFault = (error: Error) => this.#onFault(error);
@@ -322,6 +331,7 @@ class ReplicaServer implements RunningReplica {
       node: this.address,
       incarnation: this.#dirs.plan.incarnation,
       lease: this.#lease,
+      time: this.#time,
       settings: { ...NODE_DEFAULTS, ...contact, beaconIntervalMs, leaseMs },
       asksForUsers: security.auth !== "off",
       ...(this.#options.book === undefined ? {} : { book: this.#options.book }),
@@ -353,6 +363,7 @@ class ReplicaServer implements RunningReplica {
       log: logSpace(dirs.plan),
     });
     registry?.onScrape(() => collectControl(registry.live, view()));
+    registry?.onScrape(() => collectClock(registry.live.clock, this.#time, clock));
     if (this.#shardCount > 1) {
       for (const shard of this.#shards) registry?.addSource(() => shard.metrics());
     }
@@ -451,7 +462,7 @@ class ReplicaServer implements RunningReplica {
     this.#client!.call(this.control.leader, rpc, request, ASK_MS);
 
   leaderless(partitions: readonly PartitionId[]): Promise<Set<PartitionId>> {
-    return leaderless(this.ask, partitions, Date.now());
+    return leaderless(this.ask, partitions, deletionTime(this.clock.now()));
   }
 
   configure(replication: ReplicaSettings, traces: TraceSettings): void {

@@ -1,7 +1,7 @@
 // The core of backups: runs, policies, retention, the sweep. One logical thread beside meta's own (src/meta/meta.ts): it takes one
 // event, decides, and pushes effects. Rules: docs/internals/backup-format.md.
 
-import type { Now } from "../base/clock.ts";
+import { deletionTime, type Now } from "../base/clock.ts";
 import { Err, messageOf } from "../base/errors.ts";
 import type { ClusterView } from "../meta/cluster_view.ts";
 import type { StoredValue } from "../meta/state/io.ts";
@@ -152,7 +152,8 @@ export class BackupCore {
 
   /** Removes what is not kept any more, and what is not needed. */
   #care(s: BackupState, { since, runs }: BackupReign, store: string): void {
-    const { mono } = s.now;
+    const { mono, wall } = s.now;
+    if (deletionTime(s.now) < wall) return;
     if (mono < (this.#careAt.get(store) ?? since + FIRST_CARE_MS)) return;
     if ([...runs.values()].some(({ record }) => record.store === store)) return;
     this.#careAt.set(store, mono + CARE_MS);

@@ -4,8 +4,12 @@
 export interface Now {
   /** Monotonic milliseconds since an arbitrary point; never steps, may stop during suspend. */
   readonly mono: number;
-  /** Wall clock, Unix milliseconds; may step in both directions. */
+  /** Wall clock, Unix milliseconds; may step in both directions. In servers it is the cluster time (cluster_time.ts). */
   readonly wall: number;
+  /** With the cluster time: see {@link machineWall}. */
+  readonly system?: number;
+  /** With the cluster time: see {@link deletionTime}. */
+  readonly deletion?: number;
 }
 
 /** Source of {@link Now} for drivers. */
@@ -13,6 +17,32 @@ export interface Clock {
   now(): Now;
   /** The monotonic one alone, at half the cost. @default that of {@link now} */
   mono?(): number;
+  /** The machine's own clocks, if this one is derived from them. */
+  readonly machine?: Clock;
+}
+
+/** The machine's system clock, in Unix ms. Leases use it, because only it reveals that the machine was suspended. */
+export function machineWall(now: Now): number {
+  return now.system ?? now.wall;
+}
+
+/** The reading of the machine's own clocks that `now` was made from. */
+export function machineNow(now: Now): Now {
+  return { mono: now.mono, wall: machineWall(now) };
+}
+
+/** The time by which data may be deleted irreversibly, in Unix ms. It lags after a large step, and is 0 while the time is in doubt. */
+export function deletionTime(now: Now): number {
+  return now.deletion ?? now.wall;
+}
+
+/** A clock that shows the {@link deletionTime}. */
+export function deletionClock(clock: Clock): Clock {
+  const now = () => {
+    const reading = clock.now();
+    return { mono: reading.mono, wall: deletionTime(reading) };
+  };
+  return { now, machine: clock.machine ?? clock };
 }
 
 /** Monotonic ms. */

@@ -157,6 +157,14 @@ export const PLACEMENT = group("Placement", ["meta"], {
     reload: true,
     doc: "Retention time for the data of a dropped table, unless the drop command specifies one",
   }),
+  clockStepDelayMs: duration({
+    default: "1h",
+    min: "0",
+    max: "30d",
+    reload: true,
+    doc: "Delay before expired rows, dropped tables and old backups are deleted, after the " +
+      "clocks of most servers have stepped forward by more than a minute",
+  }),
   storeBatch: int({
     default: 100,
     min: 1,

@@ -64,7 +64,8 @@ import {
   unheardHold,
 } from "./recovery/recovery.ts";
 import { newContacts, onRivals, tickContacts } from "./servers/contacts.ts";
-import { onBeacon, onEnded, refuseHeard } from "./servers/beacons.ts";
+import { countClocks, onBeacon, onEnded, refuseHeard } from "./servers/beacons.ts";
+import { ClockVote } from "./state/clock_vote.ts";
 import { onSplitTable } from "./tables/splits.ts";
 import { onUpdateConfig } from "./partitions/update_config.ts";
 import {
@@ -111,6 +112,7 @@ export class MetaCore {
       abdicated: undefined,
       lastWrite: 0,
       contacts: newContacts(),
+      clocks: new ClockVote(options.settings, (event, details) => note(this.#s, event, details)),
       hasLoads: false,
       reservations: NO_RESERVATIONS,
       now: { mono: 0, wall: 0 },
@@ -192,11 +194,16 @@ export class MetaCore {
     this.#s.reign?.cluster.skipTableIds(upTo);
   }
 
-  /** Takes one event at `now` and pushes what the driver must do, in order. */
+  /** The cluster time and its votes; not to be changed. */
+  get clocks(): Pick<ClockVote, "time" | "isPending" | "offsetMs"> {
+    return this.#s.clocks;
+  }
+
+  /** Takes one event at `now`, a reading of the machine's own clocks, and pushes what the driver must do, in order. */
   step(event: MetaEvent, now: Now, out: MetaEffect[]): void {
     const s = this.#s;
-    s.now = now;
     s.out = out;
+    s.now = s.clocks.time.read(now);
     switch (event.kind) {
       case "tick":
         tick(s);
@@ -261,6 +268,7 @@ function afterStep(s: MetaState): void {
 function tick(s: MetaState): void {
   const { reign } = s;
   tickContacts(s);
+  countClocks(s);
   if (reign === undefined) return;
   tickWrites(s, reign);
   const { dead, pausedMs } = reign.detector.check(s.now.mono);
@@ -464,6 +472,9 @@ function onRequest(s: MetaState, token: Token, request: MetaRequest): void {
   }
   if (changesTables(request) && !allows(levelNow(s, reign), "blind")) {
     return fail(s, token, Err.STATE_FREEZED, levelText(s, reign));
+  }
+  if (s.clocks.isPending && changesTables(request)) {
+    return fail(s, token, Err.SERVICE_NOT_ACTIVE, "The meta leader is comparing clocks");
   }
   const late = whyLate(reign.cluster, META_REQUESTS[request.name], request.body);
   if (late !== undefined) return fail(s, token, late.error, late.detail);

@@ -106,6 +106,7 @@ export function onQueryConfig(
     term: tableDups(table.info.envs).role?.term ?? 0,
     revision: table.info.revision,
     clusterVersion: reign.detector.clusterVersion,
+    time: s.clocks.time.isKnown ? Math.max(0, Math.floor(s.now.wall)) : undefined,
   });
 }
 
@@ -226,6 +227,7 @@ export function onListNodes(s: MetaState, reign: Reign, _body: unknown, token: T
       beaconAgeMs: Math.max(0, Math.round(s.now.mono - state.heardAt)),
       stats: state.stats && { ...state.stats, draining: isDrained(reign, state.node) },
       labels: new Map(state.labels),
+      clockOffsetMs: s.clocks.offsetMs(state.node, s.now),
     };
   });
   reply<"listNodes">(s, token, { nodes });

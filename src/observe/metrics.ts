@@ -378,6 +378,19 @@ const DISK = {
   }),
 };
 
+/** The system clock and the cluster time. */
+const CLOCK = {
+  offsetSeconds: gauge({
+    name: "pegasus_clock_offset_seconds",
+    doc: "How far this process's system clock is ahead of the cluster time; 0 while it is close " +
+      "enough to be used",
+  }),
+  deletionLagSeconds: gauge({
+    name: "pegasus_clock_deletion_lag_seconds",
+    doc: "How far the time for irreversible deletions lags, after most clocks have stepped forward",
+  }),
+};
+
 /** Contact with meta. */
 const LEASE = {
   remainingSeconds: gauge({
@@ -616,6 +629,7 @@ export const METRICS = {
   redis: REDIS,
   disk: DISK,
   lease: LEASE,
+  clock: CLOCK,
   meta: META,
   memory: MEMORY,
   process: PROCESS,

@@ -432,6 +432,8 @@ export interface ReplicaSettings {
 export interface PendingView {
   /** Timestamp of the last applied mutation, in microseconds. */
   readonly appliedUs?: number;
+  /** The primary's time, in Unix ms. @default that of the mutation */
+  readonly wallMs?: number;
   /** Stored value bytes, `null` if deleted by a write in flight, `undefined` if none in flight touches the key. */
   lookup(key: Uint8Array): Uint8Array | null | undefined;
   /**

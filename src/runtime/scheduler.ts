@@ -170,6 +170,7 @@ const byClock = new WeakMap<Clock, Scheduler>([[systemClock, threadScheduler]]);
 
 /** The scheduler for an injected clock. Each simulated process has its own clock, and so its own scheduler in simulated time. */
 export function schedulerOf(clock: Clock): Scheduler {
+  if (clock.machine !== undefined) return schedulerOf(clock.machine);
   if (!byClock.has(clock)) byClock.set(clock, new Scheduler(() => clock.now().mono));
   return byClock.get(clock)!;
 }

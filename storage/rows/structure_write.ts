@@ -33,6 +33,7 @@ export function evaluateStructure(op: StructureOp, context: WriteContext): Trans
     rules,
     isWhole: state.isWhole(),
     timestampUs,
+    nowMs: context.nowMs,
     keys,
     generation: state.generation,
     draw: op.draw,

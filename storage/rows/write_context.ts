@@ -3,6 +3,7 @@
 
 import type { ByteSlab } from "../../src/base/byte_slab.ts";
 import { EMPTY, equalBytes } from "../../src/base/bytes.ts";
+import { CLOCK_TOLERANCE_MS } from "../../src/base/cluster_time.ts";
 import type { PendingView, PhysicalOp } from "../../src/replication/io.ts";
 import { ABSENT_VERSION_MIN } from "../../src/schema/messages/transaction_records.ts";
 import type { DupRole } from "../../src/schema/dup_records.ts";
@@ -52,11 +53,19 @@ export interface LiveRow {
   readonly expireTs: number;
 }
 
+/**
+ * Mutation timestamps never decrease, so expiry by them survives a failover between clocks that differ as much as they may. A
+ * timestamp that is further ahead than this comes from a wrong clock, and only orders the mutations.
+ */
+const AHEAD_MS_MAX = 2 * CLOCK_TOLERANCE_MS;
+
 let lastEmpty = { expiry: -1, versionUs: -1, value: EMPTY };
 
 /** See the file comment. */
 export class WriteContext {
-  /** Seconds since 2016. */
+  /** The time that decides expiry, in Unix ms. */
+  readonly nowMs: number;
+  /** The same in seconds since 2016. */
   readonly nowSeconds: number;
   /** Which clusters may write, if the table is duplicated. */
   role: DupRole | undefined = undefined;
@@ -67,7 +76,10 @@ export class WriteContext {
     readonly pending: PendingView,
     readonly ops: PhysicalOp[],
   ) {
-    this.nowSeconds = secondsSince2016(timestampUs / 1000);
+    const mutationMs = Math.floor(timestampUs / 1000);
+    const { wallMs = mutationMs } = pending;
+    this.nowMs = mutationMs - wallMs > AHEAD_MS_MAX ? Math.floor(wallMs) : mutationMs;
+    this.nowSeconds = secondsSince2016(this.nowMs);
   }
 
   get versioned(): VersionScope {
@@ -79,8 +91,8 @@ export class WriteContext {
     // The last moment there is means never, whatever the table's default.
     let expiry = expireTs === EXPIRE_TS_MAX ? 0 : expireTs;
     if (expireTs === 0 && this.state.defaultTtlSeconds > 0) {
-      // Rows end with a whole second. Below a millisecond the timestamp counts mutations.
-      const from = nextSecondSince2016(Math.floor(this.timestampUs / 1000));
+      // Rows expire on a whole second.
+      const from = nextSecondSince2016(this.nowMs);
       expiry = Math.min(from + this.state.defaultTtlSeconds, EXPIRE_TS_MAX);
     }
     const { role } = this;
@@ -119,7 +131,7 @@ export class WriteContext {
   hasVersion(key: Uint8Array, version: number): boolean {
     const stored = this.stored(key);
     const expiresAtMs = stored === undefined ? 0 : expiryMsOf(key, stored);
-    if (stored !== undefined && (expiresAtMs === 0 || expiresAtMs * 1000 > this.timestampUs)) {
+    if (stored !== undefined && (expiresAtMs === 0 || expiresAtMs > this.nowMs)) {
       return timestampUsOf(stored) === version;
     }
     return version >= ABSENT_VERSION_MIN

@@ -37,7 +37,7 @@ export const CORE_MUTANTS: readonly Mutant[] = [
     also: {
       file: "roles/replica/link/control_link.ts",
       edits: [[
-        "this.#deadlines[MONO]! &&\n      now.wall < this.#deadlines[WALL]!;",
+        "this.#deadlines[MONO]! &&\n      machineWall(now) < this.#deadlines[WALL]!;",
         "this.#deadlines[MONO]!;",
       ]],
     },

@@ -193,7 +193,7 @@ export const MUTANTS: readonly Mutant[] = [
   {
     name: "M18 rows expire by the local clock",
     file: "storage/rows/write_context.ts",
-    edits: [["secondsSince2016(timestampUs / 1000)", "secondsSince2016(Date.now())"]],
+    edits: [["secondsSince2016(this.nowMs);\n  }", "secondsSince2016(Date.now());\n  }"]],
   },
   {
     name: "M19 a write in replication is reported as not done",

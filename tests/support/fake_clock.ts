@@ -41,6 +41,11 @@ export class FakeClock {
     };
   }
 
+  /** The same as arguments of the program `env`. */
+  get assignments(): string[] {
+    return Object.entries(this.env).map(([name, value]) => `${name}=${value}`);
+  }
+
   /** From soon on the process' clock is so far ahead of the real one. @param seconds Negative = behind. */
   set(seconds: number): void {
     Deno.writeTextFileSync(`${this.#file}.new`, `${seconds < 0 ? "-" : "+"}${Math.abs(seconds)}\n`);

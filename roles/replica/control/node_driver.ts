@@ -3,18 +3,21 @@
 // depends on it. Rules: docs/internals/meta.md, "Failure detector" and "Config sync".
 
 import { withTimeout } from "../../../src/base/async.ts";
-import type { Clock } from "../../../src/base/clock.ts";
+import type { Clock, Now } from "../../../src/base/clock.ts";
+import type { ClusterTime } from "../../../src/base/cluster_time.ts";
 import { Err, errorName } from "../../../src/base/errors.ts";
 import type { NodeId, PartitionId } from "../../../src/base/ids.ts";
 import { isNoSpace } from "../../../src/base/files.ts";
 import { reportFailure } from "../../../src/observe/background.ts";
 import type { Logger } from "../../../src/observe/logger.ts";
 import { longTurns } from "../../../src/observe/long_turns.ts";
+import { HeartbeatTime } from "../../../src/replication/node/heartbeat_time.ts";
 import { NodeCore } from "../../../src/replication/node/node.ts";
 import type { NodeEffect, NodeEvent, NodeSettings } from "../../../src/replication/node/node_io.ts";
 import type { RpcClient } from "../../../src/rpc/contract.ts";
 import type { AccessBook } from "../../../src/rpc/identity/access_book.ts";
 import type { Touch } from "../../../src/replication/node/greeting.ts";
+import type { ClockVerdict } from "../../../src/schema/messages/clock_records.ts";
 import { Beacon, ConfigSync, UpdateConfig } from "../../../src/schema/messages/meta_rpc.ts";
 import { ReportStored } from "../../../src/schema/messages/operator_rpc.ts";
 import { type AccessState, NO_USERS } from "../../../src/schema/access.ts";
@@ -66,7 +69,10 @@ export interface NodeDriverOptions {
   readonly metas: readonly string[];
   readonly settings: NodeSettings;
   readonly client: RpcClient;
+  /** The machine's own clocks. */
   readonly clock: Clock;
+  /** Is kept in step with the meta leader. @default This server takes no part in the cluster time */
+  readonly time?: ClusterTime;
   readonly logger: Logger;
   readonly lease: LeaseGate;
   /** Ports of the shards' listeners, in the order of the shards. */
@@ -115,6 +121,7 @@ export class NodeDriver {
   readonly #options: NodeDriverOptions;
   readonly #core: NodeCore;
   readonly #identity: StoreIdentity;
+  readonly #time: HeartbeatTime | undefined;
   readonly #queue: NodeEvent[] = [];
   readonly #effects: NodeEffect[] = [];
   /** So many of the effects are performed. */
@@ -124,6 +131,8 @@ export class NodeDriver {
   /** By the number of the request; a newer one for the same end replaces an older one. */
   readonly #collections = new Map<number, Collection>();
   #sync = 0;
+  /** The config sync that waits for the cluster time. */
+  #syncAfterTime: { readonly to: string; readonly attempt: number } | undefined;
   #stock = 0;
   #requests = 0;
   /** What the shards know of users. */
@@ -138,6 +147,7 @@ export class NodeDriver {
   constructor(options: NodeDriverOptions) {
     this.#options = options;
     this.#identity = options.identity ?? new MemoryIdentity();
+    this.#time = options.time && new HeartbeatTime(options.time);
     this.#markKept = this.#identity.mark.revision;
     const { node, metas, settings } = options;
     this.#core = new NodeCore({ self: node, incarnation: options.incarnation, metas, settings });
@@ -169,6 +179,7 @@ export class NodeDriver {
 
   /** Time passes; at least every `lookaheadMs`. */
   tick(): void {
+    this.#options.time?.observe(this.#options.clock.now());
     this.#deliver({ kind: "tick" });
   }
 
@@ -337,6 +348,7 @@ export class NodeDriver {
       redisPorts: [...redisPorts],
       replicaCapacity,
       version: OWN_VERSION,
+      clock: this.#time?.report(this.#options.clock.now()),
     };
   }
 
@@ -350,13 +362,15 @@ export class NodeDriver {
   }
 
   #beacon(beacon: Extract<NodeEffect, { kind: "beacon" }>): void {
-    const { client, settings } = this.#options;
+    const { client, clock, settings } = this.#options;
     const { to, attempt } = beacon;
+    const sent = clock.now();
     const identity = this.#identity;
     client.start(to, Beacon, this.#beaconOf(beacon), settings.beaconTimeoutMs, (error, reply) => {
       const deliver = () => this.#deliver({ kind: "beaconReply", attempt, error, reply });
       const isOurs = reply?.isLeader === true && reply.allowed;
       if (isOurs) this.#hearMark(reply.mark);
+      if (isOurs) this.#hearTime(sent, reply.clock);
       const isNew = isOurs && reply.store !== "" && reply.store !== identity.store;
       if (!isNew) return deliver();
       // Before anything of that store's tables comes here: a store that is lost must find its data unmistakably.
@@ -368,6 +382,13 @@ export class NodeDriver {
         });
       });
     });
+  }
+
+  #hearTime(sent: Now, verdict: ClockVerdict | undefined): void {
+    this.#time?.hear(this.#options.clock.now(), sent, verdict);
+    const sync = this.#syncAfterTime;
+    this.#syncAfterTime = undefined;
+    if (sync !== undefined && !this.#stopped) this.#configSync(sync.to, sync.attempt);
   }
 
   /** An old copy of the store will not know what this server has heard of. Told at once, and kept soon. */
@@ -407,6 +428,10 @@ export class NodeDriver {
   }
 
   #configSync(to: string, attempt: number): void {
+    // Replicas start to act with the response, and must not do so by a clock that nobody has checked.
+    const isUnchecked = this.#options.time?.isConfirmed(this.#options.clock.now()) === false;
+    this.#syncAfterTime = isUnchecked && this.state !== "connected" ? { to, attempt } : undefined;
+    if (this.#syncAfterTime !== undefined) return;
     this.#collections.delete(this.#sync);
     this.#sync = this.#collect(({ replicas, usable }) => {
       this.#usable = usable;

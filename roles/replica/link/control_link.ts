@@ -4,7 +4,7 @@
 
 import type { ReplicaEffect } from "../../../src/replication/io.ts";
 import type { NodeEffect } from "../../../src/replication/node/node_io.ts";
-import type { Clock, Now } from "../../../src/base/clock.ts";
+import { type Clock, machineWall, type Now } from "../../../src/base/clock.ts";
 import type { PartitionId, TableId } from "../../../src/base/ids.ts";
 import type { TlsMaterial } from "../../../src/rpc/identity/certificates.ts";
 import type { AccessState } from "../../../src/schema/access.ts";
@@ -104,7 +104,7 @@ export class LeaseGate {
   get remainingMs(): number {
     const now = this.#clock.now();
     const mono = this.#deadlines[MONO]! - this.#aheadMs - now.mono;
-    return Math.max(0, Math.min(mono, this.#deadlines[WALL]! - now.wall));
+    return Math.max(0, Math.min(mono, this.#deadlines[WALL]! - machineWall(now)));
   }
 
   /** Whether the lease holds at this moment. Asked for every request: buffered ones run before timers. */
@@ -115,6 +115,6 @@ export class LeaseGate {
   /** The same for a reading of the clock that was taken in this turn of the event loop. */
   heldAt(now: Now): boolean {
     return now.mono + this.#aheadMs < this.#deadlines[MONO]! &&
-      now.wall < this.#deadlines[WALL]!;
+      machineWall(now) < this.#deadlines[WALL]!;
   }
 }

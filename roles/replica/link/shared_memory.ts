@@ -1,9 +1,12 @@
-// The few numbers the threads of a replica server share: the lease (LeaseGate, first 16 bytes), and one sign of
-// life per shard. Invariant: while a shard's event loop stands still, the server sends no beacons, so that meta
+// The few numbers the threads of a replica server share: the lease (LeaseGate, first 16 bytes), the cluster time, and one
+// sign of life per shard. Invariant: while a shard's event loop stands still, the server sends no beacons, so that meta
 // gives the partitions of all its shards to others: a server that is half dead must look dead.
 
-/** Bytes before the signs of life. */
+import { CLUSTER_TIME_BYTES } from "../../../src/base/cluster_time.ts";
+
 const LEASE_BYTES = 16;
+/** Bytes before the signs of life. */
+const HEAD_BYTES = LEASE_BYTES + CLUSTER_TIME_BYTES;
 /** Looks of the control part without a sign after which a shard counts as stuck: 5 s at 50 ms. */
 const LOOKS_STUCK = 100;
 /** And after which it is given up: 60 s. What holds a thread for so long does not end. */
@@ -11,11 +14,16 @@ const LOOKS_LOST = 1200;
 
 /** Memory for so many shards; without shards of other threads it need not be shared. */
 export function makeMemory(shardCount: number): SharedArrayBuffer {
-  return new SharedArrayBuffer(LEASE_BYTES + 4 * shardCount);
+  return new SharedArrayBuffer(HEAD_BYTES + 4 * shardCount);
+}
+
+/** The state of the server's `ClusterTime`, which the control part writes. */
+export function timeIn(memory: SharedArrayBuffer): Float64Array {
+  return new Float64Array(memory, LEASE_BYTES, CLUSTER_TIME_BYTES / 8);
 }
 
 function beatsIn(memory: SharedArrayBuffer): Int32Array {
-  return new Int32Array(memory, LEASE_BYTES);
+  return new Int32Array(memory, HEAD_BYTES);
 }
 
 /** Shows that the event loop of a shard turns; called from its timer. */

@@ -2,6 +2,7 @@
 // is told and ends the process, because the state is unknown and recovery starts from what is durable.
 
 import { systemClock } from "../../../src/base/clock.ts";
+import { ClusterTime } from "../../../src/base/cluster_time.ts";
 import { logBackgroundErrors } from "../../../src/observe/background.ts";
 import { loggerOf } from "../../../src/observe/logger.ts";
 import { openMetrics } from "../../../src/observe/metrics.ts";
@@ -11,7 +12,7 @@ import { watchThread } from "../../server/http/process_metrics.ts";
 import { watchMemoryPressure } from "../../server/memory_pressure.ts";
 import { LeaseGate } from "../link/control_link.ts";
 import type { ControlProgram, ShardLink, ShardPlan } from "../link/shard_link.ts";
-import { beat } from "../link/shared_memory.ts";
+import { beat, timeIn } from "../link/shared_memory.ts";
 import { Shard } from "./shard.ts";
 
 /** Rounds to find the distance of two clocks; the quickest counts. */
@@ -51,11 +52,12 @@ async function start({ plan, memory }: Start, control: Caller<ControlProgram>): 
     }
   });
   logBackgroundErrors(logger, () => performance.now());
+  const aheadMs = await clockDistance(control.program);
   return new Shard(plan, {
     files: diskFiles,
-    clock: systemClock,
+    clock: new ClusterTime({ state: timeIn(memory), aheadMs }).over(systemClock),
     logger,
-    lease: new LeaseGate(systemClock, memory, await clockDistance(control.program)),
+    lease: new LeaseGate(systemClock, memory, aheadMs),
     registry,
     report: (report) => control.tell("report", report),
     audit: (entry) => control.tell("audit", entry),

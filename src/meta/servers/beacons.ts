@@ -2,6 +2,7 @@
 // is proven, and only to a server whose data belongs to this store and whose lease ends before this leader gives
 // its partitions away; a server is dead by proof or by the detector's verdict, never by a guess. Rules: docs/internals/meta.md, "Failure detector", "Recovery".
 
+import { machineNow } from "../../base/clock.ts";
 import type { NodeId } from "../../base/ids.ts";
 import { NO_MARK } from "../../schema/types.ts";
 import { onDead } from "../partitions/cure.ts";
@@ -21,12 +22,21 @@ export function onEnded(s: MetaState, ended: Extract<MetaEvent, { kind: "ended" 
   if (node !== undefined) onDead(s, reign, [node]);
 }
 
+/** Decides the cluster time again, also for the rest of this step. */
+export function countClocks(s: MetaState): void {
+  const machine = machineNow(s.now);
+  s.clocks.count(machine, s.reign?.started === true ? s.reign.detector.knownCount : undefined);
+  s.now = s.clocks.time.read(machine);
+}
+
 /** A server is alive, and asks for a longer lease. */
 export function onBeacon(s: MetaState, token: Token, beacon: MetaBody<"beacon">): void {
   const { reign } = s;
   const { sentAt, node, incarnation } = beacon;
   onTouch(s, beacon);
   const isRefused = reign !== undefined && refuses(s, reign, beacon);
+  if (!isRefused) s.clocks.hear(machineNow(s.now), node, beacon.clock);
+  countClocks(s);
   if (reign === undefined || !leads(s)) {
     // An ack would prolong a lease that the next leader knows nothing of (M10). Hearing is
     // harmless: a store that was slow for a while must not make everybody look dead.
@@ -42,6 +52,7 @@ export function onBeacon(s: MetaState, token: Token, beacon: MetaBody<"beacon">)
       wantsStored: false,
       mark: NO_MARK,
       newest: 0,
+      clock: undefined,
     });
   }
   const ack = {
@@ -51,6 +62,7 @@ export function onBeacon(s: MetaState, token: Token, beacon: MetaBody<"beacon">)
     store: reign.identity.store,
     wantsStored: wantsStored(reign, node),
     mark: markOf(reign.revision, reign.doubt !== undefined),
+    clock: s.clocks.verdict(machineNow(s.now)),
   };
   if (isRefused) {
     return reply<"beacon">(s, token, { ...ack, allowed: false, syncHint: 0, newest: 0 });

@@ -17,6 +17,7 @@ import type { MetaBody, Token } from "../state/io.ts";
 import { allows } from "../state/levels.ts";
 import { PartitionList } from "../state/partition_list.ts";
 import { fail, levelNow, type MetaState, note, type Reign, reply } from "../state/meta_state.ts";
+import { deletionTime } from "../../base/clock.ts";
 
 /** A server's report, answered with every partition it serves or stores. */
 export function onConfigSync(
@@ -169,7 +170,7 @@ function isGarbage(
   // Data of a newer ballot than the store knows is evidence, not garbage.
   const isIdle = report.status === "inactive" || report.status === "error";
   if (!isIdle || reign.cluster.outdated.has(partition)) return false;
-  if (table.info.status === "dropped") return s.now.wall >= table.info.expiresAt * 1000;
+  if (table.info.status === "dropped") return deletionTime(s.now) >= table.info.expiresAt * 1000;
   if (table.info.status !== "available" || config.primary === NO_NODE) return false;
   const members = membersOf(config);
   if (!isWholeForLong(s, partition)) return false;

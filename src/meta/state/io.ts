@@ -48,6 +48,7 @@ import {
 } from "../../schema/messages/operator_rpc.ts";
 import { ChangeDups, Clusters } from "../../schema/messages/regions_rpc.ts";
 import type { RequestOf, ResponseOf } from "../../schema/messages/rpc.ts";
+import type { CLOCK_EVENTS } from "../../base/cluster_time.ts";
 
 /** What identifies a request to the driver; the core only hands it back. */
 export type Token = unknown;
@@ -248,6 +249,7 @@ export type MetaEffect =
 
 /** Things worth knowing that happened inside the core. */
 export type MetaNote =
+  | keyof typeof CLOCK_EVENTS
   | "leading"
   | "stopped"
   | "nodeAlive"
@@ -318,6 +320,8 @@ export interface MetaSettings {
   readonly partitionCountMax: number;
   /** Default life of a dropped table's data, seconds. */
   readonly dropReserveSeconds: number;
+  /** For how long irreversible deletions lag after a large forward step of the cluster time. */
+  readonly clockStepDelayMs: number;
   /** Bytes of recallable dropped tables that a server with a nearly full disk keeps. */
   readonly retentionBytes: number;
   /** Partition nodes written in one group while a table is made. */
@@ -348,6 +352,7 @@ export const META_DEFAULTS: MetaSettings = {
   alivePercentMin: 50,
   partitionCountMax: 1024,
   dropReserveSeconds: 604_800,
+  clockStepDelayMs: 3_600_000,
   retentionBytes: 16 * 2 ** 30,
   storeBatch: 100,
   stepPartitions: 1000,

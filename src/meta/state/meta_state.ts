@@ -34,6 +34,7 @@ import type { Forecast, KeptPlan } from "./shares.ts";
 import type { History, Identity } from "./stored.ts";
 import type { Work, WorkName } from "./work.ts";
 import type { RoleRecord, UserRecord } from "../../schema/access.ts";
+import type { ClockVote } from "./clock_vote.ts";
 
 /** How long to wait before an uncertain write is looked up again, ms. */
 const READ_BACK_RETRY_MS = 1000;
@@ -271,6 +272,8 @@ export interface MetaState {
   lastWrite: number;
   /** With which servers this process is in touch, also while it does not lead. */
   readonly contacts: Contacts;
+  /** Decides the cluster time, which `now` shows. */
+  readonly clocks: ClockVote;
   /** Loads of tables from outside are led beside the core. */
   hasLoads: boolean;
   /** Names that operations need until they end. */

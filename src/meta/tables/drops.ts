@@ -23,6 +23,7 @@ import { whyShared } from "./shared.ts";
 import { busyReason, writeTable } from "./tables.ts";
 import { changeConfig } from "../partitions/update_config.ts";
 import { allows } from "../state/levels.ts";
+import { deletionTime } from "../../base/clock.ts";
 
 /** Drops a table; its data stays until the reserve is over. */
 export function onDropTable(
@@ -141,7 +142,7 @@ export function limitDropped(
   if (lowDisks.length === 0 || !allows(levelNow(s, reign), "steady")) return;
   // An outdated store may not know that a table was recalled.
   if (reign.cluster.outdated.size > 0) return;
-  const now = Math.floor(s.now.wall / 1000);
+  const now = Math.floor(deletionTime(s.now) / 1000);
   let bytes = 0;
   let oldest: TableState | undefined;
   for (const report of replicas) {

@@ -25,6 +25,7 @@ import { reservedProblem, whyShared } from "./shared.ts";
 import { withoutStrangers } from "./rights.ts";
 import { USERS_BUSY } from "./user_store.ts";
 import { busyReason, replicaCountProblem, writeTable } from "./tables.ts";
+import { deletionTime } from "../../base/clock.ts";
 
 /** The table of this name if it can be changed now; otherwise the request is refused. */
 export function changeable(
@@ -82,7 +83,8 @@ export function onRecallTable(
   if (revision !== 0 && revision !== table.info.revision) {
     return refuse(Err.CONFLICT, `Table ${tableId} has been changed since this request was sent`);
   }
-  if (s.now.wall >= expiresAt * 1000) {
+  // While the time is in doubt nothing is deleted, but the data may have been deleted before.
+  if ((deletionTime(s.now) || s.now.wall) >= expiresAt * 1000) {
     return refuse(Err.APP_NOT_EXIST, `Table ${tableId} expired; its data may be gone`);
   }
   if (table.busy) return refuse(Err.BUSY, `Table ${tableId} is being changed`);

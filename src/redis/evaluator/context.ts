@@ -108,6 +108,8 @@ export interface ContextOptions {
   readonly isWhole: boolean;
   readonly mayPublish: boolean;
   readonly timestampUs: number;
+  /** The time for TTLs and stream IDs, in Unix ms. @default that of `timestampUs` */
+  readonly nowMs?: number;
   /**
    * Raw keys of the declared heads; only they and colocated keys may be used. `undefined` in a cross-partition transaction,
    * which may use any key, has its source limit the writes, and fails as a whole if one command exceeds a limit.
@@ -161,7 +163,7 @@ export class EvaluationContext implements Scene {
     this.rules = options.rules;
     this.isWhole = options.isWhole;
     this.mayPublish = options.mayPublish;
-    this.nowMs = Math.floor(options.timestampUs / 1000);
+    this.nowMs = options.nowMs ?? Math.floor(options.timestampUs / 1000);
   }
 
   /**

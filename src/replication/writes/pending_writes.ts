@@ -24,6 +24,10 @@ export class PendingWrites implements PendingView {
     return this.s.appliedUs;
   }
 
+  get wallMs(): number {
+    return this.s.wall;
+  }
+
   lookup(key: Uint8Array): Uint8Array | null | undefined {
     const { list, applied } = this.s;
     const hash = hashBytes(key, 0, key.length, SEED);

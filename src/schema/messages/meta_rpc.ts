@@ -5,6 +5,7 @@ import {
   bool,
   choice,
   dict,
+  i53,
   list,
   type Of,
   optional,
@@ -37,6 +38,7 @@ import {
   tableInfo,
   tableStatus,
 } from "../types.ts";
+import { clockReport, clockVerdict } from "./clock_records.ts";
 
 // ---- routes -----------------------------------------------------------------------------------------
 
@@ -95,6 +97,8 @@ export const QueryConfig = defineRpc({
     revision: withDefault(u53, 0),
     /** The lowest version of the cluster's servers (cluster_version.ts); absent from an older meta server or proxy. */
     clusterVersion: optional(u32),
+    /** The cluster time, in Unix ms; absent if it is not established, or from an older meta server or proxy. */
+    time: optional(u53),
   },
 });
 
@@ -137,6 +141,8 @@ export const Beacon = defineRpc({
     replicaCapacity: withDefault(u53, 0),
     /** See cluster_version.ts; absent from an older server. */
     version: optional(u32),
+    /** Absent from an older server. */
+    clock: optional(clockReport),
   },
   response: {
     sentAt: u53,
@@ -155,6 +161,8 @@ export const Beacon = defineRpc({
     mark: withDefault(storeMark, NO_MARK),
     /** A later start of the sender that the leader has heard of; 0 = none. */
     newest: withDefault(u53, 0),
+    /** Absent from a standby, and from an older leader. */
+    clock: optional(clockVerdict),
   },
 });
 
@@ -351,6 +359,8 @@ export const nodeInfo = struct({
   stats: optional(nodeStats),
   /** Where it is: zone, rack, host. */
   labels: withDefault(dict(str, 64), new Map<string, string>()),
+  /** By how much its system clock is ahead of the cluster time, in ms; absent if it has not reported that lately. */
+  clockOffsetMs: optional(i53),
 });
 export type NodeInfo = Of<typeof nodeInfo>;
 

@@ -22,6 +22,7 @@ import { Shipper, type ShipperOptions, type StreamSeries } from "./shipper.ts";
 import { type TakenSeries, type TakerHost, WriteTaker } from "./write_taker.ts";
 import type { RecentTombstone } from "../../../../storage/rows/versions.ts";
 import type { Replica } from "../../replica.ts";
+import { deletionClock } from "../../../../src/base/clock.ts";
 
 /** What it needs of its shard. */
 export interface DuplicationOptions
@@ -100,7 +101,11 @@ export class Duplication implements Retention {
       spoke: (partition, cluster) => this.#shipper.spoke(partition, cluster),
       merged,
     });
-    this.#forgetter = new Forgetter({ ...shard, heard: (driver) => this.#shipper.heard(driver) });
+    this.#forgetter = new Forgetter({
+      ...shard,
+      clock: deletionClock(shard.clock),
+      heard: (driver) => this.#shipper.heard(driver),
+    });
     this.#adopter = new Adopter(shard);
     const linksOf: Shipper["linksOf"] = (partition, dup) => this.#shipper.linksOf(partition, dup);
     registerComparer(server, { ...shard, linksOf });

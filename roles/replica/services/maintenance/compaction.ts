@@ -19,6 +19,7 @@ import { untilSwept } from "../space/manual_sweep.ts";
 import { walkIn } from "./row_walk.ts";
 import { RulePasses, type RuleRequest } from "./rule_passes.ts";
 import { Sweeper } from "./sweeper.ts";
+import { deletionClock } from "../../../../src/base/clock.ts";
 
 /** What is compacted: open replicas by partition. */
 export interface Compactable {
@@ -99,7 +100,12 @@ function expiryOf(host: ShardHost): Expiry {
     start: (partition) => sweeper.hurry(partition),
     async finish(partition) {
       const space = sweeper.spaceOf(partition);
-      if (space !== undefined && sweeper.isEnabled) await untilSwept(space, host);
+      if (space !== undefined && sweeper.isEnabled) {
+        await untilSwept(space, {
+          clock: deletionClock(host.clock),
+          pause: (ms) => host.pause(ms),
+        });
+      }
       space?.deleted.forget();
     },
   };

@@ -4,7 +4,7 @@
 // its changes, so that the next primary goes on there. docs/operate/tables.md, "Compaction rules".
 
 import { EMPTY } from "../../../../src/base/bytes.ts";
-import type { Now } from "../../../../src/base/clock.ts";
+import { deletionTime, type Now } from "../../../../src/base/clock.ts";
 import {
   type Ballot,
   formatPartition,
@@ -163,6 +163,8 @@ export class RulePasses {
     const { rows } = this.#budget;
     if (this.#step !== undefined || rows === 0 || this.#closed || !mayWrite()) return;
     const now = clock.now();
+    // Rules delete rows by their remaining TTL.
+    if (deletionTime(now) < now.wall) return;
     const walk = this.#next();
     if (walk === undefined) return;
     this.#step = this.#take(walk, rows, now).catch((error) => {

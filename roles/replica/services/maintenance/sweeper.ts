@@ -37,6 +37,7 @@ import {
 } from "./row_walk.ts";
 import { background, reportFailure } from "../../../../src/observe/background.ts";
 import { isWriteFailure, type Replica } from "../../replica.ts";
+import { deletionClock } from "../../../../src/base/clock.ts";
 
 /** Memory for the expiry queues of a shard: about 55,000 keys of 20 bytes. */
 const QUEUE_BYTES = 8 * 1024 * 1024;
@@ -87,6 +88,7 @@ export function startSweeper(host: ShardHost, retention: Retention): ShardServic
   };
   return new Sweeper({
     ...walkIn(host, host.settings.expiry.sweepRowsPerSecond),
+    clock: deletionClock(host.clock),
     freeBytes,
     retention,
   });

@@ -1,0 +1,217 @@
+// How a meta server decides the cluster time: its own system clock and those that replica servers report in their heartbeats
+// have one vote each. Invariant: an established time moves only when a majority of all known servers says that it is wrong, and a
+// large forward move delays irreversible deletions. docs/internals/time.md.
+
+import type { Now } from "../../base/clock.ts";
+import { CLOCK_TOLERANCE_MS, ClusterTime, type OnClockEvent } from "../../base/cluster_time.ts";
+import type { NodeId } from "../../base/ids.ts";
+import type { ClockReport, ClockVerdict } from "../../schema/messages/clock_records.ts";
+import { touchMs } from "../../schema/messages/meta_rpc.ts";
+import type { MetaSettings } from "./io.ts";
+
+/** A forward move of more than this delays deletions, in ms. */
+const LARGE_STEP_MS = 60_000;
+/** With more voters than this, they are counted at intervals and not at every heartbeat. */
+const FEW_VOTERS = 16;
+const COUNT_INTERVAL_MS = 100;
+
+/** A server's last report. Its times are minus this server's monotonic clock, and too early by the heartbeat's delay. */
+interface Vote {
+  readonly system: number;
+  /** The cluster time that the server keeps, if it knows one. */
+  readonly time: number | undefined;
+  readonly heardAt: number;
+}
+
+/** See the file comment. Every `machine` parameter is a reading of the machine's own clocks. */
+export class ClockVote {
+  readonly time: ClusterTime;
+  readonly #settings: Pick<MetaSettings, "beaconIntervalMs" | "clockStepDelayMs">;
+  readonly #onEvent: OnClockEvent;
+  readonly #votes = new Map<NodeId, Vote>();
+  /** Servers of builds that report no clock. */
+  readonly #abstainers = new Set<NodeId>();
+  /** `tentative`: too few servers are up for a majority, so they get a time but delete nothing by it. */
+  #state: "open" | "tentative" | "agreed" = "open";
+  /** Monotonic ms. */
+  #openSince: number | undefined;
+  #countedAt = -Infinity;
+  /** Since when a majority has been behind the cluster time, and the latest time that it allowed meanwhile. */
+  #behind: { readonly since: number; latest: number } | undefined;
+  /** The time before a large step, minus the monotonic clock, and when the step was. */
+  #delay: { readonly base: number; readonly since: number } | undefined;
+  #isPending = false;
+
+  constructor(
+    settings: Pick<MetaSettings, "beaconIntervalMs" | "clockStepDelayMs">,
+    onEvent: OnClockEvent,
+  ) {
+    this.#settings = settings;
+    this.#onEvent = onEvent;
+    this.time = new ClusterTime({ onEvent });
+  }
+
+  /** Whether this server has just started, and is about to hear the clocks that can correct its own. */
+  get isPending(): boolean {
+    return this.#isPending;
+  }
+
+  /** Long enough to hear every running server. */
+  get #listenMs(): number {
+    return touchMs(this.#settings.beaconIntervalMs);
+  }
+
+  /** By how much a server's system clock is ahead of the cluster time, in ms; `undefined` if it has not reported lately. */
+  offsetMs(node: NodeId, { mono, wall }: Now): number | undefined {
+    const vote = this.#votes.get(node);
+    return vote && Math.round(vote.system - (vote.time ?? wall - mono));
+  }
+
+  /** Takes the report of a heartbeat. */
+  hear(machine: Now, node: NodeId, report: ClockReport | undefined): void {
+    if (report === undefined) {
+      this.#votes.delete(node);
+      return void this.#abstainers.add(node);
+    }
+    const { mono } = machine;
+    const { system, time, delay } = report;
+    this.#abstainers.delete(node);
+    this.#votes.set(node, { system: system - mono, time: time && time - mono, heardAt: mono });
+    if (this.#state !== "agreed" && delay !== undefined && delay.time > 0) {
+      this.#delay ??= { base: delay.time - mono, since: mono - delay.ageMs };
+    }
+  }
+
+  /** What the leader tells a server. */
+  verdict(machine: Now): ClockVerdict {
+    if (this.#state === "open") return { time: undefined, delay: undefined };
+    const { wall, deletion = wall } = this.time.read(machine);
+    const time = Math.max(0, Math.floor(wall));
+    if (this.#state === "tentative") return { time, delay: { time: 0, ageMs: 0 } };
+    const delay = this.#delay &&
+      { time: Math.floor(deletion), ageMs: Math.floor(machine.mono - this.#delay.since) };
+    return { time, delay };
+  }
+
+  /** Counts the votes. @param servers Number of replica servers, dead or alive; `undefined` unless this server leads. */
+  count(machine: Now, servers: number | undefined): void {
+    const { mono } = machine;
+    if (this.time.observe(machine)) {
+      // If the machine was suspended, the votes have aged by an unknown time.
+      this.#votes.clear();
+      this.#reopen(mono);
+    }
+    this.#openSince ??= mono;
+    if (this.#votes.size > FEW_VOTERS && mono - this.#countedAt < COUNT_INTERVAL_MS) return;
+    this.#countedAt = mono;
+    for (const [node, { heardAt }] of this.#votes) {
+      if (mono - heardAt > 2 * this.#listenMs) this.#votes.delete(node);
+    }
+    if (servers === undefined) this.#reopen(mono);
+    if (this.#state === "open") this.#adoptKeptTime(machine);
+    const voters = Math.max(this.#votes.size, (servers ?? 0) - this.#abstainers.size);
+    const hasListened = mono - this.#openSince >= this.#listenMs;
+    if (servers !== undefined && this.#votes.size > 0) this.#decide(machine, voters, hasListened);
+    const isAlone = this.#votes.size === 0 && (voters === 0 || this.#abstainers.size > 0);
+    if (!this.time.isKnown && isAlone && servers !== undefined) this.time.useSystemClock();
+    this.#isPending = !this.time.isKnown && !isAlone && !hasListened;
+    this.#updateDelay(machine);
+  }
+
+  #reopen(mono: number): void {
+    this.#state = "open";
+    this.#openSince = mono;
+    this.#behind = undefined;
+  }
+
+  /** The time that running servers keep survives a change of the leader, whatever the new leader's clock says. */
+  #adoptKeptTime(machine: Now): void {
+    const kept = [...this.#votes.values()].flatMap(({ time }) => time ?? []);
+    if (kept.length === 0) return;
+    const base = this.#base(machine);
+    const median = medianNear(kept, base);
+    // Heartbeats that were delayed make the kept time look earlier than it is.
+    const isLate = this.time.isKnown && median < base && base - median < 2 * this.#listenMs;
+    this.time.set(machine, machine.mono + (isLate || agree(median, base) ? base : median));
+  }
+
+  #decide(machine: Now, voters: number, hasListened: boolean): void {
+    const votes = [...this.#votes.values()];
+    const own = machine.wall - machine.mono;
+    const clocks = [own, ...votes.map(({ system }) => system)].sort((a, b) => a - b);
+    const majority = Math.floor((voters + 1) / 2) + 1;
+    let base = this.#base(machine);
+    if (clocks.length < majority) {
+      if (this.#state === "agreed") return;
+      const isUnanimous = agree(clocks[0]!, clocks.at(-1)!);
+      if (!hasListened || !(isUnanimous || this.time.isKnown)) return;
+      this.#state = "tentative";
+      return this.#move(machine, isUnanimous ? own : base);
+    }
+    // A majority says that it is at least `earliest`, and a majority that it is at most `latest`.
+    const [earliest, latest] = [clocks.at(-majority)!, clocks[majority - 1]!];
+    if (this.#state !== "agreed") {
+      const wanted = Math.max(base, earliest);
+      const isBacked = clocks.filter((clock) => agree(clock, wanted)).length >= majority;
+      if (!isBacked && !hasListened) return;
+      // A tie is decided by the replica servers, because a meta server often shares its machine with one of them.
+      if (!isBacked) base = medianNear(votes.map(({ time, system }) => time ?? system), base);
+      if (!isBacked && base - latest > CLOCK_TOLERANCE_MS) base = latest;
+      this.#state = "agreed";
+    }
+    if (earliest - base > CLOCK_TOLERANCE_MS) base = earliest;
+    this.#move(machine, this.#movedBack(machine.mono, base, latest));
+  }
+
+  /** Delayed heartbeats look like clocks that are behind, so the time moves back only if they stay behind. */
+  #movedBack(mono: number, base: number, latest: number): number {
+    if (base - latest <= CLOCK_TOLERANCE_MS) {
+      this.#behind = undefined;
+      return base;
+    }
+    const behind = this.#behind ??= { since: mono, latest };
+    behind.latest = Math.max(behind.latest, latest);
+    // Every vote of the start has been replaced or has expired by then.
+    if (mono - behind.since <= 2 * this.#listenMs) return base;
+    this.#behind = undefined;
+    return behind.latest;
+  }
+
+  #move(machine: Now, base: number): void {
+    const before = this.#base(machine);
+    const stepMs = Math.round(base - before);
+    const isLarge = this.time.isKnown && stepMs > LARGE_STEP_MS;
+    this.time.set(machine, machine.mono + base);
+    const delayMs = this.#settings.clockStepDelayMs;
+    if (!isLarge || delayMs === 0) return;
+    this.#delay = { base: Math.min(before, this.#delay?.base ?? Infinity), since: machine.mono };
+    this.#onEvent("deletionDelayed", { stepMs, delayMs });
+  }
+
+  #updateDelay(machine: Now): void {
+    if (this.#delay !== undefined) {
+      const isOver = machine.mono - this.#delay.since >= this.#settings.clockStepDelayMs;
+      const isUndone = this.#state === "agreed" &&
+        this.#base(machine) - this.#delay.base < LARGE_STEP_MS / 2;
+      if (isOver || isUndone) this.#delay = undefined;
+    }
+    const time = machine.mono + (this.#delay?.base ?? Infinity);
+    this.time.delayDeletion(machine, this.#state === "agreed" ? time : 0);
+  }
+
+  /** The cluster time minus the monotonic clock. */
+  #base(machine: Now): number {
+    return this.time.read(machine).wall - machine.mono;
+  }
+}
+
+function agree(a: number, b: number): boolean {
+  return Math.abs(a - b) <= CLOCK_TOLERANCE_MS;
+}
+
+/** The median; of two middle values, the one that is closer to `near`. */
+function medianNear(values: readonly number[], near: number): number {
+  const sorted = values.toSorted((a, b) => a - b);
+  const [low, high] = [sorted[(sorted.length - 1) >> 1]!, sorted[sorted.length >> 1]!];
+  return near - low <= high - near ? low : high;
+}

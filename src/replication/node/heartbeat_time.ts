@@ -1,0 +1,49 @@
+// A replica server's part in deciding the cluster time: it reports its clocks with every heartbeat, and adopts the time in the
+// leader's response. docs/internals/time.md.
+
+import type { Now } from "../../base/clock.ts";
+import type { ClusterTime } from "../../base/cluster_time.ts";
+import type { ClockReport, ClockVerdict } from "../../schema/messages/clock_records.ts";
+
+/** See the file comment. Every parameter of the type `Now` is a reading of the machine's own clocks. */
+export class HeartbeatTime {
+  readonly time: ClusterTime;
+  /** Monotonic ms of the step that delays deletions. */
+  #delayedSince: number | undefined;
+  /** When the heartbeat with the newest verdict was sent, in monotonic ms. */
+  #newestAt = -Infinity;
+
+  constructor(time: ClusterTime) {
+    this.time = time;
+  }
+
+  report(machine: Now): ClockReport {
+    const { wall, deletion = wall } = this.time.read(machine);
+    const since = this.#delayedSince;
+    return {
+      system: wholeMs(machine.wall),
+      time: this.time.isKnown ? wholeMs(wall) : undefined,
+      delay: since === undefined
+        ? undefined
+        : { time: wholeMs(deletion), ageMs: wholeMs(machine.mono - since) },
+    };
+  }
+
+  /** Takes the leader's response to a heartbeat. A leader of an earlier build gives no verdict. */
+  hear(machine: Now, sent: Now, verdict: ClockVerdict | undefined): void {
+    if (sent.mono < this.#newestAt) return;
+    this.#newestAt = sent.mono;
+    if (verdict === undefined) return this.time.useSystemClock();
+    const { time, delay } = verdict;
+    if (time === undefined) return;
+    // First the delay, so that no other thread sees the new time without it.
+    if (delay !== undefined) this.time.delayDeletion(machine, delay.time);
+    if (!this.time.hear(machine, sent, time)) return;
+    if (delay === undefined) this.time.delayDeletion(machine, Infinity);
+    this.#delayedSince = delay?.time ? machine.mono - delay.ageMs : undefined;
+  }
+}
+
+function wholeMs(ms: number): number {
+  return Math.max(0, Math.floor(ms));
+}
