@@ -17,6 +17,7 @@ import {
 import type { Lives } from "./leader_watch.ts";
 import { parseZooKeeperAddress } from "./zookeeper_address.ts";
 import type { ZkSecurity } from "./zookeeper_connection.ts";
+import type { ZkResolver } from "./zookeeper_members.ts";
 import { type SessionSettings, ZooKeeperSession } from "./zookeeper_session.ts";
 
 /** Options of {@link ZooKeeperCoordinator}. */
@@ -34,6 +35,8 @@ export interface ZooKeeperOptions {
   readonly lives?: Lives;
   /** @default plaintext, and nodes that anybody may access */
   readonly security?: ZkSecurity;
+  /** @default the system's resolver */
+  readonly resolve?: ZkResolver;
   readonly clock?: Clock;
   readonly log?: LogCallback;
 }

@@ -12,6 +12,7 @@ import { messageOf } from "../base/errors.ts";
 import { CoordinatorError } from "./coordinator.ts";
 import type { ZkServer } from "./zookeeper_address.ts";
 import { errorOf } from "./zookeeper_errors.ts";
+import { formatServer, ZkMembers, type ZkResolver } from "./zookeeper_members.ts";
 import {
   authRequest,
   closeRequest,
@@ -42,18 +43,28 @@ export interface ZkSecurity {
 /** What a session is opened with. */
 export interface ZkOptions {
   readonly servers: readonly ZkServer[];
+  /** @default the system's resolver */
+  readonly resolve?: ZkResolver | undefined;
   /** Asked of the store, which may give another one: see {@link ZkConnection.sessionMs}. */
   readonly sessionMs: number;
   readonly security?: ZkSecurity | undefined;
   /** The connection stands, for the first time or again. */
-  readonly onConnected: () => void;
-  readonly onDisconnected: () => void;
+  readonly onConnected: (server: string) => void;
+  readonly onDisconnected: (server: string, reason: string) => void;
   /** An attempt to connect has failed; the next one follows by itself. */
   readonly onDialFailed?: (server: string, reason: string) => void;
   /** A request was answered. */
   readonly onHeard?: () => void;
   /** The session is over; every call fails from now on. Not called after `end`. */
   readonly onEnd: (reason: string) => void;
+}
+
+/** A connection attempt, and the connection that results from it. */
+interface Attempt {
+  /** The server and, if that is a name, its address; for the log. */
+  member: string;
+  /** Absent during the name lookup. */
+  socket?: net.Socket;
 }
 
 interface Call {
@@ -76,6 +87,8 @@ const DIAL_PAUSE_MAX_MS = 1000;
 const HANDSHAKE_PART = 1 / 6;
 const HANDSHAKE_MIN_MS = 500;
 const HANDSHAKE_MAX_MS = 2000;
+/** A handshake response has about 40 bytes. A larger length comes from another protocol. */
+const HANDSHAKE_BYTES_MAX = 1024;
 const PING_PART = 1 / 3;
 /** A server gets so long to confirm the end of a session. */
 const CLOSE_MS = 1000;
@@ -89,7 +102,8 @@ export class ZkConnection {
   /** The newest change that the session has seen. A server that is behind it refuses the connection. */
   #zxid = 0n;
   #xid = 0;
-  #socket: net.Socket | undefined;
+  readonly #members: ZkMembers;
+  #attempt: Attempt | undefined;
   /** The socket, once its server has confirmed the session. */
   #confirmed: net.Socket | undefined;
   /** Calls in the order of their requests: all of them have been sent if `#confirmed` is set, and otherwise none. */
@@ -98,15 +112,14 @@ export class ZkConnection {
   /** The next connection attempt, the end of a handshake, or the next ping. */
   #timer: ReturnType<typeof setTimeout> | undefined;
   #endReason: string | undefined;
-  /** Connection attempts since the last one that succeeded. */
+  /** Connection attempts since the last response. A member that drops every new connection thus causes no busy loop. */
   #dials = 0;
-  #nextServer: number;
 
   /** Begins to connect at once, and again whenever the connection breaks, until the session ends. */
   constructor(options: ZkOptions) {
     this.#options = options;
     this.#ticket = { id: 0n, password: new Uint8Array(16), timeoutMs: options.sessionMs };
-    this.#nextServer = Math.floor(Math.random() * options.servers.length);
+    this.#members = new ZkMembers(options.servers, options.resolve);
     this.#dialLater();
   }
 
@@ -132,9 +145,9 @@ export class ZkConnection {
     this.#watches.set(path, (this.#watches.get(path) ?? new Set<() => void>()).add(onChange));
   }
 
-  /** Drops the connection; the session continues with the next server that responds. */
-  redial(): void {
-    this.#socket?.destroy();
+  /** Drops the connection and continues with the next member. An attempt that is in progress keeps its own timeout. */
+  redial(reason: string): void {
+    if (this.#confirmed !== undefined) this.#drop(this.#attempt!, reason);
   }
 
   /**
@@ -143,7 +156,7 @@ export class ZkConnection {
    * @returns When the connection is closed.
    */
   end(reason: string): Promise<void> {
-    const socket = this.#socket;
+    const socket = this.#attempt?.socket;
     if (this.#endReason === undefined) {
       this.#endReason = reason;
       clearTimeout(this.#timer);
@@ -178,30 +191,44 @@ export class ZkConnection {
   }
 
   #dialLater(): void {
-    const { servers } = this.#options;
-    const server = servers[this.#nextServer++ % servers.length]!;
-    const round = Math.floor(this.#dials++ / servers.length);
+    const round = Math.floor(this.#dials++ / this.#members.count);
     const pauseMs = backoffMs(round, DIAL_PAUSE_MIN_MS, DIAL_PAUSE_MAX_MS);
-    this.#after(round === 0 ? 0 : pauseMs * (0.5 + Math.random() / 2), () => this.#dial(server));
+    this.#after(round === 0 ? 0 : pauseMs * (0.5 + Math.random() / 2), () => this.#dial(round));
   }
 
-  #dial(server: ZkServer): void {
-    const { security, sessionMs, onDialFailed } = this.#options;
-    const failed = (error: unknown): void => {
-      if (this.#confirmed !== undefined || this.#endReason !== undefined) return;
-      onDialFailed?.(`${server.host}:${server.port}`, messageOf(error));
-    };
-    const isTls = security?.tls !== undefined;
-    let socket: net.Socket;
-    try {
-      socket = isTls ? connectTls(server, security.tls!()) : net.connect(server);
-    } catch (error) {
-      this.#dialLater();
-      return failed(error);
-    }
-    this.#socket = socket.setNoDelay();
+  /**
+   * The first round over the members is quick, because a leader has little time to find a working one. Later rounds allow as
+   * long as the Java client does, so that a slow ensemble can be joined.
+   */
+  #attemptTimeoutMs(round: number): number {
+    const leastMs = this.#options.security?.tls === undefined ? HANDSHAKE_MIN_MS : HANDSHAKE_MAX_MS;
+    const quickMs = Math.max(leastMs, Math.min(HANDSHAKE_MAX_MS, this.sessionMs * HANDSHAKE_PART));
+    return Math.ceil(Math.max(quickMs, round === 0 ? 0 : this.sessionMs / this.#members.count));
+  }
+
+  /** Starts an attempt. Its timeout covers the name lookup, the connection and the handshake. */
+  #dial(round: number): void {
+    const { server, address } = this.#members.next();
+    const attempt: Attempt = this.#attempt = { member: formatServer(server) };
+    const timeoutMs = this.#attemptTimeoutMs(round);
+    this.#after(timeoutMs, () => {
+      const subject = attempt.socket === undefined ? "The name lookup" : "The server";
+      this.#drop(attempt, `${subject} did not respond within ${timeoutMs} ms`);
+    });
+    address.then((found) => {
+      if (this.#attempt !== attempt || this.#endReason !== undefined) return;
+      if (found.host !== server.host) attempt.member += ` (${formatServer(found)})`;
+      this.#connect(attempt, server.host, found);
+    }).catch((error) => this.#drop(attempt, messageOf(error)));
+  }
+
+  /** @param name The configured host, which the server's certificate must name. */
+  #connect(attempt: Attempt, name: string, address: ZkServer): void {
+    const files = this.#options.security?.tls?.();
+    const socket = files === undefined ? net.connect(address) : connectTls(name, address, files);
+    attempt.socket = socket.setNoDelay();
     socket.once(
-      isTls ? "secureConnect" : "connect",
+      files === undefined ? "connect" : "secureConnect",
       () => socket.write(handshakePacket(this.#ticket, this.#zxid)),
     );
     let rest: Buffer = NO_BYTES;
@@ -210,25 +237,21 @@ export class ZkConnection {
         rest = this.#receive(socket, rest.length === 0 ? chunk : Buffer.concat([rest, chunk]));
       } catch (error) {
         const reason = `ZooKeeper sent an invalid response: ${messageOf(error)}`;
-        failed(reason);
-        if (this.#confirmed !== undefined) this.#fail(reason);
-        socket.destroy();
+        if (this.#confirmed === socket) this.#fail(reason);
+        this.#drop(attempt, reason);
       }
     });
-    socket.on("error", failed);
-    socket.once("end", () => failed(CLOSED));
-    socket.once("close", () => this.#onClosed());
-    // A server that is starting may accept the connection and never respond.
-    const limitMs = Math.min(HANDSHAKE_MAX_MS, sessionMs * HANDSHAKE_PART);
-    const leastMs = isTls ? HANDSHAKE_MAX_MS : HANDSHAKE_MIN_MS;
-    this.#after(Math.max(leastMs, limitMs), () => socket.destroy());
+    socket.on("error", (error) => this.#drop(attempt, messageOf(error)));
+    socket.once("end", () => this.#drop(attempt, CLOSED));
+    socket.once("close", () => this.#drop(attempt, CLOSED));
   }
 
   /** Handles the complete packets. @returns The beginning of the next one. */
   #receive(socket: net.Socket, bytes: Buffer): Buffer {
     while (bytes.length >= 4 && !socket.destroyed && this.#endReason === undefined) {
       const end = 4 + bytes.readInt32BE(0);
-      if (end < RESPONSE_HEAD) throw new Error(`a packet of ${end} bytes`);
+      const isTooLarge = this.#confirmed === undefined && end > HANDSHAKE_BYTES_MAX;
+      if (end < RESPONSE_HEAD || isTooLarge) throw new Error(`a packet of ${end} bytes`);
       if (bytes.length < end) break;
       const packet = bytes.subarray(0, end);
       if (this.#confirmed === undefined) this.#onHandshake(socket, readHandshake(packet));
@@ -242,12 +265,13 @@ export class ZkConnection {
     if (ticket.timeoutMs <= 0) return this.#fail("The ZooKeeper session has expired");
     const { security, onConnected } = this.#options;
     const isResumed = this.#ticket.id !== 0n;
-    [this.#ticket, this.#confirmed, this.#dials] = [ticket, socket, 0];
+    const { member } = this.#attempt!;
+    [this.#ticket, this.#confirmed] = [ticket, socket];
     if (security?.credentials) this.#send(authRequest(security.credentials), AUTH_XID);
     for (const { request, xid } of this.#calls.values()) this.#send(request, xid);
     this.#pingLater();
     if (isResumed) { for (const path of [...this.#watches.keys()]) this.#notify(path); }
-    onConnected();
+    onConnected(member);
   }
 
   #pingLater(): void {
@@ -262,6 +286,7 @@ export class ZkConnection {
     const error = packet.readInt32BE(RESPONSE_HEAD - 4);
     if (xid === NOTIFICATION_XID) return this.#notify(watchedPath(packet));
     if (xid === AUTH_XID && error !== 0) return this.#fail("ZooKeeper refused the credentials");
+    if (xid !== AUTH_XID) this.#dials = 0;
     if (xid < 0) return;
     const call = this.#calls.get(xid);
     if (call === undefined) throw new Error(`there is no request ${xid}`);
@@ -279,14 +304,17 @@ export class ZkConnection {
     for (const onChange of watches) onChange();
   }
 
-  #onClosed(): void {
+  /** Ends an attempt or its connection, reports the first cause, and continues with the next member. */
+  #drop(attempt: Attempt, reason: string): void {
+    if (this.#attempt !== attempt) return;
     const wasConnected = this.#confirmed !== undefined;
-    this.#socket = this.#confirmed = undefined;
+    this.#attempt = this.#confirmed = undefined;
+    attempt.socket?.destroy();
     if (this.#endReason !== undefined) return;
     this.#dialLater();
-    if (!wasConnected) return;
+    if (!wasConnected) return this.#options.onDialFailed?.(attempt.member, reason);
     this.#rejectCalls("The connection to ZooKeeper was lost");
-    this.#options.onDisconnected();
+    this.#options.onDisconnected(attempt.member, reason);
   }
 
   #rejectCalls(reason: string): void {
@@ -301,6 +329,7 @@ export class ZkConnection {
   }
 }
 
-function connectTls({ host, port }: ZkServer, { ca, cert, key }: ZkTls): net.Socket {
-  return tls.connect({ host, port, ca, ...cert === "" ? {} : { cert, key } });
+function connectTls(name: string, address: ZkServer, { ca, cert, key }: ZkTls): net.Socket {
+  const expected = net.isIP(name) === 0 ? { servername: name } : {};
+  return tls.connect({ ...address, ...expected, ca, ...cert === "" ? {} : { cert, key } });
 }

@@ -16,6 +16,7 @@ import type { ZooKeeperAddress } from "./zookeeper_address.ts";
 import { ZkClient } from "./zookeeper_client.ts";
 import type { ZkSecurity } from "./zookeeper_connection.ts";
 import { resultIf } from "./zookeeper_errors.ts";
+import type { ZkResolver } from "./zookeeper_members.ts";
 
 /** A reign ends when the store was not heard for this part of the session's length. (docs/internals/meta.md, "Leadership") */
 const PROOF_PART = 2 / 3;
@@ -34,6 +35,7 @@ export interface SessionSettings extends ZooKeeperAddress {
   readonly sessionMs: number;
   readonly sessionMsMax: number;
   readonly security?: ZkSecurity | undefined;
+  readonly resolve?: ZkResolver | undefined;
   readonly clock: Clock;
   readonly log: LogCallback;
   readonly lives?: LeaderWatchOptions["lives"];
@@ -87,8 +89,9 @@ export class ZooKeeperSession {
     this.#epochPath = `${options.root}/epoch`;
     this.#client = new ZkClient({
       ...options,
-      onConnected: () => this.#onConnected(),
-      onDisconnected: () => options.log("warn", "Connection to ZooKeeper lost"),
+      onConnected: (server) => this.#onConnected(server),
+      onDisconnected: (server, reason) =>
+        options.log("warn", "Connection to ZooKeeper lost", { server, reason }),
       onDialFailed: (server, reason) => {
         // Dialing is repeated every second, so each cause is logged once.
         if (this.#dialErrors.get(server) === reason) return;
@@ -206,13 +209,16 @@ export class ZooKeeperSession {
     return provenAt.mono + this.#reignMs - sleptMs(this.#now(), provenAt);
   }
 
-  #onConnected(): void {
+  #onConnected(server: string): void {
     const { sessionMs } = this.#client;
     const { log, sessionMsMax } = this.#options;
     this.#dialErrors.clear();
-    log("info", "Connected to ZooKeeper", { sessionMs });
+    log("info", "Connected to ZooKeeper", { server, sessionMs });
     this.#reignMs = Math.min(this.#reignMs, sessionMs * PROOF_PART);
-    if (this.#provenAt !== undefined) return;
+    // The new member is not to blame for the silence of the previous one.
+    this.#heardAt = this.#now().mono;
+    // The heartbeats on the old connection are lost, and the next regular one may come after the deadline.
+    if (this.#provenAt !== undefined) return void this.#beat();
     if (sessionMs > sessionMsMax) log("warn", TOO_LONG, { sessionMs, sessionMsMax });
     // Not a proof yet, but nothing relies on one before the election, which brings its own.
     this.#provenAt = this.#now();
@@ -357,7 +363,7 @@ export class ZooKeeperSession {
     const leftMs = this.#heardAt + this.#client.sessionMs * SILENCE_PART - this.#now().mono;
     if (leftMs <= 0 && isSure) {
       this.#heardAt = this.#now().mono;
-      this.#client.redial();
+      this.#client.redial("The server stopped responding");
       return this.#watchSilence();
     }
     const pauseMs = leftMs <= 0 ? LAST_LOOK_MS : Math.ceil(leftMs);

@@ -33,6 +33,8 @@ export class TestZooKeeper {
   readonly #memoryMb: number;
   readonly #through: readonly string[];
   #port = 0;
+  /** The lines of zoo.cfg that make it a member of an ensemble. */
+  #quorumLines: string[] = [];
   #child: Deno.ChildProcess | undefined;
 
   private constructor(options: ZooKeeperOptions) {
@@ -59,6 +61,30 @@ export class TestZooKeeper {
     }
   }
 
+  /** Three running members, which may still be electing their leader. */
+  static async ensemble(options: ZooKeeperOptions = {}): Promise<TestZooKeeper[]> {
+    const members = [1, 2, 3].map(() => new TestZooKeeper(options));
+    const peers = members.map((_, i) =>
+      `server.${i + 1}=127.0.0.1:${reservePort()}:${reservePort()}`
+    );
+    const starts = await Promise.allSettled(members.map((member, i) => {
+      member.#port = reservePort();
+      member.#quorumLines = ["initLimit=20", "syncLimit=4", ...peers];
+      Deno.mkdirSync(`${member.#dir}/data`);
+      Deno.writeTextFileSync(`${member.#dir}/data/myid`, `${i + 1}\n`);
+      return member.start();
+    }));
+    const failure = starts.find((start) => start.status === "rejected");
+    if (failure === undefined) return members;
+    await Promise.all(members.map((member) => member.destroy()));
+    throw failure.reason;
+  }
+
+  /** "leader", "follower" or "standalone"; "" while it does not serve. */
+  async mode(): Promise<string> {
+    return /^Mode: (\w+)/m.exec(await this.#ask("srvr"))?.[1] ?? "";
+  }
+
   /** "host:port"; the same for its whole life. */
   get address(): string {
     return `${this.#hostname}:${this.#port}`;
@@ -78,9 +104,11 @@ export class TestZooKeeper {
         `maxSessionTimeout=${this.#tickMs * 200}`,
         "maxClientCnxns=0",
         "admin.enableServer=false",
-        "4lw.commands.whitelist=ruok",
+        "4lw.commands.whitelist=ruok,srvr",
+        ...this.#quorumLines,
       ].join("\n"),
     );
+    const main = this.#quorumLines.length > 0 ? "quorum.QuorumPeerMain" : "ZooKeeperServerMain";
     const [program, ...words] = [...this.#through, "/usr/bin/setpriv"];
     this.#child = new Deno.Command(program!, {
       args: [
@@ -95,7 +123,7 @@ export class TestZooKeeper {
         ],
         ...["-Dzookeeper.forceSync=no", "-Dzookeeper.jmx.log4j.disable=true"],
         "-Dzookeeper.enforceQuota=true",
-        ...["-cp", JARS.join(":"), "org.apache.zookeeper.server.ZooKeeperServerMain", config],
+        ...["-cp", JARS.join(":"), `org.apache.zookeeper.server.${main}`, config],
       ],
       stdin: "null",
       stdout: "null",
@@ -105,7 +133,7 @@ export class TestZooKeeper {
     let gone = false;
     child.status.then(() => gone = true);
     const until = performance.now() + START_MS;
-    while (!(await this.#answers())) {
+    while (await this.#ask("ruok") !== "imok") {
       if (gone || performance.now() > until) {
         await this.kill();
         throw new Error(`ZooKeeper ${gone ? "ended while starting" : "does not answer"}`);
@@ -228,20 +256,26 @@ export class TestZooKeeper {
     Deno.removeSync(this.#dir, { recursive: true });
   }
 
-  async #answers(): Promise<boolean> {
+  /** The response to a four-letter command, or "". */
+  async #ask(command: string): Promise<string> {
     let connection: Deno.TcpConn;
     try {
       connection = await Deno.connect({ hostname: this.#hostname, port: this.#port });
     } catch {
-      return false;
+      return "";
     }
     try {
-      await connection.write(new TextEncoder().encode("ruok"));
-      const answer = new Uint8Array(4);
-      const length = await connection.read(answer);
-      return length !== null && new TextDecoder().decode(answer.subarray(0, length)) === "imok";
+      await connection.write(new TextEncoder().encode(command));
+      let response = "";
+      const buffer = new Uint8Array(1024);
+      for (let length; (length = await connection.read(buffer)) !== null;) {
+        response += new TextDecoder().decode(buffer.subarray(0, length));
+        // A server that is starting responds, but fails to close the connection.
+        if (/^imok|not currently serving/.test(response)) break;
+      }
+      return response;
     } catch {
-      return false;
+      return "";
     } finally {
       connection.close();
     }

@@ -313,7 +313,7 @@ function registerReconnects(shared: TestZooKeeper): void {
         false,
         true,
       ]);
-      client.redial();
+      client.redial("the test");
       assert.deepEqual(await reread.promise, {
         path: "/private",
         value: utf8("secret"),
@@ -330,7 +330,7 @@ function registerReconnects(shared: TestZooKeeper): void {
       const path = await client.create("/ephemeral-", utf8(""), true);
       let calls = 0;
       assert(await client.exists(path, () => calls++));
-      client.redial();
+      client.redial("the test");
       await waitFor("the watcher after the reconnect", () => calls === 1);
       assert(await client.exists(path, () => calls++));
       await client.remove(path);

@@ -29,10 +29,16 @@ function startZooKeeper(dir: ClusterDirectory, port: number): Deno.ChildProcess 
 }
 
 /** Reads a node in a session of its own. @returns The error code, or "unreachable" if the connection fails. */
-async function read(port: number, security: ZkSecurity, path: string): Promise<string> {
+async function read(
+  port: number,
+  security: ZkSecurity,
+  path: string,
+  host = "localhost",
+): Promise<string> {
   const { promise, resolve } = Promise.withResolvers<string>();
   const client: ZkClient = new ZkClient({
-    servers: [{ host: "127.0.0.1", port }],
+    servers: [{ host, port }],
+    resolve: async () => [{ host: "127.0.0.1", port }],
     sessionMs: 20_000,
     security,
     onConnected: () =>
@@ -76,6 +82,8 @@ Deno.test(
       await store.multi([{ op: "create", path: "/users", value: Uint8Array.of(1) }], epoch);
       const path = "/pegasus/test/state/users";
       assert.equal(await read(port, security, path), "ok");
+      // The certificate names the address, but it is the configured name that counts.
+      assert.equal(await read(port, security, path, "other.example"), "unreachable");
       await dir.issue(
         `${BUNDLE}/etc/other`,
         { commonName: "other", kind: "user", days: 1 },
