@@ -7,7 +7,6 @@ import { errorName } from "../../src/base/errors.ts";
 import { type PartitionId, tableOf } from "../../src/base/ids.ts";
 import type { CounterSeries, HistogramSeries } from "../../src/observe/metric.ts";
 import type { Metrics } from "../../src/observe/metrics.ts";
-import { type ReadSums, unitsOf } from "../../src/observe/read_sums.ts";
 import type { CallObserver } from "../../src/rpc/options.ts";
 import * as clientRpc from "../../src/schema/messages/client_rpc.ts";
 import { isWriteOperation, rpcName } from "../../src/schema/messages/registry.ts";
@@ -28,6 +27,13 @@ const FREE: ReadonlySet<number> = new Set([
   clientRpc.OpenSession.code,
   clientRpc.ClearScanner.code,
 ]);
+
+/** A capacity unit: a request is billed by the bytes that it moves, and at least one unit. */
+const UNIT_BYTES = 4096;
+
+function unitsOf(bytes: number): number {
+  return bytes <= UNIT_BYTES ? 1 : Math.ceil(bytes / UNIT_BYTES);
+}
 
 /** A tag carries the units of a write, for its answer decides whether they count. */
 const UNIT_BITS = 10;
@@ -210,27 +216,6 @@ export class RequestMetrics implements CallObserver {
 
   took(tag: number, ms: number): void {
     this.#kinds[tag >>> UNIT_BITS]!.seconds.record(ms / 1000);
-  }
-
-  get seesKeys(): boolean {
-    return this.watch !== undefined && !this.watch.isIdle;
-  }
-
-  sawRead(rpc: AnyRpc, partition: PartitionId, key: Uint8Array): void {
-    this.watch!.see(partition, rpc, { partition, key }, false);
-  }
-
-  readTogether(rpc: AnyRpc, partition: PartitionId, sums: ReadSums, ms: number): void {
-    const place = this.#places.get(partition) ?? this.#placeOf(partition);
-    const { data, seconds } = this.#kinds[this.#operationOf(rpc, place)]!;
-    const { counts, requestBytes, responseBytes, units } = data!;
-    counts.requests[rpc.code - CODE_FIRST]! += sums.count;
-    counts.readBytes += sums.responseBytes;
-    counts.readUnits += sums.units;
-    requestBytes.value += sums.requestBytes;
-    responseBytes.value += sums.responseBytes;
-    if (units !== undefined) units.value += sums.units;
-    seconds.record(ms / 1000, sums.count);
   }
 
   refused(rpcCode: number, error: number): void {

@@ -7,7 +7,6 @@ import type { RpcClient } from "../rpc/contract.ts";
 import { Admin } from "./admin.ts";
 import { TableState } from "./calls/call.ts";
 import { Executor } from "./calls/execute.ts";
-import { GetMessages } from "./calls/gets.ts";
 import { type TraceOptions, Tracing } from "./calls/tracing.ts";
 import { invalidArgument } from "./failures.ts";
 import { MetaClient } from "./routes/meta_client.ts";
@@ -109,7 +108,6 @@ export class Cluster {
   readonly #log: ClientLog;
   readonly #meta: MetaClient;
   readonly #executor: Executor;
-  readonly #gets: GetMessages;
   readonly #tables = new Map<string, TableState>();
   readonly #transactor: Transactor;
   readonly #apart: (redis: RedisSupport) => ApartCommands;
@@ -129,7 +127,6 @@ export class Cluster {
     this.#meta = new MetaClient(rpc, options.meta, clock, this.#log);
     const tracing = new Tracing(options.trace, clock, this.#log);
     this.#executor = new Executor(rpc, clock, this.#log, tracing);
-    this.#gets = new GetMessages(this.#executor, rpc);
     this.#transactor = new Transactor(this.#executor);
     let apart: ApartCommands | undefined;
     this.#apart = (redis) => apart ??= new redis.ApartCommands(this.#transactor);
@@ -180,7 +177,7 @@ export class Cluster {
       hedgeAfterMs: toHedgeMs(options.hedgeAfterMs ?? 0),
     };
     const zstd = toZstd(options.compression ?? "none");
-    const table = new Table(this, this.#executor, this.#gets, this.#apart, state, defaults, zstd);
+    const table = new Table(this, this.#executor, this.#apart, state, defaults, zstd);
     const { codec, keys } = options;
     if (codec !== undefined) {
       return new TypedTable(

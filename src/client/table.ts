@@ -12,10 +12,8 @@ import { type BatchRow, batchSet, toRawRow } from "./batch_set.ts";
 import * as specs from "./calls/call_specs.ts";
 import { Call, type CallSpec, type TableState, type Target } from "./calls/call.ts";
 import type { Executor } from "./calls/execute.ts";
-import type { GetMessages } from "./calls/gets.ts";
 import type { KeyTransfer } from "../redis/evaluator/keys.ts";
 import type { CommandCall, Reply, WatchedKey } from "./redis/structures.ts";
-import { isKept, stepsOf } from "./calls/tracing.ts";
 import { invalidArgument } from "./failures.ts";
 import { LIST_OPTIONS, type ListOptions, listPage, type Page } from "./list.ts";
 import { checkOptions, needOptions } from "./option_names.ts";
@@ -96,7 +94,6 @@ export class Table extends StructureTable {
    */
   readonly cluster: TransactionWriter | undefined;
   readonly #executor: Executor;
-  readonly #gets: GetMessages;
   readonly #apart: (redis: RedisSupport) => ApartCommands;
   readonly #state: TableState;
   readonly #defaults: TableDefaults;
@@ -110,7 +107,6 @@ export class Table extends StructureTable {
   constructor(
     cluster: TransactionWriter,
     executor: Executor,
-    gets: GetMessages,
     apart: (redis: RedisSupport) => ApartCommands,
     state: TableState,
     defaults: TableDefaults,
@@ -120,7 +116,6 @@ export class Table extends StructureTable {
     this.name = state.name;
     this.cluster = zstd === undefined ? cluster : undefined;
     this.#executor = executor;
-    this.#gets = gets;
     this.#apart = apart;
     this.#state = state;
     this.#defaults = defaults;
@@ -137,34 +132,18 @@ export class Table extends StructureTable {
   /** Returns the value of a row, or `undefined` if the row does not exist. */
   get(hashKey: Data, sortKey: Data, options?: ReadOptions): Promise<Uint8Array | undefined> {
     return requests.rejecting(() => {
-      const { timeoutMs, hedgeAfterMs } = this.#defaults;
-      const isPlain = options === undefined && hedgeAfterMs === 0;
-      const trace = isPlain ? this.#executor.tracing.begin() : undefined;
-      const together = isPlain && !isKept(trace)
-        ? this.#gets.take(this.#state, hashKey, sortKey, timeoutMs)
-        : undefined;
-      const stored = together ?? this.#getAlone(hashKey, sortKey, options, trace);
+      checkOptions("get", options, READ_OPTIONS);
+      const target = requests.rowTarget(this.#executor.slab, hashKey, sortKey, options);
+      const { key } = target;
+      const stored = this.read(
+        specs.GET,
+        ({ stale, stalenessMaxMs }) => ({ partition: 0, stale, key, stalenessMaxMs }),
+        target,
+        options,
+      );
       const zstd = this.#zstd;
       return zstd === undefined ? stored : stored.then((value) => value && zstd.unpack(value));
     });
-  }
-
-  #getAlone(
-    hashKey: Data,
-    sortKey: Data,
-    options: ReadOptions | undefined,
-    trace: Uint8Array | undefined,
-  ): Promise<Uint8Array | undefined> {
-    checkOptions("get", options, READ_OPTIONS);
-    const target = requests.rowTarget(this.#executor.slab, hashKey, sortKey, options);
-    const { key } = target;
-    return this.read(
-      specs.GET,
-      ({ stale, stalenessMaxMs }) => ({ partition: 0, stale, key, stalenessMaxMs }),
-      target,
-      options,
-      trace,
-    );
   }
 
   /**
@@ -728,7 +707,6 @@ export class Table extends StructureTable {
     request: (head: StaleHead) => Q,
     target: requests.ReadTarget,
     options: ReadOptions | undefined,
-    trace?: Uint8Array,
   ): Promise<T> {
     const hedgeAfterMs = toHedgeMs(options?.hedgeAfterMs ?? this.#defaults.hedgeAfterMs);
     const executor = this.#executor;
@@ -740,7 +718,6 @@ export class Table extends StructureTable {
       signal: options?.signal,
     };
     const call = new Call(this.#state, spec, request(target.head), target, timing);
-    call.trace = stepsOf(trace);
     const first = executor.run(call);
     if (target.head.stale || hedgeAfterMs === 0) return first;
     return executor.hedges.run(first, timing.startedAt + hedgeAfterMs, () => {

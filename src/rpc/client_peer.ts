@@ -6,6 +6,7 @@
 
 import { Err } from "../base/errors.ts";
 import { fromUtf8 } from "../base/bytes.ts";
+import { Right } from "../schema/access.ts";
 import { decode, encodeShared } from "../schema/codec/codec.ts";
 import type { AnyRpc } from "../schema/messages/rpc.ts";
 import type { Call } from "./calls.ts";
@@ -20,7 +21,7 @@ const S32_MAX = 0x7fffffff;
 /** Why a handshake failed, if a caller can do something with it. */
 const TOLD: ReadonlySet<number> = new Set([Err.PROTOCOL_VERSION, Err.BUSY, Err.UNAUTHENTICATED]);
 
-/** With so many calls in flight on a connection the next one may wait for others to share its socket write. */
+/** With so many calls in flight the next one may wait for others to share its socket write. */
 const CALLS_BUSY = 4;
 
 /** A frame that waits for a connection; a message if it has no call. */
@@ -32,6 +33,8 @@ interface Waiting {
 
 /** What a peer tells its client. */
 export interface PeerEvents {
+  /** The number of unfinished calls to all addresses. */
+  inFlight(): number;
   /** Runs the call's `done`, now. */
   finish(call: Call, code: number, response: unknown, detail: string): void;
   /** Runs it after the current call into the client has returned. */
@@ -296,7 +299,9 @@ export class ClientPeer implements ConnectionUser {
     if (call === undefined) return to.connection.send(FrameKind.ONEWAY, rpc.code, 0, 0, body);
     const id = to.calls.add(call);
     if (rpc.audited && to.connection.tellsClock) return this.#sendBy(to, id, body.slice(), call);
-    const canWait = to.calls.size >= CALLS_BUSY;
+    // Responses from other servers will cause more reads in this iteration. Writes have waited for their wave already.
+    const calls = rpc.rights === Right.READ ? this.#events.inFlight() : to.calls.size;
+    const canWait = calls >= CALLS_BUSY;
     const { trace } = call;
     if (trace !== undefined) trace.sentAt = this.#context.timers.now();
     to.connection.send(FrameKind.REQUEST, rpc.code, id, leftMs, body, canWait, trace?.context);

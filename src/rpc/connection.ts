@@ -185,6 +185,10 @@ export class Connection implements StreamOwner {
     this.#owedBytes = 0;
   }
 
+  onFlush(): void {
+    this.#writer.endBatch();
+  }
+
   onSent(bytes: number): void {
     this.#isOwed = this.#isDialer;
     this.#owedBytes += bytes;
@@ -262,7 +266,9 @@ export class Connection implements StreamOwner {
       if (name !== "" && peerName === "") this.peer = `${name}@${this.stream.remote}`;
     }
     if (send !== undefined) this.send(send.kind, 0, 0, 0, send.body);
-    if (isOpen === true) this.#owner.onOpen();
+    if (isOpen !== true) return;
+    this.#writer.writesBatches = (handshake.peerFeatures & Feature.BATCHES) !== 0;
+    this.#owner.onOpen();
   }
 
   #onBye(frame: FrameParser): void {

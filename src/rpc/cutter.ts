@@ -47,7 +47,7 @@ export abstract class Cutter {
    */
   push(chunk: Uint8Array): void {
     if (chunk.length === 0 || this.fault !== "") return;
-    if (this.#at === this.#chunk.length) {
+    if (this.#at === this.#chunk.length && this.#chunks.length === 0) {
       this.#chunk = chunk;
       this.#at = 0;
     } else this.#chunks.push(chunk);

@@ -36,6 +36,8 @@ export interface StreamOwner {
   onFrame(): void;
   /** Everything of one socket read was delivered. */
   onBatchEnd(): void;
+  /** The output buffer is about to be handed to the socket. */
+  onFlush?(): void;
   /** So many bytes were given to the socket. */
   onSent?(bytes: number): void;
   /** It is no longer congested. */
@@ -152,6 +154,7 @@ export class FrameStream implements WireEvents, Sender {
     this.#flushPending = false;
     if (this.isClosed || this.out.end === 0) return;
     const { timers } = this.#context;
+    this.#owner.onFlush?.();
     const bytes = this.out.take();
     if (this.#writingBytes === 0) this.#progressAt = now ?? timers.now();
     this.#writingBytes += bytes.length;

@@ -2,9 +2,7 @@
 // and where its time comes from. Time is injected so that tests can let a peer be silent for
 // minutes.
 
-import type { PartitionId } from "../base/ids.ts";
 import type { LogCallback } from "../observe/logger.ts";
-import type { ReadSums } from "../observe/read_sums.ts";
 import type { AnyRpc } from "../schema/messages/rpc.ts";
 import { BEAT_MS, everyBeat } from "../runtime/beat.ts";
 import { RPC_DEFAULTS, type RpcSettings } from "./contract.ts";
@@ -57,11 +55,6 @@ export interface CallObserver {
   answered(tag: number, error: number, bytes: number): void;
   /** `ms` from the read off the socket to the answer. */
   took(tag: number, ms: number): void;
-  /** A search for hot keys runs: reads that are counted together are told one by one. */
-  readonly seesKeys: boolean;
-  sawRead(rpc: AnyRpc, partition: PartitionId, key: Uint8Array): void;
-  /** Reads of one partition that were answered together, each after `ms`. */
-  readTogether(rpc: AnyRpc, partition: PartitionId, sums: ReadSums, ms: number): void;
   /** A request was refused before it started. */
   refused(rpcCode: number, error: number): void;
 }

@@ -37,6 +37,7 @@ export class TcpRpcClient implements RpcClient {
   readonly #rounds: Rounds<Ticking>;
   #stopTicks: (() => void) | undefined;
   #isClosed = false;
+  #inFlight = 0;
 
   constructor(options: RpcClientOptions) {
     this.#context = rpcContext(options);
@@ -104,6 +105,7 @@ export class TcpRpcClient implements RpcClient {
     done: CallDone<any>,
     trace?: CallTrace,
   ): void {
+    this.#inFlight++;
     if (this.#isClosed) {
       return this.#finishLater({ rpc, deadline: 0, done }, Err.CLOSED, "The client is closed");
     }
@@ -114,6 +116,7 @@ export class TcpRpcClient implements RpcClient {
     let peer = this.#peers.get(address);
     if (peer !== undefined) return peer;
     peer = new ClientPeer(address, this.#dialMap.get(address) ?? address, this.#context, {
+      inFlight: () => this.#inFlight,
       finish: (call, code, response, detail) => this.#finish(call, code, response, detail),
       finishLater: (call, code, detail) => this.#finishLater(call, code, detail),
       onPeer: (event) => this.#report(address, event),
@@ -133,6 +136,7 @@ export class TcpRpcClient implements RpcClient {
   }
 
   #finish(call: Call, code: number, response: unknown, detail: string): void {
+    this.#inFlight--;
     try {
       call.done(code, response, detail);
     } catch (error) {

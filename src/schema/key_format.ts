@@ -184,16 +184,9 @@ function partitionOfHashKey(hashKey: Uint8Array, partitionCount: number): number
     : partitionOfSlot(slot, partitionCount);
 }
 
-/**
- * {@link partitionIndexOf} of a raw key; `undefined` if the key does not name a row.
- *
- * @param length Bytes of the key, where more stand behind it.
- */
-export function partitionIndexOfKey(
-  raw: Uint8Array,
-  partitionCount: number,
-  length = raw.length,
-): number | undefined {
+/** {@link partitionIndexOf} of a raw key; `undefined` if the key does not name a row. */
+export function partitionIndexOfKey(raw: Uint8Array, partitionCount: number): number | undefined {
+  const { length } = raw;
   const end = 2 + ((raw[0]! << 8) | raw[1]!);
   if (length < 2 || end > length || end > 2 + HASH_KEY_BYTES_MAX) return undefined;
   if (end === 2) return crc64Mod(raw, partitionCount, 2, length);

@@ -1,20 +1,14 @@
 // What the client library itself costs per operation: calls go to a cluster that answers at once, without sockets.
 // Run: deno bench -A tests/bench/client_bench.ts
 
-import { putU32LE } from "../../src/base/integers.ts";
 import { Cluster } from "../../src/client/cluster.ts";
 import { partitionId } from "../../src/base/ids.ts";
 import type { CallDone, RpcClient } from "../../src/rpc/contract.ts";
-import { ANSWER_HEAD_BYTES, GETS_MAX } from "../../src/schema/codec/point_gets.ts";
 import type { Rpc } from "../../src/schema/messages/rpc.ts";
 
 /** Operations that are on their way together. */
 const TOGETHER = 32;
 const PARTITIONS = 8;
-
-/** As many as a message may ask for: the client reads those that it needs. */
-const answers = new Uint8Array(GETS_MAX * (ANSWER_HEAD_BYTES + 100));
-for (let at = 0; at < answers.length; at += ANSWER_HEAD_BYTES + 100) putU32LE(answers, at, 100);
 
 const ANSWERS: Readonly<Record<string, unknown>> = {
   query_config: {
@@ -32,7 +26,6 @@ const ANSWERS: Readonly<Record<string, unknown>> = {
     nodes: [{ node: "n1:1", shardPorts: [1], redisPorts: [] }],
   },
   get: { value: new Uint8Array(100) },
-  gets: { answers },
 };
 const WRITTEN = { decree: 1, result: undefined };
 

@@ -38,7 +38,7 @@ export function releasesMissing(): string | undefined {
 }
 
 /** Its files below `dir`, with the packages of this one. */
-async function checkOut(commit: string, dir: string): Promise<void> {
+export async function checkOut(commit: string, dir: string): Promise<void> {
   const { success, stdout } = await git(["archive", "--format=tar", commit]);
   assert.ok(success, "git archive");
   Deno.writeFileSync(`${dir}/all.tar`, stdout);

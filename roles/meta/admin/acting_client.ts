@@ -12,7 +12,7 @@ import type { CallAudit } from "../../../src/rpc/options.ts";
 import type { Route } from "../../../src/rpc/serving/dispatch.ts";
 import { denial, mayUse, type Principal, Rank, tableRights } from "../../../src/schema/access.ts";
 import { decode, encode } from "../../../src/schema/codec/codec.ts";
-import { Get, Gets, ServerInfo } from "../../../src/schema/messages/client_rpc.ts";
+import { Get, ServerInfo } from "../../../src/schema/messages/client_rpc.ts";
 import { SlowRequests } from "../../../src/schema/messages/load_rpc.ts";
 import { RemoteCommand } from "../../../src/schema/messages/meta_rpc.ts";
 import {
@@ -141,8 +141,6 @@ export class ActingClient extends BorrowedClient {
     const reason = refusalOf(rpc, request, who, judgeOf(core));
     if (reason !== undefined) return { error: Err.ACL_DENY, detail: reason };
     if (address === this.#home.address) return undefined;
-    // It holds gets of several tables; without it each comes by itself, and is judged by its table.
-    if (rpc.code === Gets.code) return { error: Err.HANDLER_NOT_FOUND, detail: "" };
     const isMeta = core.metaServers.includes(address) || core.deadMetaServers.includes(address);
     if (!ANSWERED_BY_ALL.has(rpc) || !isMeta) {
       const servers = [...reign.detector.nodes];

@@ -9,6 +9,7 @@ import { Err } from "../../../src/base/errors.ts";
 import { indexOf } from "../../../src/base/ids.ts";
 import type { Logger } from "../../../src/observe/logger.ts";
 import type { IncomingCall, RpcServer } from "../../../src/rpc/contract.ts";
+import type { CallObserver } from "../../../src/rpc/options.ts";
 import {
   BatchGet,
   ClearScanner,
@@ -21,7 +22,7 @@ import {
   Ttl,
 } from "../../../src/schema/messages/client_rpc.ts";
 import type { RowBlock } from "../../../src/schema/codec/row_block.ts";
-import type { Rpc } from "../../../src/schema/messages/rpc.ts";
+import type { RequestOf, ResponseOf, Rpc } from "../../../src/schema/messages/rpc.ts";
 import { encodeKey } from "../../../src/schema/key_format.ts";
 import { secondsSince2016 } from "../../../src/schema/value_format.ts";
 import { type Caller, CallerLeft } from "../driver/long_work.ts";
@@ -34,6 +35,7 @@ import {
   refusable,
   userOf,
 } from "./admission.ts";
+import { registerGets } from "./gets_handler.ts";
 import type { PendingRequest } from "./pending_request.ts";
 import { RangeQueue } from "./range_queue.ts";
 import { type ReadSizeMarks, ReadWatch } from "./read_watch.ts";
@@ -55,6 +57,8 @@ export interface ReadHost {
   readonly clock: Clock;
   readonly logger: Logger;
   readonly admission: Admission;
+  /** Counts the operations of a `gets` request. */
+  readonly observer?: CallObserver | undefined;
   /** Runs work at the end of the turn of the event loop; absent where that takes too long. */
   readonly endOfTurn?: ((work: () => void) => void) | undefined;
   /** Keeps what requests waited for. @default it is not kept */
@@ -104,6 +108,7 @@ export function registerReads(server: RpcServer, host: ReadHost): ReadWatch {
   registerPoints(handle);
   registerRanges(handle);
   registerClear(server, host);
+  registerGets(server, host, (request, call) => desk.serve(GET, request, call));
   return desk.watch;
 }
 
@@ -254,19 +259,21 @@ function registerClear(server: RpcServer, host: ReadHost): void {
 
 type Handle = <Q extends ReadHead, A extends object>(kind: ReadKind<Q, A>) => void;
 
+const GET: ReadKind<RequestOf<typeof Get>, ResponseOf<typeof Get>> = {
+  rpc: Get,
+  followsKey: true,
+  keys: ({ key }) => [key],
+  owns: (guard, { key }) => guard.ownsKey(key),
+  read: readGet,
+  size: {
+    rows: ({ value }) => value === undefined ? 0 : 1,
+    bytes: ({ value }) => value?.length ?? 0,
+  },
+  watch: { marks: GET_MARKS, key: ({ key }) => key },
+};
+
 function registerPoints(handle: Handle): void {
-  handle({
-    rpc: Get,
-    followsKey: true,
-    keys: ({ key }) => [key],
-    owns: (guard, { key }) => guard.ownsKey(key),
-    read: readGet,
-    size: {
-      rows: ({ value }) => value === undefined ? 0 : 1,
-      bytes: ({ value }) => value?.length ?? 0,
-    },
-    watch: { marks: GET_MARKS, key: ({ key }) => key },
-  });
+  handle(GET);
   handle({
     rpc: Ttl,
     followsKey: true,

@@ -41,7 +41,6 @@ import { type DiskRoom, RoomTeller } from "../services/maintenance/disk_room.ts"
 import { DurableQueue } from "./durable_queue.ts";
 import { NodeBook } from "./node_book.ts";
 import { ShardChildren } from "./children.ts";
-import { registerGets } from "../requests/gets_handler.ts";
 import { registerReads } from "../requests/read_handlers.ts";
 import type { ReadWatch } from "../requests/read_watch.ts";
 import { registerTraces, type RequestTraces } from "../requests/request_traces.ts";
@@ -476,8 +475,7 @@ export class ShardInbox implements ReplicaDriverHost {
     };
     const { endOfTurn, observer } = this.#options;
     const { traces } = this;
-    const watch = registerReads(server, { clock, logger, admission, endOfTurn, traces });
-    registerGets(server, { clock, admission, watch, observer, traces });
+    const watch = registerReads(server, { clock, logger, admission, endOfTurn, observer, traces });
     if (traces !== undefined) {
       registerTraces(server, traces, (partition) => this.#drivers.get(partition)?.guard);
     }

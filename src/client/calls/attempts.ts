@@ -15,11 +15,6 @@ export class Attempts<A extends Attempt> {
   #oldest: Attempt | undefined;
   #newest: Attempt | undefined;
 
-  /** Whether nothing is on its way. */
-  get isEmpty(): boolean {
-    return this.#oldest === undefined;
-  }
-
   /** Notes that the operation's attempt was sent at `now`, which never goes back. */
   add(attempt: A, now: number): void {
     attempt.sentAt = now;

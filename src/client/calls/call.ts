@@ -84,8 +84,6 @@ export class TableState {
   readonly #lanes = new Map<NodeId, WriteLane<AnyCall>>();
   /** When overdue attempts last made it look at the routes, monotonic ms. */
   lookedAt = -Infinity;
-  /** Until when its gets travel by themselves, monotonic ms: a server had something to say about one (gets.ts). */
-  getsAloneUntil = -Infinity;
 
   constructor(name: string, resolver: Resolver) {
     this.name = name;

@@ -86,11 +86,6 @@ export class Executor {
     rpc.onTick = () => this.#lookAtOverdue();
   }
 
-  /** Whether nothing that was sent waits for its answer. */
-  get isIdle(): boolean {
-    return this.#attempts.isEmpty;
-  }
-
   /** Monotonic ms. */
   now(): number {
     return monoOf(this.#clock);

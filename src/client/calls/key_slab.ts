@@ -50,7 +50,7 @@ export class KeySlab {
  * @returns Where it ends.
  * @throws {StoreError} INVALID_ARGUMENT if a text has half of a character
  */
-export function putRowKey(target: Uint8Array, at: number, hashKey: Data, sortKey: Data): number {
+function putRowKey(target: Uint8Array, at: number, hashKey: Data, sortKey: Data): number {
   const middle = putData(target, at + 2, hashKey, "hashKey");
   const length = middle - at - 2;
   target[at] = length >>> 8;

@@ -95,14 +95,13 @@ export class Tracing {
    * What servers are told of an operation that begins now; `undefined` if it has no trace.
    *
    * @param traceparent What it was called with.
-   * @param mayKeep False: it is not chosen by chance.
    */
-  begin(traceparent?: string, mayKeep = true): Uint8Array | undefined {
+  begin(traceparent?: string): Uint8Array | undefined {
     if (!this.isOn && traceparent === undefined) return undefined;
     const given = traceparent ?? this.#parent();
     const parent = typeof given === "string" ? readTraceparent(given) : undefined;
     if (parent !== undefined) return parent;
-    const isChosen = mayKeep && this.#oneIn > 0 && Math.random() * this.#oneIn < 1;
+    const isChosen = this.#oneIn > 0 && Math.random() * this.#oneIn < 1;
     return newTrace(this.#random(), isChosen);
   }
 
@@ -157,11 +156,6 @@ export class Tracing {
     }
     return this.#pool.subarray(this.#poolAt, this.#poolAt += RANDOM_BYTES);
   }
-}
-
-/** Whether servers keep their part, whatever the operation takes. */
-export function isKept(context: Uint8Array | undefined): boolean {
-  return context !== undefined && isSampled(context);
 }
 
 /** One attempt, or something that is waited for between two of them. */

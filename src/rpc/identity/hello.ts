@@ -21,6 +21,8 @@ export const Feature = {
   TRACES: 1,
   /** Requests that end by its own clock, which its PONG tells. */
   CLOCK: 2,
+  /** Frames of the kind BATCH. */
+  BATCHES: 4,
 } as const;
 
 const NOTHING = new Uint8Array(0);
@@ -61,7 +63,7 @@ export function encodeHello(identity: RpcIdentity, said: HelloProof = {}): Uint8
     nonce: said.nonce ?? NOTHING,
     signature: said.signature ?? NOTHING,
     mechanism: said.mechanism ?? "",
-    features: Feature.TRACES | Feature.CLOCK,
+    features: Feature.TRACES | Feature.CLOCK | Feature.BATCHES,
   });
 }
 

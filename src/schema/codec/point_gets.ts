@@ -1,5 +1,5 @@
-// Gets of one turn of a client's event loop towards one server, as bytes in one message, and their answers in the same
-// order. Written by hand, because it is all there is to a get beside the lookup. docs/internals/wire-protocol.md, "Gets in one frame".
+// The byte layout of the `gets` request, which clients sent before there were batches, and of its response.
+// docs/internals/wire-protocol.md, "The gets request".
 
 import { putU32LE } from "../../base/integers.ts";
 

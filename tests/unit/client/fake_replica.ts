@@ -1,15 +1,7 @@
 // The replica half of the fake cluster: rows in a map, sessions that remember results.
 
-import {
-  compareBytes,
-  concatBytes,
-  EMPTY,
-  equalBytes,
-  toHex,
-  utf8,
-} from "../../../src/base/bytes.ts";
+import { compareBytes, EMPTY, equalBytes, toHex, utf8 } from "../../../src/base/bytes.ts";
 import { Err } from "../../../src/base/errors.ts";
-import { partitionId } from "../../../src/base/ids.ts";
 import * as rpc from "../../../src/schema/messages/client_rpc.ts";
 import { encode } from "../../../src/schema/codec/codec.ts";
 import { decodeKey, encodeKey } from "../../../src/schema/key_format.ts";
@@ -62,28 +54,9 @@ const WRITES = new Map<string, (p: FakePartition, q: Any) => Uint8Array | undefi
     })],
 ]);
 
-/** Answers gets that came together; what a server would refuse is to be asked alone. */
-function answerGets(cluster: FakeCluster, { address, request }: SeenCall): unknown {
-  const { gets } = request as { gets: Uint8Array };
-  const answers: Uint8Array[] = [];
-  for (let at = 0; at < gets.length;) {
-    const view = new DataView(gets.buffer, gets.byteOffset + at);
-    const partition = partitionId(view.getUint32(0, true), view.getUint16(4, true));
-    const key = gets.slice(at + 10, at += 10 + view.getUint32(6, true));
-    const p = cluster.partition(partition);
-    const isServed = p !== undefined && p.primary === address;
-    const value = isServed ? p.find(key)?.value : undefined;
-    const head = new DataView(new ArrayBuffer(4));
-    head.setInt32(0, isServed ? value?.length ?? -1 : -2, true);
-    answers.push(new Uint8Array(head.buffer), value ?? EMPTY);
-  }
-  return { answers: concatBytes(answers) };
-}
-
 /** Answers one data request. */
 export function answerData(cluster: FakeCluster, call: SeenCall): unknown {
   const { address, name, request } = call;
-  if (name === "gets") return answerGets(cluster, call);
   const p = cluster.partition(request.partition);
   if (p === undefined) throw new Refusal(Err.OBJECT_NOT_FOUND);
   if (p.primary !== address && request.stale !== true) throw new Refusal(Err.INVALID_STATE);

@@ -169,3 +169,38 @@ Deno.test("FrameWriter reuses a buffer that was given back", () => {
   assert.equal(third.buffer, first.buffer);
   assert.equal(parse(third).frames[0]!.id, 2);
 });
+
+function encodeBatches(frames: readonly Frame[]): Uint8Array {
+  const writer = new FrameWriter(64);
+  writer.writesBatches = true;
+  for (const f of frames) writer.add(f.kind, f.code, f.id, f.word, f.body);
+  writer.endBatch();
+  return writer.out.take();
+}
+
+Deno.test("The operations of batches arrive in order, also around frames that are too large for one", () => {
+  const sized = fc.tuple(frame, fc.constantFrom(0, 0, 0, 0, 7000, 16_344, 16_345))
+    .map(([one, size]) => size === 0 ? one : { ...one, body: new Uint8Array(size).fill(size) });
+  fc.assert(fc.property(fc.array(sized, { maxLength: 12 }), fc.nat(), (frames, cut) => {
+    const bytes = encodeBatches(frames);
+    const at = cut % (bytes.length + 1);
+    assert.deepEqual(parse(bytes.subarray(0, at), bytes.subarray(at)).frames, frames);
+  }));
+  const bytes = encodeBatches(SAMPLE.slice(1));
+  assert.equal(bytes[8], FrameKind.BATCH);
+  assert.equal(bytes.length, HEADER_BYTES + 2 * 16 + 500);
+});
+
+Deno.test("A batch that is corrupt, empty, truncated or nested breaks the connection", () => {
+  const corrupt = encodeBatches(SAMPLE.slice(1));
+  corrupt[corrupt.length - 20]! ^= 1;
+  assert.deepEqual([parse(corrupt).end, parse(corrupt).frames], ["broken", []]);
+  const operations = encodeBatches(SAMPLE.slice(1, 2)).subarray(HEADER_BYTES);
+  const nested = encodeBatches(SAMPLE.slice(1)).subarray(8);
+  for (const length of [0, 15, operations.length - 1, undefined]) {
+    const body = length === undefined ? nested : operations.subarray(0, length);
+    const bytes = encodeAll([{ kind: FrameKind.BATCH, code: 0, id: 0, word: 0, body }]);
+    const { end, frames } = parse(bytes, encodeAll(SAMPLE));
+    assert.deepEqual([end, frames], ["broken", []], String(length));
+  }
+});

@@ -12,7 +12,6 @@ import { waitFor } from "../../support/wait.ts";
 /** Writes down what it is told. */
 class Recorder implements CallObserver {
   readonly lines: string[] = [];
-  readonly seesKeys = false;
   #tag = 0;
 
   started(rpc: { readonly name: string }, request: unknown, bytes: number): number {
@@ -28,10 +27,6 @@ class Recorder implements CallObserver {
   took(tag: number, ms: number): void {
     this.lines.push(`took ${tag} ${ms}`);
   }
-
-  sawRead(): void {}
-
-  readTogether(): void {}
 
   refused(rpcCode: number, error: number): void {
     this.lines.push(`refused ${rpcCode} ${error}`);

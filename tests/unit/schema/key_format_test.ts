@@ -108,11 +108,11 @@ Deno.test("partitionIndexOf matches every published vector", () => {
   }
 });
 
-Deno.test("partitionIndexOfKey looks at the key alone, whatever stands behind it", () => {
+Deno.test("partitionIndexOfKey agrees with partitionIndexOf", () => {
   fc.assert(
-    fc.property(anyBytes, anyBytes, anyBytes, (hashKey, sortKey, behind) => {
+    fc.property(anyBytes, anyBytes, (hashKey, sortKey) => {
       const raw = encodeKey(hashKey, sortKey);
-      const index = partitionIndexOfKey(new Uint8Array([...raw, ...behind]), 64, raw.length);
+      const index = partitionIndexOfKey(raw, 64);
       assert.equal(index, partitionIndexOf(hashKey, sortKey, 64));
     }),
   );

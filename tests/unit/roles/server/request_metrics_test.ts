@@ -5,7 +5,6 @@ import { OPERATIONS, RequestMetrics } from "../../../../roles/server/request_met
 import { Err } from "../../../../src/base/errors.ts";
 import { partitionId } from "../../../../src/base/ids.ts";
 import { openMetrics } from "../../../../src/observe/metrics.ts";
-import { ReadSums } from "../../../../src/observe/read_sums.ts";
 import { Get, Put } from "../../../../src/schema/messages/client_rpc.ts";
 import { isWriteOperation, RPC_BY_CODE } from "../../../../src/schema/messages/registry.ts";
 import { Right } from "../../../../src/schema/access.ts";
@@ -151,22 +150,6 @@ Deno.test("RequestMetrics bills answered requests in units of 4 KiB, by table an
   const text = await registry.text();
   assert.match(text, /pegasus_capacity_units_total\{kind="write",table="users"\} 4\n/);
   assert.match(text, /pegasus_capacity_units_total\{kind="read",table="users"\} 4\n/);
-});
-
-Deno.test("Reads that are counted together come to what they are one by one", async () => {
-  const partition = partitionId(1, 3);
-  const reads = [[20, 100], [25, 5000], [30, 0]] as const;
-  const [each, together] = [open({ 1: "users" }), open({ 1: "users" })];
-  const sums = new ReadSums();
-  for (const [asked, answered] of reads) {
-    const tag = each.metrics.started(Get, { partition }, asked);
-    each.metrics.answered(tag, Err.OK, answered);
-    each.metrics.took(tag, 0.5);
-    sums.add(asked, answered);
-  }
-  together.metrics.readTogether(Get, partition, sums, 0.5);
-  assert.deepEqual(await together.lines("users"), await each.lines("users"));
-  assert.deepEqual(together.metrics.countsOf(partition), each.metrics.countsOf(partition));
 });
 
 Deno.test("Every data operation that needs the write permission counts as a write", () => {

@@ -7,6 +7,7 @@ import { Err } from "../../../../../src/base/errors.ts";
 import { getI32LE } from "../../../../../src/base/integers.ts";
 import {
   ANSWER_HEAD_BYTES,
+  ASK_ALONE,
   GET_HEAD_BYTES,
   putGetHead,
 } from "../../../../../src/schema/codec/point_gets.ts";
@@ -82,7 +83,7 @@ Deno.test("A get whose server lost the lease while the row was fetched is refuse
   await shard.close();
 });
 
-Deno.test("Gets of one message are answered together when their rows are there", async () => {
+Deno.test("A gets request does not wait for rows on disk, but starts to load them", async () => {
   const { shard, engine } = await start();
   const gets = new Uint8Array(["a", "b"].flatMap((name) => {
     const raw = key("h", name);
@@ -90,13 +91,10 @@ Deno.test("Gets of one message are answered together when their rows are there",
     putGetHead(head, 0, 1, 0, raw.length);
     return [...head, ...raw];
   }));
-  const answer = shard.call(Gets, { gets });
-  // The socket uses its buffer again.
-  gets.fill(0);
+  const { answers } = shard.call(Gets, { gets }).response!;
+  assert.equal(getI32LE(answers, 0), ASK_ALONE);
+  assert.equal(getI32LE(answers, ANSWER_HEAD_BYTES), ASK_ALONE);
   await engine.answer();
-  const { answers } = answer.response!;
-  assert.equal(getI32LE(answers, 0), 1);
-  assert.equal(getI32LE(answers, ANSWER_HEAD_BYTES + 1), 2);
   assert.deepEqual(engine.fetched, ["a", "b"]);
   await shard.close();
 });
