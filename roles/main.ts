@@ -4,7 +4,6 @@
 
 import { suggestion } from "../src/config/suggest.ts";
 import "./process/boot_id.ts";
-import { extractedFor } from "./process/extraction.ts";
 import { relaunchAs } from "./process/launcher.ts";
 import { narrowPermissions } from "./process/permissions.ts";
 import { COMMIT } from "./process/commit.ts";
@@ -128,7 +127,7 @@ export async function main(
   const role = Object.hasOwn(ROLES, name) ? ROLES[name] : undefined;
   if (role !== undefined) {
     onRole(name);
-    return await (await extractedFor(role.load))(others);
+    return await (await role.load())(others);
   }
   const known = described().map(([name]) => name);
   const what = name.startsWith("-")

@@ -6,8 +6,6 @@
 import { stackOf } from "../../src/runtime/stack_trace.ts";
 import { getPriority, setPriority } from "node:os";
 import { StoreError } from "../../src/base/errors.ts";
-import { claimLibrary } from "../../storage/leveldb/addon/mapping.ts";
-import { addonLock, extractedForThread, shareAddonLock } from "./extraction.ts";
 
 /** Functions for another thread. Arguments, answers and progress are plain data. */
 type Program<P> = { readonly [Name in keyof P]: (...args: never) => unknown };
@@ -35,8 +33,6 @@ export interface ThreadOptions {
   readonly name: string;
   /** For {@link serveThread}; read when the thread starts. */
   readonly plan: () => unknown;
-  /** It gets a LevelDB of its own: compactions there delay no checkpoint of a replica. */
-  readonly hasDatabases?: boolean;
   /** Whatever else wants a core comes first, as the event loops that serve. @default false */
   readonly givesWay?: boolean;
   /** Without a call for so long it ends, ms. @default never */
@@ -98,8 +94,7 @@ export class Thread<P extends Program<P>> implements Caller<P> {
   }
 
   #start(): Started {
-    const { name, open, plan, hasDatabases = false, host = {}, onFault } = this.#options;
-    const { givesWay = false } = this.#options;
+    const { name, open, plan, givesWay = false, host = {}, onFault } = this.#options;
     const fail = ({ message }: { readonly message: string }) => {
       const fault = new Error(`The thread of ${name} failed: ${message}`);
       if (onFault === undefined) {
@@ -111,29 +106,19 @@ export class Thread<P extends Program<P>> implements Caller<P> {
       line.fail(fault);
       return fault;
     };
-    const begin = {
-      kind: "begin" as const,
-      plan: plan(),
-      givesWay,
-      addonLock: addonLock(),
-      // Known when the thread is opened, which is before this is sent.
-      hasOwnLibrary: false,
-    };
-    const load = (hasOwnLibrary: boolean) =>
-      new Promise<Worker>((resolve, reject) => {
-        begin.hasOwnLibrary = hasOwnLibrary;
-        const loading = open();
-        loading.onmessage = ({ data }: MessageEvent<FromThread>) => {
-          if (data.kind === "loaded") resolve(loading);
-          else if (data.kind === "fault") fail(data);
-          else line.take(data);
-        };
-        loading.onerror = (event) => {
-          event.preventDefault();
-          reject(fail(event));
-        };
-      });
-    const worker = hasDatabases ? extractedForThread(load) : load(false);
+    const begin = { kind: "begin" as const, plan: plan(), givesWay };
+    const worker = new Promise<Worker>((resolve, reject) => {
+      const loading = open();
+      loading.onmessage = ({ data }: MessageEvent<FromThread>) => {
+        if (data.kind === "loaded") resolve(loading);
+        else if (data.kind === "fault") fail(data);
+        else line.take(data);
+      };
+      loading.onerror = (event) => {
+        event.preventDefault();
+        reject(fail(event));
+      };
+    });
     const post = (message: ToThread) => {
       worker.then((loaded) => loaded.postMessage(message)).catch(fail);
     };
@@ -190,8 +175,6 @@ export function serveThread<Plan, P extends Program<P>, Host extends Program<Hos
   const line = new Line((message) => scope.postMessage(message), program);
   scope.onmessage = ({ data }) => {
     if (data.kind !== "begin") return line.take(data);
-    shareAddonLock(data.addonLock);
-    if (data.hasOwnLibrary) claimLibrary();
     if (data.givesWay) giveWay();
     plan.resolve(data.plan as Plan);
   };
@@ -242,9 +225,6 @@ type ToThread =
     readonly kind: "begin";
     readonly plan: unknown;
     readonly givesWay: boolean;
-    readonly addonLock: Int32Array;
-    /** No other thread uses its copy of LevelDB. */
-    readonly hasOwnLibrary: boolean;
   }
   | Said;
 

@@ -24,7 +24,6 @@ import { threadScheduler } from "../../src/runtime/scheduler.ts";
 import { ClosedLevel } from "./closed_level.ts";
 import { ColdReads } from "./cold_reads.ts";
 import { ExternalMemory } from "../../src/runtime/external_memory.ts";
-import { type FilledBatch, KeptBatches, type NativeBatch } from "./level_batches.ts";
 import { engineError, openError } from "./level_errors.ts";
 import { forgetNotes, logFilesOf, manifestBytes, whyLogStayed, writeError } from "./level_files.ts";
 import { ClassicLevel } from "./addon/level_library.ts";
@@ -34,6 +33,12 @@ import { LogWriteBack } from "./log_write_back.ts";
 import { RowCheck, RowSeal } from "./row_checksum.ts";
 
 type Db = ClassicLevel<Uint8Array, Uint8Array>;
+
+/** A native batch, and the most memory that it holds until it is garbage collected. */
+interface Batch {
+  readonly native: ReturnType<Db["batch"]>;
+  bytes: number;
+}
 type DbIterator = ReturnType<typeof makeIterator>;
 type DbSnapshot = ReturnType<Db["snapshot"]>;
 
@@ -78,12 +83,18 @@ const NATIVE_CHUNK_BYTES = 128 * 1024;
 const ROOM_BYTES = 64;
 
 /**
- * What closed iterators and batches that were given up hold until they are collected. Servers under scans of 100 rows
+ * What closed iterators and written batches hold until they are collected. Servers under scans of 100 rows
  * took 395 to 528 MB without this and take 146 to 164 with it.
  */
 const garbage = new ExternalMemory();
-const batches = new KeptBatches((bytes) => garbage.abandon(bytes));
 const seal = new RowSeal();
+
+/** The addon frees a batch only when it is garbage collected, even after it was written or closed. */
+function release({ native, bytes }: Batch): void {
+  garbage.abandon(bytes);
+  // Closing only removes the batch from a list of its database.
+  native.close().catch(() => {});
+}
 
 const VIEWS = { keyEncoding: "view", valueEncoding: "view" } as const;
 
@@ -284,11 +295,13 @@ class LevelEngine implements Engine {
     try {
       // A chained batch copies into native memory at once and makes 460 k rows/s where an array batch makes
       // 330 k (rows of 100 B, batches of 100).
-      const batch = batches.fill(
-        this,
-        () => this.#newBatch(),
-        (native) => this.#addAll(native, ops),
-      );
+      const batch = this.#newBatch();
+      try {
+        for (const op of ops) this.#add(batch, op);
+      } catch (error) {
+        release(batch);
+        throw error;
+      }
       // LevelDB's worker threads may overtake each other: one write at a time.
       written = this.#tail.then(() => this.#write(batch));
     } catch (error) {
@@ -302,17 +315,19 @@ class LevelEngine implements Engine {
     if (this.#closing !== undefined) return Promise.reject(closedError());
     const before = this.#tail;
     const write = async () => {
-      const kept = batches.fill(this, () => this.#newBatch(), () => 0);
-      const { native } = kept;
-      let bytes = 0;
-      let rows = 0;
-      for (const op of ops) {
-        if (++rows % PIECE_ROWS === 0) await threadScheduler.yield();
-        bytes += this.#add(native, op);
+      const batch = this.#newBatch();
+      try {
+        let rows = 0;
+        for (const op of ops) {
+          if (++rows % PIECE_ROWS === 0) await threadScheduler.yield();
+          this.#add(batch, op);
+        }
+      } catch (error) {
+        release(batch);
+        throw error;
       }
       await before;
-      const grown = Math.max(kept.grown, bytes);
-      await this.#write({ native, grown });
+      await this.#write(batch);
     };
     const written = write();
     return this.#queued(written);
@@ -329,44 +344,38 @@ class LevelEngine implements Engine {
     }));
   }
 
-  async #write(batch: FilledBatch): Promise<void> {
+  async #write(batch: Batch): Promise<void> {
     const added = this.#addedBytes;
     this.#addedBytes = 0;
     try {
       const admitted = this.#memory?.admit();
       if (admitted !== undefined) await admitted;
-      await this.#moment.write(() => batches.write(this, batch));
+      await this.#moment.write(() => batch.native.write());
       this.#memory?.wrote(added);
     } finally {
+      release(batch);
       this.#cold.changed();
     }
   }
 
-  #newBatch(): NativeBatch {
-    return this.#db.batch() as unknown as NativeBatch;
+  #newBatch(): Batch {
+    return { native: this.#db.batch(), bytes: 0 };
   }
 
-  /** @returns The bytes that the operations take in the batch at most. */
-  #addAll(batch: NativeBatch, ops: Iterable<BatchOp>): number {
-    let bytes = 0;
-    for (const op of ops) bytes += this.#add(batch, op);
-    return bytes;
-  }
-
-  /** @returns The same of one: the batch's memory doubles as it grows. */
-  #add(batch: NativeBatch, op: BatchOp): number {
+  #add(batch: Batch, op: BatchOp): void {
     const { key } = op;
     const bytes = key.length + (op.type === "del" ? 0 : op.value.length);
     this.#log.add(bytes);
     this.#addedBytes += bytes + MEMTABLE_ROW_BYTES;
+    // The batch's memory doubles as it grows.
+    batch.bytes += 2 * bytes;
     if (op.type === "del") {
       this.#empty.deleting(key);
-      batch._del(key);
-      return 2 * key.length;
+      batch.native.del(key);
+      return;
     }
     this.#empty.putting(key);
-    batch._put(key, this.#check.hasChecksums ? seal.close(key, op.value) : op.value);
-    return 2 * (key.length + op.value.length);
+    batch.native.put(key, this.#check.hasChecksums ? seal.close(key, op.value) : op.value);
   }
 
   exclusive(take: () => void): void {
@@ -482,7 +491,6 @@ class LevelEngine implements Engine {
     this.#closing ??= (async () => {
       this.#moment.end();
       await Promise.allSettled([this.#tail, ...this.#running]);
-      batches.drop(this);
       try {
         await this.#db.close();
       } catch (error) {

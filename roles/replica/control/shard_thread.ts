@@ -43,7 +43,6 @@ export async function startShardThread(
       new Worker(new URL("../shard/shard_worker.ts", import.meta.url), { type: "module", name }),
     name,
     plan: () => ({ plan, memory }),
-    hasDatabases: true,
     host,
     onFault: (error) => {
       hasFailed = true;

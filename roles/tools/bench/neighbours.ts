@@ -32,7 +32,7 @@ export function chosenWorks(args: readonly string[]): string[] {
 function smallLoad(options: BenchOptions): Thread<SmallLoadProgram> {
   const open = () =>
     new Worker(new URL("./small_load_worker.ts", import.meta.url), { type: "module" });
-  return new Thread({ open, name: "the small load", plan: () => options, hasDatabases: true });
+  return new Thread({ open, name: "the small load", plan: () => options });
 }
 
 const ms = (us: number): string => (us / 1000).toFixed(1).padStart(9);

@@ -164,7 +164,7 @@ class SetMaker {
       new Worker(new URL("./bulk_worker.ts", import.meta.url), { type: "module", name: "sets" });
     for (let i = 0; i < plan.threads; i++) {
       const started = (): BulkPlan => ({ rows, spill: `${work}/spill.${i}`, blockBytes, stop });
-      threads.push(new Thread({ open, name: "sets", plan: started, hasDatabases: true }));
+      threads.push(new Thread({ open, name: "sets", plan: started }));
     }
   }
 

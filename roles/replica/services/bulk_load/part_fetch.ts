@@ -95,7 +95,6 @@ export class PartThreads {
         new Worker(new URL("./part_worker.ts", import.meta.url), { type: "module", name: "parts" }),
       name: "parts",
       plan: () => this.#plan,
-      hasDatabases: true,
       givesWay: true,
       idleMs: THREAD_IDLE_MS,
     });

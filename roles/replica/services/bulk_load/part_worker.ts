@@ -2,8 +2,6 @@
 // event loop that serves.
 
 import { BytePace } from "../../../../src/base/byte_pace.ts";
-// Loaded now, while the thread's copy of the library exists (roles/process/extraction.ts).
-import "../../../../storage/leveldb/addon/level_library.ts";
 import { openStore, SETS_FOLDER } from "../../../process/backup_stores.ts";
 import { serveThread } from "../../../process/thread.ts";
 import { fetchPart, type PartPlan, type PartProgram } from "./part_fetch.ts";

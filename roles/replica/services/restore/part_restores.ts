@@ -44,7 +44,7 @@ function restoreThread(plan: () => RestorePlan): Running<RestoreProgram> {
       name: "restores",
     });
   const idleMs = THREAD_IDLE_MS;
-  return new Thread({ open, name: "restores", plan, hasDatabases: true, givesWay: true, idleMs });
+  return new Thread({ open, name: "restores", plan, givesWay: true, idleMs });
 }
 
 /** One part. */

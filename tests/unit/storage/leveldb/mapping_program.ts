@@ -1,7 +1,6 @@
-// The program of mapping_test.ts. It starts as a role does, and reads a table file in its main thread and in two other threads.
+// The program of mapping_test.ts. It reads a table file in its main thread, and then in two other threads.
 
 import { utf8 } from "../../../../src/base/bytes.ts";
-import { extractedFor } from "../../../../roles/process/extraction.ts";
 import { serveThread, Thread } from "../../../../roles/process/thread.ts";
 
 async function load() {
@@ -13,9 +12,11 @@ async function load() {
       await engine.write([{ type: "put", key: utf8("key"), value: utf8("value") }]);
       await engine.flush();
       const isFound = engine.get(utf8("key")) !== undefined;
-      const isMapped = /\.ldb$/m.test(Deno.readTextFileSync("/proc/self/maps"));
+      const maps = Deno.readTextFileSync("/proc/self/maps");
+      const isMapped = /\.ldb$/m.test(maps);
+      const libraries = new Set(maps.match(/\S*classic-level\S*\.node/g)).size;
       await engine.close();
-      return { isFound, isMapped, mappingError };
+      return { isFound, isMapped, libraries, isReported: mappingError !== undefined };
     },
   };
 }
@@ -24,12 +25,12 @@ if ("WorkerGlobalScope" in globalThis) {
   const program = await load();
   serveThread(() => program);
 } else {
-  const program = await extractedFor(load);
+  const program = await load();
   const results = [await program.read(`${Deno.args[0]}/main`)];
-  for (const hasDatabases of [true, false]) {
+  for (const name of ["first", "second"]) {
     const open = () => new Worker(import.meta.url, { type: "module" });
-    const thread = new Thread<typeof program>({ open, name: "test", plan() {}, hasDatabases });
-    results.push(await thread.program.read(`${Deno.args[0]}/${hasDatabases}`));
+    const thread = new Thread<typeof program>({ open, name, plan() {} });
+    results.push(await thread.program.read(`${Deno.args[0]}/${name}`));
     await thread.close();
   }
   console.log(JSON.stringify(results));

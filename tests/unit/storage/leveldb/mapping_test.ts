@@ -1,19 +1,45 @@
-// Mapping can be turned off only before a process opens its first database, so this test starts a process.
+// How threads load LevelDB. A mistake there aborts the process, so these tests start one.
 
 import assert from "node:assert/strict";
 
-Deno.test(
-  "LevelDB maps no table file in the main thread, nor in threads with their own or a shared library",
-  {
-    ignore: Deno.build.os !== "linux",
-  },
-  async () => {
-    const dir = Deno.makeTempDirSync({ prefix: "pegasus_mapping_" });
+const LINUX = { ignore: Deno.build.os !== "linux" };
+
+/** What each of three threads saw, with TMPDIR set to `tmp` below a new directory. */
+async function run(tmp: string): Promise<unknown> {
+  const dir = Deno.makeTempDirSync({ prefix: "pegasus_mapping_" });
+  try {
+    Deno.mkdirSync(`${dir}/tmp`);
     const args = ["run", "-A", "--no-check", `${import.meta.dirname}/mapping_program.ts`, dir];
-    const { success, stdout, stderr } = await new Deno.Command(Deno.execPath(), { args }).output();
-    Deno.removeSync(dir, { recursive: true });
+    const env = { TMPDIR: `${dir}/${tmp}` };
+    const { success, stdout, stderr } = await new Deno.Command(Deno.execPath(), { args, env })
+      .output();
     assert(success, new TextDecoder().decode(stderr));
-    const unmapped = { isFound: true, isMapped: false };
-    assert.deepEqual(JSON.parse(new TextDecoder().decode(stdout)), [unmapped, unmapped, unmapped]);
+    assert.deepEqual([...Deno.readDirSync(`${dir}/tmp`)], []);
+    return JSON.parse(new TextDecoder().decode(stdout));
+  } finally {
+    Deno.removeSync(dir, { recursive: true });
+  }
+}
+
+Deno.test(
+  "Each thread loads a LevelDB of its own that maps no table file, and leaves no file behind",
+  LINUX,
+  async () => {
+    const own = (libraries: number) => ({
+      isFound: true,
+      isMapped: false,
+      libraries,
+      isReported: false,
+    });
+    assert.deepEqual(await run("tmp"), [own(1), own(2), own(3)]);
+  },
+);
+
+Deno.test(
+  "Without a temporary directory, threads share one LevelDB and report its mappings",
+  LINUX,
+  async () => {
+    const shared = { isFound: true, isMapped: true, libraries: 1, isReported: true };
+    assert.deepEqual(await run("missing"), [shared, shared, shared]);
   },
 );
