@@ -1,5 +1,5 @@
 // The commit that this program was made of. What is built carries it in a file beside this one, which
-// roles/tools/build/steps.ts writes; a checkout tells its own.
+// roles/tools/package/steps.ts writes; a checkout tells its own.
 
 import { pathToFileURL } from "node:url";
 

@@ -2,7 +2,7 @@
 // shown a sample that breaks it: a rule that cannot fail guards nothing.
 
 import assert from "node:assert/strict";
-import { generatedPages } from "../../roles/tools/build/docs.ts";
+import { generatedPages } from "../tools/docs/docs.ts";
 import {
   checkAnchors,
   checkCircles,

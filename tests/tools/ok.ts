@@ -3,6 +3,7 @@
 // Page: docs/CONTRIBUTING.md.
 
 const ALL = ["tests/unit", "tests/conformance", "tests/scenario"];
+const TYPED = ["src", "roles", "storage", "docs/examples", "tests/tools/build", "tests/tools/docs"];
 /** Tests of others that judge a folder, too. */
 const JUDGES: Readonly<Record<string, readonly string[]>> = {
   "src/replication/": ["tests/scenario", "tests/unit/sim/sim_test.ts"],
@@ -65,6 +66,6 @@ if (import.meta.main) {
   const tests = changed.length === 0 ? ALL : withoutInner(changed.flatMap(testsFor));
   await run("format", "fmt", "--check", "--quiet");
   await run("lint", "lint", "--quiet");
-  await run("types", "check", "--quiet", "src", "roles", "storage", "docs/examples");
+  await run("types", "check", "--quiet", ...TYPED);
   await run("house rules and tests", "task", "--quiet", "test", "tests/lint", ...tests);
 }

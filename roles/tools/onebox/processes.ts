@@ -41,7 +41,7 @@ const APPEAR_MS = 5000;
  */
 const GATE = 'read -r _ && exec "$0" "$@" </dev/null';
 
-/** Set by the self-extracting file (roles/tools/build/package.ts): its own path. */
+/** Set by the self-extracting file (roles/tools/package/pack.ts): its own path. */
 const PACKAGE_VARIABLE = "PEGASUS_PACKAGE";
 
 /** How people call this program. */

@@ -4,8 +4,8 @@
 import { isIP } from "node:net";
 import { text, type Values } from "../../../src/config/field.ts";
 import { loadSettings } from "../../../src/config/load.ts";
-import { pack } from "../build/package.ts";
-import { ROOT } from "../build/steps.ts";
+import { pack } from "../package/pack.ts";
+import { ROOT } from "../package/steps.ts";
 import { shellWord } from "../onebox/secured.ts";
 import { readText } from "../../process/saved_text.ts";
 import { CERTIFICATE_DAYS, ClusterDirectory, DIR_FLAG, type Plan } from "./cluster_directory.ts";

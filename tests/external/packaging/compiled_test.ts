@@ -43,7 +43,9 @@ async function build(
   env: Record<string, string>,
 ): Promise<Said> {
   const parts = ["deno.json", "deno.lock", "package.json", "roles", "src", "storage"];
-  const copied = await run(["cp", "-r", ...parts.map((part) => `${ROOT}/${part}`), dir]);
+  const copied = await run(["cp", "-r", "--parents", ...parts, "tests/tools/build", dir], {
+    cwd: ROOT,
+  });
   assert.equal(copied.code, 0, copied.err);
   const installed = await run([Deno.execPath(), "install", "--quiet", "--frozen"], {
     cwd: dir,
@@ -140,6 +142,8 @@ async function useCluster(
   assert.match(await done("bench", ...bench), /100 in [\d.]+ s, 0 errors/);
   await useFiles(done, shell, dir);
   await done("onebox", "kill", "2");
+  // An offline command loads LevelDB into the shell, which must leave nothing in TMPDIR either.
+  await shell("local_info .onebox/r2/data/replicas/1.0");
   assert.equal((await pegasus("onebox", "status")).code, 1);
   assert.match(await shell("use temp; set h s2 w; get h s2"), /^"w"$/m);
   assert.match(await done("onebox", "stop"), /^Stopped m1, r1, r3$/m);

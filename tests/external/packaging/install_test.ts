@@ -100,7 +100,18 @@ Deno.test("npm installs the client and the command from git, and Deno imports it
   const repository = `${dir}/pegasus`;
   Deno.mkdirSync(repository);
   const parts = ["package.json", "README.md", "LICENSE", "deno.json", "deno.lock"];
-  await run(ROOT, "cp", "-r", ...parts, "src", "storage", "roles", repository);
+  await run(
+    ROOT,
+    "cp",
+    "-r",
+    "--parents",
+    ...parts,
+    "src",
+    "storage",
+    "roles",
+    "tests/tools/build",
+    repository,
+  );
   const git = ["git", "-c", "user.name=test", "-c", "user.email=test@example.org"];
   await run(repository, ...git, "init", "--quiet");
   await run(repository, ...git, "add", ".");

@@ -11,7 +11,7 @@ import {
   int,
   listedPath,
 } from "../../../src/config/field.ts";
-import { configPage } from "../../../roles/tools/build/config_page.ts";
+import { configPage } from "../../tools/docs/config_page.ts";
 import { roleHelp } from "../../../src/config/help.ts";
 import { defaultSettings, loadSettings } from "../../../src/config/load.ts";
 import { declaredSettings } from "../../../src/config/settings.ts";

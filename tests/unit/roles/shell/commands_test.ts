@@ -6,7 +6,7 @@ import { Err } from "../../../../src/base/errors.ts";
 import { Cluster } from "../../../../src/client/cluster.ts";
 import { RowBlock } from "../../../../src/schema/codec/row_block.ts";
 import type { ShellIo } from "../../../../roles/shell/io.ts";
-import { shellPage } from "../../../../roles/tools/build/shell_page.ts";
+import { shellPage } from "../../../tools/docs/shell_page.ts";
 import { runShell } from "../../../../roles/shell/main_shell.ts";
 import { COMMANDS } from "../../../../roles/shell/commands/all.ts";
 import { FakeCluster } from "../../client/fake_cluster.ts";

@@ -1,10 +1,9 @@
 // What stands in package.json beside other places, because npm reads nothing else.
 
 import assert from "node:assert/strict";
-import { VERSION } from "../../../../../roles/process/version.ts";
+import { VERSION } from "../../../roles/process/version.ts";
 
-const text = (path: string) =>
-  Deno.readTextFileSync(new URL(`../../../../../${path}`, import.meta.url));
+const text = (path: string) => Deno.readTextFileSync(new URL(`../../../${path}`, import.meta.url));
 
 Deno.test("package.json has the project's version, and those of the packages that the client imports", () => {
   const { version, dependencies } = JSON.parse(text("package.json"));

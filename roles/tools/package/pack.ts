@@ -1,13 +1,12 @@
-// `deno task package`: the program as one self-extracting file, dist/pegasus, for where no runtime stub for
+// The program as one self-extracting file, for the hosts of `pegasus init` and for where no runtime stub for
 // `deno task compile` can be had. It is a shell script with an archive behind it: the Deno that made it, the
 // sources and the packages. Invariant: an extracted directory appears under its name complete or not at
 // all, and its name tells its content, so that starts at the same time and other versions do no harm; only the
 // user who starts it can have put it there.
 
-import { dirname, resolve } from "node:path";
-import { runCommand } from "../../process/command_line.ts";
-import { unusedIn } from "./compile.ts";
-import { markCommit, ROOT, run, sha256, sizeOf } from "./steps.ts";
+import { dirname } from "node:path";
+import { unusedIn } from "./targets.ts";
+import { markCommit, run, sha256 } from "./steps.ts";
 
 /** Parts of the project that the program consists of. */
 const PARTS = ["deno.json", "deno.lock", "package.json", "roles", "src", "storage", "node_modules"];
@@ -74,11 +73,3 @@ export async function pack(root: string, output: string): Promise<void> {
     Deno.removeSync(dir, { recursive: true });
   }
 }
-
-async function main(): Promise<void> {
-  const output = resolve("dist/pegasus");
-  await pack(ROOT, output);
-  console.log(`${output}: ${sizeOf(output)}, self-extracting, for ${Deno.build.target}`);
-}
-
-if (import.meta.main) Deno.exit(await runCommand("Usage: deno task package", {}, Deno.args, main));

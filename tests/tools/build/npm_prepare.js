@@ -84,7 +84,7 @@ function compile(root, staging) {
   rewrite(path.join(staging, "src"), ".ts", (text) => text.replace(/"npm:([\w-]+)@[\d.]+/g, '"$1'));
   write("package.json", { private: true, type: "module", dependencies, devDependencies: TOOLS });
   write("tsconfig.json", { compilerOptions: COMPILER_OPTIONS, files: ENTRIES });
-  run("npm", "install", "--silent", "--no-audit", "--no-fund", "--ignore-scripts");
+  run("npm", "install", "--loglevel=error", "--no-audit", "--no-fund", "--ignore-scripts");
   // An installation from git skips the type check, which is most of its time.
   const check = fs.existsSync(path.join(root, ".git")) ? ["--noCheck"] : [];
   run("node", "node_modules/typescript/bin/tsc", "-p", ".", ...check);
@@ -142,6 +142,10 @@ if (process.env._PACOTE_NO_PREPARE_ === undefined) {
   try {
     compile(process.cwd(), staging);
     packServer(process.cwd(), staging);
+  } catch (error) {
+    // A program that failed has already printed the cause.
+    console.error(`Cannot build the pegasus package: ${error.message}`);
+    process.exitCode = 1;
   } finally {
     fs.rmSync(staging, { recursive: true, force: true });
   }

@@ -1,9 +1,9 @@
 // Generates docs/reference/shell.md from the declarations of shell commands.
 
-import { type Command, GROUPS, ownFlags } from "../../shell/declare.ts";
-import { USAGE } from "../../shell/flags.ts";
-import { GROUP_TITLES, usageLine } from "../../shell/help.ts";
-import { COMMANDS } from "../../shell/commands/all.ts";
+import { type Command, GROUPS, ownFlags } from "../../../roles/shell/declare.ts";
+import { USAGE } from "../../../roles/shell/flags.ts";
+import { GROUP_TITLES, usageLine } from "../../../roles/shell/help.ts";
+import { COMMANDS } from "../../../roles/shell/commands/all.ts";
 import { code, escaped, pageHeader, table } from "./markdown.ts";
 
 const INTRODUCTION = `\

@@ -1,7 +1,7 @@
 // The script in front of the self-extracting file: where it unpacks to, and what it does not run.
 
 import assert from "node:assert/strict";
-import { launcher } from "../../../../../roles/tools/build/package.ts";
+import { launcher } from "../../../../../roles/tools/package/pack.ts";
 
 const KEY = "0123456789abcdef";
 

@@ -3,11 +3,11 @@
 // words, this one. Invariant: SHA256SUMS names exactly what this run made. Page: docs/start/install.md, "Install".
 
 import { resolve } from "node:path";
-import { runCommand, UsageError } from "../../process/command_line.ts";
-import { VERSION } from "../../process/version.ts";
+import { runCommand, UsageError } from "../../../roles/process/command_line.ts";
+import { VERSION } from "../../../roles/process/version.ts";
 import { compile, isTarget } from "./compile.ts";
 import { buildPackage } from "./npm.ts";
-import { ROOT, run, sha256, withCommit } from "./steps.ts";
+import { ROOT, run, sha256, withCommit } from "../../../roles/tools/package/steps.ts";
 
 /** What the Dockerfile copies, and the file itself. */
 const IMAGE_PARTS = [

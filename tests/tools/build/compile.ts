@@ -4,15 +4,10 @@
 
 import { dirname, resolve } from "node:path";
 import { choice, text, type Values } from "../../../src/config/field.ts";
-import { refuseWords, runCommand } from "../../process/command_line.ts";
-import { V8_FLAGS } from "../../process/runtime_flags.ts";
-import { ROOT, run, sizeOf, withCommit } from "./steps.ts";
-
-/** What can be compiled for, with its ELF machine and the folder of the compiled addon in classic-level. */
-const TARGETS: Readonly<Record<string, { readonly machine: number; readonly prebuild: string }>> = {
-  "x86_64-unknown-linux-gnu": { machine: 0x3e, prebuild: "linux-x64" },
-  "aarch64-unknown-linux-gnu": { machine: 0xb7, prebuild: "linux-arm64" },
-};
+import { refuseWords, runCommand } from "../../../roles/process/command_line.ts";
+import { V8_FLAGS } from "../../../roles/process/runtime_flags.ts";
+import { ROOT, run, sizeOf, withCommit } from "../../../roles/tools/package/steps.ts";
+import { TARGETS, unusedIn } from "../../../roles/tools/package/targets.ts";
 
 /** Deno 2.4 overflows the stack of its own threads while it packs node_modules; 64 MiB is plenty. */
 const STACK_BYTES = 64 * 1024 * 1024;
@@ -46,25 +41,6 @@ function assetsIn(root: string, dir: string): string[] {
   return found.sort();
 }
 
-/** Parts of packages that the program never loads: other machines, sources of addons, test tools. */
-export function unusedIn(root: string, target: string): string[] {
-  const engine = Deno.realPathSync(`${root}/node_modules/classic-level`);
-  const unused = [`${engine}/deps`];
-  for (const { name } of Deno.readDirSync(`${engine}/prebuilds`)) {
-    if (name !== TARGETS[target]?.prebuild) unused.push(`${engine}/prebuilds/${name}`);
-  }
-  // The upgrade tests start earlier releases, which import node-zookeeper-client.
-  for (const tool of ["fast-check", "ioredis", "node-zookeeper-client", "playwright-core"]) {
-    try {
-      unused.push(Deno.realPathSync(`${root}/node_modules/${tool}`));
-    } catch (error) {
-      // Not installed: then it is not packed either.
-      if (!(error instanceof Deno.errors.NotFound)) throw error;
-    }
-  }
-  return unused;
-}
-
 /** Whether the program can be compiled for that machine. */
 export function isTarget(target: string): boolean {
   return Object.hasOwn(TARGETS, target);
@@ -92,7 +68,7 @@ function compilerArgs(root: string, target: string, output: string): string[] {
     `--v8-flags=${V8_FLAGS}`,
     ...["--target", target, "--output", output],
     ...unusedIn(root, target).flatMap((path) => ["--exclude", path]),
-    ...assetsIn(root, "roles").filter((path) => !path.startsWith("roles/tools/build/"))
+    ...assetsIn(root, "roles").filter((path) => !path.startsWith("roles/tools/package/"))
       .flatMap((path) => ["--include", path]),
     // Programs of threads: the compiler does not follow `new Worker`.
     ...WORKERS.flatMap((path) => ["--include", path]),

@@ -3,11 +3,20 @@
 // the packages that Deno has installed. Page: docs/develop/client-typescript.md, "Node.js".
 
 import { resolve } from "node:path";
-import { runCommand } from "../../process/command_line.ts";
-import { markCommit, ROOT, run } from "./steps.ts";
+import { runCommand } from "../../../roles/process/command_line.ts";
+import { markCommit, ROOT, run } from "../../../roles/tools/package/steps.ts";
 
 /** What npm needs of the project. */
-const PARTS = ["package.json", "LICENSE", "deno.json", "deno.lock", "src", "storage", "roles"];
+const PARTS = [
+  "package.json",
+  "LICENSE",
+  "deno.json",
+  "deno.lock",
+  "src",
+  "storage",
+  "roles",
+  "tests/tools/build",
+];
 
 /**
  * Builds the package of the project in `root`.
@@ -19,12 +28,11 @@ const PARTS = ["package.json", "LICENSE", "deno.json", "deno.lock", "src", "stor
 export async function buildPackage(root: string, dir: string): Promise<string> {
   const staging = Deno.realPathSync(Deno.makeTempDirSync({ prefix: "pegasus-npm-" }));
   try {
-    const sources = PARTS.map((part) => `${root}/${part}`);
-    await run(["cp", "-r", ...sources, staging]);
+    await run(["cp", "-r", "--parents", ...PARTS, staging], { cwd: root });
     markCommit(staging);
     Deno.copyFileSync(`${root}/src/client/README.md`, `${staging}/README.md`);
     Deno.mkdirSync(dir, { recursive: true });
-    const args = ["npm", "pack", "--silent", "--pack-destination", dir];
+    const args = ["npm", "pack", "--loglevel=error", "--pack-destination", dir];
     return `${dir}/${(await run(args, { cwd: staging })).trim().split("\n").at(-1)}`;
   } finally {
     Deno.removeSync(staging, { recursive: true });

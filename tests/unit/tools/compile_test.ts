@@ -2,7 +2,7 @@
 
 import assert from "node:assert/strict";
 
-const ROOT = new URL("../../../../..", import.meta.url).pathname;
+const ROOT = new URL("../../..", import.meta.url).pathname;
 
 /** Sources below a folder, by path from the root. */
 function* sourcesIn(dir: string): Generator<string, void> {
@@ -13,7 +13,7 @@ function* sourcesIn(dir: string): Generator<string, void> {
 }
 
 Deno.test("programs of threads are packed into the executable", () => {
-  const packed = Deno.readTextFileSync(`${ROOT}/roles/tools/build/compile.ts`);
+  const packed = Deno.readTextFileSync(`${ROOT}/tests/tools/build/compile.ts`);
   const programs = [...sourcesIn("roles")].flatMap((path) => {
     const started = Deno.readTextFileSync(`${ROOT}/${path}`).matchAll(
       /new Worker\(\s*new URL\("([^"]+)"/g,

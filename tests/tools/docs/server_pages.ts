@@ -2,14 +2,14 @@
 
 import type { Declared } from "../../../src/observe/metric.ts";
 import { METRICS } from "../../../src/observe/metrics.ts";
-import type { Route, Routes } from "../../server/http/route.ts";
+import type { Route, Routes } from "../../../roles/server/http/route.ts";
 import {
   COMMON_ROUTES,
   DASHBOARD_ROUTES,
   META_ROUTES,
   PROXY_ROUTES,
   REPLICA_ROUTES,
-} from "../../server/http/routes.ts";
+} from "../../../roles/server/http/routes.ts";
 import { anchored, code, escaped, pageHeader, table } from "./markdown.ts";
 
 const METRIC_GROUPS: Readonly<Record<keyof typeof METRICS, string>> = {
