@@ -49,6 +49,18 @@ groups:
         expr: sum by (job) (increase(pegasus_meta_events_total{event="nodeDead"}[15m])) > 3.5
         labels: { severity: ticket }
         annotations: { summary: "Replica servers died more than three times in 15 minutes" }
+      - alert: PegasusServerExcluded
+        expr: max by (job, node, cause) (pegasus_meta_degraded_nodes{state="excluded",cause!="operator"}) > 0
+        for: 30s
+        labels: { severity: ticket }
+        annotations: {
+          summary: "Server {{ $labels.node }} is excluded ({{ $labels.cause }}); its partitions may be under-replicated",
+        }
+      - alert: PegasusServerSuspected
+        expr: max by (job, node) (pegasus_meta_degraded_nodes{state="suspected"}) > 0
+        for: 5m
+        labels: { severity: ticket }
+        annotations: { summary: "Server {{ $labels.node }} is much slower than its peers" }
       - alert: PegasusNoMetaLeader
         expr: >-
           group by (job) (last_over_time(pegasus_meta_role{role="leading"}[1d]))

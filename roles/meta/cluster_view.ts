@@ -6,7 +6,7 @@ import type { ClusterView } from "../../src/meta/cluster_view.ts";
 import type { MetaCore } from "../../src/meta/meta.ts";
 import { isDrained } from "../../src/meta/servers/drain.ts";
 import type { TableState } from "../../src/meta/state/cluster_state.ts";
-import type { Reign } from "../../src/meta/state/meta_state.ts";
+import { isExcluded, type Reign } from "../../src/meta/state/meta_state.ts";
 import { roleOf } from "../../src/schema/access.ts";
 import { shardAddress } from "../../src/schema/shard_address.ts";
 import type { PartitionConfig, TableInfo } from "../../src/schema/types.ts";
@@ -88,7 +88,8 @@ export class CoreView implements ClusterView {
   isSpared(node: NodeId): boolean {
     const reign = this.#reign;
     const disks = reign.detector.get(node)?.stats?.disks ?? [];
-    return isDrained(reign, node) || disks.some(({ state }) => state !== "good");
+    return isDrained(reign, node) || isExcluded(reign, node) ||
+      disks.some(({ state }) => state !== "good");
   }
 
   madeAt(user: string): number | undefined {

@@ -18,6 +18,7 @@ const COUNTED: readonly MetaNote[] = [
   "foreignServer",
   "oldStore",
   "storeRefused",
+  "nodeExcluded",
 ];
 
 /** See the file comment. */
@@ -39,6 +40,7 @@ export class MetaMetrics {
     const { role, nodes, servers, partitions, pendingActions, dupMaster } = this.#metrics;
     for (const name of ROLES) role.child(name).set(name === core.role ? 1 : 0);
     for (const family of [nodes, servers, partitions, pendingActions, dupMaster]) family.clear();
+    this.#metrics.degradedNodes.clear();
     const { reign } = core;
     if (reign === undefined || !reign.started) return;
     const { aliveCount, knownCount } = reign.detector;
@@ -58,6 +60,15 @@ export class MetaMetrics {
       }
     }
     await this.#collectHealth(ask);
+    await this.#collectDegraded(ask);
+  }
+
+  async #collectDegraded(ask: MetaAsk): Promise<void> {
+    const { answer } = await ask("listNodes", {});
+    for (const { node, degradation } of answer?.nodes ?? []) {
+      if (degradation === undefined) continue;
+      this.#metrics.degradedNodes.child(node, degradation.state, degradation.cause).set(1);
+    }
   }
 
   async #collectHealth(ask: MetaAsk): Promise<void> {

@@ -3,6 +3,7 @@
 // all shards have recovered before the first one serves; beacons come last. Stopping goes the other way round.
 // Pages: docs/internals/storage.md, docs/ARCHITECTURE.md, "Shards".
 
+import nodeProcess from "node:process";
 import { utf8 } from "../../src/base/bytes.ts";
 import { type Clock, deletionTime, systemClock } from "../../src/base/clock.ts";
 import { ClusterTime, logClockEvents } from "../../src/base/cluster_time.ts";
@@ -35,6 +36,8 @@ import { LeaseGate, type ShardReport } from "./link/control_link.ts";
 import { asideOf, describeDisks, logSpace } from "./control/disk_report.ts";
 import { DiskAdder } from "./control/disk_adder.ts";
 import { DiskWatch } from "./control/disk_watch.ts";
+import { HealthProbes } from "./control/health_probes.ts";
+import { SyncProbe } from "./control/sync_probe.ts";
 import { serverCommands } from "./shard/remote_commands.ts";
 import { collectControl } from "./shard/replica_metrics.ts";
 import type {
@@ -168,6 +171,7 @@ class ReplicaServer implements RunningReplica {
   readonly #options: Complete;
   readonly #dirs: DataDirs;
   readonly #disks: DiskWatch;
+  readonly #syncProbe: SyncProbe;
   readonly #shards: ShardLink[] = [];
   readonly #memory: SharedArrayBuffer;
   readonly #lease: LeaseGate;
@@ -190,6 +194,7 @@ class ReplicaServer implements RunningReplica {
     this.#dirs = dirs;
     const { files, logger } = options;
     this.#disks = new DiskWatch({ files, dirs, logger, onLost: (dir) => this.#onDiskLost(dir) });
+    this.#syncProbe = new SyncProbe(files, dirs.plan.logDir);
     this.#memory = makeMemory(this.#shardCount);
     this.#lease = new LeaseGate(options.clock, this.#memory);
     const onEvent = logClockEvents(callbackOf(logger));
@@ -341,6 +346,7 @@ class ReplicaServer implements RunningReplica {
       labels,
       identity: dirs,
       disks: describe,
+      probes: this.#makeProbes(client),
       onOutlived: (incarnation) => this.#onOutlived(incarnation),
       command: (shard, command) => this.#shards[shard]!.command(command),
     });
@@ -369,6 +375,24 @@ class ReplicaServer implements RunningReplica {
     }
     this.#followCertificates();
     this.#startTicking(control);
+  }
+
+  #makeProbes(client: TcpRpcClient): HealthProbes {
+    const { logs, replication } = this.#settings;
+    return new HealthProbes({
+      client,
+      clock: this.#options.clock,
+      after(ms, run) {
+        const timer = setTimeout(run, ms);
+        return () => clearTimeout(timer);
+      },
+      syncDisk: logs.fsync === "none" ? undefined : () => this.#syncProbe.sync(),
+      cpuMs: () => {
+        const { user, system } = nodeProcess.cpuUsage();
+        return (user + system) / 1000 / this.#shardCount;
+      },
+      minMembers: () => replication.minReplicaCount,
+    });
   }
 
   #diskAdder(control: NodeDriver): DiskAdder {
@@ -502,6 +526,7 @@ class ReplicaServer implements RunningReplica {
     await first?.stopServing();
     this.#stopTicking();
     await this.#disks.stop();
+    await this.#syncProbe.close();
     const closing = this.#shards.map((shard) => shard.close());
     // One that fails must not let the process end while others close their engines.
     await Promise.allSettled(closing);

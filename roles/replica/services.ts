@@ -9,6 +9,7 @@ import {
   startDuplication,
 } from "./services/duplication/duplication_service.ts";
 import { startFeeds } from "./services/feeds/feed_desk.ts";
+import { answerProbes } from "./services/probe_handler.ts";
 import { startRedis } from "./services/redis/redis_service.ts";
 import { startRestores } from "./services/restore/part_restores.ts";
 import { startThrift } from "./services/thrift/thrift_service.ts";
@@ -28,6 +29,7 @@ import { startSweeper } from "./services/maintenance/sweeper.ts";
 
 /** See the file comment. */
 export const SERVICES: readonly StartService[] = [
+  answerProbes,
   startDiskMoves,
   startReplayBound,
   startScanBound,

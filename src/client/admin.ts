@@ -6,6 +6,7 @@ import type { Clock } from "../base/clock.ts";
 import { Err, StoreError } from "../base/errors.ts";
 import type { TableId } from "../base/ids.ts";
 import { ServerInfo } from "../schema/messages/client_rpc.ts";
+import { ExcludeNode } from "../schema/messages/health_rpc.ts";
 import { DetectHotkey, ReplicaLoad, SlowRequests } from "../schema/messages/load_rpc.ts";
 import * as rpc from "../schema/messages/meta_rpc.ts";
 import * as operator from "../schema/messages/operator_rpc.ts";
@@ -399,6 +400,14 @@ export class Admin {
    */
   async drain(node: string, drained: boolean): Promise<string[]> {
     return (await this.#meta.change(rpc.Drain, { node, drained })).drained;
+  }
+
+  /**
+   * Excludes a server, so that it keeps only the replicas that partitions cannot do without, or
+   * readmits one. {@link listNodes} shows which servers are excluded.
+   */
+  async exclude(node: string, excluded: boolean): Promise<void> {
+    await this.#meta.change(ExcludeNode, { node, excluded });
   }
 
   /**

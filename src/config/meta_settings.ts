@@ -187,6 +187,36 @@ export const PLACEMENT = group("Placement", ["meta"], {
     doc: "Maximum time between restarts that count as consecutive; a server that has run this " +
       "long is stable again",
   }),
+  degradedServers: choice(["exclude", "replace", "report", "off"], {
+    default: "exclude",
+    reload: true,
+    doc:
+      "Response to a server that is much slower than its peers: exclude it, exclude it without " +
+      "lowering any replica count (replace), only report it, or do not probe " +
+      "(docs/operate/degraded-servers.md)",
+  }),
+  degradedLatencyMs: duration({
+    default: "20ms",
+    min: "1ms",
+    max: "1m",
+    reload: true,
+    doc: "Disk, event loop or network delay below which a server is never considered degraded",
+  }),
+  degradedWindowMs: duration({
+    default: "10s",
+    min: "1s",
+    max: "1h",
+    reload: true,
+    doc: "Period over which servers are compared; one that is slow for 70 % of it is degraded",
+  }),
+  degradedRecoveryMs: duration({
+    default: "30s",
+    min: "1s",
+    max: "1d",
+    reload: true,
+    doc: "How long an excluded server must be healthy before it is readmitted; doubles with " +
+      "each relapse",
+  }),
   garbageDelayMs: duration({
     default: "10m",
     min: "0",

@@ -10,6 +10,8 @@ import { type FunctionLevel, NAME_LEASE_MS } from "../schema/messages/meta_rpc.t
 import { Complaints } from "./state/complaints.ts";
 import { newBalance, onBalance, onMoveReplica, tickBalance } from "./balance/balance.ts";
 import { onBlackList, onDrain, onForgetNode } from "./servers/drain.ts";
+import { onExcludeNode, tickExclusions } from "./servers/exclusion.ts";
+import { newExclusions } from "./state/exclusions.ts";
 import { ClusterState } from "./state/cluster_state.ts";
 import { beginWork, continueWork, type Work } from "./state/work.ts";
 import { onConfigSync } from "./servers/config_sync.ts";
@@ -279,6 +281,7 @@ function tick(s: MetaState): void {
     return;
   }
   tickRecovery(s, reign);
+  tickExclusions(s, reign);
   if (dead.length > 0) onDead(s, reign, dead);
   else if (!reign.work.has("cure") && s.now.mono >= reign.nextPassAt) {
     const then = () => tickBalance(s, reign);
@@ -325,6 +328,9 @@ function onElected(s: MetaState, epoch: number): void {
     drained: { nodes: new Set(), version: -1, busy: false },
     forgotten: { nodes: new Set(), version: -1, busy: false },
     blackList: { nodes: new Set(), version: -1, busy: false },
+    excluded: { nodes: new Set(), version: -1, busy: false },
+    degraded: { nodes: new Set(), version: -1, busy: false },
+    exclusions: newExclusions(),
     clusters: storedClusters(),
     users: storedUsers(),
     listings: [],
@@ -513,6 +519,7 @@ const HANDLERS: { readonly [Name in Decided]: Handler<Name> } = {
   drain: onDrain,
   forgetNode: onForgetNode,
   blackList: onBlackList,
+  excludeNode: onExcludeNode,
   clusters: onClusters,
   changeDups: onChangeDups,
   splitTable: onSplitTable,

@@ -15,7 +15,9 @@ import {
   clusterMismatch,
   CLUSTERS_PATH,
   clusterValue,
+  DEGRADED_PATH,
   DRAINED_PATH,
+  EXCLUDED_PATH,
   FORGOTTEN_PATH,
   HISTORY_PATH,
   parsePath,
@@ -83,6 +85,8 @@ export function* loadCluster(
     reign.drained = listOf(nodeAt(DRAINED_PATH)) ?? reign.drained;
     reign.forgotten = listOf(nodeAt(FORGOTTEN_PATH)) ?? reign.forgotten;
     reign.blackList = listOf(nodeAt(BLACK_LIST_PATH)) ?? reign.blackList;
+    reign.excluded = listOf(nodeAt(EXCLUDED_PATH)) ?? reign.excluded;
+    reign.degraded = listOf(nodeAt(DEGRADED_PATH)) ?? reign.degraded;
     reign.clusters = storedClusters(nodeAt(CLUSTERS_PATH));
     reign.users = storedUsers(nodeAt(USERS_PATH), nodeAt(ROLES_PATH));
   } catch (error) {

@@ -14,6 +14,7 @@ import type { MetaAnswer, MetaBody, Token } from "./state/io.ts";
 import { doubtText } from "./recovery/doubt.ts";
 import { foreignText, recoveryHold } from "./recovery/recovery.ts";
 import { DEAD_METAS } from "../schema/messages/meta_rpc.ts";
+import { degradationOf } from "./servers/exclusion.ts";
 import { isDrained } from "./servers/drain.ts";
 import {
   fail,
@@ -227,6 +228,7 @@ export function onListNodes(s: MetaState, reign: Reign, _body: unknown, token: T
       beaconAgeMs: Math.max(0, Math.round(s.now.mono - state.heardAt)),
       stats: state.stats && { ...state.stats, draining: isDrained(reign, state.node) },
       labels: new Map(state.labels),
+      degradation: degradationOf(s, reign, state.node),
       clockOffsetMs: s.clocks.offsetMs(state.node, s.now),
     };
   });

@@ -418,6 +418,12 @@ const META = {
     labels: ["state"],
     doc: "Replica servers known to the meta leader, by state: alive or dead",
   }),
+  degradedNodes: gauge({
+    name: "pegasus_meta_degraded_nodes",
+    labels: ["node", "state", "cause"],
+    doc: "1 for each replica server that is suspected or excluded, with the cause: disk, cpu, " +
+      "network, operator or unknown",
+  }),
   servers: gauge({
     name: "pegasus_meta_servers",
     labels: ["state"],

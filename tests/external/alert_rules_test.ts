@@ -87,6 +87,21 @@ Deno.test(
   },
 );
 
+Deno.test(
+  "a degraded server raises an alert unless an operator excluded it",
+  needs("prometheus"),
+  async () => {
+    const series = (state, cause) =>
+      `pegasus_meta_degraded_nodes{node="a:1",state="${state}",cause="${cause}"}`;
+    await fires({ [series("excluded", "disk")]: "1x40" }, { "1m": "PegasusServerExcluded" });
+    await fires({ [series("excluded", "operator")]: "1x40" }, { "6m": "" });
+    await fires({ [series("suspected", "cpu")]: "1x40" }, {
+      "4m": "",
+      "6m": "PegasusServerSuspected",
+    });
+  },
+);
+
 Deno.test("a certificate raises an alarm 30 days before it ends", needs("prometheus"), async () => {
   const end = 'pegasus_certificate_expiration_timestamp_seconds{setting="tls-cert"}';
   const days30 = 30 * 24 * 60 * 60;

@@ -30,6 +30,13 @@ export interface RunOptions {
   readonly seed: string;
   /** Overrides parts of what the seed draws. */
   readonly adjust?: (swarm: Swarm) => Swarm;
+  /** Runs in place of the first phase. `runFor` lets virtual time pass. */
+  readonly scenario?: (
+    env: Env,
+    machines: readonly Machine[],
+    runFor: (ms: number) => Promise<void>,
+    history: readonly HistoryEntry[],
+  ) => Promise<void>;
   readonly onTrace?: Trace["onEntry"];
 }
 
@@ -134,9 +141,12 @@ class World {
 
   async run(): Promise<void> {
     const { scheduler, swarm, trace, watch } = this.#env;
-    while (scheduler.events < swarm.eventsMax) {
-      await this.#next();
-    }
+    const { scenario } = this.#options;
+    const runFor = async (ms: number): Promise<void> => {
+      for (const end = scheduler.now + ms; scheduler.now < end;) await this.#next();
+    };
+    if (scenario !== undefined) await scenario(this.#env, this.#machines, runFor, this.#history);
+    else while (scheduler.events < swarm.eventsMax) await this.#next();
     this.#env.healed = true;
     scheduler.prioritize(undefined);
     this.#faults.heal();

@@ -95,6 +95,11 @@ declare const backupId: number, restoreId: number, dupId: number;
   await admin.drain("db3:34801", true);
 }
 
+// Admin.exclude
+{
+  await admin.exclude("db3:34801", true);
+}
+
 // Admin.recover
 {
   const { state, lines } = await admin.recover({ nodes: ["db1:34801", "db2:34801", "db3:34801"] });

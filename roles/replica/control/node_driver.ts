@@ -36,6 +36,7 @@ import {
   type ShardCommand,
   type ShardReport,
 } from "../link/control_link.ts";
+import type { HealthProbes } from "./health_probes.ts";
 import { totalSpace } from "./disk_report.ts";
 import { schedulerOf } from "../../../src/runtime/scheduler.ts";
 
@@ -87,6 +88,8 @@ export interface NodeDriverOptions {
   readonly identity?: StoreIdentity;
   /** Looks at the data directories, given what is stored; without that, only at their state. @default nothing is known */
   readonly disks?: (reports?: readonly ReplicaReport[]) => DiskInfo[];
+  /** Measures this server for the heartbeats. @default nothing is reported */
+  readonly probes?: HealthProbes;
   /** Whether the shards ask who their callers are. @default false */
   readonly asksForUsers?: boolean;
   /** Is told the users as well, for HTTP. */
@@ -207,6 +210,7 @@ export class NodeDriver {
   /** No beacon is sent any more; the lease runs out by itself. */
   stop(): void {
     this.#stopped = true;
+    this.#options.probes?.stop();
   }
 
   /** Takes a message of a shard. */
@@ -348,6 +352,7 @@ export class NodeDriver {
       redisPorts: [...redisPorts],
       replicaCapacity,
       version: OWN_VERSION,
+      health: this.#options.probes?.report(),
       clock: this.#time?.report(this.#options.clock.now()),
     };
   }
@@ -370,6 +375,7 @@ export class NodeDriver {
       const deliver = () => this.#deliver({ kind: "beaconReply", attempt, error, reply });
       const isOurs = reply?.isLeader === true && reply.allowed;
       if (isOurs) this.#hearMark(reply.mark);
+      if (isOurs) this.#options.probes?.follow(reply.probes);
       if (isOurs) this.#hearTime(sent, reply.clock);
       const isNew = isOurs && reply.store !== "" && reply.store !== identity.store;
       if (!isNew) return deliver();

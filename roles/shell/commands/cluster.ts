@@ -8,6 +8,7 @@ import type { Context } from "../context.ts";
 import { type Args, argument, type Command, eitherText, option } from "../declare.ts";
 import { counted, formatBytes, type Json } from "../render.ts";
 import { namesOf, RESOLVE } from "./targets.ts";
+import { EXCLUSION_COMMANDS } from "./exclusion.ts";
 import { SERVER_COMMANDS } from "./servers.ts";
 import { alternative, partitionOf } from "./common.ts";
 import { type NodeLoad, sampleLoad } from "../load_sample.ts";
@@ -169,6 +170,14 @@ const BASIC: Columns = {
   cells: (node) => [node.node, statusOf(node)],
 };
 
+/** Shown while any server is suspected or excluded. */
+const DEGRADATION: Columns = {
+  head: ["health", "cause"],
+  cells: (
+    { degradation, alive },
+  ) => [degradation?.state ?? (alive ? "ok" : null), degradation?.cause ?? null],
+};
+
 const DETAILED: Columns = {
   head: [
     ...["replica_count", "primary_count", "secondary_count", "disk_free", "disk_total"],
@@ -228,6 +237,7 @@ const nodesCommand: Command = {
     "List the replica servers; with -d, -u or -q, also their replicas, resource usage or traffic",
   details: [
     "Rates are per second; RCU and WCU are capacity units of 4 KiB.",
+    "A server that is suspected or excluded as degraded is shown with the evidence and the action taken.",
   ],
   examples: ["nodes -d", "nodes -u -q --watch 2"],
   result: [{ address: "text", status: "text" }],
@@ -251,6 +261,7 @@ const nodesCommand: Command = {
     if (args.has("detailed")) columns.push(DETAILED);
     if (args.has("resource_usage")) columns.push(USAGE);
     if (args.has("qps")) columns.push(RATES);
+    if (shown.some(({ degradation }) => degradation !== undefined)) columns.push(DEGRADATION);
     const loads = await loadsOf(context, args);
     const named = await namesOf(context, args, shown.map(({ node }) => node));
     const rows = shown.map((node) => {
@@ -258,8 +269,20 @@ const nodesCommand: Command = {
       const [address, ...cells] = columns.flatMap(({ cells }) => cells(node, load));
       return [named(String(address)), ...cells];
     });
-    context.answerTable(columns.flatMap(({ head }) => head), rows);
+    const head = columns.flatMap(({ head }) => head);
+    // The sentences are too long for columns, so people get them below the table.
+    const objects = rows.map((cells, i) => {
+      const row = Object.fromEntries(head.map((name, column) => [name, cells[column]!]));
+      const { evidence, action } = shown[i]!.degradation ?? {};
+      return evidence === undefined ? row : { ...row, evidence, action: action ?? "" };
+    });
+    context.answer(objects, rows.length === 0 ? "" : context.renderTable(head, rows));
     tellMissing(context, loads);
+    for (const { node, degradation } of shown) {
+      if (degradation === undefined) continue;
+      const { state, evidence, action } = degradation;
+      context.note(`${node} is ${state}: ${evidence}. Action: ${action}.`);
+    }
     const alive = all.filter((node) => node.alive).length;
     context.note(`${counted(all.length, "node")}, ${alive} alive, ${all.length - alive} unalive`);
   },
@@ -284,5 +307,6 @@ export const CLUSTER_COMMANDS: readonly Command[] = [
   setMetaLevel,
   metaLevel,
   propose,
+  ...EXCLUSION_COMMANDS,
   ...SERVER_COMMANDS,
 ];

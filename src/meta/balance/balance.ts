@@ -17,6 +17,7 @@ import type { MetaBody, Token } from "../state/io.ts";
 import { allows } from "../state/levels.ts";
 import {
   fail,
+  isExcluded,
   levelNow,
   levelText,
   type MetaState,
@@ -257,6 +258,7 @@ function refusalOf(
   const isFrom = role === "primary" ? config.primary === from : config.secondaries.includes(from);
   if (!isFrom) return `${from} is not its ${role}`;
   if (isDrained(reign, to)) return `${to} is being drained`;
+  if (isExcluded(reign, to)) return `${to} is excluded`;
   if (kind === "movePrimary") {
     return config.secondaries.includes(to) ? undefined : `${to} is not its secondary`;
   }

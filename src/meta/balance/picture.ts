@@ -7,7 +7,7 @@ import { isDrained } from "../servers/drain.ts";
 import type { PartitionState, TableState } from "../state/cluster_state.ts";
 import { placeOf } from "../state/domains.ts";
 import { isFull } from "../state/failure_detector.ts";
-import type { MetaState, Reign } from "../state/meta_state.ts";
+import { isExcluded, type MetaState, type Reign } from "../state/meta_state.ts";
 import type { BalancePartition, BalanceView, KeptPlan } from "../state/shares.ts";
 import type { Work } from "../state/work.ts";
 import { Plan } from "./balancer.ts";
@@ -32,7 +32,7 @@ export function sightOf(
     ...placeOf(n.node, n.labels),
     node: n.node,
     drained: isDrained(reign, n.node),
-    unstable: detector.isUnstable(n.node, now.mono) ||
+    unstable: detector.isUnstable(n.node, now.mono) || isExcluded(reign, n.node) ||
       complaints.isConvicted(n.node, now.mono, settings.graceMs),
     full: isFull(n) || blackList.nodes.has(n.node),
     shards: Math.max(1, n.shardPorts.length),

@@ -23,7 +23,14 @@ import {
   shouldHandOver,
 } from "./guardian.ts";
 import { allows } from "../state/levels.ts";
-import { leads, levelNow, type MetaState, note, type Reign } from "../state/meta_state.ts";
+import {
+  isExcluded,
+  leads,
+  levelNow,
+  type MetaState,
+  note,
+  type Reign,
+} from "../state/meta_state.ts";
 import { PartitionList } from "../state/partition_list.ts";
 import { beginWork, type Work } from "../state/work.ts";
 import { changeConfig, sendProposal } from "./update_config.ts";
@@ -226,7 +233,14 @@ export function contextOf(s: MetaState, reign: Reign): CureContext {
   const { nodes: drained } = reign.drained;
   const { nodes: forgotten } = reign.forgotten;
   const { nodes: blackList } = reign.blackList;
-  const lists = { drained, forgotten, blackList };
+  const excluded = (node: NodeId): boolean => isExcluded(reign, node);
+  const lists = {
+    drained,
+    forgotten,
+    blackList,
+    isExcluded: excluded,
+    health: reign.exclusions.detector,
+  };
   return { cluster, detector, complaints, ...lists, settings: s.settings, now: s.now.mono };
 }
 

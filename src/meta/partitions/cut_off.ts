@@ -5,7 +5,7 @@
 import type { NodeId } from "../../base/ids.ts";
 import type { PartitionState } from "../state/cluster_state.ts";
 import type { MetaBody } from "../state/io.ts";
-import type { Reign } from "../state/meta_state.ts";
+import { isExcluded, type Reign } from "../state/meta_state.ts";
 
 /** What becomes of a primary's wish to take a member out. */
 export type Verdict =
@@ -17,16 +17,23 @@ export type Verdict =
 
 /** See the file comment. */
 export function judgeRemoval(
-  { detector, complaints }: Pick<Reign, "detector" | "complaints">,
+  reign: Reign,
   partition: PartitionState,
   { change, node, from, silent }: MetaBody<"updateConfig">,
   { now, graceMs }: { readonly now: number; readonly graceMs: number },
 ): Verdict {
+  const { detector, complaints } = reign;
   const { primary, secondaries } = partition.config;
   if (change !== "DOWNGRADE_TO_INACTIVE" || from !== primary || node === from) return "granted";
+  const hasBadLinks = (server: NodeId): boolean =>
+    isExcluded(reign, server) && reign.exclusions.detector.findingOf(server).cause === "network";
+  if (hasBadLinks(node)) return "granted";
+  // The link between the two may be at fault, and they may not be probing each other yet.
+  reign.exclusions.detector.watch(from, node);
   const lost = new Set(silent.filter((member) => detector.isAlive(member)));
   complaints.add(from, lost, now);
   if (!lost.has(node)) return "granted";
+  if (hasBadLinks(from)) return "passOn";
   const others = secondaries.filter((member) => detector.isAlive(member));
   if (others.some((member) => !lost.has(member))) return "granted";
   // Alone against several; or against one that misses fewer servers than the primary does.

@@ -16,6 +16,7 @@ import type {
 } from "../state/cluster_state.ts";
 import type { Complaints } from "../state/complaints.ts";
 import { isMember, membersOf } from "../state/config_change.ts";
+import type { DegradationDetector } from "../state/degradation.ts";
 import { type Crowding, crowdingOf, hostLimit, type Place, placeOf } from "../state/domains.ts";
 import {
   type FailureDetector,
@@ -62,6 +63,9 @@ export interface CureContext {
   readonly forgotten: ReadonlySet<NodeId>;
   /** Servers that keep what they have and get no new replica. */
   readonly blackList: ReadonlySet<NodeId>;
+  /** Whether a server is degraded or an operator excluded it: it keeps only what a partition cannot do without. */
+  readonly isExcluded: (node: NodeId) => boolean;
+  readonly health: Pick<DegradationDetector, "findingOf" | "reportOf">;
   readonly settings: MetaSettings;
   /** Monotonic ms. */
   readonly now: number;
@@ -95,6 +99,9 @@ export function isPossible(
     case "ADD_SECONDARY_FOR_LB": {
       const extra = change === "ADD_SECONDARY_FOR_LB" ? 1 : 0;
       const room = config.secondaries.length + 1 < config.maxReplicaCount + extra;
+      if (c.isExcluded(node) && action.source !== "operator" && !lacksMembers(c, config)) {
+        return false;
+      }
       return byPrimary && room && !isMember(config, node) && c.detector.isAlive(node);
     }
     case "DOWNGRADE_TO_SECONDARY":
@@ -102,7 +109,8 @@ export function isPossible(
     case "DOWNGRADE_TO_INACTIVE":
       // Against a dead secondary; an operator may mean an alive one.
       return byPrimary && isMember(config, node) &&
-        (action.source === "operator" || !c.detector.isAlive(node));
+        (action.source === "operator" || !c.detector.isAlive(node) ||
+          mayDropExcluded(c, config, node));
     case "REMOVE":
       // A move ends here; if another member was lost meanwhile, the old one stays.
       if (action.source === "balance" && !hasSpare(c, config)) return false;
@@ -173,6 +181,10 @@ export function chooseCure(c: CureContext, table: TableState, p: PartitionState)
   if (config.maxReplicaCount !== table.info.maxReplicaCount) {
     return { kind: "propose", change: "PRIMARY_FORCE_UPDATE_BALLOT", target, node: target };
   }
+  const excluded = config.secondaries.find((node) => mayDropExcluded(c, config, node));
+  if (excluded !== undefined) {
+    return { kind: "propose", change: "DOWNGRADE_TO_INACTIVE", target, node: excluded };
+  }
   const members = config.secondaries.length + 1;
   if (members < config.maxReplicaCount) return addSecondary(c, table, p);
   if (members > config.maxReplicaCount) {
@@ -182,8 +194,54 @@ export function chooseCure(c: CureContext, table: TableState, p: PartitionState)
     ])!;
     return { kind: "propose", change: "REMOVE", target, node: most };
   }
+  const replacement = membersOf(config).some(c.isExcluded)
+    ? replaceExcluded(c, table, p)
+    : undefined;
+  if (replacement !== undefined) return replacement;
   if (maySplit(c, table, p)) return { kind: "propose", change: "SPLIT", target, node: target };
   return { kind: "healthy" };
+}
+
+/** The fewest members with which a partition accepts writes, whichever of them is the primary. */
+function writeMinimum(c: CureContext, config: PartitionConfig): number {
+  const configured = membersOf(config).map((node) => c.health.reportOf(node)?.minMembers ?? 0);
+  return Math.max(minMembers(config.maxReplicaCount), ...configured);
+}
+
+/** Whether a partition needs another member so badly that an excluded server is better than none. */
+function lacksMembers(c: CureContext, config: PartitionConfig): boolean {
+  return config.secondaries.length + 1 < keptMembers(c, config);
+}
+
+/** The number of members below which an exclusion never takes a partition. It never leaves a single copy of several. */
+function keptMembers(c: CureContext, config: PartitionConfig): number {
+  const { maxReplicaCount } = config;
+  if (c.settings.degradedServers === "replace") return maxReplicaCount;
+  return Math.min(maxReplicaCount, Math.max(2, writeMinimum(c, config)));
+}
+
+/** Whether a secondary is excluded, and enough members remain that are alive and not shutting down. */
+function mayDropExcluded(c: CureContext, config: PartitionConfig, node: NodeId): boolean {
+  if (!c.isExcluded(node) || node === config.primary) return false;
+  const staying = membersOf(config).filter((member) =>
+    member !== node && c.detector.isAlive(member) && !isLeaving(c, member)
+  );
+  return staying.length >= keptMembers(c, config);
+}
+
+/** A partition that cannot do without its excluded member first gets an additional one, if a server can take it. */
+function replaceExcluded(c: CureContext, table: TableState, p: PartitionState): Cure | undefined {
+  const { config } = p;
+  const leaving = membersOf(config).findLast(c.isExcluded)!;
+  const rest = {
+    ...config,
+    primary: config.primary === leaving ? NO_NODE : config.primary,
+    secondaries: config.secondaries.filter((node) => node !== leaving),
+  };
+  const node = chooseNewMember(c, table, p, rest);
+  if (node === undefined) return undefined;
+  if (c.cluster.adding(node) >= c.settings.addSecondaryMax) return takesInOthers(node);
+  return { kind: "propose", change: "ADD_SECONDARY_FOR_LB", target: config.primary, node };
 }
 
 /** A dead primary stays a member until another one can lead: perhaps only it can. */
@@ -200,13 +258,21 @@ export function replacePrimary(c: CureContext, table: TableState, p: PartitionSt
   return { kind: "removePrimary", node: config.primary };
 }
 
-/** Whether the primary is about to end, and another member can lead instead. */
+/** Whether the primary is about to end or is excluded, and another member can lead instead. */
 export function shouldHandOver(c: CureContext, p: PartitionState): boolean {
   const { config } = p;
-  if (config.primary === NO_NODE || !isLeaving(c, config.primary)) return false;
+  if (config.primary === NO_NODE) return false;
   const { reports } = p;
+  if (!isLeaving(c, config.primary)) {
+    // It stays a candidate, so it would be chosen again and again unless another member is certain to qualify.
+    return c.isExcluded(config.primary) && config.secondaries.some((node) => {
+      const report = reports.get(node);
+      return canTake(c, node) && c.detector.get(node)!.collected &&
+        report?.restarted !== true && !lacksCommitted(config, report) && !knowsNoSplits(report);
+    });
+  }
   return config.secondaries.some((node) =>
-    canTake(c, node) && !lacksCommitted(config, reports.get(node))
+    isAvailable(c, node) && !lacksCommitted(config, reports.get(node))
   );
 }
 
@@ -215,7 +281,7 @@ export function awaitsSuccessor(c: CureContext, p: PartitionState, node: NodeId)
   const { config } = p;
   if (config.primary === node) return shouldHandOver(c, p);
   if (config.primary !== NO_NODE || !config.secondaries.includes(node)) return false;
-  return config.secondaries.some((other) => other !== node && canTake(c, other));
+  return config.secondaries.some((other) => other !== node && isAvailable(c, other));
 }
 
 function isLeaving(c: CureContext, node: NodeId): boolean {
@@ -246,6 +312,7 @@ function upgradeSecondary(c: CureContext, table: TableState, p: PartitionState):
     name === p.avoid ? 1 : 0,
     successors.behind.has(name) ? 1 : 0,
     isLeaving(c, name) ? 1 : 0,
+    c.isExcluded(name) ? 1 : 0,
     // A drained server that leads serves the partition; one that is cut off commits nothing.
     isCutOff(c, name) ? 1 : 0,
     canTake(c, name) ? 0 : 1,
@@ -351,10 +418,18 @@ function addSecondary(c: CureContext, table: TableState, p: PartitionState): Cur
     }
     return { kind: "propose", change: "ADD_SECONDARY", target, node };
   };
-  const usable = (node: NodeId) =>
-    canTake(c, node) && !isMember(config, node) && mayShareHost(c, config, node) &&
-    !c.blackList.has(node);
+  const usable = (node: NodeId) => canTake(c, node) && mayJoin(c, config, node);
   const isFresh = (state: NodeState) => !isFull(state) && usable(state.node);
+  const isNeeded = (node: NodeId): boolean =>
+    c.isExcluded(node) && lacksMembers(c, config) && isAvailable(c, node) &&
+    mayJoin(c, config, node);
+  // Writes have stopped, and a slow server that has the data ends that sooner than a rebuild.
+  const slow = config.secondaries.length + 1 >= writeMinimum(c, config)
+    ? undefined
+    : dropped.findLast(({ node }) =>
+      isNeeded(node) && node !== p.avoid && c.health.findingOf(node).cause !== "network"
+    );
+  if (slow !== undefined) return propose(slow.node);
   if (newest !== undefined && !isUrgent(c, config, newest)) {
     // It is expected back; its data is nearly complete.
     const { node } = newest;
@@ -366,8 +441,30 @@ function addSecondary(c: CureContext, table: TableState, p: PartitionState): Cur
   for (const { node } of [...dropped].reverse()) {
     if (usable(node) && node !== p.avoid && unstable(c, node) === 0) return propose(node);
   }
+  const node = chooseNewMember(c, table, p, config) ??
+    c.detector.nodes.find((state) => isNeeded(state.node) && !isFull(state))?.node;
+  if (node === undefined) {
+    return { kind: "wait", reason: "no other server can accept a replica", hasSearched: true };
+  }
+  return propose(node);
+}
+
+/** Whether the blacklist and the placement rules let a server join these members. */
+function mayJoin(c: CureContext, config: PartitionConfig, node: NodeId): boolean {
+  return !isMember(config, node) && mayShareHost(c, config, node) && !c.blackList.has(node);
+}
+
+/** The best server for a new replica beside the members of `config`. */
+function chooseNewMember(
+  c: CureContext,
+  table: TableState,
+  p: PartitionState,
+  config: PartitionConfig,
+): NodeId | undefined {
   const places = membersOf(config).map((node) => placeIn(c, node));
-  const node = leastOf(c.detector.nodes, isFresh, ({ node, place }, cost) => {
+  const may = (state: NodeState): boolean =>
+    !isFull(state) && canTake(c, state.node) && mayJoin(c, config, state.node);
+  return leastOf(c.detector.nodes, may, ({ node, place }, cost) => {
     cost[0] = node === p.avoid ? 1 : 0;
     cost[1] = unstable(c, node);
     cost[2] = cost[3] = cost[4] = 0;
@@ -379,10 +476,6 @@ function addSecondary(c: CureContext, table: TableState, p: PartitionState): Cur
     cost[5] = c.cluster.load(node, table.info.tableId).replicas;
     cost[6] = c.cluster.load(node).replicas;
   });
-  if (node === undefined) {
-    return { kind: "wait", reason: "no other server can accept a replica", hasSearched: true };
-  }
-  return propose(node);
 }
 
 /** How much members share failure domains. */
@@ -416,6 +509,7 @@ function isUrgent(c: CureContext, config: PartitionConfig, newest: Dropped): boo
   const required = minMembers(config.maxReplicaCount);
   if (c.blackList.has(newest.node)) return true;
   if (c.detector.isAwaited(newest.node)) return false;
+  if (c.isExcluded(newest.node) && lacksMembers(c, config)) return true;
   if (members < required && required < config.maxReplicaCount) return true;
   return c.now - newest.at > c.settings.replicaAssignDelayMs;
 }
@@ -433,11 +527,13 @@ function isCutOff(c: CureContext, node: NodeId): boolean {
   return c.complaints.isConvicted(node, c.now, c.settings.graceMs);
 }
 
-/**
- * Whether a server may get a replica. One without a beacon to this leader is only believed to be
- * alive.
- */
+/** Whether a server may get a replica or a primary. */
 function canTake(c: CureContext, node: NodeId): boolean {
+  return isAvailable(c, node) && !c.isExcluded(node);
+}
+
+/** The same if there is no other choice. A server without a heartbeat to this leader is only believed to be alive. */
+function isAvailable(c: CureContext, node: NodeId): boolean {
   const state = c.detector.get(node);
   return state !== undefined && state.alive && state.incarnation !== 0 &&
     state.stats?.draining !== true && !hasNoDisk(state) && !c.drained.has(node) &&

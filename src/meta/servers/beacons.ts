@@ -8,6 +8,7 @@ import { NO_MARK } from "../../schema/types.ts";
 import { onDead } from "../partitions/cure.ts";
 import { onTouch } from "./contacts.ts";
 import { remember } from "./drain.ts";
+import { hearHealth, isFenced } from "./exclusion.ts";
 import type { NodeState } from "../state/failure_detector.ts";
 import type { MetaBody, MetaEvent, Token } from "../state/io.ts";
 import { leads, type MetaState, note, type Reign, reply } from "../state/meta_state.ts";
@@ -52,6 +53,7 @@ export function onBeacon(s: MetaState, token: Token, beacon: MetaBody<"beacon">)
       wantsStored: false,
       mark: NO_MARK,
       newest: 0,
+      probes: undefined,
       clock: undefined,
     });
   }
@@ -65,7 +67,8 @@ export function onBeacon(s: MetaState, token: Token, beacon: MetaBody<"beacon">)
     clock: s.clocks.verdict(machineNow(s.now)),
   };
   if (isRefused) {
-    return reply<"beacon">(s, token, { ...ack, allowed: false, syncHint: 0, newest: 0 });
+    const refusal = { allowed: false, syncHint: 0, newest: 0, probes: undefined };
+    return reply<"beacon">(s, token, { ...ack, ...refusal });
   }
   const before = reign.detector.get(node)?.address;
   const outcome = reign.detector.beacon(beacon, s.now.mono);
@@ -91,7 +94,8 @@ export function onBeacon(s: MetaState, token: Token, beacon: MetaBody<"beacon">)
   if (allowed) remember(s, reign, node);
   if (outcome === "alive" || outcome === "restarted") noteUnstable(s, reign, node);
   const { syncHint = 0, incarnation: newest = 0 } = reign.detector.get(node) ?? {};
-  reply<"beacon">(s, token, { ...ack, allowed, syncHint, newest: allowed ? 0 : newest });
+  const probes = allowed ? hearHealth(s, reign, beacon) : undefined;
+  reply<"beacon">(s, token, { ...ack, allowed, syncHint, newest: allowed ? 0 : newest, probes });
 }
 
 /** Whether a server is not admitted; the log says why. */
@@ -103,7 +107,7 @@ function refuses(s: MetaState, reign: Reign, beacon: MetaBody<"beacon">): boolea
     return true;
   }
   reign.foreign.delete(node);
-  if (isLeaseTooLong(s, reign, beacon)) return true;
+  if (isLeaseTooLong(s, reign, beacon) || isFenced(s, reign, node)) return true;
   if (reign.detector.get(node) !== undefined || mayJoin(s, node)) return false;
   note(s, "notListed", { node });
   return true;

@@ -18,13 +18,22 @@ import {
   reply,
   write,
 } from "../state/meta_state.ts";
-import { BLACK_LIST_PATH, DRAINED_PATH, FORGOTTEN_PATH, nodeListValue } from "../state/stored.ts";
+import {
+  BLACK_LIST_PATH,
+  DEGRADED_PATH,
+  DRAINED_PATH,
+  EXCLUDED_PATH,
+  FORGOTTEN_PATH,
+  nodeListValue,
+} from "../state/stored.ts";
 
 /** Where each list is stored. */
 const PATHS = {
   drained: DRAINED_PATH,
   forgotten: FORGOTTEN_PATH,
   blackList: BLACK_LIST_PATH,
+  excluded: EXCLUDED_PATH,
+  degraded: DEGRADED_PATH,
 } as const;
 type Lists = { readonly [Name in keyof typeof PATHS]?: ReadonlySet<NodeId> };
 
@@ -72,7 +81,7 @@ function isBusy({ drained, forgotten }: Reign): boolean {
 }
 
 /** Writes the lists that are given, all or none; `done` runs when they are stored. */
-function storeLists(
+export function storeLists(
   s: MetaState,
   reign: Reign,
   lists: Lists,

@@ -46,6 +46,7 @@ import {
   ReportStored,
   SplitTable,
 } from "../../schema/messages/operator_rpc.ts";
+import { ExcludeNode } from "../../schema/messages/health_rpc.ts";
 import { ChangeDups, Clusters } from "../../schema/messages/regions_rpc.ts";
 import type { RequestOf, ResponseOf } from "../../schema/messages/rpc.ts";
 import type { CLOCK_EVENTS } from "../../base/cluster_time.ts";
@@ -86,6 +87,7 @@ export const META_REQUESTS = {
   recover: Recover,
   reportStored: ReportStored,
   blackList: BlackList,
+  excludeNode: ExcludeNode,
   dddDiagnose: DddDiagnose,
   splitTable: SplitTable,
   clusters: Clusters,
@@ -280,6 +282,10 @@ export type MetaNote =
   | "leaseTooLong"
   | "nodeUnstable"
   | "blackList"
+  | "nodeExcluded"
+  | "nodeReadmitted"
+  /** An excluded server did not hand over its primaries, so its lease is not renewed. */
+  | "nodeFenced"
   /** Another cluster is known, or has other meta servers. */
   | "clusters"
   | "newestStore"
@@ -310,6 +316,14 @@ export interface MetaSettings {
   /** A server that was restarted so often, each time within `unstableWindowMs` of the last, is unstable; 0 = never. */
   readonly unstableRestarts: number;
   readonly unstableWindowMs: number;
+  /** What is done about degraded servers. "replace" never lowers the number of replicas; "report" only shows them. */
+  readonly degradedServers: "exclude" | "replace" | "report" | "off";
+  /** Delays below this never make a server degraded. */
+  readonly degradedLatencyMs: number;
+  /** A server is degraded if it was slow for most of this time. */
+  readonly degradedWindowMs: number;
+  /** How long an excluded server must be healthy before it returns for the first time. */
+  readonly degradedRecoveryMs: number;
   /** An idle replica beside a partition that was whole for so long is garbage. */
   readonly garbageDelayMs: number;
   /** Servers that may join, "host:port,host:port"; "" = every server. */
@@ -346,6 +360,10 @@ export const META_DEFAULTS: MetaSettings = {
   addSecondaryMax: 20,
   unstableRestarts: 5,
   unstableWindowMs: 600_000,
+  degradedServers: "exclude",
+  degradedLatencyMs: 20,
+  degradedWindowMs: 10_000,
+  degradedRecoveryMs: 30_000,
   garbageDelayMs: 600_000,
   allowList: "",
   functionLevel: "steady",

@@ -12,6 +12,7 @@ import type { ClusterRecord } from "../../schema/dup_records.ts";
 import type { FunctionLevel } from "../../schema/messages/meta_rpc.ts";
 import type { ClusterState, PartitionState, TableState } from "./cluster_state.ts";
 import type { Complaints } from "./complaints.ts";
+import type { Exclusions } from "./exclusions.ts";
 import type { FailureDetector } from "./failure_detector.ts";
 import { countGroup, type Revision } from "./history.ts";
 import type {
@@ -240,6 +241,10 @@ export interface Reign {
   forgotten: NodeList;
   /** Servers that get no new replica. */
   blackList: NodeList;
+  /** Servers that an operator excluded, and the one that is excluded because it is degraded. */
+  excluded: NodeList;
+  degraded: NodeList;
+  readonly exclusions: Exclusions;
   /** This cluster and others. */
   clusters: KnownClusters;
   /** Who may log in. */
@@ -286,6 +291,11 @@ export interface MetaState {
 /** Whether this process may act as leader right now: ack beacons, answer, propose. */
 export function leads(s: MetaState): boolean {
   return s.reign !== undefined && s.now.mono < s.leaderUntil;
+}
+
+/** Whether a server is excluded, by an operator or automatically. */
+export function isExcluded({ excluded, degraded }: Reign, node: NodeId): boolean {
+  return excluded.nodes.has(node) || degraded.nodes.has(node);
 }
 
 /** Answers a request. */

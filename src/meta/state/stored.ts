@@ -45,6 +45,12 @@ export const FORGOTTEN_PATH = "/forgotten";
 /** Servers that get no new replica. */
 export const BLACK_LIST_PATH = "/blacklist";
 
+/** Servers that an operator excluded. */
+export const EXCLUDED_PATH = "/excluded";
+
+/** The server that the leader excluded because it is degraded. */
+export const DEGRADED_PATH = "/degraded";
+
 /** Everybody who has a name. */
 export const USERS_PATH = "/users";
 

@@ -17,6 +17,7 @@ import {
   withDefault,
 } from "../codec/field.ts";
 import { CLUSTER_ID_MAX, clusterRecord } from "../dup_records.ts";
+import { degradation, healthReport, probeOrder } from "./health_rpc.ts";
 import {
   defineMessage,
   defineRpc,
@@ -143,6 +144,8 @@ export const Beacon = defineRpc({
     version: optional(u32),
     /** Absent from an older server. */
     clock: optional(clockReport),
+    /** Absent from an older server. */
+    health: optional(healthReport),
   },
   response: {
     sentAt: u53,
@@ -163,6 +166,8 @@ export const Beacon = defineRpc({
     newest: withDefault(u53, 0),
     /** Absent from a standby, and from an older leader. */
     clock: optional(clockVerdict),
+    /** Absent if the sender should measure nothing. */
+    probes: optional(probeOrder),
   },
 });
 
@@ -361,6 +366,8 @@ export const nodeInfo = struct({
   labels: withDefault(dict(str, 64), new Map<string, string>()),
   /** By how much its system clock is ahead of the cluster time, in ms; absent if it has not reported that lately. */
   clockOffsetMs: optional(i53),
+  /** Absent if the server is neither suspected nor excluded. */
+  degradation: optional(degradation),
 });
 export type NodeInfo = Of<typeof nodeInfo>;
 

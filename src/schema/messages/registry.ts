@@ -7,6 +7,7 @@ import * as backup from "./backup_rpc.ts";
 import * as changes from "./changes_rpc.ts";
 import * as client from "./client_rpc.ts";
 import * as dup from "./dup_rpc.ts";
+import * as health from "./health_rpc.ts";
 import * as load from "./load_rpc.ts";
 import * as meta from "./meta_rpc.ts";
 import * as operator from "./operator_rpc.ts";
@@ -32,6 +33,7 @@ export const RPC_BY_CODE: ReadonlyMap<number, AnyRpc> = (() => {
     changes,
     client,
     dup,
+    health,
     load,
     replica,
     meta,

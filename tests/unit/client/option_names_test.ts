@@ -81,7 +81,16 @@ const WITHOUT_OPTIONS = [
   "splitTable",
   "withSignal",
   ...["leader", "renameTable", "listTables", "tableConfig", "setReplicaCount", "listNodes"],
-  ...["clusterInfo", "metaLevel", "setMetaLevel", "balance", "drain", "recoveryState", "blackList"],
+  ...[
+    "clusterInfo",
+    "metaLevel",
+    "setMetaLevel",
+    "balance",
+    "drain",
+    "exclude",
+    "recoveryState",
+    "blackList",
+  ],
   ...["dddDiagnose", "exportState", "moveReplica", "forgetNode", "serverInfo", "remoteCommand"],
   ...["replicaLoad", "slowRequests", "detectHotkey"],
 ];

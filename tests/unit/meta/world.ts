@@ -54,6 +54,9 @@ export interface FakeNode {
   /** As its settings say, ms. */
   leaseMs: number;
   replicaCapacity?: number;
+  /** Its health report, given the peers that it was told to probe. */
+  health?: (peers: readonly string[]) => MetaBody<"beacon">["health"];
+  probed?: readonly string[];
   /** It tells a new leader what it stores. */
   syncs: boolean;
   shardPorts: number[];
@@ -284,8 +287,10 @@ export class World {
       hears: true,
       misses: false,
       replicaCapacity: node.replicaCapacity ?? 0,
+      health: node.health?.(node.probed ?? []),
     });
     const answer = this.answer<"beacon">(token)!;
+    node.probed = answer.response?.probes?.peers ?? [];
     node.syncHint = answer.response?.syncHint ?? 0;
     const { isLeader = false, allowed = false, store = "", mark = NO_MARK } = answer.response ?? {};
     if (isLeader && allowed && store !== "") node.store = store;

@@ -204,6 +204,7 @@ function nodeView(info: NodeInfo, watching: WatchedLoad): NodeView {
     node,
     alive,
     draining: stats?.draining === true,
+    degradation: info.degradation,
     replicas: info.replicas,
     primaries: info.primaries,
     learners: told?.learning.length ?? 0,

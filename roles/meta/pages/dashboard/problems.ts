@@ -50,6 +50,11 @@ function ofNode(node: NodeView): Problem[] {
     }];
   }
   const problems: Problem[] = [];
+  if (node.degradation !== undefined) {
+    const { state, evidence, action } = node.degradation;
+    const text = `Server ${node.node} is ${state}: ${evidence}. Action: ${action}`;
+    problems.push({ level: "warning", text });
+  }
   if (draining) {
     const left = node.replicas === 0
       ? "no replicas are left on it"
@@ -139,7 +144,9 @@ function ofHotspot(hotspot: HotspotRow): Problem {
 /** Some servers lead much more than their share. */
 function ofSpread({ nodes, tables }: Cluster): Problem[] {
   const partitions = tables.reduce((sum, table) => sum + table.partitions.length, 0);
-  const able = nodes.filter(({ alive, draining }) => alive && !draining);
+  const able = nodes.filter(({ alive, draining, degradation }) =>
+    alive && !draining && degradation?.state !== "excluded"
+  );
   const [most] = able.toSorted((a, b) => b.primaries - a.primaries);
   if (most === undefined || able.length < 2) return [];
   const share = partitions / able.length;

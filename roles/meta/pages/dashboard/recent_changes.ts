@@ -15,6 +15,7 @@ const CHANGES_MAX = 200;
 
 const KEPT: ReadonlySet<MetaNote> = new Set<MetaNote>([
   ...["leading", "nodeAlive", "nodeDead", "nodeLeft", "nodeRestarted"] as const,
+  ...["nodeExcluded", "nodeReadmitted", "nodeFenced"] as const,
   ...["config", "table", "level", "noCandidate"] as const,
 ]);
 

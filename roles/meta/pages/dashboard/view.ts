@@ -1,5 +1,6 @@
 // What the dashboard shows of a cluster: the answer of /meta/overview, as data.
 
+import type { Degradation } from "../../../../src/schema/messages/health_rpc.ts";
 import type { RequestRates, ServerNumbers } from "../../watch/load_history.ts";
 import type { ServerBuild } from "../../watch/server_builds.ts";
 import type { RecentChange } from "./recent_changes.ts";
@@ -49,6 +50,8 @@ export interface NodeView {
   readonly alive: boolean;
   /** Everything moves away from it. */
   readonly draining: boolean;
+  /** Present while the server is suspected or excluded. */
+  readonly degradation?: Degradation | undefined;
   readonly replicas: number;
   readonly primaries: number;
   readonly learners: number;

@@ -139,9 +139,7 @@ export function showServers({ nodes }) {
   headings.push("data", "log", "disk used", "memory", "CPU", "errors/s", "version");
   const rows = nodes.map((node) => {
     const { alive, numbers } = node;
-    const state = alive
-      ? wordsCell(node.draining ? "✔ draining" : "✔ alive", "good-text")
-      : wordsCell(`✖ DEAD ${age(node.beaconAgeMs)}`, "critical-text");
+    const state = stateCell(node);
     const told = numbers === null
       ? ["-", "-", disk(node), "-", "-", "-"].map((text) => nothing(text, alive))
       : [
@@ -161,6 +159,14 @@ export function showServers({ nodes }) {
     };
   });
   replace(find("#servers .scroll"), tableOf(headings, rows));
+}
+
+function stateCell({ alive, draining, degradation, beaconAgeMs }) {
+  if (!alive) return wordsCell(`✖ DEAD ${age(beaconAgeMs)}`, "critical-text");
+  if (degradation) {
+    return wordsCell(`▲ ${degradation.state} (${degradation.cause})`, "warning-text");
+  }
+  return wordsCell(draining ? "✔ draining" : "✔ alive", "good-text");
 }
 
 function nothing(text, alive) {
@@ -350,6 +356,9 @@ const NODE_EVENTS = {
   nodeLeft: { text: "Server was stopped" },
   nodeAlive: { text: "Server is alive" },
   nodeRestarted: { text: "Server restarted", bad: true },
+  nodeExcluded: { text: "Server is excluded", bad: true },
+  nodeFenced: { text: "Excluded server loses its lease", bad: true },
+  nodeReadmitted: { text: "Server is readmitted" },
 };
 
 /** Changes of configurations and servers, newest first. */

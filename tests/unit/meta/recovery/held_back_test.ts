@@ -75,6 +75,7 @@ function bodiesFor(
       move: { partition: partitionId(id, 0), kind: "movePrimary", from: primary, to: former },
     },
     drain: { node: primary, drained: true },
+    excludeNode: { node: primary, excluded: true },
     forgetNode: { node: spare },
     putUser: { name: "ida", action: "create", admin: false, verifier: VERIFIER },
     dropUser: { name: "eve" },

@@ -99,6 +99,11 @@ export async function show(holder, [node = ""]) {
       done: again,
     }),
     actionButton("Undrain", "undrain", { node }, { done: again }),
+    actionButton("Exclude…", "exclude", { node }, {
+      question: `Exclude ${node}? Its partitions are under-replicated until they are rebuilt.`,
+      done: again,
+    }),
+    actionButton("Readmit", "readmit", { node }, { done: again }),
     formButton("Add a disk…", "add_disk", { preset: { server: node }, done: again }),
     formButton("Balance disks…", "disk_balance", { preset: { node } }),
     formButton("Change a setting…", "server_config", {

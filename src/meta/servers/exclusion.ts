@@ -1,0 +1,274 @@
+// Excludes degraded servers and readmits them. The cure moves work away from an excluded server (partitions/guardian.ts).
+// Invariants: a server is excluded only once the store has confirmed it; at most one server is excluded automatically; and
+// at least two live servers remain. Rules: docs/internals/meta.md, "Degraded servers".
+
+import { Err } from "../../base/errors.ts";
+import type { NodeId } from "../../base/ids.ts";
+import type { Degradation, ProbeOrder } from "../../schema/messages/health_rpc.ts";
+import { WINDOW_ROUNDS } from "../state/degradation.ts";
+import type { ExclusionRecord } from "../state/exclusions.ts";
+import type { MetaBody, MetaSettings, Token } from "../state/io.ts";
+import { allows, effectiveLevel } from "../state/levels.ts";
+import {
+  fail,
+  isExcluded,
+  levelNow,
+  type MetaState,
+  note,
+  type Reign,
+  reply,
+} from "../state/meta_state.ts";
+import { storeLists } from "./drain.ts";
+
+/** The recovery period doubles at most this often. */
+const RELAPSES_MAX = 7;
+/** An exclusion is a relapse if it follows a readmission within this many base recovery periods. */
+const RELAPSE_PERIODS = 120;
+/** An operator's readmission overrides the evidence for this many base recovery periods. */
+const TRUST_PERIODS = 20;
+/** An excluded server that has handed over no primary for this many rounds loses its lease. */
+const HAND_OVER_ROUNDS = 3;
+
+function roundMsOf({ degradedWindowMs, beaconIntervalMs }: MetaSettings): number {
+  return Math.ceil(Math.max(degradedWindowMs / WINDOW_ROUNDS, beaconIntervalMs));
+}
+
+function isAutomatic({ degradedServers }: MetaSettings): boolean {
+  return degradedServers === "exclude" || degradedServers === "replace";
+}
+
+/** Takes the health report of a heartbeat. @returns What the server should measure. */
+export function hearHealth(
+  s: MetaState,
+  { exclusions: { detector } }: Reign,
+  { node, incarnation, health }: MetaBody<"beacon">,
+): ProbeOrder | undefined {
+  if (health === undefined) return void detector.forget(node);
+  detector.hear(node, incarnation, health);
+  const peers = s.settings.degradedServers === "off" ? [] : detector.peersOf(node);
+  return peers.length === 0 ? undefined : { roundMs: roundMsOf(s.settings), peers };
+}
+
+/** Whether the heartbeats of a server are refused, so that its primaries fail over. */
+export function isFenced(s: MetaState, { exclusions }: Reign, node: NodeId): boolean {
+  return s.now.mono < (exclusions.handOvers.get(node)?.fencedUntil ?? -Infinity);
+}
+
+/** Ends a round when it is due, and acts on the findings. */
+export function tickExclusions(s: MetaState, reign: Reign): void {
+  const { exclusions, cluster } = reign;
+  if (s.now.mono < exclusions.nextRoundAt) return;
+  const roundMs = roundMsOf(s.settings);
+  exclusions.nextRoundAt = Math.max(exclusions.nextRoundAt + roundMs, s.now.mono + roundMs / 2);
+  const servers = s.settings.degradedServers === "off" ? [] : liveServers(reign);
+  const isLoading = (reign.loading?.size ?? 0) > 0;
+  exclusions.detector.endRound({
+    servers,
+    floorMs: s.settings.degradedLatencyMs,
+    hasBulkWork: (node) => (isLoading || cluster.adding(node) > 0) && !isExcluded(reign, node),
+    isExcluded: (node) => isExcluded(reign, node),
+  });
+  for (const node of reign.degraded.nodes) trackRecovery(s, reign, node);
+  const mayAct = reign.doubt === undefined && allows(levelNow(s, reign), "steady");
+  if (!mayAct) return exclusions.handOvers.clear();
+  watchHandOvers(s, reign);
+  if (!reign.degraded.busy) decide(s, reign, servers);
+}
+
+function liveServers({ detector }: Reign): NodeId[] {
+  return [...detector.nodes].filter(({ alive, stats }) => alive && stats?.draining !== true)
+    .map(({ node }) => node);
+}
+
+function recordOf({ exclusions: { records } }: Reign, node: NodeId): ExclusionRecord {
+  const record = records.get(node) ?? {
+    cause: "unknown",
+    evidence: "a previous meta leader excluded it",
+    relapses: 0,
+    healthySince: Infinity,
+    readmittedAt: -Infinity,
+    trustedUntil: -Infinity,
+  };
+  records.set(node, record);
+  return record;
+}
+
+function trackRecovery(s: MetaState, reign: Reign, node: NodeId): void {
+  const record = recordOf(reign, node);
+  const { level, cause, evidence } = reign.exclusions.detector.findingOf(node);
+  if (level === "degraded") Object.assign(record, { cause, evidence });
+  // Without probes nothing speaks against it: too few servers are left, or it runs an older version.
+  const isUnprobed = reign.exclusions.detector.peersOf(node).length === 0;
+  const isHealthy = level === "healthy" || (isUnprobed && reign.detector.isAlive(node));
+  record.healthySince = isHealthy ? Math.min(record.healthySince, s.now.mono) : Infinity;
+}
+
+function recoveryMsOf(s: MetaState, { relapses }: ExclusionRecord): number {
+  return s.settings.degradedRecoveryMs * 2 ** relapses;
+}
+
+function decide(s: MetaState, reign: Reign, servers: readonly NodeId[]): void {
+  const [current] = reign.degraded.nodes;
+  const next = isAutomatic(s.settings) ? worstServer(s, reign, servers) : undefined;
+  if (current === undefined) {
+    if (next !== undefined) storeDegraded(s, reign, next);
+    return;
+  }
+  const record = recordOf(reign, current);
+  const healthyMs = s.now.mono - record.healthySince;
+  const isAlive = reign.detector.isAlive(current);
+  // A server that is degraded now matters more than one that is recovering or dead.
+  const yields = next !== undefined && (healthyMs >= 0 || !isAlive);
+  if (yields || !isAutomatic(s.settings) || healthyMs >= recoveryMsOf(s, record)) {
+    storeDegraded(s, reign, next);
+  }
+}
+
+/** The degraded server to exclude. Of two that blame only each other, it is the one with fewer primaries to move. */
+function worstServer(s: MetaState, reign: Reign, servers: readonly NodeId[]): NodeId | undefined {
+  const { detector, records } = reign.exclusions;
+  if (servers.filter((node) => !reign.excluded.nodes.has(node)).length < 3) return undefined;
+  const candidates = servers.filter((node) =>
+    detector.findingOf(node).level === "degraded" && !isExcluded(reign, node) &&
+    s.now.mono >= (records.get(node)?.trustedUntil ?? -Infinity)
+  );
+  return candidates.sort((a, b) =>
+    detector.findingOf(b).score - detector.findingOf(a).score ||
+    reign.cluster.held(a).primaries - reign.cluster.held(b).primaries
+  )[0];
+}
+
+/** Makes `node` the automatically excluded server, in place of the current one. */
+function storeDegraded(s: MetaState, reign: Reign, node: NodeId | undefined): void {
+  const [before] = reign.degraded.nodes;
+  const finding = node === undefined ? undefined : reign.exclusions.detector.findingOf(node);
+  storeLists(s, reign, { degraded: new Set(node === undefined ? [] : [node]) }, () => {
+    if (before !== undefined) onReadmitted(s, reign, before);
+    if (node === undefined || finding === undefined) return;
+    const { cause, evidence } = finding;
+    const record = recordOf(reign, node);
+    const isRelapse =
+      s.now.mono - record.readmittedAt < RELAPSE_PERIODS * s.settings.degradedRecoveryMs;
+    const relapses = isRelapse ? Math.min(RELAPSES_MAX, record.relapses + 1) : 0;
+    Object.assign(record, { cause, evidence, relapses, healthySince: Infinity });
+    note(s, "nodeExcluded", { node, cause, evidence, relapses });
+    reign.nextCureAt = s.now.mono;
+  });
+}
+
+function onReadmitted(s: MetaState, reign: Reign, node: NodeId): void {
+  recordOf(reign, node).readmittedAt = s.now.mono;
+  if (isExcluded(reign, node)) return;
+  note(s, "nodeReadmitted", { node });
+  reign.exclusions.handOvers.delete(node);
+  reign.nextCureAt = s.now.mono;
+  // Only the balancer returns primaries to it, and replicas that were rebuilt elsewhere.
+  const { balance } = reign;
+  if (!balance.running) Object.assign(balance, { running: true, started: 0 });
+}
+
+/** A server with a broken network may never receive the proposals to hand over. Its lease then has to expire. */
+function watchHandOvers(s: MetaState, reign: Reign): void {
+  const { exclusions: { handOvers }, cluster, detector } = reign;
+  const now = s.now.mono;
+  const { aliveCount, knownCount } = detector;
+  const without = effectiveLevel(s.level, aliveCount - 1, knownCount, s.settings.alivePercentMin);
+  for (const node of reign.degraded.nodes.union(reign.excluded.nodes)) {
+    const { primaries } = cluster.held(node);
+    const watch = handOvers.get(node);
+    if (watch !== undefined && now < watch.fencedUntil && primaries > 0) continue;
+    const isCutOff = reign.exclusions.detector.findingOf(node).cause === "network";
+    const isAsked = isCutOff &&
+      cluster.proposed.values().some(({ actions: [head] }) =>
+        head?.change === "DOWNGRADE_TO_SECONDARY" && head.target === node
+      );
+    if (!isAsked || !detector.isAlive(node) || !allows(without, "steady")) handOvers.delete(node);
+    else if (watch === undefined || primaries < watch.primaries) {
+      handOvers.set(node, { primaries, since: now, fencedUntil: -Infinity });
+    } else if (now - watch.since >= (HAND_OVER_ROUNDS - 0.5) * roundMsOf(s.settings)) {
+      watch.since = watch.fencedUntil = now + 1.5 * s.settings.graceMs;
+      note(s, "nodeFenced", { node, primaries });
+    }
+  }
+}
+
+/** Excludes or readmits a server for an operator. The response follows when that is stored. */
+export function onExcludeNode(
+  s: MetaState,
+  reign: Reign,
+  { node, excluded }: MetaBody<"excludeNode">,
+  token: Token,
+): void {
+  if (reign.detector.get(node) === undefined && !isExcluded(reign, node)) {
+    return fail(s, token, Err.OBJECT_NOT_FOUND, `Unknown replica server "${node}"`);
+  }
+  if (excluded ? reign.excluded.nodes.has(node) : !isExcluded(reign, node)) {
+    return reply<"excludeNode">(s, token, {});
+  }
+  if (reign.excluded.busy || reign.degraded.busy) {
+    return fail(s, token, Err.BUSY, "Another exclusion is being stored; try again");
+  }
+  if (excluded && liveServers(reign).every((one) => one === node || isExcluded(reign, one))) {
+    const text = `Every live server would be excluded; readmit one before you exclude "${node}"`;
+    return fail(s, token, Err.INVALID_ARGUMENT, text);
+  }
+  const only = new Set([node]);
+  const lists = {
+    excluded: excluded ? reign.excluded.nodes.union(only) : reign.excluded.nodes.difference(only),
+    degraded: reign.degraded.nodes.difference(only),
+  };
+  reign.waiting.add(token);
+  storeLists(s, reign, lists, () => {
+    if (excluded) {
+      note(s, "nodeExcluded", { node, cause: "operator" });
+      reign.nextCureAt = s.now.mono;
+    } else {
+      const trustMs = TRUST_PERIODS * s.settings.degradedRecoveryMs;
+      recordOf(reign, node).trustedUntil = s.now.mono + trustMs;
+      onReadmitted(s, reign, node);
+    }
+    reply<"excludeNode">(s, token, {});
+  }, token);
+}
+
+/** What operators are shown about a server; `undefined` if it is neither suspected nor excluded. */
+export function degradationOf(s: MetaState, reign: Reign, node: NodeId): Degradation | undefined {
+  const { level, cause, evidence } = reign.exclusions.detector.findingOf(node);
+  const isSuspected = level === "suspected" || level === "degraded";
+  if (!isExcluded(reign, node)) {
+    if (!isSuspected) return undefined;
+    const action = level === "degraded" ? whyAdmitted(s, reign, node) : "none yet";
+    return { state: "suspected", cause, evidence, action };
+  }
+  const { primaries, replicas } = reign.cluster.held(node);
+  const done = isFenced(s, reign, node)
+    ? "its lease is withheld because it did not hand over its primaries"
+    : replicas === 0
+    ? "removed from all partitions"
+    : `still a member of ${replicas} partitions and the primary of ${primaries}`;
+  if (reign.excluded.nodes.has(node)) {
+    const action = `${done}; readmit ends the exclusion`;
+    const why = `an operator excluded it${isSuspected ? `; ${evidence}` : ""}`;
+    return { state: "excluded", cause: "operator", evidence: why, action };
+  }
+  const record = recordOf(reign, node);
+  const healthyMs = s.now.mono - record.healthySince;
+  const seconds = Math.ceil(Math.max(0, recoveryMsOf(s, record) - Math.max(0, healthyMs)) / 1000);
+  const next = healthyMs >= 0
+    ? `healthy again, and returns in ${seconds} s`
+    : `returns after ${seconds} s of healthy probes`;
+  const action = `${done}; ${next}`;
+  return { state: "excluded", cause: record.cause, evidence: record.evidence, action };
+}
+
+function whyAdmitted(s: MetaState, reign: Reign, node: NodeId): string {
+  const [other] = reign.degraded.nodes;
+  if (!isAutomatic(s.settings)) return "none, because degraded-servers is report";
+  if (s.now.mono < (reign.exclusions.records.get(node)?.trustedUntil ?? -Infinity)) {
+    return "none, because an operator readmitted it recently";
+  }
+  if (other !== undefined) return `none, because ${other} is already excluded`;
+  const level = levelNow(s, reign);
+  if (!allows(level, "steady")) return `none, because the function level is ${level}`;
+  return "none, because too few other servers are available";
+}

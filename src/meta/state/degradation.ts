@@ -1,0 +1,321 @@
+// Compares the health reports of servers and names the one that is clearly worse than its peers. Time passes in rounds, and
+// each signal keeps one bit per round, so a single long stall weighs no more than a short one. Rules: docs/internals/meta.md,
+// "Degraded servers".
+
+import type { NodeId } from "../../base/ids.ts";
+import {
+  type Degradation,
+  type HealthReport,
+  PROBED_PEERS_MAX,
+} from "../../schema/messages/health_rpc.ts";
+
+/** Rounds that are remembered. */
+export const WINDOW_ROUNDS = 10;
+/** Slow rounds in the window that make a server suspected, and degraded. */
+const SUSPECTED_ROUNDS = 4;
+const DEGRADED_ROUNDS = 7;
+/** Consecutive rounds without any successful probe that make a link degraded. */
+const DOWN_ROUNDS = 4;
+/** Slow rounds in the window that a healthy server may have. */
+const HEALTHY_ROUNDS = 1;
+/** A server is slow only at this multiple of its peers' median. */
+const PEER_FACTOR = 4;
+/** An operation waits for the event loop about this many times, so that multiple of the lag is not the disk's or the link's. */
+const LAG_FACTOR = 3;
+/** The disk of a server that has more work than its peers is slow only at this multiple of the floor. */
+const BUSY_DISK_FACTOR = 10;
+/** A server with this much CPU time per shard lags because of its load. */
+const SATURATED_PERCENT = 60;
+/** A comparison needs a majority that is not the suspect. */
+const SERVERS_MIN = 3;
+/** Each server probes this many successors and predecessors, so up to five servers probe every link. */
+const RING_REACH = 2;
+/** A link outside the ring is probed for this many rounds after its last sign of trouble. */
+const WATCH_ROUNDS = 60;
+/** A report is used for this many rounds, in case the next heartbeats are late. */
+const REPORT_ROUNDS = 3;
+const WINDOW_MASK = 2 ** WINDOW_ROUNDS - 1;
+
+/** What the evidence says about one server. */
+export interface Finding {
+  readonly level: "healthy" | "unclear" | "suspected" | "degraded";
+  readonly cause: Degradation["cause"];
+  readonly evidence: string;
+  /** Orders servers of the same level; higher is worse. */
+  readonly score: number;
+}
+
+/** What a round needs to know besides the reports. */
+export interface RoundInput {
+  /** Servers that are alive and not shutting down, in a stable order. */
+  readonly servers: readonly NodeId[];
+  /** Delays below this are never slow, ms. */
+  readonly floorMs: number;
+  /** Whether the meta leader has given the server bulk work, such as a rebuild. */
+  readonly hasBulkWork: (node: NodeId) => boolean;
+  readonly isExcluded: (node: NodeId) => boolean;
+}
+
+/** One direction of a link. The newest round is the lowest bit. */
+interface Link {
+  slow: number;
+  down: number;
+  watchedUntil: number;
+}
+
+interface Server {
+  readonly node: NodeId;
+  readonly incarnation: number;
+  report: HealthReport;
+  /** The larger lag of the last two reports, because the rounds of two servers are not aligned. */
+  lagMs: number;
+  reportedIn: number;
+  /** Rounds in which its disk or its event loop was slow. */
+  slow: number;
+  cause: "disk" | "cpu";
+  /** The measurement and the peers' median in the last slow round. */
+  ownMs: number;
+  peersMs: number;
+  readonly links: Map<NodeId, Link>;
+  finding: Finding;
+}
+
+const HEALTHY: Finding = { level: "healthy", cause: "unknown", evidence: "", score: 0 };
+const UNCLEAR: Finding = { ...HEALTHY, level: "unclear" };
+
+/** See the file comment. */
+export class DegradationDetector {
+  readonly #servers = new Map<NodeId, Server>();
+  #round = 0;
+
+  /** Takes the report of a heartbeat. A restart discards the evidence about the previous process. */
+  hear(node: NodeId, incarnation: number, report: HealthReport): void {
+    let server = this.#servers.get(node);
+    if (server?.incarnation !== incarnation) {
+      const blank = { lagMs: 0, reportedIn: 0, slow: 0, ownMs: 0, peersMs: 0, finding: UNCLEAR };
+      server = { ...blank, node, incarnation, report, cause: "disk", links: new Map() };
+      this.#servers.set(node, server);
+    }
+    server.lagMs = Math.max(report.lagMs, server.report.lagMs);
+    server.report = report;
+    server.reportedIn = this.#round;
+  }
+
+  /** Discards a server, for example one that no longer reports its health. */
+  forget(node: NodeId): void {
+    this.#servers.delete(node);
+  }
+
+  /** Has two servers probe each other for a while, even if they are not neighbors. */
+  watch(a: NodeId, b: NodeId): void {
+    const [first, second] = [this.#servers.get(a), this.#servers.get(b)];
+    if (first === undefined || second === undefined || first === second) return;
+    const hasRoom = (from: Server, to: NodeId) =>
+      from.links.has(to) || from.links.size < PROBED_PEERS_MAX;
+    if (!hasRoom(first, b) || !hasRoom(second, a)) return;
+    linkTo(first, b).watchedUntil = linkTo(second, a).watchedUntil = this.#round + WATCH_ROUNDS;
+  }
+
+  /** The servers that `node` should probe. */
+  peersOf(node: NodeId): NodeId[] {
+    return [...this.#servers.get(node)?.links.keys() ?? []].slice(0, PROBED_PEERS_MAX);
+  }
+
+  /** The last report of a server. */
+  reportOf(node: NodeId): HealthReport | undefined {
+    return this.#servers.get(node)?.report;
+  }
+
+  /** The result of the last round. */
+  findingOf(node: NodeId): Finding {
+    return this.#servers.get(node)?.finding ?? UNCLEAR;
+  }
+
+  /** Ends a round: records who was slow, renews the findings and chooses the links to probe. */
+  endRound(input: RoundInput): void {
+    this.#round++;
+    const live = input.servers.flatMap((node) => this.#servers.get(node) ?? []);
+    const fresh = live.filter(({ reportedIn }) => this.#round - reportedIn <= REPORT_ROUNDS);
+    const compared = new Map(fresh.length < SERVERS_MIN ? [] : fresh.map((one) => [one.node, one]));
+    for (const server of this.#servers.values()) {
+      server.finding = UNCLEAR;
+      server.slow = shifted(server.slow);
+      for (const link of server.links.values()) {
+        link.slow = shifted(link.slow);
+        link.down = shifted(link.down);
+      }
+    }
+    markSlowServers([...compared.values()], input);
+    for (const server of compared.values()) markSlowLinks(server, compared, input.floorMs);
+    const links = new LinkCensus(compared, input.isExcluded);
+    for (const server of compared.values()) {
+      server.finding = worseOf(localFinding(server), links.findingOf(server));
+    }
+    this.#chooseLinks(live);
+  }
+
+  #chooseLinks(live: readonly Server[]): void {
+    const names = new Set(live.map(({ node }) => node));
+    for (const server of this.#servers.values()) {
+      for (const [peer, link] of server.links) {
+        if (link.slow !== 0) link.watchedUntil = this.#round + WATCH_ROUNDS;
+        const isLive = names.has(peer) && names.has(server.node);
+        // Links of the ring are renewed below in every round.
+        if (!isLive || link.watchedUntil < this.#round) server.links.delete(peer);
+      }
+    }
+    if (live.length < SERVERS_MIN) return;
+    for (const [i, server] of live.entries()) {
+      for (let step = 1; step <= RING_REACH; step++) {
+        this.watch(server.node, live[(i + step) % live.length]!.node);
+      }
+    }
+  }
+}
+
+function linkTo({ links }: Server, peer: NodeId): Link {
+  let link = links.get(peer);
+  if (link === undefined) links.set(peer, link = { slow: 0, down: 0, watchedUntil: 0 });
+  return link;
+}
+
+function shifted(rounds: number): number {
+  return (rounds << 1) & WINDOW_MASK;
+}
+
+function countOf(rounds: number): number {
+  let count = 0;
+  for (let rest = rounds; rest !== 0; rest &= rest - 1) count++;
+  return count;
+}
+
+/** Returns a function that gives the median of all values but one; of two middle values, the larger. */
+function medianOfOthers(values: readonly number[]): (own: number) => number {
+  const sorted = values.toSorted((a, b) => a - b);
+  const middle = Math.floor((sorted.length - 1) / 2);
+  return (own) => sorted[own > sorted[middle]! ? middle : middle + 1]!;
+}
+
+function markSlowServers(servers: readonly Server[], { floorMs, hasBulkWork }: RoundInput): void {
+  const peersSync = medianOfOthers(servers.map(({ report }) => report.syncMs));
+  const peersLag = medianOfOthers(servers.map(({ report }) => report.lagMs));
+  const peersCpu = medianOfOthers(servers.map(({ report }) => report.cpuPercent));
+  for (const server of servers) {
+    const { syncMs, lagMs, cpuPercent } = server.report;
+    // A hot partition, a compaction or a bulk load costs CPU time, whereas a starved server gets no more than its peers.
+    const isBusy = cpuPercent >= 1.5 * peersCpu(cpuPercent) + 2 || hasBulkWork(server.node);
+    const diskFloorMs = isBusy ? BUSY_DISK_FACTOR * floorMs : floorMs;
+    const diskMs = syncMs - LAG_FACTOR * server.lagMs;
+    const isLagExplained = isBusy || cpuPercent >= SATURATED_PERCENT;
+    if (diskMs >= Math.max(diskFloorMs, PEER_FACTOR * peersSync(syncMs))) {
+      markSlow(server, "disk", syncMs, peersSync(syncMs));
+    } else if (!isLagExplained && lagMs >= Math.max(floorMs, PEER_FACTOR * peersLag(lagMs))) {
+      markSlow(server, "cpu", lagMs, peersLag(lagMs));
+    }
+  }
+}
+
+function markSlow(server: Server, cause: Server["cause"], ownMs: number, peersMs: number): void {
+  server.slow |= 1;
+  server.cause = cause;
+  server.ownMs = ownMs;
+  server.peersMs = peersMs;
+}
+
+function markSlowLinks(from: Server, compared: ReadonlyMap<NodeId, Server>, floorMs: number): void {
+  for (const { node, delayMs, isDown } of from.report.links) {
+    const [to, link] = [compared.get(node), from.links.get(node)];
+    if (to === undefined || link === undefined) continue;
+    if (delayMs - LAG_FACTOR * (from.lagMs + to.lagMs) < floorMs) continue;
+    link.slow |= 1;
+    if (isDown) link.down |= 1;
+  }
+}
+
+function levelOf(slowRounds: number): Finding["level"] {
+  if (slowRounds >= DEGRADED_ROUNDS) return "degraded";
+  if (slowRounds >= SUSPECTED_ROUNDS) return "suspected";
+  return slowRounds > HEALTHY_ROUNDS ? "unclear" : "healthy";
+}
+
+const LEVELS: readonly Finding["level"][] = ["healthy", "unclear", "suspected", "degraded"];
+
+function worseOf(a: Finding, b: Finding): Finding {
+  return LEVELS.indexOf(b.level) > LEVELS.indexOf(a.level) ? b : a;
+}
+
+function localFinding({ slow, cause, ownMs, peersMs }: Server): Finding {
+  const rounds = countOf(slow);
+  const level = levelOf(rounds);
+  if (level === "healthy") return HEALTHY;
+  const what = cause === "disk" ? "a disk sync takes" : "its event loop lags by";
+  const evidence = `${what} ${ownMs} ms, against ${peersMs} ms on its peers ` +
+    `(slow in ${rounds} of the last ${WINDOW_ROUNDS} rounds)`;
+  return { level, cause, evidence, score: rounds };
+}
+
+/** The slow rounds of every link, as both of its ends see it. */
+class LinkCensus {
+  /** By server and peer. */
+  readonly #rounds = new Map<NodeId, Map<NodeId, number>>();
+  /** The sum over all links, and their number. Each link counts once per end. */
+  #total = 0;
+  #count = 0;
+  readonly #isExcluded: RoundInput["isExcluded"];
+
+  constructor(compared: ReadonlyMap<NodeId, Server>, isExcluded: RoundInput["isExcluded"]) {
+    this.#isExcluded = isExcluded;
+    for (const { node, links } of compared.values()) {
+      const own = new Map<NodeId, number>();
+      this.#rounds.set(node, own);
+      for (const [peer, out] of links) {
+        const back = compared.get(peer)?.links.get(node);
+        if (back === undefined) continue;
+        const rounds = slowRoundsOf(out, back);
+        own.set(peer, rounds);
+        this.#total += rounds;
+        this.#count++;
+      }
+    }
+  }
+
+  /** Compares the links of a server with the links between the others. */
+  findingOf(server: Server): Finding {
+    const own = this.#rounds.get(server.node)!;
+    const sum = sumOf(own);
+    const otherCount = this.#count - 2 * own.size;
+    if (own.size === 0 || otherCount === 0) return UNCLEAR;
+    const worst = Math.max(...own.values());
+    const usual = (this.#total - 2 * sum) / otherCount;
+    if (worst - usual <= HEALTHY_ROUNDS) return HEALTHY;
+    const level = levelOf(worst);
+    const peers = [...own].filter(([, rounds]) => 2 * rounds > worst).map(([peer]) => peer);
+    // A link has two ends. The end with more trouble on its other links is to blame, and the other end is not.
+    if (peers.every((peer) => this.#blame(peer) > this.#blame(server.node))) return HEALTHY;
+    if (worst < PEER_FACTOR * usual) return UNCLEAR;
+    const isDown = peers.some((peer) => (server.links.get(peer)!.down & 1) !== 0);
+    const evidence = `probes to and from ${peers.join(", ")} ${isDown ? "fail" : "are delayed"} ` +
+      `(${peers.length} of its ${own.size} probed links)`;
+    return { level, cause: "network", evidence, score: sum };
+  }
+
+  /** An excluded server keeps the blame for a link unless the other end is clearly worse, so the two do not take turns. */
+  #blame(node: NodeId): number {
+    return sumOf(this.#rounds.get(node)!) + (this.#isExcluded(node) ? SUSPECTED_ROUNDS : 0);
+  }
+}
+
+function sumOf(rounds: ReadonlyMap<NodeId, number>): number {
+  let sum = 0;
+  for (const count of rounds.values()) sum += count;
+  return sum;
+}
+
+/** Both ends must have seen delays: a busy shard delays the probes that it receives, but not those that its server sends. */
+function slowRoundsOf(out: Link, back: Link): number {
+  const recent = 2 ** DOWN_ROUNDS - 1;
+  if (out.slow === 0 || back.slow === 0) return 0;
+  if ((out.down & back.down & recent) === recent) return WINDOW_ROUNDS;
+  const agreed = PEER_FACTOR * Math.min(countOf(out.slow), countOf(back.slow));
+  return Math.min(agreed, countOf(out.slow | back.slow));
+}

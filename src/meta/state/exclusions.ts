@@ -1,0 +1,45 @@
+// What the meta leader remembers about degraded servers besides the stored lists. servers/exclusion.ts changes it.
+
+import type { NodeId } from "../../base/ids.ts";
+import type { Degradation } from "../../schema/messages/health_rpc.ts";
+import { DegradationDetector } from "./degradation.ts";
+
+/** The automatic exclusions of one server. All times are monotonic ms. */
+export interface ExclusionRecord {
+  cause: Degradation["cause"];
+  evidence: string;
+  /** Exclusions that followed soon after a readmission. Each one doubles the recovery period. */
+  relapses: number;
+  /** Since when the excluded server has been healthy; Infinity if it is not. */
+  healthySince: number;
+  readmittedAt: number;
+  /** An operator readmitted the server, which overrides the evidence until then. */
+  trustedUntil: number;
+}
+
+/** An excluded server that should hand over its primaries. */
+export interface HandOverWatch {
+  /** Its number of primaries, and since when that has not fallen. */
+  primaries: number;
+  since: number;
+  /** Its heartbeats are refused until then, so that its lease expires. */
+  fencedUntil: number;
+}
+
+/** See the file comment. */
+export interface Exclusions {
+  readonly detector: DegradationDetector;
+  readonly records: Map<NodeId, ExclusionRecord>;
+  readonly handOvers: Map<NodeId, HandOverWatch>;
+  nextRoundAt: number;
+}
+
+/** The state of a new leader. */
+export function newExclusions(): Exclusions {
+  return {
+    detector: new DegradationDetector(),
+    records: new Map(),
+    handOvers: new Map(),
+    nextRoundAt: -Infinity,
+  };
+}

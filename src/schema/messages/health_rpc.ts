@@ -1,0 +1,63 @@
+// Measurements that reveal degraded servers, and the exclusion of such servers. docs/internals/meta.md, "Degraded servers".
+
+import { bool, bytes, choice, list, type Of, str, struct, u16, u32, u53 } from "../codec/field.ts";
+import { defineRpc } from "./rpc.ts";
+
+/** The most peers that one server probes. */
+export const PROBED_PEERS_MAX = 8;
+
+/** One replica server to another. Both directions carry more than one Ethernet frame, unlike a heartbeat. */
+export const Probe = defineRpc({
+  code: 240,
+  name: "probe",
+  access: "server",
+  request: { padding: bytes },
+  response: { incarnation: u53, padding: bytes },
+});
+
+/** What a replica server measured during one round. It is part of its heartbeats. */
+export const healthReport = struct({
+  /** Mean delay of its timers. */
+  lagMs: u32,
+  /** Mean duration of a sync in its log directory; 0 if writes do not wait for syncs. */
+  syncMs: u32,
+  /** CPU time of the process per shard, in percent of one core. */
+  cpuPercent: u32,
+  /** Its setting `min-replica-count`. */
+  minMembers: u16,
+  links: list(
+    struct({
+      node: str,
+      /** Mean round-trip time above the best one of this link. A failed probe counts as its timeout. */
+      delayMs: u32,
+      /** No probe succeeded. */
+      isDown: bool,
+    }),
+    PROBED_PEERS_MAX,
+  ),
+});
+export type HealthReport = Of<typeof healthReport>;
+
+/** What the meta leader asks a server to measure. */
+export const probeOrder = struct({ roundMs: u32, peers: list(str, PROBED_PEERS_MAX) });
+export type ProbeOrder = Of<typeof probeOrder>;
+
+/** The meta leader's assessment of a server that is suspected or excluded. */
+export const degradation = struct({
+  state: choice("suspected", "excluded"),
+  cause: choice("disk", "cpu", "network", "operator", "unknown"),
+  /** The measurements behind the state, for people. */
+  evidence: str,
+  /** What the leader has done and will do next, for people. */
+  action: str,
+});
+export type Degradation = Of<typeof degradation>;
+
+/** Excludes a server until it is readmitted, or readmits one that an operator or the leader excluded. */
+export const ExcludeNode = defineRpc({
+  code: 385,
+  name: "exclude_node",
+  access: "admin",
+  request: { node: str, excluded: bool },
+  response: {},
+});
