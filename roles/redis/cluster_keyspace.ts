@@ -29,7 +29,13 @@ import { EPOCH_2016_SECONDS } from "../../src/schema/value_format.ts";
 import { type CommandCall, Refusal, WRONG_TYPE } from "../../src/redis/evaluator/command.ts";
 import { COMMANDS, keysNamedBy } from "../../src/redis/evaluator/command_table.ts";
 import { isEventRow } from "../../src/redis/evaluator/events/event_format.ts";
-import { decodeHead, encodeHead, hashKeyFor, keyFrom } from "../../src/redis/evaluator/heads.ts";
+import {
+  decodeHead,
+  encodeHead,
+  hasExpired,
+  hashKeyFor,
+  keyFrom,
+} from "../../src/redis/evaluator/heads.ts";
 import type { KeyTransfer } from "../../src/redis/evaluator/keys.ts";
 import { array, bytes, NIL, OK, refusal, type Reply } from "../../src/redis/evaluator/reply.ts";
 import { BEHIND_MEMBERS, slotHeads } from "./slot_keys.ts";
@@ -121,7 +127,7 @@ function partitionOf({ tableId, partitionCount }: RouteMap, hashKey: Uint8Array)
 function rowReply({ name }: CommandCall, stored: Uint8Array | undefined, readAt: number): Reply {
   const head = stored && decodeHead(stored, 0);
   if (typeof head === "string") return refusal(`ERR the value cannot be read: ${head}`);
-  const isLive = head !== undefined && (head.expireMs === 0 || head.expireMs > readAt);
+  const isLive = head !== undefined && !hasExpired(head, readAt);
   const reply = isLive && head.type === "string" ? bytes(head.value) : NIL;
   if (name === "mget") return array([reply]);
   return isLive && head.type !== "string" ? refusal(WRONG_TYPE) : reply;

@@ -15,6 +15,7 @@ import {
 import { decodeEvents, isEventRow } from "../../src/redis/evaluator/events/event_format.ts";
 import {
   decodeHead,
+  hasExpired,
   hashKeyFor,
   type Head,
   keyFrom,
@@ -42,7 +43,7 @@ function headEvents(change: RowChange, isRecorded: boolean): readonly string[] {
   const atMs = Number(timestampOf(change) / 1000n);
   const hadExpired = old === undefined
     ? change.kind === "put" && change.replacesExpired === true
-    : change.kind === "expired" || (old.expireMs !== 0 && old.expireMs <= atMs);
+    : change.kind === "expired" || hasExpired(old, atMs);
   const events = hadExpired ? ["expired"] : [];
   if (isRecorded) return events;
   const existed = old !== undefined && !hadExpired;

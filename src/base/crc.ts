@@ -58,11 +58,11 @@ function tables64(polyHigh: number, polyLow: number): Tables64 {
 const { high: TABLE_HIGH, low: TABLE_LOW } = tables64(0x9a6c9329, 0xac4bc9b5);
 const REDIS = tables64(0x95ac9329, 0xac4bc9b5);
 
-/** The checksum that Redis puts behind what DUMP gives (Jones' polynomial, from 0 and without an end), unsigned. */
-export function redisCrc64(bytes: Uint8Array): bigint {
+/** The checksum that Redis puts behind what DUMP gives (Jones' polynomial, from 0 and without an end), unsigned. `before` is that of the preceding bytes. */
+export function redisCrc64(bytes: Uint8Array, before = 0n): bigint {
   const { high: tableHigh, low: tableLow } = REDIS;
-  let high = 0;
-  let low = 0;
+  let high = Number(before >> 32n);
+  let low = Number(BigInt.asUintN(32, before));
   for (let i = 0; i < bytes.length; i++) {
     const index = (low ^ bytes[i]!) & 0xff;
     low = (((low >>> 8) | (high << 24)) ^ tableLow[index]!) >>> 0;

@@ -19,6 +19,7 @@ import { DUMP_COMMANDS } from "./dump/dump.ts";
 import { eventsOf } from "./events/command_events.ts";
 import { recordsEvents, withEvents } from "./events/recorder.ts";
 import { RESTORE_ROWS } from "./dump/staged_restore.ts";
+import { FIELD_TTL_COMMANDS } from "./field_ttls.ts";
 import { functionCommands } from "./scripts/functions.ts";
 import { GEO_COMMANDS } from "./geo/geo.ts";
 import { HASH_COMMANDS } from "./hashes.ts";
@@ -32,6 +33,7 @@ import { SORT_COMMANDS } from "./sort.ts";
 import { STREAM_INFO } from "./streams/info.ts";
 import { PENDING_COMMANDS } from "./streams/pending.ts";
 import { STREAM_READS } from "./streams/reads.ts";
+import { REFERENCE_COMMANDS } from "./streams/references.ts";
 import { STREAM_COMMANDS } from "./streams/streams.ts";
 import { COMMON_TEXT_COMMANDS } from "./strings/common_text.ts";
 import { HYPERLOGLOG_COMMANDS } from "./strings/hyperloglog.ts";
@@ -49,6 +51,7 @@ export const COMMANDS: ReadonlyMap<string, Command> = new Map(
     STRING_COMMANDS,
     KEY_COMMANDS,
     HASH_COMMANDS,
+    FIELD_TTL_COMMANDS,
     SET_COMMANDS,
     SORTED_SET_COMMANDS,
     LIST_COMMANDS,
@@ -63,6 +66,7 @@ export const COMMANDS: ReadonlyMap<string, Command> = new Map(
     STREAM_COMMANDS,
     STREAM_READS,
     PENDING_COMMANDS,
+    REFERENCE_COMMANDS,
     STREAM_INFO,
     scriptCommands(SCRIPTABLE),
     functionCommands(SCRIPTABLE),

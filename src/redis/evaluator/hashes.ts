@@ -10,32 +10,30 @@ import {
   type Row,
   type Scene,
 } from "./command.ts";
-import {
-  Collection,
-  countMembers,
-  memberReply,
-  randomMembers,
-  removeMembers,
-  scanMembers,
-} from "./members.ts";
+import { HashWriter } from "./hash_writer.ts";
+import { Collection, countMembers, memberReply, randomMembers, scanMembers } from "./members.ts";
 import { decimalSum, int64Arg, isInt64, readDouble, readInt64 } from "./numbers.ts";
 import { array, bytes, integer, OK, type Reply } from "./reply.ts";
-import { held, StructureKey } from "./structure_key.ts";
+import { held } from "./structure_key.ts";
 
 const hashOf = (scene: Scene, name: Uint8Array): Collection => new Collection(scene, name, "hash");
 
 /** @returns How many of the fields are new */
-function put(scene: Scene, name: Uint8Array, pairs: Args): number {
-  const key = new StructureKey(scene, name);
-  const head = key.collectionToFill("hash");
+function put(scene: Scene, name: Uint8Array, pairs: Args, expireMs: 0 | "keep" = 0): number {
+  const hash = HashWriter.of(scene, name);
   let added = 0;
   for (let i = 0; i < pairs.length; i += 2) {
-    const [field, value] = [pairs[i]!, pairs[i + 1]!];
-    if (key.getMember(head.generation, "field", field) === undefined) added++;
-    key.putMember(head.generation, "field", field, value);
+    if (hash.set(pairs[i]!, pairs[i + 1]!, expireMs)) added++;
   }
-  key.put({ ...head, members: head.members + added });
+  hash.save();
   return added;
+}
+
+function remove(scene: Scene, [name, ...fields]: Args): Reply {
+  const hash = HashWriter.of(scene, name!);
+  const removed = fields.filter((field) => hash.remove(field) !== undefined).length;
+  hash.save();
+  return integer(removed);
 }
 
 function set(name: string, answer: (added: number) => Reply): Command["evaluate"] {
@@ -56,7 +54,7 @@ function incrementBy(scene: Scene, [name, field, increment]: Args): Reply {
   const old = value === undefined ? 0n : readInt64(value);
   if (old === undefined) throw new Refusal("ERR hash value is not an integer");
   if (!isInt64(old + amount)) throw new Refusal("ERR increment or decrement would overflow");
-  put(scene, name!, [field!, utf8(String(old + amount))]);
+  put(scene, name!, [field!, utf8(String(old + amount))], "keep");
   return integer(old + amount);
 }
 
@@ -69,7 +67,7 @@ function incrementByDecimal(scene: Scene, [name, field, increment]: Args): Reply
   decimalSum(utf8("0"), increment!);
   const old = hashOf(scene, name!).get(field!) ?? utf8("0");
   const sum = utf8(decimalSum(old, increment!, "ERR hash value is not a float"));
-  put(scene, name!, [field!, sum]);
+  put(scene, name!, [field!, sum], "keep");
   return bytes(sum);
 }
 
@@ -94,7 +92,7 @@ export const HASH_COMMANDS: readonly Command[] = [
   command("hset", -4, "write denyoom fast", set("hset", integer)),
   command("hmset", -4, "write denyoom fast", set("hmset", () => OK)),
   command("hsetnx", 4, "write denyoom fast", setNew),
-  command("hdel", -3, "write fast", removeMembers("hash")),
+  command("hdel", -3, "write fast", remove),
   command("hincrby", 4, "write denyoom fast", incrementBy),
   command("hincrbyfloat", 4, "write denyoom fast", incrementByDecimal),
   command("hrandfield", -2, "read", randomMembers("hash", { option: "WITHVALUES", of: pairOf })),

@@ -15,6 +15,9 @@ const VERSION = 0;
 
 const STRING_HEAD_BYTES = 11;
 const COLLECTION_HEAD_BYTES = 23;
+/** A hash has this version while it has field TTLs, so that servers without them refuse it and keep its rows. */
+const FIELD_TTL_VERSION = 1;
+const FIELD_TTL_HEAD_BYTES = 51;
 const LIST_HEAD_BYTES = 35;
 const STREAM_HEAD_BYTES = 63;
 /** Mark, generation and kind, in front of every member's sort key. */
@@ -49,7 +52,18 @@ export interface StringHead extends Life {
 export interface CollectionHead extends Life {
   readonly type: CollectionType;
   readonly generation: bigint;
+  /** Includes expired hash fields that have not been removed yet. */
   readonly members: number;
+  readonly fieldTtls?: FieldTtls;
+}
+
+/** A summary of the fields of a hash that have a TTL. Times are Unix ms. */
+export interface FieldTtls {
+  readonly count: number;
+  /** No field expires earlier. */
+  readonly firstMs: number;
+  /** The latest expiry time. */
+  readonly lastMs: number;
 }
 
 /** Elements have the positions `first` up to `next`, exclusive. */
@@ -82,6 +96,19 @@ export interface GroupName {
 
 export type Head = StringHead | CollectionHead | ListHead | StreamHead;
 
+/** When a key stops existing, in Unix ms; 0 = never. A hash also does when its last field expires. */
+export function effectiveExpiryMs(head: Head): number {
+  const { expireMs } = head;
+  const ttls = head.type === "hash" ? head.fieldTtls : undefined;
+  if (ttls === undefined || ttls.count < (head as CollectionHead).members) return expireMs;
+  return Math.min(expireMs || Infinity, ttls.lastMs);
+}
+
+export function hasExpired(head: Head, nowMs: number): boolean {
+  const expireMs = effectiveExpiryMs(head);
+  return expireMs !== 0 && expireMs <= nowMs;
+}
+
 /** The expiry time of a head while RESTORE stores its members (dump/staged_restore.ts). It has always passed. */
 export const STAGING_EXPIRE_MS = 1;
 
@@ -105,6 +132,7 @@ export function decodeHead(stored: Uint8Array, expireTs: number): Head | string 
   if (letter === LIST && (stored[2] === STREAM_VERSION || stored[2] === GROUPED_VERSION)) {
     return decodeStream(stored);
   }
+  if (collection === "hash" && stored[2] === FIELD_TTL_VERSION) return decodeHash(stored);
   if (stored.length > 2 && stored[2] !== VERSION) {
     return `its format is version ${stored[2]}, which a later version of the servers wrote`;
   }
@@ -125,6 +153,45 @@ export function decodeHead(stored: Uint8Array, expireTs: number): Head | string 
   }
   const [first, next] = [getBigU64BE(stored, 19), getBigU64BE(stored, 27)];
   return { type: "list", expireMs, generation, first, next };
+}
+
+function decodeHash(stored: Uint8Array): CollectionHead | string {
+  if (stored.length !== FIELD_TTL_HEAD_BYTES) {
+    return "its first row has the wrong length for a hash";
+  }
+  return {
+    type: "hash",
+    expireMs: timeFrom(stored, 23),
+    generation: getBigU64BE(stored, 11),
+    members: getU32BE(stored, 19),
+    fieldTtls: {
+      count: getU32BE(stored, 31),
+      firstMs: timeFrom(stored, 35),
+      lastMs: timeFrom(stored, 43),
+    },
+  };
+}
+
+/** The effective expiry time stands where every head has its expiry time, so {@link headExpiryMs} needs no special case. */
+function encodeHash(head: CollectionHead, { count, firstMs, lastMs }: FieldTtls): Uint8Array {
+  const stored = marked(LETTERS.hash, FIELD_TTL_HEAD_BYTES, effectiveExpiryMs(head));
+  stored[2] = FIELD_TTL_VERSION;
+  putBigU64BE(stored, 11, head.generation);
+  putU32BE(stored, 19, head.members);
+  stored.set(timeBytes(head.expireMs), 23);
+  putU32BE(stored, 31, count);
+  stored.set(timeBytes(firstMs), 35);
+  stored.set(timeBytes(lastMs), 43);
+  return stored;
+}
+
+/** Unix ms as 8 bytes that sort by time. */
+export function timeBytes(ms: number): Uint8Array {
+  return positionBytes(BigInt(ms));
+}
+
+export function timeFrom(bytes: Uint8Array, at = 0): number {
+  return getU32BE(bytes, at) * 2 ** 32 + getU32BE(bytes, at + 4);
 }
 
 function decodeStream(stored: Uint8Array): StreamHead | string {
@@ -209,6 +276,7 @@ export function encodeHead(head: Head, hasPlainExpiry = false): Uint8Array {
     return stored;
   }
   if (head.type === "stream") return encodeStream(head);
+  if (head.type === "hash" && head.fieldTtls) return encodeHash(head, head.fieldTtls);
   const isList = head.type === "list";
   const stored = isList
     ? marked(LIST, LIST_HEAD_BYTES, expireMs)
@@ -254,6 +322,8 @@ export function rowExpiryOf(expireMs: number): number {
 /** What a member row is for. */
 export type MemberKind =
   | "field"
+  | "expiry"
+  | "deadline"
   | "member"
   | "score"
   | "element"
@@ -264,6 +334,8 @@ export type MemberKind =
   | "owned";
 const KINDS: Readonly<Record<MemberKind, number>> = {
   field: 0x66,
+  expiry: 0x78,
+  deadline: 0x64,
   member: 0x6d,
   score: 0x73,
   element: 0x69,
@@ -305,6 +377,11 @@ export function isGroupRow(sortKey: Uint8Array): boolean {
 /** Whether a row is that of a consumer of a stream. */
 export function isConsumerRow(sortKey: Uint8Array): boolean {
   return sortKey[0] === MARK && sortKey[9] === KINDS.consumer;
+}
+
+/** Whether a row holds the expiry time of a hash field. */
+export function isExpiryRow(sortKey: Uint8Array): boolean {
+  return sortKey[0] === MARK && sortKey[9] === KINDS.expiry;
 }
 
 /** Where all members of a kind end. */

@@ -118,7 +118,8 @@ function copyTo(scene: Scene, from: StructureKey, head: Head, to: StructureKey):
   if (head.type === "string") return to.put(head);
   checkRows(sizeOf(head));
   const generation = scene.nextGeneration();
-  for (const kind of MEMBER_KINDS[head.type]) {
+  const ttlKinds = "fieldTtls" in head ? ["expiry", "deadline"] as const : [];
+  for (const kind of [...MEMBER_KINDS[head.type], ...ttlKinds]) {
     for (const { sortKey, value } of from.members(head.generation, kind)) {
       to.putMember(generation, kind, restOf(sortKey), value);
     }

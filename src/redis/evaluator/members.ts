@@ -1,7 +1,7 @@
 // What hashes, sets and sorted sets have in common: a row for each member, which is looked up, removed, scanned page by page,
 // or drawn at random.
 
-import { compareBytes, concatBytes, EMPTY, fromUtf8, utf8 } from "../../base/bytes.ts";
+import { compareBytes, concatBytes, EMPTY, fromUtf8, latin, utf8 } from "../../base/bytes.ts";
 import {
   type Args,
   type Command,
@@ -19,6 +19,8 @@ import {
   type CollectionType,
   type MemberKind,
   restOf,
+  timeBytes,
+  timeFrom,
 } from "./heads.ts";
 import { intArg } from "./numbers.ts";
 import { array, bytes, integer, NIL, type Reply, textReply } from "./reply.ts";
@@ -39,6 +41,8 @@ const PAGE_MAX = 10_000;
 /** In front of the name of a member in the place where a scan goes on. */
 const PLACE_MARK = 0x3e;
 const MARK = new Uint8Array([PLACE_MARK]);
+/** HLEN subtracts at most this many expired fields. In Redis, too, it includes those that have not been removed yet. */
+const COUNTED_MAX = 100_000;
 const START = utf8("0");
 
 /** A hash, a set or a sorted set as a command finds it. */
@@ -48,27 +52,58 @@ export class Collection {
   readonly head: CollectionHead | undefined;
   /** The kind of the rows that are sorted by the names of members. */
   readonly kind: MemberKind;
+  readonly #nowMs: number;
+  /** Whether hash fields may have expired without having been removed. */
+  readonly #mayHaveExpired: boolean;
 
   /** @throws {Refusal} If the key has another type */
   constructor(scene: Scene, name: Uint8Array, type: CollectionType) {
     this.key = new StructureKey(scene, name);
     this.head = this.key.of(type);
     this.kind = type === "hash" ? "field" : "member";
+    this.#nowMs = scene.nowMs;
+    this.#mayHaveExpired = (this.head?.fieldTtls?.firstMs ?? Infinity) <= scene.nowMs;
   }
 
   get size(): number {
-    return this.head?.members ?? 0;
+    if (!this.#mayHaveExpired) return this.head?.members ?? 0;
+    const { generation, members, fieldTtls } = this.head!;
+    const { count, firstMs, lastMs } = fieldTtls!;
+    if (lastMs <= this.#nowMs) return members - count;
+    const range = { from: timeBytes(firstMs), to: timeBytes(this.#nowMs + 1), count: COUNTED_MAX };
+    return members - this.key.members(generation, "deadline", range).length;
   }
 
   get(member: Uint8Array): Uint8Array | undefined {
-    return this.head && this.key.getMember(this.head.generation, this.kind, member);
+    const value = this.head && this.key.getMember(this.head.generation, this.kind, member);
+    if (value === undefined || !this.#mayHaveExpired) return value;
+    const time = this.key.getMember(this.head!.generation, "expiry", member);
+    return time !== undefined && timeFrom(time) <= this.#nowMs ? undefined : value;
   }
 
   rows(): readonly Row[] {
-    return this.head === undefined ? [] : this.key.allMembers(this.head, this.kind);
+    return this.head === undefined ? [] : this.unexpired(this.key.allMembers(this.head, this.kind));
   }
 
-  /** Removes members of a hash or a set. @returns How many of them existed */
+  /** The expiry times of consecutive fields of a hash, in Unix ms; 0 = never. */
+  expiries(rows: readonly Row[]): readonly number[] {
+    if (rows.length === 0) return [];
+    const range = { from: restOf(rows[0]!.sortKey), to: behind(restOf(rows.at(-1)!.sortKey)) };
+    const times = new Map(
+      this.key.members(this.head!.generation, "expiry", range)
+        .map(({ sortKey, value }) => [latin(restOf(sortKey)), timeFrom(value)]),
+    );
+    return rows.map(({ sortKey }) => times.get(latin(restOf(sortKey))) ?? 0);
+  }
+
+  /** Consecutive members without the hash fields that have expired. */
+  unexpired(rows: readonly Row[]): readonly Row[] {
+    if (!this.#mayHaveExpired) return rows;
+    const times = this.expiries(rows);
+    return rows.filter((_, i) => times[i] === 0 || times[i]! > this.#nowMs);
+  }
+
+  /** Removes members of a set. @returns How many of them existed */
   remove(members: Args): number {
     const { key, head } = this;
     if (head === undefined) return 0;
@@ -93,8 +128,8 @@ export function countMembers(type: CollectionType): Command["evaluate"] {
   return (scene, [name]) => integer(new Collection(scene, name!, type).size);
 }
 
-/** HDEL and SREM. */
-export function removeMembers(type: "hash" | "set"): Command["evaluate"] {
+/** SREM. */
+export function removeMembers(type: "set"): Command["evaluate"] {
   return (scene, [name, ...members]) => integer(new Collection(scene, name!, type).remove(members));
 }
 
@@ -140,7 +175,8 @@ export function scanMembers(
   itemsOf: (row: Row) => readonly Reply[],
 ): Command["evaluate"] {
   return (scene, [name, place, ...options]) => {
-    const { key, head, kind } = new Collection(scene, name!, type);
+    const collection = new Collection(scene, name!, type);
+    const { key, head, kind } = collection;
     const { count, fits } = scanOptionsOf(options);
     const isStart = place![0] !== PLACE_MARK;
     if (isStart && !/^\d{1,20}$/.test(fromUtf8(place!))) {
@@ -157,7 +193,7 @@ export function scanMembers(
     }
     const { rows, goesOn } = page;
     const next = goesOn ? concatBytes([MARK, restOf(rows.at(-1)!.sortKey)]) : START;
-    const found = rows.filter(({ sortKey }) => fits(restOf(sortKey)));
+    const found = collection.unexpired(rows).filter(({ sortKey }) => fits(restOf(sortKey)));
     return array([bytes(next), array(found.flatMap(itemsOf))]);
   };
 }
@@ -194,16 +230,20 @@ const NEIGHBOURS = 256;
 const ALPHABET_BYTES = 64;
 
 /** Members to draw from. */
-function candidates(scene: Scene, { key, head, kind }: Collection, count: number): readonly Row[] {
+function candidates(scene: Scene, all: Collection, count: number): readonly Row[] {
+  const { key, head, kind } = all;
   const { generation, members } = head!;
-  if (members <= DRAWN_FROM_MAX || count >= members) return key.members(generation, kind);
+  if (members <= DRAWN_FROM_MAX || count >= members) {
+    return all.unexpired(key.members(generation, kind));
+  }
   const [first] = key.members(generation, kind, { count: 1 });
   const [last] = key.members(generation, kind, { count: 1, reverse: true });
   const from = between(scene, restOf(first!.sortKey), restOf(last!.sortKey));
   const wanted = Math.max(NEIGHBOURS, count);
   const rows = key.members(generation, kind, { from, count: wanted });
-  if (rows.length === wanted) return rows;
-  return [...rows, ...key.members(generation, kind, { count: wanted - rows.length })];
+  const rest = key.members(generation, kind, { count: wanted - rows.length });
+  const found = [...all.unexpired(rows), ...all.unexpired(rest)];
+  return found.length >= count ? found : all.rows();
 }
 
 /** A name between two others, of bytes such as theirs. */

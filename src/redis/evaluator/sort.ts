@@ -14,6 +14,7 @@ import {
 } from "./command.ts";
 import { restOf } from "./heads.ts";
 import { allElements, makeList } from "./lists.ts";
+import { Collection } from "./members.ts";
 import { intArg, readDouble } from "./numbers.ts";
 import { array, bytes, integer, type Reply } from "./reply.ts";
 import { ofScoreRow } from "./sorted_ranges.ts";
@@ -112,11 +113,11 @@ function lookUp(scene: Scene, pattern: Uint8Array, element: Uint8Array): Uint8Ar
     i > star && byte === DASH && pattern[i + 1] === ARROW_HEAD && i + 2 < pattern.length
   );
   const rest = pattern.subarray(star + 1, arrow < 0 ? undefined : arrow);
-  const key = new StructureKey(scene, concatBytes([pattern.subarray(0, star), element, rest]));
-  const head = key.head();
+  const name = concatBytes([pattern.subarray(0, star), element, rest]);
+  const head = new StructureKey(scene, name).head();
   if (arrow < 0) return head?.type === "string" ? head.value : undefined;
   if (head?.type !== "hash") return undefined;
-  return key.getMember(head.generation, "field", pattern.subarray(arrow + 2));
+  return new Collection(scene, name, "hash").get(pattern.subarray(arrow + 2));
 }
 
 /** An element, and what it is sorted by. */

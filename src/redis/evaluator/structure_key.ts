@@ -18,7 +18,9 @@ import {
   type CollectionHead,
   type CollectionType,
   decodeHead,
+  effectiveExpiryMs,
   encodeHead,
+  hasExpired,
   hashKeyFor,
   type Head,
   kindEnd,
@@ -82,7 +84,7 @@ export class StructureKey {
     this.#scene.pay(row.value.length / BYTES_PER_STEP);
     const head = decodeHead(row.value, row.expireTs);
     if (typeof head === "string") throw new Refusal(`ERR the value cannot be read: ${head}`);
-    return head.expireMs !== 0 && head.expireMs <= this.#scene.nowMs ? undefined : head;
+    return hasExpired(head, this.#scene.nowMs) ? undefined : head;
   }
 
   /** The head, if the key has this type. @throws {Refusal} If it is of another type */
@@ -125,13 +127,11 @@ export class StructureKey {
     const isEmpty = head.type === "list"
       ? head.first === head.next
       : "members" in head && head.members === 0;
-    if (isEmpty || (head.expireMs !== 0 && head.expireMs <= this.#scene.nowMs)) {
-      return this.remove();
-    }
+    if (isEmpty || hasExpired(head, this.#scene.nowMs)) return this.remove();
     if (head.type === "string") this.checkLength(head.value.length);
     const stored = encodeHead(head, this.#scene.rules.hasPlainExpiry);
     this.#scene.pay(stored.length / BYTES_PER_STEP);
-    this.#view.put(EMPTY, stored, rowExpiryOf(head.expireMs));
+    this.#view.put(EMPTY, stored, rowExpiryOf(effectiveExpiryMs(head)));
   }
 
   /** Stores a string. @param expireMs Absent if it expires as a new key does */

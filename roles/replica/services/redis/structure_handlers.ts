@@ -31,7 +31,7 @@ import {
   userDataOf,
 } from "../../../../src/schema/value_format.ts";
 import { type Evaluate, TOGETHER_MAX } from "../../../../src/redis/evaluator/command.ts";
-import { decodeHead } from "../../../../src/redis/evaluator/heads.ts";
+import { decodeHead, hasExpired } from "../../../../src/redis/evaluator/heads.ts";
 import { KeptTexts } from "../../../../src/redis/evaluator/scripts/texts.ts";
 import { expiryMsOf } from "../../../../storage/rows/expiring_rows.ts";
 import {
@@ -295,7 +295,7 @@ class StructureDesk {
 function lives(stored: Uint8Array | undefined, wallMs: number): boolean {
   if (stored === undefined || isExpired(stored, secondsSince2016(wallMs))) return false;
   const head = decodeHead(userDataOf(stored), expireTsOf(stored));
-  return typeof head === "string" || head.expireMs === 0 || head.expireMs > wallMs;
+  return typeof head === "string" || !hasExpired(head, wallMs);
 }
 
 const generation = { newest: 0n };

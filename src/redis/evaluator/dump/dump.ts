@@ -20,6 +20,8 @@ import {
   type StreamHead,
 } from "../heads.ts";
 import { allElements, makeList } from "../lists.ts";
+import { HashWriter } from "../hash_writer.ts";
+import { Collection } from "../members.ts";
 import { intArg } from "../numbers.ts";
 import { bytes, NIL, OK, type Reply } from "../reply.ts";
 import { ofMemberRow } from "../sorted_ranges.ts";
@@ -29,13 +31,15 @@ import type { StreamContent } from "./stream_payload.ts";
 import { decodeFields, encodeFields, NAME_MAX, rowName } from "../streams/entries.ts";
 import { Group } from "../streams/groups.ts";
 
-function contentOf(scene: Scene, key: StructureKey, head: Head): Content {
+function contentOf(scene: Scene, name: Uint8Array, key: StructureKey, head: Head): Content {
   switch (head.type) {
     case "string":
       return head;
     case "hash": {
-      const rows = key.allMembers(head, "field");
-      return { type: "hash", items: rows.flatMap((row) => [restOf(row.sortKey), row.value]) };
+      const hash = new Collection(scene, name, "hash");
+      const rows = hash.rows();
+      const items = rows.flatMap((row) => [restOf(row.sortKey), row.value]);
+      return { type: "hash", items, ...head.fieldTtls && { expiries: hash.expiries(rows) } };
     }
     case "set": {
       const rows = key.allMembers(head, "member");
@@ -53,7 +57,7 @@ function contentOf(scene: Scene, key: StructureKey, head: Head): Content {
 function dump(scene: Scene, [name]: Args): Reply {
   const key = new StructureKey(scene, name!);
   const head = key.head();
-  return head === undefined ? NIL : bytes(encodePayload(contentOf(scene, key, head)));
+  return head === undefined ? NIL : bytes(encodePayload(contentOf(scene, name!, key, head)));
 }
 
 function boundedArg(arg: Uint8Array, max: number, problem: string): number {
@@ -114,29 +118,39 @@ export function fill(
 ): void {
   if (content.type === "stream") return fillStream(scene, key, content, expireMs);
   if (content.type === "list") return makeList(key, content.items, expireMs);
+  if (content.type === "hash") return fillHash(scene, key, content, expireMs);
   const head = key.collectionToFill(content.type);
   const { generation } = head;
   let members = 0;
-  const put = (kind: "field" | "member", member: Uint8Array, value: Uint8Array) => {
-    if (key.getMember(generation, kind, member) !== undefined) {
+  const put = (member: Uint8Array, value: Uint8Array) => {
+    if (key.getMember(generation, "member", member) !== undefined) {
       throw new Refusal("ERR Bad data format");
     }
-    key.putMember(generation, kind, member, value);
+    key.putMember(generation, "member", member, value);
     members++;
   };
   if (content.type === "zset") {
     for (const { member, score } of content.items) {
-      put("member", member, scoreBytes(score));
+      put(member, scoreBytes(score));
       key.putMember(generation, "score", scoreIndex(score, member), EMPTY);
     }
-  } else if (content.type === "set") {
-    for (const member of content.items) put("member", member, EMPTY);
-  } else {
-    for (let i = 0; i < content.items.length; i += 2) {
-      put("field", content.items[i]!, content.items[i + 1]!);
-    }
-  }
+  } else for (const member of content.items) put(member, EMPTY);
   key.put({ ...head, members, expireMs });
+}
+
+function fillHash(
+  scene: Scene,
+  key: StructureKey,
+  { items, expiries }: Extract<Content, { type: "hash" }>,
+  expireMs: number,
+): void {
+  const hash = new HashWriter(scene, key);
+  for (let i = 0; i < items.length; i += 2) {
+    const fieldMs = expiries?.[i / 2] ?? 0;
+    if (fieldMs !== 0 && fieldMs <= scene.nowMs) continue;
+    if (!hash.set(items[i]!, items[i + 1]!, fieldMs)) throw new Refusal("ERR Bad data format");
+  }
+  hash.save(expireMs);
 }
 
 function streamContentOf(scene: Scene, key: StructureKey, head: StreamHead): StreamContent {

@@ -24,13 +24,30 @@ const LZF = 3;
 /** See the file comment. */
 export class DumpReader {
   at = 0;
-  readonly #bytes: Uint8Array;
-  readonly #view: DataView;
+  #bytes: Uint8Array;
+  #view: DataView;
   #expanded = 0;
 
   constructor(bytes: Uint8Array) {
     this.#bytes = bytes;
     this.#view = new DataView(bytes.buffer, bytes.byteOffset, bytes.length);
+  }
+
+  /** For subclasses that read a file: continues at the start of other bytes. */
+  protected refill(bytes: Uint8Array): void {
+    this.#bytes = bytes;
+    this.#view = new DataView(bytes.buffer, bytes.byteOffset, bytes.length);
+    this.at = 0;
+  }
+
+  /** Checks the number of elements of a value. @returns The same number @throws {Refusal} */
+  few(count: number): number {
+    return fewElements(count);
+  }
+
+  /** Decodes the next string, which holds packed elements. */
+  packed(decode: (packed: Uint8Array) => Uint8Array[]): Uint8Array[] {
+    return decode(this.string());
   }
 
   get left(): number {
@@ -55,7 +72,8 @@ export class DumpReader {
   }
 
   byte(): number {
-    return this.#view.getUint8(this.skip(1));
+    const at = this.skip(1);
+    return this.#bytes[at]!;
   }
 
   /** Without a sign, the last byte first. @param size Bytes, at most 6 */
@@ -74,14 +92,18 @@ export class DumpReader {
 
   /** With a sign, the last byte first. */
   int(size: number): number | bigint {
-    if (size === 8) return this.#view.getBigInt64(this.skip(8), true);
+    if (size === 8) {
+      const at = this.skip(8);
+      return this.#view.getBigInt64(at, true);
+    }
     const value = this.uint(size);
     const span = 2 ** (8 * size);
     return value < span / 2 ? value : value - span;
   }
 
   double(): number {
-    return this.#view.getFloat64(this.skip(8), true);
+    const at = this.skip(8);
+    return this.#view.getFloat64(at, true);
   }
 
   /** How many elements follow. */
@@ -93,8 +115,10 @@ export class DumpReader {
 
   /** A length that may have all 64 bits. */
   bigCount(): bigint {
-    if (this.#bytes[this.at] !== 0x81) return BigInt(this.count());
-    return this.#view.getBigUint64(this.skip(9) + 1);
+    const first = this.byte();
+    if (first !== 0x81) return BigInt(this.#length(first));
+    const at = this.skip(8);
+    return this.#view.getBigUint64(at);
   }
 
   #length(first: number): number {
@@ -108,14 +132,20 @@ export class DumpReader {
 
   string(): Uint8Array {
     const first = this.byte();
-    if (first >> 6 !== SPECIAL) return this.bytes(this.#length(first));
+    if (first >> 6 !== SPECIAL) return this.plain(this.#length(first));
     const how = first & 0x3f;
     if (how !== LZF) {
       const size = INTEGER_BYTES[how];
       return size === undefined ? this.fail() : utf8(String(this.int(size)));
     }
-    const packed = this.count();
-    const length = this.count();
+    return this.compressed(this.count(), this.count());
+  }
+
+  protected plain(length: number): Uint8Array {
+    return this.bytes(length);
+  }
+
+  protected compressed(packed: number, length: number): Uint8Array {
     this.#expanded += length;
     if (this.#expanded > EXPANDED_BYTES_MAX) {
       throw new Refusal(`ERR the value has more than ${EXPANDED_BYTES_MAX} bytes`);

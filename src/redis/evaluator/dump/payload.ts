@@ -1,36 +1,27 @@
 // What DUMP gives and RESTORE takes: a value as Redis has it in its files, the version of that format, a checksum. Read are
-// all forms of Redis 2.6 to 7.2 for the types that are served here; written are those that every Redis since 4.0 reads,
-// and for streams that of Redis 7.0.
+// all forms of Redis 2.6 to 8.8 and Valkey 9.1 for the types that are served here (value_parts.ts); written are those that every
+// Redis since 4.0 reads, for streams that of Redis 7.0, and for hashes with field TTLs that of Redis 7.4.
 
 import { concatBytes } from "../../../base/bytes.ts";
 import { redisCrc64 } from "../../../base/crc.ts";
 import { Refusal } from "../command.ts";
-import { DumpReader, fewElements } from "./dump_reader.ts";
+import { DumpReader } from "./dump_reader.ts";
 import { int64Bytes, lengthBytes } from "./dump_writer.ts";
-import { readIntegers, readListpack, readZiplist, readZipmap, scoreIn } from "./packed_lists.ts";
-import { readStream, STREAM_VERSIONS, type StreamContent, streamParts } from "./stream_payload.ts";
+import { type StreamContent, streamParts } from "./stream_payload.ts";
+import { type PlainPart, readValue, type ValuePart } from "./value_parts.ts";
 
 /** A key's value without its end. */
-export type Content =
-  | StreamContent
-  | { readonly type: "string"; readonly value: Uint8Array }
-  /** Fields and values take turns. */
-  | { readonly type: "hash" | "set" | "list"; readonly items: readonly Uint8Array[] }
-  | {
-    readonly type: "zset";
-    readonly items: readonly { readonly member: Uint8Array; readonly score: number }[];
-  };
+export type Content = StreamContent | PlainPart;
 
 const VERSION = 8;
 /** Streams are written as Redis 7.0 does it. */
 const STREAM_VERSION = 10;
+const FIELD_TTL_VERSION = 12;
 const FOOTER_BYTES = 10;
 
 /** The byte in front of a value, for those that are written. */
 const WRITTEN = { string: 0, list: 1, set: 2, hash: 4, zset: 5, stream: 19 } as const;
-const MODULES = [6, 7];
-/** How a part of a list is stored. */
-const PLAIN_NODE = 1;
+const HASH_WITH_TTLS = 24;
 
 /** What stands in front of the version and the checksum. @throws {Refusal} If that is another one */
 function bodyOf(payload: Uint8Array): DumpReader {
@@ -45,90 +36,50 @@ function bodyOf(payload: Uint8Array): DumpReader {
 /** @throws {Refusal} With the words of Redis, if it is none, or of a type that is not served */
 export function decodePayload(payload: Uint8Array): Content {
   const reader = bodyOf(payload);
-  const content = contentOf(reader, reader.byte());
+  const version = payload[payload.length - FOOTER_BYTES]!;
+  const content = joined(reader, readValue(reader, reader.byte(), version));
   if (reader.left > 0 || ("items" in content && content.items.length === 0)) reader.fail();
-  if (content.type === "hash" && content.items.length % 2 !== 0) reader.fail();
   return content;
 }
 
-/** So many strings. */
-function strings(reader: DumpReader, count: number): Uint8Array[] {
-  const items: Uint8Array[] = [];
-  for (let i = fewElements(count); i > 0; i--) items.push(reader.string());
-  return items;
-}
-
-type Form = readonly ["hash" | "set" | "list", (reader: DumpReader) => Uint8Array[]];
-
-/** How hashes, sets and lists are read, by the byte in front of them. */
-const FORMS: Readonly<Record<number, Form>> = {
-  1: ["list", (reader) => strings(reader, reader.count())],
-  2: ["set", (reader) => strings(reader, reader.count())],
-  4: ["hash", (reader) => strings(reader, 2 * reader.count())],
-  9: ["hash", (reader) => readZipmap(reader.string())],
-  10: ["list", (reader) => readZiplist(reader.string())],
-  11: ["set", (reader) => readIntegers(reader.string())],
-  13: ["hash", (reader) => readZiplist(reader.string())],
-  14: ["list", (reader) => nodes(reader, () => readZiplist(reader.string()))],
-  16: ["hash", (reader) => readListpack(reader.string())],
-  18: ["list", (reader) => nodes(reader, () => node(reader))],
-  20: ["set", (reader) => readListpack(reader.string())],
-};
-
-function contentOf(reader: DumpReader, form: number): Content {
-  const streamVersion = STREAM_VERSIONS.get(form);
-  if (streamVersion !== undefined) return readStream(reader, streamVersion);
-  if (form === 0) return { type: "string", value: reader.string() };
-  const [type, read] = FORMS[form] ?? [];
-  return type === undefined ? sortedSet(reader, form) : { type, items: read!(reader) };
-}
-
-/** The parts of a list. */
-function nodes(reader: DumpReader, next: () => readonly Uint8Array[]): Uint8Array[] {
-  const items: Uint8Array[] = [];
-  for (let left = reader.count(); left > 0; left--) {
-    for (const item of next()) items.push(item);
-    fewElements(items.length);
+/** All parts of a value as one. */
+function joined(reader: DumpReader, parts: Iterable<ValuePart>): Content {
+  const all: unknown[] = [];
+  const expiries: number[] = [];
+  let type: Content["type"] | undefined;
+  for (const part of parts) {
+    if (part.type === "string") return part;
+    if (part.type === "stream") {
+      if (part.length !== all.length) reader.fail();
+      return { ...part, entries: all as StreamContent["entries"] };
+    }
+    for (const item of part.type === "entries" ? part.entries : part.items) all.push(item);
+    reader.few(all.length);
+    if (part.type === "hash") { for (const ms of part.expiries ?? []) expiries.push(ms); }
+    if (part.type !== "entries") type = part.type;
   }
-  return items;
+  return {
+    type: type ?? reader.fail(),
+    items: all,
+    ...expiries.length > 0 && { expiries },
+  } as Content;
 }
 
-function node(reader: DumpReader): readonly Uint8Array[] {
-  return reader.count() === PLAIN_NODE ? [reader.string()] : readListpack(reader.string());
-}
-
-function sortedSet(reader: DumpReader, form: number): Content {
-  if (form === 3 || form === 5) {
-    const items = Array.from({ length: fewElements(reader.count()) }, () => {
-      const member = reader.string();
-      const score = form === 5 ? reader.double() : textScore(reader);
-      return Number.isNaN(score) ? reader.fail() : { member, score };
-    });
-    return { type: "zset", items };
-  }
-  if (form !== 12 && form !== 17) throw notServed(form);
-  const flat = form === 12 ? readZiplist(reader.string()) : readListpack(reader.string());
-  if (flat.length % 2 !== 0) reader.fail();
-  const items = [];
-  for (let i = 0; i < flat.length; i += 2) {
-    items.push({ member: flat[i]!, score: scoreIn(reader, flat[i + 1]!) });
-  }
-  return { type: "zset", items };
-}
-
-/** Scores before Redis 4.0. */
-function textScore(reader: DumpReader): number {
-  const length = reader.byte();
-  if (length >= 0xfd) return [NaN, Infinity, -Infinity][length - 0xfd]!;
-  return scoreIn(reader, reader.bytes(length));
-}
-
-function notServed(form: number): Refusal {
-  const what = MODULES.includes(form) ? "a value of a module" : `of form ${form}`;
-  return new Refusal(`ERR the dumped value is ${what}, which is not supported`);
+/** A hash with field TTLs: the earliest expiry time, and before each field its distance from that plus 1, or 0 for none. */
+function encodeHash(items: readonly Uint8Array[], expiries: readonly number[]): Uint8Array {
+  const first = expiries.reduce((first, ms) => Math.min(first, ms || first), Infinity);
+  const fields = expiries.flatMap((ms, i) => [
+    lengthBytes(ms === 0 ? 0 : ms - first + 1),
+    ...items.slice(2 * i, 2 * i + 2).flatMap((text) => [lengthBytes(text.length), text]),
+  ]);
+  const head = [Uint8Array.of(HASH_WITH_TTLS), int64Bytes(first), lengthBytes(expiries.length)];
+  return closed(head.concat(fields), FIELD_TTL_VERSION);
 }
 
 export function encodePayload(content: Content): Uint8Array {
+  if (content.type === "hash" && content.expiries?.some((ms) => ms !== 0)) {
+    return encodeHash(content.items, content.expiries);
+  }
   const parts: Uint8Array[] = [Uint8Array.of(WRITTEN[content.type])];
   if (content.type === "stream") return closed(parts.concat(streamParts(content)), STREAM_VERSION);
   const push = (text: Uint8Array) => void parts.push(lengthBytes(text.length), text);

@@ -1,12 +1,12 @@
-// Streams in Redis's dump format. The versions of Redis 5.0 to 7.2 are read, and that of Redis 7.0 is written. Entries are stored in
+// Streams in Redis's dump format. The versions of Redis 5.0 to 8.8 are read, and that of Redis 7.0 is written. Entries are stored in
 // nodes: each is a listpack whose IDs are differences to the node's ID, and whose entries may omit the node's field names.
 
-import { compareBytes, concatBytes, latin } from "../../../base/bytes.ts";
+import { compareBytes, concatBytes, EMPTY, latin } from "../../../base/bytes.ts";
 import { entryNameBytes, entryNameFrom } from "../heads.ts";
 import { nameOf } from "../streams/entries.ts";
 import { type Consumer, type Delivery, UNKNOWN } from "../streams/groups.ts";
 import type { PackedEntry } from "../streams/nodes.ts";
-import { type DumpReader, fewElements } from "./dump_reader.ts";
+import type { DumpReader } from "./dump_reader.ts";
 import { int64Bytes, lengthBytes, listpackBytes, stringBytes } from "./dump_writer.ts";
 import { readListpack } from "./packed_lists.ts";
 
@@ -19,9 +19,13 @@ interface GroupContent {
   readonly pending: readonly (readonly [id: bigint, delivery: Delivery])[];
 }
 
-export interface StreamContent {
+/** What follows the entries of a stream. */
+export interface StreamTail {
   readonly type: "stream";
-  readonly entries: readonly PackedEntry[];
+  /** The number of entries. */
+  readonly length: number;
+  /** It had records of idempotent producers (XADD IDMP), which are not kept. */
+  readonly hadProducers: boolean;
   readonly last: bigint;
   readonly deleted: bigint;
   readonly added: bigint;
@@ -29,8 +33,21 @@ export interface StreamContent {
   readonly groups: readonly GroupContent[];
 }
 
+export interface StreamContent extends Omit<StreamTail, "length" | "hadProducers"> {
+  readonly entries: readonly PackedEntry[];
+}
+
+/** Consecutive entries of a stream. */
+export interface StreamEntries {
+  readonly type: "entries";
+  readonly entries: readonly PackedEntry[];
+}
+
 /** The version of the stream format by the type byte of a payload. */
-export const STREAM_VERSIONS: ReadonlyMap<number, number> = new Map([[15, 1], [19, 2], [21, 3]]);
+export const STREAM_VERSIONS: ReadonlyMap<number, number> = new Map([[15, 1], [19, 2], [21, 3], [
+  26,
+  4,
+], [27, 5]]);
 
 /** The flags of an entry. */
 const DELETED = 1;
@@ -45,12 +62,14 @@ function readTime(reader: DumpReader): number {
   return Math.max(0, Number(reader.int(8)));
 }
 
-/** Appends the entries of the next node that are not deleted. */
-function readNode(reader: DumpReader, entries: PackedEntry[]): void {
+/** The entries of the next node that are not deleted. @param after The ID of the entry before them */
+function readNode(reader: DumpReader, after: bigint): PackedEntry[] {
+  const entries: PackedEntry[] = [];
   const key = reader.string();
   if (key.length !== 16) reader.fail();
   const base = entryNameFrom(key);
-  const items = readListpack(reader.string());
+  const items = reader.packed(readListpack);
+  if (items.length === 0) return entries;
   let at = 0;
   const take = (count: number) =>
     count < 0 || at + count > items.length ? reader.fail() : items.slice(at, at += count);
@@ -72,9 +91,10 @@ function readNode(reader: DumpReader, entries: PackedEntry[]): void {
     // The number of items of this entry, for reading backwards.
     take(1);
     if ((flags & DELETED) !== 0) continue;
-    if (name <= (entries.at(-1)?.name ?? 0n)) reader.fail();
-    fewElements(entries.push({ name, fields }));
+    if (name <= (entries.at(-1)?.name ?? after)) reader.fail();
+    entries.push({ name, fields });
   }
+  return entries;
 }
 
 function readGroup(reader: DumpReader, version: number): GroupContent {
@@ -82,46 +102,81 @@ function readGroup(reader: DumpReader, version: number): GroupContent {
   const last = readId(reader);
   const read = version < 2 ? UNKNOWN : Number(BigInt.asIntN(64, reader.bigCount()));
   const unowned = new Map<bigint, Omit<Delivery, "consumer">>();
-  for (let left = fewElements(reader.count()); left > 0; left--) {
+  for (let left = reader.few(reader.count()); left > 0; left--) {
     const id = entryNameFrom(reader.bytes(16));
-    unowned.set(id, { atMs: readTime(reader), times: reader.count() });
+    const atMs = readTime(reader);
+    unowned.set(id, { atMs, times: Math.min(Number(reader.bigCount()), Number.MAX_SAFE_INTEGER) });
   }
   const consumers = new Map<string, Omit<Consumer, "pending">>();
   const pending: [bigint, Delivery][] = [];
-  for (let left = fewElements(reader.count()); left > 0; left--) {
+  const readOwned = (consumer: Uint8Array): number => {
+    const count = reader.count();
+    for (let left = count; left > 0; left--) {
+      const id = entryNameFrom(reader.bytes(16));
+      pending.push([id, { ...unowned.get(id) ?? reader.fail(), consumer }]);
+      unowned.delete(id);
+    }
+    return count;
+  };
+  for (let left = reader.few(reader.count()); left > 0; left--) {
     const consumer = reader.string();
     const seenMs = readTime(reader);
     const activeMs = version < 3 ? seenMs : readTime(reader);
     if (consumers.has(latin(consumer))) reader.fail();
     consumers.set(latin(consumer), { name: consumer, seenMs, activeMs });
-    for (let owned = reader.count(); owned > 0; owned--) {
-      const id = entryNameFrom(reader.bytes(16));
-      pending.push([id, { ...unowned.get(id) ?? reader.fail(), consumer }]);
-      unowned.delete(id);
-    }
+    readOwned(consumer);
+  }
+  // Entries that XNACK has released have no owner. They go to the consumer with the empty name, from which they can be claimed.
+  if (version >= 5 && readOwned(EMPTY) > 0 && !consumers.has("")) {
+    consumers.set("", { name: EMPTY, seenMs: 0, activeMs: 0 });
   }
   if (unowned.size > 0) reader.fail();
   pending.sort(([a], [b]) => a < b ? -1 : 1);
   return { name, last, read, consumers: [...consumers.values()], pending };
 }
 
-/** @throws {Refusal} If the data is not a valid stream */
-export function readStream(reader: DumpReader, version: number): StreamContent {
-  const entries: PackedEntry[] = [];
-  for (let left = reader.count(); left > 0; left--) readNode(reader, entries);
+/** Skips the state of idempotent producers. @returns Whether there are any */
+function skipProducers(reader: DumpReader): boolean {
+  // The two settings of XCFGSET, in the form of an ID.
+  readId(reader);
+  const producers = reader.count();
+  for (let left = producers; left > 0; left--) {
+    reader.string();
+    for (let records = reader.count(); records > 0; records--) {
+      reader.string();
+      readId(reader);
+    }
+  }
+  // Two counters.
+  readId(reader);
+  return producers > 0;
+}
+
+/** Yields the entries node by node, and then the rest. @throws {Refusal} If the data is not a valid stream */
+export function* readStream(
+  reader: DumpReader,
+  version: number,
+): Generator<StreamEntries | StreamTail> {
+  let top = 0n;
+  for (let left = reader.count(); left > 0; left--) {
+    const entries = readNode(reader, top);
+    top = entries.at(-1)?.name ?? top;
+    yield { type: "entries", entries };
+  }
   const length = reader.count();
   const last = readId(reader);
-  if (length !== entries.length || last < (entries.at(-1)?.name ?? 0n)) reader.fail();
+  if (last < top) reader.fail();
   // The ID of the first entry.
   if (version >= 2) readId(reader);
   const deleted = version < 2 ? 0n : readId(reader);
   const added = version < 2 ? BigInt(length) : reader.bigCount();
   const groups = Array.from(
-    { length: fewElements(reader.count()) },
+    { length: reader.few(reader.count()) },
     () => readGroup(reader, version),
   )
     .sort((a, b) => compareBytes(a.name, b.name) || reader.fail());
-  return { type: "stream", entries, last, deleted, added, groups };
+  const hadProducers = version >= 4 && skipProducers(reader);
+  yield { type: "stream", length, last, deleted, added, groups, hadProducers };
 }
 
 function idBytes(id: bigint): Uint8Array {

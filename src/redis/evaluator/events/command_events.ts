@@ -18,6 +18,7 @@ const ALIASES: ReadonlyMap<string, string> = new Map(
     rpush: "rpushx",
     sortstore: "sort",
     hset: "hmset hsetnx",
+    hdel: "hgetdel",
     zadd: "geoadd",
     zincr: "zincrby",
     georadiusstore: "georadius georadiusbymember",
@@ -45,6 +46,17 @@ function ownEvents(name: string, args: Args, change: KeyChange): readonly string
     case "setex":
     case "psetex":
       return ["set", "expire"];
+    case "msetex": {
+      const options = args.slice(1 + 2 * Number(wordOf(args[0])));
+      return options.some((arg) => isClock(wordOf(arg))) ? ["set", "expire"] : ["set"];
+    }
+    case "hexpire":
+    case "hpexpire":
+    case "hexpireat":
+    case "hpexpireat":
+    case "hgetex":
+    case "hsetex":
+      return fieldTtlEvents(name, args, change);
     case "getex":
       return [after?.expireMs === 0 ? "persist" : "expire"];
     case "rename":
@@ -69,6 +81,16 @@ function ownEvents(name: string, args: Args, change: KeyChange): readonly string
   }
 }
 
+function fieldTtlEvents(name: string, args: Args, change: KeyChange): readonly string[] {
+  const at = args.findIndex((arg, i) => i > 0 && wordOf(arg) === "FIELDS");
+  const count = Number(wordOf(args[at + 1])) * (name === "hsetex" ? 2 : 1);
+  const options = [...args.slice(1, at), ...args.slice(at + 2 + count)].map(wordOf);
+  if (options.includes("PERSIST")) return ["hpersist"];
+  const set = name === "hsetex" ? ["hset"] : [];
+  if (name === "hsetex" && !options.some(isClock)) return set;
+  return [...set, change.hasNewFieldTtl ? "hexpire" : "hdel"];
+}
+
 /** A member may be named INCR too, but it follows a score. */
 function hasIncrOption([, ...args]: Args): boolean {
   return wordOf(args.find((arg) => !/^(NX|XX|GT|LT|CH)$/.test(wordOf(arg)))) === "INCR";
@@ -83,6 +105,7 @@ function streamEvents(name: string, args: Args, change: KeyChange): readonly str
     return word === "createconsumer" ? [] : [`xgroup-${word}`];
   }
   if (name === "xadd") return after > before ? ["xadd"] : ["xadd", "xtrim"];
+  if (name === "xdelex" || name === "xackdel") return after < before ? ["xdel"] : [];
   return name === "xsetid" || after < before ? [name] : [];
 }
 

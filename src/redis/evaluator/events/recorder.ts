@@ -10,7 +10,14 @@ import {
   type StoredRow,
   type StructureRules,
 } from "../command.ts";
-import { decodeHead, type Head, isConsumerRow, keyFrom } from "../heads.ts";
+import {
+  decodeHead,
+  hasExpired,
+  type Head,
+  isConsumerRow,
+  isExpiryRow,
+  keyFrom,
+} from "../heads.ts";
 import type { Reply } from "../reply.ts";
 import { encodeEvents, EVENT_EXPIRE_TS, eventSortKey, isEnabled } from "./event_format.ts";
 
@@ -22,6 +29,8 @@ export interface KeyChange {
   readonly after: Head | undefined;
   /** A consumer was added to a group of the stream. */
   readonly hasNewConsumer: boolean;
+  /** A field of the hash was given a TTL. */
+  readonly hasNewFieldTtl: boolean;
 }
 
 /** Whether commands must record events. Expiry needs no record: the change feed shows it. */
@@ -36,6 +45,7 @@ let eventRows = 0;
 class RecordingView implements KeyView {
   isChanged = false;
   hasNewConsumer = false;
+  hasNewFieldTtl = false;
   /** The new head; `null` if it was removed, `undefined` if it is unchanged. */
   head: StoredRow | null | undefined;
 
@@ -54,6 +64,7 @@ class RecordingView implements KeyView {
     this.isChanged = true;
     if (sortKey.length === 0) return void (this.head = { value, expireTs });
     this.hasNewConsumer ||= isConsumerRow(sortKey) && this.rows.get(sortKey) === undefined;
+    this.hasNewFieldTtl ||= isExpiryRow(sortKey);
     this.rows.put(sortKey, value, expireTs);
   }
 
@@ -92,11 +103,11 @@ function finish(
   view: RecordingView,
   eventsOf: (change: KeyChange) => readonly string[],
 ): void {
-  const { key, rows, head, hasNewConsumer } = view;
+  const { key, rows, head, hasNewConsumer, hasNewFieldTtl } = view;
   const [before, after] = [headIn(rows, nowMs), headIn(view, nowMs)];
   const events = before === undefined && after === undefined ? [] : [
     ...before === undefined ? ["new"] : [],
-    ...eventsOf({ key, before, after, hasNewConsumer }),
+    ...eventsOf({ key, before, after, hasNewConsumer, hasNewFieldTtl }),
   ];
   // Without a record, subscribers take a stored string for SET and a removed head for DEL.
   const isMisleading = head === null || (head !== undefined && after?.type === "string");
@@ -112,5 +123,5 @@ function headIn(view: KeyView, nowMs: number): Head | undefined {
   const row = view.get(EMPTY);
   const head = row && decodeHead(row.value, row.expireTs);
   if (typeof head !== "object") return undefined;
-  return head.expireMs !== 0 && head.expireMs <= nowMs ? undefined : head;
+  return hasExpired(head, nowMs) ? undefined : head;
 }

@@ -98,6 +98,8 @@ interface Claim {
   readonly isForced: boolean;
   /** The names of entries are the answer, and they are not counted as delivered once more. */
   readonly isNameOnly: boolean;
+  /** KEEPREF, an extension with which `pegasus migrate` recreates pending entries that have been deleted from the stream. */
+  readonly keepsDeleted?: boolean;
 }
 
 /** What became of an entry: it is claimed, gone from the stream, or stays as it was. */
@@ -107,7 +109,7 @@ function claimOne(scene: Scene, group: Group, id: bigint, claim: Claim): Claimed
   const { consumer, idleMs, atMs, isNameOnly } = claim;
   const before: Delivery | undefined = group.delivery(id);
   const fields = group.key.getMember(group.head.generation, "entry", entryNameBytes(id));
-  if (fields === undefined) {
+  if (fields === undefined && claim.keepsDeleted !== true) {
     if (before !== undefined) group.acknowledge(id);
     return "gone";
   }
@@ -118,7 +120,7 @@ function claimOne(scene: Scene, group: Group, id: bigint, claim: Claim): Claimed
   group.deliver(id, { consumer, atMs, times });
   return isNameOnly
     ? { reply: bytes(nameText(id)), bytes: 0 }
-    : { reply: namedReply(id, fields), bytes: fields.length };
+    : { reply: namedReply(id, fields), bytes: fields?.length ?? 0 };
 }
 
 function idleArg(arg: Uint8Array, command: string): number {
@@ -143,7 +145,7 @@ function claim(scene: Scene, [stream, name, consumer, idle, ...args]: Args): Rep
   const idleMs = idleArg(idle!, "XCLAIM");
   const { nowMs } = scene;
   const count = namesIn(args);
-  let [atMs, isForced, isNameOnly] = [nowMs, false, false];
+  let [atMs, isForced, isNameOnly, keepsDeleted] = [nowMs, false, false, false];
   let times: number | undefined;
   let last = 0n;
   for (let i = count; i < args.length; i++) {
@@ -151,6 +153,7 @@ function claim(scene: Scene, [stream, name, consumer, idle, ...args]: Args): Rep
     const number = () => intArg(value!, `ERR Invalid ${word} option argument for XCLAIM`);
     if (word === "FORCE") isForced = true;
     else if (word === "JUSTID") isNameOnly = true;
+    else if (word === "KEEPREF") keepsDeleted = true;
     else {
       if (value === undefined || !["IDLE", "TIME", "RETRYCOUNT", "LASTID"].includes(word)) {
         throw new Refusal(`ERR Unrecognized XCLAIM option '${fromUtf8(args[i]!)}'`);
@@ -165,7 +168,7 @@ function claim(scene: Scene, [stream, name, consumer, idle, ...args]: Args): Rep
   // What cannot be is now.
   if (atMs < 0 || atMs > nowMs) atMs = nowMs;
   if (last > group.state.last) group.state = { ...group.state, last };
-  const how = { consumer: consumer!, idleMs, atMs, times, isForced, isNameOnly };
+  const how = { consumer: consumer!, idleMs, atMs, times, isForced, isNameOnly, keepsDeleted };
   const claimed = args.slice(0, count).flatMap((id) => {
     const found = claimOne(scene, group, nameArg(id), how);
     return typeof found === "string" ? [] : [found.reply];

@@ -20,6 +20,7 @@ import { countArg, intArg } from "../numbers.ts";
 import { array, bytes, integer, NIL, NIL_ARRAY, OK, type Reply } from "../reply.ts";
 import { StructureKey } from "../structure_key.ts";
 import { StreamNode } from "./nodes.ts";
+import { policyOf, type ReferencePolicy, trimReferenced } from "./references.ts";
 import {
   decodeFields,
   encodeFields,
@@ -152,14 +153,19 @@ function cut(
   key: StructureKey,
   head: StreamHead,
   { by, limit, isExact, most }: Cut,
+  policy: ReferencePolicy = "KEEPREF",
 ): StreamHead {
   const { generation, length } = head;
+  const excess = by === "MAXLEN" ? Math.max(0, length - Number(limit)) : length;
+  if (policy !== "KEEPREF" && head.groups.length > 0) {
+    const count = Math.min(excess, most ?? (isExact ? Infinity : LOOSE_MAX));
+    return trimReferenced(scene, key, head, policy, count, by === "MINID" ? limit : undefined);
+  }
   const isAll = by === "MAXLEN" ? limit === 0n : limit > head.last;
   // It has another life: nothing is read, however many they are.
   if (isAll && length > 0 && length <= (most ?? Infinity)) {
     return { ...head, generation: scene.nextGeneration(), length: 0 };
   }
-  const excess = by === "MAXLEN" ? Math.max(0, length - Number(limit)) : length;
   if (excess === 0) return head;
   if (by === "MAXLEN" && excess >= REWRITTEN_MIN && excess <= (most ?? Infinity)) {
     const shorter = rewritten(scene, key, head, length - excess);
@@ -204,6 +210,7 @@ function loosely(
 function add(scene: Scene, [name, ...args]: Args): Reply {
   let [at, makes] = [0, true];
   let cutting: Cut | undefined;
+  let policy: ReferencePolicy | undefined;
   for (;;) {
     const found = cutOf(args.slice(at));
     if (found !== undefined) {
@@ -217,7 +224,8 @@ function add(scene: Scene, [name, ...args]: Args): Reply {
     } else if (wordOf(args[at]) === "NOMKSTREAM") {
       makes = false;
       at++;
-    } else break;
+    } else if (policy === undefined && (policy = policyOf(args[at])) !== undefined) at++;
+    else break;
   }
   const [id, ...fields] = args.slice(at);
   if (id === undefined || fields.length === 0 || fields.length % 2 !== 0) {
@@ -229,17 +237,21 @@ function add(scene: Scene, [name, ...args]: Args): Reply {
   const last = newName(id, scene.nowMs, head.last);
   key.putMember(head.generation, "entry", entryNameBytes(last), encodeFields(fields));
   const longer = { ...head, last, length: head.length + 1, added: head.added + 1n };
-  key.put(cutting === undefined ? longer : cut(scene, key, longer, cutting));
+  key.put(cutting === undefined ? longer : cut(scene, key, longer, cutting, policy));
   return bytes(nameText(last));
 }
 
 function trim(scene: Scene, [name, ...args]: Args): Reply {
-  const found = cutOf(args);
-  if (found === undefined || found[1] !== args.length) throw new Refusal(SYNTAX_ERROR);
+  const first = policyOf(args[0]);
+  const found = cutOf(first === undefined ? args : args.slice(1));
+  const policy = first ?? (found && policyOf(args[found[1]]));
+  if (found === undefined || found[1] + (policy === undefined ? 0 : 1) !== args.length) {
+    throw new Refusal(SYNTAX_ERROR);
+  }
   const key = new StructureKey(scene, name!);
   const head = key.of("stream");
   if (head === undefined) return integer(0);
-  const shorter = cut(scene, key, head, found[0]);
+  const shorter = cut(scene, key, head, found[0], policy);
   if (shorter.length < head.length) key.put(shorter);
   return integer(head.length - shorter.length);
 }

@@ -7,6 +7,7 @@ import {
   arityError,
   type Command,
   commandsOf,
+  NO_KEYS,
   NOT_INTEGER,
   Refusal,
   type Scene,
@@ -15,7 +16,7 @@ import {
 } from "../command.ts";
 import { endArg, isClock } from "../expiry.ts";
 import { removeKeys } from "../keys.ts";
-import { decimalSum, int64Arg, intArg, isInt64, readInt64 } from "../numbers.ts";
+import { countArg, decimalSum, int64Arg, intArg, isInt64, readInt64 } from "../numbers.ts";
 import { array, bytes, integer, NIL, OK, type Reply } from "../reply.ts";
 import { held, StructureKey } from "../structure_key.ts";
 
@@ -30,7 +31,7 @@ class SetOptions {
   condition: "NX" | "XX" | Uint8Array | undefined;
 }
 
-function setOptionsOf(scene: Scene, args: Args): SetOptions {
+function setOptionsOf(scene: Scene, args: Args, name = "set"): SetOptions {
   const options = new SetOptions();
   for (let i = 0; i < args.length; i++) {
     const word = wordOf(args[i]);
@@ -42,7 +43,7 @@ function setOptionsOf(scene: Scene, args: Args): SetOptions {
       options.condition = word;
     } else if (word === "IFEQ" && mayCondition && i + 1 < args.length) {
       options.condition = args[++i]!;
-    } else if (isClock(word) && mayExpire) options.expireMs = endArg(scene, word, args[++i], "set");
+    } else if (isClock(word) && mayExpire) options.expireMs = endArg(scene, word, args[++i], name);
     else throw new Refusal(SYNTAX_ERROR);
   }
   return options;
@@ -138,6 +139,27 @@ function setAllNew(scene: Scene, args: Args): Reply {
   const isTaken = pairs.some(([name]) => new StructureKey(scene, name).head() !== undefined);
   if (!isTaken) putAll(scene, pairs);
   return integer(isTaken ? 0 : 1);
+}
+
+/** The keys and values of MSETEX. @throws {Refusal} */
+function countedPairs([count, ...rest]: Args): [key: Uint8Array, value: Uint8Array][] {
+  const length = 2 * countArg(count!, 1, "ERR invalid numkeys value");
+  if (length > rest.length) throw new Refusal("ERR wrong number of key-value pairs");
+  return pairsOf(rest.slice(0, length), "msetex");
+}
+
+function setAllWithOptions(scene: Scene, args: Args): Reply {
+  const pairs = countedPairs(args);
+  const options = setOptionsOf(scene, args.slice(1 + 2 * pairs.length), "msetex");
+  const { condition, gets, keepsTtl, expireMs } = options;
+  if (gets || condition instanceof Uint8Array) throw new Refusal(SYNTAX_ERROR);
+  const keys = pairs.map(([name]) => new StructureKey(scene, name));
+  const fails = (key: StructureKey) => (key.head() === undefined) !== (condition === "NX");
+  if (condition !== undefined && keys.some(fails)) return integer(0);
+  for (const [i, key] of keys.entries()) {
+    key.putString(pairs[i]![1], keepsTtl ? key.head()?.expireMs : expireMs);
+  }
+  return integer(1);
 }
 
 function add(scene: Scene, name: Uint8Array, increment: bigint): Reply {
@@ -253,6 +275,10 @@ export const STRING_COMMANDS: readonly Command[] = [
   command("mget", -2, "read fast", getAll, { ...ALL_KEYS, joining: "concat" }),
   command("mset", -3, "write denyoom", setAll, { keys: EVERY_SECOND, joining: "ok" }),
   command("msetnx", -3, "write denyoom", setAllNew, { keys: EVERY_SECOND }),
+  command("msetex", -4, "write denyoom", setAllWithOptions, {
+    keys: NO_KEYS,
+    findKeys: (args) => countedPairs(args).map(([key]) => key),
+  }),
   command("incr", 2, "write denyoom fast", (scene, [name]) => add(scene, name!, 1n)),
   command("decr", 2, "write denyoom fast", (scene, [name]) => add(scene, name!, -1n)),
   command("incrby", 3, "write denyoom fast", incrementBy),

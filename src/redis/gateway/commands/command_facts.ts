@@ -59,7 +59,7 @@ const SPREADING: readonly (readonly [tips: string, commands: string])[] = [
   ["request_policy:all_shards,response_policy:special", "info"],
   ["request_policy:special", "scan"],
   ["request_policy:all_shards", "keys randomkey"],
-  ["request_policy:all_shards,response_policy:agg_min", "wait"],
+  ["request_policy:all_shards,response_policy:agg_min", "wait waitaof"],
   ["request_policy:all_shards,response_policy:agg_sum", "dbsize"],
   ["request_policy:all_shards,response_policy:all_succeeded", "flushall flushdb ping"],
   ["request_policy:multi_shard", "mget"],
@@ -118,20 +118,22 @@ const KEY_USES: readonly (readonly [uses: string, commands: string])[] = [
   ["RO", "hstrlen zcard hlen strlen watch xlen hexists exists type scard llen sismember touch"],
   [
     "RW access delete",
-    "zpopmax brpop lmpop bzpopmin spop getdel bzpopmax bzmpop blpop rpop blmpop zmpop lpop zpopmin",
+    "zpopmax brpop lmpop bzpopmin spop getdel bzpopmax bzmpop blpop rpop blmpop zmpop lpop zpopmin " +
+    "hgetdel",
   ],
   [
     "RW access update",
     "setbit hincrbyfloat incrbyfloat decr zincrby incr incrby hincrby getset decrby getex eval evalsha " +
-    "fcall cas bitfield",
+    "fcall cas bitfield hgetex",
   ],
   [
     "RW delete",
-    "zremrangebyrank zremrangebyscore zrem srem zremrangebylex lrem xdel xtrim xautoclaim hdel ltrim",
+    "zremrangebyrank zremrangebyscore zrem srem zremrangebylex lrem xdel xtrim xautoclaim hdel ltrim xdelex",
   ],
+  ["RW update delete", "xackdel"],
   ["RW insert", "pfadd lpushx hsetnx append sadd rpush lpush rpushx linsert"],
   ["RW access", "pfcount"],
-  ["OW update", "set psetex mset setex restore"],
+  ["OW update", "set psetex mset msetex setex restore"],
   ["OW insert", "setnx msetnx"],
   ["RM delete", "unlink del"],
   ["RW access delete", "delifeq delex cad"],

@@ -160,6 +160,15 @@ async function wait({ keyspace }: Client, args: Args): Promise<Reply> {
   return { kind: "integer", value: await keyspace.replicas(numbers[0]!) };
 }
 
+/** Every write is also synced to the disks of all replicas before its reply. */
+async function waitForDisks(client: Client, [local, ...rest]: Args): Promise<Reply> {
+  if ((integerOf(local, 0) ?? 2) > 1) {
+    return refusal("ERR value is out of range, value must between 0 and 1");
+  }
+  const replicas = await wait(client, rest);
+  return replicas.kind === "error" ? replicas : array([integer(1), replicas]);
+}
+
 /** Clients see one server that has everything: its replicas are the cluster's own affair. */
 const ROLE: Reply = array([textReply("master"), integer(0), array([])]);
 
@@ -237,6 +246,7 @@ export const SERVER_COMMANDS: readonly OwnCommand[] = [
   server("config", -2, "admin noscript loading stale", config, QUEUED_IN_MULTI),
   server("time", 1, "loading stale fast", time, QUEUED_IN_MULTI),
   generic("wait", 3, "noscript", wait),
+  generic("waitaof", 4, "noscript", waitForDisks),
   server("role", 1, "noscript loading stale fast", () => ROLE),
   server("lastsave", 1, "loading stale fast", lastSave, QUEUED_IN_MULTI),
   // Tools ask it for the version.

@@ -2,7 +2,7 @@
 // here, stands in golden/dump.txt.
 
 import assert from "node:assert/strict";
-import { concatBytes, utf8 } from "../../../../src/base/bytes.ts";
+import { concatBytes, fromHex, utf8 } from "../../../../src/base/bytes.ts";
 import { redisCrc64 } from "../../../../src/base/crc.ts";
 import { planRestore } from "../../../../src/redis/evaluator/dump/staged_restore.ts";
 import { encodePayload } from "../../../../src/redis/evaluator/dump/payload.ts";
@@ -153,4 +153,14 @@ Deno.test("dump: a value restored in batches is invisible until the last one, an
   other.say("rpush k mine");
   assert.match((other.scene.run(calls[1]!) as { text: string }).text, /^TRYAGAIN/);
   assert.deepEqual(other.say("llen k"), { kind: "integer", value: 1 });
+});
+
+Deno.test("dump: a hash with field TTLs is restored from a payload of Valkey 9.1", () => {
+  const keys = new Keys();
+  const payload = fromHex(
+    "16020161c00100409452a30300000162c002ffffffffffffffff5000d7c8efad4b632bce",
+  )!;
+  assert.deepEqual(keys.say("restore k 0", payload), { kind: "simple", text: "OK" });
+  const times = keys.say("hpexpiretime k fields 2 a b").items.map(({ value }) => value);
+  assert.deepEqual(times, [4e12, -1]);
 });

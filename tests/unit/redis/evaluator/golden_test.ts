@@ -1,5 +1,6 @@
 // Every evaluator against what a Redis 7.0 answered to the same commands, in both protocols (record_golden.ts); how far groups
-// are behind is from a 7.2.11, which counts right. Where Redis has an order by chance, a line begins with "~" and its items are
+// are behind is from a 7.2.11, which counts right, and the newer commands are from an 8.8.
+// Where Redis has an order by chance, a line begins with "~" and its items are
 // compared sorted.
 
 import assert from "node:assert/strict";

@@ -1,5 +1,6 @@
 // Writes the golden replies anew: sends the lines of each golden file to a Redis, under RESP2 and under RESP3.
 // With redis-server 7.0 installed: deno run -A tests/unit/redis/evaluator/record_golden.ts PORT [NAME...]
+// Files that begin with "# Redis 8" are recorded only if redis-server has that version, and the others only if it has not.
 
 import { COMMANDS } from "../../../../src/redis/evaluator/command_table.ts";
 import { wordsOf } from "./resp.ts";
@@ -98,10 +99,13 @@ if (import.meta.main) {
       connection = await Deno.connect({ port: Number(port) }).catch(() => undefined);
     }
     const redis = new Redis(connection);
+    const isRedis8 = (await redis.ask("INFO server")).includes("redis_version:8.");
     for (const { name } of Deno.readDirSync(FOLDER)) {
       if (names.length > 0 && !names.includes(name.replace(".txt", ""))) continue;
       if (!name.endsWith(".txt")) continue;
-      const lines = Deno.readTextFileSync(new URL(name, FOLDER)).split("\n")
+      const source = Deno.readTextFileSync(new URL(name, FOLDER));
+      if (source.startsWith("# Redis 8") !== isRedis8) continue;
+      const lines = source.split("\n")
         .filter((line) => line !== "" && !line.startsWith("#"));
       const [resp2, resp3] = [await record(redis, lines, 2), await record(redis, lines, 3)];
       const golden = lines.map((line, i): GoldenLine =>
@@ -114,7 +118,7 @@ if (import.meta.main) {
     const table = [...COMMANDS.keys()].sort().map((name) => `COMMAND INFO ${name}`);
     const infos = (await record(redis, table, 2)).map(infoOf).filter((info) => info !== undefined);
     const lines = infos.map((info) => JSON.stringify(info)).join(",\n");
-    Deno.writeTextFileSync(new URL("commands.json", FOLDER), `[\n${lines}\n]\n`);
+    if (!isRedis8) Deno.writeTextFileSync(new URL("commands.json", FOLDER), `[\n${lines}\n]\n`);
     connection.close();
   } finally {
     server.kill();

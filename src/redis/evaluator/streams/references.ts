@@ -1,0 +1,129 @@
+// Deleting stream entries with regard to the consumer groups that refer to them (Redis 8.2): XDELEX and XACKDEL, and the options
+// KEEPREF, DELREF and ACKED, which XADD and XTRIM have too.
+
+import { equalBytes } from "../../../base/bytes.ts";
+import {
+  type Args,
+  checkRows,
+  type Command,
+  commandsOf,
+  Refusal,
+  type Scene,
+  SYNTAX_ERROR,
+  wordOf,
+} from "../command.ts";
+import { entryNameBytes, type StreamHead } from "../heads.ts";
+import { countArg } from "../numbers.ts";
+import { array, integer, type Reply } from "../reply.ts";
+import { StructureKey } from "../structure_key.ts";
+import { NAME_MAX, nameArg, rowName } from "./entries.ts";
+import { Group } from "./groups.ts";
+
+/** The entry stays pending, is removed from all groups, or is deleted only if all groups have acknowledged it. */
+export type ReferencePolicy = "KEEPREF" | "DELREF" | "ACKED";
+
+export function policyOf(arg: Uint8Array | undefined): ReferencePolicy | undefined {
+  const word = wordOf(arg);
+  return word === "KEEPREF" || word === "DELREF" || word === "ACKED" ? word : undefined;
+}
+
+/** The replies for one ID. */
+const NOT_FOUND = integer(-1);
+const DELETED = integer(1);
+const REFERENCED = integer(2);
+
+/** Applies a policy to an entry that is about to be deleted. @returns False if the entry has to stay */
+function release(groups: readonly Group[], id: bigint, policy: ReferencePolicy): boolean {
+  if (policy === "DELREF") { for (const group of groups) group.acknowledge(id); }
+  return policy !== "ACKED" ||
+    groups.every((group) => id <= group.state.last && group.delivery(id) === undefined);
+}
+
+/**
+ * Trims a stream entry by entry.
+ *
+ * @param most The number of entries that may be removed.
+ * @param limit The lowest ID that stays.
+ */
+export function trimReferenced(
+  scene: Scene,
+  key: StructureKey,
+  head: StreamHead,
+  policy: ReferencePolicy,
+  most: number,
+  limit = NAME_MAX,
+): StreamHead {
+  const groups = Group.all(scene, key, head);
+  // Entries that a group has not read yet are referenced, so they need not be examined.
+  for (const { state } of policy === "ACKED" ? groups : []) {
+    if (state.last < limit) limit = state.last + 1n;
+  }
+  const to = entryNameBytes(limit);
+  let [from, removed, examined] = [0n, 0, 0];
+  while (removed < most) {
+    const count = Math.max(most - removed, examined);
+    const rows = key.members(head.generation, "entry", { from: entryNameBytes(from), to, count });
+    checkRows(examined += rows.length);
+    for (const id of rows.map(rowName)) {
+      if (removed === most || !release(groups, id, policy)) continue;
+      key.removeMember(head.generation, "entry", entryNameBytes(id));
+      removed++;
+    }
+    if (rows.length < count) break;
+    from = rowName(rows.at(-1)!) + 1n;
+  }
+  for (const group of groups) group.save();
+  return { ...head, length: head.length - removed };
+}
+
+/** @throws {Refusal} */
+function parse(args: Args): { readonly policy: ReferencePolicy; readonly ids: readonly bigint[] } {
+  let policy: ReferencePolicy | undefined;
+  let ids: Args | undefined;
+  for (let i = 0; i < args.length; i++) {
+    if (policy === undefined && (policy = policyOf(args[i])) !== undefined) continue;
+    if (wordOf(args[i]) !== "IDS" || ++i === args.length) throw new Refusal(SYNTAX_ERROR);
+    const count = countArg(args[i]!, 1, "ERR Number of IDs must be a positive integer");
+    ids = args.slice(i + 1, (i += count) + 1);
+    if (ids.length < count) {
+      throw new Refusal("ERR The `numids` parameter must match the number of arguments");
+    }
+  }
+  if (ids === undefined) throw new Refusal(SYNTAX_ERROR);
+  return { policy: policy ?? "KEEPREF", ids: ids.map((id) => nameArg(id)) };
+}
+
+/** @param groupName For XACKDEL: only entries that are pending in this group are deleted, after it has acknowledged them. */
+function remove(scene: Scene, name: Uint8Array, args: Args, groupName?: Uint8Array): Reply {
+  const key = new StructureKey(scene, name);
+  const head = key.of("stream");
+  const { policy, ids } = parse(args);
+  if (head === undefined) return array(ids.map(() => NOT_FOUND));
+  const groups = Group.all(scene, key, head);
+  const own = groupName && groups.find((group) => equalBytes(group.name, groupName));
+  let { length, deleted } = head;
+  const replies = ids.map((id) => {
+    if (groupName !== undefined && own?.acknowledge(id) !== true) return NOT_FOUND;
+    if (!release(groups, id, policy)) return REFERENCED;
+    const place = entryNameBytes(id);
+    if (key.getMember(head.generation, "entry", place) === undefined) {
+      return groupName === undefined ? NOT_FOUND : DELETED;
+    }
+    key.removeMember(head.generation, "entry", place);
+    length--;
+    if (id > deleted) deleted = id;
+    return DELETED;
+  });
+  for (const group of groups) group.save();
+  if (length < head.length) key.put({ ...head, length, deleted });
+  return array(replies);
+}
+
+const command = commandsOf("stream");
+
+export const REFERENCE_COMMANDS: readonly Command[] = [
+  command("xdelex", -5, "write fast", (scene, [name, ...args]) => remove(scene, name!, args)),
+  command("xackdel", -6, "write fast", (scene, [name, group, ...args]) => {
+    return remove(scene, name!, args, group);
+  }),
+];
