@@ -215,7 +215,7 @@ export class Cluster {
   }
 
   /**
-   * Changes rows of up to 100 hash keys in any tables atomically, if all checks hold. It takes
+   * Changes rows of up to 100,000 hash keys in any tables atomically, if all checks hold. It takes
    * values as they are stored; use `transact` for typed tables.
    *
    * @throws {StoreError} CONFLICT if a check fails. Nothing is written then.

@@ -152,7 +152,7 @@ export const DETECTOR = group("Failure detection", BOTH, {
 /** Limits and timers of connections; the fields of RpcSettings. */
 export const RPC = group("Network", EVERY, {
   frameBytesMax: bytes({
-    default: "16MiB",
+    default: "64MiB",
     min: "64KiB",
     max: "256MiB",
     clusterWide: true,

@@ -1,6 +1,7 @@
 // Group checks: a primary tells its members and learners how far it is and asks how they stand; they answer. Rules:
 // docs/internals/replication.md, "Commit propagation" (§7).
 
+import { OWN_VERSION } from "../schema/cluster_version.ts";
 import type { NodeId } from "../base/ids.ts";
 import { archivedIn } from "../schema/log_hold.ts";
 import { head, type Receiver, type ReplicaState, send } from "./state.ts";
@@ -76,6 +77,7 @@ export function answerCheck(s: ReplicaState, to: NodeId, signature: number): voi
       serial: s.answerCounter,
       knowsLocks: true,
       knowsVotes: true,
+      version: OWN_VERSION,
     },
   });
 }

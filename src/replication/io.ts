@@ -497,6 +497,8 @@ export interface WriteTranslator<Op extends Operation = Operation> {
   readonly isSettled?: boolean;
   /** There was such work in this reign, so a cut first lets it finish. @default false */
   readonly needsDrain?: boolean;
+  /** No such work has keys that a split might put into different partitions. A split waits for this. @default true */
+  readonly isDivisible?: boolean;
   /**
    * Appends the operation's physical effects to `ops` (src/schema/mutation_body.ts). With an error other than OK
    * nothing may be appended. `op` kinds that return results encode them with their schema.
@@ -504,7 +506,13 @@ export interface WriteTranslator<Op extends Operation = Operation> {
    * @throws {RowsMissing}
    * @throws If a row that the operation depends on cannot be read: the write is refused, as not done.
    */
-  translate(op: Op, timestampUs: number, pending: PendingView, ops: PhysicalOp[]): Translation;
+  translate(
+    op: Op,
+    timestampUs: number,
+    pending: PendingView,
+    ops: PhysicalOp[],
+    group?: GroupView,
+  ): Translation;
 }
 
 /** One physical operation: what replicas log and apply. `value` undefined = delete. */

@@ -17,6 +17,10 @@ import { note, type ReplicaState } from "./state.ts";
 const CUTS_PER_BALLOT = 1 << 20;
 /** Making ready holds no write up: links to all tables of a large partition, or copies of them, ms. */
 const PREPARE_MS_MAX = 60_000;
+/** New locks are refused for at most this long while a split waits for those that it would divide, ms. */
+const DRAIN_MS_MAX = 3000;
+/** The refusal outlasts the interval between two ticks, ms. */
+const DRAIN_STEP_MS = 200;
 /** Pause after the first cut that was given up, ms; it doubles. */
 const RETRY_MS_MIN = 1000;
 const RETRY_MS_MAX = 60_000;
@@ -66,6 +70,7 @@ export function continueSplit(s: ReplicaState): void {
   }
   if (!isReady(s)) return;
   if (split.phase === "preparing") {
+    if (waitsForLocks(s)) return;
     split.phase = "holding";
     split.since = s.now;
     return continueSplit(s);
@@ -76,6 +81,18 @@ export function continueSplit(s: ReplicaState): void {
     ballot: s.config.ballot + 1,
     count: split.count,
   });
+}
+
+/** A lock on several hash keys must not be divided. No mutation is formed after this check, so none can appear before the cut. */
+function waitsForLocks(s: ReplicaState): boolean {
+  const primary = s.primary!;
+  // The locks of earlier primaries are known only after reconciliation.
+  if (s.applied < primary.readableFrom) return true;
+  if (s.translator.isDivisible !== false) return false;
+  const since = primary.split!.drainsSince ??= s.now;
+  if (s.now - since > DRAIN_MS_MAX) giveUp(s, "a transaction did not finish in time");
+  else primary.drainsUntil = Math.max(primary.drainsUntil, s.now + DRAIN_STEP_MS);
+  return true;
 }
 
 function isReady({ cut, primary }: ReplicaState): boolean {

@@ -136,6 +136,8 @@ export interface Split {
   /** When it began, then since when writes are held, monotonic ms. */
   since: number;
   askedAt: number;
+  /** Since when it has waited for locks that it would divide, monotonic ms. */
+  drainsSince?: number;
 }
 
 /** A primary forms no mutation until this is over (hold.ts). */

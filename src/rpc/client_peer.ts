@@ -296,6 +296,12 @@ export class ClientPeer implements ConnectionUser {
     call: Call | undefined,
     leftMs: number,
   ): void {
+    const { sentFrameBytesMax } = to.connection;
+    if (body.length + HEADER_BYTES + (call?.trace?.context.length ?? 0) > sentFrameBytesMax) {
+      const reason =
+        `The message has ${body.length} bytes, but the frame limit of the server's version is ${sentFrameBytesMax}`;
+      return this.#refuse(call, Err.FRAME_TOO_LARGE, reason);
+    }
     if (call === undefined) return to.connection.send(FrameKind.ONEWAY, rpc.code, 0, 0, body);
     const id = to.calls.add(call);
     if (rpc.audited && to.connection.tellsClock) return this.#sendBy(to, id, body.slice(), call);

@@ -147,7 +147,7 @@ export interface RpcSettings {
 
 /** Defaults of {@link RpcSettings}. */
 export const RPC_DEFAULTS: RpcSettings = {
-  frameBytesMax: 16 * 1024 * 1024,
+  frameBytesMax: 64 * 1024 * 1024,
   inflightMax: 10_000,
   inflightBytesMax: 0,
   sendBufferBytesMax: 16 * 1024 * 1024,

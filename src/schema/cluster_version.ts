@@ -8,12 +8,16 @@ export const Version = {
   UNKNOWN: 0,
   /** Transactions across partitions. Commit ed72639b supports them too, but reports no version. */
   TRANSACTIONS: 1,
+  /** Locks on several hash keys, and frames, mutations and rows of more than 16 MiB. */
+  LARGE_WRITES: 2,
 } as const;
 
 /** The version of this build. */
-export const OWN_VERSION: number = Version.TRANSACTIONS;
+export const OWN_VERSION: number = Version.LARGE_WRITES;
 
 /** The version of a replica group's member, by its response to a group check. */
-export function memberVersion(reply: { readonly knowsLocks: boolean }): number {
-  return reply.knowsLocks ? Version.TRANSACTIONS : Version.UNKNOWN;
+export function memberVersion(
+  reply: { readonly knowsLocks: boolean; readonly version: number },
+): number {
+  return reply.knowsLocks ? Math.max(reply.version, Version.TRANSACTIONS) : Version.UNKNOWN;
 }

@@ -16,17 +16,18 @@ import type {
 } from "../schema/messages/transaction_records.ts";
 
 /**
- * After this number of attempts a transaction keeps its locks for {@link HOLD_MS} while it retries the others. Otherwise one that
- * covers many contended hash keys would never find all of them free. Two that block each other both give up after that time.
+ * After this number of attempts a transaction keeps its locks for {@link HOLD_MS} while it waits for the others. Otherwise one that
+ * covers many contended hash keys would never find all of them free.
  */
 export const OPTIMISTIC_ATTEMPTS_MAX = 3;
-const HOLD_MS = 300;
+export const HOLD_MS = 300;
 
-/** The checks and changes of one hash key, and its location. */
+/** The hash keys that one request locks or commits, and their location. */
 export interface RoutedPart {
-  /** Identifies the hash key among those of all tables. */
+  /** Identifies its first hash key among those of all tables. */
   readonly id: string;
-  readonly part: TransactionPart;
+  /** The checks and changes of each hash key. */
+  readonly parts: readonly TransactionPart[];
   readonly isBusy?: boolean;
   /** The routes of its table, and its partition's index in them. */
   readonly map: { readonly store: string; readonly tableId: number };
@@ -39,8 +40,12 @@ export type Slot = Pick<TransactionVoter, "session" | "sequence">;
 /** The response to one request. */
 export type Response = TransactionResult | Error;
 
-/** The result of an attempt. For "failed" and "invalid", `part` and `index` name the check or change that caused it. */
-export type Outcome<P> = Pick<TransactionResult, "state" | "index"> & { readonly part?: P };
+/** The result of an attempt. For "failed" and "invalid", the other fields name the check or change that caused it. */
+export interface Outcome<P> extends Pick<TransactionResult, "state" | "index"> {
+  readonly part?: P;
+  /** An index into `part.parts`. */
+  readonly member?: number;
+}
 
 /** The fields of a reserved write that are known only when it is sent. */
 export type CommitFields =
@@ -89,6 +94,8 @@ export interface CommitOptions {
   readonly attempt: number;
   /** The parts only lock their hash keys, and `build` supplies the final ones. */
   readonly locksFirst: boolean;
+  /** The servers wait for other transactions' locks, so a conflict that they report is not retried within this attempt. */
+  readonly serversWait?: boolean;
 }
 
 /** The state of one attempt. Only {@link stepCommit} changes it. */
@@ -114,7 +121,7 @@ export class Commit<P extends RoutedPart> {
       this.protocol = "twoPhase";
       // The first lock precedes the others, so that only one of two transactions over the same hash keys gets any.
       this.rounds.push(others.slice(0, 1), others.slice(1), "build");
-    } else if (others.every(({ map, index }) => map === first.map && index === first.index)) {
+    } else if (others.length === 0) {
       this.protocol = "onePhase";
     } else if (options.attempt === 1 && first.isBusy !== true) {
       this.protocol = "parallel";
@@ -135,7 +142,7 @@ export function stepCommit<P extends RoutedPart>(
   switch (event.kind) {
     case "start":
       if (c.protocol === "parallel") return { kind: "reservePrepares", parts: c.parts };
-      return { kind: "reserveCommit", parts: c.protocol === "onePhase" ? c.parts : [c.parts[0]!] };
+      return { kind: "reserveCommit", parts: [c.parts[0]!] };
     case "reserved":
       c.slots = event.slots;
       if (c.protocol !== "onePhase") c.name = { ...c.name, ...event.slots[0]! };
@@ -182,8 +189,8 @@ function onPrepared<P extends RoutedPart>(
   c.pending = c.pending.filter((_, i) => !isDone(responses[i]!));
   const [first] = failures;
   if (first === undefined) return nextRound(c);
-  const { attempt, deadline } = c.options;
-  c.retryUntil ??= attempt > OPTIMISTIC_ATTEMPTS_MAX
+  const { attempt, deadline, serversWait = false } = c.options;
+  c.retryUntil ??= attempt > OPTIMISTIC_ATTEMPTS_MAX && !serversWait
     ? Math.min(now + HOLD_MS, deadline)
     : -Infinity;
   if (now < c.retryUntil && failures.every(isConflict)) return { kind: "wait" };
@@ -208,11 +215,10 @@ function onBuilt<P extends RoutedPart>(
     c.locked.delete(id);
     notices.push({ kind: "release", part });
   }
-  c.rounds.push(
-    parts.filter(({ id, part }) =>
-      part.checks.length + part.changes.length > 0 || !c.locked.has(id)
-    ),
-  );
+  c.rounds.push(parts.filter(({ id, parts }) =>
+    parts.length !== c.locked.get(id)?.parts.length ||
+    parts.some(({ checks, changes }) => checks.length + changes.length > 0)
+  ));
   return nextRound(c);
 }
 
@@ -239,7 +245,7 @@ function onResponded<P extends RoutedPart>(
   if (isParallel) noteLocks(c, c.parts, responses);
   const response = responses[refused]!;
   if (response instanceof Error) return abort(c, { kind: "fail", error: response }, notices);
-  return abort(c, finish(response, c.parts[isParallel ? refused : response.part]!), notices);
+  return abort(c, finish(response, c.parts[refused]!), notices);
 }
 
 /** Releases all locks. The caller has made sure that the transaction cannot commit. */
@@ -262,12 +268,12 @@ function noteLocks<P extends RoutedPart>(
   }
 }
 
-function finish<P>({ state, index }: TransactionResult, part: P): CommitAction<P> {
-  return { kind: "finish", outcome: { state, index, part } };
+function finish<P>({ state, index, part: member }: TransactionResult, part: P): CommitAction<P> {
+  return { kind: "finish", outcome: { state, index, part, member } };
 }
 
-function keyOf({ map, part }: RoutedPart): TransactionParty {
-  return { table: map.tableId, hashKey: part.hashKey };
+function keyOf({ map, parts }: RoutedPart): TransactionParty {
+  return { table: map.tableId, hashKey: parts[0]!.hashKey };
 }
 
 function isDone(response: Response): boolean {

@@ -204,9 +204,9 @@ export class Schedule {
   /** Infinity while a task runs. An entry disappears with its lock or record. */
   readonly #dueAt = new WeakMap<object, number>();
 
-  /** Whether a task is to start now. If so, it counts as running until {@link finish}. */
-  start(item: object, now: number): boolean {
-    const dueAt = this.#dueAt.get(item) ?? now + FIRST_MS;
+  /** Whether a task is to start now. If so, it counts as running until {@link finish}. @param extraMs Delays the first task. */
+  start(item: object, now: number, extraMs = 0): boolean {
+    const dueAt = this.#dueAt.get(item) ?? now + FIRST_MS + extraMs;
     this.#dueAt.set(item, dueAt <= now ? Infinity : dueAt);
     return dueAt <= now;
   }

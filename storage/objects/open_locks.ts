@@ -4,10 +4,10 @@
 import { EMPTY, latin } from "../../src/base/bytes.ts";
 import { decode } from "../../src/schema/codec/codec.ts";
 import { encodeKey, partitionIndexOf } from "../../src/schema/key_format.ts";
-import { lockedRows, openTransactions } from "../../src/schema/messages/transaction_records.ts";
+import { openTransactions } from "../../src/schema/messages/transaction_records.ts";
 import { encodeValue, EXPIRE_TS_MAX } from "../../src/schema/value_format.ts";
 import type { BatchOp, Engine } from "../engine/engine.ts";
-import { lockedKey, OPEN_KEY } from "../rows/locks.ts";
+import { changesOfLock, lockedKey, OPEN_KEY } from "../rows/locks.ts";
 import { transactionId } from "./transaction_history.ts";
 
 /** What becomes of open locks. */
@@ -84,8 +84,10 @@ export class OpenLocks {
         this.#undecided.add(`${id} ${latin(hashKey)}`);
         continue;
       }
-      for (const row of decode(lockedRows, stored, "locked rows").rows) {
-        const key = encodeKey(hashKey, row.sortKey);
+      const rows = changesOfLock(hashKey, stored).flatMap((one) =>
+        one.rows.map((row) => ({ ...row, key: encodeKey(one.hashKey, row.sortKey) }))
+      );
+      for (const { key, ...row } of rows) {
         const expireTs = row.expireTs === EXPIRE_TS_MAX ? 0 : row.expireTs || defaultExpireTs;
         ops.push(
           row.isRemoved === 1

@@ -7,16 +7,15 @@ import { type PartitionId, type TableId, tableOf } from "../../src/base/ids.ts";
 import { decode } from "../../src/schema/codec/codec.ts";
 import { hashKeyOf } from "../../src/schema/key_format.ts";
 import {
-  lockedRows,
   openTransactions,
   type TransactionName,
   type TransactionParty,
 } from "../../src/schema/messages/transaction_records.ts";
 import type { Mutation } from "../../src/schema/mutation.ts";
 import { readBody } from "../../src/schema/mutation_body.ts";
-import { hashKeyOfLockRow, OPEN_KEY } from "../rows/locks.ts";
+import { APPLIED_KEY, changesOfLock, hashKeyOfLockRow, OPEN_KEY } from "../rows/locks.ts";
 
-/** One hash key of a transaction in one partition. All times are mutation timestamps in microseconds. */
+/** One lock of a transaction, named by its first hash key. All times are mutation timestamps in microseconds. */
 export interface Participant {
   readonly partition: PartitionId;
   /** See {@link partyId}. */
@@ -88,19 +87,22 @@ function stepsOf(table: TableId, body: Uint8Array): Steps {
     writes: new Set(),
   };
   const written = new Set<string>();
+  let isMarked = false;
   const visit = (key: Uint8Array, value?: Uint8Array) => {
     if (equalBytes(key, OPEN_KEY)) return void (steps.open = value ?? null);
+    if (equalBytes(key, APPLIED_KEY)) return void (isMarked = true);
     const locked = hashKeyOfLockRow(key);
     const hashKey = locked ?? hashKeyOf(key);
     if (hashKey === undefined) return;
     const party = partyId({ table, hashKey });
     if (locked === undefined) written.add(party);
     else if (value !== undefined) {
-      steps.prepared.set(party, decode(lockedRows, value, "locked rows").rows.length > 0);
+      steps.prepared.set(party, changesOfLock(locked, value).some(({ rows }) => rows.length > 0));
     } else if (!steps.ended.has(party)) {
       // Nothing else writes a locked hash key, so rows in front of the removal are those of the lock.
-      steps.ended.set(party, written.has(party));
+      steps.ended.set(party, isMarked || written.has(party));
     }
+    isMarked = false;
   };
   const session = (one: { session: number; sequence: number }) =>
     void steps.writes.add(`${one.session} ${one.sequence}`);

@@ -2,11 +2,13 @@
 // mutations write, and are read anew when a replica begins to lead. Invariant: a lock hides its rows from linearizable reads from
 // the mutation that made it until the one that settled it is applied. docs/internals/transactions.md.
 
-import { compareBytes, concatBytes, equalBytes, toHex } from "../../src/base/bytes.ts";
+import { compareBytes, concatBytes, equalBytes, latin, toHex } from "../../src/base/bytes.ts";
 import type { PhysicalOp } from "../../src/replication/io.ts";
 import { decode, encode } from "../../src/schema/codec/codec.ts";
 import { encodeKey, hashKeyOf, nextHashKey } from "../../src/schema/key_format.ts";
 import {
+  type LockedRow,
+  lockedRows,
   openTransactions,
   type TransactionName,
   type TransactionParty,
@@ -22,6 +24,26 @@ const LOCKED = metaKey("lock ");
 /** Every step writes the row of what is open: more would make steps slow. */
 const OPEN_MAX = 1000;
 const OPEN_BYTES_MAX = 256 * 1024;
+/** Locked hash keys are held in memory. */
+const LOCKED_KEYS_MAX = 200_000;
+
+/**
+ * No row has this key. A mutation removes it just before a lock on several hash keys whose changes it has applied, so that a
+ * reader of the log can tell a commit from an abort without knowing those hash keys.
+ */
+export const APPLIED_KEY: Uint8Array = LOCKED;
+
+/** What the rows of one hash key become. */
+export interface KeyChanges {
+  readonly hashKey: Uint8Array;
+  readonly rows: LockedRow[];
+}
+
+/** Decodes the row of the lock that `hashKey` names. */
+export function changesOfLock(hashKey: Uint8Array, stored: Uint8Array): KeyChanges[] {
+  const { rows, others } = decode(lockedRows, stored, "locked rows");
+  return [{ hashKey, rows }, ...others];
+}
 
 /** The row that has the changes of a locked hash key. */
 export function lockedKey(hashKey: Uint8Array): Uint8Array {
@@ -39,9 +61,30 @@ export function hashKeyOfLockRow(key: Uint8Array): Uint8Array | undefined {
   return isLock ? key.subarray(LOCKED.length) : undefined;
 }
 
-/** A locked hash key. */
-export interface Lock {
+/** Hash keys as text, by `latin`, and as bytes. */
+export type KeySet = ReadonlyMap<string, Uint8Array>;
+
+/** A lock or a claim, which another transaction may have to wait for. */
+export interface Blocker {
+  readonly keys: KeySet;
+  /** When its transaction began, in Unix ms; `undefined` if that never waits for locks. */
+  readonly since: number | undefined;
+  /** From the mutation with this timestamp on it blocks nothing; Infinity = that is not known yet. */
+  endedUs: number;
+}
+
+/** The hash keys for which a transaction is waiting. Younger transactions cannot lock them. */
+export interface Claim extends Blocker {
+  readonly mark: number;
+  readonly since: number;
+}
+
+/** The hash keys of one partition that a transaction has locked in one step. */
+export interface Lock extends Blocker {
+  /** The first of them, which names the lock. */
   readonly hashKey: Uint8Array;
+  /** How much longer than usual the client may take before the lock is resolved without it. */
+  readonly extraMs: number;
   readonly name: TransactionName;
   /** Who prepared it. */
   readonly user: string;
@@ -49,8 +92,6 @@ export interface Lock {
   readonly voters: readonly TransactionVoter[];
   /** Timestamp of its mutation, microseconds; 0 = it is of an earlier reign. */
   readonly sinceUs: number;
-  /** Timestamp of the mutation that settled it; Infinity = none has. */
-  endedUs: number;
 }
 
 /** A committed transaction whose parties have not all settled. */
@@ -81,7 +122,9 @@ export class Locks {
   isDraining = false;
   readonly #source: RowSource;
   #isKnown = false;
-  readonly #held = new Map<string, Lock>();
+  readonly #held = new Set<Lock>();
+  readonly #byKey = new Map<string, Lock>();
+  readonly #claims = new Set<Claim>();
   /** Settled by mutations that may not be applied yet. */
   #ending: Lock[] = [];
   readonly #records = new Map<string, OpenRecord>();
@@ -104,6 +147,7 @@ export class Locks {
   load(): void {
     if (this.#isKnown) return;
     this.#held.clear();
+    this.#byKey.clear();
     this.#records.clear();
     this.#ending = [];
     this.#staged = undefined;
@@ -111,8 +155,9 @@ export class Locks {
     this.#bytes = stored?.length ?? 0;
     if (stored !== undefined) {
       const { locks, records } = decode(openTransactions, new Uint8Array(stored), "locks");
-      for (const lock of locks) {
-        this.#held.set(toHex(lock.hashKey), { ...lock, sinceUs: 0, endedUs: Infinity });
+      for (const { hasOthers, ...lock } of locks) {
+        const keys = keySetOf(hasOthers ? this.#storedKeys(lock.hashKey) : [lock]);
+        this.#add({ ...lock, keys, since: undefined, sinceUs: 0, endedUs: Infinity });
       }
       for (const record of records) {
         this.#records.set(textOf(record.name), { ...record, sinceUs: 0, isOver: false });
@@ -121,6 +166,23 @@ export class Locks {
     }
     this.#isKnown = true;
     this.#rest();
+  }
+
+  #storedKeys(hashKey: Uint8Array): KeyChanges[] {
+    const stored = this.#source.get(lockedKey(hashKey));
+    if (stored === undefined) throw new Error("The row of a lock is missing");
+    return changesOfLock(hashKey, stored);
+  }
+
+  #add(lock: Lock): void {
+    this.#held.add(lock);
+    for (const key of lock.keys.keys()) this.#byKey.set(key, lock);
+  }
+
+  #remove(lock: Lock, atUs: number): void {
+    this.#held.delete(lock);
+    for (const key of lock.keys.keys()) this.#byKey.delete(key);
+    lock.endedUs = atUs;
   }
 
   /**
@@ -156,12 +218,18 @@ export class Locks {
     return this.#held.size === 0 && this.#records.values().every(({ isParked }) => isParked);
   }
 
+  /** Whether a lock has several hash keys. A split waits for such locks, because it would divide them. */
+  get hasWideLock(): boolean {
+    return this.tryLoad() && this.#byKey.size > this.#held.size;
+  }
+
   get isFull(): boolean {
-    return this.#held.size + this.#records.size >= OPEN_MAX || this.#bytes > OPEN_BYTES_MAX;
+    return this.#held.size + this.#records.size >= OPEN_MAX || this.#bytes > OPEN_BYTES_MAX ||
+      this.#byKey.size >= LOCKED_KEYS_MAX;
   }
 
   of(hashKey: Uint8Array): Lock | undefined {
-    return this.#held.size === 0 ? undefined : this.#held.get(toHex(hashKey));
+    return this.#held.size === 0 ? undefined : this.#byKey.get(latin(hashKey));
   }
 
   hasRecord(name: TransactionName): boolean {
@@ -182,8 +250,33 @@ export class Locks {
   hiding(from: Uint8Array, to: Uint8Array, appliedUs: number): Lock[] {
     if (!this.tryLoad()) return [];
     this.trim(appliedUs);
-    return [...this.#held.values(), ...this.#ending].filter(({ hashKey, sinceUs }) =>
-      sinceUs <= appliedUs && overlaps(hashKey, { from, to })
+    return [...this.#held.values(), ...this.#ending].filter(({ keys, sinceUs }) =>
+      sinceUs <= appliedUs && overlapsAny(keys, { from, to })
+    );
+  }
+
+  /** Registers a claim. @returns A function that withdraws it. */
+  claim(claim: Claim): () => void {
+    this.#claims.add(claim);
+    return () => {
+      this.#claims.delete(claim);
+      claim.endedUs = 0;
+    };
+  }
+
+  /** The claims of older transactions on some of these hash keys. */
+  claimsBefore(keys: KeySet, mark: number, since = Infinity): Claim[] {
+    return [...this.#claims].filter((one) =>
+      (one.since < since || (one.since === since && one.mark < mark)) && one.mark !== mark &&
+      intersect(one.keys, keys)
+    );
+  }
+
+  /** The locks of other transactions on some of these hash keys, including those whose removal is not applied yet. */
+  locksOn(keys: KeySet, mark: number, appliedUs: number): Lock[] {
+    this.trim(appliedUs);
+    return [...this.#held, ...this.#ending].filter((one) =>
+      one.name.mark !== mark && intersect(one.keys, keys)
     );
   }
 
@@ -195,9 +288,9 @@ export class Locks {
   }
 
   /** Whether a reservation refuses a new lock. A transaction that already has a lock here may finish. */
-  isReserved(hashKey: Uint8Array, name: TransactionName): boolean {
+  isReserved(keys: KeySet, name: TransactionName): boolean {
     if (this.isDraining) return true;
-    if (!this.#reserved.values().some((range) => overlaps(hashKey, range))) return false;
+    if (!this.#reserved.values().some((range) => overlapsAny(keys, range))) return false;
     return !this.#held.values().some((lock) => lock.name.mark === name.mark);
   }
 
@@ -208,9 +301,10 @@ export class Locks {
     if (this.isIdle) return false;
     const hashKey = hashKeyOf(key);
     if (hashKey === undefined) return false;
-    const lock = this.of(hashKey);
+    const id = latin(hashKey);
+    const lock = this.#byKey.get(id);
     return (lock !== undefined && lock.sinceUs <= appliedUs) ||
-      this.#ending.some((one) => equalBytes(one.hashKey, hashKey));
+      this.#ending.some((one) => one.keys.has(id));
   }
 
   /** Forgets locks whose rows can be read. */
@@ -226,18 +320,21 @@ export class Locks {
 
   // ---- changes, which count when nothing of their write can fail any more --------------------------------------------
 
-  lock(lock: Omit<Lock, "endedUs">): void {
+  /** @param replaced The transaction's earlier lock of the same name, whose hash keys the new one includes. */
+  lock(lock: Omit<Lock, "endedUs">, replaced: Lock | undefined): void {
     const hashKey = new Uint8Array(lock.hashKey);
     const voters = lock.voters.map((one) => ({ ...one, hashKey: new Uint8Array(one.hashKey) }));
     const own = { ...lock, hashKey, voters, name: kept(lock.name), endedUs: Infinity };
-    this.#stage(() => this.#held.set(toHex(hashKey), own));
+    this.#stage(() => {
+      if (replaced !== undefined) this.#remove(replaced, 0);
+      this.#add(own);
+    });
   }
 
   /** @param atUs Timestamp of the mutation. */
   unlock(lock: Lock, atUs: number): void {
     this.#stage(() => {
-      this.#held.delete(toHex(lock.hashKey));
-      lock.endedUs = atUs;
+      this.#remove(lock, atUs);
       this.#ending.push(lock);
     });
   }
@@ -293,10 +390,9 @@ export class Locks {
     this.#rest();
     const isEmpty = this.#held.size === 0 && this.#records.size === 0;
     const value = isEmpty ? undefined : encode(openTransactions, {
-      locks: Array.from(
-        this.#held.values(),
-        ({ hashKey, name, user, voters }) => ({ hashKey, name, user, voters: [...voters] }),
-      ),
+      locks: Array.from(this.#held, ({ hashKey, name, user, voters, keys, extraMs }) => {
+        return { hashKey, name, user, voters: [...voters], hasOthers: keys.size > 1, extraMs };
+      }),
       records: Array.from(
         this.#records.values(),
         ({ name, parties }) => ({ name, parties: [...parties] }),
@@ -313,9 +409,23 @@ export class Locks {
 
 const NOTHING = new Uint8Array(0);
 
-function overlaps(hashKey: Uint8Array, { from, to }: KeyRange): boolean {
-  return compareBytes(nextHashKey(hashKey), from) > 0 &&
-    (to.length === 0 || compareBytes(encodeKey(hashKey, NOTHING), to) <= 0);
+/** Copies the hash keys, because a view would keep a whole request in memory. */
+export function keySetOf(parts: readonly { readonly hashKey: Uint8Array }[]): KeySet {
+  const keys = new Map<string, Uint8Array>();
+  for (const { hashKey } of parts) keys.set(latin(hashKey), new Uint8Array(hashKey));
+  return keys;
+}
+
+function intersect(one: KeySet, other: KeySet): boolean {
+  if (one.size > other.size) return intersect(other, one);
+  return one.keys().some((key) => other.has(key));
+}
+
+function overlapsAny(keys: KeySet, { from, to }: KeyRange): boolean {
+  return keys.values().some((hashKey) =>
+    compareBytes(nextHashKey(hashKey), from) > 0 &&
+    (to.length === 0 || compareBytes(encodeKey(hashKey, NOTHING), to) <= 0)
+  );
 }
 
 function textOf({ table, hashKey, session, sequence }: TransactionName): string {

@@ -226,7 +226,7 @@ function isKeyed(raw: Uint8Array | undefined): boolean {
 }
 
 function createdBy(step: TransactionStep): Keys {
-  const parts = step.kind === "lock" ? [step.part] : step.kind === "commit" ? step.parts : [];
+  const parts = "parts" in step ? step.parts : [];
   return parts.flatMap(({ hashKey, changes }) =>
     changes.filter(({ kind }) => kind !== "remove").map(({ sortKey }) =>
       encodeKey(hashKey, sortKey)

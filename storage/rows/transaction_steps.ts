@@ -1,16 +1,17 @@
 // What the steps of a transaction do to the rows of one partition. Invariants: a step with another result than "done" changes
 // nothing; a lock holds absolute values, so settling it reads nothing and cannot fail. docs/internals/transactions.md.
 
-import { EMPTY, latin, utf8 } from "../../src/base/bytes.ts";
+import { EMPTY, equalBytes, latin, utf8 } from "../../src/base/bytes.ts";
 import { Err, type ErrorCode } from "../../src/base/errors.ts";
 import type { GroupView, Translation } from "../../src/replication/io.ts";
 import type { TransactionStep } from "./write_op.ts";
-import { decode, encode } from "../../src/schema/codec/codec.ts";
+import { encode } from "../../src/schema/codec/codec.ts";
 import { encodeKey } from "../../src/schema/key_format.ts";
 import { CHECK_TYPES } from "../../src/schema/messages/client_rpc.ts";
 import {
   type LockedRow,
   lockedRows,
+  SMALL_TRANSACTION_KEYS_MAX,
   type TransactionName,
   type TransactionPart,
   type TransactionResult,
@@ -18,10 +19,20 @@ import {
   versionInOperand,
   WRITTEN_AT,
 } from "../../src/schema/messages/transaction_records.ts";
+import { isSmallTransaction } from "../../src/schema/messages/write_size.ts";
 import { EXPIRE_TS_MAX } from "../../src/schema/value_format.ts";
 import { Version } from "../../src/schema/cluster_version.ts";
 import { checkCondition, isInt64, parseInt64 } from "./conditions.ts";
-import { type Lock, lockedKey, type Locks } from "./locks.ts";
+import {
+  APPLIED_KEY,
+  changesOfLock,
+  type KeyChanges,
+  keySetOf,
+  type Lock,
+  lockedKey,
+  type Locks,
+} from "./locks.ts";
+import { WRITE_EFFECT_BYTES_MAX } from "./write_limit.ts";
 import type { WriteContext } from "./write_context.ts";
 
 type Of<Kind extends TransactionStep["kind"]> = Extract<TransactionStep, { kind: Kind }>;
@@ -41,14 +52,22 @@ export function precheckStep(
   // Any member may become the primary. The cluster version would report a rolled-back member too late.
   const version = group.lowestVersion();
   if (version === undefined) return Err.TRY_AGAIN;
-  return version >= Version.TRANSACTIONS ? undefined : Err.OPERATION_DISABLED;
+  return version >= versionFor(step) ? undefined : Err.OPERATION_DISABLED;
+}
+
+/** The first version that can read the lock or record that a step stores. */
+function versionFor(step: Of<"lock" | "commit">): number {
+  const isSmall = step.kind === "commit"
+    ? step.parties.length <= SMALL_TRANSACTION_KEYS_MAX
+    : step.parts.length === 1 && isSmallTransaction(step.parts) &&
+      (step.voters?.length ?? 0) <= SMALL_TRANSACTION_KEYS_MAX;
+  return isSmall ? Version.TRANSACTIONS : Version.LARGE_WRITES;
 }
 
 /** Hash keys that must belong to the partition. */
 export function hashKeysOf(step: TransactionStep): readonly Uint8Array[] {
   switch (step.kind) {
     case "lock":
-      return [step.part.hashKey];
     case "commit":
       return step.parts.map(({ hashKey }) => hashKey);
     case "settle":
@@ -104,23 +123,50 @@ function valuesOf(
 }
 
 function lock(
-  { part, name, user, voters = [] }: Of<"lock">,
+  { parts, name, user, voters = [], since, extraMs = 0 }: Of<"lock">,
   locks: Locks,
   rows: WriteContext,
 ): Translation {
-  const { hashKey } = part;
-  const held = locks.of(hashKey);
-  // Its own client may say anew what the rows become, as long as it has not sent the commit.
-  const isOwn = held !== undefined && isSameName(held.name, name) && held.user === user;
-  if (held !== undefined && !isOwn) return answer("locked");
-  if (held === undefined && locks.isReserved(hashKey, name)) return answer("locked");
-  if (held === undefined && locks.isFull) return answer("full");
-  const plan = planOf(part, rows);
-  if ("state" in plan) return answer(plan.state, 0, plan.index);
-  const values = valuesOf(part, rows);
-  rows.ops.push({ key: lockedKey(hashKey), value: encode(lockedRows, plan) });
-  locks.lock({ hashKey, name, user, voters, sinceUs: held?.sinceUs ?? rows.timestampUs });
+  const { hashKey } = parts[0]!;
+  const keys = keySetOf(parts);
+  // Until it has sent the commit, a client may replace the changes of its lock and add hash keys to it.
+  const known = lockOf(hashKey, name, locks);
+  const held = known?.user === user ? known : undefined;
+  const lockedAt = parts.findIndex((part) => (locks.of(part.hashKey) ?? held) !== held);
+  if (lockedAt >= 0) return answer("locked", lockedAt);
+  const keepsKeys = held?.keys.keys().every((key) => keys.has(key)) ?? true;
+  if (keys.size < parts.length || !keepsKeys) return INVALID;
+  if (held === undefined) {
+    const isClaimed = locks.claimsBefore(keys, name.mark, since).length > 0;
+    if (isClaimed || locks.isReserved(keys, name)) return answer("locked");
+    if (locks.isFull) return answer("full");
+  }
+  const plans = plansOf(parts, rows);
+  if (!Array.isArray(plans)) return plans;
+  const values = parts.flatMap((part) => valuesOf(part, rows));
+  const value = encode(lockedRows, { rows: plans[0]!.rows, others: plans.slice(1) });
+  // Settling a lock cannot be refused, so its size is checked now.
+  if (value.length + replacedBytes(plans, rows) > WRITE_EFFECT_BYTES_MAX) return TOO_LARGE;
+  rows.ops.push({ key: lockedKey(hashKey), value });
+  const sinceUs = held?.sinceUs ?? rows.timestampUs;
+  locks.lock({ hashKey, keys, name, user, voters, since, extraMs, sinceUs }, held);
   return answer("done", 0, 0, values);
+}
+
+const INVALID: Translation = { error: Err.INVALID_ARGUMENT, result: undefined };
+const TOO_LARGE: Translation = { error: Err.INVALID_DATA, result: undefined };
+
+/** The size of the old values that a table with `changes.old_value` logs together with these changes. */
+function replacedBytes(plans: readonly KeyChanges[], context: WriteContext): number {
+  if (!context.state.keepsOld) return 0;
+  let bytes = 0;
+  for (const { hashKey, rows } of plans) {
+    for (const { sortKey } of rows) {
+      const key = encodeKey(hashKey, sortKey);
+      bytes += key.length + (context.stored(key)?.length ?? 0);
+    }
+  }
+  return bytes;
 }
 
 function commit(
@@ -132,16 +178,26 @@ function commit(
   if (lockedAt >= 0) return answer("locked", lockedAt);
   if (parties.length > 0 && locks.isDraining) return answer("locked");
   if (parties.length > 0 && locks.isFull) return answer("full");
-  const plans: Plan[] = [];
+  const plans = plansOf(parts, rows);
+  if (!Array.isArray(plans)) return plans;
+  const values = parts.flatMap((part) => valuesOf(part, rows));
+  for (const plan of plans) change(plan, rows);
+  if (parties.length > 0) locks.open(name, parties, rows.timestampUs);
+  return answer("done", 0, 0, values);
+}
+
+/** The changes of all parts, or the response for the first part that fails. */
+function plansOf(
+  parts: readonly TransactionPart[],
+  rows: WriteContext,
+): KeyChanges[] | Translation {
+  const plans: KeyChanges[] = [];
   for (const [i, part] of parts.entries()) {
     const plan = planOf(part, rows);
     if ("state" in plan) return answer(plan.state, i, plan.index);
     plans.push(plan);
   }
-  const values = parts.flatMap((part) => valuesOf(part, rows));
-  plans.forEach((plan, i) => change(parts[i]!.hashKey, plan, rows));
-  if (parties.length > 0) locks.open(name, parties, rows.timestampUs);
-  return answer("done", 0, 0, values);
+  return plans;
 }
 
 function isSameName(one: TransactionName, other: TransactionName): boolean {
@@ -149,10 +205,11 @@ function isSameName(one: TransactionName, other: TransactionName): boolean {
     one.mark === other.mark;
 }
 
-/** The lock that a transaction has on a hash key. */
+/** The lock of a transaction that a hash key names. */
 function lockOf(hashKey: Uint8Array, name: TransactionName, locks: Locks): Lock | undefined {
   const held = locks.of(hashKey);
-  return held !== undefined && isSameName(held.name, name) ? held : undefined;
+  const isNamed = held !== undefined && equalBytes(held.hashKey, hashKey);
+  return isNamed && isSameName(held.name, name) ? held : undefined;
 }
 
 /** A lock that is gone was settled before: the same request may come again. */
@@ -166,7 +223,15 @@ function settle(step: Of<"settle">, locks: Locks, rows: WriteContext): Translati
   if (!mayEnd) return { error: Err.ACL_DENY, result: undefined };
   const key = lockedKey(hashKey);
   const stored = isCommitted ? rows.stored(key) : undefined;
-  if (stored !== undefined) change(hashKey, decode(lockedRows, stored, "locked rows"), rows);
+  const first = rows.ops.length;
+  if (stored !== undefined) {
+    for (const plan of changesOfLock(hashKey, stored)) {
+      change(plan, rows);
+    }
+  }
+  if (held.keys.size > 1 && rows.ops.length > first) {
+    rows.ops.push({ key: APPLIED_KEY, value: undefined });
+  }
   rows.ops.push({ key, value: undefined });
   locks.unlock(held, rows.timestampUs);
   if (isHome && isCommitted) locks.open(name, held.voters, rows.timestampUs);
@@ -189,17 +254,15 @@ function shed(
   return answer("done");
 }
 
-/** What the rows of a hash key become. */
-interface Plan {
-  readonly rows: LockedRow[];
-}
-
 interface Refused {
   readonly state: "failed" | "invalid";
   readonly index: number;
 }
 
-function planOf({ hashKey, checks, changes }: TransactionPart, rows: WriteContext): Plan | Refused {
+function planOf(
+  { hashKey, checks, changes }: TransactionPart,
+  rows: WriteContext,
+): KeyChanges | Refused {
   for (const [index, { sortKey, type, operand }] of checks.entries()) {
     const key = encodeKey(hashKey, sortKey);
     if (type === WRITTEN_AT) {
@@ -230,12 +293,12 @@ function planOf({ hashKey, checks, changes }: TransactionPart, rows: WriteContex
     const sum = utf8(String(old + increment));
     after.set(name, { isRemoved: 0, sortKey, value: sum, expireTs: end });
   }
-  return { rows: [...after.values()] };
+  return { hashKey, rows: [...after.values()] };
 }
 
-function change(hashKey: Uint8Array, plan: Plan, rows: WriteContext): void {
+function change(plan: KeyChanges, rows: WriteContext): void {
   for (const { isRemoved, sortKey, value, expireTs } of plan.rows) {
-    const key = encodeKey(hashKey, sortKey);
+    const key = encodeKey(plan.hashKey, sortKey, rows.state.slab);
     if (isRemoved === 1) rows.remove(key);
     else rows.put(key, value.length === 0 ? EMPTY : value, Math.min(expireTs, EXPIRE_TS_MAX));
   }

@@ -8,6 +8,7 @@ import { Err, StoreError } from "../../src/base/errors.ts";
 import { EngineError } from "../engine/engine.ts";
 import { reportFailure } from "../../src/observe/background.ts";
 import {
+  type GroupView,
   type PendingView,
   type PhysicalOp,
   RowsMissing,
@@ -29,6 +30,7 @@ import {
   type RowState,
   WriteContext,
 } from "./write_context.ts";
+import { effectBytes, sizeRefusal } from "./write_limit.ts";
 import { specOf, WRITE_TRAITS } from "./ops.ts";
 
 const WRONG_CLUSTER: Translation = { error: Err.WRONG_CLUSTER, result: undefined };
@@ -88,6 +90,10 @@ export class StorageTranslator implements WriteTranslator<WriteOp>, RowState {
     return this.locks.isSettled;
   }
 
+  get isDivisible(): boolean {
+    return !this.locks.hasWideLock;
+  }
+
   get needsDrain(): boolean {
     return this.locks.wasUsed;
   }
@@ -98,6 +104,7 @@ export class StorageTranslator implements WriteTranslator<WriteOp>, RowState {
     timestampUs: number,
     pending: PendingView,
     ops: PhysicalOp[],
+    group?: GroupView,
   ): Translation {
     const first = ops.length;
     const { locks } = this;
@@ -109,11 +116,18 @@ export class StorageTranslator implements WriteTranslator<WriteOp>, RowState {
     locks.begin();
     this.expiringRows.begin(pending.appliedUs ?? Infinity);
     const translation = this.#evaluate(op, new WriteContext(this, timestampUs, pending, ops));
+    const bytes = effectBytes(ops, first);
+    const refusal = specOf(op).isUserWrite(op) ? sizeRefusal(bytes, group) : undefined;
+    if (refusal !== undefined) {
+      this.versions.forgetState();
+      throw new StoreError(refusal);
+    }
     locks.keep(ops);
     if (ops.length > first) this.expiringRows.commit();
     this.absentKeys.written(ops, first);
     this.engine.kept?.announce(ops, first);
-    return translation;
+    // Old values fill the mutation too.
+    return this.keepsOld ? { ...translation, bytes } : translation;
   }
 
   #evaluate(op: WriteOp, context: WriteContext): Translation {

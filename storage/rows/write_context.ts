@@ -37,6 +37,8 @@ export interface RowState {
   readonly envs: Omit<StructureRules, "defaultTtlSeconds">;
   readonly defaultTtlSeconds: number;
   readonly isWhole: () => boolean;
+  /** Mutations include the values that they replace. */
+  readonly keepsOld: boolean;
   readonly versions: Versions;
   readonly locks: Locks;
   readonly expiringRows: ExpiringRows;

@@ -109,9 +109,14 @@ export type OpOf<Kind extends WriteOp["kind"]> = Extract<WriteOp, { kind: Kind }
 export type TransactionStep =
   | {
     readonly kind: "lock";
-    readonly part: TransactionPart;
+    /** Each hash key once. The first one names the lock. */
+    readonly parts: readonly TransactionPart[];
     readonly name: TransactionName;
     readonly user: string;
+    /** When the transaction began, if it has priority over younger ones that wait for the same hash keys. */
+    readonly since?: number | undefined;
+    /** How much longer than usual the client may take before the lock is resolved without it. */
+    readonly extraMs?: number;
     /** The lock is a part of the commit; the home's has all parties, others none. Absent = the commit comes later. */
     readonly voters?: readonly TransactionVoter[];
   }

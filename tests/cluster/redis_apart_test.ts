@@ -71,17 +71,12 @@ const TRANSACTION: Lines = [["WATCH a b", "+OK"], ["MULTI", "+OK"], ["SET a 1", 
   "+QUEUED",
 ], ["LPUSH n x", "+QUEUED"]];
 
-const LARGE = "x".repeat(600_000);
-const MANY = Array.from({ length: 101 }, (_, i) => `k${i} v`).join(" ");
 const TOO_MUCH: Lines = [
-  [`HSET big f1 ${LARGE}`, ":1"],
-  [`HSET big f2 ${LARGE}`, ":1"],
-  ["RENAME big bigger", /^-CROSSSLOT not executed: .* 100 keys, write 1 MiB.*same \{tag\}/],
-  ["EXISTS big bigger", ":1"],
-  [`MSETNX ${MANY}`, /^-CROSSSLOT not executed/],
-  ["EXISTS k0 k100", ":0"],
-  [`MSET ${MANY}`, "+OK"],
-  ["EXISTS k0 k100", ":2"],
+  [
+    "EVAL \"for i = 1, 26 do redis.call('setrange', 'big' .. i, 1000000, 'x') end\" 2 a b",
+    /^-CROSSSLOT not executed: .* 100000 keys, write 24 MiB/,
+  ],
+  ["EXISTS big1 big26", ":0"],
 ];
 
 Deno.test("Redis commands on keys of several partitions do what they do on one", async () => {

@@ -158,10 +158,10 @@ Deno.test("A transaction that cannot be is refused by name, and nothing is done"
         client.write([put("b", "y"), { table: "a", hashKey: "x", changes: [{ incr: "n" }] }]),
       );
       assert.match(counted.message, /row "x" "n" of table "a"/);
-      const many = Array.from({ length: 101 }, (_, i) => put("a", `k${i}`));
-      assertNames((await failure(client.write(many))).message, 101, 100);
-      const large = [put("a", "x", "v".repeat(600_000)), put("b", "y", "v".repeat(600_000))];
-      assertNames((await failure(client.write(large))).message, 1048576);
+      const many = Array.from({ length: 100_001 }, (_, i) => put("a", `k${i}`));
+      assertNames((await failure(client.write(many))).message, 100_001, 100_000);
+      const large = [put("a", "x", "v".repeat(13_000_000)), put("b", "y", "v".repeat(13_000_000))];
+      assertNames((await failure(client.write(large))).message, 25165824);
       const missing = [put("a", "x"), put("none", "y")];
       assert.equal((await failure(client.write(missing))).code, Err.APP_NOT_EXIST);
       assert.equal(await client.table("b").get("y", "s"), undefined);

@@ -182,7 +182,7 @@ Deno.test("A lock that a child inherited is restored after its parent has discar
     const changes = [{ kind: "put", sortKey, value: utf8("new"), expireTs: 0, increment: 0n }];
     const step = {
       kind: "lock",
-      part: { hashKey, checks: [], changes, reads: [] },
+      parts: [{ hashKey, checks: [], changes, reads: [] }],
       name,
       user: "",
     };

@@ -226,7 +226,7 @@ Deno.test("structures: what does not fit together is refused", async () => {
     Err.INVALID_ARGUMENT,
   );
   const large = "x".repeat(2 ** 20);
-  const sets = Array.from({ length: 17 }, () => `set a ${large}`);
+  const sets = Array.from({ length: 25 }, () => `set a ${large}`);
   const big = await shard.ask(Structure, { ...HEAD, ...asked(...sets), watched: [] });
   assert.equal(big.error, Err.INVALID_DATA);
   // One row has no more than a write of other clients.
@@ -285,19 +285,19 @@ Deno.test("structures: what a request writes is bounded, also if it asks with fe
   const long = "x".repeat(900_000);
   await write(shard, `set a ${long}`);
   // Nothing is done then, and the front sends one after the other.
-  const bits = Array.from({ length: 6 }, (_, i) => `setbit a ${8 * i} 1`);
+  const bits = Array.from({ length: 30 }, (_, i) => `setbit a ${8 * i} 1`);
   const request = { ...HEAD, ...asked(...bits), watched: [] };
   assert.equal((await shard.ask(Structure, request)).error, Err.INVALID_DATA);
   assert.deepEqual(await read(shard, "getrange a 0 0"), ["$1\r\nx"]);
-  for (const one of bits) assert.match((await write(shard, one))[0]!, /^:[01]$/);
+  for (const one of bits.slice(0, 6)) assert.match((await write(shard, one))[0]!, /^:[01]$/);
   // One command alone may write as much as one, however often it is tried.
-  const copies = "for i = 1, 6 do redis.call('copy', KEYS[1], KEYS[1] .. i) end";
+  const copies = "for i = 1, 30 do redis.call('copy', KEYS[1], KEYS[1] .. i) end";
   const script = { name: "eval", args: [copies, "1", "{a}"].map(utf8) };
   await write(shard, `set {a} ${long}`);
   const { keys } = asked("get {a}");
   const alone = { ...HEAD, keys, commands: [script], watched: [] };
   const [reply] = texts((await shard.must(Structure, alone)).result);
-  assert.match(reply!, /^-ERR more than 4194304 bytes/);
+  assert.match(reply!, /^-ERR more than 25165824 bytes/);
   assert.deepEqual(await read(shard, "exists {a}1"), [":0"]);
   await shard.close();
 });
@@ -309,7 +309,7 @@ Deno.test("structures: commands that take too long together are refused, and not
   const request = { ...HEAD, ...asked("append a y", ...slow), watched: [] };
   const refused = await shard.ask(Structure, request);
   assert.equal(refused.error, Err.INVALID_DATA);
-  assert.match(refused.detail, /4 MiB.* 8 MiB/, "the response states the limits");
+  assert.match(refused.detail, /24 MiB.* 24 MiB/, "the response states the limits");
   const looked = await shard.ask(StructureRead, { ...READ, ...asked(...slow) });
   assert.equal(looked.error, Err.INVALID_DATA);
   assert.deepEqual(await read(shard, "strlen a", slow[0]!), [":4000", ":4000"]);
@@ -319,10 +319,10 @@ Deno.test("structures: commands that take too long together are refused, and not
 Deno.test("structures: answers that are too long together are refused, and each alone is given", async () => {
   const shard = await start();
   await write(shard, `set a ${"x".repeat(900_000)}`);
-  const gets = Array<string>(10).fill("get a");
+  const gets = Array<string>(28).fill("get a");
   const looked = await shard.ask(StructureRead, { ...READ, ...asked(...gets) });
   assert.equal(looked.error, Err.INVALID_DATA, "who asked asks for one after the other then");
-  assert.equal((await read(shard, ...gets.slice(0, 9))).length, 9);
+  assert.equal((await read(shard, ...gets.slice(0, 27))).length, 27);
   // One alone hears what is wrong with it, before it has read everything.
   const all = `mget ${Array<string>(10_000).fill("a").join(" ")}`;
   assert.deepEqual(await read(shard, all), ["-ERR The request needs over a second: split it up"]);

@@ -39,6 +39,10 @@ export class WatchedTranslator implements WriteTranslator {
     return this.#inner.isSettled !== false;
   }
 
+  get isDivisible(): boolean {
+    return this.#inner.isDivisible !== false;
+  }
+
   get needsDrain(): boolean {
     return this.#inner.needsDrain === true;
   }

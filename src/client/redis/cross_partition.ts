@@ -1,12 +1,11 @@
 // Redis' commands on keys that live in several partitions: this client reads what they need, evaluates them, and stores what they
 // change as a transaction, if everything is as it was read. Otherwise it begins again. docs/develop/transactions.md, "Redis".
 
-import { EMPTY, equalBytes, toHex, utf8 } from "../../base/bytes.ts";
+import { EMPTY, equalBytes, latin, toHex, utf8 } from "../../base/bytes.ts";
 import { Err, StoreError } from "../../base/errors.ts";
-import { encodeKey } from "../../schema/key_format.ts";
-import { StructureRead } from "../../schema/messages/structure_rpc.ts";
 import {
   isSameVersion,
+  SMALL_TRANSACTION_KEYS_MAX,
   type TransactionPart,
   versionOperand,
   WRITTEN_AT,
@@ -21,12 +20,7 @@ import {
   FetchedRows,
   inOtherTable,
 } from "../../redis/evaluator/cross_partition/fetched_rows.ts";
-import {
-  type FoundRows,
-  foundRowsIn,
-  storedRowsCall,
-  type WantedRows,
-} from "../../redis/evaluator/cross_partition/stored_rows.ts";
+import type { WantedRows } from "../../redis/evaluator/cross_partition/stored_rows.ts";
 import {
   type CommandCall,
   type Evaluate,
@@ -36,14 +30,15 @@ import {
 import { COMMANDS, evaluate, keysNamedBy } from "../../redis/evaluator/command_table.ts";
 import { hashKeyFor } from "../../redis/evaluator/heads.ts";
 import { type KeyTransfer, transferKey } from "../../redis/evaluator/keys.ts";
-import { decodeReply, type Reply } from "../../redis/evaluator/reply.ts";
+import type { Reply } from "../../redis/evaluator/reply.ts";
 import type { TableState } from "../calls/call.ts";
 import { headKey, versionFrom, type WatchedKey } from "./structures.ts";
-import { notCommitted } from "../transactions/scope.ts";
-import type { TablePart } from "../transactions/steps.ts";
-import type { Transactor } from "../transactions/transactor.ts";
+import { fetchRows } from "./row_fetch.ts";
+import { extraMsOf } from "../transactions/groups.ts";
+import { forbidsLocks } from "../transactions/snapshot.ts";
+import { nameOfKey, type TablePart } from "../transactions/steps.ts";
+import type { Timing, Transactor } from "../transactions/transactor.ts";
 import { OPTIMISTIC_ATTEMPTS_MAX } from "../../txn/coordinator.ts";
-import { spec } from "../calls/call_specs.ts";
 
 /** What a server has said of its table, and of the rights of the user, counts so long, ms (docs/SECURITY.md). */
 const FACTS_MS = 1000;
@@ -56,23 +51,15 @@ interface Facts {
   readonly at: number;
 }
 
-interface Answer {
-  readonly versions: readonly number[];
-  readonly found: FoundRows;
-}
-
-/** The versions of a key's head and of the other rows that were named, and the reply with its rows. */
-const READ = spec({
-  rpc: StructureRead,
-  result: ({ replies, versions }) => {
-    // Byte strings of a reply are views, and the frame will be another's.
-    const all = decodeReply(new Uint8Array(replies));
-    return { versions, reply: all?.kind === "array" ? all.items[0] : undefined };
-  },
-});
+/** The deadline of a large command leaves time for about this many more attempts. */
+const DEADLINE_FACTOR = 4;
+/** A write with more keys than this does not ask for versions of absent keys, which would evict those that WATCH needs. */
+const TRACKED_KEYS_MAX = 1000;
 
 /** Something else has changed what the commands depend on: they begin again. */
 const CONFLICT = Symbol("conflict");
+/** The user may only read, and so cannot lock the keys. */
+const FORBIDDEN = Symbol("forbidden");
 
 /** Hash keys that the calls name. @throws {BeyondTransaction} */
 function keysNamed(calls: readonly CommandCall[], isSlotted: boolean): readonly Uint8Array[] {
@@ -81,11 +68,17 @@ function keysNamed(calls: readonly CommandCall[], isSlotted: boolean): readonly 
     for (const key of keysNamedBy(COMMANDS.get(name.toLowerCase())!, args)) {
       const hashKey = hashKeyFor(key, isSlotted);
       // This also refuses a key that is too long.
-      keys.set(toHex(headKey(hashKey)), hashKey);
+      keys.set(latin(headKey(hashKey)), hashKey);
       checkKeys(keys.size);
     }
   }
   return [...keys.values()];
+}
+
+function argumentBytes(calls: readonly CommandCall[]): number {
+  let bytes = 0;
+  for (const { args } of calls) for (const { length } of args) bytes += length;
+  return bytes;
 }
 
 /** 62 bits of chance below a first bit that those of servers, which are named by the time, do not have. */
@@ -137,7 +130,7 @@ function partOf(
 }
 
 /** Commands with what they have read so far. */
-interface Try {
+interface Try extends Timing {
   readonly table: TableState;
   readonly calls: readonly CommandCall[];
   /** Hash keys that they name. */
@@ -146,8 +139,6 @@ interface Try {
   readonly isSlotted: boolean;
   readonly rows: FetchedRows;
   readonly seed: string;
-  /** Monotonic ms. */
-  readonly deadline: number;
   readonly tries: number;
   /** Requests for rows. */
   reads: number;
@@ -155,11 +146,24 @@ interface Try {
   readonly readAhead: { isOn: boolean };
   /** The keys are locked for these commands: what they read does not wait for that. */
   readonly isHeld: boolean;
+  /** Without it, two reads cannot show that a key was absent in between, and only a commit can validate the keys. */
+  readonly tracksAbsence: boolean;
   readonly elsewhere: Elsewhere | undefined;
 }
 
-function isWrite({ calls }: Try): boolean {
+/** The fields that {@link ApartCommands} sets for each try. */
+type TryState = Pick<
+  Try,
+  "seed" | "readAhead" | "rows" | "tries" | "isHeld" | "tracksAbsence" | "reads"
+>;
+
+function isWrite({ calls }: Pick<Try, "calls">): boolean {
   return calls.some(({ name }) => COMMANDS.get(name)?.access === "write");
+}
+
+/** A hash key of the table. A script may name none. */
+function anyKeyOf({ named, isSlotted }: Try): Uint8Array {
+  return named[0] ?? hashKeyFor(EMPTY, isSlotted);
 }
 
 /** Whether a read may have failed because of its size, here or at the server. */
@@ -211,7 +215,7 @@ export class ApartCommands {
    * Does all commands at one moment.
    *
    * @param watched Keys that must be as they were seen.
-   * @param deadline Monotonic ms.
+   * @param usualDeadline Monotonic ms. Large commands get more time.
    * @returns One reply each; `undefined`: one of the watched keys has changed, and nothing was done.
    * @throws {StoreError}
    */
@@ -219,55 +223,63 @@ export class ApartCommands {
     table: TableState,
     calls: readonly CommandCall[],
     watched: readonly WatchedKey[],
-    deadline: number,
+    usualDeadline: number,
     elsewhere?: Elsewhere,
   ): Promise<readonly Reply[] | undefined> {
-    const { isSlotted } = await table.resolver.load(deadline);
+    const startedAt = this.#transactor.now();
+    const { isSlotted } = await table.resolver.load(usualDeadline);
     try {
       const named = keysNamed(calls, isSlotted);
       const seen = watched.map(({ key }) => hashKeyFor(key, isSlotted));
       const all = [...named, ...seen];
-      return await this.#inTurn(table, all, async () => {
-        const seed = toHex(crypto.getRandomValues(new Uint8Array(16)));
-        const same = {
-          table,
-          calls,
-          named,
-          watched,
-          isSlotted,
-          seed,
-          deadline,
-          elsewhere,
-          reads: 0,
-          readAhead: { isOn: true },
-        };
-        let touched: readonly FetchedKey[] = [];
-        for (let tries = 1;; tries++) {
-          const rows = new FetchedRows(same.readAhead.isOn);
-          // What reads nothing meets no other conflicts than those that the transactor sits out.
-          const isHeld = tries > OPTIMISTIC_ATTEMPTS_MAX &&
-            touched.some(({ version }) => version !== undefined);
-          const own = { ...same, rows, tries, isHeld };
-          const replies = await (isHeld ? this.#tryHeld(own, touched) : this.#try(own));
-          if (replies !== CONFLICT) return replies;
-          if (rows.keys.length > 0) touched = rows.keys;
-          await this.#transactor.rest(tries, deadline);
-        }
-      });
+      const isLarge = all.length > SMALL_TRANSACTION_KEYS_MAX;
+      const extraMs = extraMsOf(isLarge ? all.length : 0, argumentBytes(calls));
+      const timing = { startedAt, deadline: usualDeadline + DEADLINE_FACTOR * extraMs };
+      const same = { table, calls, named, watched, isSlotted, elsewhere, ...timing };
+      return await this.#inTurn(table, all, () => this.#retry(same));
     } catch (error) {
       if (!(error instanceof BeyondTransaction)) throw error;
       throw new StoreError(Err.INVALID_DATA, error.message, { cause: error });
     }
   }
 
+  /** Tries until the commands meet no conflict. */
+  async #retry(same: Omit<Try, keyof TryState>): Promise<readonly Reply[] | undefined> {
+    const seed = toHex(crypto.getRandomValues(new Uint8Array(16)));
+    const readAhead = { isOn: true };
+    const isTracked = same.named.length <= TRACKED_KEYS_MAX || !isWrite(same);
+    let touched: readonly FetchedKey[] = [];
+    let workMs = 0;
+    let mayLock = true;
+    for (let tries = 1;; tries++) {
+      const rows = new FetchedRows(readAhead.isOn);
+      // Another optimistic attempt at many keys would be expensive, and would probably conflict again.
+      const optimisticMax = touched.length > SMALL_TRANSACTION_KEYS_MAX
+        ? 1
+        : OPTIMISTIC_ATTEMPTS_MAX;
+      // What reads nothing meets no other conflicts than those that the transactor sits out.
+      const isHeld = mayLock && tries > optimisticMax &&
+        touched.some(({ version }) => version !== undefined);
+      const tracksAbsence = isTracked && !isHeld;
+      const own = { ...same, seed, readAhead, rows, tries, isHeld, tracksAbsence, reads: 0 };
+      const before = this.#transactor.now();
+      const replies = await (isHeld ? this.#tryHeld(own, touched, workMs) : this.#try(own));
+      if (replies === FORBIDDEN) mayLock = false;
+      else if (replies !== CONFLICT) return replies;
+      if (rows.keys.length > 0) touched = rows.keys;
+      if (rows.isLarge) workMs = Math.max(workMs, this.#transactor.now() - before);
+      await this.#transactor.rest(tries, same.deadline);
+    }
+  }
+
   /** Commands of this client on the same keys would only hold up each other. */
   async #inTurn<T>(
-    { name: table }: TableState,
+    table: TableState,
     hashKeys: readonly Uint8Array[],
     work: () => Promise<T>,
   ): Promise<T> {
-    const names = new Set(hashKeys.map((hashKey) => `${toHex(hashKey)} ${table}`));
-    const before = [...names].map((name) => this.#turns.get(name));
+    const names = hashKeys.map((hashKey) => nameOfKey({ table, hashKey }));
+    const before = new Set(names.map((name) => this.#turns.get(name)));
     let end = () => {};
     const promise = new Promise<void>((resolve) => end = resolve);
     for (const name of names) this.#turns.set(name, promise);
@@ -289,48 +301,43 @@ export class ApartCommands {
   /**
    * Locks all keys before anything is read of them: keys that others write all the time would never be as they were read.
    *
-   * @param touched Keys of the try before.
+   * @param touched Keys of the try before. If a script now comes to others, the commit checks their versions.
+   * @param workMs How long the commands are expected to take.
    */
   async #tryHeld(
     own: Try,
     touched: readonly FetchedKey[],
-  ): Promise<readonly Reply[] | undefined | typeof CONFLICT> {
-    const { isSlotted, rows, seed, deadline, tries } = own;
+    workMs: number,
+  ): Promise<readonly Reply[] | undefined | typeof CONFLICT | typeof FORBIDDEN> {
+    const { isSlotted, rows, seed, tries } = own;
     let done: Evaluated | undefined | typeof CONFLICT = CONFLICT;
     const make = async () => {
       done = await this.#evaluate(own);
       if (done === undefined || done === CONFLICT) return undefined;
       const { changed } = done;
-      const isLocked = ({ hashKey }: FetchedKey) =>
-        touched.some((one) => equalBytes(one.hashKey, hashKey));
-      if (!rows.keys.every(isLocked)) {
-        done = CONFLICT;
-        return undefined;
-      }
       return rows.keys.map((key) => partOf(own, key, changed.get(key)));
     };
     const home = partOf(own, new FetchedKey(hashKeyFor(utf8(`${seed}${tries}`), isSlotted)));
     const keys = touched.map(({ hashKey }) => partOf(own, new FetchedKey(hashKey)));
-    const { state } = await this.#transactor.commitHeld(home, keys, make, deadline, tries)
-      .catch((error) => {
-        // A user who may only read goes on without locks.
-        const isReader = error instanceof StoreError && error.code === Err.ACL_DENY &&
-          !isWrite(own);
-        if (isReader) return { state: "failed" };
-        throw error;
-      });
-    const end = done as Evaluated | undefined | typeof CONFLICT;
-    if (end === undefined || end === CONFLICT) return end;
-    return state === "done" ? end.replies : CONFLICT;
+    try {
+      const { state } = await this.#transactor.commitHeld(home, keys, make, own, tries, { workMs });
+      const end = done as Evaluated | undefined | typeof CONFLICT;
+      if (end === undefined || end === CONFLICT) return end;
+      return state === "done" ? end.replies : CONFLICT;
+    } catch (error) {
+      if (!isWrite(own) && forbidsLocks(error, keys.length)) return FORBIDDEN;
+      throw error;
+    }
   }
 
   /** @returns `undefined`: a watched key is another one. */
   async #evaluate(own: Try): Promise<Evaluated | undefined | typeof CONFLICT> {
     const { table, calls, watched, isSlotted, rows, seed, elsewhere } = own;
     const seen = watched.map(({ key }) => rows.key(hashKeyFor(key, isSlotted)));
+    for (const key of seen) key.isWatched = true;
     const first = new Map(seen.map((key) => [key, NOTHING]));
     if (first.size === 0 && this.#factsOf(table) === undefined) {
-      first.set(rows.key(own.named[0]!), NOTHING);
+      first.set(rows.key(anyKeyOf(own)), NOTHING);
     }
     if (elsewhere !== undefined) first.set(rows.key(ALIAS), HEAD);
     if (!await this.#read(own, first)) return CONFLICT;
@@ -374,50 +381,38 @@ export class ApartCommands {
 
   /** @returns False: a key has changed since it was read before. */
   async #read(own: Try, wanted: ReadonlyMap<FetchedKey, WantedRows>): Promise<boolean> {
-    const { rows } = own;
-    const all = await Promise.all([...wanted].map(async ([key, some]) => {
-      const others = key.versioned(some);
-      const { versions: [head, ...versions], found } = await this.#ask(own, key, some, others);
-      const isSame = key.takeVersions(head!, others, versions);
-      rows.take(key, some, found);
-      return isSame;
-    }));
-    return all.every((isSame) => isSame);
-  }
-
-  /** @param others Rows whose versions are told, too. */
-  async #ask(
-    own: Try,
-    { hashKey: named }: FetchedKey,
-    wanted: WantedRows,
-    others: readonly Uint8Array[],
-  ): Promise<Answer> {
-    own.reads++;
-    const { deadline, isHeld } = own;
-    const { table, hashKey } = placeOf(own, named);
-    const { name, args } = storedRowsCall(hashKey, wanted);
-    const request = {
-      partition: 0,
-      // A stale read waits for no lock. If it is too old, the check of the version finds out.
-      stale: isHeld,
-      stalenessMaxMs: 0,
-      tracksAbsence: true,
-      keys: [headKey(hashKey), ...others.map((sortKey) => encodeKey(hashKey, sortKey))],
-      commands: [{ name, args: [...args] }],
-    };
-    const asked = this.#transactor.ask(table, READ, request, hashKey, deadline);
-    // All reads precede the commit, so nothing has been written.
-    const { versions, reply } = await asked.catch((error) => Promise.reject(notCommitted(error)));
-    // A server without transactions does not know the command that reads the rows.
-    if (reply?.kind === "error") {
-      await this.#transactor.requireSupport({ table, hashKey }, deadline);
-      throw new Refusal(reply.text);
-    }
-    if (reply?.kind !== "bytes") throw new Refusal("ERR a server's response is invalid");
-    const found = foundRowsIn(reply.value);
-    const { rules, nowMs } = found;
-    this.#facts.set(table, { rules, nowMs, at: this.#transactor.now() });
-    return { versions, found };
+    const { rows, deadline, isHeld } = own;
+    const queries = Array.from(wanted, ([key, some]) => {
+      const tracksAbsence = own.tracksAbsence || key.isWatched;
+      return {
+        ...placeOf(own, key.hashKey),
+        key,
+        wanted: some,
+        others: key.versioned(some),
+        tracksAbsence,
+      };
+    });
+    let isSame = true;
+    // A stale read waits for no lock. If it is too old, the check of the version finds out.
+    own.reads += await fetchRows(
+      this.#transactor,
+      queries,
+      { stale: isHeld, deadline },
+      (query, found, versions) => {
+        const { key, table } = query;
+        if (!key.takeVersions(versions[0]!, query.others, versions.slice(1))) isSame = false;
+        rows.take(key, query.wanted, found);
+        if (
+          this.#facts.get(table)?.nowMs === found.nowMs && this.#factsOf(table) !== undefined
+        ) return;
+        this.#facts.set(table, {
+          rules: found.rules,
+          nowMs: found.nowMs,
+          at: this.#transactor.now(),
+        });
+      },
+    );
+    return isSame;
   }
 
   #factsOf(table: TableState): Facts | undefined {
@@ -431,25 +426,25 @@ export class ApartCommands {
     changed: ReadonlyMap<FetchedKey, readonly ChangedRow[]>,
   ): Promise<boolean> {
     const { table, rows } = own;
-    if (changed.size > 0) {
-      const touched = rows.keys.filter((key) => key.version !== undefined || changed.has(key));
+    const touched = rows.keys.filter((key) => key.version !== undefined || changed.has(key));
+    if (changed.size > 0 || (!own.tracksAbsence && touched.length > 0)) {
       return await this.#commit(own, touched.map((key) => partOf(own, key, changed.get(key))));
     }
     const isAllowed = this.#transactor.now() - (this.#wroteAt.get(table) ?? -Infinity) < FACTS_MS;
     // A user who may only read is told so, also if there was nothing to change.
     if (isWrite(own) && !isAllowed) {
       await this.#commit(own, [
-        partOf(own, new FetchedKey(rows.keys[0]?.hashKey ?? own.named[0]!)),
+        partOf(own, new FetchedKey(rows.keys[0]?.hashKey ?? anyKeyOf(own))),
       ]);
     }
     // What was read with one request stood together.
     return own.reads < 2 || await this.#read(own, new Map(rows.keys.map((key) => [key, NOTHING])));
   }
 
-  async #commit({ table, deadline, tries }: Try, parts: readonly TablePart[]): Promise<boolean> {
+  async #commit(own: Try, parts: readonly TablePart[]): Promise<boolean> {
     try {
-      const { state } = await this.#transactor.commit(parts, deadline, tries);
-      this.#wroteAt.set(table, this.#transactor.now());
+      const { state } = await this.#transactor.commit(parts, own, own.tries);
+      this.#wroteAt.set(own.table, this.#transactor.now());
       return state === "done";
     } catch (error) {
       // The table was split meanwhile.

@@ -3,7 +3,10 @@
 // held together at one instant, at which its writes take effect. docs/internals/transactions.md.
 
 import { Err, StoreError } from "../../base/errors.ts";
-import { TRANSACTION_KEYS_MAX } from "../../schema/messages/transaction_records.ts";
+import {
+  SMALL_TRANSACTION_KEYS_MAX,
+  TRANSACTION_KEYS_MAX,
+} from "../../schema/messages/transaction_records.ts";
 import { OPTIMISTIC_ATTEMPTS_MAX } from "../../txn/coordinator.ts";
 import type { TableState } from "../calls/call.ts";
 import { checksOf, isUnchanged, type KeyReads, queryOf, ReadSet, withResults } from "./read_set.ts";
@@ -61,6 +64,10 @@ export class Attempts<T> {
       const mayLock = keys.length > 0 && keys.length <= TRANSACTION_KEYS_MAX;
       const isDone = await (mayLock ? this.#tryLocked(keys) : this.#tryOptimistic());
       if (isDone) return this.#last!.result();
+      // Another optimistic attempt at so many hash keys would be expensive, and would probably conflict again.
+      const isLarge = this.#last !== undefined &&
+        this.#last.reads.length > SMALL_TRANSACTION_KEYS_MAX;
+      if (isLarge && this.#attempt === 1) this.#optimisticUntil = 1;
       await this.#home.transactor.rest(this.#attempt, this.#scope.deadline);
     }
   }
@@ -103,7 +110,7 @@ export class Attempts<T> {
     try {
       const parts = this.#partsOf(run);
       const outcome = this.#unchecked(run).length === 0
-        ? await transactor.commit(parts, scope.deadline, this.#attempt, scope.beginCommit)
+        ? await transactor.commit(parts, scope, this.#attempt, scope.beginCommit)
         : await this.#commitHeld(run.writes[0]!, [], () => Promise.resolve(parts));
       return isCommitted(outcome, scope);
     } catch (error) {
@@ -136,7 +143,9 @@ export class Attempts<T> {
     } catch (error) {
       const isFromCallback = hasRun && this.#last === before;
       if (isFromCallback) throw error;
-      if (!forbidsLocks(error)) throw this.#last!.writes.length === 0 ? notCommitted(error) : error;
+      if (!forbidsLocks(error, keys.length)) {
+        throw this.#last!.writes.length === 0 ? notCommitted(error) : error;
+      }
       scope.commitFailed();
       if (!this.#stopsLockingReadTables(error, this.#last!)) this.#optimisticUntil = Infinity;
       return false;
@@ -161,7 +170,7 @@ export class Attempts<T> {
       await transactor.homeBeside(beside, scope.deadline),
       lockedFirst.map(emptyPart),
       make,
-      scope.deadline,
+      scope,
       this.#attempt,
       { validate, beforeSend },
     );

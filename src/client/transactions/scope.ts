@@ -40,6 +40,8 @@ export function notCommitted(error: unknown): unknown {
 export class Scope {
   /** Monotonic ms. */
   readonly deadline: number;
+  /** Monotonic ms. */
+  readonly startedAt: number;
   readonly #clock: { now(): number };
   readonly #timeoutMs: number;
   readonly #signal: AbortSignal | undefined;
@@ -59,7 +61,8 @@ export class Scope {
     this.#clock = clock;
     this.#timeoutMs = toTimeoutMs(timeoutMs);
     this.#signal = signal;
-    this.deadline = clock.now() + timeoutMs;
+    this.startedAt = clock.now();
+    this.deadline = this.startedAt + timeoutMs;
   }
 
   /** Runs the whole call. After an abort it rejects at once, and `work` stops at its next {@link check}. */

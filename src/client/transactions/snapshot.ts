@@ -3,17 +3,21 @@
 
 import { equalBytes } from "../../base/bytes.ts";
 import { Err, StoreError } from "../../base/errors.ts";
-import { TRANSACTION_KEYS_MAX } from "../../schema/messages/transaction_records.ts";
+import {
+  SMALL_TRANSACTION_KEYS_MAX,
+  TRANSACTION_KEYS_MAX,
+} from "../../schema/messages/transaction_records.ts";
 import { MULTI_GET } from "../calls/call_specs.ts";
-import type { CallSpec, SameTable } from "../calls/call.ts";
+import type { SameTable } from "../calls/call.ts";
 import { multiGetRequest } from "../calls/requests.ts";
 import type { SortKeyRow, StaleHead } from "../options.ts";
+import { RowBatches } from "./row_batches.ts";
 import { notCommitted, type Scope } from "./scope.ts";
-import { emptyPart, READ, type StoredRow, type TableKey } from "./steps.ts";
+import { emptyPart, type StoredRow, type TableKey } from "./steps.ts";
 import type { HeldLocks, Transactor } from "./transactor.ts";
 import { OPTIMISTIC_ATTEMPTS_MAX } from "../../txn/coordinator.ts";
 
-/** Attempts at a snapshot before its hash keys are locked. */
+/** Attempts at a small snapshot before its hash keys are locked. A large one has a single attempt. */
 const UNLOCKED_ATTEMPTS = 3;
 
 const LINEARIZABLE: StaleHead = { stale: false, stalenessMaxMs: 0 };
@@ -50,10 +54,13 @@ interface FirstRound extends KeyResult {
   readonly within: SameTable;
 }
 
-/** Whether an error means that this client may read the rows, but cannot lock them. */
-export function forbidsLocks(error: unknown): error is StoreError {
+/** Whether an error means that this client may read the rows, but cannot lock them. @param keys The number of hash keys */
+export function forbidsLocks(error: unknown, keys: number): error is StoreError {
   const codes: readonly number[] = [Err.ACL_DENY, Err.WRONG_CLUSTER, Err.OPERATION_DISABLED];
-  return error instanceof StoreError && codes.includes(error.code);
+  if (!(error instanceof StoreError)) return false;
+  // Servers before `Version.LARGE_WRITES` cannot lock so many.
+  return codes.includes(error.code) ||
+    (error.code === Err.INVALID_DATA && keys > SMALL_TRANSACTION_KEYS_MAX);
 }
 
 /** Whether two results of a range have the same keys and values. */
@@ -71,12 +78,14 @@ export class Reader {
   readonly #transactor: Transactor;
   readonly #scope: Scope;
   readonly #locks: HeldLocks | undefined;
+  readonly #batches: RowBatches;
 
   /** @param locks The caller's own locks, which its reads do not wait for. */
   constructor(transactor: Transactor, scope: Scope, locks?: HeldLocks) {
     this.#transactor = transactor;
     this.#scope = scope;
     this.#locks = locks;
+    this.#batches = new RowBatches(transactor, scope.deadline);
   }
 
   /** Rows of one hash key, read atomically. */
@@ -90,8 +99,10 @@ export class Reader {
     const found: SortKeyRow[] = [];
     for (let rest = query; found.length < limit;) {
       const range = { ...rest, countMax: limit === Infinity ? 0 : limit - found.length };
-      const request = (head: StaleHead) => multiGetRequest(head, key.hashKey, [], range);
-      const { rows, complete, stoppedAt } = (await this.#ask(key, MULTI_GET, request)).result;
+      const { rows, complete, stoppedAt } = (await this.#ask(key, (head) => {
+        const request = multiGetRequest(head, key.hashKey, [], range);
+        return this.#transactor.askPrimary(key, MULTI_GET, request, this.#scope.deadline);
+      })).result;
       for (const row of reverse ? rows.reverse() : rows) found.push(row);
       const last = stoppedAt ?? rows.at(-1)?.sortKey;
       // No sort key precedes the empty one, and an empty stop key would mean "to the end".
@@ -139,25 +150,22 @@ export class Reader {
   }
 
   #rows(key: TableKey, sortKeys: readonly Uint8Array[], since: number) {
-    const { hashKey } = key;
-    return this.#ask(key, READ, (head) => {
-      return { partition: 0, ...head, hashKey, sortKeys: [...sortKeys], since };
-    });
+    const query = { table: key.table, hashKey: key.hashKey, sortKeys: [...sortKeys], since };
+    return this.#ask(key, (head) => this.#batches.read(query, head));
   }
 
   /**
    * Only the server that granted a lock is known to have applied everything before it. If another one responds, the read is
    * repeated as a linearizable one, which waits until the lock has timed out.
    */
-  async #ask<Q, A, T>(
+  async #ask<R extends { readonly server: string }>(
     key: TableKey,
-    spec: CallSpec<Q, A, T>,
-    request: (head: StaleHead) => Q,
-  ): Promise<{ readonly result: T; readonly within: SameTable }> {
+    request: (head: StaleHead) => Promise<R>,
+  ): Promise<R> {
     const send = (head: StaleHead) => {
       this.#scope.check();
       this.requests++;
-      return this.#transactor.askPrimary(key, spec, request(head), this.#scope.deadline);
+      return request(head);
     };
     try {
       const locker = this.#locks?.serverOf(key);
@@ -176,21 +184,22 @@ export async function readSnapshot(
   queries: readonly KeyQuery[],
 ): Promise<KeyResult[]> {
   let mayLock = queries.length <= TRANSACTION_KEYS_MAX;
+  const unlockedMax = queries.length > SMALL_TRANSACTION_KEYS_MAX ? 1 : UNLOCKED_ATTEMPTS;
   for (let attempt = 1;; attempt++) {
     let found: KeyResult[] | undefined;
-    if (attempt <= UNLOCKED_ATTEMPTS || !mayLock) {
+    if (attempt <= unlockedMax || !mayLock) {
       found = await new Reader(transactor, scope).trySnapshot(queries);
     } else {
       try {
         found = await tryLockedSnapshot(transactor, scope, queries);
       } catch (error) {
-        if (!forbidsLocks(error)) throw notCommitted(error);
+        if (!forbidsLocks(error, queries.length)) throw notCommitted(error);
         mayLock = false;
       }
     }
     if (found !== undefined) return found;
     // Readers without locks disturb no one, and only their next attempt can succeed: their pauses stay short.
-    if (attempt > UNLOCKED_ATTEMPTS) await transactor.rest(mayLock ? attempt : 2, scope.deadline);
+    if (attempt > unlockedMax) await transactor.rest(mayLock ? attempt : 2, scope.deadline);
   }
 }
 
@@ -211,7 +220,7 @@ async function tryLockedSnapshot(
     home,
     parts,
     make,
-    scope.deadline,
+    scope,
     OPTIMISTIC_ATTEMPTS_MAX + 1,
   );
   return state === "done" ? found : undefined;

@@ -1,18 +1,19 @@
 // The requests of a transaction over several hash keys, and what applications say of its parts.
 
-import { EMPTY, toHex } from "../../base/bytes.ts";
+import { EMPTY, latin } from "../../base/bytes.ts";
 import { Err, StoreError } from "../../base/errors.ts";
 import { decode } from "../../schema/codec/codec.ts";
 import type { ResponseOf } from "../../schema/messages/rpc.ts";
 import {
+  TransactionBatchRead,
   TransactionCommit,
   TransactionConfirm,
+  TransactionLock,
   TransactionPrepare,
   TransactionRead,
   TransactionRelease,
   TransactionStage,
 } from "../../schema/messages/transaction_rpc.ts";
-import { transactionPartBytes } from "../../schema/messages/write_size.ts";
 import {
   type TransactionPart,
   type TransactionResult,
@@ -80,7 +81,7 @@ export function keyOfPart({ table, part }: TablePart): TableKey {
 
 /** Identifies a hash key among those of all tables. */
 export function nameOfKey({ table, hashKey }: TableKey): string {
-  return `${toHex(hashKey)} ${table.name}`;
+  return `${hashKey.length} ${latin(hashKey)}${table.name}`;
 }
 
 /** A part that only locks its hash key. */
@@ -105,23 +106,13 @@ function resultOf({ result }: ResponseOf<typeof TransactionPrepare>): Transactio
   return { ...found, values: found.values.map(copyOf) };
 }
 
-export const PREPARE = spec({
-  rpc: TransactionPrepare,
-  result: resultOf,
-  bytes: ({ part }) => transactionPartBytes(part),
-});
+export const PREPARE = spec({ rpc: TransactionPrepare, result: resultOf });
 
-export const STAGE = spec({
-  rpc: TransactionStage,
-  result: resultOf,
-  bytes: ({ part }) => transactionPartBytes(part),
-});
+export const STAGE = spec({ rpc: TransactionStage, result: resultOf });
 
-export const COMMIT = spec({
-  rpc: TransactionCommit,
-  result: resultOf,
-  bytes: ({ parts }) => parts.reduce((sum, part) => sum + transactionPartBytes(part), 0),
-});
+export const LOCK = spec({ rpc: TransactionLock, result: resultOf });
+
+export const COMMIT = spec({ rpc: TransactionCommit, result: resultOf });
 
 export const RELEASE = spec({ rpc: TransactionRelease, result: () => {} });
 
@@ -143,12 +134,18 @@ export interface ReadRows {
   readonly isSame: boolean;
 }
 
-export const READ = spec({
-  rpc: TransactionRead,
-  result: ({ values, headers, applied, isSame }): ReadRows => {
-    const rows = values.map((value, i) => value && { value: new Uint8Array(value), ...headers[i] });
-    return { rows, applied, isSame };
-  },
+function readRowsOf(
+  { values, headers, applied, isSame }: ResponseOf<typeof TransactionRead>,
+): ReadRows {
+  const rows = values.map((value, i) => value && { value: new Uint8Array(value), ...headers[i] });
+  return { rows, applied, isSame };
+}
+
+export const READ = spec({ rpc: TransactionRead, result: readRowsOf });
+
+export const BATCH_READ = spec({
+  rpc: TransactionBatchRead,
+  result: ({ results }) => results.map(readRowsOf),
 });
 
 const WRITE = { table: true, hashKey: true, checks: true, changes: true, busy: true } as const;

@@ -4,6 +4,7 @@
 import { Err, StoreError } from "../../base/errors.ts";
 import { type NamesOf, needOptions } from "../option_names.ts";
 import { Attempts, isCommitted } from "./attempts.ts";
+import { checkBounds } from "./groups.ts";
 import { Scope, type TransactionOptions } from "./scope.ts";
 import { type KeyQuery, readSnapshot } from "./snapshot.ts";
 import {
@@ -50,9 +51,10 @@ export async function write(
   const { transactor } = home;
   const scope = new Scope(transactor, home.timeoutMs, options);
   const parts = joined(home, writes);
+  checkBounds(parts.map(({ part }) => part));
   const commit = async () => {
     for (let attempt = 1;; attempt++) {
-      const outcome = await transactor.commit(parts, scope.deadline, attempt, scope.beginCommit);
+      const outcome = await transactor.commit(parts, scope, attempt, scope.beginCommit);
       if (outcome.state === "failed") {
         const { sortKey } = outcome.part!.part.checks[outcome.index]!;
         const text = (row: string) => `Nothing was written: the check of ${row} did not hold`;

@@ -2,15 +2,17 @@
 // them. docs/internals/transactions.md.
 
 import { sleep } from "../../base/async.ts";
-import { compareBytes, EMPTY, toHex, utf8 } from "../../base/bytes.ts";
+import { EMPTY, toHex, utf8 } from "../../base/bytes.ts";
 import { backoffMs } from "../../base/clock.ts";
 import { Err, StoreError } from "../../base/errors.ts";
 import {
-  TRANSACTION_KEYS_MAX,
+  type LockWait,
+  SMALL_TRANSACTION_KEYS_MAX,
   type TransactionName,
+  type TransactionPart,
   type TransactionResult,
 } from "../../schema/messages/transaction_records.ts";
-import { transactionPartBytes, WRITE_BYTES_MAX } from "../../schema/messages/write_size.ts";
+import { isSmallTransaction, transactionBytes } from "../../schema/messages/write_size.ts";
 import { NO_NODE, tableOf } from "../../base/ids.ts";
 import { partitionIndexOf } from "../../schema/key_format.ts";
 import { Version } from "../../schema/cluster_version.ts";
@@ -18,10 +20,11 @@ import {
   Commit,
   type CommitAction,
   type CommitEvent,
+  HOLD_MS,
   isInterrupted,
   notDone,
   type Notice,
-  type Outcome as CommitOutcome,
+  OPTIMISTIC_ATTEMPTS_MAX,
   type Response,
   stepCommit,
 } from "../../txn/coordinator.ts";
@@ -37,12 +40,20 @@ import type { OperationKind } from "../calls/operation.ts";
 import { writeHead } from "../calls/requests.ts";
 import { WriteBarrier } from "../calls/write_order.ts";
 import type { RouteMap } from "../routes/route_map.ts";
+import {
+  checkBounds,
+  extraMsOf,
+  type Group,
+  groupsOf,
+  regroup,
+  type TableRoutes,
+} from "./groups.ts";
 import type { Scope } from "./scope.ts";
 import {
   COMMIT,
   CONFIRM,
   emptyPart,
-  keyOfPart,
+  LOCK,
   nameOfKey,
   PREPARE,
   READ,
@@ -59,12 +70,13 @@ const PAUSE_MAX_MS = 200;
 const NOTICE_MS = 1000;
 /** Pause while the tables of a transaction are switched to another cluster one by one, ms. */
 const SWITCH_MS = 50;
+/** After a server has refused a request of `Version.LARGE_WRITES`, small transactions avoid such requests for this long, ms. */
+const ROLLBACK_MS = 10_000;
 
-/** A hash key with its table, and where it is. */
-interface Placed extends TablePart {
-  readonly id: string;
-  readonly map: RouteMap;
-  readonly index: number;
+/** The times of a transaction, over all its attempts, in monotonic ms. */
+export interface Timing {
+  readonly startedAt: number;
+  readonly deadline: number;
 }
 
 /** The locks that a transaction holds before its commit. */
@@ -79,32 +91,46 @@ export interface CommitHooks {
   readonly validate?: (locks: HeldLocks) => Promise<boolean>;
   /** Runs immediately before the commit is sent, and prevents that by throwing. */
   readonly beforeSend?: (() => void) | undefined;
+  /** How long the caller expects to work under the locks, ms. They time out that much later. */
+  readonly workMs?: number;
 }
 
 /** The driver's state of one attempt. */
 interface Attempt extends CommitHooks {
-  readonly commit: Commit<Placed>;
+  readonly commit: Commit<Group>;
+  /** Whether it uses the locks of `Version.LARGE_WRITES`, which have several hash keys. */
+  isWide: boolean;
+  /** How much longer than usual its locks last, ms. */
+  extraMs: number;
+  readonly wait: LockWait | undefined;
   /** See {@link Transactor.commitHeld}. */
   readonly make?: (locks: HeldLocks) => Promise<readonly TablePart[] | undefined>;
   /** Writes that have their slots, and wait at their gates. */
   readonly reserved: Reserved[];
-  /** The server that was last asked to lock each hash key, by ID. */
+  /** The server that was last asked to lock each group, by ID. */
   readonly servers: Map<string, string>;
 }
 
+type StepCall = Call<object, unknown, TransactionResult>;
+
 interface Reserved {
-  readonly call: Call<object, unknown, TransactionResult>;
+  readonly call: StepCall;
   readonly response: Promise<Response>;
 }
 
-/** The result of an attempt. */
-export type Outcome = CommitOutcome<TablePart>;
+/** The result of an attempt. For "failed" and "invalid", `part` and `index` name the check or change that caused it. */
+export type Outcome = Pick<TransactionResult, "state" | "index"> & { readonly part?: TablePart };
+
+/** Hash keys of one partition, by the routes that say so. */
+export type Partition = Pick<Group, "table" | "map" | "index">;
 
 /** See the file comment. */
 export class Transactor {
   readonly #executor: Executor;
   /** Servers that are known to support transactions. */
   readonly #supporting = new Set<string>();
+  /** When a server last refused a request of `Version.LARGE_WRITES`, monotonic ms. */
+  #refusedAt = -Infinity;
 
   constructor(executor: Executor) {
     this.#executor = executor;
@@ -124,18 +150,17 @@ export class Transactor {
    * Tries once.
    *
    * @param parts Each hash key once.
-   * @param deadline Monotonic ms.
    * @param tries Of the transaction, with this one.
    * @param beforeSend See {@link CommitHooks}.
    * @throws {StoreError} Its `outcome` says what is certain
    */
   commit(
     parts: readonly TablePart[],
-    deadline: number,
+    timing: Timing,
     tries = 1,
     beforeSend?: () => void,
   ): Promise<Outcome> {
-    return this.#try(parts, deadline, tries, { beforeSend });
+    return this.#try(parts, timing, tries, { beforeSend });
   }
 
   /**
@@ -151,14 +176,11 @@ export class Transactor {
     home: TablePart,
     hashKeys: readonly TablePart[],
     make: (locks: HeldLocks) => Promise<readonly TablePart[] | undefined>,
-    deadline: number,
+    timing: Timing,
     tries: number,
     hooks: CommitHooks = {},
   ): Promise<Outcome> {
-    if (hashKeys.length > 0) checkBounds(hashKeys);
-    // As a busy hash key, the home is sorted first.
-    const parts = [{ ...home, isBusy: true }, ...hashKeys];
-    return await this.#try(parts, deadline, tries, { make, ...hooks });
+    return await this.#try([home, ...hashKeys], timing, tries, { make, ...hooks });
   }
 
   /** A home for {@link commitHeld} in the partition of a participant, so that the commit depends on no further partition. */
@@ -199,38 +221,66 @@ export class Transactor {
   /** Makes one attempt. An interrupted attempt counts as a conflict, which callers retry. */
   async #try(
     parts: readonly TablePart[],
-    deadline: number,
+    { startedAt, deadline }: Timing,
     attempt: number,
     hooks: CommitHooks & Pick<Attempt, "make">,
   ): Promise<Outcome> {
     const locksFirst = hooks.make !== undefined;
-    if (!locksFirst) checkBounds(parts);
+    const keyed = locksFirst ? parts.slice(1) : parts;
+    const plain = keyed.map(({ part }) => part);
+    if (!locksFirst || plain.length > 0) checkBounds(plain);
+    const isSmall = isSmallTransaction(plain);
+    let isWide = false;
     try {
-      const placed = await this.#place(parts, deadline);
+      const routes = await this.#routesFor(parts, isSmall, deadline);
+      isWide = !isSmall || [...routes.values()].every((map) => this.takesBatches(map));
+      const groups = groupsOf(keyed, routes, isWide, locksFirst);
+      if (locksFirst) groups.unshift(...groupsOf([parts[0]!], routes, false));
+      const extraMs = Math.ceil(hooks.workMs ?? 0) + (isSmall ? 0 : attempt * sizeMsOf(plain));
+      // Sending a large transaction again would cost more than waiting.
+      const serversWait = isWide && (!isSmall || attempt > OPTIMISTIC_ATTEMPTS_MAX);
+      const since = Math.max(0, Math.round(this.wall() - (this.now() - startedAt)));
+      const wait = serversWait ? { since, waitMs: HOLD_MS + extraMs } : undefined;
       const mark = 1 + Math.floor(chance() * 0xffff_fffe);
-      const commit = new Commit(placed, { mark, deadline, attempt, locksFirst });
+      const commit = new Commit(groups, { mark, deadline, attempt, locksFirst, serversWait });
       // An earlier version could not tell the participants the outcome, so their locks would stay.
       if (commit.protocol === "twoPhase") {
-        await this.requireSupport(keyOfPart(placed[0]!), deadline);
+        await this.requireSupport({ ...groups[0]!, ...groups[0]!.parts[0]! }, deadline);
       }
-      return await this.#drive({ ...hooks, commit, reserved: [], servers: new Map() });
+      const state = { commit, isWide, extraMs: 2 * extraMs, wait };
+      return await this.#drive({ ...hooks, ...state, reserved: [], servers: new Map() });
     } catch (error) {
-      if (!isInterrupted(error) || this.now() >= deadline) throw error;
+      const mayRetry = isInterrupted(error) || (isWide && isSmall && this.isRollback(error));
+      if (!mayRetry || this.now() >= deadline) throw error;
       return { state: "locked", index: 0 };
     }
   }
 
+  /** Whether the servers of a table are known to have `Version.LARGE_WRITES`. */
+  takesBatches({ clusterVersion = 0 }: RouteMap): boolean {
+    return clusterVersion >= Version.LARGE_WRITES && this.now() - this.#refusedAt > ROLLBACK_MS;
+  }
+
+  /** Whether an error shows that a server lacks that version although the routes promised it. {@link takesBatches} then says no. */
+  isRollback(error: unknown): boolean {
+    if (!(error instanceof Unsupported)) return false;
+    this.#refusedAt = this.now();
+    return true;
+  }
+
   async #drive(attempt: Attempt): Promise<Outcome> {
-    let event: CommitEvent<Placed> = { kind: "start" };
+    let event: CommitEvent<Group> = { kind: "start" };
     for (;;) {
-      const notices: Notice<Placed>[] = [];
-      const action: CommitAction<Placed> = stepCommit(attempt.commit, event, this.now(), notices);
+      const notices: Notice<Group>[] = [];
+      const action: CommitAction<Group> = stepCommit(attempt.commit, event, this.now(), notices);
       for (const notice of notices) this.#notify(notice, attempt.commit.name);
       if (action.kind === "finish" || action.kind === "fail") {
         // This has no effect on writes that were sent, because they have ended.
         for (const { call } of attempt.reserved) this.#executor.cancel(call);
         if (action.kind === "fail") throw action.error;
-        return action.outcome;
+        const { state, index, part: group, member = 0 } = action.outcome;
+        if (group === undefined) return { state, index };
+        return { state, index, part: { table: group.table, part: group.parts[member]! } };
       }
       event = await this.#perform(attempt, action).catch((error) => ({ kind: "error", error }));
     }
@@ -238,32 +288,23 @@ export class Transactor {
 
   async #perform(
     attempt: Attempt,
-    action: Exclude<CommitAction<Placed>, { kind: "finish" | "fail" }>,
-  ): Promise<CommitEvent<Placed>> {
-    const { commit, reserved, servers } = attempt;
+    action: Exclude<CommitAction<Group>, { kind: "finish" | "fail" }>,
+  ): Promise<CommitEvent<Group>> {
+    const { commit, reserved, servers, wait } = attempt;
     const { name, options: { deadline } } = commit;
     switch (action.kind) {
       case "reserveCommit": {
-        const first = action.parts[0]!;
-        const target = commit.protocol === "onePhase" ? pinnedTargetOf(first) : targetOf(first);
-        const parts = action.parts.map(({ part }) => part);
-        const request = { ...writeHead(), parts, parties: [], name };
+        const group = action.parts[0]!;
+        const request = { ...writeHead(), parts: [...group.parts], parties: [], name, wait };
         return await this.#reserve(reserved, [
-          this.#call(first.table, COMMIT, request, target, "once", deadline),
+          this.#call(group.table, COMMIT, request, targetOf(group), "once", deadline),
         ]);
       }
       case "reservePrepares":
-        return await this.#reserve(
-          reserved,
-          action.parts.map((one) => {
-            const request = { ...writeHead(), part: one.part, name, place: name, voters: [] };
-            return this.#call(one.table, STAGE, request, targetOf(one), "once", deadline);
-          }),
-        );
+        return await this.#reserve(reserved, action.parts.map((one) => this.#lock(attempt, one)));
       case "prepare": {
         const responses = action.parts.map((one) => {
-          const request = { ...writeHead(), part: one.part, name };
-          const call = this.#call(one.table, PREPARE, request, targetOf(one), "once", deadline);
+          const call = this.#lock(attempt, one);
           return this.#respond(call).finally(() => servers.set(one.id, call.address));
         });
         return { kind: "prepared", responses: await Promise.all(responses) };
@@ -271,12 +312,8 @@ export class Transactor {
       case "wait":
         await sleep(1 + chance() * 10);
         return { kind: "woke" };
-      case "build": {
-        const parts = await attempt.make!(locksOf(attempt));
-        if (parts === undefined) return { kind: "declined" };
-        if (parts.length > 0) checkBounds(parts);
-        return { kind: "built", parts: await this.#place(parts, deadline) };
-      }
+      case "build":
+        return await this.#build(attempt);
       case "approve":
         if (await attempt.validate?.(locksOf(attempt)) === false) return { kind: "declined" };
         attempt.beforeSend?.();
@@ -292,16 +329,53 @@ export class Transactor {
     }
   }
 
+  async #build(attempt: Attempt): Promise<CommitEvent<Group>> {
+    const { locked, options: { deadline } } = attempt.commit;
+    const parts = await attempt.make!(locksOf(attempt));
+    if (parts === undefined) return { kind: "declined" };
+    const plain = parts.map(({ part }) => part);
+    if (plain.length > 0) checkBounds(plain);
+    const isSmall = isSmallTransaction(plain);
+    const routes = await this.#routesFor(parts, isSmall, deadline);
+    if (!isSmall) {
+      attempt.isWide = true;
+      attempt.extraMs += sizeMsOf(plain);
+    }
+    return { kind: "built", parts: regroup([...locked.values()], parts, routes, attempt.isWide) };
+  }
+
+  /** The request that locks a group. A parallel commit fills in its slot and the voters when it sends it. */
+  #lock({ commit, isWide, extraMs, wait }: Attempt, group: Group): StepCall {
+    const { name, protocol, options: { deadline } } = commit;
+    const head = { ...writeHead(), name, voters: [] };
+    const call = <Q, A>(spec: CallSpec<Q, A, TransactionResult>, request: Q) =>
+      this.#call(
+        group.table,
+        spec,
+        request,
+        targetOf(group),
+        "once",
+        deadline,
+      ) as unknown as StepCall;
+    if (isWide) {
+      return call(LOCK, { ...head, parts: [...group.parts], place: undefined, wait, extraMs });
+    }
+    const part = group.parts[0]!;
+    return protocol === "parallel"
+      ? call(STAGE, { ...head, part, place: name })
+      : call(PREPARE, { ...head, part });
+  }
+
   /** Starts writes, and holds each back once it has its route and its slot. */
   async #reserve<Q, A>(
     reserved: Reserved[],
     calls: readonly Call<Q, A, TransactionResult>[],
-  ): Promise<CommitEvent<Placed>> {
+  ): Promise<CommitEvent<Group>> {
     await Promise.all(calls.map((call) =>
       new Promise<void>((resolve, reject) => {
         call.gate = resolve;
         const response = this.#respond(call);
-        reserved.push({ call: call as unknown as Reserved["call"], response });
+        reserved.push({ call: call as unknown as StepCall, response });
         // Before the gate, a write can only fail.
         response.then(reject);
       })
@@ -314,35 +388,42 @@ export class Transactor {
     return this.#run(call).catch((error: Error) => error);
   }
 
-  #notify({ kind, part: one }: Notice<Placed>, name: TransactionName): void {
+  #notify({ kind, part: one }: Notice<Group>, name: TransactionName): void {
     const spec = kind === "release" ? RELEASE : CONFIRM;
-    const request = { partition: 0, hashKey: one.part.hashKey, name };
+    const request = { partition: 0, hashKey: one.parts[0]!.hashKey, name };
     const deadline = this.now() + NOTICE_MS;
-    const call = this.#call(one.table, spec, request, targetOf(one), "read", deadline);
+    const call = this.#call(one.table, spec, request, keyTargetOf(one), "read", deadline);
     this.#executor.run(call).catch(() => {
       // The servers resolve the lock by themselves.
     });
   }
 
-  /** Where the parts are, in the order in which all clients lock them. */
-  async #place(parts: readonly TablePart[], deadline: number): Promise<Placed[]> {
-    const maps = await this.#routesOf([...new Set(parts.map(({ table }) => table))], deadline);
-    return parts.map((one) => {
-      const map = maps.get(one.table)!;
-      const index = partitionIndexOf(one.part.hashKey, EMPTY, map.partitionCount);
-      return { ...one, id: nameOfKey(keyOfPart(one)), map, index };
-    }).sort((a, b) =>
-      Number(b.isBusy ?? false) - Number(a.isBusy ?? false) ||
-      a.map.tableId - b.map.tableId || compareBytes(a.part.hashKey, b.part.hashKey)
-    );
+  /** The routes of the parts' tables. @throws {StoreError} INVALID_DATA if some server is known to be too old for the size */
+  async #routesFor(
+    parts: readonly TablePart[],
+    isSmall: boolean,
+    deadline: number,
+  ): Promise<TableRoutes> {
+    const tables = [...new Set(parts.map(({ table }) => table))];
+    // An unknown version is no obstacle: it also means that a server is down, and each partition checks its own members.
+    const isOld = (routes: TableRoutes) =>
+      [...routes.values()].some(({ clusterVersion }) => clusterVersion === Version.TRANSACTIONS);
+    const routes = await this.#routesOf(tables, deadline, false);
+    if (isSmall || !isOld(routes)) return routes;
+    const fresh = await this.#routesOf(tables, deadline, true);
+    if (!isOld(fresh)) return fresh;
+    const text =
+      `A transaction may have at most ${SMALL_TRANSACTION_KEYS_MAX} hash keys and 1 MiB until all servers are upgraded`;
+    throw new StoreError(Err.INVALID_DATA, text);
   }
 
   /** Routes that all lead to one cluster. If one table has just been switched, the others are expected to follow. */
   async #routesOf(
     tables: readonly TableState[],
     deadline: number,
-  ): Promise<Map<TableState, RouteMap>> {
-    for (let isFresh = false;; isFresh = true) {
+    isFresh: boolean,
+  ): Promise<TableRoutes> {
+    for (;; isFresh = true) {
       const maps = await Promise.all(tables.map((table) => loadRoutes(table, deadline, isFresh)));
       if (maps.every(({ store }) => store === maps[0]!.store)) {
         return new Map(maps.map((map, i) => [tables[i]!, map]));
@@ -388,7 +469,22 @@ export class Transactor {
     );
   }
 
-  /** The same, and reports which server and table responded. @throws {StoreError} */
+  /**
+   * Reads several hash keys of a partition with one request, and reports which server responded.
+   *
+   * @throws {StoreError} PARENT_PARTITION_MISUSED if the table has been split, replaced or moved since these routes
+   */
+  async askPartition<Q, A, T>(
+    partition: Partition,
+    spec: CallSpec<Q, A, T>,
+    request: Q,
+    deadline: number,
+  ): Promise<{ readonly result: T; readonly server: string }> {
+    const call = this.#call(partition.table, spec, request, pinOf(partition), "read", deadline);
+    return { result: await this.#run(call), server: call.address };
+  }
+
+  /** As {@link ask}, and reports which server and table responded. @throws {StoreError} */
   async askPrimary<Q, A, T>(
     { table, hashKey }: TableKey,
     spec: CallSpec<Q, A, T>,
@@ -442,31 +538,45 @@ function chance(): number {
   return crypto.getRandomValues(new Uint32Array(1))[0]! / 2 ** 32;
 }
 
-/** The partition that has the hash key, of this table. */
-function targetOf({ part, map: { moves, tableId } }: Placed): Target {
-  return { hashKey: part.hashKey, sortKey: EMPTY, within: { moves, tableId } };
+/** The partition that has the first hash key, of this table. */
+function keyTargetOf({ parts, map: { moves, tableId } }: Group): Target {
+  return { hashKey: parts[0]!.hashKey, sortKey: EMPTY, within: { moves, tableId } };
 }
 
-/** The partition itself: after a split, the other parts may belong to another one. */
-function pinnedTargetOf({ part, map: { moves, tableId, partitionCount }, index }: Placed): Target {
-  return { hashKey: part.hashKey, sortKey: EMPTY, pin: { moves, tableId, partitionCount, index } };
+function pinOf({ map: { moves, tableId, partitionCount }, index }: Partition): Target {
+  return { hashKey: EMPTY, sortKey: EMPTY, pin: { moves, tableId, partitionCount, index } };
+}
+
+/** A request for one hash key follows it through a split. One for several cannot, because they may be divided. */
+function targetOf(group: Group): Target {
+  return group.parts.length === 1 ? keyTargetOf(group) : pinOf(group);
 }
 
 function locksOf({ commit, servers }: Attempt): HeldLocks {
-  return {
-    serverOf(key: TableKey): string | undefined {
-      const id = nameOfKey(key);
-      return commit.locked.has(id) ? servers.get(id) : undefined;
-    },
-  };
+  const byKey = new Map<string, string | undefined>();
+  for (const { id, table, parts } of commit.locked.values()) {
+    for (const { hashKey } of parts) byKey.set(nameOfKey({ table, hashKey }), servers.get(id));
+  }
+  return { serverOf: (key: TableKey) => byKey.get(nameOfKey(key)) };
+}
+
+function sizeMsOf(parts: readonly TransactionPart[]): number {
+  return extraMsOf(parts.length, transactionBytes(parts));
 }
 
 /** @throws {StoreError} "not done" */
-function loadRoutes(table: TableState, deadline: number, isFresh = false): Promise<RouteMap> {
+export function loadRoutes(
+  table: TableState,
+  deadline: number,
+  isFresh = false,
+): Promise<RouteMap> {
   return table.resolver.load(deadline, isFresh).catch((error) => {
     throw notDone(error);
   });
 }
+
+/** A server has refused a request that it, or a member of its group, is too old for. */
+class Unsupported extends StoreError {}
 
 /** Servers of an earlier version do not know the requests, or their members know no locks. */
 function named(error: unknown): unknown {
@@ -476,24 +586,5 @@ function named(error: unknown): unknown {
   const text =
     "Transactions across partitions are not supported while a server of an earlier version has " +
     "a replica of the table, or while another cluster writes to it";
-  return new StoreError(Err.OPERATION_DISABLED, `${text} (${message})`, { cause: error });
-}
-
-function sizeOf(parts: readonly TablePart[]): number {
-  return parts.reduce((sum, { part }) => sum + transactionPartBytes(part), 0);
-}
-
-function checkBounds(parts: readonly TablePart[]): void {
-  if (parts.length === 0) {
-    throw new StoreError(Err.INVALID_ARGUMENT, "A transaction needs at least one hash key");
-  }
-  if (parts.length > TRANSACTION_KEYS_MAX) {
-    const text = `The transaction has ${parts.length} hash keys, at most ${TRANSACTION_KEYS_MAX}`;
-    throw new StoreError(Err.INVALID_DATA, `${text} are allowed`);
-  }
-  const bytes = sizeOf(parts);
-  if (bytes > WRITE_BYTES_MAX) {
-    const text = `The transaction has ${bytes} bytes of keys and values, at most`;
-    throw new StoreError(Err.INVALID_DATA, `${text} ${WRITE_BYTES_MAX} are allowed`);
-  }
+  return new Unsupported(Err.OPERATION_DISABLED, `${text} (${message})`, { cause: error });
 }

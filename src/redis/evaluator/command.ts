@@ -3,6 +3,7 @@
 // see each other's changes; one that answers with an error has changed nothing.
 
 import { fromUtf8 } from "../../base/bytes.ts";
+import { TRANSACTION_BYTES_MAX } from "../../schema/messages/write_size.ts";
 import { refusal, type Reply } from "./reply.ts";
 
 /** The arguments of a command, without its name. */
@@ -129,9 +130,9 @@ export const ROWS_READ_MAX = ROWS_MAX + 1;
 
 /** What the commands of one request may do together; docs/develop/redis-compatibility.md, "Limits". */
 export const TOGETHER_MAX = {
-  changedBytes: 4 * 1024 * 1024,
+  changedBytes: TRANSACTION_BYTES_MAX,
   /** They have to fit into a frame. */
-  answerBytes: 8 * 1024 * 1024,
+  answerBytes: TRANSACTION_BYTES_MAX,
   /** Long work, as of ten scripts: a second, in which no other client is served. */
   steps: 10_000_000,
 } as const;

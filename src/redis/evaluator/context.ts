@@ -37,6 +37,8 @@ const STEPS_PER_CHANGE = 3;
 const LONG_STEPS = 200_000;
 /** Lookups of missing rows in one evaluation. A script may poll a row in a loop. */
 const MISSES_MAX = 4096;
+/** The same in a cross-partition transaction, where each further evaluation costs a round of requests. */
+const TRANSACTION_MISSES_MAX = 100_000;
 
 /** The prefix of a member's sort key, including its generation. */
 const GENERATION_BYTES = 9;
@@ -115,6 +117,8 @@ export interface ContextOptions {
    * which may use any key, has its source limit the writes, and fails as a whole if one command exceeds a limit.
    */
   readonly keys: readonly Uint8Array[] | undefined;
+  /** The client runs the commands as a cross-partition transaction if they need another key. @default that key gets an error */
+  readonly mayLeave?: boolean;
   /** The newest generation that has been assigned. */
   readonly generation: { newest: bigint };
   readonly draw: Draw;
@@ -123,6 +127,11 @@ export interface ContextOptions {
 /** The commands of a request exceed a limit together, so none is executed. */
 export class TooMuchWork extends Error {
   override readonly name = "TooMuchWork";
+}
+
+/** A script or SORT needs a key that may be in another partition, so none of the commands is executed. See `mayLeave`. */
+class OtherPartition extends Error {
+  override readonly name = "OtherPartition";
 }
 
 /** Aborts an evaluation that cannot continue without its missing rows. */
@@ -170,7 +179,7 @@ export class EvaluationContext implements Scene {
    * Evaluates commands in order. On a replica, a single command that exceeds a limit gets an error reply.
    *
    * @returns `undefined` if rows have to be loaded first.
-   * @throws {TooMuchWork}
+   * @throws {TooMuchWork | OtherPartition}
    */
   run(calls: readonly CommandCall[], evaluate: Evaluate): Reply[] | undefined {
     const isTransaction = this.#options.keys === undefined;
@@ -240,6 +249,7 @@ export class EvaluationContext implements Scene {
     }
     const headKey = encodeKey(hashKey, EMPTY, slab);
     if (!this.#mayUse(hashKey, headKey)) {
+      if (this.#options.mayLeave === true) throw new OtherPartition();
       throw new Refusal(
         "CROSSSLOT the key is not in the partition of the declared keys: see docs/develop/redis.md",
       );
@@ -276,7 +286,7 @@ export class EvaluationContext implements Scene {
     const source = this.#source;
     const isNew = this.#isNew(sortKey);
     if (!isNew && source.mustLoad(key)) {
-      if (++this.#misses >= MISSES_MAX) throw ROWS_MISSING;
+      this.#miss();
       return undefined;
     }
     const stored = isNew ? source.getNew(key) : source.get(key);
@@ -341,9 +351,16 @@ export class EvaluationContext implements Scene {
       else from = edge ?? behind(last);
       if (edge === undefined) continue;
       this.#source.want({ from, to, reverse, count: count - found.rows.length + changed.length });
-      this.#misses++;
+      this.#miss();
+      // A transaction goes on, so that one round of requests serves the ranges of all its keys.
+      if (this.#options.keys === undefined) return [];
       throw ROWS_MISSING;
     }
+  }
+
+  #miss(): void {
+    const most = this.#options.keys === undefined ? TRANSACTION_MISSES_MAX : MISSES_MAX;
+    if (++this.#misses >= most) throw ROWS_MISSING;
   }
 
   /** Whether a member belongs to a collection that this evaluation has created. */

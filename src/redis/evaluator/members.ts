@@ -9,7 +9,6 @@ import {
   type Row,
   type Scene,
   SYNTAX_ERROR,
-  TOGETHER_MAX,
   wordOf,
 } from "./command.ts";
 import { globOf } from "./glob.ts";
@@ -34,8 +33,8 @@ const AT_ONCE_MAX = 128;
 const NUMBERS_AT_ONCE_MAX = 512;
 const SHORT_BYTES_MAX = 64;
 const WHOLE_NUMBER = /^(0|-?[1-9]\d{0,17})$/;
-/** A page ends sooner if it has so many bytes, half of what an answer may have. */
-const PAGE_BYTES_MAX = TOGETHER_MAX.answerBytes / 2;
+/** A page ends sooner if it has this many bytes. */
+const PAGE_BYTES_MAX = 4 * 1024 * 1024;
 const PAGE_DEFAULT = 10;
 const PAGE_MAX = 10_000;
 /** In front of the name of a member in the place where a scan goes on. */

@@ -58,12 +58,13 @@ export function translated(
   pending: PendingWrites,
   ops: PhysicalOp[],
 ): Translation | undefined {
-  const checked = s.translator.traits.precheck(request.op, new Group(s));
+  const group = new Group(s);
+  const checked = s.translator.traits.precheck(request.op, group);
   if (typeof checked === "number") return void s.out.push(refusal(request, checked));
   if (checked !== undefined) return checked;
   const before = ops.length;
   try {
-    const translation = s.translator.translate(request.op, timestampUs, pending, ops);
+    const translation = s.translator.translate(request.op, timestampUs, pending, ops, group);
     const { error } = translation;
     if (error !== Err.WRONG_CLUSTER && error !== Err.TRY_AGAIN) return translation;
     // Not an outcome: the same request may be sent again, when this cluster takes writes.

@@ -9,7 +9,7 @@ import { CLUSTER_USER, Rank, userNameProblem } from "../../schema/access.ts";
 import { decode, encode } from "../../schema/codec/codec.ts";
 import { type Admitted, UNASKED } from "./access_book.ts";
 import { FrameKind } from "../frame.ts";
-import { decodeHello, encodeHello, type Hello, misfit } from "./hello.ts";
+import { decodeHello, encodeHello, Feature, type Hello, misfit } from "./hello.ts";
 import { type RpcContext, type RpcTimers, TICK_MS } from "../options.ts";
 import {
   challenge,
@@ -98,8 +98,8 @@ export class AcceptorHandshake {
   admitted: Admitted = UNASKED;
   /** Name of the peer for logs; "" = nothing better than its address. */
   peerName = "";
-  /** See {@link DialerHandshake.peerFeatures}; who dials is sent nothing that needs one. */
-  readonly peerFeatures = 0;
+  /** See {@link DialerHandshake.peerFeatures}; only the size of frames concerns what a dialer is sent. */
+  peerFeatures = 0;
   /** See {@link DialerHandshake.slowCause}. */
   readonly slowCause = "";
   readonly #context: RpcContext;
@@ -133,6 +133,7 @@ export class AcceptorHandshake {
       return unreadable("handshake", error);
     }
     this.#hello = hello;
+    this.peerFeatures = hello.features & Feature.LARGE_FRAMES;
     const reason = misfit(this.#context.identity, hello);
     if (reason !== undefined) return fault(reason, Err.PROTOCOL_VERSION);
     const { accept } = this.#context;

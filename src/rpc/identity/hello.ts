@@ -23,6 +23,8 @@ export const Feature = {
   CLOCK: 2,
   /** Frames of the kind BATCH. */
   BATCHES: 4,
+  /** Its default frame limit is 64 MiB rather than 16 MiB. */
+  LARGE_FRAMES: 8,
 } as const;
 
 const NOTHING = new Uint8Array(0);
@@ -63,7 +65,7 @@ export function encodeHello(identity: RpcIdentity, said: HelloProof = {}): Uint8
     nonce: said.nonce ?? NOTHING,
     signature: said.signature ?? NOTHING,
     mechanism: said.mechanism ?? "",
-    features: Feature.TRACES | Feature.CLOCK | Feature.BATCHES,
+    features: Feature.TRACES | Feature.CLOCK | Feature.BATCHES | Feature.LARGE_FRAMES,
   });
 }
 

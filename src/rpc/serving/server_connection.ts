@@ -275,7 +275,7 @@ export class ServerConnection implements ServedConnection, ConnectionOwner, Aske
 
   answer(rpc: AnyRpc, id: number, response: unknown, servedUs: number): number | string {
     const body = encodeShared(rpc.response, response);
-    const { frameBytesMax } = this.#context.settings;
+    const frameBytesMax = this.#connection.sentFrameBytesMax;
     if (body.length + HEADER_BYTES > frameBytesMax) {
       return `The response has ${body.length} bytes, but the frame limit is ${frameBytesMax}`;
     }

@@ -121,6 +121,8 @@ export const GroupCheckReply = defineMessage({
     knowsLocks: withDefault(bool, false),
     /** Always the same. Primaries of ed72639b require both. */
     knowsVotes: withDefault(bool, false),
+    /** The sender's version (cluster_version.ts); 0 = it is older than `Version.LARGE_WRITES`. */
+    version: withDefault(u53, 0),
   },
 });
 

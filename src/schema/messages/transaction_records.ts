@@ -2,6 +2,7 @@
 // own. docs/internals/transactions.md.
 
 import {
+  bool,
   bytes,
   choice,
   i53,
@@ -18,7 +19,9 @@ import {
 } from "../codec/field.ts";
 
 /** Hash keys of one transaction. */
-export const TRANSACTION_KEYS_MAX = 100;
+export const TRANSACTION_KEYS_MAX = 100_000;
+/** The same limit in servers before `Version.LARGE_WRITES`, which lock each hash key separately. */
+export const SMALL_TRANSACTION_KEYS_MAX = 100;
 
 /** Names a transaction for ever: its commit has this session and sequence in the partition of the hash key. */
 export const transactionName = struct({
@@ -94,6 +97,15 @@ export const transactionPart = struct({
 });
 export type TransactionPart = Of<typeof transactionPart>;
 
+/** How a step behaves when it meets a lock. docs/internals/transactions.md, "Conflicts". */
+export const lockWait = struct({
+  /** When the transaction began, in Unix ms. The older of two transactions has priority. */
+  since: u53,
+  /** How long the step may wait for the locks of younger transactions. */
+  waitMs: u32,
+});
+export type LockWait = Of<typeof lockWait>;
+
 /**
  * What became of a step of a transaction. `locked`: another transaction has a hash key. `failed`: a check did not hold.
  * `invalid`: a check or an increment meets a row that is no integer. `full`: too many transactions are open in the partition.
@@ -109,11 +121,18 @@ export const transactionResult = struct({
 });
 export type TransactionResult = Of<typeof transactionResult>;
 
-/** Row of a locked hash key: what the rows become if the transaction is committed. */
+const lockedRow = struct({ isRemoved: u8, sortKey: bytes, value: bytes, expireTs: u32 });
+export type LockedRow = Of<typeof lockedRow>;
+
+/** The row of a lock, stored under its first hash key: what the rows become if the transaction is committed. */
 export const lockedRows = struct({
-  rows: list(struct({ isRemoved: u8, sortKey: bytes, value: bytes, expireTs: u32 }), 100_000),
+  rows: list(lockedRow, 100_000),
+  /** The lock's further hash keys. */
+  others: withDefault(
+    list(struct({ hashKey: bytes, rows: list(lockedRow, 100_000) }), TRANSACTION_KEYS_MAX),
+    [],
+  ),
 });
-export type LockedRow = Of<typeof lockedRows>["rows"][number];
 
 /** Row of a replica: its locks, and the committed transactions whose parties have not all settled. */
 export const openTransactions = struct({
@@ -124,6 +143,10 @@ export const openTransactions = struct({
       user: str,
       /** Of the home's own lock: all others that the commit needs. */
       voters: withDefault(list(transactionVoter, TRANSACTION_KEYS_MAX), []),
+      /** Whether the lock's row lists further hash keys. */
+      hasOthers: withDefault(bool, false),
+      /** How much longer than usual the client may take before the lock is resolved without it. */
+      extraMs: withDefault(u32, 0),
     }),
     10_000,
   ),

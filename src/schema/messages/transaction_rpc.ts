@@ -4,6 +4,7 @@
 import { DATA_RIGHTS } from "../access.ts";
 import { bool, bytes, list, optional, str, struct, u32, u53, withDefault } from "../codec/field.ts";
 import {
+  lockWait,
   TRANSACTION_KEYS_MAX,
   transactionName,
   type TransactionPart,
@@ -50,6 +51,31 @@ export const TransactionCommit = defineRpc({
     /** All other hash keys, which are locked. */
     parties: list(transactionParty, TRANSACTION_KEYS_MAX),
     name: transactionName,
+    ...writeTail,
+    /** Without it, and on earlier servers, a locked hash key is a conflict at once. */
+    wait: optional(lockWait),
+  },
+  response: writeResponse,
+});
+
+/**
+ * Takes one lock on several hash keys of a partition. Otherwise it is {@link TransactionStage} if it has a `place`, and
+ * {@link TransactionPrepare} if not. Later requests name the lock by the hash key of the first part. Needs `Version.LARGE_WRITES`.
+ */
+export const TransactionLock = defineRpc({
+  code: 139,
+  name: "transaction_lock",
+  access: "read and write",
+  also: BLIND,
+  request: {
+    ...writeHead,
+    parts: list(transactionPart, TRANSACTION_KEYS_MAX),
+    name: transactionName,
+    place: optional(struct({ session: u53, sequence: u53 })),
+    voters: list(transactionVoter, TRANSACTION_KEYS_MAX),
+    wait: optional(lockWait),
+    /** How much longer than usual the client may take before the lock is resolved without it. */
+    extraMs: u32,
     ...writeTail,
   },
   response: writeResponse,
@@ -145,26 +171,38 @@ export const TransactionDrain = defineRpc({
   response: { drained: u53, open: u53 },
 });
 
+const rowQuery = {
+  hashKey: bytes,
+  sortKeys: list(bytes, LIST_MAX),
+  /** `applied` of an earlier answer; 0 = there is none. */
+  since: u53,
+};
+
+const rowResult = {
+  values: list(optional(bytes), LIST_MAX),
+  /** The decree as of which the rows are. */
+  applied: u53,
+  /** Certainly no mutation behind `since` has touched the hash key. */
+  isSame: bool,
+  /** For each value, its expiry time and write timestamp; zeros for a missing row. Earlier servers send none. */
+  headers: withDefault(list(struct({ expireTs: u32, version: u53 }), LIST_MAX), []),
+};
+
 /** Rows of a hash key, and whether a mutation has touched it since an earlier answer. */
 export const TransactionRead = defineRpc({
   code: 130,
   name: "transaction_read",
   access: "read",
-  request: {
-    ...readHead,
-    hashKey: bytes,
-    sortKeys: list(bytes, LIST_MAX),
-    /** `applied` of an earlier answer; 0 = there is none. */
-    since: u53,
-    ...readTail,
-  },
-  response: {
-    values: list(optional(bytes), LIST_MAX),
-    /** The decree as of which the rows are. */
-    applied: u53,
-    /** Certainly no mutation behind `since` has touched the hash key. */
-    isSame: bool,
-    /** For each value, its expiry time and write timestamp; zeros for a missing row. Earlier servers send none. */
-    headers: withDefault(list(struct({ expireTs: u32, version: u53 }), LIST_MAX), []),
-  },
+  request: { ...readHead, ...rowQuery, ...readTail },
+  response: rowResult,
+});
+
+/** {@link TransactionRead} for several hash keys of a partition. Needs `Version.LARGE_WRITES`. */
+export const TransactionBatchRead = defineRpc({
+  code: 138,
+  name: "transaction_batch_read",
+  access: "read",
+  request: { ...readHead, queries: list(struct(rowQuery), LIST_MAX), ...readTail },
+  /** Results for the first queries. A response that has become large leaves out the others. */
+  response: { results: list(struct(rowResult), LIST_MAX) },
 });

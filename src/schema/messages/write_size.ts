@@ -2,18 +2,24 @@
 // server would. Keys and values count, with the hash key once per row. See docs/reference/data-operations.md, "Writes".
 
 import type { CheckAndMutate, CheckAndSet, MultiPut, MultiRemove } from "./client_rpc.ts";
-import type { TransactionPart } from "./transaction_records.ts";
+import { SMALL_TRANSACTION_KEYS_MAX, type TransactionPart } from "./transaction_records.ts";
 import type { RequestOf } from "./rpc.ts";
 import type { Structure } from "./structure_rpc.ts";
 
 /** Largest sum of keys and values of one write, bytes; a value alone cannot be larger either. */
 export const WRITE_BYTES_MAX: number = 1024 * 1024;
 
+/** Largest size of a transaction, as {@link transactionBytes} counts it. */
+export const TRANSACTION_BYTES_MAX: number = 24 * 1024 * 1024;
+
 /**
- * Largest sum of keys and arguments of commands on data structures, bytes: a transaction. What they write is bounded by itself
- * (src/redis/evaluator/command.ts), and no row is larger than another write's.
+ * Largest sum of keys and arguments of commands on data structures, bytes. What they write has a limit of its own
+ * (src/redis/evaluator/command.ts).
  */
-export const STRUCTURE_BYTES_MAX: number = 16 * WRITE_BYTES_MAX;
+export const STRUCTURE_BYTES_MAX: number = TRANSACTION_BYTES_MAX;
+
+/** What a row of a transaction takes in messages and logs besides its key and value. */
+export const TRANSACTION_ROW_BYTES = 16;
 
 type Fields<Request, Names extends keyof Request> = Pick<Request, Names>;
 
@@ -84,7 +90,7 @@ export function structureBytes(
 }
 
 /** Bytes of the part of a transaction that one hash key has. */
-export function transactionPartBytes(
+function transactionPartBytes(
   { hashKey, checks, changes, reads }: TransactionPart,
 ): number {
   let bytes = hashKey.length;
@@ -92,6 +98,22 @@ export function transactionPartBytes(
   for (const { sortKey, operand } of checks) bytes += sortKey.length + operand.length;
   for (const { sortKey, value } of changes) bytes += sortKey.length + value.length;
   return bytes;
+}
+
+/** The size of a transaction: its keys, values and operands, with the hash key and an overhead for each changed row. */
+export function transactionBytes(parts: readonly TransactionPart[]): number {
+  let bytes = 0;
+  for (const part of parts) {
+    const rowBytes = part.hashKey.length + TRANSACTION_ROW_BYTES;
+    bytes += transactionPartBytes(part) + part.changes.length * rowBytes;
+  }
+  return bytes;
+}
+
+/** Whether a transaction is within the limits of servers before `Version.LARGE_WRITES`. */
+export function isSmallTransaction(parts: readonly TransactionPart[]): boolean {
+  return parts.length <= SMALL_TRANSACTION_KEYS_MAX &&
+    parts.reduce((sum, part) => sum + transactionPartBytes(part), 0) <= WRITE_BYTES_MAX;
 }
 
 /** Why a write of so many bytes is refused; `undefined` if it is not. */

@@ -5,6 +5,7 @@ import { fromUtf8, utf8 } from "../../../src/base/bytes.ts";
 import { StoreError } from "../../../src/base/errors.ts";
 import type { Prng } from "../../../src/base/prng.ts";
 import type { Cluster } from "../../../src/client/cluster.ts";
+import type { Transaction } from "../../../src/client/transactions/transaction.ts";
 import { between } from "../chance.ts";
 import type { RestoreOptions } from "../../../src/client/restores.ts";
 import { type Env, Violation } from "../env.ts";
@@ -33,7 +34,20 @@ const accounts = Array.from({ length: ACCOUNTS }, (_, i) => {
   return { table: BANK_TABLES[i % BANK_TABLES.length]!, hashKey: `account ${i}` };
 });
 
+/** Large transfers also count up all of these, so they are always equal. There are more than a small transaction may have. */
+const stamps = Array.from({ length: 120 }, (_, i) => {
+  return { table: BANK_TABLES[i % BANK_TABLES.length]!, hashKey: `stamp ${i * 7919}` };
+});
+
 const numberOf = (value: Uint8Array | undefined) => Number(value && fromUtf8(value));
+
+async function stamp(tx: Transaction, isBlind: boolean): Promise<void> {
+  await Promise.all(stamps.map(async ({ table, hashKey }) => {
+    if (isBlind) return tx.table(table).incr(hashKey, "count");
+    const count = numberOf(await tx.table(table).get(hashKey, "count")) || 0;
+    tx.table(table).set(hashKey, "count", String(count + 1));
+  }));
+}
 
 /** See the file comment. */
 export class Bank {
@@ -44,6 +58,7 @@ export class Bank {
   readonly #client: Cluster;
   readonly #addresses: string[] = [];
   #done = 0;
+  #largeDone = 0;
   #unknown = 0;
   #names = 0;
   #isOver = false;
@@ -95,6 +110,7 @@ export class Bank {
     await this.#until(async () => {
       await this.#bringBack();
       this.#check(await this.#read(this.#client));
+      await this.#auditStamps();
     });
     if (!this.#isArchived || this.#done === 0) return;
     await Promise.all(Array.from({ length: LATE_RESTORES }, () => {
@@ -139,8 +155,13 @@ export class Bank {
     if (ends.some((end) => end!.info.partialTransactions)) {
       return coverage.hit(`bank.${kind}.warned`);
     }
-    const balances = ends.flatMap((end) => end!.found)
-      .filter(({ sortKey }) => fromUtf8(sortKey) === "balance");
+    const rowsOf = (name: string) =>
+      ends.flatMap((end) => end!.found).filter(({ sortKey }) => fromUtf8(sortKey) === name);
+    const balances = rowsOf("balance");
+    const counts = rowsOf("count").map(({ value }) => numberOf(value));
+    if (counts.length > 0 && (counts.length < stamps.length || new Set(counts).size > 1)) {
+      this.#fail("A restore has part of a large transfer", { counts, when });
+    }
     const sum = balances.reduce((all, { value }) => all + numberOf(value), 0);
     coverage.hit(`bank.${kind}.restored`);
     const infos = ends.map((end) => end!.info);
@@ -157,7 +178,9 @@ export class Bank {
 
   async #restore(table: string, when: Partial<RestoreOptions>) {
     const { restores } = this.#client.admin;
-    const hashKeys = accounts.filter((one) => one.table === table).map((one) => utf8(one.hashKey));
+    const hashKeys = [...accounts, ...stamps].filter((one) => one.table === table).map((one) =>
+      utf8(one.hashKey)
+    );
     try {
       const { restore } = await restores.start({
         store: STORE,
@@ -200,6 +223,7 @@ export class Bank {
     // Without a read the commit is the first that servers hear of; of a single hash key it is the only one.
     const isBlind = this.#draw.chance(0.4);
     if (isBlind && this.#draw.chance(0.5)) to.length = 0;
+    const isLarge = this.#draw.chance(0.1);
     const serial = String(++this.#names);
     this.running++;
     // Some clerks vanish in the middle of a transfer.
@@ -224,10 +248,15 @@ export class Bank {
         for (const { table, hashKey } of [from, ...to]) {
           tx.table(table).set(hashKey, clerk, serial);
         }
+        if (isLarge) await stamp(tx, isBlind);
       });
       this.#done++;
       this.#transferTimes.push(Date.now());
       coverage.hit("bank.done");
+      if (isLarge) {
+        this.#largeDone++;
+        coverage.hit("bank.large");
+      }
       for (const { table, hashKey } of vanishes ? [] : [from, ...to]) {
         const seen = await client.table(table).get(hashKey, clerk);
         if (seen && fromUtf8(seen) === serial) continue;
@@ -261,12 +290,22 @@ export class Bank {
       const found = await this.#read(this.#client);
       this.#env.coverage.hit("bank.audited");
       this.#check(found, done, unknown);
+      if (this.#draw.chance(0.1)) await this.#auditStamps();
     } catch (error) {
       if (!(error instanceof StoreError)) this.#env.fatal ??= error;
     } finally {
       this.running--;
     }
     this.#later(() => this.#audit());
+  }
+
+  async #auditStamps(): Promise<void> {
+    const least = this.#largeDone;
+    const found = await this.#client.read(stamps.map((one) => ({ ...one, sortKeys: ["count"] })));
+    const counts = new Set(found.map(([value]) => numberOf(value) || 0));
+    if (counts.size > 1 || Math.min(...counts) < least) {
+      this.#fail("A large transfer is partial or lost", { counts: [...counts], least });
+    }
   }
 
   /** @param least Transfers that had been acknowledged when the read began. */

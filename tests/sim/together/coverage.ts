@@ -47,6 +47,7 @@ export const REQUIRED: readonly string[] = [
   "bank.audited",
   "bank.done",
   "bank.exact.restored",
+  "bank.large",
   "bank.notDone",
   "bank.point.restored",
   "bank.renamed",

@@ -57,7 +57,7 @@ export const TOGETHER_MUTANTS: readonly Mutant[] = [
     together: true,
     edits: [[
       "this.#isKnown = this.isIdle = this.wasUsed = false;",
-      "this.#held.clear();\n    this.#isKnown = this.isIdle = true;",
+      "this.#held.clear();\n    this.#byKey.clear();\n    this.#isKnown = this.isIdle = true;",
     ]],
   },
   {
@@ -127,7 +127,7 @@ export const TOGETHER_MUTANTS: readonly Mutant[] = [
     file: "src/client/redis/cross_partition.ts",
     together: true,
     transactions: true,
-    edits: [["tracksAbsence: true", "tracksAbsence: false"]],
+    edits: [["own.tracksAbsence || key.isWatched;", "false;"]],
   },
   {
     name: "M272 a scan waits only for the locks that it finds on arrival",
@@ -155,7 +155,7 @@ export const TOGETHER_MUTANTS: readonly Mutant[] = [
     file: "storage/rows/write_context.ts",
     together: true,
     transactions: true,
-    edits: [["expiresAtMs > this.nowMs", "!isExpired(stored, this.nowSeconds)"]],
+    edits: [["expiresAtMs * 1000 > this.timestampUs", "!isExpired(stored, this.nowSeconds)"]],
   },
   {
     name: "M276 a restore discards the open locks of committed transactions",
@@ -170,6 +170,20 @@ export const TOGETHER_MUTANTS: readonly Mutant[] = [
     together: true,
     transactions: true,
     edits: [["if (!has(partition, us)) return;", "if (us > 0) return;"]],
+  },
+  {
+    name: "M370 a split divides a lock on several hash keys",
+    file: "src/replication/split.ts",
+    together: true,
+    transactions: true,
+    edits: [["if (waitsForLocks(s)) return;", ""]],
+  },
+  {
+    name: "M371 the next primary knows only the first hash key of a lock",
+    file: "storage/rows/locks.ts",
+    together: true,
+    transactions: true,
+    edits: [["hasOthers: keys.size > 1", "hasOthers: keys.size < 0"]],
   },
   {
     name: "M278 WATCH overlooks a key that was created and deleted",

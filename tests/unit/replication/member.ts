@@ -51,6 +51,7 @@ export class Member implements WriteTranslator {
   /** Whether no transaction over several hash keys is open, and whether there was one. */
   isSettled = true;
   needsDrain = false;
+  isDivisible = true;
 
   readonly traits = WRITE_TRAITS;
 

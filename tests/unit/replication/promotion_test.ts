@@ -207,6 +207,7 @@ Deno.test("ReplicaCore commits what only a learner had held up when that learner
     serial: 0,
     knowsLocks: false,
     knowsVotes: false,
+    version: 0,
   };
   const message = { kind: "groupCheckReply", body: { ...body, status: "inactive" } } as const;
   group.step("A", { kind: "message", message });

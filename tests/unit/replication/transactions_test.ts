@@ -16,7 +16,7 @@ function write(group: Group, token: string, step: TransactionStep): void {
   group.run();
 }
 
-const lock: TransactionStep = { kind: "lock", part, name, user: "" };
+const lock: TransactionStep = { kind: "lock", parts: [part], name, user: "" };
 
 /** Decree of the last answer to a hold, or what is wrong. */
 function answer({ told }: Group): number | string | undefined {

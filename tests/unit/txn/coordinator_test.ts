@@ -19,7 +19,7 @@ const BUSY = new StoreError(Err.BUSY);
 
 /** Each letter is in a partition of its own. */
 function part(id, changes = [CHANGE], map = MAP) {
-  return { id, map, index: id.charCodeAt(0), part: { hashKey: utf8(id), checks: [], changes } };
+  return { id, map, index: id.charCodeAt(0), parts: [{ hashKey: utf8(id), checks: [], changes }] };
 }
 
 /** Starts an attempt and reserves its slots. `take` returns the notices and the next action as text. */
@@ -46,11 +46,11 @@ function begin(parts, options = {}) {
 const ABC = ["a", "b", "c"].map((id) => part(id));
 
 Deno.test("A commit within one partition takes no lock, and names the part that failed", () => {
-  const run = begin([part("a"), part("a2")]);
+  const run = begin([{ ...part("a"), parts: [...part("a").parts, ...part("a2").parts] }]);
   assert.deepEqual([run.first, run.take("approved")], ["approve", "send"]);
   assert.deepEqual(run.action.fields[0].parties, []);
   assert.equal(run.take("responded", { responses: [result("failed", 1)] }), "finish failed");
-  assert.equal(run.action.outcome.part.id, "a2");
+  assert.equal(run.action.outcome.member, 1);
 });
 
 Deno.test("A parallel commit gives the coordinator the slot of every voter", () => {

@@ -1,17 +1,20 @@
-// Rows of one hash key for a read of one moment, and whether a mutation has touched the hash key since an earlier answer. Only what
+// Rows of hash keys for a snapshot read, and whether a mutation has touched each hash key since an earlier answer. Only what
 // certainly did not change counts as the same. docs/internals/transactions.md, "Snapshot reads".
 
-import { EMPTY, equalBytes } from "../../../../src/base/bytes.ts";
+import { EMPTY, latin } from "../../../../src/base/bytes.ts";
 import { Err } from "../../../../src/base/errors.ts";
 import type { Decree } from "../../../../src/base/ids.ts";
-import { EngineError } from "../../../../storage/engine/engine.ts";
+import { type Engine, EngineError } from "../../../../storage/engine/engine.ts";
 import { reportFailure } from "../../../../src/observe/background.ts";
 import type { ReplicaMachine } from "../../../../src/replication/io.ts";
 import type { IncomingCall } from "../../../../src/rpc/contract.ts";
 import { ingestIn } from "../../../../src/schema/ingest_body.ts";
-import { encodeKey, HASH_KEY_BYTES_MAX } from "../../../../src/schema/key_format.ts";
+import { encodeKey, HASH_KEY_BYTES_MAX, hashKeyOf } from "../../../../src/schema/key_format.ts";
 import type { RequestOf, ResponseOf } from "../../../../src/schema/messages/rpc.ts";
-import { TransactionRead } from "../../../../src/schema/messages/transaction_rpc.ts";
+import {
+  type TransactionBatchRead,
+  TransactionRead,
+} from "../../../../src/schema/messages/transaction_rpc.ts";
 import { MUTATION_HEAD_BYTES } from "../../../../src/schema/mutation.ts";
 import { readPlaces } from "../../../../src/schema/mutation_body.ts";
 import {
@@ -23,46 +26,73 @@ import {
 } from "../../../../src/schema/value_format.ts";
 import { type Admission, type ReadNeeds, refusable } from "../../requests/admission.ts";
 
-type Request = RequestOf<typeof TransactionRead>;
+type BatchRequest = RequestOf<typeof TransactionBatchRead>;
+type Query = BatchRequest["queries"][number];
+type Result = ResponseOf<typeof TransactionRead>;
+
+interface Host {
+  readonly admission: Admission;
+}
 
 /** More mutations are not looked through: the hash key counts as changed. */
 const LOOKED_MAX = 1000;
+/** A batch ends with the hash key at which its values exceed this size. */
+const BATCH_BYTES = 4 * 1024 * 1024;
 
 const NO_ROW = { expireTs: 0, version: 0 };
 
-const NEEDS: ReadNeeds<Pick<Request, "partition" | "hashKey" | "sortKeys">> = {
+/** `keys` has the raw key of each hash key, whose locks admission waits for. */
+const NEEDS: ReadNeeds<BatchRequest & { readonly keys: readonly Uint8Array[] }> = {
   rpc: TransactionRead,
-  keys: ({ hashKey, sortKeys }) => sortKeys.map((sortKey) => encodeKey(hashKey, sortKey)),
-  owns: (guard, { hashKey }) => guard.owns(hashKey, EMPTY),
+  keys: ({ queries }) =>
+    queries.flatMap(({ hashKey, sortKeys }) =>
+      sortKeys.map((sortKey) => encodeKey(hashKey, sortKey))
+    ),
+  owns: (guard, { keys }) => keys.every((key) => guard.ownsKey(key)),
 };
 
-/** Answers a request. */
+/** Responds to a request for one hash key. */
 export function readMoment(
-  host: { readonly admission: Admission },
-  request: Request,
-  call: IncomingCall<ResponseOf<typeof TransactionRead>>,
+  host: Host,
+  { hashKey, sortKeys, since, ...head }: RequestOf<typeof TransactionRead>,
+  call: IncomingCall<Result>,
 ): void {
-  const { admission } = host;
-  const { partition, hashKey, sortKeys, since } = request;
-  if (hashKey.length === 0 || hashKey.length > HASH_KEY_BYTES_MAX) {
+  const request = { ...head, queries: [{ hashKey, sortKeys, since }] };
+  read(host, request, refusable(call), ([result]) => call.reply(result!));
+}
+
+/** Responds to a request for several hash keys. */
+export function readBatch(
+  host: Host,
+  request: BatchRequest,
+  call: IncomingCall<ResponseOf<typeof TransactionBatchRead>>,
+): void {
+  read(host, request, refusable(call), (results) => call.reply({ results }));
+}
+
+function read(
+  { admission }: Host,
+  request: BatchRequest,
+  call: IncomingCall<never>,
+  respond: (results: Result[]) => void,
+): void {
+  const { partition, queries } = request;
+  if (queries.some(({ hashKey: { length } }) => length === 0 || length > HASH_KEY_BYTES_MAX)) {
     return call.fail(Err.INVALID_ARGUMENT, "A transaction needs hash keys");
   }
-  admission.read(request, refusable(call), NEEDS, ({ engine }, now) => {
+  const keys = queries.map(({ hashKey }) => encodeKey(hashKey, EMPTY));
+  admission.read({ ...request, keys }, call, NEEDS, ({ engine }, now) => {
     const { core } = admission.driverOf(partition)!;
-    const nowSeconds = secondsSince2016(now.wall);
+    const history = new RecentWrites(core);
     try {
-      const rows = sortKeys.map((sortKey) => {
-        const stored = engine.get(encodeKey(hashKey, sortKey));
-        return stored === undefined || isExpired(stored, nowSeconds) ? undefined : stored;
-      });
-      call.reply({
-        values: rows.map((row) => row && userDataOf(row)),
-        applied: core.applied,
-        isSame: isSameSince(core, hashKey, since),
-        headers: rows.map((row) =>
-          row === undefined ? NO_ROW : { expireTs: expireTsOf(row), version: timestampUsOf(row) }
-        ),
-      });
+      const results: Result[] = [];
+      for (let i = 0, bytes = 0; i < queries.length && bytes < BATCH_BYTES; i++) {
+        const query = queries[i]!;
+        const rows = rowsOf(engine, query, secondsSince2016(now.wall));
+        for (const value of rows.values) bytes += value?.length ?? 0;
+        results.push({ ...rows, applied: core.applied, isSame: history.isSameSince(query) });
+      }
+      respond(results);
     } catch (error) {
       // The engine reports its own failures, and a corrupt replica is about to be replaced.
       reportFailure("transaction_read", error, [(one) => one instanceof EngineError]);
@@ -71,26 +101,58 @@ export function readMoment(
   });
 }
 
-/** Whether certainly no mutation behind `since` has touched a hash key. */
-function isSameSince(
-  core: Pick<ReplicaMachine, "applied" | "mutation">,
-  hashKey: Uint8Array,
-  since: Decree,
-): boolean {
-  const { applied } = core;
-  if (since === 0 || since > applied || applied - since > LOOKED_MAX) return false;
-  const start = encodeKey(hashKey, EMPTY);
-  for (let decree = since + 1; decree <= applied; decree++) {
-    const body = core.mutation?.(decree)?.subarray(MUTATION_HEAD_BYTES);
+function rowsOf(
+  engine: Engine,
+  { hashKey, sortKeys }: Query,
+  nowSeconds: number,
+): Pick<Result, "values" | "headers"> {
+  const rows = sortKeys.map((sortKey) => {
+    const stored = engine.get(encodeKey(hashKey, sortKey));
+    return stored === undefined || isExpired(stored, nowSeconds) ? undefined : stored;
+  });
+  return {
+    values: rows.map((row) => row && userDataOf(row)),
+    headers: rows.map((row) =>
+      row === undefined ? NO_ROW : { expireTs: expireTsOf(row), version: timestampUsOf(row) }
+    ),
+  };
+}
+
+/** The hash keys that the last applied mutations have touched. Each mutation is examined once, the newest first. */
+class RecentWrites {
+  readonly #core: Pick<ReplicaMachine, "applied" | "mutation">;
+  /** The last mutation that touched each hash key. */
+  readonly #touchedAt = new Map<string, Decree>();
+  /** All mutations after this one have been examined. */
+  #knownAfter: Decree;
+
+  constructor(core: Pick<ReplicaMachine, "applied" | "mutation">) {
+    this.#core = core;
+    this.#knownAfter = core.applied;
+  }
+
+  /** Whether certainly no mutation after `since` has touched the hash key. */
+  isSameSince({ hashKey, since }: Query): boolean {
+    const { applied } = this.#core;
+    if (since === 0 || since > applied || applied - since > LOOKED_MAX) return false;
+    for (; this.#knownAfter > since; this.#knownAfter--) {
+      if (!this.#examine(this.#knownAfter)) return false;
+    }
+    return (this.#touchedAt.get(latin(hashKey)) ?? 0) <= since;
+  }
+
+  /** @returns False if the mutation is no longer in memory, or may have touched any row. */
+  #examine(decree: Decree): boolean {
+    const body = this.#core.mutation?.(decree)?.subarray(MUTATION_HEAD_BYTES);
     const places: number[] = [];
     if (body === undefined || ingestIn(body) !== undefined || !readPlaces(body, places)) {
       return false;
     }
     for (let i = 0; i < places.length; i += 4) {
-      const [at, length] = [places[i]!, places[i + 1]!];
-      if (length < start.length) continue;
-      if (equalBytes(body.subarray(at, at + start.length), start)) return false;
+      const hashKey = hashKeyOf(body.subarray(places[i]!, places[i]! + places[i + 1]!));
+      const id = hashKey && latin(hashKey);
+      if (id !== undefined && !this.#touchedAt.has(id)) this.#touchedAt.set(id, decree);
     }
+    return true;
   }
-  return true;
 }

@@ -90,12 +90,13 @@ export class OpenTransactions {
   #open() {
     return [...this.#host.drivers.values()].flatMap(({ partition, core, locks }) => {
       if (locks === undefined || locks.isQuiet || !core.readable || !locks.tryLoad()) return [];
-      const [locked, unsettled] = [[...locks.held].length, [...locks.records].length];
+      const locked = [...locks.held].reduce((sum, { keys }) => sum + keys.size, 0);
+      const unsettled = [...locks.records].length;
       if (locked + unsettled === 0) return [];
       const waitsFor: Record<string, number> = {};
       for (const lock of locks.held) {
         const home = this.#waitsFor.get(lock);
-        if (home !== undefined) waitsFor[home] = (waitsFor[home] ?? 0) + 1;
+        if (home !== undefined) waitsFor[home] = (waitsFor[home] ?? 0) + lock.keys.size;
       }
       const waits = Object.keys(waitsFor).length === 0 ? {} : { waitsFor };
       return [{ partition: formatPartition(partition), locked, unsettled, ...waits }];
@@ -152,7 +153,7 @@ export class OpenTransactions {
     const foreign: Uint8Array[] = [];
     for (const lock of [...locks.held]) {
       if (!owns(driver, lock.hashKey)) foreign.push(lock.hashKey);
-      else if (this.#isDue(lock)) void this.#recover(driver, lock);
+      else if (this.#isDue(lock, lock.extraMs)) void this.#recover(driver, lock);
     }
     for (const record of [...locks.records]) {
       if (record.sinceUs > driver.appliedUs) continue;
@@ -164,8 +165,8 @@ export class OpenTransactions {
     }
   }
 
-  #isDue(item: object): boolean {
-    return this.#schedule.start(item, this.#host.clock.now().mono);
+  #isDue(item: object, extraMs = 0): boolean {
+    return this.#schedule.start(item, this.#host.clock.now().mono, extraMs);
   }
 
   async #recover(driver: Replica, lock: Lock): Promise<void> {

@@ -7,12 +7,15 @@ import type { TransactionStep } from "../../../../storage/rows/write_op.ts";
 import { reportFailure } from "../../../../src/observe/background.ts";
 import type { IncomingCall, RpcServer } from "../../../../src/rpc/contract.ts";
 import { HASH_KEY_BYTES_MAX } from "../../../../src/schema/key_format.ts";
+import type { RequestOf } from "../../../../src/schema/messages/rpc.ts";
 import { CHECK_TYPES } from "../../../../src/schema/messages/client_rpc.ts";
 import {
   TransactionAsk,
+  TransactionBatchRead,
   TransactionCommit,
   TransactionConfirm,
   TransactionDrain,
+  TransactionLock,
   TransactionPrepare,
   TransactionRead,
   TransactionRelease,
@@ -21,8 +24,13 @@ import {
   TransactionStage,
   TransactionVote,
 } from "../../../../src/schema/messages/transaction_rpc.ts";
-import { sizeProblem, transactionPartBytes } from "../../../../src/schema/messages/write_size.ts";
 import {
+  sizeProblem,
+  TRANSACTION_BYTES_MAX,
+  transactionBytes,
+} from "../../../../src/schema/messages/write_size.ts";
+import {
+  type LockWait,
   type TransactionPart,
   type TransactionResult,
   transactionResult,
@@ -33,12 +41,17 @@ import { EXPIRE_TS_MAX } from "../../../../src/schema/value_format.ts";
 import type { WriteCall } from "../../driver/write_calls.ts";
 import { type Admission, refusable, userOf } from "../../requests/admission.ts";
 import type { ShardHost, ShardService } from "../../service.ts";
-import { readMoment } from "./moment_reads.ts";
+import { keySetOf } from "../../../../storage/rows/locks.ts";
+import { waitForLocks } from "./lock_queue.ts";
+import { readBatch, readMoment } from "./moment_reads.ts";
 import { OpenTransactions } from "./open_transactions.ts";
 import { withReply } from "../../../../src/rpc/with_reply.ts";
 
 /** Estimated bytes that a step costs beyond its keys and values. */
 const OVERHEAD_BYTES = 256;
+
+/** The longest extension of a lock's timeout, whatever a client asks for, ms. */
+const EXTRA_MS_MAX = 10_000;
 
 const SEVERAL_CLUSTERS =
   "A table that is writable in several clusters does not support transactions across partitions";
@@ -61,18 +74,30 @@ export interface TransactionDeskHost {
 /** Registers the handlers. */
 export function registerTransactions(server: RpcServer, host: TransactionDeskHost): void {
   const { admission, open } = host;
+  const lock = (request: LockRequest, call: WriteCall) => {
+    const { parts, name, place, voters, wait, extraMs } = request;
+    if (parts.length === 0) return call.fail(Err.INVALID_ARGUMENT, "A lock needs a hash key");
+    // The home asks for the prepare at this place: it must be at no other one.
+    const isPlaced = place === undefined ||
+      (request.session === place.session && request.sequence === place.sequence);
+    if (!isPlaced) return call.reply({ decree: 0, result: GIVEN_UP });
+    submit(host, request, call, {
+      kind: "lock",
+      parts,
+      name,
+      user: userOf(call),
+      voters: place === undefined ? [] : voters,
+      since: wait?.since,
+      extraMs: Math.min(extraMs, EXTRA_MS_MAX),
+    });
+  };
+  const single = { place: undefined, voters: [], wait: undefined, extraMs: 0 };
+  server.handle(TransactionLock, lock);
   server.handle(TransactionPrepare, (request, call) => {
-    const { part, name } = request;
-    const step = { kind: "lock", part, name, user: userOf(call) } as const;
-    submit(admission, request, call, step, [part]);
+    lock({ ...single, ...request, parts: [request.part] }, call);
   });
   server.handle(TransactionStage, (request, call) => {
-    const { part, name, place, voters } = request;
-    // The home asks for the prepare at this place: it must be at no other one.
-    const isPlaced = request.session === place.session && request.sequence === place.sequence;
-    if (!isPlaced) return call.reply({ decree: 0, result: GIVEN_UP });
-    const step = { kind: "lock", part, name, user: userOf(call), voters } as const;
-    submit(admission, request, call, step, [part]);
+    lock({ ...single, ...request, parts: [request.part] }, call);
   });
   server.handle(TransactionConfirm, (request, call) => {
     const driver = admission.find(request.partition, refusable(call), TransactionConfirm.rights);
@@ -93,7 +118,7 @@ export function registerTransactions(server: RpcServer, host: TransactionDeskHos
       const driver = admission.driverOf(request.partition);
       if (result.state === "done" && driver !== undefined) open.committed(driver, name);
     });
-    submit(admission, request, token, step, parts);
+    submit(host, request, token, step);
   });
   server.handle(TransactionRelease, (request, call) => {
     const driver = admission.find(request.partition, refusable(call), TransactionRelease.rights);
@@ -110,6 +135,7 @@ export function registerTransactions(server: RpcServer, host: TransactionDeskHos
     open.drain(request, (response) => call.reply(response));
   });
   server.handle(TransactionRead, (request, call) => readMoment(host, request, call));
+  server.handle(TransactionBatchRead, (request, call) => readBatch(host, request, call));
 }
 
 const GIVEN_UP = encode(transactionResult, {
@@ -134,20 +160,23 @@ interface WriteHead {
   readonly answeredBelow: number;
   readonly follows: number;
   readonly revision: number | undefined;
+  readonly wait: LockWait | undefined;
 }
+
+type LockRequest = RequestOf<typeof TransactionLock>;
 
 /** Has a step of a client written, or says what is wrong with it. */
 function submit(
-  admission: Admission,
+  { admission, clock }: TransactionDeskHost,
   head: WriteHead,
   call: WriteCall,
-  step: TransactionStep,
-  parts: readonly TransactionPart[],
+  step: Extract<TransactionStep, { kind: "lock" | "commit" }>,
 ): void {
+  const { parts } = step;
   const problem = parts.map(partProblem).find((one) => one !== undefined);
   if (problem !== undefined) return call.fail(Err.INVALID_ARGUMENT, problem);
-  const bytes = parts.reduce((sum, part) => sum + transactionPartBytes(part), 0);
-  const tooLong = sizeProblem(bytes);
+  const bytes = transactionBytes(parts);
+  const tooLong = sizeProblem(bytes, TRANSACTION_BYTES_MAX);
   if (tooLong !== undefined) return call.fail(Err.INVALID_DATA, tooLong);
   const { partition, session, sequence, answeredBelow, follows, revision } = head;
   const isAlone = step.kind === "commit" && step.parties.length === 0;
@@ -158,8 +187,45 @@ function submit(
   }
   const request = { session, sequence, answeredBelow, follows, revision, user: userOf(call) };
   const op = { kind: "transaction", step } as const;
-  const write = { token: call, op, ...request, bytes: bytes + OVERHEAD_BYTES };
-  admission.write(partition, write, call, transactionRights(parts));
+  const rights = transactionRights(parts);
+  const write = (token: WriteCall) =>
+    admission.write(
+      partition,
+      { token, op, ...request, bytes: bytes + OVERHEAD_BYTES },
+      token,
+      rights,
+    );
+  if (head.wait === undefined) return write(call);
+  const replica = admission.find(partition, refusable(call), rights);
+  if (replica === undefined) return;
+  const { locks } = replica;
+  if (locks === undefined || !replica.core.readable || !locks.tryLoad()) return write(call);
+  const leftMs = Math.max(0, call.deadline - clock.now().mono);
+  const waitMs = Math.min(head.wait.waitMs, leftMs / 2);
+  const waiting = { keys: keySetOf(parts), mark: step.name.mark, since: head.wait.since, waitMs };
+  waitForLocks(replica, locks, waiting, (withdraw) => {
+    write(ending(call, withdraw, leftMs));
+    admission.flush();
+  });
+}
+
+/** The same call, which runs `onEnd` with its response. Some requests get none, so it also runs after `timeoutMs`. */
+function ending(call: WriteCall, onEnd: () => void, timeoutMs: number): WriteCall {
+  const timer = setTimeout(onEnd, Math.min(timeoutMs, EXTRA_MS_MAX));
+  const end = () => {
+    clearTimeout(timer);
+    onEnd();
+  };
+  return withReply(call, {
+    reply: (response) => {
+      end();
+      call.reply(response);
+    },
+    fail: (code, detail) => {
+      end();
+      call.fail(code, detail);
+    },
+  });
 }
 
 function partProblem({ hashKey, checks, changes }: TransactionPart): string | undefined {

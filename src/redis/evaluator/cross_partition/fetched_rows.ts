@@ -5,8 +5,14 @@ import { ByteSlab } from "../../../base/byte_slab.ts";
 import { compareBytes, equalBytes, latin } from "../../../base/bytes.ts";
 import { getBigU64BE } from "../../../base/integers.ts";
 import { decodeKey, encodeKey } from "../../../schema/key_format.ts";
-import { TRANSACTION_KEYS_MAX } from "../../../schema/messages/transaction_records.ts";
-import { WRITE_BYTES_MAX } from "../../../schema/messages/write_size.ts";
+import {
+  SMALL_TRANSACTION_KEYS_MAX,
+  TRANSACTION_KEYS_MAX,
+} from "../../../schema/messages/transaction_records.ts";
+import {
+  TRANSACTION_BYTES_MAX,
+  TRANSACTION_ROW_BYTES,
+} from "../../../schema/messages/write_size.ts";
 import { encodeValue, expireTsOf, userDataOf } from "../../../schema/value_format.ts";
 import {
   type CommandCall,
@@ -41,10 +47,12 @@ import type { FoundRows, WantedRows } from "./stored_rows.ts";
 const READ_BYTES_MAX = 2 * TOGETHER_MAX.answerBytes;
 /** What a row takes there besides its bytes. */
 const ROW_COST = 100;
+/** The commands start again after each round of reads. All evaluations together may take as long as this many. */
+const EVALUATIONS_MAX = 5;
 
 const MIB = 1024 * 1024;
 const LIMITS = "not executed: a cross-partition command may touch " +
-  `${TRANSACTION_KEYS_MAX} keys, write ${WRITE_BYTES_MAX / MIB} MiB, read ` +
+  `${TRANSACTION_KEYS_MAX} keys, write ${TRANSACTION_BYTES_MAX / MIB} MiB, read ` +
   `${READ_BYTES_MAX / MIB} MiB and take about a second`;
 
 /** The commands are more than a transaction: none is done. */
@@ -92,6 +100,8 @@ export class FetchedKey {
     new Map();
   /** Stored values by sort key; `undefined` = the row does not exist. */
   readonly rows: Map<string, Uint8Array | undefined> = new Map();
+  /** WATCH has seen it, so its absence has a version even if that of other keys has none. */
+  isWatched = false;
   readonly #ranges = new Map<string, ReadRange>();
 
   constructor(hashKey: Uint8Array) {
@@ -170,12 +180,20 @@ export class FetchedRows {
     return [...this.#keys.values()];
   }
 
+  /** Whether so much has been read that the commands take noticeably longer than small ones. */
+  get isLarge(): boolean {
+    return this.#keys.size > SMALL_TRANSACTION_KEYS_MAX || this.#bytes > MIB;
+  }
+
   /** When the first of the keys that were read expires, in Unix ms. */
   get earliestExpiryMs(): number {
-    return Math.min(...this.keys.map((key) => {
+    let earliest = Infinity;
+    for (const key of this.#keys.values()) {
       const head = key.rows.get("");
-      return (head && headExpiryMs(userDataOf(head), expireTsOf(head))) || Infinity;
-    }));
+      const expiryMs = head && headExpiryMs(userDataOf(head), expireTsOf(head));
+      earliest = Math.min(earliest, expiryMs || Infinity);
+    }
+    return earliest;
   }
 
   /** @throws {BeyondTransaction} */
@@ -233,14 +251,15 @@ export function evaluateFetched(
     generation: { newest: generation },
     draw: { seed },
   });
-  context.steps = rows.steps;
+  context.steps = Math.max(0, rows.steps - (EVALUATIONS_MAX - 1) * TOGETHER_MAX.steps);
+  const before = context.steps;
   try {
     const replies = context.run(calls, evaluate);
     return replies ? { replies, changed: source.changed() } : { wanted: source.wanted };
   } catch (error) {
     throw error instanceof TooMuchWork ? new BeyondTransaction(error.message) : error;
   } finally {
-    rows.steps = context.steps;
+    rows.steps += context.steps - before;
   }
 }
 
@@ -253,7 +272,7 @@ export function inOtherTable(scene: Scene, rules: StructureRules, alias: Uint8Ar
 interface Change {
   readonly key: Uint8Array;
   readonly stored: Uint8Array | null;
-  /** Of the sort key and the user data. */
+  /** As it counts toward the size of the transaction. */
   readonly bytes: number;
 }
 
@@ -337,11 +356,11 @@ class Overlay implements RowSource {
   }
 
   put(key: Uint8Array, userData: Uint8Array | undefined, expireTs: number): void {
-    const { changes, sortKey, name } = this.#locate(key);
+    const { changes, name } = this.#locate(key);
     const before = changes.get(name);
-    const bytes = sortKey.length + (userData?.length ?? 0);
+    const bytes = key.length + (userData?.length ?? 0) + TRANSACTION_ROW_BYTES;
     const growth = bytes - (before?.bytes ?? 0);
-    if (this.#bytes + growth > WRITE_BYTES_MAX) throw new BeyondTransaction("it writes more");
+    if (this.#bytes + growth > TRANSACTION_BYTES_MAX) throw new BeyondTransaction("it writes more");
     this.#bytes += growth;
     const stored = userData === undefined ? null : encodeValue(userData, expireTs, 0, 0, slab);
     changes.set(name, { key, stored, bytes });

@@ -9,7 +9,6 @@ import {
   Refusal,
   type Scene,
   SYNTAX_ERROR,
-  TOGETHER_MAX,
   wordOf,
 } from "../command.ts";
 import { entryNameBytes } from "../heads.ts";
@@ -20,7 +19,7 @@ import { type Delivery, Group } from "./groups.ts";
 
 /** Entries that one command claims. */
 const CLAIMED_MAX = 10_000;
-const CLAIMED_BYTES_MAX = TOGETHER_MAX.answerBytes / 2;
+const CLAIMED_BYTES_MAX = 4 * 1024 * 1024;
 const CLAIMED_DEFAULT = 100;
 /** Redis takes no more. */
 const COUNT_MAX = 2 ** 59;

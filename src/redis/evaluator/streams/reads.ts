@@ -9,7 +9,6 @@ import {
   Refusal,
   type Scene,
   SYNTAX_ERROR,
-  TOGETHER_MAX,
   wordOf,
 } from "../command.ts";
 import { entryNameBytes, type StreamHead } from "../heads.ts";
@@ -23,8 +22,8 @@ import { between } from "./streams.ts";
 /** Entries that a consumer gets at a time, whatever COUNT says: it asks again for the others. */
 const GIVEN_MAX = 10_000;
 /** Their bytes, and those of the rows that say so. */
-const GIVEN_BYTES_MAX = TOGETHER_MAX.answerBytes / 2;
-const ROWS_BYTES_MAX = TOGETHER_MAX.changedBytes / 2;
+const GIVEN_BYTES_MAX = 4 * 1024 * 1024;
+const ROWS_BYTES_MAX = 2 * 1024 * 1024;
 /** Of the two rows of a pending entry, without the names of key and consumer. */
 const ROW_BYTES = 100;
 

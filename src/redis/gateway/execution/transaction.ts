@@ -1,7 +1,7 @@
 // The executor of commands that must be atomic across partitions. Consecutive ones share a transaction while they fit into it.
 
 import { adviceOf, Err, StoreError } from "../../../base/errors.ts";
-import { TRANSACTION_KEYS_MAX } from "../../../schema/messages/transaction_records.ts";
+import { SMALL_TRANSACTION_KEYS_MAX } from "../../../schema/messages/transaction_records.ts";
 import { WRITE_BYTES_MAX } from "../../../schema/messages/write_size.ts";
 import type { CommandCall } from "../../evaluator/command.ts";
 import { COMMANDS, keysOf } from "../../evaluator/command_table.ts";
@@ -56,7 +56,7 @@ export class TransactionBatch {
   add(pending: PendingCommand, keys: number): boolean {
     this.#keys += keys;
     for (const { length } of pending.args) this.#bytes += length;
-    const isFull = this.#keys > TRANSACTION_KEYS_MAX || this.#bytes > WRITE_BYTES_MAX / 2;
+    const isFull = this.#keys > SMALL_TRANSACTION_KEYS_MAX || this.#bytes > WRITE_BYTES_MAX / 2;
     if (isFull && this.#commands.length > 0) return false;
     this.#commands.push(pending);
     return true;

@@ -28,7 +28,8 @@ function transfers(cluster: Cluster, count: number) {
 
 /** Refuses what a user who may only read table "a" is refused. */
 function readOnlyInA({ name, table }: Request) {
-  return table === "a" && !["transaction_read", "multi_get"].includes(name)
+  return table === "a" &&
+      !["transaction_read", "transaction_batch_read", "multi_get"].includes(name)
     ? Err.ACL_DENY
     : undefined;
 }
@@ -263,7 +264,7 @@ Deno.test("A script across partitions is not refused because of rows that were r
       other.table("lists").structure(utf8("from"), [redisCall("rpush", "from", ...values)]);
     await push(...Array.from({ length: 20 }, () => "small"));
     // Together they exceed the size of a response.
-    for (let i = 0; i < 9; i++) await push("x".repeat(1_000_000));
+    for (let i = 0; i < 26; i++) await push("x".repeat(1_000_000));
     const script = `for i = 1, 20 do redis.call('lmove', KEYS[1], KEYS[2], 'left', 'right') end
       return redis.call('llen', KEYS[2])`;
     const replies = await client.table("lists")

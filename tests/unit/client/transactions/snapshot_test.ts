@@ -8,7 +8,12 @@ import { Reader } from "../../../../src/client/transactions/snapshot.ts";
 Deno.test("A snapshot is discarded if a row expires between its rounds, although no mutation touched it", async () => {
   const row = { value: utf8("v"), expireTs: 100 };
   const queries = ["a", "b"].map((name) => {
-    return { table: { name }, hashKey: utf8("h"), sortKeys: [EMPTY], ranges: [] };
+    return {
+      table: { name, resolver: { map: {} } },
+      hashKey: utf8("h"),
+      sortKeys: [EMPTY],
+      ranges: [],
+    };
   });
   for (const hasExpired of [false, true]) {
     const askPrimary = (_key, _spec, { since }) => {
@@ -16,7 +21,10 @@ Deno.test("A snapshot is discarded if a row expires between its rounds, although
       const result = { rows, applied: 5, isSame: true };
       return Promise.resolve({ result, server: "r1", within: { moves: 0, tableId: 1 } });
     };
-    const reader = new Reader({ askPrimary }, new Scope({ now: () => 0 }, 1000));
+    const reader = new Reader(
+      { askPrimary, takesBatches: () => false },
+      new Scope({ now: () => 0 }, 1000),
+    );
     assert.equal(await reader.trySnapshot(queries) === undefined, hasExpired);
   }
 });

@@ -129,14 +129,13 @@ Deno.test("cross-partition: a script changes the keys that it names, and reads r
 
 Deno.test("cross-partition: what is more than a transaction is refused by name", () => {
   const scene = new MapScene();
-  const large = "x".repeat(600_000);
   const refused = (...lines: string[][]) =>
-    assert.throws(() => runApart(scene, lines.map(callOf)), /may touch 100 keys, write 1 MiB/);
-  refused(["set", "a", large], ["set", "b", large]);
-  refused(["mset", ...Array.from({ length: 101 }, (_, i) => [`k${i}`, "v"]).flat()]);
+    assert.throws(() => runApart(scene, lines.map(callOf)), /may touch 100000 keys, write 24 MiB/);
+  const sets = (key) => Array.from({ length: 42 }, (_, i) => ["setrange", key(i), "600000", "x"]);
+  refused(...sets((i) => `k${i}`));
   assert.deepEqual([...scene.rows.keys()], []);
   // Only what is left of the changes counts.
-  runApart(scene, [["set", "a", large], ["set", "a", large], ["set", "b", "1"]].map(callOf));
+  runApart(scene, [...sets(() => "a"), ["set", "b", "1"]].map(callOf));
   assert.equal(scene.rows.size, 2);
 });
 

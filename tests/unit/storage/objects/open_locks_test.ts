@@ -25,7 +25,7 @@ function lock(mark, hashKey, value?) {
   const put = { kind: "put", sortKey: EMPTY, expireTs: 0, increment: 0n };
   const changes = value === undefined ? [] : [{ ...put, value: utf8(value) }];
   const part = { hashKey, checks: [], changes, reads: [] };
-  return { kind: "lock", part, name: nameOf(mark), user: "" };
+  return { kind: "lock", parts: [part], name: nameOf(mark), user: "" };
 }
 
 /** The row operations of each step. */

@@ -67,7 +67,7 @@ function* transfer(kind, mark, accounts) {
     sequence: mark,
   }));
   const lock = (one, part, voters = []) =>
-    one.partition.step({ kind: "lock", part, name, user: "", voters });
+    one.partition.step({ kind: "lock", parts: [part], name, user: "", voters });
   let isCommitted = true;
   if (kind === "locks first") {
     for (const one of others) yield isCommitted &&= lock(one, { ...one.part, changes: [] });

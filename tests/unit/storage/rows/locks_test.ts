@@ -59,7 +59,7 @@ class Partition {
   }
 
   lock(part: TransactionPart, sequence = 1): string {
-    return this.step({ kind: "lock", part, name: nameOf(sequence), user: "ada" });
+    return this.step({ kind: "lock", parts: [part], name: nameOf(sequence), user: "ada" });
   }
 
   set(hashKey: string, value: string): void {
@@ -187,7 +187,10 @@ Deno.test("The home's lock of a staged transaction becomes its rows and the reco
   const stage = (sequence: number) => {
     const name = nameOf(sequence, "a");
     const part = partOf("a", [change("put", "s", String(sequence))]);
-    assert.equal(partition.step({ kind: "lock", part, name, user: "ada", voters }), "done");
+    assert.equal(
+      partition.step({ kind: "lock", parts: [part], name, user: "ada", voters }),
+      "done",
+    );
     return { name, end: { kind: "settle", hashKey: utf8("a"), name } as const };
   };
   const given = stage(1);

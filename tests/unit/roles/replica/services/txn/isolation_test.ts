@@ -96,7 +96,7 @@ function lock(name, mark, checks = []) {
     increment: 0n,
   }];
   const part = { hashKey: utf8(name), checks, changes, reads: [] };
-  return { kind: "lock", part, name: nameOf(mark), user: "" };
+  return { kind: "lock", parts: [part], name: nameOf(mark), user: "" };
 }
 
 function settle(name, mark) {
@@ -166,7 +166,7 @@ test("A read-only script waits for the lock of a key that it does not declare", 
   const read = listRead("eval_ro", "return redis.pcall('get', '{t}other')", "1", "{t}list");
   const hashKey = hashKeyFor(utf8("{t}other"));
   const locking = lock("", 1);
-  await step(shard, { ...locking, part: { ...locking.part, hashKey } });
+  await step(shard, { ...locking, parts: [{ ...locking.parts[0], hashKey }] });
 
   const direct = new DirectReads(shard.inbox);
   const atOnce = () => direct.run(TRUSTED, shard.partition, LIST, read.commands);

@@ -70,7 +70,7 @@ function coordinator(tables) {
     open,
     locks,
     step,
-    lock: () => step({ kind: "lock", part, user: "" }),
+    lock: () => step({ kind: "lock", parts: [part], user: "" }),
     commit: (parties) => step({ kind: "commit", parts: [part], parties }),
     async pass(ms) {
       now.mono += ms;

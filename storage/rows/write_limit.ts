@@ -1,0 +1,32 @@
+// The size limit of the rows that one write puts into a mutation. A mutation travels in one frame, and one that did not fit could
+// never be replicated. Requests are smaller than this, but commands such as SETRANGE, and old values, can make them grow.
+
+import { Err, type ErrorCode } from "../../src/base/errors.ts";
+import type { GroupView, PhysicalOp } from "../../src/replication/io.ts";
+import { Version } from "../../src/schema/cluster_version.ts";
+
+const MIB = 1024 * 1024;
+
+/** A frame of 64 MiB also holds the earlier writes of the mutation, which are at most 8 MiB. */
+export const WRITE_EFFECT_BYTES_MAX: number = 48 * MIB;
+/** The same for the 16 MiB frames of servers before `Version.LARGE_WRITES`. */
+const SMALL_EFFECT_BYTES_MAX = 14 * MIB;
+
+/** The size of the operations from index `first` on. */
+export function effectBytes(ops: readonly PhysicalOp[], first: number): number {
+  let bytes = 0;
+  for (let i = first; i < ops.length; i++) {
+    const { key, value, old } = ops[i]!;
+    bytes += key.length + (value?.length ?? 0) + (old?.length ?? 0);
+  }
+  return bytes;
+}
+
+/** The error for a write of this size if some member of the group could not receive it. */
+export function sizeRefusal(bytes: number, group: GroupView | undefined): ErrorCode | undefined {
+  if (bytes > WRITE_EFFECT_BYTES_MAX) return Err.INVALID_DATA;
+  if (bytes <= SMALL_EFFECT_BYTES_MAX || group === undefined) return undefined;
+  const version = group.lowestVersion();
+  if (version === undefined) return Err.TRY_AGAIN;
+  return version < Version.LARGE_WRITES ? Err.INVALID_DATA : undefined;
+}
