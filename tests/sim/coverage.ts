@@ -125,6 +125,7 @@ export const REQUIRED: readonly string[] = [
   "write.busy",
   "write.notEnoughMember",
   "write.sessionExpired",
+  "clock.ignoredByWrite",
   "order.held",
   "order.early",
   // Meta and its store.

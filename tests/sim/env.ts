@@ -20,6 +20,7 @@ import type { Scheduler } from "./scheduler.ts";
 import type { Swarm } from "./swarm.ts";
 import type { Trace } from "./trace.ts";
 import type { Watch } from "./watch.ts";
+import type { WrongClocks } from "./wrong_clocks.ts";
 
 /** A whole server that has started. */
 export interface ServerParts {
@@ -27,6 +28,9 @@ export interface ServerParts {
   readonly inbox: ShardInbox;
   readonly server: RpcServer;
   readonly client: RpcClient;
+  /** Owns the server's timers. */
+  readonly process: object;
+  /** Shows the cluster time. */
   readonly clock: Clock;
   readonly lease: LeaseGate;
   readonly logger: Logger;
@@ -77,6 +81,8 @@ export interface Env {
   readonly metas: readonly NodeId[];
   /** What broke in code that is not waited for: the run ends with it. */
   fatal: unknown;
+  /** Set by the cluster's faults. */
+  wrongClocks?: WrongClocks;
   /** Faults are over: what failed once may not fail again. */
   healed: boolean;
   /** Variables of the table. @default none */

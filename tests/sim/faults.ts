@@ -29,6 +29,8 @@ import type { FaultRates } from "./swarm.ts";
 import { type CrashKind, type DiskFault, HARM } from "./watched.ts";
 import type { Moment } from "./watch.ts";
 import { membersOf } from "./watch_config.ts";
+import { WrongClocks } from "./wrong_clocks.ts";
+import type { NodeClock } from "./clocks.ts";
 
 const MOMENTS: readonly Moment[] = ["ballot", "checkpoint", "image", "logGivenBack"];
 const DISK_FAULTS: readonly DiskFault[] = ["fsync", "fsync", "noSpace", "engine"];
@@ -50,6 +52,8 @@ export interface MetaSide {
   rotStore(chance: Prng): void;
   /** How many partitions the table has as soon as everything that was begun is over. */
   readonly partitions: number;
+  /** The clocks of the meta servers' machines. */
+  readonly clocks: readonly NodeClock[];
   /** Whether an old copy is in the place of the store. */
   readonly isStoreOld: boolean;
   /** The store as it is now, for later; `undefined` if there is nothing to copy. */
@@ -94,6 +98,9 @@ export class Faults {
     this.#every("partitionMs", (chance) => this.#partition(chance));
     this.#every("clogMs", (chance) => this.#clog(chance));
     this.#every("clockStepMs", (chance) => this.#stepClock(chance));
+    const clocks = machines.map(({ clock }) => clock);
+    const wrongClocks = env.wrongClocks = new WrongClocks(env, clocks, meta.clocks);
+    this.#every("wrongClockMs", (chance) => wrongClocks.change(chance));
     this.#every("diskFaultMs", (chance) => this.#failDisk(chance));
     this.#every("rotMs", (chance) => this.#rot(chance));
     this.#every("olderDiskMs", (chance) => this.#goBack(chance));
@@ -475,6 +482,7 @@ export class Faults {
       }
       machine.start();
     }
+    this.#env.wrongClocks!.correct();
     this.#meta.heal();
     this.#env.network.heal();
   }

@@ -153,6 +153,7 @@ export class Region {
     const meta = hasMetas ? new SimMetas(this.env) : new ScriptedMeta(this.env, metas[0]!);
     this.#meta = meta;
     const offMs = draw.chance(0.5) ? 0 : draw.below(CLOCK_MS_MAX);
+    for (const clock of meta.clocks) clock.step(offMs);
     for (let i = 1; i <= swarm.servers; i++) {
       const machine = new Machine(this.env, `${name}-r${i}:1`);
       machine.clock.step(offMs);
@@ -273,7 +274,7 @@ export class Region {
     const server = this.#servers.get(node);
     const machine = this.machines.find(({ id }) => id === node);
     // The one of an earlier life is still known while the next one starts.
-    return server !== undefined && Object.is(server.parts.clock, machine?.process)
+    return server !== undefined && Object.is(server.parts.process, machine?.process)
       ? server
       : undefined;
   }

@@ -32,6 +32,7 @@ export const TABLE_ID = 1;
 
 /** See the file comment. */
 export class ScriptedMeta implements MetaSide {
+  readonly clocks = [];
   readonly id: NodeId;
   readonly #env: Env;
   readonly #rpc: SimRpc;

@@ -96,7 +96,7 @@ class MetaProcess {
     env.extendMeta?.({
       core: this.core,
       rpc: this.rpc,
-      clock,
+      clock: this.core.clocks.time.over(clock),
       leaderUntil: () => this.#leaderUntil(clock.now()),
       tree: {
         read: (paths) => new Promise((resolve) => store.read(this.#session, paths, resolve)),
@@ -322,6 +322,10 @@ export class SimMetas implements MetaSide {
     this.#admin = new SimRpc(this, admin, env.network, env.scheduler);
     env.network.attach(admin, this.#admin);
     if (env.isCopy !== true) this.#createTable();
+  }
+
+  get clocks(): NodeClock[] {
+    return [...this.#clocks.values()];
   }
 
   #start(id: NodeId): void {

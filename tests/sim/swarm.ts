@@ -20,7 +20,10 @@ export interface FaultRates {
   readonly cutMs: number;
   readonly partitionMs: number;
   readonly clogMs: number;
+  /** Steps that add up, on any number of replica servers. */
   readonly clockStepMs: number;
+  /** The clock of one server at a time is wrong by up to years. */
+  readonly wrongClockMs: number;
   /** A failing fsync, a full disk, a failing engine. */
   readonly diskFaultMs: number;
   /** The files of one replica disappear. */
@@ -221,6 +224,7 @@ function drawMeta(draw: Prng): MetaSettings {
     storeBatch: integerBetween(draw, 1, 4),
     stepPartitions: 3,
     garbageDelayMs: 2000,
+    clockStepDelayMs: 3000,
   };
 }
 
@@ -310,5 +314,6 @@ function drawFaults(chance: Chance, none: boolean): FaultRates {
     refusedMemberMs: rate(0.3, 500, 5000),
     unsaidMs: rate(0.5, 500, 5000),
     heldFlushMs: rate(0.5, 1000, 10_000),
+    wrongClockMs: rate(steps ? 0.9 : 0, 1000, 8000),
   };
 }

@@ -2,7 +2,8 @@
 // storage/, on a disk of bytes, a network and clocks that are models. What it is built from is put together here
 // as roles/replica/main_replica.ts does it; what outlives it is in machine.ts.
 
-import type { Now } from "../../src/base/clock.ts";
+import type { Clock, Now } from "../../src/base/clock.ts";
+import { ClusterTime } from "../../src/base/cluster_time.ts";
 import { FilesError } from "../../src/base/files.ts";
 import {
   formatPartition,
@@ -55,6 +56,7 @@ import { DATA_DIR, ProcessFiles, type WholeDisk } from "./whole_disk.ts";
 import { WholeEngine } from "./whole_engine.ts";
 import { WatchedLog, WatchedStores, type WholeHome, WholeReplica } from "./whole_replica.ts";
 import { registerStructures } from "../../roles/replica/services/redis/structure_handlers.ts";
+import type { WriteTranslator } from "../../src/replication/io.ts";
 
 const SETTINGS = defaultSettings();
 /** A disk that is never too full to take another replica. */
@@ -333,7 +335,7 @@ export class WholeProcess implements SimProcess, WholeHome {
     const seconds = WALL_START / 1000 + Math.floor((this.now().wall - WALL_START) / 10);
     const dirs = [{ tag: "d1", path: DATA_DIR }];
     const leap = 1 + this.#leaps.below(1000);
-    const opening = { logDir: "", nowSeconds: seconds, leap };
+    const opening = { logDir: "", nowSeconds: Math.max(1, seconds), leap };
     const dataDirs = await DataDirs.open(this.#files, dirs, opening);
     this.#dirs = dataDirs;
     const storage = dataDirs.plan;
@@ -404,6 +406,13 @@ export class WholeProcess implements SimProcess, WholeHome {
     await stores.moveAside(partition, "err", dataDir);
   }
 
+  #watched(translator: WriteTranslator, clock: Clock): WriteTranslator {
+    return new WatchedTranslator(translator, (timestampUs, write) => {
+      this.#env.wrongClocks?.check(this.id, clock.now(), timestampUs);
+      this.#env.watch.translated(timestampUs, write);
+    });
+  }
+
   #assemble(stores: WatchedStores, sharedLog: WatchedLog, opened: OpenedReplica[]): void {
     const env = this.#env;
     const node = this.id;
@@ -414,7 +423,9 @@ export class WholeProcess implements SimProcess, WholeHome {
     const logger = loggerOf((level, message, details) => this.#logged(level, message, details));
     const incarnation = this.#incarnation;
     schedulerOf(this).nextIteration = (task) => env.scheduler.after(1, "iteration", this, task);
-    const common = { node, incarnation, client, clock: this, logger, lease: this.#lease };
+    const time = new ClusterTime({ onEvent: (event) => env.coverage.hit(`time.${event}`) });
+    const clock = time.over(this);
+    const common = { node, incarnation, client, clock, logger, lease: this.#lease };
     const inbox: ShardInbox = new ShardInbox({
       ...common,
       shard: 0,
@@ -431,15 +442,12 @@ export class WholeProcess implements SimProcess, WholeHome {
         random: () => this.#chance.uint32(),
         pause: (ms) => this.#pause("pause", ms),
         machine: (core, replica) => new WholeReplica(env, this, core, replica),
-        translator: (translator) =>
-          new WatchedTranslator(
-            translator,
-            (timestampUs, write) => env.watch.translated(timestampUs, write),
-          ),
+        translator: (translator) => this.#watched(translator, clock),
       },
     });
     const control: NodeDriver = new NodeDriver({
       ...common,
+      ...{ clock: this, time },
       metas: env.metas,
       settings: env.swarm.server,
       shardPorts: [Number(node.slice(node.lastIndexOf(":") + 1))],
@@ -463,7 +471,7 @@ export class WholeProcess implements SimProcess, WholeHome {
     this.#inbox = inbox;
     this.#control = control;
     this.#services = services;
-    const parts = { ...common, inbox, server, pause, files: this.#files };
+    const parts = { ...common, inbox, server, pause, process: this, files: this.#files };
     this.#more = env.extend?.(parts);
     this.disk.wasRead();
     for (const replica of opened) inbox.adopt(replica);

@@ -100,8 +100,7 @@ export class SimCluster {
       extend: (parts) => {
         this.#servers.set(parts.node, parts);
         const disk = this.machines.find((one) => one.id === parts.node)!.disk as WholeDisk;
-        // Its clock is the process itself.
-        const process = parts.clock;
+        const { process } = parts;
         return scheduler.as(process, () => openServerSide(parts, disk, process, beside));
       },
       onMetaChange: () => this.#hasMetaChanged = true,
@@ -113,6 +112,7 @@ export class SimCluster {
       },
     };
     const meta = new SimMetas(this.env);
+    for (const clock of meta.clocks) clock.setRate(1);
     for (let i = 1; i <= swarm.servers; i++) {
       const machine = new Machine(this.env, `${name}-r${i}:1`);
       // Moments that operators name are told from writes by the clock.
@@ -174,7 +174,7 @@ export class SimCluster {
     const server = this.#servers.get(config?.primary ?? "");
     const machine = this.machines.find(({ id }) => id === config?.primary);
     // The parts of an earlier life are known until the next one has started.
-    const isNow = server !== undefined && Object.is(server.clock, machine?.process);
+    const isNow = server !== undefined && Object.is(server.process, machine?.process);
     const driver = isNow ? server.inbox.drivers.get(partition) : undefined;
     return driver?.core.readable === true ? driver : undefined;
   }
@@ -242,7 +242,7 @@ export class SimCluster {
           keys: rows.map(([key]) => key).filter((key) => driver.guard.ownsKey(key)),
           nowSeconds: 2 ** 32 - 1,
         } as const;
-        this.env.scheduler.as(server.clock, () => void driver.propose(op, 64).catch(() => {}));
+        this.env.scheduler.as(server.process, () => void driver.propose(op, 64).catch(() => {}));
       }, () => {});
     }
   }

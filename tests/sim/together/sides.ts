@@ -85,7 +85,7 @@ export function openMetaSide(meta: MetaParts, around: Surroundings): RegionDrive
   const stores = { names: () => Promise.resolve([STORE]), open: openStore };
   const settings = { ...BACKUP_DEFAULTS, stallMs: 10_000, pointMs: POINT_MS };
   const pause = (ms: number) => new Promise<void>((resolve) => setTimeout(resolve, ms));
-  const host = { ...common, metas: () => metas, pause };
+  const host = { ...common, metas: () => metas, pause, isTimePending: () => core.clocks.isPending };
   const peers = new PeerMetas(peersOf(client), clock);
   const tasks = tasksOf(host, { backups: { stores, settings }, peers });
   new LeaderTasks(host, tasks).serve(server);

@@ -65,8 +65,9 @@ export function microtasksDone(): Promise<void> {
 export function wholeMs(clock: Clock): Clock {
   return {
     now: () => {
-      const { mono, wall } = clock.now();
-      return { mono, wall: Math.floor(wall) };
+      const now = clock.now();
+      const wall = Math.floor(now.wall);
+      return { ...now, wall, deletion: Math.min(wall, now.deletion ?? wall) };
     },
   };
 }

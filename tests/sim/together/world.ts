@@ -118,7 +118,7 @@ class World {
     for (const { env } of clusters) env.quietUntil = 0;
     if (!isOnly) this.#employ();
     this.#redis?.start();
-    this.#isolation?.start(!isSkewed);
+    this.#isolation?.start(!isSkewed && env.swarm.faults.wrongClockMs === 0);
     if (!isOnly) { for (const operator of this.#operators) operator.begin(); }
     const until = scheduler.now + this.#plan.busyMs;
     await this.#runWhile(() => scheduler.now < until);
