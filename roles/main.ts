@@ -85,6 +85,10 @@ const ROLES: Readonly<Record<string, Role>> = {
     brief: "Build a bulk-load dataset from JSON Lines, CSV or Parquet files",
     load: async () => (await import("./tools/bulk/main_bulk.ts")).runBulk,
   },
+  migrate: {
+    brief: "Move data from a running Redis or Valkey server, or from an RDB file",
+    load: async () => (await import("./tools/migrate/main_migrate.ts")).runMigrate,
+  },
   health: {
     brief: "Check whether a server is ready",
     load: async () => (await import("./server/health.ts")).runHealth,

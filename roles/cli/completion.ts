@@ -6,6 +6,7 @@ import { CONFIG_FLAG } from "../../src/config/load.ts";
 import { declaredSettings } from "../../src/config/settings.ts";
 import { FLAGS as BENCH_FLAGS } from "../tools/bench/flags.ts";
 import { FLAGS as BULK_FLAGS } from "../tools/bulk/flags.ts";
+import { FLAGS as MIGRATE_FLAGS } from "../tools/migrate/flags.ts";
 import { FLAGS as BACKUP_FLAGS } from "../offline/backup_tool.ts";
 import { COMMANDS as ONEBOX_COMMANDS } from "../tools/onebox/main_onebox.ts";
 import { FLAGS as ONEBOX_FLAGS } from "../tools/onebox/options.ts";
@@ -89,6 +90,7 @@ function commandsOf(described: readonly Described[]): Command[] {
     backup: optionsOf(BACKUP_FLAGS),
     bench: optionsOf(BENCH_FLAGS),
     bulk: optionsOf(BULK_FLAGS),
+    migrate: optionsOf(MIGRATE_FLAGS),
     health: optionsOf(HEALTH_FLAGS),
     shell: [...VALUE_FLAGS, ...BOOLEAN_FLAGS].map((flag) => (
       { name: flag.slice(2), doc: "", takesValue: VALUE_FLAGS.includes(flag), choices: [] }

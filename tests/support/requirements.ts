@@ -9,9 +9,18 @@ export interface Program {
   readonly apt?: string;
   /** conda-forge packages, for programs that Debian does not have. */
   readonly conda?: string;
+  /** The conda-forge packages are installed in this directory, which is not on PATH, because their commands have taken names. */
+  readonly prefix?: string;
 }
 
 const PYTHON_PACKAGES = "/usr/lib/python3/dist-packages";
+
+const CACHE = Deno.env.get("XDG_CACHE_HOME") || `${Deno.env.get("HOME")}/.cache`;
+
+function inOwnPrefix(conda: string, command: string): Program {
+  const prefix = `${CACHE}/pegasus-ci-${conda.replace(/\W+/g, "-")}`;
+  return { files: [`${prefix}/bin/${command}`], conda, prefix };
+}
 
 export const PROGRAMS = {
   "cc": { files: ["cc", "/usr/include/stdio.h"], apt: "gcc libc6-dev" },
@@ -43,6 +52,7 @@ export const PROGRAMS = {
   "ps": { files: ["ps"], apt: "procps" },
   "rclone": { files: ["rclone"], conda: "rclone" },
   "redis": { files: ["redis-server", "redis-cli"], apt: "redis-server" },
+  "redis8": inOwnPrefix("redis-server=8", "redis-server"),
   "redis-py": { files: [`${PYTHON_PACKAGES}/redis/cluster.py`], apt: "python3-redis" },
   "sasl": { files: ["sasl-sample-client"], apt: "sasl2-bin libsasl2-modules-gssapi-mit" },
   "strace": { files: ["strace"], apt: "strace" },
@@ -50,6 +60,7 @@ export const PROGRAMS = {
     files: [`${PYTHON_PACKAGES}/swift/common/wsgi.py`, "/usr/bin/memcached", "/usr/bin/setpriv"],
     apt: "python3-swift memcached",
   },
+  "valkey": inOwnPrefix("valkey-server=9", "valkey-server"),
   "weed": { files: ["weed"], conda: "seaweedfs" },
   "zookeeper": {
     files: ["/usr/share/java/zookeeper.jar", "/usr/bin/java", "/usr/bin/setpriv"],
@@ -84,10 +95,12 @@ export function findProgram(names: string): string | undefined {
 /** Returns why a requirement is not met, with the remedy, or `undefined` if it is met. */
 export function unmet(requirement: Requirement): string | undefined {
   if (typeof requirement === "function") return requirement();
-  const { files, apt, conda }: Program = PROGRAMS[requirement];
+  const { files, apt, conda, prefix }: Program = PROGRAMS[requirement];
   if (files.every((file) => findProgram(file) !== undefined)) return undefined;
   const install = apt === undefined
-    ? `micromamba install -c conda-forge ${conda}`
+    ? `micromamba ${
+      prefix === undefined ? "install" : `create -p ${prefix}`
+    } -c conda-forge ${conda}`
     : `apt-get install -y --no-install-recommends ${apt}`;
   return `${requirement} is not installed. Install it with: ${install}`;
 }

@@ -164,7 +164,7 @@ const LONG = 7;
  *
  * @returns `undefined`: the bytes do not become a text of this length.
  */
-function expandLzf(packed: Uint8Array, length: number): Uint8Array | undefined {
+export function expandLzf(packed: Uint8Array, length: number): Uint8Array | undefined {
   const out = new Uint8Array(length);
   let at = 0;
   for (let i = 0; i < packed.length;) {

@@ -17,7 +17,7 @@ const VERSION = 8;
 /** Streams are written as Redis 7.0 does it. */
 const STREAM_VERSION = 10;
 const FIELD_TTL_VERSION = 12;
-const FOOTER_BYTES = 10;
+export const FOOTER_BYTES = 10;
 
 /** The byte in front of a value, for those that are written. */
 const WRITTEN = { string: 0, list: 1, set: 2, hash: 4, zset: 5, stream: 19 } as const;

@@ -10,7 +10,7 @@ import type { DumpReader } from "./dump_reader.ts";
 import { int64Bytes, lengthBytes, listpackBytes, stringBytes } from "./dump_writer.ts";
 import { readListpack } from "./packed_lists.ts";
 
-interface GroupContent {
+export interface GroupContent {
   readonly name: Uint8Array;
   readonly last: bigint;
   readonly read: number;

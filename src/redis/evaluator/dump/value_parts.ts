@@ -33,9 +33,9 @@ export type PlainPart =
 export type ValuePart = PlainPart | StreamEntries | StreamTail;
 
 /** Valkey 9 numbers its RDB versions from here, and gives new type bytes other meanings than Redis does. */
-const VALKEY_VERSION_MIN = 80;
+export const VALKEY_VERSION_MIN = 80;
 
-const MODULE_TYPE = 7;
+export const MODULE_TYPE = 7;
 const VALKEY_HASH_TYPE = 22;
 /** The container type of a list node that holds one large element. */
 const PLAIN_NODE = 1;

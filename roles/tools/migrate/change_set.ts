@@ -1,0 +1,240 @@
+// Decides, without I/O, how each command of the replication stream reaches the target. docs/internals/redis-migration.md.
+//
+// Invariant: a command whose result depends on the old value is replayed only on a tracked key, whose state in the target is known
+// to be that of the source just before the command. Any other key is copied again or overwritten, which can be repeated safely.
+// No key is tracked when a migration resumes, so no command is ever applied twice.
+
+import { latin } from "../../../src/base/bytes.ts";
+import { RecentMap } from "../../../src/base/recent_map.ts";
+import { wordOf } from "../../../src/redis/evaluator/command.ts";
+import type { StreamCommand } from "./replication.ts";
+import type { Request, Response } from "./resp.ts";
+
+export interface KeyName {
+  readonly db: number;
+  readonly key: Uint8Array;
+}
+
+export function idOf({ db, key }: KeyName): string {
+  return `${db} ${latin(key)}`;
+}
+
+/** What is known about a large key that was copied. Times are Unix ms, or Infinity for never. */
+export interface TrackedKey {
+  /** The copy includes the commands up to this offset. */
+  readonly offset: number;
+  keyExpireMs: number;
+  /** No hash field expires earlier. */
+  fieldExpireMs: number;
+}
+
+/** What has to be done to one key. */
+export interface Change extends KeyName {
+  /** `undefined` = the key is copied from the source. */
+  readonly commands: Request[] | undefined;
+  /** The commands are wrong if they run after this time, because the target may have expired data that the source still had. */
+  validUntilMs: number;
+}
+
+const TRACKED_BYTES_MAX = 64 * 1024 * 1024;
+
+const words = (list: string): ReadonlySet<string> => new Set(list.toUpperCase().split(" "));
+
+/** Deterministic commands that change only their first argument. */
+const REPLAYED = words(
+  "append setrange setbit bitfield pexpireat persist hset hmset hsetnx hdel hgetdel hincrby hsetex hpexpireat hpersist " +
+    "sadd srem zadd zincrby zrem zpopmin zpopmax zremrangebyscore zremrangebyrank zremrangebylex " +
+    "lpush rpush lpushx rpushx lpop rpop lrem lset ltrim linsert xadd xtrim xdel xdelex xack xackdel xclaim xsetid",
+);
+/** Other commands that change only their first argument. */
+const FIRST_KEY = words(
+  "set setnx setex psetex getset incr decr incrby decrby expire pexpire expireat pfadd pfmerge restore geosearchstore " +
+    "sunionstore sinterstore sdiffstore zunionstore zinterstore zdiffstore zrangestore",
+);
+/** Commands that change no key. XCFGSET and XIDMPRECORD concern idempotent producers, whose state is not moved. */
+const IGNORED = words("ping replconf multi exec publish spublish script xcfgset xidmprecord");
+/** The commands with which a source also removes expired data. */
+const REMOVALS = words("del unlink hdel");
+
+/** Commands on whole databases, and those whose keys only the source can name. */
+export type Special = "flushdb" | "flushall" | "swapdb" | "function" | "unknown";
+
+/** The number of arguments after the options of XADD and XTRIM. */
+const OPTION_ARGUMENTS: Readonly<Record<string, number>> = {
+  MAXLEN: 1,
+  MINID: 1,
+  "=": 1,
+  "~": 1,
+  LIMIT: 1,
+  IDMP: 2,
+  IDMPAUTO: 1,
+  NOMKSTREAM: 0,
+  KEEPREF: 0,
+  DELREF: 0,
+  ACKED: 0,
+};
+
+/** Removes the options of XADD and XTRIM that a replica ignores and the gateway refuses. */
+function withoutHints(command: readonly Uint8Array[]): readonly Uint8Array[] {
+  const kept = command.slice(0, 2);
+  let at = 2;
+  for (let word; Object.hasOwn(OPTION_ARGUMENTS, word = wordOf(command[at]));) {
+    const hasSign = word.startsWith("M") && /^[=~]$/.test(wordOf(command[at + 1]));
+    const option = command.slice(at, at += 1 + (hasSign ? 0 : OPTION_ARGUMENTS[word]!));
+    if (word !== "LIMIT" && !word.startsWith("IDMP")) kept.push(...option);
+  }
+  return kept.concat(command.slice(at));
+}
+
+/** Whether the reply to a replayed command shows that the target lacked a key or field that the source had. */
+export function showsLoss([first]: Request, response: Response): boolean {
+  const name = typeof first === "string" ? first : wordOf(first as Uint8Array);
+  if (name === "HPEXPIREAT" || name === "HPERSIST") return (response as Response[]).includes(-2);
+  return response === 0 && (name === "HSETEX" || name === "PEXPIREAT");
+}
+
+/** The changes that have not been sent to the target yet. */
+export class ChangeSet {
+  /** The database that the stream has selected. */
+  db = 0;
+  /** The number of commands that an application has certainly caused, which excludes removals. */
+  writes = 0;
+  /** The number of times that databases were emptied. */
+  flushes = 0;
+  /** While it is set, it collects the IDs of the keys that change. */
+  touched: Set<string> | undefined;
+  #changes = new Map<string, Change>();
+  readonly #tracked = new RecentMap<string, TrackedKey>(TRACKED_BYTES_MAX);
+
+  get size(): number {
+    return this.#changes.size;
+  }
+
+  /** Removes and returns all changes. */
+  take(): Change[] {
+    const changes = [...this.#changes.values()];
+    this.#changes = new Map();
+    return changes;
+  }
+
+  track(name: KeyName, state: TrackedKey): void {
+    this.#tracked.set(idOf(name), state, name.key.length);
+  }
+
+  /** Forgets what is known about databases that are emptied. @param db `undefined` = all */
+  flush(db: number | undefined): void {
+    this.flushes++;
+    this.#tracked.clear();
+    for (const [id, change] of this.#changes) {
+      if (db === undefined || change.db === db) this.#changes.delete(id);
+    }
+  }
+
+  /** Has a key copied again. @param offset Of the command that has changed it, if one has */
+  copy(name: KeyName, offset = Infinity): void {
+    this.#replace(name, offset, undefined);
+  }
+
+  /** @param offset After the command. @returns What the caller has to handle. */
+  add(command: StreamCommand, offset: number): Special | undefined {
+    const name = wordOf(command[0]!);
+    if (name === "SELECT") return void (this.db = Number(wordOf(command[1]!)));
+    if (IGNORED.has(name)) return undefined;
+    if (!REMOVALS.has(name)) this.writes++;
+    if (/^(FLUSHDB|FLUSHALL|SWAPDB|FUNCTION)$/.test(name)) return name.toLowerCase() as Special;
+    const isComplete = !command.includes(null);
+    const args = command as readonly Uint8Array[];
+    const at = (i: number, db = this.db): KeyName => ({ db, key: args[i] ?? new Uint8Array() });
+    if (name === "DEL" || name === "UNLINK") {
+      for (let i = 1; i < args.length; i++) this.#replace(at(i), offset, [["DEL", at(i).key]]);
+    } else if (name === "MSET" || name === "MSETNX") {
+      for (let i = 1; i < args.length; i += 2) {
+        this.#replace(at(i), offset, args[i + 1] ? [["SET", at(i).key, args[i + 1]!]] : undefined);
+      }
+    } else if (isComplete && (name === "SET" || name === "SETNX")) {
+      this.#replace(at(1), offset, overwriteOf(args));
+    } else if (isComplete && (REPLAYED.has(name) || name === "XGROUP")) {
+      const request = name === "XADD" || name === "XTRIM" ? withoutHints(args) : args;
+      this.#replay(at(name === "XGROUP" ? 2 : 1), offset, name, request);
+    } else if (REPLAYED.has(name) || FIRST_KEY.has(name)) this.copy(at(1), offset);
+    else if (isComplete) return this.#addOnTwoKeys(name, args, offset, at);
+    else return "unknown";
+    return undefined;
+  }
+
+  /** The two keys may have been copied at different offsets, so such a command is never replayed as it is. */
+  #addOnTwoKeys(
+    name: string,
+    args: readonly Uint8Array[],
+    offset: number,
+    at: (i: number, db?: number) => KeyName,
+  ): Special | undefined {
+    if (name === "SMOVE") {
+      this.#replay(at(1), offset, "SREM", ["SREM", args[1]!, args[3]!]);
+      this.#replay(at(2), offset, "SADD", ["SADD", args[2]!, args[3]!]);
+    } else if (name === "LMOVE" || name === "RPOPLPUSH") {
+      const pop = wordOf(args[3]) === "LEFT" ? "LPOP" : "RPOP";
+      if (idOf(at(1)) === idOf(at(2))) this.#replay(at(1), offset, name, args);
+      else {
+        this.#replay(at(1), offset, pop, [pop, args[1]!]);
+        this.copy(at(2), offset);
+      }
+    } else if (name === "MOVE") {
+      this.copy(at(1), offset);
+      this.copy(at(1, Number(wordOf(args[2]))), offset);
+    } else if (name === "COPY") {
+      const option = args.findLastIndex((arg, i) => i > 2 && wordOf(arg) === "DB");
+      this.copy(option < 0 ? at(2) : at(2, Number(wordOf(args[option + 1]))), offset);
+    } else if (name === "BITOP") this.copy(at(2), offset);
+    else return "unknown";
+    return undefined;
+  }
+
+  #replace(name: KeyName, offset: number, commands: Request[] | undefined): void {
+    const id = idOf(name);
+    this.touched?.add(id);
+    if (offset <= (this.#tracked.get(id)?.offset ?? -1)) return;
+    this.#tracked.delete(id);
+    this.#changes.set(id, { ...name, commands, validUntilMs: Infinity });
+  }
+
+  #replay(key: KeyName, offset: number, name: string, request: Request): void {
+    const id = idOf(key);
+    const tracked = this.#tracked.get(id);
+    if (tracked === undefined) return this.copy(key);
+    this.touched?.add(id);
+    if (offset <= tracked.offset) return;
+    let change = this.#changes.get(id);
+    if (change === undefined) {
+      this.#changes.set(id, change = { ...key, commands: [], validUntilMs: Infinity });
+    }
+    change.commands!.push(request);
+    change.validUntilMs = Math.min(change.validUntilMs, noteExpiry(tracked, name, request));
+  }
+}
+
+/** SET as an unconditional command, since the source sends only those that have succeeded. `undefined` if it keeps a TTL. */
+function overwriteOf([, key, value, ...options]: readonly Uint8Array[]): Request[] | undefined {
+  const rest = options.filter((option) => !/^(NX|XX|GET)$/.test(wordOf(option)));
+  const isAbsolute = rest.length === 0 || (rest.length === 2 && wordOf(rest[0]) === "PXAT");
+  return isAbsolute ? [["SET", key!, value!, ...rest]] : undefined;
+}
+
+/** Records the expiry times that a command sets. @returns The time until which the command may be replayed */
+function noteExpiry(tracked: TrackedKey, name: string, request: Request): number {
+  const { keyExpireMs, fieldExpireMs } = tracked;
+  const word = (i: number) => wordOf(request[i] as Uint8Array);
+  const option = (wanted: string) => request.findIndex((_, i) => i > 1 && word(i) === wanted);
+  // A time that cannot be read counts as past.
+  const time = (i: number) => Number(word(i)) || 0;
+  if (name === "PEXPIREAT") tracked.keyExpireMs = time(2);
+  else if (name === "PERSIST") tracked.keyExpireMs = Infinity;
+  else if (name === "HPEXPIREAT") tracked.fieldExpireMs = Math.min(fieldExpireMs, time(2));
+  else if (name === "HSETEX" && option("PXAT") > 0) {
+    tracked.fieldExpireMs = Math.min(fieldExpireMs, time(option("PXAT") + 1));
+  }
+  // If all fields expire early, the key loses its own TTL with them.
+  const needsFields = keyExpireMs < Infinity || name === "HINCRBY" ||
+    (name === "HSETEX" && option("KEEPTTL") > 0);
+  return needsFields ? Math.min(keyExpireMs, fieldExpireMs) : keyExpireMs;
+}

@@ -1,0 +1,78 @@
+// The flags of `pegasus migrate`, and the addresses in them.
+
+import { bool, path, text, type Values } from "../../../src/config/field.ts";
+import { UsageError } from "../../process/command_line.ts";
+import { readNamed } from "../../process/saved_text.ts";
+import type { Endpoint } from "./connection.ts";
+
+export const FLAGS = {
+  from: text({
+    default: "",
+    doc: "Source: redis://[USER@]HOST[:PORT], rediss:// for TLS, or an RDB file; required",
+  }),
+  to: text({ default: "", doc: "Target gateway, as a redis:// or rediss:// URL; required" }),
+  "from-password-file": path({ default: "", doc: "File that contains the source's password" }),
+  "to-password-file": path({ default: "", doc: "File that contains the target's password" }),
+  "tls-ca": path({ default: "", doc: "PEM file with additional CA certificates to trust" }),
+  finish: bool({
+    default: false,
+    doc: "Finish without being asked, as soon as the source has no more writes",
+  }),
+  replace: bool({ default: false, doc: "Delete the keys that the target databases already have" }),
+  merge: bool({ default: false, doc: "Add the keys of an RDB file to those of the target" }),
+  json: bool({ default: false, doc: "Print progress and results as JSON Lines" }),
+} as const;
+
+export type Flags = Values<typeof FLAGS>;
+
+export const USAGE = [
+  "Moves the data of a running Redis or Valkey server, or of an RDB file, to a Redis gateway",
+  "(docs/migrate/from-redis.md).",
+  "",
+  "Usage: pegasus migrate --from redis://OLD:6379 --to redis://GATEWAY:6379 [flags]",
+  "       pegasus migrate --from dump.rdb --to redis://GATEWAY:6379 [flags]",
+].join("\n");
+
+const DEFAULT_PORT = 6379;
+
+/** Whether the source is a server. HOST:PORT counts as a URL. */
+export function isServer(from: string): boolean {
+  return from.includes("://") || /^[^/]+:\d+$/.test(from);
+}
+
+/** @throws {UsageError} Its message never repeats the URL, which may contain a password */
+export function endpointOf(flags: Flags, side: "from" | "to"): Endpoint {
+  const invalid = (why: string) => new UsageError(`Invalid value for --${side}: ${why}`);
+  const given = flags[side];
+  const url = URL.parse(given.includes("://") ? given : `redis://${given}`);
+  if (url === null || url.hostname === "" || !/^(redis|valkey)s?:$/.test(url.protocol)) {
+    throw invalid("expected redis://HOST:PORT or rediss://HOST:PORT");
+  }
+  if (!/^(\/0?)?$/.test(url.pathname + url.search + url.hash)) {
+    throw invalid("the URL must end with the port, because all databases keep their numbers");
+  }
+  const decoded = (part: string): string => {
+    try {
+      return decodeURIComponent(part);
+    } catch {
+      throw invalid('write a "%" in the user name or password as %25');
+    }
+  };
+  const [file, ca] = [flags[`${side}-password-file`], flags["tls-ca"]];
+  const password = file === ""
+    ? decoded(url.password)
+    : readNamed(file, "the password file").replace(/\r?\n$/, "");
+  if (url.username !== "" && password === "") {
+    throw invalid(`the user has no password; use --${side}-password-file`);
+  }
+  const port = Number(url.port || DEFAULT_PORT);
+  const caCerts = ca === "" ? [] : [readNamed(ca, "the CA file")];
+  return {
+    name: `the ${side === "from" ? "source" : "target"} ${url.hostname}:${port}`,
+    hostname: url.hostname.replace(/^\[|\]$/g, ""),
+    port,
+    tls: /^(redis|valkey)s:$/.test(url.protocol) ? { caCerts } : undefined,
+    user: decoded(url.username),
+    password,
+  };
+}

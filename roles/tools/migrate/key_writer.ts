@@ -1,0 +1,181 @@
+// Writes keys to the target in pipelines of bounded size, and finds out for each key whether that has worked.
+
+import { fromUtf8 } from "../../../src/base/bytes.ts";
+import { NOT_ENABLED } from "../../../src/redis/evaluator/structure_key.ts";
+import { type KeyName, showsLoss, type TrackedKey } from "./change_set.ts";
+import { NoDatabase, RETRYABLE } from "./connection.ts";
+import type { KeyValue, Library } from "./rdb_file.ts";
+import type { Report } from "./report.ts";
+import { ErrorReply, type Request, type Response } from "./resp.ts";
+import type { Target } from "./target.ts";
+import { bytesOf, commandsFor, weightOf } from "./value_commands.ts";
+
+const PIPELINE_COMMANDS = 2000;
+const PIPELINE_BYTES = 1024 * 1024;
+/** A key of this size is tracked, because replaying its commands costs less than copying it. */
+const TRACKED_BYTES_MIN = 2048;
+/** How far the target's clock may be ahead. */
+const CLOCK_SKEW_MS = 1000;
+
+/** Errors that would be the same for every key. */
+const FATAL = /^(NOAUTH|NOPERM|READONLY|MISCONF|MOVED) /;
+
+/** The commands for one key, which may be spread over several pipelines. */
+interface Job extends KeyName {
+  /** Absent for a copy. See `Change`. */
+  readonly validUntilMs?: number;
+  /** The first error. */
+  failure?: string;
+  isRetryable?: boolean;
+  tracked?: TrackedKey | undefined;
+}
+
+/** What becomes of keys. */
+export interface Outcomes {
+  /** The target has the key as it was at an offset. */
+  track(name: KeyName, state: TrackedKey): void;
+  /** The key's state in the target is unknown, so it has to be copied again. */
+  copy(name: KeyName): void;
+}
+
+export class KeyWriter {
+  readonly #target: Target;
+  readonly #outcomes: Outcomes;
+  readonly #report: Report;
+  #db = 0;
+  #requests: Request[] = [];
+  /** For each request. */
+  #owners: Job[] = [];
+  #bytes = 0;
+  /** Jobs that have added all of their requests. */
+  #complete: Job[] = [];
+
+  constructor(target: Target, outcomes: Outcomes, report: Report) {
+    this.#target = target;
+    this.#outcomes = outcomes;
+    this.#report = report;
+  }
+
+  /** Replaces a key. @param offset Of the command stream, when the value was read */
+  async copy({ db, key, expireMs, parts }: KeyValue, offset: number): Promise<void> {
+    const job: Job = { db, key };
+    let [weight, fieldExpireMs, type] = [0, Infinity, "none"];
+    for (const part of parts) {
+      if (part.type === "unmovable") job.failure = part.reason;
+      if (part.type === "unmovable" || job.failure !== undefined) {
+        await this.#report.pause();
+        continue;
+      }
+      if (part.type === "string") {
+        await this.#add(job, ["SET", key, part.value, ...expireMs === 0 ? [] : ["PXAT", expireMs]]);
+      } else {
+        if (type === "none") await this.#add(job, ["DEL", key]);
+        for (const request of commandsFor(key, part)) await this.#add(job, request);
+      }
+      for (const ms of part.type === "hash" && part.expiries || []) {
+        fieldExpireMs = Math.min(fieldExpireMs, ms || Infinity);
+      }
+      if (part.type === "stream" && part.hadProducers) {
+        this.#report.warn(job, "the records of its idempotent producers (IDMP) are not moved");
+      }
+      weight += weightOf(part);
+      type = part.type;
+    }
+    if (type === "none") await this.#add(job, ["DEL", key]);
+    else if (type !== "string" && expireMs !== 0) {
+      await this.#add(job, ["PEXPIREAT", key, expireMs]);
+    }
+    if (weight >= TRACKED_BYTES_MIN) {
+      job.tracked = { offset, keyExpireMs: expireMs || Infinity, fieldExpireMs };
+    }
+    if (this.#complete.push(job) >= PIPELINE_COMMANDS) await this.flush();
+  }
+
+  /** Sends commands of the replication stream. See `Change`. */
+  async replay(
+    { db, key }: KeyName,
+    commands: readonly Request[],
+    validUntilMs: number,
+  ): Promise<void> {
+    const job: Job = { db, key, validUntilMs };
+    for (const request of commands) await this.#add(job, request);
+    this.#complete.push(job);
+  }
+
+  async loadLibrary({ code }: Library): Promise<void> {
+    await this.onFunctions(
+      ["FUNCTION", "LOAD", "REPLACE", code],
+      `the library ${JSON.stringify(fromUtf8(code.subarray(0, 80)).split("\n")[0])}`,
+    );
+  }
+
+  /** Sends a FUNCTION command that can be repeated. @param what Names the libraries in the report */
+  async onFunctions(request: Request, what: string): Promise<void> {
+    for (;;) {
+      const [response] = await this.#target.ask(0, [request]);
+      if (!(response instanceof ErrorReply)) return;
+      if (!RETRYABLE.test(response.text)) return this.#report.failOther(what, response.text);
+      await this.#report.waitFor(response.text);
+    }
+  }
+
+  async #add(job: Job, request: Request): Promise<void> {
+    const isFull = this.#requests.length >= PIPELINE_COMMANDS || this.#bytes >= PIPELINE_BYTES;
+    if (isFull || job.db !== this.#db) await this.flush();
+    if (job.failure !== undefined) return;
+    this.#db = job.db;
+    this.#requests.push(request);
+    this.#owners.push(job);
+    this.#bytes += bytesOf(request);
+  }
+
+  /** Sends what has been collected, and reports the outcome of the keys that are complete. */
+  async flush(): Promise<void> {
+    const [requests, owners, complete] = [this.#requests, this.#owners, this.#complete];
+    [this.#requests, this.#owners, this.#complete, this.#bytes] = [[], [], [], 0];
+    let delay: string | undefined;
+    for (const [i, response] of (await this.#send(this.#db, requests)).entries()) {
+      const job = owners[i]!;
+      if (response instanceof ErrorReply) {
+        if (FATAL.test(response.text) || response.text === NOT_ENABLED) {
+          throw new Error(
+            `Cannot write to database ${job.db} of ${this.#target.endpoint.name}: ${response.text}`,
+          );
+        }
+        if (RETRYABLE.test(response.text)) [job.isRetryable, delay] = [true, response.text];
+        job.failure ??= response.text;
+      } else if (job.validUntilMs !== undefined && showsLoss(requests[i]!, response)) {
+        job.failure ??= "it has expired early";
+      }
+    }
+    for (const job of complete) await this.#finish(job);
+    if (delay !== undefined) await this.#report.waitFor(delay);
+    await this.#report.pause();
+  }
+
+  async #send(db: number, requests: readonly Request[]): Promise<Response[]> {
+    if (requests.length === 0) return [];
+    try {
+      await this.#target.claim(db);
+      return await this.#target.ask(db, requests);
+    } catch (error) {
+      if (!(error instanceof NoDatabase)) throw error;
+      return requests.map(() => new ErrorReply(error.message));
+    }
+  }
+
+  async #finish(job: Job): Promise<void> {
+    const { db, key, failure, validUntilMs, tracked } = job;
+    const isLate = (validUntilMs ?? Infinity) < Date.now() + CLOCK_SKEW_MS;
+    if (job.isRetryable || isLate || (validUntilMs !== undefined && failure !== undefined)) {
+      this.#outcomes.copy({ db, key });
+    } else if (failure !== undefined) {
+      this.#report.fail(job, failure);
+      // Neither an old value nor a part of the new one may stay.
+      await this.#send(db, [["DEL", key]]);
+    } else {
+      this.#report.succeed(job);
+      if (tracked !== undefined) this.#outcomes.track(job, tracked);
+    }
+  }
+}

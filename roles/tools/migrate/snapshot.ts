@@ -1,0 +1,67 @@
+// Loads an RDB snapshot into the target: the first step of a live migration, and the whole import of a file.
+
+import { idOf, type KeyName } from "./change_set.ts";
+import { differences, type Expected, expectedOf } from "./comparison.ts";
+import { KeyWriter } from "./key_writer.ts";
+import type { RdbFile } from "./rdb_file.ts";
+import type { Report } from "./report.ts";
+import type { Target } from "./target.ts";
+
+const COMPARED_KEYS = 500;
+const COMPARED_BYTES = 4 * 1024 * 1024;
+
+/** @throws {Error} If the file is corrupt */
+export async function verifyChecksum(rdb: RdbFile, report: Report): Promise<void> {
+  for (const _ of rdb.verify()) await report.pause();
+}
+
+/** @param offset Of the command stream that follows the snapshot. @param only The IDs of the keys to copy, if not all. */
+export async function loadSnapshot(
+  rdb: RdbFile,
+  writer: KeyWriter,
+  report: Report,
+  offset: number,
+  only?: ReadonlySet<string>,
+): Promise<void> {
+  for (const entry of rdb.entries()) {
+    if ("code" in entry) await writer.loadLibrary(entry);
+    else if (only === undefined || only.has(idOf(entry))) {
+      await writer.copy(entry, offset);
+      if (only === undefined) report.counts.copied++;
+    } else for (const _ of entry.parts) await report.pause();
+    report.done = rdb.position;
+  }
+  await writer.flush();
+}
+
+/** Copies the keys of a file, and then compares them. */
+export async function importFile(rdb: RdbFile, target: Target, report: Report): Promise<void> {
+  let uncertain = new Set<string>();
+  const outcomes = { track: () => {}, copy: (name: KeyName) => void uncertain.add(idOf(name)) };
+  const writer = new KeyWriter(target, outcomes, report);
+  report.counts.copied = report.counts.compared = 0;
+  report.enter("copy", "Copying the keys", rdb.size);
+  await loadSnapshot(rdb, writer, report, 0);
+  while (uncertain.size > 0) {
+    const only = uncertain;
+    uncertain = new Set();
+    await loadSnapshot(rdb, writer, report, 0, only);
+  }
+  report.enter("compare", "Comparing the keys", rdb.size);
+  let [group, bytes] = [[] as Expected[], 0];
+  const compare = async (): Promise<void> => {
+    for (const one of await differences(target, group, report)) report.fail(one, one.reason);
+    report.counts.compared += group.length;
+    [group, bytes, report.done] = [[], 0, rdb.position];
+  };
+  for (const entry of rdb.entries()) {
+    if ("code" in entry) continue;
+    if (group[0]?.db !== entry.db || group.length >= COMPARED_KEYS || bytes >= COMPARED_BYTES) {
+      await compare();
+    }
+    const expected = await expectedOf(entry, report);
+    if (!report.hasFailed(entry)) group.push(expected);
+    bytes += expected.digest.bytes;
+  }
+  await compare();
+}

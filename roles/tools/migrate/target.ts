@@ -1,0 +1,171 @@
+// The gateway that receives the data, and the migration's own two keys in it: a lock and a checkpoint.
+
+import { sleep } from "../../../src/base/async.ts";
+import { latin } from "../../../src/base/bytes.ts";
+import { type Endpoint, NoDatabase, Server } from "./connection.ts";
+import type { Report } from "./report.ts";
+import { infoField, textOf, TransientError } from "./resp.ts";
+import type { Scope } from "./source.ts";
+
+const OWN_PREFIX = "pegasus:migrate:";
+/** The lock of a process that was killed lasts this long, so its last writes have ended before another one starts. */
+const LOCK_MS = 6000;
+const RENEW_MS = 1000;
+const POLL_MS = 250;
+
+/** What a migration needs to resume. */
+export interface Checkpoint {
+  /** The replication ID of the source, or the identity of the file. */
+  readonly origin: string;
+  /** The target has all commands up to this offset, where the stream has selected `db`. Absent until the snapshot is loaded. */
+  readonly applied?: { readonly offset: number; readonly db: number } | undefined;
+  /** The databases that the migration has written to. */
+  readonly databases: readonly number[];
+}
+
+/** What happens to keys that the target has before the migration. */
+export type ExistingKeys = "refuse" | "replace" | "merge";
+
+export class Target extends Server implements AsyncDisposable {
+  /** The one that is stored. */
+  checkpoint: Checkpoint | undefined;
+  /** The lock and the checkpoint have their own connection, because the lock is renewed at any time. */
+  readonly #locker: Server;
+  readonly #scope: Scope;
+  readonly #existing: ExistingKeys;
+  readonly #report: Report;
+  readonly #owner = crypto.randomUUID();
+  readonly #released = new AbortController();
+  #renewing: Promise<void> | undefined;
+  #failure: unknown;
+  /** The number of pipelines whose outcome is unknown. */
+  #unanswered = 0;
+
+  constructor(endpoint: Endpoint, scope: Scope, existing: ExistingKeys, report: Report) {
+    super(endpoint);
+    this.#locker = new Server(endpoint);
+    this.#scope = scope;
+    this.#existing = existing;
+    this.#report = report;
+  }
+
+  #key(what: "lock" | "checkpoint"): string {
+    return `${OWN_PREFIX}${this.#scope.name}:${what}`;
+  }
+
+  /** Takes the lock and reads the checkpoint. */
+  async open(): Promise<void> {
+    const { name } = this.endpoint;
+    if (infoField(await this.must(0, ["INFO", "server"]), "pegasus_version") === undefined) {
+      throw new Error(`Cannot write to ${name}: it is not a pegasus gateway`);
+    }
+    for (const deadline = performance.now() + 2 * LOCK_MS; !await this.#lock(["NX"]);) {
+      if (performance.now() > deadline) throw new Error(`Another migration is writing to ${name}`);
+      await sleep(POLL_MS);
+      await this.#report.pause();
+    }
+    this.#renewing = this.#renew().catch((error) => void (this.#failure = error));
+    const stored = await this.must(0, ["GET", this.#key("checkpoint")]);
+    this.checkpoint = stored === null ? undefined : JSON.parse(textOf(stored));
+  }
+
+  async #lock(condition: readonly string[]): Promise<boolean> {
+    const request = ["SET", this.#key("lock"), this.#owner, "PX", LOCK_MS, ...condition];
+    return await this.#locker.must(0, request) !== null;
+  }
+
+  async #renew(): Promise<void> {
+    const { signal } = this.#released;
+    for (await sleep(RENEW_MS, signal); !signal.aborted; await sleep(RENEW_MS, signal)) {
+      try {
+        if (await this.#lock(["IFEQ", this.#owner]) || await this.#lock(["NX"])) continue;
+      } catch (error) {
+        // During a failover the lock may expire. It is taken again afterwards.
+        if (!(error instanceof TransientError)) throw error;
+        this.#locker[Symbol.dispose]();
+        continue;
+      }
+      throw new Error(`Another migration has started writing to ${this.endpoint.name}`);
+    }
+  }
+
+  override async ask(...args: Parameters<Server["ask"]>): ReturnType<Server["ask"]> {
+    if (this.#failure !== undefined) throw this.#failure;
+    this.#unanswered++;
+    const responses = await super.ask(...args).catch((error) => {
+      if (error instanceof NoDatabase) this.#unanswered--;
+      throw error;
+    });
+    this.#unanswered--;
+    return responses;
+  }
+
+  /** Sends one command that can be repeated, until the cluster has executed it. */
+  override async must(...args: Parameters<Server["must"]>): ReturnType<Server["must"]> {
+    for (;;) {
+      try {
+        return await super.must(...args);
+      } catch (error) {
+        if (!(error instanceof TransientError) || this.#unanswered > 0) throw error;
+        await this.#report.waitFor(error.message);
+      }
+    }
+  }
+
+  async save(checkpoint: Checkpoint): Promise<void> {
+    await this.must(0, ["SET", this.#key("checkpoint"), JSON.stringify(checkpoint)]);
+    this.checkpoint = checkpoint;
+  }
+
+  /** Removes the checkpoint, so that a later migration does not take the data for its own. */
+  async complete(): Promise<void> {
+    await this.must(0, ["DEL", this.#key("checkpoint")]);
+  }
+
+  /** Must precede the first write to a database. @throws {NoDatabase} @throws {Error} If it has keys that must be kept */
+  async claim(db: number): Promise<void> {
+    const checkpoint = this.checkpoint!;
+    if (checkpoint.databases.includes(db)) return;
+    if (this.#existing === "replace") await this.clear(db);
+    else await this.check(db);
+    await this.save({ ...checkpoint, databases: [...checkpoint.databases, db] });
+  }
+
+  /** @throws {NoDatabase} @throws {Error} If {@link claim} would refuse the database */
+  async check(db: number): Promise<void> {
+    if (this.#existing !== "refuse" || this.checkpoint?.databases.includes(db)) return;
+    for await (const keys of this.keys(db)) {
+      if (keys.length === 0) continue;
+      throw new Error(
+        `Database ${db} of ${this.endpoint.name} is not empty. Use --replace to delete its keys`,
+      );
+    }
+  }
+
+  /** The keys of a database that belong to the source, page by page. */
+  async *keys(db: number): AsyncGenerator<Uint8Array[]> {
+    const isOwn = (key: Uint8Array) =>
+      db === 0 && latin(key.subarray(0, OWN_PREFIX.length)) === OWN_PREFIX;
+    for await (const keys of this.scan(db)) {
+      await this.#report.pause();
+      yield keys.filter((key) => !isOwn(key) && this.#scope.owns(key));
+    }
+  }
+
+  async clear(db: number): Promise<void> {
+    for await (const keys of this.keys(db)) {
+      if (keys.length > 0) await this.must(db, ["DEL", ...keys]);
+    }
+  }
+
+  async [Symbol.asyncDispose](): Promise<void> {
+    this.#released.abort();
+    await this.#renewing;
+    // While writes may still be in progress, the lock is left to expire.
+    if (this.#renewing !== undefined && this.#unanswered === 0) {
+      await this.#locker.ask(0, [["DELIFEQ", this.#key("lock"), this.#owner]]).catch(() => {});
+    }
+    this.#locker[Symbol.dispose]();
+    this[Symbol.dispose]();
+  }
+}
