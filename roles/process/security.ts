@@ -94,8 +94,9 @@ export function exposures(
 export function looseMode(path: string): string {
   if (path === "") return "";
   try {
-    const { mode } = Deno.statSync(path);
-    if (mode === null || (mode & 0o044) === 0) return "";
+    const { mode, uid } = Deno.statSync(path);
+    // A file of root reaches a service through its group, as Kubernetes mounts secrets. PostgreSQL has the same rule.
+    if (mode === null || (mode & (uid === 0 ? 0o004 : 0o044)) === 0) return "";
     return `Other users of this machine can read the secret in "${path}": chmod 600 "${path}"`;
   } catch {
     return "";

@@ -52,7 +52,7 @@ export function callAudit(sink: AuditSink, now = monotonicMs): CallAudit {
   return {
     ended(call) {
       if (isQuestion(call)) return;
-      const entry = entryOf(call);
+      const entry = entryOf(withoutCredentials(call));
       // What fails for an administrator may have changed something all the same.
       const isChange = call.error !== Err.ACL_DENY && call.who.rank >= Rank.ADMIN;
       if (isChange || call.error === Err.OK) sink(entry);
@@ -99,6 +99,18 @@ export function httpAudit(sink: AuditSink, now = monotonicMs): (ask: HttpAsk) =>
 function isQuestion({ rpc, request, error }: AuditedCall): boolean {
   if (error !== Err.OK || rpc.name !== "remote_command") return false;
   return ASKING_COMMANDS.has((request as RequestOf<typeof RemoteCommand>).command);
+}
+
+/**
+ * A valid repository definition names only files with credentials. A refused one may contain the credentials themselves, in any
+ * argument, and the error may quote them.
+ */
+function withoutCredentials(call: AuditedCall): AuditedCall {
+  if (call.error === Err.OK || call.rpc.name !== "remote_command") return call;
+  const { command } = (call.request ?? {}) as Partial<RequestOf<typeof RemoteCommand>>;
+  if (command !== "store-repository") return call;
+  const detail = "The arguments and the reason are omitted, because they may contain credentials";
+  return { ...call, request: { command }, detail };
 }
 
 function entryOf({ who, peer, rpc, request, error, detail }: AuditedCall): AuditEntry {

@@ -2,6 +2,7 @@
 
 import { withTimeout } from "../../src/base/async.ts";
 import { messageOf } from "../../src/base/errors.ts";
+import { fromEnvironment } from "../../src/config/environment.ts";
 import { suggestion } from "../../src/config/suggest.ts";
 import {
   type ClientSecurityOptions,
@@ -150,14 +151,14 @@ async function runScript(
       if (!runner.hasStopped && !isInterrupted) continue;
       if (runner.state.isLeaving) break;
       // A writer that keeps the pipe open is not waited for.
-      const rest = await withTimeout(next(), REST_WAIT_MS);
+      const rest = await withTimeout(next().catch(() => undefined), REST_WAIT_MS);
       if (rest?.done !== true) io.err("The rest of the input was not run\n");
       break;
     }
   } catch (error) {
     if (!(error instanceof SyntaxProblem)) throw error;
-    io.err(`${error.message}\n`);
-    status = STATUS_USAGE;
+    const result = runner.reportInvalidScript(error);
+    if (status === STATUS_OK) status = result;
   } finally {
     forget?.();
   }
@@ -231,7 +232,7 @@ function loginAt(given: SecurityFlags, cluster: KnownCluster | undefined): Secur
 function knownClusters(named: string | undefined): KnownCluster[] {
   const home = environment("HOME");
   const usual = home === undefined ? undefined : `${home}/.pegasus_clusters`;
-  const path = named ?? environment("PEGASUS_CLUSTERS") ?? usual;
+  const path = named ?? fromEnvironment(processEnvironment(), "clusters") ?? usual;
   if (path === undefined || path === "") return [];
   try {
     return readClusters(readText(path));

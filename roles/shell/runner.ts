@@ -116,7 +116,7 @@ export class Runner {
     try {
       commands = parseLine(text);
     } catch (error) {
-      return this.#report(error, undefined, { json: this.state.json, hasAnswered: false });
+      return this.reportInvalidScript(error);
     }
     let first = STATUS_OK;
     for (const [index, words] of commands.entries()) {
@@ -134,6 +134,11 @@ export class Runner {
     }
     this.hasStopped = false;
     return first;
+  }
+
+  /** Prints an error that belongs to no command. @returns The exit status. */
+  reportInvalidScript(error: unknown): number {
+    return this.#report(error, undefined, { json: this.state.json, hasAnswered: false });
   }
 
   /** What is left out must not look as if it was done. */

@@ -47,26 +47,56 @@ const EQUALS = 61;
 
 const NAMES: Readonly<Record<number, string>> = { 10: "\\n", 9: "\\t", 13: "\\r", 92: "\\\\" };
 
-/** Commands of a line, each a list of at least one word. @throws {SyntaxProblem} */
+/** The commands of a text, each a list of at least one word. @throws {SyntaxProblem} With the line, if there are several */
 export function parseLine(line: string): Word[][] {
   const scanner = new LineScanner(line);
-  return scanner.run();
+  try {
+    return scanner.run();
+  } catch (error) {
+    if (!(error instanceof SyntaxProblem) || countLineEnds(line.trimEnd()) === 0) throw error;
+    throw atLine(1 + countLineEnds(line.slice(0, scanner.errorOffset)), error.message);
+  }
 }
 
-/** Whether the text ends inside quotes or inside a JSON value, so that its last command continues on the next line. */
-export function isUnfinished(text: string): boolean {
+/** The number of line ends in a text; CR LF is one. */
+export function countLineEnds(text: string): number {
+  return text.match(/\r\n?|\n/g)?.length ?? 0;
+}
+
+/** A syntax error in a line of a script. Lines count from 1. */
+export function atLine(line: number, message: string): SyntaxProblem {
+  return new SyntaxProblem(`Line ${line}: ${message}`);
+}
+
+/** How much of a script can run. */
+export interface CompletePart {
+  /** The length of the complete commands at its start. */
+  readonly length: number;
+  /** The syntax error in the next command. Without one, the rest of the text needs more input. */
+  readonly error?: { readonly offset: number; readonly message: string };
+}
+
+/** @param isLast No input follows, so a quote or JSON value cannot continue on a later line. */
+export function completePart(text: string, isLast: boolean): CompletePart {
   const scanner = new LineScanner(text);
+  let part: CompletePart = { length: text.length };
   try {
     scanner.run();
   } catch (error) {
     if (!(error instanceof SyntaxProblem)) throw error;
+    const { commandOffset: length, errorOffset: offset } = scanner;
+    part = { length, error: { offset, message: error.message } };
   }
-  return scanner.isOpen;
+  return isLast || scanner.openOffset === undefined ? part : { length: scanner.openOffset };
 }
 
 class LineScanner {
-  /** The text has ended inside quotes or inside what may still become JSON. */
-  isOpen = false;
+  /** Where the current command starts. */
+  commandOffset = 0;
+  /** The start of the command in whose quotes or JSON value the text has ended. */
+  openOffset: number | undefined;
+  /** The character that a syntax error refers to. */
+  errorOffset = 0;
   readonly #line: string;
   #at = 0;
   #commands: Word[][] = [];
@@ -85,8 +115,10 @@ class LineScanner {
 
   run(): Word[][] {
     let quote = "";
+    let quoteOffset = 0;
     while (this.#at < this.#line.length) {
       if (quote === "" && !this.#inWord && this.#takeJson()) continue;
+      this.errorOffset = this.#at;
       const char = this.#take();
       if (char === "\\") {
         this.#escape();
@@ -95,7 +127,7 @@ class LineScanner {
         else this.#push(char);
       } else if (char === "'" || char === '"') {
         if (this.#depth > 0) throw new SyntaxProblem(BRACKETS_TEXT);
-        quote = char;
+        [quote, quoteOffset] = [char, this.errorOffset];
         this.#beginQuoted();
       } else if (char === ";" || char === "\n" || char === "\r") {
         this.#endCommand();
@@ -108,7 +140,8 @@ class LineScanner {
       }
     }
     if (quote !== "") {
-      this.isOpen = true;
+      this.openOffset ??= this.commandOffset;
+      this.errorOffset = quoteOffset;
       throw new SyntaxProblem(
         `A closing ${quote} is missing; use \\${quote} for the character itself`,
       );
@@ -126,11 +159,11 @@ class LineScanner {
   /** Takes an object or array of JSON, if one begins here and a word ends where it does. */
   #takeJson(): boolean {
     if (this.#at < this.#plainUntil || !/[{[]/.test(this.#line[this.#at]!)) return false;
-    const end = closingEnd(this.#line, this.#at);
+    const { end, isClosed } = jsonExtent(this.#line, this.#at);
     const text = this.#line.slice(this.#at, end);
-    if (!/^[\s;]?$/.test(this.#line.charAt(end)) || !isJson(text)) {
+    if (!isClosed || !/^[\s;]?$/.test(this.#line.charAt(end)) || !isJson(text)) {
       this.#plainUntil = end;
-      this.isOpen ||= end === this.#line.length && mayBecomeJson(text);
+      if (!isClosed && end === this.#line.length) this.openOffset ??= this.commandOffset;
       return false;
     }
     this.#inWord = this.#quoted = true;
@@ -168,7 +201,9 @@ class LineScanner {
     const byte = ESCAPES[kind];
     if (byte === undefined) {
       throw new SyntaxProblem(
-        kind === "" ? "The line ends with a backslash" : `Unknown escape \\${kind}; use \\xHH`,
+        /^[\r\n]?$/.test(kind)
+          ? "The line ends with a backslash"
+          : `Unknown escape \\${kind}; use \\xHH`,
       );
     }
     this.#bytes.push(byte);
@@ -188,27 +223,27 @@ class LineScanner {
     this.#endWord();
     if (this.#words.length > 0) this.#commands.push(this.#words);
     this.#words = [];
+    this.commandOffset = this.#at;
   }
 }
 
 const BRACKETS_TEXT =
   "Quotes inside brackets are preserved only in valid JSON: put '...' around the whole word";
 
-/** Where the bracket at `from` is closed, texts of JSON left out; the end of the line if it is not. */
-function closingEnd(line: string, from: number): number {
-  let depth = 0;
-  const marks = /"(?:[^"\\]|\\[^])*"|[{}[\]]/g;
-  marks.lastIndex = from;
-  for (let mark = marks.exec(line); mark !== null; mark = marks.exec(line)) {
-    if (mark[0] === "{" || mark[0] === "[") depth++;
-    else if (mark[0] === "}" || mark[0] === "]") depth--;
-    if (depth === 0) return marks.lastIndex;
+/**
+ * Follows the bracket at `from` until it is closed, or up to the first character that JSON cannot have. The result never
+ * depends on the text after `end`, so a script means the same however it arrives.
+ */
+function jsonExtent(line: string, from: number): { end: number; isClosed: boolean } {
+  const tokens = /"[^"\\\r\n]*(?:\\.[^"\\\r\n]*)*"|true|false|null|[\s\d,:.+\-eE]+|[{}[\]]/y;
+  let [end, depth] = [tokens.lastIndex = from, 0];
+  for (let token = tokens.exec(line); token !== null; token = tokens.exec(line)) {
+    end = tokens.lastIndex;
+    if (token[0] === "{" || token[0] === "[") depth++;
+    else if (token[0] === "}" || token[0] === "]") depth--;
+    if (depth === 0) break;
   }
-  return line.length;
-}
-
-function mayBecomeJson(text: string): boolean {
-  return !/[^\s\d{}[\],:.+\-eE]/.test(text.replace(/"(?:[^"\\]|\\[^])*"|true|false|null/g, ""));
+  return { end, isClosed: depth === 0 };
 }
 
 function isJson(text: string): boolean {

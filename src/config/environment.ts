@@ -22,21 +22,25 @@ export function variableOf(key: string): string {
   return PREFIX + key.toUpperCase().replaceAll("-", "_");
 }
 
-/** The value that the environment gives a setting. An empty variable counts as unset. */
+/**
+ * The value that the environment gives a setting. An empty variable counts as unset. Line ends after the value are dropped,
+ * because a variable that was filled from a file has them.
+ */
 export function fromEnvironment(environment: Environment, key: string): string | undefined {
-  const value = environment[variableOf(key)];
-  return value === undefined || value === "" || isInjected(value) ? undefined : value;
+  const name = variableOf(key);
+  const value = environment[name]?.replace(/[\r\n]+$/, "");
+  return value === undefined || value === "" || isInjected(name, value) ? undefined : value;
 }
 
 /** Kubernetes sets PEGASUS_SHARD_PORT=tcp://10.0.0.1:80 for a service named pegasus-shard. */
-function isInjected(value: string): boolean {
-  return /^(tcp|udp|sctp):\/\//.test(value);
+function isInjected(name: string, value: string): boolean {
+  return name.endsWith("_PORT") && /^(tcp|udp|sctp):\/\//.test(value);
 }
 
 /** As {@link fromEnvironment}, but without the values that are meant for `pegasus health` or for the shell. */
 export function serverValue(environment: Environment, key: string): string | undefined {
   const value = fromEnvironment(environment, key);
-  if (key === "http" && value?.includes("://")) return undefined;
+  if (key === "http" && /^https?:\/\//.test(value ?? "")) return undefined;
   // The proxy's list is NAME=ADDRESSES; the shell's is the path of a file.
   return key === "clusters" && !value?.includes("=") ? undefined : value;
 }
@@ -47,7 +51,7 @@ export function unknownVariables(environment: Environment, keys: readonly string
   const suffixes = [...known].map((name) => name.slice(PREFIX.length));
   return Object.entries(environment)
     .filter(([name]) => name.startsWith(PREFIX) && !known.has(name) && !INJECTED_NAME.test(name))
-    .filter(([, value = ""]) => !isInjected(value))
+    .filter(([name, value = ""]) => !isInjected(name, value))
     .map(([name]) => {
       // The common prefix would make every name look similar to every other.
       const hint = suggestion(name.slice(PREFIX.length).toUpperCase(), suffixes);

@@ -30,6 +30,10 @@ the table selected with \`use\`, or on the one that \`--table\` names. Destructi
 confirmation on the terminal, and never read it from a file or pipe. Without a terminal they need
 \`--yes\`.
 
+A script from a pipe runs as it arrives: after a syntax error, exactly the commands before it have
+run. The text of \`-e\` and a script from a file (\`pegasus shell < FILE\`) are parsed first, so a
+syntax error prevents all of their commands. In both cases the message names the line of the error.
+
 These options are common to the commands. A command's own short option takes precedence.
 
 | Option | Description |

@@ -52,6 +52,19 @@ Deno.test("Variables of the systemd units, the image, the shell and Kubernetes b
   assert.deepEqual(unknownVariables(environment, KEYS), []);
 });
 
+Deno.test("A URL in a variable that Kubernetes does not inject is refused, not ignored", () => {
+  for (const name of ["PEGASUS_COORDINATOR", "PEGASUS_LISTEN", "PEGASUS_HTTP"]) {
+    const loaded = loadSettings("meta", [], () => "", { [name]: "tcp://10.0.0.1:2181" });
+    assert(loaded.kind === "invalid" && loaded.problems[0]!.includes(name), name);
+  }
+  assert.equal(unknownVariables({ PEGASUS_ZOOKEEPER: "tcp://zk:2181" }, KEYS).length, 1);
+});
+
+Deno.test("A line end after the value of a variable is not part of it", () => {
+  const environment = { PEGASUS_DATA_DIR: "/m\r\n", PEGASUS_CLUSTER: "prod\n", PEGASUS_AUTH: "\n" };
+  assert.equal(load("meta", [], environment).metaServer.dataDir, "/m");
+});
+
 Deno.test("An unknown variable is reported with a suggestion and without its value", () => {
   const [warning, ...others] = unknownVariables({ PEGASUS_LOG_LEVL: "secret", PATH: "/" }, KEYS);
   assert.deepEqual(others, []);

@@ -88,6 +88,12 @@ Deno.test("loadSecurity refuses files that hold no secret or certificate, and na
     assert.equal(good.clusterSecret, "0123456789abcdef");
     Deno.chmodSync(`${dir}/good`, 0o644);
     assert.match(looseMode(`${dir}/good`), /chmod 600/);
+    Deno.chmodSync(`${dir}/good`, 0o440);
+    if (Deno.uid() === 0) {
+      assert.equal(looseMode(`${dir}/good`), "");
+      Deno.chownSync(`${dir}/good`, 10001, null);
+    }
+    assert.match(looseMode(`${dir}/good`), /chmod 600/);
     Deno.chmodSync(`${dir}/good`, 0o600);
     assert.equal(looseMode(`${dir}/good`), "");
   });

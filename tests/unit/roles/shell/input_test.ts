@@ -31,6 +31,53 @@ Deno.test("Piped commands are released line by line, however the input is cut", 
   await assert.rejects(Array.fromAsync(commandBatches(byteByByte(latin1))), SyntaxProblem);
 });
 
+/** The commands that are released when the input arrives in chunks of one size, and the error after them. */
+async function piped(bytes: Uint8Array, size: number) {
+  async function* chunks() {
+    for (let at = 0; at < bytes.length; at += size) yield bytes.subarray(at, at + size);
+  }
+  const commands: string[] = [];
+  try {
+    for await (const batch of commandBatches(chunks())) {
+      commands.push(...parseLine(batch).map((words) => words.map(({ text }) => text).join("|")));
+    }
+    return { commands, line: 0 };
+  } catch (error) {
+    assert(error instanceof SyntaxProblem, `${error}`);
+    return { commands, line: Number(/^Line (\d+): /.exec(error.message)![1]) };
+  }
+}
+
+Deno.test("Exactly the piped commands before an error run, for every chunk size, and the error has its line", async () => {
+  const good = 'a [x\r\nb {"k": "v w"}\rc [1,\n2]\n\nd "x\ny" # it\'s\ne [1\nf\n';
+  const commands = ["a|[x", 'b|{"k": "v w"}', "c|[1,\n2]", "d|x\ny", "e|[1", "f"];
+  const utf16 = (text: string) =>
+    new Uint8Array(Uint16Array.from(`\ufeff${text}`, (c) => c.charCodeAt(0)).buffer);
+  const cases: [Uint8Array, string[], number][] = [
+    [utf8(good), commands, 0],
+    [utf8(`${good}g; h \\q; i\nj\n`), [...commands, "g"], 10],
+    [utf8(`${good}g\nh 'open\ni\n`), [...commands, "g"], 11],
+    [utf8(`${good}g 'x\n\\xZ'\nh`), commands, 11],
+    [utf8(`${good}g [x"y"]\nh\n`), commands, 10],
+    [Uint8Array.of(...utf8(`${good}g caf`), 0xe9, ...utf8("\nh\n")), commands, 10],
+    [utf16(`${good}g \ud800\nh\n`), commands, 10],
+  ];
+  for (const [index, [bytes, commands, line]] of cases.entries()) {
+    for (let size = 1; size <= bytes.length; size++) {
+      assert.deepEqual(await piped(bytes, size), { commands, line }, `case ${index}, size ${size}`);
+    }
+  }
+  assert.throws(() => parseLine(`${good}g \\q`), /Line 10: /);
+});
+
+Deno.test("Standard input that cannot be read is a usage error", async () => {
+  using directory = Deno.openSync(".");
+  const chunks = (async function* () {
+    yield new Uint8Array(directory.readSync(new Uint8Array(1))!);
+  })();
+  await assert.rejects(Array.fromAsync(commandBatches(chunks)), SyntaxProblem);
+});
+
 Deno.test("A timestamp without a zone is local time, also when it is only a date", () => {
   const cases: [string, number][] = [
     ["2026-12-05", new Date(2026, 11, 5).getTime()],
