@@ -43,8 +43,8 @@ export interface ConfigTaskOptions {
   readonly targets: () => readonly ConfigTarget[];
   /** Runs a maintenance command on a server. @throws {StoreError} */
   readonly remote: (address: string, command: string, words: readonly string[]) => Promise<string>;
-  /** The leader has a `backup-stores` file, so stored repositories would have no effect. */
-  readonly hasStoresFile: boolean;
+  /** The leader's `backup-stores` file, with which stored repositories would have no effect; "" if it has none. */
+  readonly storesFile: string;
   /** The value of `backup-root`. */
   readonly backupRoot: string;
   readonly logger: Pick<Logger, "warn">;
@@ -142,10 +142,11 @@ export class ConfigTask implements LeaderTask {
       return [key!, value!];
     }));
     if (pairs.length > 0) {
-      if (this.#options.hasStoresFile) {
+      const { storesFile } = this.#options;
+      if (storesFile !== "") {
         refuse(
-          'The servers read their repositories from the "backup-stores" file: add it there; no ' +
-            "restart is needed",
+          `The servers read their repositories from "${storesFile}" (setting "backup-stores"): add ` +
+            "it to that file on every server; no restart is needed",
         );
       }
       await checkStoredStore(name, entry, this.#options.backupRoot)

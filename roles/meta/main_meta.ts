@@ -52,8 +52,8 @@ export interface MetaServerOptions {
   readonly version?: string;
   /** Maintenance commands of the process and of what watches the cluster. @default none */
   readonly commands?: () => RemoteCommands;
-  /** The setting `backup-stores` is given. @default false */
-  readonly hasStoresFile?: boolean;
+  /** The setting `backup-stores`. @default none */
+  readonly storesFile?: string;
   /** The setting `backup-root`. @default no directory is permitted */
   readonly backupRoot?: string;
   /** What the leader does beside its core. */
@@ -165,7 +165,7 @@ function fleetOf(
   driver: MetaDriver,
   client: RpcClient,
 ): Fleet {
-  const { coordinator, logger, hasStoresFile = false, commands = () => ({}) } = options;
+  const { coordinator, logger, storesFile = "", commands = () => ({}) } = options;
   const infoOf = (other: string) => client.call(other, ServerInfo, {}, INFO_TIMEOUT_MS);
   const httpPortOf = (other: string) => infoOf(other).then((info) => info.httpPort, () => 0);
   const remote: RunningMeta["remote"] = async (other, command, words) =>
@@ -173,7 +173,7 @@ function fleetOf(
       .output;
   const roster = rosterOf(coordinator, driver, logger);
   const config = new ConfigTask({
-    hasStoresFile,
+    storesFile,
     backupRoot: options.backupRoot ?? "",
     logger,
     targets: () => configTargets(driver.core, self, infoOf),

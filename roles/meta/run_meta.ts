@@ -77,7 +77,7 @@ async function assemble(process: ServerProcess): Promise<string> {
     lives,
     httpPort: http?.port ?? 0,
     version: VERSION,
-    hasStoresFile: settings.backup.stores !== "",
+    storesFile: settings.backup.stores,
     backupRoot: settings.backup.root,
     tasks: taskSettings(process, peers),
     logger: log.logger("meta"),

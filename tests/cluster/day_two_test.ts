@@ -10,7 +10,7 @@ import { waitFor } from "../support/wait.ts";
 Deno.test("Settings and backup repositories survive restarts, and so do partitions without fsync", async () => {
   const root = Deno.makeTempDirSync({ prefix: "pegasus-backups-" });
   using _ = { [Symbol.dispose]: () => Deno.removeSync(root, { recursive: true }) };
-  const settings = { fsync: "none", "backup-root": root };
+  const settings = { fsync: "none", "backup-root": root, "audit-file": `${root}/audit.log` };
   await withCluster({ replicas: 1, settings }, async (cluster) => {
     const shell = async (commands: string, expected = 0) => {
       let text = "";
@@ -44,6 +44,12 @@ Deno.test("Settings and backup repositories survive restarts, and so do partitio
       await shell(`add_backup_store bad webhdfs://127.0.0.1:1/b token-file=${file}`, 1);
     }
     assert.doesNotMatch(await shell("stored_config"), /bad/);
+    for (const words of ["bad s3://id:HIDDEN@b", "bad s3://b secret=HIDDEN", "bad s3://b HIDDEN"]) {
+      await shell(`add_backup_store ${words}`, 1);
+    }
+    const audit = Deno.readTextFileSync(`${root}/audit.log`);
+    assert.match(audit, /store-repository.*INVALID_ARGUMENT/);
+    assert.doesNotMatch(audit + await shell("support_bundle"), /HIDDEN/);
 
     await cluster.killAll();
     await cluster.startAll();

@@ -26,6 +26,20 @@ Deno.test("the commands of the getting-started page work", async () => {
   });
 });
 
+Deno.test("the commands of the backup page work on a onebox", async () => {
+  const blocks = (section: string) => blocksOf("docs/operate/backup-restore.md", section);
+  await inTerminal(async (terminal) => {
+    await terminal.paste("deno task onebox start --detach --replicas 1");
+    const paste = (block: string) => terminal.paste(block.replaceAll(".onebox", "box"));
+    await paste('pegasus shell -e "use temp; set h s v"');
+    assert.match(await paste(blocks("Making a backup").join("")), /done .* temp.*nightly/s);
+    assert.match(await paste(blocks("Backup repositories")[0]!), /can read "second".*local/s);
+    await paste(blocks("Restoring")[0]!);
+    assert.match(await paste('pegasus shell -e "use temp_restored; get h s"'), /"v"/);
+    await paste(blocks("Without a cluster")[0]!);
+  });
+});
+
 Deno.test("the scripts export, import and restart a cluster", async () => {
   const scripts = `${ROOT}/docs/examples/scripts`;
   await inTerminal(async (terminal) => {

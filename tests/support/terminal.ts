@@ -18,7 +18,7 @@ function wrapper(dir: string): string {
     "role=$2; shift 2",
     "case $role in",
     `  onebox) set -- "$@" --dir=${dir}/box; [ "$1" != start ] || set -- "$@" --port-base=0 ;;`,
-    "  meta | replica) ;;",
+    "  meta | replica | backup) ;;",
     `  *) case "$*" in *--meta*) ;; *) set -- --meta="$(${meta})" "$@" ;; esac ;;`,
     "esac",
     `exec ${Deno.execPath()} run --quiet --no-prompt -A ${MAIN} "$role" "$@"`,

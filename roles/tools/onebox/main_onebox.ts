@@ -15,7 +15,7 @@ import { dashboardOf, greeting } from "./greeting.ts";
 import { Probe } from "./probe.ts";
 import { recoverStore, waitForServers } from "./recover.ts";
 import { ensureAdmin, ownDial, secure, securityFlags } from "./secured.ts";
-import { storeFlags } from "./own_store.ts";
+import { addOwnStore, storeFlags } from "./own_store.ts";
 import { nameOf, readState, type ServerEntry } from "./state.ts";
 import { createFrontTables, writeFrontSettings } from "./redis_front.ts";
 import { type Foreground, INTERRUPTED, runForeground } from "./supervise.ts";
@@ -224,6 +224,7 @@ async function bringUp(
     if (!(await probe.waitForTable(TABLE.name, members, READY_MS, isInterrupted))) {
       throw new Error(`Table "${TABLE.name}" is not available; see the logs in "${options.dir}"`);
     }
+    await addOwnStore(options.dir, options.config, probe);
     await ensureAdmin(options.dir, cluster.metas);
     dashboard = await dashboardOf(probe, cluster);
   } finally {
@@ -313,6 +314,7 @@ async function recover(options: Options): Promise<number> {
   const print = (line: string) => options.json ? console.error(line) : console.log(line);
   try {
     const isBack = await recoverStore(cluster, probe, dial, print);
+    if (isBack) await addOwnStore(options.dir, options.config, probe);
     if (options.json) console.log(JSON.stringify(describe(cluster)));
     return isBack ? 0 : 1;
   } finally {

@@ -5,21 +5,22 @@ import { readToml } from "../../../src/config/load.ts";
 import { MARK } from "../../../storage/objects/directory_store.ts";
 import { OWNER } from "../../../storage/objects/store_owner.ts";
 import { readText } from "../../process/saved_text.ts";
+import type { Probe } from "./probe.ts";
 
 const HEAD =
-  `# Written at every start. For other stores name a file of your own with "backup-stores" in the
-# file of --config.
+  `# Written at every start, for "pegasus backup --stores". To add a repository to the cluster, use
+# add_backup_store, or name a file of your own with "backup-stores" in the file of --config.
 `;
 
 /**
- * Makes the store unless it is there.
+ * Creates the directory of the repository unless it exists.
  *
  * @param dir Absolute path of the onebox.
- * @param config The file for all servers, or "": it may name other stores.
+ * @param config The file for all servers, or "": it may name other repositories.
  * @returns Flags of every server.
  */
 export function storeFlags(dir: string, config: string): string[] {
-  if (config !== "" && namesStores(config)) return [];
+  if (hasSetting(config, "backup-stores")) return [];
   const file = `${dir}/stores.toml`;
   const folder = `${dir}/backup`;
   Deno.mkdirSync(folder, { recursive: true });
@@ -29,7 +30,16 @@ export function storeFlags(dir: string, config: string): string[] {
     `${HEAD}[local]\nurl = ${JSON.stringify(`file://${folder}`)}\n`,
   );
   Deno.renameSync(`${file}.new`, file);
-  return [`--backup-stores=${file}`];
+  // Another backup-root would not permit the directory as a stored repository.
+  return [
+    hasSetting(config, "backup-root") ? `--backup-stores=${file}` : `--backup-root=${folder}`,
+  ];
+}
+
+/** Stores the repository in the running cluster, as add_backup_store does. Servers with a repository file refuse that. */
+export async function addOwnStore(dir: string, config: string, probe: Probe): Promise<void> {
+  if (hasSetting(config, "backup-stores") || hasSetting(config, "backup-root")) return;
+  await probe.storeRepository("local", `file://${dir}/backup`);
 }
 
 /** Lets the cluster that is about to be made go on with the backups of the one that was here. */
@@ -55,9 +65,9 @@ export function removeEmptyStore(dir: string): string {
   return "";
 }
 
-function namesStores(config: string): boolean {
+function hasSetting(config: string, key: string): boolean {
   try {
-    return "backup-stores" in readToml(readText(config));
+    return config !== "" && key in readToml(readText(config));
   } catch {
     // The servers say what is wrong in it.
     return false;

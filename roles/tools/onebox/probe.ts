@@ -14,6 +14,7 @@ import {
   ListNodes,
   ListTables,
   QueryConfig,
+  RemoteCommand,
 } from "../../../src/schema/messages/meta_rpc.ts";
 import type { PartitionConfig } from "../../../src/schema/types.ts";
 import { waitFor } from "./processes.ts";
@@ -35,6 +36,7 @@ const CALL_MS = 2000;
 export class Probe {
   readonly #rpc: RpcClient;
   readonly #meta: MetaClient;
+  readonly #metas: readonly string[];
 
   /**
    * @param metas Addresses of the meta servers.
@@ -43,6 +45,7 @@ export class Probe {
   constructor(cluster: string, metas: readonly string[], dial?: DialSecurity) {
     const identity = { cluster, node: "", role: "onebox" };
     this.#rpc = new TcpRpcClient({ identity, ...(dial === undefined ? {} : { dial }) });
+    this.#metas = metas;
     this.#meta = new MetaClient(this.#rpc, metas, systemClock, () => {});
   }
 
@@ -97,6 +100,20 @@ export class Probe {
     } catch (error) {
       // Perhaps with other options: a user made it to their own liking.
       if (!(error instanceof StoreError) || error.code !== Err.APP_EXIST) throw error;
+    }
+  }
+
+  /** Stores a backup repository, unless the servers use a repository file. @throws {Error} If no meta server leads in time. */
+  async storeRepository(name: string, url: string): Promise<void> {
+    const request = { command: "store-repository", args: [name, `url=${url}`] };
+    // Servers that still run from an earlier start may have a repository file, which is the one reason for a refusal.
+    const isRefusal = (error: unknown) =>
+      error instanceof StoreError && error.code === Err.INVALID_ARGUMENT;
+    const ask = (meta: string) =>
+      this.#rpc.call(meta, RemoteCommand, request, CALL_MS * 5).then(() => true, isRefusal);
+    const askAll = async () => (await Promise.all(this.#metas.map(ask))).includes(true);
+    if (!(await waitFor(askAll, CALL_MS * 15))) {
+      throw new Error(`Cannot add the backup repository "${name}"`);
     }
   }
 

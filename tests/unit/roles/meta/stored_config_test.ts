@@ -21,7 +21,7 @@ function leadingTask() {
   const task = new ConfigTask({
     targets: () => [],
     remote: async () => "",
-    hasStoresFile: false,
+    storesFile: "",
     backupRoot: ROOT,
     logger: { warn() {} },
   });

@@ -81,7 +81,8 @@ Deno.test("a onebox has a store of its own, unless its settings name others", as
   const dir = await Deno.makeTempDir();
   try {
     const [flag = ""] = storeFlags(dir, "");
-    const file = flag.replace("--backup-stores=", "");
+    assertEquals(flag, `--backup-root=${dir}/backup`);
+    const file = `${dir}/stores.toml`;
     await put(await openStore(file, "local", "onebox"), "a/b", utf8("x"));
     assertEquals(storeFlags(dir, ""), [flag]);
     assertEquals(removeEmptyStore(dir), `${dir}/backup`);
@@ -96,6 +97,8 @@ Deno.test("a onebox has a store of its own, unless its settings name others", as
     assertEquals(await Array.fromAsync(Deno.readDir(dir)), []);
     await Deno.writeTextFile(`${dir}/own.toml`, 'backup-stores = "mine.toml"\n');
     assertEquals(storeFlags(dir, `${dir}/own.toml`), []);
+    await Deno.writeTextFile(`${dir}/own.toml`, 'backup-root = "/elsewhere"\n');
+    assertEquals(storeFlags(dir, `${dir}/own.toml`), [`--backup-stores=${file}`]);
   } finally {
     await Deno.remove(dir, { recursive: true });
   }
