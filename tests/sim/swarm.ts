@@ -224,6 +224,7 @@ function drawMeta(draw: Prng): MetaSettings {
     storeBatch: integerBetween(draw, 1, 4),
     stepPartitions: 3,
     garbageDelayMs: 2000,
+    degradedServers: "off",
     clockStepDelayMs: 3000,
   };
 }

@@ -16,6 +16,7 @@ import type { Prng } from "../../src/base/prng.ts";
 import { defaultSettings } from "../../src/config/load.ts";
 import { loggerOf, type LogLevel } from "../../src/observe/logger.ts";
 import { NEW_REPLICA, type RecoveredState, type ReplicaEvent } from "../../src/replication/io.ts";
+import type { RpcClient } from "../../src/rpc/contract.ts";
 import { schedulerOf } from "../../src/runtime/scheduler.ts";
 import { Get, MultiGet } from "../../src/schema/messages/client_rpc.ts";
 import { encodeKey } from "../../src/schema/key_format.ts";
@@ -32,6 +33,8 @@ import { ReplicaPlaces } from "../../storage/replicas/replica_places.ts";
 import { CondemnedError, StoredReplicas } from "../../storage/replicas/stored_replicas.ts";
 import type { OpenedReplica } from "../../storage/replicas/replica_store.ts";
 import { NodeDriver } from "../../roles/replica/control/node_driver.ts";
+import { HealthProbes } from "../../roles/replica/control/health_probes.ts";
+import { answerProbes } from "../../roles/replica/services/probe_handler.ts";
 import { startCuts } from "../../roles/replica/services/backup/cut_handlers.ts";
 import { startFeeds } from "../../roles/replica/services/feeds/feed_desk.ts";
 import { RunningServices, type ShardHost } from "../../roles/replica/service.ts";
@@ -94,6 +97,9 @@ class CountedLease extends LeaseGate {
 export class WholeProcess implements SimProcess, WholeHome {
   readonly id: NodeId;
   readonly disk: WholeDisk;
+  /** How much longer every sync takes, and the CPU time that the process reports. Scenarios set both. */
+  extraSyncMs = 0;
+  cpuMs = 0;
   readonly #env: Env;
   readonly #machine: Machine;
   readonly #files: ProcessFiles;
@@ -131,7 +137,7 @@ export class WholeProcess implements SimProcess, WholeHome {
     this.#isBeyondMemory = this.#heat.chance(0.3);
     this.#rpc = new SimRpc(this, this.id, env.network, env.scheduler);
     this.#lease = new CountedLease(this, env);
-    disk.files.delay = () => this.#wait("sync", env.swarm.disk.syncTypicalMs, this.#syncMaxMs);
+    disk.files.delay = () => this.#sync();
     disk.files.fault = () => {};
     this.#files.onDiscard = (path) => {
       const isPrivateSegment = /\/log\.\d{10,}$/.test(path) && !path.includes("/shared.");
@@ -266,6 +272,11 @@ export class WholeProcess implements SimProcess, WholeHome {
 
   get #syncMaxMs(): number {
     return this.#env.healed ? 20 : this.#env.swarm.disk.syncMaxMs;
+  }
+
+  #sync(): Promise<void> {
+    const ms = heavyTail(this.#chance, this.#env.swarm.disk.syncTypicalMs, this.#syncMaxMs);
+    return this.#pause("sync", ms + this.extraSyncMs);
   }
 
   /** Waits as part of this process: a dead one waits for ever, a stopped one until it goes on. */
@@ -455,6 +466,7 @@ export class WholeProcess implements SimProcess, WholeHome {
       httpPort: 0,
       labels: new Map(),
       identity: this.#dirs!,
+      probes: this.#makeProbes(client),
       onOutlived: (incarnation) => this.#outlived(incarnation),
       command: (_shard, command) => {
         if (command.kind === "clusters") this.#more?.learn(command.clusters);
@@ -467,6 +479,7 @@ export class WholeProcess implements SimProcess, WholeHome {
     });
     const pause = (ms: number) => this.#pause("pause", ms);
     registerStructures(server, inbox);
+    answerProbes({ server, storage: { incarnation } });
     const services = this.#startServices(inbox, { ...common, server, pause });
     this.#inbox = inbox;
     this.#control = control;
@@ -478,6 +491,21 @@ export class WholeProcess implements SimProcess, WholeHome {
     env.network.attach(node, this.#rpc);
     this.#tick();
     this.#syncLogs(inbox);
+  }
+
+  #makeProbes(client: RpcClient): HealthProbes {
+    const { scheduler, swarm } = this.#env;
+    return new HealthProbes({
+      client,
+      clock: this,
+      after: (ms, run) => {
+        const planned = scheduler.after(ms, "probe", this, run);
+        return () => scheduler.cancel(planned);
+      },
+      syncDisk: swarm.disk.fsync ? () => this.#sync() : undefined,
+      cpuMs: () => this.cpuMs,
+      minMembers: () => swarm.replica.minReplicaCount,
+    });
   }
 
   /** Those of roles/replica/services.ts that every run has. */

@@ -15,9 +15,9 @@ import {
 const PADDING = new Uint8Array(2048);
 /** Pauses between steps, in rounds. They vary so that steps cannot lock onto the period of a CPU quota. */
 const PAUSES: readonly number[] = [0.23, 0.31, 0.17, 0.29, 0.19, 0.27];
-/** Packet loss shows only in some probes, so a probe that took this long raises the rate for `ALERT_ROUNDS`. */
+/** Packet loss shows only in some probes, so a probe that took this long raises the rate until the leader orders that. */
 const ALERT_DELAY_MS = 100;
-const ALERT_ROUNDS = 10;
+const ALERT_ROUNDS = 3;
 const ALERT_PAUSE_SHARE = 0.4;
 /** Any other error is a response, which says nothing about the link. */
 const LINK_ERRORS: ReadonlySet<number> = new Set([
@@ -46,18 +46,25 @@ class Samples {
   startedAt: number | undefined;
   #totalMs = 0;
   #count = 0;
+  #worstMs = 0;
 
   add(ms: number): void {
+    this.#worstMs = Math.max(this.#worstMs, ms);
     this.#totalMs += ms;
     this.#count++;
   }
 
-  /** Returns the mean since the last call. Without samples, that is the age of the running operation, or 0. */
-  takeMean(now: number): number {
+  /** Summarizes the samples since the last call. Without any, the mean is the age of the running operation, or 0. */
+  take(now: number): { readonly meanMs: number; readonly worstMs: number } {
     const meanMs = this.#count > 0 ? this.#totalMs / this.#count : now - (this.startedAt ?? now);
-    this.#totalMs = this.#count = 0;
-    return Math.min(2 ** 31, Math.round(meanMs));
+    const worstMs = this.#worstMs;
+    this.#totalMs = this.#count = this.#worstMs = 0;
+    return { meanMs: wholeMs(meanMs), worstMs: wholeMs(worstMs) };
   }
+}
+
+function wholeMs(ms: number): number {
+  return Math.min(2 ** 31, Math.round(ms));
 }
 
 class Link extends Samples {
@@ -78,13 +85,14 @@ export class HealthProbes {
   #steps = 0;
   #cancelStep: (() => void) | undefined;
   #alertUntil = -Infinity;
+  #isAlertOrdered = false;
   #round = { startedAt: 0, cpuMs: 0 };
   #report: HealthReport;
   #isStopped = false;
 
   constructor(options: HealthProbesOptions) {
     this.#options = options;
-    this.#report = { lagMs: 0, syncMs: 0, cpuPercent: 0, minMembers: 0, links: [] };
+    this.#report = { lagMs: 0, worstLagMs: 0, syncMs: 0, cpuPercent: 0, minMembers: 0, links: [] };
   }
 
   /** Takes the leader's order; `undefined` ends the probes. */
@@ -94,6 +102,7 @@ export class HealthProbes {
     for (const node of this.#links.keys()) if (!peers.includes(node)) this.#links.delete(node);
     for (const node of peers) if (!this.#links.has(node)) this.#links.set(node, new Link());
     this.#roundMs = order?.roundMs ?? 0;
+    this.#isAlertOrdered = order?.isAlert === true;
     if (this.#roundMs === 0) {
       this.#cancelStep?.();
       this.#cancelStep = undefined;
@@ -117,12 +126,14 @@ export class HealthProbes {
     const links = Array.from(this.#links, ([node, link]) => {
       const isDown = link.hasLastFailed && !link.hasSucceeded;
       link.hasSucceeded = false;
-      const meanMs = link.takeMean(now);
-      return { node, delayMs: isDown ? this.#roundMs : meanMs, isDown };
+      const { meanMs, worstMs } = link.take(now);
+      return { node, delayMs: isDown ? this.#roundMs : meanMs, worstMs, isDown };
     });
+    const lag = this.#lag.take(now);
     return this.#report = {
-      lagMs: this.#lag.takeMean(now),
-      syncMs: this.#syncs.takeMean(now),
+      lagMs: lag.meanMs,
+      worstLagMs: lag.worstMs,
+      syncMs: this.#syncs.take(now).meanMs,
       cpuPercent: Math.round(100 * (this.#round.cpuMs - before.cpuMs) / Math.max(1, elapsedMs)),
       minMembers: minMembers(),
       links,
@@ -132,7 +143,7 @@ export class HealthProbes {
   #planStep(): void {
     const { clock, after } = this.#options;
     const plannedAt = clock.now().mono;
-    const isAlert = plannedAt < this.#alertUntil;
+    const isAlert = this.#isAlertOrdered || plannedAt < this.#alertUntil;
     const step = this.#steps++;
     const pauseMs = this.#roundMs * PAUSES[step % PAUSES.length]! *
       (isAlert ? ALERT_PAUSE_SHARE : 1);

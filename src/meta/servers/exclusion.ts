@@ -26,8 +26,6 @@ const RELAPSES_MAX = 7;
 const RELAPSE_PERIODS = 120;
 /** An operator's readmission overrides the evidence for this many base recovery periods. */
 const TRUST_PERIODS = 20;
-/** An excluded server that has handed over no primary for this many rounds loses its lease. */
-const HAND_OVER_ROUNDS = 3;
 
 function roundMsOf({ degradedWindowMs, beaconIntervalMs }: MetaSettings): number {
   return Math.ceil(Math.max(degradedWindowMs / WINDOW_ROUNDS, beaconIntervalMs));
@@ -46,7 +44,8 @@ export function hearHealth(
   if (health === undefined) return void detector.forget(node);
   detector.hear(node, incarnation, health);
   const peers = s.settings.degradedServers === "off" ? [] : detector.peersOf(node);
-  return peers.length === 0 ? undefined : { roundMs: roundMsOf(s.settings), peers };
+  if (peers.length === 0) return undefined;
+  return { roundMs: roundMsOf(s.settings), peers, isAlert: detector.isAlert(node) };
 }
 
 /** Whether the heartbeats of a server are refused, so that its primaries fail over. */
@@ -152,6 +151,8 @@ function storeDegraded(s: MetaState, reign: Reign, node: NodeId | undefined): vo
     const relapses = isRelapse ? Math.min(RELAPSES_MAX, record.relapses + 1) : 0;
     Object.assign(record, { cause, evidence, relapses, healthySince: Infinity });
     note(s, "nodeExcluded", { node, cause, evidence, relapses });
+    const { primaries } = reign.cluster.held(node);
+    reign.exclusions.handOvers.set(node, { primaries, fencedUntil: -Infinity });
     reign.nextCureAt = s.now.mono;
   });
 }
@@ -167,7 +168,10 @@ function onReadmitted(s: MetaState, reign: Reign, node: NodeId): void {
   if (!balance.running) Object.assign(balance, { running: true, started: 0 });
 }
 
-/** A server with a broken network may never receive the proposals to hand over. Its lease then has to expire. */
+/**
+ * A server with a broken network may never receive the proposals to hand over, so its lease has to expire. Fencing begins after
+ * one round without progress, because it is harmless if the hand-over resumes while the lease still holds.
+ */
 function watchHandOvers(s: MetaState, reign: Reign): void {
   const { exclusions: { handOvers }, cluster, detector } = reign;
   const now = s.now.mono;
@@ -175,21 +179,29 @@ function watchHandOvers(s: MetaState, reign: Reign): void {
   const without = effectiveLevel(s.level, aliveCount - 1, knownCount, s.settings.alivePercentMin);
   for (const node of reign.degraded.nodes.union(reign.excluded.nodes)) {
     const { primaries } = cluster.held(node);
-    const watch = handOvers.get(node);
-    if (watch !== undefined && now < watch.fencedUntil && primaries > 0) continue;
-    const isCutOff = reign.exclusions.detector.findingOf(node).cause === "network";
-    const isAsked = isCutOff &&
-      cluster.proposed.values().some(({ actions: [head] }) =>
-        head?.change === "DOWNGRADE_TO_SECONDARY" && head.target === node
-      );
-    if (!isAsked || !detector.isAlive(node) || !allows(without, "steady")) handOvers.delete(node);
-    else if (watch === undefined || primaries < watch.primaries) {
-      handOvers.set(node, { primaries, since: now, fencedUntil: -Infinity });
-    } else if (now - watch.since >= (HAND_OVER_ROUNDS - 0.5) * roundMsOf(s.settings)) {
-      watch.since = watch.fencedUntil = now + 1.5 * s.settings.graceMs;
+    const watch = handOvers.get(node) ?? { primaries: Infinity, fencedUntil: -Infinity };
+    const hasProgressed = primaries < watch.primaries;
+    watch.primaries = primaries;
+    handOvers.set(node, watch);
+    if (primaries === 0 || (hasProgressed && detector.isAlive(node))) watch.fencedUntil = -Infinity;
+    else if (
+      now >= watch.fencedUntil + s.settings.graceMs && allows(without, "steady") &&
+      isUnresponsive(reign, node)
+    ) {
+      watch.fencedUntil = now + 1.5 * s.settings.graceMs;
       note(s, "nodeFenced", { node, primaries });
     }
   }
+}
+
+/** Whether a live server with a bad network has been asked to hand over a primary, and has not responded. */
+function isUnresponsive({ exclusions, cluster, detector }: Reign, node: NodeId): boolean {
+  if (!detector.isAlive(node) || exclusions.detector.findingOf(node).cause !== "network") {
+    return false;
+  }
+  return cluster.proposed.values().some(({ actions: [head], inFlight }) =>
+    head?.change === "DOWNGRADE_TO_SECONDARY" && head.target === node && inFlight === undefined
+  );
 }
 
 /** Excludes or readmits a server for an operator. The response follows when that is stored. */

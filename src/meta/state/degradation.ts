@@ -15,7 +15,7 @@ export const WINDOW_ROUNDS = 10;
 const SUSPECTED_ROUNDS = 4;
 const DEGRADED_ROUNDS = 7;
 /** Consecutive rounds without any successful probe that make a link degraded. */
-const DOWN_ROUNDS = 4;
+const DOWN_ROUNDS = 3;
 /** Slow rounds in the window that a healthy server may have. */
 const HEALTHY_ROUNDS = 1;
 /** A server is slow only at this multiple of its peers' median. */
@@ -34,7 +34,14 @@ const RING_REACH = 2;
 const WATCH_ROUNDS = 60;
 /** A report is used for this many rounds, in case the next heartbeats are late. */
 const REPORT_ROUNDS = 3;
+/** A single probe that is delayed by this multiple of the floor has waited for a retransmission, unless an end stalled. */
+const RETRANSMISSION_FACTOR = 7;
+/** A link has at most this multiple of the slow rounds of its better direction. */
+const DIRECTION_FACTOR = 3;
+/** The links between other servers are judged over this many windows, so that chance cannot make a lossy one look clean. */
+const HISTORY_WINDOWS = 3;
 const WINDOW_MASK = 2 ** WINDOW_ROUNDS - 1;
+const HISTORY_MASK = 2 ** (HISTORY_WINDOWS * WINDOW_ROUNDS) - 1;
 
 /** What the evidence says about one server. */
 export interface Finding {
@@ -60,6 +67,8 @@ export interface RoundInput {
 interface Link {
   slow: number;
   down: number;
+  /** As `slow`, for `HISTORY_WINDOWS`. */
+  history: number;
   watchedUntil: number;
 }
 
@@ -69,6 +78,7 @@ interface Server {
   report: HealthReport;
   /** The larger lag of the last two reports, because the rounds of two servers are not aligned. */
   lagMs: number;
+  worstLagMs: number;
   reportedIn: number;
   /** Rounds in which its disk or its event loop was slow. */
   slow: number;
@@ -92,11 +102,20 @@ export class DegradationDetector {
   hear(node: NodeId, incarnation: number, report: HealthReport): void {
     let server = this.#servers.get(node);
     if (server?.incarnation !== incarnation) {
-      const blank = { lagMs: 0, reportedIn: 0, slow: 0, ownMs: 0, peersMs: 0, finding: UNCLEAR };
+      const blank = {
+        lagMs: 0,
+        worstLagMs: 0,
+        reportedIn: 0,
+        slow: 0,
+        ownMs: 0,
+        peersMs: 0,
+        finding: UNCLEAR,
+      };
       server = { ...blank, node, incarnation, report, cause: "disk", links: new Map() };
       this.#servers.set(node, server);
     }
     server.lagMs = Math.max(report.lagMs, server.report.lagMs);
+    server.worstLagMs = Math.max(report.worstLagMs, server.report.worstLagMs);
     server.report = report;
     server.reportedIn = this.#round;
   }
@@ -121,6 +140,13 @@ export class DegradationDetector {
     return [...this.#servers.get(node)?.links.keys() ?? []].slice(0, PROBED_PEERS_MAX);
   }
 
+  /** Whether either end has recently seen a delay on a link of this server. */
+  isAlert(node: NodeId): boolean {
+    return this.#servers.get(node)?.links.entries().some(([peer, { slow }]) =>
+      slow !== 0 || (this.#servers.get(peer)?.links.get(node)?.slow ?? 0) !== 0
+    ) ?? false;
+  }
+
   /** The last report of a server. */
   reportOf(node: NodeId): HealthReport | undefined {
     return this.#servers.get(node)?.report;
@@ -143,6 +169,7 @@ export class DegradationDetector {
       for (const link of server.links.values()) {
         link.slow = shifted(link.slow);
         link.down = shifted(link.down);
+        link.history = (link.history << 1) & HISTORY_MASK;
       }
     }
     markSlowServers([...compared.values()], input);
@@ -175,7 +202,7 @@ export class DegradationDetector {
 
 function linkTo({ links }: Server, peer: NodeId): Link {
   let link = links.get(peer);
-  if (link === undefined) links.set(peer, link = { slow: 0, down: 0, watchedUntil: 0 });
+  if (link === undefined) links.set(peer, link = { slow: 0, down: 0, history: 0, watchedUntil: 0 });
   return link;
 }
 
@@ -223,11 +250,14 @@ function markSlow(server: Server, cause: Server["cause"], ownMs: number, peersMs
 }
 
 function markSlowLinks(from: Server, compared: ReadonlyMap<NodeId, Server>, floorMs: number): void {
-  for (const { node, delayMs, isDown } of from.report.links) {
+  for (const { node, delayMs, worstMs, isDown } of from.report.links) {
     const [to, link] = [compared.get(node), from.links.get(node)];
     if (to === undefined || link === undefined) continue;
-    if (delayMs - LAG_FACTOR * (from.lagMs + to.lagMs) < floorMs) continue;
+    const stallMs = PEER_FACTOR * Math.max(from.worstLagMs, to.worstLagMs);
+    const hasLoss = worstMs >= Math.max(RETRANSMISSION_FACTOR * floorMs, stallMs);
+    if (!hasLoss && delayMs - LAG_FACTOR * (from.lagMs + to.lagMs) < floorMs) continue;
     link.slow |= 1;
+    link.history |= 1;
     if (isDown) link.down |= 1;
   }
 }
@@ -258,7 +288,9 @@ function localFinding({ slow, cause, ownMs, peersMs }: Server): Finding {
 class LinkCensus {
   /** By server and peer. */
   readonly #rounds = new Map<NodeId, Map<NodeId, number>>();
-  /** The sum over all links, and their number. Each link counts once per end. */
+  /** By server: the slow rounds per window that either end of its links has seen, summed over those links. */
+  readonly #noise = new Map<NodeId, number>();
+  /** The sum of that over all servers, and the number of links. Each link counts once per end. */
   #total = 0;
   #count = 0;
   readonly #isExcluded: RoundInput["isExcluded"];
@@ -268,14 +300,17 @@ class LinkCensus {
     for (const { node, links } of compared.values()) {
       const own = new Map<NodeId, number>();
       this.#rounds.set(node, own);
+      let noise = 0;
       for (const [peer, out] of links) {
         const back = compared.get(peer)?.links.get(node);
         if (back === undefined) continue;
-        const rounds = slowRoundsOf(out, back);
-        own.set(peer, rounds);
-        this.#total += rounds;
+        own.set(peer, slowRoundsOf(out, back));
+        const earlier = countOf(out.history | back.history) / HISTORY_WINDOWS;
+        noise += Math.max(countOf(out.slow | back.slow), earlier);
         this.#count++;
       }
+      this.#noise.set(node, noise);
+      this.#total += noise;
     }
   }
 
@@ -286,7 +321,7 @@ class LinkCensus {
     const otherCount = this.#count - 2 * own.size;
     if (own.size === 0 || otherCount === 0) return UNCLEAR;
     const worst = Math.max(...own.values());
-    const usual = (this.#total - 2 * sum) / otherCount;
+    const usual = (this.#total - 2 * this.#noise.get(server.node)!) / otherCount;
     if (worst - usual <= HEALTHY_ROUNDS) return HEALTHY;
     const level = levelOf(worst);
     const peers = [...own].filter(([, rounds]) => 2 * rounds > worst).map(([peer]) => peer);
@@ -316,6 +351,6 @@ function slowRoundsOf(out: Link, back: Link): number {
   const recent = 2 ** DOWN_ROUNDS - 1;
   if (out.slow === 0 || back.slow === 0) return 0;
   if ((out.down & back.down & recent) === recent) return WINDOW_ROUNDS;
-  const agreed = PEER_FACTOR * Math.min(countOf(out.slow), countOf(back.slow));
+  const agreed = DIRECTION_FACTOR * Math.min(countOf(out.slow), countOf(back.slow));
   return Math.min(agreed, countOf(out.slow | back.slow));
 }

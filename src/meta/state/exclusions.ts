@@ -19,9 +19,8 @@ export interface ExclusionRecord {
 
 /** An excluded server that should hand over its primaries. */
 export interface HandOverWatch {
-  /** Its number of primaries, and since when that has not fallen. */
+  /** Its number of primaries in the last round. */
   primaries: number;
-  since: number;
   /** Its heartbeats are refused until then, so that its lease expires. */
   fencedUntil: number;
 }

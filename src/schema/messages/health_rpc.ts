@@ -17,8 +17,9 @@ export const Probe = defineRpc({
 
 /** What a replica server measured during one round. It is part of its heartbeats. */
 export const healthReport = struct({
-  /** Mean delay of its timers. */
+  /** Mean and longest delay of its timers. */
   lagMs: u32,
+  worstLagMs: u32,
   /** Mean duration of a sync in its log directory; 0 if writes do not wait for syncs. */
   syncMs: u32,
   /** CPU time of the process per shard, in percent of one core. */
@@ -30,6 +31,8 @@ export const healthReport = struct({
       node: str,
       /** Mean round-trip time above the best one of this link. A failed probe counts as its timeout. */
       delayMs: u32,
+      /** The longest of those times. */
+      worstMs: u32,
       /** No probe succeeded. */
       isDown: bool,
     }),
@@ -39,7 +42,12 @@ export const healthReport = struct({
 export type HealthReport = Of<typeof healthReport>;
 
 /** What the meta leader asks a server to measure. */
-export const probeOrder = struct({ roundMs: u32, peers: list(str, PROBED_PEERS_MAX) });
+export const probeOrder = struct({
+  roundMs: u32,
+  peers: list(str, PROBED_PEERS_MAX),
+  /** One of its links was slow recently, so it should probe more often. */
+  isAlert: bool,
+});
 export type ProbeOrder = Of<typeof probeOrder>;
 
 /** The meta leader's assessment of a server that is suspected or excluded. */

@@ -5,7 +5,7 @@ import { membersOf } from "../../../../src/meta/state/config_change.ts";
 import { Err, World } from "../world.ts";
 
 const PARTITIONS = 8;
-const WELL = { lagMs: 1, syncMs: 2, cpuPercent: 10, minMembers: 0 };
+const WELL = { lagMs: 1, worstLagMs: 1, syncMs: 2, cpuPercent: 10, minMembers: 0 };
 
 /** A cluster whose servers report what `own` and `link` say. */
 class Cluster extends World {
@@ -23,7 +23,7 @@ class Cluster extends World {
         ...this.own[name],
         links: peers.map((node) => {
           const delayMs = this.link(name, node);
-          return { node, delayMs, isDown: delayMs >= 1000 };
+          return { node, delayMs, worstMs: delayMs, isDown: delayMs >= 1000 };
         }),
       });
     }
