@@ -25,6 +25,9 @@ const STORAGE_PARTS = {
   feeds: 0.03,
   requests: 0.04,
   responses: 0.05,
+  redis_commands: 0.03,
+  redis_replies: 0.03,
+  redis_scripts: 0.1,
 } as const;
 
 /** What draws from the budget. The names are label values of metrics. */
@@ -34,6 +37,9 @@ export type Consumer = keyof typeof STORAGE_PARTS;
 const NETWORK_PARTS: Readonly<Partial<Record<Consumer, number>>> = {
   requests: 0.1,
   responses: 0.1,
+  redis_commands: 0.06,
+  redis_replies: 0.04,
+  redis_scripts: 0.1,
 };
 
 const PARTS = { storage: STORAGE_PARTS, network: NETWORK_PARTS, control: {} } as const;
@@ -42,7 +48,7 @@ const PARTS = { storage: STORAGE_PARTS, network: NETWORK_PARTS, control: {} } as
 const SHARE_BYTES_MIN = 4 * MIB;
 
 /** Consumers that cannot give memory back. */
-const FIXED: ReadonlySet<string> = new Set<Consumer>(["block_cache", "row_cache"]);
+const FIXED: ReadonlySet<string> = new Set<Consumer>(["block_cache", "row_cache", "redis_scripts"]);
 
 const TRAFFIC_BYTES = 4 * MIB;
 

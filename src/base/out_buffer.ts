@@ -38,6 +38,13 @@ export class OutBuffer {
     return taken;
   }
 
+  /** Frees the buffers that are kept for reuse, if nothing is collected. */
+  trim(): void {
+    if (this.end > 0) return;
+    this.bytes = this.#taken = EMPTY;
+    this.#spare = undefined;
+  }
+
   /** Returns the buffer behind a {@link take}. */
   recycle(taken: Uint8Array): void {
     const isLast = this.#taken.buffer === taken.buffer;

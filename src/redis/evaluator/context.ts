@@ -29,7 +29,7 @@ import {
   TOGETHER_MAX,
 } from "./command.ts";
 import { behind, generationOf } from "./heads.ts";
-import { encodeReply, type Reply } from "./reply.ts";
+import { encodeReply, type Reply, replyBytesOf } from "./reply.ts";
 
 /** What each earlier change of the request adds to the cost of a range. */
 const STEPS_PER_CHANGE = 3;
@@ -538,15 +538,6 @@ class MergedRows {
     }
     return false;
   }
-}
-
-/** What the long parts of an answer take. */
-function replyBytesOf(reply: Reply): number {
-  if (reply.kind === "bytes") return reply.value.length + 8;
-  if (!("items" in reply)) return 8;
-  let bytes = 8;
-  for (const item of reply.items) bytes += replyBytesOf(item);
-  return bytes;
 }
 
 /** Longer answers to writes are not remembered for repetitions. */

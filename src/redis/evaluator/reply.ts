@@ -276,3 +276,12 @@ class Reader {
     throw MALFORMED;
   }
 }
+
+/** The approximate encoded size of a reply. */
+export function replyBytesOf(reply: Reply): number {
+  if (reply.kind === "bytes") return reply.value.length + 8;
+  if (!("items" in reply)) return 8;
+  let bytes = 8;
+  for (const item of reply.items) bytes += replyBytesOf(item);
+  return bytes;
+}

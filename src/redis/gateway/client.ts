@@ -24,6 +24,8 @@ export interface Transaction {
   bytes: number;
   /** A command was refused, so that EXEC will be, too. */
   isBroken: boolean;
+  /** The reply to EXEC, if the gateway had to discard the commands. */
+  eviction?: Reply;
   /** The last SELECT in it names another table: no data command can follow. */
   isElsewhere: boolean;
 }
@@ -49,6 +51,11 @@ class Subscriptions {
   /** Channels of SSUBSCRIBE, which are others. */
   readonly shardChannels: Map<string, Subscription> = new Map();
   #bytes = 0;
+
+  /** The approximate memory of all subscriptions. */
+  get bytes(): number {
+    return this.#bytes;
+  }
 
   get isListening(): boolean {
     return this.countOf("channels") + this.countOf("shardChannels") > 0;
@@ -131,6 +138,8 @@ export class Client {
   send: (reply: FrontReply) => void = () => {};
   /** The same for what comes in parts. */
   readonly tell = (items: readonly Reply[]): void => this.send({ kind: "push", items });
+  /** Runs a read of a blocked command when the memory budget has room for its reply. */
+  gather: (read: () => Promise<Reply>) => Promise<Reply> = (read) => read();
   /** Ends the connection at once. */
   hangUp: () => void = () => {};
   #keyspace: Keyspace | undefined;

@@ -20,6 +20,8 @@ export const ARGUMENT_COST = 32;
 const PIECE_BYTES_MIN = 4096;
 const PIECE_GROWTH = 4;
 
+const NO_ARGS: Uint8Array[] = [];
+
 const CR = 0x0d;
 const LF = 0x0a;
 const ZERO = 0x30;
@@ -71,8 +73,22 @@ export class CommandParser {
     return this.#left > 0 || this.#line.length > 0;
   }
 
+  /** The bytes that the incomplete command will hold when its current argument has arrived. */
+  get partialBytes(): number {
+    return this.#line.length + (this.#left > 0 && this.#problem === "" ? this.#kept : 0);
+  }
+
+  /** Frees the incomplete command, if there is one. The rest of it is skipped, and it is delivered with this problem. */
+  discard(problem: string): void {
+    if (this.#left === 0) return;
+    this.#forget(problem);
+    this.#piece = EMPTY;
+  }
+
   /** Advances to the next command. "broken" is final and says why in `fault`. */
   next(): "frame" | "more" | "broken" {
+    // An idle connection must not keep its last command in memory.
+    this.args = NO_ARGS;
     for (;;) {
       if (this.fault !== "") return "broken";
       const found = this.#left === 0 ? this.#begin() : this.#argument();

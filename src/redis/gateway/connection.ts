@@ -8,18 +8,26 @@ import { FrameStream, type StreamOwner } from "../../rpc/frame_stream.ts";
 import type { RpcContext } from "../../rpc/options.ts";
 import type { Wire } from "../../rpc/tcp_transport.ts";
 import { Client, type ClientList } from "./client.ts";
+import { type CommandHolder, commandMemory } from "./command_memory.ts";
 import { CommandParser } from "./command_parser.ts";
+import { findWord } from "./commands/catalogue.ts";
 import { Conversation, type Said } from "./conversation.ts";
 import type { Host } from "./host.ts";
-import { refusal } from "../evaluator/reply.ts";
+import { refusal, type Reply, replyBytesOf } from "../evaluator/reply.ts";
+import { BLOCKED_READ, replyMemory, type Reservation } from "./reply_memory.ts";
 import { writeReply } from "./reply_writer.ts";
 
 /** Commands that wait, and their bytes; then reading stops. */
 const WAITING_MAX = 10_000;
 const WAITING_BYTES_MAX = 16 * 1024 * 1024;
-/** Where memory is short, one connection has this part of the share of requests. */
+/** The part of the commands' share that one connection may read ahead. */
 const WAITING_PART = 1 / 16;
-const { requests } = threadMemory.accounts;
+const { redis_commands: commandShare } = threadMemory.accounts;
+/** The approximate memory of a parsed command, without its arguments, and of a watched key. */
+const ENTRY_BYTES = 100;
+/** While unsent output delays other clients, a connection that has not drained its own for this long is closed. */
+const STALLED_MS = 2000;
+const EVICTED = "the gateway is short of memory, and this client took too long to send";
 /** Commands that are done together: as many as answers of the size of late would fill so many bytes. */
 const TOGETHER_MIN = 2;
 const TOGETHER_FIRST = 4;
@@ -34,16 +42,34 @@ export interface RedisListener extends ClientList {
   forget(connection: RedisConnection): void;
 }
 
-/** See the file comment. */
-export class RedisConnection implements StreamOwner {
+/** A command, with the memory that it holds until it has its reply. */
+interface Received extends Said {
+  readonly bytes: number;
+}
+
+/** Reads a client's commands, runs them in groups within the memory budget, and writes the replies. */
+export class RedisConnection implements StreamOwner, CommandHolder {
   readonly client: Client;
+  chargedBytes = 0;
   readonly #listener: RedisListener;
   readonly #parser = new CommandParser();
   readonly #out = new OutBuffer();
   readonly #stream: FrameStream;
   readonly #conversation: Conversation;
-  #waiting: Said[] = [];
+  #waiting: Received[] = [];
+  /** The memory of the waiting and the running commands. */
   #waitingBytes = 0;
+  /** The memory of subscriptions and watched keys that is charged to the budget. */
+  #retainedBytes = 0;
+  /** The connection neither reads nor starts commands until the budget has room for them. */
+  #isPaused = false;
+  /** The memory for the replies to the running commands. */
+  #reservation: Reservation | undefined;
+  /** The first command of the last group, if the replies to that group were small. */
+  #smallCommand: string | undefined;
+  /** Since when output has been waiting for the client, in monotonic ms. */
+  #stalledSince: number | undefined;
+  #hasSent = false;
   #together = TOGETHER_FIRST;
   #isRunning = false;
   #isHeld = false;
@@ -55,7 +81,7 @@ export class RedisConnection implements StreamOwner {
   constructor(wire: Wire, listener: RedisListener) {
     this.#listener = listener;
     this.client = new Client(listener.host, listener, wire.remote);
-    this.#conversation = new Conversation(this.client, this.#out, () => this.#stream.flush());
+    this.#conversation = new Conversation(this.client, this.#out, () => this.#beforeBlocking());
     const { send } = this.client;
     this.client.send = (reply) => {
       if (!this.#isOpen) return;
@@ -64,6 +90,7 @@ export class RedisConnection implements StreamOwner {
       send(reply);
       this.#stream.queued();
     };
+    this.client.gather = (read) => this.#gather(read);
     this.client.hangUp = () => this.drop();
     this.#parser.isStranger = this.client.account === undefined;
     this.#stream = new FrameStream(wire, this.#parser, this.#out, listener.context, this, true);
@@ -73,17 +100,23 @@ export class RedisConnection implements StreamOwner {
 
   onSent(bytes: number): void {
     this.client.host.counts.bytesOut += bytes;
+    this.#hasSent = true;
   }
 
   onFrame(): void {
     const { args, problem, bytes } = this.#parser;
-    this.#waiting.push({ args, problem });
-    this.#waitingBytes += bytes;
+    const held = ENTRY_BYTES + (problem === "" ? bytes : 0);
+    this.#waiting.push({ args, problem, bytes: held });
+    this.#waitingBytes += held;
     this.client.host.counts.bytesIn += bytes;
-    const isFull = this.#waiting.length >= WAITING_MAX ||
-      this.#waitingBytes >= Math.min(WAITING_BYTES_MAX, WAITING_PART * requests.limitBytes);
     // What a stranger may send next depends on whether this lets him in.
-    if (isFull || this.#parser.isStranger) this.#hold();
+    if (this.#isFull(1) || this.#parser.isStranger) this.#hold();
+  }
+
+  /** Whether the connection has read ahead this part of what it may. */
+  #isFull(part: number): boolean {
+    const bytesMax = Math.min(WAITING_BYTES_MAX, WAITING_PART * commandShare.limitBytes);
+    return this.#waiting.length >= part * WAITING_MAX || this.#waitingBytes >= part * bytesMax;
   }
 
   #hold(): void {
@@ -92,9 +125,60 @@ export class RedisConnection implements StreamOwner {
   }
 
   onBatchEnd(): void {
-    if (this.#isRunning) return;
+    this.#charge();
+    if (this.#isRunning || this.#isPaused) return;
     if (this.#waiting.length > 0) void this.#run();
     else this.#endIfOver();
+  }
+
+  /** Reports the connection's memory to the budget, and pauses or resumes as the budget decides. */
+  #charge(): void {
+    const { transaction, subscriptions, watched } = this.client;
+    const retained = this.#isOpen ? subscriptions.bytes + ENTRY_BYTES * watched.length : 0;
+    commandMemory.retain(retained - this.#retainedBytes);
+    this.#retainedBytes = retained;
+    const queued = transaction === undefined || transaction.commands.length === 0
+      ? 0
+      : transaction.bytes;
+    const bytes = this.#isOpen ? this.#waitingBytes + this.#parser.partialBytes + queued : 0;
+    if (commandMemory.require(this, bytes)) return this.resume();
+    this.#isPaused = true;
+    this.#stream.hold();
+  }
+
+  resume(): void {
+    if (!this.#isPaused || !this.#isOpen) return;
+    this.#isPaused = false;
+    if (this.#isHeld || this.#fault !== "" || this.client.isLeaving) this.onBatchEnd();
+    else this.#stream.release();
+  }
+
+  evict(): void {
+    if (this.#isRunning) return;
+    this.#parser.discard(`OOM command not executed: ${EVICTED} it`);
+    const { transaction } = this.client;
+    if (transaction !== undefined) {
+      transaction.commands.length = transaction.bytes = 0;
+      transaction.isBroken = true;
+      transaction.eviction = refusal(`EXECABORT Transaction discarded: ${EVICTED} EXEC`);
+    }
+    this.#charge();
+  }
+
+  /** A blocked command must not keep the memory for a reply. */
+  #beforeBlocking(): void {
+    replyMemory.finish(this.#reservation!, this.#out.end, 0);
+    this.#stream.flush();
+  }
+
+  async #gather(read: () => Promise<Reply>): Promise<Reply> {
+    const reservation = await replyMemory.reserve(BLOCKED_READ, 1, false);
+    let reply: Reply | undefined;
+    try {
+      return reply = await read();
+    } finally {
+      replyMemory.finish(reservation, reply === undefined ? 0 : replyBytesOf(reply), 0);
+    }
   }
 
   async #run(): Promise<void> {
@@ -105,21 +189,32 @@ export class RedisConnection implements StreamOwner {
     try {
       while (this.#isOpen && this.#waiting.length > 0) {
         const some = this.#next();
+        const name = nameOf(some[0]!);
+        const reserving = replyMemory.reserve(name, wordsOf(some), name === this.#smallCommand);
+        const hasWaited = reserving instanceof Promise;
+        this.#reservation = hasWaited ? await reserving : reserving;
+        const admittedAt = hasWaited ? timers.now() : startedAt;
         const before = this.#out.end;
         const work = this.#conversation.perform(some);
         // What is held goes on in a turn of its own.
         if (work !== undefined || this.#isHeld) await work;
         const endedAt = timers.now();
         this.#conversation.took(some, startedAt, endedAt);
+        const bytes = this.#out.end - before;
+        const isSmall = replyMemory.finish(this.#reservation, bytes, endedAt - admittedAt);
+        this.#smallCommand = isSmall ? name : undefined;
         if (!this.#isOpen) break;
-        this.#adapt(some.length, this.#out.end - before);
+        this.#adapt(some.length, bytes);
         this.#stream.flush(endedAt);
+        for (const command of some) this.#waitingBytes -= command.bytes;
+        this.#charge();
         if (this.#stream.isBackedUp) await new Promise<void>((drained) => this.#drained = drained);
         this.#readOn();
         if (this.#waiting.length > 0) startedAt = timers.now();
       }
     } catch (error) {
       this.#listener.context.log("error", "A command failed", { peer: this.client.remote, error });
+      if (this.#reservation !== undefined) replyMemory.finish(this.#reservation, 0, 0);
       this.drop();
     }
     this.#isRunning = false;
@@ -137,15 +232,15 @@ export class RedisConnection implements StreamOwner {
   }
 
   #endIfOver(): void {
-    const hasMore = this.#waiting.length > 0 || this.#isHeld || this.#stream.isPaused;
+    const hasMore = this.#waiting.length > 0 || this.#isHeld || this.#isPaused ||
+      this.#stream.isPaused;
     if (this.client.hasSaidAll && !hasMore) this.end();
   }
 
-  #next(): readonly Said[] {
+  #next(): readonly Received[] {
     const all = this.#waiting;
     if (all.length <= this.#together) {
       this.#waiting = [];
-      this.#waitingBytes = 0;
       return all;
     }
     this.#waiting = all.slice(this.#together);
@@ -162,9 +257,9 @@ export class RedisConnection implements StreamOwner {
     }
     this.#parser.isStranger = client.account === undefined;
     if (client.isLeaving) this.#waiting = [];
-    else if (this.#isHeld && this.#waiting.length < WAITING_MAX / 2) {
+    else if (this.#isHeld && (this.#waiting.length === 0 || !this.#isFull(1 / 2))) {
       this.#isHeld = false;
-      this.#stream.release();
+      if (!this.#isPaused) this.#stream.release();
     }
   }
 
@@ -176,14 +271,18 @@ export class RedisConnection implements StreamOwner {
 
   onDrained(): void {
     this.#drained?.();
-    this.#drained = undefined;
+    this.#drained = this.#stalledSince = undefined;
+    replyMemory.wake();
   }
 
   /** What came before is answered first. */
   onFault(reason: string): void {
     this.#fault = reason;
     this.#stream.hold();
-    if (!this.#isRunning) this.#endWith(reason);
+    if (this.#isRunning) return;
+    // Commands that wait for memory precede the fault.
+    if (this.#waiting.length > 0) void this.#run();
+    else this.#endWith(reason);
   }
 
   #endWith(fault: string): void {
@@ -205,13 +304,25 @@ export class RedisConnection implements StreamOwner {
   #isIdle(now: number): boolean {
     const { host, activeAt, subscriptions, isMonitor } = this.client;
     const { idleSeconds } = host.counts.settings;
-    return idleSeconds > 0 && !this.#isRunning && !subscriptions.isListening && !isMonitor &&
+    return idleSeconds > 0 && !this.#isRunning && !this.#isPaused && !subscriptions.isListening &&
+      !isMonitor &&
       now - activeAt > 1000 * idleSeconds;
   }
 
   /** Looks at the clock. */
   tick(now: number): void {
     if (!this.#isOpen) return;
+    if (!this.#hasSent) this.#out.trim();
+    this.#hasSent = false;
+    if (this.#stream.pendingBytes === 0) this.#stalledSince = undefined;
+    else if (now - (this.#stalledSince ??= now) >= STALLED_MS && replyMemory.isOutputShort) {
+      const { log } = this.#listener.context;
+      log("warn", "Closed a slow reader, because memory for responses is short", {
+        peer: this.client.remote,
+        pendingBytes: this.#stream.pendingBytes,
+      });
+      return this.drop();
+    }
     const late = this.#stream.lateness(now) ?? (this.#isIdle(now) ? "idle" : undefined);
     if (late === undefined) return;
     const { log } = this.#listener.context;
@@ -246,7 +357,20 @@ export class RedisConnection implements StreamOwner {
     this.client.isLeaving = true;
     this.client.unblock?.("timeout");
     this.#waiting = [];
+    this.#charge();
     this.onDrained();
     this.#listener.forget(this);
   }
+}
+
+/** The name of a command, or "" if it is unknown. */
+function nameOf({ args: [first] }: Said): string {
+  const word = first && findWord(first);
+  return (word?.own ?? word?.command)?.name ?? "";
+}
+
+function wordsOf(commands: readonly Said[]): number {
+  let words = 1;
+  for (const { args } of commands) words += args.length;
+  return words;
 }

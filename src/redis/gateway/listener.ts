@@ -7,9 +7,11 @@ import { TICK_MS } from "../../rpc/options.ts";
 import { listenCheaply } from "../../rpc/serving/deno_sockets.ts";
 import type { Listening, ListenSecurity, Wire } from "../../rpc/tcp_transport.ts";
 import type { Client } from "./client.ts";
+import { commandMemory } from "./command_memory.ts";
 import { RedisConnection, type RedisListener } from "./connection.ts";
 import { reportFaults } from "./errors.ts";
 import type { Host } from "./host.ts";
+import { replyMemory } from "./reply_memory.ts";
 import { utf8 } from "../../base/bytes.ts";
 
 const FULL = utf8("-ERR max number of clients reached\r\n");
@@ -74,6 +76,8 @@ export class RedisPort implements RedisListener {
   #tick(): void {
     const now = this.context.timers.now();
     for (const connection of this.#connections) connection.tick(now);
+    commandMemory.tick(now);
+    replyMemory.tick(now);
   }
 
   forget(connection: RedisConnection): void {

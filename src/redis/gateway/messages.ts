@@ -13,6 +13,7 @@ import type { Client, Subscription, SubscriptionKind } from "./client.ts";
 import { failureReply, isFinal } from "./errors.ts";
 import { MESSAGES, SHARD_MESSAGES } from "./kept/hidden_keys.ts";
 import type { Keyspace } from "./host.ts";
+import { replyMemory } from "./reply_memory.ts";
 
 /** Entries that are read at a time, as many as would fill so many bytes with the size of late. */
 const PAGE = 100;
@@ -30,8 +31,10 @@ const LASTING_MS = 60_000;
 /** After a failure, and where servers answer at once although nothing has come. */
 const PAUSE_MS = 100;
 const AT_ONCE_MS = 5;
-/** Bytes that are handed on in one turn: sockets need the next one to take them. */
-const TURN_BYTES = 256 * 1024;
+/** The output for all subscribers that is written in one iteration of the event loop. */
+const TURN_BYTES = 512 * 1024;
+
+type BytesReply = Extract<Reply, { readonly kind: "bytes" }>;
 
 /** The value of a field among the items of a map. */
 export function fieldOf(items: readonly Reply[], name: string): Reply | undefined {
@@ -131,6 +134,8 @@ export class Messages {
   /** Everything up to this entry was handed on; absent: it is not read. */
   #position: bigint | undefined;
   #count = PAGE;
+  /** The output that was written since the last pause. */
+  #sentBytes = 0;
   #lastingUntil = -Infinity;
   /** A client begins to listen. */
   #starting: Promise<Stream> | undefined;
@@ -289,34 +294,51 @@ export class Messages {
 
   /** @returns How many bytes the messages have. */
   async #spread(entries: readonly Reply[]): Promise<number> {
-    let [all, bytes] = [0, 0];
+    let all = 0;
     for (const entry of entries) {
       const [name, fields] = entry.kind === "array" ? entry.items : [];
       if (name?.kind !== "bytes" || fields?.kind !== "array") continue;
-      const at = this.#position = nameArg(name.value);
+      const at = nameArg(name.value);
       const [channel, message] = fields.items;
-      if (channel?.kind !== "bytes" || message?.kind !== "bytes") continue;
-      const known = latin(channel.value);
-      for (const client of this.#clients) {
-        if (!this.#isListening(client)) continue;
-        const { subscriptions, tell } = client;
-        const isNew = (one: Subscription | undefined) => one !== undefined && at > one.after;
-        const isSharded = this.#kind === "shardChannels";
-        if (isNew(subscriptions[this.#kind].get(known))) {
-          tell([textReply(isSharded ? "smessage" : "message"), channel, message]);
+      if (channel?.kind === "bytes" && message?.kind === "bytes") {
+        const known = latin(channel.value);
+        const bytes = channel.value.length + message.value.length + ENTRY_BYTES;
+        for (const client of this.#clients) {
+          this.#sentBytes += bytes * this.#deliver(client, at, known, channel, message);
+          if (this.#sentBytes < TURN_BYTES) continue;
+          this.#sentBytes = 0;
+          await sleep(0);
+          await replyMemory.awaitRoom(Math.max(bytes, TURN_BYTES));
         }
-        const patterns = isSharded ? [] : subscriptions.patterns.values();
-        for (const one of patterns) {
-          if (!isNew(one) || !one.matches(channel.value)) continue;
-          tell([textReply("pmessage"), { kind: "bytes", value: one.name }, channel, message]);
-        }
+        all += message.value.length;
       }
-      all += message.value.length;
-      bytes += message.value.length;
-      if (bytes < TURN_BYTES) continue;
-      bytes = 0;
-      await sleep(0);
+      this.#position = at;
     }
     return all;
+  }
+
+  /** Sends a message once for each of the client's subscriptions that match. @returns How many did. */
+  #deliver(
+    client: Client,
+    at: bigint,
+    known: string,
+    channel: BytesReply,
+    message: BytesReply,
+  ): number {
+    if (!this.#isListening(client)) return 0;
+    const { subscriptions, tell } = client;
+    const isNew = (one: Subscription | undefined) => one !== undefined && at > one.after;
+    const isSharded = this.#kind === "shardChannels";
+    let count = 0;
+    if (isNew(subscriptions[this.#kind].get(known))) {
+      tell([textReply(isSharded ? "smessage" : "message"), channel, message]);
+      count++;
+    }
+    for (const one of isSharded ? [] : subscriptions.patterns.values()) {
+      if (!isNew(one) || !one.matches(channel.value)) continue;
+      tell([textReply("pmessage"), { kind: "bytes", value: one.name }, channel, message]);
+      count++;
+    }
+    return count;
   }
 }

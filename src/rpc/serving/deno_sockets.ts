@@ -3,6 +3,7 @@
 
 import { setImmediate } from "node:timers";
 import { sleep } from "../../base/async.ts";
+import { EMPTY } from "../../base/bytes.ts";
 import { readBudget, type Source } from "../read_budget.ts";
 import {
   formatAddress,
@@ -18,6 +19,9 @@ import {
 /** Small requests share a buffer; a read that fills the rest of one is followed by a large one. */
 const BUFFER_BYTES = 4 * 1024;
 const LARGE_BUFFER_BYTES = 64 * 1024;
+/** With more open wires than this, a wire keeps a large buffer only while its reads fill it. */
+const MANY_WIRES = 256;
+let openWires = 0;
 /** Room for a read at least. */
 const READ_BYTES_MIN = 1024;
 /** What is there is read at once, before the event loop goes on: after so many reads it does. */
@@ -38,7 +42,9 @@ export class DenoWire implements Wire, Source {
   readonly #connection: Deno.TcpConn | Deno.TlsConn;
   readonly #markClosed: () => void;
   #events: WireEvents | undefined;
-  #buffer = new Uint8Array(0);
+  #buffer: Uint8Array = EMPTY;
+  /** The last read filled its buffer. */
+  #wasFull = false;
   /** The buffer was read into up to here. */
   #at = 0;
   #reads = 0;
@@ -57,6 +63,7 @@ export class DenoWire implements Wire, Source {
   constructor(connection: Deno.TcpConn | Deno.TlsConn) {
     const { promise, resolve } = Promise.withResolvers<void>();
     this.closed = promise;
+    openWires++;
     this.#markClosed = resolve;
     this.#connection = connection;
     const { hostname, port } = connection.remoteAddr;
@@ -84,15 +91,13 @@ export class DenoWire implements Wire, Source {
 
   readonly #readNow = (): void => {
     if (this.#isClosed) return;
-    if (this.#buffer.length - this.#at < READ_BYTES_MIN) this.#renew(BUFFER_BYTES);
+    if (this.#buffer.length - this.#at < READ_BYTES_MIN) {
+      this.#buffer = new Uint8Array(this.#wasFull ? LARGE_BUFFER_BYTES : BUFFER_BYTES);
+      this.#at = 0;
+    }
     const room = this.#at === 0 ? this.#buffer : this.#buffer.subarray(this.#at);
     this.#connection.read(room).then(this.#take, this.#readFailed);
   };
-
-  #renew(bytes: number): void {
-    this.#buffer = new Uint8Array(bytes);
-    this.#at = 0;
-  }
 
   readonly #take = (count: number | null): void => {
     this.#isReading = false;
@@ -105,7 +110,13 @@ export class DenoWire implements Wire, Source {
     const end = this.#at + count;
     const chunk = this.#buffer.subarray(this.#at, end);
     this.#at = end;
-    if (end === this.#buffer.length) this.#renew(LARGE_BUFFER_BYTES);
+    const isFull = end === this.#buffer.length;
+    if (isFull || (openWires > MANY_WIRES && this.#buffer.length > BUFFER_BYTES)) {
+      // The next buffer is allocated by the next read, because a paused wire needs none.
+      this.#buffer = EMPTY;
+      this.#at = 0;
+    }
+    this.#wasFull = isFull;
     if (this.#events !== undefined) {
       readBudget.spend(this, count);
       this.#events.onData(chunk);
@@ -194,6 +205,7 @@ export class DenoWire implements Wire, Source {
   #close(reason: string): void {
     if (this.#isClosed) return;
     this.#isClosed = true;
+    openWires--;
     clearTimeout(this.#linger);
     this.#connection.close();
     const events = this.#events;

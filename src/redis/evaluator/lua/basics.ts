@@ -157,6 +157,7 @@ function insert(args: Arguments): readonly LuaValue[] {
   const table = writable(args);
   const { list } = table;
   args.run.pay(1);
+  args.run.store(args.all.at(-1));
   if (args.all.length === 2) table.set(list.length + 1, args.all[1]);
   else if (args.all.length !== 3) args.run.fail("wrong number of arguments to 'insert'");
   else {

@@ -225,6 +225,9 @@ export function write(run: Run, table: LuaTable, key: LuaValue, value: LuaValue)
   if (Number.isNaN(key)) run.fail("table index is NaN");
   run.pay(STEPS_PER_WRITE);
   run.payForKey(key);
+  const replaced = table.get(key);
+  if (replaced === undefined) run.store(key);
+  run.store(value, replaced);
   table.set(key, value);
 }
 

@@ -484,6 +484,7 @@ class Parser {
         for (const [key, value] of keyed) write(frame.run, table, key.one(frame), value.one(frame));
         const elements = values(frame);
         frame.run.pay(elements.length);
+        for (const element of elements) frame.run.store(element);
         table.fill(elements);
         return table;
       },

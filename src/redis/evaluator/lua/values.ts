@@ -1,6 +1,8 @@
 // Values of Lua 5.1 as this interpreter has them: strings are bytes, a character for each; numbers are doubles. What a script
 // may cost is counted in steps. Invariant: whatever a script does ends with its steps, and no script can catch that end.
 
+import { threadMemory } from "../../../base/memory_budget.ts";
+
 /** A value that a script can only hand on: null of JSON. */
 export class LuaToken {
   constructor(readonly text: string) {}
@@ -38,6 +40,15 @@ export class ScriptTooLong extends Error {
   override readonly name = "ScriptTooLong";
 }
 
+/** Aborts a script whose tables hold more than the scripts' share of memory. A thread runs one script at a time. */
+export class ScriptTooLarge extends ScriptTooLong {
+  constructor(readonly limitBytes: number) {
+    super("The script exceeded its memory limit");
+  }
+}
+
+/** The approximate memory of an empty table. */
+const TABLE_BYTES = 400;
 /** Functions that are called by each other. */
 const DEPTH_MAX = 180;
 /** From here on JavaScript's own limit may be near: it counts the parts of expressions, too. */
@@ -67,6 +78,9 @@ export class Run {
   isResp3 = false;
   #steps: number;
   #depth = 0;
+  // Each is an upper bound of the memory in use. The first includes garbage, and the second counts a value once per reference.
+  #createdBytes = 0;
+  #storedBytes = 0;
 
   constructor(readonly globals: Globals, steps: number) {
     this.#steps = steps;
@@ -87,13 +101,39 @@ export class Run {
   /** Pays for a text that is made or gone over. @throws {LuaError} If it is too long */
   payFor(chars: number): void {
     if (chars > STRING_CHARS_MAX) this.fail("string length overflow");
+    this.created(chars);
     this.pay(1 + chars / CHARS_PER_STEP);
   }
 
   /** Pays for a text that is joined from others. @throws {LuaError} If it is too long */
   payForJoined(chars: number): void {
     if (chars > STRING_CHARS_MAX) this.fail("string length overflow");
+    this.created(chars);
     this.pay(1 + chars / JOINED_PER_STEP);
+  }
+
+  /** Counts the bytes of a new string. */
+  created(bytes: number): void {
+    this.#createdBytes += bytes;
+  }
+
+  /**
+   * Counts a value that is stored in a table, which is how a script accumulates memory.
+   *
+   * @param replaced The value that it overwrites.
+   * @throws {ScriptTooLarge}
+   */
+  store(value: LuaValue, replaced?: LuaValue): void {
+    if (typeof replaced === "string") this.#storedBytes -= replaced.length;
+    if (typeof value === "string") this.#storedBytes += value.length;
+    else if (value instanceof LuaTable) {
+      this.#storedBytes += TABLE_BYTES;
+      this.#createdBytes += TABLE_BYTES;
+    } else return;
+    const { limitBytes } = threadMemory.accounts.redis_scripts;
+    if (Math.min(this.#createdBytes, this.#storedBytes) > limitBytes) {
+      throw new ScriptTooLarge(limitBytes);
+    }
   }
 
   /** Pays for a value that is compared: only long texts cost something. */

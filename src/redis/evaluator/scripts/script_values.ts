@@ -33,6 +33,7 @@ export function valueOf(reply: Reply, run: Run): LuaValue {
       return Number(reply.value);
     case "bytes":
       run.pay(reply.value.length / TEXT_PER_STEP);
+      run.created(reply.value.length);
       return latin(reply.value);
     case "double":
       return doubleText(reply.value);

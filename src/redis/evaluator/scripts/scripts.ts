@@ -32,6 +32,7 @@ import {
   LuaTable,
   type LuaValue,
   Run,
+  ScriptTooLarge,
   ScriptTooLong,
   textOf,
 } from "../lua/values.ts";
@@ -268,6 +269,11 @@ export function answerOf(run: ScriptRun, scene: Scene, name: string, work: () =>
     const more = [...run.published, ...run.calls];
     return more.length === 0 ? reply : { kind: "sending", items: [reply, ...more] };
   } catch (error) {
+    if (error instanceof ScriptTooLarge) {
+      throw new Refusal(
+        `OOM the script was aborted at its memory limit (${error.limitBytes} bytes), and nothing was written`,
+      );
+    }
     if (error instanceof ScriptTooLong) {
       throw new Refusal(
         `ERR the script was aborted after ${STEPS_MAX} steps, and nothing was written`,

@@ -3,14 +3,17 @@
 // "Blocking commands".
 
 import { equalIfAny, fromUtf8, toHex, utf8 } from "../../../base/bytes.ts";
+import { memoize } from "../../../base/memoize.ts";
 import { type Args, type CommandCall, orRefusal, WRONG_TYPE } from "../../evaluator/command.ts";
 import { COMMANDS } from "../../evaluator/command_table.ts";
-import { NIL_ARRAY, refusal, type Reply } from "../../evaluator/reply.ts";
+import { NIL_ARRAY, refusal, type Reply, replyBytesOf } from "../../evaluator/reply.ts";
 import { isNew, type Reading, readingOf } from "../../evaluator/streams/reads.ts";
 import type { Waiter } from "../arrivals.ts";
 import type { Client } from "../client.ts";
 import { areColocated, placementOf } from "../execution/plan.ts";
 import { runAtomically, transactionFailure } from "../execution/transaction.ts";
+import type { Keyspace } from "../host.ts";
+import { replyMemory } from "../reply_memory.ts";
 import { LOOK_MS, whileBlocked } from "./blocking.ts";
 import { integerOf, type OwnCommand } from "./own_command.ts";
 import { fieldOf } from "../messages.ts";
@@ -22,9 +25,11 @@ const AT_ONCE_MS = 5;
 const GONE = refusal("UNBLOCKED the stream key no longer exists");
 
 /** The name of the last entry, for "$". */
-async function lastOf({ keyspace }: Client, key: Uint8Array): Promise<Uint8Array> {
-  const [info] = (await keyspace.run(key, [{ name: "xinfo", args: [utf8("stream"), key] }]))!;
-  const last = info?.kind === "map" ? fieldOf(info.items, "last-generated-id") : undefined;
+async function lastOf({ keyspace, gather }: Client, key: Uint8Array): Promise<Uint8Array> {
+  // The reply includes the first and the last entry.
+  const call = { name: "xinfo", args: [utf8("stream"), key] };
+  const info = await gather(async () => (await keyspace.run(key, [call]))![0]!);
+  const last = info.kind === "map" ? fieldOf(info.items, "last-generated-id") : undefined;
   return last?.kind === "bytes" ? last.value : utf8("0-0");
 }
 
@@ -58,6 +63,48 @@ async function seenOf({ keyspace }: Client, keys: Args): Promise<Seen[]> {
   return (await Promise.all(keys.map((key) => keyspace.watch(key)))).map(({ seen }) => seen);
 }
 
+type Replies = readonly Reply[] | void;
+
+/** The running requests of the blocked clients of one user's table. */
+const requestsIn = memoize((_: Keyspace) => new Map<string, Promise<Replies>>());
+
+/** Lets clients that wait for the same entries share one request, and so one reply. @param words What identifies the request. */
+function shared(
+  keyspace: Keyspace,
+  words: readonly (readonly Seen[])[],
+  send: () => Promise<Replies>,
+): Promise<Replies> {
+  const requests = requestsIn(keyspace);
+  const name = words.map((list) => list.map((word) => word && toHex(word)).join()).join(" ");
+  let request = requests.get(name);
+  if (request === undefined) {
+    requests.set(
+      name,
+      request = send().finally(() => requests.delete(name)),
+    );
+  }
+  return request;
+}
+
+/** Reads one stream, which has changed to `seen`. Only clients of XREAD can share that read. */
+async function readChanged(
+  client: Client,
+  reading: Reading,
+  i: number,
+  seen: Seen,
+): Promise<Reply> {
+  const { keyspace } = client;
+  const call = callFor(reading, [i]);
+  const read = async () => (await keyspace.run(reading.keys[i]!, [call]))![0]!;
+  if (reading.group !== undefined) {
+    return await client.gather(async () => client.isLeaving ? NIL_ARRAY : await read());
+  }
+  const [reply] =
+    (await shared(keyspace, [call.args, [seen]], async () => [await client.gather(read)]))!;
+  await replyMemory.awaitRoom(replyBytesOf(reply!));
+  return reply!;
+}
+
 /**
  * Settles when one of some streams is another than it was seen, or after so long, ms.
  *
@@ -74,7 +121,10 @@ async function changeOf(
   const groups = areColocated(keysOf(some), placementOf(keyspace)) ? [some] : some.map((i) => [i]);
   const replies = await Promise.race(groups.map((places) => {
     const reads = reading.group === undefined ? places.map((i) => callFor(reading, [i])) : [];
-    return keyspace.waitFor(keysOf(places), ms, places.map((i) => seen[i]), reads);
+    const [keys, versions] = [keysOf(places), places.map((i) => seen[i])];
+    // A shared wait may end early, with another client's timeout. The caller then waits again.
+    const words = [[], keys, versions, ...reads.map(({ args }) => args)];
+    return shared(keyspace, words, () => keyspace.waitFor(keys, ms, versions, reads));
   }));
   return replies ?? [];
 }
@@ -96,13 +146,13 @@ async function waitForEntries(
   judge: Judge,
 ): Promise<Reply> {
   const { keys, group } = reading;
-  const { keyspace, host, host: { arrivals } } = client;
+  const { host, host: { arrivals } } = client;
   const timeoutMs = integerOf(reading.block, 0);
   if (timeoutMs === undefined) return refusal("ERR timeout is not an integer or out of range");
   const until = timeoutMs === 0 ? Infinity : host.now() + timeoutMs;
   const seen = await seenOf(client, keys);
   // It makes the consumer, and finds mistakes.
-  const first = await readAll(client, reading);
+  const first = await client.gather(() => readAll(client, reading));
   if (first.kind !== "nilArray") return first;
   for (;;) {
     const left = until - host.now();
@@ -117,7 +167,10 @@ async function waitForEntries(
       ...own.length === 0 ? [] : [changeOf(client, reading, own, seen, ms)],
     ]);
     const entries = told?.find(({ kind }) => kind === "entries");
-    if (entries !== undefined) return entries;
+    if (entries !== undefined) {
+      await replyMemory.awaitRoom(replyBytesOf(entries));
+      return entries;
+    }
     const now = await seenOf(client, ownKeys);
     const changed = own.filter((i, at) => !equalIfAny(seen[i], now[at]));
     const isInVain = told !== undefined && changed.length === 0;
@@ -126,8 +179,8 @@ async function waitForEntries(
       // What it got now would wait for it in vain.
       if (client.isLeaving) return NIL_ARRAY;
       seen[i] = now[own.indexOf(i)];
-      const [reply] = (await keyspace.run(keys[i]!, [callFor(reading, [i])]))!;
-      const answer = judge(reply!, seen[i] === undefined);
+      const reply = await readChanged(client, reading, i, seen[i]);
+      const answer = judge(reply, seen[i] === undefined);
       if (answer !== undefined) return answer;
     }
     if (client.isLeaving) return NIL_ARRAY;

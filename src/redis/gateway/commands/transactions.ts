@@ -122,7 +122,7 @@ async function exec(client: Client): Promise<Reply> {
   const { transaction, watched } = client;
   if (transaction === undefined) return NO_MULTI("EXEC");
   client.endTransaction();
-  if (transaction.isBroken) return ABORTED;
+  if (transaction.isBroken) return transaction.eviction ?? ABORTED;
   const commands = transaction.commands.filter(isData);
   let done: readonly Reply[] | Reply | undefined;
   const ends: Ended[] = [];

@@ -1,0 +1,209 @@
+// Bounds the replies that all Redis connections of a thread gather at the same time. The size of a reply is unknown until it
+// has arrived, so commands reserve an estimate that follows the recent replies to the same command. Commands with small
+// replies never wait. The others start in arrival order, while the share has room and unsent output is within its own share.
+// A sudden burst of one read command starts gradually, because its replies may be unlike the recent ones.
+// docs/operate/overload.md, "Redis clients".
+
+import { setImmediate } from "node:timers";
+import { type MemoryAccount, threadMemory } from "../../base/memory_budget.ts";
+import { COMMANDS } from "../evaluator/command_table.ts";
+
+const MIB = 1024 * 1024;
+/** Commands whose estimate is at most this never wait. */
+const SMALL_BYTES = 16 * 1024;
+/** A burst starts with as many commands as the share has room for at this size. */
+const BURST_BYTES = 4 * MIB;
+/** A burst whose commands do not complete, as during a failover, doubles at this interval. */
+const BURST_STEP_MS = 500;
+/** A reply exists as a response frame, as decoded items and as output. */
+const COPIES = 3;
+/** An estimate rises at once, and falls by this part of its error with each reply. */
+const DECAY = 1 / 8;
+
+/** Commands that may read far more than they return. Their duration is the only sign of how much. */
+const COMPUTING = /^(keys|sort|[sz](union|inter|diff)|bitop|pfmerge|georadius|geosearch)/;
+const COMPUTING_BYTES_PER_MS = 64 * 1024;
+
+/** The name under which the reads of blocked clients are estimated. */
+export const BLOCKED_READ = "blocked read";
+
+/** The recent cost of one command. */
+class CommandCost {
+  readonly isComputing: boolean;
+  /** Per word of the request, because both a pipeline and an MGET return more as they grow. */
+  bytesPerWord: number | undefined;
+  /** The groups that have started, or wait for memory. */
+  running = 0;
+  /** How far `running` may exceed the initial burst. Each reply during a burst raises it by one. */
+  window: number;
+  /** The groups that wait for the window. */
+  readonly burst: Set<() => void> = new Set();
+
+  constructor(name: string) {
+    this.isComputing = COMPUTING.test(name);
+    const reads = this.isComputing || name === BLOCKED_READ ||
+      COMMANDS.get(name)?.access === "read";
+    this.window = reads ? 0 : Infinity;
+  }
+
+  record(bytesPerWord: number): void {
+    const known = this.bytesPerWord ?? bytesPerWord;
+    this.bytesPerWord = Math.max(bytesPerWord, known + DECAY * (bytesPerWord - known));
+  }
+}
+
+/** The memory that is reserved for one group of commands. */
+export interface Reservation {
+  readonly cost: CommandCost;
+  readonly words: number;
+  bytes: number;
+  /** It has not been released yet. */
+  isHeld: boolean;
+}
+
+/** The accounting for one thread. */
+class ReplyMemory {
+  readonly #replies: MemoryAccount;
+  readonly #output: MemoryAccount;
+  readonly #costs = new Map<string, CommandCost>();
+  readonly #waiting = new Set<() => void>();
+  #largeCount = 0;
+  #steppedAt = 0;
+
+  /** @param output The account of the bytes that sockets have not taken yet. */
+  constructor(replies: MemoryAccount, output: MemoryAccount) {
+    this.#replies = replies;
+    this.#output = output;
+  }
+
+  /** Whether unsent output delays other clients, or is far beyond its share. */
+  get isOutputShort(): boolean {
+    return this.#output.isOverrun || (this.#output.isExhausted && this.#waiting.size > 0);
+  }
+
+  /**
+   * Reserves memory for the replies to a group of commands. Pass the result to {@link finish}.
+   *
+   * @param name The name of the first command, from a bounded set of names.
+   * @param wasSmall This connection's last reply to that command was small, whatever other clients get.
+   */
+  reserve(name: string, words: number, wasSmall: boolean): Reservation | Promise<Reservation> {
+    let cost = this.#costs.get(name);
+    if (cost === undefined) this.#costs.set(name, cost = new CommandCost(name));
+    const reservation: Reservation = { cost, words, bytes: 0, isHeld: true };
+    // The larger window lets a client with small replies pass the burst of other clients.
+    if (cost.running < (wasSmall ? 2 : 1) * this.#windowOf(cost)) {
+      return this.#admit(reservation, wasSmall);
+    }
+    return new Promise((resolve) =>
+      cost.burst.add(() => resolve(this.#admit(reservation, wasSmall)))
+    );
+  }
+
+  #windowOf(cost: CommandCost): number {
+    return cost.window + Math.ceil(this.#replies.limitBytes / BURST_BYTES);
+  }
+
+  #admit(reservation: Reservation, wasSmall: boolean): Reservation | Promise<Reservation> {
+    reservation.cost.running++;
+    const take = (): Reservation => {
+      this.#take(reservation.bytes = this.#estimate(reservation));
+      return reservation;
+    };
+    const isExempt = this.#estimate(reservation) <= SMALL_BYTES ||
+      (wasSmall && !this.#replies.isOverrun && !this.#output.isOverrun);
+    if (isExempt || this.#isFree) return take();
+    return new Promise((resolve) => this.#waiting.add(() => resolve(take())));
+  }
+
+  #continueBurst(cost: CommandCost): void {
+    for (const start of cost.burst) {
+      if (cost.running >= this.#windowOf(cost)) return;
+      cost.burst.delete(start);
+      start();
+    }
+  }
+
+  /** Adapts the windows of bursts, and notices output that has drained. */
+  tick(now: number): void {
+    this.wake();
+    if (now - this.#steppedAt < BURST_STEP_MS) return;
+    this.#steppedAt = now;
+    for (const cost of this.#costs.values()) {
+      if (cost.burst.size === 0) cost.window = Math.max(cost.running, cost.window * 0.8);
+      else if (!cost.isComputing) cost.window += this.#windowOf(cost);
+      this.#continueBurst(cost);
+    }
+  }
+
+  /**
+   * Records the cost of the commands, and releases their reservation. Only the first call has an effect.
+   *
+   * @returns Whether the replies were small.
+   */
+  finish(reservation: Reservation, replyBytes: number, elapsedMs: number): boolean {
+    const { cost, words } = reservation;
+    const computed = cost.isComputing ? COMPUTING_BYTES_PER_MS * elapsedMs : 0;
+    const bytes = Math.max(0, COPIES * replyBytes, computed);
+    if (reservation.isHeld) {
+      reservation.isHeld = false;
+      cost.running--;
+      cost.record(bytes / words);
+      this.#giveBack(reservation.bytes);
+      if (cost.burst.size > 0) cost.window++;
+      this.#continueBurst(cost);
+    }
+    return bytes <= SMALL_BYTES;
+  }
+
+  /** Waits until output of a known size may be written. The caller writes it in the same iteration of the event loop. */
+  async awaitRoom(bytes: number): Promise<void> {
+    if (bytes <= SMALL_BYTES) return;
+    if (this.#isFree) this.#take(bytes);
+    else await new Promise<void>((resolve) => this.#waiting.add(() => resolve(this.#take(bytes))));
+    this.#giveBack(bytes);
+  }
+
+  /** Starts the waiting commands for which there is room. */
+  wake(): void {
+    for (const start of this.#waiting) {
+      if (!this.#hasRoom) return;
+      this.#waiting.delete(start);
+      start();
+    }
+  }
+
+  get #hasRoom(): boolean {
+    const { usedBytes, limitBytes } = this.#replies;
+    return (this.#largeCount === 0 || usedBytes < limitBytes) && !this.#output.isExhausted;
+  }
+
+  get #isFree(): boolean {
+    return this.#waiting.size === 0 && this.#hasRoom;
+  }
+
+  #estimate({ cost: { bytesPerWord }, words }: Reservation): number {
+    return Math.min(Math.ceil((bytesPerWord ?? 0) * words), this.#replies.limitBytes);
+  }
+
+  #take(bytes: number): void {
+    this.#replies.usedBytes += bytes;
+    if (bytes > SMALL_BYTES) this.#largeCount++;
+  }
+
+  /** A large reservation lasts until the event loop has polled, so that the other clients are served in between. */
+  #giveBack(bytes: number): void {
+    if (bytes <= SMALL_BYTES) return void (this.#replies.usedBytes -= bytes);
+    setImmediate(() => {
+      this.#replies.usedBytes -= bytes;
+      this.#largeCount--;
+      this.wake();
+    });
+  }
+}
+
+/** The accounting of this thread. */
+export const replyMemory: ReplyMemory = new ReplyMemory(
+  threadMemory.accounts.redis_replies,
+  threadMemory.accounts.responses,
+);

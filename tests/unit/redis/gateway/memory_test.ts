@@ -1,0 +1,181 @@
+// The memory budget of Redis connections, through real sockets: every test fails if the accounting is unplugged.
+
+import assert from "node:assert/strict";
+import { utf8 } from "../../../../src/base/bytes.ts";
+import { threadMemory } from "../../../../src/base/memory_budget.ts";
+import { commandMemory, OVERDRAFT_MS } from "../../../../src/redis/gateway/command_memory.ts";
+import { RedisPort } from "../../../../src/redis/gateway/listener.ts";
+import { rpcContext } from "../../../../src/rpc/options.ts";
+import { waitFor } from "../../../support/wait.ts";
+import { MapHost } from "./map_keyspace.ts";
+import { RawClient } from "./raw_client.ts";
+
+const KIB = 1024;
+const SHARE_BYTES = 256 * KIB;
+const { redis_commands: commands, redis_replies: replies, responses, redis_scripts: scripts } =
+  threadMemory.accounts;
+
+interface Gateway {
+  readonly host: MapHost;
+  readonly port: RedisPort;
+  connect(count: number): Promise<RawClient[]>;
+}
+
+/** Runs a test against a port with small shares, and checks that closed connections leave nothing charged. */
+async function withSmallShares(test: (gateway: Gateway) => Promise<void>): Promise<void> {
+  for (const account of [commands, replies, responses, scripts]) account.limitBytes = SHARE_BYTES;
+  const host = new MapHost();
+  const port = new RedisPort(
+    host,
+    rpcContext({ identity: { cluster: "", node: "", role: "redis" } }),
+  );
+  const address = await port.listen("127.0.0.1:0");
+  const clients: RawClient[] = [];
+  const connect = async (count: number) => {
+    for (let i = 0; i < count; i++) clients.push(await RawClient.connect(address));
+    return clients.slice(-count);
+  };
+  try {
+    await test({ host, port, connect });
+  } finally {
+    for (const client of clients) client[Symbol.dispose]();
+    await port.close(0);
+    threadMemory.configure(threadMemory.plan);
+  }
+  await waitFor("the accounts to be empty", () => commands.usedBytes + replies.usedBytes === 0);
+}
+
+/** Delays the table's commands of one name, and records how many of them ran at the same time. */
+function delay(host: MapHost, name: string) {
+  const table = host.anyone!.database(0)!;
+  const run = table.run.bind(table);
+  const seen = { running: 0, most: 0, gate: Promise.resolve() };
+  table.run = async (key, calls, watched) => {
+    if (calls[0]!.name !== name) return await run(key, calls, watched);
+    seen.most = Math.max(seen.most, ++seen.running);
+    await seen.gate;
+    await new Promise((resolve) => setTimeout(resolve, 2));
+    seen.running--;
+    return await run(key, calls, watched);
+  };
+  return seen;
+}
+
+Deno.test("large commands wait for memory and all complete, while a small client is served", () =>
+  withSmallShares(async ({ host, connect }) => {
+    const appends = delay(host, "append");
+    const gate = Promise.withResolvers<void>();
+    const [small, ...writers] = await connect(21);
+    await small!.say("APPEND k v");
+    appends.gate = gate.promise;
+    const written = writers.map((one, i) => one.say(`APPEND k${i} ${"v".repeat(100 * KIB)}`));
+    await waitFor("the first writes", () => appends.running >= 2);
+    for (let i = 0; i < 20; i++) assert.equal(await small!.say("STRLEN k"), ":1");
+    gate.resolve();
+    assert.deepEqual(await Promise.all(written), writers.map(() => `:${100 * KIB}`));
+    assert.ok(appends.most <= 5, `${appends.most} writes ran at the same time`);
+  }));
+
+Deno.test("transactions that together exceed the share all commit", () =>
+  withSmallShares(async ({ connect }) => {
+    const value = "v".repeat(20 * KIB);
+    let most = 0;
+    await Promise.all((await connect(10)).map(async (client, i) => {
+      await client.say("MULTI");
+      for (let j = 0; j < 10; j++) {
+        assert.equal(await client.say(`SET {${i}}${j} ${value}`), "+QUEUED");
+        most = Math.max(most, commands.usedBytes);
+      }
+      assert.equal(await client.say("EXEC"), `*10${" +OK".repeat(10)}`);
+    }));
+    assert.ok(most > SHARE_BYTES / 2 && most < 4 * SHARE_BYTES, `${most} bytes were held`);
+  }));
+
+Deno.test("an idle transaction that keeps other clients waiting is discarded with an error", () =>
+  withSmallShares(async ({ connect }) => {
+    const [idle, other] = await connect(2);
+    await idle!.say("MULTI");
+    await idle!.say(`SET idle ${"v".repeat(2 * SHARE_BYTES)}`);
+    let reply: string | undefined;
+    void other!.say(`SET other ${"v".repeat(100 * KIB)}`).then((text) => reply = text);
+    let now = performance.now();
+    await waitFor("the other client's reply", () => {
+      commandMemory.tick(now += OVERDRAFT_MS);
+      return reply !== undefined;
+    });
+    assert.equal(reply, "+OK");
+    assert.match(await idle!.say("EXEC"), /^-EXECABORT .*short of memory/);
+    assert.equal(await idle!.say("EXISTS idle other"), ":1");
+  }));
+
+Deno.test("large replies are gathered a few at a time, and small ones do not wait for them", () =>
+  withSmallShares(async ({ host, connect }) => {
+    const [small, ...readers] = await connect(31);
+    await small!.say(`HSET large f ${"v".repeat(50 * KIB)}`);
+    // Earlier small replies to the same command must not let the burst through.
+    for (let i = 0; i < 20; i++) await small!.say("HVALS missing");
+    const reads = delay(host, "hvals");
+    const gate = Promise.withResolvers<void>();
+    reads.gate = gate.promise;
+    const read = readers.map((one) => one.say("HVALS large"));
+    await waitFor("the first read", () => reads.running > 0);
+    assert.equal(await small!.say("HLEN large"), ":1");
+    gate.resolve();
+    for (const reply of await Promise.all(read)) assert.ok(reply.length > 50 * KIB);
+    assert.ok(reads.most <= 10, `${reads.most} reads ran at the same time`);
+  }));
+
+Deno.test("clients that block on one stream share a request, and each gets the entry", () =>
+  withSmallShares(async ({ host, connect }) => {
+    const [writer, ...readers] = await connect(41);
+    const table = host.anyone!.database(0)!;
+    const waitForKey = table.waitFor.bind(table);
+    let [running, most] = [0, 0];
+    table.waitFor = (...args) => {
+      most = Math.max(most, ++running);
+      return waitForKey(...args).finally(() => running--);
+    };
+    const read = readers.map((one) => one.say("XREAD BLOCK 0 STREAMS s 0"));
+    await waitFor("the clients to block", () => host.arrivals.size === 40 && running > 0);
+    await writer!.say(`XADD s 1-1 f ${"v".repeat(50 * KIB)}`);
+    for (const reply of await Promise.all(read)) assert.match(reply, / 1-1 .* f \$51200 v+$/);
+    assert.ok(most <= 2, `${most} requests waited at the same time`);
+  }));
+
+Deno.test("subscribers that do not read are disconnected, and one that reads gets every message", () =>
+  withSmallShares(async ({ port, connect }) => {
+    const [publisher, reader, ...stalled] = await connect(6);
+    for (const one of [reader!, ...stalled]) await one.say("SUBSCRIBE news");
+    let most = 0;
+    // This is less than the limit of one connection, and more than the kernel's buffers take.
+    for (let i = 0; i < 120; i++) {
+      await publisher!.say(`PUBLISH news ${i}-${"v".repeat(100 * KIB)}`);
+      assert.ok((await reader!.hear()).includes(` ${i}-v`));
+      most = Math.max(most, responses.usedBytes);
+    }
+    await waitFor("the stalled subscribers to be closed", () => port.size === 2);
+    assert.ok(most < 8 * SHARE_BYTES, `${most} bytes were unsent`);
+  }));
+
+Deno.test("a script that accumulates too much memory is aborted, and garbage does not count", () =>
+  withSmallShares(async ({ host }) => {
+    const run = async (body: string) => {
+      const text = `local t, v = {}, string.rep('v', 10000) for i = 1, 100 do ${body} end return 1`;
+      const call = { name: "eval", args: [utf8(text), utf8("0")] };
+      const [reply] = (await host.anyone!.database(0)!.run(utf8(""), [call]))!;
+      return reply!.kind === "error" ? reply!.text.slice(0, 3) : reply!.kind;
+    };
+    for (
+      const body of [
+        "t[i] = i .. v",
+        "table.insert(t, i .. v)",
+        "t = { t, i .. v }",
+        "t[i .. v] = 1",
+      ]
+    ) {
+      assert.equal(await run(body), "OOM", body);
+    }
+    for (const body of ["t[i] = v", "t.last = i .. v", "local copy = i .. v"]) {
+      assert.equal(await run(body), "integer", body);
+    }
+  }));
