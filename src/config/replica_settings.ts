@@ -56,7 +56,7 @@ export const REPLICA_SERVER = group("Replica server", ["replica"], {
     min: "0B",
     max: "64TiB",
     doc: "Free space on a data or log disk below which writes are rejected; capped at 5% of " +
-      "the disk size. Reads are still served",
+      "the disk size, or up to 25% if a replica is that large. Reads and deletes are still served",
   }),
   logDir: path({
     default: "",
@@ -288,7 +288,14 @@ export const LOGS = group("Write-ahead logs", ["replica"], {
     default: "64MiB",
     min: "0B",
     max: "64GiB",
-    doc: "Amount of private log that each replica retains for learners, beyond what recovery needs",
+    doc: "Maximum amount of private log that one replica retains for learners, beyond what " +
+      "recovery needs; retention-bytes limits the sum",
+  }),
+  privateLogReserveAgeMs: duration({
+    default: "5m",
+    min: "1s",
+    max: "3650d",
+    doc: "Age beyond which a replica retains no more of that log than the size of its data",
   }),
 });
 

@@ -7,6 +7,9 @@ import type { Decree } from "../base/ids.ts";
 /** The part of `retention-bytes` that log reserves may use. The rest is for the directories of removed replicas. */
 export const LOG_SHARE = 1 / 8;
 
+/** A server with less data than this may still keep this much log, so that a short outage needs no snapshots. */
+export const SMALL_SERVER_BYTES = 256 * 1024 * 1024;
+
 /** Ages are known to within this fraction of the retention time. */
 const MARKS = 32;
 

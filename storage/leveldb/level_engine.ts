@@ -24,6 +24,7 @@ import { threadScheduler } from "../../src/runtime/scheduler.ts";
 import { ClosedLevel } from "./closed_level.ts";
 import { ColdReads } from "./cold_reads.ts";
 import { ExternalMemory } from "../../src/runtime/external_memory.ts";
+import { removeLeftovers } from "./leftovers.ts";
 import { engineError, openError } from "./level_errors.ts";
 import { forgetNotes, logFilesOf, manifestBytes, whyLogStayed, writeError } from "./level_files.ts";
 import { ClassicLevel } from "./addon/level_library.ts";
@@ -143,7 +144,10 @@ async function openDb(dir: string, options: LevelOptions): Promise<Db> {
     createIfMissing: options.createIfMissing ?? true,
   });
   try {
-    await db.open();
+    await db.open().catch((error) => {
+      if (openError(dir, error).kind === "noSpace" && removeLeftovers(dir)) return db.open();
+      throw error;
+    });
   } catch (error) {
     throw openError(dir, error);
   }

@@ -16,10 +16,15 @@ import type { LogRecord } from "../wal/log.ts";
 import type { OlderLog } from "../wal/older_log.ts";
 import type { GivenUp, KeptLog } from "./kept_log.ts";
 
-/** Segments are not kept as a reserve if they end before `from`, or do not fit into `bytesMax`. */
-export interface ReserveLimits {
+/** The newest segments that fit into `bytesMax` and do not end before `from`. */
+interface LogWindow {
   readonly from: Decree;
   readonly bytesMax: number;
+}
+
+/** The log reserve is this window, or `older` if that is larger. */
+export interface ReserveLimits extends LogWindow {
+  readonly older?: LogWindow;
 }
 
 /** Makes a store retain as much log as the table setting `changes.keep` specifies. */
@@ -55,6 +60,8 @@ export interface ReplicaStore {
   readonly older: OlderLog;
   /** Its disk is about to refuse writes: no log is kept for others. */
   readonly isScarce: boolean;
+  /** Sets space aside on a full disk for a checkpoint. @returns False if there is not enough */
+  reserveSpace?(bytes: number): boolean;
   /**
    * A follower wants the private log from a decree on, beyond what recovery and learners need; Infinity = not any more. It is
    * kept until it is too large: then the oldest goes, although it is wanted.

@@ -65,6 +65,8 @@ export interface StoredReplicaOptions {
   readonly keptLogBytesMax?: number;
   /** The disk of a path is about to refuse writes: no log is kept for others any more. @default Never */
   readonly isScarce?: (path: string) => boolean;
+  /** See {@link ReplicaStore.reserveSpace}. @default There is none */
+  readonly reserveSpace?: (path: string, bytes: number) => boolean;
   /** Leaves the disk to others for a moment. @default it is not left */
   readonly rest?: () => Promise<void>;
   /** Needed where recovery keeps only `keptBytesMax` bytes of the log in memory. @default It keeps all */
@@ -104,6 +106,8 @@ export const DOUBTED = "doubted";
 
 /** A checkpoint ends a log segment of this size, so that retention can delete it although no more is written. */
 const SEAL_BYTES = 1024 * 1024;
+/** Between checkpoints, a segment never ends early below this size. */
+const SMALL_SEGMENT_BYTES = 4 * 1024 * 1024;
 
 /** Moves saved holds to their current positions. Only a checkpoint adds or removes one, because the core tracks that. */
 function advanceHolds(saved: readonly LogHold[], current: readonly LogHold[]): LogHold[] {
@@ -241,9 +245,19 @@ export class StoredReplica implements ReplicaStore {
     else this.#wanted.set(who, { from, bytesMax });
   }
 
+  reserveSpace(bytes: number): boolean {
+    return this.#options.reserveSpace?.(this.#dir.path, bytes) === true;
+  }
+
   limitReserve(limits: ReserveLimits): number {
     this.#reserve = limits;
-    return this.#log.bytes - this.#log.recentBytes(limits.from, limits.bytesMax);
+    return this.#log.bytes - this.#reserveBytes(this.#log);
+  }
+
+  #reserveBytes(log: PrivateLog): number {
+    const { from, bytesMax, older } = this.#reserve;
+    const olderBytes = older === undefined ? 0 : log.recentBytes(older.from, older.bytesMax);
+    return Math.max(log.recentBytes(from, bytesMax), olderBytes);
   }
 
   trimLog(ballot: Ballot, holdsNow: () => readonly LogHold[]): Promise<void> {
@@ -289,7 +303,9 @@ export class StoredReplica implements ReplicaStore {
 
   async syncLog(bytesMin = 0): Promise<void> {
     const { lastSequence, syncedSequence, unsyncedBytes } = this.#log;
-    if (lastSequence > syncedSequence && unsyncedBytes >= bytesMin) await this.#log.sync();
+    if (lastSequence <= syncedSequence || unsyncedBytes < bytesMin) return;
+    // The reserve consists of whole segments, so a small one needs small segments.
+    await this.#log.sync(Math.max(SMALL_SEGMENT_BYTES, this.#reserve.bytesMax / 2));
   }
 
   covered(generation: number): number {
@@ -380,7 +396,7 @@ export class StoredReplica implements ReplicaStore {
       const others = Math.max(0, ...behind.slice(0, step).map(({ bytesMax }) => bytesMax));
       // First, or there would be a hole before the log. Learners do not need it.
       await older.collect(upTo, others - log.bytes);
-      const recent = log.recentBytes(this.#reserve.from, this.#reserve.bytesMax);
+      const recent = this.#reserveBytes(log);
       await log.collect(
         upTo,
         Math.max(Math.min(this.#options.privateReserveBytes, recent), others),

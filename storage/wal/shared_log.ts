@@ -21,6 +21,8 @@ import type { LogDamage, LogRecord, SharedLog } from "./log.ts";
 
 /** Default of {@link SharedLogOptions.segmentBytes}. */
 const SHARED_SEGMENT_BYTES = 64 * 1024 * 1024;
+/** The segment size on a nearly full disk, because the current segment cannot be deleted. */
+const SCARCE_SEGMENT_BYTES = 2 * 1024 * 1024;
 
 export interface SharedLogOptions {
   readonly files: Files;
@@ -34,6 +36,8 @@ export interface SharedLogOptions {
   readonly fsync: "group" | "none";
   /** A segment that has reached this size is followed by a new one. @default 64 MiB */
   readonly segmentBytes?: number;
+  /** Whether the disk is nearly full. @default Never */
+  readonly isScarce?: (() => boolean) | undefined;
   /**
    * Shards of this process; recovery uses it to skip logs that cannot concern a shard. @default 1
    */
@@ -129,6 +133,7 @@ class GroupLog implements SharedLog {
   readonly #shardCount: number;
   readonly #fsync: boolean;
   readonly #segmentBytes: number;
+  readonly #isScarce: (() => boolean) | undefined;
   readonly #groups: GroupObserver | undefined;
   readonly #pause: (ms: number) => Promise<void>;
   readonly #sync: GroupSync;
@@ -173,6 +178,7 @@ class GroupLog implements SharedLog {
     this.#fsync = options.fsync === "group";
     this.#segmentBytes = options.segmentBytes ?? SHARED_SEGMENT_BYTES;
     this.#extent = new Extent(this.#segmentBytes);
+    this.#isScarce = options.isScarce;
     this.#groups = options.groups;
     this.#pause = options.pause ?? ((ms) => new Promise((resolve) => setTimeout(resolve, ms)));
     this.#old = contents.segments.map(({ path, bytes }) => ({
@@ -249,7 +255,8 @@ class GroupLog implements SharedLog {
     segment.size += bytes;
     this.#end += bytes;
     this.#queue.clear();
-    const full = segment.size >= this.#segmentBytes;
+    const full = segment.size >= this.#segmentBytes ||
+      (segment.size >= SCARCE_SEGMENT_BYTES && this.#isScarce?.() === true);
     // Decided before the first wait: what is appended from here on is queued for the next segment,
     // and must not be counted to this one, or the next table would promise records that are not
     // written yet.

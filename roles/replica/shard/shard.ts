@@ -45,7 +45,9 @@ import { RunningServices, type ShardDisks, type ShardHost } from "../service.ts"
 import { SERVICES } from "../services.ts";
 import { longTurns } from "../../../src/observe/long_turns.ts";
 import { RequestTraces } from "../requests/request_traces.ts";
-import { DiskRoom } from "../services/maintenance/disk_room.ts";
+import { bytesToReopen } from "../../../storage/leveldb/leftovers.ts";
+import { BallastFile } from "../../../storage/fs/ballast.ts";
+import { DiskRoom, roomForRetry } from "../services/maintenance/disk_room.ts";
 import { ReplicaPlaces } from "../../../storage/replicas/replica_places.ts";
 import type { EngineState } from "../../../storage/replicas/stored_replica.ts";
 import { StoredReplicas } from "../../../storage/replicas/stored_replicas.ts";
@@ -150,7 +152,15 @@ export class Shard implements ShardLink {
     this.#book = new AccessBook(clusterSecret);
     this.#tls = tls === undefined ? undefined : new TlsBook(tls);
     const { dataDirReserveBytes: reserveBytes, writeStopFreeBytes: stopBytes } = replicaServer;
-    this.#room = new DiskRoom({ ...plan.storage, stopBytes, clock });
+    this.#room = new DiskRoom({
+      ...{ ...plan.storage, stopBytes, clock },
+      ballastIn: (path) => new BallastFile(path),
+      largestReplicaBytes: () => {
+        const drivers = [...this.#running?.inbox.drivers.values() ?? []];
+        return drivers.reduce((largest, { bytes }) => Math.max(largest, bytes), 0);
+      },
+      growsBallast: plan.shard === 0,
+    });
     this.#places = new ReplicaPlaces({ files, dirs: plan.storage.dataDirs, reserveBytes });
     this.#stores = new StoredReplicas({
       files,
@@ -172,6 +182,7 @@ export class Shard implements ShardLink {
       privateReserveBytes: logs.privateLogReserveBytes,
       keptLogBytesMax: backupSource.backupLogBytesMax,
       isScarce: (path) => this.#room.of(path).isScarce,
+      reserveSpace: (path, bytes) => this.#room.of(path).reserve(bytes),
       streamedReplay: { ...plan.settings.replication, keptBytesMax: keptLogBytes() },
       rest: () => sleep(REST_MS),
     }, () => clock.now().wall);
@@ -206,7 +217,8 @@ export class Shard implements ShardLink {
     });
     const written = (rows: number, ms: number): void => this.#metrics?.applied(rows, ms);
     const memory = threadMemory.accounts.write_behind;
-    return new WriteBehindEngine(engine, { written, batchMs, room, memory });
+    const retryRoom = roomForRetry(room, () => bytesToReopen(dir), this.#around.clock);
+    return new WriteBehindEngine(engine, { written, batchMs, room: retryRoom, memory });
   }
 
   /** The number of replicas that are stored, or were found at the start. */
@@ -226,6 +238,7 @@ export class Shard implements ShardLink {
 
   async recover(): Promise<void> {
     const { settings: { logs }, shard, shardCount, storage } = this.#plan;
+    const logRoom = this.#room.of(storage.logDir);
     const { files, logger } = this.#around;
     const { sharedLog, replicas, condemned, kept, damage } = await recoverShard({
       files,
@@ -235,6 +248,7 @@ export class Shard implements ShardLink {
       incarnation: storage.incarnation,
       fsync: logs.fsync,
       sharedSegmentBytes: logs.sharedLogSegmentBytes,
+      isScarce: () => logRoom.isScarce,
       privateSegmentBytes: logs.privateLogSegmentBytes,
       inlineSyncMsMax: INLINE_SYNC_MS_MAX,
       keptBytesMax: keptLogBytes(),

@@ -10,21 +10,26 @@ import type { PartitionId } from "../../../../src/base/ids.ts";
 import type { Settings } from "../../../../src/config/settings.ts";
 import { LOG_SHARE } from "../../../../src/space/log_reserve.ts";
 import type { Logger } from "../../../../src/observe/logger.ts";
+import { type DiskSpace, diskSpaceOf } from "../../../../storage/fs/disk_space.ts";
 import { type AsideDir, listAside } from "../../../../storage/replicas/replica_dir.ts";
+import { mayBeScarce } from "./disk_room.ts";
 
 /** How long they are kept, ms, and how many bytes of garbage. */
 export interface AsideSettings {
   readonly garbageKeepMs: number;
   readonly garbageKeepBytes: number;
   readonly damagedKeepMs: number;
+  /** `write-stop-free-bytes`: a disk that is nearly full keeps no garbage. @default No disk is */
+  readonly stopBytes?: number;
 }
 
 /** The limits that follow from a server's settings. */
-export function asideSettingsOf({ aside, retention }: Settings): AsideSettings {
+export function asideSettingsOf({ aside, retention, replicaServer }: Settings): AsideSettings {
   return {
     garbageKeepMs: aside.garbageKeepMs === "auto" ? retention.retentionMs : aside.garbageKeepMs,
     garbageKeepBytes: (1 - LOG_SHARE) * retention.retentionBytes,
     damagedKeepMs: aside.damagedKeepMs,
+    stopBytes: replicaServer.writeStopFreeBytes,
   };
 }
 
@@ -37,6 +42,8 @@ export interface AsideCleanerOptions {
   /** Unix ms. */
   readonly wall: () => number;
   readonly logger: Logger;
+  /** @default The disk of this machine */
+  readonly space?: (path: string) => DiskSpace;
   /** Those of some partitions that have no primary. @throws If meta cannot be asked */
   readonly leaderless: (partitions: readonly PartitionId[]) => Promise<ReadonlySet<PartitionId>>;
 }
@@ -48,6 +55,8 @@ const SIZE_STEPS = 128;
 const STEP_PAUSE_MS = 50;
 const CHECK_MS = 600_000;
 const FIRST_CHECK_MS = 60_000;
+/** The interval of checks while a disk is nearly full, and of looks at the free space otherwise. */
+const SCARCE_CHECK_MS = 2000;
 /** Garbage stays this long whatever its size, so that an operator can undo a mistake. */
 const GARBAGE_MS_MIN = 3_600_000;
 
@@ -56,12 +65,14 @@ const GARBAGE_MS_MIN = 3_600_000;
  * ever, and so does everything of a partition that no other server has: its log is kept.
  *
  * @param sizes Bytes of garbage directories by path.
+ * @param scarceDirs Data directories that are nearly full, and keep no garbage.
  */
 export function expiredAside(
   found: readonly AsideDir[],
   { garbageKeepMs, garbageKeepBytes, damagedKeepMs }: AsideSettings,
   wall: number,
   sizes: ReadonlyMap<string, number> = new Map(),
+  scarceDirs: readonly string[] = [],
 ): AsideDir[] {
   const needed = new Set(
     found.filter(({ reason }) => reason === "kept").map(({ partition }) => partition),
@@ -74,6 +85,7 @@ export function expiredAside(
   return found.filter((dir) => {
     const { partition, reason, timestamp } = dir;
     if (needed.has(partition)) return false;
+    if (reason === "gar" && scarceDirs.some((path) => dir.path.startsWith(`${path}/`))) return true;
     if (excess.has(dir) && wall - timestamp * 1000 >= GARBAGE_MS_MIN) return true;
     const isDamaged = reason === "err" || reason === "log";
     const keepMs = reason === "gar" ? garbageKeepMs : isDamaged ? damagedKeepMs : Infinity;
@@ -104,11 +116,20 @@ export class AsideCleaner {
     clearTimeout(this.#timer);
   }
 
+  /** Takes the next step after `ms`, or sooner if a disk becomes nearly full. */
   #later(ms: number): void {
+    const waitMs = Math.min(ms, SCARCE_CHECK_MS);
     this.#timer = setTimeout(async () => {
-      const next = await this.step();
+      const isDue = waitMs === ms || this.#scarceDirs().length > 0;
+      const next = isDue ? await this.step() : ms - waitMs;
       if (!this.#isStopped) this.#later(next);
-    }, ms);
+    }, waitMs);
+  }
+
+  #scarceDirs(): string[] {
+    const { dataDirs, settings, space = diskSpaceOf } = this.#options;
+    const { stopBytes = 0 } = settings();
+    return dataDirs().filter((path) => mayBeScarce(space(path), stopBytes));
   }
 
   /** Looks for directories, or removes some files of one. @returns Ms until the next step. */
@@ -143,7 +164,7 @@ export class AsideCleaner {
         if (reason === "gar") sizes.set(path, this.#sizes.get(path) ?? await sizeOf(files, path));
       }
       this.#sizes = sizes;
-      const over = expiredAside(found, settings(), wall(), sizes);
+      const over = expiredAside(found, settings(), wall(), sizes, this.#scarceDirs());
       if (over.length === 0) return;
       const needed = await leaderless([...new Set(over.map(({ partition }) => partition))]);
       this.#doomed.push(...over.filter(({ partition }) => !needed.has(partition)));

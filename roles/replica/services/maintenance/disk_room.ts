@@ -8,6 +8,7 @@ import type { PartitionId } from "../../../../src/base/ids.ts";
 import type { Logger } from "../../../../src/observe/logger.ts";
 import type { ReplicaEvent } from "../../../../src/replication/io.ts";
 import type { DataDir } from "../../../../storage/replicas/data_dir.ts";
+import type { Ballast } from "../../../../storage/fs/ballast.ts";
 import { deviceOf, type DiskSpace, diskSpaceOf } from "../../../../storage/fs/disk_space.ts";
 
 /** What a room is made from. */
@@ -15,13 +16,19 @@ export interface DiskRoomOptions {
   readonly dataDirs: readonly DataDir[];
   /** Where the shared logs are. */
   readonly logDir: string;
-  /** A disk with less free space is full; never more than a twentieth of the disk. */
+  /** A disk with less free space is full. A small disk needs less: see {@link boundOf}. */
   readonly stopBytes: number;
+  /** The size of the largest replica, which a compaction may have to write again. @default 0 */
+  readonly largestReplicaBytes?: () => number;
   readonly clock: Clock;
   /** Looks at the disk of a path. @default The disk of this machine */
   readonly space?: (path: string) => DiskSpace;
   /** What paths on one disk have in common: it is looked at once. @default The device, as this machine says */
   readonly device?: (path: string) => number | string;
+  /** The ballast in a data directory. Only the first directory on each disk has one. @default None has */
+  readonly ballastIn?: (path: string) => Ballast;
+  /** Whether this shard creates the ballast. Every shard releases it. @default false */
+  readonly growsBallast?: boolean;
 }
 
 /** Distance of two looks, ms; a look takes 3 us per disk, and 80 in a process that is idle otherwise. */
@@ -33,6 +40,35 @@ const RESUME = 1.25;
 const RESUME_BYTES_MIN = 16 * 1024 * 1024;
 /** Below so many times the bound the log that others want is given back, before writes would be refused for it. */
 const SCARCE = 3;
+/** Below this part of the space at which writes resume, deletes are refused too. */
+const EXHAUSTED = 1 / 4;
+/** A ballast is as large as the bound, up to this size, which is enough for any automatic compaction. */
+const BALLAST_BYTES_MAX = 160 * 1024 * 1024;
+/** It is created only on a disk with less than this multiple of its size free, because writing it takes time. */
+const BALLAST_RANGE = 20;
+/** This part of it stays on a full disk, so that a database can reopen after a compaction has run out of space. */
+const BALLAST_REST = 1 / 8;
+/** Servers that share a disk would otherwise take turns releasing and recreating theirs. */
+const BALLAST_PAUSE_MS = 30_000;
+
+/** The free space below which a disk is full: 5% of a small disk, or up to 25% if a compaction can need that. */
+function boundOf(stopBytes: number, totalBytes: number, replicaBytes = 0): number {
+  return Math.min(stopBytes, Math.max(totalBytes / 20, Math.min(replicaBytes, totalBytes / 4)));
+}
+
+/** Whether a disk may be full or nearly so, for code that knows neither its replicas nor its ballast. */
+export function mayBeScarce({ totalBytes, freeBytes }: DiskSpace, stopBytes: number): boolean {
+  const largest = boundOf(stopBytes, totalBytes, Infinity);
+  return totalBytes > 0 && freeBytes < largest + (SCARCE - 1) * boundOf(stopBytes, totalBytes);
+}
+
+/** One look at a disk. */
+interface Look extends DiskSpace {
+  /** The size that its ballast should have; 0 = it needs none. */
+  readonly ballastBytes: number;
+  /** What would be free if the ballast had that size. Releasing the ballast therefore admits no writes. */
+  readonly spareBytes: number;
+}
 
 interface Place {
   readonly path: string;
@@ -40,6 +76,12 @@ interface Place {
   readonly device: number | string;
   full: boolean;
   isScarce: boolean;
+  /** Not even deletes fit. */
+  isExhausted: boolean;
+  /** At the last look, less what was reserved since. */
+  freeBytes: number;
+  /** When it was last full, monotonic ms. */
+  fullAt: number;
   /** Monotonic ms. */
   refusedAt: number;
   /** Why it was full last. */
@@ -52,6 +94,7 @@ export class DiskRoom {
   readonly #space: (path: string) => DiskSpace;
   readonly #dirs = new Map<string, Place>();
   readonly #log: Place;
+  readonly #ballasts = new Map<Place["device"], Ballast>();
   #lookedAt = -Infinity;
   #isNews = false;
 
@@ -64,17 +107,28 @@ export class DiskRoom {
 
   #place(path: string): Place {
     const device = (this.#options.device ?? deviceOf)(path);
-    return { path, device, full: false, isScarce: false, refusedAt: -Infinity, reason: "" };
+    return {
+      ...{ path, device, full: false, isScarce: false, isExhausted: false, freeBytes: Infinity },
+      ...{ fullAt: -Infinity, refusedAt: -Infinity, reason: "" },
+    };
   }
 
   /** Looks after one more data directory. */
   add({ tag, path }: DataDir): void {
-    this.#dirs.set(tag, this.#place(path));
+    const place = this.#place(path);
+    this.#dirs.set(tag, place);
+    const ballast = this.#ballasts.get(place.device) ?? this.#options.ballastIn?.(path);
+    if (ballast !== undefined) this.#ballasts.set(place.device, ballast);
   }
 
   /** Whether a replica in this directory can take no writes: its own disk is full, or that of the log. */
   isFull(tag: string): boolean {
     return this.#log.full || this.#dirs.get(tag)?.full === true;
+  }
+
+  /** Whether it cannot take deletes either. */
+  isExhausted(tag: string): boolean {
+    return this.#log.isExhausted || this.#dirs.get(tag)?.isExhausted === true;
   }
 
   /** Paths whose disks are full. */
@@ -92,6 +146,8 @@ export class DiskRoom {
     readonly isFull: boolean;
     /** It will be, if nothing is given back. */
     readonly isScarce: boolean;
+    /** Sets bytes aside until the next look, for work that frees space. @returns False if they do not fit */
+    reserve(bytes: number): boolean;
     refused(error: unknown): void;
   } {
     const [tag, place] = [...this.#dirs].find(([, { path: dir }]) => path.startsWith(`${dir}/`)) ??
@@ -103,6 +159,11 @@ export class DiskRoom {
       },
       get isScarce() {
         return place.full || place.isScarce;
+      },
+      reserve(bytes) {
+        if (bytes > place.freeBytes) return false;
+        place.freeBytes -= bytes;
+        return true;
       },
       refused: (error) => this.refused(tag, error),
     };
@@ -118,7 +179,8 @@ export class DiskRoom {
     if (place === undefined) return;
     place.refusedAt = this.#options.clock.now().mono;
     place.reason = String(error);
-    this.#set(place, true);
+    place.freeBytes = 0;
+    this.#set(place, true, true);
   }
 
   /** Looks at the disks, now and then. @returns Whether something has changed since it was last asked. */
@@ -126,43 +188,101 @@ export class DiskRoom {
     const now = this.#options.clock.now().mono;
     if (now - this.#lookedAt >= LOOK_MS) {
       this.#lookedAt = now;
-      const seen = new Map<Place["device"], DiskSpace>();
-      for (const place of [...this.#dirs.values(), this.#log]) this.#look(place, now, seen);
+      const seen = new Map<Place["device"], Look>();
+      for (const place of [...this.#dirs.values(), this.#log]) {
+        const isFirst = !seen.has(place.device);
+        if (isFirst) seen.set(place.device, this.#measure(place));
+        this.#judge(place, seen.get(place.device)!, now);
+        if (isFirst) this.#adjustBallast(place, seen.get(place.device)!, now);
+      }
     }
     const isNews = this.#isNews;
     this.#isNews = false;
     return isNews;
   }
 
-  #look(place: Place, now: number, seen: Map<Place["device"], DiskSpace>): void {
+  #measure({ path, device }: Place): Look {
+    const space = this.#space(path);
+    const ballast = this.#ballasts.get(device);
+    const size = Math.min(boundOf(this.#options.stopBytes, space.totalBytes), BALLAST_BYTES_MAX);
+    if (ballast === undefined || space.freeBytes >= BALLAST_RANGE * size) {
+      return { ...space, ballastBytes: 0, spareBytes: space.freeBytes };
+    }
+    return { ...space, ballastBytes: size, spareBytes: space.freeBytes + ballast.bytes - size };
+  }
+
+  #judge(place: Place, { totalBytes, freeBytes, spareBytes }: Look, now: number): void {
     if (now - place.refusedAt < REFUSED_MS) return;
-    const space = seen.get(place.device) ?? this.#space(place.path);
-    seen.set(place.device, space);
-    const { totalBytes, freeBytes } = space;
+    place.freeBytes = totalBytes === 0 ? Infinity : freeBytes;
     // Nothing is known: a write will tell.
-    if (totalBytes === 0) return this.#set(place, false);
-    const bound = Math.min(this.#options.stopBytes, totalBytes / 20);
+    if (totalBytes === 0) return this.#set(place, false, false);
+    const { stopBytes, largestReplicaBytes } = this.#options;
+    const bound = boundOf(stopBytes, totalBytes);
     const resume = Math.max(bound * RESUME, Math.min(RESUME_BYTES_MIN, totalBytes / 20));
+    const forCompaction = bound === stopBytes
+      ? 0
+      : boundOf(stopBytes, totalBytes, largestReplicaBytes?.()) - bound;
     place.reason = "the disk is nearly full";
-    place.isScarce = freeBytes < SCARCE * bound;
-    this.#set(place, freeBytes < (place.full ? resume : bound));
+    place.isScarce = spareBytes - forCompaction < SCARCE * bound;
+    const full = spareBytes - forCompaction < (place.full ? resume : bound);
+    this.#set(place, full, full && freeBytes < EXHAUSTED * resume);
+  }
+
+  #adjustBallast(place: Place, { ballastBytes, freeBytes }: Look, now: number): void {
+    const ballast = this.#ballasts.get(place.device);
+    if (ballast === undefined || ballastBytes === 0) return;
+    if (place.full) {
+      place.fullAt = now;
+      const rest = BALLAST_REST * ballastBytes;
+      // The rest goes only if releasing the larger part was not enough.
+      const isRestNeeded = freeBytes < rest && ballast.bytes <= rest;
+      ballast.shrinkTo(isRestNeeded ? 0 : rest);
+    } else if (this.#options.growsBallast && now - place.fullAt >= BALLAST_PAUSE_MS) {
+      ballast.growTowards(ballastBytes);
+    }
   }
 
   get #full(): Place[] {
     return [...this.#dirs.values(), this.#log].filter((place) => place.full);
   }
 
-  #set(place: Place, full: boolean): void {
-    if (place.full === full) return;
+  #set(place: Place, full: boolean, isExhausted: boolean): void {
+    if (place.full === full && place.isExhausted === isExhausted) return;
     place.full = full;
+    place.isExhausted = isExhausted;
     this.#isNews = true;
   }
 }
+
+/**
+ * The room as an engine sees it whose batch was refused. A database that also refuses the retry is reopened, so on a
+ * full disk the retry waits until there is space for that.
+ */
+export function roomForRetry(
+  room: ReturnType<DiskRoom["of"]>,
+  bytesToReopen: () => number,
+  clock: Clock,
+): { readonly isFull: boolean; refused(error: unknown): void } {
+  let measuredAt = -Infinity;
+  return {
+    refused: room.refused,
+    get isFull() {
+      if (!room.isFull) return false;
+      const now = clock.now().mono;
+      if (now - measuredAt < REFUSED_MS) return true;
+      measuredAt = now;
+      return !room.reserve(bytesToReopen());
+    },
+  };
+}
+
+const OUT_OF_SPACE = "Out of disk space: writes are rejected until some is freed";
 
 /** Tells the replicas of a shard how their disks stand. */
 export class RoomTeller {
   readonly #room: DiskRoom | undefined;
   readonly #host: RoomHost;
+  #loggedPaths = "";
 
   /** @param room Absent: there is always room. */
   constructor(room: DiskRoom | undefined, host: RoomHost) {
@@ -195,11 +315,11 @@ export class RoomTeller {
     const paths = this.#room.fullPaths.join(", ");
     const reason = this.#room.fullReasons.join(", ");
     const { logger } = this.#host;
-    if (paths === "") logger.info("Disk space is available again: accepting writes");
-    else {logger.error("Out of disk space: writes are rejected until some is freed", {
-        paths,
-        reason,
-      });}
+    if (paths !== this.#loggedPaths) {
+      if (paths === "") logger.info("Disk space is available again: accepting writes");
+      else logger.error(OUT_OF_SPACE, { paths, reason });
+      this.#loggedPaths = paths;
+    }
     for (const driver of this.#host.drivers.values()) {
       driver.deliver({ kind: "disk", full: this.isFull(driver.partition) });
     }

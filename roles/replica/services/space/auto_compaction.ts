@@ -9,6 +9,8 @@ import { keyBytes, type ReplicaSpace } from "./replica_space.ts";
 /** A compaction writes its output before it deletes its input: the replica's files at most, and never more than this. */
 const WORKING_BYTES_MAX = 128 * 1024 * 1024;
 const WORKING_BYTES_MIN = 8 * 1024 * 1024;
+/** On a nearly full disk only the live rows count, with this margin, because nothing else would free the space. */
+const SCARCE_MARGIN_BYTES = 1024 * 1024;
 
 /** What the compactions of a shard work with. */
 export interface AutoCompactionOptions {
@@ -34,12 +36,18 @@ export class AutoCompaction {
   /** Queues a replica if it may have a span worth compacting. */
   consider(space: ReplicaSpace, mono: number): void {
     if (this.#isClosed || this.#waiting.has(space) || !space.deleted.isWorthPlanning(mono)) return;
-    // A database that runs out of space in a compaction refuses writes until it is reopened.
-    const { partition, bytes } = space.driver;
-    const needed = Math.min(WORKING_BYTES_MAX, WORKING_BYTES_MIN + bytes);
-    if ((this.#options.freeBytes?.(partition) ?? Infinity) < needed) return;
+    if (!this.#fits(space)) return;
     this.#waiting.set(space, mono);
     this.#running ??= this.#run().finally(() => this.#running = undefined);
+  }
+
+  /** A database that runs out of space in a compaction refuses writes until it is reopened. */
+  #fits({ driver: { partition, bytes, store }, deleted }: ReplicaSpace): boolean {
+    const output = store.isScarce
+      ? SCARCE_MARGIN_BYTES + Math.max(0, bytes - deleted.bytes)
+      : WORKING_BYTES_MIN + bytes;
+    const freeBytes = this.#options.freeBytes?.(partition) ?? Infinity;
+    return freeBytes >= Math.min(WORKING_BYTES_MAX, output);
   }
 
   /** For how long a replica has waited for its compaction to end. */
@@ -57,7 +65,7 @@ export class AutoCompaction {
     for (const space of this.#waiting.keys()) {
       if (this.#isClosed) return;
       try {
-        if (space.driver.engine === space.engine) await this.#compact(space);
+        if (space.driver.engine === space.engine && this.#fits(space)) await this.#compact(space);
       } catch (error) {
         this.#options.failed(space, error);
       }

@@ -1,9 +1,16 @@
 // Applies the server-wide limits on size and age to the log reserve of each replica. A checkpoint deletes the segments beyond
 // them; this service does it for idle replicas, which take no checkpoints. Log that recovery, a subscription, a backup or
-// another cluster needs is never affected. docs/operate/disk-space.md, "Retention".
+// another cluster needs is never affected. A nearly full disk keeps no reserve, and takes checkpoints early to free the
+// rest of the log. docs/operate/disk-space.md, "Retention".
 
 import { type Decree, formatPartition } from "../../../../src/base/ids.ts";
-import { DecreeAges, fairShare, LOG_SHARE } from "../../../../src/space/log_reserve.ts";
+import {
+  DecreeAges,
+  fairShare,
+  LOG_SHARE,
+  SMALL_SERVER_BYTES,
+} from "../../../../src/space/log_reserve.ts";
+import type { ReserveLimits } from "../../../../storage/replicas/replica_store.ts";
 import { type ShardHost, type ShardService, shareOf } from "../../service.ts";
 import { isWriteFailure, type Replica } from "../../replica.ts";
 import { reportFailure } from "../../../../src/observe/background.ts";
@@ -15,10 +22,16 @@ const TRIMS_MAX = 16;
 const EXCESS_BYTES_MIN = 1024 * 1024;
 /** Consumers may hold the excess, so a trim is not repeated sooner. */
 const TRIM_PAUSE_MS = 60_000;
+/** Checkpoints that one check starts at most on a nearly full disk. */
+const CHECKPOINTS_MAX = 4;
 const NO_LIMITS = { from: 0, bytesMax: Infinity };
+const NO_RESERVE = { from: 0, bytesMax: 0 };
 
 interface Tracked {
+  /** For `retention`. */
   readonly ages: DecreeAges;
+  /** For `private-log-reserve-age`. */
+  readonly recentAges: DecreeAges;
   committed: Decree;
   /** Monotonic ms. */
   changedAt: number;
@@ -41,38 +54,65 @@ export function startLogRetention(host: Host): ShardService {
       const now = host.clock.now().mono;
       if (now < checkAt) return;
       checkAt = now + CHECK_MS;
-      const { privateLogReserveBytes } = host.settings.logs;
-      const { retentionBytes, retentionMs } = host.settings.retention;
       const drivers = [...host.drivers.values()].filter(({ closed }) => !closed);
-      const sizes = drivers.map(({ store }) => Math.min(store.logBytes, privateLogReserveBytes));
-      const bytesMax = fairShare(sizes, shareOf(LOG_SHARE * retentionBytes, host));
+      const bytesMax = shareOfBudget(host, drivers);
+      const excessMin = Math.min(EXCESS_BYTES_MIN, host.settings.logs.privateLogSegmentBytes);
+      const pauseMs = Math.min(TRIM_PAUSE_MS, host.settings.retention.retentionMs);
+      const urgent: Replica[] = [];
       let trims = 0;
       for (const driver of drivers) {
-        const { committed } = driver.core;
-        const one = tracked.get(driver) ??
-          {
-            ages: new DecreeAges(),
-            committed,
-            changedAt: now,
-            trimmedAt: -Infinity,
-            emptyWrite: -1,
-          };
+        const { committed, durable } = driver.core;
+        const one = tracked.get(driver) ?? track(committed, now);
         tracked.set(driver, one);
         if (committed !== one.committed) [one.committed, one.changedAt] = [committed, now];
-        const from = one.ages.firstRecent(committed, now, retentionMs);
-        // A learner that finds the log gone after its snapshot has to start over.
-        const excess = driver.store.limitReserve(
-          driver.core.hasLearners ? NO_LIMITS : { from, bytesMax },
-        );
-        const isIdle = driver.core.durable === committed && one.changedAt < now;
-        const isDue =
-          excess >= Math.min(EXCESS_BYTES_MIN, host.settings.logs.privateLogSegmentBytes) &&
-          isIdle &&
-          now - one.trimmedAt >= Math.min(TRIM_PAUSE_MS, retentionMs);
+        const excess = driver.store.limitReserve(limitsOf(host, driver, one, bytesMax, now));
+        if (excess < excessMin) continue;
+        const { isScarce } = driver.store;
+        if (isScarce && durable < committed) urgent.push(driver);
+        const isIdle = durable === committed && one.changedAt < now;
+        const isDue = isIdle && (isScarce || now - one.trimmedAt >= pauseMs);
         if (isDue && trims++ < TRIMS_MAX) trim(host, driver, one, now);
       }
+      urgent.sort((a, b) => b.store.logBytes - a.store.logBytes);
+      for (const one of urgent.slice(0, CHECKPOINTS_MAX)) one.deliver({ kind: "checkpointDue" });
     },
   };
+}
+
+function track(committed: Decree, now: number): Tracked {
+  const [ages, recentAges] = [new DecreeAges(), new DecreeAges()];
+  return { ages, recentAges, committed, changedAt: now, trimmedAt: -Infinity, emptyWrite: -1 };
+}
+
+/** The largest reserve per replica with which the shard stays within its part of the server's budget. */
+function shareOfBudget(host: Host, drivers: readonly Replica[]): number {
+  const { logs, retention } = host.settings;
+  const dataBytes = drivers.reduce((sum, { bytes }) => sum + bytes, 0);
+  const budget = Math.min(
+    shareOf(LOG_SHARE * retention.retentionBytes, host),
+    Math.max(dataBytes, shareOf(SMALL_SERVER_BYTES, host)),
+  );
+  const sizes = drivers.map(({ store }) => Math.min(store.logBytes, logs.privateLogReserveBytes));
+  return fairShare(sizes, budget);
+}
+
+function limitsOf(
+  { settings: { logs, retention: { retentionMs } } }: Host,
+  { core, store, bytes }: Replica,
+  { ages, recentAges }: Tracked,
+  bytesMax: number,
+  now: number,
+): ReserveLimits {
+  const recentMs = Math.min(retentionMs, logs.privateLogReserveAgeMs);
+  const from = recentAges.firstRecent(core.committed, now, recentMs);
+  // A snapshot is cheaper to send than a log that is larger than the data.
+  const older = {
+    from: ages.firstRecent(core.committed, now, retentionMs),
+    bytesMax: Math.min(bytesMax, bytes),
+  };
+  // A learner that finds the log gone after its snapshot has to start over.
+  if (core.hasLearners) return NO_LIMITS;
+  return store.isScarce ? NO_RESERVE : { from, bytesMax, older };
 }
 
 function trim(host: Host, driver: Replica, one: Tracked, now: number): void {
@@ -84,7 +124,8 @@ function trim(host: Host, driver: Replica, one: Tracked, now: number): void {
   });
   // The newest segment always stays. Once every member has taken a checkpoint, which ends its segment, one empty write
   // starts a small new one on all of them.
-  const areSealed = now - one.changedAt >= 2 * host.settings.replication.checkpointIntervalMs;
+  const checkpointMs = store.isScarce ? CHECK_MS : host.settings.replication.checkpointIntervalMs;
+  const areSealed = now - one.changedAt >= 2 * checkpointMs;
   if (!areSealed || !driver.isPrimary || one.emptyWrite === one.committed) return;
   one.emptyWrite = one.committed + 1;
   driver.propose({ kind: "empty" }, 1).catch((error) => {

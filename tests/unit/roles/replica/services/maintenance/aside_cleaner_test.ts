@@ -137,8 +137,33 @@ Deno.test("AsideCleaner removes the oldest garbage beyond the size limit, but no
 
 Deno.test("garbage-keep follows retention unless it is set", () => {
   const settings = { ...defaultSettings(), retention: { retentionMs: 5000, retentionBytes: 800 } };
-  const limits = { garbageKeepMs: 5000, garbageKeepBytes: 700, damagedKeepMs: 7 * DAY_MS };
+  const limits = {
+    garbageKeepMs: 5000,
+    garbageKeepBytes: 700,
+    stopBytes: 256 * 2 ** 20,
+    damagedKeepMs: 7 * DAY_MS,
+  };
   assert.deepEqual(asideSettingsOf(settings), limits);
   const aside = { ...settings.aside, garbageKeepMs: 0 };
   assert.deepEqual(asideSettingsOf({ ...settings, aside }), { ...limits, garbageKeepMs: 0 });
+});
+
+Deno.test("AsideCleaner removes new garbage from a nearly full disk, unless it may be the last copy", async () => {
+  const files = new MemoryFiles();
+  for (const name of ["1.0.gar.1000", "1.1.gar.1000", "1.2.err.1000"]) await make(files, name, 1);
+  let freeBytes = 5e9;
+  const cleaner = new AsideCleaner({
+    files,
+    dataDirs: () => ["/d"],
+    settings: () => ({ ...SETTINGS, stopBytes: 1e8 }),
+    wall: () => 1_000_000,
+    logger: SILENT,
+    space: () => ({ totalBytes: 1e10, freeBytes }),
+    leaderless: () => Promise.resolve(new Set([partitionId(1, 1)])),
+  });
+  while (await cleaner.step() < 1000);
+  assert.equal(files.list("/d/replicas").length, 3);
+  freeBytes = 2e8;
+  while (await cleaner.step() < 1000);
+  assert.deepEqual(files.list("/d/replicas"), ["1.1.gar.1000", "1.2.err.1000"]);
 });

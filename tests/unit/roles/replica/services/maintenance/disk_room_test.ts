@@ -5,12 +5,13 @@ import { partitionId } from "../../../../../../src/base/ids.ts";
 import type { ReplicaEvent } from "../../../../../../src/replication/io.ts";
 import {
   DiskRoom,
+  roomForRetry,
   RoomTeller,
 } from "../../../../../../roles/replica/services/maintenance/disk_room.ts";
 
 const MIB = 1024 * 1024;
 
-function room(stopBytes: number, totalBytes = 1000 * MIB) {
+function room(stopBytes: number, totalBytes = 1000 * MIB, more = {}) {
   const free = new Map([["/a", 500 * MIB], ["/b", 500 * MIB], ["/log", 500 * MIB]]);
   let mono = 1000;
   const made = new DiskRoom({
@@ -19,6 +20,7 @@ function room(stopBytes: number, totalBytes = 1000 * MIB) {
     stopBytes,
     clock: { now: () => ({ mono, wall: 0 }) },
     space: (path) => ({ totalBytes, freeBytes: free.get(path)! }),
+    ...more,
   });
   const pass = (ms: number) => {
     mono += ms;
@@ -124,4 +126,54 @@ Deno.test("DiskRoom looks once at a disk that several directories are on", () =>
   assert.equal(disks.look(), true);
   assert.deepEqual(looks, ["/a", "/b"]);
   assert.deepEqual(disks.fullPaths, ["/a", "/a/log"]);
+});
+
+Deno.test("DiskRoom releases its ballast for deletes, and admits no writes because of it", () => {
+  const ballast = {
+    bytes: 0,
+    growTowards: (bytes) => resize(bytes),
+    shrinkTo: (bytes) => resize(Math.min(bytes, ballast.bytes)),
+  };
+  const resize = (bytes) => {
+    free.set("/a", free.get("/a")! + ballast.bytes - bytes);
+    ballast.bytes = bytes;
+  };
+  const ballastIn = (path) => path === "/a" ? ballast : undefined;
+  const { room: disks, free, pass } = room(16 * MIB, 1000 * MIB, { ballastIn, growsBallast: true });
+  const after = (freeMib: number | undefined, ms = 500) => {
+    if (freeMib !== undefined) free.set("/a", freeMib * MIB);
+    pass(ms);
+    return [ballast.bytes / MIB, disks.isFull("a"), disks.isExhausted("a")];
+  };
+  assert.deepEqual(after(500), [0, false, false], "a large disk needs none");
+  assert.deepEqual(after(300), [16, false, false]);
+  assert.deepEqual(after(0), [2, true, true]);
+  assert.deepEqual(after(undefined), [2, true, false]);
+  assert.deepEqual(after(30), [2, true, false]);
+  assert.deepEqual(after(1), [0, true, true]);
+  assert.deepEqual(after(40), [0, false, false]);
+  assert.deepEqual(after(undefined, 30_000), [16, false, false]);
+});
+
+Deno.test("DiskRoom keeps enough of a small disk free to compact its largest replica", () => {
+  let replicaMib = 0;
+  const largestReplicaBytes = () => replicaMib * MIB;
+  const { room: disks, free, pass } = room(256 * MIB, 400 * MIB, { largestReplicaBytes });
+  const isFull = (replica: number, freeMib: number) => {
+    replicaMib = replica;
+    free.set("/a", freeMib * MIB);
+    pass(500);
+    return disks.isFull("a");
+  };
+  assert.deepEqual([isFull(10, 21), isFull(300, 101), isFull(60, 59)], [false, false, true]);
+});
+
+Deno.test("A refused batch is retried on a full disk only if its database could reopen", () => {
+  const { room: disks, free, pass } = room(20 * MIB);
+  free.set("/a", 10 * MIB);
+  pass(500);
+  const clock = { now: () => ({ mono: 0, wall: 0 }) };
+  const waits = (mib: number) => roomForRetry(disks.of("/a/data.1"), () => mib * MIB, clock).isFull;
+  // The second reserves 6 MiB, so the third has to wait for the next look.
+  assert.deepEqual([waits(11), waits(6), waits(6)], [true, false, true]);
 });

@@ -1,0 +1,37 @@
+// What a database needs to reopen on a full disk. A compaction that runs out of space leaves its output behind, and
+// LevelDB deletes that only after it has opened again, which itself needs space. docs/internals/storage.md, "Full disks".
+
+import { readdirSync, rmSync, statSync } from "node:fs";
+import { takeInventory } from "./level_inventory.ts";
+
+/** For a new manifest and log. */
+const OPEN_BYTES = 256 * 1024;
+
+/** Table files that the manifest does not list. There are none if the manifest itself is in doubt. */
+function unlistedTables(dir: string): string[] {
+  const listed = new Set(takeInventory(dir).tables);
+  return readdirSync(dir).filter((name) => /^\d+\.ldb$/.test(name) && !listed.has(name));
+}
+
+/** The free space with which a database can be reopened, which turns its logs into tables; Infinity = not known. */
+export function bytesToReopen(dir: string): number {
+  const sizeOf = (names: readonly string[]) =>
+    names.reduce((sum, name) => sum + statSync(`${dir}/${name}`).size, 0);
+  try {
+    const logs = readdirSync(dir).filter((name) => /^\d+\.log$/.test(name));
+    return Math.max(0, OPEN_BYTES + sizeOf(logs) - sizeOf(unlistedTables(dir)));
+  } catch {
+    return Infinity;
+  }
+}
+
+/** Deletes the table files that LevelDB would delete after opening. The database must be closed. @returns Whether there were any */
+export function removeLeftovers(dir: string): boolean {
+  try {
+    const names = unlistedTables(dir);
+    for (const name of names) rmSync(`${dir}/${name}`);
+    return names.length > 0;
+  } catch {
+    return false;
+  }
+}
