@@ -183,7 +183,12 @@ export type ReplicaEvent<Op extends Operation = Operation> =
   /** Who needs the log from where on, under this name; undefined = not any more. Members hear it with group checks. */
   | { readonly kind: "holdLog"; readonly name: string; readonly hold: LogHold | undefined }
   /** The disk has no room for writes any more, or has it again. */
-  | { readonly kind: "disk"; readonly full: boolean }
+  | {
+    readonly kind: "disk";
+    readonly full: boolean;
+    /** Although it is full, it has space for writes that free space. @default false */
+    readonly takesDeletes?: boolean;
+  }
   /** An operator wants what is applied now to survive power loss soon: the next checkpoint is due. */
   | { readonly kind: "checkpointDue" }
   /** Time passes. Every 20-100 ms. */
@@ -481,6 +486,8 @@ export interface OpTraits<Op extends Operation = Operation> {
   fingerprint(op: Op): number;
   /** Whether it belongs to partition `index` of `count`. Queued writes are checked again after a split. */
   belongsTo(op: Op, index: number, count: number): boolean;
+  /** Whether it is accepted on a full disk that still takes deletes. */
+  freesSpace(op: Op): boolean;
   /** An outcome that replaces the translation, an error that refuses the write as not done, or `undefined` to proceed. */
   precheck(op: Op, group: GroupView): Translation | ErrorCode | undefined;
 }

@@ -83,7 +83,7 @@ export function becomePrimary(s: ReplicaState, newReign: boolean): void {
     toldAt: s.now,
     handOverSince: undefined,
     leaves: false,
-    fullMembers: new Set(),
+    fullMembers: new Map(),
     refused: new Set(),
     split: undefined,
     parts: new Map(),
@@ -191,7 +191,7 @@ export function onWrite(s: ReplicaState, request: WriteRequest): void {
   ) {
     s.out.push(refusal(request, Err.NOT_ENOUGH_MEMBER));
   } else if (s.readOnly) s.out.push(refusal(request, Err.DISK_IO_ERROR));
-  else if (isShortOfSpace(s)) s.out.push(refusal(request, Err.DISK_INSUFFICIENT));
+  else if (isShortOfSpace(s, request.op)) s.out.push(refusal(request, Err.DISK_INSUFFICIENT));
   else if (s.queue.length - s.queueHead >= s.settings.queuedWritesMax) {
     s.out.push(refusal(request, Err.BUSY));
   } else s.queue.push(request);

@@ -94,7 +94,7 @@ export interface PrimaryState {
   /** It leaves the group as well. */
   leaves: boolean;
   /** Members whose disks have no room for writes. */
-  readonly fullMembers: Set<NodeId>;
+  readonly fullMembers: Map<NodeId, { readonly takesDeletes: boolean }>;
   /** Members whose addresses refuse connections. */
   readonly refused: Set<NodeId>;
   /** The split that is under way (split.ts). */
@@ -300,6 +300,8 @@ export interface ReplicaState {
   readonly checkpointPhase: number;
   /** No room for writes on the own disk. */
   diskFull: boolean;
+  /** Its disk is full, but still has space for writes that free space. */
+  diskTakesDeletes: boolean;
   /** Newest timestamp seen in any mutation, microseconds. */
   timestampUs: number;
   /** Timestamp of the mutation `applied`, which names it whatever ballot carries it; 0 = not known. */

@@ -81,7 +81,7 @@ export function onGroupCheckReply(s: ReplicaState, reply: GroupCheckReplyMessage
   }
   const member = s.primary!.secondaries.get(reply.from);
   if (member === undefined) return;
-  onMemberDisk(s, reply.from, reply.diskFull);
+  onMemberDisk(s, reply);
   member.heardAt = s.now;
   onMemberHolds(member, reply.holdsSaved);
   hearPart(s, reply);

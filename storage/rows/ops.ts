@@ -15,6 +15,7 @@ import {
   evaluateSweep,
 } from "./evaluate.ts";
 import * as fingerprints from "./fingerprint.ts";
+import { commandsFreeSpace } from "./frees_space.ts";
 import type { Locks } from "./locks.ts";
 import { evaluateStructure } from "./structure_write.ts";
 import { hashKeysOf, precheckStep, takeStep } from "./transaction_steps.ts";
@@ -35,6 +36,8 @@ export interface OpSpec<Op> {
   readonly creates: (op: Op) => Keys;
   /** Whether it changes what users see on its own authority. A follower cluster refuses such writes. */
   readonly isUserWrite: (op: Op) => boolean;
+  /** Whether a full disk still accepts it: it stores no new data, or deletes depend on it. */
+  readonly freesSpace: (op: Op) => boolean;
   /** Identifies a retry within a session. Stored in logs, so it must never change. */
   readonly fingerprint: (op: Op) => number;
   /** Appends its physical puts and deletes to the context. */
@@ -54,7 +57,13 @@ const onKeys = (op: WriteOp, locks: Locks): boolean => anyLocked(specOf(op).keys
 
 /** Servers send these without a session, and they are not loaded ahead. */
 const INTERNAL = { reads: none, creates: none, fingerprint: () => 0 };
-const NO_ROWS = { ...INTERNAL, keys: none, isBlocked: never, isUserWrite: never };
+const NO_ROWS = {
+  ...INTERNAL,
+  keys: none,
+  isBlocked: never,
+  isUserWrite: never,
+  freesSpace: always,
+};
 
 const OPS: { readonly [Kind in WriteOp["kind"]]: OpSpec<OpOf<Kind>> } = {
   put: {
@@ -63,6 +72,7 @@ const OPS: { readonly [Kind in WriteOp["kind"]]: OpSpec<OpOf<Kind>> } = {
     reads: (op, readsOld) => readsOld ? rowKeys(op) : NO_KEYS,
     creates: rowKeys,
     isUserWrite: always,
+    freesSpace: never,
     fingerprint: (op) => op.rows.reduce(fingerprints.withRow, 1),
     evaluate: evaluatePut,
   },
@@ -72,6 +82,7 @@ const OPS: { readonly [Kind in WriteOp["kind"]]: OpSpec<OpOf<Kind>> } = {
     reads: (op, readsOld) => readsOld ? op.keys : NO_KEYS,
     creates: none,
     isUserWrite: always,
+    freesSpace: always,
     fingerprint: (op) => op.keys.reduce(fingerprints.withBytes, 2),
     evaluate: evaluateRemove,
   },
@@ -81,6 +92,7 @@ const OPS: { readonly [Kind in WriteOp["kind"]]: OpSpec<OpOf<Kind>> } = {
     reads: oneKey,
     creates: oneKey,
     isUserWrite: always,
+    freesSpace: never,
     fingerprint: fingerprints.ofIncr,
     evaluate: evaluateIncr,
   },
@@ -90,6 +102,7 @@ const OPS: { readonly [Kind in WriteOp["kind"]]: OpSpec<OpOf<Kind>> } = {
     reads: oneKey,
     creates: none,
     isUserWrite: always,
+    freesSpace: always,
     fingerprint: (op) => fingerprints.withNumber(fingerprints.withBytes(7, op.key), op.expireTs),
     evaluate: evaluateExpire,
   },
@@ -99,6 +112,7 @@ const OPS: { readonly [Kind in WriteOp["kind"]]: OpSpec<OpOf<Kind>> } = {
     reads: (op, readsOld) => readsOld ? [op.checkKey, op.row.key] : [op.checkKey],
     creates: (op) => [op.row.key],
     isUserWrite: always,
+    freesSpace: never,
     fingerprint: (op) => fingerprints.withRow(fingerprints.withCheck(4, op), op.row),
     evaluate: evaluateChecked,
   },
@@ -108,6 +122,7 @@ const OPS: { readonly [Kind in WriteOp["kind"]]: OpSpec<OpOf<Kind>> } = {
     reads: (op, readsOld) => readsOld ? [op.checkKey, ...keysOf(op.mutations)] : [op.checkKey],
     creates: (op) => keysOf(op.mutations.filter((one) => !("remove" in one))),
     isUserWrite: always,
+    freesSpace: (op) => op.mutations.every((one) => "remove" in one),
     fingerprint: fingerprints.ofCheckAndMutate,
     evaluate: evaluateChecked,
   },
@@ -118,6 +133,7 @@ const OPS: { readonly [Kind in WriteOp["kind"]]: OpSpec<OpOf<Kind>> } = {
     reads: allKeys,
     creates: none,
     isUserWrite: always,
+    freesSpace: commandsFreeSpace,
     fingerprint: fingerprints.ofStructure,
     evaluate: evaluateStructure,
   },
@@ -127,6 +143,7 @@ const OPS: { readonly [Kind in WriteOp["kind"]]: OpSpec<OpOf<Kind>> } = {
     reads: none,
     creates: ({ step }) => createdBy(step),
     isUserWrite: ({ step }) => step.kind === "lock" || step.kind === "commit",
+    freesSpace: ({ step }) => createdBy(step).length === 0,
     // A commit and the step that aborts it are one operation: the later one gets the response of the first.
     fingerprint: ({ step }) => "name" in step ? step.name.mark : 0,
     evaluate: ({ step }, context) => takeStep(step, context.state.locks, context),
@@ -138,6 +155,7 @@ const OPS: { readonly [Kind in WriteOp["kind"]]: OpSpec<OpOf<Kind>> } = {
     keys: allKeys,
     isBlocked: never,
     isUserWrite: never,
+    freesSpace: always,
     evaluate: evaluateSweep,
   },
   amend: {
@@ -145,6 +163,7 @@ const OPS: { readonly [Kind in WriteOp["kind"]]: OpSpec<OpOf<Kind>> } = {
     keys: rowKeys,
     isBlocked: never,
     isUserWrite: always,
+    freesSpace: ({ rows }) => rows.every(({ expireTs }) => expireTs === undefined),
     evaluate: evaluateAmend,
   },
   merge: {
@@ -152,6 +171,7 @@ const OPS: { readonly [Kind in WriteOp["kind"]]: OpSpec<OpOf<Kind>> } = {
     keys: rowKeys,
     isBlocked: onKeys,
     isUserWrite: never,
+    freesSpace: never,
     evaluate: (op, { state, role, versioned }) => state.versions.merge(op, role, versioned),
   },
   take: {
@@ -159,6 +179,7 @@ const OPS: { readonly [Kind in WriteOp["kind"]]: OpSpec<OpOf<Kind>> } = {
     keys: rowKeys,
     isBlocked: onKeys,
     isUserWrite: never,
+    freesSpace: never,
     evaluate: (op, { state, role, versioned }) => state.versions.take(op, role, versioned),
   },
   renew: {
@@ -166,6 +187,7 @@ const OPS: { readonly [Kind in WriteOp["kind"]]: OpSpec<OpOf<Kind>> } = {
     keys: rowKeys,
     isBlocked: onKeys,
     isUserWrite: always,
+    freesSpace: never,
     evaluate: (op, { state, role, versioned }) => state.versions.renew(op, role, versioned),
   },
   adopt: {
@@ -173,6 +195,7 @@ const OPS: { readonly [Kind in WriteOp["kind"]]: OpSpec<OpOf<Kind>> } = {
     keys: allKeys,
     isBlocked: onKeys,
     isUserWrite: never,
+    freesSpace: never,
     evaluate: (op, { state, versioned }) => state.versions.adopt(op, versioned),
   },
   forget: {
@@ -180,6 +203,7 @@ const OPS: { readonly [Kind in WriteOp["kind"]]: OpSpec<OpOf<Kind>> } = {
     keys: rowKeys,
     isBlocked: never,
     isUserWrite: never,
+    freesSpace: always,
     evaluate: (op, { state: { locks, versions }, versioned }) =>
       versions.forget(
         { ...op, rows: op.rows.filter(({ key }) => !locks.isLocked(key)) },
@@ -217,6 +241,7 @@ export const WRITE_TRAITS: OpTraits<WriteOp> = {
   opensSession: (op) => op.kind === "openSession",
   fingerprint: fingerprintOf,
   belongsTo: ownsWrite,
+  freesSpace: (op) => specOf(op).freesSpace(op),
   precheck: (op, group) => op.kind === "transaction" ? precheckStep(op.step, group) : undefined,
 };
 

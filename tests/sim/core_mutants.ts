@@ -28,7 +28,7 @@ export const CORE_MUTANTS: readonly Mutant[] = [
     name: "M171 a member's disk stays full for its primary",
     file: "src/replication/full_members.ts",
     test: "tests/unit/replication/give_way_test.ts",
-    edits: [["else fullMembers.delete(node);", "else fullMembers.add(node);"]],
+    edits: [["else fullMembers.delete(node);", "else fullMembers.set(node, { takesDeletes });"]],
   },
   {
     name: "M172 a lease outlives a suspended machine",

@@ -123,6 +123,8 @@ export const GroupCheckReply = defineMessage({
     knowsVotes: withDefault(bool, false),
     /** The sender's version (cluster_version.ts); 0 = it is older than `Version.LARGE_WRITES`. */
     version: withDefault(u53, 0),
+    /** With `diskFull`: there is still space for writes that free space. Older servers never say so. */
+    takesDeletes: withDefault(bool, false),
   },
 });
 

@@ -65,6 +65,26 @@ Deno.test("ReplicaCore takes no writes while a member's disk is full, and reads 
   assert.equal(group.reply("w9")?.error, Err.DISK_INSUFFICIENT);
 });
 
+Deno.test("ReplicaCore takes deletes while every full disk has space for them", () => {
+  const group = formed();
+  const remove = { kind: "remove", keys: [new Uint8Array([107])], returnCount: false } as const;
+  let count = 0;
+  const errorsWith = (name: string, takesDeletes: boolean) => {
+    group.step(name, { kind: "disk", full: true, takesDeletes });
+    group.run();
+    const [put, del] = [`put ${++count}`, `del ${count}`];
+    group.put("A", put, "k", "v");
+    group.write("A", del, remove);
+    group.run();
+    return [put, del].map((token) => group.reply(token)?.error);
+  };
+  for (const name of ["B", "A"]) {
+    assert.deepEqual(errorsWith(name, true), [Err.DISK_INSUFFICIENT, Err.OK], name);
+    assert.deepEqual(errorsWith(name, false), [Err.DISK_INSUFFICIENT, Err.DISK_INSUFFICIENT], name);
+    assert.deepEqual(errorsWith(name, true), [Err.DISK_INSUFFICIENT, Err.OK], name);
+  }
+});
+
 Deno.test("ReplicaCore refuses what is queued when its disk gets full", () => {
   const group = formed();
   group.put("A", "w1", "k", "v");

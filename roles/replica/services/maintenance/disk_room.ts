@@ -307,7 +307,7 @@ export class RoomTeller {
 
   /** A replica is there that knows nothing yet. */
   opened(driver: RoomListener): void {
-    if (this.isFull(driver.partition)) driver.deliver({ kind: "disk", full: true });
+    if (this.isFull(driver.partition)) this.#tell(driver);
   }
 
   tick(): void {
@@ -320,9 +320,13 @@ export class RoomTeller {
       else logger.error(OUT_OF_SPACE, { paths, reason });
       this.#loggedPaths = paths;
     }
-    for (const driver of this.#host.drivers.values()) {
-      driver.deliver({ kind: "disk", full: this.isFull(driver.partition) });
-    }
+    for (const driver of this.#host.drivers.values()) this.#tell(driver);
+  }
+
+  #tell(driver: RoomListener): void {
+    const tag = this.#host.locate(driver.partition);
+    const full = this.#room!.isFull(tag);
+    driver.deliver({ kind: "disk", full, takesDeletes: full && !this.#room!.isExhausted(tag) });
   }
 }
 
