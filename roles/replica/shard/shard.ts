@@ -153,7 +153,9 @@ export class Shard implements ShardLink {
     this.#tls = tls === undefined ? undefined : new TlsBook(tls);
     const { dataDirReserveBytes: reserveBytes, writeStopFreeBytes: stopBytes } = replicaServer;
     this.#room = new DiskRoom({
-      ...{ ...plan.storage, stopBytes, clock },
+      ...plan.storage,
+      stopBytes,
+      clock,
       ballastIn: (path) => new BallastFile(path),
       largestReplicaBytes: () => {
         const drivers = [...this.#running?.inbox.drivers.values() ?? []];

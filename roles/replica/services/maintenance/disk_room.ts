@@ -108,8 +108,15 @@ export class DiskRoom {
   #place(path: string): Place {
     const device = (this.#options.device ?? deviceOf)(path);
     return {
-      ...{ path, device, full: false, isScarce: false, isExhausted: false, freeBytes: Infinity },
-      ...{ fullAt: -Infinity, refusedAt: -Infinity, reason: "" },
+      path,
+      device,
+      full: false,
+      isScarce: false,
+      isExhausted: false,
+      freeBytes: Infinity,
+      fullAt: -Infinity,
+      refusedAt: -Infinity,
+      reason: "",
     };
   }
 

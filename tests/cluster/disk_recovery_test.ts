@@ -1,0 +1,125 @@
+// A full disk is recovered through the product alone, and a disk that turns read-only loses nothing. Both run on real
+// small file systems. docs/operate/disk-space.md, "A disk is full".
+
+import assert from "node:assert/strict";
+import { inParallel } from "../../src/base/async.ts";
+import { fromUtf8 } from "../../src/base/bytes.ts";
+import { Err, StoreError } from "../../src/base/errors.ts";
+import { openCluster, type Table } from "../../src/client/mod.ts";
+import { Ext4Disk, ext4DiskMissing } from "../support/faults/ext4_disk.ts";
+import { fileBytes } from "../support/file_bytes.ts";
+import { withCluster } from "../support/harness.ts";
+import { needs } from "../support/requirements.ts";
+import { smallDiskMissing } from "../support/small_disk.ts";
+import { waitFor, waitForSuccess } from "../support/wait.ts";
+
+const SERVERS = ["r1", "r2", "r3"];
+const MIB = 1024 * 1024;
+/** The server would otherwise recover by deleting its own logs. */
+const NO_LOG_TO_FREE = {
+  "checkpoint-interval": "500ms",
+  "private-log-reserve-bytes": "0B",
+  "private-log-segment-bytes": "256KiB",
+  "shared-log-segment-bytes": "256KiB",
+};
+const randomValue = () => crypto.getRandomValues(new Uint8Array(60_000));
+
+/** Whether a write is refused for lack of space. */
+function isRefused(table: Table): Promise<boolean> {
+  return table.set("probe", "", "v", { timeoutMs: 500 }).then(
+    () => false,
+    (error) => error instanceof StoreError && error.code === Err.DISK_INSUFFICIENT,
+  );
+}
+
+Deno.test(
+  "A disk without a free byte is recovered by deleting rows, and by dropping a table",
+  needs(smallDiskMissing),
+  () =>
+    withCluster({ smallDisks: { r1: 128 }, settings: NO_LOG_TO_FREE }, async (cluster) => {
+      const disk = cluster.smallDisks.get("r1")!;
+      await using client = openCluster({ meta: cluster.metas, timeoutMs: 30_000 });
+      const keys = Array.from({ length: 400 }, (_, i) => `row ${i}`);
+      for (const name of ["deleted", "dropped"]) {
+        await cluster.createTable(name, 1, 3);
+        await inParallel(keys, 4, (key) => client.table(name).set(key, "", randomValue()));
+      }
+      const table = client.table("deleted");
+      await table.set("kept", "", "value");
+      const bytesOf = (pattern: RegExp) => fileBytes(disk.path, pattern);
+      await waitFor("the ballast", () => bytesOf(/^ballast$/) > 6 * MIB);
+      await waitFor("checkpoints", () => bytesOf(/\.ldb$/) > 44 * MIB);
+
+      disk.fill();
+      await waitFor("refused writes", () => isRefused(table));
+      await inParallel(keys, 4, (key) => table.del(key, ""));
+      await waitFor("a compaction", () => bytesOf(/\.ldb$/) < 30 * MIB);
+      // What the deletes have freed is taken again while the server is down.
+      await cluster.kill("r1");
+      disk.fill();
+      await cluster.start("r1");
+      await client.admin.dropTable("dropped", { reserveSeconds: 1 });
+      await waitFor("the removal of the table", () => bytesOf(/\.ldb$/) < 8 * MIB);
+      await cluster.waitForTable("deleted", 3);
+      await waitForSuccess("a write", () => table.set("new", "", "value").then(() => true));
+      assert.equal(await table.exist("kept", ""), true);
+      assert.equal(await table.exist(keys[0]!, ""), false);
+    }),
+);
+
+Deno.test(
+  "Disks that turn read-only under load lose no acknowledged write",
+  needs(ext4DiskMissing),
+  () =>
+    withCluster({ later: 3, settings: { "checkpoint-interval": "1s" } }, async (cluster) => {
+      const disks = new Map<string, Ext4Disk>();
+      await using client = openCluster({ meta: cluster.metas, timeoutMs: 2000 });
+      const table = client.table("t");
+      const acknowledged: string[] = [];
+      let [next, failures] = [0, 0];
+      const write = async () => {
+        const key = `row ${next++}`;
+        await table.set(key, "", key).then(() => acknowledged.push(key), () => failures++);
+      };
+      const writeUntil = (what: string, isDone: () => boolean) =>
+        waitFor(what, () => Promise.all(Array.from({ length: 20 }, write)).then(isDone));
+      const writeMore = () => {
+        const target = acknowledged.length + 200;
+        return writeUntil("200 more writes", () => acknowledged.length >= target);
+      };
+      const repair = async (names: string[]) => {
+        for (const name of names) if (cluster.running().includes(name)) await cluster.kill(name);
+        for (const name of names) disks.get(name)!.repair();
+        await cluster.startAll();
+        await cluster.waitForTable("t", 3);
+      };
+      try {
+        for (const name of SERVERS) {
+          disks.set(name, new Ext4Disk(`${cluster.dir}/${name}/data`, 64));
+        }
+        await cluster.startAll();
+        await cluster.waitForNodes(3);
+        await cluster.createTable("t", 4, 3);
+        await writeMore();
+
+        // The other two servers carry on.
+        disks.get("r1")!.turnReadOnly();
+        await writeMore();
+        await repair(["r1"]);
+
+        failures = 0;
+        const writing = writeUntil("failed writes", () => failures >= 20);
+        for (const disk of disks.values()) disk.turnReadOnly();
+        await writing;
+        await repair(SERVERS);
+        await writeMore();
+        await inParallel(acknowledged, 20, async (key) => {
+          const [value] = await waitForSuccess(key, async () => [await table.get(key, "")]);
+          assert.equal(value && fromUtf8(value), key);
+        });
+      } finally {
+        await cluster.killAll();
+        for (const disk of disks.values()) disk.unmount();
+      }
+    }),
+);
