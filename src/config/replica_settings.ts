@@ -94,6 +94,11 @@ export const CONTACT = group("Meta server connection", ["replica"], {
     max: "1m",
     doc: "Safety margin at the end of the lease that is never used, to allow for clock drift",
   }),
+  serveWithoutMeta: bool({
+    default: true,
+    doc: "Keep serving while no meta server leads, provided that most replica servers confirm " +
+      "the outage. If false, the server stops serving when its lease expires",
+  }),
   configSyncIntervalMs: duration({
     default: "10s",
     min: "50ms",

@@ -21,6 +21,7 @@ import {
   type Reign,
   reply,
 } from "./state/meta_state.ts";
+import { hasStopped, mayServeText } from "./state/witnesses.ts";
 import { changeConfig } from "./partitions/update_config.ts";
 
 /**
@@ -88,6 +89,8 @@ export function onPropose(
     const way = dead !== undefined ? "; forget_node removes servers that will not come back" : "";
     return fail(s, token, Err.STATE_FREEZED, levelText(s, reign) + way);
   }
+  const serving = change === "ASSIGN_PRIMARY" ? stillServing(s, reign, partition) : undefined;
+  if (serving !== undefined) return fail(s, token, Err.BUSY, mayServeText(serving));
   const seen = dead === undefined
     ? partition
     : { ...partition, reports: partition.reports, config: dead.next };
@@ -104,6 +107,17 @@ export function onPropose(
     drop();
   } else startActions(s, reign, table, partition, [action]);
   reply<"propose">(s, token, {});
+}
+
+/** A dead member or former member that may serve the partition under an outage lease (replication.md, §21). */
+function stillServing(
+  { settings }: MetaState,
+  { detector }: Reign,
+  { config }: PartitionState,
+): NodeId | undefined {
+  return [...membersOf(config), ...config.lastDrops].find((node) =>
+    !detector.isAlive(node) && !hasStopped(detector, node, settings.graceMs)
+  );
 }
 
 /** Whether every secondary is dead. */

@@ -155,6 +155,8 @@ export type ReplicaEvent<Op extends Operation = Operation> =
   }
   /** Contact with meta (the lease) is lost or regained. */
   | { readonly kind: "metaContact"; readonly connected: boolean }
+  /** The server has gained or lost its outage lease (§21). */
+  | { readonly kind: "outage"; readonly active: boolean }
   /** Connecting to a peer was refused or failed for good: it may live, but nothing reaches it. */
   | { readonly kind: "peerDown"; readonly node: NodeId }
   /** The connection to a peer broke and is back: messages in flight may be lost. */
@@ -337,6 +339,8 @@ export type NoteName =
   | "reconfigure"
   | "rejoin"
   | "tail"
+  /** A primary has lost or regained its group lease during a meta outage. */
+  | "groupLease"
   /** A split that begins, ends, or is given up for now. */
   | "split"
   /** Tables from outside are being taken in, or were. */
@@ -397,6 +401,12 @@ export const NEW_REPLICA: RecoveredState = {
   sessions: new Uint8Array(0),
   existed: false,
 };
+
+/** The settings `lease` and `lease-safety`, which also apply to group leases (§21). */
+export interface LeaseTerms {
+  readonly leaseMs: number;
+  readonly safetyMs: number;
+}
 
 /** Limits and intervals of the core; src/config/settings.ts declares their defaults and bounds. */
 export interface ReplicaSettings {
@@ -571,6 +581,12 @@ export type ReplicaMachine =
     readonly settled?: boolean;
     /** Inactive, but it may be a member: it waits for meta's word. @default false */
     readonly transient?: boolean;
+    /** It has outlasted a lease from meta, and a new one does not cover it yet (§21.9). @default false */
+    readonly isUnconfirmed?: boolean;
+    /** Whether it is the primary and its group lease covers `now` (§21). @default false */
+    holdsGroupLease?(now: Now): boolean;
+    /** Why it does not serve, if the reason is that meta is unreachable. @default "" */
+    readonly outageProblem?: string;
     /** Who needs the log from where on. @default none */
     readonly holds?: readonly LogHold[];
     /** Whether it leads, and every member has their names on disk. @default it is not known */

@@ -8,7 +8,8 @@ import { sameMembers } from "../schema/partition_config.ts";
 import type { PartitionConfig } from "../schema/types.ts";
 import { withoutMember, withPrimary } from "./config_steps.ts";
 import { answerCheck } from "./group_check.ts";
-import { condemn, failQueue, failWaiting, followCommit } from "./execution.ts";
+import { suspend } from "./group_lease.ts";
+import { condemn, failQueue, followCommit } from "./execution.ts";
 import type { ReplicaEvent } from "./io.ts";
 import { becomePrimary, prepareBarrier } from "./primary.ts";
 import { askToRejoin } from "./rejoin.ts";
@@ -63,6 +64,7 @@ export function onConfigReply(
 /** A configuration that meta has persisted (§3). */
 export function onConfig(s: ReplicaState, config: PartitionConfig): void {
   if (s.status === "error" || config.ballot < s.ballot) return;
+  if (s.connected) s.outage.isUnconfirmed = false;
   // The next configuration, led by us again: no other led in between.
   const sameReign = s.reigning && config.ballot <= s.ballot + 1;
   const own = s.reconfiguration;
@@ -252,9 +254,8 @@ export function onMetaContact(s: ReplicaState, connected: boolean): void {
     return;
   }
   if (s.status === "primary" || s.status === "secondary") {
-    failWaiting(s);
-    note(s, "status", { to: "transient", reason: "lost contact with meta" });
-    becomeTransient(s);
+    if (s.outage.isActive) s.outage.isUnconfirmed = true;
+    else suspend(s, "lost contact with meta");
   } else if (s.status === "learner") becomeInactive(s, "lost contact with meta");
   else failQueue(s, Err.INVALID_STATE);
 }

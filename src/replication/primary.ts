@@ -26,6 +26,7 @@ import {
   minMembers,
   NO_RECONCILE_END,
   note,
+  reachesMeta,
   type Receiver,
   type ReplicaState,
   send,
@@ -393,6 +394,7 @@ export function receiverFailed(s: ReplicaState, receiver: Receiver, reason: stri
     note(s, "learnerForgotten", { learner: receiver.node, reason });
     return tryCommit(s);
   }
+  if (!reachesMeta(s)) return;
   noteMissed(s, receiver);
   note(s, "reconfigure", { remove: receiver.node, reason });
   reconfigure(s, "DOWNGRADE_TO_INACTIVE", receiver.node, withoutMember(s.config, receiver.node));
@@ -448,7 +450,7 @@ export function tickPrepares(s: ReplicaState): void {
   const { prepareTimeoutMs, learnerPrepareTimeoutMs, prepareResendMs } = s.settings;
   for (const receiver of s.primary!.secondaries.values()) {
     if (!waiting(s, receiver)) continue;
-    if (waitedMs(s, receiver) > prepareTimeoutMs) {
+    if (waitedMs(s, receiver) > prepareTimeoutMs && reachesMeta(s)) {
       return receiverFailed(s, receiver, "prepare timeout");
     }
     if (s.now - receiver.sentAt >= prepareResendMs) askForMissing(s, receiver);

@@ -4,7 +4,13 @@
 import { NO_NODE } from "../base/ids.ts";
 import type { RejoinMessage, RejoinReplyMessage } from "../schema/messages/replica_rpc.ts";
 import { condemn, followCommit } from "./execution.ts";
-import { adoptBallot, adoptReconcileEnd, followAsSecondary, outdated } from "./standing.ts";
+import {
+  adoptBallot,
+  adoptReconcileEnd,
+  discardGrants,
+  followAsSecondary,
+  outdated,
+} from "./standing.ts";
 import { newReceiver, receiverFailed, resend } from "./primary.ts";
 import { head, note, type ReplicaState, send } from "./state.ts";
 
@@ -43,6 +49,8 @@ export function onRejoin(s: ReplicaState, message: RejoinMessage): void {
   const member = s.primary!.secondaries.get(message.from);
   const accepted = member !== undefined && message.ballot === s.ballot &&
     holdsCommitted(s, message);
+  // The member takes the response as the end of its earlier promises (§21.7).
+  if (accepted) discardGrants(s);
   note(s, "rejoin", { node: message.from, accepted });
   const { reconcileEnd, list: { committed } } = s;
   send(s, message.from, {

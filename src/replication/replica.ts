@@ -3,7 +3,7 @@
 // next to this one, by concern; this one owns the state and says who hears what.
 
 import { Err } from "../base/errors.ts";
-import type { Now } from "../base/clock.ts";
+import { machineWall, type Now } from "../base/clock.ts";
 import { type Ballot, type Decree, NO_NODE, type NodeId, type PartitionId } from "../base/ids.ts";
 import type { Ingested } from "../schema/ingest_body.ts";
 import { holdsMark, type LogHold } from "../schema/log_hold.ts";
@@ -22,6 +22,7 @@ import {
 } from "./execution.ts";
 import type {
   Core,
+  LeaseTerms,
   RecoveredState,
   ReplicaEffect,
   ReplicaEvent,
@@ -32,6 +33,16 @@ import type {
 } from "./io.ts";
 import { onDisk } from "./full_members.ts";
 import { freshAt, NEVER_FRESH } from "./freshness.ts";
+import {
+  checkGroupLease,
+  holdsGroupLease,
+  initialOutage,
+  onLeaseGrant,
+  onLeaseRequest,
+  onOutage,
+  outageProblem,
+  requestLease,
+} from "./group_lease.ts";
 import { continueHold, onCut } from "./hold.ts";
 import { isTakingIn, onIngest, onPartReady } from "./ingest.ts";
 import { areHoldsKept, onHoldLog } from "./log_holds/kept_holds.ts";
@@ -94,10 +105,13 @@ export interface ReplicaOptions {
   readonly logFirstDecree?: () => Decree;
   /** This replica's part of the memory for applied mutations; it does not apply while a learner lags. @default no limit */
   readonly cacheShareBytes?: () => number;
+  /** @default no group lease is ever valid */
+  readonly lease?: LeaseTerms | undefined;
   /** @default not noted */
   readonly timing?: Timing;
 }
 
+const NO_LEASE: LeaseTerms = { leaseMs: 0, safetyMs: 0 };
 const NOBODY_ASKS: Timing = { isOn: false };
 
 /** Intervals below this are kept more exactly than to a second, ms. */
@@ -216,6 +230,7 @@ export class ReplicaCore implements Core<ReplicaEvent, ReplicaEffect>, ReplicaVi
     if (interval < SHORT_INTERVAL_MS) return false;
     if (applied !== list.maxPrepared || reconfiguration !== undefined || vouchDue) return false;
     if (cut !== undefined || hold !== undefined) return false;
+    if (status === "primary" && this.#s.outage.isActive) return false;
     return status === "secondary" || (status === "primary" && isQuiet(this.#s));
   }
   /** It may lack what it acknowledged, and does not lead because of that (§12.5). */
@@ -236,6 +251,18 @@ export class ReplicaCore implements Core<ReplicaEvent, ReplicaEffect>, ReplicaVi
     const { primary, applied, reconfiguration } = this.#s;
     const asked = reconfiguration?.reads === true ? reconfiguration : undefined;
     return applied >= ((primary ?? asked)?.readableFrom ?? Infinity);
+  }
+
+  get isUnconfirmed(): boolean {
+    return this.#s.outage.isUnconfirmed;
+  }
+
+  holdsGroupLease(now: Now): boolean {
+    return this.#s.status === "primary" && holdsGroupLease(this.#s, now);
+  }
+
+  get outageProblem(): string {
+    return outageProblem(this.#s);
   }
 
   get freshAt(): number {
@@ -274,8 +301,10 @@ export class ReplicaCore implements Core<ReplicaEvent, ReplicaEffect>, ReplicaVi
     const s = this.#s;
     s.now = now.mono;
     s.wall = now.wall;
+    s.outage.wall = machineWall(now);
     s.out = out;
     if (s.status === "error" && event.kind !== "write") return;
+    checkGroupLease(s);
     dispatch(s, event);
     continueHold(s);
   }
@@ -326,6 +355,8 @@ function dispatch(s: ReplicaState, event: ReplicaEvent): void {
       return onIngest(s, event.ingest);
     case "metaContact":
       return onMetaContact(s, event.connected);
+    case "outage":
+      return onOutage(s, event.active);
     case "peerDown":
       return onPeerDown(s, event.node);
     case "peerReconnected":
@@ -385,6 +416,10 @@ function onMessage(s: ReplicaState, message: PeerMessage): void {
       return onTailQuery(s, message.body);
     case "tailReport":
       return onTailReport(s, message.body);
+    case "leaseRequest":
+      return onLeaseRequest(s, message.body);
+    case "leaseGrant":
+      return onLeaseGrant(s, message.body);
     case "outlived": {
       const { newest } = message.body;
       if (newest > s.incarnation) s.out.push({ kind: "outlived", incarnation: newest });
@@ -429,6 +464,7 @@ function afterApply(s: ReplicaState, decree: Decree): void {
 }
 
 function onTick(s: ReplicaState): void {
+  requestLease(s);
   flushDelayedAck(s);
   if (s.status === "primary") tickPrepares(s);
   if (s.status === "primary") tickTeacher(s);
@@ -475,8 +511,9 @@ const NOTHING_TO_SAY = {
   queueWait: undefined,
 };
 
-function optionalInputs(options: ReplicaOptions) {
+function optionalInputs(options: ReplicaOptions, now: Now) {
   return {
+    outage: initialOutage(options.lease ?? NO_LEASE, options.recovered, now),
     logFirstDecree: options.logFirstDecree ?? (() => Infinity),
     cacheShareBytes: options.cacheShareBytes ?? (() => Infinity),
     timing: options.timing ?? NOBODY_ASKS,
@@ -491,7 +528,7 @@ function initialState(options: ReplicaOptions, now: Now): ReplicaState {
     incarnation: options.incarnation,
     settings,
     translator: options.translator,
-    ...optionalInputs(options),
+    ...optionalInputs(options, now),
     status: "inactive",
     transient: recovered.existed,
     restarted: recovered.existed && recovered.newborn !== true,

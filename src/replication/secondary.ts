@@ -53,7 +53,7 @@ function admit(s: ReplicaState, message: PrepareMessage | GroupCheckMessage): nu
   if (message.role === "learner") return admitLearner(s, message, larger);
   if (s.status === "inactive" && !s.transient && !s.hasLearned) return refuseMember(s, message);
   if (!larger && s.status === "learner") return Err.INVALID_STATE;
-  if (!s.connected) return Err.INACTIVE_STATE;
+  if (!s.connected && !s.outage.isActive) return Err.INACTIVE_STATE;
   if (larger) {
     if (s.status === "learner" && !isFollower(s)) {
       becomeInactive(s, "promoted before it had learned");
@@ -69,6 +69,7 @@ function admit(s: ReplicaState, message: PrepareMessage | GroupCheckMessage): nu
       return Err.INACTIVE_STATE;
     }
     followAsSecondary(s, message.from);
+    s.outage.isUnconfirmed ||= !s.connected;
   } else if (s.status === "inactive") {
     // Same ballot, between configurations: only meta or a rejoin ends that.
     return Err.INACTIVE_STATE;

@@ -7,7 +7,14 @@ import type { ConfigChange, PartitionConfig } from "../schema/types.ts";
 import { withoutMember, withPrimary, withSecondary } from "./config_steps.ts";
 import { condemn, failUnknown, failWaiting } from "./execution.ts";
 import { silentMembers } from "./group_check.ts";
-import { append, NO_RECONCILE_END, note, type ReplicaState, vouched } from "./state.ts";
+import {
+  append,
+  NO_RECONCILE_END,
+  note,
+  reachesMeta,
+  type ReplicaState,
+  vouched,
+} from "./state.ts";
 
 /** Promises never to act on a smaller ballot again (I6). The promise is in the log before any ack that follows it. */
 export function adoptBallot(s: ReplicaState, ballot: Ballot): void {
@@ -79,7 +86,10 @@ export function becomeSecondary(s: ReplicaState): void {
   failWaiting(s);
   note(s, "status", { to: "secondary", ballot: s.ballot });
   // A learner is made a member when it holds everything that was committed (§11.6), whatever its disk lost before.
-  if (!s.restarted && (s.status === "learner" || s.hasLearned)) vouched(s);
+  if (!s.restarted && (s.status === "learner" || s.hasLearned)) {
+    vouched(s);
+    s.outage.forgottenUntil = -Infinity;
+  }
   s.status = "secondary";
   s.transient = false;
   s.hasLearned = false;
@@ -95,7 +105,26 @@ export function becomeSecondary(s: ReplicaState): void {
 /** A follower of `primary` at the current ballot, known from the primary itself instead of from meta. */
 export function followAsSecondary(s: ReplicaState, primary: NodeId): void {
   s.primaryNode = primary;
+  // This primary holds no grant of an earlier process, and no earlier primary still has a lease (§21.7).
+  s.outage.forgottenUntil = -Infinity;
   becomeSecondary(s);
+}
+
+/** A primary gives up its group lease, and ignores grants that are still in transit. */
+export function discardGrants({ outage }: ReplicaState): void {
+  outage.rounds.clear();
+  outage.grants.clear();
+  outage.askedAt = -Infinity;
+  outage.until = { mono: -Infinity, wall: -Infinity };
+}
+
+/** Whether another primary may still serve because of a promise of this replica (§21.6). */
+function isBound({ outage, config, now, self }: ReplicaState): boolean {
+  if (config.primary === self) return false;
+  if (now < (outage.promise?.until ?? -Infinity)) return true;
+  // A removed primary is listed as lost or, if meta has taken it back, as a secondary.
+  const hadOthers = [...config.lastDrops, ...config.secondaries].some((node) => node !== self);
+  return hadOthers && now < outage.forgottenUntil;
 }
 
 /** Another replica may lead: a primary that waits for meta's answer reads no more, until meta says that none did. */
@@ -121,6 +150,9 @@ export function reconfigure(
   config: PartitionConfig,
 ): void {
   if (s.reconfiguration !== undefined || !s.connected) return;
+  if (s.status === "primary" && !reachesMeta(s)) return;
+  // Meta repeats its proposal.
+  if (config.primary === s.self && isBound(s)) return;
   const attempt = ++s.attemptCounter;
   const hinted = { ...config, committedHint: s.list.committed };
   const readableFrom = config.primary === s.self ? s.primary?.readableFrom ?? Infinity : Infinity;

@@ -3,6 +3,7 @@
 //
 // Always: durable <= applied <= committed <= maxPrepared (docs/internals/replication.md, "Terms").
 
+import type { Now } from "../base/clock.ts";
 import type { Ballot, Decree, NodeId, PartitionId } from "../base/ids.ts";
 import { minMembers as minMembersOf } from "../schema/partition_config.ts";
 import type { ConfigChange, PartitionConfig, ReplicaStatus } from "../schema/types.ts";
@@ -10,6 +11,7 @@ import type { LogHold } from "../schema/log_hold.ts";
 import type { PeerMessage } from "../schema/messages/replica_rpc.ts";
 import type {
   AppendRecord,
+  LeaseTerms,
   NoteName,
   ReplicaEffect,
   ReplicaSettings,
@@ -201,6 +203,32 @@ export interface TailCheck {
   sentAt: number;
 }
 
+/** What a replica keeps for meta outages (group_lease.ts). */
+export interface OutageState extends LeaseTerms {
+  /** The server holds an outage lease. */
+  isActive: boolean;
+  /** The replica is a primary or secondary although its server has lost contact, and no config sync has confirmed that. */
+  isUnconfirmed: boolean;
+  /** The machine's wall clock at the current step. */
+  wall: number;
+  /** The ballot under which it was a secondary when it last lost contact; -1 = none. */
+  followedAt: Ballot;
+  /** Its newest promise not to ask for the lead, and when that expires (monotonic ms). */
+  promise: { readonly ballot: Ballot; readonly round: number; readonly until: number } | undefined;
+  /** When the promises expire that it may have made before it was loaded from disk, monotonic ms. */
+  forgottenUntil: number;
+  /** Members whose last response to a group check showed a version without group leases. They are not asked. */
+  readonly earlierBuilds: Set<NodeId>;
+  /** As primary: the ballot (-1 = none) and time of the last request, and when the recent ones were sent. */
+  askedUnder: Ballot;
+  askedAt: number;
+  roundCount: number;
+  readonly rounds: Map<number, Now>;
+  /** When each secondary's grant expires, and the earliest of them. */
+  readonly grants: Map<NodeId, Now>;
+  until: Now;
+}
+
 /** See the file comment. */
 export interface ReplicaState {
   readonly partition: PartitionId;
@@ -237,6 +265,7 @@ export interface ReplicaState {
   /** The last copy, whose engine takes nothing any more: it serves reads (§13). */
   readOnly: boolean;
   connected: boolean;
+  readonly outage: OutageState;
   closing: boolean;
   ballot: Ballot;
   /** The newest configuration known in full; its ballot may be below `ballot`. */
@@ -404,6 +433,11 @@ export function holdsWrites({ primary, hold, applied }: ReplicaState): boolean {
   if (primary === undefined) return false;
   const { split, ingest } = primary;
   return applied < ingest || (split !== undefined && split.phase !== "preparing");
+}
+
+/** Whether a primary may start a reconfiguration. During an outage it would stop until meta returns (§21.8). */
+export function reachesMeta({ connected, outage }: ReplicaState): boolean {
+  return connected && !outage.isActive;
 }
 
 /** Whether the replica takes prepares from the current primary. */

@@ -10,6 +10,7 @@ import type {
   LearnMessage,
   LearnReplyMessage,
 } from "../schema/messages/replica_rpc.ts";
+import { memberVersion, Version } from "../schema/cluster_version.ts";
 import { withSecondary } from "./config_steps.ts";
 import { onMemberDisk } from "./full_members.ts";
 import { groupCheck } from "./group_check.ts";
@@ -85,6 +86,8 @@ export function onGroupCheckReply(s: ReplicaState, reply: GroupCheckReplyMessage
   member.heardAt = s.now;
   onMemberHolds(member, reply.holdsSaved);
   hearPart(s, reply);
+  if (memberVersion(reply) < Version.GROUP_LEASES) s.outage.earlierBuilds.add(reply.from);
+  else s.outage.earlierBuilds.delete(reply.from);
   // A member that says it is no member cannot acknowledge anything: remove it, meta finds another.
   if (reply.status === "error" || reply.status === "learner") {
     receiverFailed(s, member, `says it is ${reply.status}`);

@@ -10,6 +10,8 @@ export const Version = {
   TRANSACTIONS: 1,
   /** Locks on several hash keys, and frames, mutations and rows of more than 16 MiB. */
   LARGE_WRITES: 2,
+  /** Group leases, by which a partition serves while no meta server leads. */
+  GROUP_LEASES: 2,
 } as const;
 
 /** The version of this build. */

@@ -37,8 +37,8 @@ export const CORE_MUTANTS: readonly Mutant[] = [
     also: {
       file: "roles/replica/link/control_link.ts",
       edits: [[
-        "this.#deadlines[MONO]! &&\n      machineWall(now) < this.#deadlines[WALL]!;",
-        "this.#deadlines[MONO]!;",
+        " &&\n      machineWall(now) < this.#deadlines[offset + WALL]!;",
+        ";",
       ]],
     },
   },
@@ -136,7 +136,7 @@ export const CORE_MUTANTS: readonly Mutant[] = [
     name: "M182 a table is dropped while a server still leads it",
     file: "src/meta/tables/drops.ts",
     test: "tests/unit/meta/tables/tables_test.ts",
-    edits: [["        isClear &&= !isLed(reign, drop, partition);\n", ""]],
+    edits: [["!isLed(reign, drop, partition) && ", ""]],
   },
   {
     name: "M183 a backup is made of any later moment",

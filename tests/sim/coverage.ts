@@ -99,6 +99,11 @@ export const REQUIRED: readonly string[] = [
   "plot.halfPrepared",
   "plot.sleepingLeader",
   "plot.deafLeader",
+  "plot.outageEnds",
+  "plot.missedLeader",
+  "outage.read",
+  "outage.deadButServing",
+  "note.groupLease",
   "stop.handedOver",
   "stop.ended",
   // Who follows changes.

@@ -8,6 +8,7 @@ import { Budget } from "./budget.ts";
 import { between, logUniform } from "./chance.ts";
 import type { Env } from "./env.ts";
 import type { Machine } from "./machine.ts";
+import { metaOutage } from "./outage_plots.ts";
 import type { StoreCopy } from "./meta_store.ts";
 import {
   adoptDuringCheckpoint,
@@ -119,6 +120,8 @@ export class Faults {
       loseEnd: (chance, machine, downMs, absent) => this.#loseEnd(chance, machine, downMs, absent),
       putOlderDisk: (chance, machine, downMs) => this.#putOlderDisk(chance, machine, downMs, false),
       cut: (pairs, forMs) => this.#cutPairs(pairs, forMs),
+      pause: (node, forMs, suspend) =>
+        this.#hold(stage.machine(node)!, suspend, () => [forMs, "timersLast"]),
       later: (ms, act) => this.#later(ms, act),
       isCalm: () => env.network.isFree && this.#isCalm(),
       keepQuiet: (ms) => env.quietUntil = env.scheduler.now + ms,
@@ -134,6 +137,7 @@ export class Faults {
     this.#every("cutOffMs", (chance) => cutOffPrimary(stage, chance));
     this.#every("refusedMemberMs", (chance) => refuseMember(stage, chance));
     this.#every("deafLeaderMs", () => deafLeader(stage));
+    this.#every("metaOutageMs", (chance) => metaOutage(stage, chance));
     this.#every("twoPrimariesMs", (chance) => killTwoPrimaries(stage, chance));
     this.#every("halfPreparedMs", (chance) => dieHalfPreparedAgain(stage, chance));
     this.#every("forgottenMs", (chance) => forgetGhosts(stage, chance));
@@ -237,14 +241,20 @@ export class Faults {
     const isLong = suspend && chance.chance(0.5);
     const leader = isLong ? this.#env.watch.anyConfig(chance)?.primary : undefined;
     const machine = this.#machines.find(({ id }) => id === leader) ?? chance.pick(this.#machines);
+    this.#hold(machine, suspend, () => {
+      const order = pileOrder(chance);
+      const { graceMs } = this.#env.swarm;
+      return [isLong ? between(chance, graceMs, 4 * graceMs) : logUniform(chance, 20, 8000), order];
+    });
+  }
+
+  #hold(machine: Machine, suspend: boolean, draw: () => [ms: number, order: PileOrder]): void {
     const { process } = machine;
     if (process === undefined || this.#stopped.has(machine)) return;
     this.#stopped.set(machine, process);
     this.#env.scheduler.hold(process);
     if (suspend) machine.clock.suspend();
-    const order = pileOrder(chance);
-    const { graceMs } = this.#env.swarm;
-    const ms = isLong ? between(chance, graceMs, 4 * graceMs) : logUniform(chance, 20, 8000);
+    const [ms, order] = draw();
     this.#later(ms, () => {
       if (this.#stopped.get(machine) === process) this.#resume(machine, order);
     });

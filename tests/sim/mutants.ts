@@ -3,6 +3,7 @@
 // is out of date and an error. Run by mutants_main.ts; the results are in README.md.
 
 import { BACKUP_MUTANTS } from "./backups/mutants.ts";
+import { OUTAGE_MUTANTS } from "./outage_mutants.ts";
 import { COLD_MUTANTS } from "./cold_mutants.ts";
 import { CORE_MUTANTS } from "./core_mutants.ts";
 import { FIRST_MUTANTS } from "./first_mutants.ts";
@@ -85,7 +86,7 @@ export const MUTANTS: readonly Mutant[] = [
     name: "M9 the lease is enforced by the timer only",
     file: "roles/replica/requests/admission.ts",
     edits: [[
-      "if (!stale) return core.readable && this.#host.lease.heldAt(now);",
+      "if (!stale) return core.readable && this.#host.lease.covers(core, now);",
       "if (!stale) return core.readable;",
     ]],
   },
@@ -544,6 +545,7 @@ export const MUTANTS: readonly Mutant[] = [
   },
   ...BACKUP_MUTANTS,
   ...COLD_MUTANTS,
+  ...OUTAGE_MUTANTS,
   ...LOAD_MUTANTS,
   ...LATE_MUTANTS,
   ...REGION_MUTANTS,

@@ -34,6 +34,8 @@ export interface Stage {
    */
   putOlderDisk(chance: Prng, machine: Machine, downMs: number): boolean;
   cut(pairs: readonly [NodeId, NodeId][], forMs: number): void;
+  /** Stops a server's process, and with `suspend` its monotonic clock too. */
+  pause(node: NodeId, forMs: number, suspend: boolean): void;
   later(ms: number, act: () => void): void;
   /** Everybody runs and hears everybody. */
   isCalm(): boolean;

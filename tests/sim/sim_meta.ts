@@ -11,6 +11,7 @@ import {
   type MetaEvent,
   type MetaRequest,
 } from "../../src/meta/state/io.ts";
+import { checkStopped } from "./watch_outage.ts";
 import { MetaCore } from "../../src/meta/meta.ts";
 import {
   ConfigProposal,
@@ -129,6 +130,9 @@ class MetaProcess {
       this.core.step({ kind: "leaderUntil", mono: this.#leaderUntil(now) }, now, out);
       this.core.step(next, now, out);
       this.#env.onMetaChange?.();
+      if (next.kind === "tick" && now.mono < this.#leaderUntil(now)) {
+        checkStopped(this.#env, this.core);
+      }
       if (next.kind !== "tick" || out.length > 0) {
         const { rpc: { address }, core: { role } } = this;
         const details = { role, event: next, out };

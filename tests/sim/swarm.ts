@@ -37,6 +37,8 @@ export interface FaultRates {
   /** A primary hears no other server for long, but meta and clients. */
   readonly cutOffMs: number;
   readonly deafLeaderMs: number;
+  /** Some or all servers reach no meta server for several leases. */
+  readonly metaOutageMs: number;
   /** The disk of a server is replaced by an older copy of itself. */
   readonly olderDiskMs: number;
   readonly metaCrashMs: number;
@@ -178,6 +180,7 @@ export function drawSwarm(chance: Chance): Swarm {
       configSyncTimeoutMs: 1000,
       absentCloseMs: integerBetween(draw, 2000, 60_000),
       handOverMs: 0,
+      serveWithoutMeta: true,
     },
     graceMs: GRACE_MS,
     meta: drawMeta(draw),
@@ -316,5 +319,6 @@ function drawFaults(chance: Chance, none: boolean): FaultRates {
     unsaidMs: rate(0.5, 500, 5000),
     heldFlushMs: rate(0.5, 1000, 10_000),
     wrongClockMs: rate(steps ? 0.9 : 0, 1000, 8000),
+    metaOutageMs: rate(0.4, 1000, 10_000),
   };
 }

@@ -35,6 +35,10 @@ export interface WatchedServer {
   readonly rotten?: RotPlace | undefined;
   /** Whether a client request would be served now, as far as the lease goes. */
   readonly holdsLease: boolean;
+  /** It holds an outage lease. */
+  readonly isInOutage?: boolean;
+  /** Its recent config syncs listed every server. */
+  readonly knowsAllServers?: boolean;
 }
 
 /** What a replica with harmed rows hears. */

@@ -82,6 +82,15 @@ export class WholeReplica implements Required<ReplicaMachine>, WatchedReplica {
   get readable() {
     return this.core.readable;
   }
+  get isUnconfirmed() {
+    return this.core.isUnconfirmed;
+  }
+  get outageProblem() {
+    return this.core.outageProblem;
+  }
+  holdsGroupLease(now: Now) {
+    return this.core.holdsGroupLease(now);
+  }
   get freshAt() {
     return this.core.freshAt;
   }

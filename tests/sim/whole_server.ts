@@ -19,6 +19,7 @@ import { NEW_REPLICA, type RecoveredState, type ReplicaEvent } from "../../src/r
 import type { RpcClient } from "../../src/rpc/contract.ts";
 import { schedulerOf } from "../../src/runtime/scheduler.ts";
 import { Get, MultiGet } from "../../src/schema/messages/client_rpc.ts";
+import { ConfigSync } from "../../src/schema/messages/meta_rpc.ts";
 import { encodeKey } from "../../src/schema/key_format.ts";
 import type { AnyRpc, RequestOf, ResponseOf } from "../../src/schema/messages/rpc.ts";
 import { DataDirs } from "../../storage/replicas/data_dir.ts";
@@ -115,6 +116,8 @@ export class WholeProcess implements SimProcess, WholeHome {
   #control: NodeDriver | undefined;
   #incarnation = 0;
   #dead = false;
+  /** Consecutive responses to config syncs that listed every server. */
+  #completeSyncs = 0;
   #flushPlanned = false;
   #more: ServerExtension | undefined;
   #failsEngine: () => boolean = () => false;
@@ -169,6 +172,13 @@ export class WholeProcess implements SimProcess, WholeHome {
   }
   get holdsLease(): boolean {
     return this.#lease.held;
+  }
+
+  get isInOutage(): boolean {
+    return this.#lease.isInOutage;
+  }
+  get knowsAllServers(): boolean {
+    return this.#completeSyncs >= 2;
   }
 
   now(): Now {
@@ -430,7 +440,7 @@ export class WholeProcess implements SimProcess, WholeHome {
     const server = rpcServerOf(this.#rpc, () => this.#planFlush(server), (rpc, request, answer) => {
       this.#answered(rpc, request, answer);
     });
-    const client = rpcClientOf(this.#rpc, (rpc, response) => configsHeard(env, rpc, response));
+    const client = rpcClientOf(this.#rpc, (rpc, response) => this.#heard(rpc, response));
     const logger = loggerOf((level, message, details) => this.#logged(level, message, details));
     const incarnation = this.#incarnation;
     schedulerOf(this).nextIteration = (task) => env.scheduler.after(1, "iteration", this, task);
@@ -442,6 +452,7 @@ export class WholeProcess implements SimProcess, WholeHome {
       shard: 0,
       shardCount: 1,
       settings: env.swarm.replica,
+      leaseTerms: { leaseMs: env.swarm.server.leaseMs, safetyMs: env.swarm.server.leaseSafetyMs },
       stores,
       sharedLog,
       server,
@@ -583,6 +594,15 @@ export class WholeProcess implements SimProcess, WholeHome {
     });
   }
 
+  /** A response to a call of this server. */
+  #heard(rpc: AnyRpc, response: unknown): void {
+    configsHeard(this.#env, rpc, response);
+    if (rpc.code !== ConfigSync.code) return;
+    const { nodes } = response as ResponseOf<typeof ConfigSync>;
+    const isComplete = nodes.length === this.#env.watch.machines.size;
+    this.#completeSyncs = isComplete ? this.#completeSyncs + 1 : 0;
+  }
+
   /** What a client is told about rows. */
   #answered(rpc: AnyRpc, request: unknown, response: unknown): void {
     if (rpc.code === Get.code) {
@@ -601,6 +621,7 @@ export class WholeProcess implements SimProcess, WholeHome {
   #served(partition: PartitionId, key: Uint8Array, value: Uint8Array | undefined): void {
     // A child that is not born yet is served by its parent.
     const replica = this.replica(partition) ?? this.#parentOf(partition);
+    if (!this.holdsLease) this.#env.coverage.hit("outage.read");
     this.#env.watch.readServed(replica!, keyText(key), value);
   }
 

@@ -19,6 +19,8 @@ export interface CatchUpHost {
   readonly replicas: () => Promise<readonly Pick<ReplicaReport, "partition" | "status">[]>;
   /** Why the server cannot serve at all; "" if it can. */
   readonly trouble: () => string;
+  /** Whether the server serves under an outage lease, and therefore cannot ask meta. */
+  readonly isInOutage: () => boolean;
 }
 
 /**
@@ -56,6 +58,8 @@ async function pendingPartitions(host: CatchUpHost): Promise<PartitionId[]> {
 export class CatchUp {
   readonly #host: CatchUpHost;
   #reason = UNCHECKED;
+  /** The result of the last comparison that meta responded to. */
+  #hadCaughtUp = false;
   #running: Promise<void> | undefined;
   #timer: ReturnType<typeof setInterval> | undefined;
 
@@ -74,7 +78,8 @@ export class CatchUp {
   /** Why the server is not ready; "" if it is. Never waits for meta, because probes have short timeouts. */
   readiness(): string {
     void this.check();
-    return this.#host.trouble() || this.#reason;
+    const isExcused = this.#hadCaughtUp && this.#host.isInOutage();
+    return this.#host.trouble() || (isExcused ? "" : this.#reason);
   }
 
   /** Updates the state. Concurrent calls share one request. */
@@ -89,6 +94,7 @@ export class CatchUp {
   async #compare(): Promise<void> {
     try {
       const pending = await pendingPartitions(this.#host);
+      this.#hadCaughtUp = pending.length === 0;
       const examples = pending.slice(0, EXAMPLES_MAX).map(formatPartition).join(", ");
       this.#reason = pending.length === 0
         ? ""

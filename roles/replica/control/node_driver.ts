@@ -16,9 +16,9 @@ import { NodeCore } from "../../../src/replication/node/node.ts";
 import type { NodeEffect, NodeEvent, NodeSettings } from "../../../src/replication/node/node_io.ts";
 import type { RpcClient } from "../../../src/rpc/contract.ts";
 import type { AccessBook } from "../../../src/rpc/identity/access_book.ts";
-import type { Touch } from "../../../src/replication/node/greeting.ts";
 import type { ClockVerdict } from "../../../src/schema/messages/clock_records.ts";
 import { Beacon, ConfigSync, UpdateConfig } from "../../../src/schema/messages/meta_rpc.ts";
+import { OutagePoll, OutageVote } from "../../../src/schema/messages/outage_rpc.ts";
 import { ReportStored } from "../../../src/schema/messages/operator_rpc.ts";
 import { type AccessState, NO_USERS } from "../../../src/schema/access.ts";
 import { SyncUsers } from "../../../src/schema/messages/access_rpc.ts";
@@ -100,6 +100,10 @@ export interface NodeDriverOptions {
   readonly command: (shard: number, command: ShardCommand) => void;
 }
 
+/** What the log and the health endpoints say during a meta outage. */
+export const OUTAGE_WARNING =
+  "No meta server leads; serving continues, but failed servers cannot be replaced";
+
 /** A config change is asked again by its replica after a second; a late answer is matched by its attempt. */
 const UPDATE_CONFIG_TIMEOUT_MS = 3000;
 
@@ -161,6 +165,11 @@ export class NodeDriver {
     return this.#core.state;
   }
 
+  /** Whether the server serves under an outage lease. */
+  get isInOutage(): boolean {
+    return this.#core.isInOutage;
+  }
+
   /** Where meta's leader is believed to be. */
   get leader(): string {
     return this.#core.leader;
@@ -176,6 +185,7 @@ export class NodeDriver {
       const reasons = dirs.map(({ tag, reason }) => `${tag}: ${reason}`);
       return `No data directory can be used: ${reasons.join("; ")}`;
     }
+    if (this.isInOutage && lease.isInOutage) return "";
     if (this.state !== "connected") return `Meta server connection: ${this.state}`;
     return lease.held ? "" : "The lease has expired";
   }
@@ -222,6 +232,9 @@ export class NodeDriver {
         return this.#deliver({ kind: "requestConfigSync" });
       case "proposal":
         return this.#deliver({ kind: "proposal", proposal: report.proposal });
+      case "outagePoll":
+      case "outageVote":
+        return this.#deliver(report);
       case "reports":
         return this.#onReports(report);
       case "birth":
@@ -298,7 +311,16 @@ export class NodeDriver {
         return this.#reportStored(effect.to);
       case "lease":
         return this.#options.lease.set(effect.deadlineMono, effect.deadlineWall);
+      case "outageLease":
+        return this.#options.lease.setOutage(effect.deadlineMono, effect.deadlineWall);
+      case "outagePoll": {
+        const { client, settings } = this.#options;
+        return client.start(effect.to, OutagePoll, effect.poll, settings.leaseMs, () => {});
+      }
+      case "outageVote":
+        return void this.#options.client.send(effect.to, OutageVote, effect.vote);
       case "contact":
+      case "outage":
       case "nodes":
       case "tables":
         return this.#toAll(effect);
@@ -334,7 +356,7 @@ export class NodeDriver {
     for (let i = 0; i < this.#options.shardPorts.length; i++) this.#options.command(i, command);
   }
 
-  #beaconOf({ sentAt, touch }: { readonly sentAt: number; readonly touch: Touch }) {
+  #beaconOf({ sentAt, touch, outage }: Extract<NodeEffect, { kind: "beacon" | "greet" }>) {
     const { settings, node, incarnation, shardPorts, httpPort, labels } = this.#options;
     const { redisPorts = [], replicaCapacity = 0 } = this.#options;
     const identity = this.#identity;
@@ -354,6 +376,7 @@ export class NodeDriver {
       version: OWN_VERSION,
       health: this.#options.probes?.report(),
       clock: this.#time?.report(this.#options.clock.now()),
+      outage,
     };
   }
 
@@ -539,6 +562,15 @@ export class NodeDriver {
         return logger.warn(
           "The meta server does not admit this server; see the meta leader's log",
           details,
+        );
+      case "outage":
+        return logger.warn(OUTAGE_WARNING, details);
+      case "outageOver":
+        return logger.info("The meta outage has ended");
+      case "outageUnconfirmed":
+        return logger.warn(
+          "Serving without a meta leader has stopped: most servers no longer confirm the outage, " +
+            "or a leader refuses this server",
         );
       case "syncFailed":
         return logger.warn("Config sync failed", {

@@ -67,8 +67,8 @@ export interface ReplicaDriverHost {
   noted(event: NoteName): void;
   /** Bulk-load files were ingested; writes waited for so long. */
   tookIn(driver: ReplicaDriver, ms: number): void;
-  /** Whether the server holds its lease now. */
-  holdsLease(): boolean;
+  /** Whether a lease covers the replica now. */
+  holdsLease(driver: ReplicaDriver): boolean;
   /** Turns the replica's queued writes into mutations now. */
   flush(driver: ReplicaDriver): void;
   /** 32 random bits. */
@@ -255,7 +255,7 @@ export class ReplicaDriver implements Replica {
   }
 
   get isPrimary(): boolean {
-    return this.core.readable && this.#host.holdsLease();
+    return this.core.readable && this.#host.holdsLease(this);
   }
 
   propose(op: WriteOp, bytes: number, session: WriteSession = NO_SESSION): Promise<Written> {
@@ -739,7 +739,11 @@ function logNote(
   if (note.event === "condemned") logger.error("Replica condemned", details);
   else if (note.event === "readOnly") logger.error("Replica rejects writes", details);
   else if (note.event === "unreadable") logger.warn("Write failed", details);
-  else if (note.event === "gap" || note.event === "duplicate") {
+  else if (note.event === "groupLease") {
+    if (note.details["held"] === true) {
+      logger.info("Partition resumes without a meta leader", details);
+    } else logger.warn("Partition stops: a member is silent and no meta server leads", details);
+  } else if (note.event === "gap" || note.event === "duplicate") {
     logger.debug(`Replica ${note.event}`, details);
   } else logger.info(`Replica ${note.event}`, details);
 }

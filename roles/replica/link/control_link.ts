@@ -1,9 +1,9 @@
 // How the control part of a replica server (beacons, config sync) and a shard talk: plain messages, so that
-// a shard may live in its own thread (shard_thread.ts). The one exception is the lease, which every read checks:
-// two numbers in memory that both sides see. Rules: docs/internals/replication.md, "Reads" (§8).
+// a shard may live in its own thread (shard_thread.ts). The one exception is the leases, which every read checks:
+// two numbers each, in memory that both sides see. Rules: docs/internals/replication.md, "Reads" (§8).
 
-import type { ReplicaEffect } from "../../../src/replication/io.ts";
-import type { NodeEffect } from "../../../src/replication/node/node_io.ts";
+import type { ReplicaEffect, ReplicaMachine } from "../../../src/replication/io.ts";
+import type { NodeEffect, NodeEvent } from "../../../src/replication/node/node_io.ts";
 import { type Clock, machineWall, type Now } from "../../../src/base/clock.ts";
 import type { PartitionId, TableId } from "../../../src/base/ids.ts";
 import type { TlsMaterial } from "../../../src/rpc/identity/certificates.ts";
@@ -16,7 +16,7 @@ import type { DataDir } from "../../../storage/replicas/data_dir.ts";
 /** From the control part to a shard. */
 export type ShardCommand =
   /** Effects of the server's core that the control part passes on. */
-  | Extract<NodeEffect, { kind: "contact" | "nodes" | "tables" | "config" | "missing" }>
+  | Extract<NodeEffect, { kind: "contact" | "outage" | "nodes" | "tables" | "config" | "missing" }>
   | Extract<NodeEffect, { kind: "proposal" | "closeReplica" | "garbage" | "spareHalf" }>
   /** Answer to `updateConfig`. */
   | {
@@ -50,6 +50,8 @@ export type ShardReport =
   | { readonly kind: "birth"; readonly partition: PartitionId; readonly isNewborn: boolean }
   /** Something in a data directory failed. */
   | { readonly kind: "diskSuspect"; readonly tag: string }
+  /** Another server's message about a meta outage came in on this shard's port. */
+  | Extract<NodeEvent, { kind: "outagePoll" | "outageVote" }>
   /** A proposal of meta came in on this shard's port. */
   | { readonly kind: "proposal"; readonly proposal: ConfigProposalMessage }
   | {
@@ -74,6 +76,11 @@ export function newestTables(tables: readonly TableInfo[]): TableInfo[] {
 
 const MONO = 0;
 const WALL = 1;
+/** The deadlines of the outage lease follow those of the lease from meta. */
+const OUTAGE = 2;
+
+/** What decides whether the leases cover a replica. */
+export type LeaseHolder = Pick<ReplicaMachine, "isUnconfirmed" | "holdsGroupLease">;
 
 /**
  * The lease as every reader of a shard sees it. Both numbers are 8 bytes at their natural alignment, which the
@@ -85,12 +92,12 @@ export class LeaseGate {
   readonly #aheadMs: number;
 
   /**
-   * @param memory 16 bytes or more; shared by the control part (writer) and the shards (readers).
+   * @param memory 32 bytes or more; shared by the control part (writer) and the shards (readers).
    * @param aheadMs By how much the writer's monotonic clock is ahead of this one, at most (shard_worker.ts).
    */
-  constructor(clock: Clock, memory: ArrayBufferLike = new ArrayBuffer(16), aheadMs = 0) {
+  constructor(clock: Clock, memory: ArrayBufferLike = new ArrayBuffer(32), aheadMs = 0) {
     this.#clock = clock;
-    this.#deadlines = new Float64Array(memory, 0, 2);
+    this.#deadlines = new Float64Array(memory, 0, 4);
     this.#aheadMs = aheadMs;
   }
 
@@ -100,11 +107,32 @@ export class LeaseGate {
     this.#deadlines[WALL] = deadlineWall;
   }
 
-  /** For how long the lease holds, ms; 0 = it does not. */
+  /** The same for the outage lease (§21). */
+  setOutage(deadlineMono: number, deadlineWall: number): void {
+    this.#deadlines[OUTAGE + MONO] = deadlineMono;
+    this.#deadlines[OUTAGE + WALL] = deadlineWall;
+  }
+
+  /** Whether the server holds an outage lease at this moment. */
+  get isInOutage(): boolean {
+    return this.#holds(OUTAGE, this.#clock.now());
+  }
+
+  /** Whether a primary may serve at `now`: under the lease from meta, or under an outage lease and its group lease (§21). */
+  covers(replica: LeaseHolder, now: Now = this.#clock.now()): boolean {
+    if (replica.isUnconfirmed !== true && this.heldAt(now)) return true;
+    return this.#holds(OUTAGE, now) && replica.holdsGroupLease?.(now) === true;
+  }
+
+  /** For how long the lease from meta or the outage lease holds, ms; 0 = neither does. */
   get remainingMs(): number {
     const now = this.#clock.now();
-    const mono = this.#deadlines[MONO]! - this.#aheadMs - now.mono;
-    return Math.max(0, Math.min(mono, this.#deadlines[WALL]! - machineWall(now)));
+    return Math.max(0, this.#leftMs(0, now), this.#leftMs(OUTAGE, now));
+  }
+
+  #leftMs(offset: number, now: Now): number {
+    const mono = this.#deadlines[offset + MONO]! - this.#aheadMs - now.mono;
+    return Math.min(mono, this.#deadlines[offset + WALL]! - machineWall(now));
   }
 
   /** Whether the lease holds at this moment. Asked for every request: buffered ones run before timers. */
@@ -114,7 +142,11 @@ export class LeaseGate {
 
   /** The same for a reading of the clock that was taken in this turn of the event loop. */
   heldAt(now: Now): boolean {
-    return now.mono + this.#aheadMs < this.#deadlines[MONO]! &&
-      machineWall(now) < this.#deadlines[WALL]!;
+    return this.#holds(0, now);
+  }
+
+  #holds(offset: number, now: Now): boolean {
+    return now.mono + this.#aheadMs < this.#deadlines[offset + MONO]! &&
+      machineWall(now) < this.#deadlines[offset + WALL]!;
   }
 }

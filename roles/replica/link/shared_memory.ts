@@ -1,10 +1,10 @@
-// The few numbers the threads of a replica server share: the lease (LeaseGate, first 16 bytes), the cluster time, and one
+// The few numbers the threads of a replica server share: the lease (LeaseGate, first 32 bytes), the cluster time, and one
 // sign of life per shard. Invariant: while a shard's event loop stands still, the server sends no beacons, so that meta
 // gives the partitions of all its shards to others: a server that is half dead must look dead.
 
 import { CLUSTER_TIME_BYTES } from "../../../src/base/cluster_time.ts";
 
-const LEASE_BYTES = 16;
+const LEASE_BYTES = 32;
 /** Bytes before the signs of life. */
 const HEAD_BYTES = LEASE_BYTES + CLUSTER_TIME_BYTES;
 /** Looks of the control part without a sign after which a shard counts as stuck: 5 s at 50 ms. */

@@ -18,7 +18,7 @@ import type { WriteOp } from "../../../storage/rows/write_op.ts";
 import type { Principal } from "../../../src/schema/access.ts";
 import { copyText } from "../../../src/schema/dup_records.ts";
 import { decodeKey, slotOfHashKey } from "../../../src/schema/key_format.ts";
-import type { LeaseGate } from "../link/control_link.ts";
+import type { LeaseGate, LeaseHolder } from "../link/control_link.ts";
 import { DelayLine } from "./delay_line.ts";
 import { LoadShedder, type Reason, SHED_DETAILS } from "./load_shedder.ts";
 import { LockWaits } from "./lock_waits.ts";
@@ -45,7 +45,7 @@ export interface Readable {
 
 /** Who answers linearizable gets of a partition. */
 export type Served = Pick<Readable, "engine" | "guard"> & {
-  readonly driver: Pick<ReplicaDriver, "hidesRow">;
+  readonly driver: Pick<ReplicaDriver, "hidesRow"> & { readonly core: LeaseHolder };
 };
 
 /** What every read says first. */
@@ -220,7 +220,7 @@ export class Admission {
     const denied = guard.denies("read");
     if (denied !== undefined) return deny(denied, call);
     if (engine === undefined || !this.#mayRead(driver.core, head, now)) {
-      call.fail(Err.INVALID_STATE);
+      call.fail(Err.INVALID_STATE, driver.core.outageProblem);
       return undefined;
     }
     // The continuation of a scan names what it goes on with.
@@ -298,7 +298,7 @@ export class Admission {
     this.#shortAt = now.mono;
     if (driver.hidesRow(key, now.wall)) return false;
     // Another thread writes the lease.
-    return guard.ownsKey(key) && this.#host.lease.heldAt(now);
+    return guard.ownsKey(key) && this.#host.lease.covers(driver.core, now);
   }
 
   /** The replica that answers linearizable gets if {@link mayGet} agrees; the same for as long as nothing else runs. */
@@ -319,7 +319,7 @@ export class Admission {
   /** Secondaries of a partition that is led here. Without the lease another server may lead it, with fewer. */
   copies(partition: PartitionId, now: Now): number | undefined {
     const core = this.#host.drivers.get(partition)?.core;
-    return core?.readable === true && this.#host.lease.heldAt(now)
+    return core?.readable === true && this.#host.lease.covers(core, now)
       ? core.others?.length
       : undefined;
   }
@@ -372,8 +372,8 @@ export class Admission {
     }
     const now = this.#host.clock.now();
     this.#shortAt = now.mono;
-    if (!this.#host.lease.heldAt(now) || this.#host.isStopping()) {
-      return call.fail(Err.INVALID_STATE);
+    if (!this.#host.lease.covers(driver.core, now) || this.#host.isStopping()) {
+      return call.fail(Err.INVALID_STATE, driver.core.outageProblem);
     }
     if (guard.writesGoTo.length > 0) {
       const names = guard.writesGoTo.map((id) => this.clusters.get(id) ?? `cluster ${id}`);
@@ -477,11 +477,11 @@ export class Admission {
     // A scan goes on with what it took when it was opened: the continuation needs no lease.
     const stale = head.stale ?? true;
     const { status } = core;
-    if (!stale) return core.readable && this.#host.lease.heldAt(now);
+    if (!stale) return core.readable && this.#host.lease.covers(core, now);
     const ageMax = head.stalenessMaxMs ?? 0;
     if (ageMax === 0) return core.readable || status === "primary" || status === "secondary";
     if (status === "secondary") return now.mono - core.freshAt <= ageMax;
-    return core.readable && this.#host.lease.heldAt(now);
+    return core.readable && this.#host.lease.covers(core, now);
   }
 
   /** Waiting for half of the caller's patience at most, it still gets its answer in time. */

@@ -423,7 +423,7 @@ export class Shard implements ShardLink {
     client: TcpRpcClient,
     traces: RequestTraces,
   ): ShardInbox {
-    const { shard, shardCount, settings: { replication }, storage } = this.#plan;
+    const { shard, shardCount, settings: { replication, detector, contact }, storage } = this.#plan;
     const { incarnation } = storage;
     const { clock, logger, lease, report } = this.#around;
     const { version, startedAt, httpPort } = this.#plan;
@@ -448,6 +448,7 @@ export class Shard implements ShardLink {
       logger,
       lease,
       report,
+      leaseTerms: { leaseMs: detector.leaseMs, safetyMs: contact.leaseSafetyMs },
       settings: replication,
       ...this.#plan.settings.overload,
       stores: this.#stores,

@@ -16,6 +16,7 @@ import {
 import { threadMemory } from "../../../src/base/memory_budget.ts";
 import type { Logger } from "../../../src/observe/logger.ts";
 import type {
+  LeaseTerms,
   NoteName,
   ReplicaEffect,
   ReplicaEvent,
@@ -31,6 +32,7 @@ import {
   ConfigProposal,
   type ConfigProposalMessage,
 } from "../../../src/schema/messages/meta_rpc.ts";
+import { OutagePoll, OutageVote } from "../../../src/schema/messages/outage_rpc.ts";
 import { PEER_RPC, type PeerMessage } from "../../../src/schema/messages/replica_rpc.ts";
 import type { PartitionConfig, TableInfo } from "../../../src/schema/types.ts";
 import type { LogRecord, SharedLog } from "../../../storage/wal/log.ts";
@@ -106,6 +108,8 @@ export interface ShardInboxOptions {
   readonly clock: Clock;
   readonly logger: Logger;
   readonly lease: LeaseGate;
+  /** @default no group lease is ever valid */
+  readonly leaseTerms?: LeaseTerms;
   /** Messages to the control part. */
   readonly report: (report: ShardReport) => void;
   readonly metrics?: ReplicaMetrics;
@@ -140,6 +144,7 @@ export class ShardInbox implements ReplicaDriverHost {
   readonly #reads: ReadWatch;
   readonly #room: RoomTeller;
   #connected = false;
+  #isInOutage = false;
   #stopping = false;
   readonly #ticks: ReplicaTicks;
   readonly #children: ShardChildren;
@@ -159,6 +164,7 @@ export class ShardInbox implements ReplicaDriverHost {
       opened: (driver) => {
         this.#room.opened(driver);
         if (this.#connected) driver.deliver({ kind: "metaContact", connected: true });
+        if (this.#isInOutage) driver.deliver({ kind: "outage", active: true });
       },
       onChange: () => this.requestConfigSync(),
       onTrouble: (tag) => options.report({ kind: "diskSuspect", tag }),
@@ -260,6 +266,7 @@ export class ShardInbox implements ReplicaDriverHost {
       translator: this.#hooks.translator(translator, opened),
       recovered,
       maxReplicaCount,
+      lease: this.#options.leaseTerms,
       logFirstDecree: () => store.ownFirstDecree,
       cacheShareBytes: () => threadMemory.accounts.mutation_cache.limitBytes / this.#drivers.size,
       ...(this.traces === undefined ? {} : { timing: this.traces }),
@@ -288,6 +295,10 @@ export class ShardInbox implements ReplicaDriverHost {
         for (const driver of this.#drivers.values()) {
           driver.deliver({ kind: "metaContact", connected: command.connected });
         }
+        return;
+      case "outage":
+        this.#isInOutage = command.active;
+        for (const driver of this.#drivers.values()) driver.deliver(command);
         return;
       case "nodes":
         return this.#book.update(command.nodes);
@@ -391,8 +402,8 @@ export class ShardInbox implements ReplicaDriverHost {
     sendPeer(this.#options.client, this.#book.address(to, message.body.partition), message);
   }
 
-  holdsLease(): boolean {
-    return this.#options.lease.heldAt(this.clock.now());
+  holdsLease({ core }: ReplicaDriver): boolean {
+    return this.#options.lease.covers(core, this.clock.now());
   }
 
   flush(driver: ReplicaDriver): void {
@@ -465,6 +476,11 @@ export class ShardInbox implements ReplicaDriverHost {
       ConfigProposal,
       (proposal) => this.#options.report({ kind: "proposal", proposal }),
     );
+    server.handle(OutagePoll, (poll, call) => {
+      call.reply({});
+      this.#options.report({ kind: "outagePoll", poll });
+    });
+    server.handle(OutageVote, (vote) => this.#options.report({ kind: "outageVote", vote }));
     this.#copies.register(server, this.#admission);
     const { clock, logger } = this;
     const admission = this.#admission;

@@ -55,6 +55,8 @@ export interface HttpSide {
   addArea(path: string, area: Area, runningMax?: number): void;
   /** Takes over what /readyz says. */
   setReadiness(readiness: Readiness): void;
+  /** Adds a `warning` to successful health checks while it returns one. */
+  setWarning(warning: () => string): void;
   close(): Promise<void>;
 }
 
@@ -84,7 +86,9 @@ export async function startHttp(options: HttpOptions): Promise<HttpSide> {
   const areas = new Map<string, Area>();
   const runningMax = new Map<string, number>();
   let readiness: Readiness = () => "The server is starting";
-  router.add(COMMON_ROUTES, commonHandlers(options, router, startedAt, () => readiness()));
+  let warning = () => "";
+  const health = { readiness: () => readiness(), warning: () => warning() };
+  router.add(COMMON_ROUTES, commonHandlers(options, router, startedAt, health));
   const unwatch = watchProcess(registry, { version, role, cluster, startedAt });
   let server: RunningHttp;
   try {
@@ -111,6 +115,9 @@ export async function startHttp(options: HttpOptions): Promise<HttpSide> {
     setReadiness: (next) => {
       readiness = next;
     },
+    setWarning: (next) => {
+      warning = next;
+    },
     close: async () => {
       unwatch();
       await server.close();
@@ -122,8 +129,9 @@ function commonHandlers(
   { role, cluster, version, live, registry, logger }: HttpOptions,
   router: Router,
   startedAt: number,
-  readiness: Readiness,
+  { readiness, warning }: { readonly readiness: Readiness; readonly warning: () => string },
 ): Handlers<typeof COMMON_ROUTES> {
+  const health = (status: string) => warning() === "" ? { status } : { status, warning: warning() };
   const profiles = profileHandlers();
   const started = { ms: startedAt, utc: new Date(startedAt).toISOString() };
   return {
@@ -134,10 +142,10 @@ function commonHandlers(
       }
       return { json: Object.fromEntries(paths.map(([path, r]) => [path, help(r)])) };
     },
-    "/healthz": () => ({ json: { status: "alive" } }),
+    "/healthz": () => ({ json: health("alive") }),
     "/readyz": async () => {
       const reason = await readiness();
-      return reason === "" ? { json: { status: "ready" } } : problem(503, reason);
+      return reason === "" ? { json: health("ready") } : problem(503, reason);
     },
     "/version": () => {
       const runtime = { deno: Deno.version.deno, v8: Deno.version.v8, target: Deno.build.target };

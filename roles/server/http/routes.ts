@@ -18,7 +18,8 @@ export const COMMON_ROUTES = routes({
   },
   "/healthz": {
     access: "everybody",
-    brief: "Liveness check: returns 200 while the process is alive",
+    brief: "Liveness check: returns 200 while the process is alive. A replica server adds a " +
+      "warning field, here and in /readyz, while it serves without a meta leader",
   },
   "/readyz": {
     access: "everybody",

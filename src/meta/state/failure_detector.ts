@@ -25,6 +25,13 @@ export interface NodeState {
   awaited: boolean;
   /** Monotonic ms of the newest beacon, or when this leader began to wait for one. */
   heardAt: number;
+  /** When that beacon was sent, on the server's clock (-1 = none), and received. Pauses move only `heardAt`. */
+  sentAt: number;
+  receivedAt: number;
+  /** Whether it may serve and vote during a meta outage. True until a beacon says otherwise. */
+  joinsOutages: boolean;
+  /** It received a response that was sent at this time, and had no valid vote afterward (witnesses.ts). */
+  contactAt: number;
   /** Newest start of its process; 0 = no beacon yet. */
   incarnation: number;
   /** A start whose process has provably ended: what it said before may come late. */
@@ -85,6 +92,8 @@ export class FailureDetector {
   /** Until when servers that have not shown themselves to this leader are awaited, monotonic ms. */
   #awaitedUntil = Infinity;
   #firstHeardAt = Infinity;
+  /** When a beacon last reported an outage lease. No grace period starts earlier. */
+  #reprievedAt = -Infinity;
   /** Valid while `verdicts` and the servers' versions are unchanged. */
   #lowest: { readonly verdicts: number; readonly version: number } | undefined;
   #tickedAt: number;
@@ -164,6 +173,7 @@ export class FailureDetector {
   beacon(beacon: MetaBody<"beacon">, now: number): BeaconOutcome {
     let node = this.#nodes.get(beacon.node);
     let outcome: BeaconOutcome = "known";
+    const silentSince = node?.alive === false ? node.heardAt : Infinity;
     this.#firstHeardAt = Math.min(this.#firstHeardAt, now);
     if (node === undefined) {
       node = this.#add(beacon.node, now);
@@ -191,6 +201,7 @@ export class FailureDetector {
       // Above all that the process before was about to end.
       node.stats = undefined;
     }
+    this.#hearOutage(node, beacon, silentSince, now);
     node.heardAt = now;
     node.incarnation = beacon.incarnation;
     node.httpPort = beacon.httpPort;
@@ -204,6 +215,44 @@ export class FailureDetector {
       this.#allAddresses = undefined;
     }
     return outcome;
+  }
+
+  /**
+   * Takes what a beacon says about outages (replication.md, §21).
+   *
+   * @param silentSince The previous beacon of a server that was dead; Infinity for any other.
+   */
+  #hearOutage(node: NodeState, beacon: MetaBody<"beacon">, silentSince: number, now: number): void {
+    const { outage, sentAt, incarnation } = beacon;
+    node.joinsOutages = outage !== undefined;
+    const isEcho = outage?.contactAt === node.sentAt && incarnation === node.incarnation;
+    if (isEcho && node.sentAt > 0) node.contactAt = node.receivedAt;
+    node.sentAt = sentAt;
+    node.receivedAt = now;
+    if (outage?.isActive !== true) return;
+    // Most servers have been missing this leader, so the silence of the others proves nothing.
+    this.#reprievedAt = now;
+    if (silentSince === Infinity) return;
+    for (const name of [...this.#dead]) {
+      const other = this.#nodes.get(name)!;
+      const hasExited = other.endedIncarnation >= other.incarnation;
+      if (hasExited || other.heardAt < silentSince - this.#settings.graceMs) continue;
+      other.alive = true;
+      this.#dead.delete(name);
+      this.verdicts++;
+    }
+  }
+
+  /** Whether more than half of the live servers are falling silent, and some of those are still in their grace period. */
+  #isLosingContact(now: number): boolean {
+    const { graceMs } = this.#settings;
+    let [silent, pending] = [0, 0];
+    for (const { alive, heardAt, joinsOutages, incarnation } of this.#nodes.values()) {
+      if (!alive || !joinsOutages || incarnation === 0 || now - heardAt <= graceMs / 2) continue;
+      silent++;
+      if (now - heardAt <= graceMs) pending++;
+    }
+    return pending > 0 && 2 * silent > this.aliveCount;
   }
 
   /**
@@ -224,8 +273,10 @@ export class FailureDetector {
     const dead: NodeState[] = [];
     if (now - this.#checkedAt < failureCheckMs) return { dead, pausedMs };
     this.#checkedAt = now;
+    // If this leader is the one that is cut off, the first to fall silent must not be replaced by the last.
+    const mayConvict = now - this.#reprievedAt > graceMs && !this.#isLosingContact(now);
     for (const node of this.#nodes.values()) {
-      const isSilent = node.alive && now - node.heardAt > graceMs;
+      const isSilent = mayConvict && node.alive && now - node.heardAt > graceMs;
       if (isSilent) {
         node.alive = false;
         node.awaited = node.incarnation === 0;
@@ -327,6 +378,10 @@ export class FailureDetector {
       alive: true,
       awaited: false,
       heardAt: now,
+      sentAt: -1,
+      receivedAt: -Infinity,
+      joinsOutages: true,
+      contactAt: -Infinity,
       incarnation: 0,
       endedIncarnation: 0,
       shardPorts: [],

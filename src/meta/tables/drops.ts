@@ -1,7 +1,7 @@
 // Dropping a table: its members are taken out, and it is dropped once no server leads any of it. Until then a client that
 // knows its routes is still served there, and what it writes would be acknowledged and gone while another table has the
 // name already. Invariant: `dropped` is stored after every server that led a partition has said in a config sync that it
-// heard of the ballot without members, or is dead. Rules: docs/internals/meta.md, "Tables".
+// heard of the ballot without members, or has stopped. Rules: docs/internals/meta.md, "Tables".
 
 import { Err } from "../../base/errors.ts";
 import { NO_NODE, type NodeId, type PartitionId } from "../../base/ids.ts";
@@ -19,6 +19,7 @@ import {
   type Reign,
   reply,
 } from "../state/meta_state.ts";
+import { hasStopped } from "../state/witnesses.ts";
 import { whyShared } from "./shared.ts";
 import { busyReason, writeTable } from "./tables.ts";
 import { changeConfig } from "../partitions/update_config.ts";
@@ -71,7 +72,7 @@ export function continueDrops(s: MetaState, reign: Reign): void {
     let isClear = s.now.mono >= drop.unsureUntil;
     for (const partition of table.partitions) {
       if (isEmptied(partition)) {
-        isClear &&= !isLed(reign, drop, partition);
+        isClear &&= !isLed(reign, drop, partition) && !mayBeServed(s, reign, drop, partition);
         continue;
       }
       isClear = false;
@@ -103,6 +104,20 @@ function isLed(reign: Reign, drop: Drop, partition: PartitionState): boolean {
     const report = reports.get(node);
     return !collected || (report?.status === "primary" && !hasHeard(partition, report));
   });
+}
+
+/** Whether a dead server may still serve the partition under an outage lease (replication.md, §21). */
+function mayBeServed(
+  { settings }: MetaState,
+  { detector }: Reign,
+  drop: Drop,
+  partition: PartitionState,
+): boolean {
+  // Meta may have removed the primary before the drop began.
+  const former = [drop.leaders.get(partition) ?? NO_NODE, ...partition.config.lastDrops];
+  return former.some((node) =>
+    !detector.isAlive(node) && !hasStopped(detector, node, settings.graceMs)
+  );
 }
 
 function hasHeard({ config }: PartitionState, report: ReplicaReport | undefined): boolean {

@@ -10,7 +10,7 @@ import type { Now } from "../../base/clock.ts";
 export class Lease {
   readonly #validMs: number;
   // Invariant: both deadlines come from the same beacon, the newest one that was acknowledged.
-  #sentMono = -Infinity;
+  #sent: Now = { mono: -Infinity, wall: -Infinity };
   #deadlineMono = -Infinity;
   #deadlineWall = -Infinity;
 
@@ -20,6 +20,11 @@ export class Lease {
    */
   constructor(leaseMs: number, safetyMs: number) {
     this.#validMs = leaseMs - safetyMs;
+  }
+
+  /** When the newest acknowledged request was sent. */
+  get sent(): Now {
+    return this.#sent;
   }
 
   /** Monotonic ms from which on nothing may be served; -Infinity before the first acknowledged beacon. */
@@ -38,8 +43,8 @@ export class Lease {
    * @returns Whether it prolonged the lease; an answer older than the newest one does not.
    */
   acknowledge(sent: Now): boolean {
-    if (sent.mono <= this.#sentMono) return false;
-    this.#sentMono = sent.mono;
+    if (sent.mono <= this.#sent.mono) return false;
+    this.#sent = sent;
     this.#deadlineMono = sent.mono + this.#validMs;
     this.#deadlineWall = sent.wall + this.#validMs;
     return true;

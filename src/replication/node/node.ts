@@ -16,6 +16,7 @@ import type { Core } from "../io.ts";
 import { Greeting } from "./greeting.ts";
 import { Lease } from "./lease.ts";
 import type { ContactState, NodeEffect, NodeEvent, NodeSettings } from "./node_io.ts";
+import { OutageWatch } from "./outage.ts";
 
 /** Beacons whose answers still count; older ones could not prolong the lease any more. */
 const BEACONS_REMEMBERED = 64;
@@ -48,6 +49,7 @@ export class NodeCore implements Core<NodeEvent, NodeEffect> {
   /** When each unanswered beacon was sent. Invariant: at most BEACONS_REMEMBERED, ascending attempts. */
   readonly #sent = new Map<number, { readonly to: string; readonly now: Now }>();
   readonly #greeting: Greeting;
+  readonly #outage: OutageWatch;
 
   /** The outstanding config sync's attempt; 0 = none. */
   #syncAttempt = 0;
@@ -79,11 +81,17 @@ export class NodeCore implements Core<NodeEvent, NodeEffect> {
     this.#settings = options.settings;
     this.#lease = new Lease(options.settings.leaseMs, options.settings.leaseSafetyMs);
     this.#greeting = new Greeting(options.settings.beaconIntervalMs);
+    this.#outage = new OutageWatch(options.self, options.incarnation, options.settings);
     this.#target = options.metas[0] ?? "";
   }
 
   get state(): ContactState {
     return this.#state;
+  }
+
+  /** Whether the server holds an outage lease (§21). */
+  get isInOutage(): boolean {
+    return this.#outage.isActive;
   }
 
   /** Where requests to meta should go: the leader as far as known. */
@@ -103,8 +111,19 @@ export class NodeCore implements Core<NodeEvent, NodeEffect> {
 
   step(event: NodeEvent, now: Now, out: NodeEffect[]): void {
     // Before anything else: after a pause the first event may be any, and the lease may be long over.
+    this.#outage.check(now, out);
     this.#checkLease(now, out);
+    this.#dispatch(event, now, out);
+    // An outage ends after the configurations that confirm the replicas' roles.
+    this.#outage.check(now, out);
+  }
+
+  #dispatch(event: NodeEvent, now: Now, out: NodeEffect[]): void {
     switch (event.kind) {
+      case "outagePoll":
+        return this.#outage.onPoll(event.poll, now, out);
+      case "outageVote":
+        return this.#outage.onVote(event.vote, now, out);
       case "tick":
         return this.#onTick(now, out);
       case "beaconReply":
@@ -164,6 +183,7 @@ export class NodeCore implements Core<NodeEvent, NodeEffect> {
     if (now.mono >= this.#timeoutAt) this.#tryNextMeta(now);
     if (now.mono >= this.#nextBeaconAt) this.#sendBeacon(now, out);
     this.#greet(now, out);
+    this.#outage.tick(now, out);
     this.#maybeSync(now, out);
   }
 
@@ -172,7 +192,8 @@ export class NodeCore implements Core<NodeEvent, NodeEffect> {
     const sentAt = Math.max(0, Math.floor(now.mono));
     for (const to of this.#metas) {
       if (to === this.#target) continue;
-      out.push({ kind: "greet", to, sentAt, touch: this.#greeting.touch(to, now.mono) });
+      const touch = this.#greeting.touch(to, now.mono);
+      out.push({ kind: "greet", to, sentAt, touch, outage: this.#outage.report(now) });
     }
   }
 
@@ -197,6 +218,7 @@ export class NodeCore implements Core<NodeEvent, NodeEffect> {
       attempt,
       sentAt: Math.max(0, Math.floor(now.mono)),
       touch: this.#greeting.touch(this.#target, now.mono),
+      outage: this.#outage.report(now),
     });
   }
 
@@ -223,6 +245,7 @@ export class NodeCore implements Core<NodeEvent, NodeEffect> {
     }
     if (reply.wantsStored) out.push({ kind: "reportStored", to: this.#target });
     if (!reply.allowed) {
+      this.#outage.onRefused(out);
       out.push({ kind: "note", event: "notAllowed", details: { leader: this.#target } });
       const { newest: incarnation } = reply;
       // Its own: the server had started in the same second from a disk that this one is an older copy of.
@@ -233,11 +256,12 @@ export class NodeCore implements Core<NodeEvent, NodeEffect> {
     if (newest) this.#onLeader(now, out);
     // A lease granted by an earlier leader stays valid: a new one waits a full grace period (meta.md, "Failure detector").
     if (!this.#lease.acknowledge(sent.now)) return;
-    if (this.#state === "connected") this.#showLease(out);
+    if (this.#state === "connected") this.#showLease(now, out);
     this.#afterAck(reply.syncHint, now, out);
   }
 
-  #showLease(out: NodeEffect[]): void {
+  #showLease(now: Now, out: NodeEffect[]): void {
+    this.#outage.onContact(this.#lease.sent, now);
     const { deadlineMono, deadlineWall } = this.#lease;
     out.push({ kind: "lease", deadlineMono, deadlineWall });
   }
@@ -320,11 +344,12 @@ export class NodeCore implements Core<NodeEvent, NodeEffect> {
     this.#nextSyncAt = now.mono + (this.#syncAgain ? configSyncRetryMs : configSyncIntervalMs);
     this.#syncAgain = false;
     const { nodes, tables } = event.answer;
+    this.#outage.setServers(nodes.map(({ node }) => node));
     if (nodes.length > 0) out.push({ kind: "nodes", nodes });
     if (tables.length > 0) out.push({ kind: "tables", tables });
     if (this.#state === "connecting") {
       this.#state = "connected";
-      this.#showLease(out);
+      this.#showLease(now, out);
       // First the contact, then at once the configurations: a replica does not act in between.
       out.push({ kind: "contact", connected: true });
       out.push({ kind: "note", event: "contact", details: { state: this.#state } });

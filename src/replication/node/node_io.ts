@@ -1,8 +1,9 @@
 // What goes into the state machine of a replica server (node.ts) and what comes out of it, and its settings.
 
-import type { PartitionId } from "../../base/ids.ts";
+import type { NodeId, PartitionId } from "../../base/ids.ts";
 import type { Beacon, ConfigProposalMessage, ConfigSync } from "../../schema/messages/meta_rpc.ts";
-import type { ResponseOf } from "../../schema/messages/rpc.ts";
+import type { OutagePollMessage, OutageVoteMessage } from "../../schema/messages/outage_rpc.ts";
+import type { RequestOf, ResponseOf } from "../../schema/messages/rpc.ts";
 import type { NodeAddress, PartitionConfig, ReplicaReport, TableInfo } from "../../schema/types.ts";
 import type { Touch } from "./greeting.ts";
 
@@ -29,6 +30,8 @@ export interface NodeSettings {
   readonly absentCloseMs: number;
   /** A server that is asked to end waits so long for others to take over what it leads; 0 = it does not ask them. */
   readonly handOverMs: number;
+  /** Whether the server takes part in serving through a meta outage (outage.ts). */
+  readonly serveWithoutMeta: boolean;
 }
 
 /** Defaults of {@link NodeSettings}. */
@@ -45,7 +48,11 @@ export const NODE_DEFAULTS: NodeSettings = {
   configSyncTimeoutMs: 5000,
   absentCloseMs: 600_000,
   handOverMs: 5000,
+  serveWithoutMeta: true,
 };
+
+/** What a heartbeat says about outages. */
+export type OutageReport = RequestOf<typeof Beacon>["outage"];
 
 /** `connecting`: the lease holds, but meta has not yet said what this server should serve. */
 export type ContactState = "disconnected" | "connecting" | "connected";
@@ -75,6 +82,8 @@ export type NodeEvent =
     readonly answer: ResponseOf<typeof ConfigSync> | undefined;
   }
   | { readonly kind: "proposal"; readonly proposal: ConfigProposalMessage }
+  | { readonly kind: "outagePoll"; readonly poll: OutagePollMessage }
+  | { readonly kind: "outageVote"; readonly vote: OutageVoteMessage }
   /** A replica's view differs from meta's, or a replica was opened or closed. */
   | { readonly kind: "requestConfigSync" }
   /** The process is asked to end: others shall lead first what this server leads. Answered by `left`. */
@@ -88,6 +97,7 @@ export type NodeEffect =
     readonly attempt: number;
     readonly sentAt: number;
     readonly touch: Touch;
+    readonly outage: OutageReport;
   }
   /** Send the same to a meta server that is not taken for the leader; report `greeted` if it answers. */
   | {
@@ -95,11 +105,19 @@ export type NodeEffect =
     readonly to: string;
     readonly sentAt: number;
     readonly touch: Touch;
+    readonly outage: OutageReport;
   }
   /** Collect the reports of all stored replicas and send them; report `syncReply`. */
   | { readonly kind: "configSync"; readonly to: string; readonly attempt: number }
   /** Reads and writes check these deadlines, each on its own clock. Comes only in contact, see server.ts. */
   | { readonly kind: "lease"; readonly deadlineMono: number; readonly deadlineWall: number }
+  /** The same for the outage lease (§21). */
+  | { readonly kind: "outageLease"; readonly deadlineMono: number; readonly deadlineWall: number }
+  /** The outage lease is gained or lost: tell every replica, and replicas opened later. */
+  | { readonly kind: "outage"; readonly active: boolean }
+  /** Send to another replica server. */
+  | { readonly kind: "outagePoll"; readonly to: NodeId; readonly poll: OutagePollMessage }
+  | { readonly kind: "outageVote"; readonly to: NodeId; readonly vote: OutageVoteMessage }
   /** Tell the leader everything that is stored here. It asks again until it knows. */
   | { readonly kind: "reportStored"; readonly to: string }
   /** Tell every replica (`metaContact`), and replicas opened later. */
@@ -125,6 +143,13 @@ export type NodeEffect =
   /** For logs. */
   | {
     readonly kind: "note";
-    readonly event: "contact" | "leader" | "notAllowed" | "syncFailed";
+    readonly event:
+      | "contact"
+      | "leader"
+      | "notAllowed"
+      | "syncFailed"
+      | "outage"
+      | "outageOver"
+      | "outageUnconfirmed";
     readonly details: Readonly<Record<string, unknown>>;
   };

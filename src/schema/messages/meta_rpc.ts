@@ -146,6 +146,13 @@ export const Beacon = defineRpc({
     clock: optional(clockReport),
     /** Absent from an older server. */
     health: optional(healthReport),
+    /** Absent if the sender never serves without meta (docs/internals/replication.md, §21). */
+    outage: optional(struct({
+      /** It holds an outage lease. */
+      isActive: bool,
+      /** `sentAt` of the heartbeat that was its last contact; 0 if it had none, or while one of its votes is valid. */
+      contactAt: u53,
+    })),
   },
   response: {
     sentAt: u53,

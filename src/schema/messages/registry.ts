@@ -11,6 +11,7 @@ import * as health from "./health_rpc.ts";
 import * as load from "./load_rpc.ts";
 import * as meta from "./meta_rpc.ts";
 import * as operator from "./operator_rpc.ts";
+import * as outage from "./outage_rpc.ts";
 import * as part from "./part_rpc.ts";
 import * as regions from "./regions_rpc.ts";
 import * as replica from "./replica_rpc.ts";
@@ -38,6 +39,7 @@ export const RPC_BY_CODE: ReadonlyMap<number, AnyRpc> = (() => {
     replica,
     meta,
     operator,
+    outage,
     part,
     regions,
     restore,

@@ -249,6 +249,28 @@ export const Outlived = defineMessage({
   body: { ...head, newest: u53 },
 });
 
+/** Primary to secondary, during a meta outage: promise not to ask for the lead (§21.5). */
+export const LeaseRequest = defineMessage({
+  code: 213,
+  name: "lease_request",
+  access: "server",
+  body: {
+    ...head,
+    /** Increases with each request under one ballot. */
+    round: u53,
+    /** Duration of the promise; 0 = the primary has discarded all earlier grants. */
+    leaseMs: u53,
+  },
+});
+
+/** The promise, which may be shorter than requested. */
+export const LeaseGrant = defineMessage({
+  code: 214,
+  name: "lease_grant",
+  access: "server",
+  body: { ...head, round: u53, leaseMs: u53 },
+});
+
 /** One chunk of an image (rows) or of the log (mutations), pulled by the learner's driver. */
 export const LearnFetch = defineRpc({
   code: 220,
@@ -316,6 +338,8 @@ export type LearnCompletionMessage = Of<typeof LearnCompletion.request>;
 export type RemoveReplicaMessage = Of<typeof RemoveReplica.request>;
 export type TailQueryMessage = Of<typeof TailQuery.request>;
 export type TailReportMessage = Of<typeof TailReport.request>;
+export type LeaseRequestMessage = Of<typeof LeaseRequest.request>;
+export type LeaseGrantMessage = Of<typeof LeaseGrant.request>;
 export type OutlivedMessage = Of<typeof Outlived.request>;
 
 /** Every one-way message between the replicas of a partition, tagged for the core. */
@@ -332,6 +356,8 @@ export type PeerMessage =
   | { readonly kind: "removeReplica"; readonly body: RemoveReplicaMessage }
   | { readonly kind: "tailQuery"; readonly body: TailQueryMessage }
   | { readonly kind: "tailReport"; readonly body: TailReportMessage }
+  | { readonly kind: "leaseRequest"; readonly body: LeaseRequestMessage }
+  | { readonly kind: "leaseGrant"; readonly body: LeaseGrantMessage }
   | { readonly kind: "outlived"; readonly body: OutlivedMessage };
 
 /** The declaration behind each kind of {@link PeerMessage}. */
@@ -348,5 +374,7 @@ export const PEER_RPC = {
   removeReplica: RemoveReplica,
   tailQuery: TailQuery,
   tailReport: TailReport,
+  leaseRequest: LeaseRequest,
+  leaseGrant: LeaseGrant,
   outlived: Outlived,
 } as const;

@@ -153,7 +153,7 @@ export function openServerSide(
     node,
     shard: 0,
     intervalMs: ARCHIVE_MS,
-    isLeased: () => lease.heldAt(clock.now()),
+    isLeased: (core) => lease.covers(core, clock.now()),
     logBytesMax,
     drivers,
     tableOf: (partition) => tables.of(partition),

@@ -54,6 +54,8 @@ export interface FakeNode {
   /** As its settings say, ms. */
   leaseMs: number;
   replicaCapacity?: number;
+  /** What its heartbeats say about outages. @default nothing, as from an earlier build */
+  outage?: { isActive: boolean; contactAt: number };
   /** Its health report, given the peers that it was told to probe. */
   health?: (peers: readonly string[]) => MetaBody<"beacon">["health"];
   probed?: readonly string[];
@@ -287,10 +289,12 @@ export class World {
       hears: true,
       misses: false,
       replicaCapacity: node.replicaCapacity ?? 0,
+      outage: node.outage && { ...node.outage },
       health: node.health?.(node.probed ?? []),
     });
     const answer = this.answer<"beacon">(token)!;
     node.probed = answer.response?.probes?.peers ?? [];
+    if (node.outage?.isActive === false) node.outage.contactAt = this.mono;
     node.syncHint = answer.response?.syncHint ?? 0;
     const { isLeader = false, allowed = false, store = "", mark = NO_MARK } = answer.response ?? {};
     if (isLeader && allowed && store !== "") node.store = store;

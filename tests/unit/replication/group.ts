@@ -7,6 +7,7 @@ import { fromUtf8, toHex, utf8 } from "../../../src/base/bytes.ts";
 import { Err } from "../../../src/base/errors.ts";
 import { partitionId } from "../../../src/base/ids.ts";
 import {
+  type LeaseTerms,
   type MutationTimes,
   NEW_REPLICA,
   type RecoveredState,
@@ -91,7 +92,7 @@ export class Group {
   /** What primaries said of cuts. */
   readonly told: Extract<ReplicaEffect, { kind: "held" | "released" }>[] = [];
 
-  constructor(names: string[], settings = SETTINGS) {
+  constructor(names: string[], settings = SETTINGS, readonly lease?: LeaseTerms) {
     this.settings = settings;
     for (const name of names) {
       const member = new Member(name);
@@ -123,6 +124,7 @@ export class Group {
       maxReplicaCount: 3,
       logFirstDecree: () => member.logFirstDecree,
       timing: this.timing,
+      lease: this.lease,
     }, this.time());
     member.connected = true;
     this.step(name, { kind: "metaContact", connected: true });

@@ -43,7 +43,7 @@ export interface ArchiverOptions extends Pick<ShardHost, "clock" | "logger" | "d
   readonly tableOf: (partition: PartitionId) => TableInfo | undefined;
   readonly uploads: UploadThread;
   /** Whether this server may still say what was committed: no other server leads what it leads. */
-  readonly isLeased: () => boolean;
+  readonly isLeased: (core: Replica["core"]) => boolean;
 }
 
 /** A bundle is closed when it has so many bytes, and collected early when so many were written. */
@@ -300,9 +300,9 @@ export class Archiver {
       return left !== undefined && this.#isEnding(partition) ? [[partition, left] as const] : [];
     }));
     // Who may serve reads knows of everything that was committed.
-    const isLeased = this.#options.isLeased();
+    const { isLeased } = this.#options;
     const sure = drivers.filter(({ core, partition }) =>
-      ended.has(partition) || (isLeased && core.readable)
+      ended.has(partition) || (isLeased(core) && core.readable)
     );
     for (const driver of drivers) {
       if (writer.bytes >= BUNDLE_BYTES) break;

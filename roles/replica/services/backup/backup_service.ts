@@ -22,7 +22,7 @@ export function startBackups(host: ShardHost): ShardService {
     intervalMs: backupSource.archiveIntervalMs,
     logBytesMax: backupSource.backupLogBytesMax,
     tableOf: (partition) => tables.of(partition),
-    isLeased: () => lease.held,
+    isLeased: (core) => lease.covers(core),
   });
   const copies = new PartSources({
     clock,

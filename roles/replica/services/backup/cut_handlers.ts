@@ -44,8 +44,9 @@ export function startCuts({ server, drivers, lease, pause }: ShardHost): undefin
         if (effect.kind === "released" && effect.lasted) lasted.push(partition);
       };
       const ballot = ballots[i] ?? 0;
+      const driver = drivers.get(partition);
       // Asked for each: this takes time.
-      drivers.get(partition)?.deliver({ kind: "release", cut, ballot, leased: lease.held, token });
+      driver?.deliver({ kind: "release", cut, ballot, leased: lease.covers(driver.core), token });
     });
     call.reply({ lasted });
   });

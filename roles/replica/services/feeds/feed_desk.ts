@@ -22,6 +22,7 @@ import { type FeedMutation, feedMutation } from "./feed_mutation.ts";
 import { search } from "./found.ts";
 import { lagsOf, type Subscriber, type SubscriptionLag, Subscriptions } from "./subscriptions.ts";
 import { Tail } from "./tail.ts";
+import type { LeaseGate } from "../../link/control_link.ts";
 import type { Replica } from "../../replica.ts";
 
 /** Starts the desk of a shard. */
@@ -34,7 +35,7 @@ export function startFeeds(host: ShardHost): ShardService {
 /** What the desk needs of its shard. */
 export interface FeedHost extends Pick<ShardHost, "clock" | "logger" | "drivers"> {
   /** Only while it holds a primary knows what is newest. */
-  readonly lease: { readonly held: boolean };
+  readonly lease: Pick<LeaseGate, "covers">;
   readonly tables: { nameOf(table: TableId): string | undefined };
 }
 
@@ -330,7 +331,7 @@ export class FeedDesk implements ShardService {
   /** Only who leads knows what is newest. */
   async #newest(driver: Replica, asked: AskedPlace): Promise<ReachedPlace> {
     const { core } = driver;
-    const isSure = core.status === "primary" && core.readable && this.#host.lease.held;
+    const isSure = core.status === "primary" && core.readable && this.#host.lease.covers(core);
     const after = isSure ? await positionOf(driver, core.applied) : undefined;
     return after === undefined ? unread(asked, "away") : { ...stateOf(driver), after };
   }

@@ -21,6 +21,7 @@ import type { RequestOf, ResponseOf } from "../../../../src/schema/messages/rpc.
 import { readRoleRow, type RoleRow } from "../../../../storage/rows/dup_rows.ts";
 import { positionOf, readChanges } from "../../copies/changes.ts";
 import { heldAs, holdLog, releaseLog } from "../../copies/log_holds.ts";
+import type { LeaseGate } from "../../link/control_link.ts";
 import type { Replica } from "../../replica.ts";
 import type { ShardHost } from "../../service.ts";
 
@@ -36,7 +37,7 @@ type Answer = ResponseOf<typeof Subscription>;
 
 /** What they need of their shard. */
 export interface SubscriptionHost extends Pick<ShardHost, "clock" | "drivers"> {
-  readonly lease: { readonly held: boolean };
+  readonly lease: Pick<LeaseGate, "covers">;
 }
 
 /** On whose behalf changes are read. */
@@ -97,7 +98,7 @@ export class Subscriptions {
   #leads({ partition, core }: Replica): boolean {
     const { drivers, lease } = this.#host;
     return drivers.get(partition)?.core === core && core.status === "primary" && core.readable &&
-      lease.held;
+      lease.covers(core);
   }
 
   /** The core may take what it was told a moment later, so this waits for the next tick at least. */

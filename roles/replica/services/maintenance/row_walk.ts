@@ -27,7 +27,7 @@ export function walkIn(host: WalkHost, rowsPerSecond: number): WalkOptions {
     clock,
     logger,
     drivers,
-    mayWrite: () => lease.held,
+    mayWrite: () => lease.held || lease.isInOutage,
   };
 }
 

@@ -301,7 +301,7 @@ function lives(stored: Uint8Array | undefined, wallMs: number): boolean {
 const generation = { newest: 0n };
 
 /** Stale reads do not wait for locks. */
-const HIDES_NOTHING: Served["driver"] = { hidesRow: () => false };
+const HIDES_NOTHING: Served["driver"] = { hidesRow: () => false, core: {} };
 
 /** A script or SORT has come to a key that it does not declare, and that linearizable reads have to wait for. */
 class KeyHidden extends Error {

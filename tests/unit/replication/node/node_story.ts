@@ -8,7 +8,12 @@ import {
   type NodeEffect,
   type NodeEvent,
 } from "../../../../src/replication/node/node_io.ts";
-import { NO_MARK, type PartitionConfig, type ReplicaReport } from "../../../../src/schema/types.ts";
+import {
+  NO_MARK,
+  type NodeAddress,
+  type PartitionConfig,
+  type ReplicaReport,
+} from "../../../../src/schema/types.ts";
 
 /** A server under test with its clocks and the effects of the last step. */
 export class Story {
@@ -17,8 +22,8 @@ export class Story {
   wall = 1_000_000;
   effects: NodeEffect[] = [];
 
-  constructor(metas = ["m1", "m2"]) {
-    this.core = new NodeCore({ self: "r1", incarnation: 7, metas, settings: NODE_DEFAULTS });
+  constructor(metas = ["m1", "m2"], settings = NODE_DEFAULTS) {
+    this.core = new NodeCore({ self: "r1", incarnation: 7, metas, settings });
   }
 
   step(event: NodeEvent): NodeEffect[] {
@@ -70,7 +75,9 @@ export class Story {
 
   sync(
     reported: ReplicaReport[] = [],
-    answer: Partial<{ configs: PartitionConfig[]; garbage: number[]; handOver: number }> = {},
+    answer: Partial<
+      { configs: PartitionConfig[]; garbage: number[]; handOver: number; nodes: NodeAddress[] }
+    > = {},
   ) {
     const [started] = this.of("configSync");
     assert.ok(started, "A config sync was due");

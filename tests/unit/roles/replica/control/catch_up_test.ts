@@ -10,7 +10,7 @@ const PARTITION = partitionId(1, 0);
 
 /** Server "a" in a cluster with one partition of three replicas. */
 function server(members: string[], status: ReplicaStatus | undefined) {
-  const state = { members, status, trouble: "", isMetaDown: false };
+  const state = { members, status, trouble: "", isMetaDown: false, isInOutage: false };
   const ask = (async (rpc: { name: string }) => {
     if (state.isMetaDown) throw new Error("timeout");
     const [primary, ...secondaries] = state.members;
@@ -23,6 +23,7 @@ function server(members: string[], status: ReplicaStatus | undefined) {
     node: "a",
     ask,
     trouble: () => state.trouble,
+    isInOutage: () => state.isInOutage,
     replicas: async () => state.status ? [{ partition: PARTITION, status: state.status }] : [],
   });
   const isReady = async () => {
@@ -61,6 +62,15 @@ Deno.test("The failure of another server leaves a server ready, its own lost lea
   state.trouble = "";
   assert.ok(!await isReady());
   Object.assign(state, { members: ["b", "c", "a"], status: "secondary" });
+  assert.ok(await isReady());
+});
+
+Deno.test("A server that had caught up is ready during a meta outage, also after a gap in its lease", async () => {
+  const { state, isReady } = server(["a", "b", "c"], "primary");
+  assert.ok(await isReady());
+  Object.assign(state, { isMetaDown: true, trouble: "no lease" });
+  assert.ok(!await isReady());
+  Object.assign(state, { isInOutage: true, trouble: "" });
   assert.ok(await isReady());
 });
 

@@ -82,11 +82,25 @@ Deno.test("LeaseGate is shut before the first beacon, and by either clock", () =
 });
 
 Deno.test("LeaseGate is seen by another reader of the same memory", () => {
-  const memory = new SharedArrayBuffer(16);
+  const memory = new SharedArrayBuffer(32);
   const clock = { now: () => ({ mono: 5, wall: 5 }) };
   const reader = new LeaseGate(clock, memory);
   new LeaseGate(clock, memory).set(10, 10);
   assert.equal(reader.held, true);
+});
+
+Deno.test("LeaseGate covers an unconfirmed replica only with an outage lease and a group lease", () => {
+  const gate = new LeaseGate({ now: () => ({ mono: 5, wall: 5 }) });
+  const replicas = [false, true].flatMap((isUnconfirmed) =>
+    [false, true].map((holds) => ({ isUnconfirmed, holdsGroupLease: () => holds }))
+  );
+  const covered = () => replicas.map((replica) => gate.covers(replica));
+  assert.deepEqual(covered(), [false, false, false, false]);
+  gate.set(10, 10);
+  assert.deepEqual(covered(), [true, true, false, false]);
+  gate.set(0, 0);
+  gate.setOutage(10, 10);
+  assert.deepEqual(covered(), [false, true, false, true]);
 });
 
 Deno.test("decodePut refuses malformed keys and oversized writes as INVALID_DATA", () => {

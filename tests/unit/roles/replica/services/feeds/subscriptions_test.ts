@@ -39,7 +39,13 @@ class Desk {
   constructor(cluster: Cluster) {
     this.#cluster = cluster;
     const { drivers, tables } = cluster.nodes[0]!.inbox;
-    const host = { clock: systemClock, logger: SILENT, drivers, tables, lease: { held: true } };
+    const host = {
+      clock: systemClock,
+      logger: SILENT,
+      drivers,
+      tables,
+      lease: { covers: () => true },
+    };
     this.feeds = new FeedDesk(host);
     const handle = (rpc: AnyRpc, handler: Handler<unknown, unknown>) => {
       this.#handlers.set(rpc, handler);
