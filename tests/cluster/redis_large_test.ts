@@ -1,10 +1,12 @@
 // Large transactions and values of Redis programs, through ioredis on a table of 8 partitions with default settings.
 
 import assert from "node:assert/strict";
+import { Buffer } from "node:buffer";
 import { Redis } from "ioredis";
 import { withCluster } from "../support/harness.ts";
 import { Front } from "../support/redis_front.ts";
 
+const MIB = 1024 * 1024;
 const keysOf = (name, count) => Array.from({ length: count }, (_, i) => `${name}:${i}`);
 
 async function withRedis(replicas, test) {
@@ -37,7 +39,7 @@ Deno.test("MULTI, MSET and scripts take 10,000 keys and 16 MiB", () =>
   withRedis(1, async (_, connect) => {
     const redis = connect();
     const strings = keysOf("string", 10_000);
-    const value = "v".repeat(1500);
+    const value = "v".repeat(1700);
     assert.equal(await redis.mset(strings.flatMap((key) => [key, value])), "OK");
     assert.deepEqual(distinct(await forEach(redis, strings, "get")), [`"${value}"`]);
     assert.equal(
@@ -55,6 +57,22 @@ Deno.test("MULTI, MSET and scripts take 10,000 keys and 16 MiB", () =>
 
     const tooMany = keysOf("many", 100_001).flatMap((key) => [key, ""]);
     await assert.rejects(redis.msetnx(tooMany), /100000 keys/);
+  }));
+
+Deno.test("Strings and elements of 16 MiB work, and larger ones get an error", () =>
+  withRedis(2, async (_, connect) => {
+    const redis = connect();
+    const value = Buffer.alloc(16 * MIB, "0123456789abcdefg");
+    assert.equal(await redis.set("string", value, "EX", 600), "OK");
+    assert.equal(await redis.rename("string", "renamed"), "OK");
+    assert.ok(value.equals(await redis.getBuffer("renamed")));
+    const script = "redis.call('rpush', KEYS[2], redis.call('get', KEYS[1]))";
+    await redis.eval(script, 2, "renamed", "list");
+    assert.ok(value.equals(await redis.lpopBuffer("list")));
+    await assert.rejects(redis.append("renamed", "x"), /exceeds maximum allowed size/);
+    await assert.rejects(redis.hset("hash", "f", Buffer.alloc(17 * MIB)), /exceeds the size limit/);
+    await assert.rejects(redis.set("string", Buffer.alloc(25 * MIB)), /exceeds the size limit/);
+    assert.equal(await redis.exists("string", "hash"), 0);
   }));
 
 Deno.test("Large transactions stay whole beside small ones while servers are killed", () =>

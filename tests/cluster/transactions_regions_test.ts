@@ -72,6 +72,22 @@ async function story(west: Cluster, east: Cluster, metas: readonly string[]): Pr
   }
 }
 
+/** One mutation of a large transaction is larger than any message that replication or a feed otherwise sends. */
+async function shipLarge(west: Cluster, east: Cluster): Promise<void> {
+  const following = Promise.withResolvers<void>();
+  const heard = follow(east.table("copied"), following.resolve);
+  await following.promise;
+  const changes = [{ put: "s", value: "v".repeat(90_000) }];
+  const parts = Array.from(
+    { length: 200 },
+    (_, i) => ({ table: "copied", hashKey: `l${i}`, changes }),
+  );
+  await west.write([{ table: "own", hashKey: "l", changes }, ...parts]);
+  assert.ok(await west.table("copied").get("l199", "s"));
+  await west.table("copied").set("end", "s", "");
+  assert.equal((await heard).length, parts.length);
+}
+
 /** Transactions over two tables continue behind a proxy while both tables are switched to the other cluster. */
 async function switchUnderLoad(west: Cluster, proxy: string): Promise<void> {
   const tables = ["copied", "second"];
@@ -119,6 +135,7 @@ Deno.test("Another cluster hears of a transaction's changes once; tables of seve
       await using west = openCluster({ meta: here.metas, timeoutMs: 20_000 });
       await using east = openCluster({ meta: there.metas, timeoutMs: 20_000 });
       await story(west, east, there.metas);
+      await shipLarge(west, east);
       const clusters = { west: here.metas, east: there.metas };
       await withProxy(clusters, [], ({ address }) => switchUnderLoad(west, address));
     }));

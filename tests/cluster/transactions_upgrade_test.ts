@@ -97,3 +97,48 @@ Deno.test(
     }, RELEASES[1]);
   },
 );
+
+Deno.test(
+  "Large transactions begin when the last server is upgraded, and small ones work throughout",
+  needs("git", releasesMissing),
+  async () => {
+    await withPrevious(async (dir, old) => {
+      const meta = new Server("meta", "m1", dir);
+      const replicas = [1, 2].map((n) => new Server("replica", `r${n}`, dir));
+      const flagsOf = (server: Server) => server === meta ? [] : [`--meta=${meta.address}`];
+      try {
+        await meta.start(old, []);
+        await Promise.all(replicas.map((one) => one.start(old, flagsOf(one))));
+        await using client = openCluster({ meta: [meta.address], timeoutMs: 20_000 });
+        await waitFor(async () =>
+          (await client.admin.listNodes()).filter((n) => n.alive).length === 2
+        );
+        for (const table of TABLES) {
+          await client.admin.createTable(table, { partitionCount: 1, replicaCount: 2 });
+        }
+        const write = (count: number) =>
+          client.write(Array.from({ length: count }, (_, i) => {
+            return { table: TABLES[i % 2]!, hashKey: `k${i}`, changes: [{ incr: "s" }] };
+          }));
+        for (const server of [replicas[0]!, meta, replicas[1]!]) {
+          await waitFor("whole", () => isWhole(client).catch(() => false));
+          await write(4);
+          await assert.rejects(write(400), { outcome: "not done" });
+          await server.stop();
+          await server.start(ROOT, flagsOf(server));
+        }
+        const version = async () => (await client.admin.tableConfig("home")).clusterVersion;
+        await waitFor("the new version", async () => await version() === OWN_VERSION);
+        await waitFor("whole", () => isWhole(client).catch(() => false));
+        await write(400);
+        const rows = await allRows(client);
+        assert.deepEqual([rows.length, rows.filter((row) => !row.endsWith(" 1"))], [200, [
+          "k1 s 4",
+          "k3 s 4",
+        ]]);
+      } finally {
+        for (const server of [...replicas, meta]) await server.stop().catch(() => server.kill());
+      }
+    }, RELEASES[3]);
+  },
+);

@@ -229,9 +229,9 @@ Deno.test("structures: what does not fit together is refused", async () => {
   const sets = Array.from({ length: 25 }, () => `set a ${large}`);
   const big = await shard.ask(Structure, { ...HEAD, ...asked(...sets), watched: [] });
   assert.equal(big.error, Err.INVALID_DATA);
-  // One row has no more than a write of other clients.
-  assert.match((await write(shard, `set a ${large}`))[0]!, /^-ERR string exceeds/);
-  assert.match((await write(shard, `hset a f ${large}`))[0]!, /^-ERR a member has more than/);
+  assert.deepEqual(await write(shard, `setrange a ${2 ** 24 - 1} x`), [`:${2 ** 24}`]);
+  assert.match((await write(shard, "append a x"))[0]!, /^-ERR string exceeds/);
+  assert.match((await write(shard, `sadd b x${large}`))[0]!, /^-ERR a field name or member/);
   assert.match((await write(shard, "frobnicate a"))[0]!, /unknown command/);
   await shard.close();
 });

@@ -4,6 +4,7 @@
 import { EMPTY } from "../../base/bytes.ts";
 import { Err, StoreError } from "../../base/errors.ts";
 import { Refusal } from "../../redis/evaluator/command.ts";
+import { RANGE_MISSES_MAX } from "../../redis/evaluator/context.ts";
 import {
   type FoundRows,
   foundRowsIn,
@@ -87,8 +88,10 @@ export async function fetchRows<Q extends RowQuery>(
   const sendAll = async (all: readonly Q[]): Promise<number> => {
     const counts = await Promise.all((await partitionsOf(all, deadline)).map(async (one) => {
       let count = 0;
-      for (let at = 0; at < one.queries.length; at += BATCH_KEYS_MAX) {
-        count += await send(one, one.queries.slice(at, at + BATCH_KEYS_MAX));
+      const hasRanges = one.queries.some(({ wanted }) => wanted.ranges.length > 0);
+      const size = hasRanges ? RANGE_MISSES_MAX : BATCH_KEYS_MAX;
+      for (let at = 0; at < one.queries.length; at += size) {
+        count += await send(one, one.queries.slice(at, at + size));
       }
       return count;
     }));

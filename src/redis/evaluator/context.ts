@@ -29,7 +29,7 @@ import {
   TOGETHER_MAX,
 } from "./command.ts";
 import { behind, generationOf } from "./heads.ts";
-import { encodeReply, type Reply, replyBytesOf } from "./reply.ts";
+import { encodeReply, NIL, type Reply, replyBytesOf } from "./reply.ts";
 
 /** What each earlier change of the request adds to the cost of a range. */
 const STEPS_PER_CHANGE = 3;
@@ -37,7 +37,9 @@ const STEPS_PER_CHANGE = 3;
 const LONG_STEPS = 200_000;
 /** Lookups of missing rows in one evaluation. A script may poll a row in a loop. */
 const MISSES_MAX = 4096;
-/** The same in a cross-partition transaction, where each further evaluation costs a round of requests. */
+/** On a replica, commands go on past missing ranges until there are this many misses. The ranges are loaded in one turn. */
+export const RANGE_MISSES_MAX = 256;
+/** The limit of lookups in a cross-partition transaction, where each further evaluation costs a round of requests. */
 const TRANSACTION_MISSES_MAX = 100_000;
 
 /** The prefix of a member's sort key, including its generation. */
@@ -190,7 +192,7 @@ export class EvaluationContext implements Scene {
       for (let i = 0, total = 0; i < calls.length; i++) {
         const mark = this.#source.mark();
         this.#changedBefore = this.changedBytes;
-        let reply = evaluate(this, calls[i]!);
+        let reply = this.#evaluateOne(evaluate, calls[i]!);
         const bytes = replyBytesOf(reply);
         if (bytes > most && !isTransaction) {
           reply = { kind: "error", text: `ERR the reply is longer than ${most} bytes` };
@@ -208,6 +210,16 @@ export class EvaluationContext implements Scene {
       if (this.#misses > 0) return undefined;
       if (!(error instanceof TooMuchWork) || calls.length > 1 || isTransaction) throw error;
       return [{ kind: "error", text: `ERR ${error.message}` }];
+    }
+  }
+
+  /** A command that lacks a range ends there, but the next ones go on, so that their ranges are loaded together. */
+  #evaluateOne(evaluate: Evaluate, call: CommandCall): Reply {
+    try {
+      return evaluate(this, call);
+    } catch (error) {
+      if (error !== ROWS_MISSING || this.#misses >= RANGE_MISSES_MAX) throw error;
+      return NIL;
     }
   }
 

@@ -2,7 +2,7 @@
 // a head is written by every change of its structure, so a comparison of heads sees each of them.
 
 import { EMPTY } from "../../base/bytes.ts";
-import { WRITE_BYTES_MAX } from "../../schema/messages/write_size.ts";
+import { REDIS_VALUE_BYTES_MAX, WRITE_BYTES_MAX } from "../../schema/messages/write_size.ts";
 import {
   BYTES_PER_STEP,
   checkRows,
@@ -33,8 +33,8 @@ import {
   type StreamHead,
 } from "./heads.ts";
 
-/** What a row has beside its value and its key, which every tool that copies it sends twice. */
-const ROW_OVERHEAD_BYTES = 64;
+/** What may be stored together with an element, such as the field names of a stream entry. */
+const VALUE_OVERHEAD_BYTES = 64 * 1024;
 /** Of values that are held until all of an answer is there. */
 const HELD_BYTES_PER_STEP = 16;
 
@@ -139,10 +139,10 @@ export class StructureKey {
     this.put({ type: "string", value, expireMs });
   }
 
-  /** @throws {Refusal} If a string of this key cannot be so long: it is one row, and a write has no more */
+  /** @throws {Refusal} If a string cannot be this long */
   checkLength(bytes: number): void {
-    const most = WRITE_BYTES_MAX - 2 * this.#keyBytes - ROW_OVERHEAD_BYTES;
-    if (bytes > most) throw new Refusal(`ERR string exceeds maximum allowed size (${most} bytes)`);
+    if (bytes <= REDIS_VALUE_BYTES_MAX) return;
+    throw new Refusal(`ERR string exceeds maximum allowed size (${REDIS_VALUE_BYTES_MAX} bytes)`);
   }
 
   /** Ends the key, however large it is: the rows of its members belong to no key from now on. */
@@ -156,11 +156,16 @@ export class StructureKey {
     return value;
   }
 
-  /** @throws {Refusal} If it is larger than a write of other clients may be */
+  /** @throws {Refusal} If the name or the value is too large */
   putMember(generation: bigint, kind: MemberKind, rest: Uint8Array, value: Uint8Array): void {
-    const most = WRITE_BYTES_MAX - this.#keyBytes;
-    if (rest.length + value.length > most) {
-      throw new Refusal(`ERR a member has more than ${most} bytes with its value`);
+    // The name is part of the row's key, and the engine keeps keys in its indexes.
+    if (rest.length > WRITE_BYTES_MAX) {
+      throw new Refusal(
+        `ERR a field name or member exceeds the size limit (${WRITE_BYTES_MAX} bytes)`,
+      );
+    }
+    if (value.length > REDIS_VALUE_BYTES_MAX + VALUE_OVERHEAD_BYTES) {
+      throw new Refusal(`ERR an element exceeds the size limit (${REDIS_VALUE_BYTES_MAX} bytes)`);
     }
     this.#scene.pay(value.length / BYTES_PER_STEP);
     this.#view.put(this.#memberKey(generation, kind, rest), value, 0);

@@ -3,17 +3,17 @@
 // after the first fault nothing more is delivered. docs/develop/redis-compatibility.md, "Limits".
 
 import { concatBytes, EMPTY, fromUtf8 } from "../../base/bytes.ts";
-import { WRITE_BYTES_MAX } from "../../schema/messages/write_size.ts";
+import { TRANSACTION_BYTES_MAX } from "../../schema/messages/write_size.ts";
 import { splitLine } from "./inline_words.ts";
 
 const ARGUMENTS_MAX = 1024 * 1024;
 /** Of what a client may send that has not said who it is. */
 const STRANGER = { arguments: 10, bytes: 16 * 1024 };
-/** An argument above this ends the connection: reading it for nothing takes too long. */
-const ARGUMENT_BYTES_MAX = 8 * WRITE_BYTES_MAX;
+/** An argument above this ends the connection, as in Redis. */
+const ARGUMENT_BYTES_MAX = 512 * 1024 * 1024;
 const LINE_BYTES_MAX = 64 * 1024;
 /** What is kept of one command, with {@link ARGUMENT_COST} for each argument. */
-export const COMMAND_BYTES_MAX = 16 * 1024 * 1024;
+export const COMMAND_BYTES_MAX: number = 2 * TRANSACTION_BYTES_MAX;
 /** A view of a few bytes takes about so many. */
 export const ARGUMENT_COST = 32;
 /** An argument that comes in pieces is collected in a buffer that grows with it. */
@@ -190,17 +190,12 @@ export class CommandParser {
     }
     this.#length = length;
     this.#kept += length + ARGUMENT_COST;
-    if (length > WRITE_BYTES_MAX && !this.#isDump()) {
-      this.#forget(`ERR value exceeds the size limit of a write (${WRITE_BYTES_MAX} bytes)`);
+    if (length > TRANSACTION_BYTES_MAX) {
+      this.#forget(`ERR value exceeds the size limit of a write (${TRANSACTION_BYTES_MAX} bytes)`);
     } else if (this.#kept > COMMAND_BYTES_MAX) {
       this.#forget(`ERR command exceeds the size limit (${COMMAND_BYTES_MAX} bytes)`);
     }
     return "on";
-  }
-
-  /** Whether the next argument is the payload of RESTORE, which holds many values. */
-  #isDump(): boolean {
-    return this.#taken.length === 3 && fromUtf8(this.#taken[0]!).toLowerCase() === "restore";
   }
 
   /** The command is read to its end and refused. Its name is kept, for who answers. */

@@ -18,6 +18,9 @@ export const TRANSACTION_BYTES_MAX: number = 24 * 1024 * 1024;
  */
 export const STRUCTURE_BYTES_MAX: number = TRANSACTION_BYTES_MAX;
 
+/** Largest Redis string, hash value or list element. Such a value is one row. */
+export const REDIS_VALUE_BYTES_MAX: number = 16 * 1024 * 1024;
+
 /** What a row of a transaction takes in messages and logs besides its key and value. */
 export const TRANSACTION_ROW_BYTES = 16;
 

@@ -29,6 +29,13 @@ export interface PeerTableOptions {
 
 /** A message has so long, over all attempts to find its server, ms. */
 const CALL_MS = 10_000;
+const MIB = 1024 * 1024;
+
+/** One mutation or row can make a message much larger than 1 MiB. It then gets the same time for each further MiB. */
+function extraMsFor(request: unknown): number {
+  const { rows } = request as { readonly rows?: unknown };
+  return rows instanceof Uint8Array ? CALL_MS * Math.max(0, Math.floor(rows.length / MIB) - 1) : 0;
+}
 
 /** What a stream needs of it. */
 export interface PeerPartitions {
@@ -97,9 +104,10 @@ export class PeerTable implements PeerPartitions {
       throw new StoreError(Err.INVALID_STATE, "The remote partition has no primary");
     }
     this.#check(route.primary);
-    const ms = Math.max(1, deadline - this.#options.clock.now().mono);
+    const body = request(route.partition);
+    const ms = Math.max(1, deadline - this.#options.clock.now().mono) + extraMsFor(body);
     try {
-      return await this.#client!.call(route.primary, rpc, request(route.partition), ms);
+      return await this.#client!.call(route.primary, rpc, body, ms);
     } catch (error) {
       if (!(error instanceof StoreError)) throw error;
       const advice = adviceOf(error.code);

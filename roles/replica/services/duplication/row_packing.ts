@@ -8,6 +8,7 @@ import { isUserKey } from "../../../../src/schema/key_format.ts";
 import { encodeBody, readBody } from "../../../../src/schema/mutation_body.ts";
 import type { StoredRow } from "../../../../src/duplication/walk.ts";
 import { timestampUsOf, VALUE_HEADER_BYTES } from "../../../../src/schema/value_format.ts";
+import { WRITE_EFFECT_BYTES_MAX } from "../../../../storage/rows/write_limit.ts";
 
 /** As messages have them. */
 export interface PackedRows {
@@ -20,7 +21,7 @@ export interface PackedRows {
 /** Less is not worth the work. */
 const PACK_BYTES_MIN = 1024;
 /** A batch, and one mutation of the largest size. */
-export const UNPACKED_BYTES_MAX = 12 * 1024 * 1024;
+export const UNPACKED_BYTES_MAX: number = WRITE_EFFECT_BYTES_MAX + 12 * 1024 * 1024;
 /** Versions that are further ahead are refused: they would win for ever. */
 const AHEAD_US_MAX = 24 * 3600 * 1_000_000;
 

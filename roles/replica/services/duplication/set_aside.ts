@@ -19,9 +19,10 @@ import {
 import { makeDirDurable } from "../../../../storage/fs/durable_dir.ts";
 import { diskFiles } from "../../../../storage/fs/disk_files.ts";
 import { type Json, jsonBytes, jsonText } from "../../../rows/json_values.ts";
-import { UNPACKED_BYTES_MAX } from "./row_packing.ts";
 
 const FOLDER = "refused_writes";
+/** The rows of one message. They become one mutation, which members of every version must be able to receive. */
+const TAKEN_BYTES_MAX = 12 * 1024 * 1024;
 /** The limit for all files in one data directory. Beyond it, writes are refused instead of saved. */
 const FOLDER_BYTES_MAX = 1024 * 1024 * 1024;
 
@@ -71,14 +72,13 @@ interface RefusedWrites {
 export function refusedOf(
   { problem, unread, rows, cluster }: RequestOf<typeof TakeWrites>,
 ): RefusedWrites | undefined {
-  const isLarge = rows.length > UNPACKED_BYTES_MAX;
+  const isLarge = rows.length > TAKEN_BYTES_MAX;
   if (problem === "" && !isLarge) return undefined;
   const lines = unread.map(({ reason, task, message, us }): Json => {
     return { reason, cluster, written: timeOf(us), message: task, content: jsonBytes(message) };
   });
   if (!isLarge) return { reason: problem, lines, rows };
-  const size =
-    `A message has ${rows.length} bytes of rows, at most ${UNPACKED_BYTES_MAX} are allowed`;
+  const size = `A message has ${rows.length} bytes of rows, at most ${TAKEN_BYTES_MAX} are allowed`;
   const all: StoredRow[] = [];
   const isBody = readBody(rows, {
     session: () => {},
@@ -87,10 +87,10 @@ export function refusedOf(
   });
   // Damaged ones are refused where rows are taken.
   if (!isBody) return undefined;
-  const isHuge = ({ value }: StoredRow) => value.length > UNPACKED_BYTES_MAX / 2;
+  const isHuge = ({ value }: StoredRow) => value.length > TAKEN_BYTES_MAX / 2;
   const others = encodeBody([], all.filter((row) => !isHuge(row)));
   // Many small ones are no less too large.
-  const isEnough = others.length <= UNPACKED_BYTES_MAX;
+  const isEnough = others.length <= TAKEN_BYTES_MAX;
   const out = isEnough ? all.filter(isHuge) : all;
   return {
     reason: problem || size,

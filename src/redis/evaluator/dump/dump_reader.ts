@@ -6,7 +6,7 @@ import { Refusal } from "../command.ts";
 
 const BAD_FORMAT = "ERR Bad data format";
 /** What all strings of a dump may have together: more cannot be written at once. */
-const EXPANDED_BYTES_MAX = 8 * 1024 * 1024;
+const EXPANDED_BYTES_MAX = 24 * 1024 * 1024;
 /** Elements that a write has room for: each takes 14 bytes at least. Those of a small payload may be millions. */
 const ELEMENTS_MAX = 300_000;
 

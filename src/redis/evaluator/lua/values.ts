@@ -59,7 +59,7 @@ const ARGS_PER_STEP = 8;
 /** Characters that cost a step: of a text that is gone over, and of one that is only joined or compared. */
 const CHARS_PER_STEP = 64;
 const JOINED_PER_STEP = 512;
-const STRING_CHARS_MAX = 8 * 1024 * 1024;
+const STRING_CHARS_MAX = 16 * 1024 * 1024;
 /** Keys that a step goes over in a table. */
 const KEYS_PER_STEP = 8;
 /** V8 tells longer keys apart by their length, and compares those that have the same. */

@@ -19,6 +19,7 @@ import {
 import {
   answerOf,
   BYTES_PER_BYTE,
+  checkScriptSize,
   errorText,
   keysBehind,
   LIBRARIES,
@@ -157,6 +158,7 @@ function nameIn(head: string | undefined): string {
 }
 
 function libraryOf(text: Uint8Array): Library {
+  checkScriptSize(text);
   const code = latin(text);
   let found = libraries.get(code);
   if (found !== undefined) return found;
@@ -220,6 +222,7 @@ function callFunction(commands: Scriptable, mayWrite: boolean): Command["evaluat
     const listings = new Listings(args.slice(3 + keys.length));
     const writes = mayWrite && !isReading;
     const run = new FunctionRun(new Map(LIBRARIES), scene, commands, writes, text!, listings);
+    run.grantFor(args);
     const lists = [keys, listings.args]
       .map((values) => LuaTable.from(values.map(latin)));
     return answerOf(run, scene, found.name, () => run.call(found.callback, lists)[0]);

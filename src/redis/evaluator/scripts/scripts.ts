@@ -62,6 +62,14 @@ export interface Scriptable {
 
 /** What a script may do: some 100 ms, in which its shard does nothing else. */
 const STEPS_MAX = 1_000_000;
+/** A script gets more steps for each argument and distinct key, and for the largest value that it reads, up to this number in total. */
+const GRANTED_STEPS_MAX = 8_000_000;
+const STEPS_PER_ARGUMENT = 20;
+const STEPS_PER_KEY = 200;
+const COUNTED_KEY_CHARS_MAX = 1024;
+const BYTES_PER_GRANTED_STEP = 8;
+/** Compiling takes {@link BYTES_PER_BYTE} times as much memory. */
+const SCRIPT_BYTES_MAX = 1024 * 1024;
 /** A command costs more than an addition. */
 const STEPS_PER_COMMAND = 20;
 /** Calls of functions within each other that a command needs, and more. */
@@ -143,6 +151,12 @@ export class ScriptRun extends Run {
   /** Commands with their arguments, if they are to be told. */
   readonly calls: Reply[] = [];
   #toldBytes: number;
+  /** The steps that it may take in total. */
+  stepsMax: number = STEPS_MAX;
+  /** The first arguments of its commands, which are mostly keys. */
+  #keys: Set<string> | undefined;
+  /** The largest value that it has read. */
+  #largestBytes = 0;
 
   constructor(
     globals: Globals,
@@ -160,6 +174,26 @@ export class ScriptRun extends Run {
     this.#commands = commands;
     this.#mayWrite = mayWrite;
     this.#mayPublish = scene.mayPublish === true;
+  }
+
+  #grant(steps: number): void {
+    const granted = Math.min(Math.floor(steps), GRANTED_STEPS_MAX - this.stepsMax);
+    this.stepsMax += granted;
+    this.pay(-granted);
+  }
+
+  #grantForKey(key: LuaValue): void {
+    if (typeof key !== "string" || key.length > COUNTED_KEY_CHARS_MAX) return;
+    if (this.stepsMax === GRANTED_STEPS_MAX || (this.#keys ??= new Set()).has(key)) return;
+    this.#keys.add(key);
+    this.#grant(STEPS_PER_KEY);
+  }
+
+  /** Allows for the work on its keys and arguments. */
+  grantFor(args: Args): void {
+    let bytes = 0;
+    for (const { length } of args) bytes += length;
+    this.#grant(args.length * STEPS_PER_ARGUMENT + bytes / BYTES_PER_GRANTED_STEP);
   }
 
   override chance(): number {
@@ -192,6 +226,10 @@ export class ScriptRun extends Run {
 
   /** A reply as the script sees it. */
   toLua(reply: Reply): LuaValue {
+    if (reply.kind === "bytes" && reply.value.length > this.#largestBytes) {
+      this.#grant((reply.value.length - this.#largestBytes) / BYTES_PER_GRANTED_STEP);
+      this.#largestBytes = reply.value.length;
+    }
     return this.isResp3 ? resp3ValueOf(reply, this) : valueOf(reply, this);
   }
 
@@ -208,6 +246,7 @@ export class ScriptRun extends Run {
       return refusal("ERR Please specify at least one argument for this redis lib call");
     }
     this.pay(STEPS_PER_COMMAND);
+    this.#grantForKey(words[1]);
     for (const word of words) {
       if (typeof word === "string") this.pay(word.length / TEXT_PER_STEP);
     }
@@ -276,7 +315,7 @@ export function answerOf(run: ScriptRun, scene: Scene, name: string, work: () =>
     }
     if (error instanceof ScriptTooLong) {
       throw new Refusal(
-        `ERR the script was aborted after ${STEPS_MAX} steps, and nothing was written`,
+        `ERR the script was aborted after ${run.stepsMax} steps, and nothing was written`,
       );
     }
     if (error instanceof LuaError) {
@@ -288,7 +327,7 @@ export function answerOf(run: ScriptRun, scene: Scene, name: string, work: () =>
     }
     throw error;
   } finally {
-    scene.pay(STEPS_MAX - run.stepsLeft);
+    scene.pay(run.stepsMax - run.stepsLeft);
   }
 }
 
@@ -442,7 +481,14 @@ function flagsIn(shebang: string): readonly string[] {
   });
 }
 
+/** @throws {Refusal} If a script or library is too long to be compiled */
+export function checkScriptSize({ length }: Uint8Array): void {
+  if (length <= SCRIPT_BYTES_MAX + TOLD.length) return;
+  throw new Refusal(`ERR the script exceeds the size limit (${SCRIPT_BYTES_MAX} bytes)`);
+}
+
 function readOrFind(text: Uint8Array): Script {
+  checkScriptSize(text);
   const name = latin(text);
   let script = scripts.get(name);
   if (script !== undefined) return script;
@@ -489,6 +535,7 @@ function evalScript(commands: Scriptable, mayWrite: boolean): Command["evaluate"
     const globals = globalsWith(list(keys), list(listings.args));
     const writes = mayWrite && !script.isReading;
     const run = new ScriptRun(globals, scene, commands, writes, text!, listings);
+    run.grantFor(args);
     return answerOf(run, scene, script.sha, () => run.call(script.run, [])[0]);
   };
 }

@@ -71,11 +71,11 @@ Deno.test("commands: a value of a megabyte in pieces is whole", () => {
 });
 
 Deno.test("commands: what is larger than a write is read, refused and followed by the next", () => {
-  const value = "v".repeat(1024 * 1024 + 1);
+  const value = "v".repeat(24 * 1024 * 1024 + 1);
   const text = `*3\r\n$3\r\nSET\r\n$1\r\nk\r\n$${value.length}\r\n${value}\r\nPING\r\n`;
   const { commands, problems, fault } = parse(text, 65_536);
   assertEquals(commands, [["SET"], ["PING"]]);
-  assertEquals(problems, ["ERR value exceeds the size limit of a write (1048576 bytes)", ""]);
+  assertEquals(problems, ["ERR value exceeds the size limit of a write (25165824 bytes)", ""]);
   assertEquals(fault, "");
 });
 

@@ -714,7 +714,7 @@ Deno.test("conversation: a consumer waits for new entries only, and so long as i
 
 Deno.test("conversation: what waits for EXEC is bounded, and then nothing of it is done", async () => {
   const talk = new Talk();
-  const value = "x".repeat(1_000_000);
+  const value = "x".repeat(3_000_000);
   await talk.say("MULTI");
   const answers = await talk.say(...Array<string>(20).fill(`SET k ${value}`));
   assertMatch(answers, /^(\+QUEUED ){16}(-ERR the commands of a transaction exceed [^-]*){4}$/);

@@ -25,7 +25,7 @@ Deno.test("row packing: rows come as they were, compressed from some size on", (
 Deno.test("row packing: damage, bombs and other things than rows are refused", () => {
   const packed = packRows(rows(5000));
   const cut = { ...packed, rows: packed.rows.subarray(0, 100) };
-  const bomb = zlib.zstdCompressSync(new Uint8Array(UNPACKED_BYTES_MAX * 3));
+  const bomb = zlib.zstdCompressSync(new Uint8Array(UNPACKED_BYTES_MAX + 1));
   const removal = encodeBody([], [{ key: utf8("k"), value: undefined }]);
   const record = { session: 1, sequence: 1, answeredBelow: 0, error: 0, result: undefined };
   const session = encodeBody([{ ...record, fingerprint: 0 }], []);
@@ -35,7 +35,7 @@ Deno.test("row packing: damage, bombs and other things than rows are refused", (
       { ...packed, size: packed.size - 1 },
       { ...packed, size: packed.size + 1 },
       { packing: "zstd" as const, size: 1000, rows: bomb },
-      { packing: "zstd" as const, size: UNPACKED_BYTES_MAX * 3, rows: bomb },
+      { packing: "zstd" as const, size: UNPACKED_BYTES_MAX + 1, rows: bomb },
       { packing: "none" as const, size: removal.length, rows: removal },
       { packing: "none" as const, size: session.length, rows: session },
       { packing: "none" as const, size: 3, rows: utf8("xyz") },
