@@ -1,6 +1,6 @@
 // What a running command sees: the cluster, the current table, and an output for its result and progress.
 
-import { sleep } from "../../src/base/async.ts";
+import { retry, sleep } from "../../src/base/async.ts";
 import { backoffMs } from "../../src/base/clock.ts";
 import { type Admin, type Cluster, Err, StoreError, type Table } from "../../src/client/mod.ts";
 import type { Connections } from "./connections.ts";
@@ -206,19 +206,15 @@ export class Context {
    */
   async look<T>(ask: () => Promise<T>): Promise<T> {
     const startedAt = performance.now();
-    for (let failures = 0;; failures++) {
-      try {
-        return await ask();
-      } catch (error) {
-        const isAway = error instanceof StoreError && AWAY.has(error.code);
-        const isOver = this.signal.aborted || performance.now() - startedAt > SILENCE_MS;
-        if (!isAway || isOver) throw error;
-        if (failures === 0) {
-          this.note(`Waiting for a meta server; the operation continues. ${error.message}`);
-        }
+    return await retry(ask, (error, attempts) => {
+      const isAway = error instanceof StoreError && AWAY.has(error.code);
+      const isOver = this.signal.aborted || performance.now() - startedAt > SILENCE_MS;
+      if (!isAway || isOver) return undefined;
+      if (attempts === 1) {
+        this.note(`Waiting for a meta server; the operation continues. ${error.message}`);
       }
-      await sleep(POLL_MAX_MS);
-    }
+      return POLL_MAX_MS;
+    });
   }
 
   /** Repeats {@link look} until `isDone` accepts a result, or until Ctrl-C. @returns The last result. */

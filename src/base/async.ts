@@ -16,6 +16,29 @@ export function sleep(ms: number, signal?: AbortSignal): Promise<void> {
   });
 }
 
+/**
+ * Repeats `attempt` until it succeeds or `delayOf` gives up.
+ *
+ * @param delayOf Receives each error and the number of attempts so far. It returns the ms until the next attempt, or
+ *   `undefined` to throw the error.
+ * @param signal Ends a delay early.
+ */
+export async function retry<T>(
+  attempt: () => Promise<T> | T,
+  delayOf: (error: unknown, attempts: number) => number | undefined,
+  signal?: AbortSignal,
+): Promise<T> {
+  for (let attempts = 1;; attempts++) {
+    try {
+      return await attempt();
+    } catch (error) {
+      const delayMs = delayOf(error, attempts);
+      if (delayMs === undefined) throw error;
+      await sleep(delayMs, signal);
+    }
+  }
+}
+
 /** Settles like `work`, or resolves to `undefined` after `ms`. The work is not cancelled, and no timer is left behind. */
 export function withTimeout<T>(work: Promise<T>, ms: number): Promise<T | undefined> {
   return new Promise((resolve, reject) => {

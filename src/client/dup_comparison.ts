@@ -2,6 +2,7 @@
 // here. Invariant: what differs counts only if it still does a while later, for the newest writes are on their way.
 // docs/internals/duplication.md, "Verifying consistency".
 
+import { retry, sleep } from "../base/async.ts";
 import { EMPTY, equalBytes, toHex } from "../base/bytes.ts";
 import { Err, StoreError } from "../base/errors.ts";
 import { decodeKey } from "../schema/key_format.ts";
@@ -107,17 +108,13 @@ export class Comparison {
   }
 
   async #about(part: Parameters<AskPart>[0]): ReturnType<AskPart> {
-    for (let tries = 1;; tries++) {
-      try {
-        const answer = await this.#ask(part);
-        this.#learn(part, answer.count);
-        return answer;
-      } catch (error) {
-        const isPassing = error instanceof StoreError && error.code === Err.INVALID_STATE;
-        if (!isPassing || tries === TRIES || this.#end.signal.aborted) throw error;
-        await this.#pause(TRY_MS);
-      }
-    }
+    const { signal } = this.#end;
+    const answer = await retry(() => this.#ask(part), (error, attempts) => {
+      const isPassing = error instanceof StoreError && error.code === Err.INVALID_STATE;
+      return isPassing && attempts < TRIES && !signal.aborted ? TRY_MS : undefined;
+    }, signal);
+    this.#learn(part, answer.count);
+    return answer;
   }
 
   /** What a partition gave away when it was split is another one's to compare. */
@@ -158,20 +155,6 @@ export class Comparison {
   get #isOver(): boolean {
     const isFull = this.#options.repair !== true && this.#left >= FOUND_MAX;
     return isFull || this.#end.signal.aborted;
-  }
-
-  async #pause(ms: number): Promise<void> {
-    const { signal } = this.#end;
-    if (signal.aborted) return;
-    await new Promise<void>((resolve) => {
-      const wake = () => {
-        clearTimeout(timer);
-        signal.removeEventListener("abort", wake);
-        resolve();
-      };
-      const timer = setTimeout(wake, ms);
-      signal.addEventListener("abort", wake);
-    });
   }
 
   async #compare(index: number, first: Uint8Array): Promise<void> {
@@ -232,7 +215,7 @@ export class Comparison {
 
   /** What still differs of what differed. */
   async #lookAgain(index: number, suspects: readonly Suspect[]): Promise<Suspect[]> {
-    await this.#pause(this.#options.pauseMs ?? PAUSE_MS);
+    await sleep(this.#options.pauseMs ?? PAUSE_MS, this.#end.signal);
     const left: Suspect[] = [];
     for (const { after, until, rows } of suspects) {
       const again = new Map<string, DifferingRow>();

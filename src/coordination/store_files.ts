@@ -3,7 +3,7 @@
 // anew comes from whole blocks only; a second copy that an older version has left behind says nothing. Rules:
 // docs/internals/meta.md, "Embedded store".
 
-import { sleep } from "../base/async.ts";
+import { retry } from "../base/async.ts";
 import { equalBytes } from "../base/bytes.ts";
 import { type FileHandle, type Files, isDamaged, isNoSpace } from "../base/files.ts";
 import type { LogCallback, LogDetails } from "../observe/logger.ts";
@@ -150,16 +150,12 @@ export class StoreFiles {
 
   /** Nothing is lost by a full disk, and a meta that ended would take every lease with it. */
   async #whenThereIsRoom(write: () => void | Promise<void>): Promise<void> {
-    for (let attempt = 0;; attempt++) {
-      try {
-        return await write();
-      } catch (error) {
-        if (!isNoSpace(error) || this.#isWaitingOver) throw error;
-        const { dir, log } = this.#options;
-        if (attempt === 0) log("error", DISK_FULL, { dir, error });
-        await sleep(FULL_RETRY_MS);
-      }
-    }
+    await retry(write, (error, attempts) => {
+      if (!isNoSpace(error) || this.#isWaitingOver) return undefined;
+      const { dir, log } = this.#options;
+      if (attempts === 1) log("error", DISK_FULL, { dir, error });
+      return FULL_RETRY_MS;
+    });
   }
 
   /** @returns Whether both copies are whole and equal. */

@@ -12,6 +12,7 @@
 import { assert } from "../base/assert.ts";
 import type { ByteSlab } from "../base/byte_slab.ts";
 import { getU32LE, putU32LE } from "../base/integers.ts";
+import { putVarint, tryVarint, varintSize } from "../base/varint.ts";
 
 /**
  * The outcome of one exactly-once write; sequence 0 opens the session named by the mutation's decree, and its result is
@@ -251,18 +252,8 @@ class Cursor {
   }
 
   #varint(): number {
-    let value = 0;
-    let scale = 1;
-    for (let i = 0; i < 8; i++) {
-      const byte = this.bytes[this.at++];
-      if (byte === undefined) break;
-      value += (byte & 0x7f) * scale;
-      if (byte < 0x80) {
-        if (Number.isSafeInteger(value)) return value;
-        break;
-      }
-      scale *= 0x80;
-    }
+    const value = tryVarint(this.bytes, this);
+    if (value >= 0 && Number.isSafeInteger(value)) return value;
     this.ok = false;
     return 0;
   }
@@ -278,22 +269,4 @@ class Cursor {
 
 function resultSize(record: SessionRecord): number {
   return record.result === undefined ? 0 : record.result.length + 1;
-}
-
-function varintSize(value: number): number {
-  let size = 1;
-  while (value >= 0x80) {
-    value = Math.floor(value / 0x80);
-    size++;
-  }
-  return size;
-}
-
-function putVarint(bytes: Uint8Array, at: number, value: number): number {
-  while (value >= 0x80) {
-    bytes[at++] = (value % 0x80) | 0x80;
-    value = Math.floor(value / 0x80);
-  }
-  bytes[at++] = value;
-  return at;
 }

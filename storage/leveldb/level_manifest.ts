@@ -5,6 +5,7 @@
 import { readFileSync } from "node:fs";
 import { concatBytes, fromUtf8, utf8 } from "../../src/base/bytes.ts";
 import { crc32c } from "../../src/base/crc.ts";
+import { encodeVarints, varint } from "../../src/base/varint.ts";
 
 const BLOCK_BYTES = 32 * 1024;
 /** Checksum, length and type in front of each piece of a record. */
@@ -25,23 +26,6 @@ const TAG = {
   NEW_TABLE: 7,
   PREVIOUS_LOG: 9,
 } as const;
-
-/** A place in bytes that are read one after the other. */
-export interface Cursor {
-  at: number;
-}
-
-/** A little-endian base-128 number. @throws {RangeError} If it does not end. */
-export function varint(bytes: Uint8Array, cursor: Cursor): number {
-  let value = 0;
-  for (let scale = 1; scale < 2 ** 56; scale *= 128) {
-    const byte = bytes[cursor.at++];
-    if (byte === undefined) break;
-    value += (byte & 0x7f) * scale;
-    if (byte < 0x80) return value;
-  }
-  throw new RangeError("an unterminated varint");
-}
 
 /** What a database consists of at one moment. */
 export interface LevelVersion {
@@ -103,14 +87,8 @@ export function tablesOf({ tables }: LevelVersion): LevelTable[] {
 
 /** The inverse of {@link readLevelTable}. */
 export function levelTableEntry(table: LevelTable): Uint8Array {
-  const head: number[] = [];
-  for (const value of [table.level, table.number, table.bytes]) putVarint(head, value);
-  const parts: Uint8Array[] = [new Uint8Array(head)];
-  for (const key of [table.smallest, table.largest]) {
-    const length: number[] = [];
-    putVarint(length, key.length);
-    parts.push(new Uint8Array(length), key);
-  }
+  const parts = [encodeVarints(table.level, table.number, table.bytes)];
+  for (const key of [table.smallest, table.largest]) parts.push(encodeVarints(key.length), key);
   return concatBytes(parts);
 }
 
@@ -142,15 +120,12 @@ export function manifestOf(
   { tables, lastSequence, nextFile }: LevelVersion,
 ): { readonly name: string; readonly bytes: Uint8Array } {
   const comparator = utf8("leveldb.BytewiseComparator");
-  const edit: number[] = [TAG.COMPARATOR];
-  putVarint(edit, comparator.length);
-  edit.push(...comparator);
-  const counters = [[TAG.LOG, 0], [TAG.PREVIOUS_LOG, 0], [TAG.NEXT_FILE, nextFile + 1]] as const;
-  for (const [tag, value] of [...counters, [TAG.LAST_SEQUENCE, lastSequence] as const]) {
-    edit.push(tag);
-    putVarint(edit, value);
-  }
-  const parts: Uint8Array[] = [new Uint8Array(edit)];
+  const parts = [
+    encodeVarints(TAG.COMPARATOR, comparator.length),
+    comparator,
+    encodeVarints(TAG.LOG, 0, TAG.PREVIOUS_LOG, 0),
+    encodeVarints(TAG.NEXT_FILE, nextFile + 1, TAG.LAST_SEQUENCE, lastSequence),
+  ];
   for (const table of tables.values()) parts.push(new Uint8Array([TAG.NEW_TABLE]), table);
   const name = `MANIFEST-${String(nextFile).padStart(6, "0")}`;
   return { name, bytes: logOf(concatBytes(parts)) };
@@ -173,12 +148,6 @@ function logOf(record: Uint8Array): Uint8Array {
     at = end;
   }
   return concatBytes(pieces);
-}
-
-function putVarint(bytes: number[], value: number): void {
-  let rest = value;
-  for (; rest >= 0x80; rest = Math.floor(rest / 128)) bytes.push(rest % 128 + 0x80);
-  bytes.push(rest);
 }
 
 /** As LevelDB writes the CRC-32C of what it stores. */

@@ -8,7 +8,8 @@ import { crc32c } from "../../src/base/crc.ts";
 import { EngineError } from "../engine/engine.ts";
 import { kindOf } from "./level_files.ts";
 import { type LevelInventory, takeInventory } from "./level_inventory.ts";
-import { type Cursor, maskedCrc, varint } from "./level_manifest.ts";
+import { type Cursor, varint } from "../../src/base/varint.ts";
+import { maskedCrc } from "./level_manifest.ts";
 import { threadScheduler } from "../../src/runtime/scheduler.ts";
 
 /** Bytes of rows that are checked when a database is opened; 0.8 GB/s, so 20 ms. */

@@ -8,7 +8,8 @@ import { nextCrc32c } from "../../src/base/crc.ts";
 import { type FileHandle, FilesError } from "../../src/base/files.ts";
 import { readPages } from "../fs/broken_pages.ts";
 import { diskFiles } from "../fs/disk_files.ts";
-import { maskedCrc, recordsOf, sequenceOf, TAG_BYTES, userKey, varint } from "./level_manifest.ts";
+import { varint } from "../../src/base/varint.ts";
+import { maskedCrc, recordsOf, sequenceOf, TAG_BYTES, userKey } from "./level_manifest.ts";
 import {
   contentOf,
   Damage,

@@ -3,7 +3,7 @@
 // names; after a failure the folder can be given again, and what is whole in it is not fetched twice; memory holds a few
 // tables and the tail. docs/internals/backup-format.md, "Restoring".
 
-import { inParallel, sleep } from "../../src/base/async.ts";
+import { inParallel, retry } from "../../src/base/async.ts";
 import { compareBytes, fromHex, utf8 } from "../../src/base/bytes.ts";
 import { type Decree, indexOf, parsePartition } from "../../src/base/ids.ts";
 import {
@@ -104,19 +104,15 @@ export async function fetchObject(
   object: string,
   sha256: string,
 ): Promise<Uint8Array> {
-  for (let attempt = 1;; attempt++) {
-    try {
-      const body = await store.get(object);
-      if (sha256Hex(body) === sha256) return body;
-      const text = `"${object}" is corrupt: checksum mismatch`;
-      throw new StoreProblem("wrong", text);
-    } catch (error) {
-      const isFinal = !(error instanceof StoreProblem) ||
-        error.kind === "absent" || error.kind === "denied";
-      if (isFinal || attempt === TRIES) throw error;
-      await sleep(RETRY_MS * attempt);
-    }
-  }
+  return await retry(async () => {
+    const body = await store.get(object);
+    if (sha256Hex(body) === sha256) return body;
+    throw new StoreProblem("wrong", `"${object}" is corrupt: checksum mismatch`);
+  }, (error, attempts) => {
+    const isFinal = !(error instanceof StoreProblem) || error.kind === "absent" ||
+      error.kind === "denied";
+    return isFinal || attempts === TRIES ? undefined : RETRY_MS * attempts;
+  });
 }
 
 /** A partition as it stood. Close it always: a thread that ends with an open database takes the process along. */

@@ -3,6 +3,7 @@
 // length or a count as a varint, or 8 bytes of a number, then the bytes or the items.
 
 import { fromUtf8, utf8 } from "../../base/bytes.ts";
+import { putVarint, tryVarint, varintSize } from "../../base/varint.ts";
 
 /** One answer; `items` of a `map` and of `pairs` are flat: a, 1, b, 2. */
 export type Reply =
@@ -196,18 +197,6 @@ function putBytes(bytes: Uint8Array, at: number, value: Uint8Array): number {
   return at + value.length;
 }
 
-function varintSize(value: number): number {
-  let size = 1;
-  for (; value >= 0x80; value = Math.floor(value / 0x80)) size++;
-  return size;
-}
-
-function putVarint(bytes: Uint8Array, at: number, value: number): number {
-  for (; value >= 0x80; value = Math.floor(value / 0x80)) bytes[at++] = (value % 0x80) | 0x80;
-  bytes[at++] = value;
-  return at;
-}
-
 const MALFORMED = new Error("The bytes are not a reply");
 
 class Reader {
@@ -267,13 +256,9 @@ class Reader {
   }
 
   #varint(): number {
-    let value = 0;
-    for (let scale = 1; scale < 2 ** 49; scale *= 0x80) {
-      const byte = this.bytes[this.#skip(1)]!;
-      value += (byte & 0x7f) * scale;
-      if (byte < 0x80) return value;
-    }
-    throw MALFORMED;
+    const value = tryVarint(this.bytes, this);
+    if (value < 0) throw MALFORMED;
+    return value;
   }
 }
 

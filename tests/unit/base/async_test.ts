@@ -1,7 +1,7 @@
 // The shared helpers for waiting and bounded concurrency.
 
 import assert from "node:assert/strict";
-import { inParallel, Semaphore, sleep, withTimeout } from "../../../src/base/async.ts";
+import { inParallel, retry, Semaphore, sleep, withTimeout } from "../../../src/base/async.ts";
 import { backoffMs } from "../../../src/base/clock.ts";
 import { messageOf } from "../../../src/base/errors.ts";
 
@@ -58,4 +58,13 @@ Deno.test("A semaphore starts work in order, and work above its limit alone", as
     }, weight);
   await Promise.allSettled([run("a", 1), run("b", 1), run("c", 9), run("d", 1)]);
   assert.equal(events.join(""), "abABcCdD");
+});
+
+Deno.test("retry repeats until success, and throws the error that it gives up on", async () => {
+  let calls = 0;
+  const attempt = () => ++calls % 3 === 0 ? calls : Promise.reject(new Error(`failure ${calls}`));
+  assert.equal(await retry(attempt, () => 0), 3);
+  await assert.rejects(retry(attempt, (_, attempts) => attempts < 2 ? 0 : undefined), /failure 5/);
+  calls = 0;
+  assert.equal(await retry(attempt, () => 3_600_000, AbortSignal.abort()), 3);
 });

@@ -4,6 +4,7 @@
 
 import http2 from "node:http2";
 import { concatBytes } from "../../../../src/base/bytes.ts";
+import { encodeVarints, varint } from "../../../../src/base/varint.ts";
 
 const encoder = new TextEncoder();
 const PREFIX_BYTES = 5;
@@ -142,39 +143,24 @@ function putsOf(
 function message(fields: readonly Field[]): Uint8Array {
   const parts = fields.flatMap(([number, value]) =>
     typeof value === "number"
-      ? [new Uint8Array([number << 3, ...varint(value)])]
-      : [new Uint8Array([(number << 3) | 2, ...varint(value.length)]), value]
+      ? [encodeVarints(number << 3, value)]
+      : [encodeVarints((number << 3) | 2, value.length), value]
   );
   return concatBytes(parts);
-}
-
-function varint(value: number): number[] {
-  const bytes: number[] = [];
-  for (; value > 127; value = Math.floor(value / 128)) bytes.push((value & 127) | 128);
-  bytes.push(value);
-  return bytes;
 }
 
 /** The fields of one number in a message: all of them bytes, or all integers. */
 function fieldsOf<T extends Uint8Array | number = Uint8Array>(bytes: Uint8Array, number: number) {
   const found: T[] = [];
-  let at = 0;
-  const readVarint = (): number => {
-    let value = 0;
-    for (let scale = 1;; scale *= 128) {
-      const byte = bytes[at++]!;
-      value += (byte & 127) * scale;
-      if (byte < 128) return value;
-    }
-  };
-  while (at < bytes.length) {
-    const tag = readVarint();
+  const cursor = { at: 0 };
+  while (cursor.at < bytes.length) {
+    const tag = varint(bytes, cursor);
     // 0: an integer; 2: bytes. etcd's answers have nothing else.
     const isBytes = (tag & 7) !== 0;
-    const value = readVarint();
-    if (isBytes) at += value;
+    const value = varint(bytes, cursor);
+    if (isBytes) cursor.at += value;
     if (Math.floor(tag / 8) !== number) continue;
-    found.push((isBytes ? bytes.subarray(at - value, at) : value) as T);
+    found.push((isBytes ? bytes.subarray(cursor.at - value, cursor.at) : value) as T);
   }
   return found;
 }
