@@ -299,7 +299,7 @@ export class ClusterKeyspace implements Keyspace, Slots {
     const hashKey = hashKeyFor(key, routes.isSlotted);
     const partition = partitionOf(routes, hashKey);
     if (calls.length > 1 || !areRowReads(key, calls)) return shard.run(partition, hashKey, calls);
-    const readAt = Date.now();
+    const readAt = this.rows.now();
     const stored = shard.get(partition, hashKey);
     return stored === undefined ? undefined : [rowReply(calls[0]!, stored ?? undefined, readAt)];
   }
@@ -317,7 +317,7 @@ export class ClusterKeyspace implements Keyspace, Slots {
     if (local !== undefined) return Promise.resolve(local);
     const hashKey = hashKeyFor(key, routes.isSlotted);
     if (isPlain && areRowReads(key, calls)) {
-      const readAt = Date.now();
+      const readAt = this.rows.now();
       return this.rows.get(hashKey, "")
         .then((stored) => calls.map((call) => rowReply(call, stored, readAt)));
     }
@@ -443,7 +443,7 @@ export class ClusterKeyspace implements Keyspace, Slots {
     withType: boolean,
   ): Promise<FoundKey | undefined> {
     const key = keyFrom(hashKey).slice();
-    const endsNow = expireTs !== 0 && (expireTs + EPOCH_2016_SECONDS - 1) * 1000 <= Date.now();
+    const endsNow = expireTs !== 0 && (expireTs + EPOCH_2016_SECONDS - 1) * 1000 <= this.rows.now();
     if (!withType && !endsNow) return { key, type: "" };
     const [type] = (await this.run(key, [{ name: "type", args: [key] }]))!;
     // What cannot be read is shown, so that a user looks at it.
@@ -497,7 +497,7 @@ export class ClusterKeyspace implements Keyspace, Slots {
         for (const { expireTs = 0 } of heads) {
           if (expireTs === 0) continue;
           sum.expires++;
-          sum.ttlSeconds += Math.max(0, expireTs + EPOCH_2016_SECONDS - startedAt / 1000);
+          sum.ttlSeconds += Math.max(0, expireTs + EPOCH_2016_SECONDS - this.rows.now() / 1000);
         }
       }
     };

@@ -3,6 +3,7 @@
 
 import { randomBytes } from "node:crypto";
 import nodeProcess from "node:process";
+import { type Clock, systemClock } from "../../src/base/clock.ts";
 import { Arrivals } from "../../src/redis/gateway/arrivals.ts";
 import { type CommandMetrics, Counts } from "../../src/redis/gateway/counts.ts";
 import { Cursors } from "../../src/redis/gateway/cursors.ts";
@@ -18,27 +19,30 @@ import type { FrontSettings } from "./front_settings.ts";
 /** See the file comment. */
 export class Front {
   readonly #settings: FrontSettings;
+  readonly #clock: Clock;
   readonly #accounts: Accounts;
   readonly #counts: Counts;
   readonly #monitors = new Monitors();
   readonly #pause = new Pause();
   readonly #refusals = new Refusals();
-  readonly #startedAt = Date.now();
+  readonly #startedAt = performance.now();
   /** Names this start of the front. */
   readonly #runId = randomBytes(20).toString("hex");
   #memoryPeak = 0;
   readonly #cursors = new Cursors(() => Math.random());
   readonly #arrivals = new Arrivals();
 
-  /** @param open Connects as a user, or without a name. */
+  /** @param open Connects as a user, or without a name. @param clock Shows the cluster time. */
   constructor(
     settings: FrontSettings,
     metrics: Metrics["redis"],
     open: (auth?: { readonly user: string; readonly password: string }) => Opened,
+    clock: Clock = systemClock,
   ) {
+    this.#clock = clock;
     this.#settings = settings;
     this.#accounts = new Accounts({ ...settings, open });
-    this.#counts = new Counts(() => Date.now(), commandMetrics(metrics));
+    this.#counts = new Counts(() => clock.now().wall, commandMetrics(metrics));
   }
 
   /**
@@ -71,7 +75,7 @@ export class Front {
       monitors: this.#monitors,
       pause: this.#pause,
       refusals: this.#refusals,
-      now: () => Date.now(),
+      now: () => this.#clock.now().wall,
     };
   }
 
@@ -88,8 +92,8 @@ export class Front {
         arch_bits: 64,
         process_id: Deno.pid,
         run_id: this.#runId,
-        uptime_in_seconds: Math.floor((Date.now() - this.#startedAt) / 1000),
-        uptime_in_days: Math.floor((Date.now() - this.#startedAt) / 86_400_000),
+        uptime_in_seconds: Math.floor((performance.now() - this.#startedAt) / 1000),
+        uptime_in_days: Math.floor((performance.now() - this.#startedAt) / 86_400_000),
       },
       memory: {
         used_memory: rss,

@@ -1,7 +1,8 @@
 // `pegasus redis`: from settings to a front that Redis clients connect to. It keeps nothing: any number of them may stand
 // beside each other. docs/develop/redis.md.
 
-import { systemClock } from "../../src/base/clock.ts";
+import { type Clock, systemClock } from "../../src/base/clock.ts";
+import { ClusterTime, logClockEvents } from "../../src/base/cluster_time.ts";
 import { Cluster } from "../../src/client/cluster.ts";
 import { PROCESS } from "../../src/config/common_settings.ts";
 import { RedisPort } from "../../src/redis/gateway/listener.ts";
@@ -9,6 +10,8 @@ import { callbackOf } from "../../src/observe/logger.ts";
 import { clientDialSecurity } from "../../src/rpc/identity/security.ts";
 import { rpcContext } from "../../src/rpc/options.ts";
 import { TcpRpcClient } from "../../src/rpc/rpc_client.ts";
+import { everyBeat } from "../../src/runtime/beat.ts";
+import { collectClock } from "../server/clock_metrics.ts";
 import { runServer, type ServerProcess } from "../server/server_process.ts";
 import { Front } from "./front.ts";
 import { frontSettings } from "./front_settings.ts";
@@ -21,6 +24,21 @@ export function runRedis(brief: string, args: readonly string[]): Promise<number
   return runServer("redis", brief, args, assemble);
 }
 
+/** Interval between checks for a step of the system clock, in ms. */
+const OBSERVE_MS = 200;
+
+/** The gateway takes the cluster time from the routes that its clients receive. */
+function followClusterTime(
+  { log, lifecycle, metrics }: ServerProcess,
+): { time: ClusterTime; clientClock: Clock } {
+  const time = new ClusterTime({ onEvent: logClockEvents(callbackOf(log.logger("redis"))) });
+  lifecycle.onStop("clock check", everyBeat(OBSERVE_MS, () => time.observe(systemClock.now())));
+  metrics.onScrape(() => collectClock(metrics.live.clock, time));
+  const onClusterTime: Clock["onClusterTime"] = (sent, at) =>
+    time.hear(systemClock.now(), sent, at);
+  return { time, clientClock: { ...systemClock, machine: systemClock, onClusterTime } };
+}
+
 async function assemble(process: ServerProcess): Promise<string> {
   const { settings, security, log, lifecycle, http, certificates, metrics } = process;
   const { listen, advertise, redisCluster, meta } = settings.redisFront;
@@ -29,12 +47,13 @@ async function assemble(process: ServerProcess): Promise<string> {
   const named = cluster === PROCESS.fields.cluster.default ? "" : cluster;
   const { tls } = security;
   const logger = log.logger("redis");
+  const { time, clientClock } = followClusterTime(process);
   const front = new Front(frontSettings(listen, settings, security), metrics.live.redis, (auth) => {
     // Without our own certificate, which would say that a server comes.
     const dial = clientDialSecurity(auth, tls && { cert: "", key: "", ca: tls.ca });
     const rpc = new TcpRpcClient({ identity: { cluster: named, node: "", role: "redis" }, dial });
-    return { cluster: new Cluster(rpc, { meta }, systemClock), prover: dial.prover };
-  });
+    return { cluster: new Cluster(rpc, { meta }, clientClock), prover: dial.prover };
+  }, time.over(systemClock));
   lifecycle.onStop("connections to the cluster", () => front.close());
   let address = advertise;
   const identity = { cluster, node: "", role: "redis" };

@@ -10,8 +10,8 @@ import {
 const LIFE_MAX = 0x7fffffff;
 
 /** Life left of a row in seconds, as writes take it: a copy made at once ends when the row does. 0 = for ever. */
-export function lifeLeft(expireTs: number): number {
-  const left = expireTs - nextSecondSince2016(Date.now());
+export function lifeLeft(expireTs: number, nowMs = Date.now()): number {
+  const left = expireTs - nextSecondSince2016(nowMs);
   return expireTs === 0 || left > LIFE_MAX ? 0 : Math.max(1, left);
 }
 
@@ -21,7 +21,7 @@ export function endOf(expireTs: number): number {
 }
 
 /** Life left until a moment in Unix seconds; `undefined` if that has passed. */
-export function lifeUntil(moment: number): number | undefined {
+export function lifeUntil(moment: number, nowMs: number): number | undefined {
   const expireTs = moment - EPOCH_2016_SECONDS;
-  return expireTs <= secondsSince2016(Date.now()) ? undefined : lifeLeft(expireTs);
+  return expireTs <= secondsSince2016(nowMs) ? undefined : lifeLeft(expireTs, nowMs);
 }

@@ -19,6 +19,8 @@ export interface Clock {
   mono?(): number;
   /** The machine's own clocks, if this one is derived from them. */
   readonly machine?: Clock;
+  /** Is told the cluster time that a client has received, in response to a request at `sent`. */
+  readonly onClusterTime?: (sent: Now, time: number) => void;
 }
 
 /** The machine's system clock, in Unix ms. Leases use it, because only it reveals that the machine was suspended. */

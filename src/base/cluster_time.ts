@@ -55,7 +55,7 @@ export function logClockEvents(
 }
 
 /** Whether the system clock stepped, or the machine was suspended, between two readings of the machine's clocks. */
-function hasStepped(now: Now, since: Now): boolean {
+export function hasStepped(now: Now, since: Now): boolean {
   return Math.abs(now.wall - since.wall - (now.mono - since.mono)) > STEP_MS_MIN;
 }
 

@@ -49,6 +49,8 @@ interface RawRow {
   readonly key: Uint8Array;
   readonly value: Uint8Array;
   readonly expireTs: number;
+  /** What `expireTs` was computed from. */
+  readonly ttl?: number | undefined;
 }
 
 /** What to write, and how. */
@@ -69,7 +71,8 @@ export function toRawRow(row: BatchRow, wallMs: number): RawRow {
   if (problem !== undefined) throw new StoreError(Err.INVALID_DATA, problem, { argument: "value" });
   const { expiresAt } = row;
   const expireTs = row.expireTs ?? (expiresAt === undefined ? undefined : fromUnixMs(expiresAt));
-  if (expireTs === undefined) return { key, value, expireTs: toExpireTs(row.ttl, wallMs) };
+  const { ttl } = row;
+  if (expireTs === undefined) return { key, value, expireTs: toExpireTs(ttl, wallMs), ttl };
   if (!Number.isInteger(expireTs) || expireTs < 0 || expireTs > EXPIRE_TS_MAX) {
     const expected = `whole seconds since 2016 in 0..${EXPIRE_TS_MAX}`;
     throw invalidArgument("expireTs", `is ${expireTs}, expected ${expected}`);
@@ -119,9 +122,15 @@ async function writeAll(
   progress: Progress,
 ): Promise<void> {
   const deadline = executor.now() + request.timeoutMs;
-  for (;;) {
+  let { rows } = request;
+  for (let knowsTime = state.resolver.knowsTime();; knowsTime = true) {
     const map = await abortable(request.signal, () => state.resolver.load(deadline));
-    const groups = groupByPartition(request.rows, ({ key }) => key, map);
+    if (!knowsTime) {
+      // The cluster time has come with the routes.
+      const { wall } = state.resolver.now();
+      rows = rows.map((row) => row.ttl ? { ...row, expireTs: toExpireTs(row.ttl, wall) } : row);
+    }
+    const groups = groupByPartition(rows, ({ key }) => key, map);
     const ends = await Promise.allSettled(
       [...groups].map(([index, group]) =>
         writePartition(executor, state, map, { ...request, index, group, deadline }, progress)

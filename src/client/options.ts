@@ -125,7 +125,7 @@ export const MULTI_DEL_RANGE_OPTIONS: NamesOf<MultiDelRangeOptions> = {
 /** Options of writes that store a value. */
 export interface SetOptions extends WriteOptions {
   /**
-   * TTL in whole seconds, up to 2^31-1, counted from the client's clock and rounded up to a full
+   * TTL in whole seconds, up to 2^31-1, counted from the cluster time and rounded up to a full
    * second. 0 means no TTL, or the table's `default_ttl` if it has one. `Infinity` means no TTL in
    * any case. @default 0
    */

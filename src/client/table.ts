@@ -12,6 +12,7 @@ import { type BatchRow, batchSet, toRawRow } from "./batch_set.ts";
 import * as specs from "./calls/call_specs.ts";
 import { Call, type CallSpec, type TableState, type Target } from "./calls/call.ts";
 import type { Executor } from "./calls/execute.ts";
+import { correctTtls } from "./calls/ttl_correction.ts";
 import type { KeyTransfer } from "../redis/evaluator/keys.ts";
 import type { CommandCall, Reply, WatchedKey } from "./redis/structures.ts";
 import { invalidArgument } from "./failures.ts";
@@ -480,7 +481,7 @@ export class Table extends StructureTable {
     const target = requests.groupTarget(hashKey);
     requests.needSome(mutations, "mutations");
     this.#zstd?.checkCheck(check);
-    const wall = this.#executor.wall();
+    const wall = this.now();
     const request = {
       ...requests.writeHead(),
       ...requests.checkHead(target.hashKey, check),
@@ -544,7 +545,7 @@ export class Table extends StructureTable {
   async batchSet(rows: readonly BatchRow[], options?: WriteOptions): Promise<void> {
     checkOptions("batchSet", options, WRITE_OPTIONS);
     requests.needSome(rows, "rows");
-    const wall = this.#executor.wall();
+    const wall = this.now();
     return batchSet(this.#executor, this.#state, {
       rows: rows.map((row) => toRawRow(this.#storedRow(row), wall)),
       timeoutMs: this.#timeoutMs(options),
@@ -687,7 +688,16 @@ export class Table extends StructureTable {
 
   #expireTs(ttl: number | undefined): number {
     // Most rows have no TTL, and the clock costs 200 ns.
-    return ttl === undefined || ttl === 0 ? 0 : toExpireTs(ttl, this.#executor.wall());
+    return ttl === undefined || ttl === 0 ? 0 : toExpireTs(ttl, this.now());
+  }
+
+  /**
+   * The cluster time as far as it is known, in Unix ms.
+   *
+   * @internal
+   */
+  now(): number {
+    return this.#state.resolver.now().wall;
   }
 
   /** @internal */
@@ -743,7 +753,9 @@ export class Table extends StructureTable {
       traceparent: options?.traceparent,
       signal: options?.signal,
     };
-    return this.#executor.run(new Call(this.#state, spec, request, target, timing));
+    const call = new Call(this.#state, spec, request, target, timing);
+    correctTtls(this.#executor, call);
+    return this.#executor.run(call);
   }
 }
 

@@ -4,6 +4,8 @@ import assert from "node:assert/strict";
 import { needs } from "../support/requirements.ts";
 import { waitFor } from "../support/wait.ts";
 import { assertNear, type ClockedCluster, withClocks, YEAR } from "../support/wrong_clocks.ts";
+import { Front } from "../support/redis_front.ts";
+import { RawClient } from "../unit/redis/gateway/raw_client.ts";
 
 const ALL = ["m1", "r1", "r2", "r3"];
 const OFFSET = "pegasus_clock_offset_seconds";
@@ -18,11 +20,70 @@ async function offsetShown(cluster: ClockedCluster, name: string, seconds: numbe
   await waitFor(`Meta shows an offset of ${seconds} s for ${name}`, isShown);
 }
 
+/** Each kind of write with a TTL is the first call of a new client, which has not heard the cluster time yet. */
+const PROGRAM = `
+import { openCluster } from "${import.meta.resolve("../../src/client/mod.ts")}";
+const [prefix, ...meta] = Deno.args;
+const ttl = 600;
+const check = { sortKey: "s", type: "not_exist" };
+const writes = {
+  set: (t, key) => t.set(key, "s", "v", { ttl }),
+  incr: (t, key) => t.incr(key, "s", 1, { ttl }),
+  expire: (t, key) => Promise.all([t.set(key, "s", "v"), t.expire(key, "s", ttl)]),
+  ordered: (t, key) => Promise.all([t.set(key, "s", "v", { ttl: 9000 }), t.set(key, "s", "v", { ttl }), t.del(key, "x")]),
+  multiSet: (t, key) => t.multiSet(key, [{ sortKey: "s", value: "v" }], { ttl }),
+  lock: (t, key) => t.compareExchange(key, "s", undefined, "v", { ttl }),
+  mutate: (t, key) => t.checkAndMutate(key, check, [{ put: "s", value: "v", ttl }]),
+  batch: (t, key) => t.batchSet([{ hashKey: key, sortKey: "s", value: "v", ttl }]),
+  absolute: (t, key) => t.batchSet([{ hashKey: key, sortKey: "s", value: "v", expiresAt: EXPIRES_AT }]),
+  list: (_, key, c) => c.write([{ table: "t", hashKey: key, changes: [{ put: "s", value: "v", ttl }] }]),
+  callback: (_, key, c) => c.transact((tx) => {
+    tx.table("t").set(key, "s", "1", { ttl });
+    tx.table("t").incr(key, "s");
+  }),
+};
+for (const [name, write] of Object.entries(writes)) {
+  await using cluster = openCluster({ meta, timeoutMs: 30_000 });
+  await write(cluster.table("t"), prefix + name, cluster);
+  console.log(prefix + name);
+}`;
+
+async function checkClient(cluster: ClockedCluster, seconds: number): Promise<void> {
+  const clock = cluster.clockOf("client");
+  clock.set(seconds);
+  const program = PROGRAM.replace("EXPIRES_AT", `${Date.now() + 600_000}`);
+  const args = ["eval", program, `at${seconds}`, ...cluster.servers.metas];
+  const command = new Deno.Command(Deno.execPath(), { args, env: clock.env, stderr: "inherit" });
+  const { success, stdout } = await command.output();
+  assert.ok(success);
+  for (const key of new TextDecoder().decode(stdout).trim().split("\n")) {
+    assertNear(await cluster.client.table("t").ttl(key, "s"), 600, `TTL of ${key}`);
+  }
+}
+
+/** TTLs, stream IDs and the time that a Redis client sees. */
+async function checkRedis(address: string, prefix: string): Promise<void> {
+  using redis = await RawClient.connect(address);
+  const numberOf = async (command: string) => Number(/\d{3,}/.exec(await redis.say(command))?.[0]);
+  for (let i = 0; i < 20; i++) {
+    const key = `${prefix}${i}`;
+    assert.equal(await redis.say(`SET ${key} v NX PX 600123`), "+OK");
+    assert.equal(await redis.say(`GET ${key}`), "$1 v");
+    assertNear(await numberOf(`TTL ${key}`), 600, `TTL of ${key}`);
+    assertNear(await numberOf(`XADD ${key}.log * f v`) / 1000, Date.now() / 1000, "A stream ID");
+  }
+  assertNear(await numberOf("TIME"), Date.now() / 1000, "TIME");
+}
+
 Deno.test("Wrong clocks lose no data and break no lock", needs("faketime"), async (t) => {
   const flagsOf = (name: string) => name === "r1" ? ["--shards=2"] : [];
   await withClocks({ flagsOf }, async (cluster) => {
     const { servers, client: { admin } } = cluster;
-    await servers.createTable("t", 6, 3);
+    await servers.probe.createTable("t", 6, 3, new Map([["redis.types", "all"]]));
+    await servers.waitForTable("t", 3);
+    cluster.clockOf("gateway").set(YEAR);
+    const flags = ["--redis-tables=t", "--redis-timeout=30s", "--log-level=error"];
+    await using gateway = await new Front(servers, flags, cluster.clockOf("gateway").env).start();
     await servers.createTable("dropped", 1, 3);
     await cluster.fill("t");
     await cluster.fill("dropped");
@@ -39,6 +100,15 @@ Deno.test("Wrong clocks lose no data and break no lock", needs("faketime"), asyn
         assertNear(Number(/stepMs=(\d+)/.exec(line!)![1]) / 1000, YEAR, "The logged step");
         assert.deepEqual(more, []);
       }
+    });
+
+    await t.step("clients and a gateway have wrong clocks too", async () => {
+      await checkRedis(gateway.address, "ahead");
+      cluster.clockOf("gateway").set(-YEAR);
+      await checkClient(cluster, YEAR);
+      // That is before the epoch of expiry times.
+      await checkClient(cluster, -20 * YEAR);
+      await checkRedis(gateway.address, "behind");
     });
 
     await t.step("both start with that clock after a power failure", async () => {
@@ -75,6 +145,7 @@ Deno.test("Wrong clocks lose no data and break no lock", needs("faketime"), asyn
         await waitFor(`${name} is back at the right time`, isBack);
       }
       await cluster.check("t");
+      await checkRedis(gateway.address, "corrected");
     });
 
     await admin.recallTable(tableId);

@@ -11,7 +11,7 @@ export class Front implements AsyncDisposable {
   readonly #child: Deno.ChildProcess;
   address = "";
 
-  constructor(cluster: TestCluster, flags: readonly string[]) {
+  constructor(cluster: TestCluster, flags: readonly string[], env: Record<string, string> = {}) {
     const metas = cluster.metas.join(",");
     const own = [
       "redis",
@@ -21,6 +21,7 @@ export class Front implements AsyncDisposable {
     ];
     this.#child = new Deno.Command(Deno.execPath(), {
       args: ["run", "--quiet", "--no-prompt", ...PERMISSIONS, MAIN, ...own, ...flags],
+      env,
       stdout: "piped",
       stderr: "inherit",
     }).spawn();

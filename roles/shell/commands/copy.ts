@@ -147,13 +147,15 @@ async function copyRows(
   target: Table,
   cluster?: string,
 ): Promise<void> {
+  // The cluster time comes with the routes.
+  await target.loadRoutes();
   const keepsLife = !args.has("no_ttl");
   const keepsOthers = args.has("no_overwrite");
   let skipped = 0;
   const store = async ([row, ...more]: readonly TableRow[]) => {
     const { hashKey, sortKey, value, expireTs = 0 } = row!;
     // In a table with a default_ttl, too, a row without an end has none.
-    const ttl = lifeLeft(expireTs) || Infinity;
+    const ttl = lifeLeft(expireTs, target.now()) || Infinity;
     if (more.length > 0) return await target.multiSet(hashKey, [row!, ...more], { ttl });
     if (!keepsOthers) return await target.set(hashKey, sortKey, value, { ttl });
     if (!isOneStep(row!, value.length)) {

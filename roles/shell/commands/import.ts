@@ -197,6 +197,8 @@ async function importFile(
   state: ImportState,
 ): Promise<void> {
   const { table } = context;
+  // The cluster time comes with the routes.
+  await table.loadRoutes();
   const source = await context.io.openFile(path);
   const progress = context.progress(source.size);
   const { records, notes, unit } = await openRows(
@@ -260,7 +262,7 @@ async function storeTogether(
   const others: FileRecord[] = [];
   for (const record of records) {
     const [row] = record.rows;
-    const ttl = row === undefined ? undefined : ttlOf(row, endless);
+    const ttl = row === undefined ? undefined : ttlOf(table, row, endless);
     if (row === undefined || ttl === undefined) {
       others.push(record);
       continue;
@@ -282,8 +284,8 @@ async function storeTogether(
 }
 
 /** Life of a row; `undefined` = it is over. */
-function ttlOf({ expiresAt, ttl }: FileRow, endless: number): number | undefined {
-  return expiresAt > 0 ? lifeUntil(expiresAt) : ttl || endless;
+function ttlOf(table: Table, { expiresAt, ttl }: FileRow, endless: number): number | undefined {
+  return expiresAt > 0 ? lifeUntil(expiresAt, table.now()) : ttl || endless;
 }
 
 /** The TTL of a row that lives for ever, also in a table that gives others an end. */
@@ -349,7 +351,7 @@ async function storeRecord(
   if (problem !== "") return state.fail(line, problem);
   const [first] = rows;
   if (first === undefined) return;
-  const ttl = ttlOf(first, endless);
+  const ttl = ttlOf(table, first, endless);
   if (ttl === undefined) return void (state.ended += rows.length);
   try {
     const cells = rows.map(({ sortKey, value }) => ({ sortKey, value }));

@@ -207,7 +207,7 @@ async function readPage(
 /** A row in both forms. */
 function describe(context: Context, row: PageRow): readonly [Json, string] {
   const { value, expireTs = 0, shown } = row;
-  const ttl = lifeLeft(expireTs) || -1;
+  const ttl = lifeLeft(expireTs, context.table.now()) || -1;
   const json = { ...jsonKeys(row), value: jsonBytes(shown), bytes: value.length, ttl };
   const rest = shown.length < value.length ? "..." : "";
   const name = context.showKeys(row);

@@ -106,7 +106,7 @@ async function printScan(
 /** A row with its life left, in both forms. */
 function detailedRow(context: Context, row: ShownRow, expireTs = 0): [Json, string] {
   const { value } = row;
-  const ttl = lifeLeft(expireTs) || -1;
+  const ttl = lifeLeft(expireTs, context.table.now()) || -1;
   const json = {
     ...jsonKeys(row),
     ...(value === undefined ? {} : { value: jsonBytes(value) }),

@@ -4,7 +4,8 @@
 // broken server does not turn into a storm at meta. docs/internals/clients.md, "Routes".
 
 import { sleep } from "../../base/async.ts";
-import type { Clock } from "../../base/clock.ts";
+import type { Clock, Now } from "../../base/clock.ts";
+import { ClusterTime, hasStepped, logClockEvents } from "../../base/cluster_time.ts";
 import { adviceOf, Err, isRetryable, StoreError } from "../../base/errors.ts";
 import { NAME_LEASE_MS, QueryConfig } from "../../schema/messages/meta_rpc.ts";
 import type { MetaClient } from "./meta_client.ts";
@@ -61,12 +62,30 @@ export class Resolver {
   #askedAt = -Infinity;
   /** When the question was asked whose answer the name rests on, monotonic ms. */
   #confirmedAt = -Infinity;
+  /** Of the cluster that has the table. */
+  readonly #time: ClusterTime;
+  /** The clocks at the last query. */
+  #queriedAt: Now | undefined;
 
   constructor(table: string, meta: MetaClient, clock: Clock, log: ClientLog) {
     this.table = table;
     this.#meta = meta;
     this.#clock = clock;
     this.#log = log;
+    this.#time = new ClusterTime({ onEvent: logClockEvents(log) });
+  }
+
+  /** The cluster time as far as it is known, and otherwise the system clock. */
+  now(): Now {
+    return this.#time.read(this.#clock.now());
+  }
+
+  /** Whether {@link now} is current. If not, the next operation asks meta, as it does when the name has to be confirmed. */
+  knowsTime(): boolean {
+    const now = this.#clock.now();
+    // The machine may have been suspended, and then the monotonic clock is behind.
+    if (this.#time.isKnown && hasStepped(now, this.#queriedAt!)) this.#confirmedAt = -Infinity;
+    return now.mono - this.#confirmedAt < NAME_LEASE_MS;
   }
 
   /** The newest picture, if any; none after meta has said that the table has lost the name. */
@@ -125,9 +144,8 @@ export class Resolver {
    * @throws {StoreError} The refusal of meta; at the deadline its last failure, or TIMEOUT
    */
   async load(deadline: number, isFresh = false): Promise<RouteMap> {
-    if (this.map !== undefined && !isFresh && this.isCurrent(this.#clock.now().mono)) {
-      return this.map;
-    }
+    const isKnown = this.map !== undefined && !isFresh && this.knowsTime();
+    if (isKnown && this.isCurrent(this.#clock.now().mono)) return this.map!;
     let last: RouteOutcome = NO_ANSWER;
     for (;;) {
       const outcome = await this.#refreshed(deadline - this.#clock.now().mono);
@@ -226,11 +244,16 @@ export class Resolver {
     indices: number[],
     timeoutMs: number,
   ): Promise<RouteOutcome & { readonly answer?: RouteAnswer; readonly askedAt: number }> {
-    const askedAt = this.#clock.now().mono;
+    const sent = this.#queriedAt = this.#clock.now();
+    const askedAt = sent.mono;
     try {
       const request = { table: this.table, indices, known: this.#known(indices) };
       const options = { timeoutMs, isRead: true, answers: BETWEEN_TABLES };
       const answer = await this.#meta.call(QueryConfig, request, options);
+      if (answer.time !== undefined) {
+        this.#time.hear(this.#clock.now(), sent, answer.time);
+        this.#clock.onClusterTime?.(sent, answer.time);
+      }
       return { answer, askedAt, code: Err.OK, detail: "" };
     } catch (error) {
       const code = error instanceof StoreError ? error.code : Err.INTERNAL;

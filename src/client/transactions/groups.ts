@@ -12,7 +12,7 @@ import { TRANSACTION_BYTES_MAX, transactionBytes } from "../../schema/messages/w
 import type { RoutedPart } from "../../txn/coordinator.ts";
 import type { TableState } from "../calls/call.ts";
 import type { RouteMap } from "../routes/route_map.ts";
-import { emptyPart, keyOfPart, nameOfKey, type TablePart } from "./steps.ts";
+import { emptyPart, keyOfPart, nameOfKey, type TablePart, withClusterTime } from "./steps.ts";
 
 /** Hash keys of one partition. */
 export interface Group extends RoutedPart {
@@ -71,7 +71,8 @@ export function groupsOf(
   needsLocks = false,
 ): Group[] {
   const byPartition = new Map<string, TablePart[]>();
-  for (const one of parts) {
+  const timed = parts.map(withClusterTime);
+  for (const one of timed) {
     const id = `${indexOf(one, routes)} ${one.table.name}`;
     const members = byPartition.get(id);
     if (members === undefined) byPartition.set(id, [one]);
@@ -82,7 +83,7 @@ export function groupsOf(
     }
   }
   const isGrouped = isWide || (byPartition.size === 1 && !needsLocks);
-  const lists = isGrouped ? [...byPartition.values()] : parts.map((one) => [one]);
+  const lists = isGrouped ? [...byPartition.values()] : timed.map((one) => [one]);
   return lists.sort((a, b) => compareParts(a[0]!, b[0]!, routes)).map((members) => {
     const first = members[0]!;
     return {
@@ -106,7 +107,7 @@ export function regroup(
   routes: TableRoutes,
   isWide: boolean,
 ): Group[] {
-  const rest = new Map(parts.map((one) => [nameOfKey(keyOfPart(one)), one]));
+  const rest = new Map(parts.map((one) => [nameOfKey(keyOfPart(one)), withClusterTime(one)]));
   const kept: (Group & { readonly parts: TransactionPart[] })[] = [];
   for (const group of locked) {
     const { table } = group;

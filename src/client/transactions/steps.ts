@@ -181,7 +181,7 @@ export function toPart(write: TransactionWrite, wallMs: number): TransactionPart
 export function toChange(
   change: TransactionChange,
   wallMs: number,
-): TransactionPart["changes"][number] {
+): TimedChange {
   const kind = (["put", "remove", "incr"] as const).find((one) => one in (change ?? {}));
   if (kind === undefined) {
     const text = 'A change of a transaction needs "put", "remove" or "incr" with a sort key';
@@ -198,9 +198,26 @@ export function toChange(
       sortKey: ownBytes(change.put),
       value: ownBytes(change.value, "value"),
       expireTs,
+      ttl,
     };
   }
   const expireTs = ttl === -1 ? -1 : toExpireTs(ttl, wallMs);
   const increment = toInt64(change.by ?? 1n);
-  return { ...plain, sortKey: ownBytes(change.incr), increment, expireTs };
+  return { ...plain, sortKey: ownBytes(change.incr), increment, expireTs, ttl };
+}
+
+/** A change with the TTL that its expiry time was computed from. */
+export type TimedChange = TransactionPart["changes"][number] & {
+  readonly ttl?: number | undefined;
+};
+
+/** A part whose TTLs count from now, by the cluster time that has come with the routes of its table. */
+export function withClusterTime(one: TablePart): TablePart {
+  const hasTtl = ({ ttl = 0 }: TimedChange) => ttl > 0;
+  if (!one.part.changes.some(hasTtl)) return one;
+  const { wall } = one.table.resolver.now();
+  const changes = one.part.changes.map((change: TimedChange) =>
+    hasTtl(change) ? { ...change, expireTs: toExpireTs(change.ttl, wall) } : change
+  );
+  return { ...one, part: { ...one.part, changes } };
 }

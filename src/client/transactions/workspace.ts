@@ -191,7 +191,9 @@ export class Workspace {
     const expireTs = isStored ? await this.#storedExpiry(key, sortKey) : own.expireTs;
     if (expireTs === undefined) return own === undefined ? undefined : -1;
     if (expireTs <= 0 || expireTs === EXPIRE_TS_MAX) return -1;
-    return Math.max(1, expireTs - secondsSince2016(this.#home.transactor.wall()));
+    // Its own TTL counts from the commit.
+    if (!isStored && own.ttl !== undefined) return own.ttl;
+    return Math.max(1, expireTs - secondsSince2016(key.table.resolver.now().wall));
   }
 
   /** Seconds since 2016; 0 = never; `undefined` = there is no such row. */

@@ -4,15 +4,14 @@
 import { compareBytes, EMPTY, toHex } from "../../base/bytes.ts";
 import { Err, type StoreError } from "../../base/errors.ts";
 import { incremented, isInt64 } from "../../schema/int64_text.ts";
-import type { TransactionPart } from "../../schema/messages/transaction_records.ts";
 import type { RangeQuery } from "./snapshot.ts";
-import { nameOfKey, rowError, type TableKey } from "./steps.ts";
+import { nameOfKey, rowError, type TableKey, type TimedChange } from "./steps.ts";
 
 /**
  * The change of one row. `expireTs` is as in `table.set` for a put, and as in `table.incr` for an increment. A put with `keepsTtl`
  * gets the expiry time of the stored row before the commit.
  */
-export type RowChange = Readonly<TransactionPart["changes"][number]> & {
+export type RowChange = Readonly<TimedChange> & {
   readonly keepsTtl?: boolean;
 };
 
@@ -67,7 +66,8 @@ function folded(key: TableKey, earlier: RowChange, later: RowChange): RowChange 
   if (later.kind === "incr" && earlier.kind === "incr") {
     const increment = earlier.increment + later.increment;
     if (!isInt64(increment)) throw notInteger(key, later.sortKey);
-    return { ...later, increment, expireTs: later.expireTs || earlier.expireTs };
+    const { expireTs, ttl } = later.expireTs === 0 ? earlier : later;
+    return { ...later, increment, expireTs, ttl };
   }
   const ttlSource = keepsTtl(later) ? earlier : later;
   return {
@@ -76,6 +76,7 @@ function folded(key: TableKey, earlier: RowChange, later: RowChange): RowChange 
     value: valueAfter(key, later, earlier.value) ?? EMPTY,
     increment: 0n,
     expireTs: Math.max(0, ttlSource.expireTs),
+    ttl: ttlSource.ttl,
     keepsTtl: keepsTtl(ttlSource),
   };
 }

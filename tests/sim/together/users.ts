@@ -47,6 +47,9 @@ export function openProgram(
   const rpc = new SimRpc(process, name, env.network, env.scheduler);
   env.network.attach(name, rpc);
   const clock = new NodeClock(() => env.scheduler.now, 1000, WALL_START);
+  // Programs compare TTLs with the true time, whatever the client's own clock shows.
+  const draw = env.chance.stream(`clock of ${name}`);
+  if (env.swarm.faults.wrongClockMs > 0) clock.step(draw.pick([0, 1e6, -1e6, 3e10, -3e10]));
   const client = rpcClientOf(rpc);
   if (delayMs !== undefined) {
     const start = client.start.bind(client);

@@ -35,7 +35,7 @@ export class ShardFront {
     const { clock, admission, requests, settings, security, metrics } = host;
     this.#reads = new DirectReads({ clock, admission, observer: requests });
     const own = frontSettings(settings.redisListener.redisListen, settings, security);
-    this.#front = new Front(own, metrics.redis, (auth) => this.#open(auth));
+    this.#front = new Front(own, metrics.redis, (auth) => this.#open(auth), clock);
   }
 
   /** @returns The port that cluster clients are sent to. @throws {Error} If one is taken */

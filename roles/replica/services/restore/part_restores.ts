@@ -76,10 +76,15 @@ class PartRestore implements Job {
     return this.report.state === "working" && this.running === undefined;
   }
 
-  /** @param dir A folder for nothing else */
-  async run(thread: Running<RestoreProgram>, dir: string, roomBytes: number): Promise<void> {
+  /** @param dir A folder for nothing else @param startedAt The cluster time */
+  async run(
+    thread: Running<RestoreProgram>,
+    dir: string,
+    roomBytes: number,
+    startedAt: number,
+  ): Promise<void> {
     const { metas, step: _step, ...order } = this.order;
-    const job = { order, metas, dir, roomBytes };
+    const job = { order, metas, dir, roomBytes, startedAt };
     const progress = (now: PartProgress) => this.report = { ...this.report, ...now };
     this.report = { ...this.report, detail: "" };
     try {
@@ -144,7 +149,7 @@ export class PartRestores {
   }
 
   #start(part: PartRestore): void {
-    const { dataDirs, roomOf, thread } = this.#options;
+    const { clock, dataDirs, roomOf, thread } = this.#options;
     const [roomiest] = dataDirs().map((path) => ({ path, room: roomOf(path) }))
       .sort((a, b) => b.room - a.room);
     if (roomiest === undefined || roomiest.room <= 0) {
@@ -154,7 +159,9 @@ export class PartRestores {
     }
     // One that was cancelled may still be ending.
     const dir = `${rootOf(roomiest.path)}/${++this.#starts}`;
-    part.running = part.run(thread, dir, roomiest.room).then(() => this.#discard(dir))
+    part.running = part.run(thread, dir, roomiest.room, clock.now().wall).then(() =>
+      this.#discard(dir)
+    )
       .catch((error) => this.#complain(error))
       .then(() => {
         part.running = undefined;

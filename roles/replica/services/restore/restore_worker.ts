@@ -29,6 +29,8 @@ export interface RestoreJob {
   readonly metas: readonly string[];
   readonly dir: string;
   readonly roomBytes: number;
+  /** The cluster time when the job was handed to the thread, in Unix ms. */
+  readonly startedAt: number;
 }
 
 /** What the thread does. */
@@ -45,7 +47,8 @@ serveThread((plan: RestorePlan): RestoreProgram => {
   // What is known of them from other parts.
   const archives = new Map<string, ArchiveReader>();
   return {
-    async restore({ order, metas, dir, roomBytes }, { signal, progress }) {
+    async restore({ order, metas, dir, roomBytes, startedAt }, { signal, progress }) {
+      const since = performance.now();
       const store = await openStore(plan.stores, order.store, order.cluster);
       const name = `${order.store} ${order.cluster}`;
       const archive = archives.get(name) ?? new ArchiveReader(store);
@@ -64,7 +67,7 @@ serveThread((plan: RestorePlan): RestoreProgram => {
           pace: (bytes) => pace.take(bytes, performance.now()),
           signal,
           onProgress: progress,
-          wall: Date.now,
+          wall: () => startedAt + performance.now() - since,
         });
         return found.bytes();
       } finally {
