@@ -146,6 +146,19 @@ groups:
         annotations: {
           summary: "{{ $labels.instance }} has corrupt data and no other replica to repair it from",
         }
+      - alert: PegasusClockOffset
+        expr: abs(pegasus_clock_offset_seconds) > 0.5
+        for: 1m
+        labels: { severity: ticket }
+        annotations: {
+          summary: "The clock of {{ $labels.instance }} differs from the cluster time by {{ $value }} s",
+        }
+      - alert: PegasusClusterTimeStepped
+        expr: max by (job) (pegasus_clock_deletion_lag_seconds) > 0
+        labels: { severity: page }
+        annotations: {
+          summary: "The cluster time stepped forward by {{ $value | humanizeDuration }}; deletions are delayed",
+        }
       - alert: PegasusCertificateEnds
         expr: pegasus_certificate_expiration_timestamp_seconds - time() < 30 * 24 * 60 * 60
         labels: { severity: ticket }

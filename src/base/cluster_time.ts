@@ -68,6 +68,8 @@ export class ClusterTime {
   #observed: Now | undefined;
   #suspectsStep = false;
   #confirmed: Now | undefined;
+  /** The least by which the system clock differed when it was last accepted. */
+  #toleratedMs = 0;
 
   /**
    * @param options `state` has {@link CLUSTER_TIME_BYTES} bytes and one writer. A thread that only reads it passes `aheadMs`,
@@ -106,7 +108,8 @@ export class ClusterTime {
 
   /** By how much the system clock is ahead of the cluster time, in ms. */
   offsetMs(machine: Now): number {
-    return Math.round(machine.wall - this.read(machine).wall);
+    const ignoredMs = machine.wall - this.read(machine).wall;
+    return Math.round(ignoredMs === 0 ? this.#toleratedMs : ignoredMs);
   }
 
   /** The cluster time as a clock. */
@@ -115,32 +118,29 @@ export class ClusterTime {
     return { now: () => this.read(machine.now()), mono, machine };
   }
 
-  /** Looks for a step of the system clock; call it regularly. @returns Whether it has found one. */
-  observe(machine: Now): boolean {
+  /** Looks for a step of the system clock; call it regularly. After "unsure", the next call decides. */
+  observe(machine: Now): "steady" | "unsure" | "stepped" {
     const before = this.#observed ?? machine;
     const isStep = hasStepped(machine, before);
     // A thread that is descheduled between reading the two clocks sees a step once.
     this.#suspectsStep = isStep && !this.#suspectsStep;
-    if (this.#suspectsStep) return false;
+    if (this.#suspectsStep) return "unsure";
     this.#observed = machine;
     const isSystem = this.#state[MODE] === Mode.SYSTEM;
     if (!isStep) {
       if (isSystem) this.#state[BASE] = machine.wall - machine.mono;
-      return false;
+      return "steady";
     }
     if (isSystem) this.#state[MODE] = Mode.MONOTONIC;
     if (this.isKnown) {
       const stepMs = Math.round(machine.wall - before.wall - (machine.mono - before.mono));
       this.#onEvent("clockStepped", { stepMs, offsetMs: this.offsetMs(machine) });
     }
-    return true;
+    return "stepped";
   }
 
   /** Learns that the cluster time is now between `earliest` and `latest`, in Unix ms. */
   set(machine: Now, earliest: number, latest = earliest): void {
-    // A step is reported before what follows from it.
-    this.observe(machine);
-    if (this.#suspectsStep) this.observe(machine);
     const state = this.#state;
     const { isKnown } = this;
     const wasIgnored = state[MODE] === Mode.MONOTONIC;
@@ -154,6 +154,7 @@ export class ClusterTime {
     if (isRight || !wasIgnored || Math.abs(wall - before) >= 1) state[BASE] = wall - mono;
     state[MODE] = isRight ? Mode.SYSTEM : Mode.MONOTONIC;
     this.#confirmed = machine;
+    this.#toleratedMs = isRight ? system - Math.min(Math.max(system, earliest), latest) : 0;
     if (isRight === wasIgnored) {
       const offsetMs = this.offsetMs(machine);
       this.#onEvent(isRight ? "clockAccepted" : "clockIgnored", { offsetMs });
@@ -170,6 +171,8 @@ export class ClusterTime {
    */
   hear(machine: Now, sent: Now, time: number): boolean {
     if (hasStepped(machine, sent)) return false;
+    // Both readings agree, so a step before them is real. It is reported before what follows from it.
+    if (this.observe(machine) === "unsure") this.observe(machine);
     this.set(machine, time, time + machine.mono - sent.mono);
     return true;
   }

@@ -382,8 +382,8 @@ const DISK = {
 const CLOCK = {
   offsetSeconds: gauge({
     name: "pegasus_clock_offset_seconds",
-    doc: "How far this process's system clock is ahead of the cluster time; 0 while it is close " +
-      "enough to be used",
+    doc: "How far this process's system clock is ahead of the cluster time; beyond 0.5 s in " +
+      "either direction, the clock is ignored",
   }),
   deletionLagSeconds: gauge({
     name: "pegasus_clock_deletion_lag_seconds",

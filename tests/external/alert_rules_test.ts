@@ -102,6 +102,16 @@ Deno.test(
   },
 );
 
+Deno.test("a wrong clock and a step of all clocks raise alerts", needs("prometheus"), async () => {
+  const offset = 'pegasus_clock_offset_seconds{instance="a"}';
+  await fires({ [offset]: "-3x20" }, { "40s": "", "2m": "PegasusClockOffset" });
+  await fires({ [offset]: "0.2x20" }, { "2m": "" });
+  await fires({ pegasus_clock_deletion_lag_seconds: "0x4 86400x20" }, {
+    "1m": "",
+    "2m": "PegasusClusterTimeStepped",
+  });
+});
+
 Deno.test("a certificate raises an alarm 30 days before it ends", needs("prometheus"), async () => {
   const end = 'pegasus_certificate_expiration_timestamp_seconds{setting="tls-cert"}';
   const days30 = 30 * 24 * 60 * 60;

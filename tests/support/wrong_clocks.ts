@@ -1,19 +1,18 @@
 // A cluster whose servers each have a system clock of their own, and the checks that a wrong one must pass.
 
 import assert from "node:assert/strict";
-import { type Cluster, openCluster } from "../../src/client/mod.ts";
+import { type Cluster, openCluster, type Table } from "../../src/client/mod.ts";
 import { FakeClock } from "./fake_clock.ts";
 import { type ClusterOptions, type TestCluster, withCluster } from "./harness.ts";
 import { waitFor } from "./wait.ts";
 
-export const DAY = 86_400;
+const DAY = 86_400;
 export const YEAR = 365 * DAY;
 const ROWS = 40;
 
 /** See the file comment. */
 export class ClockedCluster {
   readonly client: Cluster;
-  #round = 0;
 
   constructor(readonly servers: TestCluster, readonly clockOf: (name: string) => FakeClock) {
     this.client = openCluster({ meta: servers.metas, timeoutMs: 30_000 });
@@ -38,27 +37,40 @@ export class ClockedCluster {
     return Number(new RegExp(`^${metric}(?:{.*})? (\\S+)$`, "m").exec(text)?.[1]);
   }
 
-  /** Writes rows that expire in 30 days. */
-  async fill(table: string): Promise<void> {
-    const rows = this.client.table(table);
-    await all((i) => rows.set(`kept${i}`, "s", "v", { ttl: 30 * DAY }));
+  fill(table: string): Promise<void> {
+    return fill(this.client.table(table));
   }
 
-  /** The rows of {@link fill} are there, and TTLs, locks and counters work in every partition. */
-  async check(table: string): Promise<void> {
-    const rows = this.client.table(table);
-    const round = this.#round++;
-    await all(async (i) => {
-      assertNear(await rows.ttl(`kept${i}`, "s"), 30 * DAY, `TTL of row ${i}`);
-      const key = `new${round}.${i}`;
-      const lock = (owner: string) =>
-        rows.compareExchange(key, "l", undefined, owner, { ttl: 600 });
-      assert.deepEqual([(await lock("a")).exchanged, (await lock("b")).exchanged], [true, false]);
-      assertNear(await rows.ttl(key, "l"), 600, `TTL of lock ${i}`);
-      await rows.incr(key, "n", 1, { ttl: 600 });
-      assert.equal(await rows.incr(key, "n"), 2n);
-    });
+  check(table: string): Promise<void> {
+    return check(this.client.table(table));
   }
+}
+
+/** Writes rows that expire in 30 days. */
+export async function fill(rows: Table): Promise<void> {
+  await all((i) => rows.set(`kept${i}`, "s", "v", { ttl: 30 * DAY }));
+}
+
+/** The rows of {@link fill} are there, and TTLs, locks, counters and transactions work in every partition. */
+export async function check(rows: Table): Promise<void> {
+  const round = crypto.randomUUID();
+  await all(async (i) => {
+    assertNear(await rows.ttl(`kept${i}`, "s"), 30 * DAY, `TTL of row ${i}`);
+    const key = `${round}.${i}`;
+    const lock = (owner: string) => rows.compareExchange(key, "l", undefined, owner, { ttl: 600 });
+    assert.deepEqual([(await lock("a")).exchanged, (await lock("b")).exchanged], [true, false]);
+    assertNear(await rows.ttl(key, "l"), 600, `TTL of lock ${i}`);
+    await rows.incr(key, "n", 1, { ttl: 600 });
+    assert.equal(await rows.incr(key, "n"), 2n);
+    assert.equal(await rows.persist(key, "n"), true);
+    const checks = [{ sortKey: "l", type: "exist" }] as const;
+    await rows.cluster!.write([key, `other ${key}`].map((hashKey) => ({
+      table: rows.name,
+      hashKey,
+      checks: hashKey === key ? checks : [],
+      changes: [{ remove: "n" }],
+    })));
+  });
 }
 
 function all(run: (i: number) => Promise<unknown>): Promise<unknown> {

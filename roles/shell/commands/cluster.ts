@@ -13,6 +13,7 @@ import { SERVER_COMMANDS } from "./servers.ts";
 import { alternative, partitionOf } from "./common.ts";
 import { type NodeLoad, sampleLoad } from "../load_sample.ts";
 import { INTERVAL, intervalOf, serverCells, tellMissing } from "./stats.ts";
+import { wrongClockText } from "../../cluster/clock_offset.ts";
 
 const LEVELS: readonly FunctionLevel[] = ["stopped", "blind", "freezed", "steady", "lively"];
 const CHANGES: readonly ConfigChange[] = [
@@ -181,7 +182,7 @@ const DEGRADATION: Columns = {
 const DETAILED: Columns = {
   head: [
     ...["replica_count", "primary_count", "secondary_count", "disk_free", "disk_total"],
-    ...["draining", "shards", "http_port", "beacon_age_ms", "labels"],
+    ...["draining", "shards", "http_port", "beacon_age_ms", "labels", "clock_offset_ms"],
   ],
   cells: (node) => [
     node.replicas,
@@ -194,6 +195,7 @@ const DETAILED: Columns = {
     node.httpPort,
     node.beaconAgeMs,
     [...node.labels].map((pair) => pair.join("=")).join(","),
+    node.clockOffsetMs ?? null,
   ],
 };
 
@@ -242,7 +244,7 @@ const nodesCommand: Command = {
   examples: ["nodes -d", "nodes -u -q --watch 2"],
   result: [{ address: "text", status: "text" }],
   flags: [
-    option("-d, --detailed", "bool", "Also show replicas, disks and heartbeats"),
+    option("-d, --detailed", "bool", "Also show replicas, disks, heartbeats and clock offsets"),
     option("-u, --resource_usage", "bool", "Also show memory, data size and disks"),
     option("-q, --qps", "bool", "Also show CPU, request rates and latencies"),
     option("-s, --status", "text", "Only servers in this state", {
@@ -278,7 +280,9 @@ const nodesCommand: Command = {
     });
     context.answer(objects, rows.length === 0 ? "" : context.renderTable(head, rows));
     tellMissing(context, loads);
-    for (const { node, degradation } of shown) {
+    for (const { node, degradation, clockOffsetMs = 0 } of shown) {
+      const wrongClock = wrongClockText(node, clockOffsetMs);
+      if (wrongClock !== undefined) context.note(`${wrongClock}.`);
       if (degradation === undefined) continue;
       const { state, evidence, action } = degradation;
       context.note(`${node} is ${state}: ${evidence}. Action: ${action}.`);

@@ -31,7 +31,7 @@ export class ClockVote {
   readonly #votes = new Map<NodeId, Vote>();
   /** Servers of builds that report no clock. */
   readonly #abstainers = new Set<NodeId>();
-  /** `tentative`: too few servers are up for a majority, so they get a time but delete nothing by it. */
+  /** `tentative`: too few servers are up to decide, so they get a time but delete nothing by it. */
   #state: "open" | "tentative" | "agreed" = "open";
   /** Monotonic ms. */
   #openSince: number | undefined;
@@ -64,7 +64,12 @@ export class ClockVote {
   /** By how much a server's system clock is ahead of the cluster time, in ms; `undefined` if it has not reported lately. */
   offsetMs(node: NodeId, { mono, wall }: Now): number | undefined {
     const vote = this.#votes.get(node);
-    return vote && Math.round(vote.system - (vote.time ?? wall - mono));
+    if (vote === undefined) return undefined;
+    const measured = vote.system - (wall - mono);
+    if (vote.time === undefined) return Math.round(measured);
+    // The sender's own comparison does not include the delay of the heartbeat.
+    const reported = vote.system - vote.time;
+    return Math.round(reported === 0 && agree(measured, 0) ? measured : reported);
   }
 
   /** Takes the report of a heartbeat. */
@@ -96,7 +101,9 @@ export class ClockVote {
   /** Counts the votes. @param servers Number of replica servers, dead or alive; `undefined` unless this server leads. */
   count(machine: Now, servers: number | undefined): void {
     const { mono } = machine;
-    if (this.time.observe(machine)) {
+    const own = this.time.observe(machine);
+    if (own === "unsure") return;
+    if (own === "stepped") {
       // If the machine was suspended, the votes have aged by an unknown time.
       this.#votes.clear();
       this.#reopen(mono);
@@ -154,9 +161,18 @@ export class ClockVote {
       const wanted = Math.max(base, earliest);
       const isBacked = clocks.filter((clock) => agree(clock, wanted)).length >= majority;
       if (!isBacked && !hasListened) return;
-      // A tie is decided by the replica servers, because a meta server often shares its machine with one of them.
-      if (!isBacked) base = medianNear(votes.map(({ time, system }) => time ?? system), base);
-      if (!isBacked && base - latest > CLOCK_TOLERANCE_MS) base = latest;
+      if (!isBacked) {
+        // The replica servers decide a tie, because a meta server often shares its machine with one of them.
+        const times = votes.map(({ time, system }) => time ?? system);
+        const median = medianNear(times, base);
+        const isDecided = times.length === voters ||
+          2 * times.filter((time) => agree(time, median)).length > voters;
+        base = median - latest > CLOCK_TOLERANCE_MS ? latest : median;
+        if (!isDecided) {
+          this.#state = "tentative";
+          return this.#move(machine, Math.max(base, earliest));
+        }
+      }
       this.#state = "agreed";
     }
     if (earliest - base > CLOCK_TOLERANCE_MS) base = earliest;

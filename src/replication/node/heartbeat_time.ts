@@ -12,6 +12,8 @@ export class HeartbeatTime {
   #delayedSince: number | undefined;
   /** When the heartbeat with the newest verdict was sent, in monotonic ms. */
   #newestAt = -Infinity;
+  /** Whether a majority has ever backed the time. A tentative time must not come back to the leader as evidence. */
+  #isBacked = false;
 
   constructor(time: ClusterTime) {
     this.time = time;
@@ -22,7 +24,7 @@ export class HeartbeatTime {
     const since = this.#delayedSince;
     return {
       system: wholeMs(machine.wall),
-      time: this.time.isKnown ? wholeMs(wall) : undefined,
+      time: this.#isBacked && this.time.isKnown ? wholeMs(wall) : undefined,
       delay: since === undefined
         ? undefined
         : { time: wholeMs(deletion), ageMs: wholeMs(machine.mono - since) },
@@ -40,6 +42,7 @@ export class HeartbeatTime {
     if (delay !== undefined) this.time.delayDeletion(machine, delay.time);
     if (!this.time.hear(machine, sent, time)) return;
     if (delay === undefined) this.time.delayDeletion(machine, Infinity);
+    this.#isBacked ||= delay?.time !== 0;
     this.#delayedSince = delay?.time ? machine.mono - delay.ageMs : undefined;
   }
 }

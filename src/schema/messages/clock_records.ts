@@ -8,7 +8,7 @@ const deletionDelay = struct({ time: u53, ageMs: u53 });
 /** From a replica server. */
 export const clockReport = struct({
   system: u53,
-  /** The cluster time as the sender keeps it; absent until a leader has told it one. */
+  /** The cluster time as the sender keeps it; absent until a leader has told it one that a majority backs. */
   time: optional(u53),
   /** As a leader told it last, so that the next leader continues the delay. */
   delay: optional(deletionDelay),
@@ -19,6 +19,7 @@ export type ClockReport = Of<typeof clockReport>;
 export const clockVerdict = struct({
   /** The cluster time; absent while the leader has not heard enough clocks. */
   time: optional(u53),
+  /** Its time is 0 while too few servers are up to back the cluster time. */
   delay: optional(deletionDelay),
 });
 export type ClockVerdict = Of<typeof clockVerdict>;

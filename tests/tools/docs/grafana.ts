@@ -90,6 +90,7 @@ const ROWS: readonly (readonly [title: string, panels: readonly Panel[]])[] = [
     ]],
     ["Connections", "short", [[`sum by (instance) (pegasus_connections{${OF}})`, "{{instance}}"]]],
     ["Remaining lease time", "s", [[`pegasus_lease_remaining_seconds{${OF}}`, "{{instance}}"]]],
+    ["Clock offset", "s", [[`pegasus_clock_offset_seconds{${OF}}`, "{{instance}}"]]],
   ]],
   ["Memory and overload", [
     ["Resident memory relative to the limit", "percentunit", [

@@ -24,6 +24,7 @@ const METRIC_GROUPS: Readonly<Record<keyof typeof METRICS, string>> = {
   redis: "Redis clients",
   disk: "Data directories",
   lease: "Leases (replica servers)",
+  clock: "Clocks",
   meta: "Meta servers",
   memory: "Memory and overload",
   process: "Process",

@@ -153,7 +153,7 @@ Deno.test("no call with options is missing above", () => {
     Object.getOwnPropertyNames(prototype).filter((name) => name !== "constructor");
   const covered = (calls: readonly (readonly [string, unknown])[]) => calls.map(([name]) => name);
   // For its own kind, and for fronts.
-  const inner = ["read", "write", "routes", "loadRoutes", "structurePart", "timeoutMs"];
+  const inner = ["read", "write", "routes", "loadRoutes", "structurePart", "timeoutMs", "now"];
   const all = [...methods(Table), ...methods(StructureTable)].filter((name) =>
     !inner.includes(name)
   );

@@ -205,6 +205,7 @@ function nodeView(info: NodeInfo, watching: WatchedLoad): NodeView {
     alive,
     draining: stats?.draining === true,
     degradation: info.degradation,
+    clockOffsetMs: info.clockOffsetMs ?? null,
     replicas: info.replicas,
     primaries: info.primaries,
     learners: told?.learning.length ?? 0,

@@ -4,6 +4,7 @@
 
 import type { HotspotRow } from "../../watch/watching.ts";
 import type { NodeView, Overview, PartitionView, Problem, TableView } from "./view.ts";
+import { wrongClockText } from "../../../cluster/clock_offset.ts";
 
 type Cluster = Pick<Overview, "level" | "warning" | "metas" | "nodes" | "tables" | "hotspots">;
 
@@ -55,6 +56,8 @@ function ofNode(node: NodeView): Problem[] {
     const text = `Server ${node.node} is ${state}: ${evidence}. Action: ${action}`;
     problems.push({ level: "warning", text });
   }
+  const wrongClock = wrongClockText(node.node, node.clockOffsetMs ?? 0);
+  if (wrongClock !== undefined) problems.push({ level: "warning", text: wrongClock });
   if (draining) {
     const left = node.replicas === 0
       ? "no replicas are left on it"

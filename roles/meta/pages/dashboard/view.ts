@@ -52,6 +52,8 @@ export interface NodeView {
   readonly draining: boolean;
   /** Present while the server is suspected or excluded. */
   readonly degradation?: Degradation | undefined;
+  /** By how much its system clock is ahead of the cluster time; null = not reported. */
+  readonly clockOffsetMs: number | null;
   readonly replicas: number;
   readonly primaries: number;
   readonly learners: number;

@@ -136,7 +136,7 @@ export function showMetas({ metas, at }) {
 /** Replica servers. */
 export function showServers({ nodes }) {
   const headings = ["server", "state", "primaries", "secondaries", "learners"];
-  headings.push("data", "log", "disk used", "memory", "CPU", "errors/s", "version");
+  headings.push("data", "log", "disk used", "memory", "CPU", "errors/s", "clock", "version");
   const rows = nodes.map((node) => {
     const { alive, numbers } = node;
     const state = stateCell(node);
@@ -154,11 +154,17 @@ export function showServers({ nodes }) {
     const counts = [node.primaries, secondaries, node.learners].map(String);
     const name = link(node.node, `#server/${node.node}`, "Disks, shards, replicas and settings");
     return {
-      cells: [name, state, ...counts, ...told, version(node.build)],
+      cells: [name, state, ...counts, ...told, clockOffset(node), version(node.build)],
       className: alive ? "" : "dead",
     };
   });
   replace(find("#servers .scroll"), tableOf(headings, rows));
+}
+
+function clockOffset({ clockOffsetMs: ms, alive }) {
+  if (ms === null) return nothing("-", alive);
+  const size = Math.abs(ms) < 1000 ? `${Math.abs(ms)} ms` : duration(Math.abs(ms) / 1000);
+  return `${ms < 0 ? "-" : "+"}${size}`;
 }
 
 function stateCell({ alive, draining, degradation, beaconAgeMs }) {

@@ -36,6 +36,8 @@ class Bench {
   readonly engine = new MemoryEngine();
   readonly translator = new StorageTranslator(this.engine);
   timestampUs = TIMESTAMP_US;
+  /** The time of the primary, if it differs from that of the mutation. */
+  wallMs: number | undefined;
   ops: PhysicalOp[] = [];
   pending = new Map<string, Uint8Array | null>();
 
@@ -43,6 +45,7 @@ class Bench {
     const before = this.ops.length;
     const pending = {
       ...NOTHING_PENDING,
+      wallMs: this.wallMs,
       lookup: (k: Uint8Array) => this.pending.get(toHex(k)),
     };
     const translation = this.translator.translate(op, this.timestampUs, pending, this.ops);
@@ -454,4 +457,17 @@ Deno.test("A bug in an evaluator is counted and not retryable, unlike a row that
   };
   assert.throws(translate(op), EngineError);
   assert.equal(backgroundErrors.get("evaluate_write"), before + 1);
+});
+
+Deno.test("a mutation timestamp in the future decides expiry only within the clock tolerance", () => {
+  for (const [aheadMs, sum, defaultExpiry] of [[900, 1n, NOW + 5], [60_000, 2n, NOW - 55]]) {
+    const bench = new Bench();
+    bench.wallMs = Math.floor(TIMESTAMP_US / 1000) - aheadMs;
+    bench.put("n", "1", NOW);
+    const { result } = bench.run({ kind: "incr", key: key("n"), increment: 1n, expireTs: 0 });
+    assert.equal(decode(incrResult, result!).newValue, sum);
+    bench.translator.defaultTtlSeconds = 5;
+    bench.put("default", "v");
+    assert.equal(decodeValue(bench.ops.at(-1)!.value!)!.expireTs, defaultExpiry);
+  }
 });

@@ -1,0 +1,83 @@
+// Partitions that the newest earlier release has pushed a year into the future work again after an upgrade, without a command.
+// docs/operate/clocks.md, "Limits".
+
+import assert from "node:assert/strict";
+import { openCluster } from "../../src/client/mod.ts";
+import { makeStore } from "../support/backup_store.ts";
+import { FakeClock } from "../support/fake_clock.ts";
+import { releasesMissing, ROOT, Server, withPrevious } from "../support/previous_version.ts";
+import { needs } from "../support/requirements.ts";
+import { waitFor, waitForSuccess } from "../support/wait.ts";
+import { assertNear, check, fill, YEAR } from "../support/wrong_clocks.ts";
+
+/** The last release without a cluster time. */
+const RELEASE = "927bf662e109025fa0a6ebd7c460e9d3a150aecf";
+
+Deno.test(
+  "A partition with timestamps in the future has correct TTLs after an upgrade",
+  needs("faketime", "git", releasesMissing),
+  async () => {
+    const store = makeStore();
+    const settings = {
+      ...store.settings,
+      "archive-interval": "500ms",
+      "restore-point-interval": "2s",
+    };
+    await withPrevious(async (dir, old) => {
+      const lines = Object.entries(settings).map(([name, value]) => `${name} = "${value}"\n`);
+      Deno.writeTextFileSync(`${dir}/pegasus.toml`, lines.join(""), { append: true });
+      const [meta, replica] = [new Server("meta", "m1", dir), new Server("replica", "r1", dir)];
+      const clock = new FakeClock(`${dir}/clock`);
+      replica.env = clock.env;
+      const restart = async (program: string, seconds: number) => {
+        await replica.stop();
+        clock.set(seconds);
+        await replica.start(program, [`--meta=${meta.address}`]);
+      };
+      await using client = openCluster({ meta: [meta.address], timeoutMs: 30_000 });
+      const { admin } = client;
+      const table = client.table("t");
+      try {
+        await meta.start(old, []);
+        await restart(old, YEAR);
+        await waitFor(async () => (await admin.listNodes()).length === 1);
+        await admin.createTable("t", { partitionCount: 2, replicaCount: 1 });
+        await fill(table);
+        await restart(old, 0);
+        await fill(table);
+        await assert.rejects(check(table), assert.AssertionError);
+
+        await restart(ROOT, 0);
+        await check(table);
+        await meta.stop();
+        await meta.start(ROOT, []);
+        await check(table);
+        await admin.updateEnvs("t", { set: { default_ttl: "600" } });
+        await waitForSuccess("The default TTL applies", async () => {
+          await table.set("default", "s", "v");
+          assertNear(await table.ttl("default", "s"), 600, "The default TTL");
+          return true;
+        });
+
+        const policy = { store: "here", tables: ["t"], archiveSeconds: 86_400 };
+        await admin.backups.changePolicy("p", "add", policy);
+        const restorableUntil = async () =>
+          (await admin.backups.policies(["p"], 1))[0].moments[0]?.spans.at(-1)?.until ?? 0;
+        await waitFor("The first backup is made", async () => await restorableUntil() > 0);
+        await table.set("late", "s", "v");
+        const writtenAt = Date.now();
+        await waitFor("A restore point is made", async () => await restorableUntil() > writtenAt);
+        const wish = { store: "here", table: "t", target: "restored", untilMs: Date.now() };
+        const { restore } = await admin.restores.start(wish);
+        const infoOf = async () => (await admin.restores.status(restore))!.info;
+        await waitFor("The restore ends", async () => (await infoOf()).state !== "working");
+        assert.equal((await infoOf()).state, "done", (await infoOf()).detail);
+        assert.equal(await client.table("restored").exist("late", "s"), true);
+        await check(client.table("restored"));
+      } finally {
+        await Promise.all([replica.kill(), meta.kill()]);
+      }
+    }, RELEASE);
+    Deno.removeSync(store.dir, { recursive: true });
+  },
+);

@@ -1,0 +1,251 @@
+// The cluster time, as a meta leader and its replica servers agree on it through heartbeats.
+
+import assert from "node:assert/strict";
+import { ClusterTime } from "../../../../src/base/cluster_time.ts";
+import { ClockVote } from "../../../../src/meta/state/clock_vote.ts";
+import { HeartbeatTime } from "../../../../src/replication/node/heartbeat_time.ts";
+
+const START = Date.UTC(2026, 0, 1);
+const HOUR = 3_600_000;
+const YEAR = 8760 * HOUR;
+
+/** Machine 0 is the meta server's, and the others are replica servers. */
+class World {
+  elapsed = 0;
+  readonly offsets: number[];
+  /** Time that a machine's monotonic clock has missed. */
+  readonly slept: number[];
+  readonly down = new Set<number>();
+  readonly events: string[][];
+  readonly settings = { beaconIntervalMs: 1000, clockStepDelayMs: HOUR };
+  readonly servers: HeartbeatTime[] = [];
+  meta!: ClockVote;
+
+  constructor(offsets: number[]) {
+    this.offsets = offsets;
+    this.slept = offsets.map(() => 0);
+    this.events = offsets.map(() => []);
+    for (const i of offsets.keys()) this.restart(i);
+  }
+
+  restart(i: number): void {
+    const onEvent = (event: string) => void this.events[i].push(event);
+    if (i === 0) this.meta = new ClockVote(this.settings, onEvent);
+    else this.servers[i] = new HeartbeatTime(new ClusterTime({ onEvent }));
+  }
+
+  machine(i: number) {
+    const mono = 777 * i + this.elapsed - this.slept[i];
+    return { mono, wall: START + this.elapsed + this.offsets[i] };
+  }
+
+  time(i: number): ClusterTime {
+    return i === 0 ? this.meta.time : this.servers[i].time;
+  }
+
+  /** How far a server's time, and its time for deletions, are from the true time. */
+  errors(i: number): { wall: number; deletion: number } {
+    const { wall, deletion } = this.time(i).read(this.machine(i));
+    return { wall: wall - START - this.elapsed, deletion: deletion - START - this.elapsed };
+  }
+
+  get up(): number[] {
+    return [...this.offsets.keys()].filter((i) => !this.down.has(i));
+  }
+
+  /** @param each Is called every 100 ms. */
+  pass(ms: number, each = () => {}): void {
+    for (const until = this.elapsed + ms; this.elapsed < until;) {
+      this.elapsed += 100;
+      if (!this.down.has(0)) this.meta.count(this.machine(0), this.offsets.length - 1);
+      for (const i of this.up.filter((i) => i > 0)) {
+        this.time(i).observe(this.machine(i));
+        if (!this.down.has(0) && this.elapsed % 1000 === 100 * i) this.beat(i);
+      }
+      each();
+    }
+  }
+
+  beat(i: number, report = this.servers[i].report(this.machine(i))): void {
+    this.meta.hear(this.machine(0), `r${i}`, report);
+    this.meta.count(this.machine(0), this.offsets.length - 1);
+    this.servers[i].hear(this.machine(i), this.machine(i), this.meta.verdict(this.machine(0)));
+  }
+
+  /** No server that has a time has a wrong one, and nothing would be deleted early. */
+  readonly assertSafe = () => {
+    for (const i of this.up) {
+      const { wall, deletion } = this.errors(i);
+      if (this.time(i).isKnown) assert.ok(Math.abs(wall) <= 500, `Server ${i} is ${wall} ms off`);
+      assert.ok(deletion <= 500, `Server ${i} deletes ${deletion} ms early`);
+    }
+  };
+
+  assertAt(wall: number, deletion = wall): void {
+    for (const i of this.up) assert.deepEqual(this.errors(i), { wall, deletion }, `Server ${i}`);
+  }
+}
+
+function running(): World {
+  const world = new World([0, 0, 0, 0]);
+  world.pass(3000);
+  world.assertAt(0);
+  return world;
+}
+
+Deno.test("A step on a minority changes no time, and is reported once", () => {
+  for (const wrong of [[0], [1], [0, 1]]) {
+    for (const ms of [600, -600, HOUR, YEAR, -50 * YEAR]) {
+      const world = running();
+      for (const i of wrong) world.offsets[i] = ms;
+      world.assertSafe();
+      world.pass(20_000, world.assertSafe);
+      world.assertAt(0);
+      assert.equal(
+        world.meta.offsetMs("r1", world.time(0).read(world.machine(0))),
+        world.offsets[1],
+      );
+      world.offsets.fill(0);
+      world.pass(5000, world.assertSafe);
+      for (const i of world.up) {
+        const events = wrong.includes(i) ? ["clockStepped", "clockStepped", "clockAccepted"] : [];
+        assert.deepEqual(world.events[i], events);
+      }
+    }
+  }
+});
+
+Deno.test("A minority that starts with a wrong clock never uses it", () => {
+  for (const ms of [YEAR, -YEAR]) {
+    for (const offsets of [[ms, 0, 0, 0], [0, ms, 0, 0], [0, 0, 0, ms], [ms, ms, 0, 0]]) {
+      const world = new World(offsets);
+      world.pass(5000, world.assertSafe);
+      world.assertAt(0);
+      for (const i of world.up) {
+        world.restart(i);
+        world.pass(5000, world.assertSafe);
+        world.assertAt(0);
+      }
+    }
+  }
+});
+
+Deno.test("A clock that drifts away is ignored", () => {
+  for (const wrong of [0, 1]) {
+    const world = running();
+    world.pass(120_000, () => world.offsets[wrong] += 10);
+    for (const i of world.up) assert.ok(Math.abs(world.errors(i).wall) <= 1200);
+    assert.ok(world.events[wrong].includes("clockIgnored"));
+  }
+});
+
+Deno.test("Servers keep the time while no meta server leads", () => {
+  const world = running();
+  world.down.add(0);
+  world.offsets[1] = world.offsets[0] = YEAR;
+  world.pass(60_000, world.assertSafe);
+  world.restart(0);
+  world.down.clear();
+  world.pass(5000, world.assertSafe);
+  world.assertAt(0);
+});
+
+Deno.test("A dead server's vote is not left to the wrong clocks", () => {
+  const world = running();
+  world.down.add(3);
+  world.pass(10_000);
+  world.offsets[1] = world.offsets[0] = YEAR;
+  world.pass(20_000, world.assertSafe);
+});
+
+Deno.test("Too few servers for a majority get a time, but delete nothing", () => {
+  const world = new World([YEAR, YEAR, 0, 0]);
+  world.down.add(2).add(3);
+  world.pass(10_000);
+  assert.equal(world.time(1).isConfirmed(world.machine(1)), true);
+  for (const i of world.up) assert.equal(world.time(i).read(world.machine(i)).deletion, 0);
+  world.down.clear();
+  world.pass(10_000, () => assert.ok(world.up.every((i) => world.errors(i).deletion <= 0)));
+  world.assertAt(0);
+});
+
+Deno.test("The cluster follows a step of all clocks, and delays deletions across restarts", () => {
+  const world = running();
+  world.offsets.fill(YEAR);
+  const deletesNothing = () => assert.ok(world.up.every((i) => world.errors(i).deletion <= 0));
+  world.pass(3000, deletesNothing);
+  world.assertAt(YEAR, 0);
+  assert.equal(world.events[0].filter((event) => event === "deletionDelayed").length, 1);
+  for (const i of world.up) {
+    world.restart(i);
+    world.pass(5000, deletesNothing);
+  }
+  world.pass(HOUR - 30_000, deletesNothing);
+  world.assertAt(YEAR, 0);
+  world.pass(10_000);
+  world.assertAt(YEAR);
+});
+
+Deno.test("The delay ends when the step is undone, or when the setting is lowered", () => {
+  const world = running();
+  world.offsets.fill(YEAR);
+  world.pass(3000);
+  world.offsets.fill(0);
+  world.pass(5000);
+  world.assertAt(0);
+  assert.equal(world.meta.verdict(world.machine(0)).delay, undefined);
+  world.offsets.fill(HOUR);
+  world.pass(3000);
+  world.settings.clockStepDelayMs = 0;
+  world.pass(2000);
+  world.assertAt(HOUR);
+});
+
+Deno.test("The cluster follows a majority that steps back without the meta server", () => {
+  const world = running();
+  world.offsets.fill(-HOUR, 1);
+  world.pass(8000);
+  world.assertAt(-HOUR);
+});
+
+Deno.test("A suspended machine gets the time again, and delays no deletions", () => {
+  for (const sleeper of [0, 1]) {
+    const world = running();
+    world.down.add(sleeper);
+    world.pass(600_000);
+    world.slept[sleeper] = 600_000;
+    world.down.clear();
+    assert.equal(world.time(sleeper).isConfirmed(world.machine(sleeper)), false);
+    world.pass(3000, () => assert.equal(world.errors(2).wall, 0));
+    world.assertAt(0);
+  }
+});
+
+Deno.test("Heartbeats that arrive late do not turn the time back", () => {
+  const world = running();
+  const late = [1, 2, 3].map((i) => world.servers[i].report(world.machine(i)));
+  world.down.add(0);
+  world.pass(4000);
+  world.down.clear();
+  late.forEach((report, i) => world.beat(i + 1, report));
+  world.pass(10_000, world.assertSafe);
+});
+
+Deno.test("Among earlier builds, servers use their system clocks", () => {
+  const world = new World([0, 0, 0, 0]);
+  for (const i of [1, 2, 3]) world.meta.hear(world.machine(0), `r${i}`, undefined);
+  world.meta.count(world.machine(0), 3);
+  world.servers[1].hear(world.machine(1), world.machine(1), undefined);
+  world.offsets.fill(HOUR);
+  for (const i of [0, 1]) assert.deepEqual(world.errors(i), { wall: HOUR, deletion: HOUR });
+  assert.equal(world.meta.isPending, false);
+  assert.equal(world.time(1).isConfirmed(world.machine(1)), true);
+});
+
+Deno.test("One inconsistent reading of the clocks is not a step", () => {
+  const world = running();
+  const { mono, wall } = world.machine(0);
+  world.meta.count({ mono, wall: wall + 300 }, 3);
+  world.pass(2000);
+  assert.deepEqual(world.events[0], []);
+});
