@@ -27,7 +27,7 @@ export function loadSecurity(
   { security }: Settings,
   tls: TlsMaterial | undefined,
 ): SecurityOptions {
-  const { auth, clusterSecretFile, tlsServerName } = security;
+  const { auth, clusterSecretFile, alternateSecretFile, tlsServerName } = security;
   if (auth !== "off" && clusterSecretFile === "" && !canAskForCertificates()) {
     throw new Error(
       "Servers cannot authenticate each other: this executable cannot request client " +
@@ -39,6 +39,9 @@ export function loadSecurity(
     clusterSecret: clusterSecretFile === ""
       ? ""
       : readSecret(clusterSecretFile, "cluster-secret-file"),
+    alternateSecret: alternateSecretFile === ""
+      ? undefined
+      : readSecret(alternateSecretFile, "alternate-secret-file"),
     tls,
     tlsServerName,
     kerberos: readKerberos(security),

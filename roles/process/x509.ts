@@ -42,6 +42,23 @@ const LEAF_USAGE = { valueHex: Uint8Array.of(0x80), unusedBits: 7 };
 /** Creates a key and a certificate for it. Without an issuer the certificate is self-signed. */
 export async function issue(subject: Subject, issuer?: KeyPair): Promise<KeyPair> {
   const keys = await crypto.subtle.generateKey(ALGORITHM, true, ["sign", "verify"]);
+  return {
+    cert: await certify(subject, keys, issuer),
+    key: pem("PRIVATE KEY", await crypto.subtle.exportKey("pkcs8", keys.privateKey)),
+  };
+}
+
+/** Creates a new self-signed certificate for the key of an existing one. */
+export async function reissue(subject: Subject, old: KeyPair): Promise<string> {
+  const { subjectPublicKeyInfo } = pki.Certificate.fromBER(
+    new Uint8Array(new X509Certificate(old.cert).raw),
+  );
+  const der = subjectPublicKeyInfo.toSchema().toBER();
+  const publicKey = await crypto.subtle.importKey("spki", der, ALGORITHM, true, ["verify"]);
+  return await certify(subject, { publicKey, privateKey: await signingKey(old) });
+}
+
+async function certify(subject: Subject, keys: CryptoKeyPair, issuer?: KeyPair): Promise<string> {
   const certificate = new pki.Certificate();
   const parent = issuer &&
     pki.Certificate.fromBER(new Uint8Array(new X509Certificate(issuer.cert).raw));
@@ -73,10 +90,7 @@ export async function issue(subject: Subject, issuer?: KeyPair): Promise<KeyPair
     issuer === undefined ? keys.privateKey : await signingKey(issuer),
     "SHA-256",
   );
-  return {
-    cert: pem("CERTIFICATE", certificate.toSchema(true).toBER()),
-    key: pem("PRIVATE KEY", await crypto.subtle.exportKey("pkcs8", keys.privateKey)),
-  };
+  return pem("CERTIFICATE", certificate.toSchema(true).toBER());
 }
 
 function usageOf({ kind, hosts = [] }: Subject): pki.Extension[] {

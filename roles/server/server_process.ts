@@ -166,11 +166,15 @@ function warnOfExposure(
   logger: Logger,
 ): void {
   const { http: listen, adminTokenFile } = settings.process;
-  const { clusterSecretFile, tlsKey, kerberosKeytab } = settings.security;
+  const { clusterSecretFile, alternateSecretFile, tlsKey, kerberosKeytab } = settings.security;
   const server = serverOf(role, settings);
   const http = { listen, hasToken: adminTokenFile !== "" };
   const found = exposures(security, server.listen, http);
-  found.push(...[adminTokenFile, clusterSecretFile, tlsKey, kerberosKeytab].map(looseMode));
+  found.push(
+    ...[adminTokenFile, clusterSecretFile, alternateSecretFile, tlsKey, kerberosKeytab].map(
+      looseMode,
+    ),
+  );
   for (const text of found) if (text !== "") logger.warn(text);
 }
 

@@ -17,6 +17,11 @@ export const SECURITY = group("Security", EVERY, {
     doc: "File that contains the secret with which the cluster's servers authenticate each " +
       "other; at least 16 characters",
   }),
+  alternateSecretFile: path({
+    default: "",
+    doc: "File with a second cluster secret that this server accepts but does not use itself, " +
+      "for rotating the secret",
+  }),
   tlsCert: path({
     default: "",
     doc: "PEM file with this server's certificate; enables TLS for all connections, including HTTP",
@@ -82,9 +87,20 @@ export const SECURITY = group("Security", EVERY, {
 
 /** What no single setting of the group can check. */
 export function securityProblems(
-  { auth, clusterSecretFile, tlsCert, tlsKey, tlsCa, tlsCrl, kerberosKeytab, kerberosRealms }: {
+  {
+    auth,
+    clusterSecretFile,
+    alternateSecretFile,
+    tlsCert,
+    tlsKey,
+    tlsCa,
+    tlsCrl,
+    kerberosKeytab,
+    kerberosRealms,
+  }: {
     readonly auth: string;
     readonly clusterSecretFile: string;
+    readonly alternateSecretFile: string;
     readonly tlsCert: string;
     readonly tlsKey: string;
     readonly tlsCa: string;
@@ -129,6 +145,9 @@ export function securityProblems(
       '"cluster-secret-file" has no effect without "auth": set "auth" to "required", or to ' +
         '"optional" during the rollout',
     );
+  }
+  if (alternateSecretFile !== "" && clusterSecretFile === "") {
+    problems.push('"alternate-secret-file" requires "cluster-secret-file"');
   }
   return problems;
 }

@@ -4,7 +4,14 @@ import { X509Certificate } from "node:crypto";
 import { bool, int, type Values } from "../../../src/config/field.ts";
 import { suggestion } from "../../../src/config/suggest.ts";
 import { renderTable } from "../../shell/render.ts";
-import { CERTIFICATE_DAYS, ClusterDirectory, DIR_FLAG, type Plan } from "./cluster_directory.ts";
+import {
+  authoritiesOf,
+  CERTIFICATE_DAYS,
+  ClusterDirectory,
+  DIR_FLAG,
+  type Plan,
+  zooKeeperHosts,
+} from "./cluster_directory.ts";
 import { runCommand, UsageError } from "../../process/command_line.ts";
 
 /** The flags of `pegasus cert`. */
@@ -22,12 +29,13 @@ type Action = (
 ) => Promise<void>;
 
 /** The subcommands of `pegasus cert`. */
-export const ACTIONS: Readonly<Record<string, Action>> = { list, renew, user };
+export const ACTIONS: Readonly<Record<string, Action>> = { list, renew, "renew-ca": renewCa, user };
 
-const USAGE = `Usage: pegasus cert list | renew [HOST...] | user NAME [flags]
+const USAGE = `Usage: pegasus cert list | renew [HOST...] | renew-ca | user NAME [flags]
 
   list             Print every certificate with its expiry date
   renew [HOST...]  Issue new keys and certificates into the bundles of these hosts, or of all
+  renew-ca         Extend the CAs by ten years; they keep their keys, so all certificates stay valid
   user NAME        Issue or renew the client certificate of a user`;
 
 /** Runs the command. @returns The exit code. */
@@ -56,10 +64,9 @@ async function list(
 ): Promise<void> {
   const users = dir.has("users") ? [...Deno.readDirSync(dir.path("users"))] : [];
   const rows = [
-    "ca/ca.pem",
-    "ca/zookeeper-ca.pem",
+    ...authoritiesOf(plan).map((name) => `ca/${name}.pem`),
     ...plan.hosts.map((host) => `hosts/${host}/etc/server.pem`),
-    ...plan.coordinators.map((host) => `hosts/${host}/etc/zookeeper.pem`),
+    ...zooKeeperHosts(plan).map((host) => `hosts/${host}/etc/zookeeper.pem`),
     ...users.map(({ name }) => `users/${name}`).filter((name) => name.endsWith(".pem")).sort(),
   ].map((file) => {
     const { subject, validTo } = new X509Certificate(dir.read(file));
@@ -87,12 +94,23 @@ async function renew(
     );
   }
   const hosts = names.length > 0 ? names : plan.hosts;
+  const restart = zooKeeperHosts(plan).length > 0
+    ? '; ZooKeeper needs "systemctl restart pegasus-zookeeper"'
+    : "";
   for (const host of hosts) await dir.issueForHost(plan, host, days);
   console.log(
     `Renewed the certificates of ${
       hosts.join(", ")
     }. Copy each bundle and run its install.sh, one host at a time.\n` +
-      'The servers reload their certificates by themselves; ZooKeeper needs "systemctl restart pegasus-zookeeper".',
+      `The servers reload their certificates by themselves${restart}.`,
+  );
+}
+
+async function renewCa(dir: ClusterDirectory, plan: Plan): Promise<void> {
+  await dir.renewAuthorities(plan);
+  console.log(
+    'Renewed the CAs. Run "pegasus cert renew" and "pegasus init", install the bundles, and give ' +
+      `clients the new ${dir.path("ca/ca.pem")}.`,
   );
 }
 

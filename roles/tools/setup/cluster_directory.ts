@@ -1,11 +1,11 @@
-// The directory that `pegasus init` creates on the operator's machine: the plan of a cluster, its two CAs, its secrets, and
-// one bundle for each host. Invariant: a CA or secret that exists is never replaced, so every command can be repeated.
+// The directory that `pegasus init` creates on the operator's machine: the plan of a cluster, its CAs, its secrets, and
+// one bundle for each host. Invariant: a CA's key or a secret that exists is never replaced, so every command can be repeated.
 
-import { randomBytes } from "node:crypto";
+import { randomBytes, X509Certificate } from "node:crypto";
 import { existsSync } from "node:fs";
 import { dirname, join, resolve } from "node:path";
 import { path } from "../../../src/config/field.ts";
-import { issue, type KeyPair, type Subject } from "../../process/x509.ts";
+import { issue, type KeyPair, reissue, type Subject } from "../../process/x509.ts";
 
 /** The flag that names the directory. */
 export const DIR_FLAG = path({
@@ -16,23 +16,42 @@ export const DIR_FLAG = path({
 /** Days for which the certificates of servers and users are valid unless `--days` says otherwise. */
 export const CERTIFICATE_DAYS = 825;
 const CA_DAYS = 3650;
+const DAY_MS = 86_400_000;
 const PLAN = "cluster.json";
 
 /** What the operator has chosen. */
 export interface Plan {
   readonly cluster: string;
   readonly hosts: readonly string[];
-  /** The first hosts, which also run ZooKeeper and a meta server. */
+  /** The first three hosts, at which servers and clients look for the meta leader. */
   readonly coordinators: readonly string[];
+  /** The one of them that runs the meta server on the embedded store. Absent: all three run a meta server and ZooKeeper. */
+  readonly embeddedHost?: string;
   readonly backupDirectory: string;
+}
+
+/** The hosts that run ZooKeeper. */
+export function zooKeeperHosts({ coordinators, embeddedHost }: Plan): readonly string[] {
+  return embeddedHost === undefined ? coordinators : [];
+}
+
+/** The CAs of a cluster. */
+export function authoritiesOf(plan: Plan): Authority[] {
+  return zooKeeperHosts(plan).length > 0 ? ["ca", "zookeeper-ca"] : ["ca"];
 }
 
 /** ZooKeeper has a CA of its own, so that a user's certificate does not open its ports. */
 export type Authority = "ca" | "zookeeper-ca";
 
+function caSubject({ cluster }: Plan, name: Authority): Subject {
+  return { commonName: `pegasus ${name} ${cluster}`.slice(0, 64), kind: "ca", days: CA_DAYS };
+}
+
 /** Reads and writes files by their paths within the directory. */
 export class ClusterDirectory {
   readonly root: string;
+  /** The CAs whose early expiry has been reported. */
+  readonly #reported = new Set<Authority>();
 
   constructor(root: string) {
     this.root = resolve(root);
@@ -68,32 +87,85 @@ export class ClusterDirectory {
   }
 
   /** Creates the CAs and secrets of a new cluster. */
-  async createSecrets(cluster: string): Promise<void> {
-    for (const name of ["ca", "zookeeper-ca"] satisfies Authority[]) {
-      if (this.has(`ca/${name}.pem`)) continue;
-      const commonName = `pegasus ${name} ${cluster}`.slice(0, 64);
-      this.#writePair(`ca/${name}`, await issue({ commonName, kind: "ca", days: CA_DAYS }));
+  async createSecrets(plan: Plan): Promise<void> {
+    for (const name of authoritiesOf(plan)) {
+      if (!this.has(`ca/${name}.pem`)) {
+        this.#writePair(`ca/${name}`, await issue(caSubject(plan, name)));
+      }
     }
-    const prefixes = { "cluster.secret": "", "zookeeper.auth": "pegasus:" };
+    const zooKeeper = zooKeeperHosts(plan).length > 0 ? { "zookeeper.auth": "pegasus:" } : {};
+    const prefixes = { "cluster.secret": "", ...zooKeeper };
     for (const [name, prefix] of Object.entries(prefixes)) {
       const file = `secrets/${name}`;
       if (!this.has(file)) this.write(file, `${prefix}${randomBytes(32).toString("hex")}\n`);
     }
   }
 
-  /** Writes `stem`.pem and `stem`.key. */
+  /**
+   * Extends the validity of the CAs. Each keeps its name and key, so its old and new certificates accept the same peers.
+   *
+   * @throws {Error} If the operator has put another CA in place of one.
+   */
+  async renewAuthorities(plan: Plan): Promise<void> {
+    for (const name of authoritiesOf(plan)) {
+      const [subject, stem] = [caSubject(plan, name), `ca/${name}`];
+      const old = { cert: this.read(`${stem}.pem`), key: this.read(`${stem}.key`) };
+      const isSingle = old.cert.split("BEGIN CERTIFICATE").length === 2;
+      if (!isSingle || new X509Certificate(old.cert).subject !== `CN=${subject.commonName}`) {
+        throw new Error(
+          `"${
+            this.path(`${stem}.pem`)
+          }" was not written by "pegasus init"; renew it with its own tools`,
+        );
+      }
+      this.write(`${stem}.pem`, await reissue(subject, old), 0o644);
+    }
+  }
+
+  /** @throws {Error} If a CA has expired. */
+  checkAuthorities(plan: Plan): void {
+    for (const authority of authoritiesOf(plan)) this.#daysLeft(authority);
+  }
+
+  /** The number of days until a CA expires. @throws {Error} If it has expired. */
+  #daysLeft(authority: Authority): number {
+    const file = `ca/${authority}.pem`;
+    const expiresAt = new Date(new X509Certificate(this.read(file)).validTo);
+    const days = (expiresAt.getTime() - Date.now()) / DAY_MS;
+    if (days > 0) return days;
+    throw new Error(
+      `The CA "${this.path(file)}" expired on ${
+        expiresAt.toISOString().slice(0, 10)
+      }, so nothing would ` +
+        'accept its certificates: run "pegasus cert renew-ca" first',
+    );
+  }
+
+  /** Writes `stem`.pem and `stem`.key. The certificate expires with its CA at the latest. @throws {Error} If the CA has expired. */
   async issue(stem: string, subject: Subject, authority: Authority = "ca"): Promise<KeyPair> {
     const issuer = {
       cert: this.read(`ca/${authority}.pem`),
       key: this.read(`ca/${authority}.key`),
     };
-    const pair = await issue(subject, issuer);
+    const days = Math.min(subject.days, this.#daysLeft(authority));
+    if (days < subject.days - 1 && !this.#reported.has(authority)) {
+      this.#reported.add(authority);
+      console.error(
+        `Warning: the CA "${this.path(`ca/${authority}.pem`)}" expires in ${
+          Math.floor(days)
+        } days, ` +
+          'and the new certificates expire with it. "pegasus cert renew-ca" extends it.',
+      );
+    }
+    const pair = await issue({ ...subject, days }, issuer);
     this.#writePair(stem, pair);
     return pair;
   }
 
   /** Issues new certificates into the bundle of a host. */
   async issueForHost(plan: Plan, host: string, days: number): Promise<void> {
+    // An expired CA must be noticed before half of a bundle is replaced.
+    this.checkAuthorities(plan);
     const etc = `hosts/${host}/etc`;
     // The loopback names are for health checks and SSH tunnels.
     const hosts = [...new Set([host, "localhost", "127.0.0.1"])];
@@ -103,7 +175,7 @@ export class ClusterDirectory {
       hosts,
       days,
     });
-    if (!plan.coordinators.includes(host)) return;
+    if (!zooKeeperHosts(plan).includes(host)) return;
     const subject = { commonName: "pegasus-zookeeper", kind: "server", hosts, days } as const;
     const { cert, key } = await this.issue(`${etc}/zookeeper`, subject, "zookeeper-ca");
     this.write(`hosts/${host}/zookeeper/keystore.pem`, key + cert);

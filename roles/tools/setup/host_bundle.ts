@@ -2,7 +2,7 @@
 // /etc/pegasus-zookeeper, and systemd/ to /etc/systemd/system.
 
 import { isIP } from "node:net";
-import type { Plan } from "./cluster_directory.ts";
+import { type Plan, zooKeeperHosts } from "./cluster_directory.ts";
 
 /** The port of the meta servers, as in the systemd unit. */
 export const META_PORT = 34601;
@@ -14,8 +14,18 @@ function template(name: string): string {
 }
 
 /** The settings that all hosts share. */
-export function settingsFile({ cluster, coordinators }: Plan): string {
+export function settingsFile({ cluster, coordinators, embeddedHost }: Plan): string {
   const list = (port: number): string => coordinators.map((host) => `${host}:${port}`).join(",");
+  const embedded =
+    `# Only one of the hosts in "meta" runs a meta server. The others can replace it without a restart of the cluster.
+coordinator = "embedded"
+`;
+  const zooKeeper = `coordinator = "zookeeper://${list(ZOOKEEPER_PORT)}/pegasus/${cluster}"
+zookeeper-auth-file = "/etc/pegasus/zookeeper.auth"
+zookeeper-tls-ca = "/etc/pegasus/zookeeper-ca.pem"
+zookeeper-tls-cert = "/etc/pegasus/zookeeper.pem"
+zookeeper-tls-key = "/etc/pegasus/zookeeper.key"
+`;
   return `# Settings of all servers. Edit this file, run "pegasus init" again, and install the bundles.
 cluster = "${cluster}"
 log-format = "json"
@@ -32,12 +42,7 @@ tls-key = "/etc/pegasus/server.key"
 tls-ca = "/etc/pegasus/ca.pem"
 audit-file = "/var/log/pegasus/audit.log"
 
-coordinator = "zookeeper://${list(ZOOKEEPER_PORT)}/pegasus/${cluster}"
-zookeeper-auth-file = "/etc/pegasus/zookeeper.auth"
-zookeeper-tls-ca = "/etc/pegasus/zookeeper-ca.pem"
-zookeeper-tls-cert = "/etc/pegasus/zookeeper.pem"
-zookeeper-tls-key = "/etc/pegasus/zookeeper.key"
-`;
+${embeddedHost === undefined ? zooKeeper : embedded}`;
 }
 
 /** The backup repositories that all hosts share. */
@@ -101,10 +106,17 @@ export function hostFiles(plan: Plan, host: string): Record<string, string> {
     "backup-directory": `${backupDirectory}\n`,
     "systemd/pegasus-replica.service": unit("replica", host, backupDirectory),
   };
-  const id = plan.coordinators.indexOf(host) + 1;
+  // install.sh removes only a unit that starts with this line.
+  const meta = {
+    "systemd/pegasus-meta.service": `# Written by "pegasus init".\n${
+      unit("meta", host, backupDirectory)
+    }`,
+  };
+  if (host === plan.embeddedHost) return { ...common, ...meta };
+  const id = zooKeeperHosts(plan).indexOf(host) + 1;
   return id === 0 ? common : {
     ...common,
-    "systemd/pegasus-meta.service": unit("meta", host, backupDirectory),
+    ...meta,
     "systemd/pegasus-zookeeper.service": template("pegasus-zookeeper.service"),
     "zookeeper/zoo.cfg": zooKeeperConfig(plan),
     "zookeeper/myid": `${id}\n`,

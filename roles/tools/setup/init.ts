@@ -2,18 +2,29 @@
 // Page: docs/operate/deploy-systemd.md.
 
 import { isIP } from "node:net";
+import { normalize } from "node:path";
 import { text, type Values } from "../../../src/config/field.ts";
 import { loadSettings } from "../../../src/config/load.ts";
 import { pack } from "../package/pack.ts";
 import { ROOT } from "../package/steps.ts";
 import { shellWord } from "../onebox/secured.ts";
 import { readText } from "../../process/saved_text.ts";
-import { CERTIFICATE_DAYS, ClusterDirectory, DIR_FLAG, type Plan } from "./cluster_directory.ts";
+import {
+  CERTIFICATE_DAYS,
+  ClusterDirectory,
+  DIR_FLAG,
+  type Plan,
+  zooKeeperHosts,
+} from "./cluster_directory.ts";
 import { runCommand, UsageError } from "../../process/command_line.ts";
 import { hostFiles, META_PORT, settingsFile, storesFile } from "./host_bundle.ts";
 
 const COORDINATORS = 3;
 const BACKUP_DIRECTORY = "/mnt/pegasus-backup";
+/** The units hide these directories from the servers (ProtectHome, PrivateTmp), or make them read-only. */
+const HIDDEN_DIRECTORY = /^\/(home|root|run\/user|tmp|var\/tmp|dev|proc|sys)(\/|$)/;
+/** Wildcard, multicast and reserved addresses, which name no host. */
+const NOT_A_HOST = /^(0|22[4-9]|2[3-5]\d)\.\d+\.\d+\.\d+$/;
 const HOST_NAME = /^(?=.*[a-z])[a-z0-9]([a-z0-9-]*[a-z0-9])?(\.[a-z0-9]([a-z0-9-]*[a-z0-9])?)*$/;
 
 /** The flags of `pegasus init`. */
@@ -24,6 +35,17 @@ export const FLAGS = {
     pattern: /^[\w-]{0,64}$/,
     expected: "1 to 64 letters, digits, dashes or underscores",
     doc: "Name of the cluster [pegasus]",
+  }),
+  coordinator: text({
+    default: "",
+    pattern: /^(zookeeper|embedded|)$/,
+    expected: '"zookeeper" or "embedded"',
+    doc:
+      "Metadata store: zookeeper for three meta servers, or embedded for one and no Java [zookeeper]",
+  }),
+  "meta-host": text({
+    default: "",
+    doc: "With the embedded store, which of the first three hosts runs the meta server [the first]",
   }),
   "backup-dir": text({
     default: "",
@@ -38,6 +60,7 @@ const USAGE = `Usage: pegasus init HOST HOST HOST [HOST...] [flags]
 
 Writes a CA, certificates, secrets, settings and systemd units for a cluster with TLS and
 authentication. Every host runs a replica server; the first three also run ZooKeeper and a meta server.
+With --coordinator embedded there is no ZooKeeper, and only the first host runs a meta server.
 Running it again keeps the secrets, adds the named hosts, and refreshes all bundles.`;
 
 /** Runs the command. @returns The exit code. */
@@ -49,11 +72,12 @@ async function init(flags: Values<typeof FLAGS>, words: readonly string[]): Prom
   const dir = new ClusterDirectory(flags.dir);
   const previous = dir.plan;
   const plan = planOf(previous, flags, words.flatMap((word) => word.toLowerCase().split(",")));
-  if (previous === undefined) await dir.createSecrets(plan.cluster);
+  if (previous === undefined) await dir.createSecrets(plan);
   if (!dir.has("pegasus.toml")) dir.write("pegasus.toml", settingsFile(plan));
   if (!dir.has("stores.toml")) dir.write("stores.toml", storesFile(plan.backupDirectory));
   const loaded = loadSettings("replica", [`--config=${dir.path("pegasus.toml")}`], readText);
   if (loaded.kind === "invalid") throw new UsageError(loaded.problems.join("\n"));
+  if (plan.hosts.length > (previous?.hosts.length ?? 0)) dir.checkAuthorities(plan);
   dir.savePlan(plan);
   await writeExecutable(dir.path("pegasus"), flags.executable);
   for (const host of plan.hosts) await writeBundle(dir, plan, host);
@@ -67,6 +91,13 @@ async function init(flags: Values<typeof FLAGS>, words: readonly string[]): Prom
   );
   dir.write("admin.env", lines.join(""));
   console.log(nextSteps(flags.dir, plan));
+  if (previous !== undefined && previous.embeddedHost !== plan.embeddedHost) {
+    console.error(
+      `Warning: the meta server of ${previous.embeddedHost} must never run again, and that of ` +
+        `${plan.embeddedHost} starts with an empty store. See "The meta host is lost" in ` +
+        "docs/operate/disaster-recovery.md.",
+    );
+  }
 }
 
 function planOf(
@@ -78,6 +109,12 @@ function planOf(
   if (bad !== undefined) {
     throw new UsageError(
       `"${bad}" is not a host name or an IPv4 address; give it without a user or port`,
+    );
+  }
+  const wildcard = names.find((name) => NOT_A_HOST.test(name));
+  if (wildcard !== undefined) {
+    throw new UsageError(
+      `"${wildcard}" is not the address of a host; give the one at which other hosts reach it`,
     );
   }
   const hosts = [...new Set([...previous?.hosts ?? [], ...names])];
@@ -96,7 +133,46 @@ function planOf(
       `"${flags.dir}" holds the cluster "${previous.cluster}" with backups in ${previous.backupDirectory}; choose another --dir for another cluster`,
     );
   }
-  return { cluster, hosts, coordinators: hosts.slice(0, COORDINATORS), backupDirectory };
+  if (previous === undefined && HIDDEN_DIRECTORY.test(normalize(backupDirectory))) {
+    throw new UsageError(
+      `The systemd units do not let the servers use "${backupDirectory}"; choose a --backup-dir such as ${BACKUP_DIRECTORY}`,
+    );
+  }
+  const coordinators = hosts.slice(0, COORDINATORS);
+  return {
+    cluster,
+    hosts,
+    coordinators,
+    ...metaHostOf(previous, flags, coordinators),
+    backupDirectory,
+  };
+}
+
+function metaHostOf(
+  previous: Plan | undefined,
+  flags: Values<typeof FLAGS>,
+  coordinators: readonly string[],
+): Pick<Plan, "embeddedHost"> {
+  const current = previous?.embeddedHost === undefined ? "zookeeper" : "embedded";
+  const coordinator = flags.coordinator || current;
+  if (previous !== undefined && coordinator !== current) {
+    throw new UsageError(
+      `"${flags.dir}" holds a cluster with --coordinator ${current}, which init cannot change`,
+    );
+  }
+  const chosen = flags["meta-host"].toLowerCase();
+  if (coordinator === "zookeeper") {
+    if (chosen !== "") throw new UsageError("--meta-host needs --coordinator embedded");
+    return {};
+  }
+  if (chosen !== "" && !coordinators.includes(chosen)) {
+    throw new UsageError(
+      `--meta-host must be one of ${
+        coordinators.join(", ")
+      }, where servers and clients look for the meta server`,
+    );
+  }
+  return { embeddedHost: chosen || (previous?.embeddedHost ?? coordinators[0]!) };
 }
 
 /** The hosts get one self-contained file, however this program was installed. */
@@ -113,11 +189,16 @@ async function writeExecutable(target: string, given: string): Promise<void> {
 
 async function writeBundle(dir: ClusterDirectory, plan: Plan, host: string): Promise<void> {
   const bundle = `hosts/${host}`;
+  // These come and go: the meta server can move, and the alternate secret exists only during a rotation.
+  for (const name of ["systemd/pegasus-meta.service", "etc/alternate.secret"]) {
+    if (dir.has(`${bundle}/${name}`)) Deno.removeSync(dir.path(`${bundle}/${name}`));
+  }
   for (const [name, content] of Object.entries(hostFiles(plan, host))) {
     dir.write(`${bundle}/${name}`, content, name.endsWith(".sh") ? 0o700 : 0o600);
   }
-  const isCoordinator = plan.coordinators.includes(host);
+  const isCoordinator = zooKeeperHosts(plan).includes(host);
   const shared = ["pegasus.toml", "stores.toml", "ca/ca.pem", "secrets/cluster.secret"];
+  if (dir.has("secrets/alternate.secret")) shared.push("secrets/alternate.secret");
   if (isCoordinator) {
     shared.push("ca/zookeeper-ca.pem", "secrets/zookeeper.auth");
     dir.write(`${bundle}/zookeeper/truststore.pem`, dir.read("ca/zookeeper-ca.pem"));

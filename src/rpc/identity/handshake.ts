@@ -215,7 +215,11 @@ export class AcceptorHandshake {
     }
     const { user } = asked.exchange;
     // The secret cannot be guessed, and a stranger must not slow down how servers find each other again.
-    if (user === CLUSTER_USER) return this.#judge(asked, given);
+    if (user === CLUSTER_USER) {
+      const other = this.#context.accept!.alternateVerifier;
+      const isOther = other !== undefined && isProven(other, asked.exchange, given);
+      return this.#judge(isOther ? { ...asked, verifier: other } : asked, given);
+    }
     const { accept, timers, audit } = this.#context;
     const { throttle } = accept!.book;
     const { remote } = this.#visitor;

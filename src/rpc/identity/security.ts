@@ -1,11 +1,11 @@
 // How the ends of connections are told apart and protected: what a process is given (plain data that
 // may go to another thread), and what its clients and listeners make of it. docs/SECURITY.md.
 
-import { CLUSTER_USER } from "../../schema/access.ts";
+import { CLUSTER_USER, type Verifier } from "../../schema/access.ts";
 import type { KerberosRules } from "../../schema/principal_map.ts";
 import type { AccessBook, AuthMode } from "./access_book.ts";
 import type { TlsMaterial } from "./certificates.ts";
-import { type Credentials, Prover } from "./scram.ts";
+import { type Credentials, Prover, secretVerifier } from "./scram.ts";
 import { type KerberosEnd, TicketProver } from "./ticket_login.ts";
 import { TlsBook } from "./tls_book.ts";
 
@@ -24,6 +24,8 @@ export interface SecurityOptions {
   readonly auth: AuthMode;
   /** What servers know together; "" = none. */
   readonly clusterSecret: string;
+  /** A second secret that is accepted during a rotation, and never presented. */
+  readonly alternateSecret?: string | undefined;
   /** Absent: connections are plain TCP. */
   readonly tls: TlsMaterial | undefined;
   /** Common name of the certificates of servers. */
@@ -64,6 +66,8 @@ export interface AcceptSecurity {
   readonly auth: AuthMode;
   readonly tlsServerName: string;
   readonly book: AccessBook;
+  /** The verifier of the alternate secret. All cluster secrets have one salt, so one challenge serves both. */
+  readonly alternateVerifier?: Verifier | undefined;
   /** Absent: tickets are not accepted. */
   readonly kerberos?: KerberosEnd | undefined;
 }
@@ -109,6 +113,9 @@ export function acceptSecurity(
   tls: TlsBook | undefined = bookOf(options.tls),
   kerberos?: KerberosEnd,
 ): AcceptSecurity {
-  const { auth, tlsServerName } = options;
-  return { tls, auth, tlsServerName, book, kerberos };
+  const { auth, tlsServerName, alternateSecret } = options;
+  const alternateVerifier = alternateSecret === undefined
+    ? undefined
+    : secretVerifier(alternateSecret);
+  return { tls, auth, tlsServerName, book, alternateVerifier, kerberos };
 }

@@ -69,6 +69,14 @@ Deno.test("Services may write the audit file of the security page, and are start
   }
 });
 
+Deno.test("Services give the self-extracting executable a directory that they may write", () => {
+  for (const role of ["meta", "replica", "proxy"]) {
+    const unit = read(`docs/deploy/pegasus-${role}.service`);
+    const cache = /^CacheDirectory=(.*)$/m.exec(unit)?.[1];
+    assert(unit.includes(`\nEnvironment=PEGASUS_HOME=/var/cache/${cache}\n`), role);
+  }
+});
+
 Deno.test("ZooKeeper purges its logs and keeps its data where it lasts", () => {
   const settings = new Map(
     [...read("docs/deploy/zoo.cfg").matchAll(/^([\w.]+)=(.*)$/gm)].map((

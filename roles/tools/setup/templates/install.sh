@@ -1,19 +1,31 @@
 #!/bin/sh
 # Installs this bundle of "pegasus init" and starts its services. Running it again updates the files and restarts nothing.
+# It stops a meta server that the bundle no longer has.
 set -eu
 cd "$(dirname "$0")"
 if [ "$(id -u)" != 0 ]; then
   echo "Run this script as root: sudo sh $0" >&2
   exit 1
 fi
-if [ -f /etc/pegasus/cluster.secret ] && ! cmp -s etc/cluster.secret /etc/pegasus/cluster.secret; then
-  echo "This machine belongs to another cluster: /etc/pegasus/cluster.secret differs" >&2
+# During a rotation, the installed secret is the bundle's alternate one.
+secret=/etc/pegasus/cluster.secret
+if [ -f $secret ] && ! cmp -s etc/cluster.secret $secret && ! cmp -s etc/alternate.secret $secret; then
+  echo "This machine belongs to another cluster, or has missed a step of a secret rotation: $secret differs" >&2
   exit 1
 fi
 
 add_user() {
-  id "$1" > /dev/null 2>&1 || useradd --system --user-group --home-dir "/var/lib/$1" --shell /usr/sbin/nologin "$1"
+  name=$1
+  shift
+  id "$name" > /dev/null 2>&1 || useradd --system --user-group --home-dir "/var/lib/$name" --shell /usr/sbin/nologin "$@" "$name"
 }
+
+# A shared file system identifies users by number, so all hosts need the same one. The container image uses this one too.
+uid=10001
+if ! id pegasus > /dev/null 2>&1 && getent passwd $uid > /dev/null; then
+  echo "The user ID $uid is taken. Create the user and group pegasus with one free ID on all hosts, and run this script again." >&2
+  exit 1
+fi
 
 if [ -d zookeeper ]; then
   if [ ! -f /usr/share/java/zookeeper.jar ] || [ ! -f /usr/share/java/slf4j-simple.jar ] || [ ! -x /usr/bin/java ]; then
@@ -30,7 +42,7 @@ if [ -d zookeeper ]; then
   install -o pegasus-zookeeper -m 600 zookeeper/myid /var/lib/pegasus-zookeeper/
 fi
 
-add_user pegasus
+add_user pegasus --uid $uid -K SYS_UID_MAX=$uid
 install -m 755 pegasus /usr/local/bin/pegasus
 install -d -m 755 /etc/pegasus
 for file in etc/*; do
@@ -41,6 +53,7 @@ for file in etc/*; do
     *) install -o pegasus -m 600 "$file" /etc/pegasus/ ;;
   esac
 done
+[ -f etc/alternate.secret ] || rm -f /etc/pegasus/alternate.secret
 
 backups=$(cat backup-directory)
 [ -d "$backups" ] || install -d -o pegasus -g pegasus -m 750 "$backups"
@@ -49,11 +62,24 @@ if [ "$(stat -c %d "$backups")" = "$(stat -c %d /)" ]; then
 else
   # Servers take a directory without this marker for one that is not mounted.
   runuser -u pegasus -- touch "$backups/pegasus-store" || echo "Warning: the user pegasus cannot write to $backups." >&2
+  if [ -f "$backups/pegasus-store" ] && [ "$(stat -c %u "$backups/pegasus-store")" != "$(id -u pegasus)" ]; then
+    echo "Warning: $backups/pegasus-store belongs to another user ID. The user pegasus needs the same ID on all hosts." >&2
+  fi
 fi
 
-# Keeps outgoing connections off the servers' ports.
-echo "net.ipv4.ip_local_reserved_ports = 34601,34701,34801-34808,34901,34911,34921" > /etc/sysctl.d/60-pegasus.conf
+# Keeps outgoing connections off the servers' ports. The setting is one list, so it must keep the ports of other programs.
+reserved=$(sysctl -n net.ipv4.ip_local_reserved_ports 2> /dev/null || true)
+ports=$(echo "$reserved,34601,34701,34801-34808,34901,34911,34921" | tr , '\n' | grep . | sort -u | paste -sd ,)
+echo "net.ipv4.ip_local_reserved_ports = $ports" > /etc/sysctl.d/60-pegasus.conf
 sysctl -q -p /etc/sysctl.d/60-pegasus.conf || echo "Warning: the ports could not be reserved." >&2
+
+# The meta server has moved to another host. Its outdated store must not be used again, even if the server moves back.
+if [ ! -f systemd/pegasus-meta.service ] && grep -qs '^# Written by "pegasus init"' /etc/systemd/system/pegasus-meta.service; then
+  systemctl disable --now pegasus-meta.service
+  rm /etc/systemd/system/pegasus-meta.service
+  [ ! -d /var/lib/pegasus/meta ] || mv /var/lib/pegasus/meta "/var/lib/pegasus/meta.$(date +%s)"
+  echo "Stopped and removed the meta server of this host."
+fi
 
 install -m 644 systemd/* /etc/systemd/system/
 systemctl daemon-reload

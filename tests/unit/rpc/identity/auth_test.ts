@@ -314,3 +314,17 @@ Deno.test("auth: with TLS a certificate names the user", async () => {
     Deno.removeSync(dir, { recursive: true });
   }
 });
+
+Deno.test("During a rotation both cluster secrets admit a server, and neither admits a user", async () => {
+  const alternateSecret = "the next secret of the cluster";
+  await withServer({ alternateSecret }, async ({ ask }) => {
+    const server = (clusterSecret: string) =>
+      ask(serverDialSecurity({ ...OPEN, auth: "required", clusterSecret }), Internal);
+    assert.deepEqual([await server(SECRET), await server(alternateSecret)], [
+      "@cluster",
+      "@cluster",
+    ]);
+    assert.match(await server("a third secret, unknown here"), /UNAUTHENTICATED/);
+    assert.match(await ask(password("root", alternateSecret)), /UNAUTHENTICATED/);
+  });
+});

@@ -2,9 +2,11 @@
 
 import assert from "node:assert/strict";
 import { X509Certificate } from "node:crypto";
+import { readdirSync } from "node:fs";
 import { runCert } from "../../../../../roles/tools/setup/cert.ts";
 import { ClusterDirectory } from "../../../../../roles/tools/setup/cluster_directory.ts";
 import { runInit } from "../../../../../roles/tools/setup/init.ts";
+import { issue } from "../../../../../roles/process/x509.ts";
 import { loadSettings } from "../../../../../src/config/load.ts";
 import { tlsProblem } from "../../../../../src/rpc/identity/certificates.ts";
 
@@ -13,7 +15,18 @@ Deno.test("init writes a complete bundle for each host, and can be repeated", as
   const init = (...words: string[]) =>
     runInit([...words, `--dir=${dir.root}`, "--executable=/bin/sh"]);
   const cert = (...words: string[]) => runCert([...words, `--dir=${dir.root}`]);
-  for (const hosts of [["a", "b"], ["a", "b", "A"], ["a", "b", "../c"], ["a", "b", "c:22"]]) {
+  for (
+    const hosts of [
+      ["a", "b"],
+      ["a", "b", "A"],
+      ["a", "b", "../c"],
+      ["a", "b", "c:22"],
+      ["a", "b", "0.0.0.0"],
+      ["a", "b", "255.255.255.255"],
+      ["a", "b", "c", "--meta-host=a"],
+      ["a", "b", "c", "--backup-dir=/mnt/../home/me"],
+    ]
+  ) {
     assert.equal(await init(...hosts), 2, `${hosts}`);
   }
   assert.equal(await cert("list"), 2);
@@ -48,4 +61,69 @@ Deno.test("init writes a complete bundle for each host, and can be repeated", as
   assert.equal(await cert("user", "app"), 0);
   assert.equal(new X509Certificate(dir.read("users/app.pem")).subject, "CN=app");
   Deno.removeSync(dir.root, { recursive: true });
+});
+
+/** A new cluster directory, and the two commands on it. */
+function setUp() {
+  const dir = new ClusterDirectory(Deno.makeTempDirSync({ prefix: "pegasus-init-" }));
+  return {
+    dir,
+    init: (...words: string[]) => runInit([...words, `--dir=${dir.root}`, "--executable=/bin/sh"]),
+    cert: (...words: string[]) => runCert([...words, `--dir=${dir.root}`]),
+    [Symbol.dispose]: () => Deno.removeSync(dir.root, { recursive: true }),
+  };
+}
+
+Deno.test("init with the embedded store writes one meta server, which can move, and nothing for ZooKeeper", async () => {
+  using setup = setUp();
+  const { dir, init, cert } = setup;
+  const metaHosts = () =>
+    ["a", "b", "c", "d"].filter((host) => dir.has(`hosts/${host}/systemd/pegasus-meta.service`));
+  assert.equal(await init("a", "b", "c", "--coordinator=embedded"), 0);
+  assert.equal(await init("d"), 0);
+  assert.deepEqual([await cert("renew"), await cert("list"), metaHosts()], [0, 0, ["a"]]);
+  assert.deepEqual(
+    readdirSync(dir.root, { recursive: true }).filter((name) => /zookeeper/.test(`${name}`)),
+    [],
+  );
+  const loaded = loadSettings("meta", ["--config=f"], () => dir.read("hosts/a/etc/pegasus.toml"));
+  assert(loaded.kind === "settings" && loaded.settings.metaServer.coordinator === "embedded");
+  assert.deepEqual([await init("--coordinator=zookeeper"), await init("--meta-host=d")], [2, 2]);
+  assert.deepEqual([await init("--meta-host=b"), await init(), metaHosts()], [0, 0, ["b"]]);
+});
+
+Deno.test("Certificates expire with their CA at the latest, and an expired CA issues none", async () => {
+  using setup = setUp();
+  const { dir, init, cert } = setup;
+  const replaceCa = async (name: string, days: number) => {
+    const pair = await issue({ commonName: name, kind: "ca", days });
+    dir.write(`ca/${name}.key`, pair.key);
+    dir.write(`ca/${name}.pem`, pair.cert);
+  };
+  const expiry = (file: string) => Date.parse(new X509Certificate(dir.read(file)).validTo);
+  assert.equal(await init("a", "b", "c"), 0);
+  await replaceCa("ca", 30);
+  assert.equal(await cert("renew"), 0);
+  assert(Math.abs(expiry("hosts/a/etc/server.pem") - expiry("ca/ca.pem")) < 60_000);
+  const before = dir.read("hosts/a/etc/server.pem");
+  await replaceCa("zookeeper-ca", -1);
+  assert.equal(await cert("renew"), 1);
+  await replaceCa("ca", -1);
+  assert.deepEqual([await cert("user", "app"), await init("d"), await cert("list")], [1, 1, 0]);
+  assert.equal(dir.read("hosts/a/etc/server.pem"), before);
+});
+
+Deno.test("A renewed CA accepts the certificates of the old one, and a foreign CA is left alone", async () => {
+  using setup = setUp();
+  const { dir, init, cert } = setup;
+  const read = (file: string) => new X509Certificate(dir.read(file));
+  assert.equal(await init("a", "b", "c"), 0);
+  const [old, server] = [read("ca/ca.pem"), read("hosts/a/etc/server.pem")];
+  assert.deepEqual([await cert("renew-ca"), await cert("renew")], [0, 0]);
+  const renewed = read("ca/ca.pem");
+  assert.notEqual(renewed.serialNumber, old.serialNumber);
+  assert(server.issuer === renewed.subject && server.verify(renewed.publicKey));
+  assert(read("hosts/a/etc/server.pem").verify(old.publicKey));
+  dir.write("ca/ca.pem", (await issue({ commonName: "other", kind: "ca", days: 1 })).cert);
+  assert.equal(await cert("renew-ca"), 1);
 });

@@ -1,0 +1,185 @@
+// The program of installed_cluster_test.ts, which runs as root in namespaces of its own. Arguments: a directory and a scenario.
+// It follows the manual on three machines; scp and ssh are scripts that reach a machine's namespaces.
+
+import assert from "node:assert/strict";
+import { existsSync } from "node:fs";
+import { openCluster } from "../../../src/client/mod.ts";
+import { Hosts } from "../../support/faults/hosts.ts";
+import { blocksOf, ROOT } from "../../support/terminal.ts";
+import { waitFor } from "../../support/wait.ts";
+
+const [dir, scenario] = Deno.args as [string, string];
+const NAMES = ["db1", "db2", "db3"];
+const SLOW = { timeoutMs: 90_000 };
+const hosts = new Hosts(NAMES);
+
+async function sh(lines: string): Promise<string> {
+  const env = {
+    PATH: `${dir}/bin:/usr/local/sbin:/usr/sbin:${Deno.env.get("PATH")}`,
+    NO_COLOR: "1",
+  };
+  const args = [
+    "-ec",
+    `exec 2>&1; [ ! -f pegasus-cluster/admin.env ] || . pegasus-cluster/admin.env\n${lines}`,
+  ];
+  const { code, stdout } = await new Deno.Command("bash", { args, cwd: dir, env }).output();
+  const output = new TextDecoder().decode(stdout);
+  assert.equal(code, 0, `${lines}\n${output}`);
+  return output;
+}
+
+async function until(lines: string, expected: RegExp): Promise<void> {
+  let output = "";
+  await waitFor(
+    () => `${lines}\n${output}`,
+    async () => expected.test(output = await sh(`${lines} || true`)),
+    SLOW,
+  );
+}
+
+function script(name: string, body: string): void {
+  Deno.writeTextFileSync(`${dir}/bin/${name}`, `#!/bin/sh\n${body}\n`, { mode: 0o755 });
+}
+
+let machines = 0;
+
+/** Starts a machine with empty disks under a name. */
+async function boot(name: string): Promise<void> {
+  const disk = `${dir}/machine-${++machines}-${name}`;
+  const [command, ...args] = [
+    ...hosts.on(name),
+    "unshare",
+    "--mount",
+    "sh",
+    `${import.meta.dirname}/machine.sh`,
+    disk,
+  ];
+  const machine = new Deno.Command(command!, { args }).spawn();
+  machine.unref();
+  Deno.writeTextFileSync(`${dir}/${name}.pid`, `${machine.pid}`);
+  await waitFor(`the machine ${name}`, () => existsSync(`${disk}/ready`));
+}
+
+/** Kills every process in the network namespace of a machine. */
+const destroy = (name: string) => sh(`ip netns pids ${name} | xargs -r kill -KILL`);
+const install = (name: string) =>
+  sh(`scp -r pegasus-cluster/hosts/${name} ${name}: && ssh -t ${name} sudo sh ${name}/install.sh`);
+const isWhole = () => until('pegasus shell --json -e "ls -d"', /"fully_healthy":4\b/);
+const step = (text: string) => console.log(`${(performance.now() / 1000).toFixed(0)} s: ${text}`);
+
+for (const name of ["bin", "backup"]) Deno.mkdirSync(`${dir}/${name}`);
+hosts.writeNames();
+await sh("cp /etc/hosts hosts; chmod 755 .; chown 10001 backup");
+script(
+  "pegasus",
+  `[ "$1" != init ] || [ ! -f pegasus-cluster/pegasus ] || set -- "$@" --executable=pegasus-cluster/pegasus
+exec ${Deno.execPath()} run --quiet -A ${ROOT}/roles/main.ts "$@"`,
+);
+script("scp", `rm -rf "${dir}/home/$(basename $2)"; mkdir -p ${dir}/home; cp -rl "$2" ${dir}/home`);
+script(
+  "ssh",
+  `[ "$1" != -t ] || shift; host=$1; shift; [ "$1" != sudo ] || shift
+exec nsenter --target "$(cat ${dir}/$host.pid)" --mount --net sh -c "cd ${dir}/home; $*"`,
+);
+for (const name of NAMES) await boot(name);
+
+const DEPLOY = "docs/operate/deploy-systemd.md";
+const isEmbedded = scenario !== "zookeeper";
+const [init, ...installs] = blocksOf(DEPLOY, "A secure cluster on three machines")[0]!.split("\n");
+await sh(isEmbedded ? blocksOf(DEPLOY, "A cluster without ZooKeeper")[0]! : init!);
+await sh("mkdir home; ssh db2 sysctl -w net.ipv4.ip_local_reserved_ports=9000");
+await sh(installs.slice(0, 3).join("\n"));
+assert.match(await sh("ssh db2 sysctl -n net.ipv4.ip_local_reserved_ports"), /^9000,34601,/);
+assert.equal(
+  await sh("for host in db1 db2 db3; do ssh $host id -u pegasus; done"),
+  "10001\n".repeat(3),
+);
+assert.equal((await sh("ssh db1 ls /etc")).includes("pegasus-zookeeper"), !isEmbedded);
+await until('pegasus shell -e "nodes"', /3 alive/);
+await sh("echo a long password > password");
+const createUser = () => sh('pegasus shell -e "create_user root --admin --password_file password"');
+await createUser();
+await sh('pegasus shell --timeout 60000 -e "create t -p 4"');
+step("installed");
+
+const client = openCluster({
+  meta: NAMES.map((name) => `${name}:34601`),
+  tls: { ca: Deno.readTextFileSync(`${dir}/pegasus-cluster/ca/ca.pem`) },
+  auth: { user: "root", password: "a long password" },
+  timeoutMs: 60_000,
+});
+let written = 0;
+const write = () => client.table("t").set(`${written}`, "", "v").then(() => ++written);
+while (written < 100) await write();
+
+if (scenario === "rotation") {
+  await sh("cp pegasus-cluster/secrets/cluster.secret old.secret");
+  for (
+    const block of blocksOf(
+      "docs/operate/security/authentication.md",
+      "Rotating the cluster secret",
+    )
+  ) {
+    await sh(`${block}\npegasus init`);
+    for (const name of NAMES) await install(name);
+    for (const name of NAMES) {
+      await sh(
+        `ssh ${name} systemctl try-restart pegasus-meta; ssh ${name} systemctl try-restart pegasus-replica`,
+      );
+      await until('pegasus shell --json -e "server_info"', /("error":"".*){4}/);
+      await isWhole();
+      await write();
+    }
+  }
+  assert.match(
+    await sh('pegasus shell --cluster-secret-file old.secret -e "ls" || true'),
+    /UNAUTHENTICATED/,
+  );
+  assert.doesNotMatch(
+    await sh("cat machine-*/upper/var/log/pegasus-replica.log"),
+    /secret does not match/,
+  );
+  step("rotated the secret");
+  Deno.exit(0);
+}
+
+await destroy("db1");
+const [replace, move, recover] = blocksOf(
+  "docs/operate/disaster-recovery.md",
+  "The meta host is lost",
+);
+if (isEmbedded) {
+  await sh(move!);
+  await until('pegasus shell -e "cluster_info"', /db2:34801.*db3:34801|db3:34801.*db2:34801/);
+  await sh(recover!);
+  await createUser();
+}
+await waitFor("a write without db1", () => write().catch(() => false), SLOW);
+step("writes continue without db1");
+await boot("db1");
+await (isEmbedded ? install("db1") : sh(replace!.replace(/^pegasus shell.*/m, "$& || true")));
+await isWhole();
+step("replaced db1");
+
+if (isEmbedded) {
+  // Installing a bundle without a meta server removes the one that runs.
+  await sh("cp -a pegasus-cluster other; pegasus init --dir other --meta-host db3");
+  assert.match(
+    await sh("scp -r other/hosts/db2 db2: && ssh db2 sh db2/install.sh"),
+    /removed the meta server/,
+  );
+  assert.doesNotMatch(await sh("ssh db2 ls /var/lib/pegasus"), /^meta$/m);
+  await sh("scp -r other/hosts/db3 db3: && ssh db3 sh db3/install.sh");
+  await until('pegasus shell -e "cluster_info"', /(db\d:34801.*){3}/);
+  await sh(recover!);
+  await createUser();
+} else {
+  // Only a replacement that has joined the ensemble lets the cluster survive this.
+  await destroy("db2");
+}
+await waitFor("a write after the second loss", () => write().catch(() => false), SLOW);
+for (let key = 0; key < written; key++) {
+  assert.ok(await client.table("t").get(`${key}`, ""), `row ${key}`);
+}
+step(`all ${written} rows are there`);
+Deno.exit(0);
