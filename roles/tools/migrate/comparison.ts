@@ -41,6 +41,10 @@ export async function expectedOf(
   return { db, key, expireMs, digest, horizonMs };
 }
 
+function expiresSoon(expireMs: number): boolean {
+  return expireMs !== 0 && expireMs < Date.now() + CLOCK_SKEW_MS;
+}
+
 /** @param keys Of one database. */
 export async function differences(
   target: Target,
@@ -63,8 +67,9 @@ export async function differences(
         responses[2 * i + 1]!,
         report,
       );
-      const mayHaveExpired = one.expireMs !== 0 && one.expireMs < Date.now() + CLOCK_SKEW_MS;
-      if (reason !== undefined && !mayHaveExpired) found.push({ db: one.db, key: one.key, reason });
+      if (reason !== undefined && !expiresSoon(one.expireMs)) {
+        found.push({ db: one.db, key: one.key, reason });
+      }
     }
   } catch (error) {
     if (!(error instanceof NoDatabase)) throw error;
@@ -94,6 +99,7 @@ async function differenceOf(
     }
   }
   const expireMs = Math.max(0, expiry as number);
+  if (expected.digest.type === "none" && expiresSoon(expireMs)) return undefined;
   const text = (ms: number) => ms === 0 ? "none" : ms;
   const isSame = actual.type === "none" || expireMs === expected.expireMs;
   return expected.digest.differenceOf(actual) ??

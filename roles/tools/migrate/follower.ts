@@ -2,7 +2,7 @@
 
 import { EMPTY } from "../../../src/base/bytes.ts";
 import { wordOf } from "../../../src/redis/evaluator/command.ts";
-import { ChangeSet, type KeyName } from "./change_set.ts";
+import { ChangeSet, idOf, type KeyName } from "./change_set.ts";
 import { RETRYABLE } from "./connection.ts";
 import { KeyWriter } from "./key_writer.ts";
 import type { ReplicationLink, StreamCommand } from "./replication.ts";
@@ -15,6 +15,8 @@ import type { Target } from "./target.ts";
 const ROUND_COMMANDS = 20_000;
 const ROUND_BYTES = 8 * 1024 * 1024;
 const CHECKPOINT_MS = 1000;
+/** A key that could not be moved is read again at most this often, however often it changes: it may be very large. */
+const FAILED_RETRY_MS = 10_000;
 
 interface Unknown {
   readonly db: number;
@@ -32,6 +34,9 @@ export class Follower {
   /** The end of the last round; `undefined` if a new snapshot is needed. */
   #applied: { readonly offset: number; readonly db: number } | undefined;
   #savedAt = -Infinity;
+  /** Failed keys that have changed since {@link retryFailed}. */
+  readonly #postponed = new Map<string, KeyName>();
+  #retriedAt = performance.now();
 
   constructor(source: Source, target: Target, link: ReplicationLink, report: Report) {
     this.#source = source;
@@ -52,6 +57,14 @@ export class Follower {
     await this.#round(this.#link.received);
   }
 
+  /** Tries again to copy the keys that could not be moved and have changed since. */
+  async retryFailed(): Promise<void> {
+    for (const name of this.#postponed.values()) this.changes.copy(name);
+    this.#postponed.clear();
+    while (this.changes.size > 0) await this.#send(true);
+    this.#retriedAt = performance.now();
+  }
+
   async #saveCheckpoint(): Promise<void> {
     this.#savedAt = performance.now();
     const checkpoint = this.#target.checkpoint!;
@@ -59,7 +72,12 @@ export class Follower {
     if (checkpoint.applied?.offset === this.#applied?.offset && checkpoint.origin === origin) {
       return;
     }
-    await this.#target.save({ ...checkpoint, origin, applied: this.#applied });
+    await this.#target.save({
+      ...checkpoint,
+      origin,
+      applied: this.#applied,
+      failures: [...this.#report.others],
+    });
   }
 
   async #round(until: number): Promise<void> {
@@ -81,12 +99,10 @@ export class Follower {
     await this.#findKeys(unknown);
     if (hasFunctions) {
       const payload = await this.#source.must(0, ["FUNCTION", "DUMP"]) as Uint8Array;
-      await this.writer.onFunctions(
-        ["FUNCTION", "RESTORE", payload, "FLUSH"],
-        "the function libraries",
-      );
+      await this.writer.replaceLibraries(payload);
     }
-    while (changes.size > 0) await this.#send();
+    while (changes.size > 0) await this.#send(false);
+    if (performance.now() - this.#retriedAt >= FAILED_RETRY_MS) await this.retryFailed();
     link.markApplied();
     this.#applied = { offset: link.offset, db: changes.db };
     if (performance.now() - this.#savedAt >= CHECKPOINT_MS) await this.#saveCheckpoint();
@@ -125,12 +141,14 @@ export class Follower {
   }
 
   /** Sends all changes. Those that fail return to the change set. */
-  async #send(): Promise<void> {
+  async #send(includesFailed: boolean): Promise<void> {
     for (const changes of Map.groupBy(this.changes.take(), ({ db }) => db).values()) {
       const copied: KeyName[] = [];
       for (const change of changes) {
-        if (change.commands === undefined) copied.push(change);
-        else await this.writer.replay(change, change.commands, change.validUntilMs);
+        const { db, key, commands, validUntilMs } = change;
+        if (commands !== undefined) await this.writer.replay(change, commands, validUntilMs);
+        else if (includesFailed || !this.#report.hasFailed(change)) copied.push(change);
+        else this.#postponed.set(idOf(change), { db, key: key.slice() });
       }
       for await (const group of this.#source.dump(copied)) {
         for (const dumped of group) await this.writer.copy(dumped, dumped.offset);

@@ -17,6 +17,8 @@ const TRACKED_BYTES_MIN = 2048;
 /** How far the target's clock may be ahead. */
 const CLOCK_SKEW_MS = 1000;
 
+const LIBRARIES = "function libraries";
+
 /** Errors that would be the same for every key. */
 const FATAL = /^(NOAUTH|NOPERM|READONLY|MISCONF|MOVED) /;
 
@@ -103,14 +105,19 @@ export class KeyWriter {
   }
 
   async loadLibrary({ code }: Library): Promise<void> {
-    await this.onFunctions(
-      ["FUNCTION", "LOAD", "REPLACE", code],
-      `the library ${JSON.stringify(fromUtf8(code.subarray(0, 80)).split("\n")[0])}`,
-    );
+    const name = /name=(\w+)/.exec(fromUtf8(code.subarray(0, 1024)))?.[1];
+    await this.#onFunctions(["FUNCTION", "LOAD", "REPLACE", code], `${LIBRARIES} (${name})`);
+  }
+
+  /** @param payload Of FUNCTION DUMP. */
+  async replaceLibraries(payload: Uint8Array): Promise<void> {
+    const { others } = this.#report;
+    for (const what of others.keys()) if (what.startsWith(LIBRARIES)) others.delete(what);
+    await this.#onFunctions(["FUNCTION", "RESTORE", payload, "FLUSH"], LIBRARIES);
   }
 
   /** Sends a FUNCTION command that can be repeated. @param what Names the libraries in the report */
-  async onFunctions(request: Request, what: string): Promise<void> {
+  async #onFunctions(request: Request, what: string): Promise<void> {
     for (;;) {
       const [response] = await this.#target.ask(0, [request]);
       if (!(response instanceof ErrorReply)) return;

@@ -71,6 +71,9 @@ class LiveMigration {
     const { offset, db } = this.#target.checkpoint!.applied!;
     this.#report.note(`Resuming at replication offset ${offset}`);
     this.#follower.changes.db = db;
+    for (const [what, reason] of this.#target.checkpoint!.failures ?? []) {
+      this.#report.failOther(what, reason);
+    }
     this.#link.follow();
   }
 
@@ -105,6 +108,7 @@ class LiveMigration {
     await target.save({ origin: link.replicationId, databases });
     report.counts.copied = 0;
     report.forget();
+    report.others.clear();
     report.enter("copy", `Copying the snapshot to ${target.endpoint.name}`, rdb.size);
     for (const db of databases) await target.clear(db);
     await loadSnapshot(rdb, this.#follower.writer, report, link.offset);
@@ -146,6 +150,7 @@ class LiveMigration {
         notedAt = quietSince;
         this.#report.note("The source is still receiving writes; stop its writers");
       } else if (!isCompared) {
+        await this.#follower.retryFailed();
         const deferred = Map.groupBy(this.#deferred.values(), ({ db }) => db);
         this.#deferred.clear();
         for (const names of deferred.values()) await this.#verify(names);

@@ -178,8 +178,8 @@ export interface Library {
 }
 
 export class RdbFile {
-  /** The number of bytes that the last call of {@link entries} has read. */
-  position = 0;
+  /** The modules that have stored data outside of keys, such as the definitions of search indexes. */
+  readonly modules = new Set<string>();
   /** The database that the command stream after this snapshot starts in. */
   streamDb = 0;
   readonly #file: ByteFile;
@@ -229,7 +229,8 @@ export class RdbFile {
     }
   }
 
-  *entries(): Generator<KeyValue | Library> {
+  /** @param onProgress Gets the number of bytes that have been read. */
+  *entries(onProgress: (bytes: number) => void): Generator<KeyValue | Library> {
     const reader = new FileReader(this.#file);
     let [db, expireMs] = [0, 0];
     try {
@@ -241,7 +242,7 @@ export class RdbFile {
         else if (type === OPCODE.library) yield { code: reader.string() };
         else if (!this.#skipRecord(reader, type)) {
           const key = reader.string();
-          yield { db, key, expireMs, parts: this.#parts(reader, type, key) };
+          yield { db, key, expireMs, parts: this.#parts(reader, type, key, onProgress) };
           expireMs = 0;
           continue;
         }
@@ -252,10 +253,15 @@ export class RdbFile {
     }
   }
 
-  *#parts(reader: FileReader, type: number, key: Uint8Array): Generator<Part> {
+  *#parts(
+    reader: FileReader,
+    type: number,
+    key: Uint8Array,
+    onProgress: (bytes: number) => void,
+  ): Generator<Part> {
     try {
       for (const part of partsOf(reader, type, this.#version)) {
-        this.position = reader.position;
+        onProgress(reader.position);
         yield part;
       }
     } catch (error) {
@@ -275,7 +281,7 @@ export class RdbFile {
     const counts = { [OPCODE.idle]: 1, [OPCODE.sizes]: 2, [OPCODE.slotInfo]: 3 }[opcode];
     if (counts !== undefined) { for (let i = 0; i < counts; i++) reader.bigCount(); }
     else if (opcode === OPCODE.frequency) reader.byte();
-    else if (opcode === OPCODE.moduleData) skipModule(reader);
+    else if (opcode === OPCODE.moduleData) this.modules.add(skipModule(reader));
     else if (opcode === OPCODE.property) {
       const [name, value] = [reader.string(), reader.string()];
       if (latin(name) === "repl-stream-db") this.streamDb = Math.max(0, Number(latin(value)));

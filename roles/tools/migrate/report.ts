@@ -40,13 +40,13 @@ export class Report implements Disposable {
   done = 0;
   total = 0;
   lag: () => { readonly bytes: number; readonly ms: number } | undefined = () => undefined;
+  /** The reasons of failures that concern no key, by their subjects. */
+  readonly others = new Map<string, string>();
   #phase: Phase = "connect";
   readonly #output: keyof typeof PROGRESS_MS;
   readonly #signal: AbortSignal;
   readonly #timer: ReturnType<typeof setInterval>;
   readonly #failed = new Map<string, KeyName>();
-  /** Failures that concern no key, and warnings, each of which is shown once. */
-  readonly #others = new Set<string>();
   readonly #warned = new Set<string>();
   #pausedAt = performance.now();
   #waitedAt = -Infinity;
@@ -104,8 +104,8 @@ export class Report implements Disposable {
 
   /** Records a failure that concerns no key. */
   failOther(what: string, reason: string): void {
-    if (this.#others.has(what)) return;
-    this.#others.add(what);
+    if (this.others.has(what)) return;
+    this.others.set(what, reason);
     this.#print({ event: "failed", what, reason }, `Not moved: ${what}: ${reason}`);
   }
 
@@ -129,7 +129,7 @@ export class Report implements Disposable {
   }
 
   get failures(): number {
-    return this.#failed.size + this.#others.size;
+    return this.#failed.size + this.others.size;
   }
 
   summarize(): void {

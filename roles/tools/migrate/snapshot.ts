@@ -23,15 +23,21 @@ export async function loadSnapshot(
   offset: number,
   only?: ReadonlySet<string>,
 ): Promise<void> {
-  for (const entry of rdb.entries()) {
+  for (const entry of rdb.entries((bytes) => report.done = bytes)) {
     if ("code" in entry) await writer.loadLibrary(entry);
     else if (only === undefined || only.has(idOf(entry))) {
       await writer.copy(entry, offset);
       if (only === undefined) report.counts.copied++;
     } else for (const _ of entry.parts) await report.pause();
-    report.done = rdb.position;
   }
   await writer.flush();
+  if (only === undefined && rdb.modules.size > 0) {
+    report.note(
+      `Module data outside of keys, such as search indexes, is not moved: ${
+        [...rdb.modules].join(", ")
+      }`,
+    );
+  }
 }
 
 /** Copies the keys of a file, and then compares them. */
@@ -52,9 +58,9 @@ export async function importFile(rdb: RdbFile, target: Target, report: Report): 
   const compare = async (): Promise<void> => {
     for (const one of await differences(target, group, report)) report.fail(one, one.reason);
     report.counts.compared += group.length;
-    [group, bytes, report.done] = [[], 0, rdb.position];
+    [group, bytes] = [[], 0];
   };
-  for (const entry of rdb.entries()) {
+  for (const entry of rdb.entries((bytes) => report.done = bytes)) {
     if ("code" in entry) continue;
     if (group[0]?.db !== entry.db || group.length >= COMPARED_KEYS || bytes >= COMPARED_BYTES) {
       await compare();

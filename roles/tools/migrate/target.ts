@@ -21,6 +21,8 @@ export interface Checkpoint {
   readonly applied?: { readonly offset: number; readonly db: number } | undefined;
   /** The databases that the migration has written to. */
   readonly databases: readonly number[];
+  /** Failures that concern no key, which a comparison would not find again: subjects and reasons. */
+  readonly failures?: readonly (readonly [string, string])[];
 }
 
 /** What happens to keys that the target has before the migration. */

@@ -65,11 +65,9 @@ for (
 
       const second = migrate();
       await second.reach("ready");
-      second.signal("SIGUSR2");
-      await second.reach("finish");
-      // It does not finish while the source is written to.
       await following(second);
       await writer.stop();
+      second.signal("SIGUSR2");
       await second.exit(0);
       assert.deepEqual(second.phases, ["follow", "compare", "ready", "finish"]);
       const repairs = [first, second].flatMap((one) => one.of("warning")).filter(({ reason }) =>
@@ -85,7 +83,7 @@ for (
 
 Deno.test(
   "migrate: renewed TTLs survive a lag, and a changed target is repaired",
-  needs("redis8"),
+  needs("redis8", "redis"),
   async () => {
     await using test = await setUp("redis8");
     const { source, target, migrate } = test;
@@ -145,9 +143,13 @@ Deno.test(
       "SET b 1",
     ]);
     await first.reach("ready", 3);
-    await source.all(["SELECT 1", "FLUSHDB", "SET c 1"]);
+    await source.all(["SELECT 1", "FLUSHDB", "SET c 1", "SELECT 0"]);
+    // It does not finish while the source is written to. The writer is a process, because this one may be busy as the gateway.
+    const args = ["-p", `${test.redis.port}`, "-r", "200", "-i", "0.01", "incr", "late"];
+    const late = new Deno.Command("redis-cli", { args }).output();
+    await waitFor("the writer", async () => await source.one("EXISTS", "late") === "1");
     first.signal("SIGUSR2");
-    await first.exit(0);
+    await Promise.all([late, first.exit(0)]);
     await assertSameData(source, target, true);
   },
 );
