@@ -12,6 +12,8 @@ import { bytesOf, commandsFor, weightOf } from "./value_commands.ts";
 
 const PIPELINE_COMMANDS = 2000;
 const PIPELINE_BYTES = 1024 * 1024;
+/** Counted for each word besides its bytes, since a view takes memory too. */
+const WORD_BYTES = 32;
 /** A key of this size is tracked, because replaying its commands costs less than copying it. */
 const TRACKED_BYTES_MIN = 2048;
 /** How far the target's clock may be ahead. */
@@ -133,7 +135,7 @@ export class KeyWriter {
     this.#db = job.db;
     this.#requests.push(request);
     this.#owners.push(job);
-    this.#bytes += bytesOf(request);
+    this.#bytes += bytesOf(request) + WORD_BYTES * request.length;
   }
 
   /** Sends what has been collected, and reports the outcome of the keys that are complete. */

@@ -19,21 +19,36 @@ export class TransientError extends Error {
 }
 
 const LF = 0x0a;
-const CRLF = utf8("\r\n");
 const LINE_BYTES_MAX = 64 * 1024;
 
+/** The most that the header and the line ends of a word or request take. */
+const FRAME_BYTES = 16;
+
+/** It writes into one array, because an array for each word would take many times the memory. */
 export function encodeRequests(requests: readonly Request[]): Uint8Array {
-  const parts: Uint8Array[] = [];
+  let size = 0;
   for (const request of requests) {
-    let text = `*${request.length}\r\n`;
+    size += FRAME_BYTES * (1 + request.length);
     for (const word of request) {
-      const bytes = typeof word === "object" ? word : utf8(String(word));
-      parts.push(utf8(`${text}$${bytes.length}\r\n`), bytes);
-      text = "\r\n";
+      size += typeof word === "object" ? word.length : 3 * String(word).length;
     }
-    parts.push(CRLF);
   }
-  return concatBytes(parts);
+  const bytes = new Uint8Array(size);
+  let at = 0;
+  const ascii = (text: string): void => {
+    for (let i = 0; i < text.length; i++) bytes[at++] = text.charCodeAt(i);
+  };
+  for (const request of requests) {
+    ascii(`*${request.length}\r\n`);
+    for (const word of request) {
+      const own = typeof word === "object" ? word : utf8(String(word));
+      ascii(`$${own.length}\r\n`);
+      bytes.set(own, at);
+      at += own.length;
+      ascii("\r\n");
+    }
+  }
+  return bytes.subarray(0, at);
 }
 
 /** The text of a string reply, or of an error. */
@@ -130,7 +145,7 @@ export class RespReader {
       number,
       (bytes) => number > bulkMax ? spool?.append(bytes) : pieces.push(bytes),
     );
-    await this.copy(CRLF.length, () => {});
+    await this.copy(2, () => {});
     return number > bulkMax ? spool : concatBytes(pieces);
   }
 }
