@@ -11,7 +11,7 @@ import {
   VALKEY_VERSION_MIN,
   type ValuePart,
 } from "../../../src/redis/evaluator/dump/value_parts.ts";
-import { WRITE_BYTES_MAX } from "../../../src/schema/messages/write_size.ts";
+import { REDIS_VALUE_BYTES_MAX } from "../../../src/schema/messages/write_size.ts";
 import type { ByteFile } from "./spool.ts";
 
 /** The last part of a value that cannot be moved. */
@@ -31,6 +31,8 @@ export interface KeyValue {
   readonly parts: Iterable<Part>;
 }
 
+/** A packed node is a little larger than its one large element. */
+const STRING_BYTES_MAX = REDIS_VALUE_BYTES_MAX + 4096;
 const WINDOW_BYTES = 256 * 1024;
 const HEADER_BYTES = 9;
 const CHECKSUM_BYTES = 8;
@@ -92,11 +94,11 @@ class FileReader extends DumpReader {
   }
 
   protected override plain(length: number): Uint8Array {
-    return length > WRITE_BYTES_MAX ? this.#skipString(length, length) : this.bytes(length);
+    return length > STRING_BYTES_MAX ? this.#skipString(length, length) : this.bytes(length);
   }
 
   protected override compressed(packed: number, length: number): Uint8Array {
-    if (Math.max(packed, length) > WRITE_BYTES_MAX) return this.#skipString(packed, length);
+    if (Math.max(packed, length) > STRING_BYTES_MAX) return this.#skipString(packed, length);
     return expandLzf(this.bytes(packed), length) ?? this.fail();
   }
 

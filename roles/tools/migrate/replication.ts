@@ -16,6 +16,7 @@ export interface Position {
 /** A command with its name. `null` stands for an argument that is too long to be held in memory. */
 export type StreamCommand = readonly (Uint8Array | null)[];
 
+/** The key of a command with a longer argument is copied with DUMP instead. */
 const ARGUMENT_BYTES_MAX = 1024 * 1024;
 const ACK_MS = 1000;
 /** The resolution of the lag. */

@@ -161,6 +161,8 @@ Deno.test(
     await using test = await setUp("redis8", ["--databases", "100"]);
     const { redis, source, target, migrate } = test;
     await fill(source, 1000, true);
+    const long = "x".repeat(2_000_000);
+    await source.all([["SET", "long", long, "EX", 9000], ["RPUSH", "long list", "a", long, "b"]]);
     await source.all([
       ...["VADD vectors VALUES 2 1 2 e", "ARSET array 0 a 1 2.5", "SETRANGE huge 70000000 x"],
       ...["SELECT 99", "SET far 1", "SELECT 0", "SAVE"],
