@@ -65,7 +65,7 @@ export function rpcName(code: number): string {
 
 /** The codes from 101 to 119 are reserved for data operations that write, including the steps of transactions. */
 const WRITE_OPERATIONS: ReadonlySet<string> = new Set(
-  Array.from({ length: 19 }, (_, i) => rpcName(101 + i)),
+  [...Array.from({ length: 19 }, (_, i) => 101 + i), 139].map((code) => rpcName(code)),
 );
 
 /** Whether the data operation of this name counts as a write. */
