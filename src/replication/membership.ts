@@ -11,7 +11,7 @@ import { answerCheck } from "./group_check.ts";
 import { suspend } from "./group_lease.ts";
 import { condemn, failQueue, followCommit } from "./execution.ts";
 import type { ReplicaEvent } from "./io.ts";
-import { becomePrimary, prepareBarrier } from "./primary.ts";
+import { becomePrimary, prepareBarrier, receiverFailed } from "./primary.ts";
 import { askToRejoin } from "./rejoin.ts";
 import { head, isFollower, note, type ReplicaState, send } from "./state.ts";
 import { learnCount, onSplitProposal } from "./split.ts";
@@ -199,6 +199,9 @@ export function onProposal(
       return continueHandOver(s);
     case "DOWNGRADE_TO_INACTIVE":
     case "REMOVE":
+      if (s.status === "primary" && s.learners.has(node)) {
+        return receiverFailed(s, s.learners.get(node)!, "dismissed by the meta server");
+      }
       if (s.status !== "primary" || !(self || s.primary!.secondaries.has(node))) return;
       if (self && config.secondaries.length > 0) return giveWay(s);
       return reconfigure(s, change, node, withoutMember(config, node));

@@ -8,7 +8,7 @@ import { membersOf } from "../../src/meta/state/config_change.ts";
 import { NODE_DEFAULTS } from "../../src/replication/node/node_io.ts";
 import { Probe } from "../../src/schema/messages/health_rpc.ts";
 import { ConfigProposal } from "../../src/schema/messages/meta_rpc.ts";
-import { Prepare } from "../../src/schema/messages/replica_rpc.ts";
+import { LearnReply, Prepare } from "../../src/schema/messages/replica_rpc.ts";
 import type { Env } from "./env.ts";
 import type { HistoryEntry } from "./history.ts";
 import type { Machine } from "./machine.ts";
@@ -67,14 +67,19 @@ function cuts(pairs: readonly (readonly [string, string])[]): Condition {
   };
 }
 
-/** Prepares, probes and proposals never reach the victim, but heartbeat responses do. */
+/** Prepares, learned mutations, probes and proposals never reach the victim, but heartbeat responses do. */
 const largePacketsDropped: Condition = ({ network, metas }) => {
   const ends = [1, 2, 3, 4, 5, 6, 7].map((i) => network.detain(`r${i}:1`, VICTIM, Prepare));
+  const setQuotas = (count: number | undefined) => {
+    for (let i = 2; i <= 7; i++) network.setQuota(`r${i}:1`, VICTIM, LearnReply, count);
+  };
+  setQuotas(0);
   network.lineMs = (_from, to, { rpc }) => to === VICTIM && rpc === Probe ? Infinity : 0;
   ends.push(network.detain(metas[0]!, VICTIM, ConfigProposal));
   return () => {
     network.lineMs = () => 0;
     for (const end of ends) end();
+    setQuotas(undefined);
   };
 };
 

@@ -170,6 +170,7 @@ export function curePartition(
   if (head !== undefined && !PASSES_ON.has(head.change) && shouldHandOver(context, partition)) {
     reign.cluster.setActions(table, partition, []);
   }
+  dismissExcludedLearners(s, reign, context, table, partition);
   if (continueActions(s, reign, context, table, partition)) return;
   const cure = chooseCure(context, table, partition);
   if (cure.kind !== "healthy") partition.wholeSince = NOT_WHOLE;
@@ -199,6 +200,30 @@ export function curePartition(
     }
     case "removePrimary":
       return;
+  }
+}
+
+/**
+ * Writes wait for a learner that has nearly caught up, so a primary must forget one on an excluded server. Meta does not know
+ * for certain who is learning, so for a while after an exclusion it tells every primary that may have such a learner.
+ */
+function dismissExcludedLearners(
+  s: MetaState,
+  reign: Reign,
+  context: CureContext,
+  table: TableState,
+  partition: PartitionState,
+): void {
+  const { config, dropped, actions: [head] } = partition;
+  for (const [node, { since }] of reign.exclusions.handOvers) {
+    if (config.primary === NO_NODE || isMember(config, node)) continue;
+    const isRecent = s.now.mono - since < s.settings.proposalGiveUpMs;
+    const isDismissed = head?.node === node
+      ? !isPossible(context, table, partition, head)
+      : isRecent && dropped.some((one) => one.node === node);
+    if (!isDismissed) continue;
+    const change = "DOWNGRADE_TO_INACTIVE";
+    sendProposal(s, reign, table, config, { change, node, target: config.primary });
   }
 }
 

@@ -152,7 +152,7 @@ function storeDegraded(s: MetaState, reign: Reign, node: NodeId | undefined): vo
     Object.assign(record, { cause, evidence, relapses, healthySince: Infinity });
     note(s, "nodeExcluded", { node, cause, evidence, relapses });
     const { primaries } = reign.cluster.held(node);
-    reign.exclusions.handOvers.set(node, { primaries, fencedUntil: -Infinity });
+    reign.exclusions.handOvers.set(node, { since: s.now.mono, primaries, fencedUntil: -Infinity });
     reign.nextCureAt = s.now.mono;
   });
 }
@@ -179,7 +179,8 @@ function watchHandOvers(s: MetaState, reign: Reign): void {
   const without = effectiveLevel(s.level, aliveCount - 1, knownCount, s.settings.alivePercentMin);
   for (const node of reign.degraded.nodes.union(reign.excluded.nodes)) {
     const { primaries } = cluster.held(node);
-    const watch = handOvers.get(node) ?? { primaries: Infinity, fencedUntil: -Infinity };
+    const watch = handOvers.get(node) ??
+      { since: now, primaries: Infinity, fencedUntil: -Infinity };
     const hasProgressed = primaries < watch.primaries;
     watch.primaries = primaries;
     handOvers.set(node, watch);

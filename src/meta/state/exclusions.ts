@@ -19,6 +19,8 @@ export interface ExclusionRecord {
 
 /** An excluded server that should hand over its primaries. */
 export interface HandOverWatch {
+  /** When this leader began to move work away from it. */
+  readonly since: number;
   /** Its number of primaries in the last round. */
   primaries: number;
   /** Its heartbeats are refused until then, so that its lease expires. */

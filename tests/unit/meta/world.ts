@@ -416,6 +416,9 @@ export class World {
     const isAdd = message.change === "ADD_SECONDARY" || message.change === "ADD_SECONDARY_FOR_LB";
     if (isAdd && (!learner.up || !learner.obeys)) return;
     const isMember = message.config.secondaries.includes(message.node);
+    const { primary } = message.config;
+    // Only a learner would be forgotten, which changes no configuration.
+    if (message.change === "DOWNGRADE_TO_INACTIVE" && !isMember && message.node !== primary) return;
     const change = isAdd
       ? "UPGRADE_TO_SECONDARY"
       : message.change === "ASSIGN_PRIMARY" && isMember

@@ -243,6 +243,23 @@ Deno.test("an unreachable server that does not hand over its primaries loses its
   assert.deepEqual([alive, replicas, w.count("nodeFenced")], [true, 0, 1]);
 });
 
+Deno.test("primaries are told to forget a learner on an excluded server, but not forever", () => {
+  const w = new Cluster(3);
+  const config = w.configs.find(({ primary }) => primary === "n2:1");
+  w.node("n1:1").obeys = false;
+  w.ok("updateConfig", w.request(config, "DOWNGRADE_TO_INACTIVE", "n1:1", "n2:1"));
+  const last = () =>
+    w.proposals.findLast(({ message }) => message.config.partition === config.partition);
+  assert.equal(last().message.change, "ADD_SECONDARY");
+  w.own["n1:1"] = { syncMs: 400 };
+  w.run(25_000);
+  const dismissal = last();
+  const { to, message: { change, node } } = dismissal;
+  assert.deepEqual([to, change, node], ["n2:1", "DOWNGRADE_TO_INACTIVE", "n1:1"]);
+  w.run(10_000);
+  assert.equal(last(), dismissal);
+});
+
 Deno.test("exclusions survive a change of the meta leader", () => {
   const w = new Cluster(5);
   w.own["n1:1"] = { syncMs: 400 };
