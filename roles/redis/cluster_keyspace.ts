@@ -23,26 +23,19 @@ import { versionFrom } from "../../src/client/redis/structures.ts";
 import "../../src/client/redis/modules.ts";
 import type { RouteMap } from "../../src/client/routes/route_map.ts";
 import { partitionIndexOf } from "../../src/schema/key_format.ts";
-import { slotRanges, SLOTS } from "../../src/schema/key_slots.ts";
+import { Version } from "../../src/schema/cluster_version.ts";
+import { partitionOfSlot, slotOf, slotRanges, SLOTS } from "../../src/schema/key_slots.ts";
 import { TRANSACTION_KEYS_MAX } from "../../src/schema/messages/transaction_records.ts";
 import { EPOCH_2016_SECONDS } from "../../src/schema/value_format.ts";
-import { type CommandCall, Refusal, WRONG_TYPE } from "../../src/redis/evaluator/command.ts";
+import { type CommandCall, Refusal } from "../../src/redis/evaluator/command.ts";
 import { COMMANDS, keysNamedBy } from "../../src/redis/evaluator/command_table.ts";
 import { isEventRow } from "../../src/redis/evaluator/events/event_format.ts";
-import {
-  decodeHead,
-  encodeHead,
-  hasExpired,
-  hashKeyFor,
-  keyFrom,
-} from "../../src/redis/evaluator/heads.ts";
+import { encodeHead, hashKeyFor, keyFrom } from "../../src/redis/evaluator/heads.ts";
 import type { KeyTransfer } from "../../src/redis/evaluator/keys.ts";
-import { array, bytes, NIL, OK, refusal, type Reply } from "../../src/redis/evaluator/reply.ts";
+import { OK, type Reply } from "../../src/redis/evaluator/reply.ts";
 import { BEHIND_MEMBERS, slotHeads } from "./slot_keys.ts";
 import { TableNotifications } from "./table_notifications.ts";
 
-/** First byte of values that say more of themselves. */
-const HEAD_MARK = 0xff;
 /** Keys read from a server at a time: more than a client asks for wait here for its next SCAN. */
 const PAGE = 1000;
 /** How long they wait since they were read, ms, as rights may be taken away (docs/SECURITY.md); and their bytes at most. */
@@ -67,14 +60,6 @@ export interface OwnShard {
   leads(partition: PartitionId): boolean;
   /** How many others have every write to a partition that it answers for; `undefined`: it does not. */
   copies(partition: PartitionId): number | undefined;
-  /** What is stored as the head of a key, `null` = nothing; `undefined`: ask as usual. */
-  get(partition: PartitionId, hashKey: Uint8Array): Uint8Array | null | undefined;
-  /** Replies to commands on keys that live together, if they only read; `undefined`: ask as usual. */
-  run(
-    partition: PartitionId,
-    hashKey: Uint8Array,
-    calls: readonly CommandCall[],
-  ): readonly Reply[] | undefined;
 }
 
 /** Keys that were read and not given yet. */
@@ -95,20 +80,6 @@ function aheadOf({ partition, after }: ScanPlace, withType: boolean): string {
   return `${partition} ${withType} ${toHex(after!)}`;
 }
 
-/** Whether all commands are GET or MGET of this one key, so that its head row is all they need. */
-function areRowReads(key: Uint8Array, calls: readonly CommandCall[]): boolean {
-  for (const { name, args } of calls) {
-    if ((name !== "get" && name !== "mget") || args.length !== 1) return false;
-    if (args[0] !== key && !equalBytes(args[0]!, key)) return false;
-  }
-  return true;
-}
-
-/** Whether a command replaces one key with a value that is stored unchanged. */
-function isRowWrite(call: CommandCall): boolean {
-  return isPlainSet(call) && call.args.length === 2 && call.args[1]![0] !== HEAD_MARK;
-}
-
 /** Whether a command stores strings without options. */
 function isPlainSet({ name, args }: CommandCall): boolean {
   return name === "mset" ? args.length % 2 === 0 : name === "set" && args.length === 2;
@@ -119,18 +90,10 @@ function partitionOf({ tableId, partitionCount }: RouteMap, hashKey: Uint8Array)
   return partitionId(tableId, partitionIndexOf(hashKey, EMPTY, partitionCount));
 }
 
-/**
- * The reply of GET or MGET for a head row. The server has checked the row's expiry, which is in whole seconds.
- *
- * @param readAt Unix ms before the row was read. By a later time the key may have been renewed.
- */
-function rowReply({ name }: CommandCall, stored: Uint8Array | undefined, readAt: number): Reply {
-  const head = stored && decodeHead(stored, 0);
-  if (typeof head === "string") return refusal(`ERR the value cannot be read: ${head}`);
-  const isLive = head !== undefined && !hasExpired(head, readAt);
-  const reply = isLive && head.type === "string" ? bytes(head.value) : NIL;
-  if (name === "mget") return array([reply]);
-  return isLive && head.type !== "string" ? refusal(WRONG_TYPE) : reply;
+/** Whether the same keys share a partition under both routes, and the servers accept the same requests. */
+function isSameLayout(a: RouteMap, b: RouteMap): boolean {
+  return a.partitionCount === b.partitionCount && a.isSlotted === b.isSlotted &&
+    a.tableId === b.tableId && a.clusterVersion === b.clusterVersion;
 }
 
 /** See the file comment. */
@@ -141,6 +104,9 @@ export class ClusterKeyspace implements Keyspace, Slots {
   protected known: RouteMap | undefined;
   protected readonly rows: Table;
   #end = "";
+  #parts: Parts | undefined;
+  /** What they were made from. */
+  #partsRoutes: RouteMap | undefined;
   readonly #cluster: Cluster;
   readonly #shard: OwnShard | undefined;
   /** By {@link aheadOf}. */
@@ -176,17 +142,32 @@ export class ClusterKeyspace implements Keyspace, Slots {
     return this;
   }
 
-  async parts(): Promise<Parts> {
-    const routes = await this.routes();
-    return {
-      of: (key) => partitionOf(routes, hashKeyFor(key, routes.isSlotted)),
-      run: async (call) => {
-        // The user may have lost his rights meanwhile.
-        await this.routes();
-        const hashKey = hashKeyFor(call.args[0]!, routes.isSlotted);
-        const reply = await this.rows.structurePart(hashKey, call, routes);
-        this.#wrote(partitionOf(routes, hashKey));
-        return reply;
+  parts(): Parts | Promise<Parts> {
+    const routes = this.routes();
+    return "then" in routes
+      ? routes.then((loaded) => this.#partsOf(loaded))
+      : this.#partsOf(routes);
+  }
+
+  #partsOf(routes: RouteMap): Parts {
+    if (this.#parts !== undefined && isSameLayout(this.#partsRoutes!, routes)) return this.#parts;
+    const { isSlotted, partitionCount, tableId } = routes;
+    const indexOf = (key: Uint8Array): number =>
+      isSlotted
+        ? partitionOfSlot(slotOf(key), partitionCount)
+        : partitionIndexOf(hashKeyFor(key), EMPTY, partitionCount);
+    this.#partsRoutes = routes;
+    return this.#parts = {
+      takesPipelines: (routes.clusterVersion ?? Version.UNKNOWN) >= Version.PIPELINES,
+      of: indexOf,
+      isOutdated: () => !isSameLayout(routes, this.rows.routes ?? this.known!),
+      run: (calls, isPipeline) => {
+        const hashKeys = calls.map(({ key }) => hashKeyFor(key, isSlotted));
+        const replies = this.rows.structurePart(hashKeys, calls, partitionCount, isPipeline);
+        if (this.#shard === undefined) return replies;
+        return replies.then((
+          all,
+        ) => (this.#wrote(partitionId(tableId, indexOf(calls[0]!.key))), all));
       },
     };
   }
@@ -291,43 +272,16 @@ export class ClusterKeyspace implements Keyspace, Slots {
     return await this.rows.transferStructure(other.rows, transfer);
   }
 
-  tryLocal(key: Uint8Array, calls: readonly CommandCall[]): readonly Reply[] | undefined {
-    const { routes } = this.rows;
-    const shard = this.#shard;
-    if (shard === undefined || routes === undefined || this.#refusal !== "") return undefined;
-    this.known = routes;
-    const hashKey = hashKeyFor(key, routes.isSlotted);
-    const partition = partitionOf(routes, hashKey);
-    if (calls.length > 1 || !areRowReads(key, calls)) return shard.run(partition, hashKey, calls);
-    const readAt = this.rows.now();
-    const stored = shard.get(partition, hashKey);
-    return stored === undefined ? undefined : [rowReply(calls[0]!, stored ?? undefined, readAt)];
-  }
-
-  /** A plain string is one row, so GET and SET are sent as row operations, which the client library batches. */
-  #run(
+  async #run(
     routes: RouteMap,
     key: Uint8Array,
     calls: readonly CommandCall[],
     watched: readonly WatchedKey[],
   ): Promise<readonly Reply[] | undefined> {
-    const isPlain = watched.length === 0;
-    const isPut = isPlain && calls.length === 1 && isRowWrite(calls[0]!);
-    const local = isPlain && !isPut ? this.tryLocal(key, calls) : undefined;
-    if (local !== undefined) return Promise.resolve(local);
     const hashKey = hashKeyFor(key, routes.isSlotted);
-    if (isPlain && areRowReads(key, calls)) {
-      const readAt = this.rows.now();
-      return this.rows.get(hashKey, "")
-        .then((stored) => calls.map((call) => rowReply(call, stored, readAt)));
-    }
-    const wrote = <T>(result: T): T => {
-      this.#wrote(partitionOf(routes, hashKey));
-      return result;
-    };
-    return isPut
-      ? this.rows.set(hashKey, "", calls[0]!.args[1]!).then(() => wrote([OK]))
-      : this.rows.structure(hashKey, calls, watched, undefined, true).then(wrote);
+    const replies = await this.rows.structure(hashKey, calls, watched, undefined, true);
+    this.#wrote(partitionOf(routes, hashKey));
+    return replies;
   }
 
   /** A write was answered. */

@@ -38,6 +38,12 @@ function unitsOf(bytes: number): number {
 /** A tag carries the units of a write, for its answer decides whether they count. */
 const UNIT_BITS = 10;
 const UNIT_MASK = (1 << UNIT_BITS) - 1;
+/** Above its 32 bits, a tag has the number of further operations in the request. */
+const TAG_END = 2 ** 32;
+
+function operationsOf(tag: number): number {
+  return 1 + Math.floor(tag / TAG_END);
+}
 
 /** Names of the data operations by slot, "" where there is none. */
 export const OPERATIONS: readonly string[] = Array.from({ length: SLOTS }, (_, slot) => {
@@ -185,12 +191,14 @@ export class RequestMetrics implements CallObserver {
     const index = this.#operationOf(rpc, place);
     const data = this.#kinds[index]!.data!;
     data.requestBytes.value += bytes;
-    place.counts.requests[slot]!++;
+    const operations = Math.max(1, rpc.operations?.(request) ?? 1);
+    place.counts.requests[slot]! += operations;
     const watch = this.watch;
     if (watch !== undefined && !watch.isIdle) watch.see(partition, rpc, request, data.isWrite);
-    if (!data.isWrite) return index << UNIT_BITS;
+    const tag = (operations - 1) * TAG_END + (index << UNIT_BITS);
+    if (!data.isWrite) return tag;
     place.counts.writeBytes += bytes;
-    return (index << UNIT_BITS) | Math.min(UNIT_MASK, unitsOf(bytes));
+    return tag + Math.min(UNIT_MASK, unitsOf(bytes));
   }
 
   answered(tag: number, error: number, bytes: number): void {
@@ -204,7 +212,7 @@ export class RequestMetrics implements CallObserver {
     data.responseBytes.value += bytes;
     const { units, counts } = data;
     if (units === undefined) return;
-    const amount = data.isWrite ? tag & UNIT_MASK : unitsOf(bytes);
+    const amount = Math.max(operationsOf(tag), data.isWrite ? tag & UNIT_MASK : unitsOf(bytes));
     units.value += amount;
     if (data.isWrite) {
       counts.writeUnits += amount;
@@ -215,7 +223,7 @@ export class RequestMetrics implements CallObserver {
   }
 
   took(tag: number, ms: number): void {
-    this.#kinds[tag >>> UNIT_BITS]!.seconds.record(ms / 1000);
+    this.#kinds[tag >>> UNIT_BITS]!.seconds.record(ms / 1000, operationsOf(tag));
   }
 
   refused(rpcCode: number, error: number): void {

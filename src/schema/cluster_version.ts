@@ -12,6 +12,8 @@ export const Version = {
   LARGE_WRITES: 2,
   /** Group leases, by which a partition serves while no meta server leads. */
   GROUP_LEASES: 2,
+  /** Pipelines of Redis commands, which a server may execute in part. */
+  PIPELINES: 2,
 } as const;
 
 /** The version of this build. */

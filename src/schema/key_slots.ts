@@ -15,12 +15,15 @@ const TABLE = Uint16Array.from({ length: 256 }, (_, byte) => {
 
 /** The slot of a key. */
 export function slotOf(key: Uint8Array): number {
-  let [from, to] = [0, key.length];
-  const open = key.indexOf(OPEN);
-  if (open >= 0) {
-    const close = key.indexOf(CLOSE, open + 1);
-    if (close > open + 1) [from, to] = [open + 1, close];
-  }
+  // For keys of ordinary length a loop is faster than the call of indexOf().
+  const { length } = key;
+  let open = 0;
+  while (open < length && key[open] !== OPEN) open++;
+  let close = open + 1;
+  while (close < length && key[close] !== CLOSE) close++;
+  const hasTag = close < length && close > open + 1;
+  const from = hasTag ? open + 1 : 0;
+  const to = hasTag ? close : length;
   let crc = 0;
   for (let i = from; i < to; i++) crc = (crc << 8 ^ TABLE[(crc >> 8 ^ key[i]!) & 0xff]!) & 0xffff;
   return crc % SLOTS;

@@ -17,7 +17,7 @@ import {
 import * as fingerprints from "./fingerprint.ts";
 import { commandsFreeSpace } from "./frees_space.ts";
 import type { Locks } from "./locks.ts";
-import { evaluateStructure } from "./structure_write.ts";
+import { evaluateStructure, isBlindWrite } from "./structure_write.ts";
 import { hashKeysOf, precheckStep, takeStep } from "./transaction_steps.ts";
 import type { WriteContext } from "./write_context.ts";
 import type { OpOf, TransactionStep, WriteOp } from "./write_op.ts";
@@ -129,8 +129,9 @@ const OPS: { readonly [Kind in WriteOp["kind"]]: OpSpec<OpOf<Kind>> } = {
   structure: {
     keys: allKeys,
     // A lock on a watched key may hold a committed change that its version does not show yet.
-    isBlocked: (op, locks) => onKeys(op, locks) || anyLocked(keysOf(op.watched), locks),
-    reads: allKeys,
+    isBlocked: (op, locks) =>
+      op.pipelined === undefined && (onKeys(op, locks) || anyLocked(keysOf(op.watched), locks)),
+    reads: (op, readsOld) => readsOld || !isBlindWrite(op) ? op.keys : NO_KEYS,
     creates: none,
     isUserWrite: always,
     freesSpace: commandsFreeSpace,

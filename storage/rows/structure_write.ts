@@ -43,7 +43,13 @@ export function evaluateStructure(op: StructureOp, context: WriteContext): Trans
     return { error: Err.OK, result: encodeReply(NIL_ARRAY) };
   }
   try {
-    const replies = scene.run(commands, op.evaluate);
+    const replies = op.pipelined === undefined
+      ? scene.run(commands, op.evaluate)
+      : scene.runPipeline(
+        commands,
+        Math.min(op.pipelined, unlockedCommands(op, isLocked)),
+        op.evaluate,
+      );
     if (replies === undefined) throw new RowsMissing();
     if (
       !state.locks.isIdle && (hasReadLocked || ops.slice(first).some(({ key }) => isLocked(key)))
@@ -52,7 +58,7 @@ export function evaluateStructure(op: StructureOp, context: WriteContext): Trans
     }
     return {
       error: Err.OK,
-      ...encodeAnswers(replies),
+      ...encodeAnswers(replies, op.pipelined !== undefined),
       bytes: scene.changedBytes,
       isLong: scene.isLong,
     };
@@ -60,6 +66,23 @@ export function evaluateStructure(op: StructureOp, context: WriteContext): Trans
     if (!(error instanceof TooMuchWork)) throw error;
     return { error: Err.INVALID_DATA, result: undefined, isLong: true };
   }
+}
+
+/** Whether the commands only replace strings, so that no row has to be loaded for them. */
+export function isBlindWrite({ commands, watched }: StructureOp): boolean {
+  return watched.length === 0 &&
+    commands.every(({ name, args }) => name === "mset" || (name === "set" && args.length === 2));
+}
+
+/** How many commands of a pipeline precede the first one that may have a locked key. */
+function unlockedCommands(
+  { keys, commands }: StructureOp,
+  isLocked: (key: Uint8Array) => boolean,
+): number {
+  const first = keys.findIndex(isLocked);
+  if (first < 0) return commands.length;
+  // The keys after the first of each command may belong to any of them.
+  return keys.slice(commands.length).some(isLocked) ? 0 : first;
 }
 
 /** The rows of the engine, of the mutations in flight, and of the mutation that is being built. */

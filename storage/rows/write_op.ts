@@ -54,6 +54,8 @@ export interface StructureOp {
   readonly draw: { seed?: string };
   /** The client sends what scripts publish. */
   readonly mayPublish: boolean;
+  /** Set for a pipeline: how many of its commands may be executed. It stops at a locked key instead of waiting. */
+  readonly pipelined?: number | undefined;
 }
 
 export type WriteOp =

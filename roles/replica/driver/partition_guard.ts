@@ -201,23 +201,24 @@ export class PartitionGuard {
     return deny.mode;
   }
 
-  /** Whether reads of the newest rows are counted, and may have to wait. */
-  get limitsReads(): boolean {
-    return this.#envs.reads !== undefined || this.readBytes.enabled;
+  /** How many commands of a pipeline may be executed without exceeding the rate limit; at least one, which may be refused. */
+  allowance(what: "read" | "write", commands: number, nowMs: number): number {
+    const remaining = (what === "read" ? this.#reads : this.#writes).remaining(nowMs);
+    return Math.min(commands, Math.max(1, remaining));
   }
 
   /** What becomes of one more read; `undefined` = it goes on. @param nowMs Monotonic ms. */
-  admitRead(stale: boolean, nowMs: number): Verdict | undefined {
+  admitRead(stale: boolean, nowMs: number, operations = 1): Verdict | undefined {
     if (!this.readBytes.hasTokens(nowMs)) return NO_TOKENS;
-    return (stale ? this.#staleReads : this.#reads).admit(1, nowMs);
+    return (stale ? this.#staleReads : this.#reads).admit(operations, nowMs);
   }
 
   /** What becomes of one more write; `undefined` = it goes on. First by number, then by size. */
-  admitWrite(bytes: number, nowMs: number): Verdict | undefined {
-    const byCount = this.#writes.admit(1, nowMs);
+  admitWrite(bytes: number, nowMs: number, operations = 1): Verdict | undefined {
+    const byCount = this.#writes.admit(operations, nowMs);
     if (byCount !== undefined) return byCount;
     const bySize = this.#writeBytes.admit(bytes, nowMs);
-    if (bySize?.kind === "reject") this.#writes.giveBack(1);
+    if (bySize?.kind === "reject") this.#writes.giveBack(operations);
     return bySize;
   }
 

@@ -47,6 +47,11 @@ export class RateThrottle {
     return used > this.#delay ? { kind: "delay", ms: limit.delay!.ms } : undefined;
   }
 
+  /** How many more units this second can take before requests are refused. */
+  remaining(nowMs: number): number {
+    return this.#reject - (Math.floor(nowMs / 1000) === this.#second ? this.#used : 0);
+  }
+
   /** Takes a request back that another limit refused. */
   giveBack(units: number): void {
     this.#used = Math.max(0, this.#used - units);

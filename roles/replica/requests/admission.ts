@@ -15,10 +15,9 @@ import { withReply } from "../../../src/rpc/with_reply.ts";
 import type { Logger } from "../../../src/observe/logger.ts";
 import { specOf } from "../../../storage/rows/ops.ts";
 import type { WriteOp } from "../../../storage/rows/write_op.ts";
-import type { Principal } from "../../../src/schema/access.ts";
 import { copyText } from "../../../src/schema/dup_records.ts";
 import { decodeKey, slotOfHashKey } from "../../../src/schema/key_format.ts";
-import type { LeaseGate, LeaseHolder } from "../link/control_link.ts";
+import type { LeaseGate } from "../link/control_link.ts";
 import { DelayLine } from "./delay_line.ts";
 import { LoadShedder, type Reason, SHED_DETAILS } from "./load_shedder.ts";
 import { LockWaits } from "./lock_waits.ts";
@@ -43,11 +42,6 @@ export interface Readable {
   readonly skipped: SkippedRows[];
 }
 
-/** Who answers linearizable gets of a partition. */
-export type Served = Pick<Readable, "engine" | "guard"> & {
-  readonly driver: Pick<ReplicaDriver, "hidesRow"> & { readonly core: LeaseHolder };
-};
-
 /** What every read says first. */
 export interface ReadHead {
   readonly partition: number;
@@ -55,6 +49,8 @@ export interface ReadHead {
   readonly stale?: boolean;
   /** How old a stale answer may be, ms; 0 = any age. */
   readonly stalenessMaxMs?: number;
+  /** Set for a pipeline: how many of its commands may be executed. It stops at a locked key instead of waiting. */
+  readonly pipelined?: number | undefined;
 }
 
 /** What admission has to know of a kind of read. */
@@ -214,7 +210,7 @@ export class Admission {
     const { call } = pending;
     const driver = this.find(head.partition, call, rpc.rights);
     if (driver === undefined) return undefined;
-    if (this.shedsRead(call, now)) return undefined;
+    if (shed(call, this.#shedder.read(call.deadline, now.mono))) return undefined;
     if (followsKey === true) this.#shortAt = now.mono;
     const { engine, guard, scans, skipped } = driver;
     const denied = guard.denies("read");
@@ -233,11 +229,12 @@ export class Admission {
       if (heir === undefined) return void call.fail(Err.PARENT_PARTITION_MISUSED);
       return this.#admitRead({ ...head, partition: heir }, { rpc, owns }, pending, now);
     }
-    const mayWait = head.stale === false && driver.mayHideRows(now.wall);
+    const mayWait = head.stale === false && head.pipelined === undefined &&
+      driver.mayHideRows(now.wall);
     if (mayWait && this.#lockWaits.holdsRead(driver, head, pending, now)) return undefined;
     if (!pending.isCharged) {
       pending.isCharged = true;
-      const verdict = guard.admitRead(head.stale ?? false, now.mono);
+      const verdict = guard.admitRead(head.stale ?? false, now.mono, head.pipelined);
       if (verdict !== undefined) {
         this.#host.throttled?.("read", verdict.kind);
         this.#hold(verdict, call, now, head.partition, pending.retry);
@@ -245,11 +242,6 @@ export class Admission {
       }
     }
     return { engine, guard, scans, skipped };
-  }
-
-  /** Whether a read was refused because its deadline has passed or there is no memory for its response. */
-  shedsRead(call: IncomingCall<never>, now: Now): boolean {
-    return shed(call, this.#shedder.read(call.deadline, now.mono));
   }
 
   /** Whether a range read was refused because those ahead of it have waited for `delayMs`. */
@@ -276,44 +268,6 @@ export class Admission {
       shedder.write(tableOf(partition), bytes, { ownMs, sharedMs }, deadline, now);
     request.times = { queuedAt: now, startBy: shedder.startBy(deadline, now), deadline };
     return shed(call, reason);
-  }
-
-  /**
-   * The replica that may answer a linearizable get of a key now. `undefined`: whatever the reason is, {@link read} finds
-   * the words for it.
-   */
-  serving(
-    partition: PartitionId,
-    key: Uint8Array,
-    who: Principal | undefined,
-    rights: number,
-    now: Now,
-  ): Served | undefined {
-    const served = this.leading(partition, who, rights);
-    return served !== undefined && this.mayGet(served, key, now) ? served : undefined;
-  }
-
-  /** Whether the replica may answer a linearizable get of this key: to be asked for every one. */
-  mayGet({ guard, driver }: Served, key: Uint8Array, now: Now): boolean {
-    this.#shortAt = now.mono;
-    if (driver.hidesRow(key, now.wall)) return false;
-    // Another thread writes the lease.
-    return guard.ownsKey(key) && this.#host.lease.covers(driver.core, now);
-  }
-
-  /** The replica that answers linearizable gets if {@link mayGet} agrees; the same for as long as nothing else runs. */
-  leading(
-    partition: PartitionId,
-    who: Principal | undefined,
-    rights: number,
-  ): Served | undefined {
-    const driver = this.driverOf(partition);
-    if (driver === undefined) return undefined;
-    const { core, engine, guard } = driver;
-    const isFree = guard.forbids(who, rights) === undefined &&
-      guard.denies("read") === undefined && !guard.limitsReads;
-    if (!isFree || engine === undefined) return undefined;
-    return core.readable ? { engine, guard, driver } : undefined;
   }
 
   /** Secondaries of a partition that is led here. Without the lease another server may lead it, with fewer. */
@@ -402,7 +356,8 @@ export class Admission {
     }
     if (!pending.isCharged) {
       pending.isCharged = true;
-      const verdict = guard.admitWrite(request.bytes, now.mono);
+      const operations = request.op.kind === "structure" ? request.op.pipelined : 1;
+      const verdict = guard.admitWrite(request.bytes, now.mono, operations);
       if (verdict !== undefined) {
         this.#host.throttled?.("write", verdict.kind);
         return this.#hold(verdict, call, now, partition, pending.retry);

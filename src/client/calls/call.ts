@@ -58,6 +58,8 @@ export interface Target {
   readonly pin?: Pin;
   /** Of a later step of an operation that follows a key. @default whatever table has the name */
   readonly within?: SameTable;
+  /** Set if the keys of the operation share a partition only while the table has this many. */
+  readonly partitionCount?: number | undefined;
   /** Of reads: whether any member may answer. */
   readonly head?: StaleHead;
 }

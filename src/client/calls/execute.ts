@@ -303,6 +303,7 @@ export class Executor {
     const { resolver } = call.table;
     const map = mapOf(call)!;
     const { hashKey, sortKey, pin, within = pin } = call.target;
+    const { partitionCount = pin?.partitionCount ?? map.partitionCount } = call.target;
     const isNewer = resolver.version > call.routeVersion;
     call.routeVersion = resolver.version;
     if (map.moves !== call.moves) {
@@ -316,7 +317,7 @@ export class Executor {
     }
     const isElsewhere = within !== undefined &&
       (within.moves !== map.moves || within.tableId !== map.tableId);
-    if (isElsewhere || (pin !== undefined && pin.partitionCount !== map.partitionCount)) {
+    if (isElsewhere || partitionCount !== map.partitionCount) {
       call.detail = "The table was re-created or split meanwhile, or moved to another cluster";
       call.error = call.maybeDone ? Err.OUTCOME_UNKNOWN : Err.PARENT_PARTITION_MISUSED;
       return "finish";

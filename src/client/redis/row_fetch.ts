@@ -125,6 +125,7 @@ function requestFor(batch: readonly RowQuery[], stale: boolean) {
     stale,
     stalenessMaxMs: 0,
     tracksAbsence: batch[0]!.tracksAbsence,
+    isPipeline: false,
     keys: batch.flatMap(({ hashKey, others }) => [
       headKey(hashKey),
       ...others.map((sortKey) => encodeKey(hashKey, sortKey)),

@@ -1,8 +1,6 @@
 // What a table does with data structures: Redis' commands on keys that live together, and waiting for a key. Fronts of
 // Redis' protocol are built on it. docs/internals/redis-format.md.
 
-import { EMPTY } from "../../base/bytes.ts";
-import { partitionIndexOf } from "../../schema/key_format.ts";
 import type { SentTexts } from "../../redis/evaluator/scripts/texts.ts";
 import type { CallSpec, Target } from "../calls/call.ts";
 import * as requests from "../calls/requests.ts";
@@ -67,47 +65,57 @@ export abstract class StructureTable {
     return withRedis((redis) => {
       checkOptions("structure", options, { timeoutMs: true, signal: true });
       const target = requests.groupTarget(hashKey);
-      return this.#structure(redis, target, calls, watched, options, mayPublish);
+      const body = redis.structures.structureBody([target.hashKey], calls, watched, false);
+      return this.#send(redis, target, body, options, mayPublish);
     });
   }
 
   /**
-   * One of Redis' commands on keys that are in one partition, and need not stay together.
+   * Independent commands on keys of one partition, in order. Their scripts may publish.
    *
-   * @param hashKey Of one of them.
-   * @param map What says that they are.
+   * @param hashKeys Of one key of each command.
+   * @param partitionCount With which the keys share a partition.
+   * @param isPipeline The server may execute only the first commands, or none.
+   * @returns The replies of the commands that were executed.
    * @throws {StoreError} PARENT_PARTITION_MISUSED: the table has other partitions now, and nothing was done.
    * @internal
    */
-  async structurePart(
-    hashKey: Uint8Array,
-    call: structures.CommandCall,
-    { moves, tableId, partitionCount }: RouteMap,
-  ): Promise<structures.Reply> {
-    const index = partitionIndexOf(hashKey, EMPTY, partitionCount);
-    const pin = { moves, tableId, partitionCount, index };
-    const target = { ...requests.groupTarget(hashKey), pin };
-    return (await withRedis((redis) => this.#structure(redis, target, [call], [], undefined)))![0]!;
+  structurePart(
+    hashKeys: readonly Uint8Array[],
+    calls: readonly structures.CommandCall[],
+    partitionCount: number,
+    isPipeline: boolean,
+  ): Promise<readonly structures.Reply[]> {
+    return withRedis((redis) => {
+      const { hashKey, sortKey, head } = requests.groupTarget(hashKeys[0]!);
+      // A single command follows its key through a split.
+      const count = calls.length > 1 ? partitionCount : undefined;
+      const body = redis.structures.structureBody(hashKeys, calls, [], isPipeline);
+      const target = { hashKey, sortKey, head, partitionCount: count };
+      return this.#send(redis, target, body, undefined, true) as Promise<structures.Reply[]>;
+    });
   }
 
-  #structure(
+  #send(
     { structures, SentTexts }: RedisSupport,
     target: requests.ReadTarget,
-    calls: readonly structures.CommandCall[],
-    watched: readonly structures.WatchedKey[],
+    { isWrite, isPipeline, keys, commands, watched }: structures.StructureBody,
     options: CallOptions | undefined,
-    mayPublish = false,
+    mayPublish: boolean,
   ): Promise<readonly structures.Reply[] | undefined> {
-    const { isWrite, ...body } = structures.structureBody(target.hashKey, calls, watched);
+    const { length } = commands;
     if (isWrite) {
-      const request = { ...requests.writeHead(), ...body, mayPublish, scripts: [] };
-      const form = (this.#texts ??= new SentTexts()).formOf(calls);
-      return this.write(structures.writeSpec(calls.length, form), request, target, options);
+      const body = { keys, commands, watched, mayPublish, scripts: [], isPipeline };
+      const form = (this.#texts ??= new SentTexts()).formOf(commands);
+      const spec = structures.writeSpec(length, isPipeline, form);
+      return this.write(spec, Object.assign(requests.writeHead(), body), target, options);
     }
-    const { keys, commands } = body;
     return this.read(
-      structures.readSpec(calls.length),
-      (head) => ({ partition: 0, ...head, keys, commands, tracksAbsence: false }),
+      structures.readSpec(length, isPipeline),
+      ({ stale, stalenessMaxMs }) => {
+        const tracksAbsence = false;
+        return { partition: 0, stale, keys, commands, stalenessMaxMs, tracksAbsence, isPipeline };
+      },
       target,
       options,
     );
@@ -129,7 +137,7 @@ export abstract class StructureTable {
       const keys = [structures.headKey(hashKey)];
       return this.read(
         structures.VERSION,
-        (head) => ({ partition: 0, ...head, keys, commands: [], tracksAbsence }),
+        (head) => ({ partition: 0, ...head, keys, commands: [], tracksAbsence, isPipeline: false }),
         requests.groupTarget(hashKey),
         options,
       );

@@ -1,7 +1,7 @@
 // Commands on data structures as requests: which keys they name, whether they change anything, and what their answers are.
 // docs/internals/redis-format.md.
 
-import type { ByteSlab } from "../../base/byte_slab.ts";
+import { ByteSlab } from "../../base/byte_slab.ts";
 import { EMPTY, equalBytes } from "../../base/bytes.ts";
 import { Err, StoreError } from "../../base/errors.ts";
 import { encodeKey, HASH_KEY_BYTES_MAX, slotOfHashKey } from "../../schema/key_format.ts";
@@ -26,24 +26,31 @@ export interface WatchedKey {
 
 type Replies = readonly Reply[] | undefined;
 
-/** @param count Of commands. */
-function repliesOf(encoded: Uint8Array | undefined, count: number): Replies {
+/** Raw keys, which live as long as their request. */
+const slab = new ByteSlab();
+
+/** @param count Of commands. @param isPipeline There may be fewer replies. */
+function repliesOf(encoded: Uint8Array | undefined, count: number, isPipeline = false): Replies {
   // Byte strings of a reply are views, and the frame will be another's.
   const reply = encoded && decodeReply(new Uint8Array(encoded));
   if (reply?.kind === "nilArray") return undefined;
   if (reply?.kind === "error") return Array<Reply>(count).fill(reply);
-  if (reply?.kind === "array" && reply.items.length === count) return reply.items;
+  if (reply?.kind === "array") {
+    const { length } = reply.items;
+    if (length === count || (isPipeline && length < count)) return reply.items;
+  }
   throw new StoreError(Err.INTERNAL, "The replies to commands cannot be decoded");
 }
 
 /** Of so many commands that change something. @param form How their scripts travel */
 export function writeSpec(
   count: number,
+  isPipeline: boolean,
   form: RequestForm | undefined,
 ): CallSpec<RequestOf<typeof Structure>, ResponseOf<typeof Structure>, Replies> {
   return {
     rpc: Structure,
-    result: ({ result }) => repliesOf(result, count),
+    result: ({ result }) => repliesOf(result, count, isPipeline),
     bytes: structureBytes,
     bytesMax: STRUCTURE_BYTES_MAX,
     form,
@@ -53,8 +60,8 @@ export function writeSpec(
 type ReadSpec<T> = CallSpec<RequestOf<typeof StructureRead>, ResponseOf<typeof StructureRead>, T>;
 
 /** Of so many commands that only read. */
-export function readSpec(count: number): ReadSpec<Replies> {
-  return { rpc: StructureRead, result: ({ replies }) => repliesOf(replies, count) };
+export function readSpec(count: number, isPipeline: boolean): ReadSpec<Replies> {
+  return { rpc: StructureRead, result: ({ replies }) => repliesOf(replies, count, isPipeline) };
 }
 
 /** What a key is now, as 8 bytes to compare; `undefined` = there is none. */
@@ -92,13 +99,8 @@ export function versionFrom(seen: Uint8Array | undefined): number {
   return seen === undefined ? 0 : new DataView(seen.buffer, seen.byteOffset).getFloat64(0);
 }
 
-/**
- * The raw key of a head.
- *
- * @param slab Where the bytes come from; absent = a fresh array.
- * @throws {StoreError} If the key is too long
- */
-export function headKey(hashKey: Uint8Array, slab?: ByteSlab): Uint8Array {
+/** The raw key of a head. @throws {StoreError} If the key is too long */
+export function headKey(hashKey: Uint8Array): Uint8Array {
   if (hashKey.length > HASH_KEY_BYTES_MAX) {
     const text = `The key has ${hashKey.length} bytes, at most ${HASH_KEY_BYTES_MAX} are allowed`;
     throw new StoreError(Err.INVALID_DATA, text);
@@ -106,52 +108,51 @@ export function headKey(hashKey: Uint8Array, slab?: ByteSlab): Uint8Array {
   return encodeKey(hashKey, EMPTY, slab);
 }
 
+/** What a request says of some commands. */
+export interface StructureBody {
+  readonly isWrite: boolean;
+  readonly isPipeline: boolean;
+  readonly keys: Uint8Array[];
+  readonly commands: RequestOf<typeof Structure>["commands"];
+  readonly watched: RequestOf<typeof Structure>["watched"];
+}
+
 /**
- * The raw keys of the heads that some commands are about, and whether one of them changes something.
- *
- * @param hashKey Of one of their keys.
- * @param slab Where the keys come from; absent = fresh arrays.
+ * @param hashKeys One for all commands; in a pipeline, one for each.
  * @throws {StoreError} If a key is too long
  */
-export function headsOf(
-  hashKey: Uint8Array,
+export function structureBody(
+  hashKeys: readonly Uint8Array[],
   calls: readonly CommandCall[],
-  slab?: ByteSlab,
-): { readonly keys: Uint8Array[]; readonly isWrite: boolean } {
-  const keys = [headKey(hashKey, slab)];
-  let isWrite = false;
+  watched: readonly WatchedKey[],
+  isPipeline: boolean,
+): StructureBody {
+  const keys = hashKeys.map(headKey);
+  const hasOwnKeys = keys.length === calls.length;
   let isSlotted: boolean | undefined;
-  for (const call of calls) {
-    const command = commandOf(call);
+  const hashKeyOf = (key: Uint8Array) =>
+    hashKeyFor(key, isSlotted ??= slotOfHashKey(hashKeys[0]!) !== undefined);
+  let isWrite = watched.length > 0;
+  for (let i = 0; i < calls.length; i++) {
+    const command = commandOf(calls[i]!);
     // The server says what is wrong with it.
     if (typeof command === "string") continue;
     isWrite ||= command.access === "write";
     const { keys: { first, last }, findKeys } = command;
-    // It is the key that was given.
-    if (calls.length === 1 && first === last && findKeys === undefined) continue;
-    isSlotted ??= slotOfHashKey(hashKey) !== undefined;
-    for (const key of keysNamedBy(command, call.args)) {
-      const other = hashKeyFor(key, isSlotted);
-      if (!equalBytes(other, hashKey)) keys.push(headKey(other, slab));
+    if (hasOwnKeys && first === last && findKeys === undefined) continue;
+    for (const key of keysNamedBy(command, calls[i]!.args)) {
+      const other = hashKeyOf(key);
+      if (!equalBytes(other, hashKeys[hasOwnKeys ? i : 0]!)) keys.push(headKey(other));
     }
   }
-  return { keys, isWrite };
-}
-
-/** What a request says of some commands. @throws {StoreError} If a key is too long */
-export function structureBody(
-  hashKey: Uint8Array,
-  calls: readonly CommandCall[],
-  watched: readonly WatchedKey[],
-) {
-  const { keys, isWrite } = headsOf(hashKey, calls);
-  const isSlotted = watched.length > 0 && slotOfHashKey(hashKey) !== undefined;
   return {
-    isWrite: isWrite || watched.length > 0,
+    isWrite,
+    isPipeline,
     keys,
-    commands: calls.map(({ name, args }) => ({ name, args: [...args] })),
+    // The codec only reads them.
+    commands: calls as StructureBody["commands"],
     watched: watched.map(({ key, seen }) => ({
-      key: headKey(hashKeyFor(key, isSlotted)),
+      key: headKey(hashKeyOf(key)),
       version: versionFrom(seen),
     })),
   };

@@ -29,7 +29,7 @@ import {
   TOGETHER_MAX,
 } from "./command.ts";
 import { behind, generationOf } from "./heads.ts";
-import { encodeReply, NIL, type Reply, replyBytesOf } from "./reply.ts";
+import { array, encodeReply, NIL, refusal, type Reply, replyBytesOf } from "./reply.ts";
 
 /** What each earlier change of the request adds to the cost of a range. */
 const STEPS_PER_CHANGE = 3;
@@ -41,6 +41,11 @@ const MISSES_MAX = 4096;
 export const RANGE_MISSES_MAX = 256;
 /** The limit of lookups in a cross-partition transaction, where each further evaluation costs a round of requests. */
 const TRANSACTION_MISSES_MAX = 100_000;
+
+/** A pipeline stops once its replies and changes have so many bytes. */
+const PIPELINE_BYTES = { replies: 64 * 1024, changes: 1024 * 1024 };
+/** Only the first commands of a pipeline wait for missing rows, because each wait evaluates all of them again. */
+const PIPELINE_WAITING_MAX = 16;
 
 /** The prefix of a member's sort key, including its generation. */
 const GENERATION_BYTES = 9;
@@ -136,6 +141,16 @@ class OtherPartition extends Error {
   override readonly name = "OtherPartition";
 }
 
+/** A read has come to a key whose lock it has to wait for. */
+export class KeyLocked extends Error {
+  override readonly name = "KeyLocked";
+
+  /** @param key The raw key of its head. */
+  constructor(readonly key: Uint8Array) {
+    super();
+  }
+}
+
 /** Aborts an evaluation that cannot continue without its missing rows. */
 const ROWS_MISSING = new Error("Rows have to be loaded first");
 
@@ -151,10 +166,10 @@ export class EvaluationContext implements Scene {
   steps = 0;
   /** Of the rows that were put and removed. */
   changedBytes = 0;
-  /** The earliest expiry of a row that was read, in seconds since 2016; 0 = none. */
-  expiresAt = 0;
   readonly #source: RowSource;
   readonly #options: ContextOptions;
+  /** The raw key of the first declared head; in a pipeline, that of the current command. */
+  #firstKey: Uint8Array | undefined;
   #firstView: KeyView | undefined;
   #views: Map<string, KeyView> | undefined;
   #declared: ReadonlySet<string> | undefined;
@@ -171,6 +186,7 @@ export class EvaluationContext implements Scene {
   constructor(source: RowSource, options: ContextOptions) {
     this.#source = source;
     this.#options = options;
+    this.#firstKey = options.keys?.[0];
     this.rules = options.rules;
     this.isWhole = options.isWhole;
     this.mayPublish = options.mayPublish;
@@ -192,11 +208,9 @@ export class EvaluationContext implements Scene {
       for (let i = 0, total = 0; i < calls.length; i++) {
         const mark = this.#source.mark();
         this.#changedBefore = this.changedBytes;
-        let reply = this.#evaluateOne(evaluate, calls[i]!);
-        const bytes = replyBytesOf(reply);
-        if (bytes > most && !isTransaction) {
-          reply = { kind: "error", text: `ERR the reply is longer than ${most} bytes` };
-        } else if ((total += bytes) > most) {
+        const evaluated = this.#evaluateOne(evaluate, calls[i]!);
+        const reply = isTransaction ? evaluated : boundedReply(evaluated);
+        if ((total += replyBytesOf(reply)) > most) {
           throw new TooMuchWork(`the replies are longer than ${most} bytes in total`);
         }
         replies[i] = this.#undoIfFailed(reply, mark, this.#changedBefore);
@@ -221,6 +235,61 @@ export class EvaluationContext implements Scene {
       if (error !== ROWS_MISSING || this.#misses >= RANGE_MISSES_MAX) throw error;
       return NIL;
     }
+  }
+
+  /**
+   * Evaluates the first of some independent commands, at most `count`. It stops before one that would have to wait for a lock, or
+   * that lacks the budget which it would have alone.
+   *
+   * @returns `undefined` if rows have to be loaded first.
+   */
+  runPipeline(
+    calls: readonly CommandCall[],
+    count: number,
+    evaluate: Evaluate,
+  ): Reply[] | undefined {
+    const start = this.#source.mark();
+    const replies: Reply[] = [];
+    const { replies: bytesMax, changes } = PIPELINE_BYTES;
+    for (let i = 0, bytes = 0; i < count; i++) {
+      if (bytes >= bytesMax || this.changedBytes >= changes || this.isLong) break;
+      const mayWait = i < PIPELINE_WAITING_MAX;
+      if (!mayWait && this.#misses > 0) break;
+      this.#firstKey = this.#options.keys![i];
+      this.#firstView = this.#views = undefined;
+      const reply = this.#runNext(calls[i]!, evaluate, i === 0);
+      if (reply !== undefined) bytes += replyBytesOf(replies[i] = reply);
+      // While rows are missing, the other commands find out what they need.
+      else if (this.#misses === 0 || this.#misses >= MISSES_MAX || !mayWait) {
+        if (!mayWait) this.#misses = 0;
+        break;
+      }
+    }
+    if (this.#misses > 0) return void this.#source.undo(start);
+    this.#created?.forEach((prefix) => prefix && this.#source.ranges?.begin?.(prefix));
+    return replies;
+  }
+
+  /** One command of a pipeline. @returns `undefined` if it was not executed. */
+  #runNext(call: CommandCall, evaluate: Evaluate, isFirst: boolean): Reply | undefined {
+    const mark = this.#source.mark();
+    const changedBytes = this.#changedBefore = this.changedBytes;
+    let reply: Reply | undefined;
+    try {
+      reply = boundedReply(evaluate(this, call));
+    } catch (error) {
+      if (error instanceof TooMuchWork) {
+        reply = isFirst ? refusal(`ERR ${error.message}`) : undefined;
+      } else if (
+        this.#misses === 0 && !(error instanceof KeyLocked || error instanceof OtherPartition)
+      ) throw error;
+    }
+    if (reply !== undefined && this.#misses === 0) {
+      return this.#undoIfFailed(reply, mark, changedBytes);
+    }
+    this.#source.undo(mark);
+    this.changedBytes = changedBytes;
+    return undefined;
   }
 
   attempt(work: () => Reply): Reply {
@@ -249,7 +318,7 @@ export class EvaluationContext implements Scene {
   }
 
   view(hashKey: Uint8Array): KeyView {
-    const first = this.#options.keys?.[0];
+    const first = this.#firstKey;
     if (first !== undefined && isHeadOf(first, hashKey)) {
       return this.#firstView ??= new View(this, hashKey, first);
     }
@@ -274,7 +343,7 @@ export class EvaluationContext implements Scene {
   #mayUse(hashKey: Uint8Array, headKey: Uint8Array): boolean {
     const { keys } = this.#options;
     if (this.isWhole || keys === undefined) return true;
-    return equalBytes(placingPart(hashKey), placingPart(decodeKey(keys[0]!)!.hashKey)) ||
+    return equalBytes(placingPart(hashKey), placingPart(decodeKey(this.#firstKey!)!.hashKey)) ||
       (this.#declared ??= new Set(keys.map(latin))).has(latin(headKey));
   }
 
@@ -381,9 +450,6 @@ export class EvaluationContext implements Scene {
   }
 
   #isExpired(stored: Uint8Array): boolean {
-    const expireTs = expireTsOf(stored);
-    if (expireTs === 0) return false;
-    if (this.expiresAt === 0 || expireTs < this.expiresAt) this.expiresAt = expireTs;
     return isExpired(stored, Math.floor(this.nowMs / 1000) - EPOCH_2016_SECONDS);
   }
 }
@@ -552,19 +618,34 @@ class MergedRows {
   }
 }
 
+/** The reply to a command whose own reply is too long. */
+export const TOO_LONG = refusal(`ERR the reply is longer than ${TOGETHER_MAX.answerBytes} bytes`);
+
+function boundedReply(reply: Reply): Reply {
+  return replyBytesOf(reply) > TOGETHER_MAX.answerBytes ? TOO_LONG : reply;
+}
+
 /** Longer answers to writes are not remembered for repetitions. */
 const REMEMBERED_BYTES_MAX = 16 * 1024;
 
-const FORGOTTEN = encodeReply({
-  kind: "error",
-  text: "UNKNOWN the command was executed, but its reply was too long to be kept",
-});
+const FORGOTTEN = refusal(
+  "UNKNOWN the command was executed, but its reply was too long to be kept",
+);
 
-/** Answers to all commands as they travel, and what of them is remembered for a repetition of the write. */
-export function encodeAnswers(replies: readonly Reply[]): {
+/**
+ * Answers to all commands as they travel, and what of them is remembered for a repetition of the write.
+ *
+ * @param isPipeline The commands may come from several clients, so only the long replies are forgotten.
+ */
+export function encodeAnswers(replies: readonly Reply[], isPipeline = false): {
   readonly result: Uint8Array;
   readonly remembered: Uint8Array;
 } {
-  const result = encodeReply({ kind: "array", items: replies });
-  return { result, remembered: result.length > REMEMBERED_BYTES_MAX ? FORGOTTEN : result };
+  const result = encodeReply(array(replies));
+  if (result.length <= REMEMBERED_BYTES_MAX) return { result, remembered: result };
+  const share = REMEMBERED_BYTES_MAX / replies.length;
+  const kept = isPipeline
+    ? array(replies.map((reply) => replyBytesOf(reply) > share ? FORGOTTEN : reply))
+    : FORGOTTEN;
+  return { result, remembered: encodeReply(kept) };
 }

@@ -70,6 +70,8 @@ export class RedisConnection implements StreamOwner, CommandHolder {
   /** Since when output has been waiting for the client, in monotonic ms. */
   #stalledSince: number | undefined;
   #hasSent = false;
+  /** The bytes of replies that were sent before their group was complete. */
+  #streamedBytes = 0;
   #together = TOGETHER_FIRST;
   #isRunning = false;
   #isHeld = false;
@@ -81,7 +83,12 @@ export class RedisConnection implements StreamOwner, CommandHolder {
   constructor(wire: Wire, listener: RedisListener) {
     this.#listener = listener;
     this.client = new Client(listener.host, listener, wire.remote);
-    this.#conversation = new Conversation(this.client, this.#out, () => this.#beforeBlocking());
+    this.#conversation = new Conversation(
+      this.client,
+      this.#out,
+      () => this.#beforeBlocking(),
+      () => this.#betweenRounds(),
+    );
     const { send } = this.client;
     this.client.send = (reply) => {
       if (!this.#isOpen) return;
@@ -171,6 +178,14 @@ export class RedisConnection implements StreamOwner, CommandHolder {
     this.#stream.flush();
   }
 
+  /** Sends the replies that a pipeline has so far, so that they do not pile up. */
+  #betweenRounds(): Promise<void> | undefined {
+    this.#streamedBytes += this.#out.end;
+    if (!this.#isOpen) return void this.#out.take();
+    this.#stream.flush();
+    return this.#stream.isBackedUp ? new Promise((drained) => this.#drained = drained) : undefined;
+  }
+
   async #gather(read: () => Promise<Reply>): Promise<Reply> {
     const reservation = await replyMemory.reserve(BLOCKED_READ, 1, false);
     let reply: Reply | undefined;
@@ -194,13 +209,13 @@ export class RedisConnection implements StreamOwner, CommandHolder {
         const hasWaited = reserving instanceof Promise;
         this.#reservation = hasWaited ? await reserving : reserving;
         const admittedAt = hasWaited ? timers.now() : startedAt;
-        const before = this.#out.end;
+        const before = this.#streamedBytes + this.#out.end;
         const work = this.#conversation.perform(some);
         // What is held goes on in a turn of its own.
         if (work !== undefined || this.#isHeld) await work;
         const endedAt = timers.now();
         this.#conversation.took(some, startedAt, endedAt);
-        const bytes = this.#out.end - before;
+        const bytes = this.#streamedBytes + this.#out.end - before;
         const isSmall = replyMemory.finish(this.#reservation, bytes, endedAt - admittedAt);
         this.#smallCommand = isSmall ? name : undefined;
         if (!this.#isOpen) break;

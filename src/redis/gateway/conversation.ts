@@ -90,6 +90,8 @@ export class Conversation {
   readonly #flush: () => void;
   /** Answers that are not written yet; absent: on its way, or not wanted. */
   #answers: (FrontReply | undefined)[] = [];
+  /** So many of them have been written. */
+  #written = 0;
   readonly #pipeline: Pipeline;
   /** The pipeline has commands that are no messages. */
   #hasData = false;
@@ -103,10 +105,16 @@ export class Conversation {
   /**
    * @param out Takes the answers.
    * @param flush Sends them before something that takes long.
+   * @param drain Sends them between two rounds of a pipeline. It returns a promise while the client has too much to read.
    */
-  constructor(client: Client, out: OutBuffer, flush: () => void = () => {}) {
+  constructor(
+    client: Client,
+    out: OutBuffer,
+    flush: () => void = () => {},
+    drain: () => Promise<void> | undefined = () => undefined,
+  ) {
     this.#client = client;
-    this.#pipeline = new Pipeline(client);
+    this.#pipeline = new Pipeline(client, () => (this.#writeComplete(), drain()));
     this.#out = out;
     this.#flush = flush;
     client.send = (reply) => writeReply(out, reply, client.version);
@@ -431,13 +439,21 @@ export class Conversation {
     return silence === "off";
   }
 
-  readonly #write = (): void => {
+  /** Writes the answers up to the first one that is missing. */
+  #writeComplete(): void {
     const { version, host: { counts } } = this.#client;
-    for (const answer of this.#answers) {
-      if (answer!.kind === "error") counts.failed(answer.text);
-      writeReply(this.#out, answer!, version);
+    const answers = this.#answers;
+    for (let answer; (answer = answers[this.#written]) !== undefined;) {
+      if (answer.kind === "error") counts.failed(answer.text);
+      writeReply(this.#out, answer, version);
+      answers[this.#written++] = undefined;
     }
+  }
+
+  readonly #write = (): void => {
+    this.#writeComplete();
     this.#answers = [];
+    this.#written = 0;
     followerOf(this.#client)?.answered();
   };
 }

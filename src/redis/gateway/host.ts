@@ -57,16 +57,29 @@ export interface Slots {
   keysIn(slot: number, count: number): Promise<readonly Uint8Array[]>;
 }
 
-/** The partitions of a moment: keys of one can be asked for in one request, whether they stay together or not. */
+/** A command whose keys are colocated. */
+export interface KeyedCall extends CommandCall {
+  /** Any of its keys. */
+  readonly key: Uint8Array;
+}
+
+/** The partitions of a table. A keyspace returns the same object until the table is split or replaced. */
 export interface Parts {
+  /** Whether all servers know `isPipeline`. The others execute all commands of a request, and wait for all their locks. */
+  readonly takesPipelines: boolean;
   /** The partition of a key. */
   of(key: Uint8Array): number;
+  /** Whether the table is known to have other partitions now. */
+  isOutdated(): boolean;
   /**
-   * A command on keys of one partition.
+   * Executes commands for one partition in order, as one request.
    *
-   * @throws {StoreError} PARENT_PARTITION_MISUSED: there are other partitions now, and nothing was done.
+   * @param isPipeline The server may stop before any command, even the first, instead of waiting for a lock or making the
+   * response large.
+   * @returns The replies of the commands that were executed.
+   * @throws {StoreError} PARENT_PARTITION_MISUSED: the keys are in several partitions now, and nothing was done.
    */
-  run(call: CommandCall): Promise<Reply>;
+  run(calls: readonly KeyedCall[], isPipeline: boolean): Promise<readonly Reply[]>;
 }
 
 /** A keyspace notification. */
@@ -94,8 +107,8 @@ export interface Keyspace {
   readonly slots?: Slots;
   /** @default they are always off */
   readonly notifications?: Notifications;
-  /** The partitions as they are now. @default each key is asked for by itself @throws {StoreError} */
-  parts?(): Promise<Parts>;
+  /** The current partitions; a promise only if the meta server has to be asked. */
+  parts(): Parts | Promise<Parts>;
   /**
    * Commands in order and all at one moment. One reply each; what scripts publish is for the caller to send (messages.ts).
    *
@@ -119,11 +132,6 @@ export interface Keyspace {
   ): Promise<readonly Reply[] | undefined>;
   /** Copies or moves a key to another table, at one moment. @throws {StoreError} As {@link transact} does */
   transfer(other: Keyspace, transfer: KeyTransfer): Promise<Reply>;
-  /**
-   * The one shortcut: the replies that {@link run} would return, if the commands only read and this thread is the primary of
-   * their keys and has the rows in memory. Otherwise it returns `undefined`, and nothing has happened.
-   */
-  tryLocal?(key: Uint8Array, calls: readonly CommandCall[]): readonly Reply[] | undefined;
   /**
    * Settles when one of these keys, which live together, may be there, or after so long, ms; never with an error.
    *

@@ -28,6 +28,7 @@ const CR = 0x0d;
 const LF = 0x0a;
 const ZERO = 0x30;
 
+const OK_LINE = utf8("+OK\r\n");
 const NULL_2 = utf8("$-1\r\n");
 const NULL_ARRAY_2 = utf8("*-1\r\n");
 const NULL_3 = utf8("_\r\n");
@@ -40,7 +41,7 @@ export function writeReply(out: OutBuffer, reply: FrontReply, version: RespVersi
     case "nilArray":
       return raw(out, version === 2 ? NULL_ARRAY_2 : NULL_3);
     case "simple":
-      return line(out, "+", reply.text);
+      return reply.text === "OK" ? raw(out, OK_LINE) : line(out, "+", reply.text);
     case "error":
       return line(out, "-", reply.text);
     case "integer":

@@ -2,7 +2,9 @@
 // limits, metrics and audit. What is asked in one turn arrives together. Invariants: every call ends once, and never while it is
 // started; requests and answers are copies, as if they had travelled; who loses what let him in is not heard any more.
 
+import { setImmediate } from "node:timers";
 import { Err } from "../../base/errors.ts";
+import { threadMemory } from "../../base/memory_budget.ts";
 import { type Principal, TRUSTED } from "../../schema/access.ts";
 import { decode, encode } from "../../schema/codec/codec.ts";
 import type { AnyRpc, Rpc } from "../../schema/messages/rpc.ts";
@@ -12,6 +14,10 @@ import type { Admitted } from "../identity/access_book.ts";
 import type { RpcContext } from "../options.ts";
 import { type Asker, Dispatch } from "./dispatch.ts";
 import type { ConnectionServer, ServedConnection } from "./server_connection.ts";
+
+/** After responses of so many bytes, the remaining requests wait for the next event-loop iteration, as behind a full socket. */
+const ITERATION_BYTES_MAX = 1024 * 1024;
+const { responses } = threadMemory.accounts;
 
 /** A request that has not left yet. */
 interface Due {
@@ -42,6 +48,10 @@ export class OwnConnection implements ServedConnection, Asker<number> {
   readonly #calls = new CallTable();
   #due: Due[] = [];
   #ended: Ended[] = [];
+  /** Of the responses since the last pause. */
+  #answeredBytes = 0;
+  /** The part of them that is charged to the memory budget. It is not 0 while dispatching is paused. */
+  #chargedBytes = 0;
 
   /**
    * @param name For logs.
@@ -87,9 +97,10 @@ export class OwnConnection implements ServedConnection, Asker<number> {
 
   #dispatchDue(): void {
     const due = this.#due;
-    this.#due = [];
     this.readAt = this.#context.timers.now();
-    for (const { call, body } of due) {
+    let started = 0;
+    while (started < due.length && this.#chargedBytes === 0) {
+      const { call, body } = due[started++]!;
       const id = this.#calls.add(call);
       const { rpc, deadline, trace } = call;
       if (trace !== undefined) trace.sentAt = this.readAt;
@@ -98,8 +109,24 @@ export class OwnConnection implements ServedConnection, Asker<number> {
       const request = decode(rpc.request, body, rpc.name);
       this.#dispatch.start(route, request, id, deadline, body.length, trace?.context);
     }
+    due.splice(0, started);
     this.#server.endBatch();
     this.#dispatch.endBatch();
+  }
+
+  /** Large responses count against the budget until the caller has had an iteration to pass them on. */
+  #charge(bytes: number): void {
+    this.#answeredBytes += bytes;
+    if (this.#answeredBytes < ITERATION_BYTES_MAX) return;
+    if (this.#chargedBytes === 0) setImmediate(() => this.#resume());
+    responses.usedBytes += this.#answeredBytes - this.#chargedBytes;
+    this.#chargedBytes = this.#answeredBytes;
+  }
+
+  #resume(): void {
+    responses.usedBytes -= this.#chargedBytes;
+    this.#answeredBytes = this.#chargedBytes = 0;
+    if (this.#due.length > 0) this.#dispatchDue();
   }
 
   answer(rpc: AnyRpc, id: number, response: unknown, servedUs: number): number | string {
@@ -110,6 +137,7 @@ export class OwnConnection implements ServedConnection, Asker<number> {
     }
     const call = this.#calls.take(id);
     if (call === undefined) return body.length;
+    this.#charge(body.length);
     if (call.trace !== undefined) call.trace.servedUs = servedUs;
     this.#end(call, Err.OK, decode(rpc.response, body, rpc.name), "");
     return body.length;

@@ -45,6 +45,8 @@ export interface Rpc<Q, A> {
   readonly audited: boolean;
   /** Whether this request does; absent = it does not depend on what is asked for. */
   changes?(request: Q): boolean;
+  /** How many operations a request counts as in metrics. @default 1 */
+  operations?(request: Q): number;
   readonly request: Field<Q>;
   readonly response: Field<A>;
 }
@@ -71,6 +73,7 @@ interface Declaration<Q extends AnyShape, A extends AnyShape> {
   also?: string;
   audited?: boolean;
   changes?: (request: Struct<Q>) => boolean;
+  operations?: (request: Struct<Q>) => number;
   request: Q;
   response: A;
   direct?: { request?: Direct<Q>; response?: Direct<A> };

@@ -12,6 +12,19 @@ const commands = list(struct({ name: str, args: list(bytes, LIST_MAX) }), LIST_M
 /** Raw keys of the heads of everything that the commands may touch; all of them are of the partition. */
 const keys = list(bytes, LIST_MAX);
 
+/**
+ * The commands are independent, and `keys` starts with one key of each. The server may stop before any command, even the first,
+ * and returns the replies of those that it has executed. Earlier servers ignore this and execute all.
+ */
+const isPipeline = withDefault(bool, false);
+
+/** A pipeline counts as one operation for each command. */
+function operations(
+  request: { readonly isPipeline: boolean; readonly commands: readonly unknown[] },
+): number {
+  return request.isPipeline ? request.commands.length : 1;
+}
+
 /** Commands whose answers have numbers of keys and members, and no value: they need no right to read. */
 const COUNTING: ReadonlySet<string> = new Set([
   ...["set", "setex", "psetex", "mset", "del", "unlink"],
@@ -58,8 +71,11 @@ export const Structure = defineRpc({
     /** What commands name in place of texts (src/redis/evaluator/scripts/texts.ts). */
     scripts: withDefault(list(struct({ name: str, text: bytes }), LIST_MAX), []),
     revision: writeTail.revision,
+    isPipeline,
   },
   response: writeResponse,
+  operations,
+  direct: { request: "generated", response: "generated" },
 });
 
 /**
@@ -99,10 +115,13 @@ export const StructureRead = defineRpc({
     ...readTail,
     /** Absent keys get a version that changes when they are created. Earlier servers ignore this and report 0. */
     tracksAbsence: withDefault(bool, false),
+    isPipeline,
   },
   response: {
     replies: bytes,
-    /** Of each key: when its head was written, microseconds; 0 = there is none. */
+    /** Of each key: when its head was written, microseconds; 0 = there is none. Empty for a pipeline. */
     versions: list(u53, LIST_MAX),
   },
+  operations,
+  direct: { request: "generated", response: "generated" },
 });

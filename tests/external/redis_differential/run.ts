@@ -177,11 +177,9 @@ class PathRun implements Disposable {
       if (only?.includes(key) === false) continue;
       const { text } = await (await this.#connection(this.redis, 0)).call("type", key);
       const commands = contentsOf(key, type, text!);
-      // Without other commands, these are native row reads. The bytes of a HyperLogLog differ from those of Redis.
+      // The bytes of a HyperLogLog differ from those of Redis.
       const rowReads = type === "hll" ? [] : [{ words: ["get", key] }, { words: ["mget", key] }];
-      // The first read has loaded the rows, so an embedded gateway takes its shortcut: it evaluates once and then uses its cache.
-      const again = this.#gateway === "separate" ? [] : [...commands, ...commands];
-      const batches = [commands, rowReads, again].filter(({ length }) => length > 0)
+      const batches = [commands, rowReads].filter(({ length }) => length > 0)
         .map((commands) => ({ client: 1, commands }));
       await this.#compare({ batches, keys: [key] });
     }

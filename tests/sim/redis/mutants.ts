@@ -18,9 +18,9 @@ export const REDIS_MUTANTS: readonly Mutant[] = [
     file: "src/redis/evaluator/context.ts",
     together: true,
     edits: [[
-      "remembered: result.length > REMEMBERED_BYTES_MAX ? FORGOTTEN : result",
-      'remembered: encodeReply({ kind: "array", items: replies.map((one) => ' +
-      'one.kind === "sending" ? one.items[0]! : one) })',
+      "REMEMBERED_BYTES_MAX) return { result, remembered: result };",
+      "REMEMBERED_BYTES_MAX) return { result, remembered: encodeReply(array(replies.map((one) => " +
+      'one.kind === "sending" ? one.items[0]! : one))) };',
     ]],
   },
   {

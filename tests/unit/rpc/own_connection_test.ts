@@ -2,6 +2,7 @@
 
 import assert from "node:assert/strict";
 import { Err, errorName } from "../../../src/base/errors.ts";
+import { threadMemory } from "../../../src/base/memory_budget.ts";
 import type { IncomingCall } from "../../../src/rpc/contract.ts";
 import { AccessBook } from "../../../src/rpc/identity/access_book.ts";
 import { acceptSecurity, OPEN } from "../../../src/rpc/identity/security.ts";
@@ -44,6 +45,24 @@ Deno.test("own: what is asked in one turn arrives together, as copies, and is an
   assert.deepEqual(seen, ["1", "1", "end"]);
   assert.deepEqual(answers.map(([byte]) => byte), [1, 1]);
   assert.equal(await ask(own, 1, Unknown as never), "HANDLER_NOT_FOUND");
+  await server.close(0);
+});
+
+Deno.test("own: large responses count against the budget, and the other requests wait for the next iteration", async () => {
+  const server = new TcpRpcServer(optionsOf(SERVER));
+  const { responses } = threadMemory.accounts;
+  const before = responses.usedBytes;
+  const body = new Uint8Array(600_000);
+  server.handle(Echo, (_request, call) => call.reply({ body }));
+  const own = (await server.openOwn())!;
+  let answered = 0;
+  const all = Array.from({ length: 6 }, () => ask(own).then(() => answered++));
+  await all[1];
+  for (let i = 0; i < 20; i++) await Promise.resolve();
+  assert.equal(answered, 2);
+  assert.ok(responses.usedBytes - before >= 2 * body.length);
+  await Promise.all(all);
+  await waitFor("the responses are released", () => responses.usedBytes <= before);
   await server.close(0);
 });
 

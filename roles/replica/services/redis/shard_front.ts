@@ -1,6 +1,6 @@
 // The fronts for Redis clients in a shard. Two kinds of ports: one for every client, in the first shard, which finds all keys;
-// and one in each shard that cluster clients are sent to, for the partitions that the shard leads. What the shard has is read at
-// once, and written through its own handlers as by any other client, sessions and all; what others have is asked of them.
+// and one in each shard that cluster clients are sent to, for the partitions that the shard leads. Requests for this shard reach
+// its handlers without a socket, and pass the same checks as those of any other client.
 // docs/develop/redis.md, "Embedded gateway".
 
 import { sleep } from "../../../../src/base/async.ts";
@@ -14,7 +14,6 @@ import { OwnClient } from "../../../../src/rpc/own_client.ts";
 import type { Opened } from "../../../redis/accounts.ts";
 import { Front } from "../../../redis/front.ts";
 import { frontSettings } from "../../../redis/front_settings.ts";
-import { DirectReads } from "./direct_reads.ts";
 import type { ShardHost } from "../../service.ts";
 
 /** So long a front that leads nothing any more goes on to send cluster clients away, ms. */
@@ -23,7 +22,6 @@ const FAREWELL_MS = 1000;
 /** See the file comment. */
 export class ShardFront {
   readonly #host: ShardHost;
-  readonly #reads: DirectReads;
   readonly #front: Front;
   readonly #ports: RedisPort[] = [];
   #closing: Promise<void> | undefined;
@@ -32,8 +30,7 @@ export class ShardFront {
 
   constructor(host: ShardHost) {
     this.#host = host;
-    const { clock, admission, requests, settings, security, metrics } = host;
-    this.#reads = new DirectReads({ clock, admission, observer: requests });
+    const { clock, settings, security, metrics } = host;
     const own = frontSettings(settings.redisListener.redisListen, settings, security);
     this.#front = new Front(own, metrics.redis, (auth) => this.#open(auth), clock);
   }
@@ -75,7 +72,7 @@ export class ShardFront {
   #open(auth?: { readonly user: string; readonly password: string }): Opened {
     const { address, server, drivers, tls: book, logger, dialMap, settings } = this.#host;
     const { process: { cluster }, rpc, replicaServer: { meta } } = settings;
-    const reads = this.#reads;
+    const { admission, clock } = this.#host;
     // Without our own certificate, which would say that a server comes.
     const tls = book && { cert: "", key: "", ca: book.material.ca };
     const dial = clientDialSecurity(auth, tls);
@@ -99,15 +96,7 @@ export class ShardFront {
           return short.own?.refusal ?? "";
         },
         leads: (partition) => drivers.get(partition)?.core.status === "primary",
-        copies: (partition) => reads.copies(partition),
-        get(partition, hashKey) {
-          const { own } = short;
-          return own?.isOpen === true ? reads.get(own.who, partition, hashKey) : undefined;
-        },
-        run(partition, hashKey, calls) {
-          const { own } = short;
-          return own?.isOpen === true ? reads.run(own.who, partition, hashKey, calls) : undefined;
-        },
+        copies: (partition) => admission.copies(partition, clock.now()),
       },
     };
   }

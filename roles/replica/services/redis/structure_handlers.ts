@@ -4,7 +4,7 @@
 // command begins again, checked in full. Semantics:
 // docs/internals/redis-format.md.
 
-import type { Clock, Now } from "../../../../src/base/clock.ts";
+import { type Clock, monoOf, type Now } from "../../../../src/base/clock.ts";
 import { Err } from "../../../../src/base/errors.ts";
 import type { Logger } from "../../../../src/observe/logger.ts";
 import type { StructureOp } from "../../../../storage/rows/write_op.ts";
@@ -32,12 +32,12 @@ import {
 } from "../../../../src/schema/value_format.ts";
 import { type Evaluate, TOGETHER_MAX } from "../../../../src/redis/evaluator/command.ts";
 import { decodeHead, hasExpired } from "../../../../src/redis/evaluator/heads.ts";
+import { array, encodeReply } from "../../../../src/redis/evaluator/reply.ts";
 import { KeptTexts } from "../../../../src/redis/evaluator/scripts/texts.ts";
 import { expiryMsOf } from "../../../../storage/rows/expiring_rows.ts";
 import {
-  type Draw,
-  encodeAnswers,
   EvaluationContext,
+  KeyLocked,
   type RowRange,
   type RowSource,
   TooMuchWork,
@@ -48,7 +48,6 @@ import {
   type Readable,
   type ReadNeeds,
   refusable,
-  type Served,
   userOf,
 } from "../../requests/admission.ts";
 import { MissingRows } from "../../requests/pending_request.ts";
@@ -76,8 +75,9 @@ type WriteRequest = RequestOf<typeof Structure>;
 type WaitRequest = RequestOf<typeof StructureWait>;
 type WaitCall = IncomingCall<ResponseOf<typeof StructureWait>>;
 
-const READ_NEEDS: ReadNeeds<Omit<ReadRequest, "commands" | "tracksAbsence">> = {
+const READ_NEEDS: ReadNeeds<Omit<ReadRequest, "commands" | "tracksAbsence" | "isPipeline">> = {
   rpc: StructureRead,
+  followsKey: true,
   keys: ({ keys }) => keys,
   owns: (guard, { keys }) => keys.every((key) => guard.ownsKey(key)),
 };
@@ -150,7 +150,7 @@ function reading(
   const { deadline, peer, who } = call;
   const caller = { deadline, peer, ...who && { who }, fail: call.fail.bind(call) };
   const readNow = () =>
-    read({ ...request, tracksAbsence: false }, {
+    read({ ...request, tracksAbsence: false, isPipeline: false }, {
       ...caller,
       reply: ({ replies }) => call.reply({ isThere: true, replies }),
     });
@@ -161,14 +161,17 @@ function reading(
   };
 }
 
-function keysProblem({ keys }: Pick<ReadRequest, "keys">): string | undefined {
-  return keys.length > 0 && keys.every(isUserKey)
-    ? undefined
-    : "Expected the raw keys of all heads";
+function keysProblem(request: WaitRequest | ReadRequest | WriteRequest): string | undefined {
+  const { keys, commands } = request;
+  const least = "isPipeline" in request && request.isPipeline ? commands.length : 1;
+  const isValid = keys.length >= Math.max(1, least) && keys.every(isUserKey);
+  return isValid ? undefined : "Expected the raw keys of all heads";
 }
 
 function readProblem({ commands }: ReadRequest, { COMMANDS }: Commands): string | undefined {
-  const write = commands.find(({ name }) => COMMANDS.get(name.toLowerCase())?.access === "write");
+  const write = commands.find(({ name }) =>
+    (COMMANDS.get(name) ?? COMMANDS.get(name.toLowerCase()))?.access === "write"
+  );
   return write === undefined ? undefined : `"${write.name}" modifies data: send it as a write`;
 }
 
@@ -190,15 +193,29 @@ class StructureDesk {
     const missing = new MissingRows();
     const draw = {};
     // A key that the read does not declare is added when it is found locked, so that admission waits for it too.
-    const head = { ...request };
+    const { partition, stale, stalenessMaxMs, keys, commands } = request;
+    const pipelined = this.#pipelined("read", request);
+    const head = { partition, stale, stalenessMaxMs, keys, pipelined };
     admission.read(head, refusable(call), READ_NEEDS, ({ engine, guard }, now, pending) => {
       try {
-        const driver = request.stale ? HIDES_NOTHING : admission.driverOf(request.partition)!;
-        const context = readContext(request.keys, { engine, guard, driver }, now, missing, draw);
-        const evaluated = context.run(request.commands, evaluate);
-        if (evaluated === undefined) return admission.load(request.partition, pending);
-        const { result: replies } = encodeAnswers(evaluated);
-        const versions = request.keys.map((key) => versionOf(key, engine.get(key), context.nowMs));
+        const driver = stale ? HIDES_NOTHING : admission.driverOf(partition)!;
+        const context = new EvaluationContext(new ReadSource(engine, driver, now.wall, missing), {
+          rules: guard.envs,
+          isWhole: guard.isWhole,
+          mayPublish: false,
+          timestampUs: Math.floor(now.wall * 1000),
+          keys,
+          generation,
+          draw,
+        });
+        const evaluated = pipelined === undefined
+          ? context.run(commands, evaluate)
+          : context.runPipeline(commands, pipelined, evaluate);
+        if (evaluated === undefined) return admission.load(partition, pending);
+        const replies = encodeReply(array(evaluated));
+        const versions = pipelined !== undefined
+          ? []
+          : keys.map((key) => versionOf(key, engine.get(key), context.nowMs));
         if (request.tracksAbsence) this.#versionAbsentKeys(request, versions, now);
         guard.readBytes.charge(replies.length);
         call.reply({ replies, versions });
@@ -207,7 +224,7 @@ class StructureDesk {
         const startedAt = pending.loadedFrom ?? now.mono;
         traces.read(pending.call, request, guard.envs.slowReadMs, startedAt, clock.now().mono, 1);
       } catch (error) {
-        if (error instanceof KeyHidden) {
+        if (error instanceof KeyLocked) {
           head.keys = [...head.keys, error.key];
           return pending.retry();
         }
@@ -216,6 +233,14 @@ class StructureDesk {
         pending.fail(Err.INVALID_STATE);
       }
     }, missing);
+  }
+
+  /** How many commands of a pipeline the table's rate limit allows; `undefined` for other requests. */
+  #pipelined(what: "read" | "write", request: ReadRequest | WriteRequest): number | undefined {
+    if (!request.isPipeline) return undefined;
+    const { admission, clock } = this.#host;
+    const guard = admission.driverOf(request.partition)?.guard;
+    return guard?.allowance(what, request.commands.length, monoOf(clock)) ?? 0;
   }
 
   /** Replaces the version 0 of absent heads with one that changes when the key is created. Only the primary can. */
@@ -276,7 +301,13 @@ class StructureDesk {
     const missing = new MissingRows();
     const { keys, commands, watched, mayPublish } = request;
     const { want, mustFetch } = missing;
-    const asked = { keys, commands, watched, mayPublish };
+    const asked = {
+      keys,
+      commands,
+      watched,
+      mayPublish,
+      pipelined: this.#pipelined("write", request),
+    };
     const op: StructureOp = { kind: "structure", ...asked, evaluate, want, mustFetch, draw: {} };
     const bytes = structureBytes(request) + WRITE_OVERHEAD_BYTES;
     const head = { session, sequence, answeredBelow, follows, revision, user: userOf(call) };
@@ -300,49 +331,43 @@ function lives(stored: Uint8Array | undefined, wallMs: number): boolean {
 
 const generation = { newest: 0n };
 
-/** Stale reads do not wait for locks. */
-const HIDES_NOTHING: Served["driver"] = { hidesRow: () => false, core: {} };
-
-/** A script or SORT has come to a key that it does not declare, and that linearizable reads have to wait for. */
-class KeyHidden extends Error {
-  /** The raw key of its head. */
-  readonly key: Uint8Array;
-
-  constructor(key: Uint8Array) {
-    super();
-    this.key = new Uint8Array(key);
-  }
+/** Tells which rows linearizable reads have to wait for. */
+interface RowLocks {
+  hidesRow(key: Uint8Array, wallMs: number): boolean;
 }
+
+/** Stale reads do not wait for locks. */
+const HIDES_NOTHING: RowLocks = { hidesRow: () => false };
 
 /** The row source of commands that only read. */
 class ReadSource implements RowSource {
   readonly ranges: RowSource["ranges"];
-  readonly #replica: Served;
+  readonly #engine: Readable["engine"];
+  readonly #locks: RowLocks;
   readonly #wallMs: number;
-  readonly #missing: MissingRows | undefined;
+  readonly #missing: MissingRows;
 
-  constructor(replica: Served, wallMs: number, missing: MissingRows | undefined) {
-    this.#replica = replica;
+  constructor(engine: Readable["engine"], locks: RowLocks, wallMs: number, missing: MissingRows) {
+    this.#engine = engine;
+    this.#locks = locks;
     this.#wallMs = wallMs;
     this.#missing = missing;
-    this.ranges = replica.engine.kept;
+    this.ranges = engine.kept;
   }
 
   /** Heads were fetched before the evaluation. */
   mustLoad(key: Uint8Array): boolean {
-    return !isHeadKey(key) && this.#replica.engine.isCold?.(key) === true &&
-      this.#missing?.mustFetch(key) !== false;
+    return !isHeadKey(key) && this.#engine.isCold?.(key) === true && this.#missing.mustFetch(key);
   }
 
   get(key: Uint8Array): Uint8Array | undefined {
-    const { driver, engine } = this.#replica;
     // Commands read the head of a key before its members.
-    if (isHeadKey(key) && driver.hidesRow(key, this.#wallMs)) throw new KeyHidden(key);
-    return engine.get(key);
+    if (isHeadKey(key) && this.#locks.hidesRow(key, this.#wallMs)) throw new KeyLocked(key.slice());
+    return this.#engine.get(key);
   }
 
   want(range: RowRange): void {
-    this.#missing?.want(range);
+    this.#missing.want(range);
   }
 
   getNew(): undefined {}
@@ -360,25 +385,6 @@ class ReadSource implements RowSource {
   remove(): never {
     return this.put();
   }
-}
-
-/** The evaluation context of a read. @param missing Absent if missing rows will not be loaded. */
-export function readContext(
-  keys: readonly Uint8Array[],
-  replica: Served,
-  now: Now,
-  missing?: MissingRows,
-  draw: Draw = {},
-): EvaluationContext {
-  return new EvaluationContext(new ReadSource(replica, now.wall, missing), {
-    rules: replica.guard.envs,
-    isWhole: replica.guard.isWhole,
-    mayPublish: false,
-    timestampUs: Math.floor(now.wall * 1000),
-    keys,
-    generation,
-    draw,
-  });
 }
 
 /** The write timestamp of a row in microseconds; 0 if it is absent or has expired. */

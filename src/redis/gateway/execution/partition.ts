@@ -1,158 +1,226 @@
-// The executor of single-partition commands. Invariants: commands on colocated keys are executed in order, as one request
-// unless that fails as a whole; different groups of keys are sent concurrently.
+// The executor of single-partition commands. It works in rounds, and each round sends one request to each partition. A server
+// may execute only the first commands of a request, and the others are sent again in the next round.
+// Invariants: the commands for a partition are executed in order, and at most once; the replies that wait for an earlier one
+// are bounded. docs/internals/redis-gateway.md, "Rounds".
 
-import { EMPTY, equalBytes, hashBytes } from "../../../base/bytes.ts";
-import { Err, StoreError } from "../../../base/errors.ts";
-import { WRITE_BYTES_MAX } from "../../../schema/messages/write_size.ts";
-import type { CommandCall } from "../../evaluator/command.ts";
-import { COMMANDS, keysOf } from "../../evaluator/command_table.ts";
-import type { Reply } from "../../evaluator/reply.ts";
+import { Semaphore } from "../../../base/async.ts";
+import { adviceOf, Err, StoreError } from "../../../base/errors.ts";
+import type { Command } from "../../evaluator/command.ts";
+import { type Reply, replyBytesOf } from "../../evaluator/reply.ts";
 import { failureReply } from "../errors.ts";
+import type { KeyedCall, Parts } from "../host.ts";
 import { sendPublished } from "../messages.ts";
-import { colocationKey, type PendingCommand, type Placement, type Target } from "./plan.ts";
+import type { PendingCommand, Target } from "./plan.ts";
+import { REQUEST_BYTES_MAX, REQUEST_COMMANDS_MAX, runShared } from "./shared_requests.ts";
 
-/** Commands in one request. More would block the partition for too long. */
-const GROUP_COMMANDS_MAX = 1000;
-/** A script counts as this many commands. */
-const SCRIPT_WEIGHT = 10;
-/** Bytes of the arguments of a request with several commands. */
-const GROUP_BYTES_MAX = WRITE_BYTES_MAX / 2;
-/** Concurrent requests of one batch. An MGET may have 100,000 keys. */
-const IN_FLIGHT_MAX = 2000;
-const HASH_SEED = 0x811c9dc5 | 0;
+/** The commands that a round chooses from. A DEL may have 400,000 keys. */
+const WINDOW_MAX = 8192;
+const ROUND_REQUESTS_MAX = 64;
+/** With more bytes of replies waiting for an earlier command, only that command's partition gets a request. */
+const WAITING_BYTES_MAX = 4 * 1024 * 1024;
+/** A batch that has received so many bytes needs a slot for its further rounds. */
+const LARGE_BYTES = 128 * 1024;
+/** Shared by the connections of a thread, so that large replies are gathered a few at a time. */
+const largeSlots = new Semaphore(4);
 
-/** The commands of one request. */
-interface Request {
-  /** Any of their keys. */
-  readonly key: Uint8Array;
-  readonly calls: CommandCall[];
-  readonly onReplies: PendingCommand["onReply"][];
-  isWrite: boolean;
+/** A command, or one key's part of a scattered command. */
+export class KeyedCommand implements KeyedCall {
+  readonly name: string;
+  reply: Reply | undefined = undefined;
+
+  /** @param key Any of its keys. @param whole The scattered command that it is a part of. */
+  constructor(
+    readonly key: Uint8Array,
+    readonly command: Command,
+    readonly args: readonly Uint8Array[],
+    readonly onReply: PendingCommand["onReply"],
+    readonly whole?: { readonly hasFailed: boolean; end(): void },
+  ) {
+    this.name = command.name;
+  }
+
+  get isOpen(): boolean {
+    return this.reply === undefined && this.whole?.hasFailed !== true;
+  }
+
+  answer(reply: Reply): void {
+    this.onReply(this.reply = reply);
+  }
 }
 
-/** The request for a set of colocated keys. */
-interface Group extends Request {
-  readonly colocation: Uint8Array;
+/** The commands of one round for one partition. */
+interface Request {
+  readonly partition: number;
+  readonly commands: KeyedCommand[];
   /** Of the arguments. The text of a repeated script counts once. */
   bytes: number;
-  weight: number;
-  /** Another group with the same hash. */
-  readonly next: Group | undefined;
+  isFull: boolean;
+  isWrite: boolean;
 }
 
 /** See the file comment. */
 export class PartitionBatch {
   readonly #target: Target;
-  readonly #placement: Placement;
-  readonly #groups: Group[] = [];
-  /** Created with the second group, because most batches have one command. */
-  #byHash: Map<number, Group> | undefined;
+  /** From the first command without a reply on. */
+  #window: KeyedCommand[] = [];
+  /** The commands after the window. */
+  #rest: Iterator<KeyedCommand> | undefined;
+  /** By partition: how many commands its next request may have. Absent in the first round. */
+  #limits: Map<number, number> | undefined;
+  #isCheap = true;
+  #receivedBytes = 0;
+  #waitingBytes = 0;
 
-  constructor(target: Target, placement: Placement) {
+  constructor(target: Target) {
     this.#target = target;
-    this.#placement = placement;
   }
 
-  /** Whether the request of each key can take these arguments too. */
-  hasRoom(keys: readonly Uint8Array[], args: readonly Uint8Array[]): boolean {
-    if (this.#groups.length === 0) return true;
-    const bytes = bytesOf(args);
-    return !keys.some((key) => isFull(this.#find(colocationKey(key, this.#placement)), bytes));
+  get isFull(): boolean {
+    return this.#window.length >= WINDOW_MAX;
   }
 
-  /** @returns False if the key's request is full, unless `isForced`. */
-  add(key: Uint8Array, { command, args, onReply }: PendingCommand, isForced = false): boolean {
-    const colocation = colocationKey(key, this.#placement);
-    let group = this.#find(colocation);
-    const isScript = command.group === "scripting";
-    const isRepeated = isScript && group?.calls.at(-1)?.args[0] === args[0];
-    const bytes = bytesOf(args) - (isRepeated ? args[0]!.length : 0);
-    if (!isForced && isFull(group, bytes)) return false;
-    group ??= this.#create(key, colocation);
-    group.calls.push({ name: command.name, args });
-    group.onReplies.push(onReply);
-    group.bytes += bytes;
-    group.weight += isScript ? SCRIPT_WEIGHT : 1;
-    group.isWrite ||= command.access === "write";
-    return true;
+  add(command: KeyedCommand): void {
+    this.#isCheap &&= isCheap(command.command);
+    this.#window.push(command);
   }
 
-  #find(colocation: Uint8Array): Group | undefined {
-    const byHash = this.#byHash;
-    let group = byHash === undefined ? this.#groups[0] : byHash.get(hashOf(colocation));
-    while (group !== undefined && !equalBytes(group.colocation, colocation)) group = group.next;
-    return group;
-  }
-
-  #create(key: Uint8Array, colocation: Uint8Array): Group {
-    const first = this.#groups[0];
-    if (first !== undefined) this.#byHash ??= new Map([[hashOf(first.colocation), first]]);
-    const hash = first === undefined ? 0 : hashOf(colocation);
-    const next = this.#byHash?.get(hash);
-    const group: Group = {
-      key,
-      calls: [],
-      onReplies: [],
-      isWrite: false,
-      colocation,
-      bytes: 0,
-      weight: 0,
-      next,
-    };
-    this.#groups.push(group);
-    this.#byHash?.set(hash, group);
-    return group;
+  /** The iterator is read only as far as the window has room. */
+  addAll(commands: Iterator<KeyedCommand>): void {
+    this.#rest = commands;
+    while (!this.isFull) {
+      const next = commands.next();
+      if (next.done === true) return void (this.#rest = undefined);
+      this.add(next.value);
+    }
   }
 
   /** Resolves when every command has its reply. */
-  run(): Promise<unknown> {
-    const groups = this.#groups;
-    if (groups.length === 1) return this.#send(groups[0]!);
-    if (groups.length <= IN_FLIGHT_MAX) return Promise.all(groups.map((one) => this.#send(one)));
-    const unsent = groups.values();
-    return Promise.all(Array.from({ length: IN_FLIGHT_MAX }, async () => {
-      for (const group of unsent) await this.#send(group);
-    }));
-  }
-
-  async #send({ key, calls, onReplies, isWrite }: Request): Promise<void> {
-    let replies: readonly Reply[];
-    try {
-      const { keyspace, messages } = this.#target;
-      const published = sendPublished((await keyspace.run(key, calls))!, messages);
-      replies = published instanceof Promise ? await published : published;
-    } catch (error) {
-      if (calls.length > 1 && maySucceedAlone(error, isWrite)) {
-        for (const [i, call] of calls.entries()) {
-          const [own = EMPTY] = keysOf(COMMANDS.get(call.name)!, call.args);
-          await this.#send({ key: own, calls: [call], onReplies: [onReplies[i]!], isWrite });
-        }
-        return;
-      }
-      replies = Array<Reply>(calls.length).fill(failureReply(error, isWrite));
+  async run(): Promise<void> {
+    await this.#round();
+    while (this.#advance()) {
+      await this.#target.writeReplies();
+      if (this.#receivedBytes < LARGE_BYTES) await this.#round();
+      else await largeSlots.run(() => this.#largeRounds());
     }
-    for (let i = 0; i < onReplies.length; i++) onReplies[i]!(replies[i]!);
+  }
+
+  /** Keeps the slot until a command is complete, because only then can memory be released. */
+  async #largeRounds(): Promise<void> {
+    const { whole } = this.#window[0]!;
+    do await this.#round(); while (
+      whole !== undefined && this.#advance() && this.#window[0]!.whole === whole
+    );
+  }
+
+  /** Drops the finished commands at the start of the window, and refills it. @returns Whether any are left. */
+  #advance(): boolean {
+    const window = this.#window;
+    for (const { whole } of window) whole?.end();
+    const first = window.findIndex(({ isOpen }) => isOpen);
+    if (first < 0 && this.#rest === undefined) return (this.#window = [], false);
+    this.#limits ??= new Map();
+    this.#waitingBytes = 0;
+    for (const [i, { reply }] of window.entries()) {
+      const bytes = reply === undefined ? 0 : replyBytesOf(reply);
+      if (first >= 0 && i > first) this.#waitingBytes += bytes;
+      else this.#receivedBytes += bytes;
+    }
+    this.#window = first < 0 ? [] : window.slice(first);
+    if (this.#rest !== undefined) this.addAll(this.#rest);
+    return this.#window.some(({ isOpen }) => isOpen);
+  }
+
+  #round(): Promise<unknown> {
+    const parts = this.#target.keyspace.parts();
+    if (!(parts instanceof Promise)) return this.#sendAll(parts);
+    return parts.then((known) => this.#sendAll(known), (error) => {
+      for (const one of this.#window) if (one.isOpen) one.answer(failureReply(error, false));
+    });
+  }
+
+  #sendAll(parts: Parts): Promise<unknown> {
+    const requestsMax = this.#waitingBytes > WAITING_BYTES_MAX ? 1 : ROUND_REQUESTS_MAX;
+    const requests = new Map<number, Request>();
+    for (const command of this.#window) {
+      if (!command.isOpen) continue;
+      const partition = parts.of(command.key);
+      let request = requests.get(partition);
+      if (request === undefined) {
+        if (requests.size === requestsMax) continue;
+        request = { partition, commands: [], bytes: 0, isFull: false, isWrite: false };
+        requests.set(partition, request);
+      }
+      if (!request.isFull) this.#fill(request, command, parts);
+    }
+    const sent: Promise<void>[] = [];
+    for (const request of requests.values()) sent.push(this.#send(request, parts));
+    return sent.length === 1 ? sent[0]! : Promise.all(sent);
+  }
+
+  /** Adds a command to a request, or marks the request as full. */
+  #fill(request: Request, next: KeyedCommand, { takesPipelines }: Parts): void {
+    const { commands, partition } = request;
+    const { command, args } = next;
+    const isScript = command.group === "scripting";
+    let bytes = isScript && commands.at(-1)?.args[0] === args[0] ? -args[0]!.length : 0;
+    for (const arg of args) bytes += arg.length;
+    // An older server lets a command compute key names only relative to the first key of the request.
+    const mustBeFirst = !takesPipelines && (isScript || command.name.startsWith("sort"));
+    request.isFull = commands.length > 0 &&
+      (mustBeFirst || request.bytes + bytes > REQUEST_BYTES_MAX);
+    if (request.isFull) return;
+    request.bytes += bytes;
+    request.isWrite ||= command.access === "write";
+    request.isFull = commands.push(next) >= (this.#limits?.get(partition) ?? REQUEST_COMMANDS_MAX);
+  }
+
+  async #send(request: Request, parts: Parts): Promise<void> {
+    const { partition, commands, isWrite } = request;
+    const isShared = this.#limits === undefined && this.#isCheap && parts.takesPipelines;
+    // A single command that shares nothing is an ordinary request, which waits for locks.
+    const isPipeline = commands.length > 1;
+    try {
+      const received = await (isShared
+        ? runShared(parts, request, this.#target.connection)
+        : parts.run(commands, isPipeline));
+      const published = sendPublished(received, this.#target.messages);
+      const replies = published instanceof Promise ? await published : published;
+      for (let i = 0; i < replies.length; i++) {
+        commands[i]!.answer(replies[i]!);
+      }
+      if (replies.length < commands.length && !isShared) {
+        this.#limit(partition, replies.length);
+      } else if (this.#limits?.has(partition)) {
+        this.#limit(partition, 2 * replies.length);
+      }
+    } catch (error) {
+      const code = error instanceof StoreError ? error.code : Err.OK;
+      if (code === Err.PARENT_PARTITION_MISUSED && parts.isOutdated()) return;
+      if ((isShared || isPipeline) && maySucceedApart(code, isWrite)) {
+        return this.#limit(partition, commands.length >> 1);
+      }
+      // A read need not fail with a write that certainly had no effect.
+      const keepsReads = isWrite && code !== Err.OK && adviceOf(code) !== "unknownOutcome";
+      for (const one of commands) {
+        const writes = one.command.access === "write";
+        if (writes || !keepsReads) one.answer(failureReply(error, writes));
+      }
+    }
+  }
+
+  #limit(partition: number, commands: number): void {
+    (this.#limits ??= new Map()).set(partition, Math.min(commands, REQUEST_COMMANDS_MAX));
   }
 }
 
-/** Whether a request changed nothing, and failed because of the sum of its commands or the permission for one of them. */
-function maySucceedAlone(error: unknown, isWrite: boolean): boolean {
-  const code = error instanceof StoreError ? error.code : Err.OK;
-  return code === Err.INVALID_DATA || code === Err.ACL_DENY ||
+/** Whether a command may share a request with those of other connections: it reads no ranges, and wakes no blocked client. */
+function isCheap({ name, group, flags }: Command): boolean {
+  if (group === "string" || name === "del") return true;
+  return (group === "generic" || group === "hash" || group === "set") && flags.includes("fast");
+}
+
+/** Whether a request changed nothing, and may have failed because of one command, or because of their sum. */
+function maySucceedApart(code: number, isWrite: boolean): boolean {
+  return code === Err.INVALID_DATA || code === Err.ACL_DENY || code === Err.EVALUATION_FAILED ||
     (code === Err.FRAME_TOO_LARGE && !isWrite);
-}
-
-function hashOf(colocation: Uint8Array): number {
-  return hashBytes(colocation, 0, colocation.length, HASH_SEED);
-}
-
-function bytesOf(args: readonly Uint8Array[]): number {
-  let bytes = 0;
-  for (const arg of args) bytes += arg.length;
-  return bytes;
-}
-
-function isFull(group: Group | undefined, bytes: number): boolean {
-  return group !== undefined &&
-    (group.weight >= GROUP_COMMANDS_MAX || group.bytes + bytes > GROUP_BYTES_MAX);
 }

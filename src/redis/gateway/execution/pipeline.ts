@@ -3,21 +3,26 @@
 
 import type { Client } from "../client.ts";
 import { failureReply } from "../errors.ts";
-import { PartitionBatch } from "./partition.ts";
+import { KeyedCommand, PartitionBatch } from "./partition.ts";
 import { type PendingCommand, type Placement, placementOf, planOf, type Target } from "./plan.ts";
-import { isChunked, scatterByKey, scatterInChunks } from "./scatter.ts";
+import { Scatter } from "./scatter.ts";
 import { TransactionBatch } from "./transaction.ts";
 
 /** See the file comment. */
 export class Pipeline {
   readonly #client: Pick<Client, "keyspace" | "account">;
+  readonly #writeReplies: Target["writeReplies"];
   /** Collected and not sent yet. */
-  #batch: { run(): Promise<unknown> } | undefined;
+  #batch: PartitionBatch | TransactionBatch | undefined;
   /** The same for all commands of a batch, even if the routes change. */
   #placement: Placement = "tag";
 
-  constructor(client: Pick<Client, "keyspace" | "account">) {
+  constructor(
+    client: Pick<Client, "keyspace" | "account">,
+    writeReplies: Target["writeReplies"] = () => undefined,
+  ) {
     this.#client = client;
+    this.#writeReplies = writeReplies;
   }
 
   /** @returns A promise if the command has to wait for the batch before it. The next call must wait for that promise. */
@@ -41,29 +46,19 @@ export class Pipeline {
   /** Never false while there is no batch. */
   #tryAdd(pending: PendingCommand): boolean {
     const { command, args, onReply } = pending;
-    const { keyspace } = this.#client;
-    const isFirst = this.#batch === undefined;
-    if (isFirst) this.#placement = placementOf(keyspace);
+    if (this.#batch === undefined) this.#placement = placementOf(this.#client.keyspace);
     const plan = planOf(command, args, this.#placement);
     switch (plan.kind) {
       case "local":
         onReply(plan.reply);
         return true;
-      case "partition": {
-        const mayBeLocal = isFirst && command.access === "read" && command.group !== "scripting";
-        const replies = mayBeLocal && keyspace.tryLocal?.(plan.key, [{ name: command.name, args }]);
-        if (!replies) return this.#partitionBatch()?.add(plan.key, pending) === true;
-        onReply(replies[0]!);
-        return true;
-      }
+      case "partition":
       case "scatter": {
-        if (isChunked(command, plan.keys, keyspace)) {
-          this.#batch ??= { run: () => scatterInChunks(keyspace, pending, plan.keys) };
-          return isFirst;
-        }
-        const batch = this.#partitionBatch();
-        if (batch === undefined || !batch.hasRoom(plan.keys, args)) return false;
-        scatterByKey(batch, pending, plan.keys);
+        const batch = this.#batch ??= new PartitionBatch(this.#target());
+        if (!(batch instanceof PartitionBatch) || batch.isFull) return false;
+        if (plan.kind === "partition") {
+          batch.add(new KeyedCommand(plan.key, command, args, onReply));
+        } else batch.addAll(new Scatter(pending, plan.keys).parts());
         return true;
       }
       case "transaction": {
@@ -73,14 +68,9 @@ export class Pipeline {
     }
   }
 
-  /** `undefined` if a batch of another kind is being collected. */
-  #partitionBatch(): PartitionBatch | undefined {
-    const batch = this.#batch ??= new PartitionBatch(this.#target(), this.#placement);
-    return batch instanceof PartitionBatch ? batch : undefined;
-  }
-
   #target(): Target {
     const { keyspace, account } = this.#client;
-    return { keyspace, messages: account!.database(0)! };
+    const messages = account!.database(0)!;
+    return { keyspace, messages, connection: this, writeReplies: this.#writeReplies };
   }
 }

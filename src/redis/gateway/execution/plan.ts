@@ -34,6 +34,10 @@ export interface Target {
   readonly keyspace: Keyspace;
   /** The table that stores the messages that scripts publish. */
   readonly messages: Keyspace;
+  /** Identifies the connection. */
+  readonly connection: object;
+  /** Writes the replies that are complete so far. @returns A promise while the client has too much to read. */
+  writeReplies(): Promise<void> | undefined;
 }
 
 export function planOf(command: Command, args: readonly Uint8Array[], placement: Placement): Plan {
@@ -68,7 +72,7 @@ export function placementOf({ slots }: Keyspace): Placement {
 }
 
 /** The bytes that colocated keys have in common. */
-export function colocationKey(key: Uint8Array, placement: Placement): Uint8Array {
+function colocationKey(key: Uint8Array, placement: Placement): Uint8Array {
   if (placement === "table") return EMPTY;
   return placement === "slot" ? slotBytes(slotOf(key)) : placingPart(hashKeyFor(key));
 }

@@ -1,103 +1,71 @@
-// The executor of commands that are split by key, such as MGET, DEL and EXISTS. Invariants: the combined reply is an error
-// unless every part succeeded; each part is executed once, even if its partition is split meanwhile.
+// Commands that are split by key, such as MGET, DEL and EXISTS. Each key becomes a command of a partition batch.
+// Invariants: the combined reply is an error unless every part succeeded; after an error no further part is sent; the gathered
+// values are bounded like the reply of any other command.
 
-import { Err, StoreError } from "../../../base/errors.ts";
-import type { Command } from "../../evaluator/command.ts";
-import { array, integer, OK, refusal, type Reply } from "../../evaluator/reply.ts";
-import { failureReply } from "../errors.ts";
-import type { Keyspace } from "../host.ts";
-import type { PartitionBatch } from "./partition.ts";
+import { TOGETHER_MAX } from "../../evaluator/command.ts";
+import { TOO_LONG } from "../../evaluator/context.ts";
+import { array, integer, OK, refusal, type Reply, replyBytesOf } from "../../evaluator/reply.ts";
+import { KeyedCommand } from "./partition.ts";
 import type { PendingCommand } from "./plan.ts";
 
-/** From this many keys on, a command is sent in chunks, because a request for each key would overload the servers. */
-const CHUNKED_KEYS_MIN = 64;
-/** A server evaluates a chunk in one event-loop iteration. */
-const CHUNK_KEYS_MAX = 1000;
-const CHUNK_BYTES_MAX = 128 * 1024;
+/** See the file comment. */
+export class Scatter {
+  readonly #pending: PendingCommand;
+  readonly #keys: readonly Uint8Array[];
+  #failure: Extract<Reply, { kind: "error" }> | undefined;
+  /** The values of an MGET, in the order of its keys. */
+  #items: Reply[];
+  #bytes = 0;
+  #sum = 0;
+  #succeeded = 0;
 
-/** Adds one command for each key to a batch. */
-export function scatterByKey(
-  batch: PartitionBatch,
-  { command, args, onReply }: PendingCommand,
-  keys: readonly Uint8Array[],
-): void {
-  const { step } = command.keys;
-  const replies = Array<Reply>(keys.length);
-  let [received, done] = [0, 0];
-  for (const [i, key] of keys.entries()) {
-    const onPart = (reply: Reply): void => {
-      replies[i] = reply;
-      if (reply.kind !== "error") done++;
-      if (++received === keys.length) onReply(gather(command, replies, done, keys.length));
-    };
-    batch.add(key, { command, args: args.slice(i * step, (i + 1) * step), onReply: onPart }, true);
+  constructor(pending: PendingCommand, keys: readonly Uint8Array[]) {
+    this.#pending = pending;
+    this.#keys = keys;
+    this.#items = pending.command.joining === "concat" ? Array<Reply>(keys.length) : [];
   }
-}
 
-/** Whether {@link scatterInChunks} is used. */
-export function isChunked(command: Command, keys: readonly Uint8Array[], { parts }: Keyspace) {
-  return command.joining === "sum" && keys.length >= CHUNKED_KEYS_MIN && parts !== undefined;
-}
-
-/** Sends each partition its keys, one chunk after another, and stops at the first error. */
-export async function scatterInChunks(
-  keyspace: Keyspace,
-  { command, onReply }: PendingCommand,
-  keys: readonly Uint8Array[],
-): Promise<void> {
-  const replies: Reply[] = [];
-  let [done, hasFailed] = [0, false];
-  const fail = (error: unknown): void => {
-    replies.push(failureReply(error, command.access === "write"));
-    hasFailed = true;
-  };
-  const scatter = async (some: readonly Uint8Array[]): Promise<void> => {
-    const parts = await keyspace.parts!();
-    const send = async (own: readonly Uint8Array[]): Promise<void> => {
-      for (let at = 0; at < own.length && !hasFailed;) {
-        const args = chunkOf(own, at);
-        try {
-          const reply = await parts.run({ name: command.name, args });
-          replies.push(reply);
-          if (reply.kind === "error") hasFailed = true;
-          else done += args.length;
-        } catch (error) {
-          const isSplit = error instanceof StoreError &&
-            error.code === Err.PARENT_PARTITION_MISUSED;
-          return isSplit ? await scatter(own.slice(at)).catch(fail) : fail(error);
-        }
-        at += args.length;
-      }
-    };
-    await Promise.all([...Map.groupBy(some, (key) => parts.of(key)).values()].map(send));
-  };
-  await scatter(keys).catch(fail);
-  onReply(gather(command, replies, done, keys.length));
-}
-
-function chunkOf(keys: readonly Uint8Array[], from: number): readonly Uint8Array[] {
-  let [to, bytes] = [from, 0];
-  do bytes += keys[to++]!.length; while (
-    to < keys.length && to - from < CHUNK_KEYS_MAX && bytes + keys[to]!.length <= CHUNK_BYTES_MAX
-  );
-  return keys.slice(from, to);
-}
-
-/** Combines the replies of the parts, of which `done` of `total` keys succeeded. */
-function gather(command: Command, replies: readonly Reply[], done: number, total: number): Reply {
-  const failure = replies.find((reply) => reply.kind === "error");
-  if (failure !== undefined) {
-    if (command.access === "read") return failure;
-    return refusal(`${failure.text} (${done} of ${total} keys were processed)`);
+  get hasFailed(): boolean {
+    return this.#failure !== undefined;
   }
-  switch (command.joining) {
-    case "sum":
-      return integer(
-        replies.reduce((n, one) => n + Number(one.kind === "integer" && one.value), 0),
-      );
-    case "concat":
-      return array(replies.flatMap((reply) => reply.kind === "array" ? reply.items : [reply]));
-    default:
-      return OK;
+
+  *parts(): Generator<KeyedCommand> {
+    const { command, args } = this.#pending;
+    const { step } = command.keys;
+    for (let i = 0; i < this.#keys.length && !this.hasFailed; i++) {
+      const own = args.slice(i * step, (i + 1) * step);
+      yield new KeyedCommand(this.#keys[i]!, command, own, (reply) => this.#take(i, reply), this);
+    }
+  }
+
+  #take(index: number, reply: Reply): void {
+    const hadFailed = this.hasFailed;
+    const isTooLong = reply.kind === "array" &&
+      (this.#bytes += replyBytesOf(reply.items[0]!)) > TOGETHER_MAX.answerBytes;
+    const result = isTooLong ? TOO_LONG : reply;
+    if (result.kind === "error") {
+      this.#failure ??= result;
+      this.#items = [];
+    } else {
+      this.#succeeded++;
+      if (result.kind === "integer") this.#sum += Number(result.value);
+      else if (result.kind === "array" && !hadFailed) this.#items[index] = result.items[0]!;
+    }
+    if (this.#succeeded === this.#keys.length) this.#pending.onReply(this.#combined());
+  }
+
+  /** Sends the error, if there is one. Call it when no part is in flight, so that the count in the message is final. */
+  end(): void {
+    const failure = this.#failure;
+    if (failure === undefined || this.#succeeded < 0) return;
+    const { command, onReply } = this.#pending;
+    const progress = `(${this.#succeeded} of ${this.#keys.length} keys were processed)`;
+    this.#succeeded = -1;
+    onReply(command.access === "read" ? failure : refusal(`${failure.text} ${progress}`));
+  }
+
+  #combined(): Reply {
+    const { joining } = this.#pending.command;
+    return joining === "sum" ? integer(this.#sum) : joining === "concat" ? array(this.#items) : OK;
   }
 }

@@ -11,7 +11,7 @@ import type { Keyspace } from "../host.ts";
 import { sendPublished } from "../messages.ts";
 import { PartitionBatch } from "./partition.ts";
 import { areColocated, type PendingCommand, placementOf, type Target } from "./plan.ts";
-import { scatterByKey } from "./scatter.ts";
+import { Scatter } from "./scatter.ts";
 
 /** Whether a transaction was rejected, so that nothing was done and a retry is useless. */
 export function isRejected(error: unknown): error is StoreError {
@@ -78,8 +78,8 @@ export class TransactionBatch {
       const { command, args } = commands[0]!;
       if (isBeyondTransaction(error) && command.joining !== "never") {
         // MSET gives up its atomicity rather than fail.
-        const batch = new PartitionBatch(this.#target, placementOf(keyspace));
-        scatterByKey(batch, commands[0]!, keysOf(command, args));
+        const batch = new PartitionBatch(this.#target);
+        batch.addAll(new Scatter(commands[0]!, keysOf(command, args)).parts());
         return void await batch.run();
       }
       const isWrite = commands.some(({ command }) => command.access === "write");

@@ -13,6 +13,7 @@ import type {
   Account,
   FoundKey,
   Host,
+  KeyedCall,
   Keyspace,
   ListedUser,
   LoginResult,
@@ -27,6 +28,7 @@ import { isHidden } from "../../../../src/redis/gateway/kept/hidden_keys.ts";
 import { COMMANDS, keysOf } from "../../../../src/redis/evaluator/command_table.ts";
 import { type KeyTransfer, transferKey } from "../../../../src/redis/evaluator/keys.ts";
 import type { Reply } from "../../../../src/redis/evaluator/reply.ts";
+import { placingPart } from "../../../../src/schema/key_format.ts";
 import { MapScene } from "../evaluator/map_scene.ts";
 
 const PARTITIONS = 4;
@@ -47,8 +49,10 @@ class MapKeyspace implements Keyspace {
   partitions = PARTITIONS;
   /** Commands that the user may not send. */
   forbidden: readonly string[] = [];
-  /** Reads of one key are answered at once. */
-  isNear = false;
+  /** A pipeline stops after so many commands. */
+  pipelinedMax = Infinity;
+  takesPipelines = true;
+  #parts: (Parts & { count: number }) | undefined;
   readonly #now: () => number;
   readonly #scene = new MapScene();
   /** By key, as of its last write. */
@@ -63,11 +67,6 @@ class MapKeyspace implements Keyspace {
   constructor(table: string, now: () => number) {
     this.table = table;
     this.#now = now;
-  }
-
-  tryLocal(_key: Uint8Array, calls: readonly CommandCall[]): readonly Reply[] | undefined {
-    const isLocal = this.isNear && calls.every(({ name }) => name === "get");
-    return isLocal ? calls.map((call) => this.#evaluate(call)) : undefined;
   }
 
   async run(
@@ -107,16 +106,20 @@ class MapKeyspace implements Keyspace {
     return Promise.resolve(reply);
   }
 
-  parts(): Promise<Parts> {
-    const { partitions } = this;
-    const of = (key: Uint8Array) => key.at(-1)! % partitions;
-    const run = async (call: CommandCall) => {
-      const isSplit = partitions !== this.partitions;
-      if (isSplit) throw new StoreError(Err.PARENT_PARTITION_MISUSED, "split");
-      assert.equal(new Set(call.args.map(of)).size, 1);
-      return (await this.run(call.args[0]!, [call]))![0]!;
+  parts(): Parts {
+    const count = this.partitions;
+    if (this.#parts?.count === count) return this.#parts;
+    const of = (key: Uint8Array) => (placingPart(hashKeyFor(key)).at(-1) ?? 0) % count;
+    const isOutdated = () => count !== this.partitions;
+    const run = async (calls: readonly KeyedCall[], isPipeline: boolean) => {
+      if (isOutdated()) throw new StoreError(Err.PARENT_PARTITION_MISUSED, "split");
+      assert.equal(new Set(calls.map(({ key }) => of(key))).size, 1);
+      return (await this.run(
+        calls[0]!.key,
+        isPipeline ? calls.slice(0, this.pipelinedMax) : calls,
+      ))!;
     };
-    return Promise.resolve({ of, run });
+    return this.#parts = { count, takesPipelines: this.takesPipelines, of, isOutdated, run };
   }
 
   #evaluate(call: CommandCall): Reply {

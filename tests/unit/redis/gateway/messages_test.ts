@@ -166,7 +166,7 @@ Deno.test("messages: messages in a row travel together, behind what was said bef
   assertEquals(said, "+OK :1 :1 $1 v :1");
   await listener.heard("*3 $7 message $1 n $1 1 *3 $7 message $1 n $1 2 *3 $7 message $1 n $1 3");
   const written = requests.filter(([name]) => name !== "xread");
-  assertEquals(written, [["set"], ["xadd", "xadd"], ["get"], ["xadd"]]);
+  assertEquals(written, [["set"], ["xadd", "xadd", "get"], ["xadd"]]);
   await listener.say("RESET");
 });
 

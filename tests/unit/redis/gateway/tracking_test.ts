@@ -164,7 +164,8 @@ Deno.test("tracking: BCAST tells all keys that begin so; REDIRECT tells another 
     /^-ERR Prefix 'u' overlaps/,
   );
   await reader.say("CLIENT TRACKING ON BCAST PREFIX user: PREFIX cart:", "GET user:2");
-  await writer.say("SET user:1 a", "SET other b", "SET user:2 c", "SET cart:1 d");
+  await writer.say("SET user:1 a", "SET other b", "SET user:2 c");
+  await writer.say("SET cart:1 d");
   await reader.heard(invalid("user:1", "user:2", "cart:1"));
   await reader.say("RESET");
 

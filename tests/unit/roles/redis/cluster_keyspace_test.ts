@@ -23,7 +23,7 @@ function setUp(shard?: OwnShard) {
       partitions: secondaries.map((nodes) => ({ secondaries: nodes })),
     });
   const routes = { tableId: 1, partitionCount: 1, isSlotted: false };
-  const table = { name: "t", routes, set: () => Promise.resolve() } as unknown as Table;
+  const table = { name: "t", routes, structure: () => Promise.resolve([]) } as unknown as Table;
   return { keys: new ClusterKeyspace(cluster, table, shard), questions, answer };
 }
 
@@ -66,8 +66,6 @@ Deno.test("replicas: a front in a server knows who has what was written there, a
     refusal: "",
     leads: () => copies !== undefined,
     copies: () => copies,
-    get: () => undefined,
-    run: () => undefined,
   };
   const { keys, questions, answer } = setUp(shard);
   const write = () => keys.run(utf8("k"), [{ name: "set", args: [utf8("k"), utf8("v")] }]);

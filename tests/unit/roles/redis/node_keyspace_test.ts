@@ -25,8 +25,6 @@ async function setUp() {
     refusal: "",
     leads: () => false,
     copies: () => undefined,
-    get: () => undefined,
-    run: () => undefined,
   };
   const keys = new NodeKeyspace({} as Cluster, table, shard);
   await keys.open();

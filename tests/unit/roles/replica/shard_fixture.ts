@@ -68,6 +68,7 @@ export interface LeadOptions {
   /** @default One in memory. */
   readonly engine?: Engine;
   readonly logger?: Logger;
+  readonly queueDelayMaxMs?: number;
   readonly sweepRowsPerSecond?: number;
   /** Memory for the expiry queue; with 0, range scans find everything. */
   readonly sweepQueueBytes?: number;
@@ -149,6 +150,7 @@ export class LeadShard {
       clock,
       logger: options.logger ?? SILENT,
       lease: this.#lease,
+      queueDelayMaxMs: options.queueDelayMaxMs ?? 0,
       traces: new RequestTraces({ clock, node: NODE, settings: options.traces ?? NO_TRACES }),
       report: (report) => {
         this.#reports.push(report);

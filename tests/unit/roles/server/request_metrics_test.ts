@@ -2,6 +2,7 @@
 
 import assert from "node:assert/strict";
 import { OPERATIONS, RequestMetrics } from "../../../../roles/server/request_metrics.ts";
+import { Structure, StructureRead } from "../../../../src/schema/messages/structure_rpc.ts";
 import { Err } from "../../../../src/base/errors.ts";
 import { partitionId } from "../../../../src/base/ids.ts";
 import { openMetrics } from "../../../../src/observe/metrics.ts";
@@ -150,6 +151,23 @@ Deno.test("RequestMetrics bills answered requests in units of 4 KiB, by table an
   const text = await registry.text();
   assert.match(text, /pegasus_capacity_units_total\{kind="write",table="users"\} 4\n/);
   assert.match(text, /pegasus_capacity_units_total\{kind="read",table="users"\} 4\n/);
+});
+
+Deno.test("A pipeline counts as one operation for each of its commands", async () => {
+  const partition = partitionId(1, 3);
+  const [each, together] = [open({ 1: "users" }), open({ 1: "users" })];
+  const count = ({ metrics }, rpc, commands) => {
+    const request = { partition, isPipeline: commands > 1, commands: Array(commands) };
+    const tag = metrics.started(rpc, request, 20 * commands);
+    metrics.answered(tag, Err.OK, 10 * commands);
+    metrics.took(tag, 500);
+  };
+  for (const rpc of [Structure, StructureRead]) {
+    for (let i = 0; i < 3; i++) count(each, rpc, 1);
+    count(together, rpc, 3);
+  }
+  assert.deepEqual(await together.lines("users"), await each.lines("users"));
+  assert.deepEqual(together.metrics.countsOf(partition), each.metrics.countsOf(partition));
 });
 
 Deno.test("Every data operation that needs the write permission counts as a write", () => {

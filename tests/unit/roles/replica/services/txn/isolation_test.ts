@@ -1,16 +1,15 @@
 // Isolation of reads on one primary: around expiry, for keys that do not exist, and for scans beside transactions.
 
 import assert from "node:assert/strict";
-import { DirectReads } from "../../../../../../roles/replica/services/redis/direct_reads.ts";
 import { EMPTY, fromUtf8, utf8 } from "../../../../../../src/base/bytes.ts";
 import { Err } from "../../../../../../src/base/errors.ts";
-import { TRUSTED } from "../../../../../../src/schema/access.ts";
 import { decode } from "../../../../../../src/schema/codec/codec.ts";
 import { encodeKey } from "../../../../../../src/schema/key_format.ts";
 import {
   Get,
   GetScanner,
   Incr,
+  OpenSession,
   Put,
   Scan,
 } from "../../../../../../src/schema/messages/client_rpc.ts";
@@ -168,17 +167,35 @@ test("A read-only script waits for the lock of a key that it does not declare", 
   const locking = lock("", 1);
   await step(shard, { ...locking, parts: [{ ...locking.parts[0], hashKey }] });
 
-  const direct = new DirectReads(shard.inbox);
-  const atOnce = () => direct.run(TRUSTED, shard.partition, LIST, read.commands);
+  const atOnce = () =>
+    decodeReply(shard.call(StructureRead, { ...read, isPipeline: true }).response.replies).items;
   const waiting = shard.call(StructureRead, read);
   assert.equal(waiting.error, undefined);
-  assert.equal(atOnce(), undefined);
+  assert.deepEqual(atOnce(), []);
   assert.equal(shard.call(StructureRead, { ...read, stale: true }).error, Err.OK);
 
   await step(shard, { ...settle("", 1), hashKey });
   await shard.settle(() => waiting.error !== undefined);
   assert.equal(replyOf(waiting.response.replies), "$2\r\nt1");
   assert.equal(fromUtf8(atOnce()[0].value), "t1");
+});
+
+test("A pipeline stops before a locked key, and its retry is not executed again", async (shard) => {
+  const pipeline = (command) => {
+    const parts = ["a", "b", "c"].map((name) => request(`${command} ${name}`));
+    const [keys, commands] = [parts.flatMap(({ keys }) => keys), parts.flatMap((p) => p.commands)];
+    return { ...parts[0], keys, commands, isPipeline: true };
+  };
+  const valuesIn = (encoded) => decodeReply(encoded).items.map(({ value }) => value);
+  const { decree: session } = await shard.must(OpenSession, {});
+  const write = { ...pipeline("incr"), session, sequence: 1 };
+  await step(shard, lock("b", 1));
+  assert.deepEqual(valuesIn((await shard.must(Structure, write)).result), [1]);
+  assert.deepEqual(valuesIn((await shard.must(StructureRead, pipeline("exists"))).replies), [1]);
+  await step(shard, settle("b", 1));
+  assert.deepEqual(valuesIn((await shard.must(Structure, write)).result), [1]);
+  const { replies } = await shard.must(StructureRead, pipeline("strlen"));
+  assert.deepEqual(valuesIn(replies), [1, 2, 0]);
 });
 
 test("A script waits for the renewal of an expired key that it does not declare", async (shard) => {

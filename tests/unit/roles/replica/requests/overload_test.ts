@@ -1,0 +1,76 @@
+// Load shedding and the memory budget as requests meet them, through the handlers of a shard.
+
+import assert from "node:assert/strict";
+import { utf8 } from "../../../../../src/base/bytes.ts";
+import { Err } from "../../../../../src/base/errors.ts";
+import { threadMemory } from "../../../../../src/base/memory_budget.ts";
+import { Get, Put } from "../../../../../src/schema/messages/client_rpc.ts";
+import { Structure, StructureRead } from "../../../../../src/schema/messages/structure_rpc.ts";
+import { key } from "../reads_fixture.ts";
+import { LeadShard, WRITE_HEAD } from "../shard_fixture.ts";
+
+const READ = { stale: false, stalenessMaxMs: 0 };
+const pipeline = (name, ...words) => {
+  return { keys: [key("k", "")], commands: [{ name, args: words.map(utf8) }], isPipeline: true };
+};
+const READS = [[Get, { ...READ, key: key("h", "s") }], [
+  StructureRead,
+  { ...READ, ...pipeline("get", "k") },
+]];
+const WRITES = [
+  [Put, { ...WRITE_HEAD, key: key("h", "s"), value: utf8("v"), expireTs: 0 }],
+  [Structure, { ...WRITE_HEAD, ...pipeline("set", "k", "v"), watched: [], scripts: [] }],
+];
+
+async function errorsOf(shard, requests, deadline = Infinity) {
+  const answers = requests.map(([rpc, request]) => shard.call(rpc, request, deadline));
+  await shard.settle(() => answers.every(({ error }) => error !== undefined));
+  return answers.map(({ error }) => error);
+}
+
+Deno.test("Reads are refused without memory for responses, and writes without memory for requests", async () => {
+  const shard = await LeadShard.start();
+  const { OK, BUSY } = Err;
+  for (
+    const [name, expected] of [["responses", [BUSY, BUSY, OK, OK]], ["requests", [
+      OK,
+      OK,
+      BUSY,
+      BUSY,
+    ]]]
+  ) {
+    const account = threadMemory.accounts[name];
+    const bytes = 4 * account.limitBytes;
+    account.usedBytes += bytes;
+    try {
+      assert.deepEqual(await errorsOf(shard, [...READS, ...WRITES]), expected, name);
+    } finally {
+      account.usedBytes -= bytes;
+    }
+    assert.deepEqual(await errorsOf(shard, [...READS, ...WRITES]), [OK, OK, OK, OK]);
+  }
+  await shard.close();
+});
+
+Deno.test("A request is refused once its deadline has passed", async () => {
+  const shard = await LeadShard.start();
+  const errors = await errorsOf(shard, [...READS, ...WRITES], shard.now.mono);
+  assert.deepEqual(errors, Array(4).fill(Err.BUSY));
+  await shard.close();
+});
+
+Deno.test("Writes are refused on arrival while those ahead of them have waited too long", async () => {
+  const shard = await LeadShard.start({ queueDelayMaxMs: 100 });
+  await errorsOf(shard, WRITES);
+  // The log does not become durable, so the window of 64 mutations fills, and the last write stays in the queue.
+  for (let i = 0; i <= 64; i++) {
+    shard.call(...WRITES[0]);
+    shard.endBatch();
+  }
+  shard.now.mono += 99;
+  assert.deepEqual(WRITES.map((write) => shard.call(...write).error), [undefined, undefined]);
+  shard.now.mono += 2;
+  assert.deepEqual(WRITES.map((write) => shard.call(...write).error), [Err.BUSY, Err.BUSY]);
+  assert.deepEqual(await errorsOf(shard, READS), [Err.OK, Err.OK]);
+  await shard.close();
+});
