@@ -227,7 +227,8 @@ function lifeTests(test: Register): void {
     await engine.compact(utf8("k"), utf8("l"));
     assert.equal((await all(engine.range({}), 50)).length, 99);
     assert.equal(engine.get(utf8("k7")), undefined);
-    assert.ok(await engine.approximateSize(utf8("k"), utf8("l")) >= 0);
+    assert.ok(await engine.approximateSize(utf8("k"), utf8("l")) > 99);
+    assert.equal(await engine.approximateSize(utf8("a"), utf8("b")), 0);
   });
 }
 

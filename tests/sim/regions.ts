@@ -217,6 +217,9 @@ class Clusters {
     if (this.#shared.coverage.get("regions.historyLost") > 0) await this.#pass(ASKED_MS);
     const sickOrLate = (region: Region) => region.sick(true) ?? region.late;
     await this.#until("streams", () => firstOf(this.#regions, sickOrLate));
+    if (await this.#repairOrphans()) {
+      await this.#until("repair", () => firstOf(this.#regions, sickOrLate));
+    }
     const rows = await this.#compare();
     await this.#tidyUp();
     const isAlone = this.#plan.writers === "one";
@@ -265,17 +268,33 @@ class Clusters {
     return leading;
   }
 
+  /**
+   * Runs the repair that docs/internals/duplication.md, "Limits", prescribes for rows that no master relays to a third one.
+   *
+   * @returns Whether there were such rows. Any other difference is left for the comparison to find.
+   */
+  async #repairOrphans(): Promise<boolean> {
+    if (this.#plan.writers !== "all" || this.#regions.length <= 2) return false;
+    const all = await this.#settled("rows", Promise.all(this.#regions.map((one) => one.rows())));
+    const differing = all.flatMap(({ living }, region) =>
+      [...living].filter(([key, value]) => all.some((other) => other.living.get(key) !== value))
+        .map(([key, value]) => ({ region, isOrphan: this.#shared.watch.isOrphaned(key, value) }))
+    );
+    if (differing.length === 0 || !differing.every(({ isOrphan }) => isOrphan)) return false;
+    this.#shared.coverage.hit("regions.orphansRepaired");
+    for (const region of new Set(differing.map(({ region }) => region))) {
+      await this.#settled("repair", this.#regions[region]!.operator.repair());
+    }
+    return true;
+  }
+
   /** @returns How many rows all have */
   async #compare(): Promise<number> {
     const all = await this.#settled("rows", Promise.all(this.#regions.map((one) => one.rows())));
     const [first, ...others] = all.map(({ living }) => living);
     const keys = new Set(all.flatMap(({ living }) => [...living.keys()]));
-    // No master relays such a row to a third one (docs/internals/duplication.md, "Limits").
-    const isMesh = this.#plan.writers === "all" && all.length > 2;
-    const needsRepair = (key: string) =>
-      isMesh && all.some(({ living }) => this.#shared.watch.isOrphaned(key, living.get(key)));
     const differing = [...keys].filter((key) =>
-      others.some((living) => living.get(key) !== first!.get(key)) && !needsRepair(key)
+      others.some((living) => living.get(key) !== first!.get(key))
     );
     if (differing.length === 0) {
       this.#shared.watch.checkEnd(first!);

@@ -1,6 +1,7 @@
 // The operator of one simulated cluster whose table lives in others, too: begins that, pauses and goes on, and moves the right
 // to write, in peace and by force, whatever the other operators do.
 
+import { EMPTY } from "../../src/base/bytes.ts";
 import { Err, StoreError } from "../../src/base/errors.ts";
 import type { NodeId, PartitionId } from "../../src/base/ids.ts";
 import type { Prng } from "../../src/base/prng.ts";
@@ -10,6 +11,7 @@ import { Propose } from "../../src/schema/messages/meta_rpc.ts";
 import {
   AddDup,
   Clusters,
+  CompareDup,
   ControlDup,
   QueryDup,
   SwitchDup,
@@ -83,6 +85,29 @@ export class Operator {
       const { dups } = await this.#ask(QueryDup, { table: TABLE });
       if (dups.length > 0) throw new StoreError(Err.TRY_AGAIN);
     });
+  }
+
+  /** Sends the requests of `compare_dup --repair` to every other cluster, for the rows that it lacks. */
+  async repair(): Promise<void> {
+    await this.#until(async () => {
+      for (const { dup, partitions } of (await this.#ask(QueryDup, { table: TABLE })).dups) {
+        for (let index = 0; index < partitions; index++) await this.#repairPartition(dup, index);
+      }
+    });
+  }
+
+  async #repairPartition(dup: number, index: number): Promise<void> {
+    const part = { table: TABLE, dup, index, after: EMPTY, until: EMPTY, renew: [] };
+    let after: Uint8Array = EMPTY;
+    do {
+      const { differing, until } = await this.#ask(CompareDup, { ...part, after });
+      const renew = differing.filter(({ there }) => there === "missing").map(({ key, us }) => ({
+        key,
+        us,
+      }));
+      if (renew.length > 0) await this.#ask(CompareDup, { ...part, renew });
+      after = until;
+    } while (after.length > 0);
   }
 
   async #endAndBegin(onEnd: () => void): Promise<void> {

@@ -31,8 +31,9 @@ export class HoldWatch {
         const hold = holds.find((one) => one.name === name && one.id === id);
         if (hold === undefined) continue;
         this.#count("feed.logHeld");
-        // The last mutation that a consumer has taken proves its position. A learner may not have got that far.
-        if (first <= Math.max(1, hold.from) || committed < hold.from) continue;
+        // The last mutation that a consumer has taken proves its position. A learner that has not got that far may have an empty log.
+        const isEmpty = committed < hold.from && first > committed;
+        if (first <= Math.max(1, hold.from) || isEmpty) continue;
         const details = { partition: formatPartition(partition), hold, before: this.#first, first };
         throw new Violation("S23", "Log that a subscription holds was removed", details);
       }

@@ -11,7 +11,7 @@ import type { Mutation } from "../../src/schema/mutation.ts";
 import { readBody } from "../../src/schema/mutation_body.ts";
 import { CHILD_DECREE_GAP } from "../../src/schema/partition_config.ts";
 import type { PartitionConfig } from "../../src/schema/types.ts";
-import { isTombstone, userDataOf } from "../../src/schema/value_format.ts";
+import { expireTsOf, isTombstone, userDataOf } from "../../src/schema/value_format.ts";
 import { isLockRow } from "../../storage/rows/locks.ts";
 import { Violation } from "./env.ts";
 import { isOfPartition } from "./hashed_engine.ts";
@@ -478,7 +478,10 @@ export class PartitionGhost {
     const stored = expected?.value && userDataOf(expected.value);
     const same = stored === undefined
       ? value === undefined
-      : value !== undefined && equalBytes(value, stored);
+      // A row with a TTL may have expired.
+      : value === undefined
+      ? expireTsOf(expected!.value!) !== 0
+      : equalBytes(value, stored);
     if (!same) {
       throw new Violation("S7", "A read saw another value than the history has", {
         ...details,

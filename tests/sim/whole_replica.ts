@@ -130,6 +130,9 @@ export class WholeReplica implements Required<ReplicaMachine>, WatchedReplica {
   get holds() {
     return this.core.holds;
   }
+  get hasLearners() {
+    return this.core.hasLearners;
+  }
   get areHoldsKept() {
     return this.core.areHoldsKept;
   }

@@ -169,8 +169,7 @@ export class Isolation {
     const at = Date.now() + 200;
     if ((await holder.say("SET", lease, "me", "PXAT", String(at))).outcome !== "ok") return;
     const isThere = async () => {
-      // Not GET: the checker of plain gets (S7) does not know that rows expire.
-      const command = this.#draw.pick(["STRLEN", "EXISTS"]);
+      const command = this.#draw.pick(["GET", "EXISTS"]);
       const { outcome, words: [word = ":0"] } = await reader.say(command, lease);
       return outcome === "ok" ? word !== ":0" : undefined;
     };
