@@ -25,21 +25,21 @@ const STORAGE_PARTS = {
   feeds: 0.03,
   requests: 0.04,
   responses: 0.05,
-  redis_commands: 0.03,
-  redis_replies: 0.03,
-  redis_scripts: 0.1,
 } as const;
 
+/** The additional parts of a thread that serves Redis clients. Its other parts shrink to make room for them. */
+const GATEWAY_PARTS = { redis_commands: 0.03, redis_replies: 0.03 } as const;
+const SCALE_BESIDE_GATEWAY = 0.9;
+/** The part that one Lua script may fill. It is not a share, because nothing of it outlasts the script's synchronous run. */
+const SCRIPT_PART = 0.1;
+
 /** What draws from the budget. The names are label values of metrics. */
-export type Consumer = keyof typeof STORAGE_PARTS;
+export type Consumer = keyof typeof STORAGE_PARTS | keyof typeof GATEWAY_PARTS;
 
 /** Parts in a process that only forwards or coordinates: meta server, Redis gateway and proxy. */
 const NETWORK_PARTS: Readonly<Partial<Record<Consumer, number>>> = {
   requests: 0.1,
   responses: 0.1,
-  redis_commands: 0.06,
-  redis_replies: 0.04,
-  redis_scripts: 0.1,
 };
 
 const PARTS = { storage: STORAGE_PARTS, network: NETWORK_PARTS, control: {} } as const;
@@ -48,7 +48,7 @@ const PARTS = { storage: STORAGE_PARTS, network: NETWORK_PARTS, control: {} } as
 const SHARE_BYTES_MIN = 4 * MIB;
 
 /** Consumers that cannot give memory back. */
-const FIXED: ReadonlySet<string> = new Set<Consumer>(["block_cache", "row_cache", "redis_scripts"]);
+const FIXED: ReadonlySet<string> = new Set<Consumer>(["block_cache", "row_cache"]);
 
 const TRAFFIC_BYTES = 4 * MIB;
 
@@ -104,12 +104,17 @@ export class MemoryBudget {
   readonly accounts: Readonly<Record<Consumer, MemoryAccount>>;
   /** Called with the bytes of network traffic, every few megabytes. */
   onTraffic: (bytes: number) => void = () => {};
+  /** The memory that the tables of a Lua script may hold. */
+  scriptBytesMax = 0;
   #plan = DEFAULT_PLAN;
+  #hasGateway = false;
   #scale = 1;
   #trafficBytes = 0;
 
   constructor(plan: MemoryPlan = DEFAULT_PLAN) {
-    const entries = Object.keys(STORAGE_PARTS).map((name) => [name, new MemoryAccount(0)]);
+    const entries = Object.keys({ ...STORAGE_PARTS, ...GATEWAY_PARTS }).map((
+      name,
+    ) => [name, new MemoryAccount(0)]);
     this.accounts = Object.fromEntries(entries);
     this.configure(plan);
   }
@@ -120,7 +125,16 @@ export class MemoryBudget {
 
   /** The consumers that exist in this kind of process. */
   get consumers(): Consumer[] {
-    return Object.keys(PARTS[this.#plan.kind]) as Consumer[];
+    return Object.keys({
+      ...PARTS[this.#plan.kind],
+      ...this.#hasGateway && GATEWAY_PARTS,
+    }) as Consumer[];
+  }
+
+  /** Makes room for the consumers of a Redis gateway in this thread. */
+  addGateway(): void {
+    this.#hasGateway = true;
+    this.configure(this.#plan);
   }
 
   get scale(): number {
@@ -147,8 +161,11 @@ export class MemoryBudget {
     this.#plan = plan;
     const parts: typeof NETWORK_PARTS = PARTS[plan.kind];
     const threadBytes = usableBytes(plan) / plan.threads;
+    const gatewayParts: typeof NETWORK_PARTS = GATEWAY_PARTS;
+    const ownScale = this.#hasGateway ? SCALE_BESIDE_GATEWAY : 1;
+    this.scriptBytesMax = Math.floor(SCRIPT_PART * threadBytes);
     for (const [name, account] of Object.entries(this.accounts)) {
-      const part = parts[name as Consumer] ?? 0;
+      const part = gatewayParts[name as Consumer] ?? ownScale * (parts[name as Consumer] ?? 0);
       const scale = FIXED.has(name) ? 1 : this.#scale;
       account.limitBytes = Math.floor(scale * Math.max(SHARE_BYTES_MIN, part * threadBytes));
     }

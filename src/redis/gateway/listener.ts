@@ -2,6 +2,7 @@
 // most `connectionsMax` of them; at the end what runs is answered first.
 
 import { withTimeout } from "../../base/async.ts";
+import { threadMemory } from "../../base/memory_budget.ts";
 import type { RpcContext } from "../../rpc/options.ts";
 import { TICK_MS } from "../../rpc/options.ts";
 import { listenCheaply } from "../../rpc/serving/deno_sockets.ts";
@@ -30,6 +31,7 @@ export class RedisPort implements RedisListener {
   constructor(host: Host, context: RpcContext) {
     this.host = host;
     this.context = context;
+    threadMemory.addGateway();
     reportFaults((error) => context.log("error", "A command failed", { error }));
   }
 

@@ -40,7 +40,7 @@ export class ScriptTooLong extends Error {
   override readonly name = "ScriptTooLong";
 }
 
-/** Aborts a script whose tables hold more than the scripts' share of memory. A thread runs one script at a time. */
+/** Aborts a script whose tables hold more than the memory budget allows. A thread runs one script at a time. */
 export class ScriptTooLarge extends ScriptTooLong {
   constructor(readonly limitBytes: number) {
     super("The script exceeded its memory limit");
@@ -130,7 +130,7 @@ export class Run {
       this.#storedBytes += TABLE_BYTES;
       this.#createdBytes += TABLE_BYTES;
     } else return;
-    const { limitBytes } = threadMemory.accounts.redis_scripts;
+    const limitBytes = threadMemory.scriptBytesMax;
     if (Math.min(this.#createdBytes, this.#storedBytes) > limitBytes) {
       throw new ScriptTooLarge(limitBytes);
     }

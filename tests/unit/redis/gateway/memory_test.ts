@@ -12,8 +12,7 @@ import { RawClient } from "./raw_client.ts";
 
 const KIB = 1024;
 const SHARE_BYTES = 256 * KIB;
-const { redis_commands: commands, redis_replies: replies, responses, redis_scripts: scripts } =
-  threadMemory.accounts;
+const { redis_commands: commands, redis_replies: replies, responses } = threadMemory.accounts;
 
 interface Gateway {
   readonly host: MapHost;
@@ -23,12 +22,13 @@ interface Gateway {
 
 /** Runs a test against a port with small shares, and checks that closed connections leave nothing charged. */
 async function withSmallShares(test: (gateway: Gateway) => Promise<void>): Promise<void> {
-  for (const account of [commands, replies, responses, scripts]) account.limitBytes = SHARE_BYTES;
   const host = new MapHost();
   const port = new RedisPort(
     host,
     rpcContext({ identity: { cluster: "", node: "", role: "redis" } }),
   );
+  for (const account of [commands, replies, responses]) account.limitBytes = SHARE_BYTES;
+  threadMemory.scriptBytesMax = SHARE_BYTES;
   const address = await port.listen("127.0.0.1:0");
   const clients: RawClient[] = [];
   const connect = async (count: number) => {

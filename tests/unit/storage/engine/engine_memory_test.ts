@@ -19,8 +19,14 @@ Deno.test("memory budget: the shares of all threads leave headroom below the lim
   for (const [limit, threads] of [[256, 1], [512, 1], [2048, 4], [65536, 8]] as const) {
     for (const kind of ["storage", "network"] as const) {
       const budget = new MemoryBudget({ limitBytes: limit * MIB, threads, kind });
-      const sum = budget.consumers.reduce((all, name) => all + budget.accounts[name].limitBytes, 0);
-      assert.ok(sum * threads < 0.6 * limit * MIB, `${limit} MiB, ${threads} threads`);
+      const sum = () =>
+        budget.consumers.reduce((all, name) => all + budget.accounts[name].limitBytes, 0);
+      assert.ok(sum() * threads < 0.6 * limit * MIB, `${limit} MiB, ${threads} threads`);
+      budget.addGateway();
+      assert.ok(
+        sum() * threads < 0.6 * limit * MIB,
+        `${limit} MiB, ${threads} threads, with a gateway`,
+      );
     }
   }
 });
