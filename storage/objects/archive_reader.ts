@@ -37,6 +37,8 @@ export interface ArchiveStart {
   readonly untilUs: number;
   /** It is read up to this mutation, though it may have been committed after that moment; absent = up to the moment. */
   readonly to?: Decree;
+  /** When the backup began, in Unix ms. It bounds the search if a wrong clock has left `afterUs` in the future. */
+  readonly backupMs?: number;
 }
 
 interface Found {
@@ -77,8 +79,8 @@ export class ArchiveReader {
     };
   }
 
-  async *#mutations(log: LogReading, { afterUs }: ArchiveStart): AsyncGenerator<Mutation, void> {
-    for await (const some of this.#indexes(afterUs)) {
+  async *#mutations(log: LogReading, start: ArchiveStart): AsyncGenerator<Mutation, void> {
+    for await (const some of this.#indexes(start)) {
       for (const [bundle, index] of some) {
         log.take(bundle, index);
         yield* log.goOn();
@@ -98,7 +100,7 @@ export class ArchiveReader {
   async halves(start: ArchiveStart, count: number): Promise<Halves> {
     if (count === 0) return { starts: [], wholeUntil: Infinity };
     const search = new HalfSearch(start, count);
-    for await (const some of this.#indexes(start.afterUs)) {
+    for await (const some of this.#indexes(start)) {
       for (const [, index] of some) search.take(index);
       if (search.isOver) break;
     }
@@ -106,8 +108,10 @@ export class ArchiveReader {
   }
 
   /** Some at a time, in the order of their names. */
-  async *#indexes(sinceUs: number): AsyncGenerator<[bundle: string, index: ArchiveIndex][], void> {
-    const after = archiveFolder(Math.max(0, sinceUs / 1000 - CLOCKS_MS));
+  async *#indexes(
+    { afterUs, backupMs = Infinity }: ArchiveStart,
+  ): AsyncGenerator<[bundle: string, index: ArchiveIndex][], void> {
+    const after = archiveFolder(Math.max(0, Math.min(afterUs / 1000, backupMs) - CLOCKS_MS));
     const read = (bundles: ListedObject[]) =>
       Promise.all(
         bundles.map(async (bundle): Promise<[string, ArchiveIndex]> => {

@@ -408,7 +408,7 @@ async function addChildren(
 /** Where the archive goes on from a part. @param at Some of it was applied */
 function startOf(
   { partition, decree, timestampUs }: BackupPart,
-  { createdAt = 0, untilUs = 0, decreeUs = 0, decree: to = 0 }: PartOrder,
+  { createdAt = 0, untilUs = 0, decreeUs = 0, decree: to = 0, ref }: PartOrder,
   at: LogPosition = { decree, timestampUs },
 ): ArchiveStart {
   return {
@@ -418,7 +418,13 @@ function startOf(
     createdAt,
     untilUs: untilUs || decreeUs,
     to,
+    backupMs: backupMsOf(ref),
   };
+}
+
+/** A part is stored below the ID of its backup, which is the time when the backup began. */
+function backupMsOf({ object }: PartOrder["ref"]): number {
+  return Number(/^parts\/(\d{13})\//.exec(object)?.[1] ?? Infinity);
 }
 
 /** @returns Up to when the archive has everything, Unix ms; Infinity = up to the wanted moment */
@@ -428,7 +434,7 @@ async function follow(
   applier: Applier,
   { signal }: PartOrder,
 ): Promise<number> {
-  const log = archive.read(start);
+  const log = archive.read({ ...start, backupMs: backupMsOf(order.ref) });
   for await (const mutation of log.mutations) {
     signal?.throwIfAborted();
     if (!await applier.take(mutation) || applier.isThere) return Infinity;

@@ -75,6 +75,18 @@ async function checkRedis(address: string, prefix: string): Promise<void> {
   assertNear(await numberOf("TIME"), Date.now() / 1000, "TIME");
 }
 
+async function stepMinority(cluster: ClockedCluster): Promise<void> {
+  await cluster.step(["r1", "m1"], YEAR);
+  await offsetShown(cluster, "r1", YEAR);
+  await cluster.check("t");
+  for (const name of ["r1", "m1"]) {
+    assertNear(await cluster.metric(name, OFFSET), YEAR, `Offset of ${name}`);
+    const [line, ...more] = cluster.logged(name, "The system clock stepped");
+    assertNear(Number(/stepMs=(\d+)/.exec(line!)![1]) / 1000, YEAR, "The logged step");
+    assert.deepEqual(more, []);
+  }
+}
+
 async function stepAllAndBack(cluster: ClockedCluster): Promise<void> {
   const rows = cluster.client.table("t");
   await cluster.step(ALL, YEAR);
@@ -108,17 +120,7 @@ Deno.test("Wrong clocks lose no data and break no lock", needs("faketime"), asyn
     const { tableId } = (await admin.listTables()).tables.find(({ name }) => name === "dropped")!;
     await admin.dropTable("dropped");
 
-    await t.step("a replica server and the meta server step a year ahead", async () => {
-      await cluster.step(["r1", "m1"], YEAR);
-      await offsetShown(cluster, "r1", YEAR);
-      await cluster.check("t");
-      for (const name of ["r1", "m1"]) {
-        assertNear(await cluster.metric(name, OFFSET), YEAR, `Offset of ${name}`);
-        const [line, ...more] = cluster.logged(name, "The system clock stepped");
-        assertNear(Number(/stepMs=(\d+)/.exec(line!)![1]) / 1000, YEAR, "The logged step");
-        assert.deepEqual(more, []);
-      }
-    });
+    await t.step("a replica server and the meta server step ahead", () => stepMinority(cluster));
 
     await t.step("clients and a gateway have wrong clocks too", async () => {
       await checkRedis(gateway.address, "ahead");
@@ -134,6 +136,16 @@ Deno.test("Wrong clocks lose no data and break no lock", needs("faketime"), asyn
       await servers.startAll();
       await cluster.check("t");
       await offsetShown(cluster, "r1", YEAR);
+    });
+
+    await t.step("a clock steps while no meta server leads", async () => {
+      await servers.kill("m1");
+      const serves = (name) => cluster.logged(name, "confirmedBy").length > 0;
+      await waitFor("They serve without meta", () => ALL.slice(1).every(serves));
+      await cluster.step(["r1"], 2 * YEAR);
+      await cluster.check("t");
+      await servers.start("m1");
+      await offsetShown(cluster, "r1", 2 * YEAR);
     });
 
     await t.step("a server that is a year behind takes over primaries", async () => {

@@ -4,6 +4,7 @@
 
 import { BACKUP_MUTANTS } from "./backups/mutants.ts";
 import { OUTAGE_MUTANTS } from "./outage_mutants.ts";
+import { CLOCK_MUTANTS } from "./clock_mutants.ts";
 import { COLD_MUTANTS } from "./cold_mutants.ts";
 import { CORE_MUTANTS } from "./core_mutants.ts";
 import { FIRST_MUTANTS } from "./first_mutants.ts";
@@ -544,6 +545,7 @@ export const MUTANTS: readonly Mutant[] = [
     ]],
   },
   ...BACKUP_MUTANTS,
+  ...CLOCK_MUTANTS,
   ...COLD_MUTANTS,
   ...OUTAGE_MUTANTS,
   ...LOAD_MUTANTS,

@@ -171,11 +171,11 @@ async function takeFirst(
 }
 
 /** A user who waits for something that only others may take would wait for ever. Settles only then. @throws {StoreError} */
-async function checkRight({ keyspace, host }: Client, key: Uint8Array): Promise<never> {
-  if (host.now() - (mayTakeAt.get(keyspace) ?? -Infinity) >= SURE_MS) {
+async function checkRight({ keyspace }: Client, key: Uint8Array): Promise<never> {
+  if (performance.now() - (mayTakeAt.get(keyspace) ?? -Infinity) >= SURE_MS) {
     // It takes nothing.
     await keyspace.run(key, [{ name: "lpop", args: [key, utf8("0")] }]);
-    mayTakeAt.set(keyspace, host.now());
+    mayTakeAt.set(keyspace, performance.now());
   }
   return await new Promise<never>(() => {});
 }
@@ -204,30 +204,30 @@ async function waitFor(client: Client, wanted: Wanted): Promise<Reply> {
   const timeoutMs = timeoutOf(wanted.timeout);
   if (typeof timeoutMs !== "number") return timeoutMs;
   const { host, keyspace: { table } } = client;
-  const until = timeoutMs === 0 ? Infinity : host.now() + timeoutMs;
+  const until = timeoutMs === 0 ? Infinity : performance.now() + timeoutMs;
   return await whileBlocked(client, table, wanted.keys, async (waiter) => {
     let isTold = false;
     for (let hasWaited = false;; hasWaited = true) {
       if (waiter.end !== undefined) return waiter.end;
       const found = await takeFirst(client, wanted, waiter, hasWaited, isTold);
       if (found !== undefined) return found;
-      const leftMs = until - host.now();
+      const leftMs = until - performance.now();
       if (leftMs <= 0 || client.isLeaving || client.hasSaidAll) return NIL_ARRAY;
       const ms = Math.min(LOOK_MS, leftMs);
       // Who is not the first for a key is woken by the one before him.
       const own = wanted.keys.filter((_, i) => host.arrivals.isFirst(waiter, i));
-      const startedAt = host.now();
+      const startedAt = performance.now();
       isTold = false;
       const told = own.map(async (key) => {
         await client.keyspace.waitFor([key], ms);
-        isTold = host.now() - startedAt < ms;
+        isTold = performance.now() - startedAt < ms;
       });
       const refused = hasWaited ? [] : [checkRight(client, wanted.keys[0]!)];
       const sign = Promise.race([waiter.woken(ms), ...told, ...refused]);
       const written = await takeBehindWrites(client, wanted, waiter, sign);
       if (written !== undefined) return written;
       // A key of another type is there all the time.
-      const isAtOnce = hasWaited && host.now() - startedAt < AT_ONCE_MS;
+      const isAtOnce = hasWaited && performance.now() - startedAt < AT_ONCE_MS;
       if (isAtOnce) await waiter.woken(Math.min(PAUSE_MS, leftMs));
     }
   });

@@ -146,22 +146,22 @@ async function waitForEntries(
   judge: Judge,
 ): Promise<Reply> {
   const { keys, group } = reading;
-  const { host, host: { arrivals } } = client;
+  const { host: { arrivals } } = client;
   const timeoutMs = integerOf(reading.block, 0);
   if (timeoutMs === undefined) return refusal("ERR timeout is not an integer or out of range");
-  const until = timeoutMs === 0 ? Infinity : host.now() + timeoutMs;
+  const until = timeoutMs === 0 ? Infinity : performance.now() + timeoutMs;
   const seen = await seenOf(client, keys);
   // It makes the consumer, and finds mistakes.
   const first = await client.gather(() => readAll(client, reading));
   if (first.kind !== "nilArray") return first;
   for (;;) {
-    const left = until - host.now();
+    const left = until - performance.now();
     if (waiter.end !== undefined) return waiter.end;
     if (left <= 0 || client.hasSaidAll) return NIL_ARRAY;
     const own = [...keys.keys()].filter((i) => group === undefined || arrivals.isFirst(waiter, i));
     const ownKeys = own.map((i) => keys[i]!);
     const ms = Math.min(LOOK_MS, left);
-    const startedAt = host.now();
+    const startedAt = performance.now();
     const told = await Promise.race([
       waiter.woken(ms),
       ...own.length === 0 ? [] : [changeOf(client, reading, own, seen, ms)],
@@ -174,7 +174,7 @@ async function waitForEntries(
     const now = await seenOf(client, ownKeys);
     const changed = own.filter((i, at) => !equalIfAny(seen[i], now[at]));
     const isInVain = told !== undefined && changed.length === 0;
-    if (isInVain && host.now() - startedAt < AT_ONCE_MS) await waiter.woken(PAUSE_MS);
+    if (isInVain && performance.now() - startedAt < AT_ONCE_MS) await waiter.woken(PAUSE_MS);
     for (const i of changed) {
       // What it got now would wait for it in vain.
       if (client.isLeaving) return NIL_ARRAY;

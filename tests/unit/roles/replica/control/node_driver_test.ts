@@ -1,6 +1,7 @@
 // The control part of a replica server towards meta: what its beacons tell, and what it says when they are refused.
 
 import assert from "node:assert/strict";
+import { ClusterTime } from "../../../../../src/base/cluster_time.ts";
 import { Err } from "../../../../../src/base/errors.ts";
 import { loggerOf } from "../../../../../src/observe/logger.ts";
 import { NODE_DEFAULTS } from "../../../../../src/replication/node/node_io.ts";
@@ -14,7 +15,7 @@ import { NodeDriver } from "../../../../../roles/replica/control/node_driver.ts"
 type Done = CallDone<unknown>;
 
 /** What a control part works with: clocks that move by hand, a meta whose answers the test gives, one shard. */
-function fixture(leaseMs = NODE_DEFAULTS.leaseMs) {
+function fixture(leaseMs = NODE_DEFAULTS.leaseMs, clusterTime?: ClusterTime) {
   const time = { mono: 0, wall: 1_000_000 };
   const clock = { now: () => ({ ...time }) };
   const calls: { rpc: Rpc<unknown, unknown>; request: unknown; done: Done }[] = [];
@@ -33,7 +34,7 @@ function fixture(leaseMs = NODE_DEFAULTS.leaseMs) {
   const disks: Partial<DiskInfo>[] = [{ tag: "data1", state: "good" }];
   const driver = new NodeDriver({
     ...{ node: "r1:1", incarnation: 7, metas: ["m1:1"], shardPorts: [1], httpPort: 0 },
-    ...{ clock, lease, labels: new Map() },
+    ...{ clock, lease, time: clusterTime, labels: new Map() },
     client: { start } as unknown as RpcClient,
     settings: { ...NODE_DEFAULTS, leaseMs },
     logger: loggerOf((level, message) => lines.push(`${level} ${message}`)),
@@ -168,4 +169,20 @@ Deno.test("NodeDriver tells shards of a thousand replicas in many turns, but at 
   commandMs.each = 0.1;
   sync(configs);
   assert.equal(told(), configs.length);
+});
+
+Deno.test("NodeDriver does not serve before the leader has told it the cluster time", () => {
+  const clusterTime = new ClusterTime();
+  const { time, driver, shardTurns, sync, call } = fixture(undefined, clusterTime);
+  driver.tick();
+  call(Beacon).done(Err.OK, { ...ACK, clock: {} }, "");
+  shardTurns();
+  assert.throws(() => call(ConfigSync), /config_sync was sent/);
+  time.mono += 1000;
+  time.wall += 1000;
+  driver.tick();
+  call(Beacon).done(Err.OK, { ...ACK, clock: { time: 9_000_000 } }, "");
+  shardTurns();
+  sync();
+  assert.deepEqual([driver.state, clusterTime.read(time).wall], ["connected", 9_000_000]);
 });
