@@ -32,6 +32,7 @@ import type { LostPartition } from "../schema/messages/operator_rpc.ts";
 import { contextOf } from "./partitions/cure.ts";
 import { chooseCure, type CureContext } from "./partitions/guardian.ts";
 import { compareHeld } from "./recovery/recovery_plan.ts";
+import { machineNow } from "../base/clock.ts";
 
 const NOBODY_MOVED: ReadonlySet<NodeId> = new Set();
 
@@ -107,7 +108,7 @@ export function onQueryConfig(
     term: tableDups(table.info.envs).role?.term ?? 0,
     revision: table.info.revision,
     clusterVersion: reign.detector.clusterVersion,
-    time: s.clocks.time.isKnown ? Math.max(0, Math.floor(s.now.wall)) : undefined,
+    time: s.clocks.timeForClients(machineNow(s.now)),
   });
 }
 

@@ -432,9 +432,9 @@ async function follow(
   archive: ArchiveReader,
   start: ArchiveStart,
   applier: Applier,
-  { signal }: PartOrder,
+  { signal, ref }: PartOrder,
 ): Promise<number> {
-  const log = archive.read({ ...start, backupMs: backupMsOf(order.ref) });
+  const log = archive.read({ ...start, backupMs: backupMsOf(ref) });
   for await (const mutation of log.mutations) {
     signal?.throwIfAborted();
     if (!await applier.take(mutation) || applier.isThere) return Infinity;

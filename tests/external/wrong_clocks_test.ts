@@ -103,6 +103,10 @@ async function stepAllAndBack(cluster: ClockedCluster): Promise<void> {
       Math.abs(await cluster.metric(name, OFFSET)) < 1 && await cluster.metric(name, LAG) === 0;
     await waitFor(`${name} is back at the right time`, isBack);
   }
+  await waitFor("The client follows", async () => {
+    await rows.set("probe", "s", "v", { ttl: 600 });
+    return await rows.ttl("probe", "s") < 900;
+  });
 }
 
 Deno.test("Wrong clocks lose no data and break no lock", needs("faketime"), async (t) => {

@@ -7,7 +7,7 @@ import { sleep } from "../../base/async.ts";
 import type { Clock, Now } from "../../base/clock.ts";
 import { ClusterTime, hasStepped, logClockEvents } from "../../base/cluster_time.ts";
 import { adviceOf, Err, isRetryable, StoreError } from "../../base/errors.ts";
-import { NAME_LEASE_MS, QueryConfig } from "../../schema/messages/meta_rpc.ts";
+import { NAME_LEASE_MS, QueryConfig, TIME_UNDECIDED } from "../../schema/messages/meta_rpc.ts";
 import type { MetaClient } from "./meta_client.ts";
 import type { ClientLog } from "../options.ts";
 import type { RequestOf } from "../../schema/messages/rpc.ts";
@@ -20,6 +20,10 @@ const QUERY_MS = 2000;
 
 /** Who waits to hear whose the name is waits so long: without an answer the known routes are the best guess, ms. */
 const CONFIRM_MS = 300;
+
+/** For how long, and how often, a query is repeated while the leader decides the cluster time, in ms. */
+const UNDECIDED_MS = 2000;
+const UNDECIDED_PAUSE_MS = 100;
 
 /** Meta says that the name is no table's now: it is being taken from one, or another one is being made. */
 const BETWEEN_TABLES: ReadonlySet<number> = new Set([Err.BUSY_DROPPING, Err.BUSY_CREATING]);
@@ -64,7 +68,7 @@ export class Resolver {
   #confirmedAt = -Infinity;
   /** Of the cluster that has the table. */
   readonly #time: ClusterTime;
-  /** The clocks at the last query. */
+  /** The clocks when the last completed query was sent. */
   #queriedAt: Now | undefined;
 
   constructor(table: string, meta: MetaClient, clock: Clock, log: ClientLog) {
@@ -84,7 +88,9 @@ export class Resolver {
   knowsTime(): boolean {
     const now = this.#clock.now();
     // The machine may have been suspended, and then the monotonic clock is behind.
-    if (this.#time.isKnown && hasStepped(now, this.#queriedAt!)) this.#confirmedAt = -Infinity;
+    if (this.#time.isKnown && hasStepped(now, this.#queriedAt ?? now)) {
+      this.#confirmedAt = -Infinity;
+    }
     return now.mono - this.#confirmedAt < NAME_LEASE_MS;
   }
 
@@ -244,13 +250,20 @@ export class Resolver {
     indices: number[],
     timeoutMs: number,
   ): Promise<RouteOutcome & { readonly answer?: RouteAnswer; readonly askedAt: number }> {
-    const sent = this.#queriedAt = this.#clock.now();
+    let sent = this.#clock.now();
     const askedAt = sent.mono;
     try {
       const request = { table: this.table, indices, known: this.#known(indices) };
       const options = { timeoutMs, isRead: true, answers: BETWEEN_TABLES };
-      const answer = await this.#meta.call(QueryConfig, request, options);
-      if (answer.time !== undefined) {
+      let answer = await this.#meta.call(QueryConfig, request, options);
+      // If this clock has stepped together with the leader's, the cluster may be about to follow.
+      while (answer.time === TIME_UNDECIDED && !this.#time.isConfirmed(sent)) {
+        if (sent.mono - askedAt >= UNDECIDED_MS) break;
+        await sleep(UNDECIDED_PAUSE_MS);
+        sent = this.#clock.now();
+        answer = await this.#meta.call(QueryConfig, request, options);
+      }
+      if (answer.time !== undefined && answer.time !== TIME_UNDECIDED) {
         this.#time.hear(this.#clock.now(), sent, answer.time);
         this.#clock.onClusterTime?.(sent, answer.time);
       }
@@ -265,6 +278,8 @@ export class Resolver {
       // The leader may be away for this client alone: with the next use it is asked again.
       this.#confirmedAt = isAway(code) ? this.#clock.now().mono - NAME_LEASE_MS / 2 : -Infinity;
       return { askedAt, code, detail };
+    } finally {
+      this.#queriedAt = sent;
     }
   }
 }

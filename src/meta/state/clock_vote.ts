@@ -6,7 +6,7 @@ import type { Now } from "../../base/clock.ts";
 import { CLOCK_TOLERANCE_MS, ClusterTime, type OnClockEvent } from "../../base/cluster_time.ts";
 import type { NodeId } from "../../base/ids.ts";
 import type { ClockReport, ClockVerdict } from "../../schema/messages/clock_records.ts";
-import { touchMs } from "../../schema/messages/meta_rpc.ts";
+import { TIME_UNDECIDED, touchMs } from "../../schema/messages/meta_rpc.ts";
 import type { MetaSettings } from "./io.ts";
 
 /** A forward move of more than this delays deletions, in ms. */
@@ -41,6 +41,8 @@ export class ClockVote {
   /** The time before a large step, minus the monotonic clock, and when the step was. */
   #delay: { readonly base: number; readonly since: number } | undefined;
   #isPending = false;
+  /** The vote is open because this server's own clock has stepped. */
+  #isAfterStep = false;
 
   constructor(
     settings: Pick<MetaSettings, "beaconIntervalMs" | "clockStepDelayMs">,
@@ -98,6 +100,13 @@ export class ClockVote {
     return { time, delay };
   }
 
+  /** The time that goes with routes. */
+  timeForClients(machine: Now): number | undefined {
+    if (!this.time.isKnown) return undefined;
+    if (this.#isAfterStep || !this.time.isConfirmed(machine)) return TIME_UNDECIDED;
+    return Math.max(1, Math.floor(this.time.read(machine).wall));
+  }
+
   /** Counts the votes. @param servers Number of replica servers, dead or alive; `undefined` unless this server leads. */
   count(machine: Now, servers: number | undefined): void {
     const { mono } = machine;
@@ -106,6 +115,7 @@ export class ClockVote {
     if (own === "stepped") {
       // If the machine was suspended, the votes have aged by an unknown time.
       this.#votes.clear();
+      this.#isAfterStep = true;
       this.#reopen(mono);
     }
     this.#openSince ??= mono;
@@ -121,6 +131,7 @@ export class ClockVote {
     if (servers !== undefined && this.#votes.size > 0) this.#decide(machine, voters, hasListened);
     const isAlone = this.#votes.size === 0 && (voters === 0 || this.#abstainers.size > 0);
     if (!this.time.isKnown && isAlone && servers !== undefined) this.time.useSystemClock();
+    if (this.#state !== "open" || hasListened || servers === undefined) this.#isAfterStep = false;
     this.#isPending = !this.time.isKnown && !isAlone && !hasListened;
     this.#updateDelay(machine);
   }

@@ -49,6 +49,9 @@ import { clockReport, clockVerdict } from "./clock_records.ts";
  */
 export const NAME_LEASE_MS = 3000;
 
+/** Sent in place of the cluster time after the leader's own clock has stepped, until it has counted the other clocks. */
+export const TIME_UNDECIDED = 0;
+
 /** Routes of a table's partitions. An empty index list asks for all. */
 /** As of which change routes are, and in whose reign: another one counts anew, also after the store was lost. */
 const routeVersion = { reign: str, change: u53 };
@@ -98,7 +101,7 @@ export const QueryConfig = defineRpc({
     revision: withDefault(u53, 0),
     /** The lowest version of the cluster's servers (cluster_version.ts); absent from an older meta server or proxy. */
     clusterVersion: optional(u32),
-    /** The cluster time, in Unix ms; absent if it is not established, or from an older meta server or proxy. */
+    /** The cluster time in Unix ms, or {@link TIME_UNDECIDED}; absent if it is not established, or from an older meta server or proxy. */
     time: optional(u53),
   },
 });

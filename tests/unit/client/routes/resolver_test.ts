@@ -6,7 +6,7 @@ import { partitionId } from "../../../../src/base/ids.ts";
 import type { MetaClient } from "../../../../src/client/routes/meta_client.ts";
 import { Resolver } from "../../../../src/client/routes/resolver.ts";
 import type { RouteAnswer } from "../../../../src/client/routes/route_map.ts";
-import { NAME_LEASE_MS } from "../../../../src/schema/messages/meta_rpc.ts";
+import { NAME_LEASE_MS, TIME_UNDECIDED } from "../../../../src/schema/messages/meta_rpc.ts";
 
 /** A resolver of "t", whose owner and whose time the test decides. */
 async function open() {
@@ -191,4 +191,19 @@ Deno.test("Of routes that are known only what has changed comes again", async ()
     "n4:1",
     "n4:1",
   ]]);
+});
+
+Deno.test("After a step, the time is current only when the leader has decided", async () => {
+  const machine = { mono: 0, wall: 1_000_000 };
+  const times = [1_000_000, TIME_UNDECIDED, TIME_UNDECIDED, 9_000_000];
+  const routes = { tableId: 1, partitionCount: 1, nodes: [], store: "a", writesGoTo: [] };
+  const partitions = [{ partition: partitionId(1, 0), ballot: 1, primary: "n:1", secondaries: [] }];
+  const call = () => Promise.resolve({ ...routes, partitions, time: times.shift() });
+  const resolver = new Resolver("t", { call }, { now: () => ({ ...machine }) }, () => {});
+  await resolver.load(5000);
+  assert.equal(resolver.knowsTime(), true);
+  machine.wall = 9_000_000;
+  assert.deepEqual([resolver.knowsTime(), resolver.now().wall], [false, 1_000_000]);
+  await resolver.load(5000);
+  assert.deepEqual([resolver.knowsTime(), resolver.now().wall], [true, 9_000_000]);
 });

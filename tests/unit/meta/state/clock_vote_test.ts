@@ -173,7 +173,11 @@ Deno.test("The cluster follows a step of all clocks, and delays deletions across
   const world = running();
   world.offsets.fill(YEAR);
   const deletesNothing = () => assert.ok(world.up.every((i) => world.errors(i).deletion <= 0));
-  world.pass(3000, deletesNothing);
+  world.pass(3000, () => {
+    deletesNothing();
+    const told = world.meta.timeForClients(world.machine(0));
+    assert.ok(told === 0 || told === world.machine(0).wall, "Clients are not told the old time");
+  });
   world.assertAt(YEAR, 0);
   assert.equal(world.events[0].filter((event) => event === "deletionDelayed").length, 1);
   for (const i of world.up) {
