@@ -138,8 +138,12 @@ Deno.test("Wrong clocks lose no data and break no lock", needs("faketime"), asyn
     await t.step("both start with that clock after a power failure", async () => {
       await servers.killAll();
       await servers.startAll();
+      for (const name of ALL) {
+        const seconds = name.endsWith("1") ? YEAR : 0;
+        const knows = async () => Math.abs(await cluster.metric(name, OFFSET) - seconds) < 2;
+        await waitFor(`${name} knows its offset`, knows);
+      }
       await cluster.check("t");
-      await offsetShown(cluster, "r1", YEAR);
     });
 
     await t.step("a clock steps while no meta server leads", async () => {

@@ -15,6 +15,8 @@ const LARGE_STEP_MS = 60_000;
 const FEW_VOTERS = 16;
 const COUNT_INTERVAL_MS = 100;
 
+type ClockSettings = Pick<MetaSettings, "beaconIntervalMs" | "graceMs" | "clockStepDelayMs">;
+
 /** A server's last report. Its times are minus this server's monotonic clock, and too early by the heartbeat's delay. */
 interface Vote {
   readonly system: number;
@@ -26,7 +28,7 @@ interface Vote {
 /** See the file comment. Every `machine` parameter is a reading of the machine's own clocks. */
 export class ClockVote {
   readonly time: ClusterTime;
-  readonly #settings: Pick<MetaSettings, "beaconIntervalMs" | "clockStepDelayMs">;
+  readonly #settings: ClockSettings;
   readonly #onEvent: OnClockEvent;
   readonly #votes = new Map<NodeId, Vote>();
   /** Servers of builds that report no clock. */
@@ -45,7 +47,7 @@ export class ClockVote {
   #isAfterStep = false;
 
   constructor(
-    settings: Pick<MetaSettings, "beaconIntervalMs" | "clockStepDelayMs">,
+    settings: ClockSettings,
     onEvent: OnClockEvent,
   ) {
     this.#settings = settings;
@@ -159,10 +161,12 @@ export class ClockVote {
     const clocks = [own, ...votes.map(({ system }) => system)].sort((a, b) => a - b);
     const majority = Math.floor((voters + 1) / 2) + 1;
     let base = this.#base(machine);
+    // After a power failure, the machine with the wrong clock may be the first one back.
+    const mayGuess = this.time.isKnown || machine.mono - this.#openSince! >= this.#settings.graceMs;
     if (clocks.length < majority) {
       if (this.#state === "agreed") return;
       const isUnanimous = agree(clocks[0]!, clocks.at(-1)!);
-      if (!hasListened || !(isUnanimous || this.time.isKnown)) return;
+      if (!hasListened || !mayGuess || !(isUnanimous || this.time.isKnown)) return;
       this.#state = "tentative";
       return this.#move(machine, isUnanimous ? own : base);
     }
@@ -180,6 +184,7 @@ export class ClockVote {
           2 * times.filter((time) => agree(time, median)).length > voters;
         base = median - latest > CLOCK_TOLERANCE_MS ? latest : median;
         if (!isDecided) {
+          if (!mayGuess) return;
           this.#state = "tentative";
           return this.#move(machine, Math.max(base, earliest));
         }

@@ -17,7 +17,7 @@ class World {
   readonly slept: number[];
   readonly down = new Set<number>();
   readonly events: string[][];
-  readonly settings = { beaconIntervalMs: 1000, clockStepDelayMs: HOUR };
+  readonly settings = { beaconIntervalMs: 1000, graceMs: 8000, clockStepDelayMs: HOUR };
   readonly servers: HeartbeatTime[] = [];
   meta!: ClockVote;
 
@@ -161,7 +161,8 @@ Deno.test("A dead server's vote is not left to the wrong clocks", () => {
 Deno.test("Too few servers for a majority get a time, but delete nothing", () => {
   const world = new World([YEAR, YEAR, 0, 0]);
   world.down.add(2).add(3);
-  world.pass(10_000);
+  world.pass(7000, world.assertSafe);
+  world.pass(3000);
   assert.equal(world.time(1).isConfirmed(world.machine(1)), true);
   for (const i of world.up) assert.equal(world.time(i).read(world.machine(i)).deletion, 0);
   world.down.clear();
