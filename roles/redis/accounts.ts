@@ -7,12 +7,14 @@ import { createHmac } from "node:crypto";
 import { sleep } from "../../src/base/async.ts";
 import { toHex } from "../../src/base/bytes.ts";
 import { type Cluster, Err, StoreError } from "../../src/client/mod.ts";
+import { DATABASES } from "../../src/redis/evaluator/databases.ts";
 import type { Account, Keyspace, ListedUser } from "../../src/redis/gateway/host.ts";
 import { LoginThrottle } from "../../src/rpc/identity/login_throttle.ts";
 import { type Prover, randomPlain } from "../../src/rpc/identity/scram.ts";
 import { mayUse, Rank, Right, roleKey, tableRights } from "../../src/schema/access.ts";
 import { ClusterKeyspace, type OwnShard } from "./cluster_keyspace.ts";
 import { NodeKeyspace } from "./node_keyspace.ts";
+import { SharedDatabase } from "./shared_database.ts";
 
 /** Passwords that the cluster is asked about at the same time: each costs this thread some milliseconds. */
 const ASKED_MAX = 2;
@@ -57,6 +59,8 @@ export class ClusterAccount implements Account {
   readonly node: Account;
   readonly identity: () => string;
   readonly #nodeKeyspace: NodeKeyspace | undefined;
+  /** The databases without a table of their own that have been used, by their numbers. */
+  readonly #shared: SharedDatabase[] = [];
 
   constructor(
     name: string,
@@ -79,7 +83,9 @@ export class ClusterAccount implements Account {
   }
 
   database(index: number): Keyspace | undefined {
-    return this.keyspaces[index];
+    const [first] = this.keyspaces;
+    if (index < this.keyspaces.length || index >= DATABASES) return this.keyspaces[index];
+    return this.#shared[index] ??= new SharedDatabase(first!, index);
   }
 
   async users(database: number): Promise<readonly ListedUser[]> {
@@ -88,7 +94,9 @@ export class ClusterAccount implements Account {
       admin.users.list(),
       admin.listTables("available"),
     ]);
-    const table = tables.find(({ name }) => name === this.keyspaces[database]!.table);
+    const table = tables.find(({ name }) =>
+      name === (this.keyspaces[database] ?? this.keyspaces[0]!).table
+    );
     const rights = tableRights(table?.envs ?? new Map());
     return listed.map(({ name, admin, hasPassword, roles }) => {
       const who = { name, rank: admin ? Rank.ADMIN : Rank.USER, roles: roles.map(roleKey) };

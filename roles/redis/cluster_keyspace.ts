@@ -9,6 +9,8 @@ import { type Cluster, Err, StoreError, type Table, type TableRow } from "../../
 import { isHidden } from "../../src/redis/gateway/kept/hidden_keys.ts";
 import type { ScanPlace } from "../../src/redis/gateway/cursors.ts";
 import type {
+  DatabaseCall,
+  DatabaseWatch,
   FoundKey,
   Keyspace,
   Parts,
@@ -18,7 +20,7 @@ import type {
   TableSize,
   WatchedKey,
 } from "../../src/redis/gateway/host.ts";
-import { versionFrom } from "../../src/client/redis/structures.ts";
+import { NEEDS_TRANSACTION, versionFrom } from "../../src/client/redis/structures.ts";
 // Loaded up front, so that no command waits for the import.
 import "../../src/client/redis/modules.ts";
 import type { RouteMap } from "../../src/client/routes/route_map.ts";
@@ -28,10 +30,16 @@ import { partitionOfSlot, slotOf, slotRanges, SLOTS } from "../../src/schema/key
 import { TRANSACTION_KEYS_MAX } from "../../src/schema/messages/transaction_records.ts";
 import { EPOCH_2016_SECONDS } from "../../src/schema/value_format.ts";
 import { type CommandCall, Refusal } from "../../src/redis/evaluator/command.ts";
-import { COMMANDS, keysNamedBy } from "../../src/redis/evaluator/command_table.ts";
+import { keysOfCall } from "../../src/redis/evaluator/command_table.ts";
+import {
+  callIn,
+  databaseOfName,
+  DATABASES,
+  keyOfName,
+  storedName,
+} from "../../src/redis/evaluator/databases.ts";
 import { isEventRow } from "../../src/redis/evaluator/events/event_format.ts";
 import { encodeHead, hashKeyFor, keyFrom } from "../../src/redis/evaluator/heads.ts";
-import type { KeyTransfer } from "../../src/redis/evaluator/keys.ts";
 import { OK, type Reply } from "../../src/redis/evaluator/reply.ts";
 import { BEHIND_MEMBERS, slotHeads } from "./slot_keys.ts";
 import { TableNotifications } from "./table_notifications.ts";
@@ -70,14 +78,16 @@ interface Ahead {
   readonly until: number;
 }
 
-/** Whether a row is the first one of a key that users know. */
-function isShown({ hashKey, sortKey }: TableRow): boolean {
-  return sortKey.length === 0 && !isHidden(keyFrom(hashKey));
+/** Whether a row is the head of a key that users see. @param database Its database within the table; `undefined` = any */
+function isShown({ hashKey, sortKey }: TableRow, database: number | undefined): boolean {
+  if (sortKey.length > 0) return false;
+  const name = keyFrom(hashKey);
+  return !isHidden(name) && (database === undefined || databaseOfName(name) === database);
 }
 
 /** Names keys that were read from a place on. */
-function aheadOf({ partition, after }: ScanPlace, withType: boolean): string {
-  return `${partition} ${withType} ${toHex(after!)}`;
+function aheadOf({ partition, after }: ScanPlace, withType: boolean, database: number): string {
+  return `${database} ${partition} ${withType} ${toHex(after!)}`;
 }
 
 /** Whether a command stores strings without options. */
@@ -103,6 +113,8 @@ export class ClusterKeyspace implements Keyspace, Slots {
   /** As of the last command. */
   protected known: RouteMap | undefined;
   protected readonly rows: Table;
+  /** Whether scripts may use keys of any partition. */
+  protected readonly mayLeave: boolean = true;
   #end = "";
   #parts: Parts | undefined;
   /** What they were made from. */
@@ -111,8 +123,9 @@ export class ClusterKeyspace implements Keyspace, Slots {
   readonly #shard: OwnShard | undefined;
   /** By {@link aheadOf}. */
   readonly #ahead = new RecentMap<string, Ahead>(AHEAD_BYTES_MAX);
-  #counted: TableSize | undefined;
-  #counting: Promise<TableSize> | undefined;
+  /** By database within the table. */
+  #counted: readonly TableSize[] | undefined;
+  #counting: Promise<readonly TableSize[]> | undefined;
   /** The last count took so long, ms. */
   #countMs = 0;
   /** Settles when no question for the replicas is on its way. */
@@ -121,8 +134,8 @@ export class ClusterKeyspace implements Keyspace, Slots {
   #nextReplicas: Promise<number> | undefined;
   /** By partition: how many others had the last write that was answered. 0: another server answered it. */
   readonly #copies = new Map<PartitionId, number>();
-  /** Where the last random key was looked for. */
-  #random: ScanPlace = { partition: 0, after: undefined };
+  /** Where the last random key was looked for, by database within the table. */
+  readonly #random: ScanPlace[] = [];
 
   /** @param shard Where this front stands, if it is a shard. */
   constructor(cluster: Cluster, table: Table, shard?: OwnShard) {
@@ -163,7 +176,18 @@ export class ClusterKeyspace implements Keyspace, Slots {
       isOutdated: () => !isSameLayout(routes, this.rows.routes ?? this.known!),
       run: (calls, isPipeline) => {
         const hashKeys = calls.map(({ key }) => hashKeyFor(key, isSlotted));
-        const replies = this.rows.structurePart(hashKeys, calls, partitionCount, isPipeline);
+        let replies = this.rows.structurePart(
+          hashKeys,
+          calls,
+          partitionCount,
+          isPipeline,
+          this.mayLeave,
+        );
+        if (!isPipeline) {
+          replies = replies.then(async (all) =>
+            all === NEEDS_TRANSACTION ? (await this.transact(calls))! : all
+          );
+        }
         if (this.#shard === undefined) return replies;
         return replies.then((
           all,
@@ -234,12 +258,13 @@ export class ClusterKeyspace implements Keyspace, Slots {
       if (!isDenied || watched.length > 0 || !calls.every(isPlainSet)) throw error;
       return this.#setAll(routes, calls);
     });
-    for (const { name, args } of calls) {
-      for (const key of keysNamedBy(COMMANDS.get(name)!, args)) {
-        this.#wrote(partitionOf(routes, hashKeyFor(key, routes.isSlotted)));
-      }
-    }
+    this.#wroteKeys(routes, calls.flatMap(keysOfCall));
     return replies;
+  }
+
+  #wroteKeys(routes: RouteMap, keys: readonly Uint8Array[]): void {
+    if (this.#shard === undefined) return;
+    for (const key of keys) this.#wrote(partitionOf(routes, hashKeyFor(key, routes.isSlotted)));
   }
 
   /** Stores strings in one transaction that reads nothing, so that it needs only the `write` permission. */
@@ -266,10 +291,33 @@ export class ClusterKeyspace implements Keyspace, Slots {
     return calls.map(() => OK);
   }
 
-  async transfer(other: Keyspace, transfer: KeyTransfer): Promise<Reply> {
-    await this.routes();
-    if (!(other instanceof ClusterKeyspace)) throw new StoreError(Err.INVALID_ARGUMENT, "no table");
-    return await this.rows.transferStructure(other.rows, transfer);
+  async transactAcross(
+    calls: readonly DatabaseCall[],
+    watched: readonly DatabaseWatch[] = [],
+  ): Promise<readonly Reply[] | undefined> {
+    const routes = await this.routes();
+    const placeOf = (keyspace: Keyspace) => {
+      const { rows: table } = (keyspace.base ?? keyspace) as ClusterKeyspace;
+      return { table, database: keyspace.number ?? 0 };
+    };
+    const placed = calls.map(({ keyspace, name, args, transfer }) => {
+      const { table, database } = placeOf(keyspace);
+      const call = { ...callIn(database, { name, args }), table };
+      if (transfer === undefined) return call;
+      const target = placeOf(transfer.keyspace);
+      const [from, to] = [
+        storedName(database, transfer.from),
+        storedName(target.database, transfer.to),
+      ];
+      return { ...call, transfer: { ...transfer, from, to, table: target.table } };
+    });
+    const seen = watched.map(({ keyspace, key, seen }) => {
+      const { table, database } = placeOf(keyspace);
+      return { table, key: storedName(database, key), seen };
+    });
+    const replies = await this.rows.structuresApart(placed, seen);
+    this.#wroteKeys(routes, placed.filter(({ table }) => table === this.rows).flatMap(keysOfCall));
+    return replies;
   }
 
   async #run(
@@ -279,7 +327,15 @@ export class ClusterKeyspace implements Keyspace, Slots {
     watched: readonly WatchedKey[],
   ): Promise<readonly Reply[] | undefined> {
     const hashKey = hashKeyFor(key, routes.isSlotted);
-    const replies = await this.rows.structure(hashKey, calls, watched, undefined, true);
+    const replies = await this.rows.structure(
+      hashKey,
+      calls,
+      watched,
+      undefined,
+      true,
+      this.mayLeave,
+    );
+    if (replies === NEEDS_TRANSACTION) return await this.transact(calls, watched);
     this.#wrote(partitionOf(routes, hashKey));
     return replies;
   }
@@ -312,10 +368,13 @@ export class ClusterKeyspace implements Keyspace, Slots {
     return typeof found === "object" ? found : undefined;
   }
 
-  async *changes(): AsyncGenerator<Uint8Array | "live" | "late"> {
+  async *changes(database = 0): AsyncGenerator<Uint8Array | "live" | "late"> {
     for await (const change of this.rows.changes()) {
       if (!("hashKey" in change)) yield change.isLate === true ? "late" : "live";
-      else if (!isEventRow(change.sortKey)) yield keyFrom(change.hashKey);
+      else if (!isEventRow(change.sortKey)) {
+        const name = keyFrom(change.hashKey);
+        if (databaseOfName(name) === database) yield keyOfName(name);
+      }
     }
   }
 
@@ -324,33 +383,39 @@ export class ClusterKeyspace implements Keyspace, Slots {
     return { key, seen: await this.rows.watchStructure(hashKey, undefined, tracksAbsence) };
   }
 
-  async scan(place: ScanPlace, count: number, withType: boolean): Promise<ScannedKeys> {
-    const found = this.#takeAhead(place, withType) ?? await this.#read(place, withType);
+  async scan(
+    place: ScanPlace,
+    count: number,
+    withType: boolean,
+    database = 0,
+  ): Promise<ScannedKeys> {
+    const found = this.#takeAhead(place, withType, database) ??
+      await this.#read(place, withType, database);
     if (found === undefined) return { keys: undefined, next: undefined };
     const keys = found.keys.slice(0, count);
     const rest = found.keys.slice(count);
     const next = rest.length > 0 || found.goesOn ? keys.at(-1)?.key : undefined;
     if (rest.length > 0) {
       const bytes = rest.reduce((sum, { key }) => sum + key.length + KEY_COST, 0);
-      const name = aheadOf({ ...place, after: next }, withType);
+      const name = aheadOf({ ...place, after: next }, withType, database);
       this.#ahead.set(name, { ...found, keys: rest }, bytes);
     }
     return { keys, next };
   }
 
-  #takeAhead(place: ScanPlace, withType: boolean): Ahead | undefined {
+  #takeAhead(place: ScanPlace, withType: boolean, database: number): Ahead | undefined {
     if (place.after === undefined) return undefined;
-    const name = aheadOf(place, withType);
+    const name = aheadOf(place, withType, database);
     const found = this.#ahead.get(name);
     this.#ahead.delete(name);
     return found !== undefined && found.until > performance.now() ? found : undefined;
   }
 
   /** Reads a page of a partition; `undefined` = there is no such partition. */
-  async #read(place: ScanPlace, withType: boolean): Promise<Ahead | undefined> {
+  async #read(place: ScanPlace, withType: boolean, database: number): Promise<Ahead | undefined> {
     const until = performance.now() + AHEAD_MS;
     try {
-      for await (const { heads } of this.#heads(place)) {
+      for await (const { heads } of this.#heads(place, database)) {
         const found = await Promise.all(heads.map((row) => this.#found(row, withType)));
         const keys = found.filter((key) => key !== undefined);
         if (keys.length > 0) return { keys, goesOn: true, until };
@@ -369,6 +434,7 @@ export class ClusterKeyspace implements Keyspace, Slots {
    */
   async *#heads(
     { partition, after }: ScanPlace,
+    database?: number,
   ): AsyncGenerator<{ readonly heads: readonly TableRow[] }> {
     let behind = after && await this.#hashKeyOf(after);
     for (let isOver = false; !isOver;) {
@@ -382,7 +448,7 @@ export class ClusterKeyspace implements Keyspace, Slots {
       isOver = true;
       for await (const rows of scan.batches()) {
         const last = rows.at(-1)!;
-        yield { heads: rows.filter(isShown) };
+        yield { heads: rows.filter((row) => isShown(row, database)) };
         if (last.sortKey.length === 0 || !equalBytes(rows[0]!.hashKey, last.hashKey)) continue;
         behind = last.hashKey.slice();
         isOver = false;
@@ -405,50 +471,53 @@ export class ClusterKeyspace implements Keyspace, Slots {
     return type.text === "none" ? undefined : { key, type: withType ? type.text : "" };
   }
 
-  async randomKey(): Promise<Uint8Array | undefined> {
+  async randomKey(database = 0): Promise<Uint8Array | undefined> {
     // Another page each time, over the whole table, and one of its keys.
     for (let isAnew = false;;) {
-      const { keys, next } = await this.scan(this.#random, PAGE, false);
-      const { partition } = this.#random;
+      const place = this.#random[database] ?? { partition: 0, after: undefined };
+      const { keys, next } = await this.scan(place, PAGE, false, database);
+      const { partition } = place;
       if (keys === undefined) {
         if (isAnew) return undefined;
         isAnew = true;
-        this.#random = { partition: 0, after: undefined };
+        this.#random[database] = { partition: 0, after: undefined };
         continue;
       }
-      this.#random = next === undefined
+      this.#random[database] = next === undefined
         ? { partition: partition + 1, after: undefined }
         : { partition, after: next };
       if (keys.length > 0) return keys[Math.floor(Math.random() * keys.length)]!.key;
     }
   }
 
-  async count(): Promise<number> {
+  async count(database = 0): Promise<number> {
     const counting = this.#countAnew();
     const before = this.#counted;
-    if (before === undefined) return (await counting).keys;
-    return (await withTimeout(counting, COUNT_MS) ?? before).keys;
+    if (before === undefined) return (await counting)[database]!.keys;
+    return (await withTimeout(counting, COUNT_MS) ?? before)[database]!.keys;
   }
 
-  async size(waitMs: number): Promise<TableSize | undefined> {
-    const age = Date.now() - (this.#counted?.at ?? 0);
+  async size(waitMs: number, database = 0): Promise<TableSize | undefined> {
+    const age = Date.now() - (this.#counted?.[0]?.at ?? 0);
     if (age > Math.max(COUNT_MS, COUNT_SHARE * this.#countMs)) {
       await withTimeout(this.#countAnew().catch(() => undefined), waitMs);
     }
-    return this.#counted;
+    return this.#counted?.[database];
   }
 
-  #countAnew(): Promise<TableSize> {
+  #countAnew(): Promise<readonly TableSize[]> {
     return this.#counting ??= this.#count().finally(() => this.#counting = undefined);
   }
 
-  async #count(): Promise<TableSize> {
+  /** One pass counts all databases of the table. */
+  async #count(): Promise<readonly TableSize[]> {
     const startedAt = Date.now();
-    const sum = { keys: 0, expires: 0, ttlSeconds: 0 };
+    const sums = Array.from({ length: DATABASES }, () => ({ keys: 0, expires: 0, ttlSeconds: 0 }));
     const count = async (partition: number) => {
       for await (const { heads } of this.#heads({ partition, after: undefined })) {
-        sum.keys += heads.length;
-        for (const { expireTs = 0 } of heads) {
+        for (const { hashKey, expireTs = 0 } of heads) {
+          const sum = sums[databaseOfName(keyFrom(hashKey))]!;
+          sum.keys++;
           if (expireTs === 0) continue;
           sum.expires++;
           sum.ttlSeconds += Math.max(0, expireTs + EPOCH_2016_SECONDS - this.rows.now() / 1000);
@@ -456,10 +525,11 @@ export class ClusterKeyspace implements Keyspace, Slots {
       }
     };
     await Promise.all((await this.partitions()).map(count));
-    const { keys, expires, ttlSeconds } = sum;
-    const ttlMs = Math.round(1000 * ttlSeconds / Math.max(1, expires));
     this.#countMs = Date.now() - startedAt;
-    return this.#counted = { keys, expires, ttlMs, at: Date.now() };
+    const at = Date.now();
+    return this.#counted = sums.map(({ keys, expires, ttlSeconds }) => {
+      return { keys, expires, ttlMs: Math.round(1000 * ttlSeconds / Math.max(1, expires)), at };
+    });
   }
 
   /** Those that are read for the whole table. */
@@ -505,7 +575,7 @@ export class ClusterKeyspace implements Keyspace, Slots {
     const keys: Uint8Array[] = [];
     if (count === 0) return keys;
     for await (const row of slotHeads(this.rows, slot, partitionCount)) {
-      const found = isShown(row) ? await this.#found(row, false) : undefined;
+      const found = isShown(row, 0) ? await this.#found(row, false) : undefined;
       if (found !== undefined && keys.push(found.key) === count) break;
     }
     return keys;
@@ -539,12 +609,13 @@ export class ClusterKeyspace implements Keyspace, Slots {
     return Math.min(...partitions.map(({ secondaries }) => secondaries.length));
   }
 
-  async clear(): Promise<void> {
+  async clear(isWholeTable = false, database = 0): Promise<void> {
     const { tableId } = await this.routes();
     // A table without keys asks for the right, too: this row is nowhere.
     await this.rows.del(await this.#hashKeyOf(EMPTY), BEHIND_MEMBERS);
     const clear = async (partition: number) => {
-      for await (const { heads } of this.#heads({ partition, after: undefined })) {
+      const first = { partition, after: undefined };
+      for await (const { heads } of this.#heads(first, isWholeTable ? undefined : database)) {
         await Promise.all(heads.map(({ hashKey }) => this.rows.del(hashKey, "")));
       }
       this.#wrote(partitionId(tableId, partition));

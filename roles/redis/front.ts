@@ -4,6 +4,7 @@
 import { randomBytes } from "node:crypto";
 import nodeProcess from "node:process";
 import { type Clock, systemClock } from "../../src/base/clock.ts";
+import { DATABASES } from "../../src/redis/evaluator/databases.ts";
 import { Arrivals } from "../../src/redis/gateway/arrivals.ts";
 import { type CommandMetrics, Counts } from "../../src/redis/gateway/counts.ts";
 import { Cursors } from "../../src/redis/gateway/cursors.ts";
@@ -65,7 +66,7 @@ export class Front {
       get address() {
         return address();
       },
-      databases: isNode ? 1 : tables.length,
+      databases: isNode ? 1 : Math.max(DATABASES, tables.length),
       multi,
       isCluster,
       isTestMode,

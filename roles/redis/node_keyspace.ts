@@ -22,6 +22,8 @@ const LOOK_WAIT_MS = 300;
 
 /** See the file comment. */
 export class NodeKeyspace extends ClusterKeyspace {
+  /** As in Redis Cluster, a script may use only the keys of its slot. */
+  protected override readonly mayLeave: boolean = false;
   readonly #own: OwnShard;
   #lookedAt = -Infinity;
   #looking: Promise<void> | undefined;

@@ -13,8 +13,8 @@ import * as specs from "./calls/call_specs.ts";
 import { Call, type CallSpec, type TableState, type Target } from "./calls/call.ts";
 import type { Executor } from "./calls/execute.ts";
 import { correctTtls } from "./calls/ttl_correction.ts";
-import type { KeyTransfer } from "../redis/evaluator/keys.ts";
-import type { CommandCall, Reply, WatchedKey } from "./redis/structures.ts";
+import type { TableCall, TableWatch } from "./redis/table_set.ts";
+import type { Reply } from "./redis/structures.ts";
 import { invalidArgument } from "./failures.ts";
 import { LIST_OPTIONS, type ListOptions, listPage, type Page } from "./list.ts";
 import { checkOptions, needOptions } from "./option_names.ts";
@@ -556,7 +556,7 @@ export class Table extends StructureTable {
   }
 
   /**
-   * Redis' commands on any keys, in order and all at one moment: a transaction. What lives together is for {@link structure}, which is
+   * Redis' commands on any keys and tables, in order and all at one moment: a transaction. What lives together is for {@link structure}, which is
    * one request.
    *
    * @param watched Keys of Redis that must be as {@link watchStructure} saw them.
@@ -566,34 +566,19 @@ export class Table extends StructureTable {
    * @internal
    */
   async structuresApart(
-    calls: readonly CommandCall[],
-    watched: readonly WatchedKey[] = [],
+    calls: readonly TableCall<Table>[],
+    watched: readonly TableWatch<Table>[] = [],
     options?: Pick<CallOptions, "timeoutMs">,
   ): Promise<readonly Reply[] | undefined> {
     checkOptions("structuresApart", options, { timeoutMs: true });
     const deadline = this.#executor.now() + this.#timeoutMs(options);
-    return await withRedis((redis) =>
-      this.#apart(redis).run(this.#state, calls, watched, deadline)
-    );
-  }
-
-  /**
-   * Copies or moves a key of Redis to another table of the cluster, at one moment.
-   *
-   * @param options `timeoutMs` is the deadline of all tries.
-   * @returns 1; 0: there is no such key, or the other table has one of that name.
-   * @internal
-   */
-  async transferStructure(
-    other: Table,
-    transfer: KeyTransfer,
-    options?: Pick<CallOptions, "timeoutMs">,
-  ): Promise<Reply> {
-    checkOptions("transferStructure", options, { timeoutMs: true });
-    const deadline = this.#executor.now() + this.#timeoutMs(options);
-    return await withRedis((redis) =>
-      this.#apart(redis).transfer(this.#state, other.#state, transfer, deadline)
-    );
+    const stateOf = (table: Table = this) => table.#state;
+    const placed = calls.map(({ name, args, table, transfer }) => {
+      const target = transfer && { ...transfer, table: stateOf(transfer.table) };
+      return { name, args, table: stateOf(table), transfer: target };
+    });
+    const seen = watched.map((one) => ({ ...one, table: stateOf(one.table) }));
+    return await withRedis((redis) => this.#apart(redis).run(this.#state, placed, seen, deadline));
   }
 
   /**

@@ -43,7 +43,9 @@ export const REDIS_LISTENER = group("Embedded Redis gateway", ["replica"], {
 export const REDIS_CLIENTS = group("Redis clients", ["redis", "replica"], {
   redisTables: names({
     default: ["temp"],
-    doc: "Tables in the order of their Redis database numbers; SELECT 0 selects the first",
+    doc:
+      "Tables in the order of their Redis database numbers; SELECT 0 selects the first, which also " +
+      "stores the databases up to 15 that have no table",
   }),
   redisTimeoutMs: duration({
     default: "5s",

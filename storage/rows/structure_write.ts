@@ -6,10 +6,11 @@ import { RowsMissing, type Translation } from "../../src/replication/io.ts";
 import type { StructureOp } from "./write_op.ts";
 import { isHeadKey, isUserKey } from "../../src/schema/key_format.ts";
 import { EXPIRE_TS_MAX } from "../../src/schema/value_format.ts";
-import { encodeReply, NIL_ARRAY } from "../../src/redis/evaluator/reply.ts";
+import { encodeReply, NIL, NIL_ARRAY } from "../../src/redis/evaluator/reply.ts";
 import {
   encodeAnswers,
   EvaluationContext,
+  OtherPartition,
   type RowSource,
   TooMuchWork,
 } from "../../src/redis/evaluator/context.ts";
@@ -38,6 +39,7 @@ export function evaluateStructure(op: StructureOp, context: WriteContext): Trans
     generation: state.generation,
     draw: op.draw,
     mayPublish: op.mayPublish,
+    mayLeave: op.mayLeave,
   });
   if (watched.some(({ key, version }) => !context.hasVersion(key, version))) {
     return { error: Err.OK, result: encodeReply(NIL_ARRAY) };
@@ -63,6 +65,7 @@ export function evaluateStructure(op: StructureOp, context: WriteContext): Trans
       isLong: scene.isLong,
     };
   } catch (error) {
+    if (error instanceof OtherPartition) return { error: Err.OK, result: encodeReply(NIL) };
     if (!(error instanceof TooMuchWork)) throw error;
     return { error: Err.INVALID_DATA, result: undefined, isLong: true };
   }

@@ -54,6 +54,8 @@ export interface StructureOp {
   readonly draw: { seed?: string };
   /** The client sends what scripts publish. */
   readonly mayPublish: boolean;
+  /** The client runs the commands as a transaction if they need a key of another partition. */
+  readonly mayLeave?: boolean | undefined;
   /** Set for a pipeline: how many of its commands may be executed. It stops at a locked key instead of waiting. */
   readonly pipelined?: number | undefined;
 }

@@ -63,7 +63,7 @@ Deno.test("Strings and elements of 16 MiB work, and larger ones get an error", (
   withRedis(2, async (_, connect) => {
     const redis = connect();
     const value = Buffer.alloc(16 * MIB, "0123456789abcdefg");
-    assert.equal(await redis.set("string", value, "EX", 600), "OK");
+    assert.equal(await redis.set("string", value), "OK");
     assert.equal(await redis.rename("string", "renamed"), "OK");
     assert.ok(value.equals(await redis.getBuffer("renamed")));
     const script = "redis.call('rpush', KEYS[2], redis.call('get', KEYS[1]))";

@@ -1,7 +1,7 @@
 // Redis' commands on keys that live in several partitions: this client reads what they need, evaluates them, and stores what they
 // change as a transaction, if everything is as it was read. Otherwise it begins again. docs/develop/transactions.md, "Redis".
 
-import { EMPTY, equalBytes, latin, toHex, utf8 } from "../../base/bytes.ts";
+import { EMPTY, latin, toHex, utf8 } from "../../base/bytes.ts";
 import { Err, StoreError } from "../../base/errors.ts";
 import {
   isSameVersion,
@@ -18,22 +18,15 @@ import {
   evaluateFetched,
   FetchedKey,
   FetchedRows,
-  inOtherTable,
 } from "../../redis/evaluator/cross_partition/fetched_rows.ts";
 import type { WantedRows } from "../../redis/evaluator/cross_partition/stored_rows.ts";
-import {
-  type CommandCall,
-  type Evaluate,
-  Refusal,
-  type StructureRules,
-} from "../../redis/evaluator/command.ts";
-import { COMMANDS, evaluate, keysNamedBy } from "../../redis/evaluator/command_table.ts";
-import { hashKeyFor } from "../../redis/evaluator/heads.ts";
-import { type KeyTransfer, transferKey } from "../../redis/evaluator/keys.ts";
+import { type CommandCall, Refusal, type StructureRules } from "../../redis/evaluator/command.ts";
+import { isWriteCall } from "../../redis/evaluator/command_table.ts";
 import type { Reply } from "../../redis/evaluator/reply.ts";
 import type { TableState } from "../calls/call.ts";
-import { headKey, versionFrom, type WatchedKey } from "./structures.ts";
+import { headKey, versionFrom } from "./structures.ts";
 import { fetchRows } from "./row_fetch.ts";
+import { type TableCall, TableSet, type TableWatch } from "./table_set.ts";
 import { extraMsOf } from "../transactions/groups.ts";
 import { forbidsLocks } from "../transactions/snapshot.ts";
 import { nameOfKey, type TablePart } from "../transactions/steps.ts";
@@ -62,13 +55,12 @@ const CONFLICT = Symbol("conflict");
 const FORBIDDEN = Symbol("forbidden");
 
 /** Hash keys that the calls name. @throws {BeyondTransaction} */
-function keysNamed(calls: readonly CommandCall[], isSlotted: boolean): readonly Uint8Array[] {
+function keysNamed(calls: readonly TableCall[], tables: TableSet): readonly Uint8Array[] {
   const keys = new Map<string, Uint8Array>();
-  for (const { name, args } of calls) {
-    for (const key of keysNamedBy(COMMANDS.get(name.toLowerCase())!, args)) {
-      const hashKey = hashKeyFor(key, isSlotted);
+  for (const call of calls) {
+    for (const id of tables.idsOf(call)) {
       // This also refuses a key that is too long.
-      keys.set(latin(headKey(hashKey)), hashKey);
+      keys.set(latin(headKey(id)), id);
       checkKeys(keys.size);
     }
   }
@@ -86,31 +78,12 @@ function randomGeneration(): bigint {
   return 2n ** 63n | crypto.getRandomValues(new BigUint64Array(1))[0]! >> 2n;
 }
 
-/** A key in another table, which the first key goes to. */
-interface Elsewhere {
-  readonly table: TableState;
-  readonly hashKey: Uint8Array;
-  readonly transfer: KeyTransfer;
-}
-
-/** Stands for the key of {@link Elsewhere} among the fetched rows. No Redis key has the empty hash key. */
-const ALIAS = EMPTY;
-
-/** The table of a key, and its hash key there. */
-function placeOf(
-  { table, elsewhere }: Pick<Try, "table" | "elsewhere">,
-  hashKey: Uint8Array,
-): Pick<Elsewhere, "table" | "hashKey"> {
-  const isThere = elsewhere !== undefined && equalBytes(hashKey, ALIAS);
-  return isThere ? elsewhere : { table, hashKey };
-}
-
 function partOf(
-  own: Pick<Try, "table" | "elsewhere">,
+  { tables }: Try,
   { hashKey: name, version, others }: FetchedKey,
   rows: readonly ChangedRow[] = [],
 ): TablePart {
-  const { table, hashKey } = placeOf(own, name);
+  const { table, hashKey } = tables.placeOf(name);
   const part: TransactionPart = { hashKey, checks: [], changes: [], reads: [] };
   const read = version === undefined ? [] : [{ sortKey: EMPTY, version }, ...others.values()];
   for (const { sortKey, version } of read) {
@@ -131,12 +104,11 @@ function partOf(
 
 /** Commands with what they have read so far. */
 interface Try extends Timing {
-  readonly table: TableState;
-  readonly calls: readonly CommandCall[];
+  readonly tables: TableSet;
+  readonly calls: readonly TableCall[];
   /** Hash keys that they name. */
   readonly named: readonly Uint8Array[];
-  readonly watched: readonly WatchedKey[];
-  readonly isSlotted: boolean;
+  readonly watched: readonly TableWatch[];
   readonly rows: FetchedRows;
   readonly seed: string;
   readonly tries: number;
@@ -148,7 +120,6 @@ interface Try extends Timing {
   readonly isHeld: boolean;
   /** Without it, two reads cannot show that a key was absent in between, and only a commit can validate the keys. */
   readonly tracksAbsence: boolean;
-  readonly elsewhere: Elsewhere | undefined;
 }
 
 /** The fields that {@link ApartCommands} sets for each try. */
@@ -158,12 +129,12 @@ type TryState = Pick<
 >;
 
 function isWrite({ calls }: Pick<Try, "calls">): boolean {
-  return calls.some(({ name }) => COMMANDS.get(name)?.access === "write");
+  return calls.some(isWriteCall);
 }
 
-/** A hash key of the table. A script may name none. */
-function anyKeyOf({ named, isSlotted }: Try): Uint8Array {
-  return named[0] ?? hashKeyFor(EMPTY, isSlotted);
+/** Any hash key of a table, preferably one that the commands need anyway. A script may name none. */
+function anyKeyOf({ named, tables }: Try, table: TableState): Uint8Array {
+  return named.find((id) => tables.placeOf(id).table === table) ?? tables.idOf(EMPTY, table);
 }
 
 /** Whether a read may have failed because of its size, here or at the server. */
@@ -192,26 +163,6 @@ export class ApartCommands {
   }
 
   /**
-   * Copies or moves a key to another table, at one moment.
-   *
-   * @param deadline Monotonic ms.
-   * @throws {StoreError}
-   */
-  async transfer(
-    table: TableState,
-    other: TableState,
-    transfer: KeyTransfer,
-    deadline: number,
-  ): Promise<Reply> {
-    const { from, to } = transfer;
-    const { isSlotted } = await other.resolver.load(deadline);
-    const hashKey = hashKeyFor(to, isSlotted);
-    const calls = [{ name: "copy", args: [from, from] }];
-    const elsewhere = { table: other, hashKey, transfer };
-    return (await this.run(table, calls, [], deadline, elsewhere))![0]!;
-  }
-
-  /**
    * Does all commands at one moment.
    *
    * @param watched Keys that must be as they were seen.
@@ -221,22 +172,21 @@ export class ApartCommands {
    */
   async run(
     table: TableState,
-    calls: readonly CommandCall[],
-    watched: readonly WatchedKey[],
+    calls: readonly TableCall[],
+    watched: readonly TableWatch[],
     usualDeadline: number,
-    elsewhere?: Elsewhere,
   ): Promise<readonly Reply[] | undefined> {
     const startedAt = this.#transactor.now();
-    const { isSlotted } = await table.resolver.load(usualDeadline);
+    const tables = await TableSet.load(table, [...calls, ...watched], usualDeadline);
     try {
-      const named = keysNamed(calls, isSlotted);
-      const seen = watched.map(({ key }) => hashKeyFor(key, isSlotted));
+      const named = keysNamed(calls, tables);
+      const seen = watched.map((one) => tables.idOf(one.key, one.table));
       const all = [...named, ...seen];
       const isLarge = all.length > SMALL_TRANSACTION_KEYS_MAX;
       const extraMs = extraMsOf(isLarge ? all.length : 0, argumentBytes(calls));
       const timing = { startedAt, deadline: usualDeadline + DEADLINE_FACTOR * extraMs };
-      const same = { table, calls, named, watched, isSlotted, elsewhere, ...timing };
-      return await this.#inTurn(table, all, () => this.#retry(same));
+      const same = { tables, calls, named, watched, ...timing };
+      return await this.#inTurn(tables, all, () => this.#retry(same));
     } catch (error) {
       if (!(error instanceof BeyondTransaction)) throw error;
       throw new StoreError(Err.INVALID_DATA, error.message, { cause: error });
@@ -274,11 +224,11 @@ export class ApartCommands {
 
   /** Commands of this client on the same keys would only hold up each other. */
   async #inTurn<T>(
-    table: TableState,
+    tables: TableSet,
     hashKeys: readonly Uint8Array[],
     work: () => Promise<T>,
   ): Promise<T> {
-    const names = hashKeys.map((hashKey) => nameOfKey({ table, hashKey }));
+    const names = hashKeys.map((hashKey) => nameOfKey(tables.placeOf(hashKey)));
     const before = new Set(names.map((name) => this.#turns.get(name)));
     let end = () => {};
     const promise = new Promise<void>((resolve) => end = resolve);
@@ -309,7 +259,7 @@ export class ApartCommands {
     touched: readonly FetchedKey[],
     workMs: number,
   ): Promise<readonly Reply[] | undefined | typeof CONFLICT | typeof FORBIDDEN> {
-    const { isSlotted, rows, seed, tries } = own;
+    const { tables, rows, seed, tries } = own;
     let done: Evaluated | undefined | typeof CONFLICT = CONFLICT;
     const make = async () => {
       done = await this.#evaluate(own);
@@ -317,7 +267,7 @@ export class ApartCommands {
       const { changed } = done;
       return rows.keys.map((key) => partOf(own, key, changed.get(key)));
     };
-    const home = partOf(own, new FetchedKey(hashKeyFor(utf8(`${seed}${tries}`), isSlotted)));
+    const home = partOf(own, new FetchedKey(tables.idOf(utf8(`${seed}${tries}`))));
     const keys = touched.map(({ hashKey }) => partOf(own, new FetchedKey(hashKey)));
     try {
       const { state } = await this.#transactor.commitHeld(home, keys, make, own, tries, { workMs });
@@ -332,24 +282,30 @@ export class ApartCommands {
 
   /** @returns `undefined`: a watched key is another one. */
   async #evaluate(own: Try): Promise<Evaluated | undefined | typeof CONFLICT> {
-    const { table, calls, watched, isSlotted, rows, seed, elsewhere } = own;
-    const seen = watched.map(({ key }) => rows.key(hashKeyFor(key, isSlotted)));
+    const { tables, calls, watched, rows, seed } = own;
+    const seen = watched.map(({ key, table }) => rows.key(tables.idOf(key, table)));
     for (const key of seen) key.isWatched = true;
     const first = new Map(seen.map((key) => [key, NOTHING]));
-    if (first.size === 0 && this.#factsOf(table) === undefined) {
-      first.set(rows.key(anyKeyOf(own)), NOTHING);
+    for (const table of tables.all) {
+      const isRead = seen.some(({ hashKey }) => tables.placeOf(hashKey).table === table);
+      if (isRead || this.#factsOf(table) !== undefined) continue;
+      first.set(rows.key(anyKeyOf(own, table)), NOTHING);
     }
-    if (elsewhere !== undefined) first.set(rows.key(ALIAS), HEAD);
     if (!await this.#read(own, first)) return CONFLICT;
     if (watched.some(({ seen: then }, i) => !isSameVersion(versionFrom(then), seen[i]!.version!))) {
       return undefined;
     }
     for (;;) {
-      const { rules, nowMs, at } = this.#facts.get(table)!;
+      const { rules, nowMs, at } = this.#facts.get(tables.all[0]!)!;
       const now = nowMs + Math.floor(this.#transactor.now() - at);
       const options = { rules, nowMs: now, seed, generation: randomGeneration() };
-      const how = elsewhere === undefined ? evaluate : this.#transferring(elsewhere);
-      const result = evaluateFetched(rows, calls, how, options);
+      const rulesOf = (table: TableState) => this.#facts.get(table)!.rules;
+      const result = evaluateFetched(
+        rows,
+        calls,
+        (scene, call) => tables.evaluate(scene, call, rulesOf),
+        options,
+      );
       if ("replies" in result) return result;
       const isSame = await this.#read(own, this.#withHeads(own, result.wanted)).catch((error) => {
         if (!rows.hasReadAhead || !mayBeLimit(error)) throw error;
@@ -359,11 +315,6 @@ export class ApartCommands {
       });
       if (!isSame) return CONFLICT;
     }
-  }
-
-  #transferring({ table, transfer }: Elsewhere): Evaluate {
-    const { rules } = this.#facts.get(table)!;
-    return (scene) => transferKey(scene, inOtherTable(scene, rules, ALIAS), transfer);
   }
 
   /** What is wanted, and the heads of all named keys, if these were not read: the commands will ask for them next. */
@@ -385,7 +336,7 @@ export class ApartCommands {
     const queries = Array.from(wanted, ([key, some]) => {
       const tracksAbsence = own.tracksAbsence || key.isWatched;
       return {
-        ...placeOf(own, key.hashKey),
+        ...own.tables.placeOf(key.hashKey),
         key,
         wanted: some,
         others: key.versioned(some),
@@ -425,17 +376,16 @@ export class ApartCommands {
     own: Try,
     changed: ReadonlyMap<FetchedKey, readonly ChangedRow[]>,
   ): Promise<boolean> {
-    const { table, rows } = own;
+    const { tables, rows } = own;
     const touched = rows.keys.filter((key) => key.version !== undefined || changed.has(key));
     if (changed.size > 0 || (!own.tracksAbsence && touched.length > 0)) {
       return await this.#commit(own, touched.map((key) => partOf(own, key, changed.get(key))));
     }
-    const isAllowed = this.#transactor.now() - (this.#wroteAt.get(table) ?? -Infinity) < FACTS_MS;
     // A user who may only read is told so, also if there was nothing to change.
-    if (isWrite(own) && !isAllowed) {
-      await this.#commit(own, [
-        partOf(own, new FetchedKey(rows.keys[0]?.hashKey ?? anyKeyOf(own))),
-      ]);
+    const written = own.calls.filter(isWriteCall).map(({ table = tables.all[0]! }) => table);
+    for (const table of new Set(written)) {
+      if (this.#transactor.now() - (this.#wroteAt.get(table) ?? -Infinity) < FACTS_MS) continue;
+      await this.#commit(own, [partOf(own, new FetchedKey(anyKeyOf(own, table)))]);
     }
     // What was read with one request stood together.
     return own.reads < 2 || await this.#read(own, new Map(rows.keys.map((key) => [key, NOTHING])));
@@ -444,7 +394,8 @@ export class ApartCommands {
   async #commit(own: Try, parts: readonly TablePart[]): Promise<boolean> {
     try {
       const { state } = await this.#transactor.commit(parts, own, own.tries);
-      this.#wroteAt.set(own.table, this.#transactor.now());
+      const now = this.#transactor.now();
+      for (const table of new Set(parts.map(({ table }) => table))) this.#wroteAt.set(table, now);
       return state === "done";
     } catch (error) {
       // The table was split meanwhile.

@@ -126,6 +126,7 @@ function requestFor(batch: readonly RowQuery[], stale: boolean) {
     stalenessMaxMs: 0,
     tracksAbsence: batch[0]!.tracksAbsence,
     isPipeline: false,
+    mayLeave: false,
     keys: batch.flatMap(({ hashKey, others }) => [
       headKey(hashKey),
       ...others.map((sortKey) => encodeKey(hashKey, sortKey)),

@@ -51,6 +51,7 @@ export abstract class StructureTable {
    * @param hashKey Of the key (src/redis/evaluator/heads.ts).
    * @param watched Keys that must be as {@link watchStructure} saw them.
    * @param mayPublish Scripts may publish: the caller sends what the replies of kind "sending" have.
+   * @param mayLeave The result is `NEEDS_TRANSACTION` if a command needs a key of another partition.
    * @returns One reply each; `undefined`: one of the watched keys has changed, and nothing was done.
    * @throws {StoreError}
    * @internal
@@ -61,12 +62,13 @@ export abstract class StructureTable {
     watched: readonly structures.WatchedKey[] = [],
     options?: CallOptions,
     mayPublish = false,
+    mayLeave = false,
   ): Promise<readonly structures.Reply[] | undefined> {
     return withRedis((redis) => {
       checkOptions("structure", options, { timeoutMs: true, signal: true });
       const target = requests.groupTarget(hashKey);
       const body = redis.structures.structureBody([target.hashKey], calls, watched, false);
-      return this.#send(redis, target, body, options, mayPublish);
+      return this.#send(redis, target, body, options, mayPublish, mayLeave);
     });
   }
 
@@ -76,6 +78,7 @@ export abstract class StructureTable {
    * @param hashKeys Of one key of each command.
    * @param partitionCount With which the keys share a partition.
    * @param isPipeline The server may execute only the first commands, or none.
+   * @param mayLeave As in {@link structure}. A pipeline ends before such a command.
    * @returns The replies of the commands that were executed.
    * @throws {StoreError} PARENT_PARTITION_MISUSED: the table has other partitions now, and nothing was done.
    * @internal
@@ -85,6 +88,7 @@ export abstract class StructureTable {
     calls: readonly structures.CommandCall[],
     partitionCount: number,
     isPipeline: boolean,
+    mayLeave = false,
   ): Promise<readonly structures.Reply[]> {
     return withRedis((redis) => {
       const { hashKey, sortKey, head } = requests.groupTarget(hashKeys[0]!);
@@ -92,7 +96,9 @@ export abstract class StructureTable {
       const count = calls.length > 1 ? partitionCount : undefined;
       const body = redis.structures.structureBody(hashKeys, calls, [], isPipeline);
       const target = { hashKey, sortKey, head, partitionCount: count };
-      return this.#send(redis, target, body, undefined, true) as Promise<structures.Reply[]>;
+      return this.#send(redis, target, body, undefined, true, mayLeave) as Promise<
+        structures.Reply[]
+      >;
     });
   }
 
@@ -102,10 +108,11 @@ export abstract class StructureTable {
     { isWrite, isPipeline, keys, commands, watched }: structures.StructureBody,
     options: CallOptions | undefined,
     mayPublish: boolean,
+    mayLeave: boolean,
   ): Promise<readonly structures.Reply[] | undefined> {
     const { length } = commands;
     if (isWrite) {
-      const body = { keys, commands, watched, mayPublish, scripts: [], isPipeline };
+      const body = { keys, commands, watched, mayPublish, scripts: [], isPipeline, mayLeave };
       const form = (this.#texts ??= new SentTexts()).formOf(commands);
       const spec = structures.writeSpec(length, isPipeline, form);
       return this.write(spec, Object.assign(requests.writeHead(), body), target, options);
@@ -114,7 +121,16 @@ export abstract class StructureTable {
       structures.readSpec(length, isPipeline),
       ({ stale, stalenessMaxMs }) => {
         const tracksAbsence = false;
-        return { partition: 0, stale, keys, commands, stalenessMaxMs, tracksAbsence, isPipeline };
+        return {
+          partition: 0,
+          stale,
+          keys,
+          commands,
+          stalenessMaxMs,
+          tracksAbsence,
+          isPipeline,
+          mayLeave,
+        };
       },
       target,
       options,
@@ -137,7 +153,15 @@ export abstract class StructureTable {
       const keys = [structures.headKey(hashKey)];
       return this.read(
         structures.VERSION,
-        (head) => ({ partition: 0, ...head, keys, commands: [], tracksAbsence, isPipeline: false }),
+        (head) => ({
+          partition: 0,
+          ...head,
+          keys,
+          commands: [],
+          tracksAbsence,
+          isPipeline: false,
+          mayLeave: false,
+        }),
         requests.groupTarget(hashKey),
         options,
       );

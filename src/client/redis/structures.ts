@@ -24,6 +24,9 @@ export interface WatchedKey {
   readonly seen: Uint8Array | undefined;
 }
 
+/** Stands for the replies if nothing was done because a command needs a key of another partition. Only with `mayLeave`. */
+export const NEEDS_TRANSACTION: readonly Reply[] = Object.freeze([]);
+
 type Replies = readonly Reply[] | undefined;
 
 /** Raw keys, which live as long as their request. */
@@ -34,6 +37,7 @@ function repliesOf(encoded: Uint8Array | undefined, count: number, isPipeline = 
   // Byte strings of a reply are views, and the frame will be another's.
   const reply = encoded && decodeReply(new Uint8Array(encoded));
   if (reply?.kind === "nilArray") return undefined;
+  if (reply?.kind === "nil") return NEEDS_TRANSACTION;
   if (reply?.kind === "error") return Array<Reply>(count).fill(reply);
   if (reply?.kind === "array") {
     const { length } = reply.items;

@@ -71,7 +71,7 @@ export interface StructureRules {
 /** What a command has besides its arguments. */
 export interface Scene {
   readonly rules: StructureRules;
-  /** The table has one partition: all of its keys live together. */
+  /** A command may use any key of the table: it has one partition, or the command can run as a transaction. */
   readonly isWhole: boolean;
   /** Who has asked sends what scripts publish. @default false */
   readonly mayPublish?: boolean;
@@ -181,6 +181,8 @@ export interface Command {
   readonly findKeys?: ((args: readonly Uint8Array[]) => readonly Uint8Array[]) | undefined;
   readonly group: CommandGroup;
   readonly joining: Joining;
+  /** Set if it runs the command of its name in a database without a table of its own (databases.ts). */
+  readonly database?: number;
   /**
    * @param args Without the name; their number fits the arity.
    * @throws {Refusal} What is answered instead; nothing is changed then.

@@ -15,6 +15,7 @@ import {
   Refusal,
   type Scene,
 } from "./command.ts";
+import { sceneIn, splitName, storedName } from "./databases.ts";
 import { DUMP_COMMANDS } from "./dump/dump.ts";
 import { eventsOf } from "./events/command_events.ts";
 import { recordsEvents, withEvents } from "./events/recorder.ts";
@@ -76,10 +77,32 @@ export const COMMANDS: ReadonlyMap<string, Command> = new Map(
 /** Commands that only gateways and the client library send. Redis clients and scripts cannot name them. */
 const INTERNAL: readonly Command[] = [STORED_ROWS, RESTORE_ROWS];
 
+/** The commands of other databases that have been used, by names such as "get@1". */
+const inDatabases = new Map<string, Command>();
+
+function named(name: string): Command | undefined {
+  return COMMANDS.get(name) ?? inDatabases.get(name) ?? COMMANDS.get(name.toLowerCase()) ??
+    INTERNAL.find((one) => one.name === name);
+}
+
+/** A command of a database without a table of its own. Its keys are the stored names. */
+function inDatabase(fullName: string): Command | undefined {
+  const { name = "", database = 0 } = splitName(fullName) ?? {};
+  const plain = named(name);
+  if (plain?.name !== name) return undefined;
+  const command: Command = {
+    ...plain,
+    database,
+    findKeys: (args) => keysOf(plain, args).map((key) => storedName(database, key)),
+    evaluate: (scene, args) => evaluate(sceneIn(database, scene), { name, args }),
+  };
+  inDatabases.set(fullName, command);
+  return command;
+}
+
 /** The command that a call names, or the error it is answered with. */
 export function commandOf({ name, args }: CommandCall): Command | string {
-  const known = COMMANDS.get(name) ?? COMMANDS.get(name.toLowerCase()) ??
-    INTERNAL.find((one) => one.name === name);
+  const known = named(name) ?? inDatabase(name);
   if (known === undefined) return unknownCommand(name, args);
   return fitsArity(known.arity, args.length) ? known : arityError(known.name);
 }
@@ -127,6 +150,17 @@ export function keysNamedBy(
   }
 }
 
+/** The stored names of the keys of a call; none if the call is invalid. */
+export function keysOfCall(call: CommandCall): readonly Uint8Array[] {
+  const command = commandOf(call);
+  return typeof command === "string" ? [] : keysNamedBy(command, call.args);
+}
+
+/** Whether a call may change something. */
+export function isWriteCall(call: CommandCall): boolean {
+  return (named(call.name) ?? inDatabase(call.name))?.access === "write";
+}
+
 /**
  * Evaluates one call. With an error as the answer, what was pushed into views has to be forgotten.
  *
@@ -137,7 +171,7 @@ export function evaluate(scene: Scene, call: CommandCall): Reply {
   if (typeof command === "string") return { kind: "error", text: command };
   try {
     const isRecorded = command.access === "write" && recordsEvents(scene.rules) &&
-      command.group !== "scripting";
+      command.group !== "scripting" && command.database === undefined;
     if (!isRecorded) return command.evaluate(scene, call.args);
     const run = (recording: Scene) => command.evaluate(recording, call.args);
     return withEvents(scene, run, (change) => eventsOf(command.name, call.args, change));

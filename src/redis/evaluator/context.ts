@@ -125,7 +125,7 @@ export interface ContextOptions {
    */
   readonly keys: readonly Uint8Array[] | undefined;
   /** The client runs the commands as a cross-partition transaction if they need another key. @default that key gets an error */
-  readonly mayLeave?: boolean;
+  readonly mayLeave?: boolean | undefined;
   /** The newest generation that has been assigned. */
   readonly generation: { newest: bigint };
   readonly draw: Draw;
@@ -137,7 +137,7 @@ export class TooMuchWork extends Error {
 }
 
 /** A script or SORT needs a key that may be in another partition, so none of the commands is executed. See `mayLeave`. */
-class OtherPartition extends Error {
+export class OtherPartition extends Error {
   override readonly name = "OtherPartition";
 }
 
@@ -188,7 +188,7 @@ export class EvaluationContext implements Scene {
     this.#options = options;
     this.#firstKey = options.keys?.[0];
     this.rules = options.rules;
-    this.isWhole = options.isWhole;
+    this.isWhole = options.isWhole || options.mayLeave === true || options.keys === undefined;
     this.mayPublish = options.mayPublish;
     this.nowMs = options.nowMs ?? Math.floor(options.timestampUs / 1000);
   }
@@ -342,7 +342,7 @@ export class EvaluationContext implements Scene {
   /** Whether a key is declared, or colocated with the first one: scripts compute key names. */
   #mayUse(hashKey: Uint8Array, headKey: Uint8Array): boolean {
     const { keys } = this.#options;
-    if (this.isWhole || keys === undefined) return true;
+    if (this.#options.isWhole || keys === undefined) return true;
     return equalBytes(placingPart(hashKey), placingPart(decodeKey(this.#firstKey!)!.hashKey)) ||
       (this.#declared ??= new Set(keys.map(latin))).has(latin(headKey));
   }

@@ -2,20 +2,31 @@
 
 import type { Command } from "../evaluator/command.ts";
 import type { Reply } from "../evaluator/reply.ts";
-import type { Account, Host, Keyspace, WatchedKey } from "./host.ts";
+import type { Account, DatabaseCall, DatabaseWatch, Host, Keyspace } from "./host.ts";
 import type { Unseen } from "./monitors.ts";
 import type { FrontReply, RespVersion } from "./reply_writer.ts";
 
+/** A data command of a transaction. */
+export interface DataCommand {
+  /** The database that was selected when it was queued. */
+  readonly keyspace: Keyspace;
+  readonly command: Command;
+  readonly args: readonly Uint8Array[];
+  /** Of the answer to another command, which it stands for. */
+  readonly shape?: ((reply: Reply) => Reply) | undefined;
+  readonly transfer?: DatabaseCall["transfer"];
+}
+
+/** A command of a transaction that the gateway answers by itself, after the data commands. */
+export interface GatewayCommand {
+  readonly keyspace: Keyspace;
+  readonly name: string;
+  readonly args: readonly Uint8Array[];
+  readonly answer: () => Promise<Reply>;
+}
+
 /** A command of a transaction until EXEC. */
-export type QueuedCommand =
-  | {
-    readonly command: Command;
-    readonly args: readonly Uint8Array[];
-    /** Of the answer to another command, which it stands for. */
-    readonly shape?: ((reply: Reply) => Reply) | undefined;
-  }
-  /** What the front answers by itself. */
-  | { readonly answer: () => Promise<Reply> };
+export type QueuedCommand = DataCommand | GatewayCommand;
 
 /** Between MULTI and EXEC. */
 export interface Transaction {
@@ -26,8 +37,8 @@ export interface Transaction {
   isBroken: boolean;
   /** The reply to EXEC, if the gateway had to discard the commands. */
   eviction?: Reply;
-  /** The last SELECT in it names another table: no data command can follow. */
-  isElsewhere: boolean;
+  /** The database at MULTI. A queued SELECT takes effect at once for the commands after it, and is undone when the queue ends. */
+  readonly database: number;
 }
 
 /** A channel, or a pattern of them, that a client listens to. */
@@ -111,7 +122,7 @@ export class Client {
   /** Number of the table in use. */
   database = 0;
   transaction: Transaction | undefined;
-  watched: WatchedKey[] = [];
+  watched: DatabaseWatch[] = [];
   /** Answers are not sent: none, or not the next one. */
   silence: "off" | "all" | "next" = "off";
   /** It said QUIT, or must go: nothing of what follows is done. */
@@ -124,6 +135,8 @@ export class Client {
   isBrowser = false;
   lastCommand = "";
   subscriptions: Subscriptions = new Subscriptions();
+  /** While EXEC runs a command about subscriptions, this collects its confirmations. */
+  confirmations: Reply[] | undefined;
   /** It has copies of what it reads, and hears when they are not true any more (tracking.ts). */
   isFollowing = false;
   /** It sees what others say. */
@@ -186,6 +199,7 @@ export class Client {
 
   /** As if it had just come. */
   reset(): void {
+    this.endTransaction();
     this.logIn(this.host.anyone);
     this.database = 0;
     this.version = 2;
@@ -194,10 +208,10 @@ export class Client {
     this.isMonitor = false;
     this.isFollowing = false;
     this.subscriptions = new Subscriptions();
-    this.endTransaction();
   }
 
   endTransaction(): void {
+    if (this.transaction !== undefined) this.select(this.transaction.database);
     this.transaction = undefined;
     this.watched = [];
   }

@@ -38,7 +38,6 @@ const COMMAND_COST = 200;
 const TOO_LARGE = refusal(
   `ERR the commands of a transaction exceed the size limit (${COMMAND_BYTES_MAX} bytes)`,
 );
-const ONE_TABLE = refusal("ERR a transaction can use only one table: SELECT it before MULTI");
 const PEXPIRETIME = COMMANDS.get("pexpiretime")!;
 const QUEUED: Reply = { kind: "simple", text: "QUEUED" };
 
@@ -78,7 +77,16 @@ async function answerOf(
   }
 }
 
-function plain(reply: FrontReply): Reply {
+/** The reply of a queued command. Confirmations of subscriptions, which are otherwise pushed, become that reply. */
+async function answerInExec(
+  own: OwnCommand,
+  client: Client,
+  args: readonly Uint8Array[],
+): Promise<Reply> {
+  const items: Reply[] = client.confirmations = [];
+  const reply = await answerOf(own, client, args);
+  client.confirmations = undefined;
+  if (items.length > 0) return items.length === 1 ? items[0]! : { kind: "array", items };
   if (reply.kind === "push" || reply.kind === "nothing") return OK;
   return reply.kind === "verbatim" ? textReply(reply.text) : reply;
 }
@@ -210,7 +218,12 @@ export class Conversation {
       if ("kind" in data) {
         if (client.transaction === undefined) return void this.#refuse(data);
         // As in a Redis, the other commands are done.
-        return void this.#queue({ answer: async () => data }, args);
+        return void this.#queue({
+          keyspace: client.keyspace,
+          name: "",
+          args,
+          answer: async () => data,
+        });
       }
       return this.#beginData(COMMANDS.get(data.name)!, data.args);
     }
@@ -271,7 +284,7 @@ export class Conversation {
     const client = this.#client;
     const placed = placeArgs(command.name, args, client.host.cursors);
     if (client.transaction !== undefined) {
-      return void this.#queue({ command, args: placed }, placed);
+      return void this.#queue({ keyspace: client.keyspace, command, args: placed });
     }
     this.#hasData = true;
     const follower = followerOf(client);
@@ -389,24 +402,24 @@ export class Conversation {
   }
 
   #queueOwn(own: OwnCommand, args: readonly Uint8Array[]): void {
-    const instead = own.atOnce?.(args);
-    if (instead !== undefined) {
-      if ("kind" in instead) return this.#refuse(instead);
-      return this.#queue({ ...instead, command: COMMANDS.get(instead.name)! }, args);
-    }
-    if (own.inMulti !== "queued") {
+    const client = this.#client;
+    const { keyspace } = client;
+    if (own.inMulti === "refused") {
       return this.#refuse(refusal("ERR Command not allowed inside a transaction"));
     }
-    const client = this.#client;
-    const problem = own.problemInMulti?.(client, args);
-    if (problem !== undefined) return this.#refuse(problem);
-    this.#queue({ answer: async () => plain(await answerOf(own, client, args)) }, args);
+    const instead = own.atOnce?.(args, client);
+    if (instead !== undefined) {
+      if ("kind" in instead) return this.#refuse(instead);
+      return this.#queue({ ...instead, keyspace, command: COMMANDS.get(instead.name)! });
+    }
+    this.#queue({ keyspace, name: own.name, args, answer: () => answerInExec(own, client, args) });
+    own.onQueued?.(client, args);
   }
 
   /** Keeps a command until EXEC. */
-  #queue(queued: QueuedCommand, args: readonly Uint8Array[]): void {
+  #queue(queued: QueuedCommand): void {
     const transaction = this.#client.transaction!;
-    if ("command" in queued && transaction.isElsewhere) return this.#refuse(ONE_TABLE);
+    const { args } = queued;
     for (const { length } of args) transaction.bytes += length + ARGUMENT_COST;
     transaction.bytes += COMMAND_COST;
     if (transaction.bytes > COMMAND_BYTES_MAX) {

@@ -101,8 +101,12 @@ export interface Notifications {
 
 /** A table of keys as one user may use it. What it rejects with is a StoreError. */
 export interface Keyspace {
-  /** Name of the table. */
+  /** Name of the table, followed by the database's number if it has no table of its own. */
   readonly table: string;
+  /** The keyspace whose table stores this database. @default it has a table of its own */
+  readonly base?: Keyspace;
+  /** The number of such a database. */
+  readonly number?: number;
   /** @default keys with one tag live together, and this front finds all of them */
   readonly slots?: Slots;
   /** @default they are always off */
@@ -130,8 +134,11 @@ export interface Keyspace {
     calls: readonly CommandCall[],
     watched?: readonly WatchedKey[],
   ): Promise<readonly Reply[] | undefined>;
-  /** Copies or moves a key to another table, at one moment. @throws {StoreError} As {@link transact} does */
-  transfer(other: Keyspace, transfer: KeyTransfer): Promise<Reply>;
+  /** The same for commands in any databases of this user. @throws {StoreError} As {@link transact} does */
+  transactAcross(
+    calls: readonly DatabaseCall[],
+    watched?: readonly DatabaseWatch[],
+  ): Promise<readonly Reply[] | undefined>;
   /**
    * Settles when one of these keys, which live together, may be there, or after so long, ms; never with an error.
    *
@@ -175,8 +182,8 @@ export interface Keyspace {
   writtenAt(key: Uint8Array): Promise<number | undefined>;
   /** About how many bytes the rows of a key have; `undefined` = there is none. */
   bytesOf(key: Uint8Array): Promise<number | undefined>;
-  /** Removes everything. */
-  clear(): Promise<void>;
+  /** Removes all keys. @param isWholeTable Also those of the other databases in its table. */
+  clear(isWholeTable?: boolean): Promise<void>;
   /**
    * Copies that every row has besides the one that answers, at least.
    *
@@ -203,12 +210,24 @@ export interface WatchedKey {
   readonly seen: Uint8Array | undefined;
 }
 
+/** A command of a transaction over several databases. */
+export interface DatabaseCall extends CommandCall {
+  readonly keyspace: Keyspace;
+  /** MOVE, or COPY to another database, which is done instead of the command. */
+  readonly transfer?: KeyTransfer & { readonly keyspace: Keyspace } | undefined;
+}
+
+/** A watched key with its database. */
+export interface DatabaseWatch extends WatchedKey {
+  readonly keyspace: Keyspace;
+}
+
 /** A user of tables. */
 export interface Account {
   readonly name: string;
   /** Unlike the name, it differs from that of an earlier user who was dropped. */
   readonly identity: () => string;
-  /** The tables of all databases, including those that a port for cluster clients does not offer. */
+  /** The databases that have a table of their own, including those that a port for cluster clients does not offer. */
   readonly keyspaces: readonly Keyspace[];
   /** The table of a database number; `undefined` = there is none. */
   database(index: number): Keyspace | undefined;

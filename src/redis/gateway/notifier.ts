@@ -5,6 +5,7 @@
 import { sleep, withTimeout } from "../../base/async.ts";
 import { concatBytes, latin, utf8 } from "../../base/bytes.ts";
 import { Err, StoreError } from "../../base/errors.ts";
+import { databaseOfName, keyOfName } from "../evaluator/databases.ts";
 import { isEnabled } from "../evaluator/events/event_format.ts";
 import { bytes, textReply } from "../evaluator/reply.ts";
 import type { Client } from "./client.ts";
@@ -139,7 +140,10 @@ class Notifier {
     }
   }
 
-  #publish(database: number, flags: string, { key, event }: KeyEvent): void {
+  /** @param table The number of the database whose table has the key. */
+  #publish(table: number, flags: string, { key: name, event }: KeyEvent): void {
+    const shared = table === 0 ? databaseOfName(name) : 0;
+    const [database, key] = shared === 0 ? [table, name] : [shared, keyOfName(name)];
     if (flags.includes("K")) {
       this.#send(concatBytes([utf8(`__keyspace@${database}__:`), key]), utf8(event));
     }
@@ -163,7 +167,12 @@ class Notifier {
 /** By the first table of each user. */
 const notifiers = new WeakMap<Keyspace, Notifier>();
 
-/** The tables of a client's databases, by their numbers. */
+/** The databases of a client that have a table of their own, by their numbers. */
+export function tablesOf(client: Client): readonly Keyspace[] {
+  return databasesOf(client).filter(({ base }) => base === undefined);
+}
+
+/** A client's databases, by their numbers. */
 export function databasesOf({ account, host }: Client): readonly Keyspace[] {
   return Array.from({ length: host.databases }, (_, index) => account!.database(index)!);
 }
@@ -181,7 +190,7 @@ export function prepareNotifications(
   const first = client.account!.database(0)!;
   if (first.notifications === undefined) return undefined;
   if (!names.some((name) => couldMatch(latin(name), arePatterns))) return undefined;
-  const notifier = notifiers.get(first) ?? new Notifier(databasesOf(client));
+  const notifier = notifiers.get(first) ?? new Notifier(tablesOf(client));
   notifiers.set(first, notifier);
   return notifier.join(client);
 }

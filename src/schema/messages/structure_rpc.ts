@@ -25,6 +25,12 @@ function operations(
   return request.isPipeline ? request.commands.length : 1;
 }
 
+/**
+ * If a script or SORT needs a key that it does not declare and that may be in another partition, nothing is done and the result
+ * is "nil", and the client runs the commands as a transaction. Otherwise, and on earlier servers, that key gets an error.
+ */
+const mayLeave = optional(bool);
+
 /** Commands whose answers have numbers of keys and members, and no value: they need no right to read. */
 const COUNTING: ReadonlySet<string> = new Set([
   ...["set", "setex", "psetex", "mset", "del", "unlink"],
@@ -41,7 +47,8 @@ export function structureRights(
 ): number {
   const isBlind = commands.length > 0 && watched.length === 0 &&
     commands.every(({ name, args }) => {
-      const command = name.toLowerCase();
+      // A suffix names the database (src/redis/evaluator/databases.ts).
+      const command = (name.includes("@") ? name.slice(0, name.indexOf("@")) : name).toLowerCase();
       if (!COUNTING.has(command)) return false;
       // Values may be such words, too: they then need the right to read.
       return (command !== "set" && command !== "zadd") ||
@@ -72,6 +79,7 @@ export const Structure = defineRpc({
     scripts: withDefault(list(struct({ name: str, text: bytes }), LIST_MAX), []),
     revision: writeTail.revision,
     isPipeline,
+    mayLeave,
   },
   response: writeResponse,
   operations,
@@ -116,6 +124,7 @@ export const StructureRead = defineRpc({
     /** Absent keys get a version that changes when they are created. Earlier servers ignore this and report 0. */
     tracksAbsence: withDefault(bool, false),
     isPipeline,
+    mayLeave,
   },
   response: {
     replies: bytes,

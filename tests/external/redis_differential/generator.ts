@@ -168,7 +168,11 @@ export class Generator {
   }
 
   #script(inner: readonly Command[]): Command {
-    const keys = [...this.#used];
+    // Outside a cluster, every other script declares only its first key.
+    const keys = [...this.#used].slice(
+      0,
+      this.#groups.length === 1 && this.#steps % 2 === 0 ? 1 : undefined,
+    );
     const args = inner.flatMap(({ words }) => [String(words.length), ...words]);
     return { words: ["eval", RUN_COMMANDS, String(keys.length), ...keys, ...args], inner };
   }

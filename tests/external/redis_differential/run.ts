@@ -21,6 +21,7 @@ const TABLES = [
 export const PATHS: readonly string[] = [
   ...["separate", "embedded"].flatMap((gateway) => TABLES.map(({ name }) => `${gateway}-${name}`)),
   "cluster-slots",
+  "separate-shared",
 ];
 
 /** No command may time out, and no server may be declared dead, because the machine is busy. */
@@ -147,7 +148,10 @@ class PathRun implements Disposable {
   ) {
     const [gateway, table] = path.split("-");
     this.#gateway = gateway!;
-    this.#database = TABLES.findIndex(({ name }) => name === table);
+    // The database after the last table is stored in the first one.
+    this.#database = table === "shared"
+      ? TABLES.length
+      : TABLES.findIndex(({ name }) => name === table);
     this.#generator = new Generator(`${options.seed}/${path}`, `${path}:`, gateway === "cluster");
   }
 

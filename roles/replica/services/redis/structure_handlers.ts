@@ -32,12 +32,13 @@ import {
 } from "../../../../src/schema/value_format.ts";
 import { type Evaluate, TOGETHER_MAX } from "../../../../src/redis/evaluator/command.ts";
 import { decodeHead, hasExpired } from "../../../../src/redis/evaluator/heads.ts";
-import { array, encodeReply } from "../../../../src/redis/evaluator/reply.ts";
+import { array, encodeReply, NIL } from "../../../../src/redis/evaluator/reply.ts";
 import { KeptTexts } from "../../../../src/redis/evaluator/scripts/texts.ts";
 import { expiryMsOf } from "../../../../storage/rows/expiring_rows.ts";
 import {
   EvaluationContext,
   KeyLocked,
+  OtherPartition,
   type RowRange,
   type RowSource,
   TooMuchWork,
@@ -75,7 +76,9 @@ type WriteRequest = RequestOf<typeof Structure>;
 type WaitRequest = RequestOf<typeof StructureWait>;
 type WaitCall = IncomingCall<ResponseOf<typeof StructureWait>>;
 
-const READ_NEEDS: ReadNeeds<Omit<ReadRequest, "commands" | "tracksAbsence" | "isPipeline">> = {
+const READ_NEEDS: ReadNeeds<
+  Omit<ReadRequest, "commands" | "tracksAbsence" | "mayLeave" | "isPipeline">
+> = {
   rpc: StructureRead,
   followsKey: true,
   keys: ({ keys }) => keys,
@@ -150,7 +153,7 @@ function reading(
   const { deadline, peer, who } = call;
   const caller = { deadline, peer, ...who && { who }, fail: call.fail.bind(call) };
   const readNow = () =>
-    read({ ...request, tracksAbsence: false, isPipeline: false }, {
+    read({ ...request, tracksAbsence: false, isPipeline: false, mayLeave: false }, {
       ...caller,
       reply: ({ replies }) => call.reply({ isThere: true, replies }),
     });
@@ -168,10 +171,8 @@ function keysProblem(request: WaitRequest | ReadRequest | WriteRequest): string 
   return isValid ? undefined : "Expected the raw keys of all heads";
 }
 
-function readProblem({ commands }: ReadRequest, { COMMANDS }: Commands): string | undefined {
-  const write = commands.find(({ name }) =>
-    (COMMANDS.get(name) ?? COMMANDS.get(name.toLowerCase()))?.access === "write"
-  );
+function readProblem({ commands }: ReadRequest, { isWriteCall }: Commands): string | undefined {
+  const write = commands.find(isWriteCall);
   return write === undefined ? undefined : `"${write.name}" modifies data: send it as a write`;
 }
 
@@ -203,6 +204,7 @@ class StructureDesk {
           rules: guard.envs,
           isWhole: guard.isWhole,
           mayPublish: false,
+          mayLeave: request.mayLeave,
           timestampUs: Math.floor(now.wall * 1000),
           keys,
           generation,
@@ -227,6 +229,10 @@ class StructureDesk {
         if (error instanceof KeyLocked) {
           head.keys = [...head.keys, error.key];
           return pending.retry();
+        }
+        if (error instanceof OtherPartition) {
+          missing.release();
+          return call.reply({ replies: encodeReply(NIL), versions: [] });
         }
         if (error instanceof TooMuchWork) return pending.fail(Err.INVALID_DATA, error.message);
         logger.warn("Read failed", { rpc: StructureRead.name, error: String(error) });
@@ -299,13 +305,14 @@ class StructureDesk {
   write(request: WriteRequest, call: WriteCall, evaluate: Evaluate): void {
     const { partition, session, sequence, answeredBelow, follows, revision } = request;
     const missing = new MissingRows();
-    const { keys, commands, watched, mayPublish } = request;
+    const { keys, commands, watched, mayPublish, mayLeave } = request;
     const { want, mustFetch } = missing;
     const asked = {
       keys,
       commands,
       watched,
       mayPublish,
+      mayLeave,
       pipelined: this.#pipelined("write", request),
     };
     const op: StructureOp = { kind: "structure", ...asked, evaluate, want, mustFetch, draw: {} };

@@ -18,8 +18,6 @@ import {
   type CommandCall,
   type Evaluate,
   ROWS_READ_MAX,
-  type Scene,
-  sceneOver,
   type StoredRow,
   type StructureRules,
   TOGETHER_MAX,
@@ -261,11 +259,6 @@ export function evaluateFetched(
   } finally {
     rows.steps += context.steps - before;
   }
-}
-
-/** The context for a key of another table. @param alias Stands for its hash key in `scene`. */
-export function inOtherTable(scene: Scene, rules: StructureRules, alias: Uint8Array): Scene {
-  return sceneOver(scene, { rules, view: () => scene.view(alias) });
 }
 
 /** A put, or a remove if `stored` is `null`. */

@@ -13,7 +13,7 @@ const NAMED_MIN = 200;
 /** What a server, or a shard of one, keeps. */
 const KEPT_BYTES_MAX = 32 * 1024 * 1024;
 /** Commands whose first argument is such a text. */
-const SCRIPTED = /^(eval|fcall)(_ro)?$/;
+const SCRIPTED = /^(eval|fcall)(_ro)?(@\d+)?$/;
 /** A server that knows no names is asked again after so long, ms: it may have been upgraded. */
 const PLAIN_MS = 60_000;
 

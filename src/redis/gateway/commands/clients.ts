@@ -190,6 +190,9 @@ const CLIENT = bySubcommand("client", {
 });
 
 async function monitor(client: Client): Promise<Reply> {
+  if (client.confirmations !== undefined) {
+    return refusal("ERR MONITOR isn't allowed for DENY BLOCKING client");
+  }
   await client.host.monitors.add(client, () => isAdministrator(client));
   return OK;
 }

@@ -17,14 +17,7 @@ import type { Client } from "../client.ts";
 import { sawRefusal } from "../client_facts.ts";
 import { NO_INTEGER, SYNTAX_ERROR, wrongArity } from "../errors.ts";
 import { storedUsersOf } from "../kept/users.ts";
-import {
-  integerOf,
-  NOW_IN_MULTI,
-  type OwnCommand,
-  ownCommandsOf,
-  QUEUED_IN_MULTI,
-  wordOf,
-} from "./own_command.ts";
+import { integerOf, NOW_IN_MULTI, type OwnCommand, ownCommandsOf, wordOf } from "./own_command.ts";
 import type { RespVersion } from "../reply_writer.ts";
 import { retrack } from "../tracking.ts";
 import { resubscribe } from "./pubsub.ts";
@@ -162,18 +155,12 @@ const command = ownCommandsOf("connection");
 const OPEN = "noscript loading stale fast no_auth";
 
 export const CONNECTION_COMMANDS: readonly OwnCommand[] = [
-  command("ping", -1, "fast", ping, QUEUED_IN_MULTI),
-  command("echo", 2, "fast", (_, [text]) => bytes(text), QUEUED_IN_MULTI),
+  command("ping", -1, "fast", ping),
+  command("echo", 2, "fast", (_, [text]) => bytes(text)),
   command("quit", -1, OPEN, quit, NOW_IN_MULTI),
   command("reset", 1, OPEN, reset, NOW_IN_MULTI),
   command("select", 2, "loading stale fast", select, {
-    inMulti: "queued",
-    problemInMulti: ({ database, transaction }, [index]) => {
-      const number = databaseOf(index);
-      // It is done behind all data commands.
-      if (number !== undefined) transaction!.isElsewhere = number !== database;
-      return undefined;
-    },
+    onQueued: (client, args) => void select(client, args),
   }),
   command("auth", -2, OPEN, auth),
   command("hello", -1, OPEN, hello),

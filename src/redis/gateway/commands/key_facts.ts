@@ -13,7 +13,14 @@ import {
 } from "../../evaluator/reply.ts";
 import type { Client } from "../client.ts";
 import { NO_INTEGER, SYNTAX_ERROR } from "../errors.ts";
-import { bySubcommand, integerOf, type OwnCommand, ownCommandsOf, wordOf } from "./own_command.ts";
+import {
+  type AtOnce,
+  bySubcommand,
+  integerOf,
+  type OwnCommand,
+  ownCommandsOf,
+  wordOf,
+} from "./own_command.ts";
 
 /** The form that Redis gives to large ones of a type; every one is stored alike here. */
 const ENCODINGS: Readonly<Record<string, string>> = {
@@ -31,8 +38,11 @@ const NOT_COUNTED = refusal(
 const SECOND_WORD = { keys: { first: 2, last: 2, step: 1 } };
 
 async function encoding({ keyspace }: Client, [key]: Args): Promise<Reply> {
-  const [type] = (await keyspace.run(key!, [{ name: "type", args: [key!] }]))!;
-  if (type?.kind !== "simple") return type ?? NIL;
+  return encodingOf((await keyspace.run(key!, [{ name: "type", args: [key!] }]))![0]!);
+}
+
+function encodingOf(type: Reply): Reply {
+  if (type.kind !== "simple") return type;
   const name = ENCODINGS[type.text];
   return name === undefined ? NIL : textReply(name);
 }
@@ -122,7 +132,46 @@ const MEMORY = bySubcommand("memory", {
   usage: { arity: -3, run: usage },
 });
 
+/** In a transaction, these look at the key between the commands before and after them. */
+function inTransaction([word, key, ...rest]: Args): AtOnce | undefined {
+  if (key === undefined) return undefined;
+  const args = [key];
+  const ifPresent = (reply: Reply) => (exists: Reply) =>
+    exists.kind !== "integer" ? exists : Number(exists.value) === 0 ? NIL : reply;
+  const isSampled = rest.length === 2 && wordOf(rest[0]) === "samples" &&
+    integerOf(rest[1], 0) !== undefined;
+  switch (rest.length === 0 || isSampled ? wordOf(word) : "") {
+    case "encoding":
+      return { name: "type", args, shape: encodingOf };
+    case "refcount":
+      return { name: "exists", args, shape: ifPresent(integer(1)) };
+    case "freq":
+      return { name: "exists", args, shape: ifPresent(NOT_COUNTED) };
+    case "usage": {
+      const shape = (dump: Reply) =>
+        dump.kind === "bytes" ? integer(key.length + dump.value.length) : dump;
+      return { name: "dump", args, shape };
+    }
+    default:
+      return undefined;
+  }
+}
+
+/** The key's place, and the form in a transaction, for a command with these subcommands. */
+function aboutKey(words: RegExp): Partial<OwnCommand> {
+  return {
+    ...SECOND_WORD,
+    atOnce: (args) => words.test(wordOf(args[0])) ? inTransaction(args) : undefined,
+  };
+}
+
 export const KEY_FACTS: readonly OwnCommand[] = [
-  ownCommandsOf("generic")("object", -2, "readonly", OBJECT, SECOND_WORD),
-  ownCommandsOf("server")("memory", -2, "readonly", MEMORY, SECOND_WORD),
+  ownCommandsOf("generic")(
+    "object",
+    -2,
+    "readonly",
+    OBJECT,
+    aboutKey(/^(encoding|refcount|freq)$/),
+  ),
+  ownCommandsOf("server")("memory", -2, "readonly", MEMORY, aboutKey(/^usage$/)),
 ];

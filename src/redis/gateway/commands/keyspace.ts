@@ -26,13 +26,13 @@ import { databaseOf, NO_DATABASE } from "./connection.ts";
 import { globOf } from "../../evaluator/glob.ts";
 import type { ScanPlace } from "../cursors.ts";
 import type { FoundKey, Keyspace } from "../host.ts";
-import { databasesOf } from "../notifier.ts";
+import { databasesOf, tablesOf } from "../notifier.ts";
 import { trackerOf } from "../tracking.ts";
 import {
   areFlushOptions,
+  type AtOnce,
   type OwnCommand,
   ownCommandsOf,
-  QUEUED_IN_MULTI,
   wordOf,
 } from "./own_command.ts";
 
@@ -59,7 +59,7 @@ export async function scan(client: Client, [cursor, ...args]: Args): Promise<Rep
 type Page = { readonly keys: FoundKey[]; readonly next: ScanPlace | undefined };
 
 /** Keys from a place on, over the ends of partitions. `next` is absent at the end of the table. */
-async function page(
+export async function page(
   keyspace: Keyspace,
   from: ScanPlace,
   count: number,
@@ -79,7 +79,10 @@ async function page(
   return { keys: all, next: place };
 }
 
-export async function keys({ keyspace }: Client, [pattern]: Args): Promise<Reply> {
+export async function keys(
+  { keyspace }: Pick<Client, "keyspace">,
+  [pattern]: Args,
+): Promise<Reply> {
   const matches = globOf(pattern!);
   const items: Reply[] = [];
   let place: ScanPlace | undefined = { partition: 0, after: undefined };
@@ -98,26 +101,26 @@ async function randomKey({ keyspace }: Client): Promise<Reply> {
   return bytes(await keyspace.randomKey());
 }
 
-/** FLUSHDB and FLUSHALL. @param tablesOf The tables to empty */
-function flush(
-  tablesOf: (client: Client) => readonly Keyspace[] | Promise<readonly Keyspace[]>,
-): OwnCommand["run"] {
-  return async (client, args) => {
-    if (!areFlushOptions(args)) return SYNTAX_ERROR;
-    for (const keyspace of await tablesOf(client)) {
-      try {
-        await keyspace.clear();
-      } finally {
-        trackerOf(keyspace).changedAll();
-      }
-    }
-    return OK;
-  };
+async function flushDatabase({ keyspace }: Client, args: Args): Promise<Reply> {
+  if (!areFlushOptions(args)) return SYNTAX_ERROR;
+  await keyspace.clear().finally(() => trackerOf(keyspace).changedAll());
+  return OK;
+}
+
+async function flushAll(client: Client, args: Args): Promise<Reply> {
+  if (!areFlushOptions(args)) return SYNTAX_ERROR;
+  for (const table of await allTables(client)) {
+    await table.clear(true).finally(() => {
+      const cleared = databasesOf(client).filter((one) => (one.base ?? one) === table);
+      for (const database of cleared) trackerOf(database).changedAll();
+    });
+  }
+  return OK;
 }
 
 /** The tables of all databases that exist. @throws {StoreError} If the user may not empty one of them */
-async function allTables(client: Client): Promise<readonly Keyspace[]> {
-  const tables = databasesOf(client);
+export async function allTables(client: Client): Promise<readonly Keyspace[]> {
+  const tables = tablesOf(client);
   if (tables.length === 1) return tables;
   const found: Keyspace[] = [];
   for (const table of tables) {
@@ -128,27 +131,45 @@ async function allTables(client: Client): Promise<readonly Keyspace[]> {
   return found;
 }
 
-/** A key goes to the table of another database. */
-async function transfer(
+/** The data command that takes a key to another database. */
+function transferCall(
   { account, keyspace }: Client,
-  database: number,
+  database: Uint8Array | undefined,
   how: KeyTransfer,
-): Promise<Reply> {
-  const other = account!.database(database);
-  if (other === undefined) return NO_DATABASE;
-  if (other === keyspace) return refusal("ERR source and destination objects are the same");
-  try {
-    return await keyspace.transfer(other, how);
-  } catch (error) {
-    return transactionFailure(error, true);
-  }
-}
-
-function move(client: Client, [key, database]: Args): Reply | Promise<Reply> {
+): AtOnce | Reply {
   const number = databaseOf(database);
   if (number === undefined) return NO_INTEGER;
-  return transfer(client, number, { from: key!, to: key!, replaces: false, removes: true });
+  const other = account!.database(number);
+  if (other === undefined) return NO_DATABASE;
+  if (other === keyspace) return refusal("ERR source and destination objects are the same");
+  return { name: "copy", args: [how.from, how.from], transfer: { ...how, keyspace: other } };
 }
+
+/** MOVE or COPY. In a transaction, an error about the arguments is the command's reply, and does not abort the others. */
+function transferring(
+  callOf: (client: Client, args: Args) => AtOnce | Reply,
+): Pick<OwnCommand, "run" | "atOnce"> {
+  return {
+    async run(client, args) {
+      const call = callOf(client, args);
+      if ("kind" in call) return call;
+      const { keyspace } = client;
+      try {
+        return (await keyspace.transactAcross([{ ...call, keyspace }]))![0]!;
+      } catch (error) {
+        return transactionFailure(error, true);
+      }
+    },
+    atOnce(args, client) {
+      const call = callOf(client, args);
+      return "kind" in call ? undefined : call;
+    },
+  };
+}
+
+const MOVE = transferring((client, [key, database]) =>
+  transferCall(client, database, { from: key!, to: key!, replaces: false, removes: true })
+);
 
 /** The database that COPY names, and its other arguments. */
 function copyTarget(args: Args) {
@@ -159,14 +180,12 @@ function copyTarget(args: Args) {
     : { database: undefined, others: args };
 }
 
-function copy(client: Client, args: Args): Reply | Promise<Reply> {
+const COPY = transferring((client, args) => {
   const { database, others: [from, to, ...options] } = copyTarget(args);
-  const number = databaseOf(database);
-  if (number === undefined) return NO_INTEGER;
   if (options.some((option) => wordOf(option) !== "replace")) return SYNTAX_ERROR;
   const replaces = options.length > 0;
-  return transfer(client, number, { from: from!, to: to!, replaces, removes: false });
-}
+  return transferCall(client, database, { from: from!, to: to!, replaces, removes: false });
+});
 
 /** Within one table COPY is a command like others. */
 function localCopy(args: Args, client: Client): CommandCall | undefined {
@@ -178,13 +197,12 @@ function localCopy(args: Args, client: Client): CommandCall | undefined {
 const [generic, server] = [ownCommandsOf("generic"), ownCommandsOf("server")];
 
 export const KEYSPACE_COMMANDS: readonly OwnCommand[] = [
-  generic("move", 3, "write fast", move, { keys: FIRST_KEY }),
-  generic("copy", -3, "write denyoom", copy, { ...TWO_KEYS, asData: localCopy }),
-  // What it promises is true also if it is done after all others of a transaction.
-  generic("scan", -2, "readonly", scan, QUEUED_IN_MULTI),
+  generic("move", 3, "write fast", MOVE.run, { keys: FIRST_KEY, ...MOVE }),
+  generic("copy", -3, "write denyoom", COPY.run, { ...TWO_KEYS, ...COPY, asData: localCopy }),
+  generic("scan", -2, "readonly", scan),
   generic("keys", 2, "readonly", keys),
   generic("randomkey", 1, "readonly", randomKey),
   server("dbsize", 1, "readonly fast", async ({ keyspace }) => integer(await keyspace.count())),
-  server("flushdb", -1, "write", flush(({ keyspace }) => [keyspace])),
-  server("flushall", -1, "write", flush(allTables)),
+  server("flushdb", -1, "write", flushDatabase),
+  server("flushall", -1, "write", flushAll),
 ];

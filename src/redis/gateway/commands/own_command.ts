@@ -10,7 +10,7 @@ import {
   subcommandError,
 } from "../../evaluator/command.ts";
 import { array, refusal, type Reply, simple } from "../../evaluator/reply.ts";
-import type { Client } from "../client.ts";
+import type { Client, DataCommand } from "../client.ts";
 import { wrongArity } from "../errors.ts";
 import type { FrontReply } from "../reply_writer.ts";
 
@@ -20,6 +20,7 @@ type Answer = FrontReply | Promise<FrontReply>;
 export interface AtOnce extends CommandCall {
   /** Makes of its answer that of the other. */
   readonly shape?: (reply: Reply) => Reply;
+  readonly transfer?: DataCommand["transfer"];
 }
 
 export interface OwnCommand {
@@ -41,16 +42,12 @@ export interface OwnCommand {
     | "scripting"
     | "stream"
     | "pubsub";
-  /**
-   * Between MULTI and EXEC: it is done at once, waits with the others, or is refused.
-   *
-   * @default "refused"
-   */
-  readonly inMulti?: "now" | "queued";
-  /** Why one that waits with the others may not, this time; `undefined`: it may. */
-  readonly problemInMulti?: (client: Client, args: Args) => Reply | undefined;
-  /** What it is between MULTI and EXEC, where nothing waits; an error if its arguments are wrong. */
-  readonly atOnce?: (args: Args) => AtOnce | Reply;
+  /** Between MULTI and EXEC it is done at once, or refused. @default it is queued */
+  readonly inMulti?: "now" | "refused";
+  /** The part of it that later commands of the transaction depend on, which is done when it is queued. */
+  readonly onQueued?: (client: Client, args: Args) => void;
+  /** The data command that it is between MULTI and EXEC, where nothing waits; an error that aborts the transaction; or neither. */
+  readonly atOnce?: (args: Args, client: Client) => AtOnce | Reply | undefined;
   /** Settles when {@link asData} can tell; `undefined`: it can. Never rejects. */
   readonly prepare?: (client: Client) => Promise<void> | undefined;
   /** The data command that it is, so that it travels with others; an error, or `undefined`: it is none this time. */
@@ -79,7 +76,7 @@ export function ownCommandsOf(group: OwnCommand["group"]): DeclareOwn {
   };
 }
 
-export const QUEUED_IN_MULTI: Partial<OwnCommand> = { inMulti: "queued" };
+export const REFUSED_IN_MULTI: Partial<OwnCommand> = { inMulti: "refused" };
 export const NOW_IN_MULTI: Partial<OwnCommand> = { inMulti: "now" };
 
 /** Whether the arguments of a flush are none, SYNC or ASYNC. */

@@ -9,13 +9,7 @@ import { failureReply } from "../errors.ts";
 import { messagesIn } from "../messages.ts";
 import { prepareNotifications } from "../notifier.ts";
 import type { FrontReply } from "../reply_writer.ts";
-import {
-  bySubcommand,
-  type OwnCommand,
-  ownCommandsOf,
-  QUEUED_IN_MULTI,
-  type Subcommand,
-} from "./own_command.ts";
+import { bySubcommand, type OwnCommand, ownCommandsOf, type Subcommand } from "./own_command.ts";
 
 /** Names that one client listens to, in bytes. */
 const NAMES_BYTES_MAX = 16 * 1024 * 1024;
@@ -40,7 +34,9 @@ function confirm(
   word: string,
   name: Uint8Array | undefined,
 ): void {
-  client.tell([textReply(word), bytes(name), integer(client.subscriptions.countOf(kind))]);
+  const items = [textReply(word), bytes(name), integer(client.subscriptions.countOf(kind))];
+  if (client.confirmations === undefined) client.tell(items);
+  else client.confirmations.push(array(items));
 }
 
 const subscribe = (kind: SubscriptionKind): OwnCommand["run"] => async (client, names) => {
@@ -172,7 +168,7 @@ const command = ownCommandsOf("pubsub");
 const LISTENING = "pubsub noscript loading stale";
 
 function publishing(name: string, kind: Channels): OwnCommand {
-  const more = { ...QUEUED_IN_MULTI, asMessage: asMessage(kind) };
+  const more = { asMessage: asMessage(kind) };
   return command(name, 3, "pubsub loading stale fast", publish(kind), more);
 }
 

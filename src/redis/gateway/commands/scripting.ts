@@ -16,7 +16,6 @@ import {
   bySubcommand,
   type OwnCommand,
   ownCommandsOf,
-  QUEUED_IN_MULTI,
   wordOf,
 } from "./own_command.ts";
 
@@ -99,5 +98,11 @@ export const SCRIPTING_COMMANDS: readonly OwnCommand[] = [
   running("eval_ro", "eval_ro", whole),
   running("evalsha", "eval", named),
   running("evalsha_ro", "eval_ro", named),
-  command("script", -2, "noscript", SCRIPT, QUEUED_IN_MULTI),
+  command("script", -2, "noscript", SCRIPT, {
+    // EVALSHA finds its script when it is queued.
+    onQueued: (_, [word, script]) => {
+      const isLoad = wordOf(word) === "load" && script !== undefined;
+      if (isLoad && scriptProblem(script) === undefined) keep(script);
+    },
+  }),
 ];

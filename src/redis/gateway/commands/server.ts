@@ -27,7 +27,7 @@ import {
   integerOf,
   type OwnCommand,
   ownCommandsOf,
-  QUEUED_IN_MULTI,
+  REFUSED_IN_MULTI,
   wordOf,
 } from "./own_command.ts";
 
@@ -178,10 +178,7 @@ const OPERATING: Readonly<Record<string, Reply>> = {
   bgsave: simple("Every write is on disk already; to back up tables, use backup_app in the shell"),
   bgrewriteaof: simple("Every write is on disk already; servers rewrite their logs by themselves"),
   shutdown: refusal("ERR SHUTDOWN is not supported: stop the process"),
-  swapdb: refusal(
-    "ERR databases are tables here, which cannot be swapped atomically for all clients: rename " +
-      "them in the shell",
-  ),
+  swapdb: refusal("ERR SWAPDB is not supported, because it cannot be atomic for all gateways"),
 };
 
 const NO_FOLLOWER = refusal(
@@ -238,17 +235,19 @@ const ADMIN = "admin noscript";
 export const SERVER_COMMANDS: readonly OwnCommand[] = [
   // It writes nothing.
   generic("migrate", -6, "movablekeys", () => NO_MIGRATION, { findKeys: migratedKeys }),
-  ...Object.entries(OPERATING).map(([name, reply]) => server(name, -1, ADMIN, () => reply)),
+  ...Object.entries(OPERATING).map(([name, reply]) =>
+    server(name, -1, ADMIN, () => reply, /^(save|shutdown)$/.test(name) ? REFUSED_IN_MULTI : {})
+  ),
   server("replicaof", 3, ADMIN, replicaOf),
   server("slaveof", 3, ADMIN, replicaOf),
-  server("debug", -2, ADMIN, DEBUG, QUEUED_IN_MULTI),
-  server("info", -1, "loading stale", info, QUEUED_IN_MULTI),
-  server("config", -2, "admin noscript loading stale", config, QUEUED_IN_MULTI),
-  server("time", 1, "loading stale fast", time, QUEUED_IN_MULTI),
+  server("debug", -2, ADMIN, DEBUG),
+  server("info", -1, "loading stale", info),
+  server("config", -2, "admin noscript loading stale", config),
+  server("time", 1, "loading stale fast", time),
   generic("wait", 3, "noscript", wait),
   generic("waitaof", 4, "noscript", waitForDisks),
   server("role", 1, "noscript loading stale fast", () => ROLE),
-  server("lastsave", 1, "loading stale fast", lastSave, QUEUED_IN_MULTI),
+  server("lastsave", 1, "loading stale fast", lastSave),
   // Tools ask it for the version.
   server("lolwut", -1, "fast", () => textReply(`Redis ver. ${REDIS_VERSION}\n`)),
   server("module", -2, ADMIN, MODULE),

@@ -14,14 +14,7 @@ import {
 import type { Client } from "../client.ts";
 import type { SlowCommand } from "../counts.ts";
 import { forAdministrators, isAdministrator, needAdministrator } from "./administrators.ts";
-import {
-  bySubcommand,
-  integerOf,
-  type OwnCommand,
-  ownCommandsOf,
-  QUEUED_IN_MULTI,
-  wordOf,
-} from "./own_command.ts";
+import { bySubcommand, integerOf, type OwnCommand, ownCommandsOf, wordOf } from "./own_command.ts";
 
 const SHOWN = 10;
 /** What LATENCY knows as the reason: a front has no others. */
@@ -130,6 +123,6 @@ const LATENCY = bySubcommand("latency", {
 const command = ownCommandsOf("server");
 
 export const SLOW_COMMANDS: readonly OwnCommand[] = [
-  command("slowlog", -2, "admin loading stale", SLOWLOG, QUEUED_IN_MULTI),
-  command("latency", -2, "admin loading stale", LATENCY, QUEUED_IN_MULTI),
+  command("slowlog", -2, "admin loading stale", SLOWLOG),
+  command("latency", -2, "admin loading stale", LATENCY),
 ];

@@ -4,15 +4,15 @@
 // docs/develop/redis-compatibility.md, "Transactions".
 
 import { EMPTY, equalBytes, equalIfAny } from "../../../base/bytes.ts";
-import { ALL_KEYS, type Args, type Command, type CommandCall } from "../../evaluator/command.ts";
+import { ALL_KEYS, type Args, type CommandCall } from "../../evaluator/command.ts";
 import { NIL_ARRAY, OK, refusal, type Reply } from "../../evaluator/reply.ts";
-import type { Client, QueuedCommand } from "../client.ts";
+import type { Client, DataCommand } from "../client.ts";
 import { failureReply } from "../errors.ts";
-import type { WatchedKey } from "../host.ts";
+import type { DatabaseWatch, Keyspace } from "../host.ts";
 import { sendPublished } from "../messages.ts";
-import { NOW_IN_MULTI, type OwnCommand, ownCommandsOf, QUEUED_IN_MULTI } from "./own_command.ts";
-import { cursorReply } from "../../evaluator/members.ts";
-import { followerOf, trackerOf, trackScript } from "../tracking.ts";
+import { NOW_IN_MULTI, type OwnCommand, ownCommandsOf } from "./own_command.ts";
+import { type MultiPlan, planMulti } from "./multi_plan.ts";
+import { type Follower, followerOf, trackerOf, trackScript } from "../tracking.ts";
 import { Pipeline } from "../execution/pipeline.ts";
 import { areColocated, keysIn, placementOf } from "../execution/plan.ts";
 import { isRejected, transactionFailure } from "../execution/transaction.ts";
@@ -23,16 +23,10 @@ const TOO_MANY = refusal(`ERR more than ${WATCHED_MAX} keys are watched`);
 const ABORTED = refusal("EXECABORT Transaction discarded because of previous errors.");
 const NO_MULTI = (name: string) => refusal(`ERR ${name} without MULTI`);
 
-type DataCommand = Extract<QueuedCommand, { readonly command: Command }>;
-
-function isData(queued: QueuedCommand): queued is DataCommand {
-  return "command" in queued;
-}
-
 /** All keys of commands and of WATCH. */
 function keysOfAll(
   commands: readonly DataCommand[],
-  watched: readonly WatchedKey[],
+  watched: readonly DatabaseWatch[],
 ): Uint8Array[] {
   const named = commands.flatMap(({ command, args }) => {
     const keys = keysIn(command, args);
@@ -42,19 +36,27 @@ function keysOfAll(
 }
 
 /** Commands one by one, in their order for each key. */
-async function inOrder(client: Client, commands: readonly DataCommand[]): Promise<Reply[]> {
+async function inOrder({ account }: Client, commands: readonly DataCommand[]): Promise<Reply[]> {
   const replies: Reply[] = [];
-  const pipeline = new Pipeline(client);
-  for (const [i, { command, args }] of commands.entries()) {
-    const waiting = pipeline.add({ command, args, onReply: (reply) => replies[i] = reply });
-    if (waiting !== undefined) await waiting;
+  let current: { readonly keyspace: Keyspace; readonly pipeline: Pipeline } | undefined;
+  for (const [i, { keyspace, command, args, transfer }] of commands.entries()) {
+    if (current?.keyspace !== keyspace || transfer !== undefined) {
+      await current?.pipeline.flush();
+      current = { keyspace, pipeline: new Pipeline({ keyspace, account }) };
+    }
+    if (transfer === undefined) {
+      await current.pipeline.add({ command, args, onReply: (reply) => replies[i] = reply });
+    } else {
+      replies[i] = await keyspace.transactAcross([{ keyspace, name: command.name, args, transfer }])
+        .then((done) => done![0]!, (error) => transactionFailure(error, true));
+    }
   }
-  await pipeline.flush();
+  await current?.pipeline.flush();
   return replies;
 }
 
 /** Whether a key is still what WATCH saw. */
-async function isSame({ keyspace }: Client, { key, seen }: WatchedKey): Promise<boolean> {
+async function isSame({ keyspace, key, seen }: DatabaseWatch): Promise<boolean> {
   return equalIfAny((await keyspace.watch(key, seen !== undefined)).seen, seen);
 }
 
@@ -63,18 +65,16 @@ type Ended = (replies: readonly Reply[]) => void | Promise<void>;
 
 /** Registers what a client with copies reads and writes. @param ends Gets what waits for the answers */
 async function follow(
-  client: Client,
+  follower: Follower,
+  keyspace: Keyspace,
   commands: readonly DataCommand[],
   ends: Ended[],
 ): Promise<void> {
-  const { keyspace } = client;
-  const follower = followerOf(client);
-  if (follower === undefined) return;
   const tracker = trackerOf(keyspace);
   const scriptKeys: Uint8Array[] = [];
-  const fresh = commands.flatMap(({ command, args }, i) => {
+  const fresh = commands.flatMap(({ keyspace: own, command, args }, i) => {
     const keys = keysIn(command, args);
-    if ("kind" in keys) return [];
+    if (own !== keyspace || "kind" in keys) return [];
     if (command.access === "read") return tracker.reads(follower, keys);
     if (command.group === "scripting") scriptKeys.push(...keys);
     else {
@@ -84,7 +84,6 @@ async function follow(
     return [];
   });
   ends.push(await trackScript(follower, keyspace, scriptKeys));
-  follower.caching = undefined;
   await Promise.all(fresh.map(async (key) => {
     const [reply] = (await keyspace.run(key, [{ name: "pexpiretime", args: [key] }]))!;
     tracker.ends(key, reply!);
@@ -95,26 +94,31 @@ async function follow(
 async function perform(
   client: Client,
   commands: readonly DataCommand[],
-  watched: readonly WatchedKey[],
+  watched: readonly DatabaseWatch[],
 ): Promise<readonly Reply[] | Reply | undefined> {
   const keys = keysOfAll(commands, watched);
   if (keys.length === 0 && commands.length === 0) return [];
   // A script may name none.
   const [key = EMPTY] = keys;
-  const { keyspace, host: { multi } } = client;
   if (commands.length > 0) {
-    const areOne = areColocated(keys, placementOf(keyspace));
+    const { keyspace } = commands[0]!;
+    const isOneDatabase = commands.every(({ transfer }) => transfer === undefined) &&
+      [...commands, ...watched].every((one) => one.keyspace === keyspace);
+    const areOne = isOneDatabase && areColocated(keys, placementOf(keyspace));
     const calls = commands.map(({ command: { name }, args }): CommandCall => ({ name, args }));
     try {
-      const replies =
-        await (areOne ? keyspace.run(key, calls, watched) : keyspace.transact(calls, watched));
+      const replies = await (areOne
+        ? keyspace.run(key, calls, watched)
+        : isOneDatabase
+        ? keyspace.transact(calls, watched)
+        : keyspace.transactAcross(commands.map((one, i) => ({ ...one, ...calls[i]! })), watched));
       return replies && await sendPublished(replies, client.account!.database(0)!);
     } catch (error) {
       if (areOne || !isRejected(error)) throw error;
-      if (multi === "strict") return transactionFailure(error, true);
+      if (client.host.multi === "strict") return transactionFailure(error, true);
     }
   }
-  for (const one of watched) if (!await isSame(client, one)) return undefined;
+  for (const one of watched) if (!await isSame(one)) return undefined;
   return await inOrder(client, commands);
 }
 
@@ -123,37 +127,38 @@ async function exec(client: Client): Promise<Reply> {
   if (transaction === undefined) return NO_MULTI("EXEC");
   client.endTransaction();
   if (transaction.isBroken) return transaction.eviction ?? ABORTED;
-  const commands = transaction.commands.filter(isData);
+  let plan: MultiPlan | undefined;
   let done: readonly Reply[] | Reply | undefined;
   const ends: Ended[] = [];
   try {
-    await follow(client, commands, ends);
+    const { commands } = plan = await planMulti(client, transaction.commands);
+    const follower = followerOf(client);
+    if (follower !== undefined) {
+      for (const keyspace of new Set(commands.map(({ keyspace }) => keyspace))) {
+        await follow(follower, keyspace, commands, ends);
+      }
+      follower.caching = undefined;
+    }
     done = await perform(client, commands, watched);
   } catch (error) {
-    return failureReply(error, commands.some(({ command }) => command.access === "write"));
+    const isWrite = plan?.commands.some(({ command }) => command.access === "write") === true;
+    return failureReply(error, isWrite);
   } finally {
     for (const ended of ends) await ended(done === undefined || "kind" in done ? [] : done);
   }
   if (done === undefined) return NIL_ARRAY;
   if ("kind" in done) return done;
-  const replies = done.values();
   const items: Reply[] = [];
-  for (const queued of transaction.commands) {
-    if (!isData(queued)) items.push(await queued.answer());
-    else {
-      const { host: { cursors, arrivals, monitors }, keyspace: { table } } = client;
-      arrivals.done(table, queued.command.name, queued.args);
-      const given = monitors.answerOf(replies.next().value!, client);
-      const reply = cursorReply(queued.command.name, given, cursors);
-      items.push(queued.shape?.(reply) ?? reply);
-    }
+  for (const answer of plan.answers) {
+    const reply = answer(done);
+    items.push(reply instanceof Promise ? await reply : reply);
   }
   return { kind: "array", items };
 }
 
 function multi(client: Client): Reply {
   if (client.transaction !== undefined) return refusal("ERR MULTI calls can not be nested");
-  client.transaction = { commands: [], bytes: 0, isBroken: false, isElsewhere: false };
+  client.transaction = { commands: [], bytes: 0, isBroken: false, database: client.database };
   return OK;
 }
 
@@ -165,12 +170,15 @@ function discard(client: Client): Reply {
 
 async function watch(client: Client, keys: Args): Promise<Reply> {
   if (client.transaction !== undefined) return refusal("ERR WATCH inside MULTI is not allowed");
-  const isNew = (key: Uint8Array) => !client.watched.some((one) => equalBytes(one.key, key));
+  const { keyspace } = client;
+  const isNew = (key: Uint8Array) =>
+    !client.watched.some((one) => one.keyspace === keyspace && equalBytes(one.key, key));
   const fresh = keys.length > WATCHED_MAX ? keys : keys.filter(isNew);
   if (client.watched.length + fresh.length > WATCHED_MAX) return TOO_MANY;
   // They are parts of what was read from the client.
   const names = fresh.map((key) => new Uint8Array(key));
-  client.watched.push(...await Promise.all(names.map((key) => client.keyspace.watch(key, true))));
+  const seen = await Promise.all(names.map((key) => client.keyspace.watch(key, true)));
+  client.watched.push(...seen.map((one) => ({ ...one, keyspace })));
   return OK;
 }
 
@@ -187,5 +195,5 @@ export const TRANSACTION_COMMANDS: readonly OwnCommand[] = [
   command("exec", 1, "noscript loading stale", exec, NOW_IN_MULTI),
   command("discard", 1, FAST, discard, NOW_IN_MULTI),
   command("watch", -2, FAST, watch, { ...ALL_KEYS, ...NOW_IN_MULTI }),
-  command("unwatch", 1, FAST, unwatch, QUEUED_IN_MULTI),
+  command("unwatch", 1, FAST, unwatch),
 ];

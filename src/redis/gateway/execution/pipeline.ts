@@ -3,8 +3,16 @@
 
 import type { Client } from "../client.ts";
 import { failureReply } from "../errors.ts";
+import { mayComputeKeys } from "./computed_keys.ts";
 import { KeyedCommand, PartitionBatch } from "./partition.ts";
-import { type PendingCommand, type Placement, placementOf, planOf, type Target } from "./plan.ts";
+import {
+  areColocated,
+  type PendingCommand,
+  type Placement,
+  placementOf,
+  planOf,
+  type Target,
+} from "./plan.ts";
 import { Scatter } from "./scatter.ts";
 import { TransactionBatch } from "./transaction.ts";
 
@@ -16,6 +24,8 @@ export class Pipeline {
   #batch: PartitionBatch | TransactionBatch | undefined;
   /** The same for all commands of a batch, even if the routes change. */
   #placement: Placement = "tag";
+  /** If the commands of the batch may use undeclared keys, a key of theirs. Only such commands with colocated keys join them. */
+  #computingKey: Uint8Array | undefined;
 
   constructor(
     client: Pick<Client, "keyspace" | "account">,
@@ -54,6 +64,9 @@ export class Pipeline {
         return true;
       case "partition":
       case "scatter": {
+        if (!this.#keepsOrder(pending, plan.kind === "partition" ? plan.key : undefined)) {
+          return false;
+        }
         const batch = this.#batch ??= new PartitionBatch(this.#target());
         if (!(batch instanceof PartitionBatch) || batch.isFull) return false;
         if (plan.kind === "partition") {
@@ -66,6 +79,18 @@ export class Pipeline {
         return batch instanceof TransactionBatch && batch.add(pending, plan.keys.length);
       }
     }
+  }
+
+  /** Whether a command may join the batch although partitions execute their commands concurrently. */
+  #keepsOrder({ command, args }: PendingCommand, key: Uint8Array | undefined): boolean {
+    const isComputing = key !== undefined && this.#placement !== "table" &&
+      mayComputeKeys(command, args) && this.#client.keyspace.slots?.movedTo === undefined;
+    if (this.#batch === undefined) {
+      this.#computingKey = isComputing ? key : undefined;
+      return true;
+    }
+    if (this.#computingKey === undefined) return !isComputing;
+    return isComputing && areColocated([this.#computingKey, key], this.#placement);
   }
 
   #target(): Target {

@@ -67,7 +67,8 @@ export class Libraries {
     const known = this.#known.get(client);
     if (known?.batch === batch && known.keyspace === keyspace) return undefined;
     // Without authentication everybody may write to every table.
-    const needsApproval = database !== 0 && host.anyone === undefined;
+    const needsApproval = database !== 0 && keyspace.base === undefined &&
+      host.anyone === undefined;
     // In this order, because a library is approved before it is stored.
     return this.look().then(() => needsApproval ? approvedIn(keyspace) : undefined).then(
       (approved) => void this.#known.set(client, { batch, keyspace, approved }),

@@ -277,8 +277,8 @@ Deno.test("A busy Redis key can be copied under its own name to another table", 
     const key = utf8("hot");
     await beside([0, 1, 2].map(() => () => other.table("a").incr("hot", "")), async () => {
       for (const removes of [false, false, true]) {
-        const transfer = { from: key, to: key, replaces: true, removes };
-        await client.table("a").transferStructure(client.table("b"), transfer);
+        const transfer = { from: key, to: key, replaces: true, removes, table: client.table("b") };
+        await client.table("a").structuresApart([{ name: "copy", args: [key, key], transfer }]);
       }
     });
     assert.ok(numberOf(await other.table("b").get("hot", "")) > 0);

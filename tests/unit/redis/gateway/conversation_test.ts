@@ -140,9 +140,8 @@ Deno.test("conversation: a transaction may scan, and select the table that it is
       "-ERR value is not an integer or out of range",
   );
   assertEquals(
-    await talk.say("MULTI", "SELECT 1", "SET a 2", "EXEC", "GET a"),
-    "+OK +QUEUED -ERR a transaction can use only one table: SELECT it before MULTI " +
-      "-EXECABORT Transaction discarded because of previous errors. $1 1",
+    await talk.say("MULTI", "SELECT 1", "SET a 2", "DISCARD", "GET a"),
+    "+OK +QUEUED +QUEUED +OK $1 1",
   );
   assertEquals(
     await talk.say("MULTI", "GET a", "SELECT 1", "SELECT 0", "GET a", "SELECT 1", "EXEC", "GET a"),

@@ -26,7 +26,7 @@ import type { CommandCall } from "../../../../src/redis/evaluator/command.ts";
 import { hashKeyFor, keyFrom } from "../../../../src/redis/evaluator/heads.ts";
 import { isHidden } from "../../../../src/redis/gateway/kept/hidden_keys.ts";
 import { COMMANDS, keysOf } from "../../../../src/redis/evaluator/command_table.ts";
-import { type KeyTransfer, transferKey } from "../../../../src/redis/evaluator/keys.ts";
+import { transferKey } from "../../../../src/redis/evaluator/keys.ts";
 import type { Reply } from "../../../../src/redis/evaluator/reply.ts";
 import { placingPart } from "../../../../src/schema/key_format.ts";
 import { MapScene } from "../evaluator/map_scene.ts";
@@ -99,11 +99,15 @@ class MapKeyspace implements Keyspace {
     return replies;
   }
 
-  transfer(other: MapKeyspace, transfer: KeyTransfer): Promise<Reply> {
-    const reply = transferKey(this.#scene, other.#scene, transfer);
-    this.touch(transfer.from);
-    other.touch(transfer.to);
-    return Promise.resolve(reply);
+  async transactAcross(calls, watched = []): Promise<readonly Reply[] | undefined> {
+    for (const one of watched) if (await one.keyspace.run(one.key, [], [one]) === undefined) return;
+    return calls.map(({ keyspace, transfer, ...call }) => {
+      if (transfer === undefined) return keyspace.#evaluate(call);
+      const reply = transferKey(keyspace.#scene, transfer.keyspace.#scene, transfer);
+      keyspace.touch(transfer.from);
+      transfer.keyspace.touch(transfer.to);
+      return reply;
+    });
   }
 
   parts(): Parts {

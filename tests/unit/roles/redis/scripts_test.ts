@@ -28,8 +28,8 @@ Deno.test("scripts with KEYS, SCAN and SPUBLISH", async (t) => {
         "return redis.pcall('keys', 'ru*')";
       assertEquals(await client.say(`EVAL "${own}" 2 rule runs`), "*1 $4 rule");
       const many = await client.say(`EVAL "${DELETE_BY_KEYS}" 0 other:*`);
-      assertMatch(many, database === 0 ? /^-CROSSSLOT/ : /^\*2 :2500/);
-      assertEquals(await client.say("DBSIZE"), database === 0 ? ":2501" : ":2");
+      assertMatch(many, /^\*2 :2500/);
+      assertEquals(await client.say("DBSIZE"), ":2");
     });
   }
   await t.step("SPUBLISH reaches shard channels only", async () => {

@@ -1,0 +1,93 @@
+// The tables of one cross-partition Redis transaction. Its commands are evaluated in one context, in which a hash key of any table
+// but the first has an alias.
+
+import { concatBytes } from "../../base/bytes.ts";
+import {
+  type CommandCall,
+  orRefusal,
+  type Scene,
+  sceneOver,
+  type StructureRules,
+} from "../../redis/evaluator/command.ts";
+import { evaluate, keysOfCall } from "../../redis/evaluator/command_table.ts";
+import { hashKeyFor } from "../../redis/evaluator/heads.ts";
+import { type KeyTransfer, transferKey } from "../../redis/evaluator/keys.ts";
+import type { Reply } from "../../redis/evaluator/reply.ts";
+import type { TableState } from "../calls/call.ts";
+import type { TableKey } from "../transactions/steps.ts";
+import type { WatchedKey } from "./structures.ts";
+
+/** A command of a transaction. Without `table`, it uses the first table. */
+export interface TableCall<T = TableState> extends CommandCall {
+  readonly table?: T | undefined;
+  /** MOVE, or COPY to another database, which is done instead of the command. */
+  readonly transfer?: KeyTransfer & { readonly table: T } | undefined;
+}
+
+/** A watched key. Without `table`, it is in the first table. */
+export interface TableWatch<T = TableState> extends WatchedKey {
+  readonly table?: T | undefined;
+}
+
+/** The start of an alias, which the table's number follows. No hash key of a Redis key starts like this. */
+const ALIAS = Uint8Array.of(0xff, 0x01);
+const ALIAS_BYTES = ALIAS.length + 2;
+
+/** See the file comment. */
+export class TableSet {
+  private constructor(
+    readonly all: readonly TableState[],
+    private readonly areSlotted: readonly boolean[],
+  ) {}
+
+  /** @param deadline Monotonic ms. @throws {StoreError} */
+  static async load(
+    first: TableState,
+    users: readonly Pick<TableCall, "table" | "transfer">[],
+    deadline: number,
+  ): Promise<TableSet> {
+    const all = new Set([first]);
+    for (const { table = first, transfer } of users) all.add(table).add(transfer?.table ?? first);
+    const maps = await Promise.all([...all].map((table) => table.resolver.load(deadline)));
+    return new TableSet([...all], maps.map(({ isSlotted }) => isSlotted));
+  }
+
+  #alias(index: number, hashKey: Uint8Array): Uint8Array {
+    return index === 0 ? hashKey : concatBytes([ALIAS, Uint8Array.of(index >> 8, index), hashKey]);
+  }
+
+  /** The hash key or alias of a Redis key. */
+  idOf(key: Uint8Array, table: TableState = this.all[0]!): Uint8Array {
+    const index = this.all.indexOf(table);
+    return this.#alias(index, hashKeyFor(key, this.areSlotted[index]));
+  }
+
+  /** The same for all keys that a call names. */
+  idsOf(call: TableCall): Uint8Array[] {
+    const { table, transfer } = call;
+    if (transfer === undefined) return keysOfCall(call).map((key) => this.idOf(key, table));
+    return [this.idOf(transfer.from, table), this.idOf(transfer.to, transfer.table)];
+  }
+
+  /** The reverse of {@link idOf}. */
+  placeOf(id: Uint8Array): TableKey {
+    if (id[0] !== ALIAS[0] || id[1] !== ALIAS[1]) return { table: this.all[0]!, hashKey: id };
+    return { table: this.all[id[2]! << 8 | id[3]!]!, hashKey: id.subarray(ALIAS_BYTES) };
+  }
+
+  /** Evaluates a call in its table. @param scene The scene of the first table */
+  evaluate(scene: Scene, call: TableCall, rulesOf: (table: TableState) => StructureRules): Reply {
+    const sceneOf = (table = this.all[0]!): Scene => {
+      const index = this.all.indexOf(table);
+      if (index === 0) return scene;
+      return sceneOver(scene, {
+        rules: rulesOf(table),
+        mayPublish: scene.mayPublish === true,
+        view: (hashKey) => scene.view(this.#alias(index, hashKey)),
+      });
+    };
+    const { table, transfer } = call;
+    if (transfer === undefined) return evaluate(sceneOf(table), call);
+    return orRefusal(() => transferKey(sceneOf(table), sceneOf(transfer.table), transfer));
+  }
+}

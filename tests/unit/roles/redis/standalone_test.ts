@@ -1,0 +1,181 @@
+// What programs written for one Redis server expect: undeclared keys in scripts, any command inside MULTI, and 16 databases.
+
+import { assertEquals, assertMatch } from "@std/assert";
+import { Gateway } from "./gateway.ts";
+
+/** Sends the lines as one pipeline. */
+async function replies(client, ...lines) {
+  for (const line of lines) await client.send(line);
+  const heard = [];
+  for (const _ of lines) heard.push(await client.hear());
+  return heard;
+}
+
+const exec = async (client, ...lines) => (await replies(client, "MULTI", ...lines, "EXEC")).at(-1);
+
+const STEPS = [];
+const step = (name, body) => STEPS.push({ name, body });
+
+step(
+  "a script uses undeclared keys atomically, in the order of its pipeline",
+  async ({ client }) => {
+    const copy = "for i = 1, 8 do redis.pcall('incrby', 'to' .. i, redis.pcall('get', 'from')) end";
+    assertEquals(
+      await replies(
+        client,
+        "SET from 2",
+        `EVAL "${copy}" 1 a`,
+        "SET from 5",
+        `EVAL "${copy}" 0`,
+        "GET to8",
+      ),
+      ["+OK", "$-1", "+OK", "$-1", "$1 7"],
+    );
+    assertMatch(await client.say(`EVAL "${copy} error('late')" 1 a`), /^-ERR .*late/);
+    assertEquals(
+      await client.say(`EVAL_RO "return redis.call('mget', 'to1', 'to2')" 0`),
+      "*2 $1 7 $1 7",
+    );
+    assertEquals(await exec(client, "INCR a", `EVAL "${copy}" 1 a`, "INCR a"), "*3 :1 $-1 :2");
+    await replies(client, "RPUSH ids 1 2", "MSET w1 9 w2 3");
+    assertEquals(await client.say("SORT ids BY w* GET to*"), "*2 $2 12 $2 12");
+  },
+);
+
+step(
+  "commands about all keys see exactly the commands before them in MULTI",
+  async ({ client, other }) => {
+    await client.say("MSET old 1 gone 1");
+    assertEquals(
+      await exec(
+        client,
+        "DBSIZE",
+        "SET new 1",
+        "DEL gone",
+        "KEYS [gn]*",
+        "DEL new",
+        "RANDOMKEY",
+        "DEL old",
+      ),
+      "*7 :2 +OK :1 *1 $3 new :1 $3 old :1",
+    );
+    await client.say("SET old 1");
+    assertEquals(
+      await exec(
+        client,
+        "SET a 1",
+        "FLUSHDB",
+        "SET b 1",
+        "OBJECT REFCOUNT b",
+        "MEMORY USAGE a",
+        "KEYS *",
+      ),
+      "*6 +OK +OK +OK :1 $-1 *1 $1 b",
+    );
+    await client.say("WATCH b");
+    await other.say("SET b 2");
+    assertEquals([await exec(client, "FLUSHALL"), await client.say("DBSIZE")], ["*-1", ":1"]);
+  },
+);
+
+step("commands about the connection and the server are queued", async ({ gateway, client }) => {
+  const sha = "e0e1f9fabfc9d4800c877a703b823ac0578ff8db";
+  assertEquals(
+    await exec(
+      client,
+      "CLIENT SETNAME me",
+      "CLIENT GETNAME",
+      "WAIT 0 0",
+      'SCRIPT LOAD "return 1"',
+      `EVALSHA ${sha} 0`,
+    ),
+    `*5 +OK $2 me :0 $40 ${sha} :1`,
+  );
+  const listener = await gateway.connect();
+  assertEquals(await exec(listener, "SUBSCRIBE news"), "*1 *3 $9 subscribe $4 news :1");
+  await client.say("PUBLISH news hello");
+  assertEquals(await listener.hear(), "*3 $7 message $4 news $5 hello");
+});
+
+step("databases without a table keep their keys apart", async ({ client, other }) => {
+  for (const database of [0, 2, 15]) {
+    await replies(
+      client,
+      `SELECT ${database}`,
+      `MSET a ${database} {a}b 1 }c 1`,
+      `HSET h${database} f v`,
+    );
+  }
+  assertEquals(
+    await replies(
+      client,
+      "GET a",
+      "DBSIZE",
+      "KEYS h*",
+      "RENAME a {a}b",
+      `EVAL "return redis.call('get', '}c')" 0`,
+    ),
+    ["$2 15", ":4", "*1 $3 h15", "+OK", "$1 1"],
+  );
+  assertMatch(await client.say("INFO keyspace"), /db0:keys=4.* db2:keys=4.* db15:keys=/);
+  assertEquals(
+    await replies(client, "FLUSHDB", "RANDOMKEY", "SELECT 2", "GET a", "SELECT 16"),
+    ["+OK", "$-1", "+OK", "$1 2", "-ERR DB index is out of range"],
+  );
+  await other.say("SELECT 2");
+  await other.send("BLPOP jobs 30");
+  await replies(client, "SELECT 3", "RPUSH jobs wrong", "SELECT 2", "RPUSH jobs right");
+  assertEquals(await other.hear(), "*2 $4 jobs $5 right");
+});
+
+step("one MULTI spans databases and tables", async ({ client, other }) => {
+  assertEquals(
+    await exec(
+      client,
+      "SET k 0",
+      "COPY k k DB 1",
+      "MOVE k 7",
+      "SELECT 1",
+      "INCR k",
+      "SELECT 7",
+      "DECR k",
+      "MOVE k 99",
+    ),
+    "*8 +OK :1 :1 +OK :1 +OK :-1 -ERR DB index is out of range",
+  );
+  assertEquals(await replies(client, "GET k", "WATCH k", "SELECT 0"), ["$2 -1", "+OK", "+OK"]);
+  await replies(other, "SELECT 7", "DEL k");
+  assertEquals([await exec(client, "SET k 1"), await client.say("EXISTS k")], ["*-1", ":0"]);
+});
+
+step("the permissions of the first table apply to its other databases", async ({ gateway }) => {
+  const reader = await gateway.createUser("viewer", ["read"]);
+  const writer = await gateway.createUser("setter", ["write"]);
+  assertEquals(await replies(writer, "SELECT 5", "SET a 1", "MSET b 2 c 3 d 4"), [
+    "+OK",
+    "+OK",
+    "+OK",
+  ]);
+  assertMatch(await writer.say("GET a"), /^-NOPERM/);
+  assertEquals(await replies(reader, "SELECT 5", "GET d"), ["+OK", "$1 4"]);
+  assertMatch(await reader.say("DEL d"), /^-NOPERM/);
+});
+
+step("keyspace notifications name the database", async ({ gateway, client }) => {
+  assertEquals(await client.say("CONFIG SET notify-keyspace-events KA"), "+OK");
+  const listener = await gateway.connect();
+  await listener.say("PSUBSCRIBE __keyspace@*");
+  await replies(client, "SELECT 4", "LPUSH list 1");
+  assertMatch(await listener.hear(), /__keyspace@4__:list \$5 lpush$/);
+});
+
+Deno.test("a table with several partitions behaves as one Redis server", async (t) => {
+  await using gateway = await Gateway.start();
+  const [client, other] = [await gateway.connect(), await gateway.connect()];
+  for (const { name, body } of STEPS) {
+    await t.step(name, async () => {
+      assertEquals(await replies(client, "SELECT 0", "FLUSHALL"), ["+OK", "+OK"]);
+      await body({ gateway, client, other });
+    });
+  }
+});
