@@ -65,7 +65,8 @@ Deno.test(
   "A secondary acknowledges a prepare only after fdatasync",
   needs("strace", tracingForbidden),
   async () => {
-    await withCluster({}, async (cluster) => {
+    // The syncs of health probes could be mistaken for that of the log.
+    await withCluster({ settings: { "degraded-servers": "off" } }, async (cluster) => {
       await cluster.createTable("one", 1, 3);
       const lines = await traceOneWrite(cluster);
       const received = lines.findIndex((line) => line.includes(MARK));

@@ -14,11 +14,13 @@ import {
 
 const PADDING = new Uint8Array(2048);
 /** Pauses between steps, in rounds. They vary so that steps cannot lock onto the period of a CPU quota. */
-const PAUSES: readonly number[] = [0.23, 0.31, 0.17, 0.29, 0.19, 0.27];
+const PAUSES: readonly number[] = [0.33, 0.37, 0.23, 0.29, 0.41, 0.25];
+/** Probes go out once in this many steps, which is about once per round. An alert sends link probes at every step. */
+const STEPS_PER_PROBE = 3;
 /** Packet loss shows only in some probes, so a probe that took this long raises the rate until the leader orders that. */
 const ALERT_DELAY_MS = 100;
 const ALERT_ROUNDS = 3;
-const ALERT_PAUSE_SHARE = 0.4;
+const ALERT_PAUSE_SHARE = 1 / 3;
 /** Any other error is a response, which says nothing about the link. */
 const LINK_ERRORS: ReadonlySet<number> = new Set([
   Err.TIMEOUT,
@@ -151,8 +153,9 @@ export class HealthProbes {
       const now = clock.now().mono;
       this.#lag.add(Math.max(0, now - plannedAt - pauseMs));
       this.#planStep();
-      if (step % (isAlert ? 5 : 2) === 0) this.#probeDisk(now);
-      if (!isAlert && step % 2 === 0) return;
+      const isDue = step % STEPS_PER_PROBE === 0;
+      if (isDue) this.#probeDisk(now);
+      if (!isDue && !isAlert) return;
       for (const [node, link] of this.#links) this.#probeLink(node, link, now);
     });
   }
