@@ -52,6 +52,14 @@ export interface FixedSizes {
   readonly cacheBytes?: number;
 }
 
+/**
+ * The largest automatic memtable on a disk of this size; 0 = the size is not known. Two of them must fit into the 5% of
+ * a full disk that are still free, or they could never be flushed and their logs never be deleted.
+ */
+export function memtableBytesOn(diskBytes: number): number {
+  return diskBytes === 0 ? MEMTABLE_BYTES_MAX : clamp(diskBytes / 64, MIB / 4, MEMTABLE_BYTES_MAX);
+}
+
 /** See the file comment. */
 export class EngineMemory {
   /** Number of memtables that were flushed to stay within the share. */
@@ -75,9 +83,12 @@ export class EngineMemory {
   }
 
   /** @param databases How many databases the thread is expected to hold, including this one. */
-  lease(databases: number, fixed: FixedSizes = {}): EngineLease {
+  lease(databases: number, fixed: FixedSizes = {}, diskBytes = 0): EngineLease {
     const writeBufferBytes = fixed.writeBufferBytes ||
-      clamp(this.#memtables.limitBytes / 4, MEMTABLE_BYTES_MIN, MEMTABLE_BYTES_MAX);
+      Math.min(
+        clamp(this.#memtables.limitBytes / 4, MEMTABLE_BYTES_MIN, MEMTABLE_BYTES_MAX),
+        memtableBytesOn(diskBytes),
+      );
     const cacheBytes = fixed.cacheBytes || this.#cacheGrant(databases);
     const table: Memtable = { bytes: 0, flushingBytes: 0, flush: undefined };
     const fetches = this.#fetches ??= new Semaphore(FETCH_PART * this.#caches.limitBytes);

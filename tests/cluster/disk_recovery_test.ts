@@ -22,7 +22,8 @@ const NO_LOG_TO_FREE = {
   "private-log-segment-bytes": "256KiB",
   "shared-log-segment-bytes": "256KiB",
 };
-const randomValue = () => crypto.getRandomValues(new Uint8Array(60_000));
+const VALUE_BYTES = 60_000;
+const randomValue = () => crypto.getRandomValues(new Uint8Array(VALUE_BYTES));
 
 /** Whether a write is refused for lack of space. */
 function isRefused(table: Table): Promise<boolean> {
@@ -31,6 +32,32 @@ function isRefused(table: Table): Promise<boolean> {
     (error) => error instanceof StoreError && error.code === Err.DISK_INSUFFICIENT,
   );
 }
+
+Deno.test(
+  "A disk that writes have filled is recovered by deleting rows, with default settings",
+  needs(smallDiskMissing),
+  () =>
+    withCluster({ replicas: 1, smallDisks: { r1: 96 } }, async (cluster) => {
+      await cluster.createTable("t", 4, 1);
+      await using client = openCluster({ meta: cluster.metas, timeoutMs: 30_000 });
+      const table = client.table("t");
+      // Writes pause while checkpoints free the logs, and end when the rows themselves fill the disk.
+      let count = 0;
+      await waitFor("a disk full of rows", async () => {
+        try {
+          for (;; count++) await table.set(`${count}`, "", randomValue(), { timeoutMs: 1000 });
+        } catch (error) {
+          return error.code === Err.DISK_INSUFFICIENT && count * VALUE_BYTES > 58 * MIB;
+        }
+      }, { timeoutMs: 120_000 });
+      const keys = Array.from({ length: count }, (_, i) => `${i}`);
+      await inParallel(keys.slice(1), 8, (key) => table.del(key, ""));
+      const { path } = cluster.smallDisks.get("r1")!;
+      await waitFor("free space", () => fileBytes(path, /./) < 40 * MIB);
+      await table.set("new", "", randomValue());
+      assert.equal(await table.exist("0", ""), true);
+    }),
+);
 
 Deno.test(
   "A disk without a free byte is recovered by deleting rows, and by dropping a table",

@@ -130,11 +130,6 @@ const HAD_NO_ROOM = "The database ran out of disk space";
 /** Memory that recovery needs for each mutation even if it keeps only the header. */
 const REPLAYED_MUTATION_BYTES = 512;
 
-/** Two memtables of the largest automatic size. */
-const MEMTABLES_BYTES_MAX = 128 * 1024 * 1024;
-/** The manifest, the session table and the end of the private log. */
-const CHECKPOINT_OVERHEAD_BYTES = 256 * 1024;
-
 const NO_SESSION: WriteSession = { session: 0, sequence: 0, answeredBelow: 0 };
 
 /** See the file comment. */
@@ -594,9 +589,7 @@ export class ReplicaDriver implements Replica {
 
   /** A checkpoint frees more than it writes, so a full disk takes one if the memtables fit. */
   #hasSpaceForCheckpoint(): boolean {
-    if (!this.#host.isFull(this)) return true;
-    const bytes = Math.min(this.replayBytes, MEMTABLES_BYTES_MAX) + CHECKPOINT_OVERHEAD_BYTES;
-    return this.store.reserveSpace?.(bytes) === true;
+    return !this.#host.isFull(this) || this.store.reserveSpace?.(this.replayBytes) === true;
   }
 
   async #checkpoint(effect: Extract<ReplicaEffect, { kind: "checkpoint" }>): Promise<void> {

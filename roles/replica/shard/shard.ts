@@ -28,7 +28,7 @@ import { openLevelEngine } from "../../../storage/leveldb/level_engine.ts";
 import type { SharedLog } from "../../../storage/wal/log.ts";
 import { type RecoveredReplica, recoverShard } from "../../../storage/replicas/recover_shard.ts";
 import { type Engine, EngineError } from "../../../storage/engine/engine.ts";
-import { EngineMemory } from "../../../storage/engine/engine_memory.ts";
+import { EngineMemory, memtableBytesOn } from "../../../storage/engine/engine_memory.ts";
 import { LazyEngine } from "../../../storage/engine/lazy_engine.ts";
 import { batchMsOf, WriteBehindEngine } from "../../../storage/engine/write_behind.ts";
 import { GenerationSource, sharedLogDir } from "../../../storage/replicas/replica_dir.ts";
@@ -89,6 +89,8 @@ export interface ShardSurroundings {
 export const TICK_MS = BEAT_MS;
 /** Between two writes of what meta says of tables, which no request waits for. */
 const REST_MS = 10;
+/** What a checkpoint writes besides table files: the manifest and the end of the private log. */
+const CHECKPOINT_OVERHEAD_BYTES = 256 * 1024;
 /** Engines opened at the same time. */
 const OPENING_MAX = 4;
 /**
@@ -159,7 +161,7 @@ export class Shard implements ShardLink {
       ballastIn: (path) => new BallastFile(path),
       largestReplicaBytes: () => {
         const drivers = [...this.#running?.inbox.drivers.values() ?? []];
-        return drivers.reduce((largest, { bytes }) => Math.max(largest, bytes), 0);
+        return drivers.reduce((most, one) => Math.max(most, one.bytes + one.replayBytes), 0);
       },
       growsBallast: plan.shard === 0,
     });
@@ -184,13 +186,21 @@ export class Shard implements ShardLink {
       privateReserveBytes: logs.privateLogReserveBytes,
       keptLogBytesMax: backupSource.backupLogBytesMax,
       isScarce: (path) => this.#room.of(path).isScarce,
-      reserveSpace: (path, bytes) => this.#room.of(path).reserve(bytes),
+      reserveSpace: (path, bytes) => this.#reserveForCheckpoint(path, bytes),
       streamedReplay: { ...plan.settings.replication, keptBytesMax: keptLogBytes() },
       rest: () => sleep(REST_MS),
     }, () => clock.now().wall);
     if (registry === undefined) return;
     this.#requests = new RequestMetrics(registry.live.requests);
     this.#metrics = new ReplicaMetrics(registry.live, clock);
+  }
+
+  /** @param loggedBytes Since the last checkpoint. At most two memtables of them are not in table files yet. */
+  #reserveForCheckpoint(path: string, loggedBytes: number): boolean {
+    const memtableBytes = this.#plan.settings.engine.writeBufferBytes ||
+      memtableBytesOn(diskSpaceOf(path).totalBytes);
+    const bytes = Math.min(loggedBytes, 2 * memtableBytes) + CHECKPOINT_OVERHEAD_BYTES;
+    return this.#room.of(path).reserve(bytes);
   }
 
   async #openEngine(dir: string, state: EngineState): Promise<Engine> {
@@ -201,7 +211,11 @@ export class Shard implements ShardLink {
     const open = (state: EngineState): Promise<Engine> =>
       openLevelEngine(dir, {
         ...settings,
-        memory: this.#engineMemory.lease(this.#expectedEngines, settings),
+        memory: this.#engineMemory.lease(
+          this.#expectedEngines,
+          settings,
+          diskSpaceOf(dir).totalBytes,
+        ),
         isInUse: state !== "stored",
         createIfMissing: state === "new",
       });

@@ -57,7 +57,7 @@ export function startLogRetention(host: Host): ShardService {
       const drivers = [...host.drivers.values()].filter(({ closed }) => !closed);
       const bytesMax = shareOfBudget(host, drivers);
       const excessMin = Math.min(EXCESS_BYTES_MIN, host.settings.logs.privateLogSegmentBytes);
-      const pauseMs = Math.min(TRIM_PAUSE_MS, host.settings.retention.retentionMs);
+      const pauseMs = Math.min(TRIM_PAUSE_MS, recentMsOf(host));
       const urgent: Replica[] = [];
       let trims = 0;
       for (const driver of drivers) {
@@ -96,18 +96,21 @@ function shareOfBudget(host: Host, drivers: readonly Replica[]): number {
   return fairShare(sizes, budget);
 }
 
+function recentMsOf({ settings: { logs, retention } }: Host): number {
+  return Math.min(retention.retentionMs, logs.privateLogReserveAgeMs);
+}
+
 function limitsOf(
-  { settings: { logs, retention: { retentionMs } } }: Host,
+  host: Host,
   { core, store, bytes }: Replica,
   { ages, recentAges }: Tracked,
   bytesMax: number,
   now: number,
 ): ReserveLimits {
-  const recentMs = Math.min(retentionMs, logs.privateLogReserveAgeMs);
-  const from = recentAges.firstRecent(core.committed, now, recentMs);
+  const from = recentAges.firstRecent(core.committed, now, recentMsOf(host));
   // A snapshot is cheaper to send than a log that is larger than the data.
   const older = {
-    from: ages.firstRecent(core.committed, now, retentionMs),
+    from: ages.firstRecent(core.committed, now, host.settings.retention.retentionMs),
     bytesMax: Math.min(bytesMax, bytes),
   };
   // A learner that finds the log gone after its snapshot has to start over.
