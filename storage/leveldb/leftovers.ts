@@ -13,13 +13,17 @@ function unlistedTables(dir: string): string[] {
   return readdirSync(dir).filter((name) => /^\d+\.ldb$/.test(name) && !listed.has(name));
 }
 
-/** The free space with which a database can be reopened, which turns its logs into tables; Infinity = not known. */
-export function bytesToReopen(dir: string): number {
+/**
+ * The free space with which a database can be reopened, which turns its logs into tables; Infinity = not known.
+ *
+ * @param laterBytes What it must be able to write afterwards.
+ */
+export function bytesToReopen(dir: string, laterBytes = 0): number {
   const sizeOf = (names: readonly string[]) =>
     names.reduce((sum, name) => sum + statSync(`${dir}/${name}`).size, 0);
   try {
     const logs = readdirSync(dir).filter((name) => /^\d+\.log$/.test(name));
-    return Math.max(0, OPEN_BYTES + sizeOf(logs) - sizeOf(unlistedTables(dir)));
+    return Math.max(0, OPEN_BYTES + laterBytes + sizeOf(logs) - sizeOf(unlistedTables(dir)));
   } catch {
     return Infinity;
   }

@@ -12,5 +12,5 @@ const REMOVING_COMMANDS: ReadonlySet<string> = new Set([
 ]);
 
 export function commandsFreeSpace({ commands }: StructureOp): boolean {
-  return commands.every(({ name }) => REMOVING_COMMANDS.has(name));
+  return commands.every(({ name }) => REMOVING_COMMANDS.has(name.toLowerCase()));
 }

@@ -91,6 +91,8 @@ export const TICK_MS = BEAT_MS;
 const REST_MS = 10;
 /** What a checkpoint writes besides table files: the manifest and the end of the private log. */
 const CHECKPOINT_OVERHEAD_BYTES = 256 * 1024;
+/** What one compaction writes at most, as a rule, before it deletes its input. */
+const COMPACTION_BYTES_MAX = 128 * 1024 * 1024;
 /** Engines opened at the same time. */
 const OPENING_MAX = 4;
 /**
@@ -203,6 +205,16 @@ export class Shard implements ShardLink {
     return this.#room.of(path).reserve(bytes);
   }
 
+  /** A reopened replica applies its log again, and its database repeats the compaction that failed. */
+  #bytesToReopen(dir: string): number {
+    const drivers = this.#running?.inbox.drivers.values();
+    const driver = drivers?.find(({ store }) => store.enginePath === dir);
+    if (driver === undefined) return Infinity;
+    const { bytes, replayBytes } = driver;
+    const compactionBytes = Math.min(bytes + replayBytes, COMPACTION_BYTES_MAX);
+    return bytesToReopen(dir, replayBytes + compactionBytes);
+  }
+
   async #openEngine(dir: string, state: EngineState): Promise<Engine> {
     const { files } = this.#around;
     const settings = this.#plan.settings.engine;
@@ -233,7 +245,7 @@ export class Shard implements ShardLink {
     });
     const written = (rows: number, ms: number): void => this.#metrics?.applied(rows, ms);
     const memory = threadMemory.accounts.write_behind;
-    const retryRoom = roomForRetry(room, () => bytesToReopen(dir), this.#around.clock);
+    const retryRoom = roomForRetry(room, () => this.#bytesToReopen(dir), this.#around.clock);
     return new WriteBehindEngine(engine, { written, batchMs, room: retryRoom, memory });
   }
 

@@ -33,6 +33,8 @@ export interface DiskRoomOptions {
 
 /** Distance of two looks, ms; a look takes 3 us per disk, and 80 in a process that is idle otherwise. */
 const LOOK_MS = 500;
+/** The same on a disk with so little free space that it has a ballast. Writes can use up its reserve in half a second. */
+const NEAR_LOOK_MS = 80;
 /** A disk that refused a write is full for so long, whatever it says of itself, ms. */
 const REFUSED_MS = 1000;
 /** More than the bound must be free before writes go on, and so much at least (or a twentieth of the disk). */
@@ -95,7 +97,7 @@ export class DiskRoom {
   readonly #dirs = new Map<string, Place>();
   readonly #log: Place;
   readonly #ballasts = new Map<Place["device"], Ballast>();
-  #lookedAt = -Infinity;
+  #lookAt = -Infinity;
   #isNews = false;
 
   constructor(options: DiskRoomOptions) {
@@ -193,8 +195,7 @@ export class DiskRoom {
   /** Looks at the disks, now and then. @returns Whether something has changed since it was last asked. */
   look(): boolean {
     const now = this.#options.clock.now().mono;
-    if (now - this.#lookedAt >= LOOK_MS) {
-      this.#lookedAt = now;
+    if (now >= this.#lookAt) {
       const seen = new Map<Place["device"], Look>();
       for (const place of [...this.#dirs.values(), this.#log]) {
         const isFirst = !seen.has(place.device);
@@ -202,6 +203,8 @@ export class DiskRoom {
         this.#judge(place, seen.get(place.device)!, now);
         if (isFirst) this.#adjustBallast(place, seen.get(place.device)!, now);
       }
+      const isNear = seen.values().some(({ ballastBytes }) => ballastBytes > 0);
+      this.#lookAt = now + (isNear ? NEAR_LOOK_MS : LOOK_MS);
     }
     const isNews = this.#isNews;
     this.#isNews = false;

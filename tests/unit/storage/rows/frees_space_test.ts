@@ -1,0 +1,34 @@
+// Which writes a full disk still accepts.
+
+import assert from "node:assert/strict";
+import { utf8 } from "../../../../src/base/bytes.ts";
+import { WRITE_TRAITS } from "../../../../storage/rows/ops.ts";
+
+const key = utf8("key");
+
+Deno.test("A full disk accepts a composite write only if every part of it removes data", () => {
+  const commands = (...names: string[]) => {
+    return { kind: "structure", commands: names.map((name) => ({ name, args: [key] })) };
+  };
+  const transaction = (...kinds: string[]) => {
+    const parts = [{ hashKey: key, changes: kinds.map((kind) => ({ kind, sortKey: key })) }];
+    return { kind: "transaction", step: { kind: "lock", parts } };
+  };
+  const mutate = (...mutations: object[]) => ({ kind: "checkAndMutate", mutations });
+  for (
+    const [accepted, refused] of [
+      [commands("del", "HDEL"), commands("del", "hset")],
+      [commands("ltrim"), commands("eval")],
+      [transaction("remove", "remove"), transaction("remove", "put")],
+      [{ kind: "transaction", step: { kind: "settle" } }, transaction("incr")],
+      [mutate({ key, remove: true }), mutate({ key, remove: true }, { key, value: key })],
+      [{ kind: "sweep" }, { kind: "put" }],
+    ]
+  ) {
+    assert.deepEqual(
+      [accepted, refused].map(WRITE_TRAITS.freesSpace),
+      [true, false],
+      accepted.kind,
+    );
+  }
+});
