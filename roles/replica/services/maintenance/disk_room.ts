@@ -50,6 +50,8 @@ const BALLAST_BYTES_MAX = 160 * 1024 * 1024;
 const BALLAST_RANGE = 20;
 /** This part of it stays on a full disk, so that a database can reopen after a compaction has run out of space. */
 const BALLAST_REST = 1 / 8;
+/** The program that fills a disk must run out of space first, or it would take the ballast's space too. */
+const BALLAST_DELAY_MS = 1500;
 /** Servers that share a disk would otherwise take turns releasing and recreating theirs. */
 const BALLAST_PAUSE_MS = 30_000;
 
@@ -84,6 +86,8 @@ interface Place {
   freeBytes: number;
   /** When it was last full, monotonic ms. */
   fullAt: number;
+  /** When it became full, monotonic ms. */
+  fullSince?: number | undefined;
   /** Monotonic ms. */
   refusedAt: number;
   /** Why it was full last. */
@@ -240,9 +244,12 @@ export class DiskRoom {
 
   #adjustBallast(place: Place, { ballastBytes, freeBytes }: Look, now: number): void {
     const ballast = this.#ballasts.get(place.device);
+    if (!place.full) place.fullSince = undefined;
     if (ballast === undefined || ballastBytes === 0) return;
     if (place.full) {
       place.fullAt = now;
+      place.fullSince ??= now;
+      if (now - place.fullSince < BALLAST_DELAY_MS) return;
       const rest = BALLAST_REST * ballastBytes;
       // The rest goes only if releasing the larger part was not enough.
       const isRestNeeded = freeBytes < rest && ballast.bytes <= rest;

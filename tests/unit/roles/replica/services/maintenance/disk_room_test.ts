@@ -147,7 +147,8 @@ Deno.test("DiskRoom releases its ballast for deletes, and admits no writes becau
   };
   assert.deepEqual(after(500), [0, false, false], "a large disk needs none");
   assert.deepEqual(after(300), [16, false, false]);
-  assert.deepEqual(after(0), [2, true, true]);
+  assert.deepEqual(after(0), [16, true, true], "the other program may still be writing");
+  assert.deepEqual(after(0, 1500), [2, true, true]);
   assert.deepEqual(after(undefined), [2, true, false]);
   assert.deepEqual(after(30), [2, true, false]);
   assert.deepEqual(after(1), [0, true, true]);
