@@ -37,7 +37,12 @@ export class Ext4Disk {
 
   /** Mounts it again, writable. No process may have a file open in it. */
   repair(): void {
-    run("/usr/bin/umount", this.#path);
+    this.unmount();
+    // A mount namespace that another test created meanwhile keeps the aborted file system alive, and mounting the same
+    // image would share it.
+    const image = `${this.#path}.img`;
+    run("/usr/bin/cp", "--sparse=always", image, `${image}.new`);
+    Deno.renameSync(`${image}.new`, image);
     this.#mount();
   }
 
