@@ -19,7 +19,7 @@ import {
   versionInOperand,
   WRITTEN_AT,
 } from "../../src/schema/messages/transaction_records.ts";
-import { isSmallTransaction } from "../../src/schema/messages/write_size.ts";
+import { isSmallTransaction, transactionBytes } from "../../src/schema/messages/write_size.ts";
 import { EXPIRE_TS_MAX } from "../../src/schema/value_format.ts";
 import { Version } from "../../src/schema/cluster_version.ts";
 import { checkCondition, isInt64, parseInt64 } from "./conditions.ts";
@@ -32,7 +32,6 @@ import {
   lockedKey,
   type Locks,
 } from "./locks.ts";
-import { WRITE_EFFECT_BYTES_MAX } from "./write_limit.ts";
 import type { WriteContext } from "./write_context.ts";
 
 type Of<Kind extends TransactionStep["kind"]> = Extract<TransactionStep, { kind: Kind }>;
@@ -146,7 +145,8 @@ function lock(
   const values = parts.flatMap((part) => valuesOf(part, rows));
   const value = encode(lockedRows, { rows: plans[0]!.rows, others: plans.slice(1) });
   // Settling a lock cannot be refused, so its size is checked now.
-  if (value.length + replacedBytes(plans, rows) > WRITE_EFFECT_BYTES_MAX) return TOO_LARGE;
+  const bytes = Math.max(value.length, transactionBytes(parts)) + replacedBytes(plans, rows);
+  if (bytes > rows.state.effectBytesMax) return TOO_LARGE;
   rows.ops.push({ key: lockedKey(hashKey), value });
   const sinceUs = held?.sinceUs ?? rows.timestampUs;
   locks.lock({ hashKey, keys, name, user, voters, since, extraMs, sinceUs }, held);

@@ -30,7 +30,7 @@ import {
   type RowState,
   WriteContext,
 } from "./write_context.ts";
-import { effectBytes, sizeRefusal } from "./write_limit.ts";
+import { effectBytes, effectBytesMaxFor, sizeRefusal } from "./write_limit.ts";
 import { specOf, WRITE_TRAITS } from "./ops.ts";
 
 const WRONG_CLUSTER: Translation = { error: Err.WRONG_CLUSTER, result: undefined };
@@ -45,6 +45,7 @@ export class StorageTranslator implements WriteTranslator<WriteOp>, RowState {
   defaultTtlSeconds: number;
   /** Whether the table has one partition, and stays so. */
   readonly isWhole: () => boolean;
+  readonly effectBytesMax: number;
   /** Operations come with the values from before: the table's `changes.old_value`. */
   keepsOld = false;
   /** Of a table that lives in several clusters. */
@@ -64,9 +65,12 @@ export class StorageTranslator implements WriteTranslator<WriteOp>, RowState {
 
   constructor(
     readonly engine: RowSource,
-    options: Partial<Pick<RowState, "defaultTtlSeconds" | "isWhole">> = {},
+    options: Partial<Pick<RowState, "defaultTtlSeconds" | "isWhole">> & {
+      readonly frameBytesMax?: number | undefined;
+    } = {},
   ) {
     this.locks = new Locks(engine);
+    this.effectBytesMax = effectBytesMaxFor(options.frameBytesMax ?? Infinity);
     this.isWhole = options.isWhole ?? (() => false);
     this.defaultTtlSeconds = options.defaultTtlSeconds ?? 0;
   }
@@ -117,7 +121,9 @@ export class StorageTranslator implements WriteTranslator<WriteOp>, RowState {
     this.expiringRows.begin(pending.appliedUs ?? Infinity);
     const translation = this.#evaluate(op, new WriteContext(this, timestampUs, pending, ops));
     const bytes = effectBytes(ops, first);
-    const refusal = specOf(op).isUserWrite(op) ? sizeRefusal(bytes, group) : undefined;
+    const refusal = specOf(op).isUserWrite(op)
+      ? sizeRefusal(bytes, this.effectBytesMax, group)
+      : undefined;
     if (refusal !== undefined) {
       this.versions.forgetState();
       throw new StoreError(refusal);

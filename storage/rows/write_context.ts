@@ -39,6 +39,8 @@ export interface RowState {
   readonly isWhole: () => boolean;
   /** Mutations include the values that they replace. */
   readonly keepsOld: boolean;
+  /** The size limit of what one write puts into a mutation (write_limit.ts). */
+  readonly effectBytesMax: number;
   readonly versions: Versions;
   readonly locks: Locks;
   readonly expiringRows: ExpiringRows;

@@ -12,6 +12,11 @@ export const WRITE_EFFECT_BYTES_MAX: number = 48 * MIB;
 /** The same for the 16 MiB frames of servers before `Version.LARGE_WRITES`. */
 const SMALL_EFFECT_BYTES_MAX = 14 * MIB;
 
+/** The limit with a configured frame size. Below 16 MiB, frames have always been too small for the largest writes. */
+export function effectBytesMaxFor(frameBytesMax: number): number {
+  return Math.min(WRITE_EFFECT_BYTES_MAX, Math.max(frameBytesMax, 16 * MIB) * 3 / 4);
+}
+
 /** The size of the operations from index `first` on. */
 export function effectBytes(ops: readonly PhysicalOp[], first: number): number {
   let bytes = 0;
@@ -23,8 +28,12 @@ export function effectBytes(ops: readonly PhysicalOp[], first: number): number {
 }
 
 /** The error for a write of this size if some member of the group could not receive it. */
-export function sizeRefusal(bytes: number, group: GroupView | undefined): ErrorCode | undefined {
-  if (bytes > WRITE_EFFECT_BYTES_MAX) return Err.INVALID_DATA;
+export function sizeRefusal(
+  bytes: number,
+  bytesMax: number,
+  group: GroupView | undefined,
+): ErrorCode | undefined {
+  if (bytes > bytesMax) return Err.INVALID_DATA;
   if (bytes <= SMALL_EFFECT_BYTES_MAX || group === undefined) return undefined;
   const version = group.lowestVersion();
   if (version === undefined) return Err.TRY_AGAIN;

@@ -477,6 +477,7 @@ export class Shard implements ShardLink {
       leaseTerms: { leaseMs: detector.leaseMs, safetyMs: contact.leaseSafetyMs },
       settings: replication,
       ...this.#plan.settings.overload,
+      frameBytesMax: this.#plan.settings.rpc.frameBytesMax,
       stores: this.#stores,
       sharedLog: this.#sharedLog!,
       room: this.#room,

@@ -99,6 +99,8 @@ export interface ShardInboxOptions {
   readonly settings: ReplicaSettings;
   /** The setting `queue-delay-max`. @default 0: off */
   readonly queueDelayMaxMs?: number;
+  /** The setting `rpc-frame-bytes-max`, which limits the size of a mutation. @default its default */
+  readonly frameBytesMax?: number;
   readonly stores: ReplicaStores;
   readonly sharedLog: SharedLog;
   /** @default there is always room */
@@ -257,7 +259,10 @@ export class ShardInbox implements ReplicaDriverHost {
       get kept() {
         return store.engine.kept;
       },
-    }, { isWhole: (): boolean => driver.guard.isWhole });
+    }, {
+      isWhole: (): boolean => driver.guard.isWhole,
+      frameBytesMax: this.#options.frameBytesMax,
+    });
     const core = new ReplicaCore({
       partition: store.partition,
       self: node,

@@ -87,7 +87,9 @@ class Planner implements MultiPlan {
       if ("command" in entry) this.answers.push(this.#data(entry));
       else if ("deletes" in entry) this.answers.push(this.#deletes(entry));
       else if (!/^(dbsize|keys|randomkey)$/.test(entry.name)) this.answers.push(entry.answer);
-      else this.answers.push(this.#listing(entry, writtenBy(entries.slice(i + 1), entry.keyspace)));
+      else {this.answers.push(
+          this.#listing(entry, this.#written(entries.slice(i + 1), entry.keyspace)),
+        );}
     }
     for (const add of this.#last) add();
   }
@@ -99,6 +101,12 @@ class Planner implements MultiPlan {
   #count(keys: number): void {
     if ((this.#addedKeys += keys) <= ADDED_KEYS_MAX) return;
     throw new Refusal("ERR the transaction has too many commands about all keys; nothing was done");
+  }
+
+  /** Going over the entries counts too, or many such commands would take quadratic time. */
+  #written(entries: readonly Entry[], keyspace: Keyspace): Keys {
+    this.#count(entries.length / 10);
+    return writtenBy(entries, keyspace);
   }
 
   #data(one: DataCommand): Answer {
@@ -127,7 +135,7 @@ class Planner implements MultiPlan {
         );
       }
       // With the empty key, even an empty database needs the permission to write.
-      const args = [EMPTY, ...valuesOf(listed), ...writtenBy(before, database).values()];
+      const args = [EMPTY, ...valuesOf(listed), ...this.#written(before, database).values()];
       this.#count(args.length);
       deletes.push(dataCommand(database, "del", args));
     }

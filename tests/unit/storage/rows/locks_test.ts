@@ -375,3 +375,24 @@ for (const isCommitted of [true, false]) {
     assert.equal(sweep(), isCommitted ? 0 : 2);
   });
 }
+
+Deno.test("A lock on several hash keys survives a failover, and is settled as a whole", () => {
+  const partition = new Partition();
+  const parts = ["a", "b"].map((hashKey) => partOf(hashKey, [change("put", "s", "new")]));
+  assert.equal(partition.step({ kind: "lock", parts, name: nameOf(1), user: "ada" }), "done");
+  partition.translator = new StorageTranslator(partition.engine);
+  assert.ok(partition.hides("b") && !partition.translator.isDivisible);
+  assert.equal(partition.lock(partOf("b", []), 2), "locked");
+  partition.step({ kind: "settle", hashKey: utf8("a"), name: nameOf(1), isCommitted: true });
+  assert.deepEqual([partition.get("a"), partition.get("b")], ["new", "new"]);
+  assert.ok(partition.translator.isDivisible);
+});
+
+Deno.test("A write that would not fit into a configured frame is refused", () => {
+  const partition = new Partition();
+  partition.translator = new StorageTranslator(partition.engine, {
+    frameBytesMax: 16 * 1024 * 1024,
+  });
+  assert.throws(() => partition.set("a", "x".repeat(13_000_000)), { codeName: "INVALID_DATA" });
+  assert.equal(partition.get("a"), undefined);
+});
