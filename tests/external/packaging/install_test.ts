@@ -135,3 +135,20 @@ Deno.test("npm installs the client and the command from git, and Deno imports it
   assert.equal(await run(`${dir}/deno`, ...program), "function\ntrue\ntrue\n");
   Deno.removeSync(dir, { recursive: true });
 });
+
+Deno.test("a failed step of the npm build prints its cause", async () => {
+  const dir = Deno.makeTempDirSync({ prefix: "pegasus-install-" });
+  Deno.mkdirSync(`${dir}/src`);
+  Deno.writeTextFileSync(
+    `${dir}/package.json`,
+    '{ "dependencies": { "a": "file:/missing/a.tgz" } }',
+  );
+  const args = [`${ROOT}/tests/tools/build/npm_prepare.js`];
+  const { code, stderr } = await new Deno.Command("node", { args, cwd: dir }).output();
+  Deno.removeSync(dir, { recursive: true });
+  assert.equal(code, 1);
+  assert.match(
+    new TextDecoder().decode(stderr),
+    /ENOENT.*a\.tgz.*Cannot build the pegasus package/s,
+  );
+});
