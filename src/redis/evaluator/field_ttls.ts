@@ -4,9 +4,10 @@ import { fromUtf8 } from "../../base/bytes.ts";
 import { type Args, type Command, commandsOf, Refusal, type Scene, wordOf } from "./command.ts";
 import { CLOCKS, isClock, momentOf } from "./expiry.ts";
 import { HashWriter } from "./hash_writer.ts";
+import { restOf, timeBytes, timeFrom } from "./heads.ts";
 import { countArg, int64Arg } from "./numbers.ts";
 import { array, bytes, integer, type Reply } from "./reply.ts";
-import { held } from "./structure_key.ts";
+import { held, StructureKey } from "./structure_key.ts";
 
 /** The latest expiry time that Redis accepts for a field. */
 const EXPIRE_MS_MAX = 2 ** 46 - 1;
@@ -191,6 +192,21 @@ function setAndExpire(scene: Scene, [key, ...args]: Args): Reply {
   return CHANGED;
 }
 
+/** An extension for client-side caching: like PEXPIRETIME, but for the key or the next of its hash fields to expire. */
+function nextExpiry(scene: Scene, [name]: Args): Reply {
+  const key = new StructureKey(scene, name!);
+  const head = key.head();
+  if (head === undefined) return NO_FIELD;
+  let fieldMs = head.type === "hash" && head.fieldTtls?.firstMs || Infinity;
+  if (head.type === "hash" && fieldMs <= scene.nowMs) {
+    const range = { from: timeBytes(scene.nowMs + 1), count: 1 };
+    const [next] = key.members(head.generation, "deadline", range);
+    fieldMs = next === undefined ? Infinity : timeFrom(restOf(next.sortKey));
+  }
+  const ms = Math.min(head.expireMs || Infinity, fieldMs);
+  return ms === Infinity ? NO_TTL : integer(ms);
+}
+
 const command = commandsOf("hash");
 
 export const FIELD_TTL_COMMANDS: readonly Command[] = [
@@ -202,6 +218,7 @@ export const FIELD_TTL_COMMANDS: readonly Command[] = [
   timeToLive("hpttl", "PX"),
   timeToLive("hexpiretime", "EXAT"),
   timeToLive("hpexpiretime", "PXAT"),
+  commandsOf("generic")("nextexpiretime", 2, "read fast", nextExpiry),
   command("hpersist", -5, "write fast", persist),
   command("hgetex", -5, "write fast", getAndExpire),
   command("hgetdel", -5, "write fast", getAndDelete),

@@ -38,7 +38,7 @@ const COMMAND_COST = 200;
 const TOO_LARGE = refusal(
   `ERR the commands of a transaction exceed the size limit (${COMMAND_BYTES_MAX} bytes)`,
 );
-const PEXPIRETIME = COMMANDS.get("pexpiretime")!;
+const NEXT_EXPIRY = COMMANDS.get("nextexpiretime")!;
 const QUEUED: Reply = { kind: "simple", text: "QUEUED" };
 
 /** What clients may say that listen, and cannot tell answers from messages. */
@@ -323,7 +323,7 @@ export class Conversation {
     // Asked for in the same request, or before.
     for (const key of fresh) {
       const onReply = (reply: Reply) => tracker.ends(key, reply);
-      await this.#pipeline.add({ command: PEXPIRETIME, args: [key], onReply });
+      await this.#pipeline.add({ command: NEXT_EXPIRY, args: [key], onReply });
     }
     await this.#send(command, args);
   }

@@ -262,7 +262,7 @@ class Tracker {
     return fresh;
   }
 
-  /** @param reply What PEXPIRETIME says of a key. */
+  /** @param reply What NEXTEXPIRETIME says of a key. */
   ends(key: Uint8Array, reply: Reply): void {
     const name = latin(key);
     const followed = this.#keys.get(name);
@@ -414,7 +414,7 @@ export async function trackScript(
       ),
     );
   const expiries = tracker.reads(follower, keys).map(async (key) => {
-    const replies = await keyspace.run(key, [{ name: "pexpiretime", args: [key] }])
+    const replies = await keyspace.run(key, [{ name: "nextexpiretime", args: [key] }])
       .catch(() => undefined);
     tracker.ends(key, replies?.[0] ?? NIL);
   });

@@ -161,6 +161,7 @@ Deno.test(
     await using test = await setUp("redis8", ["--databases", "100"]);
     const { redis, source, target, migrate } = test;
     await fill(source, 1000, true);
+    await source.one("SETBIT", "long bitmap", 20_000_000, 1);
     const long = "x".repeat(2_000_000);
     await source.all([["SET", "long", long, "EX", 9000], ["RPUSH", "long list", "a", long, "b"]]);
     await source.all([

@@ -85,7 +85,7 @@ async function follow(
   });
   ends.push(await trackScript(follower, keyspace, scriptKeys));
   await Promise.all(fresh.map(async (key) => {
-    const [reply] = (await keyspace.run(key, [{ name: "pexpiretime", args: [key] }]))!;
+    const [reply] = (await keyspace.run(key, [{ name: "nextexpiretime", args: [key] }]))!;
     tracker.ends(key, reply!);
   }));
 }

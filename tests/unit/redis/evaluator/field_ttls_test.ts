@@ -114,7 +114,10 @@ Deno.test("field TTLs: a hash has the new format only while it has them, and wri
   say("hpersist h fields 2 a b");
   assert.deepEqual(rowsOf(scene, "h"), old);
   say("hsetex h px 5 fields 2 c 3 d 4");
+  assert.equal(say("nextexpiretime h"), scene.nowMs + 5);
+  say("hpexpire h 9 fields 1 a");
   scene.nowMs += 5;
+  assert.equal(say("nextexpiretime h"), scene.nowMs + 4);
   say("hset h a 1");
   assert.deepEqual(rowsOf(scene, "h"), old);
 });

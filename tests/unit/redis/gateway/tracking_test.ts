@@ -92,6 +92,14 @@ Deno.test("tracking: a key that ends by itself is told, also if it was read in a
   assertEquals(await reader.say("GET a"), "_");
 });
 
+Deno.test("tracking: a hash is invalidated when one of its fields expires", async () => {
+  const { reader, writer } = await pair();
+  await writer.say("HSET h kept 1", "HSETEX h PX 1000 FIELDS 1 f 1");
+  assertEquals(await reader.say("CLIENT TRACKING ON", "HGET h f"), "+OK $1 1");
+  await reader.heard(invalid("h"));
+  assertEquals(await reader.say("HGET h f"), "_");
+});
+
 Deno.test("tracking: while changes may be missing no copy lasts, and afterwards they do again", async () => {
   const { reader, writer, table } = await pair();
   await writer.say("SET a 1");
