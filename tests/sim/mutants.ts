@@ -16,6 +16,7 @@ import { RECLAIM_MUTANTS } from "./reclaim_mutants.ts";
 import { REGION_MUTANTS } from "./region_mutants.ts";
 import { REDIS_MUTANTS } from "./redis/mutants.ts";
 import { TOGETHER_MUTANTS } from "./together/mutants.ts";
+import { WIRING_MUTANTS } from "./wiring_mutants.ts";
 
 /** All mutants the simulator must find. */
 export const MUTANTS: readonly Mutant[] = [
@@ -554,6 +555,7 @@ export const MUTANTS: readonly Mutant[] = [
   ...FEED_MUTANTS,
   ...RECLAIM_MUTANTS,
   ...TOGETHER_MUTANTS,
+  ...WIRING_MUTANTS,
   ...REDIS_MUTANTS,
   ...CORE_MUTANTS,
   ...FIRST_MUTANTS,

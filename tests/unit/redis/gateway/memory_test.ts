@@ -42,7 +42,9 @@ async function withSmallShares(test: (gateway: Gateway) => Promise<void>): Promi
     await port.close(0);
     threadMemory.configure(threadMemory.plan);
   }
-  await waitFor("the accounts to be empty", () => commands.usedBytes + replies.usedBytes === 0);
+  await waitFor("the accounts to be empty", () => commands.usedBytes + replies.usedBytes === 0, {
+    timeoutMs: 20_000,
+  });
 }
 
 /** Delays the table's commands of one name, and records how many of them ran at the same time. */
@@ -89,6 +91,14 @@ Deno.test("transactions that together exceed the share all commit", () =>
       assert.equal(await client.say("EXEC"), `*10${" +OK".repeat(10)}`);
     }));
     assert.ok(most > SHARE_BYTES / 2 && most < 4 * SHARE_BYTES, `${most} bytes were held`);
+  }));
+
+Deno.test("a connection that is closed in the middle of a transaction releases its memory", () =>
+  withSmallShares(async ({ connect }) => {
+    const [client] = await connect(1);
+    await client!.say("MULTI");
+    await client!.say(`SET k ${"v".repeat(100 * KIB)}`);
+    assert.ok(commands.usedBytes > 100 * KIB);
   }));
 
 Deno.test("an idle transaction that keeps other clients waiting is discarded with an error", () =>

@@ -72,13 +72,18 @@ export interface LeadOptions {
   readonly sweepRowsPerSecond?: number;
   /** Memory for the expiry queue; with 0, range scans find everything. */
   readonly sweepQueueBytes?: number;
+  /** The free space and the retention for other clusters that the sweeper sees. */
+  readonly sweeper?: Partial<ConstructorParameters<typeof Sweeper>[0]>;
   readonly ruleRowsPerSecond?: number;
   /** Which requests are kept. @default none */
   readonly traces?: TraceSettings;
 }
 
 function sweeperOf(host: Parameters<typeof walkIn>[0], options: LeadOptions): Sweeper {
-  return new Sweeper(walkIn(host, options.sweepRowsPerSecond ?? 0), options.sweepQueueBytes);
+  return new Sweeper(
+    { ...walkIn(host, options.sweepRowsPerSecond ?? 0), ...options.sweeper },
+    options.sweepQueueBytes,
+  );
 }
 
 /** See the file comment. */

@@ -20,6 +20,10 @@ Deno.test("memory limit: the smallest limit of a version 2 cgroup and its parent
     "/sys/fs/cgroup/db.slice/replica.service/memory.max": "max\n",
   };
   assert.deepEqual(limitOf(files), { bytes: 2 * GIB, source: "cgroup" });
+  for (const own of [GIB, 4 * GIB]) {
+    files["/sys/fs/cgroup/db.slice/replica.service/memory.max"] = `${own}\n`;
+    assert.equal(limitOf(files).bytes, Math.min(own, 2 * GIB));
+  }
 });
 
 Deno.test("memory limit: a container sees its version 1 cgroup at the root", () => {

@@ -140,3 +140,19 @@ Deno.test("check_cutover gives up if a partition fails over during every compari
   const { status, result } = await both.run("check_cutover t old");
   assert.deepEqual([status, result.safe, result.reason], [1, false, "accepts_writes"]);
 });
+
+Deno.test("check_cutover pauses a running reverse duplication", async () => {
+  await using both = await Clusters.start();
+  await both.there.setEnv("t", "replica.deny_client_request", "reconfig*write");
+  await waitFor(() => both.partitions.every(({ envs }) => envs.size === 1));
+  const answer = both.fake.fault;
+  const controls = [];
+  both.fake.fault = (call) => {
+    if (call.name === "control_dup") controls.push(call.request.action);
+    return call.name === "query_dup"
+      ? { answer: { dups: [{ ...REVERSE, state: "running" }] } }
+      : answer(call);
+  };
+  assert.equal((await both.run("check_cutover t old")).result.safe, true);
+  assert.deepEqual(controls, ["pause"]);
+});

@@ -74,3 +74,24 @@ Deno.test("Writes are refused on arrival while those ahead of them have waited t
   assert.deepEqual(await errorsOf(shard, READS), [Err.OK, Err.OK]);
   await shard.close();
 });
+
+Deno.test("Overload never refuses the steps that release a transaction's locks", async () => {
+  const shard = await LeadShard.start();
+  const name = { client: 1, number: 1 };
+  const errorOf = (step) => {
+    let error;
+    const call = { deadline: shard.now.mono, peer: "", reply() {}, fail: (code) => error ??= code };
+    const request = { token: call, op: { kind: "transaction", step }, ...WRITE_HEAD, bytes: 100 };
+    const [driver] = shard.inbox.drivers.values();
+    driver.deliver = () => error ??= "admitted";
+    shard.inbox.admission.write(shard.partition, request, call, 0);
+    return error;
+  };
+  const part = { hashKey: utf8("h"), checks: [], changes: [], ranges: [] };
+  assert.equal(errorOf({ kind: "lock", parts: [part], name }), Err.BUSY);
+  assert.equal(errorOf({ kind: "commit", parts: [part], parties: [], name }), "admitted");
+  assert.equal(
+    errorOf({ kind: "settle", hashKey: part.hashKey, name, isCommitted: false }),
+    "admitted",
+  );
+});

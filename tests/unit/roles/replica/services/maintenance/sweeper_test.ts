@@ -312,3 +312,39 @@ Deno.test("A partition that refuses writes is not scanned at full speed", async 
   await until(shard, "the sweep", () => shard.sweeper.counters.deleted === 9000);
   await shard.close();
 });
+
+Deno.test("An expired row stays until the other clusters have received its version", async () => {
+  let [receivedUs, heldBack] = [0, 0];
+  const retention = {
+    heldBack: () => () => receivedUs,
+    onHeldBack: (_, rows) => heldBack += rows.length,
+  };
+  const shard = await LeadShard.start({ sweepRowsPerSecond: 2000, sweeper: { retention } });
+  await pass(shard);
+  await fill(shard, ["a"], shard.seconds + 1);
+  await until(shard, "the sweeper's decision", () => heldBack + shard.sweeper.counters.deleted > 0);
+  assert.deepEqual(await stored(shard.store.engine), ["a"]);
+  receivedUs = Infinity;
+  await seconds(shard, 1, 3_600_000);
+  await until(shard, "the removal", async () => (await stored(shard.store.engine)).length === 0);
+  await shard.close();
+});
+
+Deno.test("Compaction waits until the disk has room for its output", () =>
+  withLevel(async (engine, size) => {
+    const large = names("n", 50);
+    await store(engine, large, 0, 60_000);
+    const before = await size();
+    let freeBytes = 0;
+    const shard = await LeadShard.start({ engine, sweeper: { freeBytes: () => freeBytes } });
+    let compactions = 0;
+    const compact = engine.compact.bind(engine);
+    engine.compact = (...range) => (compactions++, compact(...range));
+    await seconds(shard, 1);
+    await shard.must(MultiRemove, { ...WRITE_HEAD, hashKey: utf8("h"), sortKeys: large.map(utf8) });
+    await seconds(shard, 60, 10_000);
+    assert.equal(compactions, 0);
+    freeBytes = Infinity;
+    await until(shard, "the space", async () => await size() < before / 10);
+    await shard.close();
+  }));
