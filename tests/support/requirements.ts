@@ -17,8 +17,8 @@ const PYTHON_PACKAGES = "/usr/lib/python3/dist-packages";
 
 const CACHE = Deno.env.get("XDG_CACHE_HOME") || `${Deno.env.get("HOME")}/.cache`;
 
-function inOwnPrefix(conda: string, command: string): Program {
-  const prefix = `${CACHE}/pegasus-ci-${conda.replace(/\W+/g, "-")}`;
+function inOwnPrefix(conda: string, command: string, name = conda): Program {
+  const prefix = `${CACHE}/pegasus-ci-${name.replace(/\W+/g, "-")}`;
   return { files: [`${prefix}/bin/${command}`], conda, prefix };
 }
 
@@ -50,10 +50,16 @@ export const PROGRAMS = {
   "prlimit": { files: ["/usr/bin/prlimit"], apt: "util-linux" },
   "prometheus": { files: ["prometheus", "promtool"], apt: "prometheus" },
   "ps": { files: ["ps"], apt: "procps" },
+  "python-applications": inOwnPrefix(
+    "python=3.12 redis-py=7.4 django=6.0 django-redis=6.0 rq=2.4 celery=5.6",
+    "python",
+    "python-applications",
+  ),
   "rclone": { files: ["rclone"], conda: "rclone" },
   "redis": { files: ["redis-server", "redis-cli"], apt: "redis-server" },
   "redis8": inOwnPrefix("redis-server=8", "redis-server"),
   "redis-py": { files: [`${PYTHON_PACKAGES}/redis/cluster.py`], apt: "python3-redis" },
+  "ruby-applications": { files: ["ruby", "sidekiq"], apt: "ruby-sidekiq ruby-activesupport" },
   "sasl": { files: ["sasl-sample-client"], apt: "sasl2-bin libsasl2-modules-gssapi-mit" },
   "strace": { files: ["strace"], apt: "strace" },
   "swift": {

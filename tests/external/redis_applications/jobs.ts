@@ -1,0 +1,58 @@
+// Runs the jobs of real Redis libraries as processes, each against the server at a URL.
+
+import { fileURLToPath } from "node:url";
+import { PROGRAMS, type Requirement } from "../../support/requirements.ts";
+
+/** One library's job. */
+export interface Job {
+  readonly name: string;
+  readonly command: readonly string[];
+  readonly requirements: readonly Requirement[];
+}
+
+const here = (file: string) => fileURLToPath(new URL(file, import.meta.url));
+const PYTHON = [PROGRAMS["python-applications"].files[0]!, "-B"];
+const DENO = [Deno.execPath(), "run", "--quiet", "--no-config", "--no-lock", "--allow-all"];
+
+/** Neither Debian nor conda-forge has Dramatiq. */
+function dramatiq(): string | undefined {
+  const directories = (Deno.env.get("PYTHONPATH") ?? "").split(":").filter((path) => path !== "");
+  const hasIt = directories.some((path) =>
+    [...Deno.readDirSync(path)].some(({ name }) => name === "dramatiq")
+  );
+  return hasIt ? undefined : "Dramatiq is not installed. Put a checkout of it on PYTHONPATH";
+}
+
+function jobsOf(names: string[], command: string[], ...requirements: Requirement[]): Job[] {
+  return names.map((name) => ({ name, command: [...command, name], requirements }));
+}
+
+export const JOBS: readonly Job[] = [
+  ...jobsOf(
+    ["redis-py", "django", "rq", "celery"],
+    [...PYTHON, here("python_jobs.py")],
+    "python-applications",
+  ),
+  ...jobsOf(["dramatiq"], [...PYTHON, here("python_jobs.py")], "python-applications", dramatiq),
+  ...jobsOf(["rails", "sidekiq"], ["ruby", "-W0", here("ruby_jobs.rb")], "ruby-applications"),
+  ...jobsOf(["clients", "keyv", "connect-redis", "bull", "bullmq"], [
+    ...DENO,
+    here("javascript_jobs.mjs"),
+  ]),
+];
+
+/** Runs a job on an empty database. @throws {Error} If one of its checks fails. */
+export async function runJob(job: Job, url: string): Promise<{ versions: string[]; ms: number }> {
+  const [program, ...args] = job.command;
+  const signal = AbortSignal.timeout(300_000);
+  const { code, stdout, stderr } = await new Deno.Command(program!, {
+    args: [...args, url],
+    signal,
+  })
+    .output();
+  const decoder = new TextDecoder();
+  if (code !== 0) {
+    throw new Error(`${job.name} exited with ${code}: ${decoder.decode(stderr).slice(-3000)}`);
+  }
+  return JSON.parse(decoder.decode(stdout).trim().split("\n").at(-1)!);
+}
