@@ -5,6 +5,7 @@ import type { CallDone } from "../../rpc/contract.ts";
 import type { Rpc } from "../../schema/messages/rpc.ts";
 import { toSignal } from "../abort.ts";
 import type { Attempt } from "./attempts.ts";
+import type { GetLane } from "./get_lane.ts";
 import { Operation, type OperationKind } from "./operation.ts";
 import type { StaleHead } from "../options.ts";
 import type { Resolver } from "../routes/resolver.ts";
@@ -138,6 +139,8 @@ export class Call<Q, A, T> extends Operation
   wave = 0;
   lane: WriteLane<AnyCall> | undefined = undefined;
   laneBytes = 0;
+  /** Set while a get is in flight. */
+  getLane: GetLane<AnyCall> | undefined = undefined;
   sentAt = 0;
   sentBefore: Attempt | undefined = undefined;
   sentAfter: Attempt | undefined = undefined;

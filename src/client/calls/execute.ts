@@ -14,7 +14,7 @@ import {
 } from "../../base/ids.ts";
 import { Prng } from "../../base/prng.ts";
 import type { CallDone, RpcClient } from "../../rpc/contract.ts";
-import { OpenSession } from "../../schema/messages/client_rpc.ts";
+import { Get, OpenSession } from "../../schema/messages/client_rpc.ts";
 import { copyText } from "../../schema/dup_records.ts";
 import { partitionIndexOf } from "../../schema/key_format.ts";
 import type { Rpc } from "../../schema/messages/rpc.ts";
@@ -22,9 +22,10 @@ import { onAbort } from "../abort.ts";
 import { rejectAtCaller } from "../failures.ts";
 import { Attempts } from "./attempts.ts";
 import type { AnyCall, Call, RequestHead, SessionSlot } from "./call.ts";
+import { GetLane } from "./get_lane.ts";
 import { Hedges } from "./hedge.ts";
 import type { RouteListener } from "../routes/resolver.ts";
-import { type Action, attemptMs, type OperationEvent, step } from "./operation.ts";
+import { type Action, attemptMs, type OperationEvent, postpone, step } from "./operation.ts";
 import type { ClientLog } from "../options.ts";
 import type { Route, RouteMap } from "../routes/route_map.ts";
 import type { SendBudget } from "./send_budget.ts";
@@ -66,6 +67,7 @@ export class Executor {
   /** What was sent and waits for its answer. */
   readonly #attempts = new Attempts<AnyCall>();
   readonly #waves: WriteWaves<AnyCall>;
+  readonly #getLanes = new Map<NodeId, GetLane<AnyCall>>();
   /** Writes whose turn has come. */
   readonly #released: AnyCall[] = [];
   /** Spreads the pauses of operations that failed together. */
@@ -204,6 +206,7 @@ export class Executor {
           else return;
           break;
         case "send":
+          if (call.spec.rpc === Get) return this.#sendGet(call, now);
           if (call.kind === "read") return this.#start(call, now);
           call.trace?.wait("wave", now);
           this.#waves.add(call, now);
@@ -247,6 +250,28 @@ export class Executor {
     for (let next = lane.next(now); next !== undefined; next = lane.next(now)) {
       this.#release(next, now);
     }
+  }
+
+  #sendGet(call: AnyCall, now: number): void {
+    let lane = this.#getLanes.get(call.address);
+    if (lane === undefined) this.#getLanes.set(call.address, lane = new GetLane());
+    if (lane.isFull) {
+      postpone(call);
+      call.trace?.wait("lane", now);
+      this.#park(call, call.deadline);
+      return lane.wait(call);
+    }
+    lane.inFlight++;
+    call.getLane = lane;
+    this.#start(call, now);
+  }
+
+  /** Passes the place of a get on. The next one may go to another server by now, so there is a loop. */
+  #leaveGetLane(call: AnyCall, lane: GetLane<AnyCall>): void {
+    call.getLane = undefined;
+    lane.inFlight--;
+    if (this.#closed) return;
+    for (let next = lane.next(); next !== undefined; next = lane.next()) this.#onWoke(next);
   }
 
   #park(call: AnyCall, until: number): void {
@@ -436,6 +461,7 @@ export class Executor {
   #ended(call: AnyCall): void {
     call.isInFlight = false;
     this.#attempts.remove(call);
+    if (call.getLane !== undefined) this.#leaveGetLane(call, call.getLane);
     if (call.kind === "read") return;
     this.#waves.answered(call.wave);
     call.table.writes.ended(call);

@@ -154,6 +154,12 @@ export function step(op: Operation, event: OperationEvent, value: number, now: n
   }
 }
 
+/** Takes back a `send` that has to wait. The operation continues with `woke`, and is then routed again. */
+export function postpone(op: Operation): void {
+  op.attempts--;
+  op.afterWait = "route";
+}
+
 function onRoute(op: Operation, partition: PartitionId, now: number): Action {
   if (op.partition !== partition) {
     // Of one table a key gets another partition only by a split, and that one has inherited the sessions. A table that was

@@ -176,13 +176,14 @@ class Step implements CallTrace {
 }
 
 /** What an operation waits for that is no attempt. */
-export type Waiting = "routes" | "session" | "order" | "wave" | "pause";
+export type Waiting = "routes" | "session" | "order" | "wave" | "lane" | "pause";
 
 const CAUSES: Readonly<Record<Waiting, string>> = {
   routes: "the meta server to return the partition's route",
   session: "an exactly-once session in the partition",
   order: "earlier writes to the same hash key",
   wave: "responses to other writes of this client",
+  lane: "responses to thousands of other gets of this client",
   pause: "the backoff before a retry",
 };
 

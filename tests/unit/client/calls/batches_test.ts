@@ -5,6 +5,7 @@ import { Buffer } from "node:buffer";
 import net from "node:net";
 import { fromUtf8 } from "../../../../src/base/bytes.ts";
 import { Err } from "../../../../src/base/errors.ts";
+import { GETS_IN_FLIGHT_MAX } from "../../../../src/client/calls/get_lane.ts";
 import { Cluster } from "../../../../src/client/cluster.ts";
 import { FrameKind, HEADER_BYTES } from "../../../../src/rpc/frame.ts";
 import { TcpRpcClient } from "../../../../src/rpc/rpc_client.ts";
@@ -44,7 +45,10 @@ async function withSockets(story) {
     ["m1:1", `127.0.0.1:${port}`],
     ["n1:1", `127.0.0.1:${relay.address().port}`],
   ]);
-  const cluster = new Cluster(new TcpRpcClient({ identity: CLIENT, dialMap }), { meta: ["m1:1"] });
+  const cluster = new Cluster(new TcpRpcClient({ identity: CLIENT, dialMap }), {
+    meta: ["m1:1"],
+    timeoutMs: 60_000,
+  });
   /** The number of batches that the client has sent since the last call. */
   const takeBatches = () => {
     const bytes = Buffer.concat(sent.splice(0));
@@ -66,7 +70,7 @@ async function withSockets(story) {
   }
 }
 
-const OPTIONS = [undefined, {}, { timeoutMs: 9000 }, { signal: new AbortController().signal }];
+const OPTIONS = [undefined, {}, { timeoutMs: 90_000 }, { signal: new AbortController().signal }];
 
 Deno.test("Concurrent gets and sets are batched whatever their options", () =>
   withSockets(async ({ table, takeBatches, traces }) => {
@@ -108,3 +112,31 @@ Deno.test("Each operation of a batch has its own timeout, cancellation, retries 
     abort.abort();
     assert.equal(await cancelled, Err.CANCELLED);
   }));
+
+Deno.test("More gets than a connection takes wait for their turn, and find a new primary", async () => {
+  const fake = new FakeCluster();
+  const { partitions: [partition] } = fake.addTable("t", 1);
+  const cluster = new Cluster(fake, { meta: ["m1:1"], timeoutMs: 60_000 });
+  const table = cluster.table("t");
+  await table.set("k", "", "v");
+  fake.takeNames();
+  let [inFlight, inFlightMax] = [0, 0];
+  const start = fake.start.bind(fake);
+  fake.start = (address, rpc, request, ms, done) => {
+    if (rpc !== Get) return start(address, rpc, request, ms, done);
+    inFlightMax = Math.max(inFlightMax, address === "n1:1" ? ++inFlight : 0);
+    start(address, rpc, request, ms, (...result) => {
+      if (address === "n1:1") inFlight--;
+      done(...result);
+    });
+  };
+  const abort = new AbortController();
+  const gets = Array.from({ length: GETS_IN_FLIGHT_MAX + 100 }, () => table.get("k", ""));
+  const cancelled = table.get("k", "", { signal: abort.signal }).catch(({ code }) => code);
+  abort.abort();
+  partition.primary = "n2:1";
+  partition.ballot++;
+  assert.ok((await Promise.all(gets)).every((value) => fromUtf8(value) === "v"));
+  assert.deepEqual([inFlightMax, await cancelled], [GETS_IN_FLIGHT_MAX, Err.CANCELLED]);
+  await cluster.close();
+});
