@@ -3,6 +3,7 @@
 // Invariant: reads never share a request with the writes of another connection, because they would wait for replication.
 
 import timers from "node:timers";
+import { clear } from "../../../base/arrays.ts";
 import type { Reply } from "../../evaluator/reply.ts";
 import type { KeyedCall, Parts } from "../host.ts";
 
@@ -26,7 +27,12 @@ class SharedRequest {
   send!: () => void;
 
   constructor(parts: Parts, readonly id: number) {
-    this.replies = new Promise((resolve) => this.send = () => resolve(parts.run(this.calls, true)));
+    const sent = new Promise<readonly Reply[]>((resolve) => {
+      this.send = () => resolve(parts.run(this.calls, true));
+    });
+    // V8 may allocate this array in the old generation, where it would keep its commands alive until a full collection.
+    // That tripled the bytes that a gateway promotes, and cost a quarter of its CPU time for a pipelined GET.
+    this.replies = sent.finally(() => this.calls.length = 0);
   }
 
   hasRoom({ commands, bytes }: Share): boolean {
@@ -39,7 +45,7 @@ class SharedRequest {
 class SharedRequests {
   readonly #parts: Parts;
   /** The requests of this iteration. */
-  #all: SharedRequest[] = [];
+  readonly #all: SharedRequest[] = [];
   /** The newest of them by partition, and by whether it writes. Not a Map, for the reason that rpc/calls.ts gives. */
   readonly #filling: (SharedRequest | undefined)[] = [];
   #lastConnection: object | undefined;
@@ -71,12 +77,11 @@ class SharedRequests {
   }
 
   #flush(): void {
-    const all = this.#all;
-    this.#all = [];
-    for (const request of all) {
+    for (const request of this.#all) {
       this.#filling[request.id] = undefined;
       request.send();
     }
+    clear(this.#all);
   }
 }
 
