@@ -30,7 +30,7 @@ import { partitionOfSlot, slotOf, slotRanges, SLOTS } from "../../src/schema/key
 import { TRANSACTION_KEYS_MAX } from "../../src/schema/messages/transaction_records.ts";
 import { EPOCH_2016_SECONDS } from "../../src/schema/value_format.ts";
 import { type CommandCall, Refusal } from "../../src/redis/evaluator/command.ts";
-import { keysOfCall } from "../../src/redis/evaluator/command_table.ts";
+import { COMMANDS, keysOfCall } from "../../src/redis/evaluator/command_table.ts";
 import {
   callIn,
   databaseOfName,
@@ -88,6 +88,11 @@ function isShown({ hashKey, sortKey }: TableRow, database: number | undefined): 
 /** Names keys that were read from a place on. */
 function aheadOf({ partition, after }: ScanPlace, withType: boolean, database: number): string {
   return `${database} ${partition} ${withType} ${toHex(after!)}`;
+}
+
+/** True also for a command in another database, which has a different name. */
+function isWrite({ name }: CommandCall): boolean {
+  return COMMANDS.get(name)?.access !== "read";
 }
 
 /** Whether a command stores strings without options. */
@@ -188,10 +193,11 @@ export class ClusterKeyspace implements Keyspace, Slots {
             all === NEEDS_TRANSACTION ? (await this.transact(calls))! : all
           );
         }
-        if (this.#shard === undefined) return replies;
-        return replies.then((
-          all,
-        ) => (this.#wrote(partitionId(tableId, indexOf(calls[0]!.key))), all));
+        if (this.#shard === undefined || !calls.some(isWrite)) return replies;
+        return replies.then((all) => {
+          this.#wrote(partitionId(tableId, indexOf(calls[0]!.key)));
+          return all;
+        });
       },
     };
   }
