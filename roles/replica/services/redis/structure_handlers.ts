@@ -47,6 +47,7 @@ import type { WriteCall } from "../../driver/write_calls.ts";
 import {
   type Admission,
   type Readable,
+  type ReadHead,
   type ReadNeeds,
   refusable,
   userOf,
@@ -77,13 +78,16 @@ type WaitRequest = RequestOf<typeof StructureWait>;
 type WaitCall = IncomingCall<ResponseOf<typeof StructureWait>>;
 
 const READ_NEEDS: ReadNeeds<
-  Omit<ReadRequest, "commands" | "tracksAbsence" | "mayLeave" | "isPipeline">
+  Omit<ReadRequest, "commands" | "tracksAbsence" | "mayLeave" | "isPipeline"> & ReadHead
 > = {
   rpc: StructureRead,
   followsKey: true,
-  keys: ({ keys }) => keys,
+  keys: ({ keys, pipelined }) => pipelined === undefined ? keys : keys.slice(0, pipelined),
   owns: (guard, { keys }) => keys.every((key) => guard.ownsKey(key)),
 };
+
+/** While rows are on disk, a pipeline reads so many keys at most: they are fetched before their size is known. */
+const COLD_COMMANDS_MAX = 16;
 
 /** Requests that wait for a key, per shard, and for how long at most before they are told to ask again, ms. */
 const WAITING_MAX = 10_000;
@@ -241,12 +245,15 @@ class StructureDesk {
     }, missing);
   }
 
-  /** How many commands of a pipeline the table's rate limit allows; `undefined` for other requests. */
+  /** How many commands of a pipeline may be executed; `undefined` for other requests. */
   #pipelined(what: "read" | "write", request: ReadRequest | WriteRequest): number | undefined {
     if (!request.isPipeline) return undefined;
     const { admission, clock } = this.#host;
-    const guard = admission.driverOf(request.partition)?.guard;
-    return guard?.allowance(what, request.commands.length, monoOf(clock)) ?? 0;
+    const driver = admission.driverOf(request.partition);
+    const { length } = request.commands;
+    const isCold = what === "read" && driver?.engine?.isCold?.() === true;
+    const wanted = isCold ? Math.min(length, COLD_COMMANDS_MAX) : length;
+    return driver?.guard.allowance(what, wanted, monoOf(clock)) ?? 0;
   }
 
   /** Replaces the version 0 of absent heads with one that changes when the key is created. Only the primary can. */

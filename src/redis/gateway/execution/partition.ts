@@ -16,6 +16,8 @@ import { REQUEST_BYTES_MAX, REQUEST_COMMANDS_MAX, runShared } from "./shared_req
 /** The commands that a round chooses from. A DEL may have 400,000 keys. */
 const WINDOW_MAX = 8192;
 const ROUND_REQUESTS_MAX = 64;
+/** The size at which requests start again after a shared one was cut short. It doubles with each complete response. */
+const RESTART_COMMANDS = 4;
 /** With more bytes of replies waiting for an earlier command, only that command's partition gets a request. */
 const WAITING_BYTES_MAX = 4 * 1024 * 1024;
 /** A batch that has received so many bytes needs a slot for its further rounds. */
@@ -188,8 +190,9 @@ export class PartitionBatch {
       for (let i = 0; i < replies.length; i++) {
         commands[i]!.answer(replies[i]!);
       }
-      if (replies.length < commands.length && !isShared) {
-        this.#limit(partition, replies.length);
+      if (replies.length < commands.length) {
+        // A shared request may have stopped because of another connection.
+        this.#limit(partition, Math.max(replies.length, isShared ? RESTART_COMMANDS : 0));
       } else if (this.#limits?.has(partition)) {
         this.#limit(partition, 2 * replies.length);
       }

@@ -99,6 +99,26 @@ Deno.test("A gets request does not wait for rows on disk, but starts to load the
   await shard.close();
 });
 
+Deno.test("A pipeline fetches the rows of its first commands only, and one of plain SETs fetches none", async () => {
+  const { shard, engine } = await start();
+  const pipeline = (name: string, ...rest: Uint8Array[]) => {
+    const names = Array.from({ length: 100 }, (_, i) => `k${i}`);
+    const commands = names.map((one) => ({ name, args: [utf8(one), ...rest] }));
+    return { keys: names.map((one) => key(one, "")), commands, isPipeline: true };
+  };
+  await shard.must(Structure, {
+    ...WRITE_HEAD,
+    watched: [],
+    scripts: [],
+    ...pipeline("set", utf8("v")),
+  });
+  const read = shard.call(StructureRead, { stale: false, stalenessMaxMs: 0, ...pipeline("get") });
+  await engine.answer();
+  assert.equal(engine.fetched.length, 16);
+  assert.equal(decodeReply(read.response.replies).items.length, 16);
+  await shard.close();
+});
+
 Deno.test("A write that looks a row up waits for it, and one that looks nothing up does not", async () => {
   const { shard, engine } = await start();
   const incr = shard.call(Incr, {
