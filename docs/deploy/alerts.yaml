@@ -13,6 +13,13 @@ groups:
         for: 30s
         labels: { severity: page }
         annotations: { summary: "No replica server has a lease, so all requests fail" }
+      - alert: PegasusMetaOutage
+        expr: max by (job) (pegasus_meta_outage) == 1
+        for: 1m
+        labels: { severity: page }
+        annotations: {
+          summary: "No meta server leads; the cluster serves, but cannot replace a failed server",
+        }
       - alert: PegasusPartitionsUnreadable
         expr: sum by (job, table) (pegasus_meta_partitions{health="unreadable"}) > 0
         for: 30s
@@ -89,7 +96,9 @@ groups:
           summary: "{{ $labels.mountpoint }} on {{ $labels.instance }} has less than 10% free space; ZooKeeper exits when its disk is full",
         }
       - alert: PegasusNoContact
-        expr: pegasus_meta_contact{state="connected"} == 0
+        expr: >-
+          pegasus_meta_contact{state="connected"} == 0
+          unless on (job, instance) pegasus_meta_outage == 1
         for: 30s
         labels: { severity: ticket }
         annotations: {

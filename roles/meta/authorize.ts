@@ -10,6 +10,7 @@ import {
   type Principal,
   Right,
   RIGHT_BY_NAME,
+  strangerTo,
   tableRights,
 } from "../../src/schema/access.ts";
 import { refusalOf } from "../../src/schema/messages/rpc.ts";
@@ -60,17 +61,4 @@ function onTable(core: Reigning, table: string, who: Principal): string | undefi
   const envs = envsOf(core, table);
   if (envs !== undefined && mayUse(tableRights(envs), who, Right.ADMIN)) return undefined;
   return denial(who, Right.ADMIN, table);
-}
-
-/** A user who may do something with a table may know where it is. @returns Why this one may not */
-export function strangerTo(
-  table: string,
-  envs: ReadonlyMap<string, string>,
-  who: Principal,
-): string | undefined {
-  const rights = tableRights(envs);
-  const some = [Right.READ, Right.WRITE, Right.DUPLICATE].some((right) =>
-    mayUse(rights, who, right)
-  );
-  return some ? undefined : denial(who, Right.READ, table);
 }

@@ -12,9 +12,14 @@ import { ServerInfo } from "../../src/schema/messages/client_rpc.ts";
 import { ClusterInfo, CreateTable, QueryConfig } from "../../src/schema/messages/meta_rpc.ts";
 import { RPC_BY_CODE } from "../../src/schema/messages/registry.ts";
 import type { RequestOf, ResponseOf, Rpc } from "../../src/schema/messages/rpc.ts";
-import { type KnownUser, type Principal, Rank, TRUSTED } from "../../src/schema/access.ts";
+import {
+  type KnownUser,
+  type Principal,
+  Rank,
+  strangerTo,
+  TRUSTED,
+} from "../../src/schema/access.ts";
 import type { TableInfo } from "../../src/schema/types.ts";
-import { strangerTo } from "../meta/authorize.ts";
 import { type Choice, chooseCluster } from "./choice.ts";
 import type { ClusterBehind } from "./cluster_behind.ts";
 

@@ -15,11 +15,13 @@ import { mayUse, Rank, Right, roleKey, tableRights } from "../../src/schema/acce
 import { ClusterKeyspace, type OwnShard } from "./cluster_keyspace.ts";
 import { NodeKeyspace } from "./node_keyspace.ts";
 import { SharedDatabase } from "./shared_database.ts";
+import { checkLogin } from "./without_meta.ts";
 
 /** Passwords that the cluster is asked about at the same time: each costs this thread some milliseconds. */
 const ASKED_MAX = 2;
 /** A password that was right is asked about again after so long, ms: it may have been changed (docs/SECURITY.md). */
 const SURE_MS = 1000;
+const PRELOAD_MS = 1000;
 /** The user that Redis has without being told. */
 const REDIS_USER = "default";
 const WRONG = "WRONGPASS invalid username-password pair or user is disabled.";
@@ -132,6 +134,16 @@ export class Accounts {
     if (!options.isRequired) this.anyone = new ClusterAccount(REDIS_USER, options.open(), options);
   }
 
+  /** Loads routes before the first client comes, so that a meta outage does not find the gateway without any. */
+  async preload(signal: AbortSignal): Promise<void> {
+    const { cluster } = this.anyone ?? {};
+    while (cluster?.servers.addresses.length === 0 && !signal.aborted) {
+      // The table may not exist yet.
+      await cluster.table(this.#options.tables[0]!).loadRoutes().catch(() => {});
+      await sleep(PRELOAD_MS, signal);
+    }
+  }
+
   async login(user: string, password: string, remote: string): Promise<Outcome> {
     const name = user === "" ? this.#options.defaultUser : user;
     // Redis' own user has no password without authentication.
@@ -157,7 +169,7 @@ export class Accounts {
   /** His connections ended with his password, and the next one shows it. */
   async #askAgain(account: ClusterAccount): Promise<Outcome> {
     try {
-      await account.cluster.admin.clusterInfo();
+      await checkLogin(account.cluster);
       account.provenAt = performance.now();
       return { account };
     } catch (error) {
@@ -185,7 +197,10 @@ export class Accounts {
     const opened = this.#options.open({ user, password });
     const { cluster } = opened;
     try {
-      await cluster.admin.clusterInfo();
+      const known = [this.anyone, ...[...this.#known.values()].map(({ account }) => account)];
+      const servers = known.flatMap((account) => account?.cluster.servers.addresses ?? []);
+      cluster.servers.learn(servers.map((node) => ({ node })));
+      await checkLogin(cluster);
       isRight = true;
       const account = new ClusterAccount(user, opened, this.#options);
       account.provenAt = performance.now();

@@ -30,6 +30,7 @@ export class Front {
   /** Names this start of the front. */
   readonly #runId = randomBytes(20).toString("hex");
   #memoryPeak = 0;
+  readonly #closing = new AbortController();
   readonly #cursors = new Cursors(() => Math.random());
   readonly #arrivals = new Arrivals();
 
@@ -106,8 +107,14 @@ export class Front {
     };
   }
 
+  /** For a gateway in its own process: learns of replica servers, which provide routes during a meta outage. */
+  preload(): void {
+    void this.#accounts.preload(this.#closing.signal);
+  }
+
   /** Ends the connections to the cluster. */
   close(): Promise<void> {
+    this.#closing.abort();
     return this.#accounts.close();
   }
 }

@@ -54,6 +54,7 @@ async function assemble(process: ServerProcess): Promise<string> {
     const rpc = new TcpRpcClient({ identity: { cluster: named, node: "", role: "redis" }, dial });
     return { cluster: new Cluster(rpc, { meta }, clientClock), prover: dial.prover };
   }, time.over(systemClock));
+  front.preload();
   lifecycle.onStop("connections to the cluster", () => front.close());
   let address = advertise;
   const identity = { cluster, node: "", role: "redis" };

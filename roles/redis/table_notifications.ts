@@ -21,6 +21,7 @@ import {
   keyFrom,
   STAGING_EXPIRE_MS,
 } from "../../src/redis/evaluator/heads.ts";
+import { metaOrServers } from "./without_meta.ts";
 
 type RowChange = Extract<Change, { readonly hashKey: Uint8Array }>;
 
@@ -115,10 +116,13 @@ export class TableNotifications implements Notifications {
     this.#isReported = isReported;
   }
 
-  async flags(): Promise<string> {
-    const { tables } = await this.#cluster.admin.listTables("available");
-    const table = tables.find(({ name }) => name === this.#table.name);
-    return table?.envs.get(KEYSPACE_EVENTS_ENV) ?? "";
+  flags(): Promise<string> {
+    const { admin, servers } = this.#cluster;
+    const { name } = this.#table;
+    return metaOrServers(async () => {
+      const { tables } = await admin.listTables("available");
+      return tables.find((table) => table.name === name)?.envs.get(KEYSPACE_EVENTS_ENV) ?? "";
+    }, async () => (await servers.find({ table: name, tableId: 0 }))?.keyspaceEvents);
   }
 
   async configure(flags: string): Promise<void> {

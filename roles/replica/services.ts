@@ -12,6 +12,7 @@ import { startFeeds } from "./services/feeds/feed_desk.ts";
 import { answerProbes } from "./services/probe_handler.ts";
 import { startRedis } from "./services/redis/redis_service.ts";
 import { startRestores } from "./services/restore/part_restores.ts";
+import { startOutageRoutes } from "./services/routes/outage_routes.ts";
 import { startThrift } from "./services/thrift/thrift_service.ts";
 import { startHotKeys } from "./requests/hot_keys.ts";
 import type { StartService } from "./service.ts";
@@ -43,6 +44,7 @@ export const SERVICES: readonly StartService[] = [
   startForeignRows,
   startFeeds,
   startHotKeys,
+  startOutageRoutes,
   startTransactions,
   startRestores,
   startLoads,

@@ -9,6 +9,7 @@ import { TableState } from "./calls/call.ts";
 import { Executor } from "./calls/execute.ts";
 import { type TraceOptions, Tracing } from "./calls/tracing.ts";
 import { invalidArgument } from "./failures.ts";
+import type { KnownServers } from "./routes/known_servers.ts";
 import { MetaClient } from "./routes/meta_client.ts";
 import { checkOptions, type NamesOf } from "./option_names.ts";
 import { type ClientLog, toHedgeMs, toTimeoutMs } from "./options.ts";
@@ -31,6 +32,11 @@ const TIMEOUT_MS = 5000;
 export interface ClusterOptions {
   /** Addresses of meta servers as "host:port". One is enough to find the leader. */
   readonly meta: readonly string[];
+  /**
+   * Addresses of replica servers as "host:port", which provide routes while no meta server leads. Only a client that starts
+   * during such an outage needs them, because it learns others from its routes. @default none
+   */
+  readonly servers?: readonly string[];
   /** Timeout of a call in milliseconds, including retries. @default 5000 */
   readonly timeoutMs?: number;
   /** Applies each write at most once, however often the client retries it. @default true */
@@ -43,6 +49,7 @@ export interface ClusterOptions {
 
 export const CLUSTER_OPTIONS: NamesOf<ClusterOptions> = {
   meta: true,
+  servers: true,
   timeoutMs: true,
   exactlyOnce: true,
   log: true,
@@ -124,7 +131,7 @@ export class Cluster {
     this.#options = options;
     this.#clock = clock;
     this.#log = harmless(options.log ?? (() => {}));
-    this.#meta = new MetaClient(rpc, options.meta, clock, this.#log);
+    this.#meta = new MetaClient(rpc, options.meta, clock, this.#log, options.servers);
     const tracing = new Tracing(options.trace, clock, this.#log);
     this.#executor = new Executor(rpc, clock, this.#log, tracing);
     this.#transactor = new Transactor(this.#executor);
@@ -133,6 +140,15 @@ export class Cluster {
     // Changes of the cluster may take longer than operations on rows; finding a server may not.
     const patience = { timeoutMs: Math.max(timeoutMs, TIMEOUT_MS), findMs: timeoutMs };
     this.admin = new Admin(this.#meta, rpc, clock, patience);
+  }
+
+  /**
+   * The replica servers that this client has heard of.
+   *
+   * @internal
+   */
+  get servers(): KnownServers {
+    return this.#meta.servers;
   }
 
   /**

@@ -36,8 +36,8 @@ export const META_SERVER = group("Meta server", ["meta"], {
     min: "1s",
     max: "5m",
     doc: "ZooKeeper session timeout, within which an unreachable meta leader is replaced; keep " +
-      "it at or below lease minus beacon-interval, or replica servers may stop serving " +
-      "until there is a new leader",
+      "it at or below lease minus beacon-interval, or replica servers may have to serve " +
+      "without a leader, which a second failure would interrupt",
   }),
   zookeeperAuthFile: path({
     default: "",

@@ -395,8 +395,13 @@ const CLOCK = {
 const LEASE = {
   remainingSeconds: gauge({
     name: "pegasus_lease_remaining_seconds",
-    doc: "Remaining time for which this server may serve without another heartbeat; at 0 it " +
+    doc: "Remaining time for which this server may serve without renewing its lease; at 0 it " +
       "must not serve",
+  }),
+  outage: gauge({
+    name: "pegasus_meta_outage",
+    doc: "1 while this server serves without a meta leader, because most replica servers confirm " +
+      "that none is reachable",
   }),
   contact: gauge({
     name: "pegasus_meta_contact",

@@ -116,10 +116,19 @@ export function checkGroupLease(s: ReplicaState): void {
   suspend(s, "the group lease has expired");
 }
 
+/** A primary takes back a request that has certainly never reached meta, so that it can resume (§21.8). */
+function withdrawRequest(s: ReplicaState): void {
+  if (s.reconfiguration?.inDoubt !== 0 || !s.reigning || s.restarted) return;
+  note(s, "reconfigure", { withdrawn: s.reconfiguration.change });
+  s.reconfiguration = undefined;
+}
+
 /** Asks the secondaries for the lease when that is due. */
 export function requestLease(s: ReplicaState): void {
   const { outage } = s;
-  if (!outage.isActive || !mayLead(s)) return;
+  if (!outage.isActive) return;
+  withdrawRequest(s);
+  if (!mayLead(s)) return;
   if (outage.askedUnder !== s.ballot) discardGrants(s);
   const sent = leaseTime(s);
   const pauseMs = outage.leaseMs / (holdsGroupLease(s, sent) ? RENEWALS : ATTEMPTS);
@@ -172,7 +181,7 @@ function updateLease(s: ReplicaState): void {
     wall = Math.min(wall, grant?.wall ?? -Infinity);
   }
   outage.until = { mono, wall };
-  if (s.status === "primary" || s.connected || !holdsGroupLease(s, leaseTime(s))) return;
+  if (s.status === "primary" || !holdsGroupLease(s, leaseTime(s))) return;
   note(s, "groupLease", { held: true });
   outage.isUnconfirmed = true;
   becomePrimary(s, false);

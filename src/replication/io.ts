@@ -581,6 +581,8 @@ export type ReplicaMachine =
     readonly settled?: boolean;
     /** Inactive, but it may be a member: it waits for meta's word. @default false */
     readonly transient?: boolean;
+    /** The configuration of its ballot, if it knows that and is a member of it. */
+    readonly config?: PartitionConfig | undefined;
     /** It has outlasted a lease from meta, and a new one does not cover it yet (§21.9). @default false */
     readonly isUnconfirmed?: boolean;
     /** Whether it is the primary and its group lease covers `now` (§21). @default false */

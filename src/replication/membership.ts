@@ -36,6 +36,7 @@ export function onConfigReply(
 ): void {
   const asked = s.reconfiguration;
   if (asked === undefined || asked.attempt !== reply.attempt || s.status !== "inactive") return;
+  if (reply.error === Err.CONNECT_FAILED) asked.inDoubt--;
   if (reply.error === Err.STATE_FREEZED) {
     asked.putOff = true;
     failQueue(s, Err.NOT_ENOUGH_MEMBER);
@@ -269,6 +270,7 @@ export function tickMembership(s: ReplicaState): void {
   if (asked !== undefined && s.connected) {
     if (s.now - asked.sentAt < s.settings.reconfigureResendMs) return;
     asked.sentAt = s.now;
+    asked.inDoubt++;
     const { attempt, change, node, config, silent } = asked;
     s.out.push({ kind: "updateConfig", attempt, change, node, config, silent });
   } else if (s.restarted && s.transient && s.connected && s.primaryNode !== NO_NODE) {

@@ -9,7 +9,7 @@ import type { Ingested } from "../schema/ingest_body.ts";
 import { holdsMark, type LogHold } from "../schema/log_hold.ts";
 import type { PeerMessage } from "../schema/messages/replica_rpc.ts";
 import { emptyConfig } from "../schema/partition_config.ts";
-import type { ReplicaReport, ReplicaStatus } from "../schema/types.ts";
+import type { PartitionConfig, ReplicaReport, ReplicaStatus } from "../schema/types.ts";
 import {
   checkpointPhase,
   condemn,
@@ -251,6 +251,12 @@ export class ReplicaCore implements Core<ReplicaEvent, ReplicaEffect>, ReplicaVi
     const { primary, applied, reconfiguration } = this.#s;
     const asked = reconfiguration?.reads === true ? reconfiguration : undefined;
     return applied >= ((primary ?? asked)?.readableFrom ?? Infinity);
+  }
+
+  get config(): PartitionConfig | undefined {
+    const { config, ballot, self } = this.#s;
+    const isMember = config.primary === self || config.secondaries.includes(self);
+    return isMember && config.ballot === ballot ? config : undefined;
   }
 
   get isUnconfirmed(): boolean {

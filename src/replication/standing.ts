@@ -157,7 +157,14 @@ export function reconfigure(
   const hinted = { ...config, committedHint: s.list.committed };
   const readableFrom = config.primary === s.self ? s.primary?.readableFrom ?? Infinity : Infinity;
   const request = { attempt, change, node, config: hinted, silent: silentMembers(s, node) };
-  s.reconfiguration = { ...request, readableFrom, reads: true, putOff: false, sentAt: s.now };
+  s.reconfiguration = {
+    ...request,
+    readableFrom,
+    reads: true,
+    putOff: false,
+    inDoubt: 1,
+    sentAt: s.now,
+  };
   note(s, "reconfigure", { change, node, ballot: config.ballot });
   becomeTransient(s);
   s.out.push({ kind: "updateConfig", ...request });

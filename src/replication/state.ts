@@ -79,6 +79,8 @@ export interface Reconfiguration {
   reads: boolean;
   /** Meta takes no member out at its present level, perhaps for hours: no write shall wait for that. */
   putOff: boolean;
+  /** How many of its transmissions may have reached meta. */
+  inDoubt: number;
   sentAt: number;
 }
 

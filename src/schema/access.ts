@@ -308,6 +308,19 @@ export function mayUse(rights: TableRights, who: Principal, needed: number): boo
   return (has & needed) === needed;
 }
 
+/** A user who may do something with a table may know where it is. @returns Why this one may not */
+export function strangerTo(
+  table: string,
+  envs: ReadonlyMap<string, string>,
+  who: Principal,
+): string | undefined {
+  const rights = tableRights(envs);
+  const some = [Right.READ, Right.WRITE, Right.DUPLICATE].some((right) =>
+    mayUse(rights, who, right)
+  );
+  return some ? undefined : denial(who, Right.READ, table);
+}
+
 /** The rights among some bits. */
 export function namesOfBits(bits = 0): RightName[] {
   const names = Object.keys(RIGHT_BY_NAME) as RightName[];

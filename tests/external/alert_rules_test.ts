@@ -54,6 +54,17 @@ Deno.test(
 );
 
 Deno.test(
+  "a meta outage pages once, and not as a lost contact of every server",
+  needs("prometheus"),
+  async () => {
+    const contact = { 'pegasus_meta_contact{instance="a",state="connected"}': "0x20" };
+    const outage = 'pegasus_meta_outage{instance="a"}';
+    await fires({ ...contact, [outage]: "1x20" }, { "45s": "", "2m": "PegasusMetaOutage" });
+    await fires({ ...contact, [outage]: "0x20" }, { "2m": "PegasusNoContact" });
+  },
+);
+
+Deno.test(
   "a server that stood still once raises an alarm, a restart that takes long does not",
   needs("prometheus"),
   async () => {

@@ -101,6 +101,7 @@ export const REQUIRED: readonly string[] = [
   "plot.deafLeader",
   "plot.outageEnds",
   "plot.missedLeader",
+  "plot.lostResponse",
   "outage.read",
   "outage.deadButServing",
   "note.groupLease",

@@ -1,6 +1,6 @@
 // Deliberate bugs in serving without a meta leader (docs/internals/replication.md, §21); part of mutants.ts.
 
-import type { Mutant } from "./mutant.ts";
+import type { Mutant, Planting } from "./mutant.ts";
 
 const OUTAGE = "src/replication/node/outage.ts";
 const GROUP = "src/replication/group_lease.ts";
@@ -14,6 +14,12 @@ const ANY_VOTE_COUNTS = [
   "if (silentMs * CLOCK_RATE_MAX - vote.silentMs > this.#settings.leaseMs) return;",
   "",
 ] as const;
+
+/** The longer grace period after an outage is there for availability, but it usually outlasts votes and promises too. */
+const NO_REPRIEVE: Planting = {
+  file: "src/meta/state/failure_detector.ts",
+  edits: [["if (outage?.isActive !== true) return;", "if (outage !== null) return;"]],
+};
 
 /** See the file comment. */
 export const OUTAGE_MUTANTS: readonly Mutant[] = [
@@ -40,6 +46,7 @@ export const OUTAGE_MUTANTS: readonly Mutant[] = [
     file: OUTAGE,
     often,
     edits: [["const contactAt = isBound ? 0 : ", "const contactAt = "]],
+    also: NO_REPRIEVE,
   },
   {
     name: "M405 a dead server counts as stopped without witnesses",
@@ -52,18 +59,21 @@ export const OUTAGE_MUTANTS: readonly Mutant[] = [
     file: STANDING,
     often,
     edits: [["  if (now < (outage.promise?.until ?? -Infinity)) return true;\n", ""]],
+    also: NO_REPRIEVE,
   },
   {
     name: "M407 a restart ends a secondary's promises",
     file: STANDING,
     often,
     edits: [["return hadOthers && now < outage.forgottenUntil;", "return false;"]],
+    also: NO_REPRIEVE,
   },
   {
     name: "M408 the outage lease alone lets a primary serve",
     file: GROUP,
     often,
-    edits: [[
+    also: NO_REPRIEVE,
+    edits: [["  sendRequest(s, round, Math.floor(outage.leaseMs));\n", ""], [
       "  outage.until = { mono, wall };",
       "  outage.until = { mono: Infinity, wall: Infinity };",
     ]],
@@ -71,12 +81,11 @@ export const OUTAGE_MUTANTS: readonly Mutant[] = [
   {
     name: "M409 a replica of any role and ballot grants the group lease",
     file: GROUP,
-    often,
+    test: GROUP_TEST,
     edits: [
       ['ballot !== s.ballot || s.status !== "secondary" || !outage.isActive', "!outage.isActive"],
       ["body: { ...head(s), round, leaseMs } }", "body: { ...head(s), ballot, round, leaseMs } }"],
     ],
-    also: { file: OUTAGE, edits: [ANY_VOTE_COUNTS] },
   },
   {
     name: "M410 the leases of an outage are enforced by the timer only",
@@ -93,6 +102,12 @@ export const OUTAGE_MUTANTS: readonly Mutant[] = [
     often,
     splits: true,
     edits: [["transient && reconfiguration === undefined &&", "transient &&"]],
+  },
+  {
+    name: "M420 a request is withdrawn although meta may have received it",
+    file: GROUP,
+    test: GROUP_TEST,
+    edits: [["s.reconfiguration?.inDoubt !== 0", "s.reconfiguration === undefined"]],
   },
   {
     name: "M412 a new lease from meta covers a role that no config sync has confirmed",
@@ -138,8 +153,7 @@ export const OUTAGE_MUTANTS: readonly Mutant[] = [
   },
   {
     name: "M419 a leader that was cut off replaces the last server to return",
-    file: "src/meta/state/failure_detector.ts",
+    ...NO_REPRIEVE,
     test: META_TEST,
-    edits: [["if (outage?.isActive !== true) return;", "if (outage !== null) return;"]],
   },
 ];

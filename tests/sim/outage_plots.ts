@@ -11,7 +11,14 @@ import type { Stage } from "./plots.ts";
 export function metaOutage(stage: Stage, chance: Prng): void {
   const config = stage.env.watch.anyConfig(chance);
   if (config === undefined || config.primary === "") return;
-  chance.pick([staggered, staggered, returnWithoutPrimary, missedLeader, wakeAtReturn])(
+  chance.pick([
+    staggered,
+    staggered,
+    returnWithoutPrimary,
+    missedLeader,
+    wakeAtReturn,
+    loseResponse,
+  ])(
     stage,
     chance,
     config,
@@ -36,7 +43,10 @@ function staggered(stage: Stage, chance: Prng): void {
   for (const node of serversOf(stage)) {
     if (chance.chance(0.1)) continue;
     const ownMs = forMs + between(chance, 0, spreadMs);
-    stage.later(between(chance, 0, spreadMs), () => cut(stage, node, stage.env.metas, ownMs));
+    stage.later(between(chance, 0, spreadMs), () => {
+      // Another plot may have started, and counts on the absence of other faults.
+      if (!stage.isQuiet()) cut(stage, node, stage.env.metas, ownMs);
+    });
   }
 }
 
@@ -95,4 +105,24 @@ function wakeAtReturn(stage: Stage, chance: Prng, { primary }: PartitionConfig):
     const suspends = faults.clockStepMs === 0 && chance.chance(0.5);
     if (!env.healed) stage.pause(primary, between(chance, 2 * graceMs, 4 * graceMs), suspends);
   });
+}
+
+/** The outage begins when meta has a primary's request for a new configuration, and the response is lost (§21.8). */
+function loseResponse(stage: Stage, _chance: Prng, { partition }: PartitionConfig): void {
+  const { env } = stage;
+  const forMs = 3 * env.swarm.graceMs;
+  const look = (polls: number) => {
+    if (polls === 0 || env.healed || stage.isQuiet()) return;
+    const isAsking = stage.machines.some(({ process }) => {
+      const core = process?.replica(partition)?.core;
+      return core?.transient === true && core.readable;
+    });
+    if (!isAsking) return stage.later(3, () => look(polls - 1));
+    env.coverage.hit("plot.lostResponse");
+    for (const node of serversOf(stage)) {
+      stage.cut(env.metas.map((meta) => [meta, node]), forMs);
+      stage.later(50, () => cut(stage, node, env.metas, forMs));
+    }
+  };
+  look(500);
 }

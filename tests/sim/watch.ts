@@ -418,6 +418,10 @@ export class Watch {
       }
     }
     if (change.deposed !== undefined) this.#checkDead(change.deposed, config);
+    for (const [node, { process }] of config.primary === "" ? [] : this.machines) {
+      if (node === config.primary || process?.servesInOutage?.(config.partition) !== true) continue;
+      throw new Violation("S13", "A primary was replaced while its group lease holds", { node });
+    }
   }
 
   /** A partition has become two: its own configuration and that of the child come in one group, in any order. */

@@ -51,6 +51,8 @@ export type DiskFault = "fsync" | "noSpace" | "engine";
 export interface SimProcess extends WatchedServer {
   /** The open replica of a partition. */
   replica(partition: PartitionId): WatchedReplica | undefined;
+  /** Whether it would serve a read of the partition now, without a lease from meta. */
+  servesInOutage?(partition: PartitionId): boolean;
   /** The process is gone. */
   die(): void;
   /**

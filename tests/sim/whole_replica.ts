@@ -82,6 +82,9 @@ export class WholeReplica implements Required<ReplicaMachine>, WatchedReplica {
   get readable() {
     return this.core.readable;
   }
+  get config() {
+    return this.core.config;
+  }
   get isUnconfirmed() {
     return this.core.isUnconfirmed;
   }

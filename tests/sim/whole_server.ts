@@ -39,6 +39,7 @@ import { answerProbes } from "../../roles/replica/services/probe_handler.ts";
 import { startCuts } from "../../roles/replica/services/backup/cut_handlers.ts";
 import { startFeeds } from "../../roles/replica/services/feeds/feed_desk.ts";
 import { RunningServices, type ShardHost } from "../../roles/replica/service.ts";
+import { startOutageRoutes } from "../../roles/replica/services/routes/outage_routes.ts";
 import { ShardInbox } from "../../roles/replica/shard/shard_inbox.ts";
 import { startCompactions } from "../../roles/replica/services/maintenance/compaction.ts";
 import { startForeignRows } from "../../roles/replica/services/maintenance/foreign_rows.ts";
@@ -187,6 +188,11 @@ export class WholeProcess implements SimProcess, WholeHome {
 
   replica(partition: PartitionId): WholeReplica | undefined {
     return this.#inbox?.drivers.get(partition)?.core as WholeReplica | undefined;
+  }
+
+  servesInOutage(partition: PartitionId): boolean {
+    const core = this.replica(partition);
+    return core?.readable === true && !this.holdsLease && this.#lease.covers(core, this.now());
   }
 
   hasForeignRows(partition: PartitionId): boolean {
@@ -545,7 +551,14 @@ export class WholeProcess implements SimProcess, WholeHome {
         { ...walkIn(host, extend === undefined ? 0 : 1000), retention },
         draw.pick([0, 500, 1e6]),
       );
-    const all = [startSweeper, startCompactions, startForeignRows, startFeeds, startCuts];
+    const all = [
+      startSweeper,
+      startCompactions,
+      startForeignRows,
+      startFeeds,
+      startCuts,
+      startOutageRoutes,
+    ];
     if (extend !== undefined || follows) all.push(startLogRetention);
     return new RunningServices(all, { ...around, ...own } as ShardHost);
   }

@@ -44,6 +44,7 @@ export function collectControl(
     for (const name of DISK_STATES) disk.state.child(tag, name).set(name === state ? 1 : 0);
   }
   lease.remainingSeconds.child().set(gate.remainingMs / 1000);
+  lease.outage.child().set(contact !== "connected" && gate.isInOutage ? 1 : 0);
   for (const state of CONTACTS) lease.contact.child(state).set(state === contact ? 1 : 0);
 }
 

@@ -11,6 +11,7 @@ import { parseAddress } from "../../rpc/tcp_transport.ts";
 import { QueryConfig } from "../../schema/messages/meta_rpc.ts";
 import { NO_TABLE, type Rpc } from "../../schema/messages/rpc.ts";
 import { abortable } from "../abort.ts";
+import { KnownServers } from "./known_servers.ts";
 import type { ClientLog } from "../options.ts";
 
 /** A meta server gets this long for a first answer, so that one that hangs leaves time for the others. */
@@ -54,10 +55,14 @@ export interface MetaCallOptions {
   readonly attemptMs?: number;
   /** Refusals that answer the question, although another answer may come later: the request is not repeated after them. */
   readonly answers?: ReadonlySet<number>;
+  /** Gives up after every meta server was asked once. @default false */
+  readonly asksOnce?: boolean;
 }
 
 /** See the file comment. */
 export class MetaClient {
+  /** The replica servers that provide routes while no meta leader responds. */
+  readonly servers: KnownServers;
   readonly #rpc: RpcClient;
   readonly #addresses: readonly string[];
   readonly #clock: Clock;
@@ -65,13 +70,28 @@ export class MetaClient {
   #leader: string;
   #closed = false;
 
-  /** @param addresses "host:port" of at least one meta server. */
-  constructor(rpc: RpcClient, addresses: readonly string[], clock: Clock, log: ClientLog) {
+  /**
+   * @param addresses "host:port" of at least one meta server.
+   * @param servers The same of replica servers.
+   */
+  constructor(
+    rpc: RpcClient,
+    addresses: readonly string[],
+    clock: Clock,
+    log: ClientLog,
+    servers: readonly string[] = [],
+  ) {
     if (!Array.isArray(addresses) || addresses.length === 0) {
       const text = 'Expected a list of meta servers, such as ["127.0.0.1:34601"]';
       throw new StoreError(Err.INVALID_ARGUMENT, text, { argument: "meta" });
     }
-    for (const address of addresses) needAddress(address);
+    if (!Array.isArray(servers)) {
+      const text = 'Expected a list of replica servers, such as ["127.0.0.1:34801"]';
+      throw new StoreError(Err.INVALID_ARGUMENT, text, { argument: "servers" });
+    }
+    for (const address of addresses) needAddress(address, "meta");
+    for (const address of servers) needAddress(address, "servers");
+    this.servers = new KnownServers(rpc, servers);
     this.#rpc = rpc;
     this.#addresses = addresses;
     this.#clock = clock;
@@ -164,6 +184,7 @@ export class MetaClient {
       const isRoundOver = this.#chooseNext(address, last);
       // Two servers may name each other for ever: after as many failures as servers, always pause.
       const isTired = failures >= this.#addresses.length;
+      if (isTired && options.asksOnce === true) throw this.#failure(rpc.name, last, options);
       if (isRoundOver || isTired || advice === "backoff") await sleep(ROUND_PAUSE_MS);
     }
   }
@@ -242,10 +263,10 @@ function isForbidden({ code, detail }: Pick<Outcome<unknown>, "code" | "detail">
 }
 
 /** One that cannot be an address would be tried until the deadline of every operation. @throws {StoreError} */
-function needAddress(address: string): void {
+function needAddress(address: string, argument: string): void {
   try {
     parseAddress(address);
   } catch (error) {
-    throw new StoreError(Err.INVALID_ARGUMENT, (error as Error).message, { argument: "meta" });
+    throw new StoreError(Err.INVALID_ARGUMENT, (error as Error).message, { argument });
   }
 }

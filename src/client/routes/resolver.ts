@@ -1,6 +1,6 @@
 // Keeps the routes of one table fresh: asks meta when an operation found them missing or wrong, and every few seconds
 // of use whose the name is, which nothing else would tell: servers go on serving a table that was renamed. Invariant: at
-// most one query is in flight per table, however many operations wait for it, and queries keep a distance, so that a
+// most one query (and during a meta outage one probe) is in flight per table, however many operations wait for it, and queries keep a distance, so that a
 // broken server does not turn into a storm at meta. docs/internals/clients.md, "Routes".
 
 import { sleep } from "../../base/async.ts";
@@ -24,6 +24,8 @@ const CONFIRM_MS = 300;
 /** For how long, and how often, a query is repeated while the leader decides the cluster time, in ms. */
 const UNDECIDED_MS = 2000;
 const UNDECIDED_PAUSE_MS = 100;
+/** Pause between two attempts to confirm a name while no meta leader responds, ms. */
+const AWAY_GAP_MS = 250;
 
 /** Meta says that the name is no table's now: it is being taken from one, or another one is being made. */
 const BETWEEN_TABLES: ReadonlySet<number> = new Set([Err.BUSY_DROPPING, Err.BUSY_CREATING]);
@@ -70,6 +72,8 @@ export class Resolver {
   readonly #time: ClusterTime;
   /** The clocks when the last completed query was sent. */
   #queriedAt: Now | undefined;
+  #isMetaAway = false;
+  #isProbing = false;
 
   constructor(table: string, meta: MetaClient, clock: Clock, log: ClientLog) {
     this.table = table;
@@ -107,6 +111,11 @@ export class Resolver {
     return this.#former?.moves === moves ? this.#former : this.map;
   }
 
+  /** Whether the last query found no meta leader. */
+  get isMetaAway(): boolean {
+    return this.#isMetaAway;
+  }
+
   /** Grows with every answer of meta; 0 = none yet. */
   get version(): number {
     return this.#version;
@@ -123,9 +132,10 @@ export class Resolver {
    */
   isCurrent(now: number): boolean {
     const age = now - this.#confirmedAt;
-    if (age < NAME_LEASE_MS / 2) return true;
+    if (age < NAME_LEASE_MS / 2 || this.#isProbing) return true;
     if (age >= NAME_LEASE_MS) return false;
-    if (!this.#isAsking && this.#map !== undefined) void this.#confirm(this.#map, QUERY_MS);
+    if (this.#isAsking || this.#map === undefined) return true;
+    void (this.#isMetaAway ? this.#probe(this.#map) : this.#confirm(this.#map, QUERY_MS));
     return true;
   }
 
@@ -183,7 +193,14 @@ export class Resolver {
     this.#isAsking = true;
     const gap = this.#askedAt + GAP_MS - this.#clock.now().mono;
     if (gap > 0) await sleep(gap);
-    const { answer, askedAt, code, detail } = await this.#query([], QUERY_MS);
+    // Nothing is known about meta before the first query, and an operation without routes cannot wait long.
+    const isFirst = this.#askedAt === -Infinity && this.#meta.servers.addresses.length > 0;
+    const isBrief = this.#isMetaAway || isFirst;
+    let outcome = await this.#query([], isBrief ? CONFIRM_MS : QUERY_MS, isBrief);
+    const isReplaced = this.#isMetaAway && await this.#askServers();
+    // The servers know of no outage, so the leader may only be slow.
+    if (isBrief && this.#isMetaAway && !isReplaced) outcome = await this.#query([], QUERY_MS);
+    const { answer, askedAt, code, detail } = outcome;
     if (answer !== undefined) {
       this.#take(answer);
       this.#asOf = answer.asOf;
@@ -194,11 +211,31 @@ export class Resolver {
     const listeners = [...this.#listeners, ...this.#nameListeners];
     this.#listeners = [];
     this.#nameListeners = [];
-    for (const listener of listeners) listener(code, detail);
+    for (const listener of listeners) listener(isReplaced ? Err.OK : code, detail);
+  }
+
+  /** Takes the routes from replica servers, which provide them during a meta outage. @returns Whether they did. */
+  async #askServers(): Promise<boolean> {
+    if (this.#isLost) return false;
+    const map = this.#map;
+    // Behind a proxy, the servers of other tables may belong to another cluster.
+    const members = map && [...new Set(map.routes.flatMap((route) => route.members))];
+    const found = await this.#meta.servers.find({ table: this.table, tableId: 0 }, members);
+    if (found === undefined) return false;
+    const isMeant = map === undefined
+      ? found.writesGoTo.length === 0
+      : found.tableId === map.tableId && found.partitionCount >= map.partitionCount;
+    if (!isMeant) return false;
+    const { otherNamedAt } = map ?? {};
+    const revision = Math.max(found.revision, this.#revision);
+    this.#take({ ...found, revision, otherNamedAt, store: "", asOf: undefined, time: undefined });
+    this.#asOf = undefined;
+    return true;
   }
 
   /** Makes the next picture of an answer. */
   #take(answer: RouteAnswer): void {
+    this.#meta.servers.learn(answer.nodes);
     const next = updateRoutes(this.#map, answer);
     if (this.#map !== undefined && this.#map.moves !== next.moves) this.#former = this.#map;
     this.#map = next;
@@ -208,16 +245,10 @@ export class Resolver {
   }
 
   /** Asks whose the name is, by the routes of one partition; for all of them if it is another table's, or none's. */
-  async #confirm(
-    { store, tableId, partitionCount }: RouteMap,
-    timeoutMs: number,
-  ): Promise<void> {
+  async #confirm(map: RouteMap, timeoutMs: number): Promise<void> {
     this.#isAsking = true;
-    const { answer, askedAt, code, detail } = await this.#query([0], timeoutMs);
-    const isSame = answer === undefined
-      ? isAway(code)
-      : answer.tableId === tableId && answer.partitionCount === partitionCount &&
-        (answer.store === store || answer.store === "" || store === "");
+    const { answer, askedAt, code, detail } = await this.#query([0], timeoutMs, this.#isMetaAway);
+    const isSame = answer === undefined ? isAway(code) : isSameTable(map, answer);
     if (!isSame) {
       // From here on nothing may use the routes of before, also if meta does not answer again: they lead to a table that
       // has lost the name.
@@ -239,6 +270,23 @@ export class Resolver {
     if (this.#listeners.length > 0) void this.#ask();
   }
 
+  /** Looks for a leader that was away. No operation waits for this, and it runs beside other queries. */
+  async #probe(map: RouteMap): Promise<void> {
+    this.#isProbing = true;
+    const { answer, askedAt } = await this.#query([0], QUERY_MS, true);
+    this.#isProbing = false;
+    if (answer === undefined || this.#map !== map) return;
+    if (isSameTable(map, answer)) {
+      this.#confirmedAt = askedAt;
+      this.#revision = answer.revision;
+      return;
+    }
+    // The old routes must not be used any more.
+    this.#isLost = true;
+    this.#confirmedAt = -Infinity;
+    this.refresh(() => {});
+  }
+
   /** Of a table with a thousand partitions only what has changed has to come again. */
   #known(indices: readonly number[]): RequestOf<typeof QueryConfig>["known"] {
     if (indices.length > 0 || this.#map === undefined || this.#asOf === undefined) return undefined;
@@ -249,12 +297,13 @@ export class Resolver {
   async #query(
     indices: number[],
     timeoutMs: number,
+    asksOnce = false,
   ): Promise<RouteOutcome & { readonly answer?: RouteAnswer; readonly askedAt: number }> {
     let sent = this.#clock.now();
     const askedAt = sent.mono;
     try {
       const request = { table: this.table, indices, known: this.#known(indices) };
-      const options = { timeoutMs, isRead: true, answers: BETWEEN_TABLES };
+      const options = { timeoutMs, isRead: true, answers: BETWEEN_TABLES, asksOnce };
       let answer = await this.#meta.call(QueryConfig, request, options);
       // If this clock has stepped together with the leader's, the cluster may be about to follow.
       while (answer.time === TIME_UNDECIDED && !this.#time.isConfirmed(sent)) {
@@ -267,21 +316,31 @@ export class Resolver {
         this.#time.hear(this.#clock.now(), sent, answer.time);
         this.#clock.onClusterTime?.(sent, answer.time);
       }
+      this.#isMetaAway = false;
       return { answer, askedAt, code: Err.OK, detail: "" };
     } catch (error) {
       const code = error instanceof StoreError ? error.code : Err.INTERNAL;
       const detail = error instanceof StoreError ? error.detail : String(error);
       // That is soon over, and asked until then.
-      const level = BETWEEN_TABLES.has(code) ? "debug" : "warn";
+      const level = BETWEEN_TABLES.has(code) || ((this.#isMetaAway || asksOnce) && isAway(code))
+        ? "debug"
+        : "warn";
+      const retryAt = this.#clock.now().mono + (this.#isMetaAway ? AWAY_GAP_MS : 0);
+      this.#isMetaAway = isAway(code) && code !== Err.UNAUTHENTICATED;
       this.#log(level, "Cannot get the routes of a table", { table: this.table, code, detail });
       if (!isAway(code)) this.#isLost = true;
       // The leader may be away for this client alone: with the next use it is asked again.
-      this.#confirmedAt = isAway(code) ? this.#clock.now().mono - NAME_LEASE_MS / 2 : -Infinity;
+      this.#confirmedAt = isAway(code) ? retryAt - NAME_LEASE_MS / 2 : -Infinity;
       return { askedAt, code, detail };
     } finally {
       this.#queriedAt = sent;
     }
   }
+}
+
+function isSameTable({ store, tableId, partitionCount }: RouteMap, answer: RouteAnswer): boolean {
+  return answer.tableId === tableId && answer.partitionCount === partitionCount &&
+    (answer.store === store || answer.store === "" || store === "");
 }
 
 /** Whether a failure says nothing of the name: a leader that is away gives none away either. */

@@ -1,10 +1,11 @@
-// The messages by which replica servers agree that no meta leader is reachable.
+// The messages by which replica servers agree that no meta leader is reachable, and provide routes in its place.
 // Rules: docs/internals/replication.md, "Meta outages" (§21).
 
 import { utf8 } from "../../base/bytes.ts";
 import { crc32 } from "../../base/crc.ts";
 import type { NodeId } from "../../base/ids.ts";
-import { f64, type Of, str, u53 } from "../codec/field.ts";
+import { bool, f64, list, type Of, str, struct, u32, u53 } from "../codec/field.ts";
+import { nodeAddress, partitionConfig, tableInfo } from "../types.ts";
 import { defineMessage, defineRpc } from "./rpc.ts";
 
 /** Every server polls every voter, so their number is limited. */
@@ -51,6 +52,49 @@ export const OutageVote = defineMessage({
     contactAt: f64,
     /** The age of that contact. */
     silentMs: u53,
+  },
+});
+
+/** A table by its ID or, if that is 0, by its name. */
+const tableQuery = { table: str, tableId: u32 };
+
+/**
+ * Client to any replica server, during an outage: the routes of a table. The fields and the required permission are those of
+ * `QueryConfig`, but the handler checks the permission, because the server may have to look the table up first.
+ */
+export const OutageRoutes = defineRpc({
+  code: 234,
+  name: "outage_routes",
+  access: "user",
+  request: tableQuery,
+  response: {
+    tableId: u32,
+    name: str,
+    revision: u53,
+    partitionCount: u32,
+    /** A partition is missing if none of its members has responded. */
+    partitions: list(partitionConfig, 65536),
+    nodes: list(nodeAddress, 10_000),
+    isSlotted: bool,
+    writesGoTo: list(str, 127),
+    term: u53,
+    clusterVersion: u32,
+    /** The table's setting for Redis keyspace notifications. */
+    keyspaceEvents: str,
+  },
+});
+
+/** That server to every shard: your replicas of the table. */
+export const LocalRoutes = defineRpc({
+  code: 235,
+  name: "local_routes",
+  access: "server",
+  request: tableQuery,
+  response: {
+    tables: list(tableInfo),
+    replicas: list(struct({ config: partitionConfig, isServed: bool }), 65536),
+    /** See cluster_version.ts. */
+    version: u32,
   },
 });
 

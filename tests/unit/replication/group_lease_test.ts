@@ -139,6 +139,22 @@ Deno.test("a primary with an open request to meta does not resume, because a spl
   assert.match(group.core("A").outageProblem, /configuration was being changed/);
 });
 
+Deno.test("a request that never got a connection is withdrawn, unless one transmission is in doubt", () => {
+  for (const first of [Err.CONNECT_FAILED, Err.TIMEOUT]) {
+    const group = formed();
+    group.metaDown = true;
+    group.propose("A", "REMOVE", "C");
+    // Assignment and two promotions came before.
+    const fail = (error: number) =>
+      group.step("A", { kind: "configReply", attempt: 4, error, config: undefined });
+    fail(first);
+    group.pass(1000);
+    fail(Err.CONNECT_FAILED);
+    loseMeta(group).pass(500);
+    assert.equal(serves(group), first === Err.CONNECT_FAILED);
+  }
+});
+
 Deno.test("a split that has not been registered is abandoned, and the partition continues", () => {
   const group = formed();
   group.member("C").holdCuts = true;

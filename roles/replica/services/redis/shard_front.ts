@@ -86,7 +86,7 @@ export class ShardFront {
     const short = new OwnClient(options, address, () => server.openOwn(auth));
     const shownAddress = () => this.#address;
     return {
-      cluster: new Cluster(short, { meta }, systemClock),
+      cluster: new Cluster(short, { meta, servers: [address] }, systemClock),
       prover: dial.prover,
       shard: {
         get redis() {

@@ -84,7 +84,7 @@ export class OpenTransactions {
 
   constructor(host: TransactionHost) {
     this.#host = host;
-    this.#routes = new TableRoutes(host.client, host.metas, host.clock);
+    this.#routes = new TableRoutes(host.client, host.metas, host.clock, host.address);
   }
 
   #open() {

@@ -31,11 +31,14 @@ export class WithoutPrimary extends StoreError {
 export class TableRoutes {
   readonly #clock: Clock;
   readonly #meta: MetaClient;
+  readonly #own: string;
   readonly #tables = new Map<TableId, Resolver>();
 
-  constructor(client: RpcClient, metas: readonly string[], clock: Clock) {
+  /** @param own The address of this shard, which provides routes during a meta outage. */
+  constructor(client: RpcClient, metas: readonly string[], clock: Clock, own: string) {
     this.#clock = clock;
-    this.#meta = new MetaClient(client, metas, clock, SILENT);
+    this.#own = own;
+    this.#meta = new MetaClient(client, metas, clock, SILENT, [own]);
   }
 
   /**
@@ -71,6 +74,8 @@ export class TableRoutes {
   }
 
   async #open(table: TableId): Promise<Resolver | Gone> {
+    const served = await this.#meta.servers.find({ table: "", tableId: table }, [this.#own]);
+    if (served !== undefined) return this.#add(table, served.name);
     const how = { timeoutMs: ASK_MS, isRead: true };
     const { tables } = await this.#meta.call(ListTables, { status: undefined }, how);
     const found = tables.find(({ tableId }) => tableId === table);
@@ -79,7 +84,11 @@ export class TableRoutes {
     if (found?.status !== "available") {
       throw new StoreError(Err.INVALID_STATE, "The table is not available");
     }
-    const resolver = new Resolver(found.name, this.#meta, this.#clock, SILENT);
+    return this.#add(table, found.name);
+  }
+
+  #add(table: TableId, name: string): Resolver {
+    const resolver = new Resolver(name, this.#meta, this.#clock, SILENT);
     this.#tables.set(table, resolver);
     return resolver;
   }

@@ -4,6 +4,8 @@ import assert from "node:assert/strict";
 import { Err, StoreError } from "../../../../src/base/errors.ts";
 import { partitionId } from "../../../../src/base/ids.ts";
 import type { MetaClient } from "../../../../src/client/routes/meta_client.ts";
+import { KnownServers } from "../../../../src/client/routes/known_servers.ts";
+import type { RpcClient } from "../../../../src/rpc/contract.ts";
 import { Resolver } from "../../../../src/client/routes/resolver.ts";
 import type { RouteAnswer } from "../../../../src/client/routes/route_map.ts";
 import { NAME_LEASE_MS, TIME_UNDECIDED } from "../../../../src/schema/messages/meta_rpc.ts";
@@ -18,7 +20,12 @@ async function open() {
     asked: [] as number[][],
     /** Questions for all routes wait for it. */
     gate: Promise.resolve(),
+    /** What replica servers respond when they are asked for routes. */
+    served: undefined as object | undefined,
   };
+  const start = (...args: unknown[]) =>
+    (args[4] as (...result: unknown[]) => void)(0, world.served);
+  const servers = new KnownServers({ start } as unknown as RpcClient, []);
   const call = async (_rpc: unknown, { indices }: { indices: number[] }): Promise<RouteAnswer> => {
     world.asked.push(indices);
     if (indices.length === 0) await world.gate;
@@ -40,7 +47,7 @@ async function open() {
     return { tableId: world.owner, partitionCount: 1, ...all };
   };
   const clock = { now: () => ({ mono: world.now, wall: 0 }) };
-  const resolver = new Resolver("t", { call } as unknown as MetaClient, clock, () => {});
+  const resolver = new Resolver("t", { call, servers } as unknown as MetaClient, clock, () => {});
   await new Promise<void>((done) => resolver.refresh(() => done()));
   world.asked.length = 0;
   return { world, resolver };
@@ -113,6 +120,32 @@ Deno.test("Without meta the known routes stay in use", async () => {
   assert.deepEqual([resolver.map?.tableId, resolver.isCurrent(world.now)], [1, true]);
 });
 
+Deno.test("Without meta, outdated routes are renewed by the table's servers, but never for another table", async () => {
+  const { world, resolver } = await open();
+  world.code = Err.TIMEOUT;
+  const refresh = (tableId: number, primary: string) => {
+    const partitions = [{
+      partition: partitionId(tableId, 0),
+      ballot: 2,
+      primary,
+      secondaries: [],
+    }];
+    world.served = {
+      tableId,
+      partitionCount: 1,
+      partitions,
+      nodes: [],
+      writesGoTo: [],
+      revision: 1,
+    };
+    world.now += 100;
+    return new Promise((done) => resolver.refresh(done));
+  };
+  const routes = () => [resolver.map?.store, resolver.map?.routes[0]!.primary];
+  assert.deepEqual([await refresh(2, "other:1"), ...routes()], [Err.TIMEOUT, "a", "n1:1"]);
+  assert.deepEqual([await refresh(1, "n2:1"), ...routes()], [Err.OK, "a", "n2:1"]);
+});
+
 Deno.test("After a question that was lost the next use of a name asks again", async () => {
   const { world, resolver } = await open();
   world.now += NAME_LEASE_MS;
@@ -174,7 +207,12 @@ Deno.test("Of routes that are known only what has changed comes again", async ()
     return Promise.resolve({ tableId: 1, partitionCount: 2, nodes: [], ...answers.shift() });
   };
   const clock = { now: () => ({ mono: performance.now(), wall: 0 }) };
-  const resolver = new Resolver("t", { call } as unknown as MetaClient, clock, () => {});
+  const resolver = new Resolver(
+    "t",
+    { call, servers: new KnownServers({} as RpcClient, []) } as unknown as MetaClient,
+    clock,
+    () => {},
+  );
   const primaries: string[][] = [];
   for (let i = 0; i < 4; i++) {
     await new Promise<void>((done) => resolver.refresh(() => done()));
@@ -199,7 +237,9 @@ Deno.test("After a step, the time is current only when the leader has decided", 
   const routes = { tableId: 1, partitionCount: 1, nodes: [], store: "a", writesGoTo: [] };
   const partitions = [{ partition: partitionId(1, 0), ballot: 1, primary: "n:1", secondaries: [] }];
   const call = () => Promise.resolve({ ...routes, partitions, time: times.shift() });
-  const resolver = new Resolver("t", { call }, { now: () => ({ ...machine }) }, () => {});
+  const resolver = new Resolver("t", { call, servers: new KnownServers({}, []) }, {
+    now: () => ({ ...machine }),
+  }, () => {});
   await resolver.load(5000);
   assert.equal(resolver.knowsTime(), true);
   machine.wall = 9_000_000;

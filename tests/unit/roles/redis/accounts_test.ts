@@ -15,7 +15,9 @@ function accountsOf(isRequired: boolean) {
     seen.open++;
     const cluster = {
       table: (name: string) => ({ name }),
+      servers: { addresses: [], learn: () => {} },
       admin: {
+        withSignal: () => cluster.admin,
         clusterInfo: async () => {
           seen.asked++;
           seen.most = Math.max(seen.most, ++seen.together);

@@ -17,7 +17,10 @@ function setUp(shard?: OwnShard) {
     questions.push(question);
     return question.promise;
   };
-  const cluster = { admin: { tableConfig } } as unknown as Cluster;
+  const cluster = {
+    admin: { tableConfig },
+    servers: { find: () => Promise.resolve() },
+  } as unknown as Cluster;
   const answer = (...secondaries: string[][]) =>
     questions.shift()!.resolve({
       partitions: secondaries.map((nodes) => ({ secondaries: nodes })),

@@ -28,6 +28,7 @@ Deno.test("A partition that is split while it asks writes nothing for the other 
     admission: { driverOf: () => driver },
     clock: { now: () => ({ mono: 0, wall: 0 }) },
     metas: ["127.0.0.1:1"],
+    address: "127.0.0.1:2",
   } as unknown as TransactionHost);
   const name = { table: 1, hashKey: utf8("h"), session: 1, sequence: 1, mark: 1 };
   await assert.rejects(
@@ -56,9 +57,13 @@ function coordinator(tables) {
   const open = new OpenTransactions({
     admission: { driverOf: () => driver },
     drivers: new Map([[driver.partition, driver]]),
-    client: { start: (_to, _rpc, _request, _ms, done) => done(Err.OK, { tables }, "") },
+    client: {
+      start: (to, _rpc, _request, _ms, done) =>
+        to === "127.0.0.1:1" ? done(Err.OK, { tables }, "") : done(Err.INVALID_STATE),
+    },
     clock: { now: () => now },
     metas: ["127.0.0.1:1"],
+    address: "127.0.0.1:2",
   });
   const name = { table: 1, hashKey: utf8("h"), session: 1, sequence: 1, mark: 1 };
   const part = { hashKey: name.hashKey, checks: [], changes: [], reads: [] };

@@ -1,0 +1,62 @@
+// The replica servers that a client has heard of, which it asks for routes while no meta leader responds.
+// docs/operate/meta-outages.md, "What works".
+
+import type { RpcClient } from "../../rpc/contract.ts";
+import { OutageRoutes } from "../../schema/messages/outage_rpc.ts";
+import type { RequestOf, ResponseOf } from "../../schema/messages/rpc.ts";
+
+/** Any server can respond, so a few are enough. */
+const REMEMBERED_MAX = 16;
+const ATTEMPTS_MAX = 3;
+/** Longer than a server waits for the others, ms. */
+const ATTEMPT_MS = 1000;
+
+/** A table and its routes, as replica servers report them. */
+export type ServedTable = ResponseOf<typeof OutageRoutes>;
+
+/** See the file comment. */
+export class KnownServers {
+  readonly #rpc: RpcClient;
+  readonly #configured: readonly string[];
+  /** The most recently named ones come last. */
+  readonly #learned = new Set<string>();
+  /** Advances past servers that have failed. */
+  #cursor = 0;
+
+  constructor(rpc: RpcClient, configured: readonly string[]) {
+    this.#rpc = rpc;
+    this.#configured = configured;
+  }
+
+  get addresses(): string[] {
+    return [...new Set([...this.#configured, ...this.#learned])];
+  }
+
+  /** Remembers servers that routes have named. */
+  learn(nodes: readonly { readonly node: string }[]): void {
+    for (const { node } of nodes.slice(-REMEMBERED_MAX)) {
+      this.#learned.delete(node);
+      this.#learned.add(node);
+    }
+    for (const node of this.#learned) {
+      if (this.#learned.size > REMEMBERED_MAX) this.#learned.delete(node);
+    }
+  }
+
+  /** A table by name or ID; `undefined` if no server that was tried can provide it. */
+  async find(
+    query: RequestOf<typeof OutageRoutes>,
+    servers: readonly string[] = this.addresses,
+  ): Promise<ServedTable | undefined> {
+    for (let attempt = 0; attempt < Math.min(ATTEMPTS_MAX, servers.length); attempt++) {
+      const cursor = this.#cursor;
+      const found = await new Promise<ServedTable | undefined>((resolve) => {
+        const address = servers[cursor % servers.length]!;
+        this.#rpc.start(address, OutageRoutes, query, ATTEMPT_MS, (_, table) => resolve(table));
+      });
+      if (found !== undefined) return found;
+      this.#cursor = Math.max(this.#cursor, cursor + 1);
+    }
+    return undefined;
+  }
+}
