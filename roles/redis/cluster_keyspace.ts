@@ -43,6 +43,8 @@ import { encodeHead, hashKeyFor, keyFrom } from "../../src/redis/evaluator/heads
 import { OK, type Reply } from "../../src/redis/evaluator/reply.ts";
 import { BEHIND_MEMBERS, slotHeads } from "./slot_keys.ts";
 import { TableNotifications } from "./table_notifications.ts";
+import { metaOrServers } from "./without_meta.ts";
+import type { ServedTable } from "../../src/client/routes/known_servers.ts";
 
 /** Keys read from a server at a time: more than a client asks for wait here for its next SCAN. */
 const PAGE = 1000;
@@ -540,8 +542,8 @@ export class ClusterKeyspace implements Keyspace, Slots {
 
   /** Those that are read for the whole table. */
   protected async partitions(): Promise<number[]> {
-    const { partitions } = await this.#cluster.admin.tableConfig(this.table);
-    return partitions.map((_, index) => index);
+    const { routes } = await this.rows.loadRoutes(true);
+    return routes.map((_, index) => index);
   }
 
   async writtenAt(key: Uint8Array): Promise<number | undefined> {
@@ -611,7 +613,11 @@ export class ClusterKeyspace implements Keyspace, Slots {
   }
 
   async #askReplicas(): Promise<number> {
-    const { partitions } = await this.#cluster.admin.tableConfig(this.table);
+    const { admin, servers } = this.#cluster;
+    const { partitions } = await metaOrServers<Pick<ServedTable, "partitions">>(
+      () => admin.tableConfig(this.table),
+      () => servers.find({ table: this.table, tableId: 0 }),
+    );
     return Math.min(...partitions.map(({ secondaries }) => secondaries.length));
   }
 

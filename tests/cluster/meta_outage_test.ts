@@ -59,7 +59,7 @@ Deno.test("a second failure stops only its own partitions, which are repaired wh
               cause.test(error.message)),
         );
       await fails(followedByLost, RegExp(`No meta server leads.*${lost}`));
-      await fails(ledByLost, RegExp(`server ${lost}`));
+      await fails(ledByLost, /no meta leader/);
       await Promise.all(untouched.map(async (key) => {
         await table.set(key, "s", "during");
         assert.equal(await table.get(key, "s"), "during");

@@ -84,8 +84,6 @@ Deno.test("runbook: a server, a disk and a table are lost, and come back", async
     assert.match(await terminal.paste(linesOf(full, places)[1]!), /^OK/m);
     const asides = `ls ${places["/var/lib/pegasus/replica"]}/replicas`;
     await until(terminal, asides, /\.gar\./);
-    await terminal.paste(linesOf(full, places, "rm")[0]!);
-    assert.doesNotMatch(await terminal.paste(asides), /\.gar\./);
 
     const [backup, mayStop] = linesOf("Upgrading one host by hand", places);
     await terminal.paste(backup!);

@@ -35,6 +35,8 @@ import { stepsOf, type Tracing } from "./tracing.ts";
 import { Wakeups } from "./wakeups.ts";
 import { WriteWaves } from "./write_waves.ts";
 
+const NO_FAILOVER = "no meta leader is reachable, so nothing fails over";
+
 /** An attempt without an answer for so long makes the client look whether another server has the partition, ms. */
 const OVERDUE_MS = 500;
 /** Distance of two such looks at one table, ms. */
@@ -576,6 +578,7 @@ export class Executor {
     if (call.address !== NO_NODE) facts.push(`server ${call.address}`);
     facts.push(`${attempts} ${attempts === 1 ? "attempt" : "attempts"}`);
     facts.push(`${Math.round(this.now() - call.startedAt)} ms`);
+    if (table.resolver.isMetaAway && adviceOf(error) !== "never") facts.push(NO_FAILOVER);
     const invalid = error === Err.INVALID_ARGUMENT ? spec.invalid : undefined;
     const reason = error === Err.HANDLER_NOT_FOUND && attempts > 0
       ? `The server runs an older version that does not support "${spec.rpc.name}"; upgrade it`
