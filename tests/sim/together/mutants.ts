@@ -155,7 +155,7 @@ export const TOGETHER_MUTANTS: readonly Mutant[] = [
     file: "storage/rows/write_context.ts",
     together: true,
     transactions: true,
-    edits: [["expiresAtMs * 1000 > this.timestampUs", "!isExpired(stored, this.nowSeconds)"]],
+    edits: [["expiresAtMs > this.nowMs", "!isExpired(stored, this.nowSeconds)"]],
   },
   {
     name: "M276 a restore discards the open locks of committed transactions",
