@@ -51,7 +51,7 @@ export const READS: TrackingMode = {
 };
 
 function tickNow(): number {
-  return Math.floor(Date.now() / TICK_MS);
+  return Math.floor(performance.now() / TICK_MS);
 }
 
 function beginsWith(key: Uint8Array, prefix: Uint8Array): boolean {
@@ -82,6 +82,11 @@ export class Follower {
 
   constructor(client: Client) {
     this.#client = client;
+  }
+
+  /** The cluster time, in Unix ms. */
+  get now(): number {
+    return this.#client.host.now();
   }
 
   /** Its client has gone, or wants to hear something else, or nothing more. */
@@ -195,7 +200,7 @@ export function clientOf({ others }: Client, id: number): Client | undefined {
 interface Followed {
   readonly key: Uint8Array;
   readonly followers: Set<Follower>;
-  /** Unix ms; Infinity = it does not end by itself. */
+  /** When the key expires, in monotonic ms; Infinity if it has no TTL. */
   endsAt: number;
 }
 
@@ -269,9 +274,11 @@ class Tracker {
     if (followed === undefined) return;
     // Its end is not known.
     if (reply.kind !== "integer") return this.#changed(key);
-    if (reply.value < 0) return;
+    const [follower] = followed.followers;
+    if (reply.value < 0 || follower === undefined) return;
+    const expiresAt = performance.now() + Number(reply.value) - follower.now;
     // Answers may overtake each other: a message too early does no harm.
-    followed.endsAt = Math.min(followed.endsAt, Number(reply.value));
+    followed.endsAt = Math.min(followed.endsAt, expiresAt);
     const tick = Math.max(Math.ceil(followed.endsAt / TICK_MS), tickNow() + 1);
     const others = this.#ends.get(tick);
     if (others === undefined) this.#ends.set(tick, [name]);
