@@ -328,7 +328,8 @@ class Opening {
     const { logDir: wantedLogDir, nowSeconds, leap = 1 } = this.#options;
     const records = this.good.map(({ record }) => record?.incarnation ?? 0);
     const last = Math.max(0, ...records);
-    const incarnation = nowSeconds > last ? nowSeconds : last + leap;
+    // Generations are multiples of the incarnation, and would overflow with a clock that is centuries ahead.
+    const incarnation = nowSeconds > last && nowSeconds < 2 ** 32 ? nowSeconds : last + leap;
     this.version = (this.#newest?.version ?? 0) + 1;
     for (;;) {
       const logDir = wantedLogDir === "" ? this.good[0]!.path : wantedLogDir;

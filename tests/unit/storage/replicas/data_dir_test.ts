@@ -54,6 +54,7 @@ Deno.test("DataDirs leap over incarnations that an older copy of the disk does n
     return dirs.plan.incarnation;
   };
   assert.deepEqual([await start(10, 7), await start(41, 9), await start(50, 7)], [48, 50, 50]);
+  assert.equal(await start(2 ** 34, 7), 48, "a clock that is centuries ahead is ignored");
 });
 
 Deno.test("DataDirs start above an incarnation that others have heard of", async () => {
