@@ -63,11 +63,11 @@ export interface BatchSetRequest {
 }
 
 /** A row as it travels. @throws {StoreError} If it can be none */
-export function toRawRow(row: BatchRow, wallMs: number): RawRow {
+export function toRawRow(row: BatchRow, wallMs: number, bytesMax?: number): RawRow {
   needOptions("A row of batchSet", row, BATCH_ROW);
   const key = encodeKey(toHashKey(row.hashKey), bytesOf("sortKey", row.sortKey));
   const value = bytesOf("value", row.value);
-  const problem = sizeProblem(key.length + value.length);
+  const problem = sizeProblem(key.length + value.length, bytesMax);
   if (problem !== undefined) throw new StoreError(Err.INVALID_DATA, problem, { argument: "value" });
   const { expiresAt } = row;
   const expireTs = row.expireTs ?? (expiresAt === undefined ? undefined : fromUnixMs(expiresAt));

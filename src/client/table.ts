@@ -8,6 +8,7 @@ import { encodeBody } from "../schema/mutation_body.ts";
 import { encodeValue } from "../schema/value_format.ts";
 import { toSignal } from "./abort.ts";
 import { batchGet } from "./batch_get.ts";
+import { TRANSACTION_BYTES_MAX } from "../schema/messages/write_size.ts";
 import { type BatchRow, batchSet, toRawRow } from "./batch_set.ts";
 import * as specs from "./calls/call_specs.ts";
 import { Call, type CallSpec, type TableState, type Target } from "./calls/call.ts";
@@ -544,10 +545,27 @@ export class Table extends StructureTable {
    */
   async batchSet(rows: readonly BatchRow[], options?: WriteOptions): Promise<void> {
     checkOptions("batchSet", options, WRITE_OPTIONS);
+    await this.#batchSet(rows, options);
+  }
+
+  /**
+   * {@link batchSet} for the rows of a backup, which include Redis values above the limit of a write.
+   *
+   * @internal
+   */
+  async restoreRows(rows: readonly BatchRow[]): Promise<void> {
+    await this.#batchSet(rows, undefined, TRANSACTION_BYTES_MAX);
+  }
+
+  #batchSet(
+    rows: readonly BatchRow[],
+    options: WriteOptions | undefined,
+    rowBytesMax?: number,
+  ): Promise<void> {
     requests.needSome(rows, "rows");
     const wall = this.now();
     return batchSet(this.#executor, this.#state, {
-      rows: rows.map((row) => toRawRow(this.#storedRow(row), wall)),
+      rows: rows.map((row) => toRawRow(this.#storedRow(row), wall, rowBytesMax)),
       timeoutMs: this.#timeoutMs(options),
       traceparent: options?.traceparent,
       signal: toSignal(options?.signal),

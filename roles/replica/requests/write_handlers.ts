@@ -30,6 +30,7 @@ import {
   multiRemoveBytes,
   rawKeyBytes,
   sizeProblem,
+  TRANSACTION_BYTES_MAX,
   WRITE_BYTES_MAX,
 } from "../../../src/schema/messages/write_size.ts";
 import type { WriteCall } from "../driver/write_calls.ts";
@@ -152,13 +153,15 @@ export function decodeMultiPut(request: RequestOf<typeof MultiPut>): Decoded {
 
 function decodeBatchPut({ rows }: RequestOf<typeof BatchPut>): Decoded {
   const bytes = rows.dataBytes;
-  if (bytes > WRITE_BYTES_MAX) return checked({ kind: "empty" }, bytes);
+  // A restore sends a large Redis value alone.
+  const bytesMax = rows.count === 1 ? TRANSACTION_BYTES_MAX : WRITE_BYTES_MAX;
+  if (bytes > bytesMax) return checked({ kind: "empty" }, bytes);
   const puts: PutRow[] = [];
   for (const { key, value = EMPTY, expireTs = 0 } of rows.toArray()) {
     if (!isUserKey(key)) return BAD_KEY;
     puts.push({ key, value, expireTs });
   }
-  return checked({ kind: "put", rows: puts, isMixed: true }, bytes);
+  return { op: { kind: "put", rows: puts, isMixed: true }, bytes };
 }
 
 export function decodeMultiRemove(request: RequestOf<typeof MultiRemove>): Decoded {

@@ -63,7 +63,7 @@ serveThread((plan: RestorePlan): RestoreProgram => {
           archive,
           dir,
           roomBytes,
-          write: async (rows) => await table!.batchSet(rows),
+          write: async (rows) => await table!.restoreRows(rows),
           pace: (bytes) => pace.take(bytes, performance.now()),
           signal,
           onProgress: progress,
