@@ -45,7 +45,8 @@ Deno.test("ShardThread takes its steps, shows life, answers and closes", () =>
     assert.ok(names.includes("pegasus_log_shared_bytes"), names.join(", "));
     await assert.rejects(thread.remote("nothing", []), { code: Err.INVALID_ARGUMENT });
     const watch = new Watch(memory);
-    const beats = new Int32Array(memory, 40);
+    // The counters of the two shards are last.
+    const beats = new Int32Array(memory, memory.byteLength - 8);
     const before = Atomics.load(beats, 1);
     await waitFor(() => Atomics.load(beats, 1) > before);
     assert.equal(watch.look().kind, "well");
