@@ -102,7 +102,8 @@ Deno.test("touchDenial: stores, clusters and names take a right of their own, wh
 });
 
 Deno.test("Every request that changes the cluster is kept in the audit, and says so itself", () => {
-  const asks = /^(list_|query_)|_(status|info)$|^(gets?|changes|slow_requests|replica_load)$/;
+  const asks =
+    /^(list_|query_)|_(status|info)$|^(gets?|changes|slow_requests|replica_load|outage_routes)$/;
   for (const rpc of RPC_BY_CODE.values()) {
     // Rows are not kept, nor what servers tell each other.
     const isOfRows = rpc.rights !== 0 && rpc.name !== "subscription";

@@ -141,7 +141,7 @@ Deno.test("Without meta, outdated routes are renewed by the table's servers, but
     world.now += 100;
     return new Promise((done) => resolver.refresh(done));
   };
-  const routes = () => [resolver.map?.store, resolver.map?.routes[0]!.primary];
+  const routes = () => [resolver.map?.store, resolver.map?.routes[0]?.primary];
   assert.deepEqual([await refresh(2, "other:1"), ...routes()], [Err.TIMEOUT, "a", "n1:1"]);
   assert.deepEqual([await refresh(1, "n2:1"), ...routes()], [Err.OK, "a", "n2:1"]);
 });
