@@ -26,6 +26,7 @@ const LINES: readonly string[] = [
   ...["blmove k k left left 0.3", "brpoplpush k k 0.3"],
   ...["blmpop 0.3 1 k left", "bzmpop 0.3 1 k min"],
   ...["subscribe news", "psubscribe news", "publish news text"],
+  "nextexpiretime k",
   ...["pexpire k 1000", "delex k", "delifeq k v", "cas k v w", "cad k v"],
   ...["georadiusbymember_ro k Palermo 200 km", "georadiusbymember k Palermo 200 km store k"],
   // Without an end they only read.
