@@ -114,6 +114,8 @@ export class ZkConnection {
   #endReason: string | undefined;
   /** Connection attempts since the last response. A member that drops every new connection thus causes no busy loop. */
   #dials = 0;
+  /** Attempts that have timed out since the last connection. */
+  #timeouts = 0;
 
   /** Begins to connect at once, and again whenever the connection breaks, until the session ends. */
   constructor(options: ZkOptions) {
@@ -193,25 +195,28 @@ export class ZkConnection {
   #dialLater(): void {
     const round = Math.floor(this.#dials++ / this.#members.count);
     const pauseMs = backoffMs(round, DIAL_PAUSE_MIN_MS, DIAL_PAUSE_MAX_MS);
-    this.#after(round === 0 ? 0 : pauseMs * (0.5 + Math.random() / 2), () => this.#dial(round));
+    this.#after(round === 0 ? 0 : pauseMs * (0.5 + Math.random() / 2), () => this.#dial());
   }
 
   /**
-   * The first round over the members is quick, because a leader has little time to find a working one. Later rounds allow as
-   * long as the Java client does, so that a slow ensemble can be joined.
+   * Attempts are short at first, because a leader has little time to find a working member, and a starting member can accept a
+   * connection that it never serves. The timeout doubles with each round of timeouts, so that a slow ensemble can be joined.
    */
-  #attemptTimeoutMs(round: number): number {
+  #attemptTimeoutMs(): number {
+    const { count } = this.#members;
     const leastMs = this.#options.security?.tls === undefined ? HANDSHAKE_MIN_MS : HANDSHAKE_MAX_MS;
     const quickMs = Math.max(leastMs, Math.min(HANDSHAKE_MAX_MS, this.sessionMs * HANDSHAKE_PART));
-    return Math.ceil(Math.max(quickMs, round === 0 ? 0 : this.sessionMs / this.#members.count));
+    const grownMs = quickMs * 2 ** Math.floor(this.#timeouts / count);
+    return Math.ceil(Math.max(quickMs, Math.min(grownMs, this.sessionMs / count)));
   }
 
   /** Starts an attempt. Its timeout covers the name lookup, the connection and the handshake. */
-  #dial(round: number): void {
+  #dial(): void {
     const { server, address } = this.#members.next();
     const attempt: Attempt = this.#attempt = { member: formatServer(server) };
-    const timeoutMs = this.#attemptTimeoutMs(round);
+    const timeoutMs = this.#attemptTimeoutMs();
     this.#after(timeoutMs, () => {
+      this.#timeouts++;
       const subject = attempt.socket === undefined ? "The name lookup" : "The server";
       this.#drop(attempt, `${subject} did not respond within ${timeoutMs} ms`);
     });
@@ -267,6 +272,7 @@ export class ZkConnection {
     const isResumed = this.#ticket.id !== 0n;
     const { member } = this.#attempt!;
     [this.#ticket, this.#confirmed] = [ticket, socket];
+    this.#timeouts = 0;
     if (security?.credentials) this.#send(authRequest(security.credentials), AUTH_XID);
     for (const { request, xid } of this.#calls.values()) this.#send(request, xid);
     this.#pingLater();

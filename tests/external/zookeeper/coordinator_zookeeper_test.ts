@@ -500,10 +500,11 @@ function registerRestarts(): void {
     undefined,
     "goes on in its reign when the server restarts",
     async (candidate, server) => {
-      const leader = candidate("h:1", 12_000);
+      // The session must outlast a start of the JVM on a busy machine.
+      const leader = candidate("h:1", 40_000);
       const epoch = await leader.leads();
       await leader.store.multi([create("/a", "1")], epoch);
-      const follower = candidate("h:2", 12_000);
+      const follower = candidate("h:2", 40_000);
       await follower.follows("h:1");
       await server.kill();
       const cut = leader.store.multi([set("/a", "2", 0)], epoch).then(

@@ -153,8 +153,9 @@ Deno.test("no call with options is missing above", () => {
   const covered = (calls: readonly (readonly [string, unknown])[]) => calls.map(([name]) => name);
   // For its own kind, and for fronts.
   const inner = ["read", "write", "routes", "loadRoutes", "structurePart", "timeoutMs", "now"];
+  const withoutOptions = ["restoreRows"];
   const all = [...methods(Table), ...methods(StructureTable)].filter((name) =>
-    !inner.includes(name)
+    !inner.includes(name) && !withoutOptions.includes(name)
   );
   assert.deepEqual(new Set(covered(TABLE_CALLS)), new Set(all));
   const known = new Set([...covered(ADMIN_CALLS), ...WITHOUT_OPTIONS]);

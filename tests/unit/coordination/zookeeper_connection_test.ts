@@ -74,6 +74,16 @@ Deno.test("ZkConnection reports an attempt that times out, and gives a slow serv
   assert.match(client.failures[0]!, new RegExp(`^127.0.0.1:${client.port}: .* 500 ms`));
 });
 
+Deno.test("ZkConnection keeps its short timeout for a server that hangs after refusing connections", async () => {
+  let attempts = 0;
+  await using client = await connectTo((socket) => {
+    if (++attempts <= 2) socket.destroy();
+    else if (attempts > 3) socket.write(GRANTED);
+  });
+  await waitFor("the connection", () => client.connectedAt.length > 0);
+  assert.match(client.failures[2]!, / 500 ms/);
+});
+
 Deno.test("ZkConnection reports a name lookup that hangs or fails, and tries again", async () => {
   let lookups = 0;
   const resolve = (server: object) =>
