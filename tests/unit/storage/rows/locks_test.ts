@@ -2,7 +2,7 @@
 
 import assert from "node:assert/strict";
 import { Buffer } from "node:buffer";
-import { EMPTY, fromUtf8, utf8 } from "../../../../src/base/bytes.ts";
+import { EMPTY, fromHex, fromUtf8, utf8 } from "../../../../src/base/bytes.ts";
 import { type PhysicalOp, RowsMissing } from "../../../../src/replication/io.ts";
 import type { TransactionStep, WriteOp } from "../../../../storage/rows/write_op.ts";
 import { decode } from "../../../../src/schema/codec/codec.ts";
@@ -395,4 +395,54 @@ Deno.test("A write that would not fit into a configured frame is refused", () =>
   });
   assert.throws(() => partition.set("a", "x".repeat(13_000_000)), { codeName: "INVALID_DATA" });
   assert.equal(partition.get("a"), undefined);
+});
+
+/**
+ * The rows that a server of 927bf662 stored for three open transactions: number 9 has committed here, number 1 has locked
+ * "a" and "b", and number 2 is staged on "c".
+ */
+const ROWS_OF_927BF662 = {
+  "00016174": "0000000006651728987ff7006f6c64",
+  "ffff6c6f636b73": "929394c401619501c404686f6d65070165a36164619094c401629501c404686f6d65070165a3" +
+    "6164619094c401639501c40163070266a3616461919402c403666172030491929501c4016107" +
+    "096d919202c403666172",
+  "ffff6c6f636b2061": "91929400c40173c4036e6577009401c40174c40000",
+  "ffff6c6f636b2062": "91919400c40173c404616c736f00",
+  "ffff6c6f636b2063": "91919400c40173c4056e6576657200",
+};
+
+Deno.test("Transactions that 927bf662 left open keep their locks, and are settled", () => {
+  const partition = new Partition();
+  partition.engine.writeNow(
+    Object.entries(ROWS_OF_927BF662)
+      .map(([key, value]) => ({ type: "put", key: fromHex(key)!, value: fromHex(value)! })),
+  );
+  const [committed, locked, staged] = [nameOf(9, "a"), nameOf(1), nameOf(2, "c")];
+  assert.deepEqual(["a", "b", "c", "d"].map((key) => partition.hides(key)), [
+    true,
+    true,
+    true,
+    false,
+  ]);
+  assert.equal(partition.get("a", "t"), "old");
+  assert.equal(partition.step({ kind: "find", name: committed }), "done");
+  // A new lock rewrites the list of open transactions in the current format, which the next primary reads.
+  const parts = ["d", "e"].map((key) => partOf(key, []));
+  assert.equal(partition.step({ kind: "lock", parts, name: nameOf(3), user: "ada" }), "done");
+  partition.translator = new StorageTranslator(partition.engine);
+  assert.equal(partition.step({ kind: "find", name: staged }), "open");
+  assert.equal(partition.lock(partOf("b", []), 4), "locked");
+
+  const settle = (key: string, name: TransactionName, isCommitted: boolean) =>
+    partition.step({ kind: "settle", hashKey: utf8(key), name, isCommitted });
+  settle("a", locked, true);
+  settle("b", locked, true);
+  settle("c", staged, false);
+  settle("d", nameOf(3), false);
+  partition.step({ kind: "close", name: committed });
+  assert.deepEqual(
+    [partition.get("a"), partition.get("a", "t"), partition.get("b"), partition.get("c")],
+    ["new", undefined, "also", undefined],
+  );
+  assert.ok(partition.translator.isSettled);
 });
