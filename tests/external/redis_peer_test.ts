@@ -1,25 +1,10 @@
 // The gateway beside a real redis-server: keys move between them in both directions, and both publish the same keyspace events.
 
 import { assertEquals } from "@std/assert";
+import { startRedis } from "../support/redis_server.ts";
 import { needs } from "../support/requirements.ts";
-import { waitFor } from "../support/wait.ts";
 import { RawClient } from "../unit/redis/gateway/raw_client.ts";
 import { Gateway } from "../unit/roles/redis/gateway.ts";
-import { reservePort } from "../support/ports.ts";
-
-async function startRedis() {
-  const port = reservePort();
-  // Payloads are validated in depth, so that a malformed one is refused.
-  const flags = `--bind 127.0.0.1 --port ${port} --sanitize-dump-payload yes --save`.split(" ");
-  const server = new Deno.Command("redis-server", { args: [...flags, ""], stdout: "null" }).spawn();
-  const connect = () =>
-    waitFor("redis-server", () => RawClient.connect(`127.0.0.1:${port}`).catch(() => undefined));
-  const stop = async () => {
-    server.kill();
-    await server.status;
-  };
-  return { port, connect, [Symbol.asyncDispose]: stop };
-}
 
 /** Commands that create keys, and commands whose replies must be equal after a move. */
 const KEYS: Readonly<Record<string, { make: readonly string[]; read: readonly string[] }>> = {
@@ -68,8 +53,9 @@ Deno.test(
   needs("redis"),
   async () => {
     await using gateway = await Gateway.start();
-    await using redis = await startRedis();
-    using peer = await redis.connect();
+    // Payloads are validated in depth, so that a malformed one is refused.
+    await using redis = await startRedis("redis", ["--sanitize-dump-payload", "yes"]);
+    using peer = await RawClient.connect(redis.address);
     const own = await gateway.connect();
     const target = `${gateway.address.replace(":", " ")} "" 0 60000`;
     for (const [key, { make, read }] of Object.entries(KEYS)) {
@@ -132,14 +118,37 @@ async function eventsOf(writer: RawClient, listener: RawClient, database: number
 
 Deno.test("every write publishes the keyspace events that Redis does", needs("redis"), async () => {
   await using gateway = await Gateway.start();
-  await using redis = await startRedis();
+  await using redis = await startRedis("redis");
   // Four partitions, where commands on several keys are transactions, and one.
   for (const database of [0, 1]) {
-    using writer = await redis.connect();
-    using listener = await redis.connect();
+    using writer = await RawClient.connect(redis.address);
+    using listener = await RawClient.connect(redis.address);
     assertEquals(
       await eventsOf(await gateway.connect(), await gateway.connect(), database),
       await eventsOf(writer, listener, database),
     );
   }
+});
+
+const WAITS = `
+SET k 1 | WAITAOF 1 0 0 | WAITAOF 0 0 0 | WAITAOF 1 1 10 | WAIT 0 0 | WAIT 1 10 | MULTI | SET k 2 | WAITAOF 0 0 0 | EXEC
+WAITAOF 1 0 | WAITAOF 2 0 0 | WAITAOF -1 0 0 | WAITAOF x 0 0 | WAITAOF 1 x 0 | WAITAOF 1 -1 0 | WAITAOF 1 0 -1 | WAITAOF 1 0 x
+WAIT x 0 | WAIT -1 0 | WAIT 0 -1 | WAIT 0 x
+`.trim().split(/\n| \| /);
+
+Deno.test("WAITAOF replies as a Redis 8 that syncs every write", needs("redis8"), async () => {
+  await using gateway = await Gateway.start();
+  await using redis = await startRedis("redis8", [
+    "--appendonly",
+    "yes",
+    "--appendfsync",
+    "always",
+  ]);
+  using peer = await RawClient.connect(redis.address);
+  const replies = async (client: RawClient) => {
+    const all = [];
+    for (const line of WAITS) all.push(`${line}: ${await client.say(line)}`);
+    return all;
+  };
+  assertEquals(await replies(await gateway.connect()), await replies(peer));
 });

@@ -155,15 +155,21 @@ function time({ host }: Client): Reply {
 
 /** Every write is with all replicas before it is answered: there is nothing to wait for. */
 async function wait({ keyspace }: Client, args: Args): Promise<Reply> {
-  const numbers = args.map((arg) => integerOf(arg, 0));
-  if (numbers.includes(undefined)) return NO_INTEGER;
-  return { kind: "integer", value: await keyspace.replicas(numbers[0]!) };
+  const [replicas, timeoutMs] = args.map((arg) => integerOf(arg, -Infinity));
+  if (replicas === undefined) return NO_INTEGER;
+  if (timeoutMs === undefined) return refusal("ERR timeout is not an integer or out of range");
+  if (timeoutMs < 0) return refusal("ERR timeout is negative");
+  return integer(await keyspace.replicas(replicas));
 }
 
 /** Every write is also synced to the disks of all replicas before its reply. */
 async function waitForDisks(client: Client, [local, ...rest]: Args): Promise<Reply> {
-  if ((integerOf(local, 0) ?? 2) > 1) {
+  if (integerOf(local, -Infinity) === undefined) return NO_INTEGER;
+  if (integerOf(local, 0, 1) === undefined) {
     return refusal("ERR value is out of range, value must between 0 and 1");
+  }
+  if (integerOf(rest[0], 0) === undefined) {
+    return refusal("ERR value is out of range, must be positive");
   }
   const replicas = await wait(client, rest);
   return replicas.kind === "error" ? replicas : array([integer(1), replicas]);
