@@ -1,14 +1,11 @@
 // The library "cjson": JSON as tables. Texts are bytes here and there, so that UTF-8 passes through as it is.
 
 import { type Arguments, library } from "./arguments.ts";
+import { DEPTH_MAX, SETTING_FUNCTIONS, settingsOf } from "./json_settings.ts";
 import { general, LuaTable, LuaToken, type LuaValue, type Run, typeOf } from "./values.ts";
 
 /** null, where nil would mean that there is nothing. */
 export const NULL = new LuaToken("userdata: (nil)");
-const DEPTH_MAX = 1000;
-/** A table with fewer elements than a tenth of its last place is refused. */
-const SPARSE_RATIO = 2;
-const SPARSE_PLACES = 10;
 
 const ESCAPES: Readonly<Record<string, string>> = {
   '"': '\\"',
@@ -41,19 +38,28 @@ function placesOf(run: Run, table: LuaTable): number {
     last = Math.max(last, key);
     count++;
   }
-  if (last > SPARSE_PLACES && last > count * SPARSE_RATIO) {
-    run.fail("Cannot serialise table: excessively sparse array");
+  const { convertsSparse, sparseRatio, sparseSafe } = settingsOf(run);
+  if (sparseRatio > 0 && last > sparseSafe && last > count * sparseRatio) {
+    return convertsSparse === "on"
+      ? -1
+      : run.fail("Cannot serialise table: excessively sparse array");
   }
+  run.pay(last - count);
   return last;
+}
+
+function encodeNumber(run: Run, value: number): string {
+  const { precision, invalidNumbers } = settingsOf(run);
+  if (Number.isFinite(value)) return general(value, precision);
+  if (invalidNumbers === "off") run.fail("Cannot serialise number: must not be NaN or Inf");
+  if (invalidNumbers === "null") return "null";
+  return Number.isNaN(value) ? "nan" : value > 0 ? "inf" : "-inf";
 }
 
 function encode(run: Run, value: LuaValue, depth: number): string {
   if (value === undefined || value === NULL) return "null";
   if (typeof value === "boolean") return String(value);
-  if (typeof value === "number") {
-    if (!Number.isFinite(value)) run.fail("Cannot serialise number: must not be NaN or Inf");
-    return general(value, 14);
-  }
+  if (typeof value === "number") return encodeNumber(run, value);
   if (typeof value === "string") {
     run.payFor(value.length);
     return quoted(run, value);
@@ -61,7 +67,9 @@ function encode(run: Run, value: LuaValue, depth: number): string {
   if (!(value instanceof LuaTable)) {
     return run.fail(`Cannot serialise ${typeOf(value)}: type not supported`);
   }
-  if (depth > DEPTH_MAX) run.fail("Cannot serialise, excessive depth");
+  if (depth > Math.min(settingsOf(run).encodeDepth, DEPTH_MAX)) {
+    run.fail("Cannot serialise, excessive depth");
+  }
   const places = placesOf(run, value);
   const parts: string[] = [];
   if (places > 0) {
@@ -73,7 +81,7 @@ function encode(run: Run, value: LuaValue, depth: number): string {
     if (typeof key !== "string" && typeof key !== "number") {
       run.fail("Cannot serialise table: table key must be a number or string");
     }
-    const name = typeof key === "number" ? general(key, 14) : key;
+    const name = typeof key === "number" ? encodeNumber(run, key) : key;
     parts.push(`${quoted(run, name)}:${encode(run, item, depth + 1)}`);
   }
   return `{${parts.join(",")}}`;
@@ -124,13 +132,17 @@ class Reader {
 
   #value(depth: number): LuaValue {
     this.#run.pay(1);
-    if (depth > DEPTH_MAX) this.#run.fail("Found too many nested data structures");
-    if (this.#accept("{")) return this.#object(depth);
-    if (this.#accept("[")) return this.#array(depth);
+    if (this.#accept("{")) return this.#object(this.#deeper(depth));
+    if (this.#accept("[")) return this.#array(this.#deeper(depth));
     if (this.#accept('"')) return this.#string();
     for (const [word, value] of WORDS) if (this.#accept(word)) return value;
     const number = this.#match(NUMBER);
     return number === undefined ? this.#fail("value") : Number(number);
+  }
+
+  #deeper(depth: number): number {
+    const isAllowed = depth < Math.min(settingsOf(this.#run).decodeDepth, DEPTH_MAX);
+    return isAllowed ? depth + 1 : this.#run.fail("Found too many nested data structures");
   }
 
   #object(depth: number): LuaTable {
@@ -140,7 +152,7 @@ class Reader {
       if (!this.#accept('"')) this.#fail("object key string");
       const key = this.#string();
       if (!this.#accept(":")) this.#fail("colon");
-      table.set(key, this.#value(depth + 1));
+      table.set(key, this.#value(depth));
     } while (this.#accept(","));
     return this.#accept("}") ? table : this.#fail("comma or object end");
   }
@@ -148,7 +160,7 @@ class Reader {
   #array(depth: number): LuaTable {
     const table = new LuaTable();
     if (this.#accept("]")) return table;
-    do table.set(table.list.length + 1, this.#value(depth + 1)); while (this.#accept(","));
+    do table.set(table.list.length + 1, this.#value(depth)); while (this.#accept(","));
     return this.#accept("]") ? table : this.#fail("comma or array end");
   }
 
@@ -194,8 +206,7 @@ class Reader {
 }
 
 export const JSON_LIBRARY = library({
-  // There is no buffer to be kept.
-  encode_keep_buffer: () => [],
+  ...SETTING_FUNCTIONS,
   decode: (args: Arguments) => {
     const text = args.text(0);
     args.run.payFor(text.length);

@@ -32,6 +32,7 @@ Deno.test("scripts: whatever does not end is ended, and cannot go on by itself",
       "while true do string.format('%99d', 1) end",
       "unpack({}, math.huge, math.huge) string.rep('', math.huge) while true do end",
       "while true do local x = 1.5e300 .. '' end",
+      "cjson.encode_sparse_array(false, 0) return cjson.encode({[1e12] = 1})",
     ]
   ) {
     const reply = run(script, "n");
@@ -174,4 +175,10 @@ Deno.test("scripts: a scan of members has numbers for cursors, in this run and i
     cursor = next!;
   } while (cursor !== "0" && ++pages < 10);
   assert.equal(seen.size, 7);
+});
+
+Deno.test("scripts: the settings of cjson last for one script", () => {
+  const run = runner();
+  assert.equal(run("return cjson.encode_number_precision(3)"), ":3");
+  assert.equal(run("return cjson.encode_number_precision()"), ":14");
 });
