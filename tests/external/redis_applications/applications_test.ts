@@ -3,7 +3,10 @@
 import { withCluster } from "../../support/harness.ts";
 import { Front } from "../../support/redis_front.ts";
 import { needs } from "../../support/requirements.ts";
+import { IS_SOAK } from "../../support/soak.ts";
 import { JOBS, runJob } from "./jobs.ts";
+
+const TASKS = IS_SOAK ? 200 : 10;
 
 Deno.test("Redis applications run unchanged, each in its own database", async (test) => {
   await withCluster({ replicas: 1 }, async (cluster) => {
@@ -13,7 +16,7 @@ Deno.test("Redis applications run unchanged, each in its own database", async (t
     await using front = await new Front(cluster, ["--redis-tables=t", "--redis-timeout=60s"])
       .start();
     for (const [database, job] of JOBS.entries()) {
-      const fn = async () => void await runJob(job, `redis://${front.address}/${database}`);
+      const fn = async () => void await runJob(job, `redis://${front.address}/${database}`, TASKS);
       await test.step({ name: job.name, ...needs(...job.requirements), fn });
     }
   });

@@ -41,12 +41,21 @@ export const JOBS: readonly Job[] = [
   ]),
 ];
 
-/** Runs a job on an empty database. @throws {Error} If one of its checks fails. */
-export async function runJob(job: Job, url: string): Promise<{ versions: string[]; ms: number }> {
+/**
+ * Runs a job on an empty database.
+ *
+ * @param tasks The number of tasks that the workers of a queue process. Bulk operations take twice as many keys plus 100.
+ * @throws {Error} If one of the job's checks fails.
+ */
+export async function runJob(
+  job: Job,
+  url: string,
+  tasks: number,
+): Promise<{ versions: string[]; ms: number }> {
   const [program, ...args] = job.command;
   const signal = AbortSignal.timeout(300_000);
   const { code, stdout, stderr } = await new Deno.Command(program!, {
-    args: [...args, url],
+    args: [...args, url, String(tasks)],
     signal,
   })
     .output();

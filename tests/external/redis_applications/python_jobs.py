@@ -1,4 +1,4 @@
-"""Realistic jobs of Python libraries. Usage: python_jobs.py NAME URL. The last line of output has the versions and the time."""
+"""Realistic jobs of Python libraries. Usage: python_jobs.py NAME URL TASKS. The last line of output has the versions and the time."""
 
 import json
 import os
@@ -11,6 +11,8 @@ from importlib.metadata import version
 import redis
 
 NAME, URL = sys.argv[1:3]
+TASKS = int(sys.argv[3])
+BULK = 100 + 2 * TASKS
 LARGE = os.urandom(2_000_000)
 
 
@@ -23,17 +25,17 @@ def wait_for(what, condition):
 
 def redis_py():
     client = redis.Redis.from_url(URL)
-    keys = [f"key:{i}" for i in range(10_000)]
+    keys = [f"key:{i}" for i in range(50 * TASKS)]
     yield ["redis"]
     with client.pipeline() as transaction:
         for key in keys:
             transaction.set(key, key, ex=600)
         assert transaction.execute() == [True] * len(keys)
     with client.pipeline() as transaction:
-        for key in keys[:500]:
+        for key in keys[:BULK]:
             transaction.get(key)
         *values, size, usage = transaction.dbsize().memory_usage(keys[0]).execute()
-    assert values == [key.encode() for key in keys[:500]] and size == len(keys) and usage > 0
+    assert values == [key.encode() for key in keys[:BULK]] and size == len(keys) and usage > 0
     assert client.pipeline().set("a", LARGE).set("b", LARGE).get("a").execute()[2] == LARGE
     assert client.delete(*keys) == len(keys)
 
@@ -50,7 +52,7 @@ def django_cache():
     })
     django.setup()
     yield ["django", "django-redis"]
-    pages = {f"page:{i}": {"id": i} for i in range(500)}
+    pages = {f"page:{i}": {"id": i} for i in range(BULK)}
     for cache in (caches["default"], caches["other"]):
         cache.set_many(pages, 600)
         assert cache.get_many(list(pages)) == pages
@@ -73,18 +75,23 @@ def rq_jobs():
     connection = redis.Redis.from_url(URL)
     queue = Queue(connection=connection)
     yield ["rq"]
-    unwanted = queue.enqueue_many([Queue.prepare_data(abs, [i]) for i in range(200)])
-    assert len(Job.fetch_many([job.id for job in unwanted], connection)) == 200
-    assert queue.empty() == 200
+    unwanted = queue.enqueue_many([Queue.prepare_data(abs, [i]) for i in range(BULK)])
+    assert len(Job.fetch_many([job.id for job in unwanted], connection)) == BULK
+    assert queue.empty() == BULK
     parent = queue.enqueue(abs, -1)
-    jobs = [queue.enqueue(abs, -i, depends_on=parent) for i in range(110)]
+    queue.enqueue_many([Queue.prepare_data(abs, [-i], depends_on=parent) for i in range(110)])
     now = datetime.now(timezone.utc)
-    jobs += [queue.enqueue_at(now, abs, -i) for i in range(110, 220)]
+    with connection.pipeline() as pipeline:
+        for i in range(110):
+            queue.enqueue_at(now, abs, -i, pipeline=pipeline)
+        pipeline.execute()
     scheduler = RQScheduler([queue], connection)
     scheduler.acquire_locks()
     wait_for("the scheduled jobs", lambda: scheduler.enqueue_scheduled_jobs() or queue.count == 111)
-    SimpleWorker([queue], connection=connection).work(burst=True, logging_level="ERROR")
-    assert [job.return_value() for job in jobs] == list(range(220))
+    SimpleWorker([queue], connection=connection).work(burst=True, max_jobs=TASKS, logging_level="ERROR")
+    finished = Job.fetch_many(queue.finished_job_registry.get_job_ids(), connection)
+    assert len(finished) == TASKS and all(job.return_value() == -job.args[0] for job in finished)
+    assert queue.count == 221 - TASKS
 
 
 def celery_jobs():
@@ -103,8 +110,8 @@ def celery_jobs():
 
     with start_worker(app, pool="threads", concurrency=4, perform_ping_check=False, shutdown_timeout=120):
         yield ["celery"]
-        result = chord(square.s(i) for i in range(200))(total.s())
-        assert result.get(timeout=240) == sum(i * i for i in range(200))
+        result = chord(square.s(i) for i in range(TASKS))(total.s())
+        assert result.get(timeout=240) == sum(i * i for i in range(TASKS))
         yield
 
 
@@ -125,10 +132,10 @@ def dramatiq_jobs():
 
     worker = dramatiq.Worker(broker, worker_threads=4, worker_timeout=50)
     yield [f"dramatiq {dramatiq.__version__}"]
-    for n in range(200):
+    for n in range(TASKS):
         work.send_with_options(args=(n,), delay=100 if n % 20 == 0 else None)
     worker.start()
-    wait_for("the messages", lambda: len(done) == 200)
+    wait_for("the messages", lambda: len(done) == TASKS)
     broker.join(work.queue_name)
     yield
     worker.stop()

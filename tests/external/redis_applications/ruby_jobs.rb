@@ -1,9 +1,11 @@
-# Realistic jobs of Ruby libraries. Usage: ruby_jobs.rb NAME URL. The last line of output has the versions and the time.
+# Realistic jobs of Ruby libraries. Usage: ruby_jobs.rb NAME URL TASKS. The last line of output has the versions and the time.
 
 require "json"
 require "redis"
 
 NAME, URL = ARGV
+TASKS = Integer(ARGV[2])
+BULK = 100 + 2 * TASKS
 
 def check(what, actual, expected)
   raise "#{what}: expected #{expected.inspect[0, 200]}, got #{actual.inspect[0, 200]}" unless actual == expected
@@ -26,19 +28,19 @@ def rails_cache
     url: URL, namespace: "app", read_timeout: 60, write_timeout: 60, connect_timeout: 60,
     error_handler: ->(exception:, **) { raise exception }
   )
-  pages = (0...500).to_h { |i| ["page:#{i}", { id: i }] }
+  pages = (0...BULK).to_h { |i| ["page:#{i}", { id: i }] }
   large = Random.bytes(2_000_000)
   measure("Rails #{ActiveSupport.version}", "redis-rb #{Redis::VERSION}") do
     cache.write_multi(pages)
     check("read_multi", cache.read_multi(*pages.keys), pages)
-    check("fetch_multi", cache.fetch_multi(*pages.keys, "new") { 1 }.size, 501)
+    check("fetch_multi", cache.fetch_multi(*pages.keys, "new") { 1 }.size, BULK + 1)
     cache.write("report", large, expires_in: 60)
     check("a large value", cache.read("report"), large)
     check("increment", cache.increment("views", 2, expires_in: 60), 2)
     cache.delete_matched("page:*")
     check("delete_matched", cache.read_multi(*pages.keys), {})
-    replies = cache.redis.multi { |transaction| 500.times { |i| transaction.incr("n:#{i}") } }
-    check("MULTI", replies, [1] * 500)
+    replies = cache.redis.multi { |transaction| BULK.times { |i| transaction.incr("n:#{i}") } }
+    check("MULTI", replies, [1] * BULK)
   end
 end
 
@@ -56,14 +58,16 @@ def sidekiq
   Sidekiq.options.merge!(queues: ["default"], concurrency: 5, timeout: 30, poll_interval_average: 0.1)
   launcher = Sidekiq::Launcher.new(Sidekiq.options)
   measure("Sidekiq #{Sidekiq::VERSION}") do
-    Sidekiq::Client.push_bulk("class" => CountJob, "args" => (0...390).map { |n| [n] })
-    Sidekiq::Client.push_bulk("class" => CountJob, "args" => (390...500).map { |n| [n] }, "at" => Time.now.to_f - 1)
-    check("Stats", Sidekiq::Stats.new.then { |stats| [stats.enqueued, stats.scheduled_size] }, [390, 110])
+    immediate, due = (0...TASKS).map { |n| [n] }.partition { |(n)| n % 5 != 0 }
+    Sidekiq::Client.push_bulk("class" => CountJob, "args" => immediate)
+    Sidekiq::Client.push_bulk("class" => CountJob, "args" => due, "at" => Time.now.to_f - 1)
+    Sidekiq::Client.push_bulk("class" => CountJob, "args" => [[-1]] * BULK, "queue" => "idle")
+    check("Stats", Sidekiq::Stats.new.then { |stats| [stats.enqueued, stats.scheduled_size] }, [immediate.size + BULK, due.size])
     launcher.run
     Sidekiq::Scheduled::Enq.new.enqueue_jobs
     deadline = now + 240
-    sleep 0.02 until Sidekiq.redis { |redis| redis.hlen("done") } == 500 || now > deadline
-    check("executions", Sidekiq.redis { |redis| redis.hvals("done") }, ["1"] * 500)
+    sleep 0.02 until Sidekiq.redis { |redis| redis.hlen("done") } == TASKS || now > deadline
+    check("executions", Sidekiq.redis { |redis| redis.hvals("done") }, ["1"] * TASKS)
   end
   $stdout.flush
   # The workers are blocked in BRPOP.

@@ -4,6 +4,7 @@ import assert from "node:assert/strict";
 import { sleep } from "../../../src/base/async.ts";
 import { startRedis } from "../../support/redis_server.ts";
 import { needs } from "../../support/requirements.ts";
+import { IS_SOAK } from "../../support/soak.ts";
 import { waitFor } from "../../support/wait.ts";
 import { Gateway } from "../../unit/roles/redis/gateway.ts";
 import { assertSameData, Client, Migration } from "./support.ts";
@@ -36,23 +37,24 @@ async function setUp(program, flags: readonly string[] = []) {
 async function following(migration: Migration): Promise<void> {
   const count = () => migration.of("progress").at(-1)?.commands ?? 0;
   const before = count();
-  await waitFor("more commands", () => count() > before + 50);
+  await waitFor("more commands", () => count() > before + 30);
 }
 
-for (
-  const [program, signal, flags] of [
-    ["redis", "SIGINT", ["--repl-diskless-sync", "no"]],
-    ["redis8", "SIGKILL", []],
-    ["valkey", "SIGTERM", []],
-  ] as const
-) {
+/** Only the nightly run follows all of them. */
+const SOURCES = [
+  ["redis8", "SIGKILL", []],
+  ["redis", "SIGINT", ["--repl-diskless-sync", "no"]],
+  ["valkey", "SIGTERM", []],
+] as const;
+
+for (const [program, signal, flags] of IS_SOAK ? SOURCES : SOURCES.slice(0, 1)) {
   Deno.test(
     `migrate: follows a busy ${program}, and resumes after ${signal}`,
     needs(program),
     async () => {
       await using test = await setUp(program, flags);
       const { redis, source, target, migrate } = test;
-      await fill(source, 11_000, program !== "redis");
+      await fill(source, 11_000, IS_SOAK ? 3000 : 1200, program !== "redis");
       await source.one("FUNCTION", "LOAD", LIBRARY);
       const seed = Date.now();
       console.log(`seed ${seed}`);
@@ -143,7 +145,8 @@ Deno.test(
       "SET b 1",
     ]);
     await first.reach("ready", 3);
-    await source.all(["SELECT 1", "FLUSHDB", "SET c 1", "SELECT 0"]);
+    await source.all(["SELECT 1", "FLUSHDB", "SET c 1", "SELECT 2", "SET b 2", "SELECT 15"]);
+    await source.all(["SET b 15", "FLUSHDB", "SELECT 0"]);
     // It does not finish while the source is written to. The writer is a process, because this one may be busy as the gateway.
     const args = ["-p", `${test.redis.port}`, "-r", "200", "-i", "0.01", "incr", "late"];
     const late = new Deno.Command("redis-cli", { args }).output();
@@ -160,7 +163,7 @@ Deno.test(
   async () => {
     await using test = await setUp("redis8", ["--databases", "100"]);
     const { redis, source, target, migrate } = test;
-    await fill(source, 1000, true);
+    await fill(source, 600, 600, true);
     await source.one("SETBIT", "long bitmap", 20_000_000, 1);
     const long = "x".repeat(2_000_000);
     await source.all([["SET", "long", long, "EX", 9000], ["RPUSH", "long list", "a", long, "b"]]);

@@ -2,8 +2,12 @@
 
 import assert from "node:assert/strict";
 import { MAIN } from "../../support/program.ts";
+import { IS_SOAK } from "../../support/soak.ts";
 import { waitFor } from "../../support/wait.ts";
 import { Connection, type Reply } from "../redis_differential/connection.ts";
+
+/** The databases that the tests use among those without a table of their own. Each costs a login and scans of the table. */
+export const SHARED_DATABASES = IS_SOAK ? Array.from({ length: 14 }, (_, i) => 2 + i) : [2, 15];
 
 function plain({ type, text, items }: Reply) {
   if (type === "-") throw new Error(text!);
@@ -90,7 +94,7 @@ export class Client implements Disposable {
 }
 
 export async function assertSameData(source: Client, target: Client, hasFieldTtls: boolean) {
-  for (const db of [1, 0]) {
+  for (const db of [...SHARED_DATABASES, 1, 0]) {
     const [expected, actual] = await Promise.all(
       [source, target].map((one) => one.contents(db, hasFieldTtls)),
     );

@@ -2,12 +2,12 @@
 
 import { sleep } from "../../../src/base/async.ts";
 import { Prng } from "../../../src/base/prng.ts";
-import { Client } from "./support.ts";
+import { IS_SOAK } from "../../support/soak.ts";
+import { Client, SHARED_DATABASES } from "./support.ts";
 
 const FILL = `
-local n = tonumber(ARGV[1])
-for i = 1, n do redis.call('hset', 'big:hash', 'f' .. i, i) end
-for i = 1, 3000 do
+for i = 1, tonumber(ARGV[1]) do redis.call('hset', 'big:hash', 'f' .. i, i) end
+for i = 1, tonumber(ARGV[2]) do
   redis.call('sadd', 'big:set', 'm' .. i)
   redis.call('zadd', 'big:zset', i / 7, 'm' .. i)
   redis.call('rpush', 'big:list', string.rep(i, 100))
@@ -19,10 +19,15 @@ for i = 1, 500 do
 end
 redis.call('setbit', 'big:bitmap', 4000000, 1)`;
 
-/** Every type, in its compact and its large encoding, in two databases. */
-export async function fill(source: Client, hashFields: number, hasFieldTtls: boolean) {
+/** Every type, in its compact and its large encoding, in database 0, and some keys in the others. */
+export async function fill(
+  source: Client,
+  hashFields: number,
+  members: number,
+  hasFieldTtls: boolean,
+) {
   await source.all([
-    ["EVAL", FILL, 0, hashFields],
+    ["EVAL", FILL, 0, hashFields, members],
     ["SET", "", "empty key"],
     ["SET", "\xff\x00\r\n", "\xff\xfe\x00"],
     ...["HSET hash a 1 b 2", "SADD numbers 1 2 70000", "SADD set a b", "RPUSH list a 1 b"],
@@ -34,7 +39,13 @@ export async function fill(source: Client, hashFields: number, hasFieldTtls: boo
       "XDEL big:stream 9-1",
       "XGROUP CREATE no-entries g $ MKSTREAM",
     ],
-    ...["SELECT 1", "SET hash other", "RPUSH queue a b", "EXPIRE queue 9000", "SELECT 0"],
+    ...["SELECT 1", "SET hash other", "RPUSH queue a b", "EXPIRE queue 9000"],
+    // These databases share the table of database 0, and have keys with the same names.
+    ...SHARED_DATABASES.flatMap((
+      db,
+    ) => [`SELECT ${db}`, `SET hash ${db} EX 9000`, `SADD list ${db}`]),
+    ["RPUSH", "big:list", ...Array.from({ length: 100 }, (_, i) => `${i}`.repeat(2000))],
+    ...["XADD big:stream 1-1 n 1", "XGROUP CREATE big:stream g 0", "SELECT 0"],
   ]);
   if (!hasFieldTtls) return;
   const fields = Array.from({ length: 600 }, (_, i) => `f${i} ${i}`).join(" ");
@@ -66,6 +77,8 @@ const COMMANDS = [
   ...["XAUTOCLAIM big:stream g d 0 0 COUNT 2", "COPY list copy:# DB 1 REPLACE", "MOVE a:# 1"],
   ...[
     "SELECT 1;INCR counter:#;SELECT 0",
+    "SELECT 2;INCR counter:#;MOVE counter:1 15;SELECT 0",
+    "MULTI;INCR tx:a;SELECT 15;INCR tx:a;RPUSH big:list %;SELECT 0;EXEC",
     "MULTI;INCR tx:a;INCR tx:b;EXEC",
     "SET from %;RENAME from to:#",
   ],
@@ -114,7 +127,7 @@ export async function startWriter(address: string, program: string, seed: number
         line,
       ) => line.replaceAll("#", `${pick(20)}`).replaceAll("%", `${pick(3000)}`).split(";"));
       await client.all(lines);
-      await sleep(40);
+      await sleep(IS_SOAK ? 40 : 250);
     }
   })();
   const stop = () => {
