@@ -1,0 +1,141 @@
+// The Redis loads that make a gateway or a server hold most memory.
+
+import { Buffer } from "node:buffer";
+import { pause, valueOf } from "./load.ts";
+import { command, OutcomeClient } from "./redis_client.ts";
+
+/** A load, which returns the outcomes of its commands. */
+interface RedisLoad {
+  /** The name of the data that it reads. */
+  readonly reads?: keyof typeof DATA;
+  run(address: string): Promise<string[]>;
+}
+
+const MIB = 2 ** 20;
+const times = <T>(count: number, make: (i: number) => T): T[] =>
+  Array.from({ length: count }, (_, i) => make(i));
+const members = (name: string, i: number) => times(2000, (j) => `user:${name}${i}:${j}`);
+
+/** The commands that write the data of the loads. */
+export const DATA = {
+  strings: () => times(1000, (i) => command("SET", `m${i}`, valueOf(i, 100_000))),
+  hash: () => times(5000, (i) => command("HSET", "hash", `f${i}`, valueOf(i, 1000))),
+  sets: () => [
+    ...times(45, (i) => command("SADD", "set", ...members("", i))),
+    ...["a", "b", "c"].flatMap((name) =>
+      times(15, (i) => command("SADD", `set:${name}`, ...members(name, i)))
+    ),
+  ],
+  sorted: () =>
+    ["a", "b"].flatMap((name) =>
+      times(10, (i) => command("ZADD", `{z}${name}`, ...members(name, i).flatMap((m, j) => [j, m])))
+    ),
+  keys: () =>
+    times(
+      80,
+      (i) => command("MSET", ...times(1000, (j) => [`{k${i}}:session:${1e15 + j}`, "v"]).flat()),
+    ),
+};
+
+/** Connects some clients, and then lets all of them act at the same time. */
+function clients(
+  count: number,
+  act: (client: OutcomeClient, index: number) => Promise<string[]>,
+): RedisLoad["run"] {
+  return async (address) => {
+    const all: OutcomeClient[] = [];
+    try {
+      while (all.length < count) all.push(await OutcomeClient.connect(address));
+      return (await Promise.all(all.map(act))).flat();
+    } finally {
+      for (const { socket } of all) socket.destroy();
+    }
+  };
+}
+
+function each(count: number, make: (index: number) => Uint8Array): RedisLoad["run"] {
+  return clients(count, (client, i) => client.send(make(i)));
+}
+
+async function inSequence(client: OutcomeClient, commands: Uint8Array[]): Promise<string[]> {
+  const outcomes: string[] = [];
+  for (const one of commands) outcomes.push(...await client.send(one));
+  return outcomes;
+}
+
+function transactions(count: number, writes: number): RedisLoad["run"] {
+  return clients(count, async (client, i) => {
+    const sets = times(writes, (j) => command("SET", `{x${i}}${j}`, valueOf(j, 10_000)));
+    return (await client.send(command("MULTI"), ...sets, command("EXEC"))).slice(-1);
+  });
+}
+
+/** Client 0 publishes when all have subscribed. Of the others, the first `readers` read their messages. */
+function publish(count: number, readers: number, messages: number, bytes: number) {
+  return (address: string): Promise<string[]> => {
+    const subscribed: Promise<unknown>[] = [];
+    return clients(1 + count, async (client, i) => {
+      if (i === 0) {
+        await pause(0).then(() => Promise.all(subscribed));
+        await client.send(...times(messages, (j) => command("PUBLISH", "news", valueOf(j, bytes))));
+        return [];
+      }
+      await (subscribed[i] = client.send(command("SUBSCRIBE", "news")));
+      if (i <= readers) return await client.receive(messages);
+      client.socket.pause();
+      return [];
+    })(address);
+  };
+}
+
+const SCRIPTS = [
+  "for i = 1, 2000 do t[i] = i .. v end return #t",
+  "for i = 1, 1e7 do t[i] = { id = i, name = 'n' .. i } end return #t",
+  "for i = 1, 2000 do t[i] = redis.call('GET', KEYS[1]) end return #t",
+  "for i = 1, 2000 do t[i] = v end return #cjson.encode(t)",
+].map((body) => command("EVAL", `local t, v = {}, redis.call('GET', KEYS[1]) ${body}`, 1, "m1"));
+
+/** The loads by name. */
+export const REDIS_LOADS: Readonly<Record<string, RedisLoad>> = {
+  values: {
+    run: clients(4, (client, i) => {
+      const value = Buffer.concat(times(4, (j) => valueOf(4 * i + j, 4 * MIB)));
+      const pair = [command("SET", `large${i}`, value), command("GET", `large${i}`)];
+      return inSequence(client, times(5, () => pair).flat());
+    }),
+  },
+  multi: { run: transactions(100, 300) },
+  "large-multi": { run: transactions(10, 1600) },
+  "wide-multi": {
+    run: clients(4, async (client, i) => {
+      const sets = times(1600, (j) => command("SET", `wide${i}:${j}`, valueOf(j, 10_000)));
+      return (await client.send(command("MULTI"), ...sets, command("EXEC"))).slice(-1);
+    }),
+  },
+  mget: {
+    reads: "strings",
+    run: each(100, (i) => command("MGET", ...times(50, (j) => `m${(50 * i + j) % 1000}`))),
+  },
+  "long-mget": {
+    reads: "strings",
+    run: each(10, () => command("MGET", ...times(1000, (j) => `m${j}`))),
+  },
+  scripts: { reads: "strings", run: clients(3, (client) => inSequence(client, SCRIPTS)) },
+  hgetall: { reads: "hash", run: each(50, () => command("HGETALL", "hash")) },
+  smembers: { reads: "sets", run: each(20, () => command("SMEMBERS", "set")) },
+  sunion: { reads: "sets", run: each(10, () => command("SUNION", "set:a", "set:b", "set:c")) },
+  zunionstore: {
+    reads: "sorted",
+    run: each(10, (i) => command("ZUNIONSTORE", `{z}out${i}`, 2, "{z}a", "{z}b")),
+  },
+  keys: { reads: "keys", run: each(10, () => command("KEYS", "*session*")) },
+  publish: { run: publish(2000, 2000, 3, 200_000) },
+  "slow-subscribers": { run: publish(201, 1, 2000, 10_000) },
+  xread: {
+    run: clients(2001, async (client, i) => {
+      if (i > 0) return await client.send(command("XREAD", "BLOCK", 30_000, "STREAMS", "s", "$"));
+      await pause(3000);
+      return await client.send(command("XADD", "s", "*", "f", valueOf(0, 200_000)));
+    }),
+  },
+};
