@@ -8,17 +8,21 @@ import { EVERY } from "../../src/config/group.ts";
  *   SET, because more responses are in flight during a collection. With 16 MiB, every server needs 10 to 25 MB more memory.
  * - No memory reducer. After 8 idle seconds, it would return 15 MB of heap and discard the optimized code of the write path, so
  *   that sets would run at two thirds of their throughput until that code is compiled again.
+ * - The function `gc`, which a server near its memory limit calls before it copies a large value.
  */
-export const V8_FLAGS = "--max-semi-space-size=8,--no-memory-reducer";
+export const V8_FLAGS = "--max-semi-space-size=8,--no-memory-reducer,--expose-gc";
 
-/**
- * The runtime looks at its sockets, and at what threads have finished, in every turn of the event loop. While large work keeps
- * it awake it would look at sockets in every 61st turn only, and at a finished sync of the log in every 31st: gets and sets of
- * others then wait three times as long. This costs a busy server a twentieth of its operations.
- */
+/** The environment variables of the runtime and of the C library. */
 export const RUNTIME_ENV: Readonly<Record<string, string>> = {
+  // The runtime looks at its sockets, and at what threads have finished, in every turn of the event loop. While large work keeps
+  // it awake it would look at sockets in every 61st turn only, and at a finished sync of the log in every 31st: gets and sets of
+  // others then wait three times as long. This costs a busy server a twentieth of its operations.
   DENO_TOKIO_EVENT_INTERVAL: "1",
   DENO_TOKIO_GLOBAL_QUEUE_INTERVAL: "1",
+  // Blocks above 4 MiB return to the system when they are freed. By default, glibc raises these thresholds to the size of the
+  // largest freed block, and each of LevelDB's threads then keeps its own copies of large rows.
+  MALLOC_MMAP_THRESHOLD_: "4194304",
+  MALLOC_TRIM_THRESHOLD_: "8388608",
 };
 
 /** Whether a command of the executable runs a server. */

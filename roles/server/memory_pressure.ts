@@ -11,17 +11,28 @@ const LEVELS = [{ part: 0.85, scale: 0.1 }, { part: 0.72, scale: 0.4 }] as const
 const CHECK_MS = 500;
 /** Under pressure, garbage is collected after so many bytes of network traffic, which is what produces most of it. */
 const COLLECT_BYTES = 12 * 1024 * 1024;
+/** A large value is copied about this many times within one iteration of the event loop. */
+const COPIES = 8;
+/** Garbage is collected at once if those copies would bring the process to this part of the limit. */
+const COLLECT_NOW_PART = 0.8;
+/** The bytes of large allocations between two such collections, each of which stops the thread for 20 to 100 ms. */
+const COLLECT_NOW_BYTES = 32 * 1024 * 1024;
 
 /** What the watcher needs of the runtime. */
 export interface Runtime {
   residentBytes(): number;
+  /** Starts an incremental collection. */
   collectGarbage(): void;
+  /** Completes a full collection before it returns. */
+  collectGarbageNow(): void;
 }
 
 const garbage = new ExternalMemory();
 const DENO: Runtime = {
   residentBytes: () => Deno.memoryUsage().rss,
   collectGarbage: () => garbage.abandon(TOLD_AFTER_BYTES),
+  // The function exists with the flags of roles/process/runtime_flags.ts.
+  collectGarbageNow: () => ((globalThis as { gc?(): void }).gc ?? DENO.collectGarbage)(),
 };
 
 /** Makes the function that checks the resident size. It takes the bytes of traffic since the last check. */
@@ -39,9 +50,22 @@ export function pressureCheck(budget: MemoryBudget, runtime: Runtime): (bytes: n
   };
 }
 
+/** Makes the function that frees memory for the copies of a large value. An incremental collection would end too late. */
+export function allocationCheck(budget: MemoryBudget, runtime: Runtime): (bytes: number) => void {
+  let uncollectedBytes = 0;
+  return (bytes) => {
+    if ((uncollectedBytes += bytes) < COLLECT_NOW_BYTES) return;
+    const expectedBytes = runtime.residentBytes() + COPIES * bytes;
+    if (expectedBytes < COLLECT_NOW_PART * budget.plan.limitBytes) return;
+    uncollectedBytes = 0;
+    runtime.collectGarbageNow();
+  };
+}
+
 /** Starts the watch of this thread, which lasts as long as the thread. */
 export function watchMemoryPressure(): void {
   const check = pressureCheck(threadMemory, DENO);
   threadMemory.onTraffic = check;
+  threadMemory.onLargeAllocation = allocationCheck(threadMemory, DENO);
   everyBeat(CHECK_MS, () => check(0));
 }

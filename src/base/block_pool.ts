@@ -2,11 +2,13 @@
 // zeroed and collected each time, and what is dropped and not collected yet makes the process grow. Invariant: the
 // code that gives a block back does not touch it any more.
 
+import { threadMemory } from "./memory_budget.ts";
+
 /** Size of the blocks that small demands share. */
 export const BLOCK_BYTES = 64 * 1024;
 /** Free ones kept: 4 MiB, what the rows of one database may take while they wait. */
 const FREE_MAX = 64;
-/** Larger ones have a power of two; above this they are not kept. */
+/** Larger ones have a power of two; above this they have the requested size, and are freed when they are given back. */
 const LARGE_BYTES_MAX = 2 * 1024 * 1024;
 /** Free larger ones kept, all together. */
 const LARGE_KEPT_BYTES = 4 * 1024 * 1024;
@@ -23,8 +25,9 @@ export class BlockPool {
   /** A block of at least `bytes`; what it holds is anything. */
   take(bytes: number): Uint8Array {
     if (bytes <= BLOCK_BYTES) return this.#free.pop() ?? new Uint8Array(BLOCK_BYTES);
-    if (bytes > LARGE_BYTES_MAX) return new Uint8Array(bytes);
-    const size = 2 ** Math.ceil(Math.log2(bytes));
+    const isOversized = bytes > LARGE_BYTES_MAX;
+    if (isOversized) threadMemory.onLargeAllocation(bytes);
+    const size = isOversized ? bytes : 2 ** Math.ceil(Math.log2(bytes));
     const kept = this.#large.get(size)?.pop();
     if (kept !== undefined) this.#largeBytes -= size;
     const block = kept ?? new Uint8Array(size);
@@ -44,12 +47,18 @@ export class BlockPool {
     }
     // Also if it is not kept: a second return of the same block changes nothing.
     if (!this.#lent.delete(block.buffer) || size !== block.buffer.byteLength) return;
+    if (size > LARGE_BYTES_MAX) return free(block);
     if (this.#largeBytes + size > LARGE_KEPT_BYTES) return;
     this.#largeBytes += size;
     const kept = this.#large.get(size);
     if (kept === undefined) this.#large.set(size, [block]);
     else kept.push(block);
   }
+}
+
+/** Frees a block without waiting for the garbage collector. Node.js 20 lacks the method. */
+function free({ buffer }: Uint8Array): void {
+  (buffer as { transfer?(length: number): unknown }).transfer?.(0);
 }
 
 /** The blocks of this thread. */

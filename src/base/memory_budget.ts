@@ -104,6 +104,8 @@ export class MemoryBudget {
   readonly accounts: Readonly<Record<Consumer, MemoryAccount>>;
   /** Called with the bytes of network traffic, every few megabytes. */
   onTraffic: (bytes: number) => void = () => {};
+  /** Called before a buffer of several megabytes is allocated for a message, a log record or a row. */
+  onLargeAllocation: (bytes: number) => void = () => {};
   /** The memory that the tables of a Lua script may hold. */
   scriptBytesMax = 0;
   #plan = DEFAULT_PLAN;

@@ -380,6 +380,7 @@ class LevelEngine implements Engine {
     }
     this.#empty.putting(key);
     batch.native.put(key, this.#check.hasChecksums ? seal.close(key, op.value) : op.value);
+    seal.release();
   }
 
   exclusive(take: () => void): void {

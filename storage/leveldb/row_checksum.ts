@@ -3,6 +3,8 @@
 // these bytes were written under this key. Costs 0.3 us of 2.0 us for a point read, 0.2 us for a row of a batch
 // (2 cores, rows of 116 bytes). Page: docs/internals/storage.md, "Engine".
 
+import { blocks } from "../../src/base/block_pool.ts";
+import { EMPTY } from "../../src/base/bytes.ts";
 import { crc32 } from "../../src/base/crc.ts";
 import { EngineError } from "../engine/engine.ts";
 import { engineError } from "./level_errors.ts";
@@ -16,12 +18,15 @@ const SCRATCH_BYTES = 64 * 1024;
 /** Puts checksums behind values that the caller copies at once. */
 export class RowSeal {
   readonly #scratch = new Uint8Array(SCRATCH_BYTES);
+  #block: Uint8Array = EMPTY;
 
-  /** The value as it is stored under the key, a view that holds until the next call. */
+  /** The value as it is stored under the key, a view that holds until the next call or {@link release}. */
   close(key: Uint8Array, value: Uint8Array): Uint8Array {
     const { length } = value;
     const all = length + ROW_CHECKSUM_BYTES;
-    const bytes = all > SCRATCH_BYTES ? new Uint8Array(all) : this.#scratch.subarray(0, all);
+    this.release();
+    if (all > SCRATCH_BYTES) this.#block = blocks.take(all);
+    const bytes = (all > SCRATCH_BYTES ? this.#block : this.#scratch).subarray(0, all);
     bytes.set(value);
     const sum = crc32(value, crc32(key));
     bytes[length] = sum >>> 24;
@@ -29,6 +34,13 @@ export class RowSeal {
     bytes[length + 2] = sum >>> 8;
     bytes[length + 3] = sum;
     return bytes;
+  }
+
+  /** Frees the memory of the last value. */
+  release(): void {
+    if (this.#block === EMPTY) return;
+    blocks.give(this.#block);
+    this.#block = EMPTY;
   }
 }
 

@@ -77,7 +77,7 @@ const PURE_EXCEPTIONS: Readonly<Record<string, readonly string[]>> = {
   "src/base/sha1.ts": ["node:crypto"], // the runtime's SHA-1; no state
   "src/base/clock.ts": ["Date", "performance"], // the clock that drivers pass down
   "src/base/files.ts": ["Promise"], // the interface of the disk, used above floor 2
-  "src/schema/codec/codec.ts": ["npm:msgpackr@2.1.3/pack"], // the encoding of messages
+  "src/schema/codec/codec.ts": ["npm:msgpackr@2.1.3/pack", "node:buffer"], // the encoding of messages
   "src/config/flags.ts": ["@std/cli/parse-args"], // roles only
   "src/config/load.ts": ["smol-toml"], // roles only
   "src/observe/background.ts": ["Promise", "async", "await"], // drivers only

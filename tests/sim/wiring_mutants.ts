@@ -6,7 +6,7 @@ export const WIRING_MUTANTS: readonly Mutant[] = [
   {
     name: "M501 writes are never shed",
     file: "roles/replica/requests/admission.ts",
-    edits: [["if (this.#shedsWrite(driver, request, call, now.mono)) return;", ""]],
+    edits: [["if (this.#shedsWrite(driver, request, pending, now.mono)) return;", ""]],
     test: "tests/unit/roles/replica/requests/overload_test.ts",
   },
   {

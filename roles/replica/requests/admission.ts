@@ -250,18 +250,22 @@ export class Admission {
     return shed(call, this.#shedder.rangeRead(tableOf(partition), delayMs, call.deadline, now));
   }
 
-  /** Whether a write was refused because of overload. Otherwise it is told how long it may wait in the queue. */
+  /** Whether a write was refused because of overload, or waits for memory. Otherwise it is told how long it may wait in the queue. */
   #shedsWrite(
     { core, partition }: ReplicaDriver,
     request: WriteRequest<WriteOp>,
-    call: IncomingCall<never>,
+    { retry }: PendingRequest,
     now: number,
   ): boolean {
+    const call = request.token as IncomingCall<never>;
     const { op, bytes } = request;
     // The other steps of a transaction release locks, which relieves the server.
     if (op.kind === "transaction" && op.step.kind !== "lock") return false;
     const { deadline } = call;
     const shedder = this.#shedder;
+    const large = shedder.largeWrite(bytes, deadline, now);
+    if (large === "wait") return this.#line.add(0, retry) || shed(call, "request_memory");
+    if (shed(call, large)) return true;
     const ownMs = Math.max(0, now - (core.queuedSince ?? Infinity));
     const sharedMs = Math.max(0, now - (core.preparedSince ?? Infinity));
     const reason = shedder.expired(deadline, now) ??
@@ -363,7 +367,7 @@ export class Admission {
         return this.#hold(verdict, call, now, partition, pending.retry);
       }
     }
-    if (this.#shedsWrite(driver, request, call, now.mono)) return;
+    if (this.#shedsWrite(driver, request, pending, now.mono)) return;
     const { engine, versions } = driver;
     if (pending.loadedFrom === undefined && engine !== undefined) {
       const readsOld = versions?.isPlain === false || guard.envs.changes.keepsOld;

@@ -13,6 +13,10 @@ const REQUEST_BYTES = 1024;
 const QUEUE_PART = 1 / 3;
 /** Slow replication counts as overload only while requests of so many bytes run; with fewer, the cause is a fault. */
 const BACKLOG_BYTES = 2 * 1024 * 1024;
+/** Writes above this size wait while the engines are behind. */
+const LARGE_WRITE_BYTES = 2 * 1024 * 1024;
+/** They stop waiting this long before their deadline, so that the client learns that they were not executed. */
+const LAST_MS = 1000;
 
 /** The reasons that a shard finds; the RPC layer finds the others. */
 export type Reason = Exclude<ShedReason, "socket_backlog">;
@@ -33,7 +37,9 @@ export interface Delays {
   readonly sharedMs: number;
 }
 
-type Accounts = Readonly<Record<"requests" | "responses", MemoryAccount>>;
+type Accounts = Readonly<
+  Record<"requests" | "responses" | "write_behind" | "memtables", MemoryAccount>
+>;
 
 /** See the file comment. Each method that returns a reason has counted the request as shed. */
 export class LoadShedder {
@@ -68,6 +74,17 @@ export class LoadShedder {
     const isSlow = sharedMs > patienceMs && requests.usedBytes >= BACKLOG_BYTES;
     if (!(isSlow || requests.isExceeded) || !this.#hasItsShare(table)) return undefined;
     return count(isSlow ? "queue_delay" : "request_memory");
+  }
+
+  /**
+   * Holds a large write back until earlier rows have left memory. A database takes a batch of any size if it has none waiting,
+   * so each partition could otherwise hold several copies of a large value.
+   */
+  largeWrite(bytes: number, deadline: number, now: number): "wait" | Reason | undefined {
+    if (bytes <= LARGE_WRITE_BYTES) return undefined;
+    const { write_behind: buffered, memtables } = this.#accounts;
+    if (!buffered.isExhausted && !memtables.isExhausted) return undefined;
+    return deadline - now > LAST_MS ? "wait" : count("request_memory");
   }
 
   /** A read that has to wait for its turn among the range reads of all tables. */

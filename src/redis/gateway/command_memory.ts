@@ -7,13 +7,16 @@ import { type MemoryAccount, threadMemory } from "../../base/memory_budget.ts";
 
 /** A connection that holds no more than this is never paused. */
 const SMALL_BYTES = 16 * 1024;
-/** An overdraft that lasts longer while other connections wait is revoked. */
+/** While other connections wait, an overdraft is revoked if its client has sent less than this in this time. */
+const OVERDRAFT_BYTES = 1024 * 1024;
 export const OVERDRAFT_MS = 5000;
 
 /** A connection, as the accounting sees it. */
 export interface CommandHolder {
   /** The bytes that are charged to it. Only {@link CommandMemory} changes this. */
   chargedBytes: number;
+  /** All bytes that it has read from its client. */
+  readonly receivedBytes: number;
   /** The bytes that it was paused for have been charged. */
   resume(): void;
   /** Discards its incomplete command and its open transaction, unless it is executing commands. */
@@ -25,8 +28,8 @@ class CommandMemory {
   readonly #account: MemoryAccount;
   /** The paused connections in arrival order, with the bytes that each needs. */
   readonly #paused = new Map<CommandHolder, number>();
-  /** When each overdraft was first seen by {@link tick}, in monotonic ms. */
-  readonly #overdrafts = new Map<CommandHolder, number | undefined>();
+  /** When {@link tick} last saw each overdraft make progress, in monotonic ms, and what its connection had received by then. */
+  readonly #overdrafts = new Map<CommandHolder, { at: number; bytes: number } | undefined>();
   #isResuming = false;
 
   constructor(account: MemoryAccount) {
@@ -56,15 +59,17 @@ class CommandMemory {
     this.#account.usedBytes += bytes;
   }
 
-  /** Revokes old overdrafts, and grants another one if those that exist use little. */
+  /** Revokes stalled overdrafts, and grants another one if those that exist use little. */
   tick(now: number): void {
     if (this.#paused.size === 0) {
       for (const holder of this.#overdrafts.keys()) this.#overdrafts.set(holder, undefined);
       return;
     }
-    for (const [holder, since] of this.#overdrafts) {
-      if (since === undefined) this.#overdrafts.set(holder, now);
-      else if (now - since >= OVERDRAFT_MS && this.#overdrafts.delete(holder)) holder.evict();
+    for (const [holder, last] of this.#overdrafts) {
+      const bytes = holder.receivedBytes;
+      if (last === undefined || bytes - last.bytes >= OVERDRAFT_BYTES) {
+        this.#overdrafts.set(holder, { at: now, bytes });
+      } else if (now - last.at >= OVERDRAFT_MS && this.#overdrafts.delete(holder)) holder.evict();
     }
     this.#resume(!this.#account.isExhausted);
   }

@@ -40,6 +40,8 @@ export class CommandParser {
   bytes = 0;
   /** The client has not said who it is, and has to. */
   isStranger = false;
+  /** The bytes of all chunks. */
+  pushedBytes = 0;
 
   readonly #chunks: Uint8Array[] = [];
   #chunk: Uint8Array = EMPTY;
@@ -60,6 +62,7 @@ export class CommandParser {
   /** Takes a chunk, which must not change afterwards. */
   push(chunk: Uint8Array): void {
     if (chunk.length === 0 || this.fault !== "") return;
+    this.pushedBytes += chunk.length;
     // Behind those that wait, also when the present one is used up.
     if (this.#at < this.#chunk.length || this.#chunks.length > 0) {
       return void this.#chunks.push(chunk);

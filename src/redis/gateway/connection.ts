@@ -103,6 +103,10 @@ export class RedisConnection implements StreamOwner, CommandHolder {
     this.#stream = new FrameStream(wire, this.#parser, this.#out, listener.context, this, true);
   }
 
+  get receivedBytes(): number {
+    return this.#parser.pushedBytes;
+  }
+
   onRead(): void {}
 
   onSent(bytes: number): void {

@@ -22,6 +22,12 @@ import { type Listed, RunningCalls } from "./running_calls.ts";
 const requests = threadMemory.accounts.requests;
 /** Heartbeats and other small requests are admitted for longer when memory is short. */
 const SMALL_BYTES = 4096;
+/**
+ * One request of this size at a time is charged only this much. It may be larger than the whole share, and would otherwise get
+ * all other requests refused while it runs.
+ */
+const OVERSIZED_BYTES = 2 * 1024 * 1024;
+let oversized: object | undefined;
 /** Smaller requests are not shed for backlog. A native client has too few outstanding to build one; a Thrift client can. */
 const BACKLOG_BYTES_MIN = 1024;
 /** A request may spend this part of its timeout in socket buffers. */
@@ -292,8 +298,8 @@ export class Dispatch<T> {
     if (this.#dispatched === undefined) return;
     this.#dispatched = undefined;
     this.#running.add(call);
-    call.bytes = bytes;
-    this.#account(bytes);
+    call.bytes = bytes > OVERSIZED_BYTES && (oversized ??= call) === call ? OVERSIZED_BYTES : bytes;
+    this.#account(call.bytes);
     if (deadline < this.#earliest) this.#earliest = deadline;
   }
 
@@ -351,6 +357,7 @@ export class Dispatch<T> {
   #end(call: DispatchedCall<T>): boolean {
     if (!this.#running.delete(call)) return false;
     this.#account(-call.bytes);
+    if (oversized === call) oversized = undefined;
     return true;
   }
 

@@ -2,6 +2,7 @@
 // without its native addon: looking for that asks for files, the machine and FFI, which a client need not be allowed.
 // The addon decodes texts faster, 1500 of them in 0.2 instead of 0.3 ms; rows are bytes.
 
+import { Buffer } from "node:buffer";
 import { Packr } from "npm:msgpackr@2.1.3/pack";
 import { plainBytes } from "../../base/bytes.ts";
 import { type Field, SchemaError } from "./field.ts";
@@ -23,6 +24,10 @@ export function newValuePacker(): { pack(value: unknown): Uint8Array } {
   return new Packr({ useRecords: false });
 }
 
+/** After a larger message, the library starts again with a small buffer. */
+const KEPT_BYTES_MAX = 1024 * 1024;
+const START_BYTES = 64 * 1024;
+
 const packer = new Packer();
 const unpacker = new Unpacker();
 
@@ -35,10 +40,17 @@ export function encode<T>(field: Field<T>, value: T): Uint8Array {
 /** The same for a caller that copies the bytes at once: they hold until the next message is encoded. */
 export function encodeShared<T>(field: Field<T>, value: T): Uint8Array {
   const { direct } = field;
-  if (direct === undefined) return plainBytes(packr.pack(field.write(value)));
+  if (direct === undefined) return packPlain(field.write(value));
   packer.begin();
   direct.write(packer, value);
   return packer.end();
+}
+
+function packPlain(plain: unknown): Uint8Array {
+  const bytes = plainBytes(packr.pack(plain));
+  // The library's buffer grows to four times the largest message and never shrinks, and later messages fill all of it.
+  if (bytes.length > KEPT_BYTES_MAX) packr.useBuffer(Buffer.allocUnsafeSlow(START_BYTES));
+  return bytes;
 }
 
 /**

@@ -129,3 +129,26 @@ Deno.test("own: rights are those of the user, until he loses his password", asyn
   await client.close();
   await server.close(0);
 });
+
+Deno.test("own: one request that is larger than the share does not get the others refused", async () => {
+  const server = new TcpRpcServer(optionsOf(SERVER));
+  const { requests } = threadMemory.accounts;
+  const held: EchoCall[] = [];
+  server.handle(Echo, (_request, call) => void held.push(call));
+  const own = (await server.openOwn())!;
+  const isExceededAfterLarge = async () => {
+    own.start(Echo, { body: new Uint8Array(5_000_000) }, 60_000, () => {});
+    await new Promise((over) => setTimeout(over, 0));
+    return requests.isExceeded;
+  };
+  requests.limitBytes = requests.usedBytes + 4_000_000;
+  try {
+    for (let i = 0; i < 2; i++) {
+      assert.deepEqual([await isExceededAfterLarge(), await isExceededAfterLarge()], [false, true]);
+      for (const call of held.splice(0)) call.fail(Err.INTERNAL);
+    }
+  } finally {
+    threadMemory.configure(threadMemory.plan);
+    await server.close(0);
+  }
+});

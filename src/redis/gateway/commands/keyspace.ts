@@ -18,8 +18,10 @@ import {
   type CommandCall,
   FIRST_KEY,
   orRefusal,
+  TOGETHER_MAX,
   TWO_KEYS,
 } from "../../evaluator/command.ts";
+import { TOO_LONG } from "../../evaluator/context.ts";
 import type { KeyTransfer } from "../../evaluator/keys.ts";
 import { transactionFailure } from "../execution/transaction.ts";
 import { databaseOf, NO_DATABASE } from "./connection.ts";
@@ -86,9 +88,15 @@ export async function keys(
   const matches = globOf(pattern!);
   const items: Reply[] = [];
   let place: ScanPlace | undefined = { partition: 0, after: undefined };
+  let replyBytes = 0;
   while (place !== undefined) {
     const { keys, next }: Page = await page(keyspace, place, PAGE, false);
-    for (const { key } of keys) if (matches(key)) items.push({ kind: "bytes", value: key });
+    for (const { key } of keys) {
+      if (!matches(key)) continue;
+      items.push({ kind: "bytes", value: key });
+      replyBytes += key.length;
+    }
+    if (replyBytes > TOGETHER_MAX.answerBytes) return TOO_LONG;
     if (items.length > KEYS_MAX) {
       return refusal(`ERR more than ${KEYS_MAX} keys match: read them with SCAN`);
     }

@@ -4,6 +4,8 @@ import assert from "node:assert/strict";
 import { utf8 } from "../../../../src/base/bytes.ts";
 import { threadMemory } from "../../../../src/base/memory_budget.ts";
 import { commandMemory, OVERDRAFT_MS } from "../../../../src/redis/gateway/command_memory.ts";
+import { TOO_LONG } from "../../../../src/redis/evaluator/context.ts";
+import { keys } from "../../../../src/redis/gateway/commands/keyspace.ts";
 import { RedisPort } from "../../../../src/redis/gateway/listener.ts";
 import { rpcContext } from "../../../../src/rpc/options.ts";
 import { waitFor } from "../../../support/wait.ts";
@@ -117,6 +119,27 @@ Deno.test("an idle transaction that keeps other clients waiting is discarded wit
     assert.match(await idle!.say("EXEC"), /^-EXECABORT .*short of memory/);
     assert.equal(await idle!.say("EXISTS idle other"), ":1");
   }));
+
+Deno.test("a transaction that keeps arriving is not discarded, however long others wait", () =>
+  withSmallShares(async ({ connect }) => {
+    const [busy, other] = await connect(2);
+    await busy!.say("MULTI");
+    await busy!.say(`SET busy ${"v".repeat(2 * SHARE_BYTES)}`);
+    const reply = other!.say(`SET other ${"v".repeat(100 * KIB)}`);
+    let now = performance.now();
+    for (let i = 0; i < 3; i++) {
+      await busy!.say(`SET busy ${"v".repeat(1100 * KIB)}`);
+      commandMemory.tick(now += OVERDRAFT_MS);
+    }
+    assert.equal(await busy!.say("EXEC"), "*4 +OK +OK +OK +OK");
+    assert.equal(await reply, "+OK");
+  }));
+
+Deno.test("KEYS refuses a reply above the size limit", async () => {
+  const found = Array(1000).fill({ key: new Uint8Array(30 * KIB), type: "" });
+  const scan = ({ partition }) => Promise.resolve({ keys: partition === 0 ? found : undefined });
+  assert.deepEqual(await keys({ keyspace: { scan } as never }, [utf8("*")]), TOO_LONG);
+});
 
 Deno.test("large replies are gathered a few at a time, and small ones do not wait for them", () =>
   withSmallShares(async ({ host, connect }) => {

@@ -1,8 +1,9 @@
 // The budget follows the resident size of the process.
 
 import assert from "node:assert/strict";
-import { pressureCheck } from "../../../../roles/server/memory_pressure.ts";
-import { MemoryBudget } from "../../../../src/base/memory_budget.ts";
+import { allocationCheck, pressureCheck } from "../../../../roles/server/memory_pressure.ts";
+import { blocks } from "../../../../src/base/block_pool.ts";
+import { MemoryBudget, threadMemory } from "../../../../src/base/memory_budget.ts";
 
 const MIB = 2 ** 20;
 
@@ -14,6 +15,7 @@ Deno.test("memory pressure: shares shrink and garbage is collected near the limi
   budget.onTraffic = pressureCheck(budget, {
     residentBytes: () => resident,
     collectGarbage: () => collections++,
+    collectGarbageNow: assert.fail,
   });
   budget.transferred(100 * MIB);
   assert.deepEqual([requests.limitBytes, collections], [requestBytes, 0]);
@@ -28,4 +30,23 @@ Deno.test("memory pressure: shares shrink and garbage is collected near the limi
   resident = 500 * MIB;
   budget.transferred(4 * MIB);
   assert.equal(requests.limitBytes, requestBytes);
+});
+
+Deno.test("memory pressure: garbage is collected before the copies of a large value would exceed the limit", () => {
+  const budget = new MemoryBudget({ limitBytes: 512 * MIB, threads: 1, kind: "storage" });
+  let [resident, collections] = [200 * MIB, 0];
+  const before = threadMemory.onLargeAllocation;
+  threadMemory.onLargeAllocation = allocationCheck(budget, {
+    residentBytes: () => resident,
+    collectGarbage: assert.fail,
+    collectGarbageNow: () => collections++,
+  });
+  const allocate = (mebibytes) => (blocks.give(blocks.take(mebibytes * MIB)), collections);
+  try {
+    assert.deepEqual([16, 16, 16].map(allocate), [0, 0, 0]);
+    resident = 300 * MIB;
+    assert.deepEqual([1, 3, 16, 16, 16].map(allocate), [0, 0, 1, 1, 2]);
+  } finally {
+    threadMemory.onLargeAllocation = before;
+  }
 });

@@ -92,3 +92,10 @@ Deno.test("codec never returns a Buffer, whose slice() and toString() behave dif
     assert.deepEqual(decode(list(bytes, 10), input, "keys"), [Uint8Array.of(0x80, 1)]);
   }
 });
+
+Deno.test("A large message does not leave the encoder with a large buffer", () => {
+  const value = new Uint8Array(2_000_000).fill(7);
+  const large = encode(bytes, value);
+  assert.ok(encode(u53, 1).buffer.byteLength < value.length);
+  assert.equal(Buffer.compare(decode(bytes, large, "large"), value), 0);
+});

@@ -2,14 +2,18 @@
 
 import assert from "node:assert/strict";
 import { LoadShedder } from "../../../../../roles/replica/requests/load_shedder.ts";
-import { MemoryAccount } from "../../../../../src/base/memory_budget.ts";
+import { MemoryAccount, MemoryBudget } from "../../../../../src/base/memory_budget.ts";
 
 const MIB = 2 ** 20;
 const [FLOODED, QUIET] = [1, 2];
 const NO_DELAY = { ownMs: 0, sharedMs: 0 };
 
 function setUp(delayMsMax = 1000) {
-  const accounts = { requests: new MemoryAccount(8 * MIB), responses: new MemoryAccount(MIB) };
+  const accounts = {
+    ...new MemoryBudget().accounts,
+    requests: new MemoryAccount(8 * MIB),
+    responses: new MemoryAccount(MIB),
+  };
   const shedder = new LoadShedder(delayMsMax, accounts);
   const write = (table: number, delays = NO_DELAY, timeoutMs = 1500, now = 0) =>
     shedder.write(table, 100, delays, now + timeoutMs, now);

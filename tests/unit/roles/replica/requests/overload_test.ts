@@ -52,6 +52,28 @@ Deno.test("Reads are refused without memory for responses, and writes without me
   await shard.close();
 });
 
+Deno.test("A large write waits while the engines are behind, and small ones pass it", async () => {
+  const shard = await LeadShard.start();
+  const [rpc, small] = WRITES[1];
+  const large = { ...small, ...pipeline("set", "k", "v".repeat(3 * 2 ** 20)) };
+  for (const account of [threadMemory.accounts.write_behind, threadMemory.accounts.memtables]) {
+    const bytes = 2 * account.limitBytes;
+    account.usedBytes += bytes;
+    const waiting = shard.call(rpc, large);
+    try {
+      assert.deepEqual(await errorsOf(shard, WRITES), [Err.OK, Err.OK]);
+      assert.deepEqual(await errorsOf(shard, [[rpc, large]], shard.now.mono + 500), [Err.BUSY]);
+      assert.equal(waiting.error, undefined);
+    } finally {
+      account.usedBytes -= bytes;
+    }
+    shard.inbox.admission.tick();
+    await shard.settle(() => waiting.error !== undefined);
+    assert.equal(waiting.error, Err.OK);
+  }
+  await shard.close();
+});
+
 Deno.test("A request is refused once its deadline has passed", async () => {
   const shard = await LeadShard.start();
   const errors = await errorsOf(shard, [...READS, ...WRITES], shard.now.mono);
