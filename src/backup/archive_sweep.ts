@@ -1,6 +1,7 @@
 // What of a store's archive the sweep may take: bundles and restore points from before the oldest backup that a window needs.
 // Invariant: a table that is archived without a policy has no window, so nothing of its store goes.
 
+import { deletionTime } from "../base/clock.ts";
 import { ARCHIVE_ENV } from "../schema/table_envs.ts";
 import { uselessBefore } from "./archive_window.ts";
 import { atStore, type BackupState, type Shelf } from "./backup_state.ts";
@@ -24,6 +25,7 @@ export function archiveLimit(s: BackupState, store: string, shelf: Shelf): numbe
   }
   return uselessBefore(
     policies.map((record) => ({ record, backups: datedBackups(shelf, record.name) })),
+    deletionTime(s.now),
   );
 }
 
@@ -33,7 +35,7 @@ export function dayFolder(at: number): string {
   return String(year * 10_000 + month * 100 + day);
 }
 
-/** Bundles and restore points that the store dated before a moment. */
+/** Bundles and restore points from before a time, both by the repository's clock and by the cluster time in their names. */
 export function findOldArchive(
   s: BackupState,
   store: string,
@@ -43,15 +45,15 @@ export function findOldArchive(
 ): void {
   if (before <= 0) return done([]);
   const old: string[] = [];
-  const isOld = ({ modifiedAt }: ListedName) => modifiedAt < before;
-  // Days are folders: the newer ones are not even listed. Servers name by their own clocks.
-  const lastDay = dayFolder(before + DAY_MS);
   const look = (prefix: string, then: () => void) => {
+    // Each day is a directory, so the listing stops after the last day.
+    const end = `${prefix}${dayFolder(before)}/~`;
+    const isOld = ({ name, modifiedAt }: ListedName) => modifiedAt < before && name < end;
     const next = (after: string) =>
       atStore(s, store, { op: "list", prefix, after, max: PAGE }, (page) => {
         for (const object of page) if (isOld(object)) old.push(object.name);
         const last = page.at(-1)?.name ?? "";
-        const isOver = page.length < PAGE || last > `${prefix}${lastDay}/~` || old.length > OLD_MAX;
+        const isOver = page.length < PAGE || last > end || old.length > OLD_MAX;
         if (isOver) then();
         else next(last);
       }, failed);

@@ -1,7 +1,7 @@
 // The core of backups: runs, policies, retention, the sweep. One logical thread beside meta's own (src/meta/meta.ts): it takes one
 // event, decides, and pushes effects. Rules: docs/internals/backup-format.md.
 
-import { deletionTime, type Now } from "../base/clock.ts";
+import { isTimeInDoubt, type Now } from "../base/clock.ts";
 import { Err, messageOf } from "../base/errors.ts";
 import type { ClusterView } from "../meta/cluster_view.ts";
 import type { StoredValue } from "../meta/state/io.ts";
@@ -118,12 +118,15 @@ export class BackupCore {
   #tick(s: BackupState, reign: BackupReign): void {
     tickRemovals(s);
     followNames(s);
-    tickPolicies(s);
+    // A restore point or base backup that is dated in the future would block all later ones.
+    const isTimeTrusted = !isTimeInDoubt(s.now);
+    if (isTimeTrusted) tickPolicies(s);
     tickSwitches(s);
     startFirst(s);
     this.#verify(s, reign);
-    tickPoints(s);
+    if (isTimeTrusted) tickPoints(s);
     for (const run of [...reign.runs.values()]) advance(s, run);
+    if (!isTimeTrusted) return;
     // Also one whose last backup was removed has something to give back.
     for (const store of s.view.stores) this.#care(s, reign, store);
   }
@@ -152,8 +155,7 @@ export class BackupCore {
 
   /** Removes what is not kept any more, and what is not needed. */
   #care(s: BackupState, { since, runs }: BackupReign, store: string): void {
-    const { mono, wall } = s.now;
-    if (deletionTime(s.now) < wall) return;
+    const { mono } = s.now;
     if (mono < (this.#careAt.get(store) ?? since + FIRST_CARE_MS)) return;
     if ([...runs.values()].some(({ record }) => record.store === store)) return;
     this.#careAt.set(store, mono + CARE_MS);

@@ -10,6 +10,7 @@ import {
   type Shelf,
   type Stored,
 } from "./backup_state.ts";
+import { deletionTime } from "../base/clock.ts";
 import type { BackupPin } from "../schema/backup_records.ts";
 import { BACKUP_ROOT, type ListedName, type Trouble } from "./io.ts";
 import { basesOf } from "./archive_window.ts";
@@ -111,7 +112,7 @@ export function unlessPinned(
 ): void {
   const check = ({ name }: ListedName, next: () => void) =>
     atStore(s, store, { op: "get", name }, (record) => {
-      if ((record as BackupPin).until <= s.now.wall) return next();
+      if ((record as BackupPin).until <= deletionTime(s.now)) return next();
       const id = name.slice(PINS.length);
       const detail =
         `Not allowed while restore ${id} reads from repository "${store}" (cancel_restore ` +
@@ -134,7 +135,7 @@ export function retain(s: BackupState, store: string): void {
     for (const { record } of s.reign!.policies.values()) {
       if (record.store !== store) continue;
       const own = datedBackups(shelf, record.name);
-      const needed = new Set(basesOf(record, own));
+      const needed = new Set(basesOf(record, own, deletionTime(s.now)));
       for (const shown of expired(record, own, s.zoneMinutes)) {
         if (!needed.has(shown)) removeBackup(s, store, shown.backup, () => {}, failed);
       }

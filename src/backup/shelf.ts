@@ -126,7 +126,12 @@ export function backupsOf({ backups }: Shelf): readonly (ShownBackup & { info: B
 /** The good backups of a policy, with their dates at the store. */
 export function datedBackups(shelf: Shelf, policy: string): DatedBackup[] {
   return backupsOf(shelf).filter(({ info }) => info.policy === policy)
-    .map(({ info: { backup, startedAt }, storedAt }) => ({ backup, startedAt, storedAt }));
+    .map(({ info: { backup, startedAt, cutAt }, storedAt }) => ({
+      backup,
+      startedAt,
+      cutAt,
+      storedAt,
+    }));
 }
 
 function epochOf({ object }: ShownBackup): number {

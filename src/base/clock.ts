@@ -38,6 +38,11 @@ export function deletionTime(now: Now): number {
   return now.deletion ?? now.wall;
 }
 
+/** Whether the cluster time may still turn out to be wrong: it has just stepped far ahead, or too few servers have confirmed it. */
+export function isTimeInDoubt(now: Now): boolean {
+  return deletionTime(now) < now.wall;
+}
+
 /** A clock that shows the {@link deletionTime}. */
 export function deletionClock(clock: Clock): Clock {
   const now = () => {

@@ -103,7 +103,7 @@ export const FIRST_MUTANTS: readonly Mutant[] = [
     file: "src/backup/removal.ts",
     backups: true,
     edits: [[
-      "(record as BackupPin).until <= s.now.wall",
+      "(record as BackupPin).until <= deletionTime(s.now)",
       "(record as BackupPin).until > 0",
     ]],
   },

@@ -1,6 +1,7 @@
 // What meta's leader knows of a store's archive: it reads the index of every bundle once, from the newest restore point or
 // backup on, and so knows up to where each partition can be restored. Invariant: all of it is measured from what the store has.
 
+import { deletionTime } from "../../base/clock.ts";
 import { formatPartition, partitionId, type TableId } from "../../base/ids.ts";
 import { type BackupManifest, type BackupPoint, isSameTable } from "../../schema/backup_records.ts";
 import type { BackupInfo } from "../../schema/messages/backup_admin_rpc.ts";
@@ -98,7 +99,9 @@ export function rebase(
   failed: Failed,
 ): void {
   lookAt(s, f.store, (shelf) => {
-    const backups = backupsOf(shelf);
+    // A backup that was made while all clocks were ahead is no base, because no later one would count as newer.
+    const latest = deletionTime(s.now) + LATE_MS;
+    const backups = backupsOf(shelf).filter(({ info }) => info.cutAt <= latest);
     checkBases(s, f, tables, backups);
     const broken = tables.filter((id) => !isWhole(s, f, id));
     inTurn(broken, (id, next) => {

@@ -2,6 +2,7 @@
 // each that is listed can be restored. A table whose archive has a hole is in none until a new backup ends it, and its policy
 // makes that at once. docs/internals/backup-format.md, "Restore points".
 
+import { isTimeInDoubt } from "../../base/clock.ts";
 import type { TableId } from "../../base/ids.ts";
 import {
   type ArchiveGap,
@@ -119,7 +120,7 @@ function cut(s: BackupState, f: Follow, tables: readonly TableId[]): void {
   const partitions = partitionsOf(s.view, tables);
   f.isNew = false;
   takeCut(s, { tables, partitions, isOneMoment: true }, (found) => {
-    if (typeof found === "string") {
+    if (typeof found === "string" || isTimeInDoubt(s.now)) {
       f.isNew = true;
       return;
     }

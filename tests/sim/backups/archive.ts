@@ -145,6 +145,7 @@ export class SimArchive {
     if (name.startsWith("points/") && change === "put") {
       this.points++;
       const { at, tables } = store.peek(name)!.record as BackupPoint;
+      if (at > time.now + DAY) throw new Violation(`T11: ${name} is dated in the future`);
       const all = [...this.#backups.values()].map(({ manifest }) => manifest);
       for (const table of tables) this.#checkReached(name, at, table, all);
     }
@@ -154,7 +155,9 @@ export class SimArchive {
   checkEnd(): void {
     const { time, store, windowMs } = this.#options;
     const oldest = Math.min(
-      ...store.names("log/").map((name) => this.#storedAt.get(name) ?? Infinity),
+      ...store.names("log/").filter((name) => !store.isPostdated(name)).map((name) =>
+        this.#storedAt.get(name) ?? Infinity
+      ),
     );
     if (time.now - oldest > windowMs + 7 * DAY) {
       const days = Math.floor((time.now - oldest) / DAY);

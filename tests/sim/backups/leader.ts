@@ -1,6 +1,7 @@
 // One reign of meta's leader over the core of backups, as roles/meta/backup/backup_task.ts drives it: effects take
 // time, answers get lost, and what was begun goes on at the store after the leader's end.
 
+import type { Now } from "../../../src/base/clock.ts";
 import { Err } from "../../../src/base/errors.ts";
 import type { Prng } from "../../../src/base/prng.ts";
 import { NO_NODE } from "../../../src/base/ids.ts";
@@ -64,8 +65,8 @@ export interface LeaderOptions {
   readonly store: SimObjects;
   readonly servers: SimServers;
   readonly settings: BackupSettings;
-  /** How far its clock is ahead. */
-  readonly skewMs: number;
+  /** Its clocks. */
+  readonly now: () => Now;
   readonly zoneMinutes: (at: number) => number;
   /** Share of calls that are lost. */
   readonly losses: number;
@@ -127,9 +128,8 @@ export class SimLeader {
 
   #deliver(event: BackupEvent): void {
     if (this.#isOver) return;
-    const { time, skewMs } = this.#options;
     const effects: BackupEffect[] = [];
-    this.core.step(event, { mono: time.now, wall: time.now + skewMs }, effects);
+    this.core.step(event, this.#options.now(), effects);
     for (const effect of effects) this.#perform(effect);
   }
 

@@ -76,4 +76,28 @@ export const BACKUP_MUTANTS = [
     backups: true,
     edits: [["if (this.isWhole || this.#told.isOver)", "if (this.#next > 0)"]],
   },
+  {
+    name: "M484 a restore's pin expires by the system clock of the meta leader",
+    file: "src/backup/removal.ts",
+    backups: true,
+    edits: [["until <= deletionTime(s.now)", "until <= (s.now.system ?? s.now.wall)"]],
+  },
+  {
+    name: "M485 the archive window trusts the repository's clock alone",
+    file: "src/backup/archive_window.ts",
+    backups: true,
+    edits: [[" && cutAt <= now - windowMs", " && cutAt >= 0"]],
+  },
+  {
+    name: "M486 the sweep dates bundles by the repository's clock alone",
+    file: "src/backup/archive_sweep.ts",
+    backups: true,
+    edits: [[" && name < end", ' && name !== ""']],
+  },
+  {
+    name: "M487 restore points and scheduled backups are made while the time is in doubt",
+    file: "src/base/clock.ts",
+    backups: true,
+    edits: [["return deletionTime(now) < now.wall;", "return deletionTime(now) > now.wall;"]],
+  },
 ] as const;

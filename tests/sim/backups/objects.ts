@@ -12,6 +12,8 @@ interface Kept {
   readonly sha256: string;
   readonly bytes: number;
   readonly modifiedAt: number;
+  /** The same by the true time. */
+  readonly storedAt: number;
 }
 
 /** What may go wrong. */
@@ -32,20 +34,27 @@ export class SimObjects {
   readonly faults: ObjectFaults = { failures: 0, listLag: 0, downUntil: -Infinity };
   readonly #time: Timeline;
   readonly #chance: Prng;
-  readonly #skewMs: number;
+  readonly #aheadMs: () => number;
   readonly #objects = new Map<string, Kept>();
   /** Called after every change. */
   onChange: (name: string, change: "put" | "remove") => void = () => {};
 
-  constructor(time: Timeline, chance: Prng, skewMs: number) {
+  /** @param aheadMs By how much its clock is ahead now. */
+  constructor(time: Timeline, chance: Prng, aheadMs: () => number = () => 0) {
     this.#time = time;
     this.#chance = chance;
-    this.#skewMs = skewMs;
+    this.#aheadMs = aheadMs;
   }
 
   /** What is there, without asking. */
   peek(name: string): Kept | undefined {
     return this.#objects.get(name);
+  }
+
+  /** Whether a clock step has dated an object in the future. The sweep takes it that much later. */
+  isPostdated(name: string): boolean {
+    const { modifiedAt, storedAt } = this.#objects.get(name)!;
+    return modifiedAt - storedAt > this.#aheadMs() + 1;
   }
 
   /** Names below a prefix, without asking. */
@@ -73,8 +82,9 @@ export class SimObjects {
       case "put": {
         const text = JSON.stringify(what.record);
         const declared = { sha256: hashOf(text), bytes: text.length };
-        const modifiedAt = this.#time.now + this.#skewMs;
-        this.#objects.set(what.name, { ...declared, record: what.record, modifiedAt });
+        const storedAt = this.#time.now;
+        const modifiedAt = storedAt + this.#aheadMs();
+        this.#objects.set(what.name, { ...declared, record: what.record, modifiedAt, storedAt });
         this.onChange(what.name, "put");
         return done(declared);
       }
@@ -97,10 +107,10 @@ export class SimObjects {
   }
 
   #list({ prefix, after, max }: Extract<ObjectOp, { op: "list" }>): ListedName[] {
-    const now = this.#time.now + this.#skewMs;
+    const now = this.#time.now;
     return this.names(prefix).filter((name) => name > after).flatMap((name) => {
-      const { modifiedAt, bytes } = this.#objects.get(name)!;
-      const isLate = now - modifiedAt < this.faults.listLag && this.#chance.float() < 0.5;
+      const { modifiedAt, storedAt, bytes } = this.#objects.get(name)!;
+      const isLate = now - storedAt < this.faults.listLag && this.#chance.float() < 0.5;
       return isLate ? [] : [{ name, bytes, modifiedAt }];
     }).slice(0, max);
   }

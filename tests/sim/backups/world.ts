@@ -8,6 +8,7 @@ import { backupsOf } from "../../../src/backup/shelf.ts";
 import { between, Chance, integerBetween } from "../chance.ts";
 import { checkMoment, Needs, uselessOf, Violation } from "./checks.ts";
 import { SimArchive } from "./archive.ts";
+import { SimClocks } from "./clocks.ts";
 import { SimLeader, SimTree } from "./leader.ts";
 import { SimObjects } from "./objects.ts";
 import { SimPins } from "./pins.ts";
@@ -37,6 +38,7 @@ export class BackupWorld {
   readonly trace: string[] = [];
   readonly #chance: Chance;
   readonly #what: Prng;
+  readonly #clocks = new SimClocks(this.time);
   readonly #tree = new SimTree();
   readonly #needs: Needs;
   readonly #archive: SimArchive;
@@ -46,6 +48,8 @@ export class BackupWorld {
   readonly #losses: number;
   /** Clocks are right, and what is stored is listed at once. */
   readonly #isExact: boolean;
+  /** Clocks step. The cluster time is then right between the steps. */
+  readonly #hasSteps: boolean;
   #isQuiet = false;
   #busyUntil = 0;
   #leader: SimLeader;
@@ -54,9 +58,12 @@ export class BackupWorld {
     this.#chance = new Chance(seed);
     this.#what = this.#chance.stream("what");
     this.#isExact = this.#chance.stream("exact").chance(0.5);
+    this.#hasSteps = !this.#isExact && this.#chance.stream("steps").chance(0.6);
     const skew = () =>
       this.#isExact || !this.#what.chance(0.3) ? 0 : between(this.#what, -5 * HOUR, 5 * HOUR);
-    this.store = new SimObjects(this.time, this.#chance.stream("store"), skew());
+    const skewMs = skew();
+    const aheadMs = () => skewMs + this.#clocks.aheadMs.repository;
+    this.store = new SimObjects(this.time, this.#chance.stream("store"), aheadMs);
     this.store.faults.failures = this.#what.chance(0.5) ? 0.03 : 0;
     this.store.faults.listLag = !this.#isExact && this.#what.chance(0.5)
       ? between(this.#what, 1000, 2 * DAY)
@@ -90,6 +97,9 @@ export class BackupWorld {
     if (this.#what.chance(0.5)) {
       this.#policy("often", 4 * 3600, 2, integerBetween(this.#what, 0, 3));
     }
+    if (this.#hasSteps) {
+      this.#clocks.stepOn(this.#chance.stream("clocks"), (event, step) => this.#count(event, step));
+    }
     this.#act();
     this.#pins.readOn();
     this.#writeOn();
@@ -101,7 +111,9 @@ export class BackupWorld {
     this.#checkEnd();
     this.#archive.checkEnd();
     this.#checkShown();
-    const left = uselessOf(this.store).filter((name) => useless.has(name));
+    const left = uselessOf(this.store).filter((name) =>
+      useless.has(name) && !this.store.isPostdated(name)
+    );
     if (left.length > 0) {
       throw new Violation(`T13: ${left.length} objects are not needed: ${left[0]}`);
     }
@@ -109,26 +121,31 @@ export class BackupWorld {
   }
 
   #elect(): SimLeader {
+    // Leaders are on different machines.
+    const skewMs = this.#isExact || this.#hasSteps || this.#isQuiet || !this.#what.chance(0.3)
+      ? 0
+      : between(this.#what, -2 * HOUR, 2 * HOUR);
     return new SimLeader({
       ...{ time: this.time, tree: this.#tree, store: this.store, servers: this.servers },
       chance: this.#chance.stream("leader"),
       settings: { ...BACKUP_DEFAULTS, runMaxMs: RUN_MAX_MS, pointMs: 3 * HOUR },
-      // Leaders are on different machines.
-      skewMs: this.#isExact || this.#isQuiet || !this.#what.chance(0.3)
-        ? 0
-        : between(this.#what, -2 * HOUR, 2 * HOUR),
+      now: () => this.#clocks.now(skewMs),
       zoneMinutes: () => 60,
       losses: this.#isQuiet ? 0 : this.#losses,
       onStep: () => this.#onStep(),
       onHold: () => this.#onHold(),
       onNote: (event, details) => {
-        this.notes.set(event, (this.notes.get(event) ?? 0) + 1);
-        this.note(event, details);
+        this.#count(event, details);
         if (event === "archiveGap" && this.#isExact) {
           this.#archive.checkGap(String(details.table), Number(details.from));
         }
       },
     });
+  }
+
+  #count(event: string, details: unknown): void {
+    this.notes.set(event, (this.notes.get(event) ?? 0) + 1);
+    this.note(event, details);
   }
 
   /** Remembers what happened. */
@@ -272,6 +289,7 @@ export class BackupWorld {
     this.#isQuiet = true;
     this.#archive.isQuiet = true;
     this.#pins.isQuiet = true;
+    this.#clocks.calm();
     Object.assign(this.store.faults, { failures: 0, listLag: 0, downUntil: -Infinity });
     for (const node of this.servers.nodes.values()) node.alive = true;
     this.#leader.end();

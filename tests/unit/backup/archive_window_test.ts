@@ -7,31 +7,48 @@ import { expired } from "../../../src/backup/retention.ts";
 
 const DAY = 86_400_000;
 const START = Date.UTC(2026, 0, 1);
+const NOW = START + 100 * DAY;
 
 function made(at: number, skewMs = 0) {
-  return { backup: at, startedAt: at + skewMs, storedAt: at + 1000 };
+  return { backup: at, startedAt: at + skewMs, cutAt: at + skewMs, storedAt: at + 1000 };
 }
 
 Deno.test("The backups of the window stay, and the last one before it", () => {
   const nights = Array.from({ length: 30 }, (_, i) => made(START + i * DAY));
   const week = { archiveSeconds: 7 * 86_400, archiveEnd: 0 };
-  assert.deepEqual(basesOf(week, nights), nights.slice(-8).reverse());
-  assert.deepEqual(basesOf({ archiveSeconds: 0, archiveEnd: 0 }, nights), [], "no archive");
-  assert.deepEqual(basesOf(week, nights.slice(0, 3)).length, 3, "none is older than the window");
+  assert.deepEqual(basesOf(week, nights, NOW), nights.slice(-8).reverse());
+  assert.deepEqual(basesOf({ archiveSeconds: 0, archiveEnd: 0 }, nights, NOW), [], "no archive");
+  assert.deepEqual(
+    basesOf(week, nights.slice(0, 3), NOW).length,
+    3,
+    "none is older than the window",
+  );
   const ended = (day: number) => ({ ...week, archiveEnd: START + day * DAY });
-  assert.deepEqual(basesOf(ended(25), nights).length, 8, "what was archived stays its time");
-  assert.deepEqual(basesOf(ended(10), nights), [], "nothing of the archive is in the window");
+  assert.deepEqual(basesOf(ended(25), nights, NOW).length, 8, "what was archived stays its time");
+  assert.deepEqual(basesOf(ended(10), nights, NOW), [], "nothing of the archive is in the window");
+});
+
+Deno.test("A step of the repository's clock removes no backup from the window", () => {
+  const week = { archiveSeconds: 7 * 86_400, archiveEnd: 0 };
+  for (const [night, stepMs] of [[29, 365 * DAY], [27, -365 * DAY]]) {
+    const nights = Array.from({ length: 30 }, (_, i) => made(START + i * DAY));
+    nights[night].storedAt += stepMs;
+    assert.deepEqual(basesOf(week, nights, START + 29.5 * DAY), nights.slice(-8).reverse());
+  }
 });
 
 Deno.test("What is not known keeps bundles", () => {
   const record = { archiveSeconds: 7 * 86_400, archiveEnd: 0 };
-  assert.equal(uselessBefore([]), 0, "no policy says how long");
-  assert.equal(uselessBefore([{ record, backups: [] }]), 0, "there is no base yet");
+  assert.equal(uselessBefore([], NOW), 0, "no policy says how long");
+  assert.equal(uselessBefore([{ record, backups: [] }], NOW), 0, "there is no base yet");
   const backups = [made(START)];
-  assert(uselessBefore([{ record, backups }]) <= START - 7 * DAY, "the older base is not listed");
+  assert(
+    uselessBefore([{ record, backups }], NOW) <= START - 7 * DAY,
+    "the older base is not listed",
+  );
   const other = { record, backups: [made(START + 90 * DAY), made(START + 50 * DAY)] };
   const all = [{ record, backups: [made(START), made(START + 90 * DAY)] }, other];
-  assert.equal(uselessBefore(all), START - DAY, "the oldest one that anybody needs counts");
+  assert.equal(uselessBefore(all, NOW), START - DAY, "the oldest one that anybody needs counts");
 });
 
 Deno.test("Whatever policies keep, every moment of the window has a base and all bundles since", () => {
@@ -52,10 +69,10 @@ Deno.test("Whatever policies keep, every moment of the window has a base and all
     for (let i = 0; i < 60; i++) {
       now += 60_000 + chance.below(2 * DAY);
       kept.push(made(now, chance.chance(0.1) ? chance.below(DAY) - DAY / 2 : 0));
-      const needed = new Set(basesOf(record, kept));
+      const needed = new Set(basesOf(record, kept, now));
       const gone = new Set(expired(keeping, kept, () => 0).filter((one) => !needed.has(one)));
       kept = kept.filter((one) => !gone.has(one));
-      before = Math.max(before, uselessBefore([{ record, backups: kept }]));
+      before = Math.max(before, uselessBefore([{ record, backups: kept }], now));
       const from = Math.max(START + 2 * DAY, now - archiveSeconds * 1000);
       const moment = from + chance.below(Math.max(1, now - from));
       const base = kept.findLast(({ storedAt }) => storedAt <= moment);

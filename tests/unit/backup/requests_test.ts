@@ -25,7 +25,7 @@ const SOON = 3 * MINUTE;
 /** A quiet cluster with two tables. */
 class Lab {
   readonly time = new Timeline();
-  readonly store = new SimObjects(this.time, new Prng("store"), 0);
+  readonly store = new SimObjects(this.time, new Prng("store"));
   readonly servers = new SimServers(this.time, new Prng("servers"), this.store, 3);
   readonly notes: string[] = [];
   readonly #tree = new SimTree();
@@ -46,7 +46,7 @@ class Lab {
       store: this.store,
       servers: this.servers,
       settings: BACKUP_DEFAULTS,
-      skewMs: 0,
+      now: () => ({ mono: this.time.now, wall: this.time.now }),
       zoneMinutes: () => 0,
       losses: 0,
       onStep: () => {},
