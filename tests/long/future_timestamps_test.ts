@@ -1,11 +1,12 @@
-// Partitions that the newest earlier release has pushed a year into the future work again after an upgrade, without a command.
-// docs/operate/clocks.md, "Limits".
+// Partitions that the newest earlier release has pushed a year into the future work again after an upgrade: TTLs without a
+// command, and cross-region replication after a copy. docs/operate/clocks.md, "Future timestamps".
 
 import assert from "node:assert/strict";
 import { openCluster } from "../../src/client/mod.ts";
 import { makeStore } from "../support/backup_store.ts";
 import { FakeClock } from "../support/fake_clock.ts";
-import { releasesMissing, ROOT, Server, withPrevious } from "../support/previous_version.ts";
+import { withCluster } from "../support/harness.ts";
+import { releasesMissing, ROOT, run, Server, withPrevious } from "../support/previous_version.ts";
 import { needs } from "../support/requirements.ts";
 import { waitFor, waitForSuccess } from "../support/wait.ts";
 import { assertNear, check, fill, YEAR } from "../support/wrong_clocks.ts";
@@ -80,4 +81,56 @@ Deno.test(
     }, RELEASE);
     Deno.removeSync(store.dir, { recursive: true });
   },
+);
+
+Deno.test(
+  "Copying a table with future timestamps makes its cross-region replication work again",
+  needs("faketime", "git", releasesMissing),
+  () =>
+    withCluster({ replicas: 1 }, (east) =>
+      withPrevious(async (dir, old) => {
+        const [meta, replica] = [new Server("meta", "m1", dir), new Server("replica", "r1", dir)];
+        const clock = new FakeClock(`${dir}/clock`);
+        replica.env = clock.env;
+        const shell = (address: string, commands: string) =>
+          run(ROOT, "shell", `--meta=${address}`, "-e", commands);
+        const inWest = (commands: string) => shell(meta.address, commands);
+        await using west = openCluster({ meta: [meta.address], timeoutMs: 30_000 });
+        await using follower = openCluster({ meta: east.metas, timeoutMs: 30_000 });
+        const restart = async (program: string, seconds: number) => {
+          await replica.stop();
+          clock.set(seconds);
+          await replica.start(program, [`--meta=${meta.address}`]);
+        };
+        try {
+          await meta.start(old, []);
+          await restart(old, 0);
+          await waitFor(async () => (await west.admin.listNodes()).length === 1);
+          await inWest(`add_cluster west 1 --self; add_cluster east 2 -m ${east.metas}`);
+          await inWest("create orders -p 2 -r 1; add_dup orders east --wait");
+          await restart(old, YEAR);
+          await fill(west.table("orders"));
+          await restart(ROOT, 0);
+          await meta.stop();
+          await meta.start(ROOT, []);
+          await west.table("orders").set("late", "s", "v");
+          const isRefused = async () => /a day ahead/.test(await inWest("query_dup orders -d"));
+          await waitFor("East refuses the rows", isRefused);
+          assert.equal(await follower.table("orders").exist("late", "s"), false);
+
+          await inWest("create orders_new -p 2 -r 1; use orders; copy_data orders_new");
+          await inWest("remove_dup orders 1; drop orders --yes; rename orders_new orders");
+          await shell(east.metas[0], "drop orders --yes");
+          await inWest("add_dup orders east --wait");
+
+          await inWest("use orders; set after s v");
+          await using reader = openCluster({ meta: east.metas, timeoutMs: 30_000 });
+          const copy = reader.table("orders");
+          await waitFor("East receives new writes", () => copy.exist("after", "s"));
+          assert.equal(await copy.exist("late", "s"), true);
+          assertNear(await copy.ttl("kept0", "s"), 30 * 86_400, "The TTL in east");
+        } finally {
+          await Promise.all([replica.kill(), meta.kill()]);
+        }
+      }, RELEASE)),
 );

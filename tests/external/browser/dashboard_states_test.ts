@@ -39,10 +39,10 @@ const NUMBERS: ServerNumbers = {
 
 const GIB = 2 ** 30;
 
-function node(address: string, primaries: number) {
+function node(address: string, primaries: number, clockOffsetMs?: number) {
   return {
     ...{ node: address, alive: true, incarnation: 1, shardPorts: [1], httpPort: 0 },
-    ...{ replicas: 7, primaries, beaconAgeMs: 300 },
+    ...{ replicas: 7, primaries, beaconAgeMs: 300, clockOffsetMs },
     stats: {
       ...{ replicas: 7, primaries, draining: false },
       ...{ diskTotalBytes: 100 * GIB, diskFreeBytes: 60 * GIB, disks: [] },
@@ -55,7 +55,7 @@ const ANSWERS: Readonly<Record<string, unknown>> = {
     ...{ cluster: "states", metaServers: ["10.0.0.9:34601"], primaryMeta: "10.0.0.9:34601" },
     ...{ coordinator: "", level: "steady", details: new Map() },
   },
-  listNodes: { nodes: [node(NODES[0]!, 0), node(NODES[1]!, 7), node(NODES[2]!, 0)] },
+  listNodes: { nodes: [node(NODES[0]!, 0, -12), node(NODES[1]!, 7, 180_000), node(NODES[2]!, 0)] },
   listTables: { tables: [{ tableId: 1, name: "users", maxReplicaCount: 3 }], health: [] },
   queryConfig: { partitions: Array.from({ length: 8 }, (_, index) => config(index)) },
   balance: {
@@ -94,6 +94,8 @@ Deno.test(
       assert.match(page, /1 move in the next round\. <button[^>]*>Balance now…/);
       assert.match(page, /available 99.98 % \(last hour\)/, "never rounded up");
       assert.match(page, /1\.7[^<]*no primary/);
+      assert.match(page, /10\.0\.0\.2:34801 is 3 minutes ahead of the cluster time/);
+      assert.match(await shown.locator("#servers").innerText(), /-12 ms[^]*\+3 min/);
       assert.deepEqual(problems, []);
     });
   },

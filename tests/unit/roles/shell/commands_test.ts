@@ -253,6 +253,23 @@ Deno.test("shell tells the level in force, and why it is not the one that was se
   assert.deepEqual(await shell.run("-e", "get_meta_level"), [0, "freezed\n", "It is frozen\n"]);
 });
 
+Deno.test("nodes shows clock offsets, and names the servers whose clocks are ignored", async () => {
+  const shell = new Bench();
+  const offsets = [365 * 86_400_000, -1500, 400, undefined];
+  const nodes = offsets.map((clockOffsetMs, i) => ({
+    ...{ node: `n${i}:1`, alive: true, incarnation: 1, shardPorts: [1], httpPort: 0 },
+    ...{ replicas: 0, primaries: 0, beaconAgeMs: 1, labels: new Map(), clockOffsetMs },
+  }));
+  shell.fake.fault = ({ name }) => name === "list_nodes" ? { answer: { nodes } } : undefined;
+  const [, , notes] = await shell.run("-e", "nodes");
+  assert.deepEqual(notes.match(/clock of .* the cluster time/g), [
+    "clock of n0:1 is 365 days ahead of the cluster time",
+    "clock of n1:1 is 1.5 seconds behind the cluster time",
+  ]);
+  const [, json] = await shell.run("--json", "-e", "nodes -d");
+  assert.deepEqual(JSON.parse(json).map((row) => row.clock_offset_ms ?? undefined), offsets);
+});
+
 Deno.test("shell describes cluster, nodes and keys", async () => {
   const shell = new Bench();
   assert.match((await shell.run("-e", "cluster_info"))[1], /primary_meta_server +: m1:1|m1:1/);

@@ -182,6 +182,15 @@ Deno.test("problemsOf() tells hot partitions, full disks and servers that lead t
   ]);
 });
 
+Deno.test("problemsOf() names a server whose clock is ignored", () => {
+  const problems = (clockOffsetMs) =>
+    problemsOf({ ...STEADY, nodes: [{ ...NODE, clockOffsetMs }], tables: [] });
+  for (const tolerated of [null, 500, -500]) assert.deepEqual(problems(tolerated), []);
+  const [{ level, text }] = problems(-3 * 3_600_000);
+  assert.equal(level, "warning");
+  assert.match(text, /a:1 is 3 hours behind the cluster time/);
+});
+
 Deno.test("problemsOf() says what is wrong, worst first", () => {
   const nodes = [NODE, { ...NODE, node: "b:1" }];
   assert.deepEqual(problemsOf({ ...STEADY, nodes, tables: [TABLE] }), []);
