@@ -103,7 +103,8 @@ export function shownOf(manifest: BackupManifest, object: string, store: string)
     policy,
     store,
     cut,
-    startedAt,
+    // Earlier builds stored the backup's ID, which can be in the future.
+    startedAt: Math.min(startedAt, cutAt),
     cutAt,
     tables,
     state: "done" as const,

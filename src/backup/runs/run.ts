@@ -384,7 +384,8 @@ export function manifestOf(cluster: string, run: Run): BackupManifest {
     backup,
     cluster,
     policy,
-    startedAt: backup,
+    // Backup IDs never decrease, so a wrong clock can leave them in the future.
+    startedAt: Math.min(backup, cutAt),
     cut: cut === "all" ? "all" as const : "partition" as const,
     cutAt,
     tables,
