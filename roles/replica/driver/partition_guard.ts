@@ -25,7 +25,7 @@ import {
 import { NO_ENVS, type TableEnvs } from "../../../src/schema/table_envs.ts";
 import type { TableInfo } from "../../../src/schema/types.ts";
 import { READ_DEFAULTS, type ReadLimits } from "./reads.ts";
-import { RateThrottle, TokenBucket, type Verdict } from "./throttle.ts";
+import { RateThrottle, ReadBytesLimit, type Verdict } from "./throttle.ts";
 
 /** A read slower than this is logged unless the table says otherwise, ms. */
 const SLOW_READ_MS = 100;
@@ -46,7 +46,7 @@ export class PartitionGuard {
   limits: ReadLimits = READ_DEFAULTS;
   /** Reads slower than this are logged, ms. */
   slowReadMs = SLOW_READ_MS;
-  readonly readBytes = new TokenBucket();
+  readonly readBytes = new ReadBytesLimit();
   readonly #index: number;
   /** 0 until the table is known: then nothing is refused for its key. */
   #partitionCount: number;

@@ -3,6 +3,7 @@
 // gets its share of the table's limit. Invariant: a refused request leaves the counters as they were, so that
 // refused clients cannot starve admitted ones. docs/operate/tables.md, "Rate limits".
 
+import { TokenBucket } from "../../../src/base/token_bucket.ts";
 import type { RateLimit, RateStep } from "../../../src/schema/table_envs.ts";
 
 /** What happens to a request over a limit: it waits `ms`, or is answered BUSY after `ms`. */
@@ -66,34 +67,24 @@ function shareOf(step: RateStep | undefined, partitionCount: number): number {
  * Bytes that reads may return per second. They are known only afterwards: a read is charged when it is done,
  * the account may go below zero, and reads are refused until it is above again. At most one second is saved up.
  */
-export class TokenBucket {
-  #rate = 0;
-  #tokens = 0;
-  #filledAt = 0;
+export class ReadBytesLimit {
+  #bucket: TokenBucket | undefined;
 
   /** @param rate Bytes per second of this partition; 0 switches it off. */
   configure(rate: number, nowMs: number): void {
-    if (rate === this.#rate) return;
-    this.#rate = rate;
-    this.#tokens = rate;
-    this.#filledAt = nowMs;
-  }
-
-  get enabled(): boolean {
-    return this.#rate > 0;
+    if (rate === this.#bucket?.perSecond) return;
+    this.#bucket = rate === 0
+      ? undefined
+      : new TokenBucket({ perSecond: rate, capacity: rate, tokens: rate }, nowMs);
   }
 
   /** Whether a read may begin at `nowMs`, monotonic. */
   hasTokens(nowMs: number): boolean {
-    if (this.#rate === 0) return true;
-    const earned = Math.max(0, nowMs - this.#filledAt) * this.#rate / 1000;
-    this.#tokens = Math.min(this.#rate, this.#tokens + earned);
-    this.#filledAt = Math.max(this.#filledAt, nowMs);
-    return this.#tokens > 0;
+    return this.#bucket === undefined || this.#bucket.refill(nowMs) > 0;
   }
 
   /** Charges what a read returned. */
   charge(bytes: number): void {
-    if (this.#rate > 0) this.#tokens -= bytes;
+    this.#bucket?.take(bytes);
   }
 }

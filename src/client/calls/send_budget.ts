@@ -4,6 +4,7 @@
 // operation without a token waits in the client, and fails with BUSY if its deadline passes first.
 
 import type { PartitionId } from "../../base/ids.ts";
+import { TokenBucket } from "../../base/token_bucket.ts";
 
 /** The limit ends so long after the last BUSY. */
 const LIMITED_MS = 1000;
@@ -12,13 +13,16 @@ const TOKENS_MAX = 256;
 /** Above 1, so that the rate grows again when the partition has recovered. */
 const TOKENS_PER_SUCCESS = 1.25;
 /** Lets attempts through when none succeeds. */
-const TOKENS_PER_MS = 20 / 1000;
+const TOKENS_PER_SECOND = 20;
 
-interface Bucket {
-  tokens: number;
-  /** Monotonic ms. */
-  filledAt: number;
+class Bucket extends TokenBucket {
+  /** When the last BUSY came, in monotonic ms. */
   busyAt: number;
+
+  constructor(now: number) {
+    super({ perSecond: TOKENS_PER_SECOND, capacity: TOKENS_MAX, tokens: FIRST_TOKENS }, now);
+    this.busyAt = now;
+  }
 }
 
 /** See the file comment. A table has one for its reads and one for its writes. */
@@ -29,10 +33,8 @@ export class SendBudget {
   take(partition: PartitionId, now: number): boolean {
     const bucket = this.#buckets.size === 0 ? undefined : this.#buckets.get(partition);
     if (bucket === undefined) return true;
-    fill(bucket, TOKENS_PER_MS * Math.max(0, now - bucket.filledAt));
-    bucket.filledAt = now;
-    if (bucket.tokens < 1) return false;
-    bucket.tokens--;
+    if (bucket.refill(now) < 1) return false;
+    bucket.take(1);
     // While tokens are short the application still offers too much, although the server no longer sees it.
     if (now - bucket.busyAt > LIMITED_MS && bucket.tokens >= FIRST_TOKENS) {
       this.#buckets.delete(partition);
@@ -46,17 +48,13 @@ export class SendBudget {
 
   succeeded(partition: PartitionId): void {
     const bucket = this.#buckets.size === 0 ? undefined : this.#buckets.get(partition);
-    if (bucket !== undefined) fill(bucket, TOKENS_PER_SUCCESS);
+    bucket?.add(TOKENS_PER_SUCCESS);
   }
 
   /** An attempt got BUSY. @param now Monotonic ms. */
   refused(partition: PartitionId, now: number): void {
     const bucket = this.#buckets.get(partition);
     if (bucket !== undefined) bucket.busyAt = now;
-    else this.#buckets.set(partition, { tokens: FIRST_TOKENS, filledAt: now, busyAt: now });
+    else this.#buckets.set(partition, new Bucket(now));
   }
-}
-
-function fill(bucket: Bucket, tokens: number): void {
-  bucket.tokens = Math.min(TOKENS_MAX, bucket.tokens + tokens);
 }

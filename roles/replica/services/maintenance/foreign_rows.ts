@@ -7,10 +7,9 @@ import { formatPartition, type PartitionId } from "../../../../src/base/ids.ts";
 import { reportFailure } from "../../../../src/observe/background.ts";
 import { USER_KEYS_END, USER_KEYS_START } from "../../../../src/schema/key_format.ts";
 import { type BatchOp, type Engine, isClosedOrFull } from "../../../../storage/engine/engine.ts";
-import { schedulerOf } from "../../../../src/runtime/scheduler.ts";
 import type { ShardCommand } from "../../link/control_link.ts";
 import type { ShardHost, ShardService } from "../../service.ts";
-import { RowBudget, rowsBehind, walkIn, type WalkOptions } from "./row_walk.ts";
+import { RowBudget, walkIn, type WalkOptions } from "./row_walk.ts";
 import type { Replica } from "../../replica.ts";
 
 /** A walk over all rows of one replica. */
@@ -48,7 +47,7 @@ class ForeignRows implements ShardService {
 
   constructor(options: WalkOptions) {
     this.#options = options;
-    this.#budget = new RowBudget(options.rowsPerSecond, options.clock.now().mono);
+    this.#budget = new RowBudget(options);
   }
 
   command(command: ShardCommand): void {
@@ -114,23 +113,17 @@ class ForeignRows implements ShardService {
     if (pass.uncompacted >= COMPACT_ROWS) await this.#compact(pass);
     else if (pass.isOver) await this.#finish(driver, pass);
     else {
-      const entries = await rowsBehind(pass.engine, pass.after, rows);
       const foreign: BatchOp[] = [];
-      const scheduler = schedulerOf(this.#options.clock);
-      scheduler.begin("background");
-      for (const [key, stored] of entries) {
-        const pause = scheduler.pause();
-        if (pause !== undefined) await pause;
-        this.#budget.spend(stored);
+      const last = await this.#budget.step(pass.engine, pass.after, rows, (key) => {
         if (!guard.ownsKey(key)) foreign.push({ type: "del", key });
-      }
+      });
       // After one more split its rows are others.
       if (!isSame(pass, driver)) return;
       if (foreign.length > 0) await pass.engine.write(foreign);
       pass.removed += foreign.length;
       pass.uncompacted += foreign.length;
-      pass.isOver = entries.length === 0;
-      pass.after = entries.at(-1)?.[0] ?? pass.after;
+      pass.isOver = last === undefined;
+      pass.after = last ?? pass.after;
     }
   }
 

@@ -1,6 +1,9 @@
 // What walks over all rows of a partition have in common: a budget of rows per second for all partitions of a shard, and
 // steps in key order that hold up no request.
 
+import type { Clock } from "../../../../src/base/clock.ts";
+import { TokenBucket } from "../../../../src/base/token_bucket.ts";
+import { schedulerOf } from "../../../../src/runtime/scheduler.ts";
 import { USER_KEYS_END, USER_KEYS_START } from "../../../../src/schema/key_format.ts";
 import type { Engine, Entry } from "../../../../storage/engine/engine.ts";
 import { type ShardHost, shareOf } from "../../service.ts";
@@ -48,36 +51,58 @@ export const KEY_OVERHEAD_BYTES = 16;
 
 /** Rows that may be looked at, saved up for a second at most. */
 export class RowBudget {
-  readonly #rowsPerSecond: number;
-  #credit = 0;
-  #creditAt: number;
+  readonly #clock: Clock;
+  readonly #bucket: TokenBucket;
 
-  constructor(rowsPerSecond: number, mono: number) {
-    this.#rowsPerSecond = rowsPerSecond;
-    this.#creditAt = mono;
+  constructor({ rowsPerSecond: perSecond, clock }: Pick<WalkOptions, "rowsPerSecond" | "clock">) {
+    this.#clock = clock;
+    this.#bucket = new TokenBucket({ perSecond, capacity: perSecond }, clock.now().mono);
   }
 
   /** Time has passed. */
   earn(mono: number): void {
-    const earned = Math.max(0, mono - this.#creditAt) * this.#rowsPerSecond / 1000;
-    this.#credit = Math.min(this.#rowsPerSecond, this.#credit + earned);
-    this.#creditAt = mono;
+    this.#bucket.refill(mono);
   }
 
   /** Rows the next step may look at; 0 = it is not worth one yet. */
   get rows(): number {
-    const rows = Math.min(Math.floor(this.#credit), STEP_ROWS_MAX);
-    return rows < Math.min(STEP_ROWS_MIN, this.#rowsPerSecond) ? 0 : rows;
+    const rows = Math.min(Math.floor(this.#bucket.tokens), STEP_ROWS_MAX);
+    return rows < Math.min(STEP_ROWS_MIN, this.#bucket.perSecond) ? 0 : rows;
   }
 
   /** A row was looked at. @param share Of what a row costs. */
   spend(stored: Uint8Array, share = 1): void {
-    this.#credit -= share * Math.max(1, Math.ceil(stored.length / ROW_BYTES));
+    this.#bucket.take(share * Math.max(1, Math.ceil(stored.length / ROW_BYTES)));
+  }
+
+  /**
+   * Visits up to `rows` user rows after a key, charges each, and yields to requests between them.
+   *
+   * @param visit Returns false to end the step after this row.
+   * @returns The last visited key, from which the next step continues, or `undefined` if no row is left.
+   * @throws {EngineError}
+   */
+  async step(
+    engine: Engine,
+    after: Uint8Array | undefined,
+    rows: number,
+    visit: (key: Uint8Array, stored: Uint8Array) => boolean | void,
+  ): Promise<Uint8Array | undefined> {
+    const entries = await rowsBehind(engine, after, rows);
+    const scheduler = schedulerOf(this.#clock);
+    scheduler.begin("background");
+    for (const [key, stored] of entries) {
+      const pause = scheduler.pause();
+      if (pause !== undefined) await pause;
+      this.spend(stored);
+      if (visit(key, stored) === false) return key;
+    }
+    return entries.at(-1)?.[0];
   }
 }
 
 /** The users' rows behind a key, or the first ones. @throws {EngineError} */
-export async function rowsBehind(
+async function rowsBehind(
   engine: Engine,
   after: Uint8Array | undefined,
   rows: number,

@@ -4,7 +4,7 @@
 // its changes, so that the next primary goes on there. docs/operate/tables.md, "Compaction rules".
 
 import { EMPTY } from "../../../../src/base/bytes.ts";
-import { deletionTime, type Now } from "../../../../src/base/clock.ts";
+import { isTimeInDoubt, type Now } from "../../../../src/base/clock.ts";
 import {
   type Ballot,
   formatPartition,
@@ -20,14 +20,7 @@ import { timestampUsOf } from "../../../../src/schema/value_format.ts";
 import { type Engine, isClosedOrFull } from "../../../../storage/engine/engine.ts";
 import { readRulePass } from "../../../../storage/rows/apply.ts";
 import { verdictOn } from "../../../../storage/rows/rule_verdict.ts";
-import { schedulerOf } from "../../../../src/runtime/scheduler.ts";
-import {
-  KEY_OVERHEAD_BYTES,
-  RowBudget,
-  rowsBehind,
-  WALK_WRITE_BYTES,
-  type WalkOptions,
-} from "./row_walk.ts";
+import { KEY_OVERHEAD_BYTES, RowBudget, WALK_WRITE_BYTES, type WalkOptions } from "./row_walk.ts";
 import { isWriteFailure, type Replica } from "../../replica.ts";
 
 /** A pass that this server leads. */
@@ -124,7 +117,7 @@ export class RulePasses {
   constructor(options: WalkOptions, news: TableNews) {
     this.#options = options;
     this.#news = news;
-    this.#budget = new RowBudget(options.rowsPerSecond, options.clock.now().mono);
+    this.#budget = new RowBudget(options);
   }
 
   /** A replica is to be compacted: its primary begins a pass, unless one is under way. @returns `undefined` if none ever runs */
@@ -164,7 +157,7 @@ export class RulePasses {
     if (this.#step !== undefined || rows === 0 || this.#closed || !mayWrite()) return;
     const now = clock.now();
     // Rules delete rows by their remaining TTL.
-    if (deletionTime(now) < now.wall) return;
+    if (isTimeInDoubt(now)) return;
     const walk = this.#next();
     if (walk === undefined) return;
     this.#step = this.#take(walk, rows, now).catch((error) => {
@@ -259,28 +252,23 @@ export class RulePasses {
     const { rowRules, compaction } = driver.guard.envs;
     const isStopped = rowRules.signature !== pass.signature || compaction.disabled;
     const after = walk.after.length === 0 ? undefined : walk.after;
-    const entries = isStopped ? [] : await rowsBehind(engine, after, rowsMax);
     const rows: Amendment[] = [];
     let bytes = 0;
-    const scheduler = schedulerOf(this.#options.clock);
-    scheduler.begin("background");
-    for (const [key, stored] of entries) {
-      const pause = scheduler.pause();
-      if (pause !== undefined) await pause;
-      this.#budget.spend(stored);
+    const visit = (key: Uint8Array, stored: Uint8Array): boolean => {
       this.counters.examined++;
       walk.examined++;
       walk.after = key;
       const timestampUs = timestampUsOf(stored);
-      if (timestampUs >= pass.beganUs || !driver.guard.ownsKey(key)) continue;
+      if (timestampUs >= pass.beganUs || !driver.guard.ownsKey(key)) return true;
       const verdict = verdictOn(rowRules.operations, key, stored, now.wall);
-      if (verdict === undefined) continue;
+      if (verdict === undefined) return true;
       const expireTs = verdict === "remove" ? undefined : verdict;
       rows.push({ key, timestampUs, expireTs });
       bytes += key.length + KEY_OVERHEAD_BYTES + (expireTs === undefined ? 0 : stored.length);
-      if (bytes >= WALK_WRITE_BYTES) break;
-    }
-    const isOver = entries.length === 0;
+      return bytes < WALK_WRITE_BYTES;
+    };
+    const isOver = isStopped ||
+      await this.#budget.step(engine, after, rowsMax, visit) === undefined;
     const isQuiet = rows.length === 0 && !isOver && now.mono - walk.writtenAt < NOTE_MS;
     if (isQuiet || driver.closed || this.#closed) return;
     walk.isWriting = true;

@@ -5,6 +5,7 @@
 // no damage. It reads through the system's cache: a block whose copy in memory is whole is whole for it.
 // docs/internals/storage.md, "Corruption detection".
 
+import { TokenBucket } from "../../../../src/base/token_bucket.ts";
 import { formatPartition, type PartitionId } from "../../../../src/base/ids.ts";
 import type { Metrics } from "../../../../src/observe/metrics.ts";
 import type { Engine } from "../../../../storage/engine/engine.ts";
@@ -54,8 +55,7 @@ export class Scrubber implements ShardService {
   readonly #found = new WeakMap<Engine, string>();
   /** Damaged engines that were spoken of. */
   readonly #told = new WeakSet<Engine>();
-  #credit = 0;
-  #creditAt: number;
+  readonly #credit: TokenBucket;
   #restUntil = 0;
   #tellAt = 0;
   /** Lets the pass go on. */
@@ -65,7 +65,9 @@ export class Scrubber implements ShardService {
 
   constructor(options: ScrubberOptions) {
     this.#options = options;
-    this.#creditAt = options.clock.now().mono;
+    const perSecond = options.bytesPerSecond;
+    const capacity = perSecond * CREDIT_SECONDS_MAX;
+    this.#credit = new TokenBucket({ perSecond, capacity }, options.clock.now().mono);
   }
 
   /** Call it every 20 to 100 ms. */
@@ -77,11 +79,9 @@ export class Scrubber implements ShardService {
       this.#tellAt = now + TELL_MS;
     }
     if (rate === 0 || this.#closed) return;
-    const earned = Math.max(0, now - this.#creditAt) * rate / 1000;
-    this.#credit = Math.min(rate * CREDIT_SECONDS_MAX, this.#credit + earned);
-    this.#creditAt = now;
+    this.#credit.refill(now);
     this.#running ??= this.#run();
-    if (this.#credit < 0 || now < this.#restUntil) return;
+    if (this.#credit.tokens < 0 || now < this.#restUntil) return;
     this.#wake?.();
     this.#wake = undefined;
   }
@@ -143,7 +143,7 @@ export class Scrubber implements ShardService {
 
   /** Waits until so many bytes more may be read. */
   async #pace(bytes: number): Promise<void> {
-    this.#credit -= bytes;
+    this.#credit.take(bytes);
     if (!this.#closed) await new Promise<void>((resolve) => this.#wake = resolve);
   }
 

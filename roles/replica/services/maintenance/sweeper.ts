@@ -124,7 +124,7 @@ export class Sweeper implements ShardService {
   constructor(options: SweeperOptions, queueBytes = QUEUE_BYTES) {
     const { rowsPerSecond, clock } = this.#options = options;
     this.#memory = rowsPerSecond === 0 ? undefined : { bytes: 0, bytesMax: queueBytes };
-    this.#budget = new RowBudget(rowsPerSecond, clock.now().mono);
+    this.#budget = new RowBudget(options);
     this.#compaction = new AutoCompaction({
       clock,
       freeBytes: options.freeBytes,

@@ -7,7 +7,7 @@ import { encodeKey, partitionIndexOf } from "../../../../../src/schema/key_forma
 import { parseTableEnvs } from "../../../../../src/schema/table_envs.ts";
 import { DelayLine } from "../../../../../roles/replica/requests/delay_line.ts";
 import { PartitionGuard } from "../../../../../roles/replica/driver/partition_guard.ts";
-import { RateThrottle, TokenBucket } from "../../../../../roles/replica/driver/throttle.ts";
+import { RateThrottle, ReadBytesLimit } from "../../../../../roles/replica/driver/throttle.ts";
 
 function throttle(delay: number | undefined, reject: number | undefined, partitions = 1) {
   const one = new RateThrottle();
@@ -49,8 +49,8 @@ Deno.test("RateThrottle without a limit admits everything", () => {
   for (let i = 0; i < 1000; i++) assert.equal(one.admit(1_000_000, 0), undefined);
 });
 
-Deno.test("TokenBucket refuses below zero and earns its rate back, one second at most", () => {
-  const bucket = new TokenBucket();
+Deno.test("ReadBytesLimit refuses below zero and earns its rate back, one second at most", () => {
+  const bucket = new ReadBytesLimit();
   bucket.configure(1000, 0);
   assert.equal(bucket.hasTokens(0), true);
   bucket.charge(1500);
