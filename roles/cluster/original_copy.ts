@@ -1,7 +1,7 @@
 // Copies a table of a cluster that speaks the protocol of Apache Pegasus: partitions side by side, no faster than told. What is
 // next and how far it is, src/duplication/copying.ts decides.
 
-import { sleep } from "../../src/base/async.ts";
+import { retry, sleep } from "../../src/base/async.ts";
 import { BytePace } from "../../src/base/byte_pace.ts";
 import { adviceOf, StoreError } from "../../src/base/errors.ts";
 import type { Table } from "../../src/client/mod.ts";
@@ -147,17 +147,12 @@ export async function patiently<T>(
   onWait: OnWait,
 ): Promise<T | undefined> {
   const until = performance.now() + PATIENCE_MS;
-  for (let refusals = 1; !signal.aborted; refusals++) {
-    try {
-      return await run();
-    } catch (error) {
-      if (!(error instanceof StoreError)) throw error;
-      if (isPermanent(error) || performance.now() >= until) throw error;
-      if (refusals >= QUIET_REFUSALS) onWait(error);
-      await sleep(PAUSE_MS, signal);
-    }
-  }
-  return undefined;
+  return await retry(() => signal.aborted ? undefined : run(), (error, refusals) => {
+    const isTransient = error instanceof StoreError && !isPermanent(error);
+    if (!isTransient || performance.now() >= until) return undefined;
+    if (refusals >= QUIET_REFUSALS) onWait(error);
+    return PAUSE_MS;
+  }, signal);
 }
 
 export function isPermanent({ code }: StoreError): boolean {

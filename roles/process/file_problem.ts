@@ -12,3 +12,12 @@ export function fileProblem(act: "read" | "write", what: string, error: unknown)
   const reason = messageOf(error).replace(/ \(os error \d+\).*$/s, "");
   return new Error(`Cannot ${act} ${what}: ${reason}`, { cause: error });
 }
+
+/** Runs `write`. @throws {Error} With the path and the cause in plain words */
+export async function writingFile<T>(path: string, write: () => Promise<T>): Promise<T> {
+  try {
+    return await write();
+  } catch (error) {
+    throw fileProblem("write", `"${path}"`, error);
+  }
+}

@@ -1,6 +1,7 @@
 // What a column of a Parquet file holds, as cells of rows: bytes as they are, everything else as text, exactly as a person
 // would write it. The library's own conversions would lose digits of decimals and bytes that are no text.
 
+import { counted } from "../../src/base/format.ts";
 import { toHex } from "../../src/base/bytes.ts";
 import type { Cell } from "./fields.ts";
 
@@ -166,9 +167,7 @@ function intervalText(bytes: Uint8Array): string {
     "day",
     days,
   ]] as const;
-  const words = counts.flatMap(([name, count]) =>
-    count === 0 ? [] : [`${count} ${name}${count === 1 ? "" : "s"}`]
-  );
+  const words = counts.flatMap(([name, count]) => count === 0 ? [] : [counted(count, name)]);
   if (ms > 0 || words.length === 0) words.push(timeText(BigInt(ms), 1000n));
   return words.join(" ");
 }

@@ -5,7 +5,7 @@
 //
 // Invariant: with _SUCCESS in it the folder holds the rows of one export, and all of them.
 
-import { fileProblem } from "../process/file_problem.ts";
+import { writingFile } from "../process/file_problem.ts";
 import type { ParquetOptions, ParquetRow } from "./parquet_write.ts";
 
 const FILE = "part-00000.parquet";
@@ -30,7 +30,7 @@ export class ParquetFolder {
    */
   static async open(dir: string, table: string): Promise<ParquetFolder> {
     const path = `${dir.replace(/\/+$/, "")}/${table}`;
-    return await inWords(path, async () => {
+    return await writingFile(path, async () => {
       await Deno.mkdir(path, { recursive: true });
       await removeIfThere(`${path}/${DONE}`);
       return new ParquetFolder(path);
@@ -46,33 +46,33 @@ export class ParquetFolder {
     const { ParquetFile } = await import("./parquet_write.ts");
     const name = `partition=${partition}`;
     const dir = `${this.path}/${name}`;
-    const file = await inWords(dir, async () => {
+    const file = await writingFile(dir, async () => {
       await Deno.mkdir(dir, { recursive: true });
       return await Deno.open(`${dir}/${PART}`, { write: true, create: true, truncate: true });
     });
     const parquet = new ParquetFile(async (bytes) => {
-      await inWords(dir, async () => {
+      await writingFile(dir, async () => {
         for (let at = 0; at < bytes.length;) at += await file.write(bytes.subarray(at));
       });
     }, options);
     try {
       for await (const batch of rows) await parquet.add(batch);
       await parquet.finish();
-      await inWords(dir, () => file.sync());
+      await writingFile(dir, () => file.sync());
     } catch (error) {
       await removeIfThere(`${dir}/${PART}`).catch(() => {});
       throw error;
     } finally {
       file.close();
     }
-    await inWords(dir, () => Deno.rename(`${dir}/${PART}`, `${dir}/${FILE}`));
+    await writingFile(dir, () => Deno.rename(`${dir}/${PART}`, `${dir}/${FILE}`));
     this.#written.add(name);
     return parquet.rows;
   }
 
   /** The export is whole. What an earlier one left of partitions that this one does not have goes first. */
   async complete(): Promise<void> {
-    await inWords(this.path, async () => {
+    await writingFile(this.path, async () => {
       for await (const { name } of Deno.readDir(this.path)) {
         if (!/^partition=\d+$/.test(name) || this.#written.has(name)) continue;
         await removeIfThere(`${this.path}/${name}/${FILE}`);
@@ -87,13 +87,5 @@ async function removeIfThere(path: string): Promise<void> {
     await Deno.remove(path);
   } catch (error) {
     if (!(error instanceof Deno.errors.NotFound)) throw error;
-  }
-}
-
-async function inWords<T>(path: string, act: () => Promise<T>): Promise<T> {
-  try {
-    return await act();
-  } catch (error) {
-    throw fileProblem("write", `"${path}"`, error);
   }
 }

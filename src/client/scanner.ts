@@ -7,6 +7,7 @@
 
 import { sleep } from "../base/async.ts";
 import { EMPTY } from "../base/bytes.ts";
+import { backoffMs } from "../base/clock.ts";
 import { adviceOf, Err, StoreError } from "../base/errors.ts";
 import { indexOf, tableOf } from "../base/ids.ts";
 import { ClearScanner, Scan as ScanNext } from "../schema/messages/client_rpc.ts";
@@ -312,13 +313,13 @@ class PartReader {
     const request = { partition: this.#partition, context: this.#context };
     const timeoutMs = Math.min(BATCH_MS, this.#options.timeoutMs);
     const deadline = this.#executor.now() + this.#options.timeoutMs;
-    for (let pauseMs = BACKOFF_MIN_MS;; pauseMs = Math.min(2 * pauseMs, BACKOFF_MAX_MS)) {
+    for (let retry = 0;; retry++) {
       try {
         return await this.#executor.once(this.#address, ScanNext, request, timeoutMs);
       } catch (error) {
         if (!isRefusal(error) || this.#executor.now() >= deadline) throw error;
       }
-      await sleep(pauseMs);
+      await sleep(backoffMs(retry, BACKOFF_MIN_MS, BACKOFF_MAX_MS));
       throwIfAborted(this.#options.signal);
     }
   }

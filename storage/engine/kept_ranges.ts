@@ -5,7 +5,7 @@
 // through `note`; a packed one is forgotten with the first change of its hash key; a span that is in use stays until its
 // user gives it back.
 
-import { compareBytes, equalBytes } from "../../src/base/bytes.ts";
+import { compareBytes, equalBytes, successor } from "../../src/base/bytes.ts";
 import { hashOfGroup } from "../../src/schema/key_format.ts";
 import type { PhysicalOp } from "../../src/replication/io.ts";
 import { REMOVED } from "../../src/schema/mutation_body.ts";
@@ -159,7 +159,7 @@ export class KeptRanges implements RowMemory {
       const last = rows.at(-1)?.[0];
       if (!isWhole && last !== undefined) {
         if (reverse) span.from = last;
-        else span.to = behind(last);
+        else span.to = successor(last);
       }
       if (reverse) rows.reverse();
       span.rows = rows;
@@ -490,13 +490,6 @@ function behindAll(start: Uint8Array): Uint8Array {
   while (start[length - 1] === 0xff) length--;
   const next = start.slice(0, length);
   next[length - 1]!++;
-  return next;
-}
-
-/** The smallest key above this one. */
-function behind(key: Uint8Array): Uint8Array {
-  const next = new Uint8Array(key.length + 1);
-  next.set(key);
   return next;
 }
 

@@ -1,8 +1,9 @@
 // The bulk role: makes sets of finished tables from files of rows, and proves them, without a cluster.
 
+import { counted } from "../../../src/base/format.ts";
 import { messageOf } from "../../../src/base/errors.ts";
 import { withoutEcho } from "../../process/signals.ts";
-import { counted, Progress, progressText } from "../../shell/render.ts";
+import { Progress, progressText } from "../../shell/render.ts";
 import { checkSet } from "./check_set.ts";
 import { bulkHelp, type MakeRequest, readMakeFlags } from "./flags.ts";
 import { howToLoad } from "./load_hint.ts";

@@ -1,8 +1,9 @@
 // What a migration shows: its phase, progress and lag, and each key that was not moved. It is also where the work can be stopped.
 
+import { counted } from "../../../src/base/format.ts";
 import { sleep } from "../../../src/base/async.ts";
 import { toHex, utf8 } from "../../../src/base/bytes.ts";
-import { counted, formatBytes, progressText } from "../../shell/render.ts";
+import { formatBytes, progressText } from "../../shell/render.ts";
 import { idOf, type KeyName } from "./change_set.ts";
 
 export type Phase = "connect" | "download" | "copy" | "follow" | "compare" | "ready" | "finish";

@@ -1,5 +1,6 @@
 // One run as meta's leader knows it: the record that is stored, and what it remembers of each partition.
 
+import { backoffMs } from "../../base/clock.ts";
 import type { NodeId, PartitionId, TableId } from "../../base/ids.ts";
 import { NO_NODE, partitionId } from "../../base/ids.ts";
 import type { ObjectRef, PointTable } from "../../schema/backup_records.ts";
@@ -174,5 +175,5 @@ export function startOver(run: Run, part: Part): void {
 
 /** Pause before something is tried again after so many failures, ms. */
 export function retryMs(failures: number): number {
-  return Math.min(300_000, 1000 * 2 ** Math.max(0, failures - 1));
+  return backoffMs(Math.max(0, failures - 1), 1000, 300_000);
 }

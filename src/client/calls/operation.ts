@@ -4,6 +4,7 @@
 // and "not done" is reported only if no attempt can have been executed. The retry decision reads the
 // advice column of the error table and never a text. See docs/internals/clients.md, "Operations".
 
+import { backoffMs } from "../../base/clock.ts";
 import { adviceOf, Err } from "../../base/errors.ts";
 import { type PartitionId, tableOf } from "../../base/ids.ts";
 
@@ -232,9 +233,8 @@ function pause(op: Operation, next: "route" | "refresh", now: number): Action {
   if (now >= op.deadline) return onLate(op);
   op.failures++;
   if (op.failures === 1 && (next === "refresh" || op.error === Err.CANCELLED)) return next;
-  const doubled = BACKOFF_MIN_MS * 2 ** Math.min(op.failures - 1, 10);
   const max = op.error === Err.BUSY ? BUSY_BACKOFF_MAX_MS : BACKOFF_MAX_MS;
-  op.waitMs = Math.min(doubled, max, op.deadline - now);
+  op.waitMs = Math.min(backoffMs(op.failures - 1, BACKOFF_MIN_MS, max), op.deadline - now);
   op.afterWait = next;
   return "wait";
 }

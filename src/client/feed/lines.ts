@@ -3,6 +3,7 @@
 // taken by the application; the half that a partition gives away is followed from its first change on, and not before
 // everything from before the split was taken, so that changes of a hash key stay in order. docs/internals/clients.md, "Change feeds".
 
+import { backoffMs } from "../../base/clock.ts";
 import { NO_NODE, type NodeId, partitionId } from "../../base/ids.ts";
 import { partitionIndexOfKey } from "../../schema/key_format.ts";
 import { LOG_BEGIN, type LogPosition } from "../../schema/log_position.ts";
@@ -186,7 +187,7 @@ export class Lines {
   #retry(line: Line, now: number): void {
     line.state = "free";
     line.askedOf = 0;
-    line.retryAt = now + Math.min(RETRY_MIN_MS * 2 ** Math.min(line.failures++, 10), RETRY_MAX_MS);
+    line.retryAt = now + backoffMs(line.failures++, RETRY_MIN_MS, RETRY_MAX_MS);
     this.needsRoutes = true;
     this.#rotation++;
   }

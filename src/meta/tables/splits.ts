@@ -1,6 +1,7 @@
 // What an operator asks of the split of a table: begin, tell, pause, go on, take back. The work is done one partition
 // after the other by partitions/cure.ts. Rules: docs/internals/meta.md, "Splitting a table".
 
+import { counted, formatMib } from "../../base/format.ts";
 import { Err } from "../../base/errors.ts";
 import { formatPartition, NO_NODE, type NodeId, partitionId } from "../../base/ids.ts";
 import { SPLIT_PROCEEDS } from "../../base/frozen_texts.ts";
@@ -163,7 +164,7 @@ function lackOfRoom(reign: Reign, table: TableState): string | undefined {
     for (const { tag, totalBytes, freeBytes } of stats?.disks ?? []) {
       const bytes = held.get(node)?.get(tag) ?? 0;
       if (totalBytes === 0 || bytes <= freeBytes) continue;
-      const [needs, has] = [bytes, freeBytes].map((size) => `${Math.ceil(size / 2 ** 20)} MiB`);
+      const [needs, has] = [bytes, freeBytes].map(formatMib);
       return `Table "${info.name}" may need ${needs} more in "${tag}" of ${node} while it is ` +
         `split, but only ${has} is free`;
     }
@@ -221,7 +222,7 @@ function waitsFor(
   const dead = members.find((node) => !reign.detector.isAlive(node));
   if (dead !== undefined) return `member ${dead}, which is dead`;
   const missing = config.maxReplicaCount - members.length;
-  if (missing > 0) return `${missing} more ${missing === 1 ? "member" : "members"}`;
+  if (missing > 0) return counted(missing, "more member");
   const leaving = members.find((node) => reign.detector.get(node)?.stats?.draining === true);
   if (leaving !== undefined) return `member ${leaving}, which is shutting down`;
   if (inFlight !== undefined) return SPLIT_PROCEEDS.storing;

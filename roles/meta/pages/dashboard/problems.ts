@@ -2,6 +2,7 @@
 // who reads only this list knows whether to act. Pure. Levels: "critical" = some clients cannot read or write,
 // or a server is lost; "warning" = a second failure would hurt; "info" = it heals by itself.
 
+import { counted } from "../../../../src/base/format.ts";
 import type { HotspotRow } from "../../watch/watching.ts";
 import type { NodeView, Overview, PartitionView, Problem, TableView } from "./view.ts";
 import { wrongClockText } from "../../../cluster/clock_offset.ts";
@@ -44,10 +45,12 @@ function ofNode(node: NodeView): Problem[] {
   const { alive, draining, numbers, diskTotalBytes, diskFreeBytes } = node;
   if (!alive) {
     const seconds = Math.round(node.beaconAgeMs / 1000);
+    const left = node.replicas > 0
+      ? `, still a member of ${counted(node.replicas, "partition")}`
+      : "";
     return [{
       level: "critical",
-      text: `Server ${node.node} is dead: last heartbeat ${duration(seconds)} ` +
-        `ago${node.replicas > 0 ? `, still a member of ${count(node.replicas, "partition")}` : ""}`,
+      text: `Server ${node.node} is dead: last heartbeat ${duration(seconds)} ago${left}`,
     }];
   }
   const problems: Problem[] = [];
@@ -61,7 +64,7 @@ function ofNode(node: NodeView): Problem[] {
   if (draining) {
     const left = node.replicas === 0
       ? "no replicas are left on it"
-      : `still a member of ${count(node.replicas, "partition")}`;
+      : `still a member of ${counted(node.replicas, "partition")}`;
     problems.push({ level: "info", text: `Server ${node.node} is being drained: ${left}` });
   }
   if (numbers?.logFailed) {
@@ -87,20 +90,16 @@ function ofNode(node: NodeView): Problem[] {
 
 /** "4 seconds", "3 minutes", "2 hours". */
 function duration(seconds: number): string {
-  if (seconds < 120) return count(seconds, "second");
-  if (seconds < 7200) return count(Math.floor(seconds / 60), "minute");
-  return count(Math.floor(seconds / 3600), "hour");
-}
-
-function count(number: number, noun: string): string {
-  return `${number} ${noun}${number === 1 ? "" : "s"}`;
+  if (seconds < 120) return counted(seconds, "second");
+  if (seconds < 7200) return counted(Math.floor(seconds / 60), "minute");
+  return counted(Math.floor(seconds / 3600), "hour");
 }
 
 function ofTable({ name, partitions, maxReplicaCount }: TableView): Problem[] {
   const problems: Problem[] = [];
   const tell = (level: Problem["level"], hit: readonly PartitionView[], what: string) => {
     if (hit.length === 0) return;
-    const share = `${hit.length} of ${count(partitions.length, "partition")}`;
+    const share = `${hit.length} of ${counted(partitions.length, "partition")}`;
     problems.push({ level, text: `Table ${name}: ${share} ${what} (${examples(hit)})` });
   };
   const having = (health: PartitionView["health"]) =>
@@ -126,7 +125,7 @@ function ofServerCount({ nodes, tables }: Cluster): Problem[] {
   const wanted = Math.max(...short.map(({ maxReplicaCount }) => maxReplicaCount));
   const verb = short.length === 1 ? "Table" : "Tables";
   const text = `${verb} ${names}: ${wanted} replicas are required, but only ` +
-    `${count(alive, "server")} ${alive === 1 ? "is" : "are"} alive: start another one`;
+    `${counted(alive, "server")} ${alive === 1 ? "is" : "are"} alive: start another one`;
   return [{ level: "warning", text }];
 }
 
@@ -155,7 +154,7 @@ function ofSpread({ nodes, tables }: Cluster): Problem[] {
   const share = partitions / able.length;
   if (most.primaries <= share * SPREAD_MAX + 1) return [];
   const text = `Server ${most.node} is the primary of ${most.primaries} of ` +
-    `${count(partitions, "partition")}, but its fair share is ${Math.round(share)}: run ` +
+    `${counted(partitions, "partition")}, but its fair share is ${Math.round(share)}: run ` +
     '"balance"';
   return [{ level: "info", text }];
 }

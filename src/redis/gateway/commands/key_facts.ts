@@ -1,5 +1,6 @@
 // What tools ask about a single key beside its data, and about memory: OBJECT and MEMORY.
 
+import { formatMib } from "../../../base/format.ts";
 import type { Args } from "../../evaluator/command.ts";
 import {
   double,
@@ -108,9 +109,10 @@ async function statistics(client: Client): Promise<Reply> {
 
 function report(client: Client): Reply {
   const { now, peak } = memoryOf(client);
-  const mib = (bytes: number) => `${Math.ceil(bytes / 1024 / 1024)} MiB`;
   return textReply(
-    `This gateway uses ${mib(now)} of memory, with a peak of ${mib(peak)}. It stores no keys: ` +
+    `This gateway uses ${formatMib(now)} of memory, with a peak of ${
+      formatMib(peak)
+    }. It stores no keys: ` +
       "they are on the disks of the cluster's servers, which report their memory in their " +
       "metrics.",
   );
