@@ -9,7 +9,7 @@ import type {
   WriteRequest,
 } from "../../src/replication/io.ts";
 import type { SkippedRows } from "../../src/space/empty_spans.ts";
-import type { Engine } from "../../storage/engine/engine.ts";
+import type { ReplicaEngine } from "../../storage/engine/engine.ts";
 import type { PackedOps } from "../../storage/engine/packed_ops.ts";
 import type { ReplicaStore } from "../../storage/replicas/replica_store.ts";
 import type { Locks } from "../../storage/rows/locks.ts";
@@ -52,7 +52,7 @@ export interface Replica {
   /** The table's settings, permissions and key ownership. */
   readonly guard: PartitionGuard;
   /** The rows; `undefined` while the engine is being replaced or closed. */
-  readonly engine: Engine | undefined;
+  readonly engine: ReplicaEngine | undefined;
   /** Approximate size of the engine, as last measured. */
   readonly bytes: number;
   /** Timestamp of the last applied mutation, in microseconds; 0 = not known. */

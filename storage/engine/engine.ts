@@ -120,36 +120,26 @@ export interface RowMemory {
   begin(from: Uint8Array): void;
   /** Operations from a place on are on their way. */
   announce(ops: readonly PhysicalOp[], from: number): void;
-  /**
-   * Keeps what was made of the rows of a hash key, as they are now.
-   *
-   * @param name Begins with a raw key of the hash key.
-   */
-  remember(name: Uint8Array, made: Uint8Array): void;
-  /** A copy of it; `undefined` if it is not there, or a row of the hash key was written since. */
-  recall(name: Uint8Array): Uint8Array | undefined;
 }
 
 /** What can be read from the files of a database without opening it. */
-export type ClosedDatabase = Pick<Engine, "get" | "tableFiles" | "damage" | "isUnsealed">;
+export type ClosedDatabase = Pick<Database, "get" | "tableFiles" | "damage" | "isUnsealed">;
 
 /** See the file comment. All methods but `close` may throw an {@link EngineError}. */
 export interface Engine {
   /** Value of `key` as of the last completed write; `undefined` if absent. Synchronous: 400-500 k/s warm. */
   get(key: Uint8Array): Uint8Array | undefined;
-  /** The same for a caller that copies the value at once: it holds until the next call. Absent: there is only `get`. */
-  peek?(key: Uint8Array): Uint8Array | undefined;
   /**
-   * Whether `get` would probably wait for the disk, and the event loop with it: {@link fetch} first. Absent: never.
+   * Whether `get` would probably wait for the disk, and the event loop with it: {@link fetch} first.
    *
    * @param key Absent: of any row.
    */
-  isCold?(key?: Uint8Array): boolean;
+  isCold(key?: Uint8Array): boolean;
   /**
    * Reads rows beside the event loop, so that `get` finds them in memory. It does not fail: `get` says what is wrong with
    * a row.
    */
-  fetch?(keys: readonly Uint8Array[]): Promise<void>;
+  fetch(keys: readonly Uint8Array[]): Promise<void>;
   /**
    * Applies all operations in order, or none; writes happen in the order of their calls. Not durable against
    * power loss until `flush`. Keys and values are copied before the call returns.
@@ -180,17 +170,22 @@ export interface Engine {
   compact(start: Uint8Array, end: Uint8Array): Promise<void>;
   /** Approximate bytes on disk of [start, end). */
   approximateSize(start: Uint8Array, end: Uint8Array): Promise<number>;
-  /** Ranges that are known in memory as reads see them. Absent: the engine keeps none. */
-  readonly kept?: RowMemory;
-  /** What a read found to be damaged; once there is something, it stays. Absent: the engine proves nothing. */
-  readonly damage?: string | undefined;
-  /**
-   * Why nothing reaches stable storage any more, also what was acknowledged already; it stays. What is applied all the
-   * same is readable, in memory. Absent: writes tell by themselves.
-   */
-  readonly failure?: EngineError | undefined;
-  /** Makes its files if there are none yet, for those that read them by themselves. Absent: they are there. */
-  makeFiles?(): Promise<void>;
+  /** Waits for running operations, then releases everything. Idempotent. */
+  close(): Promise<void>;
+}
+
+/** An engine together with its files, as maintenance, backups and splits need it. */
+export interface Database extends Engine {
+  /** The corruption that a read has found; once there is some, it stays. */
+  readonly damage: string | undefined;
+  /** Its rows were written without checksums, so bulk-loaded tables, which have them, do not fit. */
+  readonly isUnsealed: boolean;
+  /** LevelDB's manifest has grown so long that the database should be reopened. */
+  readonly isWordy: boolean;
+  /** Creates its files if there are none yet, for code that reads them directly. */
+  makeFiles(): Promise<void>;
+  /** The paths of the table files in use now. */
+  tableFiles(): string[];
   /**
    * Time passes; about once a second. The engine hands the disk what the kernel would soon write in one burst; nothing
    * becomes durable by it. It never rejects.
@@ -198,22 +193,26 @@ export interface Engine {
    * @param now Monotonic ms.
    * @returns `undefined`: no such write is due.
    */
-  tick?(now: number): Promise<unknown> | undefined;
-  /** Paths of the table files in use now, for checks. Absent: there are none. */
-  tableFiles?(): string[];
-  /** Its rows were written without checksums: tables from outside, which have them, do not fit. Absent: they fit. */
-  readonly isUnsealed?: boolean;
-  /** Its own notes have grown so long that it should be opened anew. Absent: they do not grow. */
-  readonly isWordy?: boolean;
-  /** Operations that wait for room on a full disk are refused, now and from now on. Absent: none ever waits for it. */
-  stopWaiting?(): void;
+  tick(now: number): Promise<unknown> | undefined;
+}
+
+/** A database that can be closed while it is idle. */
+export interface ClosableDatabase extends Database {
   /**
    * A reader that stays valid after `close`, until the database is written again; `undefined` while a write is not flushed,
-   * or an operation, iterator or snapshot is open. Absent: the database cannot be read once it is closed.
+   * or an operation, iterator or snapshot is open.
    */
-  closedReader?(): ClosedDatabase | undefined;
-  /** Waits for running operations, then releases everything. Idempotent. */
-  close(): Promise<void>;
+  closedReader(): ClosedDatabase | undefined;
+}
+
+/** The database of a serving replica, with its buffers (write_behind.ts). */
+export interface ReplicaEngine extends Database {
+  /** Ranges that are known in memory as reads see them. */
+  readonly kept: RowMemory;
+  /** Why nothing reaches stable storage any more; it stays. What is applied all the same is readable, in memory. */
+  readonly failure: EngineError | undefined;
+  /** Operations that wait for room on a full disk are refused, now and from now on. */
+  stopWaiting(): void;
 }
 
 /**

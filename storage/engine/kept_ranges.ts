@@ -93,9 +93,7 @@ export class KeptRanges implements RowMemory {
   readonly #noted = new Map<Span, BatchOp[]>();
   /** Spans that had to make room, by their hash keys. */
   readonly #packed = new RecentRows();
-  /** What was made of the rows of a hash key. */
-  readonly #made = new RecentRows();
-  /** There is something in one of these two. */
+  /** There is something in it. */
   #hasCopies = false;
 
   constructor(range: (options: RangeOptions) => EngineIterator) {
@@ -306,7 +304,6 @@ export class KeptRanges implements RowMemory {
   forget(): void {
     for (const group of this.#groups.values()) for (const span of group) this.#drop(span);
     this.#packed.clear();
-    this.#made.clear();
     this.#hasCopies = false;
   }
 
@@ -340,20 +337,9 @@ export class KeptRanges implements RowMemory {
     this.#hasCopies = true;
   }
 
-  remember(name: Uint8Array, made: Uint8Array): void {
-    this.#made.keep(name, hashOfGroup(name), made);
-    this.#hasCopies = true;
-  }
-
-  recall(name: Uint8Array): Uint8Array | undefined {
-    return this.#hasCopies ? this.#made.find(name, hashOfGroup(name)) ?? undefined : undefined;
-  }
-
   /** A row of a hash key is written. */
   #forget(group: number): void {
-    if (!this.#hasCopies) return;
-    this.#packed.forget(group);
-    this.#made.forget(group);
+    if (this.#hasCopies) this.#packed.forget(group);
   }
 
   #drop(span: Span): void {

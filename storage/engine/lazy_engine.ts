@@ -8,10 +8,12 @@ import { compareBytes } from "../../src/base/bytes.ts";
 import { background } from "../../src/observe/background.ts";
 import {
   type BatchOp,
+  type ClosableDatabase,
   type ClosedDatabase,
   closedError,
   copiesOf,
   copyOf,
+  type Database,
   type Engine,
   EngineError,
   type EngineIterator,
@@ -39,17 +41,17 @@ export interface IdlePolicy {
 type Row = Extract<BatchOp, { readonly type: "put" }>;
 
 /** See the file comment. */
-export class LazyEngine implements Engine {
-  readonly #open: (isNew: boolean) => Promise<Engine>;
+export class LazyEngine implements Database {
+  readonly #open: (isNew: boolean) => Promise<ClosableDatabase>;
   readonly #policy: IdlePolicy | undefined;
   /** The rows before the database is created: one for each key; their bytes do not change. */
   #rows: readonly Row[] = [];
   /** Set while the database is open. */
-  #engine: Engine | undefined;
+  #engine: ClosableDatabase | undefined;
   /** Set from the start of an idle close until the database is open again. */
   #idle: ClosedDatabase | undefined;
   /** The database is opening or open. */
-  #opening: Promise<Engine> | undefined;
+  #opening: Promise<ClosableDatabase> | undefined;
   /** The last idle close; never rejects. */
   #closing: Promise<void> | undefined;
   /** Calls that wait for the database to open. */
@@ -66,7 +68,11 @@ export class LazyEngine implements Engine {
    * @param opened The database, if it exists.
    * @param policy Without one, the database stays open.
    */
-  constructor(open: (isNew: boolean) => Promise<Engine>, opened?: Engine, policy?: IdlePolicy) {
+  constructor(
+    open: (isNew: boolean) => Promise<ClosableDatabase>,
+    opened?: ClosableDatabase,
+    policy?: IdlePolicy,
+  ) {
     this.#open = open;
     this.#engine = opened;
     this.#opening = opened && Promise.resolve(opened);
@@ -93,13 +99,13 @@ export class LazyEngine implements Engine {
   }
 
   isCold(): boolean {
-    return this.#idle !== undefined || this.#engine?.isCold?.() === true;
+    return this.#idle !== undefined || this.#engine?.isCold() === true;
   }
 
   async fetch(keys: readonly Uint8Array[]): Promise<void> {
     this.#wasUsed = true;
     if (this.#idle !== undefined) await this.#wake();
-    await this.#engine?.fetch?.(keys);
+    await this.#engine?.fetch(keys);
   }
 
   write(ops: Iterable<BatchOp>): Promise<void> {
@@ -139,7 +145,7 @@ export class LazyEngine implements Engine {
       throw error;
     });
     this.#waiting++;
-    let engine: Engine;
+    let engine: ClosableDatabase;
     try {
       engine = await this.#opening;
     } finally {
@@ -153,7 +159,7 @@ export class LazyEngine implements Engine {
     return this.makeFiles().catch(() => {});
   }
 
-  async #begin(): Promise<Engine> {
+  async #begin(): Promise<ClosableDatabase> {
     this.#checkOpen();
     if (this.#closing !== undefined) await this.#closing;
     const engine = await this.#open(!this.#exists);
@@ -231,10 +237,10 @@ export class LazyEngine implements Engine {
     if (policy?.mustBeOpen() === true) {
       if (this.#idle !== undefined) return this.#wake();
     } else if (engine !== undefined && this.#waiting === 0 && policy?.mayClose() === true) {
-      this.#idle = engine.closedReader?.();
+      this.#idle = engine.closedReader();
       if (this.#idle !== undefined) return this.#closeIdle(engine);
     }
-    return engine?.tick?.(now);
+    return engine?.tick(now);
   }
 
   #closeIdle(engine: Engine): Promise<void> {
@@ -243,7 +249,7 @@ export class LazyEngine implements Engine {
   }
 
   tableFiles(): string[] {
-    return (this.#engine ?? this.#idle)?.tableFiles?.() ?? [];
+    return (this.#engine ?? this.#idle)?.tableFiles() ?? [];
   }
 
   get damage(): string | undefined {

@@ -13,13 +13,14 @@ import {
   type BatchOp,
   closedError,
   copiesOf,
-  type Engine,
+  type Database,
   EngineError,
   type EngineIterator,
   type EngineSnapshot,
   isOutOfFiles,
   isShortOfRoom,
   type RangeOptions,
+  type ReplicaEngine,
 } from "./engine.ts";
 import { KeptRanges } from "./kept_ranges.ts";
 import { LateIterator, OverlaidIterator } from "./late_ranges.ts";
@@ -84,8 +85,8 @@ interface Held {
 }
 
 /** See the file comment. */
-export class WriteBehindEngine implements Engine {
-  readonly #engine: Engine;
+export class WriteBehindEngine implements ReplicaEngine {
+  readonly #engine: Database;
   readonly kept: KeptRanges = new KeptRanges((options) => this.range(options));
   readonly #recent = new RecentRows();
   readonly #batchBytes: number;
@@ -116,7 +117,7 @@ export class WriteBehindEngine implements Engine {
   #closing: Promise<void> | undefined;
 
   /** @param engine Belongs to this object from now on. */
-  constructor(engine: Engine, options: WriteBehindOptions = {}) {
+  constructor(engine: Database, options: WriteBehindOptions = {}) {
     this.#engine = engine;
     this.#active = new RowLayer(this.#recent);
     this.#batchBytes = options.batchBytes ?? 256 * 1024;
@@ -128,16 +129,8 @@ export class WriteBehindEngine implements Engine {
     this.#memory = options.memory;
   }
 
-  get(key: Uint8Array): Uint8Array | undefined {
-    return this.#look(key, false);
-  }
-
-  peek(key: Uint8Array): Uint8Array | undefined {
-    return this.#look(key, true);
-  }
-
   isCold(key?: Uint8Array): boolean {
-    if (this.#engine.isCold?.() !== true) return false;
+    if (!this.#engine.isCold()) return false;
     if (key === undefined) return true;
     const hash = hashOf(key, 0, key.length);
     return this.#active.find(key, hash) === undefined &&
@@ -146,16 +139,14 @@ export class WriteBehindEngine implements Engine {
   }
 
   async fetch(keys: readonly Uint8Array[]): Promise<void> {
-    await this.#engine.fetch?.(keys);
+    await this.#engine.fetch(keys);
   }
 
-  #look(key: Uint8Array, isGlance: boolean): Uint8Array | undefined {
+  get(key: Uint8Array): Uint8Array | undefined {
     const hash = hashOf(key, 0, key.length);
     let value = this.#active.find(key, hash);
     if (value === undefined) value = this.#leaving?.find(key, hash);
-    if (value === undefined) {
-      value = isGlance ? this.#recent.peek(key, hash) : this.#recent.find(key, hash);
-    }
+    if (value === undefined) value = this.#recent.find(key, hash);
     if (value === undefined) {
       const stored = this.#engine.get(key);
       this.#recent.note(key, hash, stored ?? null);
@@ -253,23 +244,23 @@ export class WriteBehindEngine implements Engine {
   }
 
   async makeFiles(): Promise<void> {
-    await this.#engine.makeFiles?.();
+    await this.#engine.makeFiles();
   }
 
   tick(now: number): Promise<unknown> | undefined {
-    return this.#engine.tick?.(now);
+    return this.#engine.tick(now);
   }
 
   tableFiles(): string[] {
-    return this.#engine.tableFiles?.() ?? [];
+    return this.#engine.tableFiles();
   }
 
   get isUnsealed(): boolean {
-    return this.#engine.isUnsealed ?? false;
+    return this.#engine.isUnsealed;
   }
 
   get isWordy(): boolean {
-    return this.#engine.isWordy ?? false;
+    return this.#engine.isWordy;
   }
 
   stopWaiting(): void {

@@ -5,7 +5,7 @@
 import { inParallel, sleep } from "../../src/base/async.ts";
 import { compareBytes } from "../../src/base/bytes.ts";
 import { diskFiles } from "../fs/disk_files.ts";
-import type { Engine } from "../engine/engine.ts";
+import type { Database } from "../engine/engine.ts";
 import { LINKS_AT_ONCE, linkTable, linkTables, writeVersion } from "./frozen_tables.ts";
 import {
   type LevelTable,
@@ -30,7 +30,7 @@ const ALL = [new Uint8Array([0x00]), new Uint8Array([0xff, 0xff, 0xff])] as cons
 /** A database that goes on. */
 export interface OldTables {
   readonly path: string;
-  readonly engine: Pick<Engine, "flush" | "compact" | "isUnsealed">;
+  readonly engine: Pick<Database, "flush" | "compact" | "isUnsealed">;
 }
 
 /**

@@ -8,9 +8,9 @@ import { EmptySpans, type KeyRange, type Probe } from "../../src/space/empty_spa
 import { FORMAT_KEY } from "../rows/apply.ts";
 import {
   type BatchOp,
+  type ClosableDatabase,
   type ClosedDatabase,
   closedError,
-  type Engine,
   EngineError,
   type EngineIterator,
   type EngineSnapshot,
@@ -105,7 +105,10 @@ const VIEWS = { keyEncoding: "view", valueEncoding: "view" } as const;
  * @throws {EngineError} `locked` if another process or engine has it open, `corruption` if its files do not
  * fit together, `noSpace` and `noFile` for want of room, `io` for anything else the file system refused.
  */
-export async function openLevelEngine(dir: string, options: LevelOptions = {}): Promise<Engine> {
+export async function openLevelEngine(
+  dir: string,
+  options: LevelOptions = {},
+): Promise<ClosableDatabase> {
   const { memory, manifestBytesMax = 16 * 1024 * 1024 } = options;
   const db = await openDb(dir, options).catch((error) => {
     memory?.release();
@@ -183,7 +186,7 @@ const MEMTABLE_ROW_BYTES = 40;
 const CACHED_ROW_PART = 1 / 16;
 const UNCACHED = { fillCache: false } as const;
 
-class LevelEngine implements Engine {
+class LevelEngine implements ClosableDatabase {
   readonly #db: Db;
   readonly #dir: string;
   readonly #manifestBytesMax: number;
@@ -419,6 +422,10 @@ class LevelEngine implements Engine {
     this.#cold.tick();
     this.#empty.tick(now);
     return this.#closing === undefined ? this.#log.look(now) : undefined;
+  }
+
+  makeFiles(): Promise<void> {
+    return Promise.resolve();
   }
 
   tableFiles(): string[] {

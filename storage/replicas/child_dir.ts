@@ -17,7 +17,7 @@ import {
 import { holdsOfChild } from "../../src/schema/log_hold.ts";
 import { CHILD_DECREE_GAP } from "../../src/schema/partition_config.ts";
 import { makeDirDurable } from "../fs/durable_dir.ts";
-import type { Engine } from "../engine/engine.ts";
+import type { Database } from "../engine/engine.ts";
 import {
   appliedOp,
   readApplied,
@@ -81,11 +81,11 @@ export class ChildMaker {
   }
 
   /** @throws {Error} There is no child, or the one of before. */
-  make(parent: ReplicaDir, engine: Engine, cut: ChildCut): Promise<void> {
+  make(parent: ReplicaDir, engine: Database, cut: ChildCut): Promise<void> {
     return this.#working.run(() => this.#make(parent, engine, cut));
   }
 
-  async #make(parent: ReplicaDir, engine: Engine, cut: ChildCut): Promise<void> {
+  async #make(parent: ReplicaDir, engine: Database, cut: ChildCut): Promise<void> {
     const files = this.#files;
     const { partition: own, tableName, info, boot } = parent.manifest;
     const partition = partitionId(tableOf(own), indexOf(own) + cut.count / 2);
@@ -93,7 +93,7 @@ export class ChildMaker {
     const stage = this.#stage ?? await this.#begin(`${place}${SUFFIX}.new`);
     const to = enginePath(stage.path, stage.generation);
     if (cut.decree === 0) {
-      await engine.makeFiles?.();
+      await engine.makeFiles();
       return await this.#copy(parent.enginePath, to, false);
     }
     const birth = {
@@ -190,7 +190,7 @@ export function removeChild(files: Files, dataDir: string, partition: PartitionI
  * The first time a child is opened its database is its parent's: it gets its own applied decree and the window of the cut.
  * Both are flushed while it serves: a start that finds them lost does it again.
  */
-export async function finishBirth(files: Files, dir: ReplicaDir, engine: Engine): Promise<void> {
+export async function finishBirth(files: Files, dir: ReplicaDir, engine: Database): Promise<void> {
   const path = `${dir.path}/${BORN}`;
   if (!files.exists(path)) return;
   const { durable } = dir.manifest;

@@ -7,7 +7,7 @@ import type { Files } from "../../src/base/files.ts";
 import type { Decree } from "../../src/base/ids.ts";
 import { fromHex } from "../../src/base/bytes.ts";
 import { timestampUsOf } from "../../src/schema/value_format.ts";
-import type { BatchOp, Engine } from "../engine/engine.ts";
+import type { BatchOp, ReplicaEngine } from "../engine/engine.ts";
 import type { TableRun } from "../leveldb/table_run.ts";
 import { appliedOp, ensureFormat, sessionsOp } from "../rows/apply.ts";
 import { encodeRoleRow, readAhead, readRoleRow, ROLE_KEY, type RoleRow } from "../rows/dup_rows.ts";
@@ -37,7 +37,7 @@ export interface TakeIn {
  * @param old Directory and engine of that, which holds everything in tables and goes on; `undefined` = no other rows.
  */
 export type JoinEngine = (
-  old: { readonly path: string; readonly engine: Engine } | undefined,
+  old: { readonly path: string; readonly engine: ReplicaEngine } | undefined,
   part: { readonly dir: string; readonly run: TableRun },
   to: string,
 ) => Promise<void>;
@@ -89,14 +89,14 @@ export async function dropParts(
 export async function takeIn(
   options: {
     readonly files: Files;
-    readonly openEngine: (dir: string) => Promise<Engine>;
+    readonly openEngine: (dir: string) => Promise<ReplicaEngine>;
     readonly joinEngine: JoinEngine;
   },
   dir: ReplicaDir,
-  engine: Engine,
+  engine: ReplicaEngine,
   number: number,
   at: TakeIn,
-): Promise<Engine> {
+): Promise<ReplicaEngine> {
   const { files, openEngine, joinEngine } = options;
   const place = pathOf(dir.path, at.load);
   const part = readChecked(files, `${place}/part`) as unknown as WaitingPart;
@@ -125,8 +125,8 @@ export async function takeIn(
 /** Of a table that lives in several clusters: its rows of before go through the log, or others would not hear of it. */
 function loadedOps(
   own: RoleRow,
-  old: Engine,
-  joined: Engine,
+  old: ReplicaEngine,
+  joined: ReplicaEngine,
   { tables }: TableRun,
   at: TakeIn,
 ): BatchOp[] {

@@ -11,7 +11,7 @@ import type { LogHold } from "../../src/schema/log_hold.ts";
 import type { LogBase, LogPosition } from "../../src/schema/log_position.ts";
 import type { TableEnvs } from "../../src/schema/table_envs.ts";
 import type { TableInfo } from "../../src/schema/types.ts";
-import type { Engine } from "../engine/engine.ts";
+import type { ReplicaEngine } from "../engine/engine.ts";
 import type { LogRecord } from "../wal/log.ts";
 import type { OlderLog } from "../wal/older_log.ts";
 import type { GivenUp, KeptLog } from "./kept_log.ts";
@@ -49,7 +49,7 @@ export interface ReplicaStore {
   /** The active one. */
   readonly generation: number;
   /** Engine of the active generation. */
-  readonly engine: Engine;
+  readonly engine: ReplicaEngine;
   /** Where its files are: for links to tables, never to write there. */
   readonly enginePath: string;
   /** Decree from which on the private log certainly holds everything, with the older log if that is whole. */
@@ -151,7 +151,7 @@ export interface ReplicaStore {
 
 /** A generation that is being filled. `activate` or `discard` ends it. */
 export interface StagedGeneration {
-  readonly engine: Engine;
+  readonly engine: ReplicaEngine;
   /** Makes the manifest name it. Its engine must have been flushed. @param holds Who needs log, as last heard */
   commit(ballot: Ballot, durable: Decree, holds?: readonly LogHold[]): Promise<void>;
   /**

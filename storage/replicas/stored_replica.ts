@@ -12,7 +12,7 @@ import { LOG_BEGIN, type LogBase, type LogPosition } from "../../src/schema/log_
 import { parseTableEnvs } from "../../src/schema/table_envs.ts";
 import type { TableInfo } from "../../src/schema/types.ts";
 import { readAppliedTimestamp, sessionsOp } from "../rows/apply.ts";
-import { type Engine, isClosedOrFull, META_KEY_PREFIX } from "../engine/engine.ts";
+import { isClosedOrFull, META_KEY_PREFIX, type ReplicaEngine } from "../engine/engine.ts";
 import { ballotIn } from "../../src/schema/mutation.ts";
 import { encodeBallot } from "../wal/log_format.ts";
 import { type LogRecord, type PrivateLog, RecordKind } from "../wal/log.ts";
@@ -46,7 +46,7 @@ export interface StoredReplicaOptions {
   /** Directory of the shard's shared log. */
   readonly sharedLog: string;
   readonly generations: GenerationSource;
-  readonly openEngine: (dir: string, state: EngineState) => Promise<Engine>;
+  readonly openEngine: (dir: string, state: EngineState) => Promise<ReplicaEngine>;
   readonly privateSegmentBytes: number;
   /** Copies databases for children. @default Nothing is split */
   readonly copyEngine?: CopyEngine;
@@ -124,7 +124,7 @@ export class StoredReplica implements ReplicaStore {
   readonly partition: PartitionId;
   readonly #options: SharedByReplicas;
   readonly #dir: ReplicaDir;
-  #engine: Engine;
+  #engine: ReplicaEngine;
   #log: PrivateLog;
   #older: OlderLog;
   #generation: number;
@@ -151,7 +151,7 @@ export class StoredReplica implements ReplicaStore {
   constructor(
     options: SharedByReplicas,
     dir: ReplicaDir,
-    engine: Engine,
+    engine: ReplicaEngine,
     log: PrivateLog,
     mutationBallot: Ballot,
   ) {
@@ -176,7 +176,7 @@ export class StoredReplica implements ReplicaStore {
     return this.#table;
   }
 
-  get engine(): Engine {
+  get engine(): ReplicaEngine {
     return this.#engine;
   }
 
@@ -341,7 +341,7 @@ export class StoredReplica implements ReplicaStore {
 
   async #checkpoint(
     at: CheckpointOf,
-    engine: Engine,
+    engine: ReplicaEngine,
     holdsNow: () => readonly LogHold[],
   ): Promise<boolean> {
     const log = this.#log;
@@ -560,7 +560,7 @@ export class StoredReplica implements ReplicaStore {
   }
 
   async #remove(
-    old: { readonly engine: Engine; readonly log?: PrivateLog; readonly older?: OlderLog },
+    old: { readonly engine: ReplicaEngine; readonly log?: PrivateLog; readonly older?: OlderLog },
     released: Promise<void>,
   ): Promise<void> {
     const before = this.#cleanup;

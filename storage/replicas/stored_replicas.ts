@@ -14,7 +14,7 @@ import {
   readAppliedTimestamp,
   readSessions,
 } from "../rows/apply.ts";
-import { type Engine, EngineError, isShortOfRoom } from "../engine/engine.ts";
+import { EngineError, isShortOfRoom, type ReplicaEngine } from "../engine/engine.ts";
 import type { PrivateLog } from "../wal/log.ts";
 import { openPrivateLog } from "../wal/private_log.ts";
 import { dropKept, type GivenUp, keepLogs, type KeptLog } from "./kept_log.ts";
@@ -194,7 +194,7 @@ export class StoredReplicas implements ReplicaStores {
     recovery: ReplayResult,
     isNewborn = false,
   ): Promise<OpenedReplica> {
-    let engine: Engine | undefined;
+    let engine: ReplicaEngine | undefined;
     try {
       if (recovery.condemned !== undefined) throw new CondemnedError(recovery.condemned);
       this.#options.disks.put(dir.manifest.partition, dir.dataDir);
@@ -232,7 +232,7 @@ export class StoredReplicas implements ReplicaStores {
     }
   }
 
-  async #openEngine(dir: ReplicaDir, isNewborn: boolean): Promise<Engine> {
+  async #openEngine(dir: ReplicaDir, isNewborn: boolean): Promise<ReplicaEngine> {
     // A process may have ended before it made the database of a new replica: then the log has everything.
     const stored = dir.manifest.durable === 0 ? "new" : "stored";
     try {
@@ -370,7 +370,11 @@ async function writeDoubt(dir: ReplicaDir): Promise<void> {
  *
  * @throws {CondemnedError}
  */
-function checkApplied(engine: Engine, durable: Decree, mutations: readonly Mutation[]): void {
+function checkApplied(
+  engine: ReplicaEngine,
+  durable: Decree,
+  mutations: readonly Mutation[],
+): void {
   const applied = readApplied(engine);
   const logged = mutations[applied - durable - 1];
   const timestampUs = readAppliedTimestamp(engine);
@@ -385,7 +389,7 @@ function checkApplied(engine: Engine, durable: Decree, mutations: readonly Mutat
  * rest again, over whatever the engine holds already, and moves the exactly-once window along.
  */
 async function replay(
-  engine: Engine,
+  engine: ReplicaEngine,
   log: PrivateLog,
   durable: Decree,
   { ballot, committed, mutations }: ReplayResult,

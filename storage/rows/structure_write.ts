@@ -103,7 +103,7 @@ function writeSource(
     getNew: (key) => state.index.find(ops, key)?.value,
     // Heads were fetched before the evaluation.
     mustLoad: (key) =>
-      !isHeadKey(key) && state.engine.isCold?.(key) === true &&
+      !isHeadKey(key) && state.engine.isCold(key) &&
       state.index.find(ops, key) === undefined && pending.lookup(key) === undefined &&
       mustFetch?.(key) === true,
     changesIn: (from, to, take) => {

@@ -58,6 +58,7 @@ Deno.test("LevelEngine takes many rows that waited in many turns", async () => {
     ...{ get: (key) => level.get(key), range: (options) => level.range(options) },
     ...{ snapshot: () => level.snapshot(), flush: () => level.flush(), close: () => level.close() },
     ...{ write: (ops) => level.write(counted(ops)), apply: (ops) => level.apply(counted(ops)) },
+    isCold: () => false,
     exclusive: (take) => level.exclusive(take),
     compact: (...range) => level.compact(...range),
     approximateSize: (...range) => level.approximateSize(...range),

@@ -8,9 +8,9 @@ export const COLD_MUTANTS: readonly Mutant[] = [
     name: "M190 a row that was fetched counts as it was before",
     file: "storage/engine/write_behind.ts",
     edits: [[
-      "    await this.#engine.fetch?.(keys);\n",
+      "    await this.#engine.fetch(keys);\n",
       "    const rows = keys.map((key) => [key, this.#engine.get(key)] as const);\n" +
-      "    await this.#engine.fetch?.(keys);\n" +
+      "    await this.#engine.fetch(keys);\n" +
       "    for (const [key, row] of rows) {\n" +
       "      const hash = hashOf(key, 0, key.length);\n" +
       "      if (row !== undefined) this.#recent.note(key, hash, row);\n" +

@@ -13,6 +13,7 @@ import {
   type RangeOptions,
   type RowMemory,
 } from "../../storage/engine/engine.ts";
+import { FilelessEngine } from "./memory_engine.ts";
 import { keyBytes, keyText, rowHash } from "./model_rows.ts";
 
 /** Whether a row belongs to its partition: of the replica's own rows those of duplications and transactions do. */
@@ -21,7 +22,7 @@ export function isOfPartition(key: Uint8Array): boolean {
 }
 
 /** See the file comment. */
-export class HashedEngine implements Engine {
+export class HashedEngine extends FilelessEngine implements Engine {
   readonly kept?: RowMemory;
   readonly #inner: Engine;
   /** Hash of every row, by its key. */
@@ -30,6 +31,7 @@ export class HashedEngine implements Engine {
 
   /** @param content What the engine holds. */
   constructor(inner: Engine, content: readonly BatchOp[]) {
+    super();
     this.#inner = inner;
     if (inner.kept !== undefined) this.kept = inner.kept;
     this.#note(content);
@@ -54,11 +56,11 @@ export class HashedEngine implements Engine {
   get(key: Uint8Array): Uint8Array | undefined {
     return this.#inner.get(key);
   }
-  isCold(key?: Uint8Array): boolean {
-    return this.#inner.isCold?.(key) ?? false;
+  override isCold(key?: Uint8Array): boolean {
+    return this.#inner.isCold(key);
   }
-  async fetch(keys: readonly Uint8Array[]): Promise<void> {
-    await this.#inner.fetch?.(keys);
+  override async fetch(keys: readonly Uint8Array[]): Promise<void> {
+    await this.#inner.fetch(keys);
   }
   async write(all: Iterable<BatchOp>): Promise<void> {
     const ops = [...all];

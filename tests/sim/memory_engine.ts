@@ -26,8 +26,23 @@ interface Content {
   readonly values: Uint8Array[];
 }
 
+/** What an engine without files and without a cold disk does, so that it can stand in for any kind of database. */
+export abstract class FilelessEngine {
+  isCold(_key?: Uint8Array): boolean {
+    return false;
+  }
+  async fetch(_keys: readonly Uint8Array[]): Promise<void> {}
+  async makeFiles(): Promise<void> {}
+  tableFiles(): string[] {
+    return [];
+  }
+  tick(): undefined {}
+  closedReader(): undefined {}
+  stopWaiting(): void {}
+}
+
 /** See the file comment. */
-export class MemoryEngine implements Engine {
+export class MemoryEngine extends FilelessEngine implements Engine {
   readonly #hooks: MemoryEngineHooks;
   #content: Content;
   #flushed: Content;
@@ -39,6 +54,7 @@ export class MemoryEngine implements Engine {
     hooks: MemoryEngineHooks = {},
     content?: { keys: Uint8Array[]; values: Uint8Array[] },
   ) {
+    super();
     this.#hooks = hooks;
     this.#content = content ?? { keys: [], values: [] };
     this.#flushed = this.#content;

@@ -11,7 +11,7 @@ import {
   type EngineSnapshot,
   type RangeOptions,
 } from "../../storage/engine/engine.ts";
-import { MemoryEngine } from "./memory_engine.ts";
+import { FilelessEngine, MemoryEngine } from "./memory_engine.ts";
 import { keyText } from "./model_rows.ts";
 import type { CrashKind } from "./watched.ts";
 
@@ -105,7 +105,7 @@ export interface EngineWorld {
 }
 
 /** One open database. */
-export class WholeEngine implements Engine {
+export class WholeEngine extends FilelessEngine implements Engine {
   readonly #memory = new MemoryEngine();
   readonly #files: EngineFiles;
   readonly #world: EngineWorld;
@@ -113,6 +113,7 @@ export class WholeEngine implements Engine {
   #last: Promise<void> = Promise.resolve();
 
   constructor(files: EngineFiles, world: EngineWorld) {
+    super();
     this.#files = files;
     this.#world = world;
     this.#memory.writeNow(files.content);
@@ -122,11 +123,11 @@ export class WholeEngine implements Engine {
     return this.#memory.get(key);
   }
 
-  isCold(): boolean {
+  override isCold(): boolean {
     return this.#world.isCold();
   }
 
-  fetch(): Promise<void> {
+  override fetch(): Promise<void> {
     return this.#world.wait("read");
   }
 

@@ -11,7 +11,7 @@ export function fetchCold(
   engine: Engine,
   keys: () => readonly Uint8Array[],
 ): Promise<void> | undefined {
-  if (engine.isCold?.() !== true) return undefined;
-  const cold = keys().filter((key) => engine.isCold!(key));
-  return cold.length === 0 ? undefined : engine.fetch!(cold);
+  if (!engine.isCold()) return undefined;
+  const cold = keys().filter((key) => engine.isCold(key));
+  return cold.length === 0 ? undefined : engine.fetch(cold);
 }

@@ -23,11 +23,11 @@ import type { ExpiringRows } from "../../../storage/rows/expiring_rows.ts";
 import type { Locks } from "../../../storage/rows/locks.ts";
 import type { Versions } from "../../../storage/rows/versions.ts";
 import {
-  type Engine,
   EngineError,
   isEngineFull,
   isOutOfFiles,
   isShortOfRoom,
+  type ReplicaEngine,
 } from "../../../storage/engine/engine.ts";
 import type { PackedOps } from "../../../storage/engine/packed_ops.ts";
 import type { InstalledImage } from "../../../storage/rows/image.ts";
@@ -79,7 +79,7 @@ export interface ReplicaDriverHost {
   /** Resolves when this turn of the event loop is over. */
   turnEnd(): Promise<void>;
   /** Copies the primary's image into `engine` and returns what it stands for. */
-  pullImage(pull: Pull, engine: Engine): Promise<InstalledImage>;
+  pullImage(pull: Pull, engine: ReplicaEngine): Promise<InstalledImage>;
   /** Copies logged mutations first..last of the primary; `onChunk` gets them in order. */
   pullLog(
     pull: Pull & { readonly first: number; readonly last: number },
@@ -220,7 +220,7 @@ export class ReplicaDriver implements Replica {
   }
 
   /** The engine to read from; `undefined` while it is replaced or closed. */
-  get engine(): Engine | undefined {
+  get engine(): ReplicaEngine | undefined {
     return this.#readable ? this.store.engine : undefined;
   }
 
@@ -395,7 +395,7 @@ export class ReplicaDriver implements Replica {
   async saveAll(): Promise<void> {
     if (this.#pull !== undefined) this.#pull.cancelled = true;
     // For want of room nothing more can be saved, and the room may never come.
-    this.store.engine.stopWaiting?.();
+    this.store.engine.stopWaiting();
     // Twice: the first may have met a checkpoint or an apply that was on its way.
     for (let i = 0; i < 2 && !this.#closed && this.core.durable < this.core.applied; i++) {
       this.deliver({ kind: "checkpointDue" });
@@ -413,7 +413,7 @@ export class ReplicaDriver implements Replica {
     this.#readable = false;
     for (const proposal of this.#proposals) proposal.fail(Err.OUTCOME_UNKNOWN);
     if (this.#pull !== undefined) this.#pull.cancelled = true;
-    this.store.engine.stopWaiting?.();
+    this.store.engine.stopWaiting();
     while (this.#running.size > 0) await Promise.allSettled(this.#running);
     this.#takeQuiescent();
     await this.#releaseEngine();

@@ -80,7 +80,7 @@ const WALL = 1;
 const OUTAGE = 2;
 
 /** What decides whether the leases cover a replica. */
-export type LeaseHolder = Pick<ReplicaMachine, "isUnconfirmed" | "holdsGroupLease">;
+type LeaseHolder = Pick<ReplicaMachine, "isUnconfirmed" | "holdsGroupLease">;
 
 /**
  * The lease as every reader of a shard sees it. Both numbers are 8 bytes at their natural alignment, which the

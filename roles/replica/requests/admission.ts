@@ -32,11 +32,11 @@ import type { PartitionGuard } from "../driver/partition_guard.ts";
 import type { ScanContexts } from "../driver/scans.ts";
 import type { Verdict } from "../driver/throttle.ts";
 import type { SkippedRows } from "../../../src/space/empty_spans.ts";
-import type { Engine } from "../../../storage/engine/engine.ts";
+import type { ReplicaEngine } from "../../../storage/engine/engine.ts";
 
 /** What a read may use of one replica. */
 export interface Readable {
-  readonly engine: Engine;
+  readonly engine: ReplicaEngine;
   readonly guard: PartitionGuard;
   readonly scans: ScanContexts;
   readonly skipped: SkippedRows[];

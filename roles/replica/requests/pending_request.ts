@@ -6,7 +6,7 @@
 import { latin } from "../../../src/base/bytes.ts";
 import { Err } from "../../../src/base/errors.ts";
 import type { IncomingCall } from "../../../src/rpc/contract.ts";
-import type { Engine, WantedRows } from "../../../storage/engine/engine.ts";
+import type { ReplicaEngine, WantedRows } from "../../../storage/engine/engine.ts";
 
 /** The least number of rows that is loaded of a range. */
 const ROWS_MIN = 64;
@@ -72,22 +72,21 @@ export class MissingRows {
   }
 
   /** Brings everything into memory. @returns Why the request cannot continue, if so. @throws {EngineError} */
-  async load(engine: Engine): Promise<{ code: number; detail?: string } | undefined> {
+  async load(engine: ReplicaEngine): Promise<{ code: number; detail?: string } | undefined> {
     const tooMuch = (detail: string) => ({ code: Err.INVALID_DATA, detail });
-    if (this.hasRanges && engine.kept === undefined) return { code: Err.INVALID_STATE };
     if (this.hasRanges && ++this.#rounds > ROUNDS_MAX) {
       return tooMuch("The rows that the command reads change faster than they can be loaded");
     }
     const keys = [...this.#cold.values()];
     for (const name of this.#cold.keys()) this.#fetched.add(name);
     this.#cold.clear();
-    if (keys.length > 0) await engine.fetch?.(keys);
+    if (keys.length > 0) await engine.fetch(keys);
     // Each attempt starts from the beginning, so a request that keeps asking for a few rows gets as many as it has had.
     const ahead = this.#bytes < HELD_BYTES_MAX / 4 ? this.#rows : 0;
     for (const range of this.#ranges.splice(0)) {
       const count = Math.max(range.count, ahead, ROWS_MIN);
       this.#rows += count;
-      const { bytes, release } = await engine.kept!.load({ ...range, count });
+      const { bytes, release } = await engine.kept.load({ ...range, count });
       this.#releases.push(release);
       this.#bytes += bytes;
       if (this.#bytes > HELD_BYTES_MAX) {

@@ -27,7 +27,11 @@ import { joinAnyTables } from "../../../storage/leveldb/joined_tables.ts";
 import { openLevelEngine } from "../../../storage/leveldb/level_engine.ts";
 import type { SharedLog } from "../../../storage/wal/log.ts";
 import { type RecoveredReplica, recoverShard } from "../../../storage/replicas/recover_shard.ts";
-import { type Engine, EngineError } from "../../../storage/engine/engine.ts";
+import {
+  type ClosableDatabase,
+  EngineError,
+  type ReplicaEngine,
+} from "../../../storage/engine/engine.ts";
 import { EngineMemory, memtableBytesOn } from "../../../storage/engine/engine_memory.ts";
 import { LazyEngine } from "../../../storage/engine/lazy_engine.ts";
 import { batchMsOf, WriteBehindEngine } from "../../../storage/engine/write_behind.ts";
@@ -215,12 +219,12 @@ export class Shard implements ShardLink {
     return bytesToReopen(dir, replayBytes + compactionBytes);
   }
 
-  async #openEngine(dir: string, state: EngineState): Promise<Engine> {
+  async #openEngine(dir: string, state: EngineState): Promise<ReplicaEngine> {
     const { files } = this.#around;
     const settings = this.#plan.settings.engine;
     const batchMs = batchMsOf(this.#engines++);
     const room = this.#room.of(dir);
-    const open = (state: EngineState): Promise<Engine> =>
+    const open = (state: EngineState): Promise<ClosableDatabase> =>
       openLevelEngine(dir, {
         ...settings,
         memory: this.#engineMemory.lease(
@@ -231,7 +235,7 @@ export class Shard implements ShardLink {
         isInUse: state !== "stored",
         createIfMissing: state === "new",
       });
-    const openLater = async (isNew: boolean): Promise<Engine> => {
+    const openLater = async (isNew: boolean): Promise<ClosableDatabase> => {
       // In the place of a disk that is gone LevelDB would make directories.
       if (!files.exists(dir)) throw new EngineError("io", `The directory "${dir}" is gone`);
       return await open(isNew ? "new" : "inUse");

@@ -255,7 +255,7 @@ export class ShardInbox implements ReplicaDriverHost {
     // The engine is replaced when an image is installed: always ask the store for the current one.
     const translator = new StorageTranslator({
       get: (key) => store.engine.get(key),
-      isCold: (key) => store.engine.isCold?.(key) === true,
+      isCold: (key) => store.engine.isCold(key),
       get kept() {
         return store.engine.kept;
       },
@@ -374,7 +374,7 @@ export class ShardInbox implements ReplicaDriverHost {
       this.replicas.covered(partition, generation)
     );
     for (const { store } of this.#drivers.values()) {
-      const writing = store.engine.tick?.(this.clock.now().mono);
+      const writing = store.engine.tick(this.clock.now().mono);
       if (writing !== undefined) await writing;
     }
   }

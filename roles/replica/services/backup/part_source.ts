@@ -226,7 +226,7 @@ export class PartSource implements Job {
     store.keepLog(this.#who, core.applied + 1);
     this.#logBytes = store.logBytes;
     await this.#checkpoint(core.applied);
-    await store.engine.makeFiles?.();
+    await store.engine.makeFiles();
     const frozen = await this.#folder.freeze(enginePath, generation, this.#order);
     const now = this.#member().store;
     if (now !== store || now.enginePath !== enginePath) {
@@ -284,7 +284,7 @@ export class PartSource implements Job {
   #damagedTable(number: number, reason: string): void {
     const driver = this.#host.driver(this.#order.partition);
     const name = this.#folder.tablePath(number).slice(this.#folder.path.length);
-    if (driver?.engine?.tableFiles?.().some((path) => path.endsWith(name)) === true) {
+    if (driver?.engine?.tableFiles().some((path) => path.endsWith(name)) === true) {
       this.#damaged(reason);
     }
   }

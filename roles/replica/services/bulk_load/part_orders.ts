@@ -111,7 +111,7 @@ class Copy implements Job {
     await makeDirDurable(files, to);
     signal.throwIfAborted();
     const isReplacing = replacesAll(driver, this.#order);
-    if (!isReplacing) await driver.engine?.makeFiles?.();
+    if (!isReplacing) await driver.engine?.makeFiles();
     const progress = ({ done, all, fresh }: PartProgress) => {
       this.#options.copied(fresh);
       this.report = { ...WAITING, bytesAll: all, bytesDone: done };

@@ -150,7 +150,7 @@ export class Scrubber implements ShardService {
   async #scrub(partition: PartitionId): Promise<void> {
     const driver = this.#options.drivers.get(partition);
     const engine = driver?.engine;
-    if (driver === undefined || engine?.tableFiles === undefined) return;
+    if (driver === undefined || engine === undefined) return;
     const isCurrent = () => !this.#closed && driver.engine === engine && isMember(driver);
     for (const path of isCurrent() ? engine.tableFiles() : []) {
       if (!isCurrent()) return;

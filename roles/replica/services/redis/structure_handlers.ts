@@ -251,7 +251,7 @@ class StructureDesk {
     const { admission, clock } = this.#host;
     const driver = admission.driverOf(request.partition);
     const { length } = request.commands;
-    const isCold = what === "read" && driver?.engine?.isCold?.() === true;
+    const isCold = what === "read" && driver?.engine?.isCold() === true;
     const wanted = isCold ? Math.min(length, COLD_COMMANDS_MAX) : length;
     return driver?.guard.allowance(what, wanted, monoOf(clock)) ?? 0;
   }
@@ -289,7 +289,7 @@ class StructureDesk {
       this.#host.logger.warn("Read failed", { rpc: StructureWait.name, error: String(error) });
       return call.fail(Err.INVALID_STATE);
     }
-    if (engine.kept === undefined || this.#waiting >= WAITING_MAX) {
+    if (this.#waiting >= WAITING_MAX) {
       return call.fail(Err.BUSY, "Too many requests are blocked on keys");
     }
     this.#waiting++;
@@ -371,7 +371,7 @@ class ReadSource implements RowSource {
 
   /** Heads were fetched before the evaluation. */
   mustLoad(key: Uint8Array): boolean {
-    return !isHeadKey(key) && this.#engine.isCold?.(key) === true && this.#missing.mustFetch(key);
+    return !isHeadKey(key) && this.#engine.isCold(key) && this.#missing.mustFetch(key);
   }
 
   get(key: Uint8Array): Uint8Array | undefined {

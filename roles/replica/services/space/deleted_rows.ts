@@ -38,7 +38,7 @@ export class DeletedRows {
   add(key: Uint8Array, now: number): void {
     let bytes = this.averageBytes;
     if (this.#waiting === undefined && this.#lookupsLeft > 0) {
-      const isCold = this.#engine.isCold?.(key) === true;
+      const isCold = this.#engine.isCold(key);
       this.#lookupsLeft -= isCold ? FETCH_LOOKUPS : 1;
       if (isCold) void this.#fetch(new Uint8Array(key), now);
       else bytes = this.#lookUp(key);

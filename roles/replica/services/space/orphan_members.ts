@@ -70,7 +70,7 @@ export function orphansOf(ops: Iterable<BatchOp>, engine: Engine): Orphans[] {
   for (const [head, { key, heads, memberRows, isBlind }] of changes) {
     if (heads.length === 0) continue;
     const liveRows = rowsOf(heads.at(-1));
-    if (isBlind && engine.isCold?.(key) === true) {
+    if (isBlind && engine.isCold(key)) {
       found.push({ head, rows: 0, liveRows });
       continue;
     }

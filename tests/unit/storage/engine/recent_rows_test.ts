@@ -33,7 +33,7 @@ Deno.test("Reads through memory are those of a map, in two databases with the sa
     const kind = random.below(100);
     if (kind < 85) {
       reads++;
-      const value = random.chance(0.5) ? engine.get(utf8(key)) : engine.peek(utf8(key));
+      const value = engine.get(utf8(key));
       assert.equal(textOf(value), model.get(key), `read ${n}`);
     } else if (kind < 98) {
       const isPut = random.chance(0.8);
@@ -123,7 +123,7 @@ Deno.test("Two rows that meet in one slot both stay, and a written one leaves bo
   assert.equal(rows.find(utf8("one"), one), undefined);
 });
 
-Deno.test("What a checkpoint writes makes a database forget no other row, range or answer", async () => {
+Deno.test("What a checkpoint writes makes a database forget no other row or range", async () => {
   const inner = new MemoryEngine();
   const engine = new WriteBehindEngine(inner);
   const rowKey = (group: string, n: number) => encodeKey(utf8(group), new Uint8Array([n]));
@@ -136,9 +136,7 @@ Deno.test("What a checkpoint writes makes a database forget no other row, range 
   const rangeOf = (group: string) => {
     return { from: rowKey(group, 0), to: rowKey(group, 9), reverse: false, count: 1 };
   };
-  const [nameOfA, nameOfB] = [rowKey("a", 0), rowKey("b", 0)];
   for (const group of ["a", "b"]) (await engine.kept.load(rangeOf(group))).release();
-  for (const name of [nameOfA, nameOfB]) engine.kept.remember(name, utf8("made"));
   for (let i = 0; i < 3; i++) engine.get(rowKey("a", 1));
   const get = inner.get.bind(inner);
   let lookups = 0;
@@ -150,9 +148,7 @@ Deno.test("What a checkpoint writes makes a database forget no other row, range 
   assert.equal(textOf(engine.get(rowKey("a", 1))), "a1");
   assert.equal(lookups, 0);
   assert.equal(engine.kept.find(rangeOf("a")).rows.length, 1);
-  assert.equal(textOf(engine.kept.recall(nameOfA)), "made");
   assert.equal(textOf(engine.get(rowKey("b", 1))), "new");
   assert.deepEqual(engine.kept.find(rangeOf("b")), { rows: [], edge: rangeOf("b").from });
-  assert.equal(engine.kept.recall(nameOfB), undefined);
   await engine.close();
 });

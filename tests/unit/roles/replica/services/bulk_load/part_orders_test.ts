@@ -11,7 +11,7 @@ import type { RequestOf, ResponseOf } from "../../../../../../src/schema/message
 
 Deno.test("a set fits once the table's partitions are known, and is refused only then", () => {
   const guard = { count: 0 };
-  const driver = () => ({ engine: {}, core: {}, guard });
+  const driver = () => ({ engine: { makeFiles() {} }, core: {}, guard });
   const orders = new PartOrders({ driver } as unknown as PartOrdersOptions);
   const partition = partitionId(1, 0);
   const order = { load: 1, partition, step: "copy", parts: 2 } as unknown as RequestOf<
