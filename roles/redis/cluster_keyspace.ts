@@ -182,14 +182,7 @@ export class ClusterKeyspace implements Keyspace, Slots {
       of: indexOf,
       isOutdated: () => !isSameLayout(routes, this.rows.routes ?? this.known!),
       run: (calls, isPipeline) => {
-        const hashKeys = calls.map(({ key }) => hashKeyFor(key, isSlotted));
-        let replies = this.rows.structurePart(
-          hashKeys,
-          calls,
-          partitionCount,
-          isPipeline,
-          this.mayLeave,
-        );
+        let replies = this.rows.structurePart(calls, routes, isPipeline, this.mayLeave);
         if (!isPipeline) {
           replies = replies.then(async (all) =>
             all === NEEDS_TRANSACTION ? (await this.transact(calls))! : all

@@ -21,6 +21,12 @@ export class ByteSlab {
     return this.bytes.subarray(start, this.#used);
   }
 
+  copy(bytes: Uint8Array): Uint8Array {
+    const copy = this.take(bytes.length);
+    copy.set(bytes);
+    return copy;
+  }
+
   /**
    * For who writes before the length is known: the next {@link take} begins at the returned place of {@link bytes}, if it
    * takes no more than `bound`, at most {@link SHARE_MAX}.

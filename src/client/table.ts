@@ -177,12 +177,7 @@ export class Table extends StructureTable {
       const target = requests.rowTarget(slab, hashKey, sortKey);
       const { key } = target;
       const expireTs = this.#expireTs(options?.ttl);
-      const request = {
-        ...requests.writeHead(),
-        key,
-        value: slab.bytes(this.#stored(value)),
-        expireTs,
-      };
+      const request = requests.putRequest(key, slab.bytes(this.#stored(value)), expireTs);
       return this.write(specs.PUT, request, target, options);
     });
   }

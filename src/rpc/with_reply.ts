@@ -10,7 +10,19 @@ export function withReply<A>(
   const { deadline, peer, remote, openedAt, who, keepsPartition, rpc, readAt, trace } = call;
   // A trace ID is computed when it is read.
   const traceId = trace === undefined ? undefined : call.traceId;
-  const facts = { remote, openedAt, who, keepsPartition, rpc, readAt, trace, traceId };
   // An optional fact that is undefined reads like one that is absent.
-  return { deadline, peer, reply, fail, ...facts } as IncomingCall<A>;
+  return {
+    deadline,
+    peer,
+    reply,
+    fail,
+    remote,
+    openedAt,
+    who,
+    keepsPartition,
+    rpc,
+    readAt,
+    trace,
+    traceId,
+  } as IncomingCall<A>;
 }

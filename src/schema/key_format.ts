@@ -120,26 +120,44 @@ export function taggedHashKey(name: Uint8Array, start: number, end: number): Uin
  * @param slab Where the bytes come from; absent = a fresh array.
  */
 export function slottedHashKey(name: Uint8Array, slab?: ByteSlab): Uint8Array {
-  const slot = slotOf(name);
   const bytes = TAG_HEAD_BYTES + name.length;
   const hashKey = slab === undefined ? new Uint8Array(bytes) : slab.take(bytes);
-  hashKey[0] = MARK;
-  hashKey[1] = OPEN;
-  hashKey[4] = slot >>> 8;
-  hashKey[5] = slot & 0xff;
-  hashKey.set(name, TAG_HEAD_BYTES);
+  putSlotted(hashKey, 0, name);
   return hashKey;
 }
 
-/** The slot of a {@link slottedHashKey}; `undefined` if it is none. */
-export function slotOfHashKey(hashKey: Uint8Array): number | undefined {
-  if (hashKey[0] !== MARK || hashKey[1] !== OPEN || hashKey[2] !== 0 || hashKey[3] !== 0) {
-    return undefined;
-  }
-  if (hashKey.length < TAG_HEAD_BYTES) return undefined;
-  const slot = (hashKey[4]! << 8) | hashKey[5]!;
+/** The raw key of a {@link slottedHashKey} with the empty sort key; `undefined` if the name is too long. */
+export function slottedHeadKey(name: Uint8Array, slab: ByteSlab): Uint8Array | undefined {
+  const length = TAG_HEAD_BYTES + name.length;
+  if (length > HASH_KEY_BYTES_MAX) return undefined;
+  const raw = slab.take(2 + length);
+  raw[0] = length >>> 8;
+  raw[1] = length & 0xff;
+  putSlotted(raw, 2, name);
+  return raw;
+}
+
+/** @param target It contains zeros. */
+function putSlotted(target: Uint8Array, at: number, name: Uint8Array): void {
+  const slot = slotOf(name);
+  target[at] = MARK;
+  target[at + 1] = OPEN;
+  target[at + 4] = slot >>> 8;
+  target[at + 5] = slot & 0xff;
+  target.set(name, at + TAG_HEAD_BYTES);
+}
+
+/** The slot of a {@link slottedHashKey}, or of the one that is `bytes[at .. end)`; `undefined` if it is none. */
+export function slotOfHashKey(
+  bytes: Uint8Array,
+  at = 0,
+  end: number = bytes.length,
+): number | undefined {
+  if (end - at < TAG_HEAD_BYTES || bytes[at] !== MARK || bytes[at + 1] !== OPEN) return undefined;
+  if (bytes[at + 2] !== 0 || bytes[at + 3] !== 0) return undefined;
+  const slot = (bytes[at + 4]! << 8) | bytes[at + 5]!;
   // A user's own key may begin like one.
-  return slotOf(hashKey.subarray(TAG_HEAD_BYTES)) === slot ? slot : undefined;
+  return slotOf(bytes, at + TAG_HEAD_BYTES, end) === slot ? slot : undefined;
 }
 
 /** The name of a {@link taggedHashKey} or {@link slottedHashKey}; `undefined` if it is neither. */
@@ -190,9 +208,11 @@ export function partitionIndexOfKey(raw: Uint8Array, partitionCount: number): nu
   const end = 2 + ((raw[0]! << 8) | raw[1]!);
   if (length < 2 || end > length || end > 2 + HASH_KEY_BYTES_MAX) return undefined;
   if (end === 2) return crc64Mod(raw, partitionCount, 2, length);
-  return raw[2] === MARK
+  if (raw[2] !== MARK) return crc64Mod(raw, partitionCount, 2, end);
+  const slot = slotOfHashKey(raw, 2, end);
+  return slot === undefined
     ? partitionOfHashKey(raw.subarray(2, end), partitionCount)
-    : crc64Mod(raw, partitionCount, 2, end);
+    : partitionOfSlot(slot, partitionCount);
 }
 
 /** Whether a raw key belongs to partition `index` of `count`; 0 = the count is not known yet. */

@@ -13,17 +13,16 @@ const TABLE = Uint16Array.from({ length: 256 }, (_, byte) => {
   return crc;
 });
 
-/** The slot of a key. */
-export function slotOf(key: Uint8Array): number {
+/** The slot of a key, or of the one that is `key[start .. end)`. */
+export function slotOf(key: Uint8Array, start = 0, end: number = key.length): number {
   // For keys of ordinary length a loop is faster than the call of indexOf().
-  const { length } = key;
-  let open = 0;
-  while (open < length && key[open] !== OPEN) open++;
+  let open = start;
+  while (open < end && key[open] !== OPEN) open++;
   let close = open + 1;
-  while (close < length && key[close] !== CLOSE) close++;
-  const hasTag = close < length && close > open + 1;
-  const from = hasTag ? open + 1 : 0;
-  const to = hasTag ? close : length;
+  while (close < end && key[close] !== CLOSE) close++;
+  const hasTag = close < end && close > open + 1;
+  const from = hasTag ? open + 1 : start;
+  const to = hasTag ? close : end;
   let crc = 0;
   for (let i = from; i < to; i++) crc = (crc << 8 ^ TABLE[(crc >> 8 ^ key[i]!) & 0xff]!) & 0xffff;
   return crc % SLOTS;

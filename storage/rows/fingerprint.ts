@@ -10,6 +10,9 @@ import type { OpOf, PutRow } from "./write_op.ts";
 /** In place of an expiry: the row is removed. */
 const REMOVED = 0xffff_ffff;
 
+/** The name of the last Redis command. The native checksum of a new array costs an allocation outside of the heap. */
+let lastName = { text: "", bytes: utf8("") };
+
 export function ofIncr(op: OpOf<"incr">): number {
   const halves = [BigInt.asUintN(32, op.increment), BigInt.asUintN(32, op.increment >> 32n)];
   return [...halves.map(Number), op.expireTs].reduce(withNumber, withBytes(3, op.key));
@@ -31,11 +34,13 @@ export function ofStructure(op: OpOf<"structure">): number {
       withNumber(withNumber(withBytes(fingerprint, key), version), version / 0x1_0000_0000),
     6,
   );
-  return op.commands.reduce(
-    (fingerprint, { name, args }) =>
-      args.reduce(withBytes, withNumber(withBytes(fingerprint, utf8(name)), args.length)),
-    watched,
-  );
+  let fingerprint = watched;
+  for (const { name, args } of op.commands) {
+    if (name !== lastName.text) lastName = { text: name, bytes: utf8(name) };
+    fingerprint = withNumber(withBytes(fingerprint, lastName.bytes), args.length);
+    for (const arg of args) fingerprint = withBytes(fingerprint, arg);
+  }
+  return fingerprint;
 }
 
 export function withRow(fingerprint: number, { key, value, expireTs }: PutRow): number {

@@ -45,8 +45,9 @@ export class PendingRequest {
 /** The rows that an evaluation has found missing, and the ranges that its request holds in memory until it ends. */
 export class MissingRows {
   readonly #ranges: WantedRows[] = [];
-  readonly #cold = new Map<string, Uint8Array>();
-  readonly #fetched = new Set<string>();
+  /** Both are created on demand, because most requests miss nothing. */
+  #cold: Map<string, Uint8Array> | undefined;
+  #fetched: Set<string> | undefined;
   readonly #releases: (() => void)[] = [];
   #bytes = 0;
   #rounds = 0;
@@ -58,8 +59,8 @@ export class MissingRows {
   /** Whether the evaluation has to stop for a row that is only on disk. False if the row was fetched before. */
   readonly mustFetch = (key: Uint8Array): boolean => {
     const name = latin(key);
-    if (this.#fetched.has(name)) return false;
-    this.#cold.set(name, key.slice());
+    if (this.#fetched?.has(name) === true) return false;
+    (this.#cold ??= new Map()).set(name, key.slice());
     return true;
   };
 
@@ -68,7 +69,7 @@ export class MissingRows {
   }
 
   get isEmpty(): boolean {
-    return !this.hasRanges && this.#cold.size === 0;
+    return !this.hasRanges && this.#cold === undefined;
   }
 
   /** Brings everything into memory. @returns Why the request cannot continue, if so. @throws {EngineError} */
@@ -77,9 +78,9 @@ export class MissingRows {
     if (this.hasRanges && ++this.#rounds > ROUNDS_MAX) {
       return tooMuch("The rows that the command reads change faster than they can be loaded");
     }
-    const keys = [...this.#cold.values()];
-    for (const name of this.#cold.keys()) this.#fetched.add(name);
-    this.#cold.clear();
+    const keys = [...this.#cold?.values() ?? []];
+    for (const name of this.#cold?.keys() ?? []) (this.#fetched ??= new Set()).add(name);
+    this.#cold = undefined;
     if (keys.length > 0) await engine.fetch(keys);
     // Each attempt starts from the beginning, so a request that keeps asking for a few rows gets as many as it has had.
     const ahead = this.#bytes < HELD_BYTES_MAX / 4 ? this.#rows : 0;
@@ -97,6 +98,6 @@ export class MissingRows {
   }
 
   release(): void {
-    for (const release of this.#releases.splice(0)) release();
+    while (this.#releases.length > 0) this.#releases.shift()!();
   }
 }

@@ -3,7 +3,8 @@
 
 import { EMPTY } from "../../base/bytes.ts";
 import { Err, StoreError } from "../../base/errors.ts";
-import { CHECK_TYPES, LIST_MAX } from "../../schema/messages/client_rpc.ts";
+import { CHECK_TYPES, LIST_MAX, type Put } from "../../schema/messages/client_rpc.ts";
+import type { RequestOf } from "../../schema/messages/rpc.ts";
 import type { Filter } from "../../schema/types.ts";
 import { sizeProblem, WRITE_BYTES_MAX } from "../../schema/messages/write_size.ts";
 import { withCurrentStack } from "../failures.ts";
@@ -47,6 +48,25 @@ export function rejecting<T>(start: () => Promise<T>): Promise<T> {
 /** Head of a write; the executor fills it in before each attempt. */
 export function writeHead() {
   return { partition: 0, session: 0, sequence: 0, answeredBelow: 0, follows: 0, revision: 0 };
+}
+
+/** A literal, because spreading {@link writeHead} into an object with further fields is several times slower. */
+export function putRequest(
+  key: Uint8Array,
+  value: Uint8Array,
+  expireTs: number,
+): RequestOf<typeof Put> {
+  return {
+    partition: 0,
+    session: 0,
+    sequence: 0,
+    answeredBelow: 0,
+    follows: 0,
+    revision: 0,
+    key,
+    value,
+    expireTs,
+  };
 }
 
 /** The partition of one row. */

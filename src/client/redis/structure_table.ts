@@ -67,7 +67,8 @@ export abstract class StructureTable {
     return withRedis((redis) => {
       checkOptions("structure", options, { timeoutMs: true, signal: true });
       const target = requests.groupTarget(hashKey);
-      const body = redis.structures.structureBody([target.hashKey], calls, watched, false);
+      const keys = [redis.structures.headKey(target.hashKey)];
+      const body = redis.structures.structureBody(keys, calls, watched, false);
       return this.#send(redis, target, body, options, mayPublish, mayLeave);
     });
   }
@@ -75,8 +76,8 @@ export abstract class StructureTable {
   /**
    * Independent commands on keys of one partition, in order. Their scripts may publish.
    *
-   * @param hashKeys Of one key of each command.
-   * @param partitionCount With which the keys share a partition.
+   * @param calls Each names one of its keys.
+   * @param routes With which the keys share a partition.
    * @param isPipeline The server may execute only the first commands, or none.
    * @param mayLeave As in {@link structure}. A pipeline ends before such a command.
    * @returns The replies of the commands that were executed.
@@ -84,17 +85,17 @@ export abstract class StructureTable {
    * @internal
    */
   structurePart(
-    hashKeys: readonly Uint8Array[],
-    calls: readonly structures.CommandCall[],
-    partitionCount: number,
+    calls: readonly (structures.CommandCall & { readonly key: Uint8Array })[],
+    { partitionCount, isSlotted }: Pick<RouteMap, "partitionCount" | "isSlotted">,
     isPipeline: boolean,
     mayLeave = false,
   ): Promise<readonly structures.Reply[]> {
     return withRedis((redis) => {
-      const { hashKey, sortKey, head } = requests.groupTarget(hashKeys[0]!);
+      const keys = calls.map(({ key }) => redis.structures.headKeyFor(key, isSlotted));
+      const { hashKey, sortKey, head } = requests.groupTarget(keys[0]!.subarray(2));
       // A single command follows its key through a split.
       const count = calls.length > 1 ? partitionCount : undefined;
-      const body = redis.structures.structureBody(hashKeys, calls, [], isPipeline);
+      const body = redis.structures.structureBody(keys, calls, [], isPipeline);
       const target = { hashKey, sortKey, head, partitionCount: count };
       return this.#send(redis, target, body, undefined, true, mayLeave) as Promise<
         structures.Reply[]

@@ -4,7 +4,12 @@
 import { ByteSlab } from "../../base/byte_slab.ts";
 import { EMPTY, equalBytes } from "../../base/bytes.ts";
 import { Err, StoreError } from "../../base/errors.ts";
-import { encodeKey, HASH_KEY_BYTES_MAX, slotOfHashKey } from "../../schema/key_format.ts";
+import {
+  encodeKey,
+  HASH_KEY_BYTES_MAX,
+  slotOfHashKey,
+  slottedHeadKey,
+} from "../../schema/key_format.ts";
 import type { RequestOf, ResponseOf } from "../../schema/messages/rpc.ts";
 import { Structure, StructureRead, StructureWait } from "../../schema/messages/structure_rpc.ts";
 import { STRUCTURE_BYTES_MAX, structureBytes } from "../../schema/messages/write_size.ts";
@@ -29,13 +34,13 @@ export const NEEDS_TRANSACTION: readonly Reply[] = Object.freeze([]);
 
 type Replies = readonly Reply[] | undefined;
 
-/** Raw keys, which live as long as their request. */
+/** Raw keys and replies, which live about as long as their request. */
 const slab = new ByteSlab();
 
 /** @param count Of commands. @param isPipeline There may be fewer replies. */
 function repliesOf(encoded: Uint8Array | undefined, count: number, isPipeline = false): Replies {
   // Byte strings of a reply are views, and the frame will be another's.
-  const reply = encoded && decodeReply(new Uint8Array(encoded));
+  const reply = encoded && decodeReply(slab.copy(encoded));
   if (reply?.kind === "nilArray") return undefined;
   if (reply?.kind === "nil") return NEEDS_TRANSACTION;
   if (reply?.kind === "error") return Array<Reply>(count).fill(reply);
@@ -112,6 +117,11 @@ export function headKey(hashKey: Uint8Array): Uint8Array {
   return encodeKey(hashKey, EMPTY, slab);
 }
 
+/** The raw key of the head of a Redis key. @throws {StoreError} If the key is too long */
+export function headKeyFor(key: Uint8Array, isSlotted: boolean): Uint8Array {
+  return (isSlotted ? slottedHeadKey(key, slab) : undefined) ?? headKey(hashKeyFor(key, isSlotted));
+}
+
 /** What a request says of some commands. */
 export interface StructureBody {
   readonly isWrite: boolean;
@@ -122,20 +132,17 @@ export interface StructureBody {
 }
 
 /**
- * @param hashKeys One for all commands; in a pipeline, one for each.
+ * @param keys The raw key of one head for all commands; in a pipeline, of one for each. Their other keys are appended.
  * @throws {StoreError} If a key is too long
  */
 export function structureBody(
-  hashKeys: readonly Uint8Array[],
+  keys: Uint8Array[],
   calls: readonly CommandCall[],
   watched: readonly WatchedKey[],
   isPipeline: boolean,
 ): StructureBody {
-  const keys = hashKeys.map(headKey);
   const hasOwnKeys = keys.length === calls.length;
-  let isSlotted: boolean | undefined;
-  const hashKeyOf = (key: Uint8Array) =>
-    hashKeyFor(key, isSlotted ??= slotOfHashKey(hashKeys[0]!) !== undefined);
+  const isSlotted = slotOfHashKey(keys[0]!, 2) !== undefined;
   let isWrite = watched.length > 0;
   for (let i = 0; i < calls.length; i++) {
     const command = commandOf(calls[i]!);
@@ -145,18 +152,18 @@ export function structureBody(
     const { keys: { first, last }, findKeys } = command;
     if (hasOwnKeys && first === last && findKeys === undefined) continue;
     for (const key of keysNamedBy(command, calls[i]!.args)) {
-      const other = hashKeyOf(key);
-      if (!equalBytes(other, hashKeys[hasOwnKeys ? i : 0]!)) keys.push(headKey(other));
+      const other = headKeyFor(key, isSlotted);
+      if (!equalBytes(other, keys[hasOwnKeys ? i : 0]!)) keys.push(other);
     }
   }
   return {
     isWrite,
     isPipeline,
     keys,
-    // The codec only reads them.
-    commands: calls as StructureBody["commands"],
+    // A shard in this process may keep the list after the caller has reused its own. It only reads the arguments.
+    commands: calls.map(({ name, args }) => ({ name, args: args as Uint8Array[] })),
     watched: watched.map(({ key, seen }) => ({
-      key: headKey(hashKeyOf(key)),
+      key: headKeyFor(key, isSlotted),
       version: versionFrom(seen),
     })),
   };

@@ -3,6 +3,7 @@
 // length or a count as a varint, or 8 bytes of a number, then the bytes or the items.
 
 import { fromUtf8, utf8 } from "../../base/bytes.ts";
+import type { ByteSlab } from "../../base/byte_slab.ts";
 import { putVarint, tryVarint, varintSize } from "../../base/varint.ts";
 
 /** One answer; `items` of a `map` and of `pairs` are flat: a, 1, b, 2. */
@@ -98,10 +99,7 @@ const KINDS = [
   "entries",
   "sending",
 ] as const;
-const NUMBERS = Object.fromEntries(KINDS.map((kind, i) => [kind, i])) as Record<
-  Reply["kind"],
-  number
->;
+const NUMBERS: ReadonlyMap<Reply["kind"], number> = new Map(KINDS.map((kind, i) => [kind, i]));
 
 /** Arrays within arrays: scripts have eight, in the answers of a request, some of them with messages. */
 const DEPTH_MAX = 10;
@@ -125,10 +123,21 @@ export function doubleText(value: number): string {
   return `${sign}${padded.slice(0, last)}.${padded.slice(last)}`;
 }
 
-export function encodeReply(reply: Reply): Uint8Array {
-  const encoded = new Uint8Array(sizeOf(reply));
-  put(encoded, new DataView(encoded.buffer), 0, reply);
+/** Converts numbers. A view of a new array would move it out of the heap, which costs more than a small reply. */
+const scratch = new Uint8Array(8);
+const scratchView = new DataView(scratch.buffer);
+const OK_TEXT = utf8("OK");
+
+/** @param slab For a result that is not kept. */
+export function encodeReply(reply: Reply, slab?: ByteSlab): Uint8Array {
+  const size = sizeOf(reply);
+  const encoded = slab === undefined ? new Uint8Array(size) : slab.take(size);
+  put(encoded, 0, reply);
   return encoded;
+}
+
+function textBytes(text: string): Uint8Array {
+  return text === "OK" ? OK_TEXT : utf8(text);
 }
 
 /** @returns `undefined` if the bytes are not one whole reply. Byte strings in it are views. */
@@ -153,7 +162,7 @@ function sizeOf(reply: Reply): number {
       return 9;
     case "simple":
     case "error": {
-      const { length } = utf8(reply.text);
+      const { length } = textBytes(reply.text);
       return 1 + varintSize(length) + length;
     }
     case "bytes":
@@ -167,28 +176,33 @@ function sizeOf(reply: Reply): number {
 }
 
 /** @returns Where it ends. */
-function put(bytes: Uint8Array, view: DataView, at: number, reply: Reply): number {
-  bytes[at++] = NUMBERS[reply.kind];
+function put(bytes: Uint8Array, at: number, reply: Reply): number {
+  bytes[at++] = NUMBERS.get(reply.kind)!;
   switch (reply.kind) {
     case "nil":
     case "nilArray":
       return at;
     case "integer":
-      view.setBigInt64(at, BigInt(reply.value));
-      return at + 8;
+      scratchView.setBigInt64(0, BigInt(reply.value));
+      return putScratch(bytes, at);
     case "double":
-      view.setFloat64(at, reply.value);
-      return at + 8;
+      scratchView.setFloat64(0, reply.value);
+      return putScratch(bytes, at);
     case "simple":
     case "error":
-      return putBytes(bytes, at, utf8(reply.text));
+      return putBytes(bytes, at, textBytes(reply.text));
     case "bytes":
       return putBytes(bytes, at, reply.value);
     default:
       at = putVarint(bytes, at, reply.items.length);
-      for (const item of reply.items) at = put(bytes, view, at, item);
+      for (const item of reply.items) at = put(bytes, at, item);
       return at;
   }
+}
+
+function putScratch(bytes: Uint8Array, at: number): number {
+  for (let i = 0; i < 8; i++) bytes[at++] = scratch[i]!;
+  return at;
 }
 
 function putBytes(bytes: Uint8Array, at: number, value: Uint8Array): number {
@@ -201,13 +215,22 @@ const MALFORMED = new Error("The bytes are not a reply");
 
 class Reader {
   at = 0;
-  #numbers: DataView | undefined;
 
   constructor(readonly bytes: Uint8Array) {}
 
-  get #view(): DataView {
-    const { buffer, byteOffset, length } = this.bytes;
-    return this.#numbers ??= new DataView(buffer, byteOffset, length);
+  /** The next 8 bytes. */
+  #number(): DataView {
+    const at = this.#skip(8);
+    for (let i = 0; i < 8; i++) scratch[i] = this.bytes[at + i]!;
+    return scratchView;
+  }
+
+  /** Skips the text "OK" if it is next, and returns whether it did. */
+  #skipsOk(): boolean {
+    const { bytes, at } = this;
+    const isOk = bytes[at] === 2 && bytes[at + 1] === OK_TEXT[0] && bytes[at + 2] === OK_TEXT[1];
+    if (isOk) this.at += 3;
+    return isOk;
   }
 
   next(depth: number): Reply {
@@ -218,13 +241,14 @@ class Reader {
       case "nilArray":
         return NIL_ARRAY;
       case "integer": {
-        const value = this.#view.getBigInt64(this.#skip(8));
+        const value = this.#number().getBigInt64(0);
         const small = Number(value);
         return { kind, value: Number.isSafeInteger(small) ? small : value };
       }
       case "double":
-        return { kind, value: this.#view.getFloat64(this.#skip(8)) };
+        return { kind, value: this.#number().getFloat64(0) };
       case "simple":
+        return this.#skipsOk() ? OK : { kind, text: fromUtf8(this.#value()) };
       case "error":
         return { kind, text: fromUtf8(this.#value()) };
       case "bytes":

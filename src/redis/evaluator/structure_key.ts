@@ -59,12 +59,7 @@ export class StructureKey {
   readonly #view: KeyView;
   readonly #keyBytes: number;
   /** The member that was read or written last. */
-  readonly #last: { generation: bigint; kind: MemberKind; rest: Uint8Array; key: Uint8Array } = {
-    generation: -1n,
-    kind: "member",
-    rest: EMPTY,
-    key: EMPTY,
-  };
+  #last: { generation: bigint; kind: MemberKind; rest: Uint8Array; key: Uint8Array } | undefined;
 
   constructor(scene: Scene, key: Uint8Array) {
     this.#scene = scene;
@@ -178,10 +173,12 @@ export class StructureKey {
   /** The same object again for who writes what he has just read. */
   #memberKey(generation: bigint, kind: MemberKind, rest: Uint8Array): Uint8Array {
     const last = this.#last;
-    if (rest !== last.rest || kind !== last.kind || generation !== last.generation) {
-      last.key = memberKey(last.generation = generation, last.kind = kind, last.rest = rest);
+    if (rest === last?.rest && kind === last.kind && generation === last.generation) {
+      return last.key;
     }
-    return last.key;
+    const key = memberKey(generation, kind, rest);
+    this.#last = { generation, kind, rest, key };
+    return key;
   }
 
   /** All members. @throws {Refusal} Before any is read, if they are more than a command goes over */

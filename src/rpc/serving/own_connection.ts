@@ -1,6 +1,7 @@
 // Requests of the own process to its server: without a socket, through the same door as those of others, with the same rights,
 // limits, metrics and audit. What is asked in one turn arrives together. Invariants: every call ends once, and never while it is
-// started; requests and answers are copies, as if they had travelled; who loses what let him in is not heard any more.
+// started; messages are copied through their codec unless the RPC declares `inProcess`; a user whose credentials are revoked is
+// refused.
 
 import { setImmediate } from "node:timers";
 import { Err } from "../../base/errors.ts";
@@ -22,7 +23,17 @@ const { responses } = threadMemory.accounts;
 /** A request that has not left yet. */
 interface Due {
   readonly call: Call;
-  readonly body: Uint8Array;
+  /** The encoded request, or a shallow copy of one that is passed as an object. */
+  readonly body: unknown;
+  readonly bytes: number;
+}
+
+function dueOf(call: Call, request: unknown): Due {
+  const bytes = call.rpc.inProcess?.requestBytes(request);
+  // The client rewrites the head of its request for each attempt.
+  if (bytes !== undefined) return { call, body: { ...request as object }, bytes };
+  const body = encode(call.rpc.request, request);
+  return { call, body, bytes: body.length };
 }
 
 /** How a call has ended, until its caller hears it. */
@@ -91,7 +102,7 @@ export class OwnConnection implements ServedConnection, Asker<number> {
     if (!this.isOpen) {
       return this.#end(call, Err.CONNECT_FAILED, undefined, "The connection is closed");
     }
-    const due = { call, body: encode(rpc.request, request) };
+    const due = dueOf(call, request);
     if (this.#due.push(due) === 1) queueMicrotask(() => this.#dispatchDue());
   }
 
@@ -100,14 +111,20 @@ export class OwnConnection implements ServedConnection, Asker<number> {
     this.readAt = this.#context.timers.now();
     let started = 0;
     while (started < due.length && this.#chargedBytes === 0) {
-      const { call, body } = due[started++]!;
+      const { call, body, bytes } = due[started++]!;
       const id = this.#calls.add(call);
       const { rpc, deadline, trace } = call;
       if (trace !== undefined) trace.sentAt = this.readAt;
-      const route = this.#dispatch.admit(rpc.code, id, body.length);
+      const route = this.#dispatch.admit(rpc.code, id, bytes);
       if (route === undefined) continue;
-      const request = decode(rpc.request, body, rpc.name);
-      this.#dispatch.start(route, request, id, deadline, body.length, trace?.context);
+      let request = body;
+      try {
+        if (body instanceof Uint8Array) request = decode(rpc.request, body, rpc.name);
+      } catch (error) {
+        this.#dispatch.refuse(rpc.code, id, Err.INVALID_DATA, (error as Error).message);
+        continue;
+      }
+      this.#dispatch.start(route, request, id, deadline, bytes, trace?.context);
     }
     due.splice(0, started);
     this.#server.endBatch();
@@ -130,17 +147,18 @@ export class OwnConnection implements ServedConnection, Asker<number> {
   }
 
   answer(rpc: AnyRpc, id: number, response: unknown, servedUs: number): number | string {
-    const body = encode(rpc.response, response);
+    const body = rpc.inProcess === undefined ? encode(rpc.response, response) : undefined;
+    const bytes = body?.length ?? rpc.inProcess!.responseBytes(response);
     const { frameBytesMax } = this.#context.settings;
-    if (body.length > frameBytesMax) {
-      return `The response has ${body.length} bytes, but the frame limit is ${frameBytesMax}`;
+    if (bytes > frameBytesMax) {
+      return `The response has ${bytes} bytes, but the frame limit is ${frameBytesMax}`;
     }
     const call = this.#calls.take(id);
-    if (call === undefined) return body.length;
-    this.#charge(body.length);
+    if (call === undefined) return bytes;
+    this.#charge(bytes);
     if (call.trace !== undefined) call.trace.servedUs = servedUs;
-    this.#end(call, Err.OK, decode(rpc.response, body, rpc.name), "");
-    return body.length;
+    this.#end(call, Err.OK, body ? decode(rpc.response, body, rpc.name) : response, "");
+    return bytes;
   }
 
   fail(_rpcCode: number, id: number, error: number, detail: string): void {

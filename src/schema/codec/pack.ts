@@ -6,7 +6,7 @@
 // multi_put of 100 rows 10 / 19 us against 91 / 29.
 
 import { grown } from "../../base/block_pool.ts";
-import { EMPTY, equalBytes } from "../../base/bytes.ts";
+import { EMPTY } from "../../base/bytes.ts";
 import { getU32BE } from "../../base/integers.ts";
 
 const START_BYTES = 4096;
@@ -74,18 +74,23 @@ export class Packer {
   /** A byte string, or nil. */
   bin(value: Uint8Array | undefined): void {
     if (value === undefined) return this.nil();
-    this.space(value.length).set(value);
+    const at = this.#skipBin(value.length);
+    this.#bytes.set(value, at);
   }
 
   /** A byte string of so many bytes, for the caller to fill before anything else is written. */
   space(length: number): Uint8Array {
+    const from = this.#skipBin(length);
+    return this.#bytes.subarray(from, this.#at);
+  }
+
+  /** Writes the head of a byte string and skips its bytes. @returns Where they start. */
+  #skipBin(length: number): number {
     this.#reserve(5 + length);
     if (length < 0x100) this.#put8(0xc4, length);
     else if (length < 0x10000) this.#put16(0xc5, length);
     else this.#put32(0xc6, length);
-    const from = this.#at;
-    this.#at += length;
-    return this.#bytes.subarray(from, this.#at);
+    return (this.#at += length) - length;
   }
 
   /** A text of 7-bit characters, at most 31 of them. */
@@ -236,11 +241,18 @@ export class Unpacker {
 
   /** A string. Recent ones are cached, because the same names recur. */
   name(): string {
-    const bytes = this.#textPart();
-    const place = placeOf(bytes);
-    if (!equalBytes(bytes, this.#nameBytes[place]!)) {
-      this.#nameBytes[place] = new Uint8Array(bytes);
-      this.#names[place] = decoder.decode(bytes);
+    const head = this.#bytes[this.#at++] ?? 0;
+    const length = head >= 0xa0 && head <= 0xbf ? head & 0x1f : head === 0xd9 ? this.#take8() : -1;
+    const bytes = this.#bytes;
+    const start = this.#at;
+    if (length < 0 || start + length > bytes.length) return (this.fail(), "");
+    const place = placeOf(bytes, start, this.#at += length);
+    const known = this.#nameBytes[place]!;
+    let same = 0;
+    while (same < known.length && known[same] === bytes[start + same]) same++;
+    if (same !== length || known.length !== length) {
+      this.#nameBytes[place] = bytes.slice(start, this.#at);
+      this.#names[place] = decoder.decode(this.#nameBytes[place]);
     }
     return this.#names[place]!;
   }
@@ -292,14 +304,6 @@ export class Unpacker {
     return this.fail();
   }
 
-  #textPart(): Uint8Array {
-    const head = this.#bytes[this.#at++] ?? 0;
-    const length = head >= 0xa0 && head <= 0xbf ? head & 0x1f : head === 0xd9 ? this.#take8() : -1;
-    if (length >= 0) return this.#cut(length, head);
-    this.fail();
-    return EMPTY;
-  }
-
   /** Length -1: a 32-bit length follows, if the head says so. */
   #cut(length: number, head: number | undefined): Uint8Array {
     const bytes = length >= 0 ? length : head === 0xc6 ? this.#take32() : this.fail();
@@ -342,8 +346,8 @@ export class Unpacker {
 }
 
 /** Names of servers differ in their last digits. */
-function placeOf(bytes: Uint8Array): number {
-  let place = bytes.length;
-  for (let i = Math.max(0, bytes.length - 8); i < bytes.length; i++) place = place * 31 + bytes[i]!;
+function placeOf(bytes: Uint8Array, start: number, end: number): number {
+  let place = end - start;
+  for (let i = Math.max(start, end - 8); i < end; i++) place = place * 31 + bytes[i]!;
   return place % KNOWN_NAMES;
 }

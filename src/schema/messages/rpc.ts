@@ -22,6 +22,16 @@ type AnyShape = Readonly<Record<string, Field<any>>>;
 /** How a call travels: `call` is answered; `oneway` is not, and may be lost. */
 export type RpcKind = "call" | "oneway";
 
+/**
+ * The approximate encoded sizes of messages that are passed as objects within a process. Neither side may change the lists and
+ * byte strings of such a message after it is sent.
+ */
+interface InProcess<Q, A> {
+  /** `undefined` if the request exceeds a limit of the codec, which then has to report that. */
+  requestBytes(request: Q): number | undefined;
+  responseBytes(response: A): number;
+}
+
 /** The declaration of one RPC. */
 export interface Rpc<Q, A> {
   /** Number in the frame header; 1 .. 65535, never reused. */
@@ -47,6 +57,8 @@ export interface Rpc<Q, A> {
   changes?(request: Q): boolean;
   /** How many operations a request counts as in metrics. @default 1 */
   operations?(request: Q): number;
+  /** Set if its messages need not be encoded within a process. */
+  readonly inProcess?: InProcess<Q, A>;
   readonly request: Field<Q>;
   readonly response: Field<A>;
 }
@@ -74,6 +86,7 @@ interface Declaration<Q extends AnyShape, A extends AnyShape> {
   audited?: boolean;
   changes?: (request: Struct<Q>) => boolean;
   operations?: (request: Struct<Q>) => number;
+  inProcess?: InProcess<Struct<Q>, Struct<A>>;
   request: Q;
   response: A;
   direct?: { request?: Direct<Q>; response?: Direct<A> };

@@ -25,6 +25,28 @@ function operations(
   return request.isPipeline ? request.commands.length : 1;
 }
 
+/** The approximate encoded size of a message without its lists and byte strings, and of an element without its bytes. */
+const FIELDS_BYTES = 16;
+const ELEMENT_BYTES = 2;
+
+/** The approximate encoded size of a request; `undefined` if one of its lists is too long. */
+function requestBytes(
+  { keys, commands }: {
+    readonly keys: readonly Uint8Array[];
+    readonly commands: readonly { readonly name: string; readonly args: readonly Uint8Array[] }[];
+  },
+): number | undefined {
+  if (keys.length > LIST_MAX || commands.length > LIST_MAX) return undefined;
+  let size = FIELDS_BYTES;
+  for (const key of keys) size += ELEMENT_BYTES + key.length;
+  for (const { name, args } of commands) {
+    if (args.length > LIST_MAX) return undefined;
+    size += ELEMENT_BYTES + name.length;
+    for (const arg of args) size += ELEMENT_BYTES + arg.length;
+  }
+  return size;
+}
+
 /**
  * If a script or SORT needs a key that it does not declare and that may be in another partition, nothing is done and the result
  * is "nil", and the client runs the commands as a transaction. Otherwise, and on earlier servers, that key gets an error.
@@ -41,19 +63,23 @@ const COUNTING: ReadonlySet<string> = new Set([
 /** Options with which they answer with what was stored. */
 const TELLING = /^(get|incr)$/i;
 
+/** Whether the reply to a command reveals no stored value. */
+function readsNothing({ name, args }: { name: string; args: readonly Uint8Array[] }): boolean {
+  // A suffix names the database (src/redis/evaluator/databases.ts).
+  const command = COUNTING.has(name) ? name : name.split("@", 1)[0]!.toLowerCase();
+  if (command !== "set" && command !== "zadd") return COUNTING.has(command);
+  // A value that looks like such an option needs the read permission too.
+  for (let i = 1; i < args.length; i++) {
+    if (args[i]!.length <= 4 && TELLING.test(fromUtf8(args[i]!))) return false;
+  }
+  return true;
+}
+
 /** What the commands of a write take on the table. */
 export function structureRights(
   { commands, watched }: Pick<RequestOf<typeof Structure>, "commands" | "watched">,
 ): number {
-  const isBlind = commands.length > 0 && watched.length === 0 &&
-    commands.every(({ name, args }) => {
-      // A suffix names the database (src/redis/evaluator/databases.ts).
-      const command = (name.includes("@") ? name.slice(0, name.indexOf("@")) : name).toLowerCase();
-      if (!COUNTING.has(command)) return false;
-      // Values may be such words, too: they then need the right to read.
-      return (command !== "set" && command !== "zadd") ||
-        !args.slice(1).some((arg) => arg.length <= 4 && TELLING.test(fromUtf8(arg)));
-    });
+  const isBlind = commands.length > 0 && watched.length === 0 && commands.every(readsNothing);
   return isBlind ? DATA_RIGHTS.write : Structure.rights;
 }
 
@@ -83,6 +109,12 @@ export const Structure = defineRpc({
   },
   response: writeResponse,
   operations,
+  inProcess: {
+    // Requests with watched keys or script texts are rare, and take the codec.
+    requestBytes: (request) =>
+      request.watched.length + request.scripts.length > 0 ? undefined : requestBytes(request),
+    responseBytes: ({ result }) => FIELDS_BYTES + (result?.length ?? 0),
+  },
   direct: { request: "generated", response: "generated" },
 });
 
@@ -132,5 +164,9 @@ export const StructureRead = defineRpc({
     versions: list(u53, LIST_MAX),
   },
   operations,
+  inProcess: {
+    requestBytes,
+    responseBytes: ({ replies, versions }) => FIELDS_BYTES + replies.length + 8 * versions.length,
+  },
   direct: { request: "generated", response: "generated" },
 });

@@ -4,6 +4,7 @@
 // command begins again, checked in full. Semantics:
 // docs/internals/redis-format.md.
 
+import { ByteSlab } from "../../../../src/base/byte_slab.ts";
 import { type Clock, monoOf, type Now } from "../../../../src/base/clock.ts";
 import { Err } from "../../../../src/base/errors.ts";
 import type { Logger } from "../../../../src/observe/logger.ts";
@@ -97,6 +98,9 @@ const ANSWER_MS = 500;
 
 type Commands = typeof import("../../../../src/redis/evaluator/command_table.ts");
 
+/** For the replies to reads. */
+const slab = new ByteSlab();
+
 let known: Commands | undefined;
 
 /** The commands come with the first request: an idle server is 4 MB smaller without them. */
@@ -142,9 +146,13 @@ export function registerStructures(server: RpcServer, host: StructureHost): void
     }
     const problem = keysProblem(request);
     if (problem !== undefined) return call.fail(Err.INVALID_ARGUMENT, problem);
-    const tooLong = sizeProblem(structureBytes(request), STRUCTURE_BYTES_MAX);
+    const bytes = structureBytes(request);
+    const tooLong = sizeProblem(bytes, STRUCTURE_BYTES_MAX);
     if (tooLong !== undefined) return call.fail(Err.INVALID_DATA, tooLong);
-    withCommands(refusable(call), ({ evaluate }) => desk.write(request, call, evaluate));
+    withCommands(
+      refusable(call),
+      ({ evaluate }) => desk.write(request, call, evaluate, rights, bytes),
+    );
   });
 }
 
@@ -218,7 +226,7 @@ class StructureDesk {
           ? context.run(commands, evaluate)
           : context.runPipeline(commands, pipelined, evaluate);
         if (evaluated === undefined) return admission.load(partition, pending);
-        const replies = encodeReply(array(evaluated));
+        const replies = encodeReply(array(evaluated), slab);
         const versions = pipelined !== undefined
           ? []
           : keys.map((key) => versionOf(key, engine.get(key), context.nowMs));
@@ -309,30 +317,46 @@ class StructureDesk {
     }, ms);
   }
 
-  write(request: WriteRequest, call: WriteCall, evaluate: Evaluate): void {
-    const { partition, session, sequence, answeredBelow, follows, revision } = request;
+  write(
+    request: WriteRequest,
+    call: WriteCall,
+    evaluate: Evaluate,
+    rights: number,
+    bytes: number,
+  ): void {
     const missing = new MissingRows();
-    const { keys, commands, watched, mayPublish, mayLeave } = request;
-    const { want, mustFetch } = missing;
-    const asked = {
-      keys,
-      commands,
-      watched,
-      mayPublish,
-      mayLeave,
+    const op: StructureOp = {
+      kind: "structure",
+      keys: request.keys,
+      commands: request.commands,
+      watched: request.watched,
+      mayPublish: request.mayPublish,
+      mayLeave: request.mayLeave,
       pipelined: this.#pipelined("write", request),
+      evaluate,
+      want: missing.want,
+      mustFetch: missing.mustFetch,
+      draw: {},
     };
-    const op: StructureOp = { kind: "structure", ...asked, evaluate, want, mustFetch, draw: {} };
-    const bytes = structureBytes(request) + WRITE_OVERHEAD_BYTES;
-    const head = { session, sequence, answeredBelow, follows, revision, user: userOf(call) };
     const token: WriteCall = withReply(call, {
       reply: (response) => call.reply(response),
       // The replication core passes on only the code of a failed evaluation.
       fail: (code, detail) =>
         call.fail(code, code === Err.INVALID_DATA ? detail ?? TOO_MUCH_WORK : detail),
     });
-    const write = { token, op, ...head, bytes };
-    this.#host.admission.write(partition, write, token, structureRights(request), missing);
+    const write = {
+      token,
+      op,
+      session: request.session,
+      sequence: request.sequence,
+      answeredBelow: request.answeredBelow,
+      user: userOf(call),
+      follows: request.follows,
+      revision: request.revision,
+      bytes: bytes + WRITE_OVERHEAD_BYTES,
+      times: undefined,
+    };
+    this.#host.admission.write(request.partition, write, token, rights, missing);
   }
 }
 

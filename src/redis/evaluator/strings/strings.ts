@@ -49,9 +49,9 @@ function setOptionsOf(scene: Scene, args: Args, name = "set"): SetOptions {
   return options;
 }
 
-function set(scene: Scene, [name, value, ...rest]: Args): Reply {
-  const { condition, gets, keepsTtl, expireMs } = setOptionsOf(scene, rest);
-  const key = new StructureKey(scene, name!);
+function set(scene: Scene, args: Args): Reply {
+  const { condition, gets, keepsTtl, expireMs } = setOptionsOf(scene, args.slice(2));
+  const key = new StructureKey(scene, args[0]!);
   const mustRead = condition !== undefined || gets || keepsTtl;
   const head = mustRead ? key.head() : undefined;
   // Only these look at the value, and so need a string.
@@ -61,7 +61,7 @@ function set(scene: Scene, [name, value, ...rest]: Args): Reply {
     (condition instanceof Uint8Array && before !== undefined && equalBytes(before, condition));
   if (!mayPass) return gets ? bytes(before) : NIL;
   const kept = keepsTtl ? head?.expireMs : undefined;
-  key.putString(value!, expireMs ?? kept);
+  key.putString(args[1]!, expireMs ?? kept);
   return gets ? bytes(before) : OK;
 }
 
@@ -263,7 +263,7 @@ const EVERY_SECOND = { first: 1, last: -1, step: 2 };
 const command = commandsOf("string");
 
 export const STRING_COMMANDS: readonly Command[] = [
-  command("get", 2, "read fast", (scene, [name]) => bytes(valueOf(scene, name!))),
+  command("get", 2, "read fast", (scene, args) => bytes(valueOf(scene, args[0]!))),
   command("set", -3, "write denyoom", set),
   command("setnx", 3, "write denyoom fast", setNew),
   command("setex", 4, "write denyoom", setFor("setex", "EX")),

@@ -110,6 +110,8 @@ export class LeadShard {
     this.partition = partitionId(1, options.index ?? 0);
     this.store = new FakeStore(this.partition);
     this.store.engine = options.engine ?? new MemoryEngine();
+    // A bare LevelDB engine has no write-behind buffer, and so nothing that waits.
+    this.store.engine.stopWaiting ??= () => {};
     const clock = { now: () => ({ ...this.now }) };
     this.#lease = new LeaseGate(clock);
     this.#log = {
