@@ -2,6 +2,7 @@
 // not earlier ones have finished, so a stall counts for every request that it delays.
 
 import { inParallel, sleep } from "../../../src/base/async.ts";
+import { messageOf } from "../../../src/base/errors.ts";
 import { Prng } from "../../../src/base/prng.ts";
 import {
   checkLinearizable,
@@ -28,6 +29,8 @@ export interface Sample {
 /** 40% reads and 40% writes of registers, and 20% increments of counters. */
 export class Load {
   readonly samples: Sample[] = [];
+  /** The number of failed requests for each error message. */
+  readonly errors = new Map<string, number>();
   readonly #client: Client;
   readonly #random = new Prng("faults");
   readonly #registers = new Map<string, Operation[]>();
@@ -59,7 +62,11 @@ export class Load {
       : kind < 0.8
       ? this.#write(register)
       : this.#increment(`counter ${this.#random.below(COUNTERS)}`);
-    const failed = await request.then(() => false, () => true);
+    const failed = await request.then(() => false, (error) => {
+      const message = messageOf(error);
+      this.errors.set(message, (this.errors.get(message) ?? 0) + 1);
+      return true;
+    });
     this.samples.push({ scheduledAt, latencyMs: performance.now() - sentAt, isWrite, failed });
   }
 

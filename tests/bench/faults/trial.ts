@@ -12,6 +12,7 @@ import { figuresOf, type Result } from "./report.ts";
 import { META, SERVERS } from "./system.ts";
 
 const WARM_UP_MS = 2000;
+const ERRORS_SHOWN = 3;
 
 export interface Trial {
   readonly fault: string;
@@ -47,6 +48,9 @@ async function run(trial: Trial): Promise<Result> {
   period.end = period.start + 1000 * Math.floor((performance.now() - period.start) / 1000);
   stop.abort();
   await running;
+  for (const [message, count] of [...load.errors].slice(0, ERRORS_SHOWN)) {
+    console.error(`${fault}, ${target}: ${count} times: ${message}`);
+  }
   const figures = figuresOf(load.samples, period, trial.objectiveMs);
   return { fault, target, ...figures, evidence, violations: await load.verify() };
 }
