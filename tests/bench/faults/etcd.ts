@@ -1,11 +1,11 @@
-// etcd in the fault benchmark: three members with default settings, and a client that balances requests over the
+// etcd in the fault benchmark: members with default settings, and a client that balances requests over the
 // members that pass a health check.
 
 import { EtcdClient } from "../../../roles/tools/bench/peers/etcd_client.ts";
 import { sleep, withTimeout } from "../../../src/base/async.ts";
 import { fromUtf8, utf8 } from "../../../src/base/bytes.ts";
 import { waitFor } from "../../support/wait.ts";
-import { type Client, SERVERS, type Site, type System, TIMEOUT_MS } from "./system.ts";
+import { type Client, type Site, type System, TIMEOUT_MS } from "./system.ts";
 
 const CHECK_INTERVAL_MS = 250;
 const CHECK_TIMEOUT_MS = 1000;
@@ -74,11 +74,11 @@ function balancedClient(endpoints: readonly Endpoint[]): Client {
 
 /** @param victim The role of the member that gets the fault. */
 export async function startEtcd(site: Site, victim: "leader" | "follower"): Promise<System> {
-  const { dir, hosts, disks } = site;
+  const { dir, hosts, servers, disks } = site;
   const peerUrl = (name: string) => `http://${hosts.addressOf(name)}:2380`;
   const address = (name: string) => `${hosts.addressOf(name)}:2379`;
   const processes = new Map<string, Deno.ChildProcess>();
-  const endpoints = new Map(SERVERS.map((name) => [name, new Endpoint(address(name))]));
+  const endpoints = new Map(servers.map((name) => [name, new Endpoint(address(name))]));
   const start = async (name: string) => {
     const [url, peer] = [`http://${address(name)}`, peerUrl(name)];
     const [program, ...args] = [
@@ -87,7 +87,7 @@ export async function startEtcd(site: Site, victim: "leader" | "follower"): Prom
       ...["--logger", "zap", "--log-outputs", `${dir}/${name}.log`],
       ...["--listen-client-urls", url, "--advertise-client-urls", url],
       ...["--listen-peer-urls", peer, "--initial-advertise-peer-urls", peer],
-      ...["--initial-cluster", SERVERS.map((one) => `${one}=${peerUrl(one)}`).join(",")],
+      ...["--initial-cluster", servers.map((one) => `${one}=${peerUrl(one)}`).join(",")],
     ];
     processes.set(
       name,
@@ -105,19 +105,19 @@ export async function startEtcd(site: Site, victim: "leader" | "follower"): Prom
       () => endpoints.values().every((one) => one.isUsable),
     );
   };
-  for (const name of SERVERS) await start(name);
+  for (const name of servers) await start(name);
   for (const endpoint of endpoints.values()) void endpoint.watch();
   await waitUntilHealthy();
   return {
     client: balancedClient([...endpoints.values()]),
-    servers: SERVERS,
+    servers,
     victims: async () => {
       const leads = await Promise.all(
-        SERVERS.map((name) => endpoints.get(name)!.client.isLeader()),
+        servers.map((name) => endpoints.get(name)!.client.isLeader()),
       );
-      const leader = SERVERS[leads.indexOf(true)];
+      const leader = servers[leads.indexOf(true)];
       if (leader === undefined) throw new Error("etcd has no leader");
-      const [first, second] = SERVERS.filter((name) => name !== leader);
+      const [first, second] = servers.filter((name) => name !== leader);
       return [victim === "leader" ? leader : first!, second!];
     },
     pidOf: (name) => processes.get(name)!.pid,

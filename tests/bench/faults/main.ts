@@ -20,11 +20,11 @@ const USAGE: Usage = {
   flags: {
     "--only": { value: "A,B", help: `faults to run: ${Object.keys(FAULTS).join(", ")}` },
     "--targets": { value: "A,B", help: `stores to run: ${TARGETS.join(", ")}` },
+    "--servers": { value: "N", help: "replica servers or etcd members, at least 3 (3)" },
     "--seconds": { value: "N", help: "duration of each fault (60)" },
     "--recovery": { value: "N", help: "seconds that are measured after the fault has ended (5)" },
     "--rate": { value: "N", help: "requests per second to each store (100)" },
     "--objective": { value: "N", help: "latency objective for the P99 of each second, in ms (50)" },
-    "--serial": { value: "", help: "run one store at a time instead of all at once" },
     "--json": { value: "", help: "print JSON instead of a Markdown table" },
   },
   exitCodes: "Exit codes: 0 every history is correct; 1 one is not, or a run did not finish; " +
@@ -65,6 +65,7 @@ async function main(): Promise<number> {
   }
   const number = (flag: string, preset: number) => Number(given.flags.get(flag) ?? preset);
   const options = {
+    servers: Math.max(3, number("--servers", 3)),
     seconds: number("--seconds", 60),
     recoverySeconds: number("--recovery", 5),
     rate: number("--rate", 100),
@@ -76,12 +77,9 @@ async function main(): Promise<number> {
   const trialsOf = (fault: string) =>
     (FAULTS[fault]!.targets ?? TARGETS).filter((target) => targets.includes(target))
       .map((target) => ({ ...options, fault, target, dir: `${root}/${fault}-${target}` }));
-  const rounds = given.flags.has("--serial")
-    ? faults.flatMap(trialsOf).map((trial) => [trial])
-    : faults.map(trialsOf);
   const isInterrupted = () => results.some((one) => problemsOf(one)[0] === "interrupted");
-  for (const round of rounds) {
-    if (!isInterrupted()) results.push(...await Promise.all(round.map(runTrial)));
+  for (const trial of faults.flatMap(trialsOf)) {
+    if (!isInterrupted()) results.push(await runTrial(trial));
   }
   console.log(
     given.flags.has("--json")

@@ -1,29 +1,29 @@
-// Pegasus in the fault benchmark: one meta server with the embedded coordinator and three replica servers, all with
+// Pegasus in the fault benchmark: one meta server with the embedded coordinator and the replica servers, all with
 // default settings.
 
 import { fromUtf8 } from "../../../src/base/bytes.ts";
 import { openCluster } from "../../../src/client/mod.ts";
 import { FakeClock } from "../../support/fake_clock.ts";
 import { startHostedCluster } from "../../support/faults/hosted_cluster.ts";
-import { META, SERVERS, type Site, type System, TIMEOUT_MS } from "./system.ts";
+import { META, type Site, type System, TIMEOUT_MS } from "./system.ts";
 
 const TABLE = "faults";
-/** Every server leads a third of them. */
 const PARTITIONS = 12;
+const REPLICAS = 3;
 const VICTIM = "r2";
 const DAY_SECONDS = 86_400;
 
 /** @param movesClock Gives the victim a movable clock, and the rows a TTL that a wrong clock could end early. */
 export async function startPegasus(site: Site, movesClock: boolean): Promise<System> {
-  const { dir, hosts, disks } = site;
+  const { dir, hosts, servers, disks } = site;
   const fake = new FakeClock(`${dir}/clock`);
   const http = `${hosts.addressOf(VICTIM)}:34901`;
   const cluster = await startHostedCluster({
-    ...{ dir, hosts, servers: [META, ...SERVERS] },
+    ...{ dir, hosts, servers: [META, ...servers] },
     through: (name) => disks.get(name)?.through ?? [],
     envOf: (name) => movesClock && name === VICTIM ? { ...fake.env, PEGASUS_HTTP: http } : {},
   });
-  await cluster.createTable(TABLE, PARTITIONS, SERVERS.length);
+  await cluster.createTable(TABLE, PARTITIONS, REPLICAS);
   const table = openCluster({ meta: cluster.metas, timeoutMs: TIMEOUT_MS }).table(TABLE);
   const get = async (key: string) => {
     const value = await table.get(key, "");
@@ -43,7 +43,7 @@ export async function startPegasus(site: Site, movesClock: boolean): Promise<Sys
       increment: async (key) => void await table.incr(key, ""),
       count: async (key) => Number(await get(key) ?? 0),
     },
-    servers: [META, ...SERVERS],
+    servers: [META, ...servers],
     ...(movesClock ? { clock: { fake, offsetSeconds } } : {}),
     victims: () => Promise.resolve([VICTIM, "r3"]),
     pidOf: (server) => cluster.pidOf(server),
@@ -51,8 +51,8 @@ export async function startPegasus(site: Site, movesClock: boolean): Promise<Sys
     stop: (server) => cluster.stop(server),
     start: (server) => cluster.start(server),
     waitUntilHealthy: async () => {
-      await cluster.waitForNodes(SERVERS.length);
-      await cluster.waitForTable(TABLE, SERVERS.length);
+      await cluster.waitForNodes(servers.length);
+      await cluster.waitForTable(TABLE, REPLICAS);
     },
   };
 }

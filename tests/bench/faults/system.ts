@@ -1,11 +1,9 @@
-// What the fault benchmark needs from a store: three servers on hosts of their own, and a client.
+// What the fault benchmark needs from a store: servers on hosts of their own, and a client.
 
 import type { FakeClock } from "../../support/fake_clock.ts";
 import type { Hosts } from "../../support/faults/hosts.ts";
 import type { SlowDisk } from "../../support/faults/slow_disk.ts";
 
-/** The hosts of the servers that hold data. */
-export const SERVERS: readonly string[] = ["r1", "r2", "r3"];
 /** The host of the pegasus meta server. */
 export const META = "m1";
 /** The deadline of every request, which is the default of the pegasus client. */
@@ -15,7 +13,9 @@ export const TIMEOUT_MS = 5000;
 export interface Site {
   readonly dir: string;
   readonly hosts: Hosts;
-  /** The disk of each of {@link SERVERS}. */
+  /** The hosts of the servers that hold data. */
+  readonly servers: readonly string[];
+  /** The disk of each of those servers. */
   readonly disks: ReadonlyMap<string, SlowDisk>;
 }
 

@@ -9,7 +9,7 @@ import { FAULTS, type Target } from "./faults.ts";
 import { Load } from "./load.ts";
 import { startPegasus } from "./pegasus.ts";
 import { figuresOf, type Result } from "./report.ts";
-import { META, SERVERS } from "./system.ts";
+import { META } from "./system.ts";
 
 const WARM_UP_MS = 2000;
 const ERRORS_SHOWN = 3;
@@ -18,6 +18,7 @@ export interface Trial {
   readonly fault: string;
   readonly target: Target;
   readonly dir: string;
+  readonly servers: number;
   readonly seconds: number;
   readonly recoverySeconds: number;
   readonly rate: number;
@@ -26,9 +27,10 @@ export interface Trial {
 
 async function run(trial: Trial): Promise<Result> {
   const { fault, target, dir } = trial;
+  const servers = Array.from({ length: trial.servers }, (_, i) => `r${i + 1}`);
   const disks = new Map<string, SlowDisk>();
-  for (const name of SERVERS) disks.set(name, await SlowDisk.create(`${dir}/${name}.sync`));
-  const site = { dir, disks, hosts: new Hosts([META, ...SERVERS]) };
+  for (const name of servers) disks.set(name, await SlowDisk.create(`${dir}/${name}.sync`));
+  const site = { dir, servers, disks, hosts: new Hosts([META, ...servers]) };
   const system = target === "pegasus"
     ? await startPegasus(site, fault === "clock-step")
     : await startEtcd(site, target === "etcd-leader" ? "leader" : "follower");
