@@ -15,7 +15,7 @@ import { TestZooKeeper } from "../support/zookeeper.ts";
 import { ProxiedServers } from "./servers.ts";
 import { type Timing, TIMINGS } from "./timing.ts";
 import { unmet } from "../support/requirements.ts";
-import { waitFor } from "../support/wait.ts";
+import { waitFor, waitForSuccess } from "../support/wait.ts";
 
 /** Name of the application's host in the network, and of ZooKeeper's. */
 export const CLIENT = "c";
@@ -164,8 +164,12 @@ export class ChaosCluster extends ProxiedServers {
     return this.local.startAll();
   }
 
-  /** Configurations of a table in the order of partitions, as the leading meta shows them. */
-  async configs(table = TABLE): Promise<readonly PartitionConfig[]> {
+  /** Configurations of a table in the order of partitions. It waits for a meta leader. */
+  configs(table = TABLE): Promise<readonly PartitionConfig[]> {
+    return waitForSuccess("a meta leader", () => this.#queryConfigs(table));
+  }
+
+  async #queryConfigs(table: string): Promise<readonly PartitionConfig[]> {
     const request = { table, indices: [], known: undefined };
     let last: unknown;
     for (const name of [this.#leader, ...this.metas.filter((meta) => meta !== this.#leader)]) {
@@ -181,7 +185,7 @@ export class ChaosCluster extends ProxiedServers {
     throw last;
   }
 
-  /** The meta that leads. @throws {StoreError} If none answers. */
+  /** The meta leader. It waits for one. */
   async leader(): Promise<string> {
     await this.configs();
     return this.#leader;
@@ -192,7 +196,7 @@ export class ChaosCluster extends ProxiedServers {
     let seen: readonly PartitionConfig[] = [];
     const areWhole = async () => {
       for (const table of [TABLE, ...ACCOUNT_TABLES]) {
-        seen = await this.configs(table).catch(() => []);
+        seen = await this.#queryConfigs(table).catch(() => []);
         const isWhole = seen.length > 0 &&
           seen.every((config) => config.primary !== "" && config.secondaries.length + 1 >= MEMBERS);
         if (!isWhole) return false;

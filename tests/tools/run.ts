@@ -7,7 +7,7 @@ import { exitUsage, flagsOrExit, namesOf, type Usage } from "../support/flags.ts
 import { SKIPPED } from "../support/requirements.ts";
 import { bundle } from "./bundle.ts";
 import { type Counts, type JobOptions, type JobResult, runJob } from "./job.ts";
-import { type Job, jobsIn, ROOT, takeJob, TIERS, usesBundle } from "./tiers.ts";
+import { type Job, jobsIn, ROOT, runsAlone, takeJob, TIERS, usesBundle } from "./tiers.ts";
 
 const USAGE: Usage = {
   task: "test",
@@ -94,8 +94,8 @@ async function runAll(jobs: Job[], parallel: number, options: JobOptions): Promi
   const summary = new Summary();
   const total = jobs.length;
   let done = 0;
-  const work = async (_: unknown, worker: number) => {
-    for (let job; (job = takeJob(jobs, worker)) !== undefined;) {
+  const work = async (queue: Job[], worker: number) => {
+    for (let job; (job = takeJob(queue, worker)) !== undefined;) {
       const startedAt = performance.now();
       const result = await runJob(job, options);
       if (options.signal.aborted) return;
@@ -107,7 +107,9 @@ async function runAll(jobs: Job[], parallel: number, options: JobOptions): Promi
       console.log(`[${++done}/${total}] ${state} ${job.name} (${seconds} s)`);
     }
   };
-  await Promise.all(Array.from({ length: parallel }, work));
+  const shared = jobs.filter((job) => !runsAlone(job));
+  await Promise.all(Array.from({ length: parallel }, (_, worker) => work(shared, worker)));
+  if (!options.signal.aborted) await work(jobs.filter(runsAlone), 0);
   return summary;
 }
 
@@ -143,7 +145,7 @@ async function main(): Promise<number> {
   const isBundled = flags.has("--bundle") || rest.length === 0;
   const filter = flags.get("--filter");
   const cacheDir = Deno.makeTempDirSync({ prefix: "pegasus-cache-" });
-  const summary = await runAll([...jobs], parallel, {
+  const summary = await runAll(jobs, parallel, {
     cacheDir,
     bundle: isBundled && jobs.some(usesBundle) ? await bundleIn(cacheDir) : undefined,
     flags: filter === undefined ? [] : [`--filter=${filter}`],

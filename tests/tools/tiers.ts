@@ -19,6 +19,9 @@ const BATCH_FILES_MAX = 16;
 /** These mostly compute, whereas the other tests of their tiers mostly wait for servers. */
 const CPU_BOUND = /^tests\/(integration|external\/packaging)\//;
 
+/** These check how long a failover takes, which other jobs on the same cores would distort. */
+const TIMED = ["tests/cluster/chaos_test.ts", "tests/external/zookeeper/handover_test.ts"];
+
 /** Test files that one `deno test` process runs. */
 export interface Job {
   readonly name: string;
@@ -28,6 +31,11 @@ export interface Job {
 /** Whether a job may run the bundled program. The default tier and the packaging tests always run the sources. */
 export function usesBundle({ name }: Job): boolean {
   return /^tests\/(cluster|external)\/(?!packaging\/)/.test(name);
+}
+
+/** Whether a job runs while no other job does. */
+export function runsAlone({ name }: Job): boolean {
+  return TIMED.includes(name);
 }
 
 /**
