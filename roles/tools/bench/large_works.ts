@@ -1,4 +1,4 @@
-// What one user may do that is large, for `bench neighbours`. docs/reference/benchmarks.md, "Neighbours".
+// What one user may do that is large, for `bench neighbours`. docs/reference/benchmarks.md, "Other benchmarks".
 
 import { sleep } from "../../../src/base/async.ts";
 import { utf8 } from "../../../src/base/bytes.ts";

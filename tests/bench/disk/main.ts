@@ -1,5 +1,5 @@
 // deno task bench:disk: data that is larger than memory, beside kvrocks and beside the last release with the same limit; writes
-// for a long time; a server with tens of gigabytes. docs/reference/benchmarks.md, "Beyond memory".
+// for a long time; a server with tens of gigabytes. docs/reference/benchmarks.md, "Other benchmarks".
 
 import { flagsOrExit, namesOf, type Usage } from "../../support/flags.ts";
 import { judge, wordsOf } from "../suite/aims.ts";
