@@ -26,6 +26,7 @@ import {
   WALK_FLAGS,
 } from "./scan_flags.ts";
 import { alternative } from "./common.ts";
+import { setRow } from "./set_row.ts";
 
 const GEO = "copy the two geo tables like any other table, one after the other";
 
@@ -157,10 +158,10 @@ async function copyRows(
     // In a table with a default_ttl, too, a row without an end has none.
     const ttl = lifeLeft(expireTs, target.now()) || Infinity;
     if (more.length > 0) return await target.multiSet(hashKey, [row!, ...more], { ttl });
-    if (!keepsOthers) return await target.set(hashKey, sortKey, value, { ttl });
+    if (!keepsOthers) return await setRow(target, row!, ttl);
     if (!isOneStep(row!, value.length)) {
       if (await target.exist(hashKey, sortKey)) skipped++;
-      else await target.set(hashKey, sortKey, value, { ttl });
+      else await setRow(target, row!, ttl);
       return;
     }
     const check = { sortKey, type: "not_exist" } as const;

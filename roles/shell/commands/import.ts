@@ -12,6 +12,7 @@ import { lifeUntil } from "../life.ts";
 import { counted, type Json } from "../render.ts";
 import { UsageProblem } from "../words.ts";
 import { boundedInt } from "./scan_flags.ts";
+import { exceedsWrite, setRow } from "./set_row.ts";
 
 const PROBLEMS_SHOWN_MAX = 20;
 /** Each write on its way holds its row; more of them than this make nothing faster. */
@@ -58,7 +59,8 @@ class ImportState {
   readonly #failedInARowMax: number;
   #failedInARow = 0;
 
-  constructor(width: number) {
+  /** @param takesLargeRows Whether the table is for Redis clients, whose values may exceed the limit of a write. */
+  constructor(width: number, readonly takesLargeRows: () => Promise<boolean>) {
     this.width = width;
     this.#failedInARowMax = FAILED_TURNS_MAX * width;
   }
@@ -169,7 +171,7 @@ export const IMPORT_COMMAND: Command = {
     const path = args.needText("file");
     const folder = context.io.filesIn?.(path, args.has("unfinished"));
     const files = folder ?? [{ path, columns: [] }];
-    const state = new ImportState(width);
+    const state = new ImportState(width, () => isRedisTable(context));
     const startedAt = performance.now();
     for (const file of files) {
       state.begin(folder === undefined ? "" : file.path);
@@ -185,6 +187,11 @@ export const IMPORT_COMMAND: Command = {
     report(context, state, (performance.now() - startedAt) / 1000);
   },
 };
+
+async function isRedisTable({ admin, table }: Context): Promise<boolean> {
+  const { tables } = await admin.listTables("available");
+  return tables.find(({ name }) => name === table.name)?.envs.has("redis.types") === true;
+}
 
 type Records = AsyncIterable<FileRecord> | Iterable<FileRecord>;
 
@@ -356,6 +363,7 @@ async function storeRecord(
   try {
     const cells = rows.map(({ sortKey, value }) => ({ sortKey, value }));
     if (rows.length > 1) await table.multiSet(first.hashKey, cells, { ttl });
+    else if (exceedsWrite(first) && await state.takesLargeRows()) await setRow(table, first, ttl);
     else await table.set(first.hashKey, first.sortKey, first.value, { ttl });
     state.succeed(line, rows.length);
   } catch (error) {

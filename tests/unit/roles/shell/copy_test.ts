@@ -130,6 +130,20 @@ Deno.test("copy_data -n copies rows as large as a write may be", async () => {
   assert.deepEqual(await run(copy), [0, "0 rows copied, 1 existed\n"]);
 });
 
+Deno.test("copy_data copies a Redis value above the limit of a write, with its TTL", async () => {
+  for (const flag of ["", "-n", "-u"]) {
+    const fake = new FakeCluster();
+    const table = fake.addTable("one", 1);
+    const run = openShell(fake);
+    await run("set big '' v 1000 --table one; set big s v --table one");
+    [...table.partitions[0]!.rows.values()][0]!.value = new Uint8Array(2 * WRITE_BYTES_MAX);
+    assert.deepEqual(await run(`copy_data u ${flag} --table one`), [0, "2 rows copied\n"]);
+    const copied = fake.table("u")!.partitions.flatMap(({ rows }) => [...rows.values()]);
+    assert.deepEqual(copied.map(({ value }) => value.length).sort(), [1, 2 * WRITE_BYTES_MAX]);
+    assert.match((await run("ttl big '' --table u"))[1], /^(1000|9\d\d)\n$/);
+  }
+});
+
 Deno.test("clear_data removes what passes the filters, and only with -f", async () => {
   const run = openShell();
   await run(FILL);
