@@ -4,6 +4,7 @@ import { assertEquals, assertMatch } from "@std/assert";
 import { fromUtf8, utf8 } from "../../../../src/base/bytes.ts";
 import { Err, StoreError } from "../../../../src/base/errors.ts";
 import { sha1 } from "../../../../src/base/sha1.ts";
+import { notCommitted } from "../../../../src/client/transactions/scope.ts";
 import { MapHost } from "./map_keyspace.ts";
 import { Talk } from "./talk.ts";
 import { waitFor } from "../../../support/wait.ts";
@@ -97,6 +98,8 @@ Deno.test("conversation: a write whose outcome is open is UNKNOWN, and the next 
   const unknown = "-UNKNOWN the write may have been applied: no answer";
   assertEquals(await talk.say("INCR a", "GET b"), `${unknown} -ERR timeout: no answer`);
   assertEquals(await talk.say("MSET a 1 b 2"), unknown);
+  table!.failure = notCommitted(table!.failure) as StoreError;
+  assertEquals(await talk.say("RENAME a b"), "-TRYAGAIN no answer");
   table!.failure = new StoreError(Err.NOT_ENOUGH_MEMBER, "too few");
   assertEquals(await talk.say("INCR a"), "-TRYAGAIN too few");
   table!.failure = new StoreError(Err.APP_NOT_EXIST, 'Table "a" does not exist');
