@@ -154,7 +154,9 @@ export function reconfigure(
   // Meta repeats its proposal.
   if (config.primary === s.self && isBound(s)) return;
   const attempt = ++s.attemptCounter;
-  const hinted = { ...config, committedHint: s.list.committed };
+  // A replica that gives way may have lost mutations. It must not erase the evidence that they were committed.
+  const recorded = config.primary === s.self ? 0 : s.config.committedHint;
+  const hinted = { ...config, committedHint: Math.max(recorded, s.list.committed) };
   const readableFrom = config.primary === s.self ? s.primary?.readableFrom ?? Infinity : Infinity;
   const request = { attempt, change, node, config: hinted, silent: silentMembers(s, node) };
   s.reconfiguration = {

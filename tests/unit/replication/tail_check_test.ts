@@ -48,6 +48,25 @@ Deno.test("ReplicaCore does not lead with an older copy of its disk, whose log i
   assert.deepEqual([group.row("B", "k"), group.row("A", "k")], ["9", "9"]);
 });
 
+Deno.test("ReplicaCore keeps the committed hint when its last member returns with an older disk", () => {
+  const group = formed(3);
+  const { log } = group.member("A");
+  const copy = [...log];
+  for (let i = 4; i <= 9; i++) group.put("A", `w${i}`, "k", `${i}`);
+  group.pass(100);
+  for (const name of ["B", "C"]) {
+    group.propose("A", "DOWNGRADE_TO_INACTIVE", name);
+    group.pass(100);
+  }
+  const { committedHint, secondaries } = group.config;
+  assert.deepEqual(secondaries, []);
+  group.crash("A");
+  log.splice(0, log.length, ...copy);
+  group.restart("A");
+  group.pass(200);
+  assert.deepEqual([group.config.primary, group.config.committedHint], ["", committedHint]);
+});
+
 Deno.test("ReplicaCore leads again when one member holds no more than its torn log", () => {
   const group = formed(3);
   group.crash("A");
