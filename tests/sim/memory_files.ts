@@ -27,6 +27,7 @@ export interface FilesCounters {
 export class MemoryFiles implements Files {
   #root = new MemoryDir();
   readonly #locks = new Set<string>();
+  readonly #flipped = new Set<string>();
   /** Handles opened before a crash are dead after it. */
   #life = 0;
   readonly counters: FilesCounters = { writes: 0, syncs: 0, dirSyncs: 0 };
@@ -177,6 +178,7 @@ export class MemoryFiles implements Files {
   /** Flips random bits in the durable and current bytes of a file, or of a part of it. */
   flipBits(path: string, prng: Prng, count: number, part?: { from: number; to: number }): void {
     const file = this.#file(path);
+    this.#flipped.add(path);
     const from = part?.from ?? 0;
     const to = Math.min(part?.to ?? Infinity, file.current.size);
     for (let i = 0; i < count && to > from; i++) {
@@ -186,6 +188,11 @@ export class MemoryFiles implements Files {
         if (at < content.size) content.view()[at]! ^= mask;
       }
     }
+  }
+
+  /** Whether a file whose path starts with `prefix` has had bits flipped, and still exists. */
+  hasFlippedFile(prefix: string): boolean {
+    return this.#flipped.values().some((path) => path.startsWith(prefix) && this.exists(path));
   }
 
   /** Removes a file or tree for good. */

@@ -4,20 +4,24 @@
 import { type Decree, formatPartition } from "../../src/base/ids.ts";
 import type { ReplicaCore } from "../../src/replication/replica.ts";
 import { type LogHold, SUBSCRIPTION } from "../../src/schema/log_hold.ts";
+import { logPath } from "../../storage/replicas/replica_dir.ts";
 import type { ReplicaStore } from "../../storage/replicas/replica_store.ts";
 import { Violation } from "./env.ts";
+import type { MemoryFiles } from "./memory_files.ts";
 
 /** Watches the log of one open replica. */
 export class HoldWatch {
   readonly #store: ReplicaStore;
+  readonly #files: MemoryFiles;
   readonly #count: (name: string) => void;
   /** The holds that the log reached back to at the last look. */
   #reached: readonly LogHold[] = [];
   #generation = 0;
   #first: Decree = 0;
 
-  constructor(store: ReplicaStore, count: (name: string) => void) {
+  constructor(store: ReplicaStore, files: MemoryFiles, count: (name: string) => void) {
     this.#store = store;
+    this.#files = files;
     this.#count = count;
   }
 
@@ -34,6 +38,8 @@ export class HoldWatch {
         // The last mutation that a consumer has taken proves its position. A learner that has not got that far may have an empty log.
         const isEmpty = committed < hold.from && first > committed;
         if (first <= Math.max(1, hold.from) || isEmpty) continue;
+        // A start does not read old segments, so the corruption of one shows only when a consumer reads it.
+        if (this.#files.hasFlippedFile(`${logPath(this.#store.path, generation)}/`)) continue;
         const details = { partition: formatPartition(partition), hold, before: this.#first, first };
         throw new Violation("S23", "Log that a subscription holds was removed", details);
       }

@@ -55,7 +55,7 @@ export class WholeReplica implements Required<ReplicaMachine>, WatchedReplica {
     this.server = server;
     this.core = core;
     this.#store = opened.store;
-    this.#holds = new HoldWatch(opened.store, (name) => env.coverage.hit(name));
+    this.#holds = new HoldWatch(opened.store, server.disk.files, (name) => env.coverage.hit(name));
     this.commitsChecked = opened.recovered.applied;
     // The engine may hold everything that the log proves to be committed.
     this.engineAhead = opened.recovered.committed;
