@@ -12,6 +12,7 @@ export class NodeClock {
   #mono: number;
   #wall: number;
   #suspendedAt: number | undefined;
+  #wokeAt = -Infinity;
 
   /** @param monoStart Where the monotonic clock begins: an arbitrary number, different per node. */
   constructor(virtual: () => number, monoStart: number, wallStart: number) {
@@ -55,7 +56,12 @@ export class NodeClock {
     const wall = this.now().wall;
     this.#mono = this.#suspendedAt;
     this.#wall = wall;
-    this.#since = this.#virtual();
+    this.#since = this.#wokeAt = this.#virtual();
     this.#suspendedAt = undefined;
+  }
+
+  /** The virtual time since the last suspend ended; 0 during one. */
+  get awakeMs(): number {
+    return this.#suspendedAt === undefined ? this.#virtual() - this.#wokeAt : 0;
   }
 }

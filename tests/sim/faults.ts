@@ -253,7 +253,7 @@ export class Faults {
     if (process === undefined || this.#stopped.has(machine)) return;
     this.#stopped.set(machine, process);
     this.#env.scheduler.hold(process);
-    if (suspend) machine.clock.suspend();
+    if (suspend && this.#env.wrongClocks!.maySuspend(machine.clock)) machine.clock.suspend();
     const [ms, order] = draw();
     this.#later(ms, () => {
       if (this.#stopped.get(machine) === process) this.#resume(machine, order);

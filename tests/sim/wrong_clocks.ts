@@ -25,6 +25,8 @@ export class WrongClocks {
   readonly #isChecked: boolean;
   #wrong: { readonly clock: NodeClock; readonly ms: number } | undefined;
   #correctedAt = 0;
+  /** For each clock, the virtual time of its last correction. */
+  readonly #lastCorrection = new Map<NodeClock, number>();
 
   /** @param metas None if a script stands for the meta servers: it establishes no cluster time. */
   constructor(env: Env, servers: readonly NodeClock[], metas: readonly NodeClock[]) {
@@ -46,12 +48,28 @@ export class WrongClocks {
     // The last report of the corrected clock must not count together with the next wrong one.
     if (!this.#isChecked || scheduler.now < this.#correctedAt + FOUNDED_MS) return;
     const ms = logUniform(chance, 1000, 10 * YEAR_MS) * (chance.chance(0.5) ? 1 : -1);
-    this.#wrong = { clock: chance.pick(this.#clocks), ms };
-    this.#wrong.clock.step(ms);
+    const clock = chance.pick(this.#clocks);
+    if (clock.awakeMs < this.#leaseMs) return;
+    this.#wrong = { clock, ms };
+    clock.step(ms);
     coverage.hit(ms > 0 ? "clock.ahead" : "clock.behind");
   }
 
+  /** A lease cannot notice a suspend if the wall clock is set back within the same lease period (docs/operate/clocks.md). */
+  maySuspend(clock: NodeClock): boolean {
+    const sinceMs = this.#env.scheduler.now - (this.#lastCorrection.get(clock) ?? -Infinity);
+    return clock !== this.#wrong?.clock && sinceMs > this.#leaseMs;
+  }
+
+  /** No lease lasts longer. */
+  get #leaseMs(): number {
+    return this.#env.swarm.graceMs;
+  }
+
   correct(): void {
+    if (this.#wrong !== undefined) {
+      this.#lastCorrection.set(this.#wrong.clock, this.#env.scheduler.now);
+    }
     this.#wrong?.clock.step(-this.#wrong.ms);
     this.#wrong = undefined;
     this.#correctedAt = this.#env.scheduler.now;
