@@ -15,7 +15,7 @@ import {
   evaluateSweep,
 } from "./evaluate.ts";
 import * as fingerprints from "./fingerprint.ts";
-import { commandsFreeSpace } from "./frees_space.ts";
+import { onlyRemoves } from "../../src/redis/evaluator/removing_commands.ts";
 import type { Locks } from "./locks.ts";
 import { evaluateStructure, isBlindWrite } from "./structure_write.ts";
 import { hashKeysOf, precheckStep, takeStep } from "./transaction_steps.ts";
@@ -134,7 +134,7 @@ const OPS: { readonly [Kind in WriteOp["kind"]]: OpSpec<OpOf<Kind>> } = {
     reads: (op, readsOld) => readsOld || !isBlindWrite(op) ? op.keys : NO_KEYS,
     creates: none,
     isUserWrite: always,
-    freesSpace: commandsFreeSpace,
+    freesSpace: ({ commands }) => commands.every(onlyRemoves),
     fingerprint: fingerprints.ofStructure,
     evaluate: evaluateStructure,
   },

@@ -6,6 +6,7 @@
 import { Semaphore } from "../../../base/async.ts";
 import { adviceOf, Err, StoreError } from "../../../base/errors.ts";
 import type { Command } from "../../evaluator/command.ts";
+import { onlyRemoves } from "../../evaluator/removing_commands.ts";
 import { type Reply, replyBytesOf } from "../../evaluator/reply.ts";
 import { failureReply } from "../errors.ts";
 import type { KeyedCall, Parts } from "../host.ts";
@@ -204,7 +205,11 @@ export class PartitionBatch {
       }
       // A read need not fail with a write that certainly had no effect.
       const keepsReads = isWrite && code !== Err.OK && adviceOf(code) !== "unknownOutcome";
+      // A full disk accepts deletes only in a request without other writes.
+      const keepsRemovals = code === Err.DISK_INSUFFICIENT &&
+        (isShared || commands.some((one) => one.command.access === "write" && !onlyRemoves(one)));
       for (const one of commands) {
+        if (keepsRemovals && onlyRemoves(one)) continue;
         const writes = one.command.access === "write";
         if (writes || !keepsReads) one.answer(failureReply(error, writes));
       }

@@ -59,6 +59,22 @@ Deno.test("A read is sent again if a write beside it was refused, but not if tha
   assert.match(await a.say("GET a", "SET a 1"), /^-ERR timeout: no -UNKNOWN /);
 });
 
+Deno.test("On a full disk, a delete does not fail with the writes that shared its request", async () => {
+  const { talks: [a, b], table } = three();
+  await a.say("SET a 1", "SET e 1");
+  const run = table.run.bind(table);
+  let refused = ["set"];
+  table.run = (key, calls) =>
+    calls.some(({ name }) => refused.includes(name))
+      ? Promise.reject(new StoreError(Err.DISK_INSUFFICIENT, "full"))
+      : run(key, calls);
+  const [stored, deleted] = await Promise.all([b.say("SET xa 1"), a.say("DEL a")]);
+  assert.deepEqual([stored.split(" ")[0], deleted], ["-MISCONF", ":1"]);
+  assert.match(await a.say("SET xa 1", "DEL e"), /^-MISCONF .* :1$/);
+  refused = ["set", "del"];
+  assert.match(await a.say("GET a", "DEL a"), /^\$-1 -MISCONF /);
+});
+
 Deno.test("For older servers nothing is shared, and a script comes first in its request", async () => {
   const { talks: [a, b], table } = three();
   table.takesPipelines = false;

@@ -18,6 +18,8 @@ Deno.test("A full disk accepts a composite write only if every part of it remove
   for (
     const [accepted, refused] of [
       [commands("del", "HDEL"), commands("del", "hset")],
+      [commands("del@1", "hdel@15"), commands("set@1")],
+      [commands("delex", "hgetdel", "hexpire", "xdelex"), commands("hpersist")],
       [commands("ltrim"), commands("eval")],
       [transaction("remove", "remove"), transaction("remove", "put")],
       [{ kind: "transaction", step: { kind: "settle" } }, transaction("incr")],
