@@ -156,15 +156,14 @@ function* readTables(s: MetaState, reign: Reign, nodes: readonly StoredValue[]):
     }
   }
   tables.sort((a, b) => a.id - b.id);
-  const readAt = reign.cluster.readAt = Math.floor(s.now.wall);
+  reign.cluster.readAt = Math.floor(s.now.wall);
+  reign.cluster.unconfirmedReadAt = s.now.mono;
   for (const { id, node } of tables) {
     const info = readTable(node.value, id);
     const table = reign.cluster.putTable(info, node.version);
     const named = names.get(id);
     if (named !== undefined) {
-      // The clock of an earlier leader may have been ahead.
-      table.names = readTableNames(named)
-        .map((one) => ({ ...one, at: Math.min(one.at, readAt) }));
+      table.names = readTableNames(named);
       table.namesVersion = named.version;
     }
     for (let index = 0; index < Math.max(info.partitionCount, info.splitTo); index++) {

@@ -2,7 +2,7 @@
 // is proven, and only to a server whose data belongs to this store and whose lease ends before this leader gives
 // its partitions away; a server is dead by proof or by the detector's verdict, never by a guess. Rules: docs/internals/meta.md, "Failure detector", "Recovery".
 
-import { machineNow } from "../../base/clock.ts";
+import { deletionTime, machineNow } from "../../base/clock.ts";
 import type { NodeId } from "../../base/ids.ts";
 import { NO_MARK } from "../../schema/types.ts";
 import { onDead } from "../partitions/cure.ts";
@@ -13,6 +13,7 @@ import type { NodeState } from "../state/failure_detector.ts";
 import type { MetaBody, MetaEvent, Token } from "../state/io.ts";
 import { leads, type MetaState, note, type Reign, reply } from "../state/meta_state.ts";
 import { markOf } from "../state/history.ts";
+import { confirmReadTime } from "../tables/name_history.ts";
 import { isForeign, isOfStore, wantsStored } from "../recovery/recovery.ts";
 
 /** A process of a server has provably ended: a crash need not cost a whole grace period. */
@@ -26,8 +27,11 @@ export function onEnded(s: MetaState, ended: Extract<MetaEvent, { kind: "ended" 
 /** Decides the cluster time again, also for the rest of this step. */
 export function countClocks(s: MetaState): void {
   const machine = machineNow(s.now);
-  s.clocks.count(machine, s.reign?.started === true ? s.reign.detector.knownCount : undefined);
+  const reign = s.reign?.started === true ? s.reign : undefined;
+  s.clocks.count(machine, reign?.detector.knownCount);
   s.now = s.clocks.time.read(machine);
+  const hasTime = s.clocks.time.isKnown || deletionTime(s.now) > 0;
+  if (reign !== undefined && hasTime) confirmReadTime(reign.cluster, s.now);
 }
 
 /** A server is alive, and asks for a longer lease. */

@@ -181,6 +181,8 @@ export class ClusterState {
   changes = 0;
   /** When it was read from the store, Unix ms. */
   readAt = 0;
+  /** The same in monotonic ms, as long as `readAt` comes from a clock that no other server has confirmed. */
+  unconfirmedReadAt: number | undefined = undefined;
 
   /** Partitions whose configuration is being written. */
   readonly writing = new Set<PartitionState>();

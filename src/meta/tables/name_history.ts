@@ -2,6 +2,7 @@
 // that was not there. Invariant: a name is stored in one group with the change that gives it, so neither is there without the
 // other. Leaders of versions without this change names and leave nothing here. docs/internals/meta.md, "Tables".
 
+import type { Now } from "../../base/clock.ts";
 import type { TableInfo } from "../../schema/types.ts";
 import type { ClusterState, TableState } from "../state/cluster_state.ts";
 import { putChange, type StoreChange } from "../state/io.ts";
@@ -24,6 +25,17 @@ export function namesAfter(
   const before = { name: info.name, at: Math.max(readAt, last?.at ?? 0), isFirst: false };
   const now = { name: next.name, at: Math.floor(wall), isFirst: true };
   return [...names, ...(isKnown ? [] : [before]), now].slice(-TABLE_NAMES_MAX);
+}
+
+/** Dates the reading of the store, once the cluster time is known. A leader that has just started may have a wrong clock. */
+export function confirmReadTime(cluster: ClusterState, now: Now): void {
+  if (cluster.unconfirmedReadAt === undefined) return;
+  const readAt = cluster.readAt = Math.floor(now.wall - (now.mono - cluster.unconfirmedReadAt));
+  cluster.unconfirmedReadAt = undefined;
+  for (const table of cluster.tables.values()) {
+    // The time of an earlier leader may have been ahead.
+    table.names = table.names.map((one) => one.at > now.wall ? { ...one, at: readAt } : one);
+  }
 }
 
 /** When another table got the name of one that had it before, and has it again, Unix ms; `undefined` = none did. */

@@ -73,6 +73,8 @@ export class World {
   readonly tree = new Map<string, StoredValue>();
   mono = 1000;
   wall = 1_700_000_000_000;
+  /** By how much the meta server's clock is wrong. If it is set, heartbeats report the true time. */
+  metaClockErrorMs: number | undefined;
   epoch = 0;
   /** Store effects that wait for the test while `holdStore` is true. */
   readonly held: StoreEffect[] = [];
@@ -151,7 +153,8 @@ export class World {
     this.#stepping = true;
     for (let next = this.#inbox.shift(); next !== undefined; next = this.#inbox.shift()) {
       const out: MetaEffect[] = [];
-      this.core.step(next, { mono: this.mono, wall: this.wall }, out);
+      const wall = this.wall + (this.metaClockErrorMs ?? 0);
+      this.core.step(next, { mono: this.mono, wall }, out);
       for (const effect of out) this.#perform(effect);
     }
     this.#stepping = false;
@@ -290,6 +293,9 @@ export class World {
       misses: false,
       replicaCapacity: node.replicaCapacity ?? 0,
       outage: node.outage && { ...node.outage },
+      clock: this.metaClockErrorMs === undefined
+        ? undefined
+        : { system: this.wall, time: this.wall, delay: undefined },
       health: node.health?.(node.probed ?? []),
     });
     const answer = this.answer<"beacon">(token)!;

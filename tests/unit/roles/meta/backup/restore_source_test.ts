@@ -90,6 +90,25 @@ Deno.test("A restore until now means the table that has the name now, also if th
   assert.equal(await findIn(w.core, () => w.wall)("t"), 2);
 });
 
+Deno.test("A restore means the table that had the name then, although the leader started with a wrong clock", async () => {
+  for (const errorMs of [-3e10, 3e10]) {
+    const w = new World(3);
+    w.table("t", 1);
+    w.wall += 1000;
+    const before = w.wall;
+    w.wall += 1000;
+    w.ok("renameTable", { oldName: "t", newName: "old" });
+    w.mono += NAME_LEASE_MS;
+    w.table("t", 1);
+    w.wall += 1000;
+    w.metaClockErrorMs = errorMs;
+    w.restartMeta();
+    const find = findIn(w.core, () => w.wall);
+    assert.deepEqual([await find("t", before), await find("t")], [1, 2]);
+    assert.equal(w.core.reign!.cluster.readAt, w.wall);
+  }
+});
+
 Deno.test("A restore means the table that was dropped last with the name, also without its history", async () => {
   const w = new World(3);
   w.table("then_1", 1);
