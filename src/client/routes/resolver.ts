@@ -220,6 +220,7 @@ export class Resolver {
     const map = this.#map;
     // Behind a proxy, the servers of other tables may belong to another cluster.
     const members = map && [...new Set(map.routes.flatMap((route) => route.members))];
+    const sent = this.#clock.now();
     const found = await this.#meta.servers.find({ table: this.table, tableId: 0 }, members);
     if (found === undefined) return false;
     const isMeant = map === undefined
@@ -230,7 +231,14 @@ export class Resolver {
     const revision = Math.max(found.revision, this.#revision);
     this.#take({ ...found, revision, otherNamedAt, store: "", asOf: undefined, time: undefined });
     this.#asOf = undefined;
+    // A time that the leader has told is more precise, because the servers may have waited for each other.
+    if (!this.#time.isKnown) this.#hearTime(sent, found.time);
     return true;
+  }
+
+  #hearTime(sent: Now, time: number): void {
+    this.#time.hear(this.#clock.now(), sent, time);
+    this.#clock.onClusterTime?.(sent, time);
   }
 
   /** Makes the next picture of an answer. */
@@ -313,8 +321,7 @@ export class Resolver {
         answer = await this.#meta.call(QueryConfig, request, options);
       }
       if (answer.time !== undefined && answer.time !== TIME_UNDECIDED) {
-        this.#time.hear(this.#clock.now(), sent, answer.time);
-        this.#clock.onClusterTime?.(sent, answer.time);
+        this.#hearTime(sent, answer.time);
       }
       this.#isMetaAway = false;
       return { answer, askedAt, code: Err.OK, detail: "" };

@@ -81,6 +81,8 @@ export const OutageRoutes = defineRpc({
     clusterVersion: u32,
     /** The table's setting for Redis keyspace notifications. */
     keyspaceEvents: str,
+    /** The cluster time that the server keeps, in Unix ms. */
+    time: u53,
   },
 });
 

@@ -146,6 +146,7 @@ class OutageRouteService implements ShardService {
       term: role?.term ?? 0,
       clusterVersion: found.clusterVersion,
       keyspaceEvents: envs.get(KEYSPACE_EVENTS_ENV) ?? "",
+      time: Math.max(0, Math.floor(this.#host.clock.now().wall)),
     };
   }
 }

@@ -137,6 +137,7 @@ Deno.test("Without meta, outdated routes are renewed by the table's servers, but
       nodes: [],
       writesGoTo: [],
       revision: 1,
+      time: 9_000_000,
     };
     world.now += 100;
     return new Promise((done) => resolver.refresh(done));
@@ -144,6 +145,7 @@ Deno.test("Without meta, outdated routes are renewed by the table's servers, but
   const routes = () => [resolver.map?.store, resolver.map?.routes[0]?.primary];
   assert.deepEqual([await refresh(2, "other:1"), ...routes()], [Err.TIMEOUT, "a", "n1:1"]);
   assert.deepEqual([await refresh(1, "n2:1"), ...routes()], [Err.OK, "a", "n2:1"]);
+  assert.equal(resolver.now().wall, 9_000_000, "the servers tell the time if no leader has");
 });
 
 Deno.test("After a question that was lost the next use of a name asks again", async () => {
