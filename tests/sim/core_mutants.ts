@@ -118,7 +118,7 @@ export const CORE_MUTANTS: readonly Mutant[] = [
     name: "M179 a client takes any table of the name for the one it knows",
     file: "src/client/routes/resolver.ts",
     together: true,
-    edits: [[": answer.tableId === tableId && answer", ": answer"]],
+    edits: [["return answer.tableId === tableId && answer", "return answer"]],
   },
   {
     name: "M180 a restore means the table that has the name now",
