@@ -6,7 +6,7 @@ import dns from "node:dns/promises";
 import { fstatSync } from "node:fs";
 import { isIP } from "node:net";
 import { fromUtf8, utf8 } from "../../src/base/bytes.ts";
-import { fileProblem } from "../process/file_problem.ts";
+import { fileProblem, writingFile } from "../process/file_problem.ts";
 import { withoutEcho } from "../process/signals.ts";
 import type { PlacedFile } from "../rows/fields.ts";
 import { type FoundFile, inputFiles, placedFile } from "../rows/input_files.ts";
@@ -135,7 +135,7 @@ export function isFolder(path: string): boolean {
  */
 export async function createFile(path: string): Promise<TextSink> {
   if (path === "-") return STANDARD_OUTPUT;
-  return await inWords(path, async () => {
+  return await writingFile(path, async () => {
     const place = await placeOf(path);
     if (place === undefined) return new PipeSink(path, await Deno.open(path, { write: true }));
     const part = `${place.target}.${crypto.randomUUID().slice(0, 8)}.part`;
@@ -169,7 +169,7 @@ class PipeSink implements TextSink {
 
   async write(text: Written): Promise<void> {
     const bytes = bytesOf(text);
-    await inWords(this.path, async () => {
+    await writingFile(this.path, async () => {
       for (let at = 0; at < bytes.length;) at += await this.file.write(bytes.subarray(at));
     });
   }
@@ -196,7 +196,7 @@ class FileSink extends PipeSink {
   }
 
   override async close(): Promise<void> {
-    await inWords(this.path, async () => {
+    await writingFile(this.path, async () => {
       // A disk may be full only now.
       await this.file.sync();
       this.#close();
@@ -212,15 +212,6 @@ class FileSink extends PipeSink {
   #close(): void {
     if (this.#isOpen) this.file.close();
     this.#isOpen = false;
-  }
-}
-
-/** @throws {Error} That says which file, and what is wrong with it */
-async function inWords<T>(path: string, act: () => Promise<T>): Promise<T> {
-  try {
-    return await act();
-  } catch (error) {
-    throw fileProblem("write", `"${path}"`, error);
   }
 }
 

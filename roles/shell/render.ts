@@ -133,11 +133,6 @@ export function visible(text: string): string {
   return text.replace(/[\0-\x08\x0b-\x1f\x7f-\x9f]/g, (char) => hexEscape(char.charCodeAt(0)));
 }
 
-/** A number and what it counts: "1 row", "2 rows". */
-export function counted(number: number, noun: string): string {
-  return `${number} ${noun}${number === 1 ? "" : "s"}`;
-}
-
 /** Seconds for people: "42 s", "3 min 5 s", "2 h 7 min", "30 d 4 h". */
 export function formatSeconds(seconds: number): string {
   const whole = Math.max(0, Math.round(seconds));

@@ -2,6 +2,7 @@
 // again and again, and turns whatever happens into output and an exit status. Invariant: no command and no error
 // ends the shell; only `exit` does.
 
+import { counted } from "../../src/base/format.ts";
 import { sleep, unlessAborted } from "../../src/base/async.ts";
 import { fromUtf8 } from "../../src/base/bytes.ts";
 import { errorName, messageOf } from "../../src/base/errors.ts";
@@ -22,7 +23,7 @@ import { usageLine } from "./help.ts";
 import { Pager, type Screen } from "./pager.ts";
 import type { ShellIo, Written } from "./io.ts";
 import { jsonText } from "../rows/json_values.ts";
-import { counted, visible } from "./render.ts";
+import { visible } from "./render.ts";
 
 /** How long a command is waited for after Ctrl-C, ms: one that looks at it ends what it has begun. */
 const GRACE_MS = 300;

@@ -1,11 +1,12 @@
 // Single backups: make, list, look at, cancel, remove; restore points. docs/operate/backup-restore.md.
 
+import { counted } from "../../../src/base/format.ts";
 import type { BackupInfo } from "../../../src/client/mod.ts";
 import { formatPartition } from "../../../src/base/ids.ts";
 import type { BackupProgress } from "../../../src/client/backups.ts";
 import type { Context } from "../context.ts";
 import { type Args, argument, type Command, type Flag, option } from "../declare.ts";
-import { counted, formatBytes, formatTime, type Json } from "../render.ts";
+import { formatBytes, formatTime, type Json } from "../render.ts";
 import { UsageProblem } from "../words.ts";
 
 /** The store of backups. */

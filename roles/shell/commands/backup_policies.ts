@@ -1,10 +1,11 @@
 // Policies of backups, with the names and flags of the original. docs/operate/backup-restore.md, "Policies and retention".
 
+import { counted } from "../../../src/base/format.ts";
 import { listNames } from "../../../src/base/name_list.ts";
 import type { BackupPolicy } from "../../../src/client/mod.ts";
 import type { PolicyChange, PolicyState } from "../../../src/client/backups.ts";
 import { type Args, type Command, type Flag, option } from "../declare.ts";
-import { counted, formatSeconds, formatTime, type Json } from "../render.ts";
+import { formatSeconds, formatTime, type Json } from "../render.ts";
 import { UsageProblem } from "../words.ts";
 import { backupRows, needFlag, STORE, storeOf } from "./backup.ts";
 

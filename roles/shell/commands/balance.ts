@@ -1,6 +1,7 @@
 // Commands that move replicas between servers: balance, drain, undrain, forget_node. They start what meta does
 // and watch it; ended by Ctrl-C they leave it running. See docs/internals/meta.md, "Balancer", and docs/operate/deploy-systemd.md.
 
+import { counted } from "../../../src/base/format.ts";
 import { formatPartition, parsePartition } from "../../../src/base/ids.ts";
 import type { BalanceState } from "../../../src/client/admin.ts";
 import type { Admin, NodeInfo } from "../../../src/client/mod.ts";
@@ -10,7 +11,7 @@ import type { Context } from "../context.ts";
 import { type Args, argument, type Command, option } from "../declare.ts";
 import { absenceOf, MAY_STOP_COMMAND } from "./may_stop.ts";
 import { UsageProblem } from "../words.ts";
-import { counted, formatSeconds, type Json, rowObjects } from "../render.ts";
+import { formatSeconds, type Json, rowObjects } from "../render.ts";
 import { NO_WAIT, NODE } from "./common.ts";
 
 /** Looks in a row that must show no progress possible before a drain is called finished. */

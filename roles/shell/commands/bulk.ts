@@ -1,5 +1,6 @@
 // Commands on all rows of a table at once; export is here, the others have files of their own.
 
+import { counted } from "../../../src/base/format.ts";
 import type { TableRow } from "../../../src/client/mod.ts";
 import { type Format, FORMATS } from "../../rows/read_rows.ts";
 import { CSV_HEAD, formatOf, writeRow } from "../../rows/write_rows.ts";
@@ -7,7 +8,6 @@ import type { Context } from "../context.ts";
 import { type Args, argument, type Command, type Flag, option } from "../declare.ts";
 import { isFolder, type TextSink } from "../io.ts";
 import { endOf, lifeLeft } from "../life.ts";
-import { counted } from "../render.ts";
 import { COPY_COMMANDS } from "./copy.ts";
 import { COUNT_COMMAND } from "./count.ts";
 import { IMPORT_COMMAND } from "./import.ts";

@@ -1,9 +1,10 @@
 // bulk_load: tables of rows that were made elsewhere become a table's rows, while it is used. docs/develop/bulk-load.md, "Loading".
 
+import { counted } from "../../../src/base/format.ts";
 import type { LoadStatus } from "../../../src/client/mod.ts";
 import type { Context } from "../context.ts";
 import { type Args, argument, type Command, eitherText, option } from "../declare.ts";
-import { counted, formatBytes, formatSeconds } from "../render.ts";
+import { formatBytes, formatSeconds } from "../render.ts";
 import { UsageProblem } from "../words.ts";
 import { actionOf, alternative, OPTIONAL_TABLE } from "./common.ts";
 

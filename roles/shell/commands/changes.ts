@@ -1,11 +1,11 @@
 // The command that prints what changes in a table, as it comes.
 
+import { counted } from "../../../src/base/format.ts";
 import { utf8 } from "../../../src/base/bytes.ts";
 import type { Change } from "../../../src/client/mod.ts";
 import type { Context } from "../context.ts";
 import { type Command, option } from "../declare.ts";
 import { UsageProblem } from "../words.ts";
-import { counted } from "../render.ts";
 import { changeJson } from "../../rows/change_json.ts";
 import { boundedInt } from "./scan_flags.ts";
 

@@ -1,12 +1,13 @@
 // Commands on the cluster and its servers.
 
+import { counted } from "../../../src/base/format.ts";
 import { formatPartition } from "../../../src/base/ids.ts";
 import { Err, type FunctionLevel, type NodeInfo, StoreError } from "../../../src/client/mod.ts";
 import type { ConfigChange } from "../../../src/schema/types.ts";
 import { balanceSummary } from "../../../src/meta/balance/balance_summary.ts";
 import type { Context } from "../context.ts";
 import { type Args, argument, type Command, eitherText, option } from "../declare.ts";
-import { counted, formatBytes, type Json } from "../render.ts";
+import { formatBytes, type Json } from "../render.ts";
 import { namesOf, RESOLVE } from "./targets.ts";
 import { EXCLUSION_COMMANDS } from "./exclusion.ts";
 import { SERVER_COMMANDS } from "./servers.ts";

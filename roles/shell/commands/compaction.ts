@@ -1,5 +1,6 @@
 // Commands that give back the space of deleted rows.
 
+import { counted } from "../../../src/base/format.ts";
 import { parsePartition } from "../../../src/base/ids.ts";
 import { StoreError } from "../../../src/client/mod.ts";
 import type { Context } from "../context.ts";
@@ -11,7 +12,7 @@ import {
   startCompaction,
 } from "../../cluster/table_compaction.ts";
 import { type Command, eitherText, option } from "../declare.ts";
-import { counted, type Progress } from "../render.ts";
+import type { Progress } from "../render.ts";
 import { actionOf, alternative, NO_WAIT, OPTIONAL_TABLE, TABLE } from "./common.ts";
 
 const HEAD = ["node", "gpid", "state", "detail"] as const;

@@ -1,9 +1,10 @@
 // compare_dup: do two clusters hold the same rows of a table? Their servers compare, range by range.
 
+import { counted } from "../../../src/base/format.ts";
 import type { DupDifference } from "../../../src/client/mod.ts";
 import type { Context } from "../context.ts";
 import { type Args, argument, type Command, option, type Positional } from "../declare.ts";
-import { counted, jsonKeys } from "../render.ts";
+import { jsonKeys } from "../render.ts";
 import { UsageProblem } from "../words.ts";
 import { TABLE } from "./common.ts";
 

@@ -2,6 +2,7 @@
 // in another cluster, and removing them. Both are scans with single writes: rows written meanwhile may or may
 // not be met, and running a command again after a failure is harmless.
 
+import { counted } from "../../../src/base/format.ts";
 import { equalBytes } from "../../../src/base/bytes.ts";
 import { tableRights } from "../../../src/schema/access.ts";
 import { WRITE_BYTES_MAX } from "../../../src/schema/messages/write_size.ts";
@@ -12,7 +13,6 @@ import {
   type Table,
   type TableRow,
 } from "../../../src/client/mod.ts";
-import { counted } from "../render.ts";
 import type { Context } from "../context.ts";
 import { type Args, argument, type Command, option } from "../declare.ts";
 import { UsageProblem } from "../words.ts";

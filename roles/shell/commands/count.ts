@@ -1,11 +1,12 @@
 // count_data: how many rows there are, and, with options, what they look like.
 
+import { counted } from "../../../src/base/format.ts";
 import { inParallel } from "../../../src/base/async.ts";
 import { formatPartition } from "../../../src/base/ids.ts";
 import { Err, type PartitionConfig, StoreError, type TableRow } from "../../../src/client/mod.ts";
 import type { Context } from "../context.ts";
 import { type Args, type Command, option } from "../declare.ts";
-import { counted, formatBytes, type Json, jsonKeys, renderPairs } from "../render.ts";
+import { formatBytes, type Json, jsonKeys, renderPairs } from "../render.ts";
 import { boundedInt, filtersValues, tableScan, valueFilter, WALK_FLAGS } from "./scan_flags.ts";
 import { outputLines } from "./targets.ts";
 import { Ranking, TOP_MAX } from "./top_rows.ts";

@@ -1,6 +1,7 @@
 // check_cutover and finish_cutover: the steps before and after clients move between an Apache Pegasus cluster and this one.
 // docs/migrate/from-apache-pegasus.md, and docs/internals/duplication.md, "Cutover".
 
+import { counted } from "../../../src/base/format.ts";
 import { sleep } from "../../../src/base/async.ts";
 import {
   type Compared,
@@ -19,7 +20,7 @@ import {
   writeBlockOf,
 } from "../../cluster/original_probes.ts";
 import { argument, type Command, option, type Positional } from "../declare.ts";
-import { counted, type Json } from "../render.ts";
+import type { Json } from "../render.ts";
 import { UsageProblem } from "../words.ts";
 import {
   cannot,

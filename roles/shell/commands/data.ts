@@ -1,5 +1,6 @@
 // Commands on single rows and on the rows of one hash key.
 
+import { counted } from "../../../src/base/format.ts";
 import type { Context } from "../context.ts";
 import {
   type Args,
@@ -10,7 +11,6 @@ import {
   type Positional,
 } from "../declare.ts";
 import { UsageProblem } from "../words.ts";
-import { counted } from "../render.ts";
 import { jsonBytes } from "../../rows/json_values.ts";
 
 /** The first key of a row. */

@@ -1,6 +1,7 @@
 // Commands on the data directories of replica servers: how full they are, what is where, moves between the directories
 // of one server, and more of them. See docs/operate/disks.md, "Disks".
 
+import { counted } from "../../../src/base/format.ts";
 import { sleep } from "../../../src/base/async.ts";
 import { formatPartition, parsePartition, tableOf } from "../../../src/base/ids.ts";
 import { DISK_MOVE_BLOCKED } from "../../../src/base/frozen_texts.ts";
@@ -8,7 +9,7 @@ import type { DiskInfo } from "../../../src/schema/types.ts";
 import type { Context } from "../context.ts";
 import { argument, type Command, eitherText, option } from "../declare.ts";
 import { UsageProblem } from "../words.ts";
-import { counted, type Json } from "../render.ts";
+import type { Json } from "../render.ts";
 import { outputLines } from "./targets.ts";
 import { alternative, NODE, partitionOf } from "./common.ts";
 

@@ -1,12 +1,13 @@
 // Commands on what the meta leader watches, and the search for hot keys.
 
+import { counted } from "../../../src/base/format.ts";
 import { sleep } from "../../../src/base/async.ts";
 import { partitionId } from "../../../src/base/ids.ts";
 import type { Context } from "../context.ts";
 import { type Args, argument, type Command, option } from "../declare.ts";
 import { UsageProblem } from "../words.ts";
 import { shardAddresses } from "../../../src/schema/shard_address.ts";
-import { counted, type Json } from "../render.ts";
+import type { Json } from "../render.ts";
 import { jsonBytes } from "../../rows/json_values.ts";
 import { askLeader } from "./targets.ts";
 import { OPTIONAL_TABLE } from "./common.ts";

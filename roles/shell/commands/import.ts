@@ -1,6 +1,7 @@
 // import: the rows of a file of any program into the table. Invariant: every line that is not stored is counted,
 // and the summary says so, whatever ends the reading.
 
+import { counted } from "../../../src/base/format.ts";
 import { Err, messageOf, StoreError } from "../../../src/base/errors.ts";
 import type { BatchRow, Table } from "../../../src/client/mod.ts";
 import { type FileRecord, type FileRow, type PlacedFile, renamesOf } from "../../rows/fields.ts";
@@ -9,7 +10,7 @@ import { openRows, READ_FORMATS, type ReadFormat, type ReadOptions } from "../..
 import type { Context } from "../context.ts";
 import { type Args, argument, type Command, option } from "../declare.ts";
 import { lifeUntil } from "../life.ts";
-import { counted, type Json } from "../render.ts";
+import type { Json } from "../render.ts";
 import { UsageProblem } from "../words.ts";
 import { boundedInt } from "./scan_flags.ts";
 import { exceedsWrite, setRow } from "./set_row.ts";

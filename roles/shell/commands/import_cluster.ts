@@ -1,6 +1,7 @@
 // import_cluster: the tables of a running cluster of Apache Pegasus, with their variables and rows, while it ships its writes here.
 // docs/migrate/from-apache-pegasus.md.
 
+import { counted } from "../../../src/base/format.ts";
 import { sleep } from "../../../src/base/async.ts";
 import { fromUtf8 } from "../../../src/base/bytes.ts";
 import { Err, StoreError } from "../../../src/client/mod.ts";
@@ -14,7 +15,7 @@ import { copyTable } from "../../cluster/original_copy.ts";
 import { writeBlockOf } from "../../cluster/original_probes.ts";
 import type { Context } from "../context.ts";
 import { type Args, argument, type Command, option } from "../declare.ts";
-import { counted, type Json } from "../render.ts";
+import type { Json } from "../render.ts";
 import { UsageProblem } from "../words.ts";
 import {
   cannot,

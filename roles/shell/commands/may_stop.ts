@@ -1,12 +1,12 @@
 // may_stop: whether the process of a server can be stopped now, and what a drain still waits for. The answer is made
 // of what meta knows: members, which of them are alive, and the balancer's word.
 
+import { counted } from "../../../src/base/format.ts";
 import { formatPartition } from "../../../src/base/ids.ts";
 import { listNames } from "../../../src/base/name_list.ts";
 import { type Admin, Err, type NodeInfo, StoreError } from "../../../src/client/mod.ts";
 import { minMembers } from "../../../src/schema/partition_config.ts";
 import { argument, type Command } from "../declare.ts";
-import { counted } from "../render.ts";
 
 /** A partition of which a server has a copy. */
 interface HeldPartition {

@@ -1,6 +1,7 @@
 // What the commands of a migration from Apache Pegasus share: the checks of the old cluster, the waits for both directions
 // of duplication, and the report of a comparison. docs/migrate/from-apache-pegasus.md.
 
+import { counted } from "../../../src/base/format.ts";
 import { sleep, withTimeout } from "../../../src/base/async.ts";
 import { messageOf } from "../../../src/base/errors.ts";
 import { type DupStatusOfTable, Err, StoreError } from "../../../src/client/mod.ts";
@@ -20,7 +21,7 @@ import { patiently, type TablePair } from "../../cluster/original_copy.ts";
 import { drainSource, type Stalled, writeBlockOf } from "../../cluster/original_probes.ts";
 import type { Context } from "../context.ts";
 import { type Args, type Flag, option } from "../declare.ts";
-import { counted, type Json, jsonKeys } from "../render.ts";
+import { type Json, jsonKeys } from "../render.ts";
 import { UsageProblem } from "../words.ts";
 import { boundedInt } from "./scan_flags.ts";
 

@@ -1,6 +1,7 @@
 // Commands on the files of a server, and on the formats inside. The engine of a server that runs cannot be opened;
 // its logs and manifests can be read.
 
+import { counted } from "../../../src/base/format.ts";
 import { fromHex, toHex } from "../../../src/base/bytes.ts";
 import { formatPartition } from "../../../src/base/ids.ts";
 import { decodeKey, encodeKey } from "../../../src/schema/key_format.ts";
@@ -14,7 +15,7 @@ import type { Context } from "../context.ts";
 import { argument, type Command, option } from "../declare.ts";
 import { UsageProblem } from "../words.ts";
 import type { LoggedRecord } from "../../offline/offline.ts";
-import { counted, formatBytes, formatTime, type Json, jsonKeys } from "../render.ts";
+import { formatBytes, formatTime, type Json, jsonKeys } from "../render.ts";
 import { jsonBytes } from "../../rows/json_values.ts";
 import { HASH_KEY, SORT_KEY } from "./data.ts";
 import { boundedInt, MAX_COUNT, NO_VALUE } from "./scan_flags.ts";

@@ -2,6 +2,7 @@
 // one goes on behind it, whatever was written, split or restarted meanwhile; a row that was there all the time is on
 // exactly one page.
 
+import { counted } from "../../../src/base/format.ts";
 import { mergedByKey } from "../../../src/base/async.ts";
 import { EMPTY, fromUtf8, utf8 } from "../../../src/base/bytes.ts";
 import type { FullScanOptions, Table, TableRow } from "../../../src/client/mod.ts";
@@ -10,7 +11,7 @@ import { fromBase64, jsonBytes, toBase64 } from "../../rows/json_values.ts";
 import type { Context } from "../context.ts";
 import { type Args, type Command, option } from "../declare.ts";
 import { lifeLeft } from "../life.ts";
-import { counted, type Json, jsonKeys } from "../render.ts";
+import { type Json, jsonKeys } from "../render.ts";
 import { UsageProblem } from "../words.ts";
 import { HASH_KEY } from "./data.ts";
 import { boundedInt, START, STOP } from "./scan_flags.ts";

@@ -1,10 +1,11 @@
 // partition_split: more partitions for a table while it is used. docs/operate/scaling.md, "Splitting partitions".
 
+import { counted } from "../../../src/base/format.ts";
 import { SPLIT_PROCEEDS } from "../../../src/base/frozen_texts.ts";
 import type { SplitState } from "../../../src/client/mod.ts";
 import { type Args, type Command, eitherText, type Flag, option } from "../declare.ts";
 import type { Context } from "../context.ts";
-import { counted, formatSeconds } from "../render.ts";
+import { formatSeconds } from "../render.ts";
 import { UsageProblem } from "../words.ts";
 import { actionOf, alternative, OPTIONAL_TABLE } from "./common.ts";
 

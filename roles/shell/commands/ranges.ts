@@ -1,12 +1,13 @@
 // Commands on ranges of rows: reading and removing many.
 
+import { counted } from "../../../src/base/format.ts";
 import type { MultiGetRange, Scan, TableRow } from "../../../src/client/mod.ts";
 import type { Context, ShownRow } from "../context.ts";
 import { readDuration } from "../../../src/config/field.ts";
 import { secondsSince2016 } from "../../../src/schema/value_format.ts";
 import { type Args, type Command, type Flag, option } from "../declare.ts";
 import { UsageProblem } from "../words.ts";
-import { counted, type Json, jsonKeys } from "../render.ts";
+import { type Json, jsonKeys } from "../render.ts";
 import { jsonBytes } from "../../rows/json_values.ts";
 import { lifeLeft } from "../life.ts";
 import { HASH_KEY } from "./data.ts";

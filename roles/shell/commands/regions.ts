@@ -1,5 +1,6 @@
 // Commands on tables that live in several clusters. docs/operate/cross-region-replication.md.
 
+import { counted } from "../../../src/base/format.ts";
 import { withTimeout } from "../../../src/base/async.ts";
 import { type DupStatusOfTable, Err, StoreError, type UserThere } from "../../../src/client/mod.ts";
 import { listNames } from "../../../src/base/name_list.ts";
@@ -7,14 +8,7 @@ import { OriginalCluster } from "../../../src/thrift/clusters/original_cluster.t
 import { decisionOf } from "../../../src/meta/regions/handover.ts";
 import type { Context } from "../context.ts";
 import { type Args, argument, type Command, option } from "../declare.ts";
-import {
-  counted,
-  formatBytes,
-  formatSeconds,
-  type Json,
-  renderTable,
-  rowObjects,
-} from "../render.ts";
+import { formatBytes, formatSeconds, type Json, renderTable, rowObjects } from "../render.ts";
 import { UsageProblem } from "../words.ts";
 import { COMPARE_DUP, DUP, namedDup } from "./compare_dup.ts";
 import { checkReverseTarget } from "./migration.ts";

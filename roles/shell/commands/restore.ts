@@ -1,6 +1,7 @@
 // Commands that make something of a backup: a table, a proof that it would work, some rows of one. Meta does the work, so
 // they only ask, and show how far it is. docs/internals/backup-format.md, "Restoring".
 
+import { counted } from "../../../src/base/format.ts";
 import { listNames } from "../../../src/base/name_list.ts";
 import { RESTORE_BLOCKED } from "../../../src/base/frozen_texts.ts";
 import type { RestoreInfo, RestoreOptions } from "../../../src/client/mod.ts";
@@ -8,7 +9,7 @@ import type { Context } from "../context.ts";
 import { type Args, argument, type Command, eitherText, type Flag, option } from "../declare.ts";
 import { STORE, storeOf } from "./backup.ts";
 import { endOf } from "../life.ts";
-import { counted, formatBytes, type Json } from "../render.ts";
+import { formatBytes, type Json } from "../render.ts";
 import { parseTimestamp } from "../timestamps.ts";
 import { UsageProblem } from "../words.ts";
 

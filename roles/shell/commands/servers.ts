@@ -1,11 +1,12 @@
 // Questions and orders to every server of the cluster at once, or to some.
 
+import { counted } from "../../../src/base/format.ts";
 import type { Context } from "../context.ts";
 import { utf8 } from "../../../src/base/bytes.ts";
 import { UNKNOWN_COMMAND, UNKNOWN_SETTING } from "../../../src/base/frozen_texts.ts";
 import { Args, argument, type Command } from "../declare.ts";
 import { UsageProblem } from "../words.ts";
-import { counted, type Json } from "../render.ts";
+import type { Json } from "../render.ts";
 import { Err, StoreError } from "../../../src/client/mod.ts";
 import { askAll, askLeader, type Reply, type Target, TARGET_FLAGS, targetsOf } from "./targets.ts";
 

@@ -1,5 +1,6 @@
 // slow_requests: the latest requests that took long, and what they waited for.
 
+import { counted } from "../../../src/base/format.ts";
 import { errorName } from "../../../src/base/errors.ts";
 import { formatPartition, tableOf } from "../../../src/base/ids.ts";
 import { reasonOf, shownMs } from "../../../src/observe/trace/stage.ts";
@@ -17,7 +18,7 @@ import {
 } from "../../cluster/slow_requests.ts";
 import type { Context } from "../context.ts";
 import { type Args, argument, type Command, option } from "../declare.ts";
-import { counted, type Json, renderTable } from "../render.ts";
+import { type Json, renderTable } from "../render.ts";
 import { UsageProblem } from "../words.ts";
 import { boundedInt } from "./scan_flags.ts";
 import { type Target, TARGET_FLAGS, targetsOf } from "./targets.ts";

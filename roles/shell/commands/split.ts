@@ -1,9 +1,9 @@
 // local_partition_split: more partitions for a table whose servers are stopped.
 
+import { counted } from "../../../src/base/format.ts";
 import { PARTITION_INDEX_END } from "../../../src/base/ids.ts";
 import { argument, type Command } from "../declare.ts";
 import { UsageProblem } from "../words.ts";
-import { counted } from "../render.ts";
 
 export const SPLIT_COMMAND: Command = {
   group: "offline",

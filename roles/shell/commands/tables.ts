@@ -1,5 +1,6 @@
 // Commands on tables: list, describe, create, drop, recall, rename.
 
+import { counted } from "../../../src/base/format.ts";
 import { formatPartition } from "../../../src/base/ids.ts";
 import {
   Err,
@@ -9,7 +10,7 @@ import {
 } from "../../../src/client/mod.ts";
 import { argument, type Command, option } from "../declare.ts";
 import { UsageProblem } from "../words.ts";
-import { counted, formatTime, type Json, renderPairs, rowObjects } from "../render.ts";
+import { formatTime, type Json, renderPairs, rowObjects } from "../render.ts";
 import { namesOf, RESOLVE } from "./targets.ts";
 import { matchesName } from "./common.ts";
 

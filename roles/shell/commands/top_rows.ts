@@ -1,11 +1,12 @@
 // top_rows: the rows at an end of a table, by size, age or life left. Invariant: only keys are kept, and never more
 // than are printed.
 
+import { counted } from "../../../src/base/format.ts";
 import type { TableRow } from "../../../src/client/mod.ts";
 import { EPOCH_2016_SECONDS, secondsSince2016 } from "../../../src/schema/value_format.ts";
 import type { Context } from "../context.ts";
 import { argument, type Command, option } from "../declare.ts";
-import { counted, formatSeconds, formatTime, type Json, jsonKeys } from "../render.ts";
+import { formatSeconds, formatTime, type Json, jsonKeys } from "../render.ts";
 import { boundedInt, filtersValues, tableScan, valueFilter, WALK_FLAGS } from "./scan_flags.ts";
 
 /** The most rows that are ranked. */

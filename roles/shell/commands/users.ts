@@ -1,5 +1,6 @@
 // Commands on users, roles and their rights. docs/SECURITY.md explains the rights.
 
+import { counted } from "../../../src/base/format.ts";
 import { listNames } from "../../../src/base/name_list.ts";
 import type { RightName } from "../../../src/client/mod.ts";
 import { namesOfBits, RIGHT_BY_NAME, roleKey, tableRights } from "../../../src/schema/access.ts";
@@ -8,7 +9,7 @@ import { readPassword } from "../../process/client_security.ts";
 import type { Context } from "../context.ts";
 import { type Args, argument, type Command, option } from "../declare.ts";
 import { UsageProblem } from "../words.ts";
-import { counted, formatTime, type Json } from "../render.ts";
+import { formatTime, type Json } from "../render.ts";
 import type { TableInfo } from "../../../src/schema/types.ts";
 
 /** A user by name. */
