@@ -1,5 +1,5 @@
-// What the build tasks share: they run other programs, and put the commit into what is built, where `pegasus --version`
-// finds it.
+// What `pegasus init` and the build tasks share: they run other programs, and put the commit into what is built, where
+// `pegasus --version` finds it.
 
 import { createHash } from "node:crypto";
 import { fileURLToPath } from "node:url";
@@ -8,7 +8,8 @@ import { COMMIT } from "../../process/commit.ts";
 /** Absolute path of this project. */
 export const ROOT: string = fileURLToPath(new URL("../../..", import.meta.url)).replace(/\/$/, "");
 
-const MARK = "roles/process/commit.txt";
+/** The file in which a copy of the sources records its commit. */
+export const MARK = "roles/process/commit.txt";
 
 /**
  * Runs a program.
@@ -31,21 +32,6 @@ export async function run(
 /** The SHA-256 of some bytes, in hexadecimal. */
 export function sha256(bytes: Uint8Array): string {
   return createHash("sha256").update(bytes).digest("hex");
-}
-
-/** The size of a file, as in "120 MiB". */
-export function sizeOf(path: string): string {
-  return `${(Deno.statSync(path).size / 2 ** 20).toFixed(0)} MiB`;
-}
-
-/** Runs `build` while the sources in `root` carry the commit of this checkout. */
-export async function withCommit(root: string, build: () => Promise<unknown>): Promise<void> {
-  markCommit(root);
-  try {
-    await build();
-  } finally {
-    if (COMMIT !== "") Deno.removeSync(`${root}/${MARK}`);
-  }
 }
 
 /** Writes the commit of this program into a copy of its sources. */

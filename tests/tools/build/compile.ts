@@ -6,7 +6,8 @@ import { dirname, resolve } from "node:path";
 import { choice, text, type Values } from "../../../src/config/field.ts";
 import { refuseWords, runCommand } from "../../../roles/process/command_line.ts";
 import { V8_FLAGS } from "../../../roles/process/runtime_flags.ts";
-import { ROOT, run, sizeOf, withCommit } from "../../../roles/tools/package/steps.ts";
+import { ROOT, run } from "../../../roles/tools/package/steps.ts";
+import { sizeOf, withCommit } from "./steps.ts";
 import { TARGETS, unusedIn } from "../../../roles/tools/package/targets.ts";
 
 /** Deno 2.4 overflows the stack of its own threads while it packs node_modules; 64 MiB is plenty. */

@@ -3,7 +3,8 @@
 import { resolve } from "node:path";
 import { runCommand } from "../../../roles/process/command_line.ts";
 import { pack } from "../../../roles/tools/package/pack.ts";
-import { ROOT, sizeOf } from "../../../roles/tools/package/steps.ts";
+import { ROOT } from "../../../roles/tools/package/steps.ts";
+import { sizeOf } from "./steps.ts";
 
 async function main(): Promise<void> {
   const output = resolve("dist/pegasus");

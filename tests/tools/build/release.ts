@@ -7,7 +7,8 @@ import { runCommand, UsageError } from "../../../roles/process/command_line.ts";
 import { VERSION } from "../../../roles/process/version.ts";
 import { compile, isTarget } from "./compile.ts";
 import { buildPackage } from "./npm.ts";
-import { ROOT, run, sha256, withCommit } from "../../../roles/tools/package/steps.ts";
+import { ROOT, run, sha256 } from "../../../roles/tools/package/steps.ts";
+import { withCommit } from "./steps.ts";
 
 /** What the Dockerfile copies, and the file itself. */
 const IMAGE_PARTS = [
