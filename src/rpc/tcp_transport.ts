@@ -2,7 +2,7 @@
 // library runs on Deno and Node alike, and so that TLS can come from node:tls with the same shape.
 // Between servers Deno's own sockets are not faster: 48 k against 46 k round trips/s with one message outstanding,
 // 1.0 M against 1.4 M small messages/s in batches of 32, where neither is the limit
-// (tests/bench/rpc_bench.ts).
+// (tests/bench/rpc_round_trips.ts).
 // Invariant: after `onClose` a wire reports nothing more.
 
 import net from "node:net";

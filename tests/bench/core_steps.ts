@@ -100,7 +100,6 @@ function askRoutes(w: World, before: Known | undefined): Known {
 }
 
 const USAGE: Usage = {
-  task: "bench:meta:steps",
   summary: "Measures the steps of meta's core with a large cluster, in processor time.",
   flags: {
     "--servers": { value: "N", help: "replica servers (1000)" },

@@ -2,29 +2,26 @@
 // load cycles through phases that resemble a degraded server. docs/operate/degraded-servers.md, "Measurements".
 
 import { setTimeout as delay } from "node:timers/promises";
-import { parseArgs } from "node:util";
 import { openCluster, StoreError, type Table } from "../../src/client/mod.ts";
 import { makeStore } from "../support/backup_store.ts";
 import { makeSet } from "../support/bulk_set.ts";
 import { SlowDisk } from "../support/faults/slow_disk.ts";
+import { flagsOrExit } from "../support/flags.ts";
 import { type TestCluster, withCluster } from "../support/harness.ts";
 import { MAIN } from "../support/program.ts";
 
-const { values: flags } = parseArgs({
-  args: Deno.args,
-  options: {
-    minutes: { type: "string", default: "60" },
-    rate: { type: "string", default: "50" },
-    "phase-seconds": { type: "string", default: "60" },
+const { flags } = flagsOrExit({
+  summary: "Runs a healthy cluster under a mixed load, and counts the servers that it suspects.",
+  flags: {
+    "--minutes": { value: "M", help: "duration (60)" },
+    "--rate": { value: "M", help: "requests per second (50)" },
+    "--phase-seconds": { value: "M", help: "duration of each load phase (60)" },
   },
+  exitCodes: "Exit codes: 0 no server was excluded; 1 one was; 2 wrong flags.",
 });
-const [minutes, rate, phaseSeconds] = [flags.minutes, flags.rate, flags["phase-seconds"]].map(
-  Number,
-);
-if (![minutes, rate, phaseSeconds].every((value) => value > 0)) {
-  console.error("Usage: exclusion_soak.ts [--minutes 60] [--rate 50] [--phase-seconds 60]");
-  Deno.exit(2);
-}
+const minutes = Number(flags.get("--minutes") ?? 60);
+const rate = Number(flags.get("--rate") ?? 50);
+const phaseSeconds = Number(flags.get("--phase-seconds") ?? 60);
 
 const SERVERS = ["r1", "r2", "r3"];
 const PARTITIONS = 8;

@@ -220,7 +220,6 @@ async function comesBack(start: () => unknown): Promise<void> {
 }
 
 const USAGE: Usage = {
-  task: "bench:meta",
   summary: "Measures meta servers with many replica servers that store nothing.",
   flags: {
     "--servers": { value: "N", help: "replica servers (1000)" },

@@ -11,7 +11,6 @@ import { RawClient } from "../unit/redis/gateway/raw_client.ts";
 
 const NAMES = JOBS.map(({ name }) => name);
 const USAGE: Usage = {
-  task: "bench:applications",
   summary: "Times the jobs of real Redis libraries on pegasus and on Redis.",
   flags: {
     "--only": { value: "A,B", help: `some of ${NAMES.join(", ")} (all)` },

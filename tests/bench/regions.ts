@@ -1,4 +1,4 @@
-// deno task bench:regions: two regions on this machine and a line between them that takes its time; what docs/operate/cross-region-replication.md says
+// Benchmark: two regions on this machine and a line between them that takes its time; what docs/operate/cross-region-replication.md says
 // of copies and switches, in numbers. docs/reference/benchmarks.md, "Other benchmarks".
 
 import { EndSignals, Stopped } from "../../roles/tools/bench/end_signals.ts";
@@ -8,7 +8,6 @@ import { type Figure, MEASURES } from "./regions/measures.ts";
 import { withRegions } from "./regions/two_regions.ts";
 
 const USAGE: Usage = {
-  task: "bench:regions",
   summary: "Measures a table that lives in two regions, on two clusters of its own.",
   flags: {
     "--only": { value: "A,B", help: `only these of ${Object.keys(MEASURES).join(", ")}` },

@@ -1,4 +1,4 @@
-// What a split costs those who read and write meanwhile, on a cluster of its own; `deno task bench:suite --only splits`
+// What a split costs those who read and write meanwhile, on a cluster of its own; `suite/main.ts --only splits`
 // measures the same beside its aims. docs/reference/benchmarks.md, "Other benchmarks".
 // Run: deno run -A tests/bench/splits.ts [partitions] [rows] [bytes of a value] [seconds before, and from the split on]
 

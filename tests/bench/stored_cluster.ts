@@ -19,7 +19,7 @@ import { tableInfo } from "../support/table_info.ts";
 
 const SESSION_MS = 30_000;
 /** Identity of the store, which its servers know. */
-export const STORE = "stored by bench:meta";
+export const STORE = "stored by meta_scale.ts";
 
 /** Partitions of tables t1, t2 and so on, with three members each, spread evenly over the servers. */
 export function spread(

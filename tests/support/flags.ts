@@ -3,6 +3,8 @@
 
 import { suggestion } from "../../src/config/suggest.ts";
 
+const ROOT = new URL("../../", import.meta.url).href;
+
 /** One flag. */
 export interface Flag {
   /** How its value is called in the help; "" for a switch. "N": a whole number above 0, "M": any. */
@@ -12,8 +14,8 @@ export interface Flag {
 
 /** What a task is and takes. */
 export interface Usage {
-  /** `sim`, without "deno task". */
-  readonly task: string;
+  /** `sim`, without "deno task". A script that is run directly has none. */
+  readonly task?: string;
   readonly summary: string;
   readonly flags: Readonly<Record<string, Flag>>;
   /** Name of the arguments behind the flags; undefined: there are none. */
@@ -72,8 +74,15 @@ function splitOnce(arg: string): [string, string] {
   return [arg.slice(0, at), arg.slice(at + 1)];
 }
 
+/** How the script is started. */
+function commandOf({ task }: Usage): string {
+  if (task !== undefined) return `deno task ${task}`;
+  return `deno run -A ${Deno.mainModule.slice(ROOT.length)}`;
+}
+
 /** What --help prints. */
-export function helpOf({ task, summary, flags, rest, exitCodes }: Usage): string {
+export function helpOf(usage: Usage): string {
+  const { summary, flags, rest, exitCodes } = usage;
   const rows = Object.entries(flags).map(([name, { value, help }]): [string, string] => [
     `  ${name}${value === "" ? "" : ` ${value}`}`,
     help,
@@ -81,7 +90,7 @@ export function helpOf({ task, summary, flags, rest, exitCodes }: Usage): string
   const width = Math.max(...rows.map(([left]) => left.length)) + 2;
   const lines = rows.map(([left, help]) => left.padEnd(width) + help);
   const behind = rest === undefined ? "" : ` ${rest}`;
-  return `${summary}\n\nUsage: deno task ${task} [flags]${behind}\n\n${
+  return `${summary}\n\nUsage: ${commandOf(usage)} [flags]${behind}\n\n${
     lines.join("\n")
   }\n\n${exitCodes}`;
 }
@@ -115,6 +124,6 @@ export function namesOf(
 
 /** Ends the process because of a flag. */
 export function exitUsage(usage: Usage, problem: string): never {
-  console.error(`${problem}; deno task ${usage.task} --help lists the flags`);
+  console.error(`${problem}; ${commandOf(usage)} --help lists the flags`);
   Deno.exit(2);
 }

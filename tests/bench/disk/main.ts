@@ -1,4 +1,4 @@
-// deno task bench:disk: data that is larger than memory, beside kvrocks and beside the last release with the same limit; writes
+// Benchmark: data that is larger than memory, beside kvrocks and beside the last release with the same limit; writes
 // for a long time; a server with tens of gigabytes. docs/reference/benchmarks.md, "Other benchmarks".
 
 import { flagsOrExit, namesOf, type Usage } from "../../support/flags.ts";
@@ -14,7 +14,6 @@ const PARTS = [...OF_TABLE, "release", "large"];
 const USUAL = ["lines", "writes", "works", "release"];
 
 const USAGE: Usage = {
-  task: "bench:disk",
   summary: "Measures data that is larger than memory (as root).",
   flags: {
     "--memory": { value: "N", help: `MiB that each server may have (${PLAN.memoryMebibytes})` },

@@ -1,4 +1,4 @@
-// deno task bench:memory: a server under a memory limit, and a cluster under overload. The results are in
+// Benchmark: a server under a memory limit, and a cluster under overload. The results are in
 // docs/operate/capacity-planning.md and docs/operate/overload.md.
 
 import { flagsOrExit, namesOf, type Usage } from "../../support/flags.ts";
@@ -15,7 +15,6 @@ const PARTS = [...Object.keys(STEPS), "kvrocks", "redis", "overload"];
 const LOADS = Object.keys(REDIS_LOADS);
 
 const USAGE: Usage = {
-  task: "bench:memory",
   summary: "Runs servers in memory cgroups (as root) under heavy workloads and under overload.",
   flags: {
     "--only": { value: "A,B", help: `some of ${PARTS.join(", ")} (all)` },

@@ -1,4 +1,4 @@
-// deno task bench:space: disk space under a TTL workload, reads behind tombstones, and write amplification. Linux only.
+// Benchmark: disk space under a TTL workload, reads behind tombstones, and write amplification. Linux only.
 
 import { exitUsage, flagsOrExit, type Usage } from "../../support/flags.ts";
 import { measureAmplification } from "./amplification.ts";
@@ -8,7 +8,6 @@ import { measureTombstones } from "./tombstones.ts";
 const PARTS = ["steady", "tombstones", "amplification"];
 
 const USAGE: Usage = {
-  task: "bench:space",
   summary:
     "Measures the steady state of TTL workloads, reads behind deleted rows, and write amplification.",
   flags: {

@@ -1,4 +1,4 @@
-// deno task bench:suite: every number of docs/reference/benchmarks.md that has an aim, in one run beside its peers, with the
+// Benchmark: every number of docs/reference/benchmarks.md that has an aim, in one run beside its peers, with the
 // verdict. Page: docs/reference/benchmarks.md, "Other benchmarks".
 
 import { EndSignals, type Stopped } from "../../../roles/tools/bench/end_signals.ts";
@@ -19,7 +19,6 @@ import {
 } from "./table.ts";
 
 const USAGE: Usage = {
-  task: "bench:suite",
   summary:
     "Measures everything docs/reference/benchmarks.md aims for, on clusters of its own beside Redis and etcd.",
   flags: {

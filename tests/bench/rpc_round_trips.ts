@@ -1,7 +1,7 @@
 // Round trips per second of one connection on loopback, server and client in separate processes: a
 // get-like call (24 B key, 140 B value) with 1, 32 and 256 calls outstanding, with callbacks and
 // with promises. Recorded, not asserted.
-// Run: deno run -A tests/bench/rpc_bench.ts [seconds] [plain|auth|tls]
+// Run: deno run -A tests/bench/rpc_round_trips.ts [seconds] [plain|auth|tls]
 //   auth: a password is proven in the handshake; tls: that, over TLS (needs openssl).
 
 import { makeAuthority, makeCertificate } from "../../roles/tools/onebox/certificates.ts";
