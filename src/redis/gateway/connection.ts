@@ -328,13 +328,13 @@ export class RedisConnection implements StreamOwner, CommandHolder {
       now - activeAt > 1000 * idleSeconds;
   }
 
-  /** Looks at the clock. */
-  tick(now: number): void {
+  /** Closes the connection if it is stalled or idle. @param isOutputShort Unsent output delays other clients. */
+  tick(now: number, isOutputShort: boolean): void {
     if (!this.#isOpen) return;
     if (!this.#hasSent) this.#out.trim();
     this.#hasSent = false;
     if (this.#stream.pendingBytes === 0) this.#stalledSince = undefined;
-    else if (now - (this.#stalledSince ??= now) >= STALLED_MS && replyMemory.isOutputShort) {
+    else if (now - (this.#stalledSince ??= now) >= STALLED_MS && isOutputShort) {
       const { log } = this.#listener.context;
       log("warn", "Closed a slow reader, because memory for responses is short", {
         peer: this.client.remote,

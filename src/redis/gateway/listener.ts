@@ -77,7 +77,9 @@ export class RedisPort implements RedisListener {
 
   #tick(): void {
     const now = this.context.timers.now();
-    for (const connection of this.#connections) connection.tick(now);
+    // Decided once, because closing only enough slow readers to end the shortage would cost the others a tick for each of them.
+    const { isOutputShort } = replyMemory;
+    for (const connection of this.#connections) connection.tick(now, isOutputShort);
     commandMemory.tick(now);
     replyMemory.tick(now);
   }

@@ -25,6 +25,7 @@ const USAGE: Usage = {
     "--loads": { value: "A,B", help: `loads of the redis part: ${LOADS.join(", ")} (all)` },
     "--gateways": { value: "A,B", help: `gateways of that part: ${GATEWAYS.join(", ")} (all)` },
     "--replicas": { value: "N", help: "replica servers, and replicas, of that part (1)" },
+    "--timeout": { value: "N", help: "redis-timeout of that part in seconds (5)" },
     "--factors": { value: "A,B", help: "multiples of the capacity that are offered (2,5,10)" },
     "--clients": { value: "A,B", help: `who offers the load: ${CLIENTS.join(", ")} (all)` },
     "--cpu": { value: "N", help: "percent of a core for each overloaded server (25)" },
@@ -57,6 +58,7 @@ if (parts.includes("kvrocks")) {
 const hasServedRedis = !parts.includes("redis") || await measureRedis({
   mebibytes,
   replicas: number("--replicas", 1),
+  timeoutSeconds: number("--timeout", 5),
   loads: some("--loads", LOADS),
   gateways: some("--gateways", GATEWAYS),
 });

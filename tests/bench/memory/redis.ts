@@ -14,6 +14,7 @@ export const GATEWAYS = ["embedded", "separate"];
 export interface RedisPlan {
   readonly mebibytes: number;
   readonly replicas: number;
+  readonly timeoutSeconds: number;
   readonly loads: readonly string[];
   readonly gateways: readonly string[];
 }
@@ -59,6 +60,7 @@ export async function measureRedis(plan: RedisPlan): Promise<boolean> {
   const kills = () => [...groups.values()].reduce((sum, { oomKills }) => sum + oomKills, 0);
   const takePeaks = () => [...groups].map(([name, group]) => `${name} ${group.takePeak()}`);
   const small = new Worker(new URL("redis_small_client.ts", import.meta.url), { type: "module" });
+  const redis = { "redis-tables": "t", "redis-timeout": `${plan.timeoutSeconds}s` };
   const runAll = async (embedded: string, separate: string) => {
     const written = new Set<string>();
     for (const name of plan.loads) {
@@ -76,12 +78,13 @@ export async function measureRedis(plan: RedisPlan): Promise<boolean> {
   try {
     await withCluster({
       replicas: plan.replicas,
-      settings: { ...DEFAULT_SETTINGS, "redis-listen": "127.0.0.1:0", "redis-tables": "t" },
+      settings: { ...DEFAULT_SETTINGS, ...redis, "redis-listen": "127.0.0.1:0" },
       through: (name) => groups.get(name)?.command ?? [],
     }, async (cluster) => {
       await cluster.probe.createTable("t", 8, plan.replicas, new Map([["redis.types", "all"]]));
       await cluster.waitForTable("t", plan.replicas);
-      const words = ["redis", `--meta=${cluster.metas}`, "--redis-tables=t"];
+      const flags = Object.entries(redis).map(([name, value]) => `--${name}=${value}`);
+      const words = ["redis", `--meta=${cluster.metas}`, ...flags];
       const embedded = /Redis clients are served address=(\S+)/.exec(cluster.outputOf("r1"))![1]!;
       await withRole(groups.get("gateway")!, words, (separate) => runAll(embedded, separate));
     });

@@ -9,6 +9,7 @@ import { keys } from "../../../../src/redis/gateway/commands/keyspace.ts";
 import { RedisPort } from "../../../../src/redis/gateway/listener.ts";
 import { rpcContext } from "../../../../src/rpc/options.ts";
 import { waitFor } from "../../../support/wait.ts";
+import { ManualTimers } from "../../rpc/fixture.ts";
 import { MapHost } from "./map_keyspace.ts";
 import { RawClient } from "./raw_client.ts";
 
@@ -23,11 +24,11 @@ interface Gateway {
 }
 
 /** Runs a test against a port with small shares, and checks that closed connections leave nothing charged. */
-async function withSmallShares(test: (gateway: Gateway) => Promise<void>): Promise<void> {
+async function withSmallShares(test: (gateway: Gateway) => Promise<void>, options = {}) {
   const host = new MapHost();
   const port = new RedisPort(
     host,
-    rpcContext({ identity: { cluster: "", node: "", role: "redis" } }),
+    rpcContext({ identity: { cluster: "", node: "", role: "redis" }, ...options }),
   );
   for (const account of [commands, replies, responses]) account.limitBytes = SHARE_BYTES;
   threadMemory.scriptBytesMax = SHARE_BYTES;
@@ -189,6 +190,23 @@ Deno.test("subscribers that do not read are disconnected, and one that reads get
     await waitFor("the stalled subscribers to be closed", () => port.size === 2);
     assert.ok(most < 8 * SHARE_BYTES, `${most} bytes were unsent`);
   }));
+
+Deno.test("all stalled readers are disconnected at the same time", () => {
+  const timers = new ManualTimers();
+  const bytes = 12_000_000;
+  return withSmallShares(async ({ port, connect }) => {
+    responses.limitBytes = 10 * bytes;
+    const [writer, ...stalled] = await connect(4);
+    await writer!.say(`SETRANGE k ${bytes} v`);
+    for (const one of stalled) await one.send("GET k");
+    await waitFor("the replies", () => responses.usedBytes > 3 * bytes);
+    // Closing one of them would end the shortage.
+    responses.limitBytes = 0.9 * bytes;
+    timers.jump(0);
+    timers.jump(2000);
+    assert.equal(port.size, 1);
+  }, { timers });
+});
 
 Deno.test("a script that accumulates too much memory is aborted, and garbage does not count", () =>
   withSmallShares(async ({ host }) => {
