@@ -52,6 +52,11 @@ const FIXED: ReadonlySet<string> = new Set<Consumer>(["block_cache", "row_cache"
 
 const TRAFFIC_BYTES = 4 * MIB;
 
+/** The heap memory of a row or a reply item, besides its bytes: an object and two views. */
+export const ROW_OBJECT_BYTES = 256;
+/** Fewer rows or reply items than this are not accounted for as objects. */
+export const MANY_ROWS = 2000;
+
 /** The share of one consumer in one thread. */
 export class MemoryAccount {
   limitBytes: number;
@@ -104,7 +109,7 @@ export class MemoryBudget {
   readonly accounts: Readonly<Record<Consumer, MemoryAccount>>;
   /** Called with the bytes of network traffic, every few megabytes. */
   onTraffic: (bytes: number) => void = () => {};
-  /** Called before a buffer of several megabytes is allocated for a message, a log record or a row. */
+  /** Called before several megabytes are allocated for a message, a log record or the rows of a command. */
   onLargeAllocation: (bytes: number) => void = () => {};
   /** The memory that the tables of a Lua script may hold. */
   scriptBytesMax = 0;
@@ -157,6 +162,11 @@ export class MemoryBudget {
     const all = this.#trafficBytes;
     this.#trafficBytes = 0;
     this.onTraffic(all);
+  }
+
+  /** A command is about to create objects for this many rows. */
+  willHandleRows(count: number): void {
+    if (count >= MANY_ROWS) this.onLargeAllocation(count * ROW_OBJECT_BYTES);
   }
 
   configure(plan: MemoryPlan): void {

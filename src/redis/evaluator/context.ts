@@ -4,6 +4,7 @@
 
 import { ByteSlab } from "../../base/byte_slab.ts";
 import { compareBytes, EMPTY, equalBytes, latin } from "../../base/bytes.ts";
+import { threadMemory } from "../../base/memory_budget.ts";
 import { Prng } from "../../base/prng.ts";
 import { decodeKey, encodeKey, HASH_KEY_BYTES_MAX, placingPart } from "../../schema/key_format.ts";
 import {
@@ -493,6 +494,7 @@ class View implements KeyView {
     const count = Math.min(most, ROWS_READ_MAX);
     const found = this.#context.readRange({ from, to, reverse, count }, low, having);
     checkRows(found.length);
+    threadMemory.willHandleRows(found.length);
     let bytes = 0;
     const rows = found.map(([key, stored]): Row => {
       bytes += stored.length - VALUE_HEADER_BYTES;

@@ -200,6 +200,11 @@ export class RedisConnection implements StreamOwner, CommandHolder {
     }
   }
 
+  /** Grows by the memory of each reply while a group of commands runs. */
+  get #replyBytes(): number {
+    return this.#streamedBytes + this.#out.end + this.#conversation.itemBytes;
+  }
+
   async #run(): Promise<void> {
     this.#isRunning = true;
     const { timers } = this.#listener.context;
@@ -213,13 +218,13 @@ export class RedisConnection implements StreamOwner, CommandHolder {
         const hasWaited = reserving instanceof Promise;
         this.#reservation = hasWaited ? await reserving : reserving;
         const admittedAt = hasWaited ? timers.now() : startedAt;
-        const before = this.#streamedBytes + this.#out.end;
+        const before = this.#replyBytes;
         const work = this.#conversation.perform(some);
         // What is held goes on in a turn of its own.
         if (work !== undefined || this.#isHeld) await work;
         const endedAt = timers.now();
         this.#conversation.took(some, startedAt, endedAt);
-        const bytes = this.#streamedBytes + this.#out.end - before;
+        const bytes = this.#replyBytes - before;
         const isSmall = replyMemory.finish(this.#reservation, bytes, endedAt - admittedAt);
         this.#smallCommand = isSmall ? name : undefined;
         if (!this.#isOpen) break;

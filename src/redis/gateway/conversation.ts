@@ -3,6 +3,7 @@
 // none; one that cannot be done is refused and never done in part or with an option left out.
 
 import { fromUtf8 } from "../../base/bytes.ts";
+import { MANY_ROWS, ROW_OBJECT_BYTES, threadMemory } from "../../base/memory_budget.ts";
 import type { OutBuffer } from "../../base/out_buffer.ts";
 import { type Command, fitsArity } from "../evaluator/command.ts";
 import { COMMANDS, keysNamedBy, unknownCommand } from "../evaluator/command_table.ts";
@@ -93,6 +94,8 @@ async function answerInExec(
 
 /** See the file comment. */
 export class Conversation {
+  /** The heap memory of the items of all long replies that were written. */
+  itemBytes = 0;
   readonly #client: Client;
   readonly #out: OutBuffer;
   readonly #flush: () => void;
@@ -458,6 +461,10 @@ export class Conversation {
     const answers = this.#answers;
     for (let answer; (answer = answers[this.#written]) !== undefined;) {
       if (answer.kind === "error") counts.failed(answer.text);
+      else if (answer.kind !== "bytes" && "items" in answer && answer.items.length >= MANY_ROWS) {
+        this.itemBytes += answer.items.length * ROW_OBJECT_BYTES;
+        threadMemory.willHandleRows(answer.items.length);
+      }
       writeReply(this.#out, answer, version);
       answers[this.#written++] = undefined;
     }

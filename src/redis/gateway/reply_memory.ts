@@ -13,6 +13,7 @@ const MIB = 1024 * 1024;
 const SMALL_BYTES = 16 * 1024;
 /** A burst starts with as many commands as the share has room for at this size. */
 const BURST_BYTES = 4 * MIB;
+const COMPUTING_BURST_BYTES = 16 * MIB;
 /** A burst whose commands do not complete, as during a failover, doubles at this interval. */
 const BURST_STEP_MS = 500;
 /** A reply exists as a response frame, as decoded items and as output. */
@@ -101,7 +102,8 @@ class ReplyMemory {
   }
 
   #windowOf(cost: CommandCost): number {
-    return cost.window + Math.ceil(this.#replies.limitBytes / BURST_BYTES);
+    const bytes = cost.isComputing ? COMPUTING_BURST_BYTES : BURST_BYTES;
+    return cost.window + Math.ceil(this.#replies.limitBytes / bytes);
   }
 
   #admit(reservation: Reservation, wasSmall: boolean): Reservation | Promise<Reservation> {

@@ -171,7 +171,9 @@ export class Packer {
 
   #reserve(bytes: number): void {
     const needed = this.#at + bytes;
-    if (needed > this.#bytes.length) this.#resize(Math.max(needed, this.#bytes.length * 2));
+    if (needed <= this.#bytes.length) return;
+    // Without room for the fields that follow a large value, the first of them would copy the whole message again.
+    this.#resize(Math.max(needed + START_BYTES, this.#bytes.length * 2));
   }
 
   #resize(length: number): void {

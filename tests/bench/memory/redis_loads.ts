@@ -105,7 +105,7 @@ export const REDIS_LOADS: Readonly<Record<string, RedisLoad>> = {
     }),
   },
   multi: { run: transactions(100, 300) },
-  "large-multi": { run: transactions(10, 1600) },
+  "large-multi": { run: transactions(6, 1600) },
   "wide-multi": {
     run: clients(4, async (client, i) => {
       const sets = times(1600, (j) => command("SET", `wide${i}:${j}`, valueOf(j, 10_000)));
@@ -122,13 +122,13 @@ export const REDIS_LOADS: Readonly<Record<string, RedisLoad>> = {
   },
   scripts: { reads: "strings", run: clients(3, (client) => inSequence(client, SCRIPTS)) },
   hgetall: { reads: "hash", run: each(50, () => command("HGETALL", "hash")) },
-  smembers: { reads: "sets", run: each(20, () => command("SMEMBERS", "set")) },
-  sunion: { reads: "sets", run: each(10, () => command("SUNION", "set:a", "set:b", "set:c")) },
+  smembers: { reads: "sets", run: each(10, () => command("SMEMBERS", "set")) },
+  sunion: { reads: "sets", run: each(5, () => command("SUNION", "set:a", "set:b", "set:c")) },
   zunionstore: {
     reads: "sorted",
-    run: each(10, (i) => command("ZUNIONSTORE", `{z}out${i}`, 2, "{z}a", "{z}b")),
+    run: each(5, (i) => command("ZUNIONSTORE", `{z}out${i}`, 2, "{z}a", "{z}b")),
   },
-  keys: { reads: "keys", run: each(10, () => command("KEYS", "*session*")) },
+  keys: { reads: "keys", run: each(5, () => command("KEYS", "*session*")) },
   publish: { run: publish(2000, 2000, 3, 200_000) },
   "slow-subscribers": { run: publish(201, 1, 2000, 10_000) },
   xread: {

@@ -4,6 +4,7 @@
 import { ByteSlab } from "../../../base/byte_slab.ts";
 import { compareBytes, equalBytes, latin } from "../../../base/bytes.ts";
 import { getBigU64BE } from "../../../base/integers.ts";
+import { threadMemory } from "../../../base/memory_budget.ts";
 import { decodeKey, encodeKey } from "../../../schema/key_format.ts";
 import {
   SMALL_TRANSACTION_KEYS_MAX,
@@ -139,6 +140,7 @@ export class FetchedKey {
       bytes += ROW_COST + (row?.value.length ?? 0);
     }
     for (const [i, range] of ranges.entries()) {
+      threadMemory.willHandleRows(found.ranges[i]!.length);
       const rows = found.ranges[i]!.map(({ sortKey, value }): RawRow => {
         bytes += Math.max(ROW_COST, this.hashKey.length) + sortKey.length + value.length;
         if (bytes > READ_BYTES_MAX) throw new BeyondTransaction("it reads more");

@@ -2,7 +2,7 @@
 
 import assert from "node:assert/strict";
 import { utf8 } from "../../../../src/base/bytes.ts";
-import { threadMemory } from "../../../../src/base/memory_budget.ts";
+import { ROW_OBJECT_BYTES, threadMemory } from "../../../../src/base/memory_budget.ts";
 import { commandMemory, OVERDRAFT_MS } from "../../../../src/redis/gateway/command_memory.ts";
 import { TOO_LONG } from "../../../../src/redis/evaluator/context.ts";
 import { keys } from "../../../../src/redis/gateway/commands/keyspace.ts";
@@ -157,6 +157,21 @@ Deno.test("large replies are gathered a few at a time, and small ones do not wai
     gate.resolve();
     for (const reply of await Promise.all(read)) assert.ok(reply.length > 50 * KIB);
     assert.ok(reads.most <= 10, `${reads.most} reads ran at the same time`);
+  }));
+
+Deno.test("many small members count with the memory of their objects", () =>
+  withSmallShares(async ({ host, connect }) => {
+    replies.limitBytes = 1024 * KIB;
+    const [writer, ...readers] = await connect(11);
+    await writer!.say(`SADD set ${Array.from({ length: 3000 }, (_, i) => i).join(" ")}`);
+    const announced: number[] = [];
+    const before = threadMemory.onLargeAllocation;
+    threadMemory.onLargeAllocation = (bytes) => void announced.push(bytes);
+    await writer!.say("SMEMBERS set").finally(() => threadMemory.onLargeAllocation = before);
+    assert.deepEqual(announced, [3000 * ROW_OBJECT_BYTES]);
+    const reads = delay(host, "smembers");
+    await Promise.all(readers.map((one) => one.say("SMEMBERS set")));
+    assert.equal(reads.most, 1);
   }));
 
 Deno.test("clients that block on one stream share a request, and each gets the entry", () =>

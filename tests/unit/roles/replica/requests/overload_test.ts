@@ -3,9 +3,11 @@
 import assert from "node:assert/strict";
 import { utf8 } from "../../../../../src/base/bytes.ts";
 import { Err } from "../../../../../src/base/errors.ts";
-import { threadMemory } from "../../../../../src/base/memory_budget.ts";
+import { ROW_OBJECT_BYTES, threadMemory } from "../../../../../src/base/memory_budget.ts";
 import { Get, Put } from "../../../../../src/schema/messages/client_rpc.ts";
 import { Structure, StructureRead } from "../../../../../src/schema/messages/structure_rpc.ts";
+import { WriteBehindEngine } from "../../../../../storage/engine/write_behind.ts";
+import { MemoryEngine } from "../../../../sim/memory_engine.ts";
 import { key } from "../reads_fixture.ts";
 import { LeadShard, WRITE_HEAD } from "../shard_fixture.ts";
 
@@ -72,6 +74,21 @@ Deno.test("A large write waits while the engines are behind, and small ones pass
     assert.equal(waiting.error, Err.OK);
   }
   await shard.close();
+});
+
+Deno.test("A command that reads many members announces their memory", async () => {
+  const engine = new WriteBehindEngine(new MemoryEngine());
+  const shard = await LeadShard.start({ envs: { "redis.types": "all" }, engine });
+  const members = Array.from({ length: 3000 }, (_, i) => String(i));
+  await errorsOf(shard, [[Structure, { ...WRITES[1][1], ...pipeline("sadd", "k", ...members) }]]);
+  const announced = [];
+  const before = threadMemory.onLargeAllocation;
+  threadMemory.onLargeAllocation = (bytes) => announced.push(bytes);
+  await errorsOf(shard, [[StructureRead, { ...READ, ...pipeline("smembers", "k") }]])
+    .finally(() => threadMemory.onLargeAllocation = before);
+  assert.deepEqual(announced, [members.length * ROW_OBJECT_BYTES]);
+  await shard.close();
+  await engine.close();
 });
 
 Deno.test("A request is refused once its deadline has passed", async () => {
