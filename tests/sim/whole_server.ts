@@ -611,8 +611,8 @@ export class WholeProcess implements SimProcess, WholeHome {
   #heard(rpc: AnyRpc, response: unknown): void {
     configsHeard(this.#env, rpc, response);
     if (rpc.code !== ConfigSync.code) return;
-    const { nodes } = response as ResponseOf<typeof ConfigSync>;
-    const isComplete = nodes.length === this.#env.watch.machines.size;
+    const { voters } = response as ResponseOf<typeof ConfigSync>;
+    const isComplete = voters?.length === this.#env.watch.machines.size;
     this.#completeSyncs = isComplete ? this.#completeSyncs + 1 : 0;
   }
 

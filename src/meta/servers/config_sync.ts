@@ -86,6 +86,7 @@ export function onConfigSync(
     tables: [...tables],
     spareHalves,
     clusters: [...reign.clusters.records],
+    voters: [...reign.detector.voters()],
   });
 }
 

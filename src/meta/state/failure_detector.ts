@@ -13,6 +13,7 @@ import {
   type StoreMark,
 } from "../../schema/types.ts";
 import { OWN_VERSION, Version } from "../../schema/cluster_version.ts";
+import { votersOf } from "../../schema/messages/outage_rpc.ts";
 import { type Place, placeOf } from "./domains.ts";
 import type { MetaBody, MetaEvent, MetaSettings } from "./io.ts";
 import { PartitionList } from "./partition_list.ts";
@@ -89,6 +90,8 @@ export class FailureDetector {
   verdicts = 0;
   /** Where all servers listen; `undefined` = it has changed since it was asked for. */
   #allAddresses: readonly NodeAddress[] | undefined;
+  /** Cached until a server is added or removed. */
+  #voters: readonly NodeId[] | undefined;
   /** Until when servers that have not shown themselves to this leader are awaited, monotonic ms. */
   #awaitedUntil = Infinity;
   #firstHeardAt = Infinity;
@@ -331,6 +334,11 @@ export class FailureDetector {
     return this.#allAddresses ??= this.addresses(this.#nodes.keys());
   }
 
+  /** The servers that vote on a meta outage, dead or alive (replication.md, §21). */
+  voters(): readonly NodeId[] {
+    return this.#voters ??= votersOf([...this.#nodes.keys()]);
+  }
+
   /** Where the given servers listen, as far as known. */
   addresses(nodes: Iterable<NodeId>): NodeAddress[] {
     const addresses: NodeAddress[] = [];
@@ -358,7 +366,7 @@ export class FailureDetector {
   /** Forgets a dead server; a beacon of it makes it known again. */
   forget(node: NodeId): void {
     assert(!this.isAlive(node), "An alive server is forgotten", { node });
-    this.#allAddresses = undefined;
+    this.#allAddresses = this.#voters = undefined;
     this.#nodes.delete(node);
     this.#dead.delete(node);
     this.verdicts++;
@@ -366,7 +374,7 @@ export class FailureDetector {
 
   /** Takes back that a server was heard. */
   dismiss(node: NodeId): void {
-    this.#allAddresses = undefined;
+    this.#allAddresses = this.#voters = undefined;
     this.#nodes.delete(node);
     this.#dead.delete(node);
     this.verdicts++;
@@ -403,6 +411,7 @@ export class FailureDetector {
       startedAt: now,
     };
     this.#nodes.set(node, state);
+    this.#voters = undefined;
     this.verdicts++;
     return state;
   }

@@ -2,7 +2,6 @@
 // half of the voters have had contact that it missed. Rules: docs/internals/replication.md, "Meta outages" (§21).
 
 import type { NodeId } from "../../base/ids.ts";
-import { votersOf } from "../../schema/messages/outage_rpc.ts";
 import type { FailureDetector } from "./failure_detector.ts";
 
 /** Whether a server serves nothing, and will not until it has had a config sync. A forgotten server counts as stopped. */
@@ -12,7 +11,7 @@ export function hasStopped(detector: FailureDetector, node: NodeId, graceMs: num
   if (state.alive) return false;
   const hasExited = state.incarnation !== 0 && state.endedIncarnation >= state.incarnation;
   if (hasExited || !state.joinsOutages) return true;
-  const voters = votersOf([...detector.nodes].map((one) => one.node));
+  const voters = detector.voters();
   const witnesses = voters.filter((voter) => {
     const { joinsOutages, contactAt } = detector.get(voter)!;
     return !joinsOutages || contactAt > state.heardAt + graceMs;

@@ -343,8 +343,8 @@ export class NodeCore implements Core<NodeEvent, NodeEffect> {
     }
     this.#nextSyncAt = now.mono + (this.#syncAgain ? configSyncRetryMs : configSyncIntervalMs);
     this.#syncAgain = false;
-    const { nodes, tables } = event.answer;
-    this.#outage.setServers(nodes.map(({ node }) => node));
+    const { nodes, tables, voters } = event.answer;
+    this.#outage.setServers(voters ?? nodes.map(({ node }) => node));
     if (nodes.length > 0) out.push({ kind: "nodes", nodes });
     if (tables.length > 0) out.push({ kind: "tables", tables });
     if (this.#state === "connecting") {

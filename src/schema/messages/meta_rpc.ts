@@ -206,6 +206,8 @@ export const ConfigSync = defineRpc({
     spareHalves: withDefault(list(u53, 1_000_000), []),
     /** This cluster and others, for tables that live in several. */
     clusters: withDefault(list(clusterRecord, CLUSTER_ID_MAX), []),
+    /** The servers that vote on a meta outage. Unlike `nodes`, they include those that this leader has not heard from. */
+    voters: optional(list(str, 10_000)),
   },
   // The library reads a thousand different names faster.
   direct: { request: "generated", response: "generated writer" },

@@ -42,6 +42,18 @@ Deno.test("a leader that was cut off from all servers replaces none of them", ()
   assert.deepEqual(configs(), before);
 });
 
+Deno.test("a new leader names servers that it has not heard from as voters", () => {
+  const w = world(5);
+  w.table("t", 10);
+  const [first, , , ...silent] = [...w.nodes.values()];
+  for (const node of silent) node.up = false;
+  w.restartMeta();
+  w.run(2500);
+  const { nodes, voters } = w.sync(first!).response!;
+  assert.equal(nodes.length, 3);
+  assert.deepEqual(voters!.toSorted(), [...w.nodes.keys()].toSorted());
+});
+
 Deno.test("a server that failed during the outage is replaced one grace period after it", () => {
   const w = world(3);
   const id = w.table("t");

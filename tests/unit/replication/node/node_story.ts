@@ -76,7 +76,13 @@ export class Story {
   sync(
     reported: ReplicaReport[] = [],
     answer: Partial<
-      { configs: PartitionConfig[]; garbage: number[]; handOver: number; nodes: NodeAddress[] }
+      {
+        configs: PartitionConfig[];
+        garbage: number[];
+        handOver: number;
+        nodes: NodeAddress[];
+        voters: string[];
+      }
     > = {},
   ) {
     const [started] = this.of("configSync");

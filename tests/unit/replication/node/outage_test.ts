@@ -51,6 +51,17 @@ Deno.test("a server polls and votes only while it misses a leader that it once h
   }
 });
 
+Deno.test("voters that the meta leader has not heard from count against the majority", () => {
+  const story = new Story(["m1"]);
+  story.pass(0);
+  story.ack(story.beacon().attempt);
+  story.sync([], { nodes: servers(3), voters: servers(5).map(({ node }) => node) });
+  vote(story, 2000, 2000, ["r2"]);
+  assert.equal(story.core.isInOutage, false);
+  vote(story, 300, 2300, ["r2", "r5"]);
+  assert.equal(story.core.isInOutage, true);
+});
+
 Deno.test("the outage lease needs more than half of the voters, and counts from the poll", () => {
   const story = connected(4);
   vote(story, 2000, 2000, ["r2", "r2", "stranger"]);

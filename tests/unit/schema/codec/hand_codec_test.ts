@@ -237,6 +237,7 @@ const REPORTS: Message[] = [
       ),
       handOver: u32,
       spareHalves: fc.array(anyNumber),
+      voters: fc.option(fc.array(fc.string()), { nil: undefined }),
       clusters: fc.constant([]),
     }),
   },
