@@ -62,10 +62,13 @@ export interface Scriptable {
 
 /** What a script may do: some 100 ms, in which its shard does nothing else. */
 const STEPS_MAX = 1_000_000;
-/** A script gets more steps for each argument and distinct key, and for the largest value that it reads, up to this number in total. */
+/**
+ * A script gets more steps for each argument and distinct key, and for the largest value and the longest array that it reads, up to
+ * this number in total.
+ */
 const GRANTED_STEPS_MAX = 8_000_000;
-const STEPS_PER_ARGUMENT = 20;
-const STEPS_PER_KEY = 200;
+/** Enough to run a few commands for each argument, key or element of an array. */
+const STEPS_PER_ITEM = 200;
 const COUNTED_KEY_CHARS_MAX = 1024;
 const BYTES_PER_GRANTED_STEP = 8;
 /** Compiling takes {@link BYTES_PER_BYTE} times as much memory. */
@@ -157,6 +160,8 @@ export class ScriptRun extends Run {
   #keys: Set<string> | undefined;
   /** The largest value that it has read. */
   #largestBytes = 0;
+  /** The length of the longest array that it has read. */
+  #mostItems = 0;
 
   constructor(
     globals: Globals,
@@ -186,14 +191,14 @@ export class ScriptRun extends Run {
     if (typeof key !== "string" || key.length > COUNTED_KEY_CHARS_MAX) return;
     if (this.stepsMax === GRANTED_STEPS_MAX || (this.#keys ??= new Set()).has(key)) return;
     this.#keys.add(key);
-    this.#grant(STEPS_PER_KEY);
+    this.#grant(STEPS_PER_ITEM);
   }
 
   /** Allows for the work on its keys and arguments. */
   grantFor(args: Args): void {
     let bytes = 0;
     for (const { length } of args) bytes += length;
-    this.#grant(args.length * STEPS_PER_ARGUMENT + bytes / BYTES_PER_GRANTED_STEP);
+    this.#grant(args.length * STEPS_PER_ITEM + bytes / BYTES_PER_GRANTED_STEP);
   }
 
   override chance(): number {
@@ -229,6 +234,9 @@ export class ScriptRun extends Run {
     if (reply.kind === "bytes" && reply.value.length > this.#largestBytes) {
       this.#grant((reply.value.length - this.#largestBytes) / BYTES_PER_GRANTED_STEP);
       this.#largestBytes = reply.value.length;
+    } else if ("items" in reply && reply.items.length > this.#mostItems) {
+      this.#grant((reply.items.length - this.#mostItems) * STEPS_PER_ITEM);
+      this.#mostItems = reply.items.length;
     }
     return this.isResp3 ? resp3ValueOf(reply, this) : valueOf(reply, this);
   }

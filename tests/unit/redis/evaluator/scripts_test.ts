@@ -182,3 +182,18 @@ Deno.test("scripts: the settings of cjson last for one script", () => {
   assert.equal(run("return cjson.encode_number_precision(3)"), ":3");
   assert.equal(run("return cjson.encode_number_precision()"), ":14");
 });
+
+Deno.test("scripts: there are steps for the work on each argument, and on each element of the longest reply", () => {
+  const scene = new MapScene();
+  const run = (...words: string[]) =>
+    respOf(scene.run({ name: "eval", args: words.map(utf8) }), 2).trim();
+  const ids = Array.from({ length: 1000 }, (_, i) => String(i));
+  scene.run({ name: "rpush", args: ["list", ...ids].map(utf8) });
+  // This is a tenth more than a script gets without them.
+  const work = "for i = 1, 1100000 do end return 1";
+  assert.match(run(work, "0"), /aborted after 1000\d{3} steps/);
+  assert.equal(run(work, "0", ...ids), ":1");
+  const read = "redis.call('lrange', KEYS[1], 0, -1)";
+  assert.equal(run(`${read} ${work}`, "1", "list"), ":1");
+  assert.match(run(`while true do ${read} end`, "1", "list"), /aborted after 1200\d{3} steps/);
+});
