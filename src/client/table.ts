@@ -8,7 +8,7 @@ import { encodeBody } from "../schema/mutation_body.ts";
 import { encodeValue } from "../schema/value_format.ts";
 import { toSignal } from "./abort.ts";
 import { batchGet } from "./batch_get.ts";
-import { TRANSACTION_BYTES_MAX } from "../schema/messages/write_size.ts";
+import { TRANSACTION_BYTES_MAX, WRITE_BYTES_MAX } from "../schema/messages/write_size.ts";
 import { type BatchRow, batchSet, toRawRow } from "./batch_set.ts";
 import * as specs from "./calls/call_specs.ts";
 import { Call, type CallSpec, type TableState, type Target } from "./calls/call.ts";
@@ -75,6 +75,9 @@ import { StructureTable } from "./redis/structure_table.ts";
 import type { ApartCommands } from "./redis/cross_partition.ts";
 import type { TransactionWriter } from "./transactions/steps.ts";
 import type { ZstdValues } from "./zstd_values.ts";
+
+/** Redis commands above the limit of other writes get 0.5 s more for each MiB, as they do across partitions. */
+const LARGE_WRITE_BYTES_PER_MS = 2048;
 
 /** Most sort keys removed by one request of multiDelRange. */
 const DELETE_CHUNK = 100;
@@ -742,12 +745,14 @@ export class Table extends StructureTable {
     target: Target,
     options: WriteOptions | undefined,
   ): Promise<T> {
-    requests.checkSize(spec.bytes?.(request) ?? 0, spec.bytesMax);
+    const bytes = spec.bytes?.(request) ?? 0;
+    requests.checkSize(bytes, spec.bytesMax);
+    const extraMs = bytes > WRITE_BYTES_MAX ? Math.floor(bytes / LARGE_WRITE_BYTES_PER_MS) : 0;
     const isOnce = options?.exactlyOnce ?? this.#defaults.exactlyOnce;
     const timing = {
       kind: isOnce ? "once" as const : "bare" as const,
       startedAt: this.#executor.now(),
-      timeoutMs: this.#timeoutMs(options),
+      timeoutMs: this.#timeoutMs(options) + extraMs,
       traceparent: options?.traceparent,
       signal: options?.signal,
     };
