@@ -5,7 +5,9 @@
 // through `note`; a packed one is forgotten with the first change of its hash key; a span that is in use stays until its
 // user gives it back.
 
+import { Semaphore } from "../../src/base/async.ts";
 import { compareBytes, equalBytes, successor } from "../../src/base/bytes.ts";
+import { threadMemory } from "../../src/base/memory_budget.ts";
 import { hashOfGroup } from "../../src/schema/key_format.ts";
 import type { PhysicalOp } from "../../src/replication/io.ts";
 import { REMOVED } from "../../src/schema/mutation_body.ts";
@@ -38,6 +40,11 @@ const FORGOTTEN_MIN = 5000;
 const ROWS_MIN = 64;
 const BLOCK_ROWS = 1000;
 const BLOCK_BYTES = 256 * 1024;
+/** Only one load of a thread at a time continues beyond this many rows, because each row takes several objects. */
+const LONG_LOAD_ROWS = 10_000;
+const longLoads = new Semaphore(1);
+/** The assumed length of a long load that asks for a whole collection. */
+const EXPECTED_ROWS_MAX = 50_000;
 
 /** A longer span, with what its rows cost, is not packed. */
 const PACKED_BYTES_MAX = 16 * 1024;
@@ -149,10 +156,19 @@ export class KeptRanges implements RowMemory {
       const most = Math.max(count, ROWS_MIN);
       const rows: Entry[] = [];
       let isWhole = false;
-      while (!isWhole && rows.length < most) {
-        const block = await iterator.next(Math.min(most - rows.length, BLOCK_ROWS), BLOCK_BYTES);
-        isWhole = block.length === 0;
-        for (const row of copiesOf(block)) rows.push(row);
+      const readUntil = async (end: number): Promise<void> => {
+        while (!isWhole && rows.length < end) {
+          const block = await iterator.next(Math.min(end - rows.length, BLOCK_ROWS), BLOCK_BYTES);
+          isWhole = block.length === 0;
+          for (const row of copiesOf(block)) rows.push(row);
+        }
+      };
+      await readUntil(Math.min(most, LONG_LOAD_ROWS));
+      if (!isWhole && rows.length < most) {
+        await longLoads.run(() => {
+          threadMemory.willHandleRows(Math.min(most, EXPECTED_ROWS_MAX));
+          return readUntil(most);
+        });
       }
       const last = rows.at(-1)?.[0];
       if (!isWhole && last !== undefined) {

@@ -7,6 +7,7 @@ import { compareBytes, equalBytes, toHex, utf8 } from "../../../../src/base/byte
 import { encodeKey } from "../../../../src/schema/key_format.ts";
 import { encodeBody } from "../../../../src/schema/mutation_body.ts";
 import type { BatchOp, Entry, LoadedRows, WantedRows } from "../../../../storage/engine/engine.ts";
+import { KeptRanges } from "../../../../storage/engine/kept_ranges.ts";
 import { PackedOps } from "../../../../storage/engine/packed_ops.ts";
 import { WriteBehindEngine } from "../../../../storage/engine/write_behind.ts";
 import { MemoryEngine } from "../../../sim/memory_engine.ts";
@@ -167,4 +168,28 @@ Deno.test("kept ranges: a range of which nothing was read is not known", async (
   assert.deepEqual(engine.kept.find({ ...wanted, reverse: true }), { rows: [], edge: wanted.to });
   assert.deepEqual(engine.kept.find({ ...wanted, to: wanted.from }), { rows: [], edge: undefined });
   await engine.close();
+});
+
+Deno.test("Long loads take turns, and short ones do not wait for them", async () => {
+  const gate = Promise.withResolvers<void>();
+  let beyond = 0;
+  const kept = new KeptRanges(({ gte }) => {
+    let read = 0;
+    const next = async (count: number) => {
+      if (read === 10_000) await (beyond++, gate.promise);
+      read += count;
+      return Array<Entry>(count).fill([gte!, gte!]);
+    };
+    return { next, close: () => Promise.resolve() };
+  });
+  const load = (group: string, count: number) =>
+    kept.load({ from: rowKey(group, 0), to: rowKey(group, 1), reverse: false, count });
+  const long = [load("a", 11_000), load("b", 11_000)];
+  (await load("c", 10_000)).release();
+  await new Promise((resolve) => setTimeout(resolve, 0));
+  assert.equal(beyond, 1);
+  gate.resolve();
+  for (const { release } of await Promise.all(long)) release();
+  assert.equal(beyond, 2);
+  kept.forget();
 });
