@@ -1,5 +1,6 @@
 // How long the steps of meta's core are with a large cluster, in processor time: one process, no network, no store. It takes
 // a minute, and its numbers do not depend on what else the machine does; meta_scale.ts has the rest around it.
+// Run: deno run -A --v8-flags=--max-semi-space-size=8 tests/bench/core_steps.ts
 
 import { type RouteMap, updateRoutes } from "../../src/client/routes/route_map.ts";
 import { MetaCore } from "../../src/meta/meta.ts";

@@ -2,6 +2,7 @@
 // they go on, and each confirms that its hold lasted under the same ballot and a valid lease. Then there was a moment in
 // which no primary formed a mutation. Without all confirmations there was none. docs/internals/backup-format.md, "Making a backup".
 
+import { deletionTime } from "../../base/clock.ts";
 import {
   indexOf,
   NO_NODE,
@@ -72,7 +73,8 @@ export function takeCut(
   // One message for each shard.
   const byShard = Map.groupBy(led, (id) => s.view.address(leader(id), id));
   reign.cutting = true;
-  const cut = s.lastCut = Math.max(s.lastCut + 1, Math.floor(s.now.wall));
+  // Primaries refuse a cut below their last one, so a number from a wrong future would block the next leader.
+  const cut = s.lastCut = Math.max(s.lastCut + 1, Math.floor(deletionTime(s.now) || s.now.wall));
   holdAll(s, cut, byShard, ({ held, problem }) => {
     // Between the last answer and the first release.
     const found = { at: Math.floor(s.now.wall), held, tables: definitions(s.view, tables) };
