@@ -26,6 +26,11 @@ export interface IncomingCall<A> {
   readonly rpc?: { readonly name: string };
   /** When the request was read off its socket, monotonic ms. Absent: as `rpc`. */
   readonly readAt?: number;
+  /**
+   * The same number for consecutive single-row operations of one connection that arrived together, and only while they are being
+   * dispatched. Otherwise it is 0 or absent.
+   */
+  readonly batch?: number;
   /** The trace that the request belongs to (trace_context.ts). Absent: none that is known. */
   readonly trace?: Uint8Array | undefined;
   /** Name of the trace, 32 hexadecimal digits, also where another protocol has names only; "" = none. */

@@ -149,6 +149,7 @@ class ThriftConnection implements ServedConnection, StreamOwner, Asker<Ticket> {
       const code = isRefused ? error.code : Err.INVALID_DATA;
       return this.#dispatch.refuse(message.rpc.code, ticket, code, error.message);
     }
+    this.#dispatch.continueBatch();
     this.#dispatch.start(route, request, ticket, deadline, size);
   }
 

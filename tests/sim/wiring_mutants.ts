@@ -10,6 +10,18 @@ export const WIRING_MUTANTS: readonly Mutant[] = [
     test: "tests/unit/roles/replica/requests/overload_test.ts",
   },
   {
+    name: "M561 a lease check serves later batches",
+    file: "roles/replica/requests/batch_grants.ts",
+    edits: [["batch !== 0 && batch === this.#batch ?", "batch !== 0 ?"]],
+    test: "tests/unit/roles/replica/requests/batch_grants_test.ts",
+  },
+  {
+    name: "M562 reads ignore the memory budget",
+    file: "roles/replica/requests/admission.ts",
+    edits: [["if (shed(call, this.#shedder.read(call.deadline, now.mono))) return undefined;", ""]],
+    test: "tests/unit/roles/replica/requests/overload_test.ts",
+  },
+  {
     name: "M502 commit and abort steps are shed",
     file: "roles/replica/requests/admission.ts",
     edits: [['if (op.kind === "transaction" && op.step.kind !== "lock") return false;', ""]],

@@ -2,8 +2,9 @@
 // finds the replica, refuses what the table, the lease or the replica's role forbid, and delays requests above the table's
 // rate limits. It decides nothing about replication. Every request meets the same checks in the same order: replica,
 // permissions, what the table denies, role and lease, ownership of the key, locks, rate limit, overload (load_shedder.ts).
+// The checks up to the lease are made once per batch and partition (batch_grants.ts), and the others for each operation.
 // A request that has waited starts only before its deadline.
-// Invariants: a linearizable read passes the lease at the moment it is served (§8); a request that waited is
+// Invariants: a linearizable read passes the lease in the dispatch that serves it (§8); a request that waited is
 // checked again in full, only not throttled twice. docs/operate/tables.md, "Rate limits", "Follower reads".
 
 import type { Clock, Now } from "../../../src/base/clock.ts";
@@ -18,6 +19,7 @@ import type { WriteOp } from "../../../storage/rows/write_op.ts";
 import { copyText } from "../../../src/schema/dup_records.ts";
 import { decodeKey, slotOfHashKey } from "../../../src/schema/key_format.ts";
 import type { LeaseGate } from "../link/control_link.ts";
+import { BatchGrants, type Grant } from "./batch_grants.ts";
 import { DelayLine } from "./delay_line.ts";
 import { LoadShedder, type Reason, SHED_DETAILS } from "./load_shedder.ts";
 import { LockWaits } from "./lock_waits.ts";
@@ -105,6 +107,8 @@ export class Admission {
   readonly #lockWaits: LockWaits;
   readonly #shedder: LoadShedder;
   readonly #rangeLoads: RangeQueue;
+  readonly #readGrants = new BatchGrants();
+  readonly #writeGrants = new BatchGrants();
   readonly #staleRoutes = new StaleRoutes();
   /** When the last write, or read of single keys, came, monotonic ms. */
   #shortAt = -Infinity;
@@ -154,15 +158,15 @@ export class Admission {
     missing?: MissingRows,
   ): void {
     new PendingRequest(call, (pending) => {
-      const now = this.#host.clock.now();
-      const replica = this.#admitRead(request, needs, pending, now);
+      const grant = this.#grantRead(request, needs.rpc.rights, call);
+      const replica = grant && this.#admitRead(request, needs, pending, grant);
       // It was refused, or waits without holding any rows.
       if (replica === undefined) return missing?.release();
       if (pending.loadedFrom === undefined && needs.keys !== undefined) {
         const fetching = fetchCold(replica.engine, () => needs.keys!(request));
         if (fetching !== undefined) return this.retryAfter(fetching, pending);
       }
-      evaluate(replica, now, pending);
+      evaluate(replica, grant!.now, pending);
     }, missing).retry();
   }
 
@@ -200,34 +204,49 @@ export class Admission {
     else if (turn === "run") this.#rangeLoads.hold(run);
   }
 
+  /** The checks that the reads of a batch share. @returns `undefined` if the read was refused. */
+  #grantRead(head: ReadHead, rights: number, call: IncomingCall<never>): Grant | undefined {
+    const { partition } = head;
+    // Follower reads differ in the staleness that they allow.
+    const batch = head.stale === false ? call.batch ?? 0 : 0;
+    const known = this.#readGrants.find(batch, partition, rights);
+    // A message between two operations may have changed the role.
+    if (known?.driver.core.readable === true) return known;
+    const driver = this.find(partition, call, rights);
+    if (driver === undefined) return undefined;
+    const { guard, core } = driver;
+    const denied = guard.denies("read");
+    if (denied !== undefined) return deny(denied, call);
+    const now = this.#host.clock.now();
+    if (!this.#mayRead(core, head, now)) {
+      return void call.fail(Err.INVALID_STATE, core.outageProblem);
+    }
+    // The continuation of a scan names what it goes on with.
+    const isNamed = head.stale !== undefined;
+    if (isNamed && this.#hasOldName(partition, guard, call, now)) return undefined;
+    return this.#readGrants.add(batch, partition, { driver, rights, now });
+  }
+
   /** The replica that may serve this read now; otherwise the read was refused, or waits. */
   #admitRead<Q extends ReadHead>(
     head: Q,
     { rpc, owns, followsKey }: ReadNeeds<Q>,
     pending: PendingRequest,
-    now: Now,
+    { driver, now }: Grant,
   ): Readable | undefined {
     const { call } = pending;
-    const driver = this.find(head.partition, call, rpc.rights);
-    if (driver === undefined) return undefined;
     if (shed(call, this.#shedder.read(call.deadline, now.mono))) return undefined;
     if (followsKey === true) this.#shortAt = now.mono;
     const { engine, guard, scans, skipped } = driver;
-    const denied = guard.denies("read");
-    if (denied !== undefined) return deny(denied, call);
-    if (engine === undefined || !this.#mayRead(driver.core, head, now)) {
-      call.fail(Err.INVALID_STATE, driver.core.outageProblem);
-      return undefined;
-    }
-    // The continuation of a scan names what it goes on with.
-    const isNamed = head.stale !== undefined;
-    if (isNamed && this.#hasOldName(head.partition, guard, call, now)) return undefined;
+    if (engine === undefined) return void call.fail(Err.INVALID_STATE, driver.core.outageProblem);
     if (!owns(guard, head, now.mono, call)) {
       const heir = followsKey === true
         ? this.#heirOf(head.partition, call, now, (one) => owns(one, head, now.mono, call))
         : undefined;
       if (heir === undefined) return void call.fail(Err.PARENT_PARTITION_MISUSED);
-      return this.#admitRead({ ...head, partition: heir }, { rpc, owns }, pending, now);
+      const moved = { ...head, partition: heir };
+      const grant = this.#grantRead(moved, rpc.rights, call);
+      return grant && this.#admitRead(moved, { rpc, owns }, pending, grant);
     }
     const mayWait = head.stale === false && head.pipelined === undefined &&
       driver.mayHideRows(now.wall);
@@ -312,6 +331,35 @@ export class Admission {
     attempt();
   }
 
+  /** The checks that the writes of a batch share. @returns `undefined` if the write was refused. */
+  #grantWrite(
+    partition: PartitionId,
+    rights: number,
+    call: IncomingCall<never>,
+  ): Grant | undefined {
+    const { batch = 0 } = call;
+    const known = this.#writeGrants.find(batch, partition, rights);
+    if (known !== undefined) return known;
+    const driver = this.find(partition, call, rights);
+    if (driver === undefined) return undefined;
+    const { guard } = driver;
+    const denied = guard.denies("write");
+    if (denied !== undefined) return deny(denied, call);
+    const now = this.#host.clock.now();
+    this.#shortAt = now.mono;
+    if (!this.#host.lease.covers(driver.core, now) || this.#host.isStopping()) {
+      return void call.fail(Err.INVALID_STATE, driver.core.outageProblem);
+    }
+    if (guard.writesGoTo.length > 0) {
+      const names = guard.writesGoTo.map((id) => this.clusters.get(id) ?? `cluster ${id}`);
+      return void (guard.isHandedOver
+        ? call.fail(Err.INVALID_STATE, `The table is being switched over to ${names.join(" and ")}`)
+        : call.fail(Err.WRONG_CLUSTER, copyText(names)));
+    }
+    if (this.#hasOldName(partition, guard, call, now)) return undefined;
+    return this.#writeGrants.add(batch, partition, { driver, rights, now });
+  }
+
   #admitWrite(
     partition: PartitionId,
     request: WriteRequest<WriteOp>,
@@ -319,27 +367,11 @@ export class Admission {
     pending: PendingRequest,
   ): void {
     const call = request.token as IncomingCall<never>;
-    const driver = this.find(partition, call, rights);
-    if (driver === undefined) return;
+    const grant = this.#grantWrite(partition, rights, call);
+    // One deny mode sends no response, which would otherwise release the rows.
+    if (grant === undefined) return pending.missing?.release();
+    const { driver, now } = grant;
     const { guard } = driver;
-    const denied = guard.denies("write");
-    if (denied !== undefined) {
-      // One mode sends no response, which would otherwise release them.
-      pending.missing?.release();
-      return void deny(denied, call);
-    }
-    const now = this.#host.clock.now();
-    this.#shortAt = now.mono;
-    if (!this.#host.lease.covers(driver.core, now) || this.#host.isStopping()) {
-      return call.fail(Err.INVALID_STATE, driver.core.outageProblem);
-    }
-    if (guard.writesGoTo.length > 0) {
-      const names = guard.writesGoTo.map((id) => this.clusters.get(id) ?? `cluster ${id}`);
-      return guard.isHandedOver
-        ? call.fail(Err.INVALID_STATE, `The table is being switched over to ${names.join(" and ")}`)
-        : call.fail(Err.WRONG_CLUSTER, copyText(names));
-    }
-    if (this.#hasOldName(partition, guard, call, now)) return;
     if (guard.isRecalledSince(request.revision)) {
       return call.fail(Err.INVALID_STATE, "The table has changed: resolve its name again");
     }

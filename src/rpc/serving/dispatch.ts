@@ -33,6 +33,9 @@ const BACKLOG_BYTES_MIN = 1024;
 /** A request may spend this part of its timeout in socket buffers. */
 const BACKLOG_PART = 0.6;
 
+/** The number of the thread's last batch. */
+let batches = 0;
+
 /** A registered handler. */
 export interface Route {
   readonly rpc: AnyRpc;
@@ -124,6 +127,10 @@ class DispatchedCall<T> implements IncomingCall<unknown>, Listed<DispatchedCall<
     return this.startedAt;
   }
 
+  get batch(): number {
+    return this.#dispatch.batchOf(this);
+  }
+
   get peer(): string {
     return this.#dispatch.asker.peer;
   }
@@ -189,6 +196,8 @@ export class Dispatch<T> {
   #waiting = 0;
   // The request being dispatched, while it is not answered.
   #dispatched: DispatchedCall<T> | undefined;
+  // The number of the open batch, or 0.
+  #batch = 0;
   // Observed requests of this batch that were answered while they were dispatched.
   readonly #answeredAtOnce: number[] = [];
 
@@ -260,6 +269,16 @@ export class Dispatch<T> {
     return route;
   }
 
+  /** The next request has arrived with those before it, and {@link endBatch} will follow without a wait. */
+  continueBatch(): void {
+    this.#batch ||= ++batches;
+  }
+
+  /** See {@link IncomingCall.batch}. */
+  batchOf(call: DispatchedCall<T>): number {
+    return this.#dispatched === call ? this.#batch : 0;
+  }
+
   /**
    * Hands a decoded request to its handler, unless the asker may not send it.
    *
@@ -286,6 +305,8 @@ export class Dispatch<T> {
       call.tag = observer.started(rpc, request, bytes);
     }
     this.#dispatched = call;
+    // Other handlers may take long, or change what admission has checked.
+    if (!isLight) this.#batch = 0;
     const { timers } = this.#context;
     const since = isLight ? 0 : timers.now();
     try {
@@ -329,6 +350,7 @@ export class Dispatch<T> {
 
   /** Everything of one socket read was dispatched. */
   endBatch(): void {
+    this.#batch = 0;
     const tags = this.#answeredAtOnce;
     if (tags.length === 0) return;
     const { observer, timers } = this.#context;

@@ -164,6 +164,7 @@ export class ServerConnection implements ServedConnection, ConnectionOwner, Aske
     const { priority } = route;
     const { scheduler } = this.#context;
     if (priority === undefined || scheduler.tryStart(priority)) {
+      this.#dispatch.continueBatch();
       return this.#begin(route, id, deadline, body, trace);
     }
     // The frame is a view of what the socket delivered.

@@ -220,6 +220,7 @@ export class LeadShard {
     request: Omit<RequestOf<R>, "partition">,
     deadline = Infinity,
     who?: Principal,
+    batch = 0,
   ): Answer<ResponseOf<R>> {
     const answer: Answer<ResponseOf<R>> = { error: undefined, response: undefined, detail: "" };
     this.#handlers.get(rpc.code)!({ partition: this.partition, ...request }, {
@@ -227,6 +228,7 @@ export class LeadShard {
       peer: "test",
       rpc,
       readAt: this.now.mono,
+      batch,
       ...(who === undefined ? {} : { who }),
       reply: (response) => {
         answer.error = 0;
