@@ -63,10 +63,7 @@ export class RecentRows {
   /** The value of a key as it is stored, a copy; `null` if the database has none, `undefined` if that is not known here. */
   find(key: Uint8Array, hash: number): Uint8Array | null | undefined {
     const value = this.peek(key, hash);
-    if (value === undefined || value === null) return value;
-    const copy = copies.take(value.length);
-    copy.set(value);
-    return copy;
+    return value && copies.copy(value);
   }
 
   /** The same without a copy: it holds until the next {@link note} of any database. */
@@ -85,7 +82,8 @@ export class RecentRows {
     const place = places[slot]!;
     if (place === NOTHING || place + size < end) return undefined;
     const length = key.length;
-    const head = place % size;
+    // The size is a power of two, and `%` on a float is a library call.
+    const head = place & (size - 1);
     const cell = head >>> 2;
     if (heads[cell] !== this.#owner || heads[cell + 1] !== length) return undefined;
     const at = head + HEAD_BYTES;

@@ -15,6 +15,9 @@ const KEYS = 10_000;
 const KEYS_PER_SLOT = 1;
 const VALUE = "x".repeat(100);
 const ROUND_SECONDS = 0.8;
+/** A warm-up runs in parts, and ends early after so long, which bounds a run on a slow machine. */
+const WARM_UP_PARTS = 5;
+const WARM_UP_MS_MAX = 4000;
 /** The unit of CPU times in /proc. */
 const TICK_US = 10_000;
 
@@ -147,12 +150,19 @@ function median(values: readonly number[]): number {
   return values.toSorted((a, b) => a - b)[values.length >> 1]!;
 }
 
+/** @returns The operations per second of its last part. */
+async function warmUp(load: Load, system: System): Promise<number> {
+  const operations = load.peer === "replicated" && system.name === "Redis" ? 500 : load.warmUp;
+  const until = performance.now() + WARM_UP_MS_MAX;
+  for (let part = 1;; part++) {
+    const { perSecond } = await measure(load, system, operations / WARM_UP_PARTS);
+    if (part === WARM_UP_PARTS || performance.now() >= until) return perSecond;
+  }
+}
+
 async function compare(load: Load, systems: readonly System[], rounds: number): Promise<void> {
   const sizes: number[] = [];
-  for (const system of systems) {
-    const operations = load.peer === "replicated" && system.name === "Redis" ? 500 : load.warmUp;
-    sizes.push(Math.ceil(ROUND_SECONDS * (await measure(load, system, operations)).perSecond));
-  }
+  for (const system of systems) sizes.push(Math.ceil(ROUND_SECONDS * await warmUp(load, system)));
   const results = systems.map((): { perSecond: number; us: number }[] => []);
   for (let round = 0; round < rounds; round++) {
     for (const [i, system] of systems.entries()) {

@@ -123,7 +123,9 @@ export const LIST_MIDDLE = 2n ** 63n;
  */
 export function decodeHead(stored: Uint8Array, expireTs: number): Head | string {
   const letter = stored[0] === MARK ? stored[1] : undefined;
-  const collection = COLLECTIONS[letter as keyof typeof COLLECTIONS];
+  const collection = letter === undefined
+    ? undefined
+    : COLLECTIONS[letter as keyof typeof COLLECTIONS];
   if (letter !== STRING && letter !== LIST && collection === undefined) {
     // Written by a program that knows no structures, or without need of a mark.
     const expireMs = expireTs === 0 ? 0 : (expireTs + EPOCH_2016_SECONDS) * 1000;
