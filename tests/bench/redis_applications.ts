@@ -15,7 +15,7 @@ const USAGE: Usage = {
   flags: {
     "--only": { value: "A,B", help: `some of ${NAMES.join(", ")} (all)` },
     "--rounds": { value: "N", help: "runs of each job, of which the fastest counts (2)" },
-    "--tasks": { value: "N", help: "tasks that the workers of each queue process (100)" },
+    "--tasks": { value: "N", help: "tasks that the workers of each queue process (50)" },
   },
   exitCodes: "Exit codes: 0 measured; 1 a job failed; 2 wrong flags.",
 };
@@ -23,7 +23,7 @@ const USAGE: Usage = {
 const given = flagsOrExit(USAGE);
 const names = given.flags.has("--only") ? namesOf(USAGE, given, "--only", NAMES) : NAMES;
 const rounds = Number(given.flags.get("--rounds") ?? 2);
-const tasks = Number(given.flags.get("--tasks") ?? 100);
+const tasks = Number(given.flags.get("--tasks") ?? 50);
 
 async function rowOf(job: Job, addresses: readonly [string, string]): Promise<string> {
   const fastest: [number, number] = [Infinity, Infinity];
