@@ -33,7 +33,13 @@ async function useWith(root: string, meta: string, name: string): Promise<void> 
     const keys = KEYS.map((key) => `{${key}}${name}`);
     const lines = keys.flatMap((key) => [`SET ${key} 1`, `INCR ${key}`, `EVAL ${SCRIPT} 1 ${key}`]);
     const all = keys.join(" ");
-    const said = await new Talk(frontOf(cluster, "t")).say(...lines, `MGET ${all}`, `DEL ${all}`);
+    const talk = new Talk(frontOf(cluster, "t"));
+    // A server compiles the Redis commands when the first arrives. On a busy machine that outlasts the gateway's timeout.
+    await waitFor(
+      "the servers serve Redis commands",
+      async () => await talk.say(`EXISTS ${all}`) === ":0",
+    );
+    const said = await talk.say(...lines, `MGET ${all}`, `DEL ${all}`);
     assert.equal(said, `${"+OK :2 :1 ".repeat(64)}*64 ${"$1 2 ".repeat(64)}:64`, name);
   } finally {
     await cluster.close();
