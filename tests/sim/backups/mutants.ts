@@ -94,4 +94,10 @@ export const BACKUP_MUTANTS = [
     backups: true,
     edits: [[" && name < end", ' && name !== ""']],
   },
+  {
+    name: "M487 restore points and scheduled backups are made while the time is in doubt",
+    file: "src/base/clock.ts",
+    test: "tests/unit/backup/requests_test.ts",
+    edits: [["return deletionTime(now) < now.wall;", "return deletionTime(now) > now.wall;"]],
+  },
 ] as const;

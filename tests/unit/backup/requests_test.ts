@@ -30,6 +30,8 @@ class Lab {
   readonly notes: string[] = [];
   readonly #tree = new SimTree();
   leader: SimLeader;
+  /** By how much all clocks have stepped ahead while deletion is delayed. */
+  aheadMs = 0;
 
   constructor() {
     this.servers.createTable(2);
@@ -46,7 +48,11 @@ class Lab {
       store: this.store,
       servers: this.servers,
       settings: BACKUP_DEFAULTS,
-      now: () => ({ mono: this.time.now, wall: this.time.now }),
+      now: () => ({
+        mono: this.time.now,
+        wall: this.time.now + this.aheadMs,
+        deletion: this.time.now,
+      }),
       zoneMinutes: () => 0,
       losses: 0,
       onStep: () => {},
@@ -199,6 +205,20 @@ Deno.test("A policy makes backups at its times, of its tables, unless it is disa
   assert.equal(lab.list()[0]!.backup, made[0]!.backup);
   lab.pass(60 * MINUTE);
   assert(lab.list()[0]!.backup > made[0]!.backup);
+});
+
+Deno.test("A policy makes no backup while a step of all clocks is in doubt", () => {
+  const lab = new Lab();
+  const add = { ...CHANGE, name: "p", action: "add" as const, store: "store", tables: [] };
+  lab.ask("changeBackupPolicy", { ...add, intervalSeconds: 3600, keepCount: 10 });
+  lab.pass(90 * MINUTE);
+  const before = lab.list().length;
+  lab.aheadMs = 365 * 24 * 60 * MINUTE;
+  lab.pass(30 * MINUTE);
+  assert.equal(lab.list().length, before);
+  lab.aheadMs = 0;
+  lab.pass(90 * MINUTE);
+  assert.ok(lab.list().length > before);
 });
 
 Deno.test("A policy with an archive has the variable set on its tables, and takes it away", () => {
