@@ -78,15 +78,20 @@ function checkBases(
 ): void {
   for (const id of tables) {
     const since = Math.max(0, ...f.gaps.map(({ table, until }) => table === id ? until : 0));
-    const hasBase = backups.some(({ info }) =>
-      info.cutAt >= since && info.startedAt >= f.floor &&
-      info.tables.some((table) => table.id === id)
+    const usable = backups.filter(({ info }) =>
+      info.startedAt >= f.floor && info.tables.some((table) => table.id === id)
     );
+    const hasBase = usable.some(({ info }) => info.cutAt >= since);
     const looks = hasBase || !isWhole(s, f, id) ? 0 : (f.baseless.get(id) ?? 0) + 1;
     f.baseless.set(id, looks);
     // A listing may lack something for a while.
     if (looks < BASELESS_LOOKS) continue;
     for (const index of s.view.partitions(id).keys()) f.coverage.forget(nameOf(id, index));
+    // If nothing is known to be lost, the archive may also be complete from an older backup, so it is checked again from there.
+    if (usable.length === 0 || f.gaps.some(({ table, from }) => table === id && from > 0)) continue;
+    f.gaps = f.gaps.filter(({ table }) => table !== id);
+    f.provenAt.delete(id);
+    f.begun.delete(id);
   }
 }
 

@@ -408,7 +408,8 @@ Deno.test("A policy verifies each of its backups, and says what is wrong and whi
   assert.deepEqual(told().unsaved, ["t3"]);
 });
 
-Deno.test("An archived table gets restore points that the archive has passed, and a base after a hole", () => {
+/** A cluster in which the policy "p" archives the table "t1". */
+function archivingLab() {
   const lab = new Lab();
   const archive = new SimArchive({
     ...{ time: lab.time, store: lab.store, servers: lab.servers, chance: new Prng("archive") },
@@ -429,6 +430,11 @@ Deno.test("An archived table gets restore points that the archive has passed, an
     const asked = lab.ask("listBackupPolicies", { names: ["p"], backups: 1 });
     return asked.policies[0]!.moments[0]!.spans;
   };
+  return { lab, archive, writeFor, spans };
+}
+
+Deno.test("An archived table gets restore points that the archive has passed, and a base after a hole", () => {
+  const { lab, archive, writeFor, spans } = archivingLab();
   writeFor(30);
   assert.equal(lab.list().length, 1, "the first base comes at once");
   const made = archive.points;
@@ -452,6 +458,26 @@ Deno.test("An archived table gets restore points that the archive has passed, an
   writeFor(30);
   assert.equal(lab.list().length, 1, "the next base comes by itself");
   assert.equal(spans().length, 1);
+});
+
+Deno.test("An older backup becomes the base of the archive when the first base is removed", () => {
+  const { lab, archive, writeFor, spans } = archivingLab();
+  writeFor(10);
+  const [older] = lab.list();
+  const newer = lab.backup(["t1"]);
+  writeFor(10);
+  // A leader that finds no restore point starts from the newest backup.
+  lab.leader.end();
+  lab.store.onChange = () => {};
+  lab.store.run({ op: "remove", names: lab.store.names("points/") }, () => {}, assert.fail);
+  lab.pass(MINUTE);
+  lab.elect();
+  writeFor(10);
+  archive.unwanted(newer);
+  lab.ask("removeBackup", { backup: newer, store: "store" });
+  writeFor(30);
+  assert.deepEqual(spans().map(({ from }) => from), [older!.cutAt]);
+  assert(!lab.notes.includes("archiveGap"));
 });
 
 Deno.test("A run that is cancelled, whenever that is, is no backup, and its sources forget it", () => {
