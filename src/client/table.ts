@@ -73,11 +73,9 @@ import type { RedisSupport } from "./redis/support.ts";
 import type { RouteMap } from "./routes/route_map.ts";
 import { StructureTable } from "./redis/structure_table.ts";
 import type { ApartCommands } from "./redis/cross_partition.ts";
+import { extraTimeoutMs } from "./transactions/groups.ts";
 import type { TransactionWriter } from "./transactions/steps.ts";
 import type { ZstdValues } from "./zstd_values.ts";
-
-/** Redis commands above the limit of other writes get 0.5 s more for each MiB, as they do across partitions. */
-const LARGE_WRITE_BYTES_PER_MS = 2048;
 
 /** Most sort keys removed by one request of multiDelRange. */
 const DELETE_CHUNK = 100;
@@ -747,7 +745,7 @@ export class Table extends StructureTable {
   ): Promise<T> {
     const bytes = spec.bytes?.(request) ?? 0;
     requests.checkSize(bytes, spec.bytesMax);
-    const extraMs = bytes > WRITE_BYTES_MAX ? Math.floor(bytes / LARGE_WRITE_BYTES_PER_MS) : 0;
+    const extraMs = bytes > WRITE_BYTES_MAX ? extraTimeoutMs(0, bytes) : 0;
     const isOnce = options?.exactlyOnce ?? this.#defaults.exactlyOnce;
     const timing = {
       kind: isOnce ? "once" as const : "bare" as const,

@@ -9,6 +9,7 @@ import { RespClient } from "../../roles/tools/bench/peers/resp_client.ts";
 import { readState } from "../../roles/tools/onebox/state.ts";
 import type * as Client from "../../src/client/mod.ts";
 import { checkOut, ROOT, run } from "../support/previous_version.ts";
+import { median } from "./median.ts";
 
 const KEYS = 10_000;
 /** `redis-benchmark --cluster` multiplies its key range by the number of slots. */
@@ -144,10 +145,6 @@ async function measure(load: Load, system: System, operations: number) {
   await load.run(system, operations);
   const perSecond = 1000 * operations / (performance.now() - startedAt);
   return { perSecond, us: (cpuUs(system) - before) / operations };
-}
-
-function median(values: readonly number[]): number {
-  return values.toSorted((a, b) => a - b)[values.length >> 1]!;
 }
 
 /** @returns The operations per second of its last part. */

@@ -4,6 +4,8 @@
 import { sleep } from "../../src/base/async.ts";
 import { openCluster } from "../../src/client/mod.ts";
 import { withCluster } from "../support/harness.ts";
+import { median } from "./median.ts";
+import { DEFAULT_SETTINGS } from "./memory/load.ts";
 
 const KEYS = 10_000;
 const OUTSTANDING = 32;
@@ -12,10 +14,6 @@ const ROUND_MS = 2000;
 const WARM_UP_MS = 10_000;
 /** After this time, every lease from the meta leader has expired, or has been renewed. */
 const SETTLE_MS = 6000;
-const SETTINGS = {
-  ...{ "beacon-interval": "1s", "beacon-timeout": "700ms", "config-sync-interval": "10s" },
-  ...{ "lease": "5s", "lease-safety": "250ms", "grace": "6s", "log-level": "info" },
-};
 
 async function perSecond(call: (key: string) => Promise<unknown>, ms: number): Promise<number> {
   const startedAt = performance.now();
@@ -26,11 +24,7 @@ async function perSecond(call: (key: string) => Promise<unknown>, ms: number): P
   return 1000 * count / (performance.now() - startedAt);
 }
 
-function median(values: readonly number[]): number {
-  return values.toSorted((a, b) => a - b)[values.length >> 1]!;
-}
-
-await withCluster({ settings: SETTINGS }, async (cluster) => {
+await withCluster({ settings: DEFAULT_SETTINGS }, async (cluster) => {
   await cluster.createTable("t", 8, 3);
   await using client = openCluster({ meta: cluster.metas });
   const table = client.table("t");

@@ -13,6 +13,7 @@ import { Get } from "../../src/schema/messages/client_rpc.ts";
 import { openCluster } from "../../src/client/mod.ts";
 import { withCluster } from "../support/harness.ts";
 import { requestBytes, requestKind } from "../support/original_client.ts";
+import { median } from "./median.ts";
 
 const ROWS = 10_000;
 const VALUE = new Uint8Array(100).fill(7);
@@ -99,10 +100,6 @@ function ourGets(client: TcpRpcClient, address: string, tableId: number): Gets {
 function processorUs(pid: number): number {
   const fields = Deno.readTextFileSync(`/proc/${pid}/stat`).split(") ")[1]!.split(" ");
   return (Number(fields[11]) + Number(fields[12])) * 1_000_000 / TICKS_PER_SECOND;
-}
-
-function median(values: readonly number[]): number {
-  return [...values].sort((a, b) => a - b)[values.length >> 1]!;
 }
 
 const [gets = 200_000, turns = 7] = Deno.args.map(Number);

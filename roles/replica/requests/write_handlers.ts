@@ -66,6 +66,27 @@ export type Decoded =
 /** Keys of many rows; they go when the write has become a mutation. */
 const slab = new ByteSlab();
 
+/** Builds what the replication core takes for a client write. @param bytes The size of its keys and values. */
+export function writeRequestOf(
+  head: WriteHead,
+  call: WriteCall,
+  op: WriteOp,
+  bytes: number,
+): WriteRequest<WriteOp> {
+  return {
+    token: call,
+    op,
+    session: head.session,
+    sequence: head.sequence,
+    answeredBelow: head.answeredBelow,
+    user: userOf(call),
+    follows: head.follows,
+    revision: head.revision,
+    bytes: bytes + WRITE_OVERHEAD_BYTES,
+    times: undefined,
+  };
+}
+
 /** Registers the handlers of all client writes. */
 export function registerWrites(server: RpcServer, submit: SubmitWrite): void {
   function write<Q extends WriteHead>(rpc: WriteRpc<Q>, decode: (request: Q) => Decoded): void {
@@ -74,18 +95,7 @@ export function registerWrites(server: RpcServer, submit: SubmitWrite): void {
       if ("error" in decoded) return call.fail(decoded.error, decoded.detail);
       submit(
         request.partition,
-        {
-          token: call,
-          op: decoded.op,
-          session: request.session,
-          sequence: request.sequence,
-          answeredBelow: request.answeredBelow,
-          user: userOf(call),
-          follows: request.follows,
-          revision: request.revision,
-          bytes: decoded.bytes + WRITE_OVERHEAD_BYTES,
-          times: undefined,
-        },
+        writeRequestOf(request, call, decoded.op, decoded.bytes),
         call,
         rpc.rights,
       );

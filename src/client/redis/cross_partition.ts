@@ -27,7 +27,7 @@ import type { TableState } from "../calls/call.ts";
 import { headKey, versionFrom } from "./structures.ts";
 import { fetchRows } from "./row_fetch.ts";
 import { type TableCall, TableSet, type TableWatch } from "./table_set.ts";
-import { extraMsOf } from "../transactions/groups.ts";
+import { extraTimeoutMs } from "../transactions/groups.ts";
 import { forbidsLocks } from "../transactions/snapshot.ts";
 import { nameOfKey, type TablePart } from "../transactions/steps.ts";
 import type { Timing, Transactor } from "../transactions/transactor.ts";
@@ -44,8 +44,6 @@ interface Facts {
   readonly at: number;
 }
 
-/** The deadline of a large command leaves time for about this many more attempts. */
-const DEADLINE_FACTOR = 4;
 /** A write with more keys than this does not ask for versions of absent keys, which would evict those that WATCH needs. */
 const TRACKED_KEYS_MAX = 1000;
 
@@ -183,8 +181,8 @@ export class ApartCommands {
       const seen = watched.map((one) => tables.idOf(one.key, one.table));
       const all = [...named, ...seen];
       const isLarge = all.length > SMALL_TRANSACTION_KEYS_MAX;
-      const extraMs = extraMsOf(isLarge ? all.length : 0, argumentBytes(calls));
-      const timing = { startedAt, deadline: usualDeadline + DEADLINE_FACTOR * extraMs };
+      const extraMs = extraTimeoutMs(isLarge ? all.length : 0, argumentBytes(calls));
+      const timing = { startedAt, deadline: usualDeadline + extraMs };
       const same = { tables, calls, named, watched, ...timing };
       return await this.#inTurn(tables, all, () => this.#retry(same));
     } catch (error) {

@@ -32,6 +32,14 @@ export function extraMsOf(keys: number, bytes: number): number {
   return Math.floor(keys / KEYS_PER_MS + bytes / BYTES_PER_MS);
 }
 
+/** The timeout of a large Redis command leaves time for about this many more attempts. */
+const TIMEOUT_FACTOR = 4;
+
+/** The time that a large Redis command gets beyond the usual timeout, in ms. */
+export function extraTimeoutMs(keys: number, bytes: number): number {
+  return TIMEOUT_FACTOR * extraMsOf(keys, bytes);
+}
+
 /** @throws {StoreError} If the transaction is empty or too large */
 export function checkBounds(parts: readonly TransactionPart[]): void {
   if (parts.length === 0) {

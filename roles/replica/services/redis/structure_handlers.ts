@@ -51,13 +51,10 @@ import {
   type ReadHead,
   type ReadNeeds,
   refusable,
-  userOf,
 } from "../../requests/admission.ts";
+import { writeRequestOf } from "../../requests/write_handlers.ts";
 import { MissingRows } from "../../requests/pending_request.ts";
 import type { RequestTraces } from "../../requests/request_traces.ts";
-
-/** Estimated bytes that a write costs beyond its keys and arguments. */
-const WRITE_OVERHEAD_BYTES = 64;
 
 const MIB = 1024 * 1024;
 const TOO_MUCH_WORK = `not executed: a transaction may write ${
@@ -344,18 +341,7 @@ class StructureDesk {
       fail: (code, detail) =>
         call.fail(code, code === Err.INVALID_DATA ? detail ?? TOO_MUCH_WORK : detail),
     });
-    const write = {
-      token,
-      op,
-      session: request.session,
-      sequence: request.sequence,
-      answeredBelow: request.answeredBelow,
-      user: userOf(call),
-      follows: request.follows,
-      revision: request.revision,
-      bytes: bytes + WRITE_OVERHEAD_BYTES,
-      times: undefined,
-    };
+    const write = writeRequestOf(request, token, op, bytes);
     this.#host.admission.write(request.partition, write, token, rights, missing);
   }
 }
