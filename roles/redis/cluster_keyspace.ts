@@ -87,6 +87,12 @@ function isShown({ hashKey, sortKey }: TableRow, database: number | undefined): 
   return !isHidden(name) && (database === undefined || databaseOfName(name) === database);
 }
 
+/** The key that users of a database see for a hash key; `undefined` if it is hidden or in another database. */
+function keyIn(database: number, hashKey: Uint8Array): Uint8Array | undefined {
+  const name = keyFrom(hashKey);
+  return !isHidden(name) && databaseOfName(name) === database ? keyOfName(name) : undefined;
+}
+
 /** Names keys that were read from a place on. */
 function aheadOf({ partition, after }: ScanPlace, withType: boolean, database: number): string {
   return `${database} ${partition} ${withType} ${toHex(after!)}`;
@@ -301,9 +307,15 @@ export class ClusterKeyspace implements Keyspace, Slots {
       const { rows: table } = (keyspace.base ?? keyspace) as ClusterKeyspace;
       return { table, database: keyspace.number ?? 0 };
     };
-    const placed = calls.map(({ keyspace, name, args, transfer }) => {
+    const placed = calls.map(({ keyspace, name, args, transfer, isFlush, databases }) => {
       const { table, database } = placeOf(keyspace);
-      const call = { ...callIn(database, { name, args }), table };
+      const call = {
+        ...callIn(database, { name, args }),
+        table,
+        adds: isFlush ? (hashKey: Uint8Array) => keyIn(database, hashKey) : undefined,
+        databases: databases &&
+          Array.from(databases, ([number, other]) => ({ number, ...placeOf(other) })),
+      };
       if (transfer === undefined) return call;
       const target = placeOf(transfer.keyspace);
       const [from, to] = [

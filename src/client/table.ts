@@ -587,9 +587,10 @@ export class Table extends StructureTable {
     checkOptions("structuresApart", options, { timeoutMs: true });
     const deadline = this.#executor.now() + this.#timeoutMs(options);
     const stateOf = (table: Table = this) => table.#state;
-    const placed = calls.map(({ name, args, table, transfer }) => {
+    const placed = calls.map(({ name, args, table, transfer, adds, databases }) => {
       const target = transfer && { ...transfer, table: stateOf(transfer.table) };
-      return { name, args, table: stateOf(table), transfer: target };
+      const others = databases?.map((one) => ({ ...one, table: stateOf(one.table) }));
+      return { name, args, table: stateOf(table), transfer: target, adds, databases: others };
     });
     const seen = watched.map((one) => ({ ...one, table: stateOf(one.table) }));
     return await withRedis((redis) => this.#apart(redis).run(this.#state, placed, seen, deadline));

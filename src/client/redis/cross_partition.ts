@@ -301,7 +301,7 @@ export class ApartCommands {
       const result = evaluateFetched(
         rows,
         calls,
-        (scene, call) => tables.evaluate(scene, call, rulesOf),
+        (scene, call) => tables.evaluate(scene, tables.completed(call, rows), rulesOf),
         options,
       );
       if ("replies" in result) return result;

@@ -10,6 +10,8 @@ import {
   type StructureRules,
 } from "../../redis/evaluator/command.ts";
 import { evaluate, keysOfCall } from "../../redis/evaluator/command_table.ts";
+import type { FetchedRows } from "../../redis/evaluator/cross_partition/fetched_rows.ts";
+import { sceneIn } from "../../redis/evaluator/databases.ts";
 import { hashKeyFor } from "../../redis/evaluator/heads.ts";
 import { type KeyTransfer, transferKey } from "../../redis/evaluator/keys.ts";
 import type { Reply } from "../../redis/evaluator/reply.ts";
@@ -22,6 +24,12 @@ export interface TableCall<T = TableState> extends CommandCall {
   readonly table?: T | undefined;
   /** MOVE, or COPY to another database, which is done instead of the command. */
   readonly transfer?: KeyTransfer & { readonly table: T } | undefined;
+  /** Gets each hash key of its table that the transaction uses, and may return a further argument for the command. */
+  readonly adds?: ((hashKey: Uint8Array) => Uint8Array | undefined) | undefined;
+  /** The other databases that a script may select. `database` is the number within the table. */
+  readonly databases?:
+    | readonly { readonly number: number; readonly table: T; readonly database: number }[]
+    | undefined;
 }
 
 /** A watched key. Without `table`, it is in the first table. */
@@ -43,11 +51,14 @@ export class TableSet {
   /** @param deadline Monotonic ms. @throws {StoreError} */
   static async load(
     first: TableState,
-    users: readonly Pick<TableCall, "table" | "transfer">[],
+    users: readonly Pick<TableCall, "table" | "transfer" | "databases">[],
     deadline: number,
   ): Promise<TableSet> {
     const all = new Set([first]);
-    for (const { table = first, transfer } of users) all.add(table).add(transfer?.table ?? first);
+    for (const { table = first, transfer, databases } of users) {
+      all.add(table).add(transfer?.table ?? first);
+      databases?.forEach((other) => all.add(other.table));
+    }
     const maps = await Promise.all([...all].map((table) => table.resolver.load(deadline)));
     return new TableSet([...all], maps.map(({ isSlotted }) => isSlotted));
   }
@@ -75,6 +86,18 @@ export class TableSet {
     return { table: this.all[id[2]! << 8 | id[3]!]!, hashKey: id.subarray(ALIAS_BYTES) };
   }
 
+  /** A call with the arguments that it adds for the keys which are in use so far. */
+  completed(call: TableCall, rows: FetchedRows): TableCall {
+    const { adds, table = this.all[0]! } = call;
+    if (adds === undefined) return call;
+    const more = rows.keys.flatMap((key) => {
+      const place = this.placeOf(key.hashKey);
+      const arg = place.table === table ? adds(place.hashKey) : undefined;
+      return arg === undefined ? [] : [arg];
+    });
+    return { ...call, args: [...call.args, ...more] };
+  }
+
   /** Evaluates a call in its table. @param scene The scene of the first table */
   evaluate(scene: Scene, call: TableCall, rulesOf: (table: TableState) => StructureRules): Reply {
     const sceneOf = (table = this.all[0]!): Scene => {
@@ -86,7 +109,14 @@ export class TableSet {
         view: (hashKey) => scene.view(this.#alias(index, hashKey)),
       });
     };
-    const { table, transfer } = call;
+    const { table, transfer, databases } = call;
+    if (databases !== undefined) {
+      const database = (number: number): Scene | undefined => {
+        const place = databases.find((one) => one.number === number);
+        return place && sceneIn(place.database, sceneOf(place.table));
+      };
+      return evaluate(sceneOver(sceneOf(table), { mayPublish: true, database }), call);
+    }
     if (transfer === undefined) return evaluate(sceneOf(table), call);
     return orRefusal(() => transferKey(sceneOf(table), sceneOf(transfer.table), transfer));
   }

@@ -79,6 +79,8 @@ export interface Scene {
   readonly nowMs: number;
   /** Rows of a hash key; the same object each time. */
   view(hashKey: Uint8Array): KeyView;
+  /** The scene of another database that a script has asked for. Only a transaction that the gateway evaluates has any. */
+  readonly database?: ((number: number) => Scene | undefined) | undefined;
   /** A number that no other life of a collection in this partition has. */
   nextGeneration(): bigint;
   /** 0 to below 1. */
@@ -96,6 +98,7 @@ export function sceneOver(scene: Scene, changes: Partial<Scene>): Scene {
     isWhole: scene.isWhole,
     nowMs: scene.nowMs,
     view: (hashKey) => scene.view(hashKey),
+    database: scene.database,
     nextGeneration: () => scene.nextGeneration(),
     chance: () => scene.chance(),
     pay: (steps) => scene.pay(steps),

@@ -15,6 +15,7 @@ export interface DataCommand {
   /** Of the answer to another command, which it stands for. */
   readonly shape?: ((reply: Reply) => Reply) | undefined;
   readonly transfer?: DatabaseCall["transfer"];
+  readonly isFlush?: DatabaseCall["isFlush"];
 }
 
 /** A command of a transaction that the gateway answers by itself, after the data commands. */

@@ -215,6 +215,10 @@ export interface DatabaseCall extends CommandCall {
   readonly keyspace: Keyspace;
   /** MOVE, or COPY to another database, which is done instead of the command. */
   readonly transfer?: KeyTransfer & { readonly keyspace: Keyspace } | undefined;
+  /** A DEL that also deletes every other key of its database that the transaction uses, such as the undeclared keys of scripts. */
+  readonly isFlush?: boolean | undefined;
+  /** The other databases that a script may select, by their numbers. */
+  readonly databases?: ReadonlyMap<number, Keyspace> | undefined;
 }
 
 /** A watched key with its database. */

@@ -1,17 +1,17 @@
-// KEYS and SCAN in scripts. A script runs in one partition and cannot list a table, so its first such call aborts it, with nothing
-// changed, and the error names the call. The gateway lists the keys and runs the script again with the result as a last, hidden
+// Commands in scripts that only the gateway can answer, such as KEYS, DBSIZE and SELECT. The first such call aborts the script, with
+// nothing changed, and the error names the call. The gateway answers it and runs the script again with the reply as a last, hidden
 // argument (src/redis/gateway/solo_commands.ts).
 
 import { concatBytes, equalBytes, fromHex, latin, toHex, utf8 } from "../../../base/bytes.ts";
 import { type Args, Refusal } from "../command.ts";
-import { globOf } from "../glob.ts";
-import { array, bytes, decodeReply, encodeReply, type Reply, textReply } from "../reply.ts";
+import { array, decodeReply, encodeReply, type Reply, textReply } from "../reply.ts";
 
 const CODE = "NOLISTING";
 const MARK = utf8("\u00ff\u0000listings");
 
-/** A call of KEYS or SCAN, with the command's name first, and its reply. */
+/** A call and the gateway's reply. */
 export interface Listing {
+  /** The command's name and arguments. After a SELECT, they follow "select" and the number of the database. */
   readonly words: Args;
   readonly reply: Reply;
 }
@@ -46,7 +46,6 @@ export class Listings {
   /** The script's arguments without the hidden one. */
   readonly args: Args;
   readonly #replies = new Map<string, Reply>();
-  readonly #written = new Map<string, Uint8Array>();
 
   constructor(args: Args) {
     const last = args.at(-1);
@@ -64,27 +63,13 @@ export class Listings {
     return this.#replies.size === 0;
   }
 
-  /** Notes keys that the script may have created or deleted since they were listed. */
-  wrote(keys: Args): void {
-    for (const key of keys) this.#written.set(latin(key), key);
-  }
-
-  /** The reply to a call, with the script's own changes applied. @throws {Refusal} If the gateway has yet to provide it */
-  replyTo(name: string, args: Args, exists: (key: Uint8Array) => boolean): Reply {
-    const id = idOf([utf8(name), ...args]);
+  /** The gateway's reply to a call. @param asker The command that needs it @throws {Refusal} If the gateway has yet to provide it */
+  replyTo(words: Args, asker: string): Reply {
+    const id = idOf(words);
     const reply = this.#replies.get(id);
-    if (reply === undefined) {
-      throw new Refusal(`${CODE} a script cannot call ${name.toUpperCase()} inside MULTI [${id}]`);
-    }
-    if (reply.kind !== "array") return reply;
-    const isWritten = (key: Uint8Array) => this.#written.has(latin(key));
-    const listed = keysListed(reply);
-    if (name === "scan") {
-      const left = listed.filter((key) => !isWritten(key) || exists(key));
-      return array([reply.items[0]!, array(left.map(bytes))]);
-    }
-    const matches = globOf(args[0]!);
-    const own = [...this.#written.values()].filter((key) => matches(key) && exists(key));
-    return array([...listed.filter((key) => !isWritten(key)), ...own].map(bytes));
+    if (reply !== undefined) return reply;
+    throw new Refusal(
+      `${CODE} a script cannot call ${asker.toUpperCase()} inside MULTI, or under a computed name [${id}]`,
+    );
   }
 }

@@ -39,8 +39,9 @@ import {
 import { cursorReply, placeArgs, type PlaceNumbers } from "../members.ts";
 import { intArg } from "../numbers.ts";
 import { array, bytes, integer, refusal, type Reply, simple, textReply } from "../reply.ts";
-import { readingOf } from "../streams/reads.ts";
+import { BLOCKING_POPS, keyFactStandIn, popStandIn } from "../stand_ins.ts";
 import { Listings } from "./listings.ts";
+import { copyDatabaseAt, KEYSPACE_CALLS, ScriptKeyspace } from "./script_keyspace.ts";
 import {
   bytesOf,
   commandArg,
@@ -77,14 +78,12 @@ const SCRIPT_BYTES_MAX = 1024 * 1024;
 const STEPS_PER_COMMAND = 20;
 /** Calls of functions within each other that a command needs, and more. */
 const CALLS_PER_COMMAND = 1000;
-/** Commands of a front: they are about connections, wait, or look at all keys of a table. */
+/** Commands that scripts may not call. Most are about connections or administration. */
 const OTHERS: ReadonlySet<string> = new Set(
-  ("eval eval_ro evalsha evalsha_ro script multi exec discard watch unwatch cluster " +
-    "blpop brpop brpoplpush blmove blmpop bzpopmin bzpopmax bzmpop wait " +
-    "randomkey dbsize flushdb flushall object memory " +
-    "pubsub subscribe psubscribe unsubscribe punsubscribe ssubscribe sunsubscribe " +
-    "fcall fcall_ro function monitor slowlog latency module role lastsave " +
-    "auth client hello quit reset select acl command config info").split(" "),
+  ("eval eval_ro evalsha evalsha_ro script multi exec discard watch unwatch swapdb " +
+    "subscribe psubscribe unsubscribe punsubscribe ssubscribe sunsubscribe " +
+    "fcall fcall_ro function monitor slowlog latency module role waitaof " +
+    "auth client hello quit reset acl config").split(" "),
 );
 
 function time({ nowMs }: Scene): Reply {
@@ -102,9 +101,8 @@ const ANSWERS: ReadonlyMap<string, Command> = new Map([
   // With the right number of arguments it does not come to this.
   command("publish", 3, "write", () => integer(0)),
   command("spublish", 3, "write", () => integer(0)),
-  // Their replies come from the gateway (listings.ts).
-  command("keys", 2, "read", () => array([])),
-  command("scan", -2, "read", () => array([])),
+  // The script's writes are replicated only when it has ended.
+  command("wait", 3, "read", () => integer(0)),
 ].map((one) => [one.name, one]));
 
 /** Of a cursor as hexadecimal digits: scripts calculate with 53 bits. */
@@ -144,11 +142,10 @@ function isTold(text: Uint8Array): boolean {
 
 /** One EVAL. */
 export class ScriptRun extends Run {
-  readonly #scene: Scene;
   readonly #commands: Scriptable;
   readonly #mayWrite: boolean;
   readonly #mayPublish: boolean;
-  readonly #listings: Listings;
+  readonly #keyspace: ScriptKeyspace;
   /** Channels and messages in turn; those of SPUBLISH as one reply of the kind "pairs" each. */
   readonly published: Reply[] = [];
   /** Commands with their arguments, if they are to be told. */
@@ -172,10 +169,10 @@ export class ScriptRun extends Run {
     listings: Listings,
   ) {
     super(globals, STEPS_MAX);
-    this.#listings = listings;
     this.#toldBytes = isTold(text) ? 0 : TOLD_BYTES_MAX;
     // The script pays for its commands.
-    this.#scene = sceneOver(scene, { pay: (steps) => this.pay(steps) });
+    const paid = sceneOver(scene, { pay: (steps) => this.pay(steps) });
+    this.#keyspace = new ScriptKeyspace(paid, listings);
     this.#commands = commands;
     this.#mayWrite = mayWrite;
     this.#mayPublish = scene.mayPublish === true;
@@ -202,7 +199,7 @@ export class ScriptRun extends Run {
   }
 
   override chance(): number {
-    return this.#scene.chance();
+    return this.#keyspace.scene.chance();
   }
 
   /** It is sent when the script is done: how many clients hear it is not known here. */
@@ -223,12 +220,6 @@ export class ScriptRun extends Run {
     if (this.#toldBytes < TOLD_BYTES_MAX) this.calls.push(array(words.map(bytes)));
   }
 
-  #exists(key: Uint8Array): boolean {
-    this.pay(STEPS_PER_COMMAND);
-    const reply = this.#commands.evaluate(this.#scene, { name: "exists", args: [key] });
-    return reply.kind === "integer" && reply.value > 0;
-  }
-
   /** A reply as the script sees it. */
   toLua(reply: Reply): LuaValue {
     if (reply.kind === "bytes" && reply.value.length > this.#largestBytes) {
@@ -241,9 +232,16 @@ export class ScriptRun extends Run {
     return this.isResp3 ? resp3ValueOf(reply, this) : valueOf(reply, this);
   }
 
+  #find(name: string): Pick<Command, "access" | "arity"> | undefined {
+    const command = ANSWERS.get(name) ?? this.#commands.find(name) ?? KEYSPACE_CALLS.get(name);
+    if (command !== undefined) return command;
+    const pop = BLOCKING_POPS.get(name);
+    return pop && { access: "write", arity: pop.arity };
+  }
+
   /** Whether the script may run a command; `undefined` if there is none of that name. */
   mayRun(name: string): boolean | undefined {
-    const command = ANSWERS.get(name) ?? this.#commands.find(name);
+    const command = this.#find(name);
     if (command === undefined) return OTHERS.has(name) ? true : undefined;
     return this.#mayWrite || command.access === "read";
   }
@@ -265,13 +263,11 @@ export class ScriptRun extends Run {
     this.#tell(given);
     const args = given.slice(1);
     const name = String(words[0]).toLowerCase();
-    const scene = this.#scene;
     if (OTHERS.has(name)) return refusal("ERR This Redis command is not allowed from script");
     if ((name === "publish" || name === "spublish") && args.length === 2) {
       return this.#publish(args, name === "spublish");
     }
-    const own = ANSWERS.get(name);
-    const command = own ?? this.#commands.find(name);
+    const command = this.#find(name);
     if (command === undefined) return refusal("ERR Unknown Redis command called from script");
     const { access, arity } = command;
     if (!fitsArity(arity, args.length)) {
@@ -280,32 +276,33 @@ export class ScriptRun extends Run {
     if (access === "write" && !this.#mayWrite) {
       return refusal("ERR Write commands are not allowed from read-only scripts.");
     }
-    if (name === "keys" || name === "scan") {
-      return this.#listings.replyTo(name, args, (key) => this.#exists(key));
-    }
-    if (own !== undefined) return own.evaluate(scene, args);
-    if (access === "write" && !this.#listings.isEmpty) {
-      this.#listings.wrote(this.#commands.keysOf({ name, args }));
-    }
-    if (isWaiting(name, args)) {
-      return refusal(`ERR ${name} command is not allowed with BLOCK option from scripts`);
-    }
+    const own = ANSWERS.get(name);
+    if (own !== undefined) return own.evaluate(this.#keyspace.scene, args);
     this.need(CALLS_PER_COMMAND);
-    const placed = placeArgs(name, args, places);
-    return scene.attempt(() =>
-      cursorReply(name, this.#commands.evaluate(scene, { name, args: placed }), places)
-    );
+    const pop = BLOCKING_POPS.get(name);
+    const standIn = pop !== undefined
+      ? popStandIn(pop, args)
+      : name === "object" || name === "memory"
+      ? keyFactStandIn(name, args)
+      : undefined;
+    if (standIn !== undefined) {
+      if ("kind" in standIn) return standIn;
+      const reply = this.#evaluate(standIn, access);
+      return standIn.shape?.(reply) ?? reply;
+    }
+    if (KEYSPACE_CALLS.has(name) || (name === "copy" && copyDatabaseAt(args) >= 0)) {
+      return this.#keyspace.run(name, args);
+    }
+    return this.#evaluate({ name, args: placeArgs(name, args, places) }, access);
   }
-}
 
-/** Whether a stream is read by a client that would wait for entries. */
-function isWaiting(name: string, args: Args): boolean {
-  if (name !== "xread" && name !== "xreadgroup") return false;
-  try {
-    return readingOf(args, name === "xreadgroup").block !== undefined;
-  } catch {
-    // The command says what is wrong.
-    return false;
+  /** Runs a data command in the selected database. */
+  #evaluate(call: CommandCall, access: Command["access"]): Reply {
+    const { scene } = this.#keyspace;
+    if (access === "write") this.#keyspace.willWrite(this.#commands.keysOf, call);
+    return scene.attempt(() =>
+      cursorReply(call.name, this.#commands.evaluate(scene, call), places)
+    );
   }
 }
 

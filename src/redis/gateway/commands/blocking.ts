@@ -6,6 +6,7 @@ import { StoreError } from "../../../base/errors.ts";
 import { type Args, NO_KEYS } from "../../evaluator/command.ts";
 import { argumentProblem, COMMANDS, keysOf } from "../../evaluator/command_table.ts";
 import { isNothing, NIL_ARRAY, refusal, type Reply } from "../../evaluator/reply.ts";
+import { BLOCKING_POPS, popStandIn, timeoutOf } from "../../evaluator/stand_ins.ts";
 import type { Waiter } from "../arrivals.ts";
 import type { Client } from "../client.ts";
 import { SYNTAX_ERROR } from "../errors.ts";
@@ -26,9 +27,7 @@ const SURE_MS = 1000;
 /** When that was found out. */
 const mayTakeAt = new WeakMap<Keyspace, number>();
 
-const BAD_TIMEOUT = refusal("ERR timeout is not a float or out of range");
 const UNBLOCKED = refusal("UNBLOCKED client unblocked via CLIENT UNBLOCK");
-const NEGATIVE_TIMEOUT = refusal("ERR timeout is negative");
 
 /** What is waited for. */
 interface Wanted {
@@ -38,14 +37,6 @@ interface Wanted {
   /** Takes from the first of some keys that has something. */
   readonly take: (keys: Args) => AtOnce;
   readonly timeout: Uint8Array;
-}
-
-/** Ms; an error if it is none. 0 = for ever. */
-function timeoutOf(arg: Uint8Array): number | Reply {
-  const text = fromUtf8(arg);
-  const seconds = /^[-+]?(\d+\.?\d*|\.\d+)(e[-+]?\d+)?$/i.test(text) ? Number(text) : NaN;
-  if (Number.isNaN(seconds) || seconds * 1000 > Number.MAX_SAFE_INTEGER) return BAD_TIMEOUT;
-  return seconds < 0 ? NEGATIVE_TIMEOUT : Math.ceil(seconds * 1000);
 }
 
 /** How much there is in each key, at one moment if they live together. */
@@ -236,22 +227,20 @@ async function waitFor(client: Client, wanted: Wanted): Promise<Reply> {
 /** The command that says how much a key has, by the command that pops from it. */
 const SIZES = { lmpop: "llen", zmpop: "zcard" } as const;
 
-/** BLPOP and the like: keys, then the timeout; the answer begins with the key. @param end Where the element is taken from */
-function popping(name: string, pop: keyof typeof SIZES, end: string): OwnCommand {
-  const take = (keys: Args): AtOnce => {
-    return { name: pop, args: [utf8(String(keys.length)), ...keys, utf8(end)], shape: flat };
-  };
-  return blocking(name, -3, -2, (args) => take(args.slice(0, -1)), (client, args) => {
+/** BLPOP and the like: keys, then the timeout; the answer begins with the key. */
+function popping(name: string, pop: keyof typeof SIZES): OwnCommand {
+  const { take } = BLOCKING_POPS.get(name)!;
+  return blocking(name, -2, (client, args) => {
     const [keys, timeout] = [args.slice(0, -1), args.at(-1)!];
     return waitFor(client, { size: SIZES[pop], keys, take, timeout });
   });
 }
 
 /** Takes from one list and puts into another. */
-function moving(name: string, arity: number, move: string): OwnCommand {
-  const instead = (args: Args): AtOnce => ({ name: move, args: args.slice(0, -1) });
-  return blocking(name, arity, 2, instead, (client, args) => {
-    const [keys, take] = [[args[0]!], () => instead(args)];
+function moving(name: string): OwnCommand {
+  const move = BLOCKING_POPS.get(name)!.take;
+  return blocking(name, 2, (client, args) => {
+    const [keys, take] = [[args[0]!], () => move(args.slice(0, -1))];
     return argumentProblem(take()) ??
       waitFor(client, { size: "llen", keys, take, timeout: args.at(-1)! });
   });
@@ -259,8 +248,7 @@ function moving(name: string, arity: number, move: string): OwnCommand {
 
 /** BLMPOP and BZMPOP: the timeout, how many keys, these, and what to take. */
 function poppingSeveral(name: keyof typeof SIZES): OwnCommand {
-  const instead = ([, ...args]: Args): AtOnce => ({ name, args });
-  return blocking(`b${name}`, -5, 0, instead, (client, [timeout, count, ...rest]) => {
+  return blocking(`b${name}`, 0, (client, [timeout, count, ...rest]) => {
     const text = fromUtf8(count!);
     const number = /^\d{1,7}$/.test(text) ? Number(text) : 0;
     if (number === 0) return refusal("ERR numkeys should be greater than 0");
@@ -271,29 +259,18 @@ function poppingSeveral(name: keyof typeof SIZES): OwnCommand {
   });
 }
 
-/** A key and what was taken from it, in one array. */
-function flat(reply: Reply): Reply {
-  if (!("items" in reply)) return reply;
-  const items = reply.items.flatMap((item) => "items" in item ? item.items : [item]);
-  return { kind: "array", items: items.flatMap((item) => "items" in item ? item.items : [item]) };
-}
-
 function blocking(
   name: string,
-  arity: number,
   /** Place of the last key; 0 = the arguments say where they are. */
   last: number,
-  /** The command that does not wait. */
-  instead: (args: Args) => AtOnce,
   run: OwnCommand["run"],
 ): OwnCommand {
   const keys = last === 0 ? NO_KEYS : { first: 1, last, step: 1 };
-  const atOnce = (args: Args) => {
-    const timeout = timeoutOf(last === 0 ? args[0]! : args.at(-1)!);
-    return typeof timeout === "number" ? instead(args) : timeout;
-  };
+  const pop = BLOCKING_POPS.get(name)!;
+  const { arity } = pop;
+  const atOnce = (args: Args) => popStandIn(pop, args);
   const findKeys = (args: Args) => {
-    const { name, args: given } = instead(args);
+    const { name, args: given } = pop.take(args.toSpliced(pop.timeoutAt, 1));
     return keysOf(COMMANDS.get(name)!, given);
   };
   const flags = ["write", "blocking", ...last === 0 ? ["movablekeys"] : []];
@@ -301,12 +278,12 @@ function blocking(
 }
 
 export const BLOCKING_COMMANDS: readonly OwnCommand[] = [
-  popping("blpop", "lmpop", "LEFT"),
-  popping("brpop", "lmpop", "RIGHT"),
-  popping("bzpopmin", "zmpop", "MIN"),
-  popping("bzpopmax", "zmpop", "MAX"),
-  moving("blmove", 6, "lmove"),
-  moving("brpoplpush", 4, "rpoplpush"),
+  popping("blpop", "lmpop"),
+  popping("brpop", "lmpop"),
+  popping("bzpopmin", "zmpop"),
+  popping("bzpopmax", "zmpop"),
+  moving("blmove"),
+  moving("brpoplpush"),
   poppingSeveral("lmpop"),
   poppingSeveral("zmpop"),
 ];

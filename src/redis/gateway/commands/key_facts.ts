@@ -1,6 +1,7 @@
 // What tools ask about a single key beside its data, and about memory: OBJECT and MEMORY.
 
 import { formatMib } from "../../../base/format.ts";
+import { utf8 } from "../../../base/bytes.ts";
 import type { Args } from "../../evaluator/command.ts";
 import {
   double,
@@ -8,56 +9,30 @@ import {
   mapReply,
   NIL,
   OK,
-  refusal,
   type Reply,
   textReply,
 } from "../../evaluator/reply.ts";
+import { keyFactStandIn } from "../../evaluator/stand_ins.ts";
 import type { Client } from "../client.ts";
 import { NO_INTEGER, SYNTAX_ERROR } from "../errors.ts";
 import {
-  type AtOnce,
   bySubcommand,
   integerOf,
   type OwnCommand,
   ownCommandsOf,
+  type Subcommand,
   wordOf,
 } from "./own_command.ts";
 
-/** The form that Redis gives to large ones of a type; every one is stored alike here. */
-const ENCODINGS: Readonly<Record<string, string>> = {
-  string: "raw",
-  hash: "hashtable",
-  set: "hashtable",
-  zset: "skiplist",
-  list: "quicklist",
-};
-
-const NOT_COUNTED = refusal(
-  "ERR An LFU maxmemory policy is not selected, access frequency not tracked.",
-);
-
 const SECOND_WORD = { keys: { first: 2, last: 2, step: 1 } };
 
-async function encoding({ keyspace }: Client, [key]: Args): Promise<Reply> {
-  return encodingOf((await keyspace.run(key!, [{ name: "type", args: [key!] }]))![0]!);
-}
-
-function encodingOf(type: Reply): Reply {
-  if (type.kind !== "simple") return type;
-  const name = ENCODINGS[type.text];
-  return name === undefined ? NIL : textReply(name);
-}
-
-/** Values are never shared between keys. */
-async function references({ keyspace }: Client, [key]: Args): Promise<Reply> {
-  const [exists] = (await keyspace.run(key!, [{ name: "exists", args: [key!] }]))!;
-  return exists?.kind === "integer" && exists.value === 0 ? NIL : exists ?? NIL;
-}
-
-/** How often a key is read is not counted, as in a Redis that throws out none for memory. */
-async function frequency(client: Client, args: Args): Promise<Reply> {
-  const [exists] = (await client.keyspace.run(args[0]!, [{ name: "exists", args }]))!;
-  return exists?.kind === "integer" && exists.value !== 0 ? NOT_COUNTED : NIL;
+/** A subcommand of OBJECT that one data command answers. */
+function byStandIn(word: string): Subcommand {
+  const run = async ({ keyspace }: Client, [key]: Args): Promise<Reply> => {
+    const { shape, ...call } = keyFactStandIn("object", [utf8(word), key!])!;
+    return shape!((await keyspace.run(key!, [call]))![0]!);
+  };
+  return { arity: 3, run };
 }
 
 /** Since its last write: reads leave no trace. */
@@ -119,10 +94,10 @@ function report(client: Client): Reply {
 }
 
 const OBJECT = bySubcommand("object", {
-  encoding: { arity: 3, run: encoding },
-  freq: { arity: 3, run: frequency },
+  encoding: byStandIn("encoding"),
+  freq: byStandIn("freq"),
   idletime: { arity: 3, run: idleTime },
-  refcount: { arity: 3, run: references },
+  refcount: byStandIn("refcount"),
 });
 
 const MEMORY = bySubcommand("memory", {
@@ -134,46 +109,12 @@ const MEMORY = bySubcommand("memory", {
   usage: { arity: -3, run: usage },
 });
 
-/** In a transaction, these look at the key between the commands before and after them. */
-function inTransaction([word, key, ...rest]: Args): AtOnce | undefined {
-  if (key === undefined) return undefined;
-  const args = [key];
-  const ifPresent = (reply: Reply) => (exists: Reply) =>
-    exists.kind !== "integer" ? exists : Number(exists.value) === 0 ? NIL : reply;
-  const isSampled = rest.length === 2 && wordOf(rest[0]) === "samples" &&
-    integerOf(rest[1], 0) !== undefined;
-  switch (rest.length === 0 || isSampled ? wordOf(word) : "") {
-    case "encoding":
-      return { name: "type", args, shape: encodingOf };
-    case "refcount":
-      return { name: "exists", args, shape: ifPresent(integer(1)) };
-    case "freq":
-      return { name: "exists", args, shape: ifPresent(NOT_COUNTED) };
-    case "usage": {
-      const shape = (dump: Reply) =>
-        dump.kind === "bytes" ? integer(key.length + dump.value.length) : dump;
-      return { name: "dump", args, shape };
-    }
-    default:
-      return undefined;
-  }
-}
-
-/** The key's place, and the form in a transaction, for a command with these subcommands. */
-function aboutKey(words: RegExp): Partial<OwnCommand> {
-  return {
-    ...SECOND_WORD,
-    atOnce: (args) => words.test(wordOf(args[0])) ? inTransaction(args) : undefined,
-  };
+/** The key's place, and the form in a transaction. */
+function aboutKey(name: string): Partial<OwnCommand> {
+  return { ...SECOND_WORD, atOnce: (args) => keyFactStandIn(name, args) };
 }
 
 export const KEY_FACTS: readonly OwnCommand[] = [
-  ownCommandsOf("generic")(
-    "object",
-    -2,
-    "readonly",
-    OBJECT,
-    aboutKey(/^(encoding|refcount|freq)$/),
-  ),
-  ownCommandsOf("server")("memory", -2, "readonly", MEMORY, aboutKey(/^usage$/)),
+  ownCommandsOf("generic")("object", -2, "readonly", OBJECT, aboutKey("object")),
+  ownCommandsOf("server")("memory", -2, "readonly", MEMORY, aboutKey("memory")),
 ];

@@ -23,6 +23,7 @@ import {
 } from "../../evaluator/command.ts";
 import { TOO_LONG } from "../../evaluator/context.ts";
 import type { KeyTransfer } from "../../evaluator/keys.ts";
+import { copyDatabaseAt } from "../../evaluator/scripts/script_keyspace.ts";
 import { transactionFailure } from "../execution/transaction.ts";
 import { databaseOf, NO_DATABASE } from "./connection.ts";
 import { globOf } from "../../evaluator/glob.ts";
@@ -44,7 +45,7 @@ const KEYS_MAX = 100_000;
 /** Keys read at a time where all are wanted. */
 const PAGE = 1000;
 
-export async function scan(client: Client, [cursor, ...args]: Args): Promise<Reply> {
+async function scan(client: Client, [cursor, ...args]: Args): Promise<Reply> {
   const { keyspace, host: { cursors } } = client;
   const text = fromUtf8(cursor!);
   const first = text === "0" ? { partition: 0, after: undefined } : cursors.placeOf(text);
@@ -127,7 +128,7 @@ async function flushAll(client: Client, args: Args): Promise<Reply> {
 }
 
 /** The tables of all databases that exist. @throws {StoreError} If the user may not empty one of them */
-export async function allTables(client: Client): Promise<readonly Keyspace[]> {
+async function allTables(client: Client): Promise<readonly Keyspace[]> {
   const tables = tablesOf(client);
   if (tables.length === 1) return tables;
   const found: Keyspace[] = [];
@@ -137,6 +138,12 @@ export async function allTables(client: Client): Promise<readonly Keyspace[]> {
     if (await unlessMissing(probe) !== undefined) found.push(table);
   }
   return found;
+}
+
+/** The databases that FLUSHALL empties. @throws {StoreError} As {@link allTables} does */
+export async function allDatabases(client: Client): Promise<readonly Keyspace[]> {
+  const tables = await allTables(client);
+  return databasesOf(client).filter((one) => tables.includes(one.base ?? one));
 }
 
 /** The data command that takes a key to another database. */
@@ -181,9 +188,8 @@ const MOVE = transferring((client, [key, database]) =>
 
 /** The database that COPY names, and its other arguments. */
 function copyTarget(args: Args) {
-  const at = args.findIndex((arg, i) => i > 1 && wordOf(arg) === "db");
-  const isNamed = at > 0 && at + 1 < args.length;
-  return isNamed
+  const at = copyDatabaseAt(args);
+  return at >= 0
     ? { database: args[at + 1], others: args.toSpliced(at, 2) }
     : { database: undefined, others: args };
 }

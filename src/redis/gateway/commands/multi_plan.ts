@@ -10,9 +10,9 @@ import { cursorReply } from "../../evaluator/members.ts";
 import { array, bytes, integer, OK, type Reply } from "../../evaluator/reply.ts";
 import type { Client, DataCommand, GatewayCommand, QueuedCommand } from "../client.ts";
 import type { Keyspace } from "../host.ts";
-import { databasesOf } from "../notifier.ts";
+import { mayComputeKeys } from "../execution/computed_keys.ts";
 import { trackerOf } from "../tracking.ts";
-import { allTables, keys, page } from "./keyspace.ts";
+import { allDatabases, keys, page } from "./keyspace.ts";
 import { areFlushOptions } from "./own_command.ts";
 
 /** The keys that all commands about whole databases may add to a transaction. */
@@ -122,10 +122,7 @@ class Planner implements MultiPlan {
 
   /** Deletes the keys that exist now, and those that earlier commands write. */
   async #flush({ name, keyspace }: GatewayCommand, before: readonly Entry[]): Promise<Flush> {
-    const tables = name === "flushall" ? await allTables(this.#client) : undefined;
-    const databases = tables === undefined
-      ? [keyspace]
-      : databasesOf(this.#client).filter((one) => tables.includes(one.base ?? one));
+    const databases = name === "flushall" ? await allDatabases(this.#client) : [keyspace];
     const deletes: DataCommand[] = [];
     for (const database of databases) {
       const listed = await keys({ keyspace: database }, [ALL]);
@@ -137,7 +134,11 @@ class Planner implements MultiPlan {
       // With the empty key, even an empty database needs the permission to write.
       const args = [EMPTY, ...valuesOf(listed), ...this.#written(before, database).values()];
       this.#count(args.length);
-      deletes.push(dataCommand(database, "del", args));
+      const isFlush = before.some((one) =>
+        "command" in one && one.keyspace === database && one.command.access === "write" &&
+        mayComputeKeys(one.command, one.args)
+      );
+      deletes.push({ ...dataCommand(database, "del", args), isFlush });
     }
     return { deletes };
   }

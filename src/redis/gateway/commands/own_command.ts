@@ -10,6 +10,7 @@ import {
   subcommandError,
 } from "../../evaluator/command.ts";
 import { array, refusal, type Reply, simple } from "../../evaluator/reply.ts";
+import type { StandIn } from "../../evaluator/stand_ins.ts";
 import type { Client, DataCommand } from "../client.ts";
 import { wrongArity } from "../errors.ts";
 import type { FrontReply } from "../reply_writer.ts";
@@ -17,9 +18,7 @@ import type { FrontReply } from "../reply_writer.ts";
 type Answer = FrontReply | Promise<FrontReply>;
 
 /** A data command in place of one that waits. */
-export interface AtOnce extends CommandCall {
-  /** Makes of its answer that of the other. */
-  readonly shape?: (reply: Reply) => Reply;
+export interface AtOnce extends StandIn {
   readonly transfer?: DataCommand["transfer"];
 }
 

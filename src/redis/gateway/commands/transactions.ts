@@ -39,12 +39,14 @@ function keysOfAll(
 async function inOrder({ account }: Client, commands: readonly DataCommand[]): Promise<Reply[]> {
   const replies: Reply[] = [];
   let current: { readonly keyspace: Keyspace; readonly pipeline: Pipeline } | undefined;
-  for (const [i, { keyspace, command, args, transfer }] of commands.entries()) {
-    if (current?.keyspace !== keyspace || transfer !== undefined) {
+  for (const [i, { keyspace, command, args, transfer, isFlush }] of commands.entries()) {
+    if (current?.keyspace !== keyspace || transfer !== undefined || isFlush) {
       await current?.pipeline.flush();
       current = { keyspace, pipeline: new Pipeline({ keyspace, account }) };
     }
-    if (transfer === undefined) {
+    if (isFlush) {
+      replies[i] = await keyspace.clear().then(() => OK, (error) => failureReply(error, true));
+    } else if (transfer === undefined) {
       await current.pipeline.add({ command, args, onReply: (reply) => replies[i] = reply });
     } else {
       replies[i] = await keyspace.transactAcross([{ keyspace, name: command.name, args, transfer }])
@@ -102,7 +104,9 @@ async function perform(
   const [key = EMPTY] = keys;
   if (commands.length > 0) {
     const { keyspace } = commands[0]!;
-    const isOneDatabase = commands.every(({ transfer }) => transfer === undefined) &&
+    const isOneDatabase = commands.every(({ transfer, isFlush }) =>
+      transfer === undefined && !isFlush
+    ) &&
       [...commands, ...watched].every((one) => one.keyspace === keyspace);
     const areOne = isOneDatabase && areColocated(keys, placementOf(keyspace));
     const calls = commands.map(({ command: { name }, args }): CommandCall => ({ name, args }));

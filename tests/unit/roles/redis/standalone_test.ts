@@ -78,6 +78,103 @@ step(
   },
 );
 
+/** EVAL of a script that returns the replies of some commands. */
+function script(...lines) {
+  const calls = lines.map((line) => `redis.pcall('${line.split(" ").join("', '")}')`);
+  return `EVAL "return {${calls.join(", ")}}" 0`;
+}
+
+step("a flush inside MULTI deletes the undeclared keys of earlier scripts", async ({ client }) => {
+  const write = script("set u1 1", "hset u2 f 1", "rpush u3 1");
+  for (
+    const [database, flush] of [[0, "FLUSHDB"], [1, "FLUSHDB"], [3, "FLUSHDB"], [3, "FLUSHALL"]]
+  ) {
+    await replies(client, "SELECT 4", "SET kept 1", `SELECT ${database}`);
+    assertEquals(
+      await exec(
+        client,
+        write,
+        "SELECT 4",
+        "GET kept",
+        `SELECT ${database}`,
+        flush,
+        script("incr u1"),
+      ),
+      "*6 *3 +OK :1 :1 +OK $1 1 +OK +OK *1 :1",
+    );
+    assertEquals(
+      await replies(client, "KEYS *", "DEL u1", "SELECT 4", "EXISTS kept"),
+      ["*1 $2 u1", ":1", "+OK", flush === "FLUSHDB" ? ":1" : ":0"],
+    );
+  }
+});
+
+step("a script selects databases, atomically and only for itself", async ({ client }) => {
+  const moves = ["set k 0", "copy k c db 1", "move k 7", "select 7", "incr k", "move k 7"];
+  assertEquals(
+    await client.say(script(...moves, "select 16", "select 1", "decr c", "select 0", "set own 1")),
+    "*11 +OK :1 :1 +OK :1 -ERR source and destination objects are the same " +
+      "-ERR DB index is out of range +OK :-1 +OK +OK",
+  );
+  const failing =
+    "for _, db in ipairs({1, 7}) do redis.call('select', db) redis.call('flushdb') end";
+  assertMatch(await client.say(`EVAL "${failing} error('late')" 0`), /^-ERR .*late/);
+  assertEquals(
+    await replies(
+      client,
+      "KEYS *",
+      "SELECT 1",
+      "GET c",
+      "SELECT 7",
+      "GET k",
+      script("select 0", "get own"),
+    ),
+    ["*1 $3 own", "+OK", "$2 -1", "+OK", "$1 1", "*2 +OK $1 1"],
+  );
+  assertEquals(await client.say(script("set new 1", "flushall", "set last 1")), "*3 +OK +OK +OK");
+  assertMatch(await client.say("INFO keyspace"), /Keyspace db7:keys=1,\S+ counted/);
+  assertMatch(
+    await exec(client, script("set no 1", "select 1")),
+    /^\*1 -NOLISTING .*SELECT inside MULTI/,
+  );
+  assertEquals(await client.say("KEYS *"), "*1 $4 last");
+});
+
+step("a script needs permissions for the databases that it selects", async ({ gateway }) => {
+  const user = await gateway.createUser("scripter", ["read", "write"]);
+  assertEquals(await user.say(script("select 2", "set a 1")), "*2 +OK +OK");
+  for (const call of ["get a", "set a 1"]) {
+    assertMatch(await user.say(script("set b 1", "select 1", call)), /^-NOPERM/);
+  }
+  assertEquals(await user.say("EXISTS b"), ":0");
+});
+
+step("commands about all keys see the changes of their script", async ({ client }) => {
+  await client.say("MSET old 1 gone 1");
+  assertEquals(
+    await client.say(script(
+      ...["dbsize", "set new 1", "set old 2", "dbsize", "del gone old", "randomkey"],
+      ...["object idletime new", "object idletime old", "object encoding new", "memory usage old"],
+      ...["set old 3", "flushdb", "dbsize", "randomkey", "keys *", "set last 1"],
+    )),
+    "*16 :2 +OK +OK :3 :2 $3 new :0 $-1 $3 raw $-1 +OK +OK :0 $-1 *0 +OK",
+  );
+  assertEquals(await client.say("KEYS *"), "*1 $4 last");
+  assertMatch(await client.say(script("info server")), /redis_version:7/);
+  assertMatch(await client.say(`EVAL_RO "return redis.call('flushdb')" 0`), /read-only scripts/);
+});
+
+step("blocking commands do not block in a script", async ({ client }) => {
+  assertEquals(
+    await client.say(script(
+      ...["blpop l 0", "rpush l a b c", "brpop none l 0", "blmove l m left left 0"],
+      ...["blmpop 0 1 m left", "zadd z 1 a", "bzpopmin z 0", "blpop l -1", "wait 1 0"],
+      "xread block 0 streams s $",
+    )),
+    "*10 $-1 :3 *2 $1 l $1 c $1 a *2 $1 m *1 $1 a :1 *3 $1 z $1 a $1 1 -ERR timeout is negative :0 $-1",
+  );
+});
+
 step("commands about the connection and the server are queued", async ({ gateway, client }) => {
   const sha = "e0e1f9fabfc9d4800c877a703b823ac0578ff8db";
   assertEquals(

@@ -1,0 +1,252 @@
+// The databases as one run of a script sees them, and its commands about all keys, other databases and the server. They start from
+// the gateway's replies (listings.ts). Invariant: the script's own changes are applied to those replies.
+
+import { latin, utf8 } from "../../../base/bytes.ts";
+import {
+  type Args,
+  type Command,
+  type CommandCall,
+  NOT_INTEGER,
+  orRefusal,
+  Refusal,
+  type Scene,
+  sceneOver,
+  SYNTAX_ERROR,
+  wordOf,
+} from "../command.ts";
+import { globOf } from "../glob.ts";
+import { type KeyTransfer, removeKeys, transferKey } from "../keys.ts";
+import { array, bytes, integer, NIL, OK, refusal, type Reply } from "../reply.ts";
+import { StructureKey } from "../structure_key.ts";
+import { keysListed, type Listings } from "./listings.ts";
+
+/** The commands that {@link ScriptKeyspace.run} executes, by name. */
+export const KEYSPACE_CALLS: ReadonlyMap<string, Pick<Command, "access" | "arity">> = new Map([
+  ["keys", { arity: 2, access: "read" }],
+  ["scan", { arity: -2, access: "read" }],
+  ["dbsize", { arity: 1, access: "read" }],
+  ["randomkey", { arity: 1, access: "read" }],
+  ["flushdb", { arity: -1, access: "write" }],
+  ["flushall", { arity: -1, access: "write" }],
+  ["select", { arity: 2, access: "read" }],
+  ["move", { arity: 3, access: "write" }],
+  ["object", { arity: -2, access: "read" }],
+  ["memory", { arity: -2, access: "read" }],
+  ["info", { arity: -1, access: "read" }],
+  ["lastsave", { arity: 1, access: "read" }],
+  ["pubsub", { arity: -2, access: "read" }],
+  ["cluster", { arity: -2, access: "read" }],
+  ["command", { arity: -1, access: "read" }],
+]);
+
+/** The gateway's reply to SELECT if it names the database of the connection. For any other valid one it is OK. */
+export const OWN_DATABASE: Reply = integer(0);
+
+const STEPS_PER_LOOKUP = 20;
+const LISTED_KEYS_PER_STEP = 4;
+const [SELECT, ALL, FIRST_CURSOR] = ["select", "*", "0"].map(utf8) as [
+  Uint8Array,
+  Uint8Array,
+  Uint8Array,
+];
+
+interface Database {
+  readonly scene: Scene;
+  /** What precedes its calls in a listing. */
+  readonly prefix: Args;
+  /** The keys that the script may have created or deleted, and whether each existed before. */
+  readonly written: Map<string, { readonly key: Uint8Array; readonly existed: boolean }>;
+}
+
+function exists({ scene }: Database, key: Uint8Array): boolean {
+  scene.pay(STEPS_PER_LOOKUP);
+  // A key that cannot be used is reported by the command that names it.
+  return orRefusal(() => new StructureKey(scene, key).head() !== undefined) === true;
+}
+
+function noteWrites(database: Database, keys: Args): void {
+  for (const key of keys) {
+    if (database.written.has(latin(key))) continue;
+    database.written.set(latin(key), { key, existed: exists(database, key) });
+  }
+}
+
+/** Listed keys without those that the script has deleted, and with those that it has created. */
+function corrected(database: Database, listed: Args, matches = (_: Uint8Array) => true): Args {
+  const { written, scene } = database;
+  scene.pay((listed.length + written.size) / LISTED_KEYS_PER_STEP);
+  const own = [...written.values()].map(({ key }) => key)
+    .filter((key) => matches(key) && exists(database, key));
+  return [...listed.filter((key) => !written.has(latin(key))), ...own];
+}
+
+/** The index of the DB option among the arguments of COPY; -1 if it has none. */
+export function copyDatabaseAt(args: Args): number {
+  return args.findIndex((arg, i) => i > 1 && i + 1 < args.length && wordOf(arg) === "DB");
+}
+
+/** See the file comment. */
+export class ScriptKeyspace {
+  readonly #listings: Listings;
+  readonly #own: Database;
+  #others: Map<number, Database> | undefined;
+  #selected: Database;
+
+  constructor(scene: Scene, listings: Listings) {
+    this.#listings = listings;
+    this.#own = this.#selected = { scene, prefix: [], written: new Map() };
+  }
+
+  /** The scene of the selected database. */
+  get scene(): Scene {
+    return this.#selected.scene;
+  }
+
+  /** Call it before each data command that writes. */
+  willWrite(keysOf: (call: CommandCall) => Args, call: CommandCall): void {
+    if (!this.#listings.isEmpty) noteWrites(this.#selected, keysOf(call));
+  }
+
+  /** Runs one of {@link KEYSPACE_CALLS}, or COPY with the DB option. @throws {Refusal} If the gateway has to answer first */
+  run(name: string, args: Args): Reply {
+    const here = this.#selected;
+    switch (name) {
+      case "keys": {
+        const reply = this.#ask(here, name, args);
+        if (reply.kind !== "array") return reply;
+        return array(corrected(here, keysListed(reply), globOf(args[0]!)).map(bytes));
+      }
+      case "scan": {
+        const reply = this.#ask(here, name, args);
+        if (reply.kind !== "array") return reply;
+        const left = keysListed(reply)
+          .filter((key) => !here.written.has(latin(key)) || exists(here, key));
+        return array([reply.items[0]!, array(left.map(bytes))]);
+      }
+      case "dbsize":
+        return this.#size(here);
+      case "randomkey":
+        return this.#randomKey(here);
+      case "flushdb":
+      case "flushall":
+        return this.#flush(name, args);
+      case "select": {
+        const database = this.#database(args[0]!, name);
+        if ("kind" in database) return database;
+        this.#selected = database;
+        return OK;
+      }
+      case "move": {
+        const [from, to] = [args[0]!, args[0]!];
+        return this.#transfer(args[1]!, { from, to, replaces: false, removes: true });
+      }
+      case "copy": {
+        const at = copyDatabaseAt(args);
+        const [from, to, ...options] = args.toSpliced(at, 2);
+        if (options.some((option) => wordOf(option) !== "REPLACE")) return refusal(SYNTAX_ERROR);
+        const replaces = options.length > 0;
+        return this.#transfer(args[at + 1]!, { from: from!, to: to!, replaces, removes: false });
+      }
+      case "object": {
+        const reply = this.#ask(here, name, args);
+        const isWritten = reply.kind !== "error" && args.length === 2 &&
+          here.written.has(latin(args[1]!));
+        return !isWritten ? reply : exists(here, args[1]!) ? integer(0) : NIL;
+      }
+      default:
+        return this.#ask(here, name, args);
+    }
+  }
+
+  #ask({ prefix }: Database, name: string, args: Args, asker: string = name): Reply {
+    return this.#listings.replyTo([...prefix, utf8(name), ...args], asker);
+  }
+
+  /** The database with a number, or an error reply. */
+  #database(index: Uint8Array, asker: string): Database | Reply {
+    if (!/^(0|-?[1-9]\d{0,9})$/.test(latin(index))) return refusal(NOT_INTEGER);
+    const prefix = [SELECT, index];
+    const reply = this.#listings.replyTo(prefix, asker);
+    if (reply.kind === "error") return reply;
+    if (reply.kind === OWN_DATABASE.kind) return this.#own;
+    const number = Number(latin(index));
+    let database = this.#others?.get(number);
+    if (database !== undefined) return database;
+    const { scene: own } = this.#own;
+    const scene = own.database?.(number);
+    if (scene === undefined) {
+      throw new Refusal("ERR this gateway does not support SELECT in scripts");
+    }
+    database = { scene: sceneOver(scene, { pay: own.pay }), prefix, written: new Map() };
+    (this.#others ??= new Map()).set(number, database);
+    return database;
+  }
+
+  #size(database: Database): Reply {
+    const reply = this.#ask(database, "dbsize", []);
+    if (reply.kind !== "integer") return reply;
+    let size = Number(reply.value);
+    for (const { key, existed } of database.written.values()) {
+      size += Number(exists(database, key)) - Number(existed);
+    }
+    return integer(Math.max(0, size));
+  }
+
+  /** Chooses from the first page of SCAN that still has a key. */
+  #randomKey(database: Database): Reply {
+    for (let cursor = FIRST_CURSOR;;) {
+      const reply = this.#ask(database, "scan", [cursor], "randomkey");
+      if (reply.kind !== "array") return reply;
+      const keys = corrected(database, keysListed(reply));
+      if (keys.length > 0) return bytes(keys[Math.floor(database.scene.chance() * keys.length)]);
+      const [next] = reply.items;
+      if (next?.kind !== "bytes" || latin(next.value) === "0") return NIL;
+      database.scene.pay(STEPS_PER_LOOKUP);
+      cursor = next.value;
+    }
+  }
+
+  #flush(name: string, args: Args): Reply {
+    if (args.length > 1 || (args.length === 1 && !/^A?SYNC$/.test(wordOf(args[0])))) {
+      return refusal(SYNTAX_ERROR);
+    }
+    // For FLUSHALL, the gateway names the databases.
+    const numbers = name === "flushall" ? this.#ask(this.#own, name, []) : undefined;
+    if (numbers?.kind === "error") return numbers;
+    const databases = numbers === undefined
+      ? [this.#selected]
+      : keysListed(numbers).map((index) => this.#database(index, name));
+    return this.scene.attempt(() => {
+      for (const database of databases) {
+        if ("kind" in database) return database;
+        const listed = this.#ask(database, "keys", [ALL], name);
+        if (listed.kind === "error") {
+          return refusal(
+            `ERR the database has too many keys for ${name.toUpperCase()} in a script`,
+          );
+        }
+        const { written, scene } = database;
+        const keys = corrected(database, keysListed(listed));
+        for (const key of keys) {
+          if (!written.has(latin(key))) written.set(latin(key), { key, existed: true });
+        }
+        removeKeys(scene, keys);
+      }
+      return OK;
+    });
+  }
+
+  #transfer(index: Uint8Array, transfer: KeyTransfer): Reply {
+    const here = this.#selected;
+    const there = this.#database(index, transfer.removes ? "move" : "copy");
+    if ("kind" in there) return there;
+    if (there === here && latin(transfer.from) === latin(transfer.to)) {
+      return refusal("ERR source and destination objects are the same");
+    }
+    noteWrites(here, [transfer.from]);
+    noteWrites(there, [transfer.to]);
+    return here.scene.attempt(() =>
+      orRefusal(() => transferKey(here.scene, there.scene, transfer))
+    );
+  }
+}
