@@ -1,6 +1,6 @@
 // The cluster time as one process keeps it. The process uses its system clock while that agrees with the cluster, and otherwise
 // counts on its monotonic clock from the last agreed time. Invariant: once the time is known, a step of the system clock never
-// changes it; only the meta leader does. docs/internals/time.md.
+// changes it without the word of another server. docs/internals/time.md.
 
 import type { Clock, Now } from "./clock.ts";
 
@@ -68,6 +68,8 @@ export class ClusterTime {
   #observed: Now | undefined;
   #suspectsStep = false;
   #confirmed: Now | undefined;
+  /** By how much the cluster time was ahead of the system clock at {@link #confirmed}. */
+  #confirmedAheadMs = 0;
   /** The least by which the system clock differed when it was last accepted. */
   #toleratedMs = 0;
 
@@ -154,6 +156,7 @@ export class ClusterTime {
     if (isRight || !wasIgnored || Math.abs(wall - before) >= 1) state[BASE] = wall - mono;
     state[MODE] = isRight ? Mode.SYSTEM : Mode.MONOTONIC;
     this.#confirmed = machine;
+    this.#confirmedAheadMs = wall - system;
     this.#toleratedMs = isRight ? system - Math.min(Math.max(system, earliest), latest) : 0;
     if (isRight === wasIgnored) {
       const offsetMs = this.offsetMs(machine);
@@ -175,6 +178,21 @@ export class ClusterTime {
     if (this.observe(machine) === "unsure") this.observe(machine);
     this.set(machine, time, time + machine.mono - sent.mono);
     return true;
+  }
+
+  /**
+   * Makes up for a suspend while no meta server leads. The time moves forward only as far as both the system clock's step and
+   * another server's `time` (Unix ms) show, and stays unconfirmed.
+   */
+  catchUp(machine: Now, time: number): void {
+    if (!this.isKnown || this.isConfirmed(machine)) return;
+    const wall = Math.min(time, machine.wall + this.#confirmedAheadMs);
+    const byMs = Math.round(wall - this.read(machine).wall);
+    if (byMs <= CLOCK_TOLERANCE_MS) return;
+    if (this.observe(machine) === "unsure") this.observe(machine);
+    this.#state[BASE] = wall - machine.mono;
+    this.#state[MODE] = Mode.MONOTONIC;
+    this.#onEvent("timeMoved", { byMs });
   }
 
   /** Makes irreversible deletions count from an earlier time, in Unix ms. 0 stops them, and `Infinity` ends the delay. */

@@ -233,7 +233,10 @@ export class NodeDriver {
       case "proposal":
         return this.#deliver({ kind: "proposal", proposal: report.proposal });
       case "outagePoll":
+        return this.#deliver(report);
       case "outageVote":
+        // Before the vote can let this server serve again.
+        this.#options.time?.catchUp(this.#options.clock.now(), report.vote.time ?? 0);
         return this.#deliver(report);
       case "reports":
         return this.#onReports(report);
@@ -317,8 +320,10 @@ export class NodeDriver {
         const { client, settings } = this.#options;
         return client.start(effect.to, OutagePoll, effect.poll, settings.leaseMs, () => {});
       }
-      case "outageVote":
-        return void this.#options.client.send(effect.to, OutageVote, effect.vote);
+      case "outageVote": {
+        const time = this.#time?.timeForVote(this.#options.clock.now());
+        return void this.#options.client.send(effect.to, OutageVote, { ...effect.vote, time });
+      }
       case "contact":
       case "outage":
       case "nodes":

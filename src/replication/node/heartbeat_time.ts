@@ -1,7 +1,7 @@
 // A replica server's part in deciding the cluster time: it reports its clocks with every heartbeat, and adopts the time in the
 // leader's response. docs/internals/time.md.
 
-import type { Now } from "../../base/clock.ts";
+import { deletionTime, type Now } from "../../base/clock.ts";
 import type { ClusterTime } from "../../base/cluster_time.ts";
 import type { ClockReport, ClockVerdict } from "../../schema/messages/clock_records.ts";
 
@@ -29,6 +29,11 @@ export class HeartbeatTime {
         ? undefined
         : { time: wholeMs(deletion), ageMs: wholeMs(machine.mono - since) },
     };
+  }
+
+  /** The time that goes with an outage vote. It is the deletion time, so that a step in doubt cannot spread without its delay. */
+  timeForVote(machine: Now): number | undefined {
+    return this.time.isKnown ? wholeMs(deletionTime(this.time.read(machine))) : undefined;
   }
 
   /** Takes the leader's response to a heartbeat. A leader of an earlier build gives no verdict. */

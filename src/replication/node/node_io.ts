@@ -117,7 +117,11 @@ export type NodeEffect =
   | { readonly kind: "outage"; readonly active: boolean }
   /** Send to another replica server. */
   | { readonly kind: "outagePoll"; readonly to: NodeId; readonly poll: OutagePollMessage }
-  | { readonly kind: "outageVote"; readonly to: NodeId; readonly vote: OutageVoteMessage }
+  | {
+    readonly kind: "outageVote";
+    readonly to: NodeId;
+    readonly vote: Omit<OutageVoteMessage, "time">;
+  }
   /** Tell the leader everything that is stored here. It asks again until it knows. */
   | { readonly kind: "reportStored"; readonly to: string }
   /** Tell every replica (`metaContact`), and replicas opened later. */

@@ -4,7 +4,7 @@
 import { utf8 } from "../../base/bytes.ts";
 import { crc32 } from "../../base/crc.ts";
 import type { NodeId } from "../../base/ids.ts";
-import { bool, f64, list, type Of, str, struct, u32, u53 } from "../codec/field.ts";
+import { bool, f64, list, type Of, optional, str, struct, u32, u53 } from "../codec/field.ts";
 import { nodeAddress, partitionConfig, tableInfo } from "../types.ts";
 import { defineMessage, defineRpc } from "./rpc.ts";
 
@@ -52,6 +52,8 @@ export const OutageVote = defineMessage({
     contactAt: f64,
     /** The age of that contact. */
     silentMs: u53,
+    /** A time that the cluster time has certainly reached, in Unix ms, for an asker that was suspended. */
+    time: optional(u53),
   },
 });
 

@@ -254,3 +254,44 @@ Deno.test("One inconsistent reading of the clocks is not a step", () => {
   world.pass(2000);
   assert.deepEqual(world.events[0], []);
 });
+
+/** Server 1 receives the outage vote of another server. */
+function vote(world: World, voter: number): void {
+  world.time(1).catchUp(world.machine(1), world.servers[voter].timeForVote(world.machine(voter))!);
+}
+
+Deno.test("A machine that is suspended during a meta outage gets the time from a voter", () => {
+  for (const offset of [0, -YEAR, YEAR]) {
+    const world = new World([0, offset, 0, 0]);
+    world.pass(5000);
+    world.down.add(0).add(1).add(2);
+    world.pass(600_000);
+    world.slept[1] = world.slept[2] = 600_000;
+    vote(world, 2);
+    assert.equal(world.errors(1).wall, -600_000);
+    vote(world, 3);
+    vote(world, 2);
+    world.down.delete(1);
+    world.pass(1000);
+    world.assertAt(0);
+  }
+});
+
+Deno.test("Neither a step nor a voter alone moves the time during a meta outage", () => {
+  for (const [stepMs, voterMs, movedMs] of [[YEAR, 0, 0], [0, YEAR, 0], [HOUR, YEAR, HOUR]]) {
+    const world = running();
+    world.offsets[1] = stepMs;
+    world.time(1).catchUp(world.machine(1), START + world.elapsed + voterMs);
+    assert.equal(world.errors(1).wall, movedMs);
+  }
+});
+
+Deno.test("A step of all clocks does not spread through outage votes without its delay", () => {
+  const world = running();
+  world.down.add(1);
+  world.offsets.fill(YEAR);
+  world.pass(3000);
+  assert.equal(world.errors(2).wall, YEAR);
+  vote(world, 2);
+  assert.equal(world.errors(1).deletion, 0);
+});

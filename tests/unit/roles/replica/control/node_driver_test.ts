@@ -7,6 +7,7 @@ import { loggerOf } from "../../../../../src/observe/logger.ts";
 import { NODE_DEFAULTS } from "../../../../../src/replication/node/node_io.ts";
 import type { CallDone, RpcClient } from "../../../../../src/rpc/contract.ts";
 import { Beacon, ConfigSync } from "../../../../../src/schema/messages/meta_rpc.ts";
+import { OutageVote } from "../../../../../src/schema/messages/outage_rpc.ts";
 import type { Rpc } from "../../../../../src/schema/messages/rpc.ts";
 import { type DiskInfo, NO_MARK, type PartitionConfig } from "../../../../../src/schema/types.ts";
 import { LeaseGate, type ShardCommand } from "../../../../../roles/replica/link/control_link.ts";
@@ -35,7 +36,7 @@ function fixture(leaseMs = NODE_DEFAULTS.leaseMs, clusterTime?: ClusterTime) {
   const driver = new NodeDriver({
     ...{ node: "r1:1", incarnation: 7, metas: ["m1:1"], shardPorts: [1], httpPort: 0 },
     ...{ clock, lease, time: clusterTime, labels: new Map() },
-    client: { start } as unknown as RpcClient,
+    client: { start, send: start } as unknown as RpcClient,
     settings: { ...NODE_DEFAULTS, leaseMs },
     logger: loggerOf((level, message) => lines.push(`${level} ${message}`)),
     disks: () => disks as DiskInfo[],
@@ -185,4 +186,22 @@ Deno.test("NodeDriver does not serve before the leader has told it the cluster t
   shardTurns();
   sync();
   assert.deepEqual([driver.state, clusterTime.read(time).wall], ["connected", 9_000_000]);
+});
+
+Deno.test("NodeDriver sends the time with outage votes, and takes it from them after a suspend", () => {
+  const clusterTime = new ClusterTime();
+  const { time, driver, shardTurns, sync, call } = fixture(undefined, clusterTime);
+  driver.tick();
+  call(Beacon).done(Err.OK, { ...ACK, clock: { time: 9_000_000 } }, "");
+  shardTurns();
+  sync();
+  time.mono += 4000;
+  time.wall += 4000;
+  const poll = { from: "r2:1", incarnation: 3, round: 1, leaseMs: 5000 };
+  driver.onReport({ kind: "outagePoll", poll });
+  const vote = call(OutageVote).request;
+  assert.equal(vote.time, 9_004_000);
+  time.wall += 60_000;
+  driver.onReport({ kind: "outageVote", vote: { ...vote, from: "r2:1", time: 9_064_000 } });
+  assert.equal(clusterTime.read(time).wall, 9_064_000);
 });
