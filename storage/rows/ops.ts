@@ -134,7 +134,7 @@ const OPS: { readonly [Kind in WriteOp["kind"]]: OpSpec<OpOf<Kind>> } = {
     reads: (op, readsOld) => readsOld || !isBlindWrite(op) ? op.keys : NO_KEYS,
     creates: none,
     isUserWrite: always,
-    freesSpace: ({ commands }) => commands.every(onlyRemoves),
+    freesSpace: (op) => op.commands.every((call) => onlyRemoves(call) || !op.isWriteCall(call)),
     fingerprint: fingerprints.ofStructure,
     evaluate: evaluateStructure,
   },

@@ -10,7 +10,7 @@ import type {
   TransactionParty,
   TransactionVoter,
 } from "../../src/schema/messages/transaction_records.ts";
-import type { Evaluate } from "../../src/redis/evaluator/command.ts";
+import type { CommandCall, Evaluate } from "../../src/redis/evaluator/command.ts";
 import type { WantedRows } from "../engine/engine.ts";
 
 /** A key and its new value; `expireTs` in seconds since 2016, 0 = never. */
@@ -46,6 +46,8 @@ export interface StructureOp {
   readonly watched: readonly { readonly key: Uint8Array; readonly version: number }[];
   /** Passed in because the server loads the Redis commands only when they are first used. */
   readonly evaluate: Evaluate;
+  /** Whether a command may change something. It is passed in for the same reason. */
+  readonly isWriteCall: (call: CommandCall) => boolean;
   /** Hears which rows of one hash key have to be read first. */
   readonly want: (rows: WantedRows) => void;
   /** Whether a row that is on the disk only is fetched first, so that the commands begin again. @default it is read at once */

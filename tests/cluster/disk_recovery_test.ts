@@ -2,6 +2,7 @@
 // small file systems. docs/operate/disk-space.md, "A disk is full".
 
 import assert from "node:assert/strict";
+import { Redis } from "ioredis";
 import { inParallel } from "../../src/base/async.ts";
 import { fromUtf8 } from "../../src/base/bytes.ts";
 import { Err, StoreError } from "../../src/base/errors.ts";
@@ -9,6 +10,7 @@ import { openCluster, type Table } from "../../src/client/mod.ts";
 import { Ext4Disk, ext4DiskMissing } from "../support/faults/ext4_disk.ts";
 import { fileBytes } from "../support/file_bytes.ts";
 import { withCluster } from "../support/harness.ts";
+import { Front } from "../support/redis_front.ts";
 import { needs } from "../support/requirements.ts";
 import { smallDiskMissing } from "../support/small_disk.ts";
 import { waitFor, waitForSuccess } from "../support/wait.ts";
@@ -66,6 +68,49 @@ Deno.test(
       await waitForSuccess("a write", () => table.set("new", "", "value").then(() => true));
       assert.equal(await table.exist("kept", ""), true);
       assert.equal(await table.exist(keys[0]!, ""), false);
+    }),
+);
+
+Deno.test(
+  "A full disk accepts Redis transactions and pipelines that read and delete",
+  needs(smallDiskMissing),
+  () =>
+    withCluster({ replicas: 1, smallDisks: { r1: 512 } }, async (cluster) => {
+      await cluster.probe.createTable("r", 4, 1, new Map([["redis.types", "all"]]));
+      await cluster.waitForTable("r", 1);
+      await using gateway = await new Front(cluster, ["--redis-tables=r"]).start();
+      await using client = openCluster({ meta: cluster.metas });
+      const redis = new Redis(`redis://${gateway.address}`);
+      const replies = async (batch: ReturnType<Redis["multi"]>) =>
+        (await batch.exec())!.map(([error, reply]) => error?.message.split(" ")[0] ?? reply);
+      try {
+        const spread = ["s1", "s2", "s3", "s4", "s5", "s6"];
+        for (const key of ["a", "b", "c", ...spread]) await redis.set(key, "v");
+        for (const key of ["h", "g"]) await redis.hset(key, { f: "v", other: "w" });
+        const disk = cluster.smallDisks.get("r1")!;
+        await waitFor("the ballast", () => fileBytes(disk.path, /^ballast$/) > 25 * MIB);
+        disk.fill();
+        await waitFor("refused writes", () => isRefused(client.table("r")));
+
+        assert.deepEqual(await replies(redis.multi().get("a").del("a").get("a")), ["v", 1, null]);
+        assert.deepEqual(await replies(redis.multi().hget("h", "f").hdel("h", "f")), ["v", 1]);
+        assert.deepEqual(await replies(redis.pipeline().get("b").del("b").exists("b")), [
+          "v",
+          1,
+          0,
+        ]);
+        assert.deepEqual(
+          await replies(redis.multi().mget(spread).hlen("g").del(...spread, "g")),
+          [spread.map(() => "v"), 2, 7],
+        );
+        await assert.rejects(redis.multi().del("c").set("c", "w").exec(), /MISCONF/);
+        assert.deepEqual(
+          await replies(redis.pipeline().get("c").set("c", "w").del("c")),
+          ["v", "MISCONF", 1],
+        );
+      } finally {
+        redis.disconnect();
+      }
     }),
 );
 

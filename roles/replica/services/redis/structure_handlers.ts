@@ -148,7 +148,7 @@ export function registerStructures(server: RpcServer, host: StructureHost): void
     if (tooLong !== undefined) return call.fail(Err.INVALID_DATA, tooLong);
     withCommands(
       refusable(call),
-      ({ evaluate }) => desk.write(request, call, evaluate, rights, bytes),
+      (commands) => desk.write(request, call, commands, rights, bytes),
     );
   });
 }
@@ -317,7 +317,7 @@ class StructureDesk {
   write(
     request: WriteRequest,
     call: WriteCall,
-    evaluate: Evaluate,
+    { evaluate, isWriteCall }: Commands,
     rights: number,
     bytes: number,
   ): void {
@@ -331,6 +331,7 @@ class StructureDesk {
       mayLeave: request.mayLeave,
       pipelined: this.#pipelined("write", request),
       evaluate,
+      isWriteCall,
       want: missing.want,
       mustFetch: missing.mustFetch,
       draw: {},

@@ -2,13 +2,15 @@
 
 import assert from "node:assert/strict";
 import { utf8 } from "../../../../src/base/bytes.ts";
+import { isWriteCall } from "../../../../src/redis/evaluator/command_table.ts";
 import { WRITE_TRAITS } from "../../../../storage/rows/ops.ts";
 
 const key = utf8("key");
 
-Deno.test("A full disk accepts a composite write only if every part of it removes data", () => {
+Deno.test("A full disk accepts a composite write only if every part of it removes or reads data", () => {
   const commands = (...names: string[]) => {
-    return { kind: "structure", commands: names.map((name) => ({ name, args: [key] })) };
+    const calls = names.map((name) => ({ name, args: [key] }));
+    return { kind: "structure", commands: calls, isWriteCall };
   };
   const transaction = (...kinds: string[]) => {
     const parts = [{ hashKey: key, changes: kinds.map((kind) => ({ kind, sortKey: key })) }];
@@ -21,6 +23,8 @@ Deno.test("A full disk accepts a composite write only if every part of it remove
       [commands("del@1", "hdel@15"), commands("set@1")],
       [commands("delex", "hgetdel", "hexpire", "xdelex"), commands("hpersist")],
       [commands("ltrim"), commands("eval")],
+      [commands("GET", "del", "hgetall@2"), commands("get", "del", "SET")],
+      [commands("eval_ro", "sort_ro", "del"), commands("sort", "del")],
       [transaction("remove", "remove"), transaction("remove", "put")],
       [{ kind: "transaction", step: { kind: "settle" } }, transaction("incr")],
       [mutate({ key, remove: true }), mutate({ key, remove: true }, { key, value: key })],
