@@ -141,6 +141,8 @@ export class ClusterKeyspace implements Keyspace, Slots {
   #counting: Promise<readonly TableSize[]> | undefined;
   /** The last count took so long, ms. */
   #countMs = 0;
+  /** When it ended, in monotonic ms. */
+  #countedAt = -Infinity;
   /** Settles when no question for the replicas is on its way. */
   #replicas: Promise<unknown> = Promise.resolve();
   /** The answer to the next one. */
@@ -511,7 +513,7 @@ export class ClusterKeyspace implements Keyspace, Slots {
   }
 
   async size(waitMs: number, database = 0): Promise<TableSize | undefined> {
-    const age = Date.now() - (this.#counted?.[0]?.at ?? 0);
+    const age = performance.now() - this.#countedAt;
     if (age > Math.max(COUNT_MS, COUNT_SHARE * this.#countMs)) {
       await withTimeout(this.#countAnew().catch(() => undefined), waitMs);
     }
@@ -524,7 +526,7 @@ export class ClusterKeyspace implements Keyspace, Slots {
 
   /** One pass counts all databases of the table. */
   async #count(): Promise<readonly TableSize[]> {
-    const startedAt = Date.now();
+    const startedAt = performance.now();
     const sums = Array.from({ length: DATABASES }, () => ({ keys: 0, expires: 0, ttlSeconds: 0 }));
     const count = async (partition: number) => {
       for await (const { heads } of this.#heads({ partition, after: undefined })) {
@@ -538,8 +540,9 @@ export class ClusterKeyspace implements Keyspace, Slots {
       }
     };
     await Promise.all((await this.partitions()).map(count));
-    this.#countMs = Date.now() - startedAt;
-    const at = Date.now();
+    this.#countedAt = performance.now();
+    this.#countMs = this.#countedAt - startedAt;
+    const at = this.rows.now();
     return this.#counted = sums.map(({ keys, expires, ttlSeconds }) => {
       return { keys, expires, ttlMs: Math.round(1000 * ttlSeconds / Math.max(1, expires)), at };
     });

@@ -1,6 +1,5 @@
 // `pegasus replica`: from settings to a running replica server (replica/main_replica.ts).
 
-import { deletionTime } from "../../src/base/clock.ts";
 import { threadMemory } from "../../src/base/memory_budget.ts";
 import { trimUnderPressure } from "./control/malloc_trim.ts";
 import type { Settings } from "../../src/config/settings.ts";
@@ -63,7 +62,7 @@ async function assemble(process: ServerProcess): Promise<string> {
     files: diskFiles,
     dataDirs: () => replica.dataDirs(),
     settings: () => asideSettingsOf(live.settings),
-    wall: () => deletionTime(replica.clock.now()),
+    clock: replica.clock,
     logger: log.logger("replica"),
     leaderless: (partitions) => replica.leaderless(partitions),
   });

@@ -95,8 +95,7 @@ export class CertificateWatch {
 
   /** Looks at the files once. */
   async look(): Promise<void> {
-    const now = Date.now();
-    if (now - this.#remindedAt >= REMIND_MS) this.#tell();
+    if (performance.now() - this.#remindedAt >= REMIND_MS) this.#tell();
     let texts: TlsTexts | undefined;
     let found: string;
     let problem: unknown;
@@ -141,7 +140,7 @@ export class CertificateWatch {
 
   /** Metrics, and what an operator must do soon. */
   #tell(): void {
-    this.#remindedAt = Date.now();
+    this.#remindedAt = performance.now();
     const { material, nextUpdate, warnings: found } = this.#used;
     const { metrics, warnings } = this.#output;
     const ends = certificateEnds(material);

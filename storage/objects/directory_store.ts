@@ -56,11 +56,11 @@ export class DirectoryStore implements ObjectStore {
     await this.#mustBeMounted();
     const fresh = `${this.#root}/${NEW}`;
     await this.#makeFolder(fresh);
-    if (!this.#isTidy) await removeLeftOvers(fresh);
-    this.#isTidy = true;
     const temporary = `${fresh}/${crypto.randomUUID()}`;
     try {
       await writeSynced(temporary, body);
+      if (!this.#isTidy) await removeLeftOvers(fresh, temporary);
+      this.#isTidy = true;
       await this.#place(temporary, `${this.#root}/${name}`);
     } catch (error) {
       await Deno.remove(temporary).catch(() => {});
@@ -216,12 +216,14 @@ export class DirectoryStore implements ObjectStore {
   }
 }
 
-async function removeLeftOvers(folder: string): Promise<void> {
+/** Ages are measured against the file `newest`, because this machine's clock may differ from that of the file system. */
+async function removeLeftOvers(folder: string, newest: string): Promise<void> {
   try {
+    const now = (await Deno.stat(newest)).mtime?.getTime() ?? 0;
     for await (const { name } of Deno.readDir(folder)) {
       const path = `${folder}/${name}`;
       const { mtime } = await Deno.stat(path);
-      if (Date.now() - (mtime?.getTime() ?? 0) > LEFT_OVER_MS) await Deno.remove(path);
+      if (now - (mtime?.getTime() ?? 0) > LEFT_OVER_MS) await Deno.remove(path);
     }
   } catch {
     // They cost room and nothing else.

@@ -78,13 +78,13 @@ export class WebHdfsStore implements ObjectStore {
 
   async put(name: string, body: Uint8Array, sha256: string): Promise<void> {
     checkPut(name, body, sha256);
-    if (!this.#isTidy) await this.#removeLeftOvers();
-    this.#isTidy = true;
     const what = `write ${name}`;
     const temporary = `${NEW}/${crypto.randomUUID()}`;
     try {
       const answer = await this.#carry(what, "CREATE", temporary, { overwrite: "true" }, body);
       if (answer.status !== 201 && answer.status !== 200) throw problemOf(what, answer);
+      if (!this.#isTidy) await this.#removeLeftOvers(temporary);
+      this.#isTidy = true;
       await this.#rename(what, temporary, name, body.length);
     } catch (error) {
       await this.#delete(what, temporary).catch(() => {});
@@ -192,13 +192,16 @@ export class WebHdfsStore implements ObjectStore {
     return /^[\w.=%-]+$/.test(name);
   }
 
-  async #removeLeftOvers(): Promise<void> {
+  /** Ages are measured against the file `newest`, because this machine's clock may differ from that of the namenode. */
+  async #removeLeftOvers(newest: string): Promise<void> {
     const what = `tidy ${NEW}`;
     const answer = await this.#tell(what, "GET", "LISTSTATUS", NEW);
     if (answer.status !== 200) return;
     const { FileStatuses } = jsonOf(answer) as { FileStatuses: { FileStatus: FileStatus[] } };
-    for (const { pathSuffix, modificationTime } of FileStatuses.FileStatus) {
-      if (Date.now() - modificationTime < LEFT_OVER_MS) continue;
+    const all = FileStatuses.FileStatus;
+    const now = all.find((one) => `${NEW}/${one.pathSuffix}` === newest)?.modificationTime ?? 0;
+    for (const { pathSuffix, modificationTime } of all) {
+      if (now - modificationTime < LEFT_OVER_MS) continue;
       await this.#delete(what, `${NEW}/${pathSuffix}`).catch(() => {});
     }
   }

@@ -4,6 +4,7 @@ import { assertEquals, assertMatch } from "@std/assert";
 import { utf8 } from "../../src/base/bytes.ts";
 import { DirectoryStore, MARK } from "../../storage/objects/directory_store.ts";
 import { names, put, refuses, testObjectStore } from "./object_store_suite.ts";
+import { shiftClock } from "../support/shifted_clock.ts";
 import { assertNames } from "../support/errors.ts";
 
 async function openDirectory() {
@@ -47,6 +48,8 @@ Deno.test("directory store: what a killed process left is no object, and goes af
   const before = new Date(Date.now() - 25 * 3600 * 1000);
   await Deno.utime(`${base}/east/new~/old`, before, before);
   assertEquals(await names(store, ""), []);
+  // The age does not depend on this machine's clock.
+  using _step = shiftClock(Date, 48 * 3600 * 1000);
   await put(store, "a/b", utf8("x"));
   assertEquals(await names(store, ""), ["a/b"]);
   const left = await Array.fromAsync(Deno.readDir(`${base}/east/new~`));

@@ -4,6 +4,7 @@ import { assertEquals, assertMatch } from "@std/assert";
 import { utf8 } from "../../src/base/bytes.ts";
 import { Stores } from "../../storage/objects/stores.ts";
 import { WebHdfsStore } from "../../storage/objects/webhdfs_store.ts";
+import { shiftClock } from "../support/shifted_clock.ts";
 import { names, put, refuses, testObjectStore } from "./object_store_suite.ts";
 import { WebHdfsStandIn } from "./webhdfs_stand_in.ts";
 
@@ -59,6 +60,25 @@ Deno.test("WebHDFS store: an object appears under its name when it is whole", as
   assertEquals(written.some((line) => line.endsWith("/a/b")), false);
   assertEquals(written.length, 4, "asked the namenode, and sent to the datanode");
   assertEquals([...server.nodes.keys()].filter((path) => path.includes("new~/")), []);
+});
+
+Deno.test("WebHDFS store: unfinished uploads are deleted after a day on the namenode's clock", async () => {
+  await using opened = openHdfs();
+  const { server, store } = opened;
+  const folder = "/backup/east/new~";
+  server.nodes.set(folder, { modifiedAt: 0 });
+  for (const [name, hours] of [["old", 25], ["young", 23]] as const) {
+    const modifiedAt = Date.now() - hours * 3_600_000;
+    server.nodes.set(`${folder}/${name}`, { body: utf8("half"), modifiedAt });
+  }
+  // The stand-in shares this process's clock, so it gets the dates of its files from before the step.
+  const now = Date.now();
+  const set = server.nodes.set.bind(server.nodes);
+  server.nodes.set = (path, node) => set(path, { ...node, modifiedAt: now });
+  using _step = shiftClock(Date, 48 * 3_600_000);
+  await put(store, "a/b", utf8("x"));
+  const left = [...server.nodes.keys()].filter((path) => path.startsWith(`${folder}/`));
+  assertEquals(left, [`${folder}/young`]);
 });
 
 Deno.test("WebHDFS store: bodies go only to hosts that the operator allows", async () => {

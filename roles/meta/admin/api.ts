@@ -286,7 +286,7 @@ export class AdminApi {
   }
 
   #actingFor(guest: Guest): Acting {
-    const now = Date.now();
+    const now = performance.now();
     for (const [key, { usedAt, running, cluster }] of this.#acting) {
       if (running.size > 0 || usedAt > now - IDLE_MS) continue;
       this.#acting.delete(key);

@@ -81,6 +81,8 @@ export class Task {
   readonly #notes: string[] = [];
   /** Unix ms; 0 = it runs. */
   endedAt = 0;
+  /** Until when its outcome is kept, in monotonic ms. */
+  keptUntil = Infinity;
   #progress = "";
   #outcome: Outcome | undefined;
   #error: TaskError | undefined;
@@ -103,7 +105,10 @@ export class Task {
       this.size = JSON.stringify(outcome.result).length;
     }, (error) => {
       this.#error = explain(error);
-    }).then(() => void (this.endedAt = Date.now()));
+    }).then(() => {
+      this.endedAt = Date.now();
+      this.keptUntil = performance.now() + KEPT_MS;
+    });
   }
 
   get isRunning(): boolean {
@@ -194,7 +199,7 @@ export class Tasks {
     let characters = over.reduce((sum, { size }) => sum + size, 0);
     let count = over.length;
     for (const task of over) {
-      const isOld = task.endedAt < Date.now() - KEPT_MS;
+      const isOld = task.keptUntil < performance.now();
       if (!isOld && count <= KEPT_MAX && characters <= KEPT_CHARACTERS_MAX) break;
       characters -= task.size;
       count--;

@@ -88,7 +88,7 @@ export class BackupTask implements LeaderTask {
   }
 
   collect(): void {
-    this.#options.metrics?.collect(this.#core);
+    this.#options.metrics?.collect(this.#core, this.#host.clock.now().wall);
   }
 
   async #request(request: BackupRequest): Promise<unknown> {
@@ -221,7 +221,7 @@ export class BackupMetrics {
   }
 
   /** Looks at runs and policies; a standby has none. */
-  collect({ reign }: Pick<BackupCore, "reign">, now = Date.now()): void {
+  collect({ reign }: Pick<BackupCore, "reign">, now: number): void {
     const { backupAge, backupInterval, backupsRunning } = this.#metrics;
     for (const family of [backupAge, backupInterval, backupsRunning]) family.clear();
     if (reign === undefined) return;

@@ -3,6 +3,7 @@
 // has begun goes on here; while rows are restored the store is told not to remove what they are read from.
 // docs/internals/backup-format.md, "Restoring".
 
+import { deletionTime } from "../../../src/base/clock.ts";
 import { Err, StoreError } from "../../../src/base/errors.ts";
 import type { StoredNode } from "../../../src/coordination/coordinator.ts";
 import {
@@ -167,7 +168,7 @@ export class RestoreTask implements LeaderTask {
 
   begin(reign: TaskReign, stored: readonly StoredNode[]): void {
     this.#reign = reign;
-    const { wall } = this.#host.clock.now();
+    const wall = deletionTime(this.#host.clock.now());
     const old: StoredRestore[] = [];
     for (const { path, value, version } of stored) {
       if (path === ROOT) continue;

@@ -57,7 +57,7 @@ export class Prober {
 
   /** What was seen; all `null` where nothing is probed. */
   get shares(): AvailabilityShares {
-    const now = Date.now();
+    const now = performance.now();
     const share = (window: Window) => this.#availability.share(window, now);
     return { minute: share("minute"), hour: share("hour"), day: share("day") };
   }
@@ -110,7 +110,7 @@ export class Prober {
       reason = error;
     }
     const succeeded = reason === undefined;
-    this.#availability.add(succeeded, Date.now());
+    this.#availability.add(succeeded, performance.now());
     this.#options.metrics.probes.child(succeeded ? "ok" : "failed").add();
     const failures = succeeded ? 0 : (this.#failures.get(index) ?? 0) + 1;
     this.#failures.set(index, failures);
@@ -158,7 +158,7 @@ export class Availability {
   /** Newest last; at most one entry per minute of a day. */
   #minutes: Minute[] = [];
 
-  /** A probe ended. `now` Unix ms. */
+  /** A probe ended. `now` is in monotonic ms. */
   add(succeeded: boolean, now: number): void {
     const at = Math.floor(now / 60_000);
     let last = this.#minutes.at(-1);

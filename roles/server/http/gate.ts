@@ -40,6 +40,7 @@ export interface Guest {
 interface Session {
   readonly id: string;
   readonly csrfToken: string;
+  /** Monotonic ms. */
   readonly until: number;
   /** Absent: he showed the admin token. */
   readonly admitted: Admitted | undefined;
@@ -95,7 +96,8 @@ export class Gate {
     const admitted = isToken ? undefined : await this.#login.admit(authorization);
     if (!isToken && admitted === undefined) return this.#wrong(visit, authorization);
     const [id, csrfToken] = [randomBytes(32), randomBytes(32)].map((b) => b.toString("hex"));
-    const session = { id: id!, csrfToken: csrfToken!, until: Date.now() + SESSION_MS, admitted };
+    const until = performance.now() + SESSION_MS;
+    const session = { id: id!, csrfToken: csrfToken!, until, admitted };
     this.#sessions.set(session.id, session);
     const [oldest] = this.#sessions.keys();
     if (this.#sessions.size > SESSIONS_MAX) this.#sessions.delete(oldest!);
@@ -147,7 +149,7 @@ export class Gate {
     const cookies = (request.headers.get("cookie") ?? "").split(/; */);
     const id = cookies.find((one) => one.startsWith(`${name}=`))?.slice(name.length + 1) ?? "";
     const session = this.#sessions.get(id);
-    if (session === undefined || session.until > Date.now()) return session;
+    if (session === undefined || session.until > performance.now()) return session;
     this.#sessions.delete(id);
     return undefined;
   }

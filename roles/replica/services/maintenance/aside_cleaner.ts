@@ -5,6 +5,8 @@
 // docs/internals/storage.md, "Directories".
 
 import { sleep } from "../../../../src/base/async.ts";
+import { EMPTY } from "../../../../src/base/bytes.ts";
+import { type Clock, deletionTime, isTimeInDoubt } from "../../../../src/base/clock.ts";
 import type { Files } from "../../../../src/base/files.ts";
 import type { PartitionId } from "../../../../src/base/ids.ts";
 import type { Settings } from "../../../../src/config/settings.ts";
@@ -39,8 +41,8 @@ export interface AsideCleanerOptions {
   /** Paths of the data directories in use. */
   readonly dataDirs: () => readonly string[];
   readonly settings: () => AsideSettings;
-  /** Unix ms. */
-  readonly wall: () => number;
+  /** The cluster time. */
+  readonly clock: Clock;
   readonly logger: Logger;
   /** @default The disk of this machine */
   readonly space?: (path: string) => DiskSpace;
@@ -59,6 +61,8 @@ const FIRST_CHECK_MS = 60_000;
 const SCARCE_CHECK_MS = 2000;
 /** Garbage stays this long whatever its size, so that an operator can undo a mistake. */
 const GARBAGE_MS_MIN = 3_600_000;
+/** An empty file in a quarantined directory. Its name has the Unix time, in seconds, from which the retention counts. */
+const DATE_FILE = /^since\.(\d+)$/;
 
 /**
  * Directories whose time is over, and the oldest garbage beyond its size limit. Others than damaged ones and garbage stay for
@@ -96,6 +100,8 @@ export function expiredAside(
 /** See the file comment. */
 export class AsideCleaner {
   readonly #options: AsideCleanerOptions;
+  /** Monotonic ms. */
+  readonly #startedAt: number;
   readonly #doomed: AsideDir[] = [];
   /** Bytes of garbage directories, which do not change. */
   #sizes = new Map<string, number>();
@@ -105,6 +111,7 @@ export class AsideCleaner {
 
   constructor(options: AsideCleanerOptions) {
     this.#options = options;
+    this.#startedAt = options.clock.now().mono;
   }
 
   start(): void {
@@ -155,22 +162,45 @@ export class AsideCleaner {
   }
 
   async #look(): Promise<void> {
-    const { files, dataDirs, settings, wall, logger, leaderless } = this.#options;
+    const { files, dataDirs, settings, clock, logger, leaderless } = this.#options;
     try {
       // All together: what is kept of a replica may be on another disk.
-      const found = dataDirs().flatMap((path) => listAside(files, path));
+      const found: AsideDir[] = [];
+      for (const dir of dataDirs().flatMap((path) => listAside(files, path))) {
+        found.push({ ...dir, timestamp: await this.#dateOf(dir) });
+      }
       const sizes = new Map<string, number>();
       for (const { path, reason } of found) {
         if (reason === "gar") sizes.set(path, this.#sizes.get(path) ?? await sizeOf(files, path));
       }
       this.#sizes = sizes;
-      const over = expiredAside(found, settings(), wall(), sizes, this.#scarceDirs());
+      const wall = deletionTime(clock.now());
+      const over = expiredAside(found, settings(), wall, sizes, this.#scarceDirs());
       if (over.length === 0) return;
       const needed = await leaderless([...new Set(over.map(({ partition }) => partition))]);
       this.#doomed.push(...over.filter(({ partition }) => !needed.has(partition)));
     } catch (error) {
       logger.warn("Cannot list quarantined directories", { error: String(error) });
     }
+  }
+
+  /**
+   * The Unix time, in seconds, from which a directory's retention counts. The time in its name may come from a wrong clock,
+   * because replicas are also quarantined before the cluster time is known. It is therefore limited to the life of this process.
+   */
+  async #dateOf({ path, reason, timestamp }: AsideDir): Promise<number> {
+    if (!["gar", "err", "log"].includes(reason)) return timestamp;
+    const { files, clock } = this.#options;
+    const stored = files.list(path).map((name) => DATE_FILE.exec(name)).find((match) => match);
+    if (stored) return Number(stored[1]);
+    const now = clock.now();
+    if (isTimeInDoubt(now)) return Number.MAX_SAFE_INTEGER;
+    const startedAt = now.wall - (now.mono - this.#startedAt);
+    const date = Math.floor(Math.min(Math.max(timestamp * 1000, startedAt), now.wall) / 1000);
+    await files.writeFileAtomic(`${path}/since.${date}`, EMPTY).catch(() => {
+      // The disk may be full. The next look dates the directory again, and not earlier.
+    });
+    return date;
   }
 
   #next(): void {

@@ -4,6 +4,7 @@ import { assertEquals, assertRejects } from "@std/assert";
 import { ClusterKeyspace, type OwnShard } from "../../../../roles/redis/cluster_keyspace.ts";
 import { utf8 } from "../../../../src/base/bytes.ts";
 import { type Cluster, Err, StoreError, type Table } from "../../../../src/client/mod.ts";
+import { shiftClock } from "../../../support/shifted_clock.ts";
 
 /**
  * Keys of a cluster whose answers about its replicas the test gives; `questions` are those without one.
@@ -123,4 +124,20 @@ Deno.test("scan: keys that were read ahead are given for a second, however slowl
   } finally {
     performance.now = realNow;
   }
+});
+
+Deno.test("size: keys are counted again after the system clock steps back, and dated by the cluster time", async () => {
+  let reads = 0;
+  const table = {
+    name: "t",
+    now: () => 5000,
+    loadRoutes: () => Promise.resolve({ routes: [{}] }),
+    fullScan: () => ({ batches: () => (reads++, []) }),
+  } as unknown as Table;
+  const keys = new ClusterKeyspace({} as Cluster, table);
+  assertEquals((await keys.size(10_000))?.at, 5000);
+  using _step = shiftClock(Date, -86_400_000);
+  using _later = shiftClock(performance, 3_600_000);
+  await keys.size(10_000);
+  assertEquals(reads, 2);
 });

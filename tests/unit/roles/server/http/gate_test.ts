@@ -10,6 +10,7 @@ import { type Answer, Router } from "../../../../../roles/server/http/route.ts";
 import { COMMON_ROUTES, META_ROUTES } from "../../../../../roles/server/http/routes.ts";
 import { AccessBook, type AuthMode } from "../../../../../src/rpc/identity/access_book.ts";
 import { makeVerifier } from "../../../../../src/rpc/identity/scram.ts";
+import { shiftClock } from "../../../../support/shifted_clock.ts";
 
 const TOKEN = "0123456789abcdef";
 const { signal: gone } = new AbortController();
@@ -156,4 +157,14 @@ Deno.test("A session needs its second token for changes, and ends with the passw
   assert.equal(gate.reader(own)?.name, "@token");
   gate.logOut(own);
   assert.equal(outcome(await gate.enter(own)), "401");
+});
+
+Deno.test("A session expires after 12 hours even if the system clock steps back", async () => {
+  const { gate } = open("required");
+  const begun = await gate.logIn(visit(HERE, {}, "POST"), ada.authorization);
+  const shown = visit(HERE, { cookie: begun.headers!["set-cookie"]!.split(";")[0]! });
+  using _step = shiftClock(Date, -86_400_000);
+  assert.equal(gate.reader(shown)?.name, "ada");
+  using _later = shiftClock(performance, 12 * 3_600_000);
+  assert.equal(gate.reader(shown), undefined);
 });

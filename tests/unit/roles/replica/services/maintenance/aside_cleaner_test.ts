@@ -24,6 +24,12 @@ const DAY_MS = 86_400_000;
 const SETTINGS = { garbageKeepMs: DAY_MS, garbageKeepBytes: 1e9, damagedKeepMs: 7 * DAY_MS };
 const SILENT = { debug() {}, info() {}, warn() {}, error() {} };
 
+/** The clock of a process that has run since the start of 1970, so that the times in directory names count. */
+function clockAt(wall: number) {
+  let isStarted = false;
+  return { now: () => ({ mono: isStarted ? wall : (isStarted = true, 0), wall }) };
+}
+
 async function make(files: MemoryFiles, name: string, count: number): Promise<void> {
   const path = `/d/replicas/${name}`;
   files.makeDir(`${path}/data.1`);
@@ -63,7 +69,7 @@ Deno.test("AsideCleaner removes what is over in small steps, and touches no repl
     files,
     dataDirs: () => ["/missing", "/d"],
     settings: () => SETTINGS,
-    wall: () => 1_000_000 + DAY_MS,
+    clock: clockAt(1_000_000 + DAY_MS),
     logger: SILENT,
     leaderless: () => Promise.resolve(new Set()),
   });
@@ -101,7 +107,7 @@ Deno.test("AsideCleaner keeps what may be the last copy, also while meta does no
     files,
     dataDirs: () => ["/d"],
     settings: () => SETTINGS,
-    wall: () => 1_000_000 + 8 * DAY_MS,
+    clock: clockAt(1_000_000 + 8 * DAY_MS),
     logger: SILENT,
     leaderless: (partitions) => leaderless(ask as AskMeta, partitions, 2_000_000),
   });
@@ -123,7 +129,7 @@ Deno.test("AsideCleaner removes the oldest garbage beyond the size limit, but no
       files,
       dataDirs: () => ["/d"],
       settings: () => ({ ...SETTINGS, garbageKeepBytes }),
-      wall: () => 10_000_000,
+      clock: clockAt(10_000_000),
       logger: SILENT,
       leaderless: () => Promise.resolve(new Set()),
     });
@@ -156,7 +162,7 @@ Deno.test("AsideCleaner removes new garbage from a nearly full disk, unless it m
     files,
     dataDirs: () => ["/d"],
     settings: () => ({ ...SETTINGS, stopBytes: 1e8 }),
-    wall: () => 1_000_000,
+    clock: clockAt(1_000_000),
     logger: SILENT,
     space: () => ({ totalBytes: 1e10, freeBytes }),
     leaderless: () => Promise.resolve(new Set([partitionId(1, 1)])),
@@ -166,4 +172,31 @@ Deno.test("AsideCleaner removes new garbage from a nearly full disk, unless it m
   freeBytes = 2e8;
   while (await cleaner.step() < 1000);
   assert.deepEqual(files.list("/d/replicas"), ["1.1.gar.1000", "1.2.err.1000"]);
+});
+
+Deno.test("AsideCleaner keeps a directory for its retention, whatever clock dated its name", async () => {
+  const start = 20_000 * DAY_MS;
+  for (const wrongMs of [-365 * DAY_MS, 0, 365 * DAY_MS]) {
+    const files = new MemoryFiles();
+    for (const reason of ["err", "log"]) {
+      await make(files, `1.0.${reason}.${(start + wrongMs) / 1000}`, 1);
+    }
+    /** Starts a process at a time, and returns how many directories it leaves. */
+    const run = async (wall: number, deletion = wall) => {
+      const cleaner = new AsideCleaner({
+        files,
+        dataDirs: () => ["/d"],
+        settings: () => SETTINGS,
+        clock: { now: () => ({ mono: 0, wall, deletion }) },
+        logger: SILENT,
+        leaderless: () => Promise.resolve(new Set()),
+      });
+      while (await cleaner.step() < 1000);
+      return files.list("/d/replicas").length;
+    };
+    assert.equal(await run(start + wrongMs, 0), 2, "The cluster time is not known yet");
+    assert.equal(await run(start), 2);
+    assert.equal(await run(start + 7 * DAY_MS - 1), 2);
+    assert.equal(await run(start + 7 * DAY_MS), 0);
+  }
 });
