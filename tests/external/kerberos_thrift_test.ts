@@ -3,9 +3,8 @@
 
 import assert from "node:assert/strict";
 import { Buffer } from "node:buffer";
-import { EMPTY, fromUtf8, utf8 } from "../../src/base/bytes.ts";
+import { fromUtf8, utf8 } from "../../src/base/bytes.ts";
 import { thriftFronts } from "../../src/thrift/connection.ts";
-import { i32, struct } from "../../src/thrift/fields.ts";
 import { AccessBook, type AuthMode } from "../../src/rpc/identity/access_book.ts";
 import { GssAcceptor, openContext } from "../../src/rpc/identity/gssapi.ts";
 import { NegotiationStatus as Status } from "../../src/rpc/identity/negotiation.ts";
@@ -14,12 +13,13 @@ import type { KerberosEnd } from "../../src/rpc/identity/ticket_login.ts";
 import { TcpRpcServer } from "../../src/rpc/rpc_server.ts";
 import { Get } from "../../src/schema/messages/client_rpc.ts";
 import { KeyCentre, REALM } from "../support/key_centre.ts";
-import { blob, type Framed, OriginalClient } from "../support/original_client.ts";
+import { type Framed, OriginalClient } from "../support/original_client.ts";
 import { ManualTimers, MemoryLog, optionsOf, SERVER } from "../unit/rpc/fixture.ts";
 import { needs } from "../support/requirements.ts";
+import { serveThroughOutage } from "../support/meta_outage.ts";
+import { begin, say } from "../support/thrift_login.ts";
 
 const SERVICE = "pegasus/db.test";
-const MESSAGE = struct({ status: [1, i32], msg: [2, blob] });
 
 interface Stage {
   readonly address: string;
@@ -66,20 +66,6 @@ async function withServer(
 async function whoIs(client: OriginalClient): Promise<string> {
   const { frame, response } = await client.call("GET", { tableId: 2 }, utf8("\0\x01hs"));
   return frame === "ERR_OK" ? fromUtf8(response.value) : frame;
-}
-
-async function say(client: OriginalClient, status: number, msg: Uint8Array = EMPTY) {
-  const answer = await client.ask("RPC_NEGOTIATION", {}, MESSAGE, { status, msg }, MESSAGE);
-  assert.equal(answer.frame, "ERR_OK");
-  return { status: answer.response.status, msg: answer.response.msg.slice() };
-}
-
-/** The steps before SASL. */
-async function begin(client: OriginalClient): Promise<void> {
-  const list = await say(client, Status.LIST_MECHANISMS);
-  assert.deepEqual(list, { status: Status.LIST_MECHANISMS_RESP, msg: utf8("GSSAPI") });
-  const selected = await say(client, Status.SELECT_MECHANISMS, utf8("GSSAPI"));
-  assert.deepEqual(selected, { status: Status.SELECT_MECHANISMS_RESP, msg: EMPTY });
 }
 
 async function withCentre(
@@ -215,3 +201,20 @@ Deno.test("Thrift login: without authentication a client is told to go on", asyn
     });
   }
 });
+
+Deno.test(
+  "Thrift login: tickets, TLS and permissions work while the meta server is down",
+  needs("kerberos"),
+  async () => {
+    await serveThroughOutage({
+      // Longer than every lease and the config sync interval, and than a ticket.
+      holdMs: 15_000,
+      pauseMs: 200,
+      withThrift: true,
+      // A busy machine must not cause a failover.
+      settings: { "grace": "6s", "degraded-servers": "off" },
+      begin: (cluster) => cluster.kill("m1"),
+      end: (cluster) => cluster.start("m1"),
+    });
+  },
+);

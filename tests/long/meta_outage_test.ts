@@ -17,32 +17,36 @@ import { TestZooKeeper } from "../support/zookeeper.ts";
 const OPTIONS: Omit<OutageOptions, "begin" | "end"> = {
   holdMs: 600_000,
   pauseMs: 500,
+  withThrift: true,
   settings: {
     ...{ "beacon-interval": "1s", "beacon-timeout": "700ms", "config-sync-interval": "10s" },
     ...{ "lease": "5s", "lease-safety": "250ms", "grace": "6s", "log-level": "info" },
   },
 };
 
-Deno.test("clients see no error while the meta server is down for ten minutes", async () => {
-  console.log(
-    await serveThroughOutage({
-      ...OPTIONS,
-      begin: (cluster) => cluster.kill("m1"),
-      end: (cluster) => cluster.start("m1"),
-    }),
-  );
-});
+Deno.test(
+  "clients see no error while the meta server is down for ten minutes",
+  needs("kerberos"),
+  async () => {
+    console.log(
+      await serveThroughOutage({
+        ...OPTIONS,
+        begin: (cluster) => cluster.kill("m1"),
+        end: (cluster) => cluster.start("m1"),
+      }),
+    );
+  },
+);
 
 Deno.test(
   "clients see no error while ZooKeeper is down for ten minutes",
-  needs("zookeeper"),
+  needs("zookeeper", "kerberos"),
   async () => {
     const store = await TestZooKeeper.start();
     try {
       console.log(
         await serveThroughOutage({
           ...OPTIONS,
-          withThrift: true,
           coordinator: `zookeeper://${store.address}/pegasus/test`,
           begin: () => store.kill(),
           end: () => store.start(),

@@ -10,15 +10,18 @@ import { clientDialSecurity } from "../../src/rpc/identity/security.ts";
 import { CLUSTER_USER } from "../../src/schema/access.ts";
 import { encodeKey } from "../../src/schema/key_format.ts";
 import { type ClusterOptions, type TestCluster, withCluster } from "./harness.ts";
-import { OriginalTable } from "./original_client.ts";
+import { KeyCentre, REALM } from "./key_centre.ts";
+import { OriginalTable, type Security } from "./original_client.ts";
 import { Front } from "./redis_front.ts";
+import { logIn } from "./thrift_login.ts";
 import { waitFor, waitForSuccess } from "./wait.ts";
 
 const SECRET = "8f1d0a4be20c47d1a97b";
 const PASSWORD = "correct horse";
+const SERVICE = "pegasus/db.test";
 const TIMEOUT_MS = 20_000;
 /** Only ada and bob may use these. "late" is first used during the outage. */
-const CLOSED = ["t", "late", "r"];
+const CLOSED = ["t", "late", "r", "thrift"];
 const TABLES = [...CLOSED, "open"];
 
 export interface OutageOptions extends Pick<ClusterOptions, "settings" | "coordinator"> {
@@ -26,10 +29,18 @@ export interface OutageOptions extends Pick<ClusterOptions, "settings" | "coordi
   readonly holdMs: number;
   /** Pause between two rounds of each client. */
   readonly pauseMs: number;
-  /** Adds an Apache Pegasus client. It has neither a password nor TLS, so both become optional and permissions do not apply. */
+  /** Adds an Apache Pegasus client. It logs in with Kerberos, so the test needs "kerberos". */
   readonly withThrift?: boolean;
   readonly begin: (cluster: TestCluster) => Promise<unknown>;
   readonly end: (cluster: TestCluster) => Promise<unknown>;
+}
+
+interface Stage {
+  readonly cluster: TestCluster;
+  readonly ca: string;
+  /** The flags of a separate Redis gateway. */
+  readonly flags: readonly string[];
+  readonly centre: KeyCentre | undefined;
 }
 
 /** Clients that repeat a step until they are stopped. The first error ends the story. */
@@ -128,8 +139,8 @@ async function useRedis(redis: Redis, name: string, round: number): Promise<void
 }
 
 /** Writes and reads once, without retries. */
-async function useThrift(table: OriginalTable, round: number): Promise<void> {
-  const hashKey = `h${round % 16}`;
+async function useThrift(table: OriginalTable, round: number, prefix = "h"): Promise<void> {
+  const hashKey = `${prefix}${round % 16}`;
   const key = encodeKey(utf8(hashKey), utf8("s"));
   const put = await table.call("PUT", hashKey, {
     key,
@@ -139,6 +150,33 @@ async function useThrift(table: OriginalTable, round: number): Promise<void> {
   const got = await table.call("GET", hashKey, key);
   assert.deepEqual([put.frame, got.frame], ["ERR_OK", "ERR_OK"]);
   assert.equal(fromUtf8(got.response!.value), `${round}`);
+}
+
+/** Logs in on new connections, writes and reads. */
+async function useThriftAs(
+  security: Security,
+  routes: OriginalTable,
+  round: number,
+): Promise<void> {
+  const table = await routes.reconnect(security);
+  await useThrift(table, round, "again").finally(() => table.close());
+}
+
+/** The server settings for Kerberos. The tickets of bob last only 10 s. */
+async function setUpKerberos(centre: KeyCentre): Promise<Record<string, string>> {
+  await centre.keytab("users.keytab", "ada", "bob", "eve");
+  await centre.limit("bob", "10s");
+  const keytab = await centre.keytab("server.keytab", SERVICE);
+  return { "kerberos-keytab": keytab, "kerberos-host": "db.test", "kerberos-realms": REALM };
+}
+
+async function expectDenied(routes: OriginalTable, strangers: readonly Security[]): Promise<void> {
+  for (const one of strangers) await assert.rejects(useThriftAs(one, routes, 1), /ERR_ACL_DENY/);
+}
+
+function withTicket(centre: KeyCentre, ca: string, principal: string): Security {
+  const credentials = { service: SERVICE, keytab: `${centre.dir}/users.keytab`, principal };
+  return { ca, logIn: (client) => logIn(client, credentials) };
 }
 
 function embeddedGateway(cluster: TestCluster, name: string): string {
@@ -183,7 +221,7 @@ async function createUsersAndTables(cluster: TestCluster, root: Cluster): Promis
   }
 }
 
-async function story(cluster: TestCluster, ca: string, flags: string[], options: OutageOptions) {
+async function story({ cluster, ca, flags, centre }: Stage, options: OutageOptions) {
   const open = (user: string, password = PASSWORD, more = {}) =>
     openCluster({
       meta: cluster.metas,
@@ -205,9 +243,9 @@ async function story(cluster: TestCluster, ca: string, flags: string[], options:
     () => ada.table("t").get("h", "s").then(() => true),
   );
   await expectOutage(cluster, ca, false);
-  const thrift = options.withThrift
-    ? await OriginalTable.open(cluster.metas[0]!, "open", 1)
-    : undefined;
+  const ticketOf = (user: string) => withTicket(centre!, ca, user);
+  const thrift = centre &&
+    await OriginalTable.open(cluster.metas[0]!, "thrift", 1, ticketOf("ada"));
   const feeds = new AbortController();
   try {
     await using load = new Load(options.pauseMs);
@@ -231,12 +269,15 @@ async function story(cluster: TestCluster, ca: string, flags: string[], options:
       await withRedis(address, [ca, "bob", PASSWORD], (redis) => useRedis(redis, `bob${i}`, 1));
       await assert.rejects(withRedis(address, [ca, "bob", "wrong"], (r) => r.ping()), /WRONGPASS/);
     }));
-    const denied = await eve.servers.find({ table: "late", tableId: 0 }) === undefined;
-    assert.equal(denied, thrift === undefined);
+    assert.equal(await eve.servers.find({ table: "late", tableId: 0 }), undefined);
     assert.equal((await eve.servers.find({ table: "open", tableId: 0 }))?.partitions.length, 4);
     await using impatient = open(CLUSTER_USER, SECRET, { timeoutMs: 300 });
     await assert.rejects(impatient.admin.listTables(), /meta servers/);
+    if (thrift !== undefined) {
+      load.add("thrift login", (round) => useThriftAs(ticketOf("bob"), thrift, round));
+    }
     await load.progress(options.holdMs);
+    if (thrift !== undefined) await expectDenied(thrift, [ticketOf("eve"), { ca }]);
 
     await options.end(cluster);
     await expectOutage(cluster, ca, false);
@@ -252,6 +293,7 @@ async function story(cluster: TestCluster, ca: string, flags: string[], options:
 
 /** @returns The rounds that each client has done. */
 export async function serveThroughOutage(options: OutageOptions): Promise<Map<string, number>> {
+  await using centre = options.withThrift ? await KeyCentre.start() : undefined;
   const dir = Deno.makeTempDirSync({ prefix: "outage-files-" });
   try {
     const caFile = await makeAuthority(dir);
@@ -259,9 +301,7 @@ export async function serveThroughOutage(options: OutageOptions): Promise<Map<st
     Deno.writeTextFileSync(`${dir}/secret`, `${SECRET}\n`, { mode: 0o600 });
     const ca = Deno.readTextFileSync(caFile);
     const shared = {
-      ...options.withThrift
-        ? { "auth": "optional", "tls-mode": "optional" }
-        : { "auth": "required" },
+      "auth": "required",
       "cluster-secret-file": `${dir}/secret`,
       ...{ "tls-cert": cert, "tls-key": key, "tls-ca": caFile },
       ...{ "redis-tables": "r", "redis-timeout": `${TIMEOUT_MS}ms` },
@@ -270,6 +310,7 @@ export async function serveThroughOutage(options: OutageOptions): Promise<Map<st
       .concat("--log-level=warn");
     const settings = {
       ...shared,
+      ...centre && await setUpKerberos(centre),
       "thrift": true,
       "redis-listen": "127.0.0.1:0",
       ...options.settings,
@@ -282,7 +323,7 @@ export async function serveThroughOutage(options: OutageOptions): Promise<Map<st
     const { coordinator = "embedded" } = options;
     let rounds = new Map<string, number>();
     await withCluster({ settings, dial, coordinator }, async (cluster) => {
-      rounds = await story(cluster, ca, flags, options);
+      rounds = await story({ cluster, ca, flags, centre }, options);
     });
     return rounds;
   } finally {

@@ -4,6 +4,7 @@
 import assert from "node:assert/strict";
 import { once } from "node:events";
 import { connect, type Socket } from "node:net";
+import { connect as connectTls } from "node:tls";
 import { concatBytes, EMPTY, utf8 } from "../../src/base/bytes.ts";
 import { OutBuffer } from "../../src/base/out_buffer.ts";
 import { ThriftReader, ThriftWriter, Type } from "../../src/thrift/binary.ts";
@@ -274,6 +275,13 @@ export interface Answer<T> {
   readonly response: T;
 }
 
+/** How a connection is secured. */
+export interface Security {
+  /** The CA certificate, to connect with TLS. */
+  readonly ca?: string;
+  readonly logIn?: (client: OriginalClient) => Promise<void>;
+}
+
 interface Waiting {
   readonly message: string;
   readonly response: Kind<unknown>;
@@ -310,11 +318,24 @@ export class OriginalClient {
     });
   }
 
-  static async connect(address: string, framed: Framed = 1): Promise<OriginalClient> {
+  static async connect(
+    address: string,
+    framed: Framed = 1,
+    security: Security = {},
+  ): Promise<OriginalClient> {
     const [host, port] = address.split(":");
-    const socket = connect({ host: host!, port: Number(port), noDelay: true });
-    await once(socket, "connect");
-    return new OriginalClient(socket, framed);
+    const { ca, logIn } = security;
+    const to = { host: host!, port: Number(port), noDelay: true };
+    const socket = ca === undefined
+      ? connect(to)
+      : connectTls({ ...to, ca, servername: "localhost" });
+    await once(socket, ca === undefined ? "connect" : "secureConnect");
+    const client = new OriginalClient(socket, framed);
+    await logIn?.(client).catch((error) => {
+      socket.destroy();
+      throw error;
+    });
+    return client;
   }
 
   /** Calls that have no answer yet. */
@@ -435,33 +456,56 @@ function unpacked(packed: bigint): string {
   return `${ip}:${(packed >> 16n) & 0xffffn}`;
 }
 
+interface Routes {
+  readonly tableId: number;
+  readonly framed: Framed;
+  /** The primary of each partition. */
+  readonly servers: readonly string[];
+}
+
 /** A table as the original clients use it: routes asked for once, a connection per server, no repeats. */
 export class OriginalTable {
   readonly tableId: number;
   readonly partitionCount: number;
+  readonly #routes: Routes;
   readonly #primaries: readonly OriginalClient[];
 
-  private constructor(tableId: number, primaries: readonly OriginalClient[]) {
-    this.tableId = tableId;
+  private constructor(routes: Routes, primaries: readonly OriginalClient[]) {
+    this.tableId = routes.tableId;
     this.partitionCount = primaries.length;
+    this.#routes = routes;
     this.#primaries = primaries;
   }
 
   /** @param meta "host:port" of the leading meta server. */
-  static async open(meta: string, name: string, framed: Framed): Promise<OriginalTable> {
-    const client = await OriginalClient.connect(meta, framed);
+  static async open(
+    meta: string,
+    name: string,
+    framed: Framed,
+    security?: Security,
+  ): Promise<OriginalTable> {
+    const client = await OriginalClient.connect(meta, framed, security);
     const { frame, response } = await client
       .ask(ROUTES, {}, routesRequest, { app_name: name }, routesResponse);
     await client.close();
     assert.deepEqual([frame, response?.err], ["ERR_OK", "ERR_OK"]);
+    const servers = response.partitions.map(({ primary }) => unpacked(primary));
+    return await OriginalTable.#connect({ tableId: response.app_id, framed, servers }, security);
+  }
+
+  static async #connect(routes: Routes, security: Security | undefined): Promise<OriginalTable> {
     const clients = new Map<string, Promise<OriginalClient>>();
-    const primaries = response.partitions.map(({ primary }) => {
-      const server = unpacked(primary);
-      const known = clients.get(server) ?? OriginalClient.connect(server, framed);
+    const primaries = routes.servers.map((server) => {
+      const known = clients.get(server) ?? OriginalClient.connect(server, routes.framed, security);
       clients.set(server, known);
       return known;
     });
-    return new OriginalTable(response.app_id, await Promise.all(primaries));
+    return new OriginalTable(routes, await Promise.all(primaries));
+  }
+
+  /** The same routes on new connections, as a client opens them when its ticket has expired. */
+  reconnect(security: Security): Promise<OriginalTable> {
+    return OriginalTable.#connect(this.#routes, security);
   }
 
   /** The connection that leads to a partition. */
