@@ -13,13 +13,14 @@ const SESSION_MS = 12_000;
 
 /** A candidate that knows the ensemble by one name. `members` gives the addresses of that name at each lookup. */
 function candidate(root: string, members: () => TestZooKeeper[]) {
-  const log: { message: string; server: string }[] = [];
-  const store = new ZooKeeperCoordinator({
+  const log: { message: string; server: string; leaderUntil: number }[] = [];
+  const store: ZooKeeperCoordinator = new ZooKeeperCoordinator({
     address: `zookeeper://ensemble:2181/${root}`,
     sessionMs: SESSION_MS,
     resolve: async () =>
       members().map(({ address }) => ({ host: "127.0.0.1", port: Number(address.split(":")[1]) })),
-    log: (_level, message, details) => log.push({ message, server: String(details?.server) }),
+    log: (_level, message, details) =>
+      log.push({ message, server: String(details?.server), leaderUntil: store.leaderUntil() }),
   });
   const state = { epoch: 0, events: [] as string[] };
   store.campaign("a:1", (event) => {
@@ -27,7 +28,9 @@ function candidate(root: string, members: () => TestZooKeeper[]) {
     state.epoch = event.kind === "elected" ? event.epoch : 0;
   });
   const logged = (start: string, { address }: TestZooKeeper) =>
-    log.some(({ message, server }) => message.startsWith(start) && server.includes(`(${address})`));
+    log.findLast(({ message, server }) =>
+      message.startsWith(start) && server.includes(`(${address})`)
+    );
   const writes = (path: string) =>
     waitFor(
       () => `a write: ${JSON.stringify(log)}`,
@@ -55,11 +58,16 @@ Deno.test("ZooKeeperCoordinator with a hung member", needs("zookeeper"), async (
 
     await t.step("the leader moves to another member and keeps its epoch", async () => {
       await hung.freeze();
-      await waitFor("the disconnect", () => first.logged("Connection to ZooKeeper lost", hung));
-      const deadline = first.store.leaderUntil();
+      // The deadline is read when the disconnect is logged, because the reconnect may be complete before the next poll.
+      const { leaderUntil: deadline } = await waitFor(
+        "the disconnect",
+        () => first.logged("Connection to ZooKeeper lost", hung),
+      );
       await first.writes("/during");
       // The heartbeat on the new connection was sent before this read, and responses come in order.
       await first.store.get("/during");
+      // Both responses may arrive in one packet, so the callbacks of the heartbeat must run first.
+      await new Promise((resolve) => setTimeout(resolve));
       assert.ok(first.store.leaderUntil() > deadline);
       assert.deepEqual(first.state.events, ["elected"]);
     });
