@@ -69,6 +69,8 @@ interface Span extends KnownSpan {
   users: number;
   /** What was applied while it is being read. */
   changes: BatchOp[] | undefined;
+  /** Settles when it has been read. */
+  loading: Promise<unknown> | undefined;
   /** A command has looked at it. */
   isAsked: boolean;
   /** Makes room. */
@@ -144,13 +146,30 @@ export class KeptRanges implements RowMemory {
     return known !== undefined && isKnown(known, edge, reverse) ? known : undefined;
   }
 
-  async load({ reverse, count, ...wanted }: WantedRows): Promise<LoadedRows> {
+  /** Requests for the same long range share one load, and one copy of its rows. */
+  async load(wanted: WantedRows): Promise<LoadedRows> {
+    const group = hashOfGroup(wanted.from);
+    const find = (test: (span: Span, wanted: WantedRows) => boolean): Span | undefined =>
+      this.#groups.get(group)?.values().find((span) => test(span, wanted));
+    const running = wanted.count > LONG_LOAD_ROWS ? find(isLoading) : undefined;
+    // A failure is reported to the request that started that load.
+    if (running !== undefined) await running.loading!.catch(() => {});
+    const known = find(contains);
+    if (known !== undefined) {
+      known.users++;
+      return loadedRowsOf(known);
+    }
+    evictRanges();
     // Whatever they are views of would live as long as the span.
     const [from, to] = [copyOf(wanted.from), copyOf(wanted.to)];
-    const group = hashOfGroup(from);
     const leave = () => this.#pack(span);
     const span: Span = { ...spanOf(group, from, to, leave), users: 1, changes: [] };
     this.#add(span);
+    return await (span.loading = this.#read(span, wanted).finally(() => span.loading = undefined));
+  }
+
+  async #read(span: Span, { reverse, count }: WantedRows): Promise<LoadedRows> {
+    const { from, to } = span;
     const iterator = this.#range({ gte: from, lt: to, reverse });
     try {
       const most = Math.max(count, ROWS_MIN);
@@ -191,11 +210,7 @@ export class KeptRanges implements RowMemory {
     keptBytes += span.bytes;
     changeRows(span, changes);
     this.#forgetCovered(span);
-    const release = () => {
-      span.users--;
-      evict();
-    };
-    return { bytes: span.bytes, release };
+    return loadedRowsOf(span);
   }
 
   begin(from: Uint8Array): void {
@@ -206,7 +221,7 @@ export class KeptRanges implements RowMemory {
     keptBytes += span.bytes;
     this.#add(span);
     this.#forgetCovered(span);
-    evict();
+    evictRanges();
   }
 
   watch(keys: readonly Uint8Array[], changed: () => void, isSoon = false): () => void {
@@ -381,16 +396,37 @@ export class KeptRanges implements RowMemory {
   }
 }
 
-function evict(): void {
+/** Evicts unused spans of this thread while they exceed their limit. @param spared A span that stays in any case. */
+export function evictRanges(spared?: object): void {
   if (keptBytes <= KEPT_BYTES_MAX) return;
   for (const span of spans) {
     if (keptBytes <= ROOM_SHARE * KEPT_BYTES_MAX) return;
-    if (span.users === 0) span.leave();
+    if (span.users === 0 && span !== spared) span.leave();
   }
 }
 
+/** A released span stays until the next eviction even if it exceeds the limit, because queued requests may need it too. */
+function loadedRowsOf(span: Span): LoadedRows {
+  const release = (): void => {
+    span.users--;
+    evictRanges(span);
+  };
+  return { bytes: span.bytes, release };
+}
+
+function isLoading(span: Span, { from, to }: WantedRows): boolean {
+  return span.loading !== undefined && equalBytes(span.from, from) && equalBytes(span.to, to);
+}
+
+/** Whether a span has all the rows that a load would read. */
+function contains(span: Span, { from, to, reverse, count }: WantedRows): boolean {
+  if (span.changes !== undefined || !isKnown(span, reverse ? to : from, reverse)) return false;
+  const isWhole = compareBytes(span.from, from) <= 0 && compareBytes(to, span.to) <= 0;
+  return isWhole || placeIn(span, to) - placeIn(span, from) >= count;
+}
+
 function spanOf(group: number, from: Uint8Array, to: Uint8Array, leave: () => void): Span {
-  const parts = { changes: undefined, isAsked: false, leave };
+  const parts = { changes: undefined, loading: undefined, isAsked: false, leave };
   return { group, from, to, rows: [], bytes: 0, users: 0, ...parts };
 }
 

@@ -22,7 +22,7 @@ import {
   type RangeOptions,
   type ReplicaEngine,
 } from "./engine.ts";
-import { KeptRanges } from "./kept_ranges.ts";
+import { evictRanges, KeptRanges } from "./kept_ranges.ts";
 import { LateIterator, OverlaidIterator } from "./late_ranges.ts";
 import { RecentRows } from "./recent_rows.ts";
 import { hashOf, RowLayer } from "./row_layer.ts";
@@ -248,6 +248,7 @@ export class WriteBehindEngine implements ReplicaEngine {
   }
 
   tick(now: number): Promise<unknown> | undefined {
+    evictRanges();
     return this.#engine.tick(now);
   }
 

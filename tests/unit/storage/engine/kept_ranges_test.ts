@@ -7,7 +7,7 @@ import { compareBytes, equalBytes, toHex, utf8 } from "../../../../src/base/byte
 import { encodeKey } from "../../../../src/schema/key_format.ts";
 import { encodeBody } from "../../../../src/schema/mutation_body.ts";
 import type { BatchOp, Entry, LoadedRows, WantedRows } from "../../../../storage/engine/engine.ts";
-import { KeptRanges } from "../../../../storage/engine/kept_ranges.ts";
+import { evictRanges, KeptRanges } from "../../../../storage/engine/kept_ranges.ts";
 import { PackedOps } from "../../../../storage/engine/packed_ops.ts";
 import { WriteBehindEngine } from "../../../../storage/engine/write_behind.ts";
 import { MemoryEngine } from "../../../sim/memory_engine.ts";
@@ -191,5 +191,28 @@ Deno.test("Long loads take turns, and short ones do not wait for them", async ()
   gate.resolve();
   for (const { release } of await Promise.all(long)) release();
   assert.equal(beyond, 2);
+  kept.forget();
+});
+
+Deno.test("Concurrent loads of one long range read it once, and it is evicted after them", async () => {
+  const [from, to, count] = [rowKey("a", 0), rowKey("a", 1), 100_000];
+  let reads = 0;
+  const kept = new KeptRanges(() => {
+    reads++;
+    let read = 0;
+    const row = (): Entry => [new Uint8Array([...from, ...utf8(String(1e6 + read++))]), from];
+    const next = (most: number) =>
+      Promise.resolve(Array.from({ length: Math.min(most, count - read) }, row));
+    return { next, close: () => Promise.resolve() };
+  });
+  const wanted = { from, to, reverse: false, count: Infinity };
+  const loads = await Promise.all([1, 2, 3].map(() => kept.load(wanted)));
+  for (const { release } of loads) release();
+  // The range exceeds the limit, but a queued request still finds it.
+  (await kept.load(wanted)).release();
+  assert.equal(reads, 1);
+  assert.equal(kept.find(wanted).rows.length, count);
+  evictRanges();
+  assert.equal(kept.find(wanted).rows.length, 0);
   kept.forget();
 });
