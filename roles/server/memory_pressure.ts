@@ -66,6 +66,6 @@ export function allocationCheck(budget: MemoryBudget, runtime: Runtime): (bytes:
 export function watchMemoryPressure(): void {
   const check = pressureCheck(threadMemory, DENO);
   threadMemory.onTraffic = check;
-  threadMemory.onLargeAllocation = allocationCheck(threadMemory, DENO);
+  threadMemory.onAllocation = allocationCheck(threadMemory, DENO);
   everyBeat(CHECK_MS, () => check(0));
 }

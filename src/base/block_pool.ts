@@ -24,10 +24,9 @@ export class BlockPool {
 
   /** A block of at least `bytes`; what it holds is anything. */
   take(bytes: number): Uint8Array {
+    threadMemory.onAllocation(bytes);
     if (bytes <= BLOCK_BYTES) return this.#free.pop() ?? new Uint8Array(BLOCK_BYTES);
-    const isOversized = bytes > LARGE_BYTES_MAX;
-    if (isOversized) threadMemory.onLargeAllocation(bytes);
-    const size = isOversized ? bytes : 2 ** Math.ceil(Math.log2(bytes));
+    const size = bytes > LARGE_BYTES_MAX ? bytes : 2 ** Math.ceil(Math.log2(bytes));
     const kept = this.#large.get(size)?.pop();
     if (kept !== undefined) this.#largeBytes -= size;
     const block = kept ?? new Uint8Array(size);

@@ -109,8 +109,8 @@ export class MemoryBudget {
   readonly accounts: Readonly<Record<Consumer, MemoryAccount>>;
   /** Called with the bytes of network traffic, every few megabytes. */
   onTraffic: (bytes: number) => void = () => {};
-  /** Called before several megabytes are allocated for a message, a log record or the rows of a command. */
-  onLargeAllocation: (bytes: number) => void = () => {};
+  /** Called before memory is taken for a message, a log record or the rows of a command. */
+  onAllocation: (bytes: number) => void = () => {};
   /** The memory that the tables of a Lua script may hold. */
   scriptBytesMax = 0;
   #plan = DEFAULT_PLAN;
@@ -166,7 +166,7 @@ export class MemoryBudget {
 
   /** A command is about to create objects for this many rows. */
   willHandleRows(count: number): void {
-    if (count >= MANY_ROWS) this.onLargeAllocation(count * ROW_OBJECT_BYTES);
+    if (count >= MANY_ROWS) this.onAllocation(count * ROW_OBJECT_BYTES);
   }
 
   configure(plan: MemoryPlan): void {

@@ -10,6 +10,8 @@ const SMALL_BYTES = 16 * 1024;
 /** While other connections wait, an overdraft is revoked if its client has sent less than this in this time. */
 const OVERDRAFT_BYTES = 1024 * 1024;
 export const OVERDRAFT_MS = 5000;
+/** An overdraft is exclusive while its client sends that much in this time, because it may grow to the size of a transaction. */
+const GROWING_MS = 500;
 
 /** A connection, as the accounting sees it. */
 export interface CommandHolder {
@@ -59,7 +61,7 @@ class CommandMemory {
     this.#account.usedBytes += bytes;
   }
 
-  /** Revokes stalled overdrafts, and grants another one if those that exist use little. */
+  /** Revokes stalled overdrafts, and grants another one if those that exist are slow and use little. */
   tick(now: number): void {
     if (this.#paused.size === 0) {
       for (const holder of this.#overdrafts.keys()) this.#overdrafts.set(holder, undefined);
@@ -71,7 +73,8 @@ class CommandMemory {
         this.#overdrafts.set(holder, { at: now, bytes });
       } else if (now - last.at >= OVERDRAFT_MS && this.#overdrafts.delete(holder)) holder.evict();
     }
-    this.#resume(!this.#account.isExhausted);
+    const isGrowing = this.#overdrafts.values().some((last) => now - last!.at < GROWING_MS);
+    this.#resume(!isGrowing && !this.#account.isExhausted);
   }
 
   #fits(growth: number): boolean {

@@ -59,6 +59,8 @@ export class RedisConnection implements StreamOwner, CommandHolder {
   #waiting: Received[] = [];
   /** The memory of the waiting and the running commands. */
   #waitingBytes = 0;
+  /** The size of the open transaction when the running commands started. EXEC holds that memory until it has its reply. */
+  #executingBytes = 0;
   /** The memory of subscriptions and watched keys that is charged to the budget. */
   #retainedBytes = 0;
   /** The connection neither reads nor starts commands until the budget has room for them. */
@@ -142,16 +144,24 @@ export class RedisConnection implements StreamOwner, CommandHolder {
     else this.#endIfOver();
   }
 
-  /** Reports the connection's memory to the budget, and pauses or resumes as the budget decides. */
-  #charge(): void {
-    const { transaction, subscriptions, watched } = this.client;
-    const retained = this.#isOpen ? subscriptions.bytes + ENTRY_BYTES * watched.length : 0;
-    commandMemory.retain(retained - this.#retainedBytes);
-    this.#retainedBytes = retained;
+  /** The bytes of the transaction, from its first queued command until EXEC has its reply. */
+  get #transactionBytes(): number {
+    const { transaction } = this.client;
     const queued = transaction === undefined || transaction.commands.length === 0
       ? 0
       : transaction.bytes;
-    const bytes = this.#isOpen ? this.#waitingBytes + this.#parser.partialBytes + queued : 0;
+    return Math.max(queued, this.#executingBytes);
+  }
+
+  /** Reports the connection's memory to the budget, and pauses or resumes as the budget decides. */
+  #charge(): void {
+    const { subscriptions, watched } = this.client;
+    const retained = this.#isOpen ? subscriptions.bytes + ENTRY_BYTES * watched.length : 0;
+    commandMemory.retain(retained - this.#retainedBytes);
+    this.#retainedBytes = retained;
+    const bytes = this.#isOpen
+      ? this.#waitingBytes + this.#parser.partialBytes + this.#transactionBytes
+      : 0;
     if (commandMemory.require(this, bytes)) return this.resume();
     this.#isPaused = true;
     this.#stream.hold();
@@ -219,9 +229,11 @@ export class RedisConnection implements StreamOwner, CommandHolder {
         this.#reservation = hasWaited ? await reserving : reserving;
         const admittedAt = hasWaited ? timers.now() : startedAt;
         const before = this.#replyBytes;
+        this.#executingBytes = this.#transactionBytes;
         const work = this.#conversation.perform(some);
         // What is held goes on in a turn of its own.
         if (work !== undefined || this.#isHeld) await work;
+        this.#executingBytes = 0;
         const endedAt = timers.now();
         this.#conversation.took(some, startedAt, endedAt);
         const bytes = this.#replyBytes - before;

@@ -96,6 +96,46 @@ Deno.test("transactions that together exceed the share all commit", () =>
     assert.ok(most > SHARE_BYTES / 2 && most < 4 * SHARE_BYTES, `${most} bytes were held`);
   }));
 
+Deno.test("a second connection exceeds the share only if the first one is slow", () => {
+  const resumed: string[] = [];
+  const [first, second] = ["first", "second"].map((name) => {
+    return { chargedBytes: 0, receivedBytes: 0, resume: () => resumed.push(name), evict() {} };
+  });
+  try {
+    for (const one of [first, second]) commandMemory.require(one, commands.limitBytes + 1);
+    let now = performance.now();
+    commandMemory.tick(now);
+    for (let i = 0; i < 20; i++) {
+      first.receivedBytes += 400 * KIB;
+      commandMemory.tick(now += 100);
+    }
+    assert.deepEqual(resumed, ["first"]);
+    commandMemory.tick(now + 1000);
+    assert.deepEqual(resumed, ["first", "second"]);
+  } finally {
+    for (const one of [first, second]) commandMemory.require(one, 0);
+  }
+});
+
+Deno.test("a transaction stays charged while EXEC runs and further commands arrive", () =>
+  withSmallShares(async ({ host, connect }) => {
+    const appends = delay(host, "append");
+    const gate = Promise.withResolvers<void>();
+    appends.gate = gate.promise;
+    const [client] = await connect(1);
+    await client!.say("MULTI");
+    await client!.say(`APPEND k ${"v".repeat(100 * KIB)}`);
+    await client!.send("EXEC");
+    await waitFor("the transaction to run", () => appends.running === 1);
+    const before = commands.usedBytes;
+    await client!.send("PING");
+    await waitFor("the next command to be read", () => commands.usedBytes !== before);
+    const during = commands.usedBytes;
+    gate.resolve();
+    assert.ok(during > 100 * KIB, `${during} bytes were charged`);
+    assert.deepEqual([await client!.hear(), await client!.hear()], [`*1 :${100 * KIB}`, "+PONG"]);
+  }));
+
 Deno.test("a connection that is closed in the middle of a transaction releases its memory", () =>
   withSmallShares(async ({ connect }) => {
     const [client] = await connect(1);
@@ -165,9 +205,9 @@ Deno.test("many small members count with the memory of their objects", () =>
     const [writer, ...readers] = await connect(11);
     await writer!.say(`SADD set ${Array.from({ length: 3000 }, (_, i) => i).join(" ")}`);
     const announced: number[] = [];
-    const before = threadMemory.onLargeAllocation;
-    threadMemory.onLargeAllocation = (bytes) => void announced.push(bytes);
-    await writer!.say("SMEMBERS set").finally(() => threadMemory.onLargeAllocation = before);
+    const before = threadMemory.onAllocation;
+    threadMemory.onAllocation = (bytes) => void announced.push(bytes);
+    await writer!.say("SMEMBERS set").finally(() => threadMemory.onAllocation = before);
     assert.deepEqual(announced, [3000 * ROW_OBJECT_BYTES]);
     const reads = delay(host, "smembers");
     await Promise.all(readers.map((one) => one.say("SMEMBERS set")));

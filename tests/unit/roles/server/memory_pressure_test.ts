@@ -35,8 +35,8 @@ Deno.test("memory pressure: shares shrink and garbage is collected near the limi
 Deno.test("memory pressure: garbage is collected before the copies of a large value would exceed the limit", () => {
   const budget = new MemoryBudget({ limitBytes: 512 * MIB, threads: 1, kind: "storage" });
   let [resident, collections] = [200 * MIB, 0];
-  const before = threadMemory.onLargeAllocation;
-  threadMemory.onLargeAllocation = allocationCheck(budget, {
+  const before = threadMemory.onAllocation;
+  threadMemory.onAllocation = allocationCheck(budget, {
     residentBytes: () => resident,
     collectGarbage: assert.fail,
     collectGarbageNow: () => collections++,
@@ -47,6 +47,6 @@ Deno.test("memory pressure: garbage is collected before the copies of a large va
     resident = 300 * MIB;
     assert.deepEqual([1, 3, 16, 16, 16].map(allocate), [0, 0, 1, 1, 2]);
   } finally {
-    threadMemory.onLargeAllocation = before;
+    threadMemory.onAllocation = before;
   }
 });

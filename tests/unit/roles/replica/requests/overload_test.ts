@@ -82,10 +82,10 @@ Deno.test("A command that reads many members announces their memory", async () =
   const members = Array.from({ length: 3000 }, (_, i) => String(i));
   await errorsOf(shard, [[Structure, { ...WRITES[1][1], ...pipeline("sadd", "k", ...members) }]]);
   const announced = [];
-  const before = threadMemory.onLargeAllocation;
-  threadMemory.onLargeAllocation = (bytes) => announced.push(bytes);
+  const before = threadMemory.onAllocation;
+  threadMemory.onAllocation = (bytes) => announced.push(bytes);
   await errorsOf(shard, [[StructureRead, { ...READ, ...pipeline("smembers", "k") }]])
-    .finally(() => threadMemory.onLargeAllocation = before);
+    .finally(() => threadMemory.onAllocation = before);
   assert.deepEqual(announced, [members.length * ROW_OBJECT_BYTES]);
   await shard.close();
   await engine.close();
