@@ -301,16 +301,17 @@ export class ScriptedMeta implements MetaSide {
     this.#store({ ...config, ballot: ballot + 1, ...next }, node, () => {});
   }
 
-  /** Everybody was lost: the last one that still holds it and all that is recorded as committed; both must have said so. */
+  /**
+   * All members were lost: only the last one may lead, because it may have committed writes alone. A report without its replica
+   * does not prove that the replica is gone, since it may be a delayed one (meta.md, "DDD").
+   */
   #lastHolder(config: PartitionConfig, alive: readonly NodeId[]): NodeId | undefined {
-    const lastTwo = config.lastDrops.slice(-2);
-    if (!lastTwo.every((node) => alive.includes(node) && this.#reports.has(node))) return undefined;
-    const reportOf = (node: NodeId) => this.#report(node, config.partition);
-    const chosen = lastTwo.findLast((node) => reportOf(node) !== undefined);
-    if (chosen === undefined || reportOf(chosen)!.maxPrepared < config.committedHint) {
-      return undefined;
-    }
-    return chosen;
+    const { partition, lastDrops, committedHint } = config;
+    const last = this.#lastLeaders.get(partition) ?? lastDrops.at(-1)!;
+    const awaited = [...lastDrops.slice(-2), last];
+    if (!awaited.every((node) => alive.includes(node) && this.#reports.has(node))) return undefined;
+    const report = this.#report(last, partition);
+    return report !== undefined && report.maxPrepared >= committedHint ? last : undefined;
   }
 
   /** Something without need. */
