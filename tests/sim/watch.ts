@@ -189,6 +189,7 @@ export class Watch {
       const key = `${replica.server.id} ${replica.partition}`;
       this.#learned.set(key, message.body);
       this.#lostLearned.delete(key);
+      this.#log(replica.server.id, replica.partition).forgetRotten();
     }
     if (message.kind === "learn") {
       // §11.8: a restarted learner may repeat a round that it had completed, and then refuses its promotion.
@@ -408,7 +409,9 @@ export class Watch {
         // Its word may still be on its way when its disk takes it, and a new replica is made.
         const key = `${change.promoted} ${config.partition}`;
         const isLost = this.#lost.has(key) || this.#lostLearned.has(key);
-        if (!isLost && !log.holds(d, ghost.commits.get(d)!.payload)) {
+        // §11.8: a learner whose log lost its end after it reported being complete must rejoin, as a member would.
+        const { payload } = ghost.commits.get(d)!;
+        if (!isLost && !log.holds(d, payload) && !log.hasRotted(d, payload)) {
           throw new Violation("S11", "A learner was promoted with a hole", {
             node: change.promoted,
             decree: d,
