@@ -116,15 +116,20 @@ export class ScriptedMeta implements MetaSide {
     rpc.handle(Beacon, (_from, body, responder) => {
       const { node, sentAt, incarnation } = body as RequestOf<typeof Beacon>;
       const life = this.#lives.get(node) ?? 0;
+      const ack = {
+        ...{ sentAt, isLeader: true, leader: this.id, syncHint: 0, store: "" },
+        ...{ wantsStored: false, mark: NO_MARK, clock: undefined, probes: undefined },
+      };
+      // §12.2: a server whose disk and clock went back must restart with a larger incarnation.
+      if (incarnation < life) {
+        return reply(responder, Beacon, { ...ack, allowed: false, newest: life });
+      }
       if (incarnation > life) this.#reports.delete(node);
-      this.#lives.set(node, Math.max(incarnation, life));
+      this.#lives.set(node, incarnation);
       this.#heard.set(node, this.#clock.now().mono);
       // A verdict is final until the server comes back by itself: this beacon is that.
       this.#dead.delete(node);
-      reply(responder, Beacon, {
-        ...{ sentAt, isLeader: true, leader: this.id, allowed: true, syncHint: 0 },
-        ...{ store: "", wantsStored: false, newest: 0, mark: NO_MARK },
-      });
+      reply(responder, Beacon, { ...ack, allowed: true, newest: 0 });
     });
     rpc.handle(ConfigSync, (_from, body, responder) => {
       this.#configSync(body as RequestOf<typeof ConfigSync>, responder);

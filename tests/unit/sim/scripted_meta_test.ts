@@ -80,3 +80,14 @@ Deno.test("ScriptedMeta waits for the last member although a delayed report lack
   reportAWhile(held);
   assert.deepEqual([...cluster.assigned], ["r1:1"]);
 });
+
+Deno.test("ScriptedMeta tells a server that its incarnation is outlived", () => {
+  const cluster = new Cluster();
+  const heartbeat = (incarnation: number): unknown[] => {
+    const response = cluster.call("r1:1", Beacon, { node: "r1:1", incarnation, sentAt: 0 });
+    return [response?.allowed, response?.newest];
+  };
+  assert.deepEqual(heartbeat(7), [true, 0]);
+  assert.deepEqual(heartbeat(5), [false, 7]);
+  assert.deepEqual(heartbeat(8), [true, 0]);
+});
