@@ -89,11 +89,17 @@ export class Follower {
     // A partition that has lost its last copy does not say where a subscription stands.
     const isLost = ghosts.some(({ newestConfig }) => newestConfig?.primary === NO_NODE);
     if (this.#isAway) return isLost ? undefined : { follower: "away" };
-    const places = new Map(this.#lines.places.map((place) => [place.index, place]));
+    const { places } = this.#lines;
     for (const [partition, { committedMax, newestConfig }] of this.#env.watch.ghosts) {
       // Its last copy is gone or damaged: no server tells anything.
       if (newestConfig?.primary === NO_NODE) continue;
-      const { decree = -1 } = places.get(indexOf(partition)) ?? {};
+      const index = indexOf(partition);
+      const own = places.find((place) => place.index === index);
+      // A child is followed only after its parent's changes up to the split, which a lost parent cannot deliver.
+      const followed = own ?? places.find((place) => index % place.count === place.index);
+      const config = followed && this.#ghost(followed.index).newestConfig;
+      if (config?.primary === NO_NODE) continue;
+      const decree = own?.decree ?? -1;
       if (decree < committedMax) return { follower: partition, decree, committedMax };
     }
     return undefined;
