@@ -383,25 +383,38 @@ export class StoredReplica implements ReplicaStore {
   ): Promise<void> {
     const older = this.#older;
     for (let step = 0, isLast = false; !isLast; step++) {
-      // Anew for each step: files go slowly, and a follower that comes meanwhile is told that the log is held for it.
-      // A restart continues from the saved positions, so those are kept too.
-      const { holds: saved = [] } = this.#dir.manifest;
-      const all = this.isScarce ? [] : [...this.#wanted.values(), ...saved, ...holdsNow()];
-      const behind = all.filter((one) => one.from - 1 <= durable && one.bytesMax > 0)
-        .sort((a, b) => a.from - b.from);
-      const next = behind[step];
-      isLast = next === undefined;
-      // The last mutation that a follower has proves the place from which it wants to go on.
-      const upTo = next === undefined ? durable : next.from - 2;
-      const others = Math.max(0, ...behind.slice(0, step).map(({ bytesMax }) => bytesMax));
+      let [upTo, others] = [durable, 0];
+      // A hold can arrive at any await, so the limits are read immediately before each log is cut. Within a step they only get
+      // stricter, because cutting the replica's own log further than the older one would leave a hole between them.
+      const tighten = (): void => {
+        const behind = this.#holdsBehind(durable, holdsNow());
+        const next = behind[step];
+        isLast = next === undefined;
+        // The last mutation that a follower has proves the place from which it wants to go on.
+        if (next !== undefined) upTo = Math.min(upTo, next.from - 2);
+        others = Math.max(others, ...behind.slice(0, step).map(({ bytesMax }) => bytesMax));
+      };
       // First, or there would be a hole before the log. Learners do not need it.
-      await older.collect(upTo, others - log.bytes);
+      await older.collect(() => {
+        tighten();
+        return { upTo, reserveBytes: others - log.bytes };
+      });
+      tighten();
       const recent = this.#reserveBytes(log);
       await log.collect(
         upTo,
         Math.max(Math.min(this.#options.privateReserveBytes, recent), others),
       );
     }
+  }
+
+  /** The holds on log that is durable in the engine, the furthest behind first. */
+  #holdsBehind(durable: Decree, holds: readonly LogHold[]): Pick<LogHold, "from" | "bytesMax">[] {
+    // A restart continues from the saved positions, so those are kept too.
+    const { holds: saved = [] } = this.#dir.manifest;
+    const all = this.isScarce ? [] : [...this.#wanted.values(), ...saved, ...holds];
+    return all.filter((one) => one.from - 1 <= durable && one.bytesMax > 0)
+      .sort((a, b) => a.from - b.from);
   }
 
   describe(table: TableInfo): void {

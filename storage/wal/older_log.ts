@@ -163,13 +163,18 @@ export class OlderLog {
     return true;
   }
 
-  /** Gives back what is not above a decree, as long as so many bytes stay. Its failures are no reason to end a replica. */
-  async collect(upTo: Decree, reserveBytes: number): Promise<void> {
-    const isNeeded = upTo < this.until.decree || reserveBytes > 0;
+  /**
+   * Deletes the mutations up to `upTo`, as long as `reserveBytes` remain. A failure does not affect the replica.
+   *
+   * @param limits Called when earlier work on this log has finished, because they can change during that wait.
+   */
+  async collect(limits: () => { upTo: Decree; reserveBytes: number }): Promise<void> {
     try {
-      if (!isNeeded) return await this.drop();
       await this.#after(async () => {
-        await this.#piece?.log.collect(upTo, Math.max(0, reserveBytes));
+        const { upTo, reserveBytes } = limits();
+        const isNeeded = upTo < this.until.decree || reserveBytes > 0;
+        if (isNeeded) await this.#piece?.log.collect(upTo, Math.max(0, reserveBytes));
+        else await this.#drop();
       });
     } catch (error) {
       // What cannot be written or removed is not used any more, and goes with the generation.
@@ -180,11 +185,13 @@ export class OlderLog {
 
   /** It is of no use: it begins anew, if it is needed. @throws {FilesError} */
   drop(): Promise<void> {
-    return this.#after(async () => {
-      if (this.#piece === undefined) return;
-      await this.#remove();
-      await this.#options.note(undefined);
-    });
+    return this.#after(() => this.#drop());
+  }
+
+  async #drop(): Promise<void> {
+    if (this.#piece === undefined) return;
+    await this.#remove();
+    await this.#options.note(undefined);
   }
 
   async #remove(): Promise<void> {

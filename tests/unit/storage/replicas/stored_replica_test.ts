@@ -51,12 +51,15 @@ async function newStore(files: MemoryFiles, isScarce = () => false): Promise<Rep
   return (await stores.create(partitionId(1, 0), undefined)).store;
 }
 
+function payloadOf(decree: number): Uint8Array {
+  const mutation = { ballot: 1, decree, lastCommitted: 0, timestampUs: decree };
+  return encodeMutation({ ...mutation, body: new Uint8Array(50) });
+}
+
 /** 60 mutations in many segments. */
-async function fillLog(store: ReplicaStore): Promise<void> {
-  for (let decree = 1; decree <= 60; decree++) {
-    const mutation = { ballot: 1, decree, lastCommitted: 0, timestampUs: decree };
-    const payload = encodeMutation({ ...mutation, body: new Uint8Array(50) });
-    store.append({ kind: "mutation", decree, payload });
+async function fillLog(store: ReplicaStore, first = 1): Promise<void> {
+  for (let decree = first; decree < first + 60; decree++) {
+    store.append({ kind: "mutation", decree, payload: payloadOf(decree) });
     store.writeLog();
     await store.syncLog();
   }
@@ -140,6 +143,67 @@ Deno.test("StoredReplica keeps its log for who comes while a checkpoint is writt
   holds = [];
   await store.checkpoint(at, () => holds);
   assert.ok(store.firstDecree > 5);
+});
+
+/** A replica that was built from an image at decree 60, with mutations 1 to 60 in its older log and 61 to 120 in its own. */
+async function storeWithOlderLog(): Promise<ReplicaStore> {
+  const store = await newStore(emptyDisk());
+  const staged = await store.stage();
+  await staged.commit(1, 60);
+  staged.activate(Promise.resolve());
+  await store.older.begin({ decree: 0, timestampUs: 0 });
+  assert.ok(await store.older.add(Array.from({ length: 60 }, (_, i) => payloadOf(i + 1))));
+  await fillLog(store, 61);
+  return store;
+}
+
+/**
+ * Takes a checkpoint of {@link storeWithOlderLog} again and again, and calls `change` one microtask later each time.
+ *
+ * @param change Returns the holds from then on.
+ */
+async function changeHoldsDuringCheckpoint(
+  before: readonly LogHold[],
+  change: (store: ReplicaStore) => readonly LogHold[],
+  check: (store: ReplicaStore, turns: number) => Promise<void>,
+): Promise<void> {
+  for (let turns = 0, isDone = false; !isDone; turns++) {
+    const store = await storeWithOlderLog();
+    let holds = before;
+    let hasEnded = false;
+    const at = { decree: 120, ballot: 1, sessions: new Uint8Array(0) };
+    const checkpoint = store.checkpoint(at, () => holds).then(() => hasEnded = true);
+    for (let i = 0; i < turns; i++) await null;
+    isDone = hasEnded;
+    holds = change(store);
+    await checkpoint;
+    await check(store, turns);
+    await store.close();
+  }
+}
+
+Deno.test("StoredReplica keeps the log for a hold that arrives at any point of a checkpoint", async () => {
+  for (const from of [5, 70]) {
+    let [wasThere, kept] = [false, 0];
+    await changeHoldsDuringCheckpoint([], (store) => {
+      wasThere = store.firstDecree < from;
+      return [{ name: "feed/late", from, bytesMax: 1e9 }];
+    }, async (store, turns) => {
+      if (!wasThere) return;
+      assert.ok(store.firstDecree < from, `hold at ${from} after ${turns} microtasks`);
+      assert.ok((await store.readMutations(from - 1, 120, 1e9))?.length);
+      kept++;
+    });
+    assert.ok(kept > 0);
+  }
+});
+
+Deno.test("StoredReplica leaves no hole after the older log when a hold ends during a checkpoint", async () => {
+  const holds = [{ name: "feed/ending", from: 5, bytesMax: 1e9 }];
+  await changeHoldsDuringCheckpoint(holds, () => [], async (store, turns) => {
+    if (store.firstDecree > 60) return;
+    assert.equal((await store.readMutations(61, 120, 1e9))?.length, 60, `${turns} microtasks`);
+  });
 });
 
 Deno.test("StoredReplicas condemn a replica whose engine has applied another mutation than its log holds", async () => {

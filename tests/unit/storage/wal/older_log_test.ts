@@ -122,17 +122,17 @@ Deno.test("OlderLog gives back its oldest part, and everything when it is not ne
   await older.begin(placeAt(0));
   for (let decree = 1; decree <= UNTIL; decree += 5) {
     await older.add(mutations(decree, decree + 4));
-    await older.collect(0, 0);
+    await older.collect(() => ({ upTo: 0, reserveBytes: 0 }));
   }
   const { bytes } = older;
-  await older.collect(50, 0);
+  await older.collect(() => ({ upTo: 50, reserveBytes: 0 }));
   assert.ok(older.firstDecree > 5 && older.firstDecree <= 51, `from ${older.firstDecree} on`);
   assert.ok(older.bytes < bytes && older.isWhole);
   const again = await openOlder(files);
   assert.deepEqual([again.firstDecree, again.isWhole], [older.firstDecree, true]);
-  await older.collect(UNTIL, 1);
+  await older.collect(() => ({ upTo: UNTIL, reserveBytes: 1 }));
   assert.ok(older.isWhole, "there is room for it");
-  await older.collect(UNTIL, 0);
+  await older.collect(() => ({ upTo: UNTIL, reserveBytes: 0 }));
   assert.deepEqual([older.end, older.bytes, files.exists(DIR)], [undefined, 0, false]);
   assert.equal((await openOlder(files)).end, undefined);
 });
@@ -145,8 +145,8 @@ Deno.test("OlderLog that its disk refuses is no trouble for who gives log back",
     if (path.startsWith(DIR)) throw new FilesError("io", "Cannot do it: the disk is broken");
   };
   await assert.rejects(older.add(mutations(41, UNTIL)), FilesError);
-  await older.collect(50, 0);
-  await older.collect(UNTIL, 0);
+  await older.collect(() => ({ upTo: 50, reserveBytes: 0 }));
+  await older.collect(() => ({ upTo: UNTIL, reserveBytes: 0 }));
   assert.equal(older.end, undefined);
   files.fault = () => {};
   await older.begin(placeAt(40));
