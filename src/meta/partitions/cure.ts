@@ -189,6 +189,7 @@ export function curePartition(
       else if (primary === NO_NODE) noteStuck(s, partition, cure.reason);
       return;
     case "healthy":
+      if (partition.avoid.length > 0) partition.avoid = [];
       if (partition.wholeSince === NOT_WHOLE) partition.wholeSince = Math.ceil(s.now.mono / 1000);
       return;
     case "takeBack": {
@@ -300,7 +301,7 @@ function continueActions(
     return false;
   }
   if (isHopeless(s, partition, head)) {
-    partition.avoid = head.node;
+    partition.avoid = [...partition.avoid.filter((node) => node !== head.node), head.node];
     reign.cluster.setActions(table, partition, []);
     const { change, node } = head;
     const name = formatPartition(partition.partition);

@@ -309,7 +309,7 @@ function upgradeSecondary(c: CureContext, table: TableState, p: PartitionState):
   const able = successors.nodes.filter((name) => !isOutdated(table, p, name));
   if (able.length === 0) return { kind: "wait", reason: upgradeFirst(successors.nodes) };
   const node = best(able, (name) => [
-    name === p.avoid ? 1 : 0,
+    avoidance(p, name),
     successors.behind.has(name) ? 1 : 0,
     isLeaving(c, name) ? 1 : 0,
     c.isExcluded(name) ? 1 : 0,
@@ -320,6 +320,11 @@ function upgradeSecondary(c: CureContext, table: TableState, p: PartitionState):
     ...primaryCost(c, table, name),
   ])!;
   return { kind: "propose", change: "UPGRADE_TO_PRIMARY", target: node, node };
+}
+
+/** 0 for a candidate that has not failed, and more the later it failed, so that all candidates are tried in turn. */
+function avoidance(p: PartitionState, node: NodeId): number {
+  return p.avoid.indexOf(node) + 1;
 }
 
 function upgradeFirst(nodes: readonly NodeId[]): string {
@@ -345,7 +350,7 @@ function assignNew(c: CureContext, table: TableState, p: PartitionState): Cure {
   const node = leastOf(c.detector.nodes, may, ({ node }, cost) => {
     const ofTable = c.cluster.load(node, table.info.tableId);
     const all = c.cluster.load(node);
-    cost[0] = node === p.avoid ? 1 : 0;
+    cost[0] = avoidance(p, node);
     cost[1] = unstable(c, node);
     cost[2] = ofTable.primaries;
     cost[3] = ofTable.replicas;
@@ -427,7 +432,7 @@ function addSecondary(c: CureContext, table: TableState, p: PartitionState): Cur
   const slow = config.secondaries.length + 1 >= writeMinimum(c, config)
     ? undefined
     : dropped.findLast(({ node }) =>
-      isNeeded(node) && node !== p.avoid && c.health.findingOf(node).cause !== "network"
+      isNeeded(node) && node !== p.avoid.at(-1) && c.health.findingOf(node).cause !== "network"
     );
   if (slow !== undefined) return propose(slow.node);
   if (newest !== undefined && !isUrgent(c, config, newest)) {
@@ -439,7 +444,7 @@ function addSecondary(c: CureContext, table: TableState, p: PartitionState): Cur
     return { kind: "wait", reason: `${node} is expected back` };
   }
   for (const { node } of [...dropped].reverse()) {
-    if (usable(node) && node !== p.avoid && unstable(c, node) === 0) return propose(node);
+    if (usable(node) && avoidance(p, node) === 0 && unstable(c, node) === 0) return propose(node);
   }
   const node = chooseNewMember(c, table, p, config) ??
     c.detector.nodes.find((state) => isNeeded(state.node) && !isFull(state))?.node;
@@ -465,7 +470,7 @@ function chooseNewMember(
   const may = (state: NodeState): boolean =>
     !isFull(state) && canTake(c, state.node) && mayJoin(c, config, state.node);
   return leastOf(c.detector.nodes, may, ({ node, place }, cost) => {
-    cost[0] = node === p.avoid ? 1 : 0;
+    cost[0] = avoidance(p, node);
     cost[1] = unstable(c, node);
     cost[2] = cost[3] = cost[4] = 0;
     for (const { host, zone, rack } of places) {

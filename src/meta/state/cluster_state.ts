@@ -88,8 +88,8 @@ export class PartitionState implements Reported {
   actions: readonly Action[] = NOTHING;
   /** Oldest first. */
   dropped: readonly Dropped[] = NOTHING;
-  /** Candidate that brought nothing when it was asked last; others are preferred. */
-  avoid: NodeId = NO_NODE;
+  /** Candidates whose proposals had no effect since the partition was last healthy, the most recent one last. */
+  avoid: readonly NodeId[] = NOTHING;
   /**
    * Since when it has every member it should have, as the next whole second of the monotonic clock; {@link NOT_WHOLE} = it
    * has not. A fraction would be an object of its own.
@@ -293,7 +293,8 @@ export class ClusterState {
       ...lost.map((node) => ({ node, at: now })),
     ].slice(-(next.maxReplicaCount + 1));
     partition.dropped = dropped.length === 0 ? NOTHING : dropped;
-    if (members.includes(partition.avoid)) partition.avoid = NO_NODE;
+    const avoid = partition.avoid.filter((node) => !members.includes(node));
+    partition.avoid = avoid.length === 0 ? NOTHING : avoid;
   }
 
   /** A server has said what it holds of a partition. */

@@ -366,6 +366,41 @@ Deno.test("MetaCore asks another server when the first one never does what it sh
   assert.notEqual(w.stored(tableId).primary, first);
 });
 
+Deno.test("MetaCore tries every secondary when several decline to lead", () => {
+  for (const able of [0, 1, 2]) {
+    const w = new World(5);
+    const id = w.table("temp", 1, 4);
+    const { primary, secondaries } = w.stored(id);
+    for (const node of w.nodes.values()) node.obeys = node.name === secondaries[able];
+    w.node(primary).up = false;
+    w.run(40_000);
+    assert.equal(w.stored(id).primary, secondaries[able]);
+  }
+});
+
+Deno.test("MetaCore tries every server for a new partition, and then starts over", () => {
+  const w = new World(4);
+  for (const node of w.nodes.values()) node.obeys = false;
+  w.table("temp", 1, 1);
+  w.run(90_000);
+  const asked = w.proposals.map(({ to }) => to).filter((to, i, all) => to !== all[i - 1]);
+  assert.equal(new Set(asked.slice(0, 4)).size, 4);
+  assert.deepEqual(asked.slice(4, 8), asked.slice(0, 4));
+});
+
+Deno.test("MetaCore tries every server when several never catch up as a new secondary", () => {
+  for (const able of [0, 1, 2]) {
+    const w = new World(5, { replicaAssignDelayMs: 0 });
+    const id = w.table("temp", 1, 2);
+    const { primary, secondaries: [lost] } = w.stored(id);
+    const spares = [...w.nodes.keys()].filter((name) => name !== primary && name !== lost);
+    for (const name of spares) w.node(name).obeys = name === spares[able];
+    w.node(lost!).up = false;
+    w.run(80_000);
+    assert.deepEqual(w.stored(id).secondaries, [spares[able]]);
+  }
+});
+
 Deno.test("MetaCore repeats a proposal that got lost", () => {
   const w = new World(1);
   w.node("n1:1").obeys = false;
