@@ -81,7 +81,7 @@ function problemOf(now: TrackingMode | undefined, next: Options): Reply | undefi
   if (now !== undefined && (now.prefixes !== undefined) !== next.isBroadcast) {
     return refusal(`ERR You can't switch BCAST mode on/off ${SWITCH}`);
   }
-  if (now !== undefined && now.choice !== next.choice) {
+  if (now?.choice !== undefined && next.choice !== undefined && now.choice !== next.choice) {
     return refusal(`ERR You can't switch OPTIN/OPTOUT mode ${SWITCH}`);
   }
   const own = (next.prefixes ?? []).map((prefix) => fromUtf8(prefix));
@@ -169,7 +169,7 @@ function trackingInfo(client: Client): Reply {
     if (caching !== undefined) flags.push(`caching-${caching}`);
     if (mode.ignoresOwn) flags.push("noloop");
     if (isBroken) flags.push("broken_redirect");
-    prefixes.push(...(mode.prefixes ?? []).filter(({ length }) => length > 0));
+    prefixes.push(...mode.prefixes ?? []);
   }
   return mapReply({
     flags: setReply(flags.map(textReply)),
