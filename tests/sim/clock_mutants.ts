@@ -30,4 +30,10 @@ export const CLOCK_MUTANTS: readonly Mutant[] = [
     test: "tests/unit/roles/replica/control/node_driver_test.ts",
     edits: [['isUnchecked && this.state !== "connected"', "false"]],
   },
+  {
+    name: "M590 a heartbeat that arrives late counts as a vote",
+    file: VOTE,
+    test: VOTE_TEST,
+    edits: [[">= this.#settings.beaconIntervalMs / 2;", ">= 0;"]],
+  },
 ];

@@ -25,12 +25,21 @@ interface Vote {
   readonly heardAt: number;
 }
 
+/** A report that only a wrong clock or a delayed heartbeat can explain. */
+interface Doubt {
+  /** As in {@link Vote}. */
+  readonly system: number;
+  readonly heardAt: number;
+}
+
 /** See the file comment. Every `machine` parameter is a reading of the machine's own clocks. */
 export class ClockVote {
   readonly time: ClusterTime;
   readonly #settings: ClockSettings;
   readonly #onEvent: OnClockEvent;
   readonly #votes = new Map<NodeId, Vote>();
+  /** Servers whose report counts once they repeat it. */
+  readonly #doubts = new Map<NodeId, Doubt>();
   /** Servers of builds that report no clock. */
   readonly #abstainers = new Set<NodeId>();
   /** `tentative`: too few servers are up to decide, so they get a time but delete nothing by it. */
@@ -80,15 +89,35 @@ export class ClockVote {
   hear(machine: Now, node: NodeId, report: ClockReport | undefined): void {
     if (report === undefined) {
       this.#votes.delete(node);
+      this.#doubts.delete(node);
       return void this.#abstainers.add(node);
     }
     const { mono } = machine;
     const { system, time, delay } = report;
     this.#abstainers.delete(node);
-    this.#votes.set(node, { system: system - mono, time: time && time - mono, heardAt: mono });
+    const vote = { system: system - mono, time: time && time - mono, heardAt: mono };
+    if (this.#isPrompt(machine, node, vote)) {
+      this.#votes.set(node, vote);
+      this.#doubts.delete(node);
+    }
     if (this.#state !== "agreed" && delay !== undefined && delay.time > 0) {
       this.#delay ??= { base: delay.time - mono, since: mono - delay.ageMs };
     }
+  }
+
+  /**
+   * Whether a heartbeat arrived without much delay. It did if it matches this server's clock or time, or an earlier heartbeat: a
+   * wrong clock repeats its error, but heartbeats that were held up arrive together or with different delays.
+   */
+  #isPrompt(machine: Now, node: NodeId, { system, time = system, heardAt }: Vote): boolean {
+    if (agree(system, machine.wall - machine.mono) || agree(time, this.#base(machine))) return true;
+    const [counted, doubt] = [this.#votes.get(node), this.#doubts.get(node)];
+    if (counted !== undefined && agree(system, counted.system)) return true;
+    if (doubt !== undefined && agree(system, doubt.system)) {
+      return heardAt - doubt.heardAt >= this.#settings.beaconIntervalMs / 2;
+    }
+    this.#doubts.set(node, { system, heardAt });
+    return false;
   }
 
   /** What the leader tells a server. */
@@ -123,15 +152,20 @@ export class ClockVote {
     this.#openSince ??= mono;
     if (this.#votes.size > FEW_VOTERS && mono - this.#countedAt < COUNT_INTERVAL_MS) return;
     this.#countedAt = mono;
-    for (const [node, { heardAt }] of this.#votes) {
-      if (mono - heardAt > 2 * this.#listenMs) this.#votes.delete(node);
+    for (const reports of [this.#votes, this.#doubts]) {
+      for (const [node, { heardAt }] of reports) {
+        if (mono - heardAt > 2 * this.#listenMs) reports.delete(node);
+      }
     }
     if (servers === undefined) this.#reopen(mono);
     if (this.#state === "open") this.#adoptKeptTime(machine);
-    const voters = Math.max(this.#votes.size, (servers ?? 0) - this.#abstainers.size);
-    const hasListened = mono - this.#openSince >= this.#listenMs;
+    let heard = this.#votes.size;
+    for (const node of this.#doubts.keys()) if (!this.#votes.has(node)) heard++;
+    const voters = Math.max(heard, (servers ?? 0) - this.#abstainers.size);
+    const rounds = heard > this.#votes.size ? 2 : 1;
+    const hasListened = mono - this.#openSince >= rounds * this.#listenMs;
     if (servers !== undefined && this.#votes.size > 0) this.#decide(machine, voters, hasListened);
-    const isAlone = this.#votes.size === 0 && (voters === 0 || this.#abstainers.size > 0);
+    const isAlone = heard === 0 && (voters === 0 || this.#abstainers.size > 0);
     if (!this.time.isKnown && isAlone && servers !== undefined) this.time.useSystemClock();
     if (this.#state !== "open" || hasListened || servers === undefined) this.#isAfterStep = false;
     this.#isPending = !this.time.isKnown && !isAlone && !hasListened;

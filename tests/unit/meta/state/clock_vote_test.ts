@@ -236,6 +236,59 @@ Deno.test("Heartbeats that arrive late do not turn the time back", () => {
   world.pass(10_000, world.assertSafe);
 });
 
+Deno.test("A new leader does not take the time from heartbeats that arrive late", () => {
+  for (const metaMs of [0, YEAR, -YEAR]) {
+    const world = running();
+    const late = [1, 2, 3].map(() => {
+      world.pass(300);
+      return world.servers[1].report(world.machine(1));
+    });
+    world.down.add(0).add(1).add(3);
+    world.offsets[0] = metaMs;
+    world.pass(10_000);
+    world.restart(0);
+    world.restart(2);
+    world.down.delete(0);
+    for (const report of late) world.meta.hear(world.machine(0), "r1", report);
+    world.pass(10_000, world.assertSafe);
+    world.down.clear();
+    world.pass(3000, world.assertSafe);
+    world.assertAt(0);
+  }
+});
+
+Deno.test("A heartbeat that arrives late does not break a tie", () => {
+  const world = running();
+  const late = world.servers[1].report(world.machine(1));
+  world.down.add(1);
+  world.pass(14_000);
+  world.offsets[2] = -YEAR;
+  world.restart(0);
+  world.restart(2);
+  world.meta.hear(world.machine(0), "r3", world.servers[3].report(world.machine(3)));
+  world.meta.hear(world.machine(0), "r1", late);
+  world.pass(10_000, world.assertSafe);
+  assert.equal(world.time(2).isKnown, true);
+});
+
+Deno.test("A new leader with a wrong clock changes no table before it has the time", () => {
+  for (const servers of [0, 3]) {
+    const world = running();
+    world.offsets[0] = YEAR;
+    world.restart(0);
+    world.meta.count(world.machine(0), 3);
+    world.down.add(0);
+    for (let beats = 0; beats < 2; beats++) {
+      world.pass(950);
+      world.meta.count(world.machine(0), beats === 0 ? 3 : servers);
+      assert.equal(world.meta.isPending, true);
+      world.meta.hear(world.machine(0), "r1", world.servers[1].report(world.machine(1)));
+    }
+    world.meta.count(world.machine(0), servers);
+    assert.equal(world.errors(0).wall, 0);
+  }
+});
+
 Deno.test("Among earlier builds, servers use their system clocks", () => {
   const world = new World([0, 0, 0, 0]);
   for (const i of [1, 2, 3]) world.meta.hear(world.machine(0), `r${i}`, undefined);
