@@ -187,6 +187,7 @@ export class WholeReplica implements Required<ReplicaMachine>, WatchedReplica {
         coverage.hit("learn.image");
       }
       if (event.kind === "logFetched" && event.done) coverage.hit("learn.log");
+      if (event.kind === "write") this.#env.wrongClocks?.queued(event.request.op as object, now);
       const freshBefore = this.core.freshAt;
       this.#holds.look(this.core);
       this.core.step(event, now, out);

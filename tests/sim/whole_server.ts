@@ -435,7 +435,7 @@ export class WholeProcess implements SimProcess, WholeHome {
 
   #watched(translator: WriteTranslator, clock: Clock): WriteTranslator {
     return new WatchedTranslator(translator, (timestampUs, write) => {
-      this.#env.wrongClocks?.check(this.id, clock.now(), timestampUs);
+      this.#env.wrongClocks?.check(this.id, write.op, clock.now(), timestampUs);
       this.#env.watch.translated(timestampUs, write);
     });
   }

@@ -27,6 +27,8 @@ export class WrongClocks {
   #correctedAt = 0;
   /** For each clock, the virtual time of its last correction. */
   readonly #lastCorrection = new Map<NodeClock, number>();
+  /** When each write was queued: the virtual time minus its server's monotonic clock. A suspend increases it. */
+  readonly #queued = new WeakMap<object, number>();
 
   /** @param metas None if a script stands for the meta servers: it establishes no cluster time. */
   constructor(env: Env, servers: readonly NodeClock[], metas: readonly NodeClock[]) {
@@ -75,8 +77,13 @@ export class WrongClocks {
     this.#correctedAt = this.#env.scheduler.now;
   }
 
+  /** A replica has admitted a write at `now`. */
+  queued(op: object, now: Now): void {
+    this.#queued.set(op, this.#env.scheduler.now - now.mono);
+  }
+
   /** S24, for a write that a server evaluates at `now`. */
-  check(node: string, now: Now, timestampUs: number): void {
+  check(node: string, op: object, now: Now, timestampUs: number): void {
     const { scheduler, swarm: { faults }, coverage, healed } = this.#env;
     // Worlds move all clocks when the faults are over.
     if (!this.#isChecked || healed) return;
@@ -85,7 +92,9 @@ export class WrongClocks {
     const aheadMs = Math.max(now.wall, timestampUs / 1000) - trueMs - this.#offsets.max;
     // A machine that was suspended is behind until it hears from the leader.
     const maySleep = faults.suspendMs > 0 || faults.sleepingLeaderMs > 0;
-    const behindMs = maySleep ? 0 : trueMs + this.#offsets.min - now.wall;
+    // A write that a suspend overtakes uses a time at which it was already in progress.
+    const sleptMs = scheduler.now - now.mono - (this.#queued.get(op) ?? scheduler.now - now.mono);
+    const behindMs = maySleep ? 0 : trueMs - sleptMs + this.#offsets.min - now.wall;
     if (Math.max(aheadMs, behindMs) > errorMs) {
       const details = { node, aheadMs, behindMs };
       this.#env.fatal ??= new Violation("S24", "A write used a wrong time", details);

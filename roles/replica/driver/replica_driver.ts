@@ -265,7 +265,8 @@ export class ReplicaDriver implements Replica {
           reject(new StoreError(code, detail));
         },
       };
-      if (this.#closed) return token.fail(Err.INVALID_STATE);
+      // After a suspend the core is still the primary until the next tick, and its time is behind.
+      if (this.#closed || !this.#host.holdsLease(this)) return token.fail(Err.INVALID_STATE);
       if (!this.guard.ownsWrite(op)) return token.fail(Err.PARENT_PARTITION_MISUSED);
       this.#proposals.add(token);
       this.deliver({ kind: "write", request: { token, op, ...session, bytes } });

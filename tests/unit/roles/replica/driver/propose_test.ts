@@ -28,6 +28,18 @@ Deno.test("propose() resolves with the decree, and refuses keys of another parti
   await shard.close();
 });
 
+Deno.test("A primary that was suspended for longer than its lease refuses proposals", async () => {
+  const shard = await LeadShard.start({ partitionCount: 2 });
+  const replica = shard.inbox.drivers.get(shard.partition)!;
+  const { applied } = replica.core;
+  shard.now.wall += 1_000_000;
+  const refused = assert.rejects(replica.propose(removal(0), 1), { code: Err.INVALID_STATE });
+  await shard.settle();
+  await refused;
+  assert.equal(replica.core.applied, applied);
+  await shard.close();
+});
+
 Deno.test("A proposal in flight has an unknown outcome when the replica stops, and a later one is refused", async () => {
   const { driver } = new World();
   const inFlight = assert.rejects(driver.propose({ kind: "empty" }, 1), {
