@@ -69,6 +69,8 @@ const targetState = {
   wantsTime: withDefault(bool, false),
   /** When its partition got a role first, microseconds. */
   sinceUs: withDefault(u53, 0),
+  /** It is waiting for its initial copy from this source, which must therefore send the rows of every origin. */
+  wantsAll: withDefault(bool, false),
 };
 const targetRecord = struct(targetState);
 export type TargetRecord = Of<typeof targetRecord>;

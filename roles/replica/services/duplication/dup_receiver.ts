@@ -55,6 +55,8 @@ export interface ReceiverHost {
   readonly isUnsure: (driver: Replica, from: FromRow) => boolean;
   /** They wait for a cluster, for the table is duplicated to it. */
   readonly waitsFor: (partition: PartitionId, cluster: number) => boolean;
+  /** Whether the partition's table became a follower of this cluster, and so gets its initial copy from it. */
+  readonly isCopiedFrom: (partition: PartitionId, cluster: number) => boolean;
   /** A cluster has sent something for a partition. */
   readonly spoke: (partition: PartitionId, cluster: number) => void;
   /** What clients of other clusters wrote up to a time has been in a partition, of the keys of one of theirs. */
@@ -333,6 +335,7 @@ export class DupReceiver {
       isQuiet: this.#host.isQuiet(partition, cluster),
       wantsTime: this.#host.wantsTime(partition),
       sinceUs: readRoleSince(engine),
+      wantsAll: (from?.walks ?? 0) === 0 && this.#host.isCopiedFrom(partition, cluster),
     };
     if (from === undefined || from.isHalf) {
       const none = { isKnown: false, isComparing: false, walk: 0, compared: EMPTY };

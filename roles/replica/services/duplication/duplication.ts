@@ -98,6 +98,7 @@ export class Duplication implements Retention {
       wantsTime: (partition) => this.#forgetter.waitsFor(partition),
       isUnsure: (driver, from) => this.#shipper.isUnsure(driver, from),
       waitsFor: (partition, cluster) => this.#shipper.waitsFor(partition, cluster),
+      isCopiedFrom: (partition, cluster) => this.#shipper.isCopiedFrom(partition, cluster),
       spoke: (partition, cluster) => this.#shipper.spoke(partition, cluster),
       merged,
     });

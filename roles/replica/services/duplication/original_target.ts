@@ -109,6 +109,7 @@ class OriginalTarget implements PeerPartitions {
     isQuiet: false,
     wantsTime: false,
     sinceUs: 0,
+    wantsAll: false,
   };
 
   constructor(table: OriginalTable, owner: TargetOwner) {

@@ -216,6 +216,12 @@ export class Shipper {
     return this.#clustersOf(partition).has(cluster);
   }
 
+  /** Whether the partition's table became a follower of this cluster, and so gets its initial copy from it. */
+  isCopiedFrom(partition: PartitionId, cluster: number): boolean {
+    const { dups = new Map<number, DupRecord>() } = this.dupsOf(partition) ?? {};
+    return [...dups.values()].some((dup) => dup.cluster === cluster && dup.begin === "log");
+  }
+
   /** Whether the table of a partition takes writes of a cluster that speaks the protocol of Apache Pegasus. */
   takesFrom(partition: PartitionId, cluster: number): boolean {
     return this.#originalOf(partition, cluster) !== undefined;

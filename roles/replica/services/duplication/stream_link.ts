@@ -130,6 +130,8 @@ export class StreamLink {
   #isClosed = false;
   /** The target is another partition than that which was heard here. */
   #isAnother = false;
+  /** The target is waiting for its initial copy from here. `isFirst` is lost if the duplication is removed and added again. */
+  #wantsAll = false;
   /** The next range of the walk has rows of a load that no log has yet. */
   #waitsForLoad = false;
 
@@ -393,6 +395,7 @@ export class StreamLink {
 
   #heard(target: TargetRecord): TargetState {
     this.isQuiet = target.isQuiet;
+    this.#wantsAll = target.wantsAll;
     const { mono } = this.#options.clock.now();
     // Under load the next batch tells the time.
     const isIdle = this.view.reached >= this.#options.driver.core.committed;
@@ -457,7 +460,7 @@ export class StreamLink {
     // What was heard of another partition says nothing of this one's rows.
     const heard = known !== undefined && this.#isAnother ? { ...known, seenUs: 0 } : known;
     // Who gave the first copy ends it: the next master may have got its rows too late to pass them on.
-    const origin = isFellow(role, to) && !isFirst ? role.self : undefined;
+    const origin = isFellow(role, to) && !isFirst && !this.#wantsAll ? role.self : undefined;
     const ownUs = readAppliedTimestamp(engine);
     const seen = seenBySource(role, ownUs, to, heard, this.#options.seen());
     const nowSeconds = secondsSince2016(clock.now().wall);

@@ -128,6 +128,15 @@ Deno.test("Shipper goes on with its streams when a table is described again, and
   assert.notEqual(shipper.linksOf(P, 1)[0], first);
 });
 
+Deno.test("A follower expects its initial copy from the cluster that it joined, whichever is the master now", () => {
+  const role = { term: 259, self: 1, masters: [3] };
+  const copiedFrom = (begin: DupRecord["begin"]): number[] => {
+    const { shipper } = shipperOf(() => told({ ...DUP, begin }, role), { role });
+    return [2, 3].filter((cluster) => shipper.isCopiedFrom(P, cluster));
+  };
+  assert.deepEqual([copiedFrom("log"), copiedFrom("rows")], [[2], []]);
+});
+
 Deno.test("Deletes wait for everybody who may send something older", () => {
   const key = encodeKey(utf8("h"), utf8("s"));
   const follower = { term: 258, self: 1, masters: [3] };

@@ -5,22 +5,27 @@ import { EMPTY, utf8 } from "../../../../../../src/base/bytes.ts";
 import { BytePace } from "../../../../../../src/base/byte_pace.ts";
 import { encodeKey } from "../../../../../../src/schema/key_format.ts";
 import { DupAsk, DupCompare } from "../../../../../../src/schema/messages/dup_rpc.ts";
+import type { RequestOf } from "../../../../../../src/schema/messages/rpc.ts";
 import { encodeMutation } from "../../../../../../src/schema/mutation.ts";
 import { encodeBody } from "../../../../../../src/schema/mutation_body.ts";
-import { encodeValue } from "../../../../../../src/schema/value_format.ts";
+import { clusterIdOf, encodeValue } from "../../../../../../src/schema/value_format.ts";
 import {
   encodeRoleRow,
   NOTHING_LOADED,
   ROLE_KEY,
 } from "../../../../../../storage/rows/dup_rows.ts";
 import type { ReplicaDriver } from "../../../../../../roles/replica/driver/replica_driver.ts";
+import { unpackRows } from "../../../../../../roles/replica/services/duplication/row_packing.ts";
 import { StreamLink } from "../../../../../../roles/replica/services/duplication/stream_link.ts";
 import { MemoryEngine } from "../../../../../sim/memory_engine.ts";
 
 const settled = () => new Promise((resolve) => setTimeout(resolve, 0));
 
-/** A stream that stands at the mutation 2. `sent`: codes of the messages with rows, which are never answered. */
-function linkOf(isComparing: boolean) {
+/**
+ * A stream that stands at the mutation 2. `sent`: codes of the messages with rows, which are never answered, except that an
+ * empty target responds to a checksum. `copied`: the origins of the rows that were sent.
+ */
+function linkOf(isComparing: boolean, { isEmpty = false, wantsAll = false } = {}) {
   const engine = new MemoryEngine();
   const core = {
     status: "primary",
@@ -37,8 +42,9 @@ function linkOf(isComparing: boolean) {
   const driver = { engine, core, store, guard: { count: 1 } } as unknown as ReplicaDriver;
   const position = { decree: 2, timestampUs: 2 };
   const place = { position, isKnown: true, isComparing, walk: 1, compared: EMPTY };
-  const target = { ...place, isQuiet: false, wantsTime: false, sinceUs: 1 };
+  const target = { ...place, isQuiet: false, wantsTime: false, sinceUs: 1, wantsAll };
   const sent: number[] = [];
+  const copied: number[] = [];
   const none = { rows: 0, rawBytes: 0, packedBytes: 0, retries: 0, skipped: 0, breaks: 0 };
   const link = new StreamLink({
     clock: { now: () => ({ mono: 1, wall: 1 }) },
@@ -47,9 +53,15 @@ function linkOf(isComparing: boolean) {
     peer: {
       places: undefined,
       look: () => Promise.resolve(),
-      call: (_index, rpc) => {
+      call: (_index, rpc, request) => {
         if (rpc.code === DupAsk.code) return Promise.resolve({ target } as never);
         sent.push(rpc.code);
+        const message = request(0) as RequestOf<typeof DupCompare>;
+        if (isEmpty && message.step === "sum") {
+          const verdict = { isEqual: false, hasNone: true, wanted: [], dropped: 0 };
+          return Promise.resolve({ ...verdict, target } as never);
+        }
+        copied.push(...unpackRows(message)!.map(({ value }) => clusterIdOf(value)));
         return new Promise<never>(() => {});
       },
     },
@@ -67,7 +79,7 @@ function linkOf(isComparing: boolean) {
     bringBack: () => Promise.resolve(),
     beat: () => {},
   });
-  return { link, engine, core, driver, sent };
+  return { link, engine, core, driver, sent, copied };
 }
 
 /** A stream that follows, when a client has written the next mutation. @returns Batches that leave */
@@ -109,5 +121,25 @@ Deno.test("StreamLink compares no row of a load that no log has: a forced switch
     for (let i = 0; i < 10; i++) await settled();
     link.close();
     assert.deepEqual([sent, link.view.detail], [[DupCompare.code], ""]);
+  }
+});
+
+Deno.test("StreamLink sends another follower only its own rows, unless that follower asks for its initial copy", async () => {
+  for (const [wantsAll, origins] of [[false, [1]], [true, [0, 1, 3]]] as const) {
+    const { link, engine, driver, copied } = linkOf(true, { isEmpty: true, wantsAll });
+    Object.assign(driver.guard, { ownsKey: () => true });
+    const role = { term: 131, self: 1, masters: [3] };
+    engine.writeNow([
+      { type: "put", key: ROLE_KEY, value: encodeRoleRow({ role, sinceUs: 1, ...NOTHING_LOADED }) },
+      ...[0, 1, 3].map((cluster) => ({
+        type: "put" as const,
+        key: encodeKey(utf8(`h${cluster}`), EMPTY),
+        value: encodeValue(EMPTY, 0, 2, cluster),
+      })),
+    ]);
+    link.tick();
+    for (let i = 0; i < 10; i++) await settled();
+    link.close();
+    assert.deepEqual(copied, origins);
   }
 });
