@@ -343,9 +343,11 @@ function nextFrom(op: MergeOp, from: FromRow | undefined): FromRow {
     const { walk = 0, walks = 0 } = from ?? {};
     // Times of a lost history say nothing of what is written in the next one.
     const seenUs = op.isLost ? 0 : from?.seenUs ?? 0;
-    // It may say so more than once.
-    const keepsUs = Math.max(from?.keepsUs ?? 0, op.isLost ? from?.timestampUs ?? 0 : 0);
     const { isComparing, sinceUs = from?.sinceUs ?? 0 } = op;
+    // A third cluster may have received more of the lost history than this one, and may send it here.
+    const lostUs = op.isLost ? Math.max(from?.timestampUs ?? 0, sinceUs) : 0;
+    // It may say so more than once.
+    const keepsUs = Math.max(from?.keepsUs ?? 0, lostUs);
     const start = {
       decree,
       timestampUs,
@@ -370,13 +372,27 @@ function nextFrom(op: MergeOp, from: FromRow | undefined): FromRow {
   if (op.step === "ship") {
     // While rows are compared, a delete that was forgotten could meet its row.
     const seenUs = before.isComparing ? before.seenUs : timestampUs;
-    return { ...before, decree, timestampUs, count, seenUs, ownCount };
+    const keepsUs = Math.max(before.keepsUs, recoveredUs(op));
+    return { ...before, decree, timestampUs, count, seenUs, keepsUs, ownCount };
   }
   const { compared = before.compared } = op;
   // A source that is split meanwhile goes on with the rows that it kept: the end says nothing of its other half.
   const next = { ...before, compared, count: Math.max(before.count, count) };
   if (op.compared === undefined || compared.length > 0) return next;
   return { ...next, isComparing: false, walks: before.walks + 1, seenUs: before.timestampUs };
+}
+
+/**
+ * The newest version in a batch that its source had lost and has received back; 0 = there is none. Only such a row is older
+ * than the position before it. A range that the source read earlier lacks the row, although it was never deleted.
+ */
+function recoveredUs({ rows, after }: MergeOp): number {
+  let newestUs = 0;
+  for (const { value } of rows) {
+    const us = timestampUsOf(value);
+    if (us <= after.timestampUs && !isTombstone(value)) newestUs = Math.max(newestUs, us);
+  }
+  return newestUs;
 }
 
 /**

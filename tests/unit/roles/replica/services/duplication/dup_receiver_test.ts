@@ -1,14 +1,17 @@
 // What a partition tells the sources of its streams, and which rows it deletes when they are compared.
 
 import assert from "node:assert/strict";
-import { EMPTY } from "../../../../../../src/base/bytes.ts";
+import { EMPTY, utf8 } from "../../../../../../src/base/bytes.ts";
 import type { RpcServer } from "../../../../../../src/rpc/contract.ts";
+import { encodeKey } from "../../../../../../src/schema/key_format.ts";
 import {
   DupAsk,
   DupCompare,
+  DupShip,
   type TargetRecord,
 } from "../../../../../../src/schema/messages/dup_rpc.ts";
 import type { RequestOf, Rpc } from "../../../../../../src/schema/messages/rpc.ts";
+import { encodeValue } from "../../../../../../src/schema/value_format.ts";
 import type { WriteOp } from "../../../../../../storage/rows/write_op.ts";
 import type { Replica } from "../../../../../../roles/replica/replica.ts";
 import { DupReceiver } from "../../../../../../roles/replica/services/duplication/dup_receiver.ts";
@@ -68,4 +71,42 @@ Deno.test("A follower requests all rows from the source of its initial copy, unt
   assert.equal((await begin(1)).wantsAll, true);
   await call(DupCompare, 1, emptyRange(1));
   assert.equal((await begin(1)).wantsAll, false);
+});
+
+/** One row that cluster 1 wrote at the given time. */
+function rowAt(us: number): ReturnType<typeof packRows> {
+  const key = encodeKey(utf8(`h${us}`), EMPTY);
+  return packRows([{ key, value: encodeValue(EMPTY, 0, us, 1) }]);
+}
+
+/** Cluster 1 reports that it had no rows at time 2000. @returns How many rows the follower deletes */
+async function droppedBy(call: Call, walk: number): Promise<number> {
+  const seen = [{ cluster: 1, us: 2000 }];
+  return (await call(DupCompare, 1, { ...emptyRange(walk), seen })).dropped;
+}
+
+Deno.test("A range that was read before its source recovered a lost row does not delete that row", async () => {
+  for (const [writtenUs, dropped] of [[700, 0], [1500, 1]] as const) {
+    const call = follower();
+    const at = { decree: 5, timestampUs: 1000 };
+    await call(DupAsk, 1, { begin: "rows", at, isLost: false, sinceUs: 1 });
+    const upTo = { decree: 9, timestampUs: 3000 };
+    await call(DupShip, 1, { after: at, upTo, ...rowAt(writtenUs) });
+    assert.equal(await droppedBy(call, 1), dropped, `written at ${writtenUs}`);
+  }
+});
+
+Deno.test("A recreated partition does not delete a lost row that the follower got from a third cluster", async () => {
+  for (const [writtenUs, dropped] of [[700, 0], [950, 1]] as const) {
+    const call = follower();
+    const begin = (cluster: number, timestampUs: number, sinceUs: number): Promise<unknown> => {
+      const at = { decree: 5, timestampUs };
+      return call(DupAsk, cluster, { begin: "rows", at, isLost: false, sinceUs });
+    };
+    await begin(1, 500, 1);
+    await begin(1, 1000, 900);
+    await begin(2, 1000, 1);
+    await call(DupCompare, 2, { ...emptyRange(1), ...rowAt(writtenUs) });
+    assert.equal(await droppedBy(call, 2), dropped, `written at ${writtenUs}`);
+  }
 });
