@@ -83,7 +83,7 @@ export const WIRING_MUTANTS: readonly Mutant[] = [
   {
     name: "M511 queued MULTI commands are not charged",
     file: "src/redis/gateway/connection.ts",
-    edits: [["partialBytes + queued", "partialBytes"]],
+    edits: [["partialBytes + this.#transactionBytes", "partialBytes"]],
     test: "tests/unit/redis/gateway/memory_test.ts",
     filter: "together exceed",
   },
