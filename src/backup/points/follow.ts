@@ -87,10 +87,13 @@ function checkBases(
     // A listing may lack something for a while.
     if (looks < BASELESS_LOOKS) continue;
     for (const index of s.view.partitions(id).keys()) f.coverage.forget(nameOf(id, index));
-    // If nothing is known to be lost, the archive may also be complete from an older backup, so it is checked again from there.
-    if (usable.length === 0 || f.gaps.some(({ table, from }) => table === id && from > 0)) continue;
-    f.gaps = f.gaps.filter(({ table }) => table !== id);
-    f.provenAt.delete(id);
+    // The archive may also be complete from an older backup that was made during the last gap, so it is checked again from there.
+    const last = f.gaps.find(({ table, until }) => table === id && until === since);
+    const from = last?.from ?? 0;
+    if (!usable.some(({ info }) => info.cutAt > from)) continue;
+    f.gaps = f.gaps.filter((gap) => gap !== last);
+    if (from === 0) f.provenAt.delete(id);
+    else f.provenAt.set(id, from);
     f.begun.delete(id);
   }
 }

@@ -480,6 +480,34 @@ Deno.test("An older backup becomes the base of the archive when the first base i
   assert(!lab.notes.includes("archiveGap"));
 });
 
+Deno.test("Another backup made after a hole becomes the base when the one that ended the gap is removed", () => {
+  const { lab, archive, writeFor, spans } = archivingLab();
+  writeFor(10);
+  const before = lab.store.names("points/");
+  archive.loseNext();
+  writeFor(20);
+  const [older, first] = lab.list().toSorted((a, b) => b.backup - a.backup);
+  // A leader that finds no restore point after the hole ends the gap with a new backup.
+  lab.leader.end();
+  lab.store.onChange = () => {};
+  const names = lab.store.names("points/").filter((name) => !before.includes(name));
+  lab.store.run({ op: "remove", names }, () => {}, assert.fail);
+  lab.pass(MINUTE);
+  lab.elect();
+  writeFor(10);
+  const newer = lab.list().find(({ cutAt }) => cutAt === spans()[1]!.from)!;
+  assert(newer.cutAt > older!.cutAt);
+  lab.notes.length = 0;
+  lab.ask("removeBackup", { backup: newer.backup, store: "store" });
+  writeFor(30);
+  assert.deepEqual(spans().map(({ from }) => from), [first!.cutAt, older!.cutAt]);
+  assert(lab.time.now - spans()[1]!.until < 3 * MINUTE);
+  assert(!lab.notes.includes("archiveGap"));
+  for (const { from, until } of spans()) {
+    for (const at of [from, (from + until) / 2, until]) archive.checkMoment(1, at);
+  }
+});
+
 Deno.test("A run that is cancelled, whenever that is, is no backup, and its sources forget it", () => {
   const phases = new Set<string>();
   for (let ms = 0; ms < 90_000; ms += 97) {
