@@ -119,7 +119,8 @@ export class OwnServers {
   /** Whether every partition keeps its log for a duplication. */
   async isShipping(table: TableId, dup: number): Promise<boolean> {
     const streams = await this.streams(table);
-    const has = new Set(streams.filter((one) => one.dup === dup).map((one) => one.partition));
+    const held = streams.filter((one) => one.dup === dup && !one.isHoldPending);
+    const has = new Set(held.map((one) => one.partition));
     return this.#view.partitions(table).every(({ partition }) => has.has(partition));
   }
 

@@ -295,6 +295,8 @@ export const streamStatus = struct({
   conflictAt: withDefault(u53, 0),
   /** The own count of the partition whose rows are confirmed; 0 = an earlier version does not say. */
   count: withDefault(u32, 0),
+  /** Not every member has stored the duplication's log hold yet, so a failover could lose writes for the other cluster. */
+  isHoldPending: withDefault(bool, false),
 });
 export type StreamStatus = Of<typeof streamStatus>;
 

@@ -93,6 +93,8 @@ interface Shipment {
   /** Everything up to this mutation is there, at a target that does not tell; absent: it does, or that is not known yet. */
   startsAt?: DupPosition;
   isPlacing?: boolean;
+  /** Its log hold is new, and not yet in every member's manifest: a restart or failover would forget it. */
+  isHoldPending: boolean;
 }
 
 /** A partition that is led here, of a table that lives in several clusters. */
@@ -121,6 +123,7 @@ const NOWHERE: DupPosition = { decree: 0, timestampUs: 0 };
 /** Of a write that has hardly anything in it. */
 const WRITE_BYTES = 256;
 const HOLD = "dup/";
+const WAITS_FOR_HOLD = "Waiting until all replicas retain the log for this duplication";
 /** Partition counts there, and sources that were heard, are looked at so often, ms. */
 const LOOK_MS = 1000;
 const ASK_MS = 10_000;
@@ -373,6 +376,7 @@ export class Shipper {
       const shipment = shipping.shipments.get(id) ?? this.#begin(driver, id, dup);
       if (shipment === undefined) continue;
       shipping.shipments.set(id, shipment);
+      shipment.isHoldPending &&= driver.core.areHoldsKept === false;
       if (dup.state === "running") this.#goOn(id, shipment, shipping);
     }
   }
@@ -402,7 +406,8 @@ export class Shipper {
       : dup.begin === "log" && committed < CHILD_DECREE_GAP
       ? 1
       : committed + 1;
-    const from = heldAs(driver, HOLD + id)?.from ?? first;
+    const held = heldAs(driver, HOLD + id);
+    const from = held?.from ?? first;
     holdLog(driver, { name: HOLD + id, from, bytesMax: this.#options.logBytesMax });
     const key = `${cluster.id} ${dup.table}`;
     let peer = this.#peers.get(key);
@@ -416,12 +421,13 @@ export class Shipper {
     }
     const { wall } = this.#options.clock.now();
     const nothing = { places: [], ownCount: 0, masters: "", links: [] };
-    return { driver, dup, peer, ...nothing, since: wall };
+    return { driver, dup, peer, ...nothing, since: wall, isHoldPending: held === undefined };
   }
 
   #goOn(id: number, shipment: Shipment, shipping: Shipping): void {
     const { driver, peer, links } = shipment;
     this.#askFor(shipment);
+    if (shipment.isHoldPending) return;
     const role = readRole(driver.engine!)!;
     const now = {
       places: peer.table.places ?? [],
@@ -602,7 +608,7 @@ function shippedUs(id: number, { driver, links }: Shipment): number {
 function statusOf(
   partition: PartitionId,
   dup: number,
-  { driver, dup: { state }, links, peer, since, places, ownCount }: Shipment,
+  { driver, dup: { state }, links, peer, since, places, ownCount, isHoldPending }: Shipment,
   wall: number,
 ): Omit<StreamStatus, "roleDecree" | keyof Fate> {
   const { core, store } = driver;
@@ -611,12 +617,13 @@ function statusOf(
   const most = (values: readonly number[]) => Math.max(0, ...values);
   const sum = (values: readonly number[]) => values.reduce((a, b) => a + b, 0);
   const worst = ORDER.find((state) => views.some((view) => view.state === state)) ?? "asking";
+  const problem = isHoldPending ? WAITS_FOR_HOLD : peer.problem;
   const confirmed = views.length === 0 ? held - 1 : Math.min(...views.map((one) => one.reached));
   return {
     partition,
     dup,
     state: state === "paused" ? "paused" : places.length === 0 ? "asking" : worst,
-    detail: views.find(({ detail }) => detail !== "")?.detail ?? peer.problem,
+    detail: views.find(({ detail }) => detail !== "")?.detail ?? problem,
     confirmed,
     committed: core.committed,
     lagMs: Math.round(
@@ -631,6 +638,7 @@ function statusOf(
     differing: sum(views.map((one) => one.differing)),
     comparedAt: most(links.map((link) => link.comparedAt)),
     count: ownCount,
+    isHoldPending,
   };
 }
 

@@ -10,7 +10,7 @@ const STREAM = {
   ...{ partition: partitionId(1, 0), dup: 1, state: "following", detail: "", confirmed: 5 },
   ...{ committed: 7, lagMs: 140, lagBytes: 2048, keptBytes: 4096, roundTripMs: 98, retries: 0 },
   ...{ skipped: 0, differing: 0, comparedAt: 0, roleDecree: 1, late: 3, outdated: 1 },
-  ...{ conflicts: 2, conflictAt: Date.now(), count: 2 },
+  ...{ conflicts: 2, conflictAt: Date.now(), count: 2, isHoldPending: false },
 };
 const STATUS = {
   ...{ dup: 1, table: "t", cluster: "east", remoteTable: "t", state: "running", failMode: "slow" },

@@ -13,7 +13,16 @@ function stream(index: number, state: StreamStatus["state"]): StreamStatus {
   const numbers = { lagMs: 0, lagBytes: 0, keptBytes: 0, roundTripMs: 0, retries: 0, skipped: 0 };
   const rest = { differing: 0, comparedAt: 0, roleDecree: 0, late: 0, outdated: 0, conflicts: 0 };
   const place = { partition: partitionId(1, index), dup: 1, confirmed: 10 + index, committed: 20 };
-  return { ...numbers, ...rest, ...place, state, detail: "", conflictAt: 0, count: 2 };
+  return {
+    ...numbers,
+    ...rest,
+    ...place,
+    state,
+    detail: "",
+    conflictAt: 0,
+    count: 2,
+    isHoldPending: false,
+  };
 }
 
 function status(fields: Partial<DupStatusOfTable>): DupStatusOfTable {

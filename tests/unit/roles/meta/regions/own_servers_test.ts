@@ -39,3 +39,18 @@ Deno.test("A server that stays silent, or knows no duplication, is named", async
   await assert.rejects(old.servers.checkVersions(), /b:1 has a version.*upgrade all/);
   assert.equal(old.asked.get("b:1"), 1);
 });
+
+Deno.test("A table counts as shipping only when the log holds of all its partitions are stored", async () => {
+  const streams = [0, 1].map((partition) => ({
+    partition,
+    dup: 1,
+    isHoldPending: partition === 1,
+  }));
+  const configs = streams.map(({ partition }) => ({ partition, primary: "a:1" }));
+  const view = { partitions: () => configs, address: () => "a:1" } as unknown as ClusterView;
+  const client = { call: () => Promise.resolve({ streams }) } as unknown as RpcClient;
+  const servers = new OwnServers(view, client, () => Promise.resolve());
+  assert.equal(await servers.isShipping(1, 1), false);
+  streams[1]!.isHoldPending = false;
+  assert.equal(await servers.isShipping(1, 1), true);
+});

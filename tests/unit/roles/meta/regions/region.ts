@@ -190,6 +190,7 @@ export class Region {
             conflicts: 0,
             conflictAt: 0,
             count: this.countOf(partition),
+            isHoldPending: false,
           },
         }));
       });

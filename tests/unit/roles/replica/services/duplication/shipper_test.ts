@@ -128,6 +128,25 @@ Deno.test("Shipper goes on with its streams when a table is described again, and
   assert.notEqual(shipper.linksOf(P, 1)[0], first);
 });
 
+Deno.test("Streams start when all members have stored a new log hold, and do not wait for other holds", () => {
+  const stateOf = (shipper: Shipper): [links: number, isPending: boolean] => {
+    shipper.tick();
+    return [shipper.linksOf(P, 1).length, shipper.status()[0]!.isHoldPending];
+  };
+  const { shipper, driver } = shipperOf(() => told(DUP));
+  Object.assign(driver.core, { areHoldsKept: false });
+  assert.deepEqual(stateOf(shipper), [0, true]);
+  assert.match(shipper.status()[0]!.detail, /until all replicas retain the log/);
+  for (const areHoldsKept of [true, false]) {
+    Object.assign(driver.core, { areHoldsKept });
+    assert.deepEqual(stateOf(shipper), [1, false]);
+  }
+  const next = shipperOf(() => told(DUP));
+  const holds = [{ name: "dup/1", from: 3, bytesMax: 1e9 }];
+  Object.assign(next.driver.core, { areHoldsKept: false, holds });
+  assert.deepEqual(stateOf(next.shipper), [1, false], "a new primary that has inherited the hold");
+});
+
 Deno.test("A follower expects its initial copy from the cluster that it joined, whichever is the master now", () => {
   const role = { term: 259, self: 1, masters: [3] };
   const copiedFrom = (begin: DupRecord["begin"]): number[] => {
