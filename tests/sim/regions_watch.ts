@@ -11,7 +11,7 @@ import type { WriteOp } from "../../storage/rows/write_op.ts";
 import { decode } from "../../src/schema/codec/codec.ts";
 import { type DupRole, isLater, takesWrites } from "../../src/schema/dup_records.ts";
 import { isUserKey, partitionIndexOfKey } from "../../src/schema/key_format.ts";
-import type { DupSource } from "../../src/schema/messages/dup_rpc.ts";
+import type { DupPosition, DupSource } from "../../src/schema/messages/dup_rpc.ts";
 import {
   clusterIdOf,
   isTombstone,
@@ -36,6 +36,13 @@ interface Written {
   readonly rows: readonly StoredRow[];
 }
 
+interface HeardSource {
+  readonly source: DupSource;
+  readonly row: FromRow;
+  /** The furthest position in the source's current history. A delayed `begin` can set `row` back behind it. */
+  readonly furthest: DupPosition;
+}
+
 /** What is known of the table in one cluster. */
 interface Side {
   readonly id: number;
@@ -52,7 +59,7 @@ interface Side {
   /** When a row was removed last, by the number of the commit. */
   readonly goneAt: Map<string, number>;
   /** How far partitions have heard sources. */
-  readonly heard: Map<string, { readonly source: DupSource; readonly row: FromRow }>;
+  readonly heard: Map<string, HeardSource>;
   readonly roles: Map<PartitionId, DupRole>;
   /** Partitions that began anew, and the newest term then. */
   readonly lostIn: Map<PartitionId, number>;
@@ -169,12 +176,12 @@ export class RegionsWatch {
     const ownCount = this.#sides.get(id)!.countOf(partition);
     const others = [...this.#sides.values()].filter((one) => !left.has(one.id));
     const decrees = others.flatMap(({ heard, countOf }) =>
-      [...heard].flatMap(([name, { source, row }]) => {
+      [...heard].flatMap(([name, { source, furthest }]) => {
         if (source.cluster !== id || source.index !== indexOf(partition)) return [];
         // Since a split they may have no key in common.
         const target = Number(name.slice(0, name.indexOf(" ")));
         const step = commonDivisor(ownCount, countOf(target));
-        return indexOf(target) % step === source.index % step ? [row.decree] : [];
+        return indexOf(target) % step === source.index % step ? [furthest.decree] : [];
       })
     );
     return decrees.length === 0 ? undefined : Math.min(...decrees);
@@ -363,14 +370,16 @@ export class RegionsWatch {
     // Nothing has come from a new half yet.
     if (source === undefined || row.isHalf) return;
     const name = `${partition} ${keyText(key)}`;
-    const before = side.heard.get(name)?.row;
-    side.heard.set(name, { source, row });
+    const { row: before, furthest = row } = side.heard.get(name) ?? {};
     if (before?.isComparing === true && !row.isComparing) {
       this.#count(row.walks > 1 ? "regions.mended" : "regions.copied");
     }
     const there = this.#sides.get(source.cluster)!;
     const from = partition - indexOf(partition) + source.index;
     const history = there.history.get(from);
+    const isSetBack = row.decree < furthest.decree &&
+      history?.get(furthest.decree)?.timestampUs === furthest.timestampUs;
+    side.heard.set(name, { source, row, furthest: isSetBack ? furthest : row });
     const details = { cluster: side.id, partition, source, before, row };
     const isFormer = there.former.has(`${from} ${row.decree} ${row.timestampUs}`);
     const isKnown = history?.get(row.decree)?.timestampUs === row.timestampUs;
