@@ -228,6 +228,11 @@ export class Network {
     this.#slow.set(node, ms);
   }
 
+  /** Ends the slowness of all nodes. Unlike other faults, it does not end by itself. */
+  endSlowness(): void {
+    this.#slow.clear();
+  }
+
   /** The longest way there and back, but for messages that are late by themselves, ms. */
   get roundTripMs(): number {
     const [first = 0, second = 0] = [...this.#slow.values()].sort((a, b) => b - a);
@@ -351,7 +356,7 @@ export class Network {
 
   /** Ends every fault and makes the network fast and reliable. */
   heal(): void {
-    this.#slow.clear();
+    this.endSlowness();
     for (const key of this.#links.keys()) {
       const [from, to] = key.split(">") as [string, string];
       this.setCut(from, to, false);

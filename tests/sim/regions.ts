@@ -102,7 +102,7 @@ class Clusters {
 
   /** Operators begin to share the table, and then do what operators do. */
   async #operate(): Promise<void> {
-    const { hasPeers: peer, coverage, watch, splits, scheduler } = this.#shared;
+    const { hasPeers: peer, coverage, watch, splits, scheduler, network } = this.#shared;
     const draw = this.#chance.stream("splits");
     for (const [i, from] of this.#regions.entries()) {
       // Of several masters each tells the clusters that it ships to.
@@ -112,6 +112,7 @@ class Clusters {
         // One more master is added when the others are well, for all have a part in that.
         const isThird = peer && to !== this.#regions[1];
         for (const { env } of this.#regions) env.quietUntil = isThird ? Infinity : 0;
+        if (isThird) network.endSlowness();
         await from.operator.share(to.record, { peer, remotePartitions, remoteReplicas });
         for (const { env } of this.#regions) env.quietUntil = 0;
       }
