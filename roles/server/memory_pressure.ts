@@ -8,7 +8,7 @@ import { ExternalMemory, TOLD_AFTER_BYTES } from "../../src/runtime/external_mem
 
 /** From a part of the limit on, the shares are multiplied by a factor. The first level that applies counts. */
 const LEVELS = [{ part: 0.85, scale: 0.1 }, { part: 0.72, scale: 0.4 }] as const;
-const CHECK_MS = 500;
+const CHECK_MS = 200;
 /** Under pressure, garbage is collected after so many bytes of network traffic, which is what produces most of it. */
 const COLLECT_BYTES = 12 * 1024 * 1024;
 /** A large value is copied about this many times within one iteration of the event loop. */
@@ -62,10 +62,21 @@ export function allocationCheck(budget: MemoryBudget, runtime: Runtime): (bytes:
   };
 }
 
+/** Makes the function that reports the growth of the heap, which V8 lets fill with garbage to several times its live size. */
+export function heapCheck(budget: MemoryBudget, heapBytes: () => number): () => void {
+  let lastBytes = heapBytes();
+  return () => {
+    const bytes = heapBytes();
+    const growth = Math.max(0, bytes - lastBytes);
+    lastBytes = bytes;
+    budget.onTraffic(growth);
+    budget.onAllocation(growth);
+  };
+}
+
 /** Starts the watch of this thread, which lasts as long as the thread. */
 export function watchMemoryPressure(): void {
-  const check = pressureCheck(threadMemory, DENO);
-  threadMemory.onTraffic = check;
+  threadMemory.onTraffic = pressureCheck(threadMemory, DENO);
   threadMemory.onAllocation = allocationCheck(threadMemory, DENO);
-  everyBeat(CHECK_MS, () => check(0));
+  everyBeat(CHECK_MS, heapCheck(threadMemory, () => Deno.memoryUsage().heapTotal));
 }

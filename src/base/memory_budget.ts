@@ -107,9 +107,9 @@ export function replicaCapacity(limitBytes: number, threads: number): number {
 export class MemoryBudget {
   /** The objects stay the same when the budget is configured again, so consumers may keep them. */
   readonly accounts: Readonly<Record<Consumer, MemoryAccount>>;
-  /** Called with the bytes of network traffic, every few megabytes. */
+  /** Called with the bytes of network traffic, every few megabytes, and with the growth of the heap. */
   onTraffic: (bytes: number) => void = () => {};
-  /** Called before memory is taken for a message, a log record or the rows of a command. */
+  /** Called before memory is taken for a message, a log record or the rows of a command, and after the heap has grown. */
   onAllocation: (bytes: number) => void = () => {};
   /** The memory that the tables of a Lua script may hold. */
   scriptBytesMax = 0;

@@ -1,7 +1,11 @@
 // The budget follows the resident size of the process.
 
 import assert from "node:assert/strict";
-import { allocationCheck, pressureCheck } from "../../../../roles/server/memory_pressure.ts";
+import {
+  allocationCheck,
+  heapCheck,
+  pressureCheck,
+} from "../../../../roles/server/memory_pressure.ts";
 import { blocks } from "../../../../src/base/block_pool.ts";
 import { MemoryBudget, threadMemory } from "../../../../src/base/memory_budget.ts";
 
@@ -49,4 +53,23 @@ Deno.test("memory pressure: garbage is collected before the copies of a large va
   } finally {
     threadMemory.onAllocation = before;
   }
+});
+
+Deno.test("memory pressure: a heap that grows without traffic is collected near the limit", () => {
+  const budget = new MemoryBudget({ limitBytes: 512 * MIB, threads: 1, kind: "storage" });
+  let [heap, collections] = [50 * MIB, 0];
+  const runtime = {
+    residentBytes: () => heap + 200 * MIB,
+    collectGarbage() {},
+    collectGarbageNow: () => void (collections++, heap = 50 * MIB),
+  };
+  budget.onTraffic = pressureCheck(budget, runtime);
+  budget.onAllocation = allocationCheck(budget, runtime);
+  const check = heapCheck(budget, () => heap);
+  for (let i = 0; i < 100; i++) {
+    heap += 10 * MIB;
+    assert.ok(runtime.residentBytes() < 450 * MIB);
+    check();
+  }
+  assert.ok(collections > 0 && collections < 20, `${collections} collections`);
 });
