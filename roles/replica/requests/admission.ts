@@ -21,6 +21,7 @@ import { decodeKey, slotOfHashKey } from "../../../src/schema/key_format.ts";
 import type { LeaseGate } from "../link/control_link.ts";
 import { BatchGrants, type Grant } from "./batch_grants.ts";
 import { DelayLine } from "./delay_line.ts";
+import { LARGE_EVALUATION_BYTES, LargeEvaluations } from "./large_evaluations.ts";
 import { LoadShedder, type Reason, SHED_DETAILS } from "./load_shedder.ts";
 import { LockWaits } from "./lock_waits.ts";
 import { type MissingRows, PendingRequest } from "./pending_request.ts";
@@ -107,6 +108,7 @@ export class Admission {
   readonly #lockWaits: LockWaits;
   readonly #shedder: LoadShedder;
   readonly #rangeLoads: RangeQueue;
+  readonly #largeEvaluations: LargeEvaluations;
   readonly #readGrants = new BatchGrants();
   readonly #writeGrants = new BatchGrants();
   readonly #staleRoutes = new StaleRoutes();
@@ -118,6 +120,7 @@ export class Admission {
     this.#shedder = new LoadShedder(host.queueDelayMaxMs ?? 0);
     this.#line = new DelayLine(() => host.clock.now().mono, host.flush);
     this.#rangeLoads = new RangeQueue(host.clock, host.endOfTurn);
+    this.#largeEvaluations = new LargeEvaluations(host.clock);
     this.#lockWaits = new LockWaits(this.#line, host.flush, host.clock);
   }
 
@@ -190,8 +193,13 @@ export class Admission {
       if (engine === undefined || isLate) return void pending.fail(Err.INVALID_STATE);
       return missing.load(engine).then((refusal) => {
         if (refusal !== undefined) return pending.fail(refusal.code, refusal.detail);
-        pending.retry();
-        flush();
+        const resume = (): void => {
+          pending.retry();
+          flush();
+        };
+        return missing.bytes < LARGE_EVALUATION_BYTES
+          ? resume()
+          : this.#largeEvaluations.run(resume);
       }, (error) => {
         logger.warn("Read failed", { rpc: pending.call.rpc?.name ?? "", error: String(error) });
         pending.fail(Err.INVALID_STATE);

@@ -68,6 +68,11 @@ export class MissingRows {
     return this.#ranges.length > 0;
   }
 
+  /** The memory of the ranges that were loaded. */
+  get bytes(): number {
+    return this.#bytes;
+  }
+
   get isEmpty(): boolean {
     return !this.hasRanges && this.#cold === undefined;
   }

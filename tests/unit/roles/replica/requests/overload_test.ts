@@ -91,6 +91,26 @@ Deno.test("A command that reads many members announces their memory", async () =
   await engine.close();
 });
 
+Deno.test("A small write completes between the evaluations of commands that wait for one large load", async () => {
+  const engine = new WriteBehindEngine(new MemoryEngine());
+  const shard = await LeadShard.start({ envs: { "redis.types": "all" }, engine });
+  for (let i = 0; i < 5; i++) {
+    const members = Array.from({ length: 10 }, (_, j) => `${i} ${j}`.padEnd(60_000));
+    await errorsOf(shard, [[Structure, { ...WRITES[1][1], ...pipeline("sadd", "k", ...members) }]]);
+  }
+  engine.kept.forget();
+  const reads = [1, 2, 3].map(() =>
+    shard.call(StructureRead, { ...READ, ...pipeline("smembers", "k") })
+  );
+  const done = () => reads.filter(({ error }) => error === Err.OK).length;
+  await shard.settle(() => done() > 0);
+  assert.equal(done(), 1);
+  assert.deepEqual(await errorsOf(shard, [WRITES[0]]), [Err.OK]);
+  await shard.settle(() => done() === 3);
+  await shard.close();
+  await engine.close();
+});
+
 Deno.test("A request is refused once its deadline has passed", async () => {
   const shard = await LeadShard.start();
   const errors = await errorsOf(shard, [...READS, ...WRITES], shard.now.mono);
