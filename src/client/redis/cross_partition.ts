@@ -293,10 +293,17 @@ export class ApartCommands {
     if (watched.some(({ seen: then }, i) => !isSameVersion(versionFrom(then), seen[i]!.version!))) {
       return undefined;
     }
+    const generation = randomGeneration();
+    // The rows that commands need may depend on the time. It therefore advances only to pass a write that they have read.
+    let [now, newestMs] = [-Infinity, -Infinity];
     for (;;) {
       const { rules, nowMs, at } = this.#facts.get(tables.all[0]!)!;
-      const now = nowMs + Math.floor(this.#transactor.now() - at);
-      const options = { rules, nowMs: now, seed, generation: randomGeneration() };
+      const writtenMs = rows.newestWriteMs;
+      if (writtenMs > Math.max(now, newestMs)) {
+        now = Math.max(now, nowMs + Math.floor(this.#transactor.now() - at));
+        newestMs = writtenMs;
+      }
+      const options = { rules, nowMs: now, seed, generation };
       const rulesOf = (table: TableState) => this.#facts.get(table)!.rules;
       const result = evaluateFetched(
         rows,

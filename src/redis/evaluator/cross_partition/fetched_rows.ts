@@ -196,6 +196,17 @@ export class FetchedRows {
     return earliest;
   }
 
+  /** The time of the newest write to an existing key that was read, in Unix ms; 0 if there is none. */
+  get newestWriteMs(): number {
+    let newest = 0;
+    for (const { rows, version, others } of this.#keys.values()) {
+      if (rows.get("") === undefined) continue;
+      newest = Math.max(newest, version ?? 0);
+      for (const other of others.values()) newest = Math.max(newest, other.version);
+    }
+    return Math.floor(newest / 1000);
+  }
+
   /** @throws {BeyondTransaction} */
   key(hashKey: Uint8Array): FetchedKey {
     const name = latin(hashKey);

@@ -1,6 +1,7 @@
 // What programs written for one Redis server expect: undeclared keys in scripts, any command inside MULTI, and 16 databases.
 
 import { assertEquals, assertMatch } from "@std/assert";
+import { sleep } from "../../../../src/base/async.ts";
 import { Gateway } from "./gateway.ts";
 
 /** Sends the lines as one pipeline. */
@@ -41,6 +42,35 @@ step(
     assertEquals(await client.say("SORT ids BY w* GET to*"), "*2 $2 12 $2 12");
   },
 );
+
+/** Lua that sets `now` to the time in Unix ms. */
+const NOW = "local t = redis.call('time') local now = t[1] * 1000 + math.floor(t[2] / 1000)";
+
+for (const [where, tag] of [["across partitions", ""], ["in one partition", "{t}"]]) {
+  step(`a script ${where} reads rows that depend on the time`, async ({ client }) => {
+    const [a, b] = [`${tag}a`, `${tag}b`];
+    // The loop makes each evaluation last longer than a millisecond.
+    const run = (body: string) =>
+      client.say(`EVAL "for i = 1, 1e5 do end ${NOW} ${body}" 2 ${a} ${b}`);
+    await replies(client, `XADD ${a} 1-1 f v`, `XADD ${a} 1-2 f v`, `ZADD ${b} 1 old`);
+    const add = "local id = redis.call('xadd', KEYS[1], '*', 'f', 'v')";
+    assertEquals(await run(`${add} return #redis.call('xrange', KEYS[1], '-', id)`), ":3");
+    assertEquals(await run(`${add} return redis.call('xtrim', KEYS[1], 'maxlen', '~', 0)`), ":4");
+    assertEquals(await run("return redis.call('zremrangebyscore', KEYS[2], 0, now)"), ":1");
+    assertEquals(await run("return redis.call('incr', KEYS[1] .. now)"), ":1");
+  });
+}
+
+step("a script's time is not before a write that it reads", async ({ client, other }) => {
+  // Each lookup in the chain takes a round of reads, and the other client writes meanwhile.
+  const chain = "local key = 'link' for i = 1, 30 do key = redis.call('get', key) end";
+  const names = ["link", ...Array.from({ length: 29 }, (_, i) => `link${i}`), "stamp"];
+  await client.say(`MSET stamp 0 ${names.slice(1).map((to, i) => `${names[i]} ${to}`).join(" ")}`);
+  await client.send(`EVAL "${NOW} ${chain} return now - redis.call('get', key)" 2 a b`);
+  await sleep(10);
+  await other.say(`EVAL "${NOW} redis.call('set', KEYS[1], now)" 1 stamp`);
+  assertMatch(await client.hear(), /^:\d+$/);
+});
 
 step(
   "commands about all keys see exactly the commands before them in MULTI",
