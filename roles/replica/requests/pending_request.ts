@@ -3,9 +3,10 @@
 // lease, the permissions and the owner of the key may have changed. Invariant: a request waits for each row once, so rows
 // that leave memory again at once cannot hold it forever. docs/internals/storage.md, "Reads beyond memory".
 
-import { latin } from "../../../src/base/bytes.ts";
+import { compareBytes, latin } from "../../../src/base/bytes.ts";
 import { Err } from "../../../src/base/errors.ts";
 import type { IncomingCall } from "../../../src/rpc/contract.ts";
+import { encodeKey, hashKeyOf, nextHashKey } from "../../../src/schema/key_format.ts";
 import type { ReplicaEngine, WantedRows } from "../../../storage/engine/engine.ts";
 
 /** The least number of rows that is loaded of a range. */
@@ -14,6 +15,19 @@ const ROWS_MIN = 64;
 const ROUNDS_MAX = 100;
 /** Rows that one request may hold in memory. */
 const HELD_BYTES_MAX = 64 * 1024 * 1024;
+/** A request that has needed this many loads may be asking for rows that depend on the time, which differ in each attempt. */
+const ROUNDS_USUAL = 8;
+/** Rows next to a range are loaded and held only up to this size. */
+const NEIGHBOURS_BYTES_MAX = 1024 * 1024;
+
+/** The members of the same hash key on both sides of a range. */
+function neighboursOf({ from, to }: WantedRows, count: number): readonly WantedRows[] {
+  const hashKey = hashKeyOf(from)!;
+  return [
+    { from: encodeKey(hashKey, new Uint8Array(1)), to: from, reverse: true, count },
+    { from: to, to: nextHashKey(hashKey), reverse: false, count },
+  ].filter((range) => compareBytes(range.from, range.to) < 0);
+}
 
 /** The state that a request keeps from one attempt to the next. Its deadline is that of its call. */
 export class PendingRequest {
@@ -51,6 +65,9 @@ export class MissingRows {
   readonly #releases: (() => void)[] = [];
   #bytes = 0;
   #rounds = 0;
+  #fetches = 0;
+  /** Rows that the current attempt may still read from disk directly. */
+  #directReads = 0;
   /** Rows of ranges that were asked for so far. */
   #rows = 0;
 
@@ -59,7 +76,7 @@ export class MissingRows {
   /** Whether the evaluation has to stop for a row that is only on disk. False if the row was fetched before. */
   readonly mustFetch = (key: Uint8Array): boolean => {
     const name = latin(key);
-    if (this.#fetched?.has(name) === true) return false;
+    if (this.#fetched?.has(name) === true || this.#directReads-- > 0) return false;
     (this.#cold ??= new Map()).set(name, key.slice());
     return true;
   };
@@ -86,7 +103,12 @@ export class MissingRows {
     const keys = [...this.#cold?.values() ?? []];
     for (const name of this.#cold?.keys() ?? []) (this.#fetched ??= new Set()).add(name);
     this.#cold = undefined;
-    if (keys.length > 0) await engine.fetch(keys);
+    if (keys.length > 0) {
+      this.#fetches++;
+      await engine.fetch(keys);
+    }
+    // A row whose name contains the time cannot be fetched in advance.
+    this.#directReads = Math.floor(this.#fetches / ROUNDS_USUAL);
     // Each attempt starts from the beginning, so a request that keeps asking for a few rows gets as many as it has had.
     const ahead = this.#bytes < HELD_BYTES_MAX / 4 ? this.#rows : 0;
     for (const range of this.#ranges.splice(0)) {
@@ -98,8 +120,20 @@ export class MissingRows {
       if (this.#bytes > HELD_BYTES_MAX) {
         return tooMuch(`The command needs more than ${HELD_BYTES_MAX} bytes of rows at once`);
       }
+      if (this.#rounds >= ROUNDS_USUAL) await this.#loadNeighbours(engine, range);
     }
     return undefined;
+  }
+
+  /** The bounds of a range may move with the time, so that the next attempt needs the rows next to it. */
+  async #loadNeighbours(engine: ReplicaEngine, range: WantedRows): Promise<void> {
+    for (const wanted of neighboursOf(range, ROWS_MIN * (1 + this.#rounds - ROUNDS_USUAL))) {
+      if (this.#bytes >= NEIGHBOURS_BYTES_MAX) return;
+      const { bytes, release } = await engine.kept.load(wanted);
+      if (bytes > NEIGHBOURS_BYTES_MAX) return release();
+      this.#releases.push(release);
+      this.#bytes += bytes;
+    }
   }
 
   release(): void {

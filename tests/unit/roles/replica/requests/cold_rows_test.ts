@@ -199,3 +199,38 @@ Deno.test("A write that the table denies after its rows were loaded releases the
     await shard.close();
   }
 });
+
+Deno.test("A script ends although the rows that it needs from disk depend on the time", async () => {
+  const now = "local t = redis.call('time') local now = t[1] * 1000 + math.floor(t[2] / 1000)";
+  const cases = [
+    ["return redis.call('zcount', 'z', 0, now)", ":2"],
+    ["return redis.call('zcount', 'z', -now, 0)", ":1"],
+    ["return redis.call('zcount', 'z', now, now + 1)", ":0"],
+    ["return #redis.call('zrevrangebyscore', 'z', now, 0)", ":2"],
+    ["return redis.call('zremrangebyscore', 'z', 0, now)", ":2"],
+    ["redis.call('zincrby', 'z', 1, now) return redis.call('zcard', 'z')", ":4"],
+  ];
+  for (const [body, expected] of cases) {
+    const { shard, engine } = await start({ "redis.types": "all" });
+    const command = (name: string, ...words: string[]) => ({
+      ...{ mayPublish: false, scripts: [], watched: [], ...WRITE_HEAD },
+      keys: [encodeKey(hashKeyFor(utf8("z")), EMPTY)],
+      commands: [{ name, args: words.map(utf8) }],
+    });
+    engine.isBeyondMemory = false;
+    await shard.must(Structure, command("zadd", "z", "-1", "a", "1", "b", "2", "c"));
+    engine.isBeyondMemory = true;
+    // The clock advances during every load and every fetch.
+    engine.kept = new KeptRanges((options) => (shard.now.wall += 5, engine.range(options)));
+    const answer = shard.call(Structure, command("eval", `${now} ${body}`, "1", "z"));
+    for (let turns = 0; answer.error === undefined; turns++) {
+      assert.ok(turns < 100, body);
+      shard.now.wall += 5;
+      await engine.answer();
+      await shard.settle();
+    }
+    assert.equal(answer.error, Err.OK, body);
+    assert.equal(respOf(decodeReply(answer.response!.result!)!, 2), `*1\r\n${expected}\r\n`, body);
+    await shard.close();
+  }
+});
