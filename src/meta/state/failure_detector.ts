@@ -37,6 +37,10 @@ export interface NodeState {
   incarnation: number;
   /** A start whose process has provably ended: what it said before may come late. */
   endedIncarnation: number;
+  /** The highest start that was heard. It is above `incarnation` after a late beacon, or a start with a clock that went back. */
+  highestIncarnation: number;
+  /** No process that was heard can still be running. */
+  hasExited: boolean;
   /** Empty until the first beacon. */
   shardPorts: number[];
   redisPorts: number[];
@@ -207,6 +211,8 @@ export class FailureDetector {
     this.#hearOutage(node, beacon, silentSince, now);
     node.heardAt = now;
     node.incarnation = beacon.incarnation;
+    node.highestIncarnation = Math.max(node.highestIncarnation, beacon.incarnation);
+    node.hasExited = false;
     node.httpPort = beacon.httpPort;
     const { version = Version.UNKNOWN } = beacon;
     if (node.version !== version) this.#lowest = undefined;
@@ -238,8 +244,8 @@ export class FailureDetector {
     if (silentSince === Infinity) return;
     for (const name of [...this.#dead]) {
       const other = this.#nodes.get(name)!;
-      const hasExited = other.endedIncarnation >= other.incarnation;
-      if (hasExited || other.heardAt < silentSince - this.#settings.graceMs) continue;
+      const isGone = other.hasExited || other.incarnation === 0;
+      if (isGone || other.heardAt < silentSince - this.#settings.graceMs) continue;
       other.alive = true;
       this.#dead.delete(name);
       this.verdicts++;
@@ -310,6 +316,8 @@ export class FailureDetector {
     node.alive = false;
     node.collected = false;
     node.endedIncarnation = end.incarnation === 0 ? node.incarnation : end.incarnation;
+    node.hasExited = node.incarnation !== 0 &&
+      (end.incarnation === 0 || end.incarnation >= node.highestIncarnation);
     this.#dead.add(node.node);
     this.verdicts++;
     return node;
@@ -392,6 +400,8 @@ export class FailureDetector {
       contactAt: -Infinity,
       incarnation: 0,
       endedIncarnation: 0,
+      highestIncarnation: 0,
+      hasExited: false,
       shardPorts: [],
       redisPorts: [],
       replicaCapacity: 0,

@@ -9,8 +9,7 @@ export function hasStopped(detector: FailureDetector, node: NodeId, graceMs: num
   const state = detector.get(node);
   if (state === undefined) return true;
   if (state.alive) return false;
-  const hasExited = state.incarnation !== 0 && state.endedIncarnation >= state.incarnation;
-  if (hasExited || !state.joinsOutages) return true;
+  if (state.hasExited || !state.joinsOutages) return true;
   const voters = detector.voters();
   const witnesses = voters.filter((voter) => {
     const { joinsOutages, contactAt } = detector.get(voter)!;

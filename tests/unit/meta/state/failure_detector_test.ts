@@ -4,6 +4,7 @@ import assert from "node:assert/strict";
 import { FailureDetector } from "../../../../src/meta/state/failure_detector.ts";
 import { META_DEFAULTS } from "../../../../src/meta/state/io.ts";
 import { aliveCountMin, allows, effectiveLevel } from "../../../../src/meta/state/levels.ts";
+import { hasStopped } from "../../../../src/meta/state/witnesses.ts";
 import { OWN_VERSION } from "../../../../src/schema/cluster_version.ts";
 import { NO_MARK } from "../../../../src/schema/types.ts";
 import { World } from "../world.ts";
@@ -43,6 +44,31 @@ Deno.test("FailureDetector declares dead after the grace period, at the next che
   assert.equal(detector.aliveCount, 0);
   assert.equal(detector.beacon(beacon("a"), 20_000), "alive");
   assert.equal(detector.aliveCount, 1);
+});
+
+Deno.test("The exit of one process does not show that another process of the server has stopped", () => {
+  // A number is a heartbeat of that incarnation, and a negative one the proof of its exit.
+  const stories = [
+    { steps: [20, -20], isStopped: true },
+    { steps: [20, -20, 30, -30], isStopped: true },
+    { steps: [20, -20, 30], isStopped: false },
+    // A late heartbeat of an earlier process.
+    { steps: [20, -20, 30, "silence", 10], isStopped: false },
+    { steps: [30, "silence", 10, -10], isStopped: false },
+    // A start with a clock that went back.
+    { steps: [20, -20, 10], isStopped: false },
+  ];
+  for (const { steps, isStopped } of stories) {
+    const detector = new FailureDetector(META_DEFAULTS, 0);
+    const outage = { isActive: false, contactAt: 0 };
+    let now = 0;
+    for (const step of [...steps, "silence"]) {
+      if (typeof step === "string") runTo(detector, now, now += 20_000);
+      else if (step > 0) detector.beacon({ ...beacon("a", step), outage }, now);
+      else detector.ended({ node: "a", incarnation: -step, ranAt: now });
+    }
+    assert.equal(hasStopped(detector, "a", META_DEFAULTS.graceMs), isStopped, steps.join());
+  }
 });
 
 Deno.test("FailureDetector never declares dead before a full grace period of silence", () => {
