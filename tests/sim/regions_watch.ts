@@ -395,7 +395,9 @@ export class RegionsWatch {
       // The first mutation of all was not held; and two servers may begin the first copy.
       const { decree = 0, isComparing = true } = before ?? {};
       const isGap = decree > 0 && decree < row.decree && !isComparing && begin.isLost !== true;
-      if (isGap && this.#keepsLog && !this.hasEnded && there.hasLog(from, decree, side.id)) {
+      // After a delayed `begin`, the target needs log again that it had confirmed, and that may be gone.
+      const wasHeld = this.#keepsLog && !this.hasEnded && decree === furthest.decree;
+      if (isGap && wasHeld && there.hasLog(from, decree, side.id)) {
         throw new Violation("D3", "A stream was broken although a member has the log", details);
       }
       return this.#count(row.walk > 1 ? "regions.broken" : "regions.begun");
