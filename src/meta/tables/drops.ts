@@ -19,6 +19,7 @@ import {
   type Reign,
   reply,
 } from "../state/meta_state.ts";
+import type { NodeState } from "../state/failure_detector.ts";
 import { hasStopped } from "../state/witnesses.ts";
 import { whyShared } from "./shared.ts";
 import { busyReason, writeTable } from "./tables.ts";
@@ -98,15 +99,19 @@ function isLed(reign: Reign, drop: Drop, partition: PartitionState): boolean {
   const leader = drop.leaders.get(partition);
   if (leader !== undefined) return detector.isAlive(leader);
   if (drop.unsureUntil === -Infinity) return false;
-  const { reports } = partition;
-  return [...detector.nodes].some(({ node, alive, collected }) => {
-    if (!alive) return false;
-    const report = reports.get(node);
-    return !collected || (report?.status === "primary" && !hasHeard(partition, report));
-  });
+  return [...detector.nodes].some((state) => state.alive && mayLead(partition, state));
 }
 
-/** Whether a dead server may still serve the partition under an outage lease (replication.md, §21). */
+/** Whether a live server has yet to report that it does not lead the partition. */
+function mayLead(partition: PartitionState, { node, collected }: NodeState): boolean {
+  const report = partition.reports.get(node);
+  return !collected || (report?.status === "primary" && !hasHeard(partition, report));
+}
+
+/**
+ * Whether a former member may still serve the partition under an outage lease (replication.md, §21). A heartbeat makes a dead
+ * server alive, but only a config sync tells it that it was replaced.
+ */
 function mayBeServed(
   { settings }: MetaState,
   { detector }: Reign,
@@ -116,7 +121,9 @@ function mayBeServed(
   // Meta may have removed the primary before the drop began.
   const former = [drop.leaders.get(partition) ?? NO_NODE, ...partition.config.lastDrops];
   return former.some((node) =>
-    !detector.isAlive(node) && !hasStopped(detector, node, settings.graceMs)
+    detector.isAlive(node)
+      ? mayLead(partition, detector.get(node)!)
+      : !hasStopped(detector, node, settings.graceMs)
   );
 }
 

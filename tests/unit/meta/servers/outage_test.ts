@@ -86,6 +86,24 @@ Deno.test("a drop waits for a dead primary until half of the servers have had co
   assert.equal(w.answer(token)?.error, Err.OK);
 });
 
+Deno.test("a drop waits for a removed primary that is back but has had no config sync", () => {
+  const w = world(3);
+  const id = w.table("t", 1, 1);
+  const former = w.node(w.stored(id).primary);
+  former.up = false;
+  w.run(9000);
+  assert.ok(w.stored(id).lastDrops.includes(former.name));
+  former.syncs = false;
+  former.up = true;
+  w.run(1000);
+  const token = drop(w);
+  w.run(3000);
+  assert.equal(w.answer(token), undefined);
+  former.syncs = true;
+  w.run(3000);
+  assert.equal(w.answer(token)?.error, Err.OK);
+});
+
 Deno.test("a drop does not wait for a server that has provably exited, or that an operator forgets", () => {
   for (const isForgotten of [false, true]) {
     const w = world(1);
