@@ -21,7 +21,7 @@ import {
   type Reign,
   reply,
 } from "./state/meta_state.ts";
-import { hasStopped, mayServeText } from "./state/witnesses.ts";
+import { mayServe, mayServeText } from "./state/witnesses.ts";
 import { changeConfig } from "./partitions/update_config.ts";
 
 /**
@@ -109,14 +109,16 @@ export function onPropose(
   reply<"propose">(s, token, {});
 }
 
-/** A dead member or former member that may serve the partition under an outage lease (replication.md, §21). */
+/** A dead member, or a former member, that may serve the partition under an outage lease (replication.md, §21). */
 function stillServing(
   { settings }: MetaState,
   { detector }: Reign,
-  { config }: PartitionState,
+  partition: PartitionState,
 ): NodeId | undefined {
-  return [...membersOf(config), ...config.lastDrops].find((node) =>
-    !detector.isAlive(node) && !hasStopped(detector, node, settings.graceMs)
+  const { config } = partition;
+  const dead = membersOf(config).filter((node) => !detector.isAlive(node));
+  return [...dead, ...config.lastDrops].find((node) =>
+    mayServe(detector, partition, node, settings.graceMs)
   );
 }
 

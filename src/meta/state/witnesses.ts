@@ -2,7 +2,9 @@
 // half of the voters have had contact that it missed. Rules: docs/internals/replication.md, "Meta outages" (§21).
 
 import type { NodeId } from "../../base/ids.ts";
-import type { FailureDetector } from "./failure_detector.ts";
+import type { ReplicaReport } from "../../schema/types.ts";
+import type { PartitionState } from "./cluster_state.ts";
+import type { FailureDetector, NodeState } from "./failure_detector.ts";
 
 /** Whether a server serves nothing, and will not until it has had a config sync. A forgotten server counts as stopped. */
 export function hasStopped(detector: FailureDetector, node: NodeId, graceMs: number): boolean {
@@ -18,8 +20,34 @@ export function hasStopped(detector: FailureDetector, node: NodeId, graceMs: num
   return 2 * witnesses.length >= voters.length;
 }
 
-/** Why an operation has to wait for a dead server that {@link hasStopped} does not vouch for. */
+/** Whether a report shows that its server has no older configuration of the partition. */
+export function hasHeard({ config }: PartitionState, report: ReplicaReport | undefined): boolean {
+  return report === undefined || report.status === "error" || report.ballot >= config.ballot;
+}
+
+/** Whether a live server has yet to report that it does not lead the partition. */
+export function mayLead(partition: PartitionState, { node, collected }: NodeState): boolean {
+  const report = partition.reports.get(node);
+  return !collected || (report?.status === "primary" && !hasHeard(partition, report));
+}
+
+/**
+ * Whether a former member may still serve the partition. A heartbeat makes a dead server alive, but only a config sync tells it
+ * that it was replaced.
+ */
+export function mayServe(
+  detector: FailureDetector,
+  partition: PartitionState,
+  node: NodeId,
+  graceMs: number,
+): boolean {
+  return detector.isAlive(node)
+    ? mayLead(partition, detector.get(node)!)
+    : !hasStopped(detector, node, graceMs);
+}
+
+/** Why an operation has to wait for a server that {@link mayServe} the partition. */
 export function mayServeText(node: NodeId): string {
-  return `"${node}" is unreachable, but may still be serving together with other servers that ` +
-    "cannot reach the meta leader. Retry when half of the servers are in contact with it";
+  return `"${node}" has had no config sync, and may still be serving together with other servers that ` +
+    "cannot reach the meta leader. Retry when it or half of the servers are in contact with the leader";
 }

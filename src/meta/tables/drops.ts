@@ -19,8 +19,7 @@ import {
   type Reign,
   reply,
 } from "../state/meta_state.ts";
-import type { NodeState } from "../state/failure_detector.ts";
-import { hasStopped } from "../state/witnesses.ts";
+import { hasHeard, mayLead, mayServe } from "../state/witnesses.ts";
 import { whyShared } from "./shared.ts";
 import { busyReason, writeTable } from "./tables.ts";
 import { changeConfig } from "../partitions/update_config.ts";
@@ -102,16 +101,7 @@ function isLed(reign: Reign, drop: Drop, partition: PartitionState): boolean {
   return [...detector.nodes].some((state) => state.alive && mayLead(partition, state));
 }
 
-/** Whether a live server has yet to report that it does not lead the partition. */
-function mayLead(partition: PartitionState, { node, collected }: NodeState): boolean {
-  const report = partition.reports.get(node);
-  return !collected || (report?.status === "primary" && !hasHeard(partition, report));
-}
-
-/**
- * Whether a former member may still serve the partition under an outage lease (replication.md, §21). A heartbeat makes a dead
- * server alive, but only a config sync tells it that it was replaced.
- */
+/** Whether a former member may still serve the partition under an outage lease (replication.md, §21). */
 function mayBeServed(
   { settings }: MetaState,
   { detector }: Reign,
@@ -120,15 +110,7 @@ function mayBeServed(
 ): boolean {
   // Meta may have removed the primary before the drop began.
   const former = [drop.leaders.get(partition) ?? NO_NODE, ...partition.config.lastDrops];
-  return former.some((node) =>
-    detector.isAlive(node)
-      ? mayLead(partition, detector.get(node)!)
-      : !hasStopped(detector, node, settings.graceMs)
-  );
-}
-
-function hasHeard({ config }: PartitionState, report: ReplicaReport | undefined): boolean {
-  return report === undefined || report.status === "error" || report.ballot >= config.ballot;
+  return former.some((node) => mayServe(detector, partition, node, settings.graceMs));
 }
 
 /** A server says what it stores: does it still lead what is being dropped? If so, it hears otherwise now and is asked again. */

@@ -118,6 +118,21 @@ Deno.test("a drop does not wait for a server that has provably exited, or that a
   }
 });
 
+Deno.test("an operator cannot force a primary while the former one is back but has had no config sync", () => {
+  const w = world(3);
+  const id = w.table("t", 1, 1);
+  const former = w.node(w.stored(id).primary);
+  const node = [...w.nodes.keys()].find((name) => name !== former.name)!;
+  former.up = false;
+  w.run(9000);
+  former.syncs = false;
+  former.up = true;
+  w.run(1000);
+  const change = { change: "ASSIGN_PRIMARY" as const, force: true, empty: true };
+  const refused = w.ask("propose", { partition: partitionId(id, 0), target: "", node, ...change })!;
+  assert.deepEqual([refused.error, refused.detail.includes(former.name)], [Err.BUSY, true]);
+});
+
 Deno.test("an operator cannot force a primary while the dead one may serve", () => {
   const w = world(3);
   const id = w.table("t", 1, 1);
