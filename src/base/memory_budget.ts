@@ -109,7 +109,7 @@ export class MemoryBudget {
   readonly accounts: Readonly<Record<Consumer, MemoryAccount>>;
   /** Called with the bytes of network traffic, every few megabytes, and with the growth of the heap. */
   onTraffic: (bytes: number) => void = () => {};
-  /** Called before memory is taken for a message, a log record or the rows of a command, and after the heap has grown. */
+  /** Called with the memory that is taken for a message, a log record or rows, and with the growth of the heap. */
   onAllocation: (bytes: number) => void = () => {};
   /** The memory that the tables of a Lua script may hold. */
   scriptBytesMax = 0;

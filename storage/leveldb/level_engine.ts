@@ -4,6 +4,7 @@
 // "Engine".
 
 import { compareBytes, EMPTY, successor } from "../../src/base/bytes.ts";
+import { threadMemory } from "../../src/base/memory_budget.ts";
 import { EmptySpans, type KeyRange, type Probe } from "../../src/space/empty_spans.ts";
 import { FORMAT_KEY } from "../rows/apply.ts";
 import {
@@ -266,6 +267,7 @@ class LevelEngine implements ClosableDatabase {
   async #fetchRows(keys: Uint8Array[]): Promise<(Uint8Array | undefined)[]> {
     const options = { fillCache: this.#fillsCache };
     const rows = await this.#native("Cannot fetch rows", () => this.#db.getMany(keys, options));
+    for (const row of rows) threadMemory.onAllocation(row?.length ?? 0);
     const largest = Math.max(...rows.map((row) => row?.length ?? 0));
     this.#fetchedRowBytes = Math.max(largest, Math.floor(0.75 * this.#fetchedRowBytes));
     if (largest > this.#cachedRowBytesMax) this.#fillsCache = false;
@@ -273,9 +275,10 @@ class LevelEngine implements ClosableDatabase {
   }
 
   #lookUp(key: Uint8Array): Uint8Array | undefined {
-    if (!this.#fillsCache) return this.#db.getSync(key, UNCACHED);
-    const stored = this.#db.getSync(key);
-    if (stored !== undefined && stored.length > this.#cachedRowBytesMax) this.#fillsCache = false;
+    const stored = this.#fillsCache ? this.#db.getSync(key) : this.#db.getSync(key, UNCACHED);
+    if (stored === undefined) return undefined;
+    if (stored.length > this.#cachedRowBytesMax) this.#fillsCache = false;
+    threadMemory.onAllocation(stored.length);
     return stored;
   }
 
@@ -577,6 +580,8 @@ class LevelIterator implements EngineIterator {
         }
         this.#show(part);
         if (part.length === 0) break;
+        // A scan without values discards them, which produces garbage without any network traffic.
+        threadMemory.onAllocation(bytes - before);
         this.#heldBytes = bytes - before + wanted * ROOM_BYTES;
         entries = entries.length === 0 ? part : [...entries, ...part];
       }

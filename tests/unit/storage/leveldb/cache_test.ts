@@ -1,6 +1,7 @@
-// Blocks that were read stay in memory, also with a cache larger than the addon can be told of.
+// The memory of rows that LevelDB has read: its block cache, and the reports to the memory budget.
 
 import assert from "node:assert/strict";
+import { threadMemory } from "../../../../src/base/memory_budget.ts";
 import { openLevelEngine } from "../../../../storage/leveldb/level_engine.ts";
 
 Deno.test("LevelEngine caches blocks with a cache of 4 GiB as with one of 8 MiB", async () => {
@@ -15,6 +16,28 @@ Deno.test("LevelEngine caches blocks with a cache of 4 GiB as with one of 8 MiB"
     using table = Deno.openSync(engine.tableFiles!()[0]!, { write: true });
     table.writeSync(new Uint8Array(16));
     assert.deepEqual(engine.get(key), first, `${cacheBytes} bytes`);
+    await engine.close();
+    Deno.removeSync(dir, { recursive: true });
+  }
+});
+
+Deno.test("LevelEngine reports the memory of the rows that it reads, so that their garbage is collected", async () => {
+  const dir = Deno.makeTempDirSync({ prefix: "pegasus_cache_" });
+  const engine = await openLevelEngine(dir, {});
+  const [key, size] = [new Uint8Array([1]), 2 ** 20];
+  await engine.write([{ type: "put", key, value: new Uint8Array(size) }]);
+  const iterator = engine.range({ gte: key, lte: key });
+  const before = threadMemory.onAllocation;
+  try {
+    for (const read of [() => engine.get(key), () => iterator.next(1), () => engine.fetch([key])]) {
+      let reported = 0;
+      threadMemory.onAllocation = (bytes) => reported += bytes;
+      await read();
+      assert.ok(reported >= size, `${read} reported ${reported} bytes`);
+    }
+  } finally {
+    threadMemory.onAllocation = before;
+    await iterator.close();
     await engine.close();
     Deno.removeSync(dir, { recursive: true });
   }
