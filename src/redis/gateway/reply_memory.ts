@@ -20,6 +20,9 @@ const BURST_STEP_MS = 500;
 const COPIES = 3;
 /** An estimate rises at once, and falls by this part of its error with each reply. */
 const DECAY = 1 / 8;
+/** A pause follows a command that filled the share and took this long. A small write needs several iterations and a log sync. */
+const SLOW_MS = 50;
+const PAUSE_MS = 25;
 
 /** Commands that may read far more than they return. Their duration is the only sign of how much. */
 const COMPUTING = /^(keys|sort|[sz](union|inter|diff)|bitop|pfmerge|georadius|geosearch)/;
@@ -151,7 +154,7 @@ class ReplyMemory {
       reservation.isHeld = false;
       cost.running--;
       cost.record(bytes / words);
-      this.#giveBack(reservation.bytes);
+      this.#giveBack(reservation.bytes, elapsedMs);
       if (cost.burst.size > 0) cost.window++;
       this.#continueBurst(cost);
     }
@@ -194,13 +197,15 @@ class ReplyMemory {
   }
 
   /** A large reservation lasts until the event loop has polled, so that the other clients are served in between. */
-  #giveBack(bytes: number): void {
+  #giveBack(bytes: number, elapsedMs = 0): void {
     if (bytes <= SMALL_BYTES) return void (this.#replies.usedBytes -= bytes);
-    setImmediate(() => {
+    const release = (): void => {
       this.#replies.usedBytes -= bytes;
       this.#largeCount--;
       this.wake();
-    });
+    };
+    const isPaced = bytes >= this.#replies.limitBytes && elapsedMs >= SLOW_MS;
+    setImmediate(isPaced ? () => setTimeout(release, PAUSE_MS) : release);
   }
 }
 

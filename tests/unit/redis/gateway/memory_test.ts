@@ -7,6 +7,7 @@ import { commandMemory, OVERDRAFT_MS } from "../../../../src/redis/gateway/comma
 import { TOO_LONG } from "../../../../src/redis/evaluator/context.ts";
 import { keys } from "../../../../src/redis/gateway/commands/keyspace.ts";
 import { RedisPort } from "../../../../src/redis/gateway/listener.ts";
+import { replyMemory } from "../../../../src/redis/gateway/reply_memory.ts";
 import { rpcContext } from "../../../../src/rpc/options.ts";
 import { waitFor } from "../../../support/wait.ts";
 import { ManualTimers } from "../../rpc/fixture.ts";
@@ -197,6 +198,17 @@ Deno.test("large replies are gathered a few at a time, and small ones do not wai
     gate.resolve();
     for (const reply of await Promise.all(read)) assert.ok(reply.length > 50 * KIB);
     assert.ok(reads.most <= 10, `${reads.most} reads ran at the same time`);
+  }));
+
+Deno.test("a pause separates slow commands whose replies fill the share", () =>
+  withSmallShares(async () => {
+    const reserve = () => replyMemory.reserve("slow", 1, false);
+    replyMemory.finish(await reserve(), SHARE_BYTES, 100);
+    const [first, second] = [await reserve(), reserve()];
+    const finishedAt = performance.now();
+    replyMemory.finish(first, SHARE_BYTES, 100);
+    replyMemory.finish(await second, 0, 0);
+    assert.ok(performance.now() - finishedAt >= 20);
   }));
 
 Deno.test("many small members count with the memory of their objects", () =>
