@@ -26,11 +26,16 @@ const GONE = refusal("UNBLOCKED the stream key no longer exists");
 
 /** The name of the last entry, for "$". */
 async function lastOf({ keyspace, gather }: Client, key: Uint8Array): Promise<Uint8Array> {
-  // The reply includes the first and the last entry.
+  // The reply includes the first and the last entry, so clients share it. A request that is already running may be outdated.
   const call = { name: "xinfo", args: [utf8("stream"), key] };
-  const info = await gather(async () => (await keyspace.run(key, [call]))![0]!);
-  const last = info.kind === "map" ? fieldOf(info.items, "last-generated-id") : undefined;
-  return last?.kind === "bytes" ? last.value : utf8("0-0");
+  const read = async (): Promise<
+    Replies
+  > => [await gather(async () => (await keyspace.run(key, [call]))![0]!)];
+  await requestsIn(keyspace).get(nameOfRequest([call.args]))?.catch(() => {});
+  const [info] = (await shared(keyspace, [call.args], read))!;
+  const last = info?.kind === "map" ? fieldOf(info.items, "last-generated-id") : undefined;
+  // A view would keep the whole reply in memory for as long as the client is blocked.
+  return last?.kind === "bytes" ? new Uint8Array(last.value) : utf8("0-0");
 }
 
 /** The command that does not wait, for some of the streams. */
@@ -60,13 +65,18 @@ async function readAll({ keyspace }: Client, reading: Reading): Promise<Reply> {
 type Seen = Uint8Array | undefined;
 
 async function seenOf({ keyspace }: Client, keys: Args): Promise<Seen[]> {
-  return (await Promise.all(keys.map((key) => keyspace.watch(key)))).map(({ seen }) => seen);
+  const watched = await Promise.all(keys.map((key) => keyspace.watch(key)));
+  return watched.map(({ seen }) => seen && new Uint8Array(seen));
 }
 
 type Replies = readonly Reply[] | void;
 
 /** The running requests of the blocked clients of one user's table. */
 const requestsIn = memoize((_: Keyspace) => new Map<string, Promise<Replies>>());
+
+function nameOfRequest(words: readonly (readonly Seen[])[]): string {
+  return words.map((list) => list.map((word) => word && toHex(word)).join()).join(" ");
+}
 
 /** Lets clients that wait for the same entries share one request, and so one reply. @param words What identifies the request. */
 function shared(
@@ -75,7 +85,7 @@ function shared(
   send: () => Promise<Replies>,
 ): Promise<Replies> {
   const requests = requestsIn(keyspace);
-  const name = words.map((list) => list.map((word) => word && toHex(word)).join()).join(" ");
+  const name = nameOfRequest(words);
   let request = requests.get(name);
   if (request === undefined) {
     requests.set(

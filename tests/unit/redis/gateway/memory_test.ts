@@ -160,7 +160,7 @@ Deno.test("an idle transaction that keeps other clients waiting is discarded wit
     assert.equal(reply, "+OK");
     assert.match(await idle!.say("EXEC"), /^-EXECABORT .*short of memory/);
     assert.equal(await idle!.say("EXISTS idle other"), ":1");
-  }));
+  }, { timers: new ManualTimers() }));
 
 Deno.test("a transaction that keeps arriving is not discarded, however long others wait", () =>
   withSmallShares(async ({ connect }) => {
@@ -175,7 +175,7 @@ Deno.test("a transaction that keeps arriving is not discarded, however long othe
     }
     assert.equal(await busy!.say("EXEC"), "*4 +OK +OK +OK +OK");
     assert.equal(await reply, "+OK");
-  }));
+  }, { timers: new ManualTimers() }));
 
 Deno.test("KEYS refuses a reply above the size limit", async () => {
   const found = Array(1000).fill({ key: new Uint8Array(30 * KIB), type: "" });
@@ -241,6 +241,52 @@ Deno.test("clients that block on one stream share a request, and each gets the e
     await writer!.say(`XADD s 1-1 f ${"v".repeat(50 * KIB)}`);
     for (const reply of await Promise.all(read)) assert.match(reply, / 1-1 .* f \$51200 v+$/);
     assert.ok(most <= 2, `${most} requests waited at the same time`);
+  }));
+
+Deno.test("clients that block at the end of a stream share the lookup of its last ID, but not an earlier one", () =>
+  withSmallShares(async ({ host, connect }) => {
+    const [writer, early, ...late] = await connect(22);
+    await writer!.say("XADD s 1-1 f v");
+    const table = host.anyone!.database(0)!;
+    const run = table.run.bind(table);
+    const gate = Promise.withResolvers<void>();
+    let lookups = 0;
+    table.run = async (key, calls, watched) => {
+      const replies = await run(key, calls, watched);
+      if (calls[0]!.name === "xinfo" && lookups++ === 0) await gate.promise;
+      return replies;
+    };
+    const first = early!.say("XREAD BLOCK 0 STREAMS s $");
+    await waitFor("the first lookup", () => lookups === 1);
+    await writer!.say("XADD s 2-1 f v");
+    const others = late.map((one) => one.say("XREAD BLOCK 0 STREAMS s $"));
+    for (let i = 0; i < 20; i++) await writer!.say("PING");
+    gate.resolve();
+    assert.match(await first, / 2-1 /);
+    await waitFor("the clients to block", () => host.arrivals.size === late.length);
+    await writer!.say("XADD s 3-1 f v");
+    for (const reply of await Promise.all(others)) assert.doesNotMatch(reply, / 2-1 /);
+    assert.ok(lookups < late.length / 2, `${lookups} lookups`);
+  }));
+
+Deno.test("a client that blocks at the end of a stream does not retain the reply that named it", () =>
+  withSmallShares(async ({ host, connect }) => {
+    const [writer, reader] = await connect(2);
+    await writer!.say("XADD s 1-1 f v");
+    const table = host.anyone!.database(0)!;
+    const run = table.run.bind(table);
+    const frame = new Uint8Array(SHARE_BYTES);
+    frame.set(utf8("1-1"));
+    let position: Uint8Array | undefined;
+    table.run = async (key, calls, watched) => {
+      if (calls[0]!.name === "xread") position = calls[0]!.args.at(-1);
+      if (calls[0]!.name !== "xinfo") return await run(key, calls, watched);
+      const values = [utf8("last-generated-id"), frame.subarray(0, 3)];
+      return [{ kind: "map", items: values.map((value) => ({ kind: "bytes", value })) }];
+    };
+    await reader!.say("XREAD BLOCK 1 STREAMS s $");
+    assert.deepEqual(position, utf8("1-1"));
+    assert.notEqual(position!.buffer, frame.buffer);
   }));
 
 Deno.test("subscribers that do not read are disconnected, and one that reads gets every message", () =>
