@@ -103,9 +103,13 @@ Deno.test("A restore means the table that had the name then, although the leader
     w.wall += 1000;
     w.metaClockErrorMs = errorMs;
     w.restartMeta();
+    const readAt = w.wall;
+    // Clocks that differ from the leader's count only when a later heartbeat repeats them.
+    assert.ok(w.core.clocks.isPending);
+    w.run(2000);
     const find = findIn(w.core, () => w.wall);
     assert.deepEqual([await find("t", before), await find("t")], [1, 2]);
-    assert.equal(w.core.reign!.cluster.readAt, w.wall);
+    assert.equal(w.core.reign!.cluster.readAt, readAt);
   }
 });
 
