@@ -3,6 +3,7 @@
 
 import { Buffer } from "node:buffer";
 import { createRequire } from "node:module";
+import { Semaphore } from "../base/async.ts";
 import type { TicketSource } from "../rpc/identity/gssapi.ts";
 import { type GssOpened, readChoice } from "../rpc/identity/sasl_gssapi.ts";
 import { TicketProver } from "../rpc/identity/ticket_login.ts";
@@ -64,10 +65,13 @@ async function openByPackage({ service, keytab, principal }: TicketSource): Prom
   };
 }
 
+/** On Node.js, all clients share one ticket cache, which a login with a keytab may empty and refill. */
+const cacheLock = new Semaphore(1);
+
 /** Shows the tickets of a source to every server. */
 export function ticketProver(source: TicketSource): TicketProver {
   return new TicketProver(async () => {
-    if (!("Deno" in globalThis)) return await openByPackage(source);
+    if (!("Deno" in globalThis)) return await cacheLock.run(() => openByPackage(source));
     const { openContext } = await import("../rpc/identity/gssapi.ts");
     return await openContext(source);
   });

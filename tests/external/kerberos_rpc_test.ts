@@ -397,3 +397,26 @@ Deno.test("Kerberos: where the library cannot be loaded it is said what to insta
     Deno.removeSync(file);
   }
 });
+
+Deno.test(
+  "Kerberos: clients that share a keytab log in concurrently with one initial ticket",
+  needs("kerberos"),
+  async () => {
+    await withCentre(async (centre, { people }) => {
+      const rounds = 10;
+      for (let round = 0; round < rounds; round++) {
+        // Each keytab path has its own ticket cache, so every round starts with an empty one.
+        const keytab = `${people}.${round}`;
+        Deno.copyFileSync(people, keytab);
+        const logins = await Promise.allSettled(Array.from({ length: 8 }, async (_, i) => {
+          const service = i % 2 === 0 ? SERVICE : "pegasus/other";
+          (await ticketProver({ service, keytab, principal: "ada" }).open()).close();
+        }));
+        assert.deepEqual(logins.filter(({ status }) => status === "rejected"), []);
+      }
+      // A second initial ticket would have replaced the cache while another login was reading it.
+      const log = Deno.readTextFileSync(`${centre.dir}/kdc.log`);
+      assert.equal(log.match(/AS_REQ .*ISSUE/g)?.length, rounds);
+    });
+  },
+);

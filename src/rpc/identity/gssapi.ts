@@ -4,6 +4,8 @@
 // made, so a process may give back the permission once the library is open; whatever is opened is closed.
 // docs/operate/security/authentication.md, "Kerberos".
 
+import { randomUUID } from "node:crypto";
+import { Semaphore } from "../../base/async.ts";
 import { fromUtf8, utf8 } from "../../base/bytes.ts";
 import { messageOf } from "../../base/errors.ts";
 import { choiceOf, type GssAccepting, type GssOpened, readChoice } from "./sasl_gssapi.ts";
@@ -374,8 +376,27 @@ export interface TicketSource {
   readonly principal?: string;
 }
 
+/**
+ * One lock per ticket cache. The library empties a cache when it stores a ticket that it obtained
+ * with a keytab, so a concurrent login would fail with "Matching credential not found".
+ */
+const cacheLocks = new Map<string, Semaphore>();
+/** Threads do not share the locks, so each thread names its own caches. */
+const THREAD_TAG = randomUUID();
+
+function cacheName({ keytab, principal = "" }: TicketSource): string {
+  return `MEMORY:pegasus ${THREAD_TAG} ${principal} ${keytab}`;
+}
+
 /** Opens a security context with a server, fetching tickets as needed. @throws {Error} */
-export async function openContext(source: TicketSource): Promise<GssOpened> {
+export function openContext(source: TicketSource): Promise<GssOpened> {
+  const cache = source.keytab === undefined ? "default" : cacheName(source);
+  const lock = cacheLocks.get(cache) ?? new Semaphore(1);
+  cacheLocks.set(cache, lock);
+  return lock.run(() => initiate(source));
+}
+
+async function initiate(source: TicketSource): Promise<GssOpened> {
   const lib = load();
   const context = new Context(lib);
   const { at } = context;
@@ -410,16 +431,14 @@ export async function openContext(source: TicketSource): Promise<GssOpened> {
 }
 
 /** @returns 0 = those of the user who runs the process. */
-async function credentialsOf(
-  context: Context,
-  { keytab, principal }: TicketSource,
-): Promise<Address> {
+async function credentialsOf(context: Context, source: TicketSource): Promise<Address> {
+  const { keytab, principal } = source;
   if (keytab === undefined && principal === undefined) return 0;
   if (principal !== undefined) nameTo(context, At.name, principal);
   // Tickets of a key table belong to this process alone, and end with the process.
   const store: Store = keytab === undefined ? {} : {
     client_keytab: `FILE:${keytab}`,
-    ccache: `MEMORY:pegasus ${principal ?? ""} ${keytab}`,
+    ccache: cacheName(source),
   };
   try {
     return await acquire(context, INITIATE, context.word(At.name), store);
