@@ -93,7 +93,7 @@ interface Shipment {
   /** Everything up to this mutation is there, at a target that does not tell; absent: it does, or that is not known yet. */
   startsAt?: DupPosition;
   isPlacing?: boolean;
-  /** Its log hold is new, and not yet in every member's manifest: a restart or failover would forget it. */
+  /** Its log hold may be missing from a member's manifest, so a restart or failover could lose it. */
   isHoldPending: boolean;
 }
 
@@ -421,7 +421,10 @@ export class Shipper {
     }
     const { wall } = this.#options.clock.now();
     const nothing = { places: [], ownCount: 0, masters: "", links: [] };
-    return { driver, dup, peer, ...nothing, since: wall, isHoldPending: held === undefined };
+    // An inherited hold may exist only in memory. Our own clusters detect its loss and compare rows, but Apache Pegasus
+    // stores no position, so it would miss writes.
+    const isHoldPending = held === undefined || dup.thrift !== undefined;
+    return { driver, dup, peer, ...nothing, since: wall, isHoldPending };
   }
 
   #goOn(id: number, shipment: Shipment, shipping: Shipping): void {

@@ -55,11 +55,13 @@ interface Around {
   readonly count?: number;
   /** Hears what is sent to them. */
   readonly onCall?: (index: number, request: unknown) => void;
+  /** The target table, if it is in an Apache Pegasus cluster. */
+  readonly original?: object;
 }
 
 function shipperOf(
   table: () => TableInfo,
-  { role = ROLE, clock = { mono: 1 }, answer, count = 1, onCall }: Around = {},
+  { role = ROLE, clock = { mono: 1 }, answer, count = 1, onCall, original }: Around = {},
 ): { readonly shipper: Shipper; readonly driver: ReplicaDriver } {
   const engine = new MemoryEngine();
   engine.writeNow([{
@@ -98,7 +100,7 @@ function shipperOf(
         return answers-- > 0 ? Promise.resolve(answer as never) : never();
       },
     }),
-    openOriginal: () => assert.fail("Nothing is shipped there"),
+    openOriginal: () => original as never ?? assert.fail("Nothing is shipped there"),
     pause: onCall === undefined ? never : () => Promise.resolve(),
     pace: new BytePace(Infinity),
     logBytesMax: 1e9,
@@ -145,6 +147,20 @@ Deno.test("Streams start when all members have stored a new log hold, and do not
   const holds = [{ name: "dup/1", from: 3, bytesMax: 1e9 }];
   Object.assign(next.driver.core, { areHoldsKept: false, holds });
   assert.deepEqual(stateOf(next.shipper), [1, false], "a new primary that has inherited the hold");
+});
+
+Deno.test("A stream to Apache Pegasus also waits until all members have stored an inherited hold", () => {
+  const original = { look: () => Promise.resolve() };
+  const { shipper, driver } = shipperOf(() => told({ ...DUP, state: "paused", thrift: "both" }), {
+    original,
+  });
+  Object.assign(driver.store, { base: { decree: 0, timestampUs: 0 } });
+  const holds = [{ name: "dup/1", from: 2, bytesMax: 1e9 }];
+  for (const areHoldsKept of [false, true]) {
+    Object.assign(driver.core, { areHoldsKept, holds });
+    shipper.tick();
+    assert.equal(shipper.status()[0]!.isHoldPending, !areHoldsKept);
+  }
 });
 
 Deno.test("A follower expects its initial copy from the cluster that it joined, whichever is the master now", () => {
