@@ -212,7 +212,8 @@ class Clusters {
     const clients = this.#regions.flatMap((region) => region.clients);
     for (const client of clients) client.stop();
     await this.#until("clients", () => clients.find(({ running }) => running > 0)?.id);
-    // A request to pause may have come late, when everything ran already.
+    // A delayed request may have paused a stream again. None may arrive after the operators' last start_dup.
+    network.losesLate = true;
     if (this.#shared.hasMetas) await this.#goOn();
     // Who ships to a partition that has lost everything hears of that with its next question.
     if (this.#shared.coverage.get("regions.historyLost") > 0) await this.#pass(ASKED_MS);
