@@ -13,6 +13,7 @@ import type { NodeState } from "../state/failure_detector.ts";
 import type { MetaBody, MetaEvent, Token } from "../state/io.ts";
 import { leads, type MetaState, note, type Reign, reply } from "../state/meta_state.ts";
 import { markOf } from "../state/history.ts";
+import { recordContact } from "../state/witnesses.ts";
 import { confirmReadTime } from "../tables/name_history.ts";
 import { isForeign, isOfStore, wantsStored } from "../recovery/recovery.ts";
 
@@ -59,6 +60,7 @@ export function onBeacon(s: MetaState, token: Token, beacon: MetaBody<"beacon">)
       newest: 0,
       probes: undefined,
       clock: undefined,
+      stamp: undefined,
     });
   }
   const ack = {
@@ -69,6 +71,7 @@ export function onBeacon(s: MetaState, token: Token, beacon: MetaBody<"beacon">)
     wantsStored: wantsStored(reign, node),
     mark: markOf(reign.revision, reign.doubt !== undefined),
     clock: s.clocks.verdict(machineNow(s.now)),
+    stamp: { reign: reign.revision.reign, at: Math.floor(s.now.mono) },
   };
   if (isRefused) {
     const refusal = { allowed: false, syncHint: 0, newest: 0, probes: undefined };
@@ -78,6 +81,7 @@ export function onBeacon(s: MetaState, token: Token, beacon: MetaBody<"beacon">)
   const outcome = reign.detector.beacon(beacon, s.now.mono);
   if (before !== reign.detector.get(node)?.address) reign.cluster.hasMoved(node);
   const allowed = outcome !== "stale";
+  if (allowed) recordContact(reign.detector.get(node)!, beacon, ack.stamp.reign);
   switch (outcome) {
     case "known":
       break;

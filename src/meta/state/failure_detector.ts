@@ -26,9 +26,6 @@ export interface NodeState {
   awaited: boolean;
   /** Monotonic ms of the newest beacon, or when this leader began to wait for one. */
   heardAt: number;
-  /** When that beacon was sent, on the server's clock (-1 = none), and received. Pauses move only `heardAt`. */
-  sentAt: number;
-  receivedAt: number;
   /** Whether it may serve and vote during a meta outage. True until a beacon says otherwise. */
   joinsOutages: boolean;
   /** It received a response that was sent at this time, and had no valid vote afterward (witnesses.ts). */
@@ -232,12 +229,8 @@ export class FailureDetector {
    * @param silentSince The previous beacon of a server that was dead; Infinity for any other.
    */
   #hearOutage(node: NodeState, beacon: MetaBody<"beacon">, silentSince: number, now: number): void {
-    const { outage, sentAt, incarnation } = beacon;
+    const { outage } = beacon;
     node.joinsOutages = outage !== undefined;
-    const isEcho = outage?.contactAt === node.sentAt && incarnation === node.incarnation;
-    if (isEcho && node.sentAt > 0) node.contactAt = node.receivedAt;
-    node.sentAt = sentAt;
-    node.receivedAt = now;
     if (outage?.isActive !== true) return;
     // Most servers have been missing this leader, so the silence of the others proves nothing.
     this.#reprievedAt = now;
@@ -394,8 +387,6 @@ export class FailureDetector {
       alive: true,
       awaited: false,
       heardAt: now,
-      sentAt: -1,
-      receivedAt: -Infinity,
       joinsOutages: true,
       contactAt: -Infinity,
       incarnation: 0,

@@ -5,6 +5,22 @@ import type { NodeId } from "../../base/ids.ts";
 import type { ReplicaReport } from "../../schema/types.ts";
 import type { PartitionState } from "./cluster_state.ts";
 import type { FailureDetector, NodeState } from "./failure_detector.ts";
+import type { MetaBody } from "./io.ts";
+
+/**
+ * Records the response that a heartbeat echoes. Only this leader's own timestamp dates a contact: a heartbeat can arrive long
+ * after another copy of it received a response.
+ *
+ * @param reign The name of this leader's term; "" until it has read the metadata store.
+ */
+export function recordContact(
+  node: NodeState,
+  { outage }: MetaBody<"beacon">,
+  reign: string,
+): void {
+  if (reign === "" || outage?.reign !== reign) return;
+  node.contactAt = Math.max(node.contactAt, outage.contactAt);
+}
 
 /** Whether a server serves nothing, and will not until it has had a config sync. A forgotten server counts as stopped. */
 export function hasStopped(detector: FailureDetector, node: NodeId, graceMs: number): boolean {

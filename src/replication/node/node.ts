@@ -15,7 +15,7 @@ import type { PartitionConfig, ReplicaReport } from "../../schema/types.ts";
 import type { Core } from "../io.ts";
 import { Greeting } from "./greeting.ts";
 import { Lease } from "./lease.ts";
-import type { ContactState, NodeEffect, NodeEvent, NodeSettings } from "./node_io.ts";
+import type { ContactState, LeaderStamp, NodeEffect, NodeEvent, NodeSettings } from "./node_io.ts";
 import { OutageWatch } from "./outage.ts";
 
 /** Beacons whose answers still count; older ones could not prolong the lease any more. */
@@ -37,6 +37,8 @@ export class NodeCore implements Core<NodeEvent, NodeEffect> {
   readonly #metas: readonly string[];
   readonly #settings: NodeSettings;
   readonly #lease: Lease;
+  /** The stamp of the response that last extended the lease. */
+  #stamp: LeaderStamp;
   #state: ContactState = "disconnected";
 
   /** Where the next beacon goes, and who acknowledged the last one ("" = none yet). */
@@ -256,12 +258,13 @@ export class NodeCore implements Core<NodeEvent, NodeEffect> {
     if (newest) this.#onLeader(now, out);
     // A lease granted by an earlier leader stays valid: a new one waits a full grace period (meta.md, "Failure detector").
     if (!this.#lease.acknowledge(sent.now)) return;
+    this.#stamp = reply.stamp;
     if (this.#state === "connected") this.#showLease(now, out);
     this.#afterAck(reply.syncHint, now, out);
   }
 
   #showLease(now: Now, out: NodeEffect[]): void {
-    this.#outage.onContact(this.#lease.sent, now);
+    this.#outage.onContact(this.#lease.sent, this.#stamp, now);
     const { deadlineMono, deadlineWall } = this.#lease;
     out.push({ kind: "lease", deadlineMono, deadlineWall });
   }

@@ -54,6 +54,9 @@ export const NODE_DEFAULTS: NodeSettings = {
 /** What a heartbeat says about outages. */
 export type OutageReport = RequestOf<typeof Beacon>["outage"];
 
+/** Identifies when, and in which leader's term, a heartbeat response was sent. */
+export type LeaderStamp = ResponseOf<typeof Beacon>["stamp"];
+
 /** `connecting`: the lease holds, but meta has not yet said what this server should serve. */
 export type ContactState = "disconnected" | "connecting" | "connected";
 

@@ -11,7 +11,7 @@ import {
   votersOf,
 } from "../../schema/messages/outage_rpc.ts";
 import { Lease } from "./lease.ts";
-import type { NodeEffect, NodeSettings, OutageReport } from "./node_io.ts";
+import type { LeaderStamp, NodeEffect, NodeSettings, OutageReport } from "./node_io.ts";
 
 /** Polls per lease while it is held, and while it is not. */
 const RENEWALS = 5;
@@ -23,6 +23,7 @@ interface Contact {
   /** When the heartbeat was sent, and when its response was processed (monotonic ms). */
   readonly sent: Now;
   readonly receivedAt: number;
+  readonly stamp: LeaderStamp;
 }
 
 interface Poll {
@@ -68,8 +69,9 @@ export class OutageWatch {
     // The previous process may have voted.
     this.#startedAt ??= now.mono;
     const isBound = now.mono < Math.max(this.#votedUntil, this.#startedAt + leaseMs);
-    const contactAt = isBound ? 0 : Math.max(0, Math.floor(this.#contact?.sent.mono ?? 0));
-    return { isActive: this.#isActive, contactAt };
+    const stamp = this.#contact?.stamp;
+    const contactAt = isBound ? 0 : stamp?.at ?? 0;
+    return { isActive: this.#isActive, contactAt, reign: stamp?.reign };
   }
 
   /** Takes the servers that a config sync has listed. */
@@ -78,8 +80,8 @@ export class OutageWatch {
   }
 
   /** The heartbeat that was sent at `sent` has extended the lease under which this server serves. */
-  onContact(sent: Now, now: Now): void {
-    this.#contact = { sent, receivedAt: now.mono };
+  onContact(sent: Now, stamp: LeaderStamp, now: Now): void {
+    this.#contact = { sent, receivedAt: now.mono, stamp };
   }
 
   /** A leader does not admit this server, and may be about to rebuild its store from the replicas. */

@@ -153,8 +153,10 @@ export const Beacon = defineRpc({
     outage: optional(struct({
       /** It holds an outage lease. */
       isActive: bool,
-      /** `sentAt` of the heartbeat that was its last contact; 0 if it had none, or while one of its votes is valid. */
+      /** `stamp.at` of the response that was its last contact; 0 if it had none, or while one of its votes is valid. */
       contactAt: u53,
+      /** `stamp.reign` of that response. */
+      reign: optional(str),
     })),
   },
   response: {
@@ -178,6 +180,8 @@ export const Beacon = defineRpc({
     clock: optional(clockVerdict),
     /** Absent if the sender should measure nothing. */
     probes: optional(probeOrder),
+    /** The random name of the leader's term, and its monotonic clock in ms. Absent from a standby and an older leader. */
+    stamp: optional(struct({ reign: str, at: u53 })),
   },
 });
 

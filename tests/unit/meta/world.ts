@@ -55,7 +55,7 @@ export interface FakeNode {
   leaseMs: number;
   replicaCapacity?: number;
   /** What its heartbeats say about outages. @default nothing, as from an earlier build */
-  outage?: { isActive: boolean; contactAt: number };
+  outage?: { isActive: boolean; contactAt: number; reign?: string };
   /** Its health report, given the peers that it was told to probe. */
   health?: (peers: readonly string[]) => MetaBody<"beacon">["health"];
   probed?: readonly string[];
@@ -300,7 +300,8 @@ export class World {
     });
     const answer = this.answer<"beacon">(token)!;
     node.probed = answer.response?.probes?.peers ?? [];
-    if (node.outage?.isActive === false) node.outage.contactAt = this.mono;
+    const { at: contactAt = 0, reign } = answer.response?.stamp ?? {};
+    if (node.outage?.isActive === false) Object.assign(node.outage, { contactAt, reign });
     node.syncHint = answer.response?.syncHint ?? 0;
     const { isLeader = false, allowed = false, store = "", mark = NO_MARK } = answer.response ?? {};
     if (isLeader && allowed && store !== "") node.store = store;

@@ -86,6 +86,37 @@ Deno.test("a drop waits for a dead primary until half of the servers have had co
   assert.equal(w.answer(token)?.error, Err.OK);
 });
 
+for (const hasNewLeader of [false, true]) {
+  const responder = hasNewLeader ? "an earlier leader" : "this leader";
+  Deno.test(`delayed heartbeats make no witness if ${responder} responded to them long ago`, () => {
+    const w = world(3);
+    const { primary } = w.stored(w.table("t", 1, 1));
+    const delayed = [];
+    const send = w.send.bind(w);
+    w.send = (name, body) => {
+      if (name === "beacon" && body.node !== primary) delayed.push(body);
+      return send(name, body);
+    };
+    w.run(60_000);
+    w.send = send;
+    if (hasNewLeader) {
+      // The monotonic clocks of two leaders are unrelated.
+      w.mono = 1000;
+      w.restartMeta();
+      w.run(3000);
+    }
+    for (const node of w.nodes.values()) node.up = false;
+    const token = drop(w);
+    w.run(30_000);
+    for (const body of delayed) w.send("beacon", body);
+    w.run(2000);
+    assert.equal(w.answer(token), undefined);
+    for (const node of w.nodes.values()) node.up = node.name !== primary;
+    w.run(3000);
+    assert.equal(w.answer(token)?.error, Err.OK);
+  });
+}
+
 Deno.test("a drop waits for a removed primary that is back but has had no config sync", () => {
   const w = world(3);
   const id = w.table("t", 1, 1);

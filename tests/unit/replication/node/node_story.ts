@@ -57,6 +57,7 @@ export class Story {
         allowed: boolean;
         syncHint: number;
         wantsStored: boolean;
+        stamp: { reign: string; at: number };
         newest: number;
       }
     > = {},

@@ -114,19 +114,20 @@ Deno.test("an outage ends after the config sync, and the server is a witness onc
   const story = connected();
   for (let ms = 2000; ms <= 10_000; ms += 2000) vote(story, 2000, ms);
   story.pass(1000);
-  assert.deepEqual(story.beacon().outage, { isActive: true, contactAt: 0 });
+  assert.deepEqual(story.beacon().outage, { isActive: true, contactAt: 0, reign: undefined });
   story.ack(story.beacon().attempt);
   assert.equal(story.core.isInOutage, true);
   story.sync([], { nodes: servers(3) });
   const kinds = story.effects.map(({ kind }) => kind).filter((kind) => kind !== "note");
   assert.deepEqual(kinds, ["nodes", "lease", "contact", "outage"]);
-  const reported = [1, 2, 3, 4, 5, 6].map(() => {
+  const reported = [1, 2, 3, 4, 5, 6].map((at) => {
     story.pass(1000);
     const { attempt, outage } = story.beacon();
-    story.ack(attempt);
-    return outage!.contactAt;
+    story.ack(attempt, { stamp: { reign: "a", at } });
+    return outage!;
   });
-  assert.deepEqual(reported, [0, 0, 0, 0, 15_000, 16_000]);
+  assert.deepEqual(reported.map(({ contactAt }) => contactAt), [0, 0, 0, 0, 4, 5]);
+  assert.equal(reported[5]!.reign, "a");
 });
 
 Deno.test("a large cluster has the same 15 voters in any order of servers", () => {
