@@ -2,7 +2,7 @@
 
 import assert from "node:assert/strict";
 import { EMPTY, fromUtf8, utf8 } from "../../src/base/bytes.ts";
-import { openCluster } from "../../src/client/mod.ts";
+import { Err, openCluster } from "../../src/client/mod.ts";
 import { encodeKey, partitionIndexOf } from "../../src/schema/key_format.ts";
 import { withCluster } from "../support/harness.ts";
 import { serveThroughOutage } from "../support/meta_outage.ts";
@@ -132,3 +132,20 @@ Deno.test(
       }
     }, RELEASES[3]),
 );
+
+Deno.test("a drop completes while a primary hangs, because the other servers are witnesses", async () => {
+  await withCluster({ replicas: 3, settings: { "degraded-servers": "off" } }, async (cluster) => {
+    await cluster.waitForNodes(3);
+    await cluster.createTable("t", 1, 1);
+    await using client = openCluster({ meta: cluster.metas, timeoutMs: 60_000 });
+    const { partitions: [{ primary }] } = await client.admin.tableConfig("t");
+    const name = ["r1", "r2", "r3"].find((name) => cluster.addressOf(name) === primary)!;
+    Deno.kill(cluster.pidOf(name), "SIGSTOP");
+    try {
+      await client.admin.dropTable("t");
+      await assert.rejects(client.admin.tableConfig("t"), { code: Err.APP_NOT_EXIST });
+    } finally {
+      await cluster.kill(name);
+    }
+  });
+});
