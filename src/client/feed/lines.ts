@@ -151,6 +151,8 @@ export class Lines {
       if (line.retryAt > now) continue;
       const address = this.#addressOf(line, map);
       if (address === NO_NODE) {
+        // A route change may have left only members that lacked the log. Their next responses decide whether it is lost.
+        line.lacking.clear();
         this.#retry(line, now);
         continue;
       }

@@ -285,3 +285,22 @@ Deno.test("Lines do not take a partition that began with nothing for a half born
   }
   assert.equal(lines.loss, "changed");
 });
+
+Deno.test("A feed reports a lost position when a route change leaves only members without its log", () => {
+  const routesOf = (members: string[]) =>
+    ({ tableId: TABLE, routes: [{ primary: members[0], members }] }) as unknown as RouteMap;
+  const alone = routesOf(["a:1"]);
+  // The first refusal arrives while the partition has no members, or has one that is removed later.
+  for (const earlier of [routesOf([]), routesOf(["a:1", "b:1"])]) {
+    const lines = Lines.from([{ index: 0, count: 1, decree: 5, timestampUs: 1, taken: 0 }]);
+    const refuse = (map: RouteMap, now: number) => {
+      for (const ask of lines.asks(alone, now)) {
+        lines.answered(ask, ask.places.map((place) => ({ ...place, state: "gone" })), map, now);
+      }
+    };
+    refuse(earlier, 0);
+    assert.equal(lines.loss, undefined);
+    for (const now of [2000, 4000]) refuse(alone, now);
+    assert.equal(lines.loss, "gone");
+  }
+});
