@@ -52,6 +52,15 @@ async function largeValues(redis) {
   const script = "redis.call('rpush', KEYS[2], redis.call('get', KEYS[1]))";
   await redis.eval(script, 2, "string", "list");
   assert.ok(value.equals(await redis.lpopBuffer("list")));
+  assert.equal(await redis.zadd("sorted", 1, value, 2, "small"), 2);
+  if (IS_SOAK) {
+    const [cursor, [first]] = await redis.zscanBuffer("sorted", 0);
+    assert.ok(value.equals(first));
+    assert.deepEqual(await redis.zscan("sorted", cursor), ["0", ["small", "2"]]);
+    await redis.restore("restored", 0, await redis.dumpBuffer("sorted"));
+    assert.equal(await redis.rename("restored", "sorted"), "OK");
+  }
+  assert.ok(value.equals((await redis.zpopminBuffer("sorted"))[0]));
   await assert.rejects(redis.append("string", "x"), /exceeds maximum allowed size/);
   await assert.rejects(redis.hset("hash", "f", Buffer.alloc(17 * MIB)), /exceeds the size limit/);
   await assert.rejects(redis.set("other", Buffer.alloc(25 * MIB)), /exceeds the size limit/);

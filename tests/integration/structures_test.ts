@@ -231,7 +231,10 @@ Deno.test("structures: what does not fit together is refused", async () => {
   assert.equal(big.error, Err.INVALID_DATA);
   assert.deepEqual(await write(shard, `setrange a ${2 ** 24 - 1} x`), [`:${2 ** 24}`]);
   assert.match((await write(shard, "append a x"))[0]!, /^-ERR string exceeds/);
-  assert.match((await write(shard, `sadd b x${large}`))[0]!, /^-ERR a field name or member/);
+  assert.match(
+    (await write(shard, `sadd b x${large.repeat(16)}`))[0]!,
+    /^-ERR a field name or member/,
+  );
   assert.match((await write(shard, "frobnicate a"))[0]!, /unknown command/);
   await shard.close();
 });

@@ -21,7 +21,7 @@ import { waitFor } from "../support/wait.ts";
 const WAIT = { timeoutMs: 180_000, intervalMs: 200 };
 /** It cannot be compressed. */
 const VALUE = randomBytes(16 * 1024 * 1024);
-/** The rows that {@link write} adds. */
+/** The rows with the whole value that {@link write} adds. */
 const ROWS = 5;
 
 const isLarge = (value: Uint8Array) => Buffer.from(value.subarray(-VALUE.length)).equals(VALUE);
@@ -30,6 +30,7 @@ async function write(redis: Redis, name: string): Promise<void> {
   await redis.hset(`${name} hash`, "a", VALUE);
   await redis.hset(`${name} hash`, "b", VALUE);
   await redis.rpush(`${name} list`, VALUE);
+  await redis.zadd(`${name} sorted set`, 1, VALUE);
   await redis.set(name, VALUE, "EX", 9000);
   // A distributed transaction.
   await redis.mset(`${name} 1`, VALUE, `${name} 2`, "small", `${name} 3`, "small");

@@ -21,6 +21,8 @@ export type Evaluate = (scene: Scene, call: CommandCall) => Reply;
 /** A row of a key: its sort key, and what was stored there. */
 export interface Row {
   readonly sortKey: Uint8Array;
+  /** The length of `sortKey`, if that is allocated only on demand. */
+  readonly sortKeyBytes?: number;
   readonly value: Uint8Array;
 }
 

@@ -526,6 +526,10 @@ class FoundRow implements Row {
     return this.#sortKey ??= this.#key.subarray(this.#sortKeyAt);
   }
 
+  get sortKeyBytes(): number {
+    return this.#key.length - this.#sortKeyAt;
+  }
+
   get value(): Uint8Array {
     const isEmpty = this.#stored.length === VALUE_HEADER_BYTES;
     return this.#value ??= isEmpty ? EMPTY : userDataOf(this.#stored);

@@ -21,7 +21,7 @@ const FIELD_TTL_HEAD_BYTES = 51;
 const LIST_HEAD_BYTES = 35;
 const STREAM_HEAD_BYTES = 63;
 /** Mark, generation and kind, in front of every member's sort key. */
-const MEMBER_HEAD_BYTES = 10;
+export const MEMBER_HEAD_BYTES = 10;
 
 /** Types with members that are counted, by the letter of their heads. */
 const COLLECTIONS = { 0x68: "hash", 0x74: "set", 0x7a: "zset" } as const;
@@ -328,6 +328,7 @@ export type MemberKind =
   | "deadline"
   | "member"
   | "score"
+  | "tail"
   | "element"
   | "entry"
   | "group"
@@ -340,6 +341,7 @@ const KINDS: Readonly<Record<MemberKind, number>> = {
   deadline: 0x64,
   member: 0x6d,
   score: 0x73,
+  tail: 0x74,
   element: 0x69,
   entry: 0x65,
   group: 0x67,

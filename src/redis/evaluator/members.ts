@@ -188,10 +188,15 @@ export function scanMembers(
       (head.type === "set" || head.members <= AT_ONCE_MAX);
     let page = isSmall ? read(EMPTY, head.members + 1, PAGE_BYTES_MAX) : undefined;
     if (page === undefined || !isAtOnce(head, page.rows)) {
-      page = read(isStart ? EMPTY : behind(place!.subarray(1)), count, PAGE_BYTES_MAX);
+      const from = isStart
+        ? EMPTY
+        : behind(key.completeName(head.generation, kind, place!.subarray(1)));
+      page = read(from, count, PAGE_BYTES_MAX);
     }
     const { rows, goesOn } = page;
-    const next = goesOn ? concatBytes([MARK, restOf(rows.at(-1)!.sortKey)]) : START;
+    const next = goesOn
+      ? concatBytes([MARK, key.storedName(head.generation, kind, restOf(rows.at(-1)!.sortKey))])
+      : START;
     const found = collection.unexpired(rows).filter(({ sortKey }) => fits(restOf(sortKey)));
     return array([bytes(next), array(found.flatMap(itemsOf))]);
   };

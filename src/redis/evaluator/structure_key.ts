@@ -1,8 +1,8 @@
 // One key as commands see it: what it is now, and the ways to change it that keep head and members together. Invariant:
 // a head is written by every change of its structure, so a comparison of heads sees each of them.
 
-import { EMPTY } from "../../base/bytes.ts";
-import { REDIS_VALUE_BYTES_MAX, WRITE_BYTES_MAX } from "../../schema/messages/write_size.ts";
+import { EMPTY, equalBytes } from "../../base/bytes.ts";
+import { REDIS_VALUE_BYTES_MAX } from "../../schema/messages/write_size.ts";
 import {
   BYTES_PER_STEP,
   checkRows,
@@ -32,6 +32,7 @@ import {
   rowExpiryOf,
   type StreamHead,
 } from "./heads.ts";
+import { INLINE_NAME_BYTES, LongNames, mayBeLong } from "./long_names.ts";
 
 /** What may be stored together with an element, such as the field names of a stream entry. */
 const VALUE_OVERHEAD_BYTES = 64 * 1024;
@@ -153,11 +154,14 @@ export class StructureKey {
 
   /** @throws {Refusal} If the name or the value is too large */
   putMember(generation: bigint, kind: MemberKind, rest: Uint8Array, value: Uint8Array): void {
-    // The name is part of the row's key, and the engine keeps keys in its indexes.
-    if (rest.length > WRITE_BYTES_MAX) {
-      throw new Refusal(
-        `ERR a field name or member exceeds the size limit (${WRITE_BYTES_MAX} bytes)`,
-      );
+    const tailKey = this.#tailKey(generation, kind, rest);
+    if (tailKey !== undefined) {
+      if (rest.length > REDIS_VALUE_BYTES_MAX) {
+        throw new Refusal(
+          `ERR a field name or member exceeds the size limit (${REDIS_VALUE_BYTES_MAX} bytes)`,
+        );
+      }
+      this.#view.put(tailKey, rest.subarray(INLINE_NAME_BYTES), 0);
     }
     if (value.length > REDIS_VALUE_BYTES_MAX + VALUE_OVERHEAD_BYTES) {
       throw new Refusal(`ERR an element exceeds the size limit (${REDIS_VALUE_BYTES_MAX} bytes)`);
@@ -168,6 +172,30 @@ export class StructureKey {
 
   removeMember(generation: bigint, kind: MemberKind, rest: Uint8Array): void {
     this.#view.remove(this.#memberKey(generation, kind, rest));
+    const tailKey = this.#tailKey(generation, kind, rest);
+    if (tailKey !== undefined) this.#view.remove(tailKey);
+  }
+
+  #longNames(generation: bigint, kind: MemberKind): LongNames {
+    return new LongNames(this.#scene, this.#view, generation, kind);
+  }
+
+  /** The sort key of the tail row that is written and removed together with a member, if it has one. */
+  #tailKey(generation: bigint, kind: MemberKind, rest: Uint8Array): Uint8Array | undefined {
+    if (rest.length <= INLINE_NAME_BYTES) return undefined;
+    const names = this.#longNames(generation, kind);
+    const stored = this.#memberKey(generation, kind, rest);
+    return names.ownsTail && !equalBytes(restOf(stored), rest) ? names.tailKey(stored) : undefined;
+  }
+
+  /** A name in its stored form, which is short enough for a cursor. */
+  storedName(generation: bigint, kind: MemberKind, name: Uint8Array): Uint8Array {
+    return restOf(this.#memberKey(generation, kind, name));
+  }
+
+  /** The reverse of {@link storedName}. For a long name that has been removed, it returns a prefix. */
+  completeName(generation: bigint, kind: MemberKind, stored: Uint8Array): Uint8Array {
+    return restOf(this.#longNames(generation, kind).expand(memberKey(generation, kind, stored)));
   }
 
   /** The same object again for who writes what he has just read. */
@@ -176,7 +204,9 @@ export class StructureKey {
     if (rest === last?.rest && kind === last.kind && generation === last.generation) {
       return last.key;
     }
-    const key = memberKey(generation, kind, rest);
+    const key = rest.length > INLINE_NAME_BYTES
+      ? this.#longNames(generation, kind).sortKey(rest)
+      : memberKey(generation, kind, rest);
     this.#last = { generation, kind, rest, key };
     return key;
   }
@@ -236,7 +266,11 @@ export class StructureKey {
     const start = memberKey(generation, kind, from);
     const end = to === undefined ? kindEnd(generation, kind) : memberKey(generation, kind, to);
     if (count <= 0) return [];
-    const rows = this.#view.range(start, end, reverse, count, having);
+    const hasLongBound = Math.max(start.length, end.length) > INLINE_NAME_BYTES;
+    let rows = hasLongBound ? undefined : this.#view.range(start, end, reverse, count, having);
+    if (rows === undefined || rows.some(mayBeLong)) {
+      rows = this.#longNames(generation, kind).range(start, end, reverse, count);
+    }
     this.#scene.pay(rows.length * STEPS_PER_ROW);
     return rows;
   }
