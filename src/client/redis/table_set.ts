@@ -102,11 +102,15 @@ export class TableSet {
   evaluate(scene: Scene, call: TableCall, rulesOf: (table: TableState) => StructureRules): Reply {
     const sceneOf = (table = this.all[0]!): Scene => {
       const index = this.all.indexOf(table);
-      if (index === 0) return scene;
+      if (this.all.length === 1) return scene;
       return sceneOver(scene, {
         rules: rulesOf(table),
         mayPublish: scene.mayPublish === true,
         view: (hashKey) => scene.view(this.#alias(index, hashKey)),
+        writtenKeys: () =>
+          (scene.writtenKeys?.() ?? [])
+            .map(({ hashKey, existed }) => ({ ...this.placeOf(hashKey), existed }))
+            .filter((key) => key.table === table),
       });
     };
     const { table, transfer, databases } = call;

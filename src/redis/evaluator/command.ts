@@ -56,6 +56,13 @@ export interface KeyView {
   remove(sortKey: Uint8Array): void;
 }
 
+/** A key whose head was stored or removed. */
+export interface WrittenKey {
+  readonly hashKey: Uint8Array;
+  /** Whether it had a head before the transaction. */
+  readonly existed: boolean;
+}
+
 /** What a table says about the structures in it. */
 export interface StructureRules {
   /** Hashes, sets, sorted sets and lists may be made, not only strings. */
@@ -83,6 +90,8 @@ export interface Scene {
   view(hashKey: Uint8Array): KeyView;
   /** The scene of another database that a script has asked for. Only a transaction that the gateway evaluates has any. */
   readonly database?: ((number: number) => Scene | undefined) | undefined;
+  /** The keys that a transaction has written so far, if the gateway evaluates it. */
+  readonly writtenKeys?: (() => readonly WrittenKey[]) | undefined;
   /** A number that no other life of a collection in this partition has. */
   nextGeneration(): bigint;
   /** 0 to below 1. */
@@ -101,6 +110,7 @@ export function sceneOver(scene: Scene, changes: Partial<Scene>): Scene {
     nowMs: scene.nowMs,
     view: (hashKey) => scene.view(hashKey),
     database: scene.database,
+    writtenKeys: () => scene.writtenKeys?.() ?? [],
     nextGeneration: () => scene.nextGeneration(),
     chance: () => scene.chance(),
     pay: (steps) => scene.pay(steps),

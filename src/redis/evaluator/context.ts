@@ -28,9 +28,11 @@ import {
   type StoredRow,
   type StructureRules,
   TOGETHER_MAX,
+  type WrittenKey,
 } from "./command.ts";
 import { behind, generationOf } from "./heads.ts";
 import { array, encodeReply, NIL, refusal, type Reply, replyBytesOf } from "./reply.ts";
+import { ListingsNeeded, wantedListing } from "./scripts/listings.ts";
 
 /** What each earlier change of the request adds to the cost of a range. */
 const STEPS_PER_CHANGE = 3;
@@ -103,6 +105,8 @@ export interface RowSource {
   /** @param expireTs Seconds since 2016; 0 = never */
   put(key: Uint8Array, userData: Uint8Array, expireTs: number): void;
   remove(key: Uint8Array): void;
+  /** The keys with a changed head; `undefined` if their committed heads have to be loaded first, which the source records. */
+  writtenKeys?(): readonly WrittenKey[] | undefined;
   /** A savepoint for {@link undo}. */
   mark(): number;
   undo(mark: number): void;
@@ -198,7 +202,7 @@ export class EvaluationContext implements Scene {
    * Evaluates commands in order. On a replica, a single command that exceeds a limit gets an error reply.
    *
    * @returns `undefined` if rows have to be loaded first.
-   * @throws {TooMuchWork | OtherPartition}
+   * @throws {TooMuchWork | OtherPartition | ListingsNeeded}
    */
   run(calls: readonly CommandCall[], evaluate: Evaluate): Reply[] | undefined {
     const isTransaction = this.#options.keys === undefined;
@@ -217,6 +221,11 @@ export class EvaluationContext implements Scene {
         replies[i] = this.#undoIfFailed(reply, mark, this.#changedBefore);
       }
       if (this.#misses > 0) throw ROWS_MISSING;
+      // The other commands must not commit without a script that the gateway is going to run again.
+      if (calls.length > 1 && replies.some(wantedListing)) {
+        if (isTransaction) throw new ListingsNeeded(replies.map(wantedListing));
+        if (this.#options.mayLeave === true) throw new OtherPartition();
+      }
       this.#created?.forEach((prefix) => prefix && this.#source.ranges?.begin?.(prefix));
       return replies;
     } catch (error) {
@@ -239,8 +248,8 @@ export class EvaluationContext implements Scene {
   }
 
   /**
-   * Evaluates the first of some independent commands, at most `count`. It stops before one that would have to wait for a lock, or
-   * that lacks the budget which it would have alone.
+   * Evaluates the first of some independent commands, at most `count`. It stops before one that would have to wait for a lock or
+   * for a reply from the gateway, or that lacks the budget which it would have alone.
    *
    * @returns `undefined` if rows have to be loaded first.
    */
@@ -285,7 +294,7 @@ export class EvaluationContext implements Scene {
         this.#misses === 0 && !(error instanceof KeyLocked || error instanceof OtherPartition)
       ) throw error;
     }
-    if (reply !== undefined && this.#misses === 0) {
+    if (reply !== undefined && this.#misses === 0 && wantedListing(reply) === undefined) {
       return this.#undoIfFailed(reply, mark, changedBytes);
     }
     this.#source.undo(mark);
@@ -300,7 +309,8 @@ export class EvaluationContext implements Scene {
   }
 
   #undoIfFailed(reply: Reply, mark: number, changedBytes: number): Reply {
-    if (reply.kind === "error" && reply.isDone !== true) {
+    // An error that a script has returned keeps its writes, unless it makes the gateway run the script again.
+    if (reply.kind === "error" && (reply.isDone !== true || wantedListing(reply) !== undefined)) {
       this.#source.undo(mark);
       this.changedBytes = changedBytes;
     }
@@ -346,6 +356,14 @@ export class EvaluationContext implements Scene {
     if (this.#options.isWhole || keys === undefined) return true;
     return equalBytes(placingPart(hashKey), placingPart(decodeKey(this.#firstKey!)!.hashKey)) ||
       (this.#declared ??= new Set(keys.map(latin))).has(latin(headKey));
+  }
+
+  writtenKeys(): readonly WrittenKey[] {
+    if (this.#source.writtenKeys === undefined) return [];
+    const keys = this.#source.writtenKeys();
+    if (keys === undefined) this.#miss();
+    this.pay(this.#changes * STEPS_PER_CHANGE);
+    return keys ?? [];
   }
 
   nextGeneration(): bigint {

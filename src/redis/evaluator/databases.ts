@@ -60,5 +60,11 @@ export function sceneIn(database: number, scene: Scene): Scene {
   return sceneOver(scene, {
     mayPublish: scene.mayPublish === true,
     view: (hashKey) => scene.view(hashKeyFor(storedName(database, keyFrom(hashKey)), isSlotted)),
+    writtenKeys: () =>
+      (scene.writtenKeys?.() ?? []).flatMap(({ hashKey, existed }) => {
+        const name = keyFrom(hashKey);
+        if (databaseOfName(name) !== database) return [];
+        return [{ hashKey: hashKeyFor(keyOfName(name), isSlotted), existed }];
+      }),
   });
 }

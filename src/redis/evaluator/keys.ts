@@ -177,6 +177,23 @@ export function transferKey(here: Scene, there: Scene, transfer: KeyTransfer): R
   return withEvents(there, from, () => [transfer.removes ? "move_to" : "copy_to"]);
 }
 
+/** Exchanges the values that a key has in two databases. */
+export function swapKey(first: Scene, second: Scene, name: Uint8Array): void {
+  const swap = (scenes: readonly Scene[]): Reply => {
+    const keys = scenes.map((scene) => new StructureKey(scene, name));
+    // Members stay readable under their old generation after the head has been replaced.
+    for (const [i, head] of keys.map((key) => key.head()).entries()) {
+      const [there, target] = [scenes[1 - i]!, keys[1 - i]!];
+      if (head === undefined) target.remove();
+      else if (head.type !== "string" && !there.rules.hasCollections) {
+        throw new Refusal(NOT_ENABLED);
+      } else copyTo(there, keys[i]!, head, target);
+    }
+    return OK;
+  };
+  withEvents(first, (a) => withEvents(second, (b) => swap([a, b]), () => []), () => []);
+}
+
 function transferRows(
   here: Scene,
   there: Scene,

@@ -16,6 +16,7 @@ export interface DataCommand {
   readonly shape?: ((reply: Reply) => Reply) | undefined;
   readonly transfer?: DatabaseCall["transfer"];
   readonly isFlush?: DatabaseCall["isFlush"];
+  readonly databases?: DatabaseCall["databases"];
 }
 
 /** A command of a transaction that the gateway answers by itself, after the data commands. */

@@ -21,6 +21,7 @@ import { failureReply, NO_AUTH, wrongArity } from "./errors.ts";
 import { type AtOnce, fullNameOf, type OwnCommand, wordOf } from "./commands/own_command.ts";
 import type { Paused } from "./pause.ts";
 import { type FrontReply, writeReply } from "./reply_writer.ts";
+import { runListing } from "./script_listings.ts";
 import { soloRunOf } from "./solo_commands.ts";
 import { type Follower, followerOf, trackerOf, trackScript } from "./tracking.ts";
 
@@ -125,7 +126,11 @@ export class Conversation {
     drain: () => Promise<void> | undefined = () => undefined,
   ) {
     this.#client = client;
-    this.#pipeline = new Pipeline(client, () => (this.#writeComplete(), drain()));
+    this.#pipeline = new Pipeline(
+      client,
+      () => (this.#writeComplete(), drain()),
+      ({ command, args }) => runListing(client, command, args),
+    );
     this.#out = out;
     this.#flush = flush;
     client.send = (reply) => writeReply(out, reply, client.version);

@@ -2,7 +2,7 @@
 // Invariant: the version of every fetched key is kept, so that the commit can check it. docs/internals/transactions.md, "Redis".
 
 import { ByteSlab } from "../../../base/byte_slab.ts";
-import { compareBytes, equalBytes, latin } from "../../../base/bytes.ts";
+import { compareBytes, EMPTY, equalBytes, latin } from "../../../base/bytes.ts";
 import { getBigU64BE } from "../../../base/integers.ts";
 import { threadMemory } from "../../../base/memory_budget.ts";
 import { decodeKey, encodeKey } from "../../../schema/key_format.ts";
@@ -22,6 +22,7 @@ import {
   type StoredRow,
   type StructureRules,
   TOGETHER_MAX,
+  type WrittenKey,
 } from "../command.ts";
 import {
   EvaluationContext,
@@ -379,6 +380,21 @@ class Overlay implements RowSource {
 
   remove(key: Uint8Array): void {
     this.put(key, undefined, 0);
+  }
+
+  writtenKeys(): readonly WrittenKey[] | undefined {
+    const written: WrittenKey[] = [];
+    let isLoaded = true;
+    for (const [owner, changes] of this.#changes) {
+      const head = changes.get("");
+      if (head === undefined) continue;
+      written.push({ hashKey: owner.hashKey, existed: owner.rows.get("") !== undefined });
+      if (owner.rows.has("")) continue;
+      isLoaded = false;
+      if (!this.#requested.has(latin(head.key))) this.#wantedOf(owner).single.push(EMPTY);
+      this.#requested.add(latin(head.key));
+    }
+    return isLoaded ? written : undefined;
   }
 
   mark(): number {

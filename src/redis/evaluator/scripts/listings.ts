@@ -1,6 +1,6 @@
 // Commands in scripts that only the gateway can answer, such as KEYS, DBSIZE and SELECT. The first such call aborts the script, with
 // nothing changed, and the error names the call. The gateway answers it and runs the script again with the reply as a last, hidden
-// argument (src/redis/gateway/solo_commands.ts).
+// argument (src/redis/gateway/script_listings.ts).
 
 import { concatBytes, equalBytes, fromHex, latin, toHex, utf8 } from "../../../base/bytes.ts";
 import { type Args, Refusal } from "../command.ts";
@@ -25,6 +25,14 @@ export function wantedListing(reply: Reply): Args | undefined {
   if (reply.kind !== "error" || !reply.text.startsWith(`${CODE} `)) return undefined;
   const words = /\[([\da-f,]+)\]$/.exec(reply.text)?.[1]?.split(",").map(fromHex);
   return words?.every((word) => word !== undefined) === true ? words as Args : undefined;
+}
+
+/** Scripts of a transaction need replies from the gateway, so none of its commands was executed. */
+export class ListingsNeeded extends Refusal {
+  /** @param wanted The call that each command of the transaction asks for, if any. */
+  constructor(readonly wanted: readonly (Args | undefined)[]) {
+    super(`${CODE} a script needs a reply from the gateway; nothing was done`);
+  }
 }
 
 /** The hidden argument that gives a script its listings. */
@@ -69,7 +77,7 @@ export class Listings {
     const reply = this.#replies.get(id);
     if (reply !== undefined) return reply;
     throw new Refusal(
-      `${CODE} a script cannot call ${asker.toUpperCase()} inside MULTI, or under a computed name [${id}]`,
+      `${CODE} a script cannot call ${asker.toUpperCase()} inside this MULTI [${id}]`,
     );
   }
 }

@@ -1,5 +1,5 @@
 // The databases as one run of a script sees them, and its commands about all keys, other databases and the server. They start from
-// the gateway's replies (listings.ts). Invariant: the script's own changes are applied to those replies.
+// the gateway's replies (listings.ts). Invariant: the changes of the script and of its transaction are applied to those replies.
 
 import { latin, utf8 } from "../../../base/bytes.ts";
 import {
@@ -14,8 +14,11 @@ import {
   SYNTAX_ERROR,
   wordOf,
 } from "../command.ts";
+import { databaseOfName } from "../databases.ts";
 import { globOf } from "../glob.ts";
-import { type KeyTransfer, removeKeys, transferKey } from "../keys.ts";
+import { keyFrom } from "../heads.ts";
+import { type KeyTransfer, removeKeys, swapKey, transferKey } from "../keys.ts";
+import { scanOptionsOf } from "../members.ts";
 import { array, bytes, integer, NIL, OK, refusal, type Reply } from "../reply.ts";
 import { StructureKey } from "../structure_key.ts";
 import { keysListed, type Listings } from "./listings.ts";
@@ -28,6 +31,7 @@ export const KEYSPACE_CALLS: ReadonlyMap<string, Pick<Command, "access" | "arity
   ["randomkey", { arity: 1, access: "read" }],
   ["flushdb", { arity: -1, access: "write" }],
   ["flushall", { arity: -1, access: "write" }],
+  ["swapdb", { arity: 3, access: "write" }],
   ["select", { arity: 2, access: "read" }],
   ["move", { arity: 3, access: "write" }],
   ["object", { arity: -2, access: "read" }],
@@ -42,6 +46,7 @@ export const KEYSPACE_CALLS: ReadonlyMap<string, Pick<Command, "access" | "arity
 /** The gateway's reply to SELECT if it names the database of the connection. For any other valid one it is OK. */
 export const OWN_DATABASE: Reply = integer(0);
 
+const INTEGER = /^(0|-?[1-9]\d{0,9})$/;
 const STEPS_PER_LOOKUP = 20;
 const LISTED_KEYS_PER_STEP = 4;
 const [SELECT, ALL, FIRST_CURSOR] = ["select", "*", "0"].map(utf8) as [
@@ -54,7 +59,7 @@ interface Database {
   readonly scene: Scene;
   /** What precedes its calls in a listing. */
   readonly prefix: Args;
-  /** The keys that the script may have created or deleted, and whether each existed before. */
+  /** The keys that the script or its transaction may have created or deleted, and whether each existed before. */
   readonly written: Map<string, { readonly key: Uint8Array; readonly existed: boolean }>;
 }
 
@@ -64,10 +69,11 @@ function exists({ scene }: Database, key: Uint8Array): boolean {
   return orRefusal(() => new StructureKey(scene, key).head() !== undefined) === true;
 }
 
-function noteWrites(database: Database, keys: Args): void {
+/** @param existed Whether the keys that are not noted yet exist, if a listing has shown that */
+function noteWrites(database: Database, keys: Args, existed?: boolean): void {
   for (const key of keys) {
     if (database.written.has(latin(key))) continue;
-    database.written.set(latin(key), { key, existed: exists(database, key) });
+    database.written.set(latin(key), { key, existed: existed ?? exists(database, key) });
   }
 }
 
@@ -78,6 +84,14 @@ function corrected(database: Database, listed: Args, matches = (_: Uint8Array) =
   const own = [...written.values()].map(({ key }) => key)
     .filter((key) => matches(key) && exists(database, key));
   return [...listed.filter((key) => !written.has(latin(key))), ...own];
+}
+
+/** Tests a key against the MATCH and TYPE options of SCAN. */
+function scanFilter({ scene }: Database, options: Args): (key: Uint8Array) => boolean {
+  const { fits, type } = scanOptionsOf(options, true);
+  return (key) =>
+    fits(key) &&
+    (type === "" || orRefusal(() => new StructureKey(scene, key).head()?.type) === type);
 }
 
 /** The index of the DB option among the arguments of COPY; -1 if it has none. */
@@ -94,7 +108,17 @@ export class ScriptKeyspace {
 
   constructor(scene: Scene, listings: Listings) {
     this.#listings = listings;
-    this.#own = this.#selected = { scene, prefix: [], written: new Map() };
+    this.#own = this.#selected = this.#open(scene, []);
+  }
+
+  #open(scene: Scene, prefix: Args): Database {
+    const database: Database = { scene, prefix, written: new Map() };
+    if (this.#listings.isEmpty) return database;
+    for (const { hashKey, existed } of scene.writtenKeys?.() ?? []) {
+      const key = keyFrom(hashKey);
+      if (databaseOfName(key) === 0) database.written.set(latin(key), { key, existed });
+    }
+    return database;
   }
 
   /** The scene of the selected database. */
@@ -119,9 +143,11 @@ export class ScriptKeyspace {
       case "scan": {
         const reply = this.#ask(here, name, args);
         if (reply.kind !== "array") return reply;
-        const left = keysListed(reply)
-          .filter((key) => !here.written.has(latin(key)) || exists(here, key));
-        return array([reply.items[0]!, array(left.map(bytes))]);
+        // The first page has all keys that were written, and later pages omit those that were deleted.
+        const found = latin(args[0]!) === "0"
+          ? corrected(here, keysListed(reply), scanFilter(here, args.slice(1)))
+          : keysListed(reply).filter((key) => !here.written.has(latin(key)) || exists(here, key));
+        return array([reply.items[0]!, array(found.map(bytes))]);
       }
       case "dbsize":
         return this.#size(here);
@@ -130,6 +156,8 @@ export class ScriptKeyspace {
       case "flushdb":
       case "flushall":
         return this.#flush(name, args);
+      case "swapdb":
+        return this.#swap(args);
       case "select": {
         const database = this.#database(args[0]!, name);
         if ("kind" in database) return database;
@@ -164,7 +192,7 @@ export class ScriptKeyspace {
 
   /** The database with a number, or an error reply. */
   #database(index: Uint8Array, asker: string): Database | Reply {
-    if (!/^(0|-?[1-9]\d{0,9})$/.test(latin(index))) return refusal(NOT_INTEGER);
+    if (!INTEGER.test(latin(index))) return refusal(NOT_INTEGER);
     const prefix = [SELECT, index];
     const reply = this.#listings.replyTo(prefix, asker);
     if (reply.kind === "error") return reply;
@@ -177,7 +205,7 @@ export class ScriptKeyspace {
     if (scene === undefined) {
       throw new Refusal("ERR this gateway does not support SELECT in scripts");
     }
-    database = { scene: sceneOver(scene, { pay: own.pay }), prefix, written: new Map() };
+    database = this.#open(sceneOver(scene, { pay: own.pay }), prefix);
     (this.#others ??= new Map()).set(number, database);
     return database;
   }
@@ -219,21 +247,46 @@ export class ScriptKeyspace {
     return this.scene.attempt(() => {
       for (const database of databases) {
         if ("kind" in database) return database;
-        const listed = this.#ask(database, "keys", [ALL], name);
-        if (listed.kind === "error") {
-          return refusal(
-            `ERR the database has too many keys for ${name.toUpperCase()} in a script`,
-          );
-        }
-        const { written, scene } = database;
-        const keys = corrected(database, keysListed(listed));
-        for (const key of keys) {
-          if (!written.has(latin(key))) written.set(latin(key), { key, existed: true });
-        }
-        removeKeys(scene, keys);
+        const keys = this.#keysToRewrite(database, name);
+        if ("kind" in keys) return keys;
+        removeKeys(database.scene, keys);
       }
       return OK;
     });
+  }
+
+  /** All keys of a database, which count as written from now on, or an error reply. */
+  #keysToRewrite(database: Database, asker: string): Args | Reply {
+    const listed = this.#ask(database, "keys", [ALL], asker);
+    if (listed.kind === "error") {
+      return refusal(`ERR the database has too many keys for an atomic ${asker.toUpperCase()}`);
+    }
+    const keys = corrected(database, keysListed(listed));
+    noteWrites(database, keys, true);
+    return keys;
+  }
+
+  #swap(indexes: Args): Reply {
+    const invalid = indexes.findIndex((index) => !INTEGER.test(latin(index)));
+    if (invalid >= 0) return refusal(`ERR invalid ${invalid === 0 ? "first" : "second"} DB index`);
+    const first = this.#database(indexes[0]!, "swapdb");
+    if ("kind" in first) return first;
+    const second = this.#database(indexes[1]!, "swapdb");
+    if ("kind" in second) return second;
+    if (first === second) return OK;
+    const all = new Map<string, Uint8Array>();
+    for (const database of [first, second]) {
+      const keys = this.#keysToRewrite(database, "swapdb");
+      if ("kind" in keys) return keys;
+      for (const key of keys) all.set(latin(key), key);
+    }
+    for (const database of [first, second]) noteWrites(database, [...all.values()], false);
+    return this.scene.attempt(() =>
+      orRefusal(() => {
+        for (const key of all.values()) swapKey(first.scene, second.scene, key);
+        return OK;
+      })
+    );
   }
 
   #transfer(index: Uint8Array, transfer: KeyTransfer): Reply {

@@ -80,7 +80,7 @@ const STEPS_PER_COMMAND = 20;
 const CALLS_PER_COMMAND = 1000;
 /** Commands that scripts may not call. Most are about connections or administration. */
 const OTHERS: ReadonlySet<string> = new Set(
-  ("eval eval_ro evalsha evalsha_ro script multi exec discard watch unwatch swapdb " +
+  ("eval eval_ro evalsha evalsha_ro script multi exec discard watch unwatch " +
     "subscribe psubscribe unsubscribe punsubscribe ssubscribe sunsubscribe " +
     "fcall fcall_ro function monitor slowlog latency module role waitaof " +
     "auth client hello quit reset acl config").split(" "),

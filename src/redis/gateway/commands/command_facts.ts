@@ -27,7 +27,7 @@ const CATEGORIES: Readonly<Record<string, readonly string[]>> = {
   cluster: [],
 };
 /** Commands that look at everything, or remove it. */
-const DANGEROUS = /^(keys|flushall|flushdb|restore|sort|sort_ro|info|role|lastsave)$/;
+const DANGEROUS = /^(keys|flushall|flushdb|swapdb|restore|sort|sort_ro|info|role|lastsave)$/;
 
 /** The categories of a command, without the "@". */
 export function categoriesOf({ name, flags, group }: CommandFacts): string[] {

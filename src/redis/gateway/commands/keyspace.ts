@@ -208,6 +208,13 @@ function localCopy(args: Args, client: Client): CommandCall | undefined {
   return isHere ? { name: "copy", args: others } : undefined;
 }
 
+const SWAP_SCRIPT = ["return redis.pcall('swapdb', ARGV[1], ARGV[2])", "0"].map(utf8);
+
+/** SWAPDB always runs as a script, so that it has one definition alone, inside MULTI and in other scripts. */
+function swapCall(args: Args): CommandCall {
+  return { name: "eval", args: [...SWAP_SCRIPT, ...args] };
+}
+
 const [generic, server] = [ownCommandsOf("generic"), ownCommandsOf("server")];
 
 export const KEYSPACE_COMMANDS: readonly OwnCommand[] = [
@@ -219,4 +226,5 @@ export const KEYSPACE_COMMANDS: readonly OwnCommand[] = [
   server("dbsize", 1, "readonly fast", async ({ keyspace }) => integer(await keyspace.count())),
   server("flushdb", -1, "write", flushDatabase),
   server("flushall", -1, "write", flushAll),
+  server("swapdb", 3, "write fast", () => SYNTAX_ERROR, { asData: swapCall }),
 ];

@@ -135,7 +135,7 @@ class Planner implements MultiPlan {
       const args = [EMPTY, ...valuesOf(listed), ...this.#written(before, database).values()];
       this.#count(args.length);
       const isFlush = before.some((one) =>
-        "command" in one && one.keyspace === database && one.command.access === "write" &&
+        "command" in one && one.command.access === "write" &&
         mayComputeKeys(one.command, one.args)
       );
       deletes.push({ ...dataCommand(database, "del", args), isFlush });

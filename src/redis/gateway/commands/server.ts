@@ -184,7 +184,6 @@ const OPERATING: Readonly<Record<string, Reply>> = {
   bgsave: simple("Every write is on disk already; to back up tables, use backup_app in the shell"),
   bgrewriteaof: simple("Every write is on disk already; servers rewrite their logs by themselves"),
   shutdown: refusal("ERR SHUTDOWN is not supported: stop the process"),
-  swapdb: refusal("ERR SWAPDB is not supported, because it cannot be atomic for all gateways"),
 };
 
 const NO_FOLLOWER = refusal(

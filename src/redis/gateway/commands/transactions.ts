@@ -6,10 +6,12 @@
 import { EMPTY, equalBytes, equalIfAny } from "../../../base/bytes.ts";
 import { ALL_KEYS, type Args, type CommandCall } from "../../evaluator/command.ts";
 import { NIL_ARRAY, OK, refusal, type Reply } from "../../evaluator/reply.ts";
+import { ListingsNeeded, wantedListing } from "../../evaluator/scripts/listings.ts";
 import type { Client, DataCommand } from "../client.ts";
 import { failureReply } from "../errors.ts";
 import type { DatabaseWatch, Keyspace } from "../host.ts";
 import { sendPublished } from "../messages.ts";
+import { ListingRounds } from "../script_listings.ts";
 import { NOW_IN_MULTI, type OwnCommand, ownCommandsOf } from "./own_command.ts";
 import { type MultiPlan, planMulti } from "./multi_plan.ts";
 import { type Follower, followerOf, trackerOf, trackScript } from "../tracking.ts";
@@ -104,7 +106,9 @@ async function perform(
   const [key = EMPTY] = keys;
   if (commands.length > 0) {
     const { keyspace } = commands[0]!;
-    const isOneDatabase = commands.every(({ transfer, isFlush }) =>
+    // Only a transaction can show a script the keys that earlier commands have written.
+    const hasListings = commands.some(({ databases }) => databases !== undefined);
+    const isOneDatabase = !hasListings && commands.every(({ transfer, isFlush }) =>
       transfer === undefined && !isFlush
     ) &&
       [...commands, ...watched].every((one) => one.keyspace === keyspace);
@@ -116,14 +120,37 @@ async function perform(
         : isOneDatabase
         ? keyspace.transact(calls, watched)
         : keyspace.transactAcross(commands.map((one, i) => ({ ...one, ...calls[i]! })), watched));
+      // A single command reports its call in its reply.
+      const wanted = replies?.length === 1 ? wantedListing(replies[0]!) : undefined;
+      if (wanted !== undefined) throw new ListingsNeeded([wanted]);
       return replies && await sendPublished(replies, client.account!.database(0)!);
     } catch (error) {
-      if (areOne || !isRejected(error)) throw error;
-      if (client.host.multi === "strict") return transactionFailure(error, true);
+      if (areOne || !isRejected(error)) {
+        throw error;
+      }
+      if (client.host.multi === "strict" || hasListings) {
+        return transactionFailure(error, true);
+      }
     }
   }
   for (const one of watched) if (!await isSame(one)) return undefined;
   return await inOrder(client, commands);
+}
+
+/** Repeats {@link perform} until the scripts have all the replies that they need from the gateway. */
+async function performWithListings(
+  client: Client,
+  commands: readonly DataCommand[],
+  watched: readonly DatabaseWatch[],
+): ReturnType<typeof perform> {
+  for (let rounds: ListingRounds | undefined;;) {
+    try {
+      return await perform(client, rounds?.commands ?? commands, watched);
+    } catch (error) {
+      if (!(error instanceof ListingsNeeded)) throw error;
+      await (rounds ??= new ListingRounds(client, commands)).provide(error.wanted);
+    }
+  }
 }
 
 async function exec(client: Client): Promise<Reply> {
@@ -143,7 +170,7 @@ async function exec(client: Client): Promise<Reply> {
       }
       follower.caching = undefined;
     }
-    done = await perform(client, commands, watched);
+    done = await performWithListings(client, commands, watched);
   } catch (error) {
     const isWrite = plan?.commands.some(({ command }) => command.access === "write") === true;
     return failureReply(error, isWrite);

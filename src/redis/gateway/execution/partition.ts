@@ -11,7 +11,7 @@ import { type Reply, replyBytesOf } from "../../evaluator/reply.ts";
 import { failureReply } from "../errors.ts";
 import type { KeyedCall, Parts } from "../host.ts";
 import { sendPublished } from "../messages.ts";
-import type { PendingCommand, Target } from "./plan.ts";
+import { completeListing, type PendingCommand, type Target } from "./plan.ts";
 import { REQUEST_BYTES_MAX, REQUEST_COMMANDS_MAX, runShared } from "./shared_requests.ts";
 
 /** The commands that a round chooses from. A DEL may have 400,000 keys. */
@@ -186,7 +186,8 @@ export class PartitionBatch {
       const received = await (isShared
         ? runShared(parts, request, this.#target.connection)
         : parts.run(commands, isPipeline));
-      const published = sendPublished(received, this.#target.messages);
+      const published = completeListing(this.#target, commands, received) ??
+        sendPublished(received, this.#target.messages);
       const replies = published instanceof Promise ? await published : published;
       for (let i = 0; i < replies.length; i++) {
         commands[i]!.answer(replies[i]!);

@@ -20,6 +20,7 @@ import { TransactionBatch } from "./transaction.ts";
 export class Pipeline {
   readonly #client: Pick<Client, "keyspace" | "account">;
   readonly #writeReplies: Target["writeReplies"];
+  readonly #runListing: Target["runListing"];
   /** Collected and not sent yet. */
   #batch: PartitionBatch | TransactionBatch | undefined;
   /** The same for all commands of a batch, even if the routes change. */
@@ -30,7 +31,9 @@ export class Pipeline {
   constructor(
     client: Pick<Client, "keyspace" | "account">,
     writeReplies: Target["writeReplies"] = () => undefined,
+    runListing?: Target["runListing"],
   ) {
+    this.#runListing = runListing;
     this.#client = client;
     this.#writeReplies = writeReplies;
   }
@@ -96,6 +99,12 @@ export class Pipeline {
   #target(): Target {
     const { keyspace, account } = this.#client;
     const messages = account!.database(0)!;
-    return { keyspace, messages, connection: this, writeReplies: this.#writeReplies };
+    return {
+      keyspace,
+      messages,
+      connection: this,
+      writeReplies: this.#writeReplies,
+      runListing: this.#runListing,
+    };
   }
 }

@@ -7,6 +7,7 @@ import { type Command, Refusal } from "../../evaluator/command.ts";
 import { argumentProblem, keysOf } from "../../evaluator/command_table.ts";
 import { hashKeyFor } from "../../evaluator/heads.ts";
 import { refusal, type Reply } from "../../evaluator/reply.ts";
+import { wantedListing } from "../../evaluator/scripts/listings.ts";
 import { wrongArity } from "../errors.ts";
 import type { Keyspace } from "../host.ts";
 
@@ -38,6 +39,20 @@ export interface Target {
   readonly connection: object;
   /** Writes the replies that are complete so far. @returns A promise while the client has too much to read. */
   writeReplies(): Promise<void> | undefined;
+  /** Runs a script again, and answers its calls of commands such as KEYS. */
+  readonly runListing?: ((script: PendingCommand) => Promise<Reply>) | undefined;
+}
+
+/** Completes a script that was sent alone and has asked for a listing. @returns `undefined` if its reply is already final. */
+export function completeListing(
+  { runListing }: Target,
+  commands: readonly PendingCommand[],
+  [reply]: readonly Reply[],
+): Promise<readonly Reply[]> | undefined {
+  if (commands.length > 1 || reply === undefined || wantedListing(reply) === undefined) {
+    return undefined;
+  }
+  return runListing?.(commands[0]!).then((final) => [final]);
 }
 
 export function planOf(command: Command, args: readonly Uint8Array[], placement: Placement): Plan {

@@ -6,11 +6,18 @@ import { WRITE_BYTES_MAX } from "../../../schema/messages/write_size.ts";
 import type { CommandCall } from "../../evaluator/command.ts";
 import { COMMANDS, keysOf } from "../../evaluator/command_table.ts";
 import { refusal, type Reply } from "../../evaluator/reply.ts";
+import { ListingsNeeded } from "../../evaluator/scripts/listings.ts";
 import { failureReply } from "../errors.ts";
 import type { Keyspace } from "../host.ts";
 import { sendPublished } from "../messages.ts";
 import { PartitionBatch } from "./partition.ts";
-import { areColocated, type PendingCommand, placementOf, type Target } from "./plan.ts";
+import {
+  areColocated,
+  completeListing,
+  type PendingCommand,
+  placementOf,
+  type Target,
+} from "./plan.ts";
 import { Scatter } from "./scatter.ts";
 
 /** Whether a transaction was rejected, so that nothing was done and a retry is useless. */
@@ -68,10 +75,12 @@ export class TransactionBatch {
     let replies: readonly Reply[];
     try {
       const calls = commands.map(({ command: { name }, args }) => ({ name, args }));
-      replies = await sendPublished((await keyspace.transact(calls))!, messages);
+      const received = (await keyspace.transact(calls))!;
+      replies = await (completeListing(this.#target, commands, received) ??
+        sendPublished(received, messages));
     } catch (error) {
-      if (commands.length > 1 && isRejected(error)) {
-        // Only one of them may be too large or not permitted.
+      if (commands.length > 1 && (isRejected(error) || error instanceof ListingsNeeded)) {
+        // Only one of them may be the cause.
         for (const pending of commands) await this.run([pending]);
         return;
       }

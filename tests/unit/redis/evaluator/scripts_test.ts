@@ -110,7 +110,7 @@ Deno.test("scripts: random numbers differ each time, unless the script says wher
   assert.equal(run("return {{big_number='12'}}"), "*1\r\n$2\r\n12");
   assert.equal(run("return {double=0/0}"), "$3\r\nnan");
   assert.equal(run("return {verbatim_string={format='txt', string='a'}}"), "$1\r\na");
-  for (const command of ["'swapdb', 0, 1", "'role'", "'subscribe', 'a'"]) {
+  for (const command of ["'slowlog', 'len'", "'role'", "'subscribe', 'a'"]) {
     assert.match(run(`return redis.call(${command})`, "l"), /not allowed from script/);
   }
   assert.equal(run("cjson.encode_keep_buffer(false) return cjson.encode({1})"), "$3\r\n[1]");

@@ -163,11 +163,82 @@ step("a script selects databases, atomically and only for itself", async ({ clie
   );
   assertEquals(await client.say(script("set new 1", "flushall", "set last 1")), "*3 +OK +OK +OK");
   assertMatch(await client.say("INFO keyspace"), /Keyspace db7:keys=1,\S+ counted/);
-  assertMatch(
-    await exec(client, script("set no 1", "select 1")),
-    /^\*1 -NOLISTING .*SELECT inside MULTI/,
-  );
   assertEquals(await client.say("KEYS *"), "*1 $4 last");
+});
+
+step(
+  "a script inside MULTI lists the keys as earlier commands have left them",
+  async ({ client }) => {
+    for (const database of [0, 1, 5]) {
+      await replies(client, "FLUSHALL", `SELECT ${database}`, "MSET gone 1 old 1");
+      const elsewhere = [0, 1, 5].filter((other) => other !== database)
+        .flatMap((other) => [`SELECT ${other}`, "SET not-here 1"]);
+      assertEquals(
+        await exec(
+          client,
+          ...[...elsewhere, `SELECT ${database}`, "DEL gone", "SET old 2", script("incr new")],
+          script("dbsize", "keys [gn]*", "scan 0 match n*", "select 7", "dbsize", "incr n"),
+          ...["SELECT 7", "INCR later", script("dbsize", "flushdb"), "INCR n"],
+        ),
+        "*13 +OK +OK +OK +OK +OK :1 +OK *1 :1 *6 :2 *1 $3 new *2 $1 0 *1 $3 new +OK :0 :1 " +
+          "+OK :1 *2 :2 +OK :1",
+      );
+      assertEquals(await client.say("KEYS *"), "*1 $1 n");
+    }
+  },
+);
+
+step("a MULTI with listing scripts is applied once, or not at all", async ({ client, other }) => {
+  assertEquals(await exec(client, script("dbsize")), "*1 *1 :0");
+  assertEquals(await exec(client, "INCR n", script("dbsize"), "INCR n"), "*3 :1 *1 :1 :2");
+  const many = Array.from({ length: 120 }, () => script("keys n"));
+  assertEquals(await exec(client, ...many), `*120${" *1 *1 $1 n".repeat(120)}`);
+  await client.say("WATCH n");
+  await other.say("INCR n");
+  assertEquals(await exec(client, "INCR n", script("flushdb")), "*-1");
+  const endless = `EVAL "for i = 1, 200 do redis.pcall('select', 100 + i) end" 0`;
+  assertMatch(await exec(client, "INCR n", endless), /^-ERR .*nothing was written/);
+  const echo = `EVAL "redis.call('incr', KEYS[1]) return {err = ARGV[1]}" 1 n "NOLISTING [00]"`;
+  assertMatch(await client.say(echo), /^-ERR .*nothing was written/);
+  assertEquals(await client.say("GET n"), "$1 3");
+});
+
+step(
+  "a script computes the name of a command about all keys, in pipeline order",
+  async ({ client }) => {
+    const size = `EVAL "redis.call('incr', KEYS[1]) return redis.call('db' .. 'size')"`;
+    const keys = ["1 {t}a", "1 {t}b", "1 {t}a", "2 c d", "2 e f"];
+    assertEquals(
+      await replies(client, "SET x 1", ...keys.map((some) => `${size} ${some}`), "MGET {t}a c"),
+      ["+OK", ":2", ":3", ":3", ":4", ":5", "*2 $1 2 $1 1"],
+    );
+  },
+);
+
+step("SWAPDB exchanges two databases for all clients", async ({ gateway, client, other }) => {
+  for (const database of [1, 6]) {
+    await replies(client, "FLUSHALL", "RPUSH both a b", "SET here 1 EXAT 4000000000");
+    await replies(other, `SELECT ${database}`, "HSET both f v", "RPUSH there x");
+    const blocked = await gateway.connect();
+    await blocked.send("BLPOP there 0");
+    assertEquals(await client.say(`SWAPDB 0 ${database}`), "+OK");
+    assertEquals(await blocked.hear(), "*2 $5 there $1 x");
+    assertEquals(await replies(client, "HGET both f", "DBSIZE"), ["$1 v", ":1"]);
+    assertEquals(
+      await replies(other, "LRANGE both 0 -1", "EXPIRETIME here", "DBSIZE", "SELECT 0"),
+      ["*2 $1 a $1 b", ":4000000000", ":2", "+OK"],
+    );
+    assertEquals(
+      await exec(client, "SET new 1", `SWAPDB ${database} 0`, "MGET new here", script("dbsize")),
+      "*4 +OK +OK *2 $-1 $1 1 *1 :2",
+    );
+  }
+  assertEquals(
+    await replies(client, "SWAPDB 3 3", "SWAPDB 0 16", "SWAPDB 0 x"),
+    ["+OK", "-ERR DB index is out of range", "-ERR invalid second DB index"],
+  );
+  const reader = await gateway.createUser("swapper", ["read"]);
+  assertMatch(await reader.say("SWAPDB 0 6"), /^-NOPERM/);
 });
 
 step("a script needs permissions for the databases that it selects", async ({ gateway }) => {

@@ -1,0 +1,172 @@
+// Runs scripts that call commands which only the gateway can answer, such as KEYS and SELECT. Such a call aborts the script and its
+// transaction without a change, and both run again with the reply (src/redis/evaluator/scripts/listings.ts).
+
+import { EMPTY, latin, toHex, utf8 } from "../../base/bytes.ts";
+import { memoize } from "../../base/memoize.ts";
+import {
+  type Args,
+  type Command,
+  fitsArity,
+  Refusal,
+  TOGETHER_MAX,
+  wordOf,
+} from "../evaluator/command.ts";
+import { keysNamedBy } from "../evaluator/command_table.ts";
+import { array, OK, refusal, type Reply, replyBytesOf, textReply } from "../evaluator/reply.ts";
+import {
+  keysListed,
+  type Listing,
+  listingsArg,
+  wantedListing,
+} from "../evaluator/scripts/listings.ts";
+import { KEYSPACE_CALLS, OWN_DATABASE } from "../evaluator/scripts/script_keyspace.ts";
+import type { Client, DataCommand } from "./client.ts";
+import { findWord } from "./commands/catalogue.ts";
+import { databaseOf, NO_DATABASE } from "./commands/connection.ts";
+import { allDatabases } from "./commands/keyspace.ts";
+import type { Keyspace } from "./host.ts";
+import { databasesOf } from "./notifier.ts";
+import { sendPublished } from "./messages.ts";
+import { areColocated, placementOf } from "./execution/plan.ts";
+import { transactionFailure } from "./execution/transaction.ts";
+
+/** A script is run once more for each different call that the gateway answers. */
+const LISTINGS_MAX = 100;
+/** SCAN in a script examines at least this many keys, whatever COUNT says, so that a loop needs few runs. */
+const SCAN_COUNT_MIN = 1000;
+
+const NAMES = [...KEYSPACE_CALLS.keys(), "copy"];
+const QUOTED_NAME = new RegExp(`["'[](${NAMES.join("|")})["'\\]]`, "i");
+/** Tells most arguments from those names without decoding them. */
+const signatureOf = (word: Uint8Array): number => 256 * word.length + ((word[0] ?? 0) | 0x20);
+const SIGNATURES: ReadonlySet<number> = new Set(NAMES.map(utf8).map(signatureOf));
+
+const listsKeys = memoize((text: Uint8Array) => QUOTED_NAME.test(latin(text)));
+
+/** Whether the name of a command that the gateway answers occurs as a string in a script, or among its arguments. */
+export function mayList(args: Args): boolean {
+  return listsKeys(args[0]!) ||
+    args.some((arg) =>
+      SIGNATURES.has(signatureOf(arg)) && NAMES.includes(latin(arg).toLowerCase())
+    );
+}
+
+/** The commands of one atomic execution, with the replies that their scripts have asked for so far. */
+export class ListingRounds {
+  /** The commands to run in the next round. */
+  readonly commands: DataCommand[];
+  /** The keys that KEYS and SCAN have returned for the scripts' own databases. */
+  listedKeys: Args = [];
+  readonly #client: Client;
+  readonly #original: readonly DataCommand[];
+  readonly #listings: Listing[][] = [];
+  /** Replies by database and call, because the scripts of one MULTI often make the same calls. */
+  readonly #replies = new Map<string, Reply>();
+  readonly #databases = new Map<number, Keyspace>();
+  #rounds = 0;
+  #bytes = 0;
+
+  constructor(client: Client, commands: readonly DataCommand[]) {
+    this.#client = client;
+    this.#original = commands;
+    this.commands = [...commands];
+  }
+
+  /** Prepares the next round. @param wanted The call that each command has asked for, if any @throws {Refusal | StoreError} */
+  async provide(wanted: readonly (Args | undefined)[]): Promise<void> {
+    if (++this.#rounds > LISTINGS_MAX) {
+      throw new Refusal(
+        `ERR a script may make at most ${LISTINGS_MAX} different calls of commands such as KEYS and SCAN; nothing was written`,
+      );
+    }
+    for (const [i, words] of wanted.entries()) {
+      if (words === undefined) continue;
+      const script = this.#original[i]!;
+      const reply = await this.#replyTo(words, databasesOf(this.#client).indexOf(script.keyspace));
+      if ((this.#bytes += replyBytesOf(reply)) > TOGETHER_MAX.answerBytes) {
+        throw new Refusal(
+          `ERR commands such as KEYS may return at most ${TOGETHER_MAX.answerBytes} bytes to scripts; nothing was written`,
+        );
+      }
+      const listings = this.#listings[i] ??= [];
+      listings.push({ words, reply });
+      const args = [...script.args, listingsArg(listings)];
+      this.commands[i] = { ...script, args, databases: this.#databases };
+    }
+  }
+
+  async #replyTo(words: Args, own: number): Promise<Reply> {
+    const id = `${own} ${words.map(toHex)}`;
+    const known = this.#replies.get(id);
+    if (known !== undefined) return known;
+    const reply = await this.#ask(words, own);
+    this.#replies.set(id, reply);
+    if (/^(KEYS|SCAN)$/.test(wordOf(words[0]))) {
+      this.listedKeys = this.listedKeys.concat(keysListed(reply));
+    }
+    return reply;
+  }
+
+  /** @param own The database in which the script started */
+  async #ask(words: Args, own: number): Promise<Reply> {
+    const client = this.#client;
+    const selected = client.database;
+    const selects = wordOf(words[0]) === "SELECT";
+    const number = selects ? databaseOf(words[1]) ?? -1 : own;
+    if (!client.select(number)) return NO_DATABASE;
+    try {
+      const call = selects ? words.slice(2) : words;
+      if (call.length > 0) return await answerHere(client, call);
+      if (number === own) return OWN_DATABASE;
+      this.#databases.set(number, client.keyspace);
+      return OK;
+    } finally {
+      client.select(selected);
+    }
+  }
+}
+
+/** Runs one script outside MULTI, and answers its calls. @throws {Refusal | StoreError} */
+export async function runListing(client: Client, command: Command, args: Args): Promise<Reply> {
+  const { keyspace, account } = client;
+  const rounds = new ListingRounds(client, [{ keyspace, command, args }]);
+  for (;;) {
+    const { args: given, databases } = rounds.commands[0]!;
+    const call = { name: command.name, args: given };
+    const touched = keysNamedBy(command, args).concat(rounds.listedKeys);
+    const replies = !databases?.size && areColocated(touched, placementOf(keyspace))
+      ? await keyspace.run(touched[0] ?? EMPTY, [call])
+      : await keyspace.transactAcross([{ ...call, keyspace, databases }])
+        .catch((error) => [transactionFailure(error, command.access === "write")]);
+    const words = wantedListing(replies![0]!);
+    if (words === undefined) return (await sendPublished(replies!, account!.database(0)!))[0]!;
+    await rounds.provide([words]);
+  }
+}
+
+/** The reply to a call in the selected database. It changes no key. */
+async function answerHere(client: Client, [word, ...args]: Args): Promise<Reply> {
+  const { name, own } = findWord(word!);
+  if (name === "flushall") {
+    const numbers = (await allDatabases(client)).map((one) => databasesOf(client).indexOf(one));
+    return array(numbers.map((number) => textReply(String(number))));
+  }
+  // A script can return an error that looks like a request, so its words are checked again.
+  const facts = KEYSPACE_CALLS.get(name);
+  if (facts?.access !== "read" || name === "select" || !fitsArity(facts.arity, args.length)) {
+    return refusal("ERR This Redis command is not allowed from script");
+  }
+  const given = name === "scan" ? withLargeCount(args) : args;
+  const reply = await Promise.try(() => own!.run(client, given)).catch((error) => {
+    if (error instanceof Refusal) return refusal(error.message);
+    throw error;
+  });
+  if (reply.kind === "push" || reply.kind === "nothing") return OK;
+  return reply.kind === "verbatim" ? textReply(reply.text) : reply;
+}
+
+function withLargeCount([cursor, ...options]: Args): Args {
+  const at = options.findLastIndex((word, i) => i % 2 === 0 && wordOf(word) === "COUNT");
+  const isSmall = at < 0 || Number(latin(options[at + 1] ?? EMPTY)) < SCAN_COUNT_MIN;
+  return [cursor!, ...options, ...isSmall ? ["count", String(SCAN_COUNT_MIN)].map(utf8) : []];
+}
