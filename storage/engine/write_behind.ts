@@ -48,6 +48,8 @@ export interface WriteBehindOptions {
     /** It refused a batch. */
     refused(error: unknown): void;
     readonly isFull: boolean;
+    /** Sets space aside on a disk that is still full. @returns False if there is not enough */
+    reserve?(bytes: number): boolean;
   };
   /** Sees every batch the database has taken. */
   readonly written?: (rows: number, ms: number) => void;
@@ -405,12 +407,28 @@ export class WriteBehindEngine implements ReplicaEngine {
     const room = this.#room;
     if (room === undefined || !mayWait) return this.#fail(error);
     room.refused(error);
+    this.#awaitRoom(layer, true);
+  }
+
+  /**
+   * @param mayRetryEarly Whether to retry once as soon as the batch itself fits. That succeeds if only the database's log was
+   *   refused, and then allows the checkpoint without which the disk might stay full.
+   */
+  #awaitRoom(layer: RowLayer, mayRetryEarly: boolean): void {
+    const room = this.#room!;
     if (this.#hasGivenUp) return this.#fail(fullError());
     const look = () => {
       this.#cancelLook = undefined;
       if (!room.isFull) {
         return this.#writeBatch(layer, (again) => {
           this.#onRefused(layer, again, isOutOfFiles(again));
+        });
+      }
+      // The rows are written to the database's log, and again to a table file.
+      if (mayRetryEarly && room.reserve?.(2 * layer.bytes) === true) {
+        return this.#writeBatch(layer, (again) => {
+          if (isShortOfRoom(again)) this.#awaitRoom(layer, false);
+          else this.#fail(again);
         });
       }
       this.#cancelLook = this.#later(look, ROOM_LOOK_MS);

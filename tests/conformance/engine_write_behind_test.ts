@@ -14,6 +14,7 @@ import {
 } from "../../storage/engine/write_behind.ts";
 import { MemoryEngine } from "../sim/memory_engine.ts";
 import { engineSuite } from "./engine_suite.ts";
+import { waitFor } from "../support/wait.ts";
 
 const ROOT = Deno.makeTempDirSync({ prefix: "pegasus_behind_" });
 globalThis.addEventListener("unload", () => Deno.removeSync(ROOT, { recursive: true }));
@@ -212,11 +213,11 @@ Deno.test("WriteBehindEngine agrees with a map under any order of applies, reads
 
 /** A database on a disk without room, and one that needs to be opened anew after that. */
 function onFullDisk(kind: "noSpace" | "noFile" = "noSpace") {
-  const state = { full: true, broken: false, refused: 0, attempts: 0 };
+  const state = { full: true, fitsBatch: false, broken: false, refused: 0, attempts: 0 };
   const inner = new MemoryEngine({
     write: () => {
       state.attempts++;
-      if (state.full || state.broken) throw new EngineError(kind, "No room");
+      if ((state.full && !state.fitsBatch) || state.broken) throw new EngineError(kind, "No room");
       return Promise.resolve();
     },
   });
@@ -225,6 +226,7 @@ function onFullDisk(kind: "noSpace" | "noFile" = "noSpace") {
       return state.full;
     },
     refused: () => void state.refused++,
+    reserve: () => state.fitsBatch,
   };
   return { state, engine: new WriteBehindEngine(inner, { room, waitingBytesMax: 200 }) };
 }
@@ -249,6 +251,22 @@ Deno.test("WriteBehindEngine keeps rows readable on a full disk and writes them 
   await engine.flush();
   for (const key of ["a", "b", "c"]) assert.notEqual(engine.get(utf8(key)), undefined, key);
   await engine.close();
+});
+
+Deno.test("WriteBehindEngine retries a batch once while the disk is full, as soon as it fits", async () => {
+  for (const broken of [false, true]) {
+    const { state, engine } = onFullDisk();
+    engine.apply([put("a", "1")]);
+    const flushed = engine.flush();
+    await waitFor("the refusal", () => state.refused === 1);
+    Object.assign(state, { fitsBatch: true, broken });
+    await waitFor("the retry", () => state.attempts >= 2);
+    // A database that has to be reopened keeps waiting for enough space to do that.
+    assert.deepEqual([engine.failure, state.refused], [undefined, 1]);
+    if (broken) state.full = false;
+    await (broken ? assert.rejects(flushed, { kind: "noSpace" }) : flushed);
+    await engine.close();
+  }
 });
 
 Deno.test("WriteBehindEngine fails when the database refuses although there is room", async () => {

@@ -28,7 +28,7 @@ Deno.test(
         try {
           for (;; count++) await table.set(`${count}`, "", randomValue(), { timeoutMs: 1000 });
         } catch (error) {
-          return error.code === Err.DISK_INSUFFICIENT && count * VALUE_BYTES > 58 * MIB;
+          return error.code === Err.DISK_INSUFFICIENT && count * VALUE_BYTES > 48 * MIB;
         }
       }, { timeoutMs: 120_000 });
       const keys = Array.from({ length: count }, (_, i) => `${i}`);

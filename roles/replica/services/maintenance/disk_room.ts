@@ -55,9 +55,13 @@ const BALLAST_DELAY_MS = 1500;
 /** Servers that share a disk would otherwise take turns releasing and recreating theirs. */
 const BALLAST_PAUSE_MS = 30_000;
 
-/** The free space below which a disk is full: 5% of a small disk, or up to 25% if a compaction can need that. */
+/** Writes that were admitted before a disk was found full can take this much in the logs and databases. */
+const IN_FLIGHT_BYTES = 16 * 1024 * 1024;
+
+/** The free space below which a disk is full: 5% of a small disk, or up to a third for a compaction and the writes in flight. */
 function boundOf(stopBytes: number, totalBytes: number, replicaBytes = 0): number {
-  return Math.min(stopBytes, Math.max(totalBytes / 20, Math.min(replicaBytes, totalBytes / 4)));
+  const workingBytes = replicaBytes + Math.min(replicaBytes, IN_FLIGHT_BYTES);
+  return Math.min(stopBytes, Math.max(totalBytes / 20, Math.min(workingBytes, totalBytes / 3)));
 }
 
 /** Whether a disk may be full or nearly so, for code that knows neither its replicas nor its ballast. */
@@ -272,17 +276,18 @@ export class DiskRoom {
 }
 
 /**
- * The room as an engine sees it whose batch was refused. A database that also refuses the retry is reopened, so on a
- * full disk the retry waits until there is space for that.
+ * The room as an engine sees it whose batch was refused. A database that also refuses the last retry is reopened, so on a
+ * full disk that retry waits until there is space for that.
  */
 export function roomForRetry(
   room: ReturnType<DiskRoom["of"]>,
   bytesToReopen: () => number,
   clock: Clock,
-): { readonly isFull: boolean; refused(error: unknown): void } {
+): Omit<ReturnType<DiskRoom["of"]>, "isScarce"> {
   let measuredAt = -Infinity;
   return {
     refused: room.refused,
+    reserve: room.reserve,
     get isFull() {
       if (!room.isFull) return false;
       const now = clock.now().mono;

@@ -156,7 +156,7 @@ Deno.test("DiskRoom releases its ballast for deletes, and admits no writes becau
   assert.deepEqual(after(undefined, 30_000), [16, false, false]);
 });
 
-Deno.test("DiskRoom keeps enough of a small disk free to compact its largest replica", () => {
+Deno.test("DiskRoom keeps enough of a small disk free to compact its largest replica beside writes in flight", () => {
   let replicaMib = 0;
   const largestReplicaBytes = () => replicaMib * MIB;
   const { room: disks, free, pass } = room(256 * MIB, 400 * MIB, { largestReplicaBytes });
@@ -166,7 +166,7 @@ Deno.test("DiskRoom keeps enough of a small disk free to compact its largest rep
     pass(500);
     return disks.isFull("a");
   };
-  assert.deepEqual([isFull(10, 21), isFull(300, 101), isFull(60, 59)], [false, false, true]);
+  assert.deepEqual([isFull(10, 21), isFull(300, 134), isFull(60, 75)], [false, false, true]);
 });
 
 Deno.test("A refused batch is retried on a full disk only if its database could reopen", () => {
