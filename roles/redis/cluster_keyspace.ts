@@ -429,6 +429,11 @@ export class ClusterKeyspace implements Keyspace, Slots {
   /** Reads a page of a partition; `undefined` = there is no such partition. */
   async #read(place: ScanPlace, withType: boolean, database: number): Promise<Ahead | undefined> {
     const until = performance.now() + AHEAD_MS;
+    // Queries to meta are paced, so only two pages make one: the table may have been replaced before a scan, or split before its end.
+    const isFirst = place.partition === 0 && place.after === undefined;
+    if (isFirst || place.partition >= (await this.routes()).partitionCount) {
+      await this.rows.loadRoutes(true);
+    }
     try {
       for await (const { heads } of this.#heads(place, database)) {
         const found = await Promise.all(heads.map((row) => this.#found(row, withType)));
@@ -453,7 +458,7 @@ export class ClusterKeyspace implements Keyspace, Slots {
   ): AsyncGenerator<{ readonly heads: readonly TableRow[] }> {
     let behind = after && await this.#hashKeyOf(after);
     for (let isOver = false; !isOver;) {
-      const scan = this.rows.fullScan({
+      const scan = this.rows.scanKnownPartitions({
         partitions: [partition],
         batchSize: PAGE,
         noValue: true,
@@ -643,5 +648,6 @@ export class ClusterKeyspace implements Keyspace, Slots {
     await Promise.all((await this.partitions()).map(clear));
     this.#ahead.clear();
     this.#counted = undefined;
+    this.#countedAt = -Infinity;
   }
 }

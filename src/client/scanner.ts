@@ -46,7 +46,7 @@ export class Scan implements AsyncIterable<TableRow> {
   readonly #options: PatientOptions;
   readonly #plan: (partitionCount: number) => ScanPart[];
   readonly #parallel: number;
-  readonly #isWholeTable: boolean;
+  readonly #refreshesRoutes: boolean;
   readonly #zstd: ZstdValues | undefined;
   #pin: Pin | undefined;
 
@@ -54,6 +54,7 @@ export class Scan implements AsyncIterable<TableRow> {
    * @param plan The parts to read, once the partition count is known.
    * @param parallel Parts read at the same time; 0 = the plan is one part that follows a hash key.
    * @param zstd Present if values are compressed.
+   * @param refreshesRoutes Whether it asks meta for the partition count even if that is known.
    * @throws {StoreError} INVALID_ARGUMENT if `timeoutMs` is no time, or `batchSize` no number of rows
    * @internal
    */
@@ -64,6 +65,7 @@ export class Scan implements AsyncIterable<TableRow> {
     plan: (partitionCount: number) => ScanPart[],
     parallel: number,
     zstd: ZstdValues | undefined,
+    refreshesRoutes: boolean = parallel > 0,
   ) {
     this.#executor = executor;
     this.#state = state;
@@ -75,7 +77,7 @@ export class Scan implements AsyncIterable<TableRow> {
     };
     this.#plan = plan;
     this.#parallel = Math.max(1, parallel);
-    this.#isWholeTable = parallel > 0;
+    this.#refreshesRoutes = refreshesRoutes;
     this.#zstd = zstd;
   }
 
@@ -145,7 +147,7 @@ export class Scan implements AsyncIterable<TableRow> {
     const deadline = this.#executor.now() + this.#options.timeoutMs;
     const map = await abortable(
       this.#options.signal,
-      () => this.#state.resolver.load(deadline, this.#isWholeTable),
+      () => this.#state.resolver.load(deadline, this.#refreshesRoutes),
     );
     const { moves, tableId, partitionCount } = map;
     return this.#plan(partitionCount).filter((part) => !isEmptyPart(part)).map((part) => {

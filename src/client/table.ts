@@ -64,6 +64,7 @@ import {
   fullScanParts,
   HASH_SCAN_OPTIONS,
   hashScanPart,
+  type ScanPart,
 } from "./scan_plan.ts";
 import type { FullScanOptions, ScanOptions } from "./scan_plan.ts";
 import { Scan } from "./scanner.ts";
@@ -646,6 +647,17 @@ export class Table extends StructureTable {
       options.parallel ?? PARALLEL,
       this.#zstd,
     );
+  }
+
+  /**
+   * Like {@link fullScan}, but it uses the known routes. It is for callers that read a table page by page, and refresh the routes
+   * themselves.
+   *
+   * @internal
+   */
+  scanKnownPartitions(options: FullScanOptions): Scan {
+    const plan = (partitionCount: number): ScanPart[] => fullScanParts(partitionCount, options);
+    return new Scan(this.#executor, this.#state, options, plan, 1, this.#zstd, false);
   }
 
   /**

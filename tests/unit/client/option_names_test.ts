@@ -152,7 +152,16 @@ Deno.test("no call with options is missing above", () => {
     Object.getOwnPropertyNames(prototype).filter((name) => name !== "constructor");
   const covered = (calls: readonly (readonly [string, unknown])[]) => calls.map(([name]) => name);
   // For its own kind, and for fronts.
-  const inner = ["read", "write", "routes", "loadRoutes", "structurePart", "timeoutMs", "now"];
+  const inner = [
+    "read",
+    "write",
+    "routes",
+    "loadRoutes",
+    "scanKnownPartitions",
+    "structurePart",
+    "timeoutMs",
+    "now",
+  ];
   const withoutOptions = ["restoreRows"];
   const all = [...methods(Table), ...methods(StructureTable)].filter((name) =>
     !inner.includes(name) && !withoutOptions.includes(name)

@@ -102,7 +102,7 @@ Deno.test("scan: keys that were read ahead are given for a second, however slowl
     value: new Uint8Array(0),
     expireTs: 0,
   }));
-  const fullScan = ({ after }: { after?: { hashKey: Uint8Array } }) => ({
+  const scanKnownPartitions = ({ after }: { after?: { hashKey: Uint8Array } }) => ({
     async *batches() {
       reads++;
       const behind = rows.filter(({ hashKey }) => hashKey[0]! > (after?.hashKey[0] ?? 0));
@@ -110,7 +110,12 @@ Deno.test("scan: keys that were read ahead are given for a second, however slowl
     },
   });
   const routes = { tableId: 1, partitionCount: 1, isSlotted: false };
-  const table = { name: "t", routes, fullScan } as unknown as Table;
+  const table = {
+    name: "t",
+    routes,
+    loadRoutes: async () => routes,
+    scanKnownPartitions,
+  } as unknown as Table;
   const keys = new ClusterKeyspace({} as Cluster, table);
   const realNow = performance.now.bind(performance);
   let lateMs = 0;
@@ -132,7 +137,7 @@ Deno.test("size: keys are counted again after the system clock steps back, and d
     name: "t",
     now: () => 5000,
     loadRoutes: () => Promise.resolve({ routes: [{}] }),
-    fullScan: () => ({ batches: () => (reads++, []) }),
+    scanKnownPartitions: () => ({ batches: () => (reads++, []) }),
   } as unknown as Table;
   const keys = new ClusterKeyspace({} as Cluster, table);
   assertEquals((await keys.size(10_000))?.at, 5000);
