@@ -75,6 +75,7 @@ const PURE_EXCEPTIONS: Readonly<Record<string, readonly string[]>> = {
   "src/base/async.ts": ["Promise", "async", "await", "setTimeout"], // drivers only
   "src/base/crc.ts": ["node:zlib", "node:process", "process"], // the runtime's CRC-32; no state
   "src/base/sha1.ts": ["node:crypto"], // the runtime's SHA-1; no state
+  "src/base/sha256.ts": ["node:crypto"], // the runtime's SHA-256; no state
   "src/base/clock.ts": ["Date", "performance"], // the clock that drivers pass down
   "src/base/files.ts": ["Promise"], // the interface of the disk, used above floor 2
   "src/schema/codec/codec.ts": ["npm:msgpackr@2.1.3/pack", "node:buffer"], // the encoding of messages

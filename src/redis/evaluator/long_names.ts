@@ -2,9 +2,9 @@
 // and its SHA-256 digest, and the remainder is the value of a "tail" row. Invariant: commands see complete names, in byte order.
 // docs/internals/redis-format.md, "Long names".
 
-import { createHash } from "node:crypto";
 import { compareBytes, concatBytes, equalBytes } from "../../base/bytes.ts";
 import { memoize } from "../../base/memoize.ts";
+import { sha256 } from "../../base/sha256.ts";
 import { BYTES_PER_STEP, type KeyView, type Row, type Scene } from "./command.ts";
 import { MEMBER_HEAD_BYTES, memberKey, type MemberKind } from "./heads.ts";
 
@@ -17,9 +17,7 @@ const AFTER_ALL_DIGESTS = new Uint8Array(DIGEST_BYTES + 1).fill(0xff);
 /** The score or expiry time that precedes the name in an index row. */
 const INDEX_BYTES = 8;
 
-const digestOf = memoize((name: Uint8Array): Uint8Array =>
-  createHash("sha256").update(name).digest()
-);
+const digestOf = memoize(sha256);
 
 /** Whether a row may have a shortened name. It does not allocate the sort key of a row that reports its length. */
 export function mayBeLong(row: Row): boolean {

@@ -109,6 +109,10 @@ export interface ClientList {
 
 /** See the file comment. */
 export class Client {
+  /** Runs one of the gateway's own commands for a script. The conversation sets it. */
+  runGatewayCommand:
+    | ((word: Uint8Array, args: readonly Uint8Array[]) => FrontReply | Promise<FrontReply>)
+    | undefined;
   readonly id: number;
   readonly host: Host;
   readonly others: ClientList;

@@ -133,6 +133,7 @@ export class Conversation {
     );
     this.#out = out;
     this.#flush = flush;
+    client.runGatewayCommand = (word, args) => findWord(word).own!.run(client, args);
     client.send = (reply) => writeReply(out, reply, client.version);
   }
 

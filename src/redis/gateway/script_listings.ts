@@ -21,7 +21,6 @@ import {
 } from "../evaluator/scripts/listings.ts";
 import { KEYSPACE_CALLS, OWN_DATABASE } from "../evaluator/scripts/script_keyspace.ts";
 import type { Client, DataCommand } from "./client.ts";
-import { findWord } from "./commands/catalogue.ts";
 import { databaseOf, NO_DATABASE } from "./commands/connection.ts";
 import { allDatabases } from "./commands/keyspace.ts";
 import type { Keyspace } from "./host.ts";
@@ -146,7 +145,7 @@ export async function runListing(client: Client, command: Command, args: Args): 
 
 /** The reply to a call in the selected database. It changes no key. */
 async function answerHere(client: Client, [word, ...args]: Args): Promise<Reply> {
-  const { name, own } = findWord(word!);
+  const name = latin(word!).toLowerCase();
   if (name === "flushall") {
     const numbers = (await allDatabases(client)).map((one) => databasesOf(client).indexOf(one));
     return array(numbers.map((number) => textReply(String(number))));
@@ -157,7 +156,7 @@ async function answerHere(client: Client, [word, ...args]: Args): Promise<Reply>
     return refusal("ERR This Redis command is not allowed from script");
   }
   const given = name === "scan" ? withLargeCount(args) : args;
-  const reply = await Promise.try(() => own!.run(client, given)).catch((error) => {
+  const reply = await Promise.try(() => client.runGatewayCommand!(word!, given)).catch((error) => {
     if (error instanceof Refusal) return refusal(error.message);
     throw error;
   });

@@ -10,7 +10,8 @@ const KEYS = Array.from({ length: 80 }, (_, i) => `key${i}`);
 /** The distinct keys of a complete scan. `afterFirstPage` runs once. */
 async function scanAll(client, afterFirstPage) {
   const found = new Set();
-  for (let cursor; cursor !== "0";) {
+  let cursor;
+  while (cursor !== "0") {
     const words = (await client.say(`SCAN ${cursor ?? 0} COUNT 5`)).split(" ");
     assert.equal(words[0], "*2", words.join(" "));
     if (cursor === undefined) await afterFirstPage?.();
