@@ -110,7 +110,9 @@ export class ClockVote {
    * wrong clock repeats its error, but heartbeats that were held up arrive together or with different delays.
    */
   #isPrompt(machine: Now, node: NodeId, { system, time = system, heardAt }: Vote): boolean {
-    if (agree(system, machine.wall - machine.mono) || agree(time, this.#base(machine))) return true;
+    // A delay can cancel the error of a clock that is ahead, so a clock that its own server ignores proves nothing.
+    const isSameClock = agree(system, time) && agree(system, machine.wall - machine.mono);
+    if (isSameClock || agree(time, this.#base(machine))) return true;
     const [counted, doubt] = [this.#votes.get(node), this.#doubts.get(node)];
     if (counted !== undefined && agree(system, counted.system)) return true;
     if (doubt !== undefined && agree(system, doubt.system)) {
@@ -202,7 +204,8 @@ export class ClockVote {
       const isUnanimous = agree(clocks[0]!, clocks.at(-1)!);
       if (!hasListened || !mayGuess || !(isUnanimous || this.time.isKnown)) return;
       this.#state = "tentative";
-      return this.#move(machine, isUnanimous ? own : base);
+      // After a suspend, the kept time is behind every clock.
+      return this.#move(machine, isUnanimous ? own : Math.max(base, clocks[0]!));
     }
     // A majority says that it is at least `earliest`, and a majority that it is at most `latest`.
     const [earliest, latest] = [clocks.at(-majority)!, clocks[majority - 1]!];

@@ -348,3 +348,26 @@ Deno.test("A step of all clocks does not spread through outage votes without its
   vote(world, 2);
   assert.equal(world.errors(1).deletion, 0);
 });
+
+Deno.test("A new leader ignores a heartbeat whose delay cancels the error of its sender's clock", () => {
+  const world = new World([0, 6000, 0, 0]);
+  world.pass(10_000);
+  const delayed = world.servers[1].report(world.machine(1));
+  world.pass(6000);
+  world.restart(0);
+  world.beat(1, delayed);
+  world.assertSafe();
+  world.pass(5000, world.assertSafe);
+});
+
+Deno.test("A suspended leader's tentative time is not behind all the clocks that it hears", () => {
+  const world = new World([0, 2000, 0, 0]);
+  world.pass(10_000);
+  world.down.add(0).add(2).add(3);
+  world.pass(30_000);
+  world.slept[0] = 30_000;
+  world.restart(1);
+  world.down.delete(0);
+  world.pass(10_000);
+  assert.equal(world.errors(1).wall, 0);
+});
