@@ -196,6 +196,8 @@ export function onProposal(
       // Between two configurations nothing is going on that could be brought to an end.
       if (s.transient && config.primary === s.self) return leadNoMore(s);
       if (s.status !== "primary") return;
+      // A primary that is cut off never gets the acknowledgments that it needs to leave the group, so it stays as a secondary.
+      if (s.primary!.leaves) return leadNoMore(s);
       s.primary!.handOverSince ??= s.now;
       return continueHandOver(s);
     case "DOWNGRADE_TO_INACTIVE":

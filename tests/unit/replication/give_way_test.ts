@@ -132,6 +132,17 @@ Deno.test("ReplicaCore gives a damaged primary up after it has answered its clie
   assert.deepEqual([group.config.primary, group.config.secondaries], ["", ["B", "C"]]);
 });
 
+Deno.test("A corrupt primary that gets no acknowledgments steps down when meta asks it to", () => {
+  const group = formed();
+  group.member("B").holdLog = group.member("C").holdLog = true;
+  group.step("A", DAMAGED);
+  group.run();
+  group.propose("A", "DOWNGRADE_TO_SECONDARY", "A");
+  group.step("A", DAMAGED);
+  group.run();
+  assert.deepEqual([group.config.primary, group.config.secondaries], ["", ["B", "C", "A"]]);
+});
+
 Deno.test("ReplicaCore keeps one of three copies that are found damaged at the same moment", () => {
   for (const order of ["ABC", "ACB", "BAC", "BCA", "CAB", "CBA"]) {
     const group = formed();
