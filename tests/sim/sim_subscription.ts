@@ -73,6 +73,7 @@ export class SimSubscription {
   look(done: (places: readonly FeedPlace[] | "gone" | "changed" | undefined) => void): void {
     const { partitionCount } = this.#owner.map()!;
     this.#all(indexesOf(partitionCount).map((index) => stepOf(index, NAME, "look")), (told) => {
+      if (this.#owner.map()!.partitionCount !== partitionCount) return this.look(done);
       const lost = told.find(({ state }) => state === "gone" || state === "changed");
       if (lost !== undefined) return done(lost.state as "gone" | "changed");
       if (told.every(({ state }) => state !== "here")) return done(undefined);

@@ -125,6 +125,8 @@ export class Subscriptions {
     if (forbidden !== undefined) return call.fail(forbidden.error, forbidden.detail);
     if (!this.#leads(driver)) return call.fail(Err.INVALID_STATE);
     if (term > (roleOf(driver)?.role.term ?? 0)) return call.fail(Err.TRY_AGAIN, UNHEARD);
+    // With routes from before a split, the client would overlook the subscription's position in the child.
+    if (count < driver.guard.count) return call.fail(Err.PARENT_PARTITION_MISUSED);
     const answer = {
       look: () => this.#look(driver, request),
       set: () => this.#set(driver, request, call),

@@ -241,3 +241,13 @@ Deno.test("a later generation takes the place of one that a late message began a
     assert.equal((await desk.subscription("set", "", after, 8)).id, 9, "and stays");
   });
 });
+
+Deno.test("A subscription request with routes from before a split is refused", () =>
+  withDesk(async (desk, cluster) => {
+    await desk.subscription("set", "", await desk.newest());
+    const { guard } = cluster.nodes[0]!.inbox.drivers.get(P)!;
+    Object.defineProperty(guard, "count", { value: 2 });
+    for (const step of ["look", "set", "end"] as const) {
+      await assert.rejects(desk.subscription(step, ""), { code: Err.PARENT_PARTITION_MISUSED });
+    }
+  }));
