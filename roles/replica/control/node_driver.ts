@@ -483,7 +483,7 @@ export class NodeDriver {
         draining: this.#core.leaving || !usable,
         disks,
       };
-      const body = { node, incarnation, replicas: reported, stats };
+      const body = { node, incarnation, replicas: reported, stats, reign: this.#core.reign };
       client.start(to, ConfigSync, body, settings.configSyncTimeoutMs, (error, answer) => {
         this.#deliver({ kind: "syncReply", attempt, error, reported, answer });
         if (error !== Err.OK) return;

@@ -134,6 +134,8 @@ function refuseForeign(
     else note(s, "foreignServer", { node, store, ours: reign.identity.store });
   }
   reign.foreign.set(node, { store, isNewer, heardAt });
+  // A delayed report from before the newer revision may have confirmed the store.
+  reign.doubt?.agreeing.delete(node);
 }
 
 /** The store is read: servers that were heard before and hold data of another one do not count. */

@@ -28,7 +28,10 @@ export function onConfigSync(
 ): void {
   const { node: name, incarnation, replicas } = request;
   const node = reign.detector.get(name);
-  if (node === undefined || !node.alive || node.incarnation !== incarnation) {
+  // A report that was meant for an earlier leader may predate changes that this store lacks, so it cannot confirm the store.
+  const isStale = reign.doubt !== undefined && !!request.reign &&
+    request.reign !== reign.revision.reign;
+  if (node === undefined || !node.alive || node.incarnation !== incarnation || isStale) {
     // It may be dead to us, its removal on the way; its next beacon settles who it is.
     return fail(s, token, Err.BUSY, "Send a heartbeat first");
   }

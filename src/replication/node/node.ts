@@ -263,6 +263,11 @@ export class NodeCore implements Core<NodeEvent, NodeEffect> {
     this.#afterAck(reply.syncHint, now, out);
   }
 
+  /** The reign of the leader that last extended the lease. */
+  get reign(): string | undefined {
+    return this.#stamp?.reign;
+  }
+
   #showLease(now: Now, out: NodeEffect[]): void {
     this.#outage.onContact(this.#lease.sent, this.#stamp, now);
     const { deadlineMono, deadlineWall } = this.#lease;

@@ -195,6 +195,8 @@ export const ConfigSync = defineRpc({
     incarnation: u53,
     replicas: list(replicaReport, 1_000_000),
     stats: nodeStats,
+    /** The reign of the leader that last granted the sender's lease. Earlier builds omit it. */
+    reign: optional(str),
   },
   response: {
     /** Every partition the asker serves. */

@@ -336,8 +336,9 @@ export class World {
     }
   }
 
-  sync(node: FakeNode): Answer<"configSync"> {
+  sync(node: FakeNode, reign?: string): Answer<"configSync"> {
     const token = this.send("configSync", {
+      reign,
       node: node.name,
       incarnation: node.incarnation,
       replicas: [...node.reports.values()],

@@ -86,6 +86,34 @@ Deno.test("A server that knows a newer ballot does not vouch for the store", () 
   );
 });
 
+Deno.test("A server's confirmation no longer counts once it reports a newer revision", () => {
+  const w = new World(3);
+  w.table("t");
+  restart(w, ["n1:1"]);
+  w.restartMeta();
+  w.run(2000);
+  w.node("n1:1").mark = { reign: "elsewhere", revision: 7 };
+  w.run(2000);
+  w.node("n2:1").up = true;
+  w.run(2000);
+  assert.equal(w.ask("createTable", CREATE)!.error, Err.UNDER_RECOVERY);
+});
+
+Deno.test("Reports that were sent to an earlier leader do not confirm the store", () => {
+  const w = new World(3);
+  w.table("t");
+  const reign = () => w.beacon(w.node("n1:1")).response!.stamp!.reign;
+  const earlier = reign();
+  for (const node of w.nodes.values()) node.syncs = false;
+  w.restartMeta();
+  w.run(2000);
+  for (const node of w.nodes.values()) assert.equal(w.sync(node, earlier).error, Err.BUSY);
+  assert.equal(w.ask("createTable", CREATE)!.error, Err.SERVICE_NOT_ACTIVE);
+  for (const node of w.nodes.values()) w.sync(node, reign());
+  w.run(2000);
+  w.ok("createTable", CREATE);
+});
+
 Deno.test("One server that followed another copy is left out, and stops no other", () => {
   const w = new World(3);
   const id = w.table("t");

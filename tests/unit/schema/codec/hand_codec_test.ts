@@ -174,6 +174,7 @@ const REPORTS: Message[] = [
     name: "config_sync request",
     field: ConfigSync.request,
     any: fc.record({
+      reign: fc.option(fc.string(), { nil: undefined }),
       node: address,
       incarnation: anyNumber,
       replicas: fc.array(
