@@ -20,7 +20,7 @@ const GOLDEN = new URL("../../redis/evaluator/golden/", import.meta.url);
 
 /** Those of the front itself, and those whose recorded lines name no key. */
 const LINES: readonly string[] = [
-  ...["scan 0", "keys *", "randomkey", "dbsize", "flushdb", "flushall"],
+  ...["scan 0", "keys *", "randomkey", "dbsize", "flushdb", "flushall", "swapdb 0 1"],
   ...["object encoding k", "memory usage k", "xread count 2 streams k 0"],
   ...["blpop k 0.3", "brpop k 0.3", "bzpopmin k 0.3", "bzpopmax k 0.3"],
   ...["blmove k k left left 0.3", "brpoplpush k k 0.3"],
@@ -70,8 +70,9 @@ export function asRequest(
   // A message is an entry of a stream, and all channels are the first table's.
   const isMessage = name === "publish" || name.endsWith("subscribe");
   const commands = [{ name: name === "publish" ? "xadd" : name, args }];
-  // FLUSHALL needs the permission on every table, and the first one grants the fewest.
-  const partition = PARTITIONS[isMessage || name === "flushall" ? REDIS_TABLES[0]! : table];
+  // FLUSHALL and SWAPDB need the permission on every table, and the first one grants the fewest.
+  const usesAll = name === "flushall" || name === "swapdb";
+  const partition = PARTITIONS[isMessage || usesAll ? REDIS_TABLES[0]! : table];
   const request = { partition, keys: [], commands, watched: [] };
   return { rpc: access === "read" ? StructureRead : Structure, request };
 }
