@@ -3,14 +3,8 @@
 // ours (docs/internals/wire-protocol.md, "Authentication"); the keys are the RFC's. Invariant: a password exists only
 // where it was typed or read; what a server keeps and what travels do not allow to log in.
 
-import {
-  createHash,
-  createHmac,
-  pbkdf2,
-  pbkdf2Sync,
-  randomBytes,
-  timingSafeEqual,
-} from "node:crypto";
+import { createHmac, pbkdf2, pbkdf2Sync, randomBytes, timingSafeEqual } from "node:crypto";
+import { sha256 } from "../../base/sha256.ts";
 import { utf8 } from "../../base/bytes.ts";
 import type { Verifier } from "../../schema/access.ts";
 import { encode } from "../../schema/codec/codec.ts";
@@ -68,7 +62,7 @@ function hmac(key: Uint8Array, data: Uint8Array): Uint8Array {
 }
 
 function hash(data: Uint8Array): Uint8Array {
-  return plain(createHash("sha256").update(data).digest());
+  return plain(sha256(data));
 }
 
 function xor(a: Uint8Array, b: Uint8Array): Uint8Array {
