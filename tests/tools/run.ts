@@ -7,7 +7,7 @@ import { exitUsage, flagsOrExit, namesOf, type Usage } from "../support/flags.ts
 import { SKIPPED } from "../support/requirements.ts";
 import { bundle } from "./bundle.ts";
 import { type Counts, type JobOptions, type JobResult, runJob } from "./job.ts";
-import { type Job, jobsIn, ROOT, runsAlone, takeJob, TIERS, usesBundle } from "./tiers.ts";
+import { type Job, jobsIn, ROOT, runsAlone, SLOW, takeJob, TIERS, usesBundle } from "./tiers.ts";
 
 const USAGE: Usage = {
   task: "test",
@@ -15,6 +15,7 @@ const USAGE: Usage = {
   flags: {
     "--tier": { value: "A,B", help: `${Object.keys(TIERS).join(", ")} (default)` },
     "--filter": { value: "TEXT", help: "run only tests whose name contains TEXT" },
+    "--quick": { value: "", help: "leave out the slowest files, as CI does" },
     "--jobs": {
       value: "N",
       help: "test processes at a time (the CPUs plus 2)",
@@ -129,9 +130,13 @@ async function main(): Promise<number> {
   const tiers = flags.has("--tier")
     ? namesOf(USAGE, given, "--tier", Object.keys(TIERS))
     : ["default"];
-  const jobs = rest.length > 0
+  const all = rest.length > 0
     ? rest.flatMap(jobsAt)
     : tiers.flatMap((tier) => TIERS[tier]!).flatMap(jobsIn);
+  const jobs = flags.has("--quick") ? all.filter(({ name }) => !SLOW.includes(name)) : all;
+  if (jobs.length < all.length) {
+    console.log(`--quick leaves ${all.length - jobs.length} slow files to "deno task nightly"`);
+  }
   // Tests spend part of their time waiting for timeouts.
   const parallel = Number(
     flags.get("--jobs") ?? Math.min(JOBS_MAX, navigator.hardwareConcurrency + 2),

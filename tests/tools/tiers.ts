@@ -22,6 +22,25 @@ const CPU_BOUND = /^tests\/(integration|external\/packaging)\//;
 /** These check how long a failover takes, which other jobs on the same cores would distort. */
 const TIMED = ["tests/cluster/chaos_test.ts", "tests/external/zookeeper/handover_test.ts"];
 
+/** `--quick` leaves these slow files to the nightly run. */
+export const SLOW: readonly string[] = [
+  "tests/cluster/moments_test.ts",
+  "tests/cluster/onebox_test.ts",
+  "tests/cluster/policies_test.ts",
+  "tests/cluster/regions_history_test.ts",
+  "tests/cluster/runbook_test.ts",
+  "tests/external/browser/long_names_test.ts",
+  "tests/external/cuts_test.ts",
+  "tests/external/manual_operations_test.ts",
+  "tests/external/packaging/examples_test.ts",
+  "tests/external/packaging/install_test.ts",
+  "tests/external/s3_servers_test.ts",
+  "tests/integration/sim_regions_test.ts",
+];
+
+/** This test can wait two minutes for retries, so it starts first. */
+const STARTS_FIRST = "tests/unit/roles/replica/services/duplication/strange_peer_test.ts";
+
 /** Test files that one `deno test` process runs. */
 export interface Job {
   readonly name: string;
@@ -43,6 +62,8 @@ export function runsAlone({ name }: Job): boolean {
  * those jobs fill the time in which clusters wait.
  */
 export function takeJob(queue: Job[], worker: number): Job | undefined {
+  const first = queue.findIndex(({ files }) => files.includes(STARTS_FIRST));
+  if (first >= 0) return queue.splice(first, 1)[0];
   const preferred = queue.findIndex(({ name }) => CPU_BOUND.test(name) === (worker === 0));
   return queue.splice(Math.max(0, preferred), 1)[0];
 }
